@@ -59,7 +59,7 @@ func (n *Node) checkup(ctx context.Context) doctor.Report {
 		if m.manager() != nil || m.lostLog.Load() || state == swarm.LocalNodeStateLocked {
 			r.Role = string(swarm.NodeRoleManager)
 		}
-		r.Findings = slices.Concat(r.Findings, m.checkup(ctx, state, failed))
+		r.Findings = slices.Concat(r.Findings, m.checkup(ctx, state, failed), checkup.Boot(ctx, n.cfg.Engine))
 	}
 	doctor.Sort(r.Findings)
 	return r

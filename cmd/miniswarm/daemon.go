@@ -11,10 +11,9 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/beat"
+	"github.com/miniswarm/miniswarm/internal/base/systemd"
 	"github.com/miniswarm/miniswarm/node"
 )
-
-const defaultRunDir = "/run/miniswarm"
 
 func daemonCommand(e *env) *cli.Command {
 	return &cli.Command{
@@ -22,7 +21,7 @@ func daemonCommand(e *env) *cli.Command {
 		Description: `'miniswarm start', 'init' and 'join' run the daemon in the background, as the
 systemd service miniswarm if the machine has systemd. To set an option of that
 service, put its variable into /etc/default/miniswarm, as in
-MINISWARM_LOG_LEVEL=debug, and run 'systemctl restart miniswarm'.
+MINISWARM_LOG_LEVEL=debug, and run 'miniswarm stop && miniswarm start'.
 
 --advertise-addr, --data-path-addr and --listen-addr are defaults: an address
 given to 'init' or 'join' wins. To change that address later, restart the
@@ -72,7 +71,11 @@ daemon with a new value for the option.`,
 			},
 		}, logFlags()...),
 		Action: func(c *cli.Context) error {
-			logger, err := newLogger(e, c)
+			logs := *e
+			if systemd.LogsToJournal() {
+				logs.stderr = systemd.Journal{To: e.stderr}
+			}
+			logger, err := newLogger(&logs, c)
 			if err != nil {
 				return err
 			}

@@ -32,6 +32,7 @@ const (
 // Defaults of the daemon, which doctor also checks without it.
 const (
 	defaultStateDir = "/var/lib/miniswarm"
+	defaultRunDir   = "/run/miniswarm"
 	defaultEngine   = "unix:///var/run/docker.sock"
 )
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -17,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/base/systemd"
 )
 
 const (
@@ -92,7 +94,8 @@ func requireLocalDaemon(c *cli.Context) error {
 }
 
 // connectOrStart returns a client of the daemon, and whether it has started the daemon. If this machine's daemon does
-// not answer, it starts it first. A daemon at another socket needs flags that only its administrator knows.
+// not answer, it starts it first. Either way, systemd starts it at every boot from then on. A daemon at another socket
+// needs flags that only its administrator knows.
 func connectOrStart(ctx context.Context, e *env, c *cli.Context) (cl *client.Client, started bool, err error) {
 	cl, err = newClient(c)
 	if err != nil {
@@ -100,6 +103,9 @@ func connectOrStart(ctx context.Context, e *env, c *cli.Context) (cl *client.Cli
 	}
 	switch _, err = cl.Ping(ctx); {
 	case err == nil || !client.IsErrConnectionFailed(err):
+		if c.String(flagHost) == localHost() {
+			localdaemon.EnableAtBoot(ctx, e.stderr)
+		}
 		return cl, false, nil
 	case c.String(flagHost) != localHost() || errors.Is(err, os.ErrPermission):
 		err = withAdvice(err, c)
@@ -119,12 +125,15 @@ func startDaemon(ctx context.Context, e *env, c *cli.Context, cl *client.Client)
 		return errNeedsRoot
 	}
 	ctx, fail := context.WithCancelCause(ctx)
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
 	defer fail(nil)
 	how, log := "as the systemd service miniswarm.", "'journalctl -u miniswarm'"
-	if localdaemon.HasSystemd() {
+	if systemd.Runs() {
 		if err := localdaemon.StartWithSystemd(ctx, e.executable, e.stderr); err != nil {
 			return err
 		}
+		watcher.Go(func() { fail(localdaemon.AwaitFailure(ctx)) })
 	} else {
 		log = c.String(flagLogFile)
 		pid, err := localdaemon.StartInBackground(e.executable, log, fail)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -14,8 +15,8 @@ import (
 func stopCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name: "stop", Usage: "Stop the daemon of this machine", Category: groupCluster,
-		Description: `Containers keep running. After a few seconds the node counts as Down, and the
-cluster starts replacements for its tasks.`,
+		Description: `Containers keep running, and so does the proxy of domains. After a few seconds
+the node counts as Down, and the cluster starts replacements for its tasks.`,
 		UsageText: "miniswarm stop && miniswarm start",
 		Action: func(c *cli.Context) error {
 			if err := requireLocalDaemon(c); err != nil {
@@ -27,6 +28,11 @@ cluster starts replacements for its tasks.`,
 			}
 			fmt.Fprintln(e.stdout,
 				choose(stopped, "Stopped the daemon. Containers keep running.", "The daemon is not running."))
+			settings, _ := localdaemon.ReadSettings() // without them, the default holds
+			if localdaemon.ProxyRuns(cmp.Or(settings["MINISWARM_RUN_DIR"], defaultRunDir)) {
+				fmt.Fprintln(e.stdout, "The proxy of domains keeps ports 80 and 443. "+
+					"To free them, end the process miniswarm-proxy.")
+			}
 			return nil
 		},
 	}

@@ -15,6 +15,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 	"regexp"
 	"strings"
 
@@ -212,6 +213,10 @@ func WithAdvice(err error, host string) error {
 	}
 	err = withoutURL{err}
 	if denied || errors.Is(err, fs.ErrPermission) {
+		// systemd makes the socket for root alone, and the daemon opens it to the group.
+		if file, _ := os.Stat(strings.TrimPrefix(host, "unix://")); file != nil && file.Mode() == fs.ModeSocket|0o600 {
+			return advice.Add(err, "The daemon has not started. To start it or see why not, run 'sudo miniswarm start'.")
+		}
 		return advice.Add(
 			err, "Only root and the socket's group (usually docker) may use the daemon. Run the command with sudo.",
 		)

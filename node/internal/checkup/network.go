@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/agent"
+	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/ingress/ping"
@@ -48,6 +49,8 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 	routing, stats := a.Status().Routing, mesh.Stats()
 	var f doctor.Finding
 	switch {
+	case errors.Is(errors.Join(err, routing.Err), docker.ErrUnavailable): // the engine's own check has the cure
+		f = doctor.Note(checkDataPlane, "not checked, because the engine does not answer")
 	case err != nil && !ingress.Waiting(err) && ingress.RoutesApplied(err):
 		f = doctor.Broken(checkDataPlane,
 			"Stop the program that has the port, or publish another port. This node then opens the port by itself.",

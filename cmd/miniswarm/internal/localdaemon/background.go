@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -98,6 +99,15 @@ func BackgroundPID() int {
 		return 0
 	}
 	return pid
+}
+
+// ProxyRuns reports whether a proxy of domains runs. Its control socket in runDir is named after its process id.
+func ProxyRuns(runDir string) bool {
+	sockets, _ := os.ReadDir(runDir + "/proxy") // there is no directory without a proxy
+	return slices.ContainsFunc(sockets, func(s fs.DirEntry) bool {
+		name, _ := os.ReadFile("/proc/" + strings.TrimSuffix(s.Name(), ".sock") + "/comm")
+		return string(name) == "miniswarm-proxy\n"
+	})
 }
 
 // StopInBackground asks the daemon to stop and waits for its end.

@@ -11,6 +11,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/base/systemd"
 )
 
 const (
@@ -52,12 +56,6 @@ func isGeneratedUnit(text []byte) bool {
 	return execStart.Match(text) // a masked unit is empty
 }
 
-// HasSystemd reports whether systemd runs this machine.
-func HasSystemd() bool {
-	_, err := os.Stat("/run/systemd/system")
-	return err == nil
-}
-
 func systemctl(ctx context.Context, args ...string) error {
 	if out, err := exec.CommandContext(ctx, "systemctl", args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("run systemctl %s: %w: %s", strings.Join(args, " "), err, bytes.TrimSpace(out))
@@ -88,9 +86,34 @@ func StartWithSystemd(ctx context.Context, executable string, stderr io.Writer) 
 	return systemctl(ctx, "enable", "--now", unitName)
 }
 
+// EnableAtBoot makes a daemon that runs already start at every boot. It says what it has changed, or could not.
+func EnableAtBoot(ctx context.Context, stderr io.Writer) {
+	if u := systemd.Show(ctx, unitName); !u.Active || !u.Disabled {
+		return
+	}
+	if systemctl(ctx, "--no-ask-password", "enable", unitName) != nil {
+		fmt.Fprintln(stderr, "Warning: the daemon will not start at boot. Run 'sudo systemctl enable miniswarm'.")
+		return
+	}
+	fmt.Fprintln(stderr, "Enabled the systemd service miniswarm: the daemon now starts at every boot.")
+}
+
+// AwaitFailure returns when the daemon that systemd has started ends, with its last words, or when ctx ends.
+func AwaitFailure(ctx context.Context) error {
+	for retry.Sleep(ctx, 200*time.Millisecond) { // the unit waits a second before it starts the daemon again
+		if u := systemd.Show(ctx, unitName); u.Restarting {
+			_ = exec.CommandContext(ctx, "journalctl", "--sync").Run() // at worst, the last line is missing
+			last, _ := exec.CommandContext(ctx, "journalctl", "--boot", "--quiet", "--lines=1", "--output=cat",
+				fmt.Sprint("_PID=", u.PID)).Output()
+			return fmt.Errorf("it ended at once after logging: %s", bytes.TrimSpace(last))
+		}
+	}
+	return ctx.Err()
+}
+
 // StopWithSystemd stops the daemon's unit, if there is one, and reports whether it was active.
 func StopWithSystemd(ctx context.Context) (stopped bool, err error) {
-	if !HasSystemd() || systemctl(ctx, "cat", unitName) != nil {
+	if !systemd.Runs() || systemctl(ctx, "cat", unitName) != nil {
 		return false, nil
 	}
 	stopped = systemctl(ctx, "is-active", unitName) == nil

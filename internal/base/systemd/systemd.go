@@ -1,0 +1,48 @@
+// Package systemd asks this machine's systemd about its units, and writes logs as its journal takes them.
+package systemd
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+)
+
+// Runs reports whether systemd runs this machine.
+func Runs() bool {
+	_, err := os.Stat("/run/systemd/system")
+	return err == nil
+}
+
+// Unit is the state of a unit.
+type Unit struct {
+	// PID is the main process of a service. If that has ended, it is the last one.
+	PID int
+	// Active says that the unit runs. Restarting says that its process has ended, and will be started again.
+	Active, Restarting bool
+	// Disabled says that the unit could be enabled to start at boot, and is not.
+	Disabled bool
+}
+
+// Show returns the state of a unit. It is zero if there is no such unit, or no systemd that answers.
+func Show(ctx context.Context, name string) (u Unit) {
+	if !Runs() {
+		return u
+	}
+	const properties = "--property=ExecMainPID,ActiveState,SubState,UnitFileState"
+	out, _ := exec.CommandContext(ctx, "systemctl", "show", properties, name).Output()
+	for line := range strings.FieldsSeq(string(out)) {
+		switch key, value, _ := strings.Cut(line, "="); key {
+		case "ExecMainPID":
+			u.PID, _ = strconv.Atoi(value)
+		case "ActiveState":
+			u.Active = value == "active"
+		case "SubState":
+			u.Restarting = value == "auto-restart"
+		case "UnitFileState":
+			u.Disabled = value == "disabled" || value == "enabled-runtime"
+		}
+	}
+	return u
+}
