@@ -4,7 +4,7 @@
 # demo and test are what the lab runs on. test-all adds the C compiler of Go's race detector, Locust, Prometheus, CFSSL (an
 # external CA) and Chromium; bench adds wrk, h2load and HAProxy. lint is shellcheck, TypeScript and the C compiler.
 # engines, and test-all too, unpacks several versions of Docker Engine for the lab. test-all also makes the stand-ins for
-# the public images of examples/shop, which curl uploads to a lab.
+# the public images of examples/shop, which curl uploads to a lab, and the base of the hosts that systemd-nspawn boots.
 # It is silent when nothing is missing, and needs root only when something is.
 set -euo pipefail
 
@@ -26,7 +26,7 @@ need=(
 case $what in
 demo | engines) ;;
 test) need+=(rsync:rsync bsdtar:libarchive-tools) ;;
-test-all) need+=(rsync:rsync bsdtar:libarchive-tools curl:curl ssh:openssh-client sshd:openssh-server gcc:gcc git:git locust:python3-locust prometheus:prometheus cfssl:golang-cfssl chromium:chromium certutil:libnss3-tools) ;;
+test-all) need+=(rsync:rsync bsdtar:libarchive-tools curl:curl ssh:openssh-client sshd:openssh-server gcc:gcc git:git locust:python3-locust prometheus:prometheus cfssl:golang-cfssl chromium:chromium certutil:libnss3-tools mmdebstrap:mmdebstrap systemd-nspawn:systemd-container) ;;
 bench) need+=(wrk:wrk h2load:nghttp2-client haproxy:haproxy rsync:rsync ssh:openssh-client sshd:openssh-server) ;;
 lint) need=(gcc:gcc shellcheck:shellcheck tsc:node-typescript) ;;
 *) die "unknown set \"$what\"; use demo, test, test-all, engines, lint or bench" ;;
@@ -114,6 +114,7 @@ if [ "$what" != lint ] && ! command -v docker >/dev/null; then install_packages 
 if [ "$what" != lint ]; then mount_cgroups; fi
 if [ "$what" = engines ] || [ "$what" = test-all ]; then "$(dirname "$0")/engines.sh"; fi
 if [ "$what" = test-all ]; then "$(dirname "$0")/stand-ins.sh"; fi
+if [ "$what" = test-all ]; then "$(dirname "$0")/systemd-base.sh"; fi
 
 if ! command -v go >/dev/null; then
 	die "the go command is missing, and Debian's is too old: install the release that go.mod names ($(sed -n 's/^go //p' "$(dirname "$0")/../go.mod")) from https://go.dev/dl/ and put it on PATH"

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/miniswarm/miniswarm/lab"
@@ -50,19 +51,32 @@ func expectParts(t *testing.T, text string, parts ...string) {
 	}
 }
 
-// The package is installed in a clean root, runs a service, and is upgraded, removed and purged.
+// packagesOnce makes the .deb of the versions 1.0.0 and 1.0.1, and returns their directory.
+var packagesOnce = sync.OnceValues(func() (string, error) {
+	built, err := builtOnce()
+	if err != nil {
+		return "", err
+	}
+	dir, binary := filepath.Join(built, "packages"), filepath.Join(built, "miniswarm")
+	for _, version := range []string{"v1.0.0", "v1.0.1"} {
+		cmd := exec.Command("go", "-C", "../../packaging", "run", ".", "-version", version,
+			"-formats", "deb", "-native", binary, "-out", dir, runtime.GOARCH+"="+binary)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			return "", fmt.Errorf("make the package: %w\n%s", err, out)
+		}
+	}
+	return dir, nil
+})
+
+// Without systemd, the package is installed in a clean root, runs a service, and is upgraded, removed and purged.
 func TestPackage(t *testing.T) {
 	c := ownCluster(t, "package", lab.Options{Nodes: 1})
 	if err := c.StopDaemon(t.Context(), "vm1"); err != nil {
 		t.Fatal(err)
 	}
-	dir := t.TempDir()
-	for _, version := range []string{"v1.0.0", "v1.0.1"} {
-		cmd := exec.CommandContext(t.Context(), "go", "-C", "../../packaging", "run", ".", "-version", version,
-			"-formats", "deb", "-native", c.binary, "-out", dir, runtime.GOARCH+"="+c.binary)
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("make the package: %v\n%s", err, out)
-		}
+	dir, err := packagesOnce()
+	if err != nil {
+		t.Fatal(err)
 	}
 	t.Run("make install", func(t *testing.T) {
 		expectParts(t, c.shell(t, `cp ../../Makefile "$1"; cd "$1"; mkdir bin; ln -s "$2" bin/miniswarm
@@ -102,8 +116,6 @@ func TestPackage(t *testing.T) {
 	t.Run("ssh", func(t *testing.T) { testSSH(t, c) })
 
 	p := startProbe(t, c.addr("vm1", 80))
-	expectParts(t, run(`printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d
-		dpkg -i /tmp/miniswarm_1.0.1_*.deb; rm /usr/sbin/policy-rc.d`), "policy-rc.d forbids a restart")
 	run("dpkg -i /tmp/miniswarm_1.0.1_*.deb")
 	if starts := run(`grep -c '"msg":"daemon started"' /var/log/miniswarm.log`); starts != "2\n" {
 		t.Errorf("starts of the daemon with the changed settings: %s", starts)
