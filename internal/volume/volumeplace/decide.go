@@ -296,6 +296,8 @@ func (d *decision) oneOf(nodes []string, all []Place) Destination {
 			return slices.ContainsFunc(d.users(v.name, id), severalReplicas)
 		})
 	}
+	hasData := func(id string) bool { return !d.empty(id) }
+	noData := !slices.ContainsFunc(nodes, hasData) // also on nodes that a constraint excludes
 	if len(nodes) > 1 {
 		narrow(func(id string) bool { n := d.snap.Node(id); return n == nil || meets(n, d.constraints) })
 		narrow(func(id string) bool { return id == d.snap.Volume(name).Follow(d.home) })
@@ -308,7 +310,7 @@ func (d *decision) oneOf(nodes []string, all []Place) Destination {
 		}
 	}
 	// A task that was removed before its start may have left an empty volume.
-	if narrow(func(id string) bool { return !d.empty(id) }); len(nodes) > 1 && d.empty(nodes[0]) {
+	if narrow(hasData); noData {
 		narrow(func(id string) bool { return takesTasks(d.snap.Node(id)) })
 		nodes = nodes[:1]
 	}

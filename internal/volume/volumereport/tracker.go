@@ -116,6 +116,7 @@ func (t *Tracker) Assume(last []cluster.NodeVolume) {
 	defer t.mu.Unlock()
 	for _, v := range last {
 		t.volumes[v.Name] = &entry{reported: v.Size, size: v.Size}
+		t.volumes[v.Name].doubt() // an empty one may have been filled since
 	}
 }
 

@@ -189,6 +189,14 @@ func TestOnlyAVolumeThatIsCertainlyEmptyHasSizeZero(t *testing.T) {
 	})
 }
 
+func TestAVolumeThatWasEmptyBeforeARestartMayHaveData(t *testing.T) {
+	tr := NewTracker(&fakeEngine{}, func() {})
+	tr.Assume([]cluster.NodeVolume{{Name: "db"}})
+	if got := tr.Report(); got[0].Size != cluster.UnknownSize {
+		t.Errorf("the report is %v", got)
+	}
+}
+
 func TestAskMeasuresLikeDu(t *testing.T) {
 	dir, outside := t.TempDir(), t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }
