@@ -142,6 +142,16 @@ func TestLastPassCarriesOnlyChangedBlocks(t *testing.T) {
 	}
 }
 
+func TestACaptureBeyondItsLimitFails(t *testing.T) {
+	from := t.TempDir()
+	s := begin(t, from, NewTarget(t.TempDir(), t.TempDir()))
+	s.source.MaxCapture = 1 << 20
+	must(t, os.WriteFile(from+"/table", noise(seeded(1), 2<<20), 0o600))
+	if _, err := s.source.Capture(t.Context(), nil); !errors.Is(err, ErrNoSpace) {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestQuietFilesAreNotReadAgain(t *testing.T) {
 	from := t.TempDir()
 	var disk unix.Statfs_t

@@ -1,8 +1,11 @@
 package treecopy
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"io"
+	"math"
 	"os"
 	"sync"
 	"time"
@@ -11,6 +14,9 @@ import (
 // Source sends a directory in passes. Its methods run one at a time. After an error, the session begins again with
 // Learn. A cancelled context does not end a blocked read or write: the caller closes the stream.
 type Source struct {
+	// MaxCapture limits the bytes of the temporary file of Capture, unless it is 0. Set it before the first call.
+	MaxCapture int64
+
 	dir, scratch string
 	quiet        time.Duration // see settled
 
@@ -111,9 +117,21 @@ func (s *Source) Capture(ctx context.Context, progress Progress) (_ Stats, err e
 		return Stats{}, err
 	}
 	m := &meter{ctx: ctx, progress: progress}
-	err = s.writePass(m, s.captured, never)
+	err = s.writePass(m, &limitedFile{s.captured, cmp.Or(s.MaxCapture, math.MaxInt64)}, never)
 	s.stats = m.Stats
 	return m.Stats, err
+}
+
+type limitedFile struct {
+	file *os.File
+	room int64
+}
+
+func (f *limitedFile) Write(p []byte) (int, error) {
+	if f.room -= int64(len(p)); f.room < 0 {
+		return 0, fmt.Errorf("%w, and the last changes do not fit into memory", ErrNoSpace)
+	}
+	return f.file.Write(p)
 }
 
 func (s *Source) writePass(m *meter, w io.Writer, trust trust) error {

@@ -111,16 +111,16 @@ func (d disk) place(volume string) place {
 }
 
 // scratch returns a directory for the temporary files of a source. A full disk is a reason for a move, so memory stands
-// in for it.
-func (d disk) scratch() (string, error) {
-	err := safefile.MkdirAll(d.home, 0o700)
+// in for it, up to limit: the engine needs that directory too.
+func (d disk) scratch() (dir string, limit int64, err error) {
+	err = safefile.MkdirAll(d.home, 0o700)
 	space, _ := diskspace.Of(d.volumes)
 	memory, _ := diskspace.Of(memoryDir)
 	full := isFull(err) || space.Inodes > 0 && space.FreeInodes < scratchFiles
 	if (full || space.Free < min(scratchBytes, memory.Free)) && unix.Access(memoryDir, unix.W_OK) == nil {
-		return memoryDir, nil
+		return memoryDir, max(1, int64(memory.Free/2)), nil
 	}
-	return d.home, err
+	return d.home, 0, err
 }
 
 // makeRoot makes a directory as the engine does for a new volume.

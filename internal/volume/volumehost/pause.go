@@ -44,9 +44,10 @@ func (h *Host) whilePaused(
 		return 0, err
 	}
 	// Two volumes may share a writer, and the second pause would take the first for a user's.
+	endTurn := sync.OnceFunc(func() { <-h.pauser.turn })
 	select {
 	case h.pauser.turn <- struct{}{}:
-		defer func() { <-h.pauser.turn }()
+		defer endTurn()
 	case <-ctx.Done():
 		return 0, context.Cause(ctx)
 	}
@@ -81,9 +82,11 @@ func (h *Host) whilePaused(
 	if len(writers) == 0 {
 		return 0, work()
 	}
-	return h.pauser.during(writers, limit, work, func() {
+	return h.pauser.during(writers, limit, work, func(resume func()) {
 		watch.cancel(volumecopy.Refuse(volumecopy.TooBusy, "volume %s cannot be read in a pause of %s; try again when "+
 			"it is less busy, allow a longer pause with --max-pause, or stop its services", volumes[0].name, limit))
+		resume()
+		endTurn() // read may wait for a client that has stalled
 	})
 }
 
@@ -145,10 +148,10 @@ func (p *pauser) newNote(containers []noted) (path string, err error) {
 	return path, err
 }
 
-// during runs work while the containers are paused. When limit is reached, it calls expired and resumes them, even if
-// work hangs.
+// during runs work while the containers are paused. When limit is reached, it calls expired, which must resume them,
+// even if work hangs.
 func (p *pauser) during(
-	containers []noted, limit time.Duration, work func() error, expired func(),
+	containers []noted, limit time.Duration, work func() error, expired func(resume func()),
 ) (time.Duration, error) {
 	note, err := p.newNote(containers)
 	if err != nil {
@@ -169,7 +172,7 @@ func (p *pauser) during(
 		return time.Since(began), err
 	})
 	if err = p.pause(note, containers); err == nil {
-		timer := time.AfterFunc(limit-time.Since(began), func() { expired(); _, _ = resume() })
+		timer := time.AfterFunc(limit-time.Since(began), func() { expired(func() { _, _ = resume() }) })
 		err = work()
 		timer.Stop()
 	}

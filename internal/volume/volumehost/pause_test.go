@@ -86,6 +86,7 @@ func TestAPauseEndsWhileTheDiskHangs(t *testing.T) {
 	_, err := h.whilePaused(t.Context(), []volume{{name: "db"}}, 50*time.Millisecond,
 		func(watch *writeWatch) error {
 			wait.For(t, "the container is resumed", func() bool { return !w.a.paused("db.1") })
+			wait.For(t, "other volumes may pause", func() bool { return len(h.pauser.turn) == 0 })
 			return watch.confirm(treecopy.Stats{})
 		})
 	w.refused(err, volumecopy.TooBusy)

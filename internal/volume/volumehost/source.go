@@ -19,7 +19,7 @@ func (c *conversation) serveSource() error {
 	if err != nil {
 		return err
 	}
-	scratch, err := c.disk.scratch()
+	scratch, limit, err := c.disk.scratch()
 	if err != nil {
 		return err
 	}
@@ -46,6 +46,7 @@ func (c *conversation) serveSource() error {
 	e, done := c.ends.use(v.name, c.req.ID, func(e *end) {
 		if e.source == nil {
 			e.source = treecopy.NewSource(dir, scratch)
+			e.source.MaxCapture = limit
 		}
 	})
 	defer wakeup.Send(c.untidy)
