@@ -29,7 +29,7 @@ const (
 	// leftoversTimeout is how long the engine has to list them.
 	leftoversTimeout = 5 * time.Second
 
-	cureByLeaving = "Run 'miniswarm leave --force' on that machine. It removes these leftovers, and keeps volumes."
+	cureByLeaving = "Run 'miniswarm leave --force' on that machine. It removes these leftovers, and keeps named volumes."
 	// A daemon that does not run may have another state directory, and leaving would then erase a real membership.
 	cureWithoutDaemon = "Run 'miniswarm start', then 'miniswarm doctor' again: " +
 		"the daemon knows whether these are its own, and how to remove them."
@@ -109,7 +109,7 @@ var nodeIDForm = regexp.MustCompile(`^[0-9a-z]{25}$`)
 // does on a machine that is in no swarm.
 func (n *Node) removeLeftovers() error {
 	notInSwarm := apierror.Unavailable(apierror.NotInSwarm)
-	if !n.cfg.DataPlane || ingress.Taken() {
+	if !n.cfg.DataPlane || ingress.Taken() || hasLog(n.cfg.StateDir) { // a recovery from the log adopts the containers
 		return notInSwarm
 	}
 	ctx, cancel := context.WithTimeout(n.runContext(), leaveTimeout)

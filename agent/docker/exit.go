@@ -113,7 +113,10 @@ func (c *Controller) ending(ctx context.Context, state *container.State) (end en
 	if !end.watched && c.rt.EngineStarted != nil {
 		end.engineStarted, err = c.rt.EngineStarted(ctx)
 	}
-	return end, err
+	if errors.Is(err, ErrUnavailable) || ctx.Err() != nil {
+		return end, err
+	}
+	return end, nil // a refusal leaves the time unknown
 }
 
 // Started returns when the engine started, zero if it has no default bridge network. The API has no such time, but an

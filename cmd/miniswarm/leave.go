@@ -40,7 +40,7 @@ an earlier membership has left, as after a reinstallation.`,
 			}
 			if info.LocalNodeState == swarm.LocalNodeStateInactive {
 				fmt.Fprintln(e.stdout, "This machine was in no cluster. The running containers, networks and firewall\n"+
-					"rules that an earlier membership had left were removed. Volumes stay.")
+					"rules that an earlier membership had left were removed. Named volumes stay.")
 				return nil
 			}
 			fmt.Fprintln(e.stdout, "Node left the cluster.")

@@ -44,6 +44,9 @@ func TestRecoverWithDamagedFiles(t *testing.T) {
 	expectSameContainers(t, old, c.waitRunning(t, "w", 2))
 
 	damage(os.Remove, "state.json")
+	if _, err := c.tryMiniswarm(t, "vm1", "leave", "--force"); err == nil {
+		t.Error("leave takes the containers of a manager that can be recovered for leftovers")
+	}
 	if out := c.miniswarm(t, "vm1", "init", "--force-new-cluster", "--autolock"); !strings.Contains(out, "SWMKEY-1-") {
 		t.Errorf("init prints no unlock key:\n%s", out)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
@@ -83,7 +84,8 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 
 // engineRules finds out whether a firewall's reload has deleted the engine's rules.
 func engineRules(ctx context.Context, mesh *ingress.Mesh) []doctor.Finding {
-	if !mesh.EngineLostRules(ctx) {
+	// After a reload of firewalld, the engine makes its rules again by itself.
+	if !mesh.EngineLostRules(ctx) || !retry.Sleep(ctx, time.Second) || !mesh.EngineLostRules(ctx) {
 		return nil
 	}
 	host, _ := os.Hostname()
