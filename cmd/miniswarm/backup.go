@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/docker/docker/client"
 	"github.com/docker/go-units"
@@ -88,6 +89,19 @@ func readKeyFile(path string) (backup.Secret, error) {
 	return secret, nil
 }
 
+// checkKeyEncoding is for a new backup, which must open with the key as its user would type it. A byte order mark
+// cannot be dropped: it is part of the key of earlier backups.
+func checkKeyEncoding(path, key string, warnings io.Writer) error {
+	if !utf8.ValidString(key) {
+		return fmt.Errorf("the key file %s is not in UTF-8, as after > in PowerShell 5; save it as UTF-8 without BOM", path)
+	}
+	if strings.HasPrefix(key, "\ufeff") {
+		fmt.Fprintf(warnings, "Warning: %s begins with a byte order mark, which counts as part of the key. Only this very "+
+			"file opens the backup.\nFor a key that can be typed, save it as UTF-8 without BOM, and back up again.\n", path)
+	}
+	return nil
+}
+
 func runBackup(ctx context.Context, e *env, c *cli.Context) (err error) {
 	name := c.Args().First()
 	secret, isNew := backup.NewRecoveryKey(), true
@@ -98,6 +112,9 @@ func runBackup(ctx context.Context, e *env, c *cli.Context) (err error) {
 				"or leave out --key-file to have a recovery key generated.")
 		}
 		if err != nil {
+			return err
+		}
+		if err := checkKeyEncoding(path, secret.Text(), e.stderr); err != nil {
 			return err
 		}
 		isNew = false

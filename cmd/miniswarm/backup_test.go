@@ -35,6 +35,23 @@ func TestFailedBackupLeavesTheDirectoryAsItWas(t *testing.T) {
 	}
 }
 
+func TestAKeyFileFromWindowsIsNamed(t *testing.T) {
+	for content, want := range map[string]string{
+		"long enough\r\n":       "",
+		"\ufefflong enough\r\n": "byte order mark",
+		"\xff\xfel\x00o\x00n\x00g\x00e\x00r\x00\r\x00\n\x00": "not in UTF-8",
+	} {
+		key := filepath.Join(t.TempDir(), "key")
+		if err := os.WriteFile(key, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, _, said := callAt(t, "unix://"+key+".sock", "backup", "--key-file", key, key+".backup")
+		if !strings.Contains(said, want) || strings.Contains(said, "BOM") != (want != "") {
+			t.Errorf("%q: want %q in:\n%s", content, want, said)
+		}
+	}
+}
+
 func TestCountObjectsShowsEveryKind(t *testing.T) {
 	counts := map[string]int{"config": 6, "secret": 0, "network": 4, "task": 3, "service": 2, "node": 1}
 	if got, want := countObjects(counts), "1 node, 2 services, 3 tasks, 4 networks, 6 configs"; got != want {

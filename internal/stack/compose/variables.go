@@ -33,7 +33,7 @@ func (s *Stack) readVariables() (err error) {
 		return err
 	}
 	if s.dotEnvErr != nil { // the option does not skip the .env of an included project
-		s.dotEnvErr = fmt.Errorf("%w\nFix that file, or skip it with --env-file /dev/null", s.dotEnvErr)
+		s.dotEnvErr = fmt.Errorf("%w\nFix that file, or skip it with --env-file %s", s.dotEnvErr, os.DevNull)
 	}
 	for name := range s.env {
 		_, isSet := s.opts.Environment[name]

@@ -102,7 +102,7 @@ func checkLinks(to string) error {
 		if err != nil || info.Mode()&fs.ModeSymlink == 0 {
 			continue
 		}
-		if path == filepath.Clean(to) && !namesDirectory(to) || mayBeCopied(info) {
+		if mayBeCopied(info, path == filepath.Clean(to) && !namesDirectory(to)) {
 			target, _ := os.Readlink(path)
 			return fmt.Errorf("cannot copy to %s: %s is a link to %q, which an earlier copy may have left; "+
 				"remove the link, or name its target if you mean that", to, path, target)

@@ -11,4 +11,4 @@ import (
 var merge = plaincopy.Merge
 
 // mayBeCopied is false, because a client makes no links. So /tmp and /var, which are links on macOS, can take a copy.
-func mayBeCopied(fs.FileInfo) bool { return false }
+func mayBeCopied(fs.FileInfo, bool) bool { return false }

@@ -24,5 +24,7 @@ func merge(ctx context.Context, dir string, archive io.Reader, from, to string, 
 	return stats.Bytes, err
 }
 
-// mayBeCopied reports whether an earlier copy may have made a link.
-func mayBeCopied(link fs.FileInfo) bool { return treecopy.IsUnpacked(link.ModTime()) }
+// mayBeCopied reports whether an earlier copy may have made a link. Of the destination itself that is assumed.
+func mayBeCopied(link fs.FileInfo, isDestination bool) bool {
+	return isDestination || treecopy.IsUnpacked(link.ModTime())
+}
