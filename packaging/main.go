@@ -67,6 +67,7 @@ func (r release) build(out string, formats, binaries []string) error {
 			if err != nil {
 				return fmt.Errorf("cannot make the %s package for %s: %w", format, platform, err)
 			}
+			name = strings.ReplaceAll(name, "~", ".") // GitHub would rename the file of a prerelease so
 			if err := os.WriteFile(filepath.Join(out, name), b.Bytes(), 0o644); err != nil {
 				return err
 			}
