@@ -144,6 +144,7 @@ func TestOnlyABalancerKeepsAnIdleConnectionForTenMinutes(t *testing.T) {
 		table := r.table(r.saying("a"))
 		r.apply(trusting(table, "10.0.0.0/8"))
 		expect(t, keptFor(r.connect()), "0s")
+		expect(t, fmt.Sprint(must(ask(r.connect(), head("OPTIONS *"))).Close), "true")
 		expect(t, keptFor(r.connectTLS(clientTLS(shop))), "1m15s")
 		r.apply(trusting(table, "127.0.0.0/8"))
 		expect(t, keptFor(r.connect()), "10m20s")

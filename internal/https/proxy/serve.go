@@ -28,6 +28,7 @@ func (p *Proxy) Serve(ctx context.Context, plain, secure []net.Listener) error {
 	var stopping atomic.Bool
 	// A balancer that ends TLS comes without it. Other clients of the plain port keep no connection: see handle.
 	plainServer, secureServer := p.newServer(&stopping, p.limits.balancerIdle), p.newServer(&stopping, p.limits.idle)
+	plainServer.DisableGeneralOptionsHandler = true // net/http would answer OPTIONS *, and keep the connection
 	serving, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var accepting, open sync.WaitGroup
