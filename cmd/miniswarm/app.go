@@ -49,7 +49,7 @@ miniswarm service scale shop_web=12`
 		},
 	}
 	app.Before = func(c *cli.Context) error {
-		if !c.IsSet(flagHost) && !clientOnly {
+		if (!c.IsSet(flagHost) || c.String(flagHost) == "") && !clientOnly {
 			return c.Set(flagHost, localHost())
 		}
 		if host := c.String(flagHost); host != daemonclient.URL(host) {

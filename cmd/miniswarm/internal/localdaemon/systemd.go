@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/base/safefile"
 	"github.com/miniswarm/miniswarm/internal/base/systemd"
 )
 
@@ -67,11 +68,11 @@ func systemctl(ctx context.Context, args ...string) error {
 func StartWithSystemd(ctx context.Context, executable string, stderr io.Writer) error {
 	old, err := os.ReadFile(unitPath)
 	if isGeneratedUnit(old) || err != nil && systemctl(ctx, "cat", unitName) != nil {
-		if err := os.WriteFile(unitPath, unitText(executable), 0o644); err != nil {
+		if err := safefile.Write(unitPath, unitText(executable), 0o644); err != nil {
 			return fmt.Errorf("write the systemd unit: %w", err)
 		}
 		if _, err := os.Lstat(socketUnitPath); err != nil && systemctl(ctx, "cat", socketUnitName) != nil {
-			if err := os.WriteFile(socketUnitPath, socketUnit, 0o644); err != nil {
+			if err := safefile.Write(socketUnitPath, socketUnit, 0o644); err != nil {
 				return fmt.Errorf("write the systemd unit of the socket: %w", err)
 			}
 		}
