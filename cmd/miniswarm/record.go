@@ -148,6 +148,7 @@ func (r *recordingFile) close() (err error) {
 		err = r.zip.Close()
 	}
 	if r.file != nil {
+		_ = r.file.Sync() // a pipe or a terminal cannot
 		err = errors.Join(err, r.file.Close())
 	}
 	return err
