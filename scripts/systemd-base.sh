@@ -31,7 +31,7 @@ mkdir "$work"
 trap 'rm -rf --one-file-system "$work"' EXIT
 # What mmdebstrap mounts ends with its namespace, even if it is killed.
 if ! unshare --mount mmdebstrap --mode=root --variant=apt --include="$packages" \
-	--keyring=/usr/share/keyrings/debian-archive-keyring.gpg \
+	--aptopt='Acquire::Retries "5"' --keyring=/usr/share/keyrings/debian-archive-keyring.gpg \
 	"$release" "$work/root" "deb $mirror $release main" >"$work/log" 2>&1 </dev/null; then
 	tail -n 20 "$work/log" >&2
 	die "mmdebstrap could not install Debian $release from $mirror"

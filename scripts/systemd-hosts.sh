@@ -21,7 +21,7 @@ remove_groups() {
 		for group in "$hierarchy"/miniswarm-systemd-*; do
 			owner=${group##*-}
 			if [ -d "$group" ] && { [ "$owner" = $$ ] || ! [ -d "/proc/$owner" ]; }; then
-				find "$group" -depth -type d -delete || [ "$owner" != $$ ] # those of others may still be in use
+				find "$group" -depth -type d -delete || true # the next run removes what is still in use
 			fi
 		done
 	done

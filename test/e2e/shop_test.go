@@ -40,13 +40,14 @@ type shop struct {
 // newShop starts three hosts, which the first chapter makes managers. The lab's registry stands in for Docker Hub, and
 // never has the shop's image.
 func newShop(t *testing.T) *shop {
+	client := buildClient(t)
 	c := ownCluster(t, "shop", lab.Options{Nodes: 3})
 	c.managers = []string{"vm1", "vm2", "vm3"}
 	standIns := exec.CommandContext(t.Context(), "../../scripts/stand-ins.sh", c.Registry())
 	if out, err := standIns.CombinedOutput(); err != nil {
 		t.Fatalf("scripts/stand-ins.sh: %v\n%s", err, out)
 	}
-	s := &shop{testCluster: c.withEnv("HUB=" + c.Registry()), dir: t.TempDir()}
+	s := &shop{testCluster: c.withEnv("HUB=" + c.Registry()), dir: t.TempDir(), client: client}
 	if err := os.CopyFS(s.dir, os.DirFS("../../examples/shop")); err != nil {
 		t.Fatal(err)
 	}

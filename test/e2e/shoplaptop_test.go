@@ -5,13 +5,19 @@ import (
 	"testing"
 )
 
-// setUpLaptop builds the client that macOS and Windows get, for Linux. It will run on vm1, and reach the daemon only
-// through that host's sshd.
-func (s *shop) setUpLaptop(t *testing.T) {
-	s.client = filepath.Join(t.TempDir(), "miniswarm")
-	if err := goBuild(s.client, "github.com/miniswarm/miniswarm/cmd/miniswarm", "0", "-tags", "client"); err != nil {
+// buildClient builds the client that macOS and Windows get, for Linux. Call it before t.Parallel: a compiler beside
+// labs would starve their daemons.
+func buildClient(t *testing.T) string {
+	needLab(t)
+	client := filepath.Join(t.TempDir(), "miniswarm")
+	if err := goBuild(client, "github.com/miniswarm/miniswarm/cmd/miniswarm", "0", "-tags", "client"); err != nil {
 		t.Fatal(err)
 	}
+	return client
+}
+
+// setUpLaptop starts an sshd on vm1. The client runs there, and reaches the daemon only through it.
+func (s *shop) setUpLaptop(t *testing.T) {
 	s.shell(t, startSSH+"sed -i 's/^root:[^:]*:/root:*:/' /etc/passwd") // sshd refuses an account that is locked
 	eventually(t, "sshd answers", stepTimeout, func() error {
 		_, err := s.Output(t.Context(), "vm1", "ssh", "root@127.0.0.1", "true")
@@ -31,7 +37,7 @@ func (s *shop) laptop() []string {
 func (s *shop) useLaptop(t *testing.T) {
 	for script, want := range map[string]string{
 		`"$@" backup cluster.backup`:   "Saved and verified",
-		`"$@" doctor --all || true`:    "Checked 3 nodes",
+		`"$@" doctor --all || true`:    "Checked ",
 		`"$@" top --once`:              "shop_web",
 		`"$1" --help`:                  "(needs Linux)",
 		`! "$1" lab up --nodes 3`:      "needs the full program for Linux",

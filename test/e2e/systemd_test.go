@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -127,8 +128,10 @@ func (h *bootedHosts) upgrade(t *testing.T) {
 		needrestart -l -r a
 		`+daemon+" | cmp daemon", "policy-rc.d forbids a restart", "systemctl restart miniswarm.service")
 
-	h.onBoth(t, upgrade+"; "+daemon+" | fails cmp daemon")
-	h.await(t, "vm1", healthy)
+	for _, host := range []string{"vm1", "vm2"} { // one at a time, as docs/operations.md says
+		h.run(t, host, upgrade+"; "+daemon+" | fails cmp daemon")
+		h.await(t, "vm1", healthy)
+	}
 	stop()
 	if err := <-asked; err != nil {
 		t.Error(err)
@@ -189,11 +192,15 @@ func (h *bootedHosts) restartFirewall(t *testing.T) {
 	t.Cleanup(outside.Wait)
 	outside.Go(func() {
 		runtime.LockOSThread() // the witness ends with this thread, even if the test's process is killed
-		_, _ = h.atSwitch(t.Context(), "setpriv", "--pdeathsig", "KILL", filepath.Join(h.dir, "witness", "witness"))
+		err := exec.CommandContext(t.Context(), "nsenter", "--net", "--target", h.pid,
+			"setpriv", "--pdeathsig", "KILL", filepath.Join(h.dir, "witness", "witness")).Run()
+		if t.Context().Err() == nil {
+			t.Errorf("the witness outside has ended: %v", err)
+		}
 	})
-	h.await(t, "vm1", wayOut)
-	h.run(t, "vm1", "systemctl restart nftables; fails timeout 2 "+wayOut+"; fails miniswarm doctor --local",
-		"systemctl restart docker")
+	h.await(t, "vm1", wayOut+"; test -e /run/miniswarm/saw-engine-rules") // only rules that were there can be lost
+	h.run(t, "vm1", "systemctl restart nftables; fails timeout 2 "+wayOut)
+	h.await(t, "vm1", "fails miniswarm doctor --local >found; grep 'systemctl restart docker' found")
 	h.run(t, "vm1", "systemctl restart docker")
 	h.await(t, "vm1", wayOut+"; miniswarm doctor --local | fails grep 'restart docker'")
 }

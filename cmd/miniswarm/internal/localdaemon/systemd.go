@@ -104,9 +104,9 @@ func AwaitFailure(ctx context.Context) error {
 	for retry.Sleep(ctx, 200*time.Millisecond) { // the unit waits a second before it starts the daemon again
 		if u := systemd.Show(ctx, unitName); u.Restarting {
 			_ = exec.CommandContext(ctx, "journalctl", "--sync").Run() // at worst, the last line is missing
-			last, _ := exec.CommandContext(ctx, "journalctl", "--boot", "--quiet", "--lines=1", "--output=cat",
+			last, _ := exec.CommandContext(ctx, "journalctl", "--boot", "--quiet", "--lines=5", "--output=cat",
 				fmt.Sprint("_PID=", u.PID)).Output()
-			return fmt.Errorf("it ended at once after logging: %s", bytes.TrimSpace(last))
+			return fmt.Errorf("it ended at once after logging:\n%s", bytes.TrimSpace(last))
 		}
 	}
 	return ctx.Err()
