@@ -176,6 +176,10 @@ func (p *preflight) beginMove(c volumeSet, kind cluster.TransferKind, to string,
 			p.notef("The spare copy of %s on %s ends with the move%s. To keep one, run 'miniswarm volume copy %[1]s NODE'.",
 				name, p.name(to), schedule)
 		}
+		if kind == cluster.TransferMove && p.snap.Volume(name).OutdatedOn(to) {
+			p.notef("The move replaces the outdated data of %s on %s. To keep that, first run "+
+				"'miniswarm volume export %[1]s --node %[2]s -o FILE'.", name, p.name(to))
+		}
 	}
 	for _, u := range c.users {
 		if note := slowCheckNote(u, p.snap.Node(to)); note != "" && !slices.Contains(p.answer.Notes, note) {
