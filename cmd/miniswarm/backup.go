@@ -117,6 +117,10 @@ func runBackup(ctx context.Context, e *env, c *cli.Context) (err error) {
 		if err := checkKeyEncoding(path, secret.Text(), e.stderr); err != nil {
 			return err
 		}
+		key, _ := os.Stat(path) // SameFile takes nil
+		if old, _ := os.Stat(name); name != "-" && os.SameFile(key, old) {
+			return usageError("miniswarm backup: %s is the key file; name another FILE for the backup", name)
+		}
 		isNew = false
 	}
 	if err := checkBackupPath(name, c.Bool("force")); err != nil {

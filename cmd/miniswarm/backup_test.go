@@ -52,6 +52,17 @@ func TestAKeyFileFromWindowsIsNamed(t *testing.T) {
 	}
 }
 
+func TestABackupDoesNotReplaceItsKey(t *testing.T) {
+	key := filepath.Join(t.TempDir(), "key")
+	if err := os.WriteFile(key, []byte("long enough"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	_, _, said := callAt(t, "unix://"+key+".sock", "backup", "--key-file", key, "--force", key)
+	if !strings.Contains(said, "is the key file") {
+		t.Errorf("got %s", said)
+	}
+}
+
 func TestCountObjectsShowsEveryKind(t *testing.T) {
 	counts := map[string]int{"config": 6, "secret": 0, "network": 4, "task": 3, "service": 2, "node": 1}
 	if got, want := countObjects(counts), "1 node, 2 services, 3 tasks, 4 networks, 6 configs"; got != want {
