@@ -64,7 +64,8 @@ func TestATaskWaitsWhileAContainerOfAnEarlierMembershipHasItsVolume(t *testing.T
 		m := w.manager("a")
 		m.complete(task)
 		time.Sleep(time.Minute)
-		m.wantTasks("t1 preparing preparing (old container has its volume db: db.1.old is left from this machine's " +
+		m.wantTasks("t1 preparing preparing (old container has its volume db (see 'miniswarm doctor'): " +
+			"db.1.old is left from this machine's " +
 			"earlier membership in a cluster, and still runs; " +
 			"the task starts after 'docker stop " + id[:12] + " && docker rm " + id[:12] + "' on vm1)")
 		w.engine.Kill(id)

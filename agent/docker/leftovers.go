@@ -62,8 +62,9 @@ func (c *Controller) checkVolumesAreFree(ctx context.Context, node Node) error {
 	for _, old := range left {
 		for _, has := range old.Mounts {
 			if slices.ContainsFunc(volumes, func(m mount.Mount) bool { return m.Source == has.Name }) {
-				return fmt.Errorf("%w %s: %s is left from this machine's earlier membership in a cluster, and still runs; "+
-					"the task starts after 'docker stop %.12[4]s && docker rm %.12[4]s' on %[5]s",
+				return fmt.Errorf("%w %s (see 'miniswarm doctor'): %s is left from this machine's earlier membership "+
+					"in a cluster, and still runs; the task starts after "+
+					"'docker stop %.12[4]s && docker rm %.12[4]s' on %[5]s",
 					ErrVolumeInUse, has.Name, old.Labels[LabelTaskName], old.ID, node.Description.Hostname)
 			}
 		}

@@ -331,14 +331,19 @@ func (d *decision) reports(p Place) bool {
 
 // empty reports whether a node is known to have no data in the task's volumes. Earlier releases report a size of 0 for
 // minutes after the first write.
-func (d *decision) empty(id string) bool {
+func (d *decision) empty(id string) bool { return d.unusedWithSize(id, 0) }
+
+// mayTurnOutEmpty reports whether a node has yet to measure the task's volumes, which no task uses.
+func (d *decision) mayTurnOutEmpty(id string) bool { return d.unusedWithSize(id, cluster.UnknownSize) }
+
+func (d *decision) unusedWithSize(id string, size int64) bool {
 	n := d.snap.Node(id)
 	if n == nil || n.FeatureLevel() < 3 || n.Status.State != swarm.NodeStateReady || n.EngineGone() {
 		return false
 	}
 	return !slices.ContainsFunc(d.volumes, func(vol volume) bool {
 		v, has := n.Volume(vol.name)
-		return !has || v.Size != 0 || d.uses[vol.name][id].live > 0
+		return !has || v.Size != size || d.uses[vol.name][id].live > 0
 	})
 }
 

@@ -69,6 +69,10 @@ func (d *decision) ambiguous(name string, nodes []string) string {
 			advice = choose + "; remove none while " + nodeName(d.snap, id) + " is out of reach"
 		}
 	}
+	if i := slices.IndexFunc(nodes, d.mayTurnOutEmpty); i >= 0 {
+		advice = "if " + nodeName(d.snap, nodes[i]) + " finds its own empty in the next seconds, that is passed over; " +
+			"otherwise " + advice
+	}
 	return statuscode.VolumeUndecided.Text(fmt.Sprintf("there is a volume %s on each of %s; %s",
 		name, nodesWith(d.snap, name, nodes), advice) + RejoinHint(d.snap, name))
 }
