@@ -58,7 +58,9 @@ func (d *diagnosis) worst() problems.Level {
 }
 
 // colors of the levels on a terminal. All have the same length, so that the columns stay aligned.
-var colors = map[problems.Level]string{problems.Ok: "\x1b[32m", problems.Warning: "\x1b[33m", problems.Failure: "\x1b[31m"}
+var colors = map[problems.Level]string{
+	problems.Ok: "\x1b[32m", problems.Warning: "\x1b[33m", problems.Failure: "\x1b[31m",
+}
 
 const colorReset = "\x1b[0m"
 

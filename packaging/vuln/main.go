@@ -1,5 +1,5 @@
-// Vuln compares what govulncheck reports with the project's OpenVEX file, and fails on an advisory of which that file
-// does not say whether it reaches miniswarm. Like the scanners of users, it goes by the versions of modules alone.
+// Command vuln compares what govulncheck reports with the project's OpenVEX file, and fails on an advisory that this
+// file does not judge. Like the scanners of users, it goes by the versions of modules alone.
 package main
 
 import (

@@ -136,7 +136,8 @@ type clientCounts struct{ Asked, Failed int }
 func (c updateTable) counts(t *testing.T, i int) (n clientCounts) {
 	t.Helper()
 	eventually(t, "the client gets answers", stepTimeout, func() error {
-		resp, err := (&http.Client{Timeout: askLimit, Transport: newConnections.Transport}).Get("http://" + c.addr("vm1", 8090+i))
+		client := http.Client{Timeout: askLimit, Transport: newConnections.Transport}
+		resp, err := client.Get("http://" + c.addr("vm1", 8090+i))
 		if err != nil {
 			return err
 		}
