@@ -7,6 +7,7 @@
 //   - tasktime says when a task got its state, and how long a new task is watched by default.
 //   - stacklabel has the label that names an object's stack.
 //   - bytesize and plural format sizes and counts.
+//   - timetext reads times and durations as people write them.
 //
 // These touch the machine, the clock or goroutines:
 //
