@@ -1,0 +1,16 @@
+// Package archive writes and reads a whole backup as a stream, in bounded memory.
+//
+// The backup is one tar archive in the pax format. Unless it is plain, it is encrypted by age with the key as
+// passphrase. Its parts are, in this order:
+//
+//	index.json            the [Index]
+//	cluster.backup        the cluster's state, sealed as package manager/backup describes
+//	blobs/sha256/HEX      each file of the images that the cluster keeps
+//	volumes/NAME/...      each volume; NAME@NODE if several nodes have data under the name
+//	end.json              the [End]
+//
+// A seal follows each part: a global pax header, which tar ignores. Its comment has the SHA-256 of the part's bytes,
+// headers included, and an HMAC-SHA256 of that sum. The HMAC's key comes from the backup's key by scrypt, with the
+// cluster's id as salt. So a part can be trusted as soon as it is read, and equal data gives equal bytes. The end
+// repeats all sums, so that no part can be left out or taken from another backup.
+package archive

@@ -1,0 +1,89 @@
+package archive
+
+import (
+	"strings"
+	"time"
+)
+
+// format is the version that is written, and the highest that is read.
+const format = 1
+
+const (
+	indexName = "index.json"
+	stateName = "cluster.backup"
+	endName   = "end.json"
+)
+
+// Index says what a backup is going to have. What could not be read after all is in [End.Missing].
+type Index struct {
+	// Format is set by [NewWriter].
+	Format    int
+	ClusterID string
+	Taken     time.Time
+	Blobs     []Blob
+	Volumes   []Volume
+	// LeftOut is data that no backup has, or that a setting leaves out. It does not make the backup incomplete.
+	LeftOut []Omission
+}
+
+// Blob is a file of an image that the cluster keeps.
+type Blob struct {
+	// Digest is "sha256:...".
+	Digest string
+	Size   int64
+}
+
+func (b Blob) path() string { return "blobs/" + strings.Replace(b.Digest, ":", "/", 1) }
+
+// Volume is the data that one node has under a name.
+type Volume struct {
+	Name string
+	// Node is the host name of the node NodeID.
+	Node, NodeID string
+	// Labels are those of the engine's volume.
+	Labels map[string]string `json:",omitempty"`
+	// Size is the space on the node's disk, as measured shortly before the backup.
+	Size int64
+	// Dir is the volume's directory in the archive. It is set by [NewWriter].
+	Dir string
+}
+
+// Omission is something that a backup does not have.
+type Omission struct {
+	// What is a text such as "volume db on node a".
+	What, Why string
+	// Volume and NodeID are set if it is a volume.
+	Volume, NodeID string `json:",omitempty"`
+}
+
+func (o Omission) String() string { return o.What + ": " + o.Why }
+
+// End is the last part of a backup.
+type End struct {
+	// Complete is false if something is Missing.
+	Complete bool
+	Missing  []Omission `json:",omitempty"`
+	// Checksums has the SHA-256 of each part, as in its seal.
+	Checksums map[string]string
+}
+
+// withDirs returns the volumes, each with a directory of its own. The name of a volume cannot contain "@".
+func withDirs(volumes []Volume) []Volume {
+	count := map[string]int{}
+	for _, v := range volumes {
+		count[v.Name]++
+		count[v.Name+"@"+v.Node]++
+	}
+	var all []Volume
+	for _, v := range volumes {
+		name := v.Name + "@" + v.Node
+		if count[v.Name] == 1 {
+			name = v.Name
+		} else if count[name] > 1 || strings.Contains(v.Node, "/") {
+			name = v.Name + "@" + v.NodeID
+		}
+		v.Dir = "volumes/" + name + "/"
+		all = append(all, v)
+	}
+	return all
+}

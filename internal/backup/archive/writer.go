@@ -1,0 +1,152 @@
+package archive
+
+import (
+	"bufio"
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"hash"
+	"io"
+
+	"filippo.io/age"
+)
+
+const bufferSize = 256 << 10
+
+// Writer writes a backup: the state, the blobs, the volumes, and the end. It must not be used concurrently.
+type Writer struct {
+	index     Index
+	key       sealKey
+	encrypted io.WriteCloser // nil in a plain backup
+	out       *bufio.Writer
+	buffer    []byte
+
+	sum  hash.Hash // of the part that is being written
+	open bool      // some of that part is written
+	sums map[string]string
+	err  error // of the destination
+}
+
+// NewWriter writes the index. key is the text of the recovery key or passphrase. plain leaves out the encryption.
+func NewWriter(dest io.Writer, key string, index Index, plain bool) (_ *Writer, err error) {
+	index.Format, index.Volumes = format, withDirs(index.Volumes)
+	w := &Writer{index: index, buffer: make([]byte, bufferSize), sum: sha256.New(), sums: map[string]string{}}
+	if !plain {
+		recipient, err := age.NewScryptRecipient(key)
+		if err != nil {
+			return nil, fmt.Errorf("cannot encrypt the backup: %w", err)
+		}
+		recipient.SetWorkFactor(workFactor)
+		if w.encrypted, err = age.Encrypt(dest, recipient); err != nil {
+			return nil, fmt.Errorf("cannot write the backup: %w", err)
+		}
+		dest = w.encrypted
+	}
+	w.out = bufio.NewWriterSize(dest, bufferSize/4)
+	if w.key, err = newSealKey(key, index.ClusterID); err != nil {
+		return nil, fmt.Errorf("cannot seal the backup: %w", err)
+	}
+	return w, w.json(indexName, index)
+}
+
+// Index returns the index as it was written.
+func (w *Writer) Index() Index { return w.index }
+
+// State writes the sealed file with the cluster's state.
+func (w *Writer) State(sealed []byte) error {
+	return w.file(stateName, int64(len(sealed)), bytes.NewReader(sealed))
+}
+
+// Blob writes a blob of the index.
+func (w *Writer) Blob(b Blob, content io.Reader) error { return w.file(b.path(), b.Size, content) }
+
+// Volume writes one of the volumes of [Writer.Index]. It reads export, the archive of 'volume export', to its end.
+func (w *Writer) Volume(v Volume, export io.Reader) error {
+	in := bufio.NewReader(export)
+	for {
+		e, err := readEntry(in)
+		if err != nil {
+			return err
+		}
+		if e == nil {
+			break
+		}
+		if err := e.move("./", v.Dir); err != nil {
+			return err
+		}
+		w.write(e.encode())
+		if err := w.copy(in, e.size+padding(e.size)); err != nil {
+			return err
+		}
+	}
+	if _, err := io.Copy(io.Discard, in); err != nil {
+		return err
+	}
+	return w.seal(v.Dir)
+}
+
+// Broken reports whether the backup cannot go on after an error. If a part fails before its first byte, it can.
+func (w *Writer) Broken() bool { return w.open || w.err != nil }
+
+// Close writes the end. The backup is complete if nothing is missing. It does not close the destination.
+func (w *Writer) Close(missing []Omission) error {
+	if err := w.json(endName, End{Complete: len(missing) == 0, Missing: missing, Checksums: w.sums}); err != nil {
+		return err
+	}
+	w.write(zeros[:])
+	if w.note(w.out.Flush()); w.encrypted != nil && w.err == nil {
+		w.note(w.encrypted.Close())
+	}
+	return w.err
+}
+
+func (w *Writer) json(name string, v any) error {
+	text, err := json.MarshalIndent(v, "", "  ")
+	if err != nil {
+		return fmt.Errorf("cannot write %s: %w", name, err)
+	}
+	return w.file(name, int64(len(text)), bytes.NewReader(text))
+}
+
+func (w *Writer) file(name string, size int64, content io.Reader) error {
+	w.write(newFile(name, size).encode())
+	if err := w.copy(content, size); err != nil {
+		return err
+	}
+	w.write(zeros[:padding(size)])
+	return w.seal(name)
+}
+
+func (w *Writer) copy(r io.Reader, size int64) error {
+	for size > 0 && w.err == nil {
+		n, err := r.Read(w.buffer[:min(size, bufferSize)])
+		w.write(w.buffer[:n])
+		if size -= int64(n); err != nil && (size > 0 || err != io.EOF) {
+			return unexpected(err)
+		}
+	}
+	return w.err
+}
+
+func (w *Writer) seal(name string) error {
+	w.sums[name] = hex.EncodeToString(w.sum.Sum(nil))
+	w.write(encodeSeal(w.key.comment(w.sums[name])))
+	w.sum.Reset()
+	w.open = false
+	return w.err
+}
+
+func (w *Writer) write(p []byte) {
+	w.open = true
+	w.sum.Write(p)
+	_, err := w.out.Write(p)
+	w.note(err)
+}
+
+func (w *Writer) note(err error) {
+	if err != nil && w.err == nil {
+		w.err = fmt.Errorf("cannot write the backup: %w", err)
+	}
+}
