@@ -168,6 +168,9 @@ func (s *Server) dryRunNodes(c Manager, w http.ResponseWriter, r *http.Request, 
 // applyToNode makes the change in a world, and refuses what the real request would refuse.
 func applyToNode(ctx context.Context, c Manager, w *simulate.World, p api.PlannedNode) error {
 	n, err := objects.Find[*cluster.Node](w.Snapshot(), cluster.KindNode, p.ID)
+	if p.Spec == nil {
+		n, err = objects.FindDeadNode(w.Snapshot(), p.ID)
+	}
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/network/hostrange"
@@ -164,13 +165,20 @@ func validateNode(spec swarm.NodeSpec) error {
 func removeNode(c Manager, w http.ResponseWriter, r *http.Request) error {
 	force := httpapi.Flag(r, "force")
 	now := time.Now()
-	txn := func(snap *cluster.Snapshot, n *cluster.Node) (*cluster.Txn, error) {
+	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+		n, err := objects.FindDeadNode(snap, r.PathValue("id"))
+		if err != nil {
+			return nil, err
+		}
 		if err := checkRemoval(c, n, force); err != nil {
 			return nil, err
 		}
 		return removeNodeTxn(snap, n, now), nil
+	})
+	if err == nil {
+		w.WriteHeader(http.StatusOK)
 	}
-	return changeObject(c, w, r, cluster.KindNode, http.StatusOK, txn)
+	return err
 }
 
 // checkRemoval refuses to remove a manager, and without force a node that is ready.

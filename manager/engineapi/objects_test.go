@@ -62,7 +62,7 @@ func TestNodes(t *testing.T) {
 		!strings.Contains(a.body, `"Labels":{"zone":"a"}`) {
 		t.Errorf("node2: %s", a.body)
 	}
-	w.refused("GET", "/nodes/vm2", nil, 400, "node vm2 is ambiguous (2 matches found)")
+	w.refused("GET", "/nodes/vm2", nil, 400, "node vm2 is ambiguous (2 matches found): node2 is ready, node3 is down")
 	w.refused("GET", "/nodes/vm9", nil, 404, "node vm9 not found")
 
 	version := func(id string) uint64 { return w.control.snapshot().Node(id).Version.Index }
@@ -98,7 +98,7 @@ func TestNodes(t *testing.T) {
 			"before removal",
 	)
 	w.refused("DELETE", "/nodes/node2", nil, 400, failed+"node node2 is not down and can't be removed")
-	if a := w.do("DELETE", "/nodes/node3", nil); a.status != 200 {
+	if a := w.do("DELETE", "/nodes/vm2", nil); a.status != 200 {
 		t.Errorf("remove: %d %s", a.status, a.body)
 	}
 	snap := w.control.snapshot()

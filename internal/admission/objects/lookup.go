@@ -3,8 +3,12 @@
 package objects
 
 import (
+	"fmt"
 	"net/http"
+	"slices"
 	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
@@ -21,8 +25,47 @@ func Find[T cluster.Object](snap *cluster.Snapshot, k cluster.Kind, ref string) 
 		return found[0].(T), nil
 	default:
 		return none, apierror.Ambiguous.Mark(
-			apierror.BadRequest("%s %s is ambiguous (%d matches found)", k, ref, len(found)))
+			apierror.BadRequest("%s %s is ambiguous (%d matches found)%s", k, ref, len(found), nodeCandidates(found)))
 	}
+}
+
+// maxCandidates is how many nodes the error about an ambiguous name lists.
+const maxCandidates = 5
+
+// nodeCandidates tells nodes apart whose names are the same. It returns "" for other objects.
+func nodeCandidates(found []cluster.Object) string {
+	var items []string
+	for _, o := range found[:min(len(found), maxCandidates)] {
+		n, ok := o.(*cluster.Node)
+		if !ok {
+			return ""
+		}
+		items = append(items, fmt.Sprintf("%s is %s", n.ID, n.Status.State))
+	}
+	return ": " + strings.Join(items, ", ")
+}
+
+// FindLiveNode is [Find] for what only a node that runs can do. A new machine often has the name of a lost one.
+func FindLiveNode(snap *cluster.Snapshot, ref string) (*cluster.Node, error) {
+	return findNodeIn(snap, ref, swarm.NodeStateReady)
+}
+
+// FindDeadNode is [Find] for the removal of a node. Among nodes of one name, it takes the one that does not run.
+func FindDeadNode(snap *cluster.Snapshot, ref string) (*cluster.Node, error) {
+	return findNodeIn(snap, ref, swarm.NodeStateDown, swarm.NodeStateUnknown, swarm.NodeStateDisconnected)
+}
+
+// findNodeIn returns the only node of that name in one of the states, and otherwise what [Find] returns. The beginning
+// of an id is no name: it may match by accident.
+func findNodeIn(snap *cluster.Snapshot, ref string, states ...swarm.NodeState) (*cluster.Node, error) {
+	found := slices.DeleteFunc(snap.Matches(cluster.KindNode, ref), func(o cluster.Object) bool {
+		n := o.(*cluster.Node)
+		return n.Description.Hostname != ref || !slices.Contains(states, n.Status.State)
+	})
+	if len(found) == 1 {
+		return found[0].(*cluster.Node), nil
+	}
+	return Find[*cluster.Node](snap, cluster.KindNode, ref)
 }
 
 // FindTask returns the task that ref names: its id, its full name (service.slot.id) or the unique beginning of its id.

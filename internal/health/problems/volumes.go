@@ -24,6 +24,8 @@ func MissingVolumes(snap *cluster.Snapshot, l *volumelist.List) (found []Finding
 		}
 		if back := volumeplace.WayBack(snap, volumeplace.Place{Volume: e.Name, Node: e.NodeID}); back != "" {
 			cure = strings.ToUpper(back[:1]) + back[1:] + ". " + cure
+		} else {
+			cure = "To go on from a backup, run " + volumeplace.FromBackup(e.Name) + ". " + cure
 		}
 		found = append(found, report("volumes", cure+".", "volume %s is missing: node %s no longer has it",
 			e.Name, e.Node).About("missing/"+e.Name+"/"+e.NodeID).At(e.NodeID))

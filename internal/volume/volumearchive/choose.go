@@ -35,7 +35,7 @@ func chooseOrigin(snap *cluster.Snapshot, name, ref string, spare bool) (origin,
 		}
 	}
 	if ref != "" {
-		n, err := objects.Find[*cluster.Node](snap, cluster.KindNode, ref)
+		n, err := objects.FindLiveNode(snap, ref)
 		if err != nil {
 			return origin{}, err
 		}

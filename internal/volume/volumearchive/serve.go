@@ -202,7 +202,7 @@ func Import(l Leader, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	n, err := objects.Find[*cluster.Node](snap, cluster.KindNode, query.Get("node"))
+	n, err := objects.FindLiveNode(snap, query.Get("node"))
 	if err != nil {
 		return err
 	}

@@ -104,7 +104,8 @@ func howToKeep(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
 	case restore != "":
 		return "if the machine is lost, go on from the spare copy with " + restore
 	}
-	return "there is no spare copy, so to keep the data, start that machine and run " + move
+	return "there is no spare copy, so to keep the data, start that machine and run " + move +
+		"; if the machine is lost, go on from a backup with " + FromBackup(p.Volume)
 }
 
 // NodeWarnings returns what a person must know about volumes before a node gets a new spec, or is removed if spec is
@@ -143,7 +144,8 @@ func removalWarnings(snap *cluster.Snapshot, n *cluster.Node) (warnings []string
 			continue
 		}
 		keep := "the data stays on that machine's disk, and 'miniswarm volume move " + d.Volume +
-			" NODE' can take it along only while the machine runs in the cluster"
+			" NODE' can take it along only while the machine runs in the cluster; to go on from a backup, first run " +
+			FromBackup(d.Volume)
 		if restore := fromCopy(snap, d.Place); restore != "" {
 			keep = "to go on from the spare copy, run " + restore
 		} else if folder := folderOf(d.service, d.Volume); folder != "" {

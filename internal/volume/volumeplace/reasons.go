@@ -120,15 +120,20 @@ func (d *decision) excluded(p Place) string {
 
 // afterForce says what a forced update is good for once the place's node is removed.
 func (ix *Index) afterForce(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
-	others := slices.DeleteFunc(ix.holders(snap, p.Volume), func(id string) bool {
-		n := snap.Node(id)
-		return n == nil || id == p.Node || severalReplicas(s) && // as in [decision.unclaimed]
-			(slices.Contains(ix.claimants(snap, p.Volume, id), s.ID) || !meets(n, parsed(&s.Spec.TaskTemplate)))
-	})
+	others := ix.alternatives(snap, s, p)
 	if len(others) == 0 {
 		return "to start without the data"
 	}
 	return "to go on with the volume of that name on " + nodesWith(snap, p.Volume, others)
+}
+
+// alternatives returns the other nodes with a volume of that name which the service could take.
+func (ix *Index) alternatives(snap *cluster.Snapshot, s *cluster.Service, p Place) []string {
+	return slices.DeleteFunc(ix.holders(snap, p.Volume), func(id string) bool {
+		n := snap.Node(id)
+		return n == nil || id == p.Node || severalReplicas(s) && // as in [decision.unclaimed]
+			(slices.Contains(ix.claimants(snap, p.Volume, id), s.ID) || !meets(n, parsed(&s.Spec.TaskTemplate)))
+	})
 }
 
 // lost says that the node with the data was removed.
@@ -137,8 +142,24 @@ func (d *decision) lost(p Place) string {
 		d.afterForce(d.snap, d.service, p), d.service.Spec.Name)
 	if restore := fromCopy(d.snap, p); restore != "" {
 		advice = "to go on from its spare copy, run " + restore + "; " + advice
+	} else {
+		advice = d.backupFirst(d.snap, d.service, p) + advice
 	}
 	return statuscode.VolumeLost.Text(p.Volume, nodeName(d.snap, p.Node), advice)
+}
+
+// FromBackup returns the command that takes a volume from a backup.
+func FromBackup(volume string) string {
+	return "'miniswarm volume import " + volume + " NODE --from-backup FILE'"
+}
+
+// backupFirst precedes the offer to start without the data. It returns "" if there is other data to go on with, or if
+// no backup can have the volume.
+func (ix *Index) backupFirst(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
+	if len(ix.alternatives(snap, s, p)) > 0 || folderOf(s, p.Volume) != "" {
+		return ""
+	}
+	return "to go on from a backup, first run " + FromBackup(p.Volume) + "; "
 }
 
 // fromCopy returns the command that goes on from the newest spare copy of a volume, "" if there is none.

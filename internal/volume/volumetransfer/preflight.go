@@ -18,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -144,7 +145,7 @@ func (p *preflight) names(nodes []string) string {
 }
 
 func (p *preflight) findNode(ref string) (string, error) {
-	n, err := objects.Find[*cluster.Node](p.snap, cluster.KindNode, strings.TrimSpace(ref))
+	n, err := objects.FindLiveNode(p.snap, strings.TrimSpace(ref))
 	if err != nil {
 		return "", err
 	}
@@ -154,12 +155,16 @@ func (p *preflight) findNode(ref string) (string, error) {
 // source returns the node with the current data. ref is the user's choice, which may be empty.
 func (p *preflight) source(volume, ref string) (string, error) {
 	if ref != "" {
-		from, err := p.findNode(ref)
-		if v := p.snap.Volume(volume); err == nil && v.OutdatedOn(from) {
-			err = apierror.Conflict("volume %s on %s is outdated: its data has moved to %s",
-				volume, p.name(from), p.name(v.Follow(from)))
+		// A dead node can be meant too: a move may go on from a copy of its data.
+		from, err := objects.Find[*cluster.Node](p.snap, cluster.KindNode, strings.TrimSpace(ref))
+		if err != nil {
+			return "", err
 		}
-		return from, err
+		if v := p.snap.Volume(volume); v.OutdatedOn(from.ID) {
+			err = apierror.Conflict("volume %s on %s is outdated: its data has moved to %s",
+				volume, p.name(from.ID), p.name(v.Follow(from.ID)))
+		}
+		return from.ID, err
 	}
 	switch nodes := p.snap.VolumeNodes(volume); len(nodes) {
 	case 0:
@@ -212,7 +217,7 @@ func (p *preflight) reachableSource(volume, node string) error {
 		return apierror.Conflict("cannot read volume %s: %s; wait for the node, or %s", volume, why, advice)
 	}
 	return apierror.Conflict("cannot read volume %s: %s, and there is no spare copy; bring the node back, "+
-		"or use 'miniswarm volume import' with an export", volume, why)
+		"or go on from a backup with %s", volume, why, volumeplace.FromBackup(volume))
 }
 
 // usable refuses a node that takes no tasks.
