@@ -29,6 +29,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
 	"github.com/miniswarm/miniswarm/internal/image/imageclean"
 	"github.com/miniswarm/miniswarm/internal/network/hostrange"
+	"github.com/miniswarm/miniswarm/internal/service/keptlogs"
 	"github.com/miniswarm/miniswarm/internal/stack/projectmounts"
 	"github.com/miniswarm/miniswarm/internal/stream/portforward"
 	"github.com/miniswarm/miniswarm/internal/volume/volumehost"
@@ -162,6 +163,7 @@ type Agent struct {
 	forwards  *portforward.Handler
 	dataPlane *dataplane.Syncer
 	cleaner   *cleaner
+	keeper    *logKeeper
 	noSession logthrottle.Failure
 	// descriptionChanges counts the calls of Redescribe.
 	descriptionChanges atomic.Uint64
@@ -211,9 +213,13 @@ func New(cfg Config) (*Agent, error) {
 	a.describer.hostRanges = cfg.HostRanges
 	a.describer.cpuLimit = cfg.CPULimit
 	a.inventory = volumereport.NewTracker(cfg.VolumeList, a.Redescribe)
+	a.keeper = &logKeeper{
+		Engine: cfg.Engine, store: keptlogs.New(filepath.Join(cfg.StateDir, keptLogsName)), log: a.log,
+		turns: make(chan struct{}, maxSaves),
+	}
 	if cfg.VolumeCopies != nil {
 		a.copies = volumehost.New(docker.CopyEngine{Adapter: cfg.VolumeCopies}, cfg.StateDir, a.log)
-		a.copies.Filled = a.inventory.Filled
+		a.copies.Filled, a.copies.RemoveContainer = a.inventory.Filled, a.keeper.Remove
 	}
 	a.watcher = docker.NewWatcher(cfg.Engine, cfg.NodeID, a.log)
 	a.presence = docker.NewPresence(cfg.Engine, cfg.Ping, a.engineChanged)
@@ -234,6 +240,7 @@ func New(cfg Config) (*Agent, error) {
 		triggers: triggers,
 		cleanup:  cleanup,
 	})
+	a.keeper.worker = a.worker
 	a.networks.ProtectNeeded(a.worker.needsNetwork)
 	planeConfig := dataplane.Config{
 		NodeID:   cfg.NodeID,
@@ -255,7 +262,7 @@ func New(cfg Config) (*Agent, error) {
 	}
 	a.cleaner = &cleaner{
 		nodeID:  cfg.NodeID,
-		engine:  cfg.Engine,
+		engine:  a.keeper,
 		files:   cfg.Files,
 		project: a.project,
 		local:   a.networks,
@@ -297,7 +304,7 @@ func (a *Agent) newRuntime(secrets *secretStore) *docker.Runtime {
 		puller = a.pulled
 	}
 	return &docker.Runtime{
-		Engine:        reportingEngine{docker.LimitLogs(a.cfg.Engine, a.watcher.Epoch), a.inventory},
+		Engine:        reportingEngine{docker.LimitLogs(a.keeper, a.watcher.Epoch), a.inventory},
 		Watcher:       a.watcher,
 		Presence:      a.presence,
 		Processes:     a.cfg.Processes,
@@ -372,6 +379,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.inventory.Run(ctx) })
 	g.Go(func() error { return a.dataPlane.Run(ctx) })
 	g.Go(func() error { return a.cleaner.run(ctx) })
+	g.Go(func() error { return a.keeper.store.Run(ctx, a.keeper.failed) })
 	g.Go(func() error { return a.attached.run(ctx) })
 	g.Go(func() error { return a.reportUsage(ctx) })
 	g.Go(func() error { return a.runSessions(ctx) })

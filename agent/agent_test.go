@@ -559,6 +559,7 @@ func TestHelloDescribesTheNode(t *testing.T) {
 				},
 			}}
 		hello := protocol.Hello{Description: want, DataPlane: true, BackendChanges: true, LogStream: true, Version: "test"}
+		hello.KeepsLogs = true
 		hello.WireGuard = &cluster.WireGuard{} // nil stands for an agent of the first release
 		if d := cmp.Diff(m.heard().hellos, []protocol.Hello{hello}); d != "" {
 			t.Error(d)

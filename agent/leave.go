@@ -13,7 +13,7 @@ import (
 )
 
 // Leave removes everything that this node has from the cluster: the proxy, containers, their files, networks, the
-// images that the cluster keeps, and the task database. Run must have ended.
+// images that the cluster keeps, the logs of removed tasks, and the task database. Run must have ended.
 //
 // Leave needs the engine, and waits for it until ctx ends. The error names what could not be removed; Leave may be
 // called again. The files of secrets are removed in any case. Containers that still run keep the files that they have
@@ -34,6 +34,9 @@ func (a *Agent) Leave(ctx context.Context) error {
 	}
 	if a.cfg.Files != nil {
 		err = errors.Join(err, a.cfg.Files.Close())
+	}
+	if rmErr := a.keeper.store.RemoveAll(); rmErr != nil {
+		err = errors.Join(err, fmt.Errorf("remove the logs of removed tasks: %w", rmErr))
 	}
 	rmErr := os.Remove(filepath.Join(a.cfg.StateDir, databaseName))
 	if rmErr != nil && !errors.Is(rmErr, fs.ErrNotExist) {

@@ -227,6 +227,8 @@ func (s *session) sendHello(running ...string) error {
 		Proxy:          cfg.Proxy != nil,
 		MeshDigest:     s.a.dataPlane.Digest(),
 		Running:        running,
+		KeepsLogs:      true,
+		LogServices:    s.a.keeper.services(),
 	}})
 }
 
@@ -337,6 +339,8 @@ func (s *session) handle(ctx context.Context, m *protocol.ToAgent) error {
 		s.a.cfg.Proxy.UpdateSites(m.Sites, func(st protocol.ProxyStatus) {
 			_ = s.send(protocol.FromAgent{Proxy: &st}) // needless if the session has ended
 		})
+	case m.LogKeeping != nil:
+		s.a.keeper.store.SetLimits(*m.LogKeeping)
 	case m.StatusAck != nil:
 		s.a.reporter.ack(m.StatusAck.Seq)
 	case m.LogRequest != nil:

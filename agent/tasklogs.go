@@ -10,6 +10,7 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
@@ -74,6 +75,9 @@ func (l *logRequests) cancel(id string) {
 
 // readLog reads the log of a task line by line. A request that follows the log waits until the task was started.
 func (a *Agent) readLog(ctx context.Context, req protocol.LogRequest, each func(protocol.LogMessage) error) error {
+	if req.Kept != nil {
+		return a.keeper.read(ctx, req, each)
+	}
 	r := a.worker.runnerOf(req.TaskID)
 	if r == nil {
 		return fmt.Errorf("task %s has not reached its node yet, or was removed there", req.TaskID)
@@ -100,27 +104,35 @@ func (a *Agent) readContainerLog(
 		return err
 	}
 	read := func(req protocol.LogRequest, each func(protocol.LogMessage) error) (entries int, err error) {
-		body, err := a.cfg.Engine.Logs(ctx, c.ID, container.LogsOptions{
-			ShowStdout: req.Stdout,
-			ShowStderr: req.Stderr,
-			Follow:     req.Follow,
-			Details:    req.Details,
-			Since:      req.Since,
-			Tail:       req.Tail,
-			Timestamps: true,
-		})
-		if err != nil {
-			return 0, err
-		}
-		defer body.Close()
-		unblock := context.AfterFunc(ctx, func() { _ = body.Close() })
-		defer unblock()
-		return readLines(body, c.Config.Tty, req.Details, each)
+		return readEngineLog(ctx, a.cfg.Engine, c, req, each)
 	}
 	if req, err = wholeTail(req, read); err == nil {
 		_, err = read(req, each)
 	}
 	return err
+}
+
+// readEngineLog reads a container's log once, and returns the number of the engine's entries.
+func readEngineLog(
+	ctx context.Context, e docker.Engine, c container.InspectResponse, req protocol.LogRequest,
+	each func(protocol.LogMessage) error,
+) (entries int, err error) {
+	body, err := e.Logs(ctx, c.ID, container.LogsOptions{
+		ShowStdout: req.Stdout,
+		ShowStderr: req.Stderr,
+		Follow:     req.Follow,
+		Details:    req.Details,
+		Since:      req.Since,
+		Tail:       req.Tail,
+		Timestamps: true,
+	})
+	if err != nil {
+		return 0, err
+	}
+	defer body.Close()
+	unblock := context.AfterFunc(ctx, func() { _ = body.Close() })
+	defer unblock()
+	return readLines(body, c.Config.Tty, req.Details, each)
 }
 
 // wholeTail returns a request whose tail has whole lines. An engine counts entries, so its tail may have too few lines

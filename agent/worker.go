@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -261,6 +262,13 @@ func (w *worker) runnerOf(taskID string) *runner {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.tasks[taskID]
+}
+
+// allRunners returns the runners of all tasks.
+func (w *worker) allRunners() []*runner {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Collect(maps.Values(w.tasks))
 }
 
 // known returns the ids of this node's tasks and networks. ok is false until a complete list has arrived.

@@ -45,12 +45,13 @@ func (l *Live) logs(ctx context.Context, snap *cluster.Snapshot, about selection
 	case snap.Service(about.ID) == nil:
 		return logs{}, errors.New("there are no logs: this service or task no longer exists")
 	}
+	since := 0
 	if search != "" {
-		tail = searchedLines
+		tail, since = searchedLines, 1 // with a time, nodes add the logs of removed tasks
 	}
 	ctx, cancel := context.WithTimeout(ctx, logsTimeout)
 	defer cancel()
-	path := route.Path(about.ID) + fmt.Sprintf("?stdout=1&stderr=1&details=1&tail=%d", tail)
+	path := route.Path(about.ID) + fmt.Sprintf("?stdout=1&stderr=1&details=1&since=%d&tail=%d", since, tail)
 	stream, err := l.Open(ctx, path, http.Header{})
 	if err != nil {
 		return logs{}, fmt.Errorf("cannot read the logs: %w", err)
@@ -66,8 +67,9 @@ func (l *Live) logs(ctx context.Context, snap *cluster.Snapshot, about selection
 }
 
 var (
-	taskDetail = regexp.MustCompile(`com\.docker\.swarm\.task\.id=([^,]+)`)
-	colorCode  = regexp.MustCompile(`\x1b\[[0-9;]*m`)
+	taskDetail  = regexp.MustCompile(`com\.docker\.swarm\.task\.id=([^,]+)`)
+	nameDetails = regexp.MustCompile(`miniswarm\.service\.name=([^,]+),miniswarm\.task\.slot=(\d+)`)
+	colorCode   = regexp.MustCompile(`\x1b\[[0-9;]*m`)
 )
 
 // logLines collects the lines that the manager has merged, and names their tasks as the map does.
@@ -86,6 +88,8 @@ func (l *logLines) Write(frame []byte) (int, error) {
 		name := id[1]
 		if t := l.snap.Task(name); t != nil {
 			name = simulate.TaskName(l.snap, t)
+		} else if m := nameDetails.FindStringSubmatch(details); m != nil {
+			name = fmt.Sprintf("%s.%s.%.12s", m[1], m[2], name) // the id tells removed tasks apart
 		}
 		line = name + " | " + line
 	}

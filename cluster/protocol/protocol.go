@@ -98,6 +98,7 @@ type ToAgent struct {
 	Leave       *LeaveRequired `json:",omitempty"`
 	Trust       *Trust         `json:",omitempty"`
 	Sites       *Sites         `json:",omitempty"`
+	LogKeeping  *LogKeeping    `json:",omitempty"`
 	// Refused refuses a session.
 	Refused *Refused `json:",omitempty"`
 	// Heartbeat answers a heartbeat at once. A leader that answers the first one must answer all. If the answers stop
@@ -129,6 +130,10 @@ type Hello struct {
 	Instance string `json:",omitempty"`
 	// LogStream says that the agent serves the logs of tasks on streams, so that they need not pass the session.
 	LogStream bool `json:",omitempty"`
+	// KeepsLogs says that the agent understands [LogKeeping] and LogRequest.Kept. LogServices has the ids of the
+	// services of which it has logs or tasks.
+	KeepsLogs   bool     `json:",omitempty"`
+	LogServices []string `json:",omitempty"`
 	// BackendChanges says that the agent understands Mesh.Backends. Other agents are sent whole services.
 	BackendChanges bool `json:",omitempty"`
 	// Proxy says that the agent runs a proxy if there are domains. Other agents are sent no [Sites].
@@ -252,6 +257,8 @@ type LogRequest struct {
 	// Since is a time in RFC 3339 or Unix seconds, as Docker takes it. Tail is "all" or a number.
 	Since string
 	Tail  string
+	// Kept asks for the logs of removed tasks instead of that of TaskID.
+	Kept *KeptLogs `json:",omitempty"`
 }
 
 // LogMessage is one line of a task's log. Data has no timestamp. It ends with a newline, unless the log ends without
@@ -264,6 +271,8 @@ type LogMessage struct {
 	// with both parts query-escaped. It is empty unless the request asks for it.
 	Details string `json:",omitempty"`
 	Data    []byte
+	// Task is set in the answer to LogRequest.Kept.
+	Task *RemovedTask `json:",omitempty"`
 }
 
 // LogEnd ends a log request. Err is empty if there was no error.

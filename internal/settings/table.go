@@ -103,6 +103,11 @@ var (
 			return nil
 		},
 	})
+	KeepLogs = add(Setting{
+		Name: "keep-logs", Scope: Cluster, Label: "miniswarm.keep-logs", Type: Text, Default: "7d,1GiB",
+		Help:  `How long and how much each node keeps of the logs of removed tasks, such as "30d,5GiB"; or "off"`,
+		Check: checkedBy("miniswarm.keep-logs", parseLogLimits),
+	})
 	Strategy = add(Setting{
 		Name: "strategy", Scope: Cluster, Label: "miniswarm.strategy",
 		Type: Choice, Choices: []string{"spread", "pack"}, Default: "spread",

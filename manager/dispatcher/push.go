@@ -80,7 +80,13 @@ func (s *session) write(ctx context.Context) error {
 		}
 		s.started()
 		snap := s.d.cfg.Store.Snapshot()
-		if a := assignments.difference(snap, s.nodeID, s.d.drained, readiness.changes(ctx, snap)); a != nil {
+		a := assignments.difference(snap, s.nodeID, s.d.drained, readiness.changes(ctx, snap))
+		if keeping := s.logKeeping.difference(snap, a); keeping != nil {
+			if err := s.send(protocol.ToAgent{LogKeeping: keeping}); err != nil {
+				return err
+			}
+		}
+		if a != nil {
 			if err := s.send(protocol.ToAgent{Assignments: a}); err != nil {
 				return err
 			}

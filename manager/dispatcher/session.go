@@ -49,10 +49,11 @@ type session struct {
 	cancel    context.CancelCauseFunc // ends the session
 	started   func()                  // see admit
 
-	backendChanges bool     // from the hello
-	meshDigest     uint64   // from the hello
-	meshSent       uint64   // number of the table that the node was sent last; only the writer uses it
-	busyTasks      []string // from the last protocol.Busy; only the reader uses it
+	backendChanges bool            // from the hello
+	meshDigest     uint64          // from the hello
+	logKeeping     *sentLogKeeping // from the hello; nil if the agent keeps no logs
+	meshSent       uint64          // number of the table that the node was sent last; only the writer uses it
+	busyTasks      []string        // from the last protocol.Busy; only the reader uses it
 
 	heardAt         atomic.Int64 // when the last message arrived, as a duration since the dispatcher's creation
 	storing         atomic.Bool  // the reader waits for the store, not for the node
@@ -68,6 +69,7 @@ type session struct {
 	meshDue         chan struct{} // capacity 1; wakes the writer for the routing table only
 	reports         chan protocol.Status
 	logStream       atomic.Bool // the agent serves logs on a stream
+	keepsLogs       atomic.Bool // from the hello
 	engineGone      atomic.Bool // from the latest hello
 	checksReadiness atomic.Bool // from the hello
 	logs            tasklog.Client
@@ -272,6 +274,9 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 	}
 	s.proxy.exists = h.Proxy
 	s.logStream.Store(h.LogStream)
+	if s.keepsLogs.Store(h.KeepsLogs); h.KeepsLogs {
+		s.logKeeping = newSentLogKeeping(h.LogServices)
+	}
 	s.checksReadiness.Store(h.Readiness)
 	s.engineGone.Store(h.EngineGone)
 	noDataPlane := !h.DataPlane

@@ -74,6 +74,7 @@ func (d *Dispatcher) observe(batch []cluster.Event) {
 				delete(d.duplicatesLogged, ev.ID())
 			}
 		case cluster.KindService:
+			wakeAll = wakeAll || ev.New == nil // any node may keep its logs
 			for _, id := range nodesToTellReadiness(snap, ev) {
 				wake[id] = true
 			}

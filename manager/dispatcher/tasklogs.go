@@ -79,6 +79,8 @@ func (d *Dispatcher) TaskLogs(
 	switch {
 	case s == nil:
 		return fmt.Errorf("node %s is not available", nodeID)
+	case req.Kept != nil && !s.keepsLogs.Load():
+		return nil
 	case !s.logStream.Load():
 		return d.logsInSession(ctx, s, req, each)
 	}

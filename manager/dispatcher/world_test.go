@@ -198,6 +198,7 @@ type fakeAgent struct {
 	streams      []string          // ids of the streams that were asked for
 	trust        []protocol.Trust  // the trusted roots that were sent
 	certificates []*protocol.Sites
+	logKeeping   []protocol.LogKeeping
 	ahead        time.Duration // of the node's clock before the leader's
 }
 
@@ -300,6 +301,8 @@ func (a *fakeAgent) read(in *bufio.Reader) {
 			a.trust = append(a.trust, *m.Trust)
 		case m.Sites != nil:
 			a.certificates = append(a.certificates, m.Sites)
+		case m.LogKeeping != nil:
+			a.logKeeping = append(a.logKeeping, *m.LogKeeping)
 		case m.Refused != nil:
 			a.refused = m.Refused.Reason
 		case m.Stream != nil:

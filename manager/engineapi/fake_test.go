@@ -347,6 +347,9 @@ func (c *fakeControl) TaskLogs(
 ) error {
 	c.mu.Lock()
 	read := c.logs[req.TaskID]
+	if req.Kept != nil {
+		read = c.logs["kept on "+nodeID]
+	}
 	c.mu.Unlock()
 	if read == nil {
 		return fmt.Errorf("node %s is not available", nodeID)

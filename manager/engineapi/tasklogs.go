@@ -3,6 +3,7 @@ package engineapi
 import (
 	"context"
 	"net/http"
+	"regexp"
 	"strings"
 
 	"github.com/docker/docker/api/types"
@@ -27,9 +28,15 @@ func (s *Server) serviceLogs(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
+// shownTaskID matches the id of a task, whole or as short as the prefix of its lines has it.
+var shownTaskID = regexp.MustCompile(`^[a-z0-9]{12,25}$`)
+
 func (s *Server) taskLogs(w http.ResponseWriter, r *http.Request) error {
 	return s.logs(w, r, func(snap *cluster.Snapshot, ref string) (*swarm.ContainerSpec, logs.Subject, error) {
 		t, err := objects.FindTask(snap, ref)
+		if q, _ := logs.ReadQuery(r); err != nil && q.ReachesBack() && shownTaskID.MatchString(ref) {
+			return &swarm.ContainerSpec{}, logs.Subject{Kind: cluster.KindTask, ID: ref, Removed: true}, nil
+		}
 		if err != nil {
 			return nil, logs.Subject{}, err
 		}
@@ -92,7 +99,7 @@ func (s *Server) logs(w http.ResponseWriter, r *http.Request, find findLogs) err
 		s.streamLogs(c, w, r, q, spec.TTY && !q.Merged, subject)
 		return nil
 	}
-	if self, _, _ := c.Leader(); !self && logs.CountTasks(snap, subject) > maxRemoteLogs {
+	if self, _, _ := c.Leader(); !self && logs.Count(snap, q, subject) > maxRemoteLogs {
 		s.forwarder.onLeaderWithoutLimit(stream).ServeHTTP(w, r)
 		return nil
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/logs"
 )
 
 func listTasks(c Manager, w http.ResponseWriter, r *http.Request) error {
@@ -114,7 +115,9 @@ func inspectTask(c Manager, w http.ResponseWriter, r *http.Request) error {
 	}
 	t, err := objects.FindTask(snap, r.PathValue("id"))
 	if err != nil {
-		return err
+		if t = logs.RemovedTask(snap, r.PathValue("id")); t == nil {
+			return err
+		}
 	}
 	return reply(w, http.StatusOK, objects.ClientTask(t))
 }

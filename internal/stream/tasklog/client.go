@@ -73,6 +73,7 @@ func (c *Client) Read(
 		return SourceError(fmt.Sprintf("the node did not understand the request for the log (%s: %q); "+
 			"check that it runs the same version of miniswarm as the managers", resp.Status, bytes.TrimSpace(reason)))
 	}
+	var task *protocol.RemovedTask
 	for in := bufio.NewReader(resp.Body); ; {
 		kind, m, err := readFrame(in)
 		switch {
@@ -82,7 +83,14 @@ func (c *Client) Read(
 			return SourceError(m.Data)
 		case kind == kindEnd:
 			return nil
+		case kind == kindTask:
+			task = new(protocol.RemovedTask)
+			if err := json.Unmarshal(m.Data, task); err != nil {
+				return SourceError("the node sent damaged log data: " + err.Error())
+			}
+			continue
 		}
+		m.Task = task
 		if err := each(m); err != nil {
 			return err
 		}

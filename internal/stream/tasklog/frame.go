@@ -28,9 +28,24 @@ const (
 	kindEnd = iota
 	kindStdout
 	kindStderr
+	kindTask // only in the answer to a request for kept logs: the text is the next lines' task, in JSON
 
 	headerSize = 17
 )
+
+// AppendLine appends the frame of a line, without its task.
+func AppendLine(b []byte, m protocol.LogMessage) []byte {
+	if m.Stream == "stderr" {
+		return appendFrame(b, kindStderr, m)
+	}
+	return appendFrame(b, kindStdout, m)
+}
+
+// ReadLine reads what AppendLine has written.
+func ReadLine(r io.Reader) (protocol.LogMessage, error) {
+	_, m, err := readFrame(r)
+	return m, err
+}
 
 func appendFrame(b []byte, kind byte, m protocol.LogMessage) []byte {
 	var nanos int64
@@ -50,7 +65,7 @@ func readFrame(r io.Reader) (kind byte, m protocol.LogMessage, err error) {
 	}
 	details := int64(binary.BigEndian.Uint32(header[9:]))
 	size := details + int64(binary.BigEndian.Uint32(header[13:]))
-	if kind = header[0]; kind > kindStderr || size > 2*MaxLine {
+	if kind = header[0]; kind > kindTask || size > 2*MaxLine {
 		return 0, m, SourceError(fmt.Sprintf("the node sent damaged log data (type %d, %d bytes); "+
 			"check that it runs the same version of miniswarm as the managers", kind, size))
 	}

@@ -24,12 +24,14 @@ func (read Source) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	out := NewBatchWriter(w)
 	defer out.Close()
 	scratch := make([]byte, 0, 4<<10) // longer lines are rare, so their memory is not kept
+	var task *protocol.RemovedTask
 	err := read(r.Context(), req, func(m protocol.LogMessage) error {
-		kind := byte(kindStdout)
-		if m.Stream == "stderr" {
-			kind = kindStderr
+		frames := scratch
+		if m.Task != task {
+			text, _ := json.Marshal(m.Task) // has only texts and a number
+			task, frames = m.Task, appendFrame(frames, kindTask, protocol.LogMessage{Data: text})
 		}
-		_, err := out.Write(appendFrame(scratch, kind, m))
+		_, err := out.Write(AppendLine(frames, m))
 		return err
 	})
 	var end protocol.LogMessage

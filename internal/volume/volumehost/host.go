@@ -28,6 +28,8 @@ import (
 type Host struct {
 	// Filled is told of a volume that has got new data, for which the engine has no event. It is set before any request.
 	Filled func(volume string)
+	// RemoveContainer removes the container of an ended task that has a volume. It is set before any request.
+	RemoveContainer func(ctx context.Context, id string) error
 
 	engine docker.CopyEngine
 	log    *slog.Logger
@@ -40,7 +42,8 @@ type Host struct {
 // New returns a host that notes paused containers in stateDir.
 func New(engine docker.CopyEngine, stateDir string, log *slog.Logger) *Host {
 	return &Host{
-		Filled: func(string) {}, engine: engine, log: log, pauser: newPauser(engine, stateDir, log), untidy: wakeup.New(),
+		Filled: func(string) {}, RemoveContainer: engine.Remove,
+		engine: engine, log: log, pauser: newPauser(engine, stateDir, log), untidy: wakeup.New(),
 	}
 }
 

@@ -239,7 +239,7 @@ func (c *conversation) remove() error {
 		}
 	}
 	for _, u := range users {
-		if err := c.engine.Remove(c.ctx, u.ID); err != nil {
+		if err := c.RemoveContainer(c.ctx, u.ID); err != nil {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/docker/docker/pkg/stdcopy"
 
@@ -17,7 +18,11 @@ import (
 )
 
 // logFormat says how log lines are printed. Without color they look like those of "docker service logs".
-type logFormat struct{ raw, timestamps, details, noResolve, noTaskIDs, noTrunc, color bool }
+type logFormat struct {
+	raw, timestamps, details, noResolve, noTaskIDs, noTrunc, color bool
+	// until leaves out later lines, which an older daemon sends. If it is set, the frames must have timestamps.
+	until time.Time
+}
 
 // logColors are the terminal's codes for the names of replicas. Red is left out, because it looks like an error.
 var logColors = []int{36, 33, 32, 35, 34, 96, 93, 92, 95, 94}
@@ -142,8 +147,13 @@ func (o *logOutput) Write(frame []byte) (int, error) {
 		o.current = o.w
 	}
 	var stamp []byte
-	if o.timestamps {
+	if o.timestamps || !o.until.IsZero() {
 		stamp = frame[:bytes.IndexByte(frame, ' ')+1]
+	}
+	if !o.until.IsZero() {
+		if at, _ := time.Parse(time.RFC3339Nano+" ", string(stamp)); at.After(o.until) {
+			return len(frame), nil
+		}
 	}
 	details, text, _ := bytes.Cut(frame[len(stamp):], []byte(" "))
 	l := o.label(details)
@@ -151,7 +161,9 @@ func (o *logOutput) Write(frame []byte) (int, error) {
 		if o.open != nil {
 			o.w.WriteByte('\n')
 		}
-		o.w.Write(stamp)
+		if o.timestamps {
+			o.w.Write(stamp)
+		}
 		if !o.raw {
 			fmt.Fprintf(o.w, "%s%*s    | ", l.name, o.width-l.width, "")
 		}

@@ -12,7 +12,6 @@ import (
 	"github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/docker/api/types/swarm"
-	timetypes "github.com/docker/docker/api/types/time"
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/internal/api"
@@ -20,16 +19,21 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/base/timetext"
 )
 
 const (
 	tailUsage    = "Number of lines to show from the end, counted across all tasks"
+	sinceUsage   = `Show logs since a time ("2026-01-02 13:23") or this long ago ("42m", "2d"), also of removed tasks`
+	untilUsage   = "Show logs up to a time or this long ago, also of removed tasks"
 	noColorUsage = "Do not color the names of tasks"
 )
 
 // adaptLogs makes "service logs" show the logs of all tasks as one. It also accepts SERVICE.SLOT.
 func adaptLogs(dc command.Cli, cmd *cobra.Command) {
 	cmd.Flags().Lookup("tail").Usage = tailUsage
+	cmd.Flags().Lookup("since").Usage = sinceUsage
+	cmd.Flags().String("until", "", untilUsage)
 	cmd.Flags().Bool("no-color", false, noColorUsage)
 	dockers := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -42,6 +46,11 @@ func adaptLogs(dc command.Cli, cmd *cobra.Command) {
 		if _, _, err = cl.ServiceInspectWithRaw(ctx, ref, swarm.ServiceInspectOptions{}); cerrdefs.IsNotFound(err) {
 			route = api.TaskLogs
 			if _, _, err = cl.TaskInspectWithRaw(ctx, ref); cerrdefs.IsNotFound(err) {
+				if cmd.Flag("since").Changed || cmd.Flag("until").Changed { // the task may have been removed
+					if err = showLogs(dc, cmd, route, ref, nil); !cerrdefs.IsNotFound(err) {
+						return err
+					}
+				}
 				return fmt.Errorf("no such task or service: %s; 'miniswarm service ls' lists the services", ref)
 			}
 		}
@@ -49,6 +58,9 @@ func adaptLogs(dc command.Cli, cmd *cobra.Command) {
 			return err
 		}
 		if err = showLogs(dc, cmd, route, ref, nil); apierror.NoSuchRoute.Caused(err) {
+			if cmd.Flag("until").Changed {
+				return fmt.Errorf("the daemon at %s is too old to have --until: %w", dc.DockerEndpoint().Host, err)
+			}
 			return dockers(cmd, []string{ref}) // the daemon has only Docker's endpoints for logs
 		}
 		return err
@@ -94,7 +106,8 @@ func stackLogs(dc command.Cli) *cobra.Command {
 	f.BoolP("follow", "f", false, "Follow log output")
 	f.BoolP("timestamps", "t", false, "Show timestamps")
 	f.StringP("tail", "n", "all", tailUsage)
-	f.String("since", "", `Show logs since a time ("2026-01-02T13:23:37Z") or this long ago ("42m")`)
+	f.String("since", "", sinceUsage)
+	f.String("until", "", untilUsage)
 	f.Bool("details", false, "Show extra details provided to logs")
 	f.Bool("raw", false, "Show the lines without the names of tasks")
 	f.Bool("no-color", false, noColorUsage)
@@ -118,13 +131,16 @@ func showLogs(dc command.Cli, cmd *cobra.Command, route api.Route, name string, 
 		"stdout": {"1"}, "stderr": {"1"}, "details": {"1"}, "service": services,
 		"follow": {value("follow")}, "timestamps": {value("timestamps")}, "tail": {strings.ToLower(value("tail"))},
 	}
-	if since := value("since"); since != "" {
-		stamp, err := timetypes.GetTimestamp(since, time.Now())
-		if err != nil {
-			return fmt.Errorf("invalid --since %q: use a time such as 2026-01-02T13:23:37Z, or 42m for 42 minutes ago",
-				since)
-		}
-		query.Set("since", stamp)
+	since, until, err := timetext.Range(value("since"), value("until"), time.Now())
+	if err != nil {
+		return err
+	}
+	if !since.IsZero() {
+		query.Set("since", unixTime(since))
+	}
+	if format.until = until; !until.IsZero() {
+		query.Set("until", unixTime(until))
+		query.Set("timestamps", "1")
 	}
 	path := route.URL(query, name)
 	body, err := daemonclient.Open(cmd.Context(), dc.Client(), route.Method(), path, http.Header{}, nil)
@@ -133,4 +149,12 @@ func showLogs(dc command.Cli, cmd *cobra.Command, route api.Route, name string, 
 	}
 	defer body.Close()
 	return format.print(dc.Out(), dc.Err(), body)
+}
+
+// unixTime returns a time as the API takes it, for which 0 means no time.
+func unixTime(t time.Time) string {
+	if !t.After(time.Unix(0, 0)) {
+		t = time.Unix(0, 1)
+	}
+	return fmt.Sprintf("%d.%09d", t.Unix(), t.Nanosecond())
 }

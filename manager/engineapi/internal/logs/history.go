@@ -27,12 +27,14 @@ var errTailTooLong = fmt.Errorf(
 		"use a smaller number, or --tail all, which streams the lines instead",
 	maxTail>>20)
 
-// history is what a task has logged so far.
+// history is what a task has logged so far, or what a node keeps of removed tasks.
 type history struct {
-	task  *cluster.Task
-	rank  int       // decides between lines of the same time
-	lines chan line // closed at the end
-	next  line
+	task   *cluster.Task
+	keeper *cluster.Node // nil for an existing task
+	rank   int           // decides between lines of the same time
+	lines  chan line     // closed at the end
+	next   line
+	open   bool // next is valid
 
 	// These are valid once lines is closed.
 	last time.Time // of the latest line
@@ -40,10 +42,10 @@ type history struct {
 }
 
 // advance waits for the next line. It returns false at the end.
-func (h *history) advance() (ok bool) {
+func (h *history) advance() bool {
 	h.next.release()
-	h.next, ok = <-h.lines
-	return ok
+	h.next, h.open = <-h.lines
+	return h.open
 }
 
 // byTime is a heap with the earliest next line on top.
@@ -61,25 +63,38 @@ func (h *byTime) Pop() any {
 	return last
 }
 
+// addAll waits for the first line of each history, and adds those that have one.
+func (h *byTime) addAll(all []*history) {
+	for _, one := range all {
+		if one.advance() {
+			heap.Push(h, one)
+		}
+	}
+}
+
 // writeHistory writes what the tasks have logged so far, in the order of time. It holds only a few lines of each task.
-func (s *Stream) writeHistory(ctx context.Context, tasks []*cluster.Task) ([]*history, error) {
+func (s *Stream) writeHistory(ctx context.Context, snap *cluster.Snapshot, tasks []*cluster.Task) ([]*history, error) {
 	var all []*history
 	for _, t := range tasks {
 		if s.query.hasHistory(t) {
 			h := &history{task: t, rank: len(all), lines: make(chan line, taskBuffer)}
 			all = append(all, h)
-			s.readers.Go(func() { s.readHistory(ctx, h) })
+			req := s.query.request(t.ID, time.Time{})
+			if !s.query.Until.IsZero() && req.Tail != "0" {
+				req.Tail = "all"
+			}
+			s.readers.Go(func() { s.readHistory(ctx, h, req, func(protocol.LogMessage) *cluster.Task { return t }) })
 		}
 	}
 	var open byTime
-	for _, h := range all {
-		if h.advance() {
-			heap.Push(&open, h)
-		}
-	}
+	open.addAll(all)
+	kept := s.keptHistories(ctx, snap, all)
+	open.addAll(kept)
+	all = append(all, kept...)
 	var last tail
 	write := s.write
-	if n, err := strconv.Atoi(s.query.Tail); err == nil && s.query.Merged && len(open) > 1 {
+	if n, err := strconv.Atoi(s.query.Tail); err == nil && s.query.countsTogether() &&
+		(len(open) > 1 || s.query.ReachesBack()) {
 		last.limit, write = n, last.add
 	}
 	for len(open) > 0 {
@@ -103,9 +118,11 @@ func (e *timeoutError) Error() string {
 }
 
 // readHistory reads a log without following it. The node always has something to send: the next line, or the end.
-func (s *Stream) readHistory(ctx context.Context, h *history) {
+// taskOf returns the task of a line, or nil to leave the line out.
+func (s *Stream) readHistory(
+	ctx context.Context, h *history, req protocol.LogRequest, taskOf func(protocol.LogMessage) *cluster.Task,
+) {
 	defer close(h.lines)
-	req := s.query.request(h.task.ID, time.Time{})
 	req.Follow = false
 	ctx, cancel := context.WithCancelCause(ctx)
 	timeout := time.AfterFunc(nodeTimeout, func() { cancel(&timeoutError{h.task.NodeID}) })
@@ -113,9 +130,19 @@ func (s *Stream) readHistory(ctx context.Context, h *history) {
 	h.err = readTask(ctx, s.manager, h.task, req, func(m protocol.LogMessage) error {
 		timeout.Stop() // a slow client is not the node's fault
 		defer timeout.Reset(nodeTimeout)
+		t := taskOf(m)
+		switch {
+		case s.query.isTooLate(m):
+			return errComplete
+		case t == nil:
+			return nil
+		}
 		h.last = later(h.last, m.Timestamp)
-		return send(ctx, h.lines, line{task: h.task, LogMessage: m})
+		return send(ctx, h.lines, line{task: t, LogMessage: m})
 	})
+	if errors.Is(h.err, errComplete) {
+		h.err = nil
+	}
 	if timedOut, ok := errors.AsType[*timeoutError](context.Cause(ctx)); ok && h.err != nil {
 		h.err = timedOut
 	}
@@ -127,12 +154,22 @@ func (s *Stream) missing(all []*history) error {
 	advice := ""
 	for _, h := range all {
 		brokeOff := h.err != nil && !h.last.IsZero()
-		if brokeOff || s.isWorthReport(h.task, h.err) {
+		switch {
+		case h.keeper != nil && h.err != nil:
+			reasons = append(reasons, keeperProblem(h))
+		case brokeOff || s.isWorthReport(h.task, h.err):
 			reasons = append(reasons, h.err.Error())
-			if errors.Is(h.err, errLeaderGone) {
-				advice = "; try again, and if this repeats, run 'miniswarm doctor'"
-			}
+		default:
+			continue
 		}
+		if errors.Is(h.err, errLeaderGone) {
+			advice = "; try again, and if this repeats, run 'miniswarm doctor'"
+		}
+	}
+	found := slices.ContainsFunc(all, func(h *history) bool { return !h.last.IsZero() })
+	if len(reasons) == 0 && s.subject.Removed && !found {
+		return fmt.Errorf("no such task or service: %s, and no node keeps lines of such a task from that time",
+			s.subject.ID)
 	}
 	if len(reasons) == 0 {
 		return nil

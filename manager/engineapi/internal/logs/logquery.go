@@ -19,10 +19,21 @@ import (
 type Query struct {
 	Stdout, Stderr, Follow, Timestamps, Details bool
 	Since                                       time.Time // zero: from the beginning
+	Until                                       time.Time // zero: to the end
 	Tail                                        string    // "all", or a number of lines of each task
 	// Merged treats the logs as one: Tail counts the lines of all tasks together, a followed log begins with their
 	// sorted history, and the details have names beside the ids.
 	Merged bool
+}
+
+// ReachesBack reports whether the logs of removed tasks are read too.
+func (q *Query) ReachesBack() bool { return !q.Since.IsZero() || !q.Until.IsZero() }
+
+// countsTogether reports whether Tail counts the lines of all tasks together. Engines cannot count those before Until.
+func (q *Query) countsTogether() bool { return q.Merged || !q.Until.IsZero() }
+
+func (q *Query) isTooLate(m protocol.LogMessage) bool {
+	return !q.Until.IsZero() && m.Timestamp.After(q.Until)
 }
 
 // hasHistory reports whether a task's log is read without follow. Swarm leaves out containers that are not healthy yet,
@@ -55,16 +66,24 @@ func ReadQuery(r *http.Request) (Query, error) {
 		}
 		q.Tail = strconv.Itoa(n)
 	}
-	if raw := r.URL.Query().Get("since"); raw != "" {
-		sec, nano, err := timetypes.ParseTimestamps(raw, 0)
-		if err != nil {
-			return q, apierror.BadRequest("could not parse since timestamp: %v", err)
-		}
-		if sec != 0 || nano != 0 {
-			q.Since = time.Unix(sec, nano)
-		}
+	var err error
+	if q.Since, err = readTime(r, "since"); err == nil {
+		q.Until, err = readTime(r, "until")
 	}
-	return q, nil
+	q.Follow = q.Follow && (q.Until.IsZero() || q.Until.After(time.Now()))
+	return q, err
+}
+
+// readTime returns the zero time for a parameter that is missing or 0.
+func readTime(r *http.Request, name string) (time.Time, error) {
+	sec, nano, err := timetypes.ParseTimestamps(r.URL.Query().Get(name), 0)
+	if err != nil {
+		return time.Time{}, apierror.BadRequest("could not parse %s timestamp: %v", name, err)
+	}
+	if sec == 0 && nano == 0 {
+		return time.Time{}, nil
+	}
+	return time.Unix(sec, nano), nil
 }
 
 // request returns the request to a task's node. A log that was interrupted is resumed at from, if from is later than

@@ -24,6 +24,8 @@ var errLeaderGone = errors.New("the leader, which passes on the log from the tas
 type relayedLine struct {
 	Line *protocol.LogMessage `json:",omitempty"`
 	End  *protocol.LogEnd     `json:",omitempty"`
+	// Kept comes with End if the leader has understood a request for kept logs.
+	Kept bool `json:",omitempty"`
 }
 
 // Manager is what logs need of the manager that serves them.
@@ -59,6 +61,13 @@ func readTask(
 	} {
 		q.Set(name, strconv.FormatBool(on))
 	}
+	if req.Kept != nil {
+		kept, err := json.Marshal(req.Kept)
+		if err != nil {
+			return err
+		}
+		q.Set("kept", string(kept))
+	}
 	u := url.URL{
 		Scheme:   "https",
 		Host:     addr,
@@ -76,19 +85,21 @@ func readTask(
 	defer resp.Body.Close()
 	switch resp.StatusCode {
 	case http.StatusOK:
-		return readRelayed(json.NewDecoder(resp.Body), each)
+		return readRelayed(json.NewDecoder(resp.Body), req.Kept != nil, each)
 	case http.StatusMisdirectedRequest:
 		return errLeaderGone
 	}
 	return httpapi.ReadError(resp, "the leader")
 }
 
-func readRelayed(dec *json.Decoder, each func(protocol.LogMessage) error) error {
+func readRelayed(dec *json.Decoder, kept bool, each func(protocol.LogMessage) error) error {
 	for {
 		var d relayedLine
 		switch err := dec.Decode(&d); {
 		case err != nil:
 			return fmt.Errorf("%w: %w", errLeaderGone, err)
+		case d.End != nil && kept && !d.Kept:
+			return nil // an older leader has looked for a task
 		case d.End != nil && d.End.Err != "":
 			return errors.New(d.End.Err)
 		case d.End != nil:
@@ -113,6 +124,9 @@ func Relay(m Manager, w http.ResponseWriter, r *http.Request) {
 		Since:   q.Get("since"),
 		Tail:    q.Get("tail"),
 	}
+	if json.Unmarshal([]byte(q.Get("kept")), &req.Kept) != nil {
+		req.Kept = nil
+	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(http.StatusOK)
 	out := tasklog.NewBatchWriter(w)
@@ -124,5 +138,5 @@ func Relay(m Manager, w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		end.Err = err.Error()
 	}
-	_ = enc.Encode(relayedLine{End: &end}) // fails only if the other manager is gone
+	_ = enc.Encode(relayedLine{End: &end, Kept: req.Kept != nil}) // fails only if the other manager is gone
 }

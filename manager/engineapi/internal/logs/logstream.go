@@ -28,6 +28,8 @@ const (
 	// nodeTimeout is how long a node may send nothing of a log that is read to its end. Then its engine is taken to
 	// hang, and the log is given without it.
 	nodeTimeout = 10 * time.Second
+	// untilDelay is how long a followed log waits for lines that were written just before its end.
+	untilDelay = time.Second
 	// overlapTail is how many of a task's last lines are searched for the end of its history. Without a tail, an engine
 	// reads the whole log to find a time.
 	overlapTail = "200"
@@ -78,10 +80,13 @@ func (s *Stream) Run(ctx context.Context, isManager func() bool) {
 	defer func() { cancel(); s.readers.Wait() }()
 	start, _, stop := s.manager.Watch()
 	stop()
-	if err := s.begin(ctx, s.reset(start)); err != nil {
+	if err := s.begin(ctx, start); err != nil {
 		_ = s.out.systemError(err.Error()) // fails if the client is gone
 		_ = s.out.flush()
 		return
+	}
+	if !s.query.Until.IsZero() {
+		defer time.AfterFunc(time.Until(s.query.Until)+untilDelay, cancel).Stop()
 	}
 	for s.query.Follow {
 		start, changes, stop := s.manager.Watch()
@@ -101,14 +106,22 @@ func (s *Stream) Run(ctx context.Context, isManager func() bool) {
 
 // begin writes the history of the tasks that exist at first and, with follow, starts to read what comes after it. The
 // query's tail applies only to them: later tasks are shown from their first line on.
-func (s *Stream) begin(ctx context.Context, tasks []*cluster.Task) error {
-	if !s.query.Follow || s.query.Merged && s.query.Tail != "0" {
-		all, err := s.writeHistory(ctx, tasks)
+func (s *Stream) begin(ctx context.Context, snap *cluster.Snapshot) error {
+	tasks := s.reset(snap)
+	if !s.query.Follow || (s.query.Merged || s.query.ReachesBack()) && s.query.Tail != "0" {
+		all, err := s.writeHistory(ctx, snap, tasks)
 		if err != nil || !s.query.Follow {
 			return cmp.Or(err, s.missing(all))
 		}
 		for _, h := range all {
 			switch {
+			case h.keeper != nil && h.err != nil: // clients stop reading at an error
+				text := "miniswarm: " + keeperProblem(h) + "\n"
+				note := protocol.LogMessage{Timestamp: time.Now(), Stream: "stderr", Data: []byte(text)}
+				if err := s.writeAndFlush([]line{{task: h.task, LogMessage: note}}); err != nil {
+					return err
+				}
+			case h.keeper != nil:
 			case h.err == nil && cluster.Terminal(h.task.Status.State):
 				s.started[h.task.ID] = true
 			case h.err == nil || !h.last.IsZero():
@@ -124,7 +137,7 @@ func (s *Stream) begin(ctx context.Context, tasks []*cluster.Task) error {
 	return nil
 }
 
-// errComplete ends a log with follow: its subject is removed, and all logs are read.
+// errComplete ends a log that has reached Query.Until, or whose subject is removed and whose logs are all read.
 var errComplete = errors.New("the log is complete")
 
 // follow writes lines and starts to read the logs of new tasks. It returns nil when the watch ends, and an error when
@@ -303,7 +316,12 @@ func (s *Stream) isWorthReport(t *cluster.Task, err error) bool {
 		now != nil && now.Status.State == swarm.TaskStateRunning || errors.As(err, new(*timeoutError)))
 }
 
-func (s *Stream) write(l line) error { return s.out.line(l.task, s.nodes[l.task.NodeID], l.LogMessage) }
+func (s *Stream) write(l line) error {
+	if s.query.isTooLate(l.LogMessage) {
+		return nil
+	}
+	return s.out.line(l.task, s.nodes[l.task.NodeID], l.LogMessage)
+}
 
 // writeAndFlush writes lines and sends all written lines to the client.
 func (s *Stream) writeAndFlush(lines []line) error {

@@ -73,8 +73,10 @@ func (l *Writer) appendDetails(b []byte, t *cluster.Task, node *cluster.Node, fr
 	add := func(key, value string) { b = append(append(b, key...), url.QueryEscape(value)...) }
 	add("com.docker.swarm.node.id=", t.NodeID)
 	add(",com.docker.swarm.service.id=", t.ServiceID)
-	add(",com.docker.swarm.task.id=", t.ID)
-	if l.query.Merged {
+	if !l.query.Merged {
+		add(",com.docker.swarm.task.id=", refOf(t))
+	} else {
+		add(",com.docker.swarm.task.id=", t.ID)
 		if node != nil {
 			add(",miniswarm.node.name=", node.Description.Hostname)
 		}

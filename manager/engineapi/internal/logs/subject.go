@@ -14,6 +14,8 @@ import (
 type Subject struct {
 	Kind cluster.Kind
 	ID   string
+	// Removed says that no such task exists. ID may then be the beginning of its id.
+	Removed bool
 	// Stack replaces Kind and ID. Services limits it to these names, with or without the stack's prefix.
 	Stack    string
 	Services []string
@@ -82,8 +84,9 @@ func hasReached(t *cluster.Task, state swarm.TaskState) bool {
 	return t.NodeID != "" && !cluster.Before(t.Status.State, state)
 }
 
-// CountTasks returns the number of tasks that may have a log.
-func CountTasks(snap *cluster.Snapshot, subject Subject) (n int) {
+// Count returns how many logs a query reads.
+func Count(snap *cluster.Snapshot, q Query, subject Subject) int {
+	n := len(keepers(snap, q, subject))
 	for _, t := range subject.tasks(snap) {
 		if hasReached(t, swarm.TaskStateAssigned) {
 			n++

@@ -1,0 +1,113 @@
+package logs
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/settings"
+)
+
+// noTask stands for the id of a task where all kept logs of a node are meant.
+const noTask = "kept"
+
+// keepers returns the nodes that may keep logs of removed tasks for a query.
+func keepers(snap *cluster.Snapshot, q Query, subject Subject) (nodes []*cluster.Node) {
+	c := snap.Cluster()
+	if !q.ReachesBack() || q.Tail == "0" || subject.Kind == cluster.KindTask && !subject.Removed ||
+		c != nil && settings.LogLimitsOf(c.Spec.Labels).Age == 0 {
+		return nil
+	}
+	for n := range snap.Nodes() {
+		// A node that was down all the time has no lines, and should not make every such command fail.
+		if n.Status.State != swarm.NodeStateDown || !n.UpdatedAt.Before(q.Since) {
+			nodes = append(nodes, n)
+		}
+	}
+	return nodes
+}
+
+// keptHistories starts to read the logs of removed tasks, with one history for each node. A task may be removed while
+// it is read. So the existing tasks must have advanced once, which tells whether their containers were still there.
+func (s *Stream) keptHistories(ctx context.Context, snap *cluster.Snapshot, existing []*history) (all []*history) {
+	kept := &protocol.KeptLogs{Until: s.query.Until, TailOfAll: s.query.countsTogether()}
+	if s.subject.Removed {
+		kept.Task = s.subject.ID
+	} else if kept.Services = slices.Sorted(maps.Keys(s.subject.Sources(snap))); len(kept.Services) == 0 {
+		return nil
+	}
+	shown := map[string]bool{}
+	for _, h := range existing {
+		shown[h.task.ID] = h.open || h.err == nil
+	}
+	req := s.query.request(noTask, s.query.Since)
+	req.Kept = kept
+	for _, n := range keepers(snap, s.query, s.subject) {
+		var last *cluster.Task
+		taskOf := func(m protocol.LogMessage) *cluster.Task {
+			if m.Task == nil || shown[m.Task.ID] {
+				return nil
+			}
+			if last == nil || last.ID != m.Task.ID {
+				last = removedTask(snap, n.ID, *m.Task)
+			}
+			return last
+		}
+		h := &history{keeper: n, rank: len(existing) + len(all), lines: make(chan line, taskBuffer)}
+		h.task = removedTask(snap, n.ID, protocol.RemovedTask{ID: noTask})
+		if len(kept.Services) > 0 {
+			h.task = removedTask(snap, n.ID, protocol.RemovedTask{ID: noTask, ServiceID: kept.Services[0]})
+		}
+		all = append(all, h)
+		s.readers.Go(func() { s.readHistory(ctx, h, req, taskOf) })
+	}
+	return all
+}
+
+// keeperProblem says whose kept logs are missing.
+func keeperProblem(h *history) string {
+	if h.keeper.Status.State == swarm.NodeStateDown {
+		return fmt.Sprintf("node %s is down, and may have logs of removed tasks", nodename.Of(h.keeper))
+	}
+	return fmt.Sprintf("logs of removed tasks on %s: %v", nodename.Of(h.keeper), h.err)
+}
+
+// removedTask returns as much of a task as the prefix of its lines needs.
+func removedTask(snap *cluster.Snapshot, nodeID string, r protocol.RemovedTask) *cluster.Task {
+	t := &cluster.Task{}
+	t.ID, t.ServiceID, t.Slot, t.NodeID = r.ID, r.ServiceID, r.Slot, nodeID
+	t.DesiredState, t.Status.State = swarm.TaskStateRemove, swarm.TaskStateRemove
+	if svc := snap.Service(r.ServiceID); svc != nil {
+		t.ServiceAnnotations.Name = svc.Spec.Name
+	}
+	return t
+}
+
+var removedRef = regexp.MustCompile(`^(\w+)\.removed\.(\d{1,9})$`)
+
+// refOf returns what Docker's endpoints call a task in the details of its lines. Docker's command inspects that to
+// print the id and the slot, and gives up if it finds nothing. So the reference to a removed task has both in it.
+func refOf(t *cluster.Task) string {
+	if t.Status.State == swarm.TaskStateRemove {
+		return t.ID + ".removed." + strconv.Itoa(t.Slot)
+	}
+	return t.ID
+}
+
+// RemovedTask returns the task that a reference in the details of a kept line describes, or nil for any other text.
+func RemovedTask(snap *cluster.Snapshot, ref string) *cluster.Task {
+	m := removedRef.FindStringSubmatch(ref)
+	if m == nil {
+		return nil
+	}
+	slot, _ := strconv.Atoi(m[2]) // has only digits
+	return removedTask(snap, "", protocol.RemovedTask{ID: m[1], Slot: slot})
+}
