@@ -1,14 +1,12 @@
 package main
 
 import (
-	"bytes"
+	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -23,9 +21,9 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
-	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/wholebackup"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/backup/archive"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
 	"github.com/miniswarm/miniswarm/manager/backup"
@@ -36,21 +34,22 @@ const flagKeyFile = "key-file"
 func backupCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name:      "backup",
-		Usage:     "Save the cluster's state to an encrypted file",
+		Usage:     "Save the cluster's state, or with --all also its images and volumes",
 		ArgsUsage: "FILE|-",
 		Category:  groupHealth,
 		Description: `Run it on any manager. The backup contains services, tasks, networks, secrets,
-configs, nodes, join tokens and the cluster's certificates, but no images and
-no data of volumes. To restore it, run 'miniswarm recover --from FILE'.
+configs, nodes, join tokens and the cluster's certificates. With --all, it also
+has the images and files that the cluster keeps, and the data of every volume.
+To restore it, run 'miniswarm recover --from FILE', with --all for the volumes.
 
-Without --key-file, the command encrypts the backup with a random password, the
-recovery key, and prints that key once. Keep it: you need it to restore. The
-first line of a key file is a recovery key or a passphrase of your own
-(8 characters or more).`,
+The first line of a key file is a recovery key or a passphrase of your own
+(8 characters or more). --all needs one. Otherwise, without --key-file, the
+command encrypts the backup with a random password, the recovery key, and prints
+that key once. Keep it: you need it to restore.`,
 		UsageText: `miniswarm backup /srv/backup/cluster-$(date +%F)
-miniswarm backup --key-file /root/backup.key /srv/backup/monday
+miniswarm backup --all --key-file /root/backup.key /srv/backup/monday
 miniswarm backup --check --key-file /root/backup.key /srv/backup/monday`,
-		Flags: []cli.Flag{
+		Flags: append([]cli.Flag{
 			&cli.BoolFlag{
 				Name:  "check",
 				Usage: "Check the checksums of an existing backup; with --key-file, also its content",
@@ -60,12 +59,10 @@ miniswarm backup --check --key-file /root/backup.key /srv/backup/monday`,
 				Name: flagKeyFile, DefaultText: "generate a key and print it",
 				Usage: "File with the key or passphrase that encrypts the backup",
 			},
-		},
+		}, wholeBackupFlags()...),
 		Action: func(c *cli.Context) error {
-			if c.NArg() != 1 {
-				return usageError(
-					"miniswarm backup: name one FILE, or - for standard output\nSee 'miniswarm backup --help'.",
-				)
+			if err := checkBackupUsage(c); err != nil {
+				return err
 			}
 			if c.Bool("check") {
 				return checkBackup(e, c)
@@ -108,6 +105,9 @@ func runBackup(ctx context.Context, e *env, c *cli.Context) (err error) {
 	if path := c.String(flagKeyFile); path != "" {
 		secret, err = readKeyFile(path)
 		if errors.Is(err, fs.ErrNotExist) {
+			if c.Bool("all") {
+				return advice.Add(err, howToMakeKey, path)
+			}
 			return advice.Add(err, "Create the file with a passphrase (8 characters or more) on its first line,\n"+
 				"or leave out --key-file to have a recovery key generated.")
 		}
@@ -137,8 +137,11 @@ func runBackup(ctx context.Context, e *env, c *cli.Context) (err error) {
 	}
 	defer cl.Close()
 	printProgress(e, "Making the backup...")
+	if c.Bool("all") {
+		return runWholeBackup(e, c, cl, secret)
+	}
 	if name == "-" {
-		if _, err := fetchBackup(ctx, cl, secret, screen.Raw(e.stdout)); err != nil {
+		if _, err := wholebackup.FetchState(ctx, cl, secret, screen.Raw(e.stdout)); err != nil {
 			return withAdvice(err, c)
 		}
 	} else {
@@ -165,7 +168,7 @@ func printProgress(e *env, text string) {
 
 // checkBackupPath returns why a backup cannot be written to a file, before the daemon makes one.
 func checkBackupPath(name string, force bool) error {
-	if name == "-" {
+	if name == "-" || name == "" {
 		return nil
 	}
 	switch info, err := os.Stat(name); {
@@ -185,30 +188,6 @@ func checkBackupPath(name string, force bool) error {
 	return nil
 }
 
-// fetchBackup copies a backup from the daemon to w.
-func fetchBackup(ctx context.Context, cl client.APIClient, secret backup.Secret, w io.Writer) (int64, error) {
-	body, err := json.Marshal(backup.Request{Secret: secret.Text()})
-	if err != nil {
-		return 0, err
-	}
-	header := http.Header{"Content-Type": {"application/json"}}
-	answer, err := daemonclient.Open(ctx, cl, api.Backup.Method(), api.Backup.Path(), header, bytes.NewReader(body))
-	if err != nil {
-		return 0, err
-	}
-	defer answer.Close()
-	size, err := io.Copy(w, answer)
-	if file, ok := errors.AsType[*fs.PathError](err); ok && file.Op == "write" {
-		return size, fmt.Errorf("cannot save the backup: %w", err)
-	}
-	if err != nil {
-		return size, fmt.Errorf("the backup was cut off after %d bytes and cannot be used: %w\n"+
-			"Run the command again. For the cause, see 'journalctl -u miniswarm' on the manager\n"+
-			"(without systemd, read /var/log/miniswarm.log)", size, err)
-	}
-	return size, nil
-}
-
 // backupToFile writes a backup to a temporary file, reads it back, and then renames the file. So a file with the
 // final name is always complete.
 func backupToFile(
@@ -225,7 +204,7 @@ func backupToFile(
 			err = errors.Join(err, os.Remove(partial))
 		}
 	}()
-	if size, err = fetchBackup(ctx, cl, secret, f); err != nil {
+	if size, err = wholebackup.FetchState(ctx, cl, secret, f); err != nil {
 		return nil, size, err
 	}
 	if err := f.Sync(); err != nil {
@@ -267,6 +246,10 @@ func checkBackup(e *env, c *cli.Context) error {
 		defer f.Close()
 		in = f
 	}
+	buffered := bufio.NewReader(in)
+	if in = buffered; archive.Detect(buffered) {
+		return checkWholeBackup(e, c, in)
+	}
 	if !c.IsSet(flagKeyFile) {
 		size, err := backup.Check(in)
 		if err != nil {
@@ -291,13 +274,17 @@ func checkBackup(e *env, c *cli.Context) error {
 
 // describeBackup returns lines that say what a backup has.
 func describeBackup(m *backup.Manifest) string {
-	text := fmt.Sprintf("  Cluster   %s, data version %d (higher is newer)\n"+
-		"  Taken     %s on node %s (miniswarm %s)\n  Content   %s\n",
-		m.ClusterID, m.Index, m.Taken.Local().Format(time.RFC3339), m.NodeID, m.Version, countObjects(m.Objects))
+	text := describeState(m)
 	if m.Objects[cluster.KindImage.String()] > 0 {
 		text += "  Images    only their names; if all managers are lost, push them or deploy their stacks again\n"
 	}
 	return text
+}
+
+func describeState(m *backup.Manifest) string {
+	return fmt.Sprintf("  Cluster   %s, data version %d (higher is newer)\n"+
+		"  Taken     %s on node %s (miniswarm %s)\n  Content   %s\n",
+		m.ClusterID, m.Index, m.Taken.Local().Format(time.RFC3339), m.NodeID, m.Version, countObjects(m.Objects))
 }
 
 // countObjects returns the number of objects of each kind, in the order of the kinds' numbers. It leaves out the

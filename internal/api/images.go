@@ -13,6 +13,7 @@ import (
 const (
 	MissingBlobs Route = "POST /miniswarm/images/pushes/{id}/missing"       // Blobs; Blobs
 	UploadBlob   Route = "PUT /miniswarm/images/pushes/{id}/blobs/{digest}" // ?size=; the bytes
+	ReadBlob     Route = "GET /miniswarm/images/blobs/{digest}"             // ?size=; the bytes
 	CommitImage  Route = "POST /miniswarm/images/pushes/{id}/commit"        // CommitRequest; CommitAnswer
 	Images       Route = "GET /miniswarm/images"                            // []Image
 	RemoveImage  Route = "DELETE /miniswarm/images"                         // ?image=; RemovedImage

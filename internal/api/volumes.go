@@ -112,6 +112,9 @@ const (
 	ImportVolume Route = "POST /miniswarm/volumes/{name}/import"
 )
 
+// VolumeContents asks a node what it has under a name. The answer is a volumecopy.Info.
+const VolumeContents Route = "GET /miniswarm/nodes/{id}/volumes/{name}"
+
 // ArchivePlan says what an export or import does.
 type ArchivePlan struct {
 	// Node is a name.
@@ -120,6 +123,8 @@ type ArchivePlan struct {
 	Bytes, Free int64
 	// Pauses names the containers that an export pauses.
 	Pauses []string `json:",omitempty"`
+	// Outdated says that an export reads a spare copy, or data that has moved away.
+	Outdated bool `json:",omitempty"`
 	// Replaces says that an import deletes data.
 	Replaces bool     `json:",omitempty"`
 	Warnings []string `json:",omitempty"`

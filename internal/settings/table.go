@@ -207,6 +207,10 @@ var (
 		Help:  `How long a new replica may take to listen and answer as the old ones did, such as 10m; or "off"`,
 		Check: checkedBy("miniswarm.update.ready-timeout", parseReadyTimeout),
 	})
+	BackupExclude = add(Setting{
+		Name: "backup-exclude", Scope: Service, Label: "miniswarm.backup.exclude", Type: List,
+		Help: "Set the volumes that 'backup --all' leaves out, such as caches, by their names or paths in the container",
+	})
 	StayWithVolumes = add(Setting{
 		Name: "stay-with-volumes", Scope: Service, Label: cluster.LabelStayWithVolumes, Type: Bool, Default: "true",
 		Help: "Keep each replica on the node that has its local volumes",

@@ -20,13 +20,18 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/keptimages"
 )
 
+var (
+	errNoImages = apierror.Unavailable("this manager keeps no images")
+	errBlobSize = apierror.BadRequest("the parameter size must be the blob's number of bytes")
+)
+
 // imageEndpoint is an endpoint that uses this manager's image store, and returns its answer.
 type imageEndpoint func(*imagestore.Store, *http.Request) (any, error)
 
 func (e imageEndpoint) serve(c Manager, w http.ResponseWriter, r *http.Request) error {
 	store := c.Images()
 	if store == nil {
-		return apierror.Unavailable("this manager keeps no images")
+		return errNoImages
 	}
 	answer, err := e(store, r)
 	if err != nil {
@@ -40,6 +45,7 @@ func addImageRoutes(f *forwarder, socket *http.ServeMux, handleBoth func(api.Rou
 	for route, e := range map[api.Route]endpoint{
 		api.MissingBlobs: takesJSON(missingBlobs),
 		api.UploadBlob:   imageEndpoint(uploadBlob).serve,
+		api.ReadBlob:     readBlob,
 	} {
 		socket.Handle(string(route), handler(func(w http.ResponseWriter, r *http.Request) error {
 			c, err := f.manager()
@@ -73,7 +79,7 @@ func readSoon(ctx context.Context, c Manager) (*cluster.Snapshot, error) {
 func uploadBlob(s *imagestore.Store, r *http.Request) (any, error) {
 	size, err := strconv.ParseInt(r.URL.Query().Get("size"), 10, 64)
 	if err != nil {
-		return nil, apierror.BadRequest("the parameter size must be the blob's number of bytes")
+		return nil, errBlobSize
 	}
 	content := io.Reader(r.Body)
 	switch encoding := r.Header.Get("Content-Encoding"); encoding {
@@ -86,6 +92,17 @@ func uploadBlob(s *imagestore.Store, r *http.Request) (any, error) {
 		return nil, apierror.BadRequest("unknown Content-Encoding %q: use gzip or none", encoding)
 	}
 	return struct{}{}, s.Upload(r.PathValue("id"), cluster.Blob{Digest: r.PathValue("digest"), Size: size}, content)
+}
+
+func readBlob(c Manager, w http.ResponseWriter, r *http.Request) error {
+	size, err := strconv.ParseInt(r.URL.Query().Get("size"), 10, 64)
+	if err != nil {
+		return errBlobSize
+	}
+	if c.Images() == nil {
+		return errNoImages
+	}
+	return c.Images().ServeChecked(w, r, cluster.Blob{Digest: r.PathValue("digest"), Size: size})
 }
 
 func commitImage(c Manager, w http.ResponseWriter, r *http.Request, req api.CommitRequest) error {

@@ -92,6 +92,7 @@ func (s *Server) addRoutes() {
 	s.swarm.Handle(string(api.RelayLog), s.forwarder.onLeaderWithoutLimit(relayTaskLog))
 	s.handleBoth(api.RemoveVolume, s.forwarder.onLeaderWithoutLimit(takesJSON(removeVolume)))
 	s.handleBoth(api.ExportVolume, s.forwarder.onLeaderWithoutLimit(exportVolume))
+	s.handleBoth(api.VolumeContents, s.forwarder.onLeaderWithoutLimit(volumeContents))
 	s.handleBoth(api.ImportVolume, s.forwarder.onLeaderWithoutLimit(importVolume))
 	s.addNodePages()
 	addTransferRoutes(s.forwarder, s.handleBoth)

@@ -13,3 +13,7 @@ func exportVolume(c Manager, w http.ResponseWriter, r *http.Request) error {
 func importVolume(c Manager, w http.ResponseWriter, r *http.Request) error {
 	return volumearchive.Import(c, w, r)
 }
+
+func volumeContents(c Manager, w http.ResponseWriter, r *http.Request) error {
+	return volumearchive.Inspect(c, w, r)
+}

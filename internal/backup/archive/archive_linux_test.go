@@ -182,7 +182,7 @@ func TestABackupGoesOnOnlyIfAVolumeFailsBeforeItsFirstByte(t *testing.T) {
 	volume, lost := export(t), errors.New("lost")
 	w, err := NewWriter(io.Discard, testKey, Index{Volumes: []Volume{{Name: "db"}}}, true)
 	must(t, err)
-	for _, size := range []int{0, len(volume)} {
+	for _, size := range []int{0, len(volume) - 1} {
 		err := w.Volume(w.Index().Volumes[0], io.MultiReader(bytes.NewReader(volume[:size]), iotest.ErrReader(lost)))
 		if !errors.Is(err, lost) || w.Broken() != (size > 0) {
 			t.Errorf("after %d bytes: %v, broken=%v", size, err, w.Broken())

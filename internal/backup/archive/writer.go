@@ -62,11 +62,11 @@ func (w *Writer) State(sealed []byte) error {
 // Blob writes a blob of the index.
 func (w *Writer) Blob(b Blob, content io.Reader) error { return w.file(b.path(), b.Size, content) }
 
-// Volume writes one of the volumes of [Writer.Index]. It reads export, the archive of 'volume export', to its end.
+// Volume writes one of the volumes of [Writer.Index]. It reads export, the archive of 'volume export', up to its
+// end mark, which the node sends only if the data is of one moment. Another archive may follow.
 func (w *Writer) Volume(v Volume, export io.Reader) error {
-	in := bufio.NewReader(export)
 	for {
-		e, err := readEntry(in)
+		e, err := readEntry(export)
 		if err != nil {
 			return err
 		}
@@ -77,11 +77,11 @@ func (w *Writer) Volume(v Volume, export io.Reader) error {
 			return err
 		}
 		w.write(e.encode())
-		if err := w.copy(in, e.size+padding(e.size)); err != nil {
+		if err := w.copy(export, e.size+padding(e.size)); err != nil {
 			return err
 		}
 	}
-	if _, err := io.Copy(io.Discard, in); err != nil {
+	if err := readFull(export, w.buffer[:blockSize]); err != nil {
 		return err
 	}
 	return w.seal(v.Dir)

@@ -60,6 +60,21 @@ func (s *Store) serveBlob(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
+// ServeChecked answers with a blob that is known to be right. If this manager lacks it or finds it damaged, it fetches
+// it first. The request's path has the digest.
+func (s *Store) ServeChecked(w http.ResponseWriter, r *http.Request, b cluster.Blob) error {
+	if err := checkBlobs(b); err != nil {
+		return err
+	}
+	if _, err := s.disk.verify(r.Context(), b.Digest); err != nil {
+		return s.ofThisManager(err)
+	}
+	if err := s.fetcher.ensure(r.Context(), b); err != nil {
+		return err
+	}
+	return s.serveBlob(w, r)
+}
+
 func (s *Store) serveDamaged(w http.ResponseWriter, r *http.Request) error {
 	digest := r.PathValue("digest")
 	if _, err := os.Stat(s.disk.path(digest)); err == nil {

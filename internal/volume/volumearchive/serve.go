@@ -124,7 +124,7 @@ func (j *job) run(
 // Export answers [api.ExportVolume].
 func Export(l Leader, w http.ResponseWriter, r *http.Request) (err error) {
 	query := r.URL.Query()
-	e := volumecopy.Export{ID: l.IDs().Next(), Volume: r.PathValue("name")}
+	e := volumecopy.Export{ID: l.IDs().Next(), Volume: r.PathValue("name"), With: query["with"]}
 	if text := query.Get("max-pause"); text != "" {
 		if e.MaxPause, err = time.ParseDuration(text); err != nil || e.MaxPause <= 0 || e.MaxPause > longestPause {
 			return apierror.BadRequest("invalid max-pause %s: use a time above 0 and up to 1h, such as 30s", text)
@@ -144,6 +144,10 @@ func Export(l Leader, w http.ResponseWriter, r *http.Request) (err error) {
 	if err != nil {
 		return err
 	}
+	j.plan.Outdated = from.spare || snap.Volume(e.Volume).OutdatedOn(j.node)
+	if info, err = j.together(r.Context(), l, snap, info, e.With); err != nil {
+		return err
+	}
 	if err := j.planExport(snap, info, from.spare, cmp.Or(e.MaxPause, volumecopy.DefaultMaxPause)); err != nil {
 		return err
 	}
@@ -151,6 +155,39 @@ func Export(l Leader, w http.ResponseWriter, r *http.Request) (err error) {
 		result, err := volumecopy.Client{Dial: l.Dial}.Export(link.Context(), j.node, e, link, link.Report)
 		return result, j.failed(err)
 	})
+}
+
+// together adds further volumes to what an export reads.
+func (j *job) together(
+	ctx context.Context, l Leader, snap *cluster.Snapshot, sum volumecopy.Info, names []string,
+) (volumecopy.Info, error) {
+	for _, name := range names {
+		info, err := volumecopy.Client{Dial: l.Dial}.Inspect(ctx, j.node, name)
+		if err != nil {
+			return sum, j.failed(err)
+		}
+		sum.Bytes, sum.Data, sum.Users = sum.Bytes+info.Bytes, sum.Data+info.Data, append(sum.Users, info.Users...)
+		j.plan.Outdated = j.plan.Outdated || snap.Volume(name).OutdatedOn(j.node)
+	}
+	j.plan.Bytes = sum.Data
+	return sum, nil
+}
+
+// Inspect answers [api.VolumeContents].
+func Inspect(l Leader, w http.ResponseWriter, r *http.Request) error {
+	snap, err := read(r.Context(), l)
+	if err != nil {
+		return err
+	}
+	j := &job{verb: "read", volume: r.PathValue("name"), node: r.PathValue("id")}
+	if err := checkReachable(snap, j.node); err != nil {
+		return err
+	}
+	info, err := j.inspect(r.Context(), l, snap)
+	if err == nil {
+		httpapi.WriteJSON(w, http.StatusOK, info)
+	}
+	return err
 }
 
 func (j *job) planExport(snap *cluster.Snapshot, info volumecopy.Info, spare bool, pause time.Duration) error {

@@ -9,6 +9,8 @@ import (
 // Export asks a node for a tar archive.
 type Export struct {
 	ID, Volume string
+	// With are further volumes, which are read at the same moment. Their archives follow that of Volume.
+	With []string
 	// Spare takes the spare copy in place of the volume.
 	Spare bool
 	// MaxPause is 0 for [DefaultMaxPause].
@@ -25,7 +27,7 @@ func (c Client) Export(
 		return Result{}, err
 	}
 	defer p.Close()
-	req := Request{Op: OpExport, Spare: e.Spare, MaxPause: e.MaxPause}
+	req := Request{Op: OpExport, Volumes: e.With, Spare: e.Spare, MaxPause: e.MaxPause}
 	req.ID, req.Volume = e.ID, e.Volume
 	a, err := p.ask(req, w, progress)
 	return a.Result, err

@@ -36,6 +36,10 @@ type Info struct {
 	Remap string `json:",omitempty"`
 	// Unsupported says why the volume cannot be copied from or to this node, and what to do. It is empty if it can.
 	Unsupported string `json:",omitempty"`
+	// Elsewhere says that the volume only stands for a folder, NFS or the storage of another driver.
+	Elsewhere bool `json:",omitempty"`
+	// ExportsTogether says that the node's version knows [Export.With].
+	ExportsTogether bool `json:",omitempty"`
 }
 
 // User is a container that mounts a volume.

@@ -43,7 +43,7 @@ const (
 type Request struct {
 	Op Op
 	Activation
-	// Volumes are captured in one pause. Each has a conversation with the same ID.
+	// Volumes are captured in one pause. Each has a conversation with the same ID. For an export, see [Export.With].
 	Volumes []string `json:",omitempty"`
 	// Spare says that the target or the export is the spare copy.
 	Spare bool `json:",omitempty"`

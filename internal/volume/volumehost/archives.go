@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
-// export sends the volume or the spare copy as a tar archive.
+// export sends the spare copy or the volume as a tar archive, and then those that must be of the same moment.
 func (c *conversation) export() (r volumecopy.Result, err error) {
 	if c.req.Spare {
 		kept, _ := c.place.record(spare)
@@ -28,73 +28,106 @@ func (c *conversation) export() (r volumecopy.Result, err error) {
 		r.Taken = kept.Taken
 		return r, err
 	}
-	v, err := c.volume(c.ctx, c.req.Volume)
-	if err != nil {
-		return r, err
+	var volumes []volume
+	var dirs []string
+	for _, name := range append([]string{c.req.Volume}, c.req.Volumes...) {
+		v, err := c.volume(c.ctx, name)
+		if err != nil {
+			return r, err
+		}
+		dir, err := v.readable()
+		if err != nil {
+			return r, err
+		}
+		volumes, dirs = append(volumes, v), append(dirs, dir)
 	}
-	dir, err := v.readable()
-	if err != nil {
-		return r, err
+	for _, v := range volumes[1:] {
+		req := c.req
+		req.Volume = v.name
+		_, release, err := c.claims.take(c.ctx, req, false)
+		if err != nil {
+			return r, err
+		}
+		defer release()
 	}
-	watch, err := c.watchWrites(c.ctx, volumecopy.InUse, v)
+	watch, err := c.watchWrites(c.ctx, volumecopy.InUse, volumes...)
 	if err != nil {
 		return r, err
 	}
 	defer watch.stop()
-	users, err := c.users(c.ctx, v)
+	users, err := c.users(c.ctx, volumes...)
 	if err != nil {
 		return r, err
 	}
 	if slices.ContainsFunc(users, func(u user) bool { return u.Running && u.Writes }) {
 		watch.stop()
-		return c.exportInUse(v, dir)
+		return c.exportInUse(volumes, dirs)
 	}
-	if r, err = c.sendArchive(watch.ctx, dir, watch.confirm); err != nil {
+	if r, err = c.sendArchives(watch.ctx, dirs, watch.confirm); err != nil {
 		return r, cmp.Or(context.Cause(watch.ctx), err)
 	}
 	r.Taken = time.Now()
 	return r, nil
 }
 
-// exportInUse makes a copy first, so that the writers do not wait for the archive's reader.
-func (c *conversation) exportInUse(v volume, dir string) (r volumecopy.Result, err error) {
-	size, err := treecopy.Measure(c.ctx, dir)
-	if err != nil {
-		return r, err
+// exportInUse makes copies first, so that the writers do not wait for the archive's reader.
+func (c *conversation) exportInUse(volumes []volume, dirs []string) (r volumecopy.Result, err error) {
+	var need int64
+	for _, dir := range dirs {
+		size, err := treecopy.Measure(c.ctx, dir)
+		if err != nil {
+			return r, err
+		}
+		need += size.Disk
 	}
-	if c.disk.checkSpace(max(size.Disk, 1), "") != nil {
-		return c.exportPaused(v, dir)
+	if c.disk.checkSpace(max(need, 1), "") != nil {
+		return c.exportPaused(volumes, dirs)
 	}
 	if err := os.MkdirAll(string(c.place), 0o700); err != nil {
 		return r, err
 	}
-	staged, err := os.MkdirTemp(string(c.place), exportPrefix)
-	if err != nil {
-		return r, err
-	}
 	defer wakeup.Send(c.untidy)
-	defer os.RemoveAll(staged) // or else tidying does
-	local := c.newLocalCopy(dir, staged)
-	defer local.close()
-	local.volume = v
+	local := &localCopy{c: c, volumes: volumes}
+	var copies []string
+	for _, dir := range dirs {
+		staged, err := os.MkdirTemp(string(c.place), exportPrefix)
+		if err != nil {
+			return r, err
+		}
+		defer os.RemoveAll(staged) // or else tidying does
+		defer local.add(dir, staged).close()
+		copies = append(copies, staged)
+	}
 	if err := volumecopy.Consistent(local); err != nil {
 		return r, err
 	}
-	r, err = c.sendArchive(c.ctx, staged, nil)
+	r, err = c.sendArchives(c.ctx, copies, nil)
 	r.Taken, r.Paused, r.Passes = local.captured.Taken, local.captured.Paused, local.passes
 	return r, err
 }
 
 // exportPaused is for a disk without room for a copy. The whole archive must be sent within the limit of a pause.
-func (c *conversation) exportPaused(v volume, dir string) (r volumecopy.Result, err error) {
-	paused, err := c.whilePaused(c.ctx, []volume{v}, c.req.MaxPause, func(watch *writeWatch) (err error) {
+func (c *conversation) exportPaused(volumes []volume, dirs []string) (r volumecopy.Result, err error) {
+	paused, err := c.whilePaused(c.ctx, volumes, c.req.MaxPause, func(watch *writeWatch) (err error) {
 		taken := time.Now()
-		r, err = c.sendArchive(watch.ctx, dir, watch.confirm)
+		r, err = c.sendArchives(watch.ctx, dirs, watch.confirm)
 		r.Taken = taken
 		return err
 	})
 	if r.Paused = paused; volumecopy.CodeOf(err) == volumecopy.TooBusy {
 		err = volumecopy.Refuse(volumecopy.TooBusy, "without room for a copy, all data is sent in one pause: %v", err)
+	}
+	return r, err
+}
+
+// sendArchives sends one archive after the other. The result has the figures of the last.
+func (c *conversation) sendArchives(
+	ctx context.Context, dirs []string, confirm func(treecopy.Stats) error,
+) (r volumecopy.Result, err error) {
+	for _, dir := range dirs {
+		if r, err = c.sendArchive(ctx, dir, confirm); err != nil {
+			break
+		}
 	}
 	return r, err
 }
@@ -112,38 +145,53 @@ func (c *conversation) sendArchive(
 	return r, err
 }
 
-// localCopy copies from one directory of this node to another.
+// localCopy copies directories of this node to others.
 type localCopy struct {
 	c        *conversation
-	source   *treecopy.Source
-	target   *treecopy.Target
-	volume   volume // whose writers Capture pauses
-	quiet    bool   // no progress is sent
+	pairs    []*end
+	volumes  []volume // whose writers Capture pauses
+	quiet    bool     // no progress is sent
 	passes   int
 	captured volumecopy.Result
 }
 
-func (c *conversation) newLocalCopy(from, to string) *localCopy {
-	return &localCopy{c: c, source: treecopy.NewSource(from, c.disk.home), target: treecopy.NewTarget(to, c.disk.home)}
+// add returns what the caller closes.
+func (l *localCopy) add(from, to string) *end {
+	pair := &end{source: treecopy.NewSource(from, l.c.disk.home), target: treecopy.NewTarget(to, l.c.disk.home)}
+	l.pairs = append(l.pairs, pair)
+	return pair
 }
 
-func (l *localCopy) close() { (&end{source: l.source, target: l.target}).close() }
+func (l *localCopy) Begin() error {
+	for _, pair := range l.pairs {
+		if err := treecopy.Begin(l.c.ctx, pair.source, pair.target); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
-func (l *localCopy) Begin() error { return treecopy.Begin(l.c.ctx, l.source, l.target) }
-
-func (l *localCopy) Pass() (int64, error) {
+func (l *localCopy) Pass() (sent int64, err error) {
 	l.passes++
 	var progress treecopy.Progress
 	if !l.quiet {
 		progress = l.c.reporter(volumecopy.Progress{Pass: l.passes})
 	}
-	s, err := treecopy.Pass(l.c.ctx, l.source, l.target, progress)
-	return s.Sent, err
+	for _, pair := range l.pairs {
+		s, err := treecopy.Pass(l.c.ctx, pair.source, pair.target, progress)
+		if sent += s.Sent; err != nil {
+			return sent, err
+		}
+	}
+	return sent, nil
 }
 
 func (l *localCopy) Capture() (err error) {
-	l.captured, err = l.c.capture([]volume{l.volume}, []*treecopy.Source{l.source}, l.c.req.MaxPause,
-		volumecopy.Progress{Pass: l.passes + 1})
+	var sources []*treecopy.Source
+	for _, pair := range l.pairs {
+		sources = append(sources, pair.source)
+	}
+	l.captured, err = l.c.capture(l.volumes, sources, l.c.req.MaxPause, volumecopy.Progress{Pass: l.passes + 1})
 	return err
 }
 

@@ -150,12 +150,11 @@ func (c *conversation) seed(v volume) error {
 	if err := c.disk.checkSpace(size.Disk, "the old data"); err != nil {
 		return err
 	}
-	local := c.newLocalCopy(dir, c.place.dir(incoming))
-	defer local.close()
+	local := &localCopy{c: c, quiet: true}
+	defer local.add(dir, c.place.dir(incoming)).close()
 	if err := local.Begin(); err != nil {
 		return err
 	}
-	local.quiet = true
 	_, err = local.Pass()
 	return err
 }

@@ -33,6 +33,7 @@ type volume struct {
 	dir         string
 	labels      map[string]string
 	unsupported string
+	elsewhere   bool
 }
 
 func (h *Host) volume(ctx context.Context, name string) (volume, error) {
@@ -41,6 +42,7 @@ func (h *Host) volume(ctx context.Context, name string) (volume, error) {
 		return volume{name: name}, nil
 	}
 	v := volume{name: name, exists: err == nil, dir: have.Mountpoint, labels: have.Labels}
+	v.elsewhere = v.exists && (have.Driver != "local" || have.Options["device"] != "")
 	switch {
 	case err != nil:
 	case have.Driver != "local":
@@ -183,7 +185,7 @@ func (c *conversation) inspect() (info volumecopy.Info, err error) {
 		return info, err
 	}
 	info = volumecopy.Info{Exists: v.exists, Empty: !v.exists, Labels: v.labels, Remap: c.disk.remap(),
-		Unsupported: cmp.Or(c.disk.unsupported, v.unsupported)}
+		Unsupported: cmp.Or(c.disk.unsupported, v.unsupported), Elsewhere: v.elsewhere, ExportsTogether: true}
 	users, err := c.users(c.ctx, v)
 	if err != nil {
 		return info, err

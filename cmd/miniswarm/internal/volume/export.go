@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/wholefile"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
@@ -61,16 +62,16 @@ while it reads the last changes. The file appears only when it is whole.`,
 
 func export(ctx context.Context, dc CLI, name string, o exportOptions) error {
 	var out io.Writer = dc.Out()
-	var file *archiveFile
+	var file *wholefile.File
 	if o.output != "-" {
 		var err error
-		if file, err = createArchiveFile(o.output, o.force, o.dryRun); err != nil {
+		if file, err = wholefile.Create(o.output, o.force, o.dryRun); err != nil {
 			return err
 		}
-		defer file.discard()
+		defer file.Discard()
 		out = file
 	} else if dc.Out().IsTerminal() && !o.dryRun {
-		return errArchiveOnTerminal
+		return wholefile.ErrTerminal
 	}
 	query := url.Values{"node": {o.node}, "spare": {strconv.FormatBool(o.spare)}, "max-pause": {o.maxPause.String()}}
 	plan, link, err := openArchive(ctx, dc, api.ExportVolume, name, query, o.dryRun)
@@ -101,12 +102,12 @@ func export(ctx context.Context, dc CLI, name string, o exportOptions) error {
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return ctx.Err()
-	case err != nil && (file == nil || file.partial == ""):
+	case err != nil && (file == nil || file.Streams()):
 		return advice.Add(err, "The archive is not whole; do not use it.")
 	case err != nil:
 		return advice.Add(err, "%s was not written.", o.output)
 	case file != nil:
-		if err := file.commit(); err != nil {
+		if err := file.Commit(); err != nil {
 			return err
 		}
 	}

@@ -1,4 +1,5 @@
-package volume
+// Package wholefile writes an archive to a file that gets its name only when it is whole.
+package wholefile
 
 import (
 	"errors"
@@ -12,11 +13,12 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
 )
 
-var errArchiveOnTerminal = errors.New("cannot write a tar archive to the terminal; " +
-	"name a file with -o, or redirect standard output")
+// ErrTerminal refuses a terminal as the destination.
+var ErrTerminal = errors.New("cannot write a tar archive to the terminal; " +
+	"name a file, or redirect standard output")
 
-// archiveFile is a file that gets its name when it is whole.
-type archiveFile struct {
+// File is a file that gets its name when it is whole.
+type File struct {
 	*os.File
 	// partial is empty for a device or pipe, which is written as it is.
 	name, partial string
@@ -27,22 +29,22 @@ func fileExists(name string) error {
 	return fmt.Errorf("%s exists; use another name, or --force to replace it", name)
 }
 
-// createArchiveFile fails early if the file cannot be written. A dry run opens no pipe, which would end its reader.
-func createArchiveFile(name string, replace, dryRun bool) (f *archiveFile, err error) {
-	f = &archiveFile{name: name, replace: replace}
+// Create fails early if the file cannot be written. A dry run opens no pipe, which would end its reader.
+func Create(name string, replace, dryRun bool) (f *File, err error) {
+	f = &File{name: name, replace: replace}
 	switch info, err := os.Stat(name); {
 	case err != nil:
 	case info.IsDir():
 		return nil, fmt.Errorf("%s is a directory; name a file in it, such as %s", name,
-			filepath.Join(name, "volume.tar"))
+			filepath.Join(name, "backup.tar"))
 	case !info.Mode().IsRegular() && dryRun:
 		return f, nil
 	case !replace && (info.Mode().IsRegular() || info.Mode().Type() == fs.ModeDevice):
 		return nil, fileExists(name)
 	case !info.Mode().IsRegular():
 		if f.File, err = os.OpenFile(name, os.O_WRONLY, 0); err == nil && term.IsTerminal(int(f.Fd())) {
-			f.discard()
-			err = errArchiveOnTerminal
+			f.Discard()
+			err = ErrTerminal
 		}
 		return f, err
 	default:
@@ -57,7 +59,21 @@ func createArchiveFile(name string, replace, dryRun bool) (f *archiveFile, err e
 	return f, nil
 }
 
-func (f *archiveFile) commit() error {
+// Streams reports whether the file is a device or pipe, whose reader has what was written before a failure.
+func (f *File) Streams() bool { return f.partial == "" }
+
+// Divert gives the file a new name that ends with suffix, if it would replace another.
+func (f *File) Divert(suffix string) {
+	if _, err := os.Lstat(f.name); err == nil && !f.Streams() {
+		f.name += suffix
+	}
+}
+
+// Target returns the name that Commit gives the file.
+func (f *File) Target() string { return f.name }
+
+// Commit makes the file durable, and gives it its name.
+func (f *File) Commit() error {
 	if f.partial == "" {
 		return f.Close()
 	}
@@ -73,8 +89,8 @@ func (f *archiveFile) commit() error {
 	return nil
 }
 
-// discard does nothing after commit.
-func (f *archiveFile) discard() {
+// Discard does nothing after Commit.
+func (f *File) Discard() {
 	_ = f.Close()
 	if f.partial != "" {
 		_ = os.Remove(f.partial)

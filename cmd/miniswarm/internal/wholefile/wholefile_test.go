@@ -1,4 +1,4 @@
-package volume
+package wholefile
 
 import (
 	"os"
@@ -11,14 +11,14 @@ func TestAnArchiveFileReplacesNothingSilently(t *testing.T) {
 	dir := t.TempDir()
 	name, link, pipe := filepath.Join(dir, "db.tar"), filepath.Join(dir, "link"), filepath.Join(dir, "pipe")
 	write := func(path string, replace bool, meanwhile func()) error {
-		f, err := createArchiveFile(path, replace, false)
+		f, err := Create(path, replace, false)
 		if err != nil {
 			return err
 		}
-		defer f.discard()
+		defer f.Discard()
 		_, _ = f.WriteString("new")
 		meanwhile()
-		return f.commit()
+		return f.Commit()
 	}
 	content := func() string { text, _ := os.ReadFile(name); return string(text) }
 	if write(name, false, func() { _ = os.WriteFile(name, []byte("old"), 0o644) }) == nil ||

@@ -1,0 +1,107 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/client"
+	"github.com/urfave/cli/v2"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/wholebackup"
+	"github.com/miniswarm/miniswarm/internal/backup/archive"
+	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+	"github.com/miniswarm/miniswarm/manager/backup"
+)
+
+const (
+	flagToCommand = "to-command"
+	howToMakeKey  = "To make a key, run '(umask 077; head -c 32 /dev/urandom | base64 > %s)'.\n" +
+		"Keep a copy of it outside the cluster."
+)
+
+// wholeBackupFlags returns --all, and the flags that need it.
+func wholeBackupFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.BoolFlag{Name: "all", Usage: "Also save the kept images and files, and all volumes"},
+		&cli.BoolFlag{
+			Name: "no-encrypt-data", Usage: "Leave images and volumes plain, for a program that deduplicates and encrypts",
+		},
+		&cli.StringFlag{
+			Name: flagToCommand, Usage: "In place of FILE, give the backup to this shell command; a failure kills it",
+		},
+		&cli.BoolFlag{Name: "keep-incomplete", Usage: "Let that command keep a backup that lacks something"},
+		&cli.DurationFlag{
+			Name: "max-pause", Value: volumecopy.DefaultMaxPause, Usage: "Longest pause of the containers of a volume",
+		},
+	}
+}
+
+func checkBackupUsage(c *cli.Context) error {
+	wrong := func(text string) error {
+		return usageError("miniswarm backup: %s\nSee 'miniswarm backup --help'.", text)
+	}
+	for _, f := range wholeBackupFlags()[1:] {
+		if name := f.Names()[0]; c.IsSet(name) && c.Bool("check") {
+			return wrong("--" + name + " is for a new backup, not for --check")
+		} else if c.IsSet(name) && !c.Bool("all") {
+			return wrong("--" + name + " needs --all")
+		}
+	}
+	switch toCommand, pause := c.IsSet(flagToCommand), c.Duration("max-pause"); {
+	case !toCommand && (c.NArg() != 1 || c.Args().First() == ""):
+		return wrong("name one FILE, or - for standard output")
+	case toCommand && c.NArg() > 0:
+		return wrong("--to-command takes the place of FILE; put the whole command in quotes")
+	case toCommand && strings.TrimSpace(c.String(flagToCommand)) == "":
+		return wrong("--to-command is empty")
+	case pause <= 0 || pause > time.Hour:
+		return wrong("--max-pause must be above 0 and at most 1h, such as 30s")
+	case c.Bool("all") && !c.Bool("check") && c.String(flagKeyFile) == "":
+		return wrong("--all needs --key-file\n" + fmt.Sprintf(howToMakeKey, "backup.key"))
+	}
+	return nil
+}
+
+func runWholeBackup(e *env, c *cli.Context, cl client.APIClient, secret backup.Secret) error {
+	r, err := wholebackup.All(c.Context, cl, wholebackup.Options{
+		Secret: secret, File: c.Args().First(), Force: c.Bool("force"),
+		Command: c.String(flagToCommand), KeepIncomplete: c.Bool("keep-incomplete"),
+		Plain: c.Bool("no-encrypt-data"), MaxPause: c.Duration("max-pause"),
+		Stdout: screen.Raw(e.stdout), Stderr: screen.Raw(e.stderr),
+	})
+	if err != nil {
+		return withAdvice(err, c)
+	}
+	fmt.Fprintf(e.stderr, "Wrote %s to %s.\n%s%s", bytesize.Text(r.Bytes), r.Where, describeState(r.Manifest), r.Describe())
+	return r.Err()
+}
+
+func checkWholeBackup(e *env, c *cli.Context, in io.Reader) (err error) {
+	var secret backup.Secret
+	if c.IsSet(flagKeyFile) {
+		if secret, err = readKeyFile(c.String(flagKeyFile)); err != nil {
+			return err
+		}
+	}
+	printProgress(e, "Reading and checking the backup...")
+	r, err := wholebackup.Check(in, secret)
+	switch {
+	case errors.Is(err, archive.ErrNeedsKey):
+		return fmt.Errorf("%w; to check it, add --key-file", err)
+	case err != nil:
+		return err
+	case r.Manifest == nil:
+		fmt.Fprint(e.stdout, "All checksums are correct. To check the content as well, add --key-file.\n")
+	case r.Complete():
+		fmt.Fprint(e.stdout, "The backup is complete and can be restored.\n", describeState(r.Manifest))
+	default:
+		fmt.Fprint(e.stdout, "What the backup has can be restored.\n", describeState(r.Manifest))
+	}
+	fmt.Fprint(e.stdout, r.Describe())
+	return r.Err()
+}

@@ -1,0 +1,168 @@
+// Package wholebackup makes and checks a backup of a cluster's state, kept images and volumes. It works through the
+// API of any manager, and holds only the state in memory.
+package wholebackup
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/docker/docker/client"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/backup/archive"
+	"github.com/miniswarm/miniswarm/internal/backup/contents"
+	"github.com/miniswarm/miniswarm/manager/backup"
+)
+
+// Options say where a backup goes, and how it is made.
+type Options struct {
+	Secret backup.Secret
+	// File is the destination, "-" for Stdout, unless Command is set. Force allows to replace it.
+	File  string
+	Force bool
+	// Command is a line for sh, which reads the backup. It gets an incomplete one only with KeepIncomplete.
+	Command        string
+	KeepIncomplete bool
+	// Plain encrypts only the state.
+	Plain    bool
+	MaxPause time.Duration
+	// Stdout and Stderr are not escaped. Stderr gets progress and warnings.
+	Stdout, Stderr io.Writer
+}
+
+// run is one backup.
+type run struct {
+	Options
+	cl     client.APIClient
+	out    *archive.Writer
+	result Result
+}
+
+// All makes a backup, and returns when its destination has kept it. The backup may be incomplete: see [Result.Err].
+// After an error there is no backup.
+func All(ctx context.Context, cl client.APIClient, o Options) (Result, error) {
+	dest, err := openDestination(ctx, o)
+	if err != nil {
+		return Result{}, err
+	}
+	defer dest.discard()
+	r := &run{Options: o, cl: cl}
+	counted := &counter{w: dest}
+	if err = r.write(ctx, counted); err == nil {
+		r.result.Where, err = dest.keep(r.result.Complete())
+	}
+	if err != nil && ctx.Err() != nil {
+		return Result{}, ctx.Err()
+	} else if err != nil {
+		return Result{}, advice.Add(err, "No backup was made.")
+	}
+	r.result.Bytes = counted.bytes
+	return r.result, nil
+}
+
+func (r *run) write(ctx context.Context, dest io.Writer) error {
+	var state bytes.Buffer
+	if _, err := FetchState(ctx, r.cl, r.Secret, &state); err != nil {
+		return err
+	}
+	manifest, salvaged, err := backup.Read(bytes.NewReader(state.Bytes()), r.Secret)
+	if err != nil {
+		return err
+	}
+	plan := contents.Of(salvaged.State.Snapshot())
+	for _, text := range plan.Warnings {
+		r.warn(text)
+	}
+	r.result = Result{Manifest: manifest, Taken: manifest.Taken, LeftOut: plan.LeftOut, Missing: plan.Missing}
+	volumes, batches, err := r.inspect(ctx, plan.Groups)
+	if err != nil {
+		return err
+	}
+	if err := r.checkWanted(); err != nil {
+		return err
+	}
+	r.out, err = archive.NewWriter(dest, r.Secret.Text(), archive.Index{
+		ClusterID: manifest.ClusterID, Taken: manifest.Taken, Blobs: plan.Blobs, Volumes: volumes, LeftOut: r.result.LeftOut,
+	}, r.Plain)
+	if err != nil {
+		return err
+	}
+	if err := r.out.State(state.Bytes()); err != nil {
+		return err
+	}
+	// Images come first, which leaves the garbage collection little time to remove one that the state names.
+	for _, b := range plan.Blobs {
+		if err := r.goOn(ctx, r.saveBlob(ctx, b), archive.Omission{What: "file " + b.Digest + " of an image"}); err != nil {
+			return err
+		}
+	}
+	volumes = r.out.Index().Volumes
+	for _, size := range batches {
+		if err := r.saveVolumes(ctx, volumes[:size]); err != nil {
+			return err
+		}
+		volumes = volumes[size:]
+	}
+	return r.out.Close(r.result.Missing)
+}
+
+// goOn notes what a failure has cost. It returns an error if the backup cannot go on without that.
+func (r *run) goOn(ctx context.Context, err error, lost ...archive.Omission) error {
+	if err == nil {
+		return nil
+	}
+	if ctx.Err() != nil || r.out.Broken() {
+		return fmt.Errorf("cannot save %s: %w", lost[0].What, err)
+	}
+	for _, o := range lost {
+		o.Why = reason(err)
+		r.result.Missing = append(r.result.Missing, o)
+	}
+	return r.checkWanted()
+}
+
+// checkWanted refuses to give a program an incomplete backup. It would list it like any other, and its retention would
+// remove the last backups that have the missing data.
+func (r *run) checkWanted() error {
+	if r.Command == "" || r.KeepIncomplete {
+		return nil
+	}
+	return advice.Add(r.result.Err(), "To give the rest to the program, add --keep-incomplete. It cannot tell such a "+
+		"backup from a complete one.")
+}
+
+func (r *run) saveBlob(ctx context.Context, b archive.Blob) error {
+	path := api.ReadBlob.URL(url.Values{"size": {strconv.FormatInt(b.Size, 10)}}, b.Digest)
+	content, err := daemonclient.Open(ctx, r.cl, api.ReadBlob.Method(), path, http.Header{}, nil)
+	if err != nil {
+		return err
+	}
+	defer content.Close()
+	if err := r.out.Blob(b, content); err != nil {
+		return err
+	}
+	r.result.ImageBytes += b.Size
+	return nil
+}
+
+func (r *run) warn(text string) { fmt.Fprintln(r.Stderr, "Warning:", screen.Plain(text)) }
+
+type counter struct {
+	w     io.Writer
+	bytes int64
+}
+
+func (c *counter) Write(p []byte) (int, error) {
+	n, err := c.w.Write(p)
+	c.bytes += int64(n)
+	return n, err
+}

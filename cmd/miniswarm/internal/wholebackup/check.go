@@ -1,0 +1,35 @@
+package wholebackup
+
+import (
+	"io"
+
+	"github.com/miniswarm/miniswarm/internal/backup/archive"
+	"github.com/miniswarm/miniswarm/manager/backup"
+)
+
+// Check reads all of a backup. With the zero secret it reads only a plain one, and compares only checksums.
+func Check(in io.Reader, secret backup.Secret) (Result, error) {
+	reader, err := archive.NewReader(in, secret.Text())
+	if err != nil {
+		return Result{}, err
+	}
+	r := Result{Taken: reader.Index().Taken, LeftOut: reader.Index().LeftOut}
+	for {
+		part, err := reader.Next()
+		switch {
+		case err == io.EOF:
+			r.Missing = reader.End().Missing
+			return r, nil
+		case err != nil:
+			return Result{}, err
+		case part.Blob != nil:
+			r.ImageBytes += part.Blob.Size
+		case part.Volume != nil:
+			r.Volumes = append(r.Volumes, *part.Volume)
+		case secret.Text() != "":
+			if r.Manifest, _, err = backup.Read(part, secret); err != nil {
+				return Result{}, err
+			}
+		}
+	}
+}

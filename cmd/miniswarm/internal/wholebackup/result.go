@@ -1,0 +1,59 @@
+package wholebackup
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/backup/archive"
+	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/manager/backup"
+)
+
+// Result describes a backup that was made or checked.
+type Result struct {
+	// Manifest describes the state. It is nil after a check without the key.
+	Manifest *backup.Manifest
+	// Taken is the moment of the state, by the manager's clock. All other data is newer.
+	Taken time.Time
+	// Where names the destination of a new backup, and Bytes is its size.
+	Where      string
+	Bytes      int64
+	ImageBytes int64
+	// Volumes are those that the backup has.
+	Volumes          []archive.Volume
+	LeftOut, Missing []archive.Omission
+}
+
+// Complete reports whether the backup has all that it should have.
+func (r Result) Complete() bool { return len(r.Missing) == 0 }
+
+// Err names what an incomplete backup lacks. It is nil for a complete one.
+func (r Result) Err() error {
+	if r.Complete() {
+		return nil
+	}
+	return errors.New("the backup is incomplete; it lacks:\n" + strings.TrimSuffix(lines("  ", r.Missing), "\n"))
+}
+
+// Describe returns lines about the backup's data.
+func (r Result) Describe() string {
+	var text strings.Builder
+	if r.ImageBytes > 0 {
+		fmt.Fprintf(&text, "  Images    %s of kept images and files\n", bytesize.Text(r.ImageBytes))
+	}
+	for _, v := range r.Volumes {
+		fmt.Fprintf(&text, "  Volume    %s (%s)\n", screen.Plain(v.Name+" on "+v.Node), bytesize.Text(v.Size))
+	}
+	return text.String() + lines("  Left out  ", r.LeftOut)
+}
+
+func lines(prefix string, all []archive.Omission) string {
+	var text strings.Builder
+	for _, o := range all {
+		text.WriteString(prefix + screen.Plain(o.String()) + "\n")
+	}
+	return text.String()
+}

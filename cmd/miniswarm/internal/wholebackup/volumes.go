@@ -1,0 +1,160 @@
+package wholebackup
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/backup/archive"
+	"github.com/miniswarm/miniswarm/internal/backup/contents"
+	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+)
+
+// inspect asks the nodes, and returns the volumes that can be read. batches has the numbers of those that follow each
+// other and are exported together.
+func (r *run) inspect(
+	ctx context.Context, groups [][]archive.Volume,
+) (volumes []archive.Volume, batches []int, err error) {
+	for _, group := range groups {
+		var found []archive.Volume
+		together := true
+		for _, v := range group {
+			if v.NodeID == "" {
+				r.result.Missing = append(r.result.Missing, contents.Omit(v, "its node was removed"))
+				continue
+			}
+			info, err := daemonclient.Read[volumecopy.Info](ctx, r.cl, api.VolumeContents, nil, v.NodeID, v.Name)
+			switch {
+			case apierror.NoSuchRoute.Caused(err):
+				return nil, nil, errors.New("this manager or the leader runs an older miniswarm, which cannot make " +
+					"a whole backup; upgrade the managers")
+			case err != nil:
+				r.result.Missing = append(r.result.Missing, contents.Omit(v, reason(err)))
+			case !info.Exists:
+				r.result.Missing = append(r.result.Missing, contents.Omit(v, "the node no longer has it"))
+			case info.Elsewhere:
+				r.result.LeftOut = append(r.result.LeftOut, contents.Omit(v, "it is a folder, NFS or another driver's"))
+			case info.Unsupported != "":
+				r.result.Missing = append(r.result.Missing, contents.Omit(v, info.Unsupported))
+			default:
+				v.Labels, v.Size, together = info.Labels, info.Bytes, info.ExportsTogether
+				found = append(found, v)
+			}
+		}
+		if volumes = append(volumes, found...); len(found) > 1 && together {
+			batches = append(batches, len(found))
+			continue
+		}
+		if batches = append(batches, slices.Repeat([]int{1}, len(found))...); len(found) > 1 {
+			r.warn(fmt.Sprintf("The volumes %s are not of one moment, because %s runs an older miniswarm; upgrade it.",
+				strings.Join(names(found), ", "), found[0].Node))
+		}
+	}
+	return volumes, batches, ctx.Err()
+}
+
+// saveVolumes saves volumes of one node, at one moment.
+func (r *run) saveVolumes(ctx context.Context, volumes []archive.Volume) error {
+	saved, paused, err := r.export(ctx, volumes)
+	for _, v := range volumes[:saved] {
+		text := fmt.Sprintf("Read volume %s on %s (%s)", v.Name, v.Node, bytesize.Text(v.Size))
+		if paused > 0 {
+			text += fmt.Sprintf(", with a pause of %s", paused.Round(time.Millisecond))
+		}
+		fmt.Fprintln(r.Stderr, screen.Plain(text)+".")
+	}
+	r.result.Volumes = append(r.result.Volumes, volumes[:saved]...)
+	var lost []archive.Omission
+	for _, v := range volumes[saved:] {
+		lost = append(lost, contents.Omit(v, ""))
+	}
+	return r.goOn(ctx, err, lost...)
+}
+
+// export returns how many of the volumes it has written, and an error unless that is all.
+func (r *run) export(ctx context.Context, volumes []archive.Volume) (saved int, paused time.Duration, err error) {
+	link, err := r.openExport(ctx, volumes)
+	if err != nil {
+		return 0, 0, err
+	}
+	defer link.Close()
+	pipe, data := io.Pipe()
+	answered := make(chan struct{})
+	var answer volumecopy.Answer
+	var failure error
+	go func() {
+		defer close(answered)
+		answer, failure = link.Await(data, nil)
+		data.CloseWithError(failure)
+	}()
+	for in := bufio.NewReaderSize(pipe, 32<<10); saved < len(volumes); saved++ {
+		if err = r.out.Volume(volumes[saved], in); err != nil {
+			link.Abort(err)
+			break
+		}
+	}
+	pipe.Close()
+	if <-answered; err == nil && failure != nil { // the data is whole, but its containers may still be paused
+		r.warn(failure.Error())
+	}
+	return saved, answer.Result.Paused, err
+}
+
+func (r *run) openExport(ctx context.Context, volumes []archive.Volume) (*volumecopy.Link, error) {
+	query := url.Values{
+		"node": {volumes[0].NodeID}, "with": names(volumes[1:]),
+		"max-pause": {cmp.Or(r.MaxPause, volumecopy.DefaultMaxPause).String()},
+	}
+	header := http.Header{"Connection": {"Upgrade"}, "Upgrade": {volumecopy.Protocol}}
+	route := api.ExportVolume
+	body, err := daemonclient.Open(ctx, r.cl, route.Method(), route.URL(query, volumes[0].Name), header, nil)
+	if err != nil {
+		return nil, err
+	}
+	conn, ok := body.(io.ReadWriteCloser)
+	if !ok {
+		body.Close()
+		return nil, fmt.Errorf("the connection was not upgraded to %s", volumecopy.Protocol)
+	}
+	link := volumecopy.NewLink(ctx, conn, conn)
+	var plan api.ArchivePlan
+	if err = link.Receive(&plan, nil); err == nil && plan.Outdated {
+		err = errors.New("the volume has moved during the backup; run the command again")
+	}
+	if err != nil {
+		link.Close()
+		return nil, err
+	}
+	for _, text := range plan.Warnings {
+		r.warn(text)
+	}
+	return link, nil
+}
+
+func names(volumes []archive.Volume) (all []string) {
+	for _, v := range volumes {
+		all = append(all, v.Name)
+	}
+	return all
+}
+
+// reason returns the text of an error without the words that introduce a daemon's answer.
+func reason(err error) string {
+	if refusal, ok := errors.AsType[*daemonclient.RefusalError](err); ok {
+		return refusal.Message
+	}
+	return err.Error()
+}

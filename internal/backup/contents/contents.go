@@ -1,0 +1,204 @@
+// Package contents decides from a cluster's state what a whole backup has, and names what it cannot have.
+package contents
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/mount"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/backup/archive"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/image/keptimages"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+)
+
+// Plan is what a backup should have.
+type Plan struct {
+	Blobs []archive.Blob
+	// Groups have the volumes, without labels and sizes. Those of a group are on one node, and must be of one moment.
+	Groups [][]archive.Volume
+	// LeftOut is not meant to be in the backup. Missing is, but cannot be found.
+	LeftOut, Missing []archive.Omission
+	Warnings         []string
+}
+
+// Omit returns the omission of a volume.
+func Omit(v archive.Volume, why string) archive.Omission {
+	what := fmt.Sprintf("volume %s on %s", v.Name, v.Node)
+	return archive.Omission{What: what, Why: why, Volume: v.Name, NodeID: v.NodeID}
+}
+
+// use is a service's mount of a volume.
+type use struct {
+	service *cluster.Service
+	mount   mount.Mount
+}
+
+// Of returns the plan for a state.
+func Of(snap *cluster.Snapshot) (p Plan) {
+	sizes := keptimages.Blobs(snap)
+	for _, digest := range slices.Sorted(maps.Keys(sizes)) {
+		p.Blobs = append(p.Blobs, archive.Blob{Digest: digest, Size: sizes[digest]})
+	}
+	for n := range snap.Nodes() {
+		if len(n.Volumes()) >= cluster.MaxNodeVolumes {
+			p.Missing = append(p.Missing, archive.Omission{What: "further volumes on " + nodename.Of(n), Why: fmt.Sprintf(
+				"a node reports only %d; remove those that you no longer need", cluster.MaxNodeVolumes)})
+		}
+	}
+	uses := map[string][]use{}
+	byName := func(a, b *cluster.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) }
+	for _, s := range slices.SortedFunc(snap.Services(), byName) {
+		if s.Spec.TaskTemplate.ContainerSpec != nil {
+			p.addService(snap, s, uses)
+		}
+	}
+	for _, place := range places(snap) {
+		v := archive.Volume{Name: place.Volume, NodeID: place.Node, Node: nodename.In(snap, place.Node)}
+		switch users := uses[v.Name]; {
+		case len(users) > 0 && !slices.ContainsFunc(users, func(u use) bool { return !u.excluded() }):
+			p.LeftOut = append(p.LeftOut, Omit(v, "excluded by the label "+settings.BackupExclude.Label))
+		case !slices.ContainsFunc(users, func(u use) bool { return device(u.mount) != "" }): // else it is named already
+			p.join(v, uses)
+		}
+	}
+	return p
+}
+
+// addService notes which volumes the service uses, and names its other data.
+func (p *Plan) addService(snap *cluster.Snapshot, s *cluster.Service, uses map[string][]use) {
+	c := s.Spec.TaskTemplate.ContainerSpec
+	if _, kept := cluster.KeptImage(c.Image); !kept {
+		name, _, _ := strings.Cut(c.Image, "@")
+		p.leaveOut("image "+name, "it comes from a registry")
+	}
+	unmatched := exclusions(s)
+	for _, m := range c.Mounts {
+		u := use{s, m}
+		unmatched = slices.DeleteFunc(unmatched, u.matches)
+		for _, name := range u.names(snap) {
+			uses[name] = append(uses[name], u)
+		}
+		what := fmt.Sprintf("%s in service %s", m.Target, s.Spec.Name)
+		switch _, sent := cluster.SentFiles(m); {
+		case sent, m.Type == mount.TypeTmpfs, u.excluded():
+		case m.Type == mount.TypeBind:
+			p.leaveOut(what, "it is "+m.Source+" of the host")
+		case device(m) != "":
+			p.leaveOut(what, "its volume only mounts "+device(m))
+		case m.Source == "":
+			p.leaveOut(what, "its volume has no name, and ends with the replica")
+		case !volumeplace.IsLocal(m) && !strings.Contains(m.Source, ".Task."):
+			p.leaveOut(what, "its data is not on the disk of a node")
+		}
+	}
+	for _, text := range unmatched {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("Service %s has no volume or mount %q, which its label %s names.",
+			s.Spec.Name, text, settings.BackupExclude.Label))
+	}
+}
+
+func (p *Plan) leaveOut(what, why string) {
+	if o := (archive.Omission{What: what, Why: why}); !slices.Contains(p.LeftOut, o) {
+		p.LeftOut = append(p.LeftOut, o)
+	}
+}
+
+// join puts a volume into one group with those on its node with which it shares a service.
+func (p *Plan) join(v archive.Volume, uses map[string][]use) {
+	shares := func(other archive.Volume) bool {
+		return other.NodeID == v.NodeID && slices.ContainsFunc(uses[v.Name], func(a use) bool {
+			return slices.ContainsFunc(uses[other.Name], func(b use) bool { return a.service == b.service })
+		})
+	}
+	var joined []archive.Volume
+	p.Groups = slices.DeleteFunc(p.Groups, func(group []archive.Volume) bool {
+		linked := slices.ContainsFunc(group, shares)
+		if linked {
+			joined = append(joined, group...)
+		}
+		return linked
+	})
+	p.Groups = append(p.Groups, append(joined, v))
+}
+
+// places returns where current data is or should be, in order.
+func places(snap *cluster.Snapshot) (all []volumeplace.Place) {
+	known := map[string]bool{}
+	for _, e := range volumelist.Of(snap, time.Time{}).Volumes {
+		// The data of a removed node counts only while a replica waits for it.
+		if e.State == volumelist.Current && e.Doubt != volumelist.NodeRemoved {
+			all, known[e.Name] = append(all, volumeplace.Place{Volume: e.Name, Node: e.NodeID}), true
+		}
+	}
+	for t := range snap.Tasks() {
+		cause := statuscode.CauseOf(t)
+		waits := cause == cluster.CauseVolumeLost || cause == cluster.CauseVolumeMissing
+		runs := t.Running() && snap.Node(t.NodeID) != nil
+		if !t.Wanted() || !waits && !runs {
+			continue
+		}
+		for _, name := range volumeplace.Names(t, snap.Node(t.NodeID)) {
+			if runs || !known[name] {
+				all = append(all, volumeplace.Place{Volume: name, Node: snap.Volume(name).Follow(volumeplace.Home(t))})
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b volumeplace.Place) int {
+		return cmp.Or(strings.Compare(a.Volume, b.Volume), strings.Compare(a.Node, b.Node))
+	})
+	return slices.Compact(all)
+}
+
+// names returns the volumes that the mount stands for. A template gives one for each replica.
+func (u use) names(snap *cluster.Snapshot) (names []string) {
+	if u.mount.Type != mount.TypeVolume {
+		return nil
+	}
+	if !strings.Contains(u.mount.Source, "{{") {
+		return []string{u.mount.Source}
+	}
+	spec := *u.service.Spec.TaskTemplate.ContainerSpec
+	spec.Mounts = []mount.Mount{u.mount}
+	for t := range snap.TasksOfService(u.service.ID) {
+		withMount := *t
+		withMount.Spec.ContainerSpec = &spec
+		names = append(names, volumeplace.Names(&withMount, snap.Node(t.NodeID))...)
+	}
+	return names
+}
+
+func exclusions(s *cluster.Service) []string {
+	list := strings.Split(settings.BackupExclude.Text(s.Spec.Labels), ",")
+	for i := range list {
+		list[i] = strings.TrimSpace(list[i])
+	}
+	return slices.DeleteFunc(list, func(text string) bool { return text == "" })
+}
+
+func (u use) excluded() bool { return slices.ContainsFunc(exclusions(u.service), u.matches) }
+
+// matches accepts the path in the container, the volume's name, and its name in the Compose file.
+func (u use) matches(text string) bool {
+	inStack := u.service.Spec.Labels[stacklabel.Key] + "_" + text
+	return path.Clean(text) == path.Clean(u.mount.Target) || text == u.mount.Source || inStack == u.mount.Source
+}
+
+// device returns the folder, disk or export behind a volume, "" if it has none.
+func device(m mount.Mount) string {
+	if o := m.VolumeOptions; o != nil && o.DriverConfig != nil {
+		return o.DriverConfig.Options["device"]
+	}
+	return ""
+}
