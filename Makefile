@@ -38,6 +38,7 @@ install: $(if $(wildcard bin/miniswarm),,build) ## what `make build` made, with 
 uninstall: ## removes what `make install` installed; the state stays
 	cd "$(DESTDIR)$(PREFIX)" && rm -f bin/miniswarm share/man/man1/miniswarm*.1 \
 		lib/systemd/system/miniswarm.service lib/systemd/system/miniswarm.socket \
+		lib/systemd/system/miniswarm-backup.service lib/systemd/system/miniswarm-backup.timer \
 		share/bash-completion/completions/miniswarm share/zsh/site-functions/_miniswarm \
 		share/fish/vendor_completions.d/miniswarm.fish
 

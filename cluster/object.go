@@ -137,6 +137,8 @@ type Cluster struct {
 	Epoch uint64
 	// FeatureLevel is the highest level that the cluster has used, or 0 for the base level. Only the store sets it.
 	FeatureLevel FeatureLevel `json:",omitempty"`
+	// LastBackup is the last complete backup of everything.
+	LastBackup Backup `json:",omitzero"`
 }
 
 // RootRotation is a new root CA while the cluster changes to it. New certificates are issued by the new root, but new

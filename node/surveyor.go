@@ -64,6 +64,7 @@ func (s *surveyor) findings(
 		problems.Services(snap, now),
 		failing,
 		checkup.Volumes(snap, volumes),
+		problems.Backup(snap, len(volumes.Volumes) > 0, now),
 		checkup.Images(snap, now),
 		checkup.Domains(snap, now),
 		load,

@@ -14,9 +14,10 @@ if [ "$1" = purge ]; then
 	# rm empties a directory that is a mount point, and then fails.
 	rm -rf "$root/var/lib/miniswarm" "$root/var/log/miniswarm.log" || true
 	[ ! -S "$root/run/miniswarm.sock" ] || rm -f "$root/run/miniswarm.sock"
-	enabled=$root/etc/systemd/system/multi-user.target.wants/miniswarm.service
-	# A link that still leads somewhere belongs to another installation.
-	[ -e "$enabled" ] || rm -f "$enabled"
+	for enabled in multi-user.target.wants/miniswarm.service timers.target.wants/miniswarm-backup.timer; do
+		# A link that still leads somewhere belongs to another installation.
+		[ -e "$root/etc/systemd/system/$enabled" ] || rm -f "$root/etc/systemd/system/$enabled"
+	done
 fi
 if [ -z "$root" ] && [ -d /run/systemd/system ]; then
 	systemctl daemon-reload || true

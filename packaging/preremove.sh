@@ -7,7 +7,7 @@ unset MINISWARM_HOST
 
 # As Debian's helpers do, dpkg leaves the unit enabled until a purge: the node returns if the package does.
 if [ "$1" = 0 ] && [ -d /run/systemd/system ]; then
-	systemctl disable miniswarm.service || true
+	systemctl disable miniswarm.service miniswarm-backup.timer || true
 fi
 
 policy=0
@@ -15,7 +15,7 @@ policy=0
 if [ "$policy" = 101 ]; then
 	echo "miniswarm: policy-rc.d forbids stopping the daemon. If it runs, it goes on." >&2
 elif [ -d /run/systemd/system ]; then
-	systemctl stop miniswarm.service || true
+	systemctl stop miniswarm-backup.timer miniswarm.service || true
 elif [ -f /run/miniswarm.pid ]; then
 	/usr/bin/miniswarm stop || true
 fi

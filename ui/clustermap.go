@@ -37,6 +37,8 @@ type clusterMap struct {
 	MoreProblems int       `json:"moreProblems"`
 	// Notifies is set if the cluster reports its failures to a URL.
 	Notifies bool `json:"notifies,omitempty"`
+	// Backup describes the last complete backup.
+	Backup string `json:"backup"`
 	// Labels has the keys by which nodes can be grouped.
 	Labels []string `json:"labels,omitempty"`
 	// Load is set in a simulation with traffic.
@@ -95,7 +97,7 @@ type managerView struct {
 
 // clusterMap returns the map. The query selects the nodes, see selectNodes.
 func (m *moment) clusterMap(query url.Values) clusterMap {
-	out := clusterMap{Notifies: m.snap.Notifier() != nil}
+	out := clusterMap{Notifies: m.snap.Notifier() != nil, Backup: problems.DescribeBackup(m.snap.LastBackup(), m.now)}
 	byName := func(a, b *cluster.Service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) }
 	for _, service := range slices.SortedFunc(m.snap.Services(), byName) {
 		out.Services = append(out.Services, m.serviceView(service))

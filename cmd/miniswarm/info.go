@@ -1,16 +1,22 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 	"github.com/docker/go-units"
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
@@ -36,6 +42,9 @@ func runInfo(e *env, c *cli.Context, cl *client.Client) error {
 		return printFormatted(e.stdout, f, info)
 	}
 	printSwarmInfo(e.stdout, info.Swarm)
+	if info.Swarm.Cluster != nil {
+		printLastBackup(c.Context, e.stdout, cl)
+	}
 	fmt.Fprintf(e.stdout,
 		"Engine:\n Name: %s\n Version: %s\n Containers: %d (running %d)\n CPUs: %d\n Memory: %.1f GiB\n", info.Name,
 		info.ServerVersion, info.Containers, info.ContainersRunning, info.NCPU, float64(info.MemTotal)/(1<<30))
@@ -46,6 +55,15 @@ func runInfo(e *env, c *cli.Context, cl *client.Client) error {
 		fmt.Fprintln(e.stderr, w)
 	}
 	return nil
+}
+
+// printLastBackup prints nothing if the leader does not answer, or is older: the rest of info must work then.
+func printLastBackup(ctx context.Context, w io.Writer, cl *client.Client) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	if last, err := daemonclient.Read[cluster.Backup](ctx, cl, api.LastBackup, nil); err == nil {
+		fmt.Fprintf(w, " Last Complete Backup: %s\n", problems.DescribeBackup(last, time.Now()))
+	}
 }
 
 // printSwarmInfo prints what "docker info" prints about the swarm, in the same format, and miniswarm's settings.

@@ -114,6 +114,11 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The certificate of {{ $labels.domain }} is {{ $labels.state }}: miniswarm domain ls"
+      - alert: BackupOverdue
+        expr: max(miniswarm_cluster_backup_due_timestamp_seconds) < time()
+        labels: {severity: ticket}
+        annotations:
+          summary: "A backup is overdue: journalctl -u miniswarm-backup"
       - alert: ClocksDisagree
         expr: miniswarm_leader_clock_difference_seconds > 2
         for: 5m

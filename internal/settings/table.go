@@ -108,6 +108,11 @@ var (
 		Help:  `How long and how much each node keeps of the logs of removed tasks, such as "30d,5GiB"; or "off"`,
 		Check: checkedBy("miniswarm.keep-logs", parseLogLimits),
 	})
+	BackupEvery = add(Setting{
+		Name: "backup-every", Scope: Cluster, Label: "miniswarm.backup.every", Type: Text, When: AtUpdate,
+		Help:  `Report a problem if 'backup --all' does not succeed this often, such as 24h; or "off"`,
+		Check: checkedBy("miniswarm.backup.every", parseBackupPeriod), FromFlag: orOff(parseBackupPeriod),
+	})
 	Strategy = add(Setting{
 		Name: "strategy", Scope: Cluster, Label: "miniswarm.strategy",
 		Type: Choice, Choices: []string{"spread", "pack"}, Default: "spread",

@@ -14,6 +14,7 @@ import (
 // addRoutes adds the endpoints to both muxes. A GET pattern answers HEAD too. The node's socket passes all other
 // requests to the engine.
 func (s *Server) addRoutes() {
+	var backups backupTurns
 	for pattern, e := range map[api.Route]endpoint{
 		"GET /swarm":           inspectSwarm,
 		"POST /swarm/update":   takesJSON(s.updateSwarm),
@@ -26,6 +27,10 @@ func (s *Server) addRoutes() {
 
 		api.Notify:     takesJSON(setNotify),
 		api.NotifyTest: testNotify,
+
+		api.LastBackup:    showLastBackup,
+		api.BackupTurn:    takesJSON(backups.take),
+		api.EndBackupTurn: takesJSON(backups.end),
 
 		api.Domains:  listDomains,
 		api.DomainCA: showDomainCA,

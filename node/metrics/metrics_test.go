@@ -107,7 +107,9 @@ func busy(t *testing.T) *View {
 	t.Helper()
 	state := cluster.NewState()
 	replicas := uint64(3)
-	var changes []cluster.Change
+	c := &cluster.Cluster{LastBackup: cluster.Backup{Taken: time.Unix(1_700_000_000, 0)}}
+	c.ID, c.Spec.Labels = "c", map[string]string{"miniswarm.backup.every": "24h"}
+	changes := []cluster.Change{cluster.CreateOf(c)}
 	for i, name := range []string{"a", "b"} {
 		n := &cluster.Node{Node: swarm.Node{ID: secretID + name}}
 		n.Spec.Role, n.Spec.Availability = swarm.NodeRoleManager, swarm.NodeAvailabilityActive

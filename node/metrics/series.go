@@ -13,7 +13,7 @@ import (
 
 // table contains all series that are read when Prometheus asks.
 var table = slices.Concat(nodeSeries, agentSeries, resourceSeries, meshSeries, raftSeries, leaderSeries, clusterSeries,
-	diskSeries, imageSeries, domainSeries, serviceSeries)
+	diskSeries, imageSeries, backupSeries, domainSeries, serviceSeries)
 
 var nodeSeries = []series{
 	{

@@ -39,7 +39,7 @@ function taskView(details) {
 }
 
 /** @param {import('./types.js').ClusterMap} map */
-function clusterView({ totals, down, notifies, services = [] }) {
+function clusterView({ totals, down, notifies, backup, services = [] }) {
   // The problems of a real cluster are above the map.
   const troubled = services.filter(service => service.problem && isSimulated());
   return [
@@ -62,6 +62,7 @@ function clusterView({ totals, down, notifies, services = [] }) {
     managersView(),
     isLive() && h('p.dim', { id: 'notify' }, notifies ? 'Failures are reported to a URL.'
       : "Failures are not reported to a URL; 'miniswarm update --notify URL' sets one."),
+    isLive() && h('p.dim', { id: 'backup' }, `Last complete backup: ${backup}.`),
     state.source.kind !== 'sandbox' && h('div.actions', {}, button('Copy this moment to a sandbox', copyToSandbox)),
     h('h3.keys', {}, 'Keys'),
     h('dl.keys', {}, [

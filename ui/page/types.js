@@ -69,6 +69,7 @@
  * @property {Problem[]} [problems]
  * @property {number} moreProblems
  * @property {boolean} [notifies]
+ * @property {string} backup
  * @property {string[]} [labels]
  * @property {Load} [load]
  *

@@ -84,6 +84,11 @@ func Notify(ctx context.Context, cl client.APIClient, url string) (api.NotifyAns
 	return call[api.NotifyAnswer](ctx, cl, api.Notify.Method(), api.Notify.Path(), api.NotifyRequest{URL: url}, "")
 }
 
+// BackupTurn asks for the turn to make a backup, or extends it.
+func BackupTurn(ctx context.Context, cl client.APIClient, run api.BackupRun) (api.BackupTurnAnswer, error) {
+	return call[api.BackupTurnAnswer](ctx, cl, api.BackupTurn.Method(), api.BackupTurn.Path(), run, "request")
+}
+
 // Transfer asks for moves or copies of volumes. name is that of the volume or node in the route.
 func Transfer(
 	ctx context.Context, cl client.APIClient, r api.Route, name string, req api.TransferRequest,

@@ -134,7 +134,7 @@ func (m masker) object(o cluster.Object) cluster.Object {
 	case *cluster.Cluster:
 		c := &cluster.Cluster{}
 		c.ID, c.Meta, c.DefaultAddrPool, c.SubnetSize = o.ID, o.Meta, o.DefaultAddrPool, o.SubnetSize
-		c.FeatureLevel = o.FeatureLevel
+		c.FeatureLevel, c.LastBackup = o.FeatureLevel, o.LastBackup
 		c.Spec = swarm.Spec{Orchestration: o.Spec.Orchestration, Dispatcher: o.Spec.Dispatcher}
 		c.Spec.Name, c.Spec.Labels = o.Spec.Name, m.labels(o.Spec.Labels)
 		return c

@@ -23,6 +23,12 @@ var laterFields = map[string]cluster.Feature{
 	"cluster.Dependency.Condition": cluster.FeatureReleaseOrder,
 	"cluster.Release.OnFailure":    cluster.FeatureOnFailure,
 
+	"cluster.Cluster.LastBackup": cluster.FeatureLastBackup,
+	"cluster.Backup.Taken":       cluster.FeatureLastBackup,
+	"cluster.Backup.Host":        cluster.FeatureLastBackup,
+	"cluster.Backup.Bytes":       cluster.FeatureLastBackup,
+	"cluster.Backup.Volumes":     cluster.FeatureLastBackup,
+
 	"cluster.Task.Retry":                 cluster.FeatureDetails,
 	"cluster.Task.Details":               cluster.FeatureDetails,
 	"cluster.TaskPatch.Details":          cluster.FeatureDetails,

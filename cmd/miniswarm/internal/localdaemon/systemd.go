@@ -33,17 +33,29 @@ var unit []byte
 //go:embed miniswarm.socket
 var socketUnit []byte
 
+//go:embed miniswarm-backup.service
+var backupUnit []byte
+
+//go:embed miniswarm-backup.timer
+var backupTimer []byte
+
 var execStart = regexp.MustCompile(`(?m)^ExecStart=".*" daemon$`)
 
-// unitText returns the systemd unit for the daemon, with the path of the binary quoted as systemd needs it.
-func unitText(executable string) []byte {
+// withBinary returns a unit with the path of the binary, quoted as systemd needs it.
+func withBinary(unit []byte, executable string) []byte {
 	quoted := strings.NewReplacer(`\`, `\\`, `"`, `\"`, `%`, `%%`).Replace(executable)
-	return execStart.ReplaceAllLiteral(unit, []byte(`ExecStart="`+quoted+`" daemon`))
+	return bytes.Replace(unit, []byte(`"/usr/bin/miniswarm"`), []byte(`"`+quoted+`"`), 1)
 }
+
+// unitText returns the systemd unit for the daemon.
+func unitText(executable string) []byte { return withBinary(unit, executable) }
 
 // Units returns the texts of the systemd units for a binary, by their names.
 func Units(executable string) map[string][]byte {
-	return map[string][]byte{unitName: unitText(executable), socketUnitName: socketUnit}
+	return map[string][]byte{
+		unitName: unitText(executable), socketUnitName: socketUnit,
+		"miniswarm-backup.service": withBinary(backupUnit, executable), "miniswarm-backup.timer": backupTimer,
+	}
 }
 
 // isGeneratedUnit reports whether this or an earlier version wrote a unit, and nobody has added to it.

@@ -1,0 +1,24 @@
+package cluster
+
+import "time"
+
+// FeatureLastBackup is needed of managers that remember the last backup.
+var FeatureLastBackup = Feature{Level: 3, Name: "recording the last backup"}
+
+// Backup describes a complete backup of everything. The zero Backup means none.
+type Backup struct {
+	// Taken is when it began, by the leader's clock.
+	Taken time.Time `json:",omitzero"`
+	// Host is the name of the machine whose command saved it.
+	Host    string `json:",omitempty"`
+	Bytes   int64  `json:",omitempty"`
+	Volumes int    `json:",omitempty"`
+}
+
+// LastBackup returns the last complete backup of everything.
+func (s *Snapshot) LastBackup() Backup {
+	if c := s.Cluster(); c != nil {
+		return c.LastBackup
+	}
+	return Backup{}
+}

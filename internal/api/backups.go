@@ -1,0 +1,39 @@
+package api
+
+import (
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// The routes by which the commands of 'backup --all' take turns, and say what they have saved.
+const (
+	LastBackup    Route = "GET /miniswarm/backup/last"  // cluster.Backup
+	BackupTurn    Route = "POST /miniswarm/backup/turn" // BackupRun; BackupTurnAnswer
+	EndBackupTurn Route = "POST /miniswarm/backup/end"  // BackupRun
+)
+
+// BackupRun is one run of the command.
+type BackupRun struct {
+	// ID is different for each run, and Host is the name of its machine.
+	ID, Host string
+	// Saved is set at the end of a run whose backup is complete.
+	Saved *SavedBackup `json:",omitempty"`
+}
+
+// SavedBackup has a duration and no time, because the command's clock may differ from the leader's.
+type SavedBackup struct {
+	Took    time.Duration
+	Bytes   int64
+	Volumes int
+}
+
+// BackupTurnAnswer says whether the run may make its backup now.
+type BackupTurnAnswer struct {
+	Granted bool
+	// Host is the machine whose turn it is.
+	Host string
+	Last cluster.Backup
+	// Now is the leader's time.
+	Now time.Time
+}

@@ -1,0 +1,58 @@
+package problems
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
+)
+
+// DescribeBackup says when a backup was made, and what it has.
+func DescribeBackup(b cluster.Backup, now time.Time) string {
+	if b.Taken.IsZero() {
+		return "none"
+	}
+	return fmt.Sprintf("%s, %s (%s with %s, saved by %s)", b.Taken.UTC().Format("2006-01-02 15:04 MST"),
+		volumelist.Ago(now, b.Taken), bytesize.Text(b.Bytes), plural.Count(b.Volumes, "volume"), b.Host)
+}
+
+// BackupDue returns when the last backup becomes overdue, and false if the cluster expects none. A quarter of the
+// period is added, because a backup takes time, and a night can have an hour more.
+func BackupDue(snap *cluster.Snapshot) (time.Time, bool) {
+	if snap.Cluster() == nil {
+		return time.Time{}, false
+	}
+	every := settings.BackupPeriod(snap.Cluster().Spec.Labels)
+	return snap.LastBackup().Taken.Add(every + every/4), every > 0
+}
+
+// Backup finds a backup that is overdue. Without --backup-every it only advises, because the owner may save the volumes
+// in another way.
+func Backup(snap *cluster.Snapshot, hasVolumes bool, now time.Time) []Finding {
+	const check = "backup"
+	last := snap.LastBackup()
+	due, expected := BackupDue(snap)
+	var f Finding
+	switch {
+	case expected && now.After(due):
+		f = Bad(check, "Find the reason on the managers: 'journalctl -u miniswarm-backup'. Then make one: "+
+			"'systemctl start miniswarm-backup', or 'miniswarm backup --all'.",
+			"a backup is overdue: one is expected every %s; last complete backup: %s",
+			settings.BackupEvery.Text(snap.Cluster().Spec.Labels), DescribeBackup(last, now)).About(check)
+	case expected:
+		f = Good(check, "last complete backup: %s", DescribeBackup(last, now))
+	case !last.Taken.IsZero():
+		f = Note(check, "last complete backup: %s", DescribeBackup(last, now))
+		f.Cure = "To be told when backups stop, run 'miniswarm update --backup-every 24h'."
+	case hasVolumes:
+		f = Note(check, "the cluster has volumes, and knows of no backup of them")
+		f.Cure = "Make one with 'miniswarm backup --all --key-file KEY FILE', and set up miniswarm-backup.timer."
+	default:
+		return nil
+	}
+	return []Finding{f}
+}

@@ -1,0 +1,42 @@
+package problems
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/settings"
+)
+
+func TestBackup(t *testing.T) {
+	now := time.Date(2026, 3, 4, 12, 0, 0, 0, time.UTC)
+	for _, c := range []struct {
+		every   string
+		age     time.Duration // 0 means no backup
+		volumes bool
+		says    string
+		problem bool
+	}{
+		{},
+		{volumes: true, says: "has volumes, and knows of no backup"},
+		{age: 1000 * time.Hour, says: "5 weeks ago"},
+		{every: "24h", says: "last complete backup: none", problem: true},
+		{every: "24h", age: 26 * time.Hour, says: "2026-03-03 10:00 UTC, 26 hours ago (1 KiB with 2 volumes, saved by vm1)"},
+		{every: "1d", age: 31 * time.Hour, says: "overdue: one is expected every 1d", problem: true},
+	} {
+		object := &cluster.Cluster{}
+		object.ID, object.Spec.Labels = "c", map[string]string{settings.BackupEvery.Label: c.every}
+		if c.age > 0 {
+			object.LastBackup = cluster.Backup{Taken: now.Add(-c.age), Host: "vm1", Bytes: 1024, Volumes: 2}
+		}
+		snap := snapshot(t, now, cluster.CreateOf(object))
+		found := Backup(snap, c.volumes, now)
+		if (found == nil) != (c.says == "") || found != nil && !strings.Contains(found[0].Says, c.says) {
+			t.Errorf("%+v: found %+v", c, found)
+		}
+		if list := Stored(snap, nil, now); (len(list) > 0) != c.problem {
+			t.Errorf("%+v: the problems are %+v", c, list)
+		}
+	}
+}
