@@ -43,7 +43,8 @@ func (s *shop) followGuide(t *testing.T) {
 	for _, h := range s.hosts {
 		records += fmt.Sprintln(h.Addr, name)
 	}
-	owner := s.withEnv("VERSION=1", "DOCKER_BUILDKIT=0", "no_proxy=*", "CURL_CA_BUNDLE="+fileWith(t, ca.IssuersPEM(t)))
+	owner := s.withEnv("VERSION=1", "DOCKER_BUILDKIT=0", "no_proxy=*", "RESTIC_CACHE_DIR="+t.TempDir(),
+		"CURL_CA_BUNDLE="+fileWith(t, ca.IssuersPEM(t)))
 	shell := func(host, command string) (string, error) {
 		ctx, cancel := context.WithTimeout(t.Context(), releaseLimit)
 		defer cancel()
@@ -51,19 +52,24 @@ func (s *shop) followGuide(t *testing.T) {
 			"PATH="+filepath.Dir(s.binary)+":$PATH\n"+command)
 	}
 	for _, h := range s.hosts {
-		if _, err := shell(h.Name, "mkdir -p /etc/cron.daily; printf '"+records+"' >>/etc/hosts"); err != nil {
+		if _, err := shell(h.Name, "printf '"+records+"' >>/etc/hosts"); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	// Of the folders that the page names, a host has only /etc to itself.
-	chat, backups, home := startReceiver(t, s.testCluster), t.TempDir(), t.TempDir()
+	// The hosts have no systemd, so a shell does what the unit says. TestSystemd runs the real one.
+	unit := readFile(t, "../../cmd/miniswarm/internal/localdaemon/miniswarm-backup.service")
+	asUnit := strings.ReplaceAll("set -a; . "+between(unit, "EnvironmentFile=", "\n")+"; eval miniswarm"+
+		between(unit, `ExecStart="/usr/bin/miniswarm"`, "\n"), "/etc/miniswarm", s.keys)
+	chat := startReceiver(t, s.testCluster)
 	page := strings.NewReplacer(
 		"192.168.1.10", s.hosts[0].Addr.String(),
 		"--acme-email", "--acme-directory "+ca.Directory+" --acme-root "+fileWith(t, ca.Root)+" --acme-email",
 		"https://chat.example.com/hooks/SECRET", chat.url,
-		"/srv/backup", backups,
-		"/root/", home+"/",
+		"sftp:backup@store.example.com:shop", s.repository,
+		"/etc/miniswarm", s.keys,
+		"systemctl start miniswarm-backup", asUnit,
+		"systemctl enable --now miniswarm-backup.timer", "true",
 	).Replace(readFile(t, "../../docs/guide.md"))
 	if !strings.Contains(page, "--notify "+chat.url+" ") {
 		t.Fatal("the page names another webhook than the one that the test replaces")
@@ -95,9 +101,7 @@ func (s *shop) followGuide(t *testing.T) {
 		conn.Close()
 		t.Error("the shop is open to plain HTTP")
 	}
-	// The checksums suffice: the command has decrypted the backup once, which takes seconds.
-	saved, err := shell("vm1", "cd "+backups+"; miniswarm backup --check cluster-*; tar -tf shop-*.tar")
-	expectParts(t, fmt.Sprint(saved, err), "are correct", "PG_VERSION")
+	s.expectOutput(t, "with 1 volume, saved by vm1", "info")
 
 	// The CA and the receiver end with this chapter, and the story goes on with the example as it is.
 	s.miniswarm(t, "vm1", "update", "--acme-email", "off", "--notify", "off")

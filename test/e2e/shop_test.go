@@ -28,26 +28,32 @@ type shop struct {
 	dir      string         // the owner's copy of examples/shop
 	version  string         // of the last deployment that succeeded
 	image    string         // of version 2, as the engines call it
-	roots    *x509.CertPool // of the cluster's own CA
+	root     string         // of the cluster's own CA, in PEM
+	roots    *x509.CertPool // with that root
 	customer *customer
 	orders   []string // acknowledged in earlier chapters, as "ID|ITEM"
 	dumps    []string // the files that backups have written
 	benched  []pgbenchRun
 	spare    spareCopy
 	deadHost string // has lost power
+
+	story            *testing.T // outlasts the chapters
+	repository, keys string     // the folders of restic's data, and of the backup's key
+	newHosts         []lab.Host // stay empty until all others are lost
 }
 
 // newShop starts three hosts, which the first chapter makes managers. The lab's registry stands in for Docker Hub, and
 // never has the shop's image.
 func newShop(t *testing.T) *shop {
 	client := buildClient(t)
-	c := ownCluster(t, "shop", lab.Options{Nodes: 3})
+	c := ownCluster(t, "shop", lab.Options{Nodes: 4})
 	c.managers = []string{"vm1", "vm2", "vm3"}
 	standIns := exec.CommandContext(t.Context(), "../../scripts/stand-ins.sh", c.Registry())
 	if out, err := standIns.CombinedOutput(); err != nil {
 		t.Fatalf("scripts/stand-ins.sh: %v\n%s", err, out)
 	}
-	s := &shop{testCluster: c.withEnv("HUB=" + c.Registry()), dir: t.TempDir(), client: client}
+	s := &shop{testCluster: c.withEnv("HUB=" + c.Registry()), dir: t.TempDir(), client: client, story: t}
+	s.hosts, s.newHosts, s.repository, s.keys = c.hosts[:3], c.hosts[3:], t.TempDir(), t.TempDir()
 	if err := os.CopyFS(s.dir, os.DirFS("../../examples/shop")); err != nil {
 		t.Fatal(err)
 	}

@@ -27,6 +27,8 @@ var customerClient = &http.Client{Transport: &http.Transport{
 // customer places orders with the shop, one after the other, through each host in turn. If a request fails, the
 // customer tries the next host, as a browser does with the addresses of a name.
 type customer struct {
+	stop func()
+
 	mu   sync.Mutex
 	seen purchases // since the last call of take
 }
@@ -43,14 +45,18 @@ type purchases struct {
 	inARow int
 }
 
-// startCustomer places orders at the addresses until the test ends.
+// startCustomer places orders at the addresses until it is stopped, or the test ends.
 func startCustomer(t *testing.T, addrs []string) *customer {
-	c := &customer{}
+	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
-	t.Cleanup(running.Wait)
+	c := &customer{stop: func() {
+		cancel()
+		running.Wait()
+	}}
+	t.Cleanup(c.stop)
 	running.Go(func() {
-		for n := 0; t.Context().Err() == nil; n++ {
-			c.order(t.Context(), addrs, n)
+		for n := 0; ctx.Err() == nil; n++ {
+			c.order(ctx, addrs, n)
 			time.Sleep(orderPause)
 		}
 	})

@@ -20,26 +20,28 @@ const shopName = "shop.internal"
 
 // Every node serves the shop by its name, with a certificate that the cluster's root vouches for.
 func (s *shop) byName(t *testing.T) {
-	var root string
 	s.roots = x509.NewCertPool()
 	eventually(t, "the cluster has a CA for private names", stepTimeout, func() (err error) {
-		root, err = s.tryMiniswarm(t, "vm1", "domain", "ca")
+		s.root, err = s.tryMiniswarm(t, "vm1", "domain", "ca")
 		return err
 	})
-	if !s.roots.AppendCertsFromPEM([]byte(root)) {
-		t.Fatalf("'domain ca' prints no certificate:\n%s", root)
+	if !s.roots.AppendCertsFromPEM([]byte(s.root)) {
+		t.Fatalf("'domain ca' prints no certificate:\n%s", s.root)
 	}
 	for _, host := range s.managers {
 		eventually(t, host+" serves https://"+shopName, stepTimeout, func() error {
-			return fetchShop(t.Context(), s.addr(host, 443), s.roots)
+			return fetchShop(t.Context(), s.addr(host, 443), s.roots, s.version)
 		})
 	}
 	if os.Getenv("MINISWARM_TEST_ALL") != "" {
-		s.openInChromium(t, root)
+		// The browser follows the redirect from port 80.
+		if page := s.openInChromium(t, shopName, "http://"+shopName+"/"); !strings.Contains(page, shopPage("1")) {
+			t.Errorf("Chromium shows:\n%.2000s", page)
+		}
 	}
 }
 
-func fetchShop(ctx context.Context, addr string, roots *x509.CertPool) error {
+func fetchShop(ctx context.Context, addr string, roots *x509.CertPool, version string) error {
 	client := http.Client{Timeout: askLimit, Transport: &http.Transport{
 		TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
@@ -55,17 +57,17 @@ func fetchShop(ctx context.Context, addr string, roots *x509.CertPool) error {
 		return err
 	}
 	defer resp.Body.Close()
-	if body, err := io.ReadAll(resp.Body); err != nil || !strings.Contains(string(body), shopPage) {
+	if body, err := io.ReadAll(resp.Body); err != nil || !strings.Contains(string(body), shopPage(version)) {
 		return fmt.Errorf("it answers %s, %q, %v", resp.Status, body, err)
 	}
 	return nil
 }
 
-// shopPage is part of the first version's front page.
-const shopPage = `"version":"1"`
+// shopPage returns part of a version's front page.
+func shopPage(version string) string { return `"version":"` + version + `"` }
 
-// openInChromium follows the redirect from port 80 in a browser that trusts the root, and can find no other name.
-func (s *shop) openInChromium(t *testing.T, root string) {
+// openInChromium returns the page in a browser that trusts the cluster's root, and can find no other name.
+func (s *shop) openInChromium(t *testing.T, name, url string) string {
 	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
 	defer cancel()
 	home := t.TempDir()
@@ -86,12 +88,9 @@ func (s *shop) openInChromium(t *testing.T, root string) {
 		t.Fatal(err)
 	}
 	run("", "certutil", "-N", "-d", "sql:"+trust, "--empty-password")
-	run(root, "certutil", "-A", "-d", "sql:"+trust, "-n", "cluster", "-t", "C,,", "-a")
+	run(s.root, "certutil", "-A", "-d", "sql:"+trust, "-n", "cluster", "-t", "C,,", "-a")
 	ip, _, _ := net.SplitHostPort(s.addr("vm2", 443))
-	page := run("", "chromium", "--headless", "--no-sandbox", "--disable-gpu", "--no-proxy-server",
-		"--disable-background-networking", "--host-resolver-rules=MAP "+shopName+" "+ip+", MAP * ~NOTFOUND",
-		"--dump-dom", "http://"+shopName+"/")
-	if !strings.Contains(page, shopPage) {
-		t.Errorf("Chromium shows:\n%.2000s", page)
-	}
+	return run("", "chromium", "--headless", "--no-sandbox", "--disable-gpu", "--no-proxy-server",
+		"--disable-background-networking", "--host-resolver-rules=MAP "+name+" "+ip+", MAP * ~NOTFOUND",
+		"--dump-dom", url)
 }

@@ -42,6 +42,8 @@ var shopChapters = []struct {
 	{"a release that answers only 500", (*shop).answersOnly500, noHarm},
 	{"two deployments at once", (*shop).twoAtOnce, failedRequests},
 	{"another carrier", (*shop).anotherCarrier, failedRequests},
+	{"a staging copy crashes", (*shop).stagingCrashes, noHarm},
+	{"and is repaired", (*shop).stagingIsRepaired, noHarm},
 	{"restart of every daemon", (*shop).restartDaemons, failedRequests},
 	{"backup", (*shop).backup, noHarm},
 	{"more backups", (*shop).moreBackups, noHarm},
@@ -53,6 +55,8 @@ var shopChapters = []struct {
 	{"power loss", (*shop).powerLoss, databaseAway},
 	{"the node returns", (*shop).nodeReturns, failedRequests},
 	{"load", (*shop).load, noHarm},
+	{"all is lost", (*shop).allIsLost, databaseAway},
+	{"and lost again", (*shop).lostAgain, databaseAway},
 }
 
 // A shop lives through the ordinary commands of its owner, on three managers with default settings, while a customer

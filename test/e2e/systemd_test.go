@@ -64,8 +64,9 @@ func TestSystemd(t *testing.T) {
 		name string
 		run  func(*testing.T)
 	}{
-		{"boot", h.awaitBoot}, {"install", h.install}, {"deploy", h.deploy}, {"upgrade", h.upgrade},
-		{"units", h.operateUnits}, {"reboot", h.rebootTwice}, {"firewall", h.restartFirewall}, {"remove", h.remove},
+		{"boot", h.awaitBoot}, {"install", h.install}, {"deploy", h.deploy}, {"backup", h.backUp},
+		{"upgrade", h.upgrade}, {"units", h.operateUnits}, {"reboot", h.rebootTwice}, {"firewall", h.restartFirewall},
+		{"remove", h.remove},
 	} {
 		if !t.Run(chapter.name, chapter.run) {
 			return
@@ -101,6 +102,22 @@ func (h *bootedHosts) deploy(t *testing.T) {
 		DOCKER_BUILDKIT=0 miniswarm --host ssh://deploy@vm1 stack deploy -c compose.yml shop`)
 	h.awaitSite(t)
 	h.await(t, "vm1", healthy)
+}
+
+// backUp sets up the timer as docs/backup.md says. A night on which the destination fails does not count.
+func (h *bootedHosts) backUp(t *testing.T) {
+	h.run(t, "vm1", `fails systemctl is-enabled miniswarm-backup.timer
+		miniswarm update --backup-every 24h
+		mkdir /etc/miniswarm; cd /etc/miniswarm; echo a long passphrase >backup.key
+		echo "BACKUP_TO=\"--to-command 'cat >/srv/nightly/all'\"" >backup.env
+		fails systemctl start miniswarm-backup
+		fails miniswarm doctor`, "a backup is overdue")
+	h.run(t, "vm1", `mkdir /srv/nightly; systemctl start miniswarm-backup
+		miniswarm backup --check --key-file /etc/miniswarm/backup.key /srv/nightly/all
+		rm /srv/nightly/all; systemctl start miniswarm-backup; fails test -e /srv/nightly/all
+		systemctl enable --now miniswarm-backup.timer; systemctl show -p TimersCalendar miniswarm-backup.timer
+		miniswarm info; miniswarm doctor | fails grep overdue
+		rm -r /etc/miniswarm`, "shop_data", "03:30", "with 1 volume, saved by vm1")
 }
 
 // upgrade installs a newer package while clients ask.
