@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/wholebackup"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
@@ -35,6 +36,9 @@ func wholeBackupFlags() []cli.Flag {
 			Name: flagToCommand, Usage: "In place of FILE, give the backup to this shell command; a failure kills it",
 		},
 		&cli.BoolFlag{Name: "keep-incomplete", Usage: "Let that command keep a backup that lacks something"},
+		&cli.StringFlag{
+			Name: flagIfOlderThan, Usage: "Do nothing if the last complete backup is newer than this, such as 4h",
+		},
 		&cli.DurationFlag{
 			Name: "max-pause", Value: volumecopy.DefaultMaxPause, Usage: "Longest pause of the containers of a volume",
 		},
@@ -59,6 +63,8 @@ func checkBackupUsage(c *cli.Context) error {
 		return wrong("--to-command takes the place of FILE; put the whole command in quotes")
 	case toCommand && strings.TrimSpace(c.String(flagToCommand)) == "":
 		return wrong("--to-command is empty")
+	case c.IsSet(flagIfOlderThan) && c.Args().First() == "-":
+		return wrong("--if-older-than may write nothing, which a pipe takes for a backup; use --to-command")
 	case pause <= 0 || pause > time.Hour:
 		return wrong("--max-pause must be above 0 and at most 1h, such as 30s")
 	case c.Bool("all") && !c.Bool("check") && c.String(flagKeyFile) == "":
@@ -68,6 +74,14 @@ func checkBackupUsage(c *cli.Context) error {
 }
 
 func runWholeBackup(e *env, c *cli.Context, cl client.APIClient, secret backup.Secret) error {
+	turn, err := backupTurn(e, c, cl)
+	if err != nil {
+		return err
+	}
+	return turn.Do(c.Context, func() (api.SavedBackup, error) { return saveAll(e, c, cl, secret) })
+}
+
+func saveAll(e *env, c *cli.Context, cl client.APIClient, secret backup.Secret) (api.SavedBackup, error) {
 	r, err := wholebackup.All(c.Context, cl, wholebackup.Options{
 		Secret: secret, File: c.Args().First(), Force: c.Bool("force"),
 		Command: c.String(flagToCommand), KeepIncomplete: c.Bool("keep-incomplete"),
@@ -75,10 +89,10 @@ func runWholeBackup(e *env, c *cli.Context, cl client.APIClient, secret backup.S
 		Stdout: screen.Raw(e.stdout), Stderr: screen.Raw(e.stderr),
 	})
 	if err != nil {
-		return withAdvice(err, c)
+		return api.SavedBackup{}, withAdvice(err, c)
 	}
 	fmt.Fprintf(e.stderr, "Wrote %s to %s.\n%s%s", bytesize.Text(r.Bytes), r.Where, describeState(r.Manifest), r.Describe())
-	return r.Err()
+	return api.SavedBackup{Bytes: r.Bytes, Volumes: len(r.Volumes)}, r.Err()
 }
 
 func checkWholeBackup(e *env, c *cli.Context, in io.Reader) (err error) {

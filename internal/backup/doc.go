@@ -3,6 +3,7 @@
 //
 // The way of "miniswarm backup --all", from the command to the disk:
 //
+//	backupturn                                 waits for other backups, and records a complete one
 //	cmd/miniswarm/internal/wholebackup/all.go  fetches the state, the blobs and the volumes
 //	contents                                   finds them in the state, and names what no backup has
 //	internal/volume/volumehost/archives.go     reads the volumes of a service at one moment

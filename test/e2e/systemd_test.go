@@ -104,7 +104,7 @@ func (h *bootedHosts) deploy(t *testing.T) {
 	h.await(t, "vm1", healthy)
 }
 
-// backUp sets up the timer as docs/backup.md says. A night on which the destination fails does not count.
+// backUp sets up the timer as docs/nightly-backup.md says. A night on which the destination fails does not count.
 func (h *bootedHosts) backUp(t *testing.T) {
 	h.run(t, "vm1", `fails systemctl is-enabled miniswarm-backup.timer
 		miniswarm update --backup-every 24h
