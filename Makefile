@@ -135,6 +135,7 @@ bench: ## the bars of docs/benchmarks.md, then the benchmarks of the packages (r
 	bin/benchmarks deploy
 	bin/benchmarks idle
 	bin/benchmarks volumes
+	bin/benchmarks backup
 	bin/benchmarks proxy
 	bin/benchmarks prime
 	$(ON_ENGINE) bin/benchmarks database

@@ -10,6 +10,7 @@
 //	go run ./benchmarks idle                 what daemons take that have nothing to do (root)
 //	go run ./benchmarks volumes              moving a volume, beside rsync (root)
 //	go run ./benchmarks database             how long Postgres is away in a move, and paused in a copy (root)
+//	go run ./benchmarks backup               a whole backup beside tar, and what a second night adds to restic (root)
 //	go run ./benchmarks proxy                the proxy beside Caddy, Traefik and HAProxy (root)
 //	go run ./benchmarks prime                the prime service under load: by its domain, and beside the model (root)
 //	go run ./benchmarks/fleet                one leader with thousands of agents

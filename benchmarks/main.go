@@ -35,6 +35,7 @@ var measurements = []measurement{
 	{"idle", idleFlags},
 	{"volumes", volumesFlags},
 	{"database", databaseFlags},
+	{"backup", backupFlags},
 	{"proxy", proxyFlags},
 	{"prime", primeFlags},
 }

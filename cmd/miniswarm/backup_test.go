@@ -74,3 +74,19 @@ func TestCountObjectsShowsEveryKind(t *testing.T) {
 		}
 	}
 }
+
+func TestAWholeBackupRefusesFlagsThatDoNotFit(t *testing.T) {
+	for args, want := range map[string]string{
+		"--all file":                               "needs --key-file",
+		"--no-encrypt-data file":                   "needs --all",
+		"--all --key-file k --to-command restic x": "in quotes",
+		"--all --key-file k --to-command=":         "is empty",
+		"--all --key-file k --max-pause 2h file":   "at most 1h",
+		"--all --check --to-command cat":           "not for --check",
+	} {
+		code, _, said := callAt(t, "unix://"+t.TempDir()+"/d.sock", strings.Fields("backup "+args)...)
+		if code != exitUsage || !strings.Contains(said, want) {
+			t.Errorf("%s: code %d, %q", args, code, said)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package volumehost
 
 import (
+	"archive/tar"
 	"bytes"
 	"errors"
 	"io"
@@ -107,4 +108,37 @@ func TestAFailedImportChangesNothing(t *testing.T) {
 	w.b.with(w.b.containers["late"].stop)
 	must(t, w.importOnB(archive(), force))
 	w.expect(w.b.dir("db"), first)
+}
+
+func TestVolumesAreExportedAtOneMoment(t *testing.T) {
+	w := newWorld(t)
+	pauses := 0
+	w.a.with(func() {
+		w.a.create("log", nil)
+		w.a.start("db.1", "db")
+		w.a.onPause = func(string) { pauses++; w.a.set("db", files{"n": "db"}); w.a.set("log", files{"n": "log"}) }
+	})
+	var archives bytes.Buffer
+	e := volumecopy.Export{ID: "e", Volume: "log", With: []string{"db"}}
+	must(t, errOf(w.Export(t.Context(), "a", e, writerFunc(func(p []byte) {
+		if archives.Len() == 0 {
+			w.a.set("db", second)
+		}
+		archives.Write(p)
+	}), nil)))
+	for _, want := range []string{"log", "db"} {
+		var got []byte
+		for r := tar.NewReader(&archives); errOf(r.Next()) == nil; {
+			data, _ := io.ReadAll(r)
+			got = append(got, data...)
+		}
+		if string(got) != want {
+			t.Errorf("the archive of %s has %q", want, got)
+		}
+	}
+	w.a.with(func() {
+		if pauses != 1 {
+			t.Errorf("%d pauses", pauses)
+		}
+	})
 }

@@ -101,16 +101,13 @@ func (r *run) write(ctx context.Context, dest io.Writer) error {
 	}
 	// Images come first, which leaves the garbage collection little time to remove one that the state names.
 	for _, b := range plan.Blobs {
-		if err := r.goOn(ctx, r.saveBlob(ctx, b), archive.Omission{What: "file " + b.Digest + " of an image"}); err != nil {
+		lost := archive.Omission{What: "file " + b.Digest + " of an image"}
+		if err := r.goOn(ctx, r.saveBlob(ctx, b), lost); err != nil {
 			return err
 		}
 	}
-	volumes = r.out.Index().Volumes
-	for _, size := range batches {
-		if err := r.saveVolumes(ctx, volumes[:size]); err != nil {
-			return err
-		}
-		volumes = volumes[size:]
+	if err := r.saveBatches(ctx, batches); err != nil {
+		return err
 	}
 	return r.out.Close(r.result.Missing)
 }

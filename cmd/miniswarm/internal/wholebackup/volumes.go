@@ -66,6 +66,17 @@ func (r *run) inspect(
 	return volumes, batches, ctx.Err()
 }
 
+func (r *run) saveBatches(ctx context.Context, batches []int) error {
+	volumes := r.out.Index().Volumes
+	for _, size := range batches {
+		if err := r.saveVolumes(ctx, volumes[:size]); err != nil {
+			return err
+		}
+		volumes = volumes[size:]
+	}
+	return nil
+}
+
 // saveVolumes saves volumes of one node, at one moment.
 func (r *run) saveVolumes(ctx context.Context, volumes []archive.Volume) error {
 	saved, paused, err := r.export(ctx, volumes)

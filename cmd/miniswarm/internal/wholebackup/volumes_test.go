@@ -1,0 +1,112 @@
+package wholebackup
+
+import (
+	"archive/tar"
+	"bytes"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/backup/archive"
+	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+	"github.com/miniswarm/miniswarm/manager/backup"
+)
+
+// manager answers for volumes whose names say what is the matter with them.
+func manager() http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc(string(api.VolumeContents), func(w http.ResponseWriter, r *http.Request) {
+		name := r.PathValue("name")
+		info := volumecopy.Info{Exists: name != "gone", Elsewhere: name == "nfs", ExportsTogether: name != "old"}
+		if name == "nfs" || name == "hidden" {
+			info.Unsupported = "it cannot be read"
+		}
+		if name == "down" {
+			httpapi.WriteError(w, apierror.Unavailable("node a is down"))
+		} else {
+			httpapi.WriteJSON(w, http.StatusOK, info)
+		}
+	})
+	mux.HandleFunc(string(api.ExportVolume), func(w http.ResponseWriter, r *http.Request) {
+		link, err := volumecopy.Accept(w, r)
+		if err != nil {
+			return
+		}
+		defer link.Close()
+		_ = link.Send(api.ArchivePlan{Outdated: r.PathValue("name") == "moved"})
+		for _, name := range append([]string{r.PathValue("name")}, r.URL.Query()["with"]...) {
+			out := tar.NewWriter(link)
+			if name != "busy" {
+				_ = out.WriteHeader(&tar.Header{Name: "./", Typeflag: tar.TypeDir})
+			}
+			if name == "busy" || name == "cut" {
+				err = errors.New("it did not keep still")
+				break
+			}
+			_ = out.Close()
+		}
+		_ = link.Reply(volumecopy.Answer{}, err)
+		link.Finish()
+	})
+	return mux
+}
+
+func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
+	server := httptest.NewServer(manager())
+	defer server.Close()
+	cl, err := daemonclient.New("tcp://"+server.Listener.Addr().String(), "test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	save := func(groups string, o Options) string {
+		var plan [][]archive.Volume
+		for group := range strings.FieldsSeq(groups) {
+			var volumes []archive.Volume
+			for name := range strings.SplitSeq(group, "+") {
+				volumes = append(volumes, archive.Volume{Name: name, Node: "a", NodeID: "a"})
+			}
+			plan = append(plan, volumes)
+		}
+		var file, said bytes.Buffer
+		o.Stderr = &said
+		r := &run{Options: o, cl: cl}
+		volumes, batches, err := r.inspect(t.Context(), plan)
+		if err == nil {
+			r.out, err = archive.NewWriter(&file, "a passphrase", archive.Index{Volumes: volumes}, true)
+		}
+		if err != nil || r.saveBatches(t.Context(), batches) != nil || r.out.Close(r.result.Missing) != nil {
+			return "no backup"
+		}
+		checked, err := Check(&file, backup.Secret{})
+		var missing []string
+		for _, o := range checked.Missing {
+			missing = append(missing, o.Volume)
+		}
+		return fmt.Sprint(batches, names(checked.Volumes), missing, err, strings.Contains(said.String(), "one moment"))
+	}
+	for _, c := range []struct {
+		groups string
+		o      Options
+		want   string
+	}{
+		{"db+log nfs web", Options{}, "[2 1] [db log web] [] <nil> false"},
+		{"db+old", Options{}, "[1 1] [db old] [] <nil> true"},
+		{"down gone+db hidden busy+log moved web", Options{},
+			"[1 2 1 1] [db web] [down gone hidden busy log moved] <nil> false"},
+		{"cut web", Options{}, "no backup"},
+		{"busy web", Options{Command: "restic"}, "no backup"},
+		{"busy web", Options{Command: "restic", KeepIncomplete: true}, "[1 1] [web] [busy] <nil> false"},
+	} {
+		if got := save(c.groups, c.o); got != c.want {
+			t.Errorf("%s: got %s, want %s", c.groups, got, c.want)
+		}
+	}
+}
