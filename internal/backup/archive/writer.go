@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"runtime"
 
 	"filippo.io/age"
 )
@@ -39,6 +40,7 @@ func NewWriter(dest io.Writer, key string, index Index, plain bool) (_ *Writer, 
 			return nil, fmt.Errorf("cannot encrypt the backup: %w", err)
 		}
 		recipient.SetWorkFactor(workFactor)
+		runtime.GC() // so that the memory of the state's scrypt is used again
 		if w.encrypted, err = age.Encrypt(dest, recipient); err != nil {
 			return nil, fmt.Errorf("cannot write the backup: %w", err)
 		}

@@ -60,12 +60,12 @@ func manager() http.Handler {
 
 func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
 	server := httptest.NewServer(manager())
-	defer server.Close()
+	t.Cleanup(server.Close)
 	cl, err := daemonclient.New("tcp://"+server.Listener.Addr().String(), "test")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer cl.Close()
+	t.Cleanup(func() { cl.Close() })
 	save := func(groups string, o Options) string {
 		var plan [][]archive.Volume
 		for group := range strings.FieldsSeq(groups) {
@@ -105,8 +105,11 @@ func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
 		{"busy web", Options{Command: "restic"}, "no backup"},
 		{"busy web", Options{Command: "restic", KeepIncomplete: true}, "[1 1] [web] [busy] <nil> false"},
 	} {
-		if got := save(c.groups, c.o); got != c.want {
-			t.Errorf("%s: got %s, want %s", c.groups, got, c.want)
-		}
+		t.Run(c.groups, func(t *testing.T) {
+			t.Parallel()
+			if got := save(c.groups, c.o); got != c.want {
+				t.Errorf("got %s, want %s", got, c.want)
+			}
+		})
 	}
 }
