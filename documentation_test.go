@@ -184,6 +184,7 @@ func TestDocumentedCommandsExist(t *testing.T) {
 	command := regexp.MustCompile("(?m)(?:^(?: {4}|# )|`|\\| |&& |\\$\\()miniswarm ([a-z][^\n`|#&)]*)")
 	word := regexp.MustCompile(`^[a-z][a-z-]*$`)
 	flag := regexp.MustCompile(`(?:^| )(--[a-z][a-z0-9-]*)`)
+	quoted := regexp.MustCompile(`'[^']*'`) // such as the command line of another program
 	found := 0
 	for _, page := range filesNamed(t, ".md") {
 		if page == "docs/commands.md" || page == "CHANGELOG.md" {
@@ -203,7 +204,7 @@ func TestDocumentedCommandsExist(t *testing.T) {
 				continue
 			}
 			found++
-			own, _, _ := strings.Cut(m[1], " -- ")
+			own, _, _ := strings.Cut(quoted.ReplaceAllString(m[1], ""), " -- ")
 			for _, f := range flag.FindAllStringSubmatch(own, -1) {
 				if f[1] != "--help" && !strings.Contains(text, "`"+f[1]+"`") {
 					t.Errorf("%s: miniswarm %s has no flag %s: %s", page, name, f[1], m[0])
