@@ -24,6 +24,8 @@ type engineAccess struct {
 	engine docker.Engine
 	// container returns the container of a task.
 	container func(taskID string) (id string, err error)
+	// oneOff reports whether a task is a one-off task. Only its container may be attached to and get signals.
+	oneOff func(taskID string) bool
 	// beforeCopy prepares the container of a task for copying files. It may be nil.
 	beforeCopy func(ctx context.Context, taskID string) error
 	// allowed returns which special rights this node's containers may have.
@@ -85,6 +87,10 @@ func (a *engineAccess) engineRequest(r *http.Request) (*http.Request, error) {
 		fallthrough
 	case "GET /containers/{id}/json":
 		return withPath(r, version+"/containers/"+containerID+"/"+action), nil
+	case "POST /containers/{id}/attach", "POST /containers/{id}/resize", "POST /containers/{id}/kill":
+		if a.oneOff != nil && a.oneOff(task) {
+			return withPath(r, version+"/containers/"+containerID+"/"+action), nil
+		}
 	case "GET /containers/{id}/archive", "HEAD /containers/{id}/archive", "PUT /containers/{id}/archive":
 		if a.beforeCopy != nil {
 			err = a.beforeCopy(r.Context(), task)
@@ -163,6 +169,16 @@ func (a *Agent) restoreMountSources(ctx context.Context, taskID string) error {
 		sources = append(sources, m.Source)
 	}
 	return a.cfg.Files.MakeEmpty(taskID, sources)
+}
+
+// isOneOff reports whether a task of this node is a one-off task.
+func (w *worker) isOneOff(taskID string) bool {
+	r := w.runnerOf(taskID)
+	if r == nil {
+		return false
+	}
+	t, _ := r.current()
+	return t.OneOff != nil
 }
 
 // containerOf returns the container of a task of this node.

@@ -112,6 +112,7 @@ func (k *logKeeper) describe(c container.InspectResponse) keptlogs.Task {
 		spec, _ := json.Marshal(t.Spec.ContainerSpec) // it came as JSON
 		kept.Release, kept.Ended = fmt.Sprintf("%.8x", sha256.Sum256(spec)), st.Timestamp
 		kept.Crashed = st.State == swarm.TaskStateFailed || st.State == swarm.TaskStateComplete && t.JobIteration == nil
+		kept.Crashed = kept.Crashed && t.OneOff == nil
 	}
 	return kept
 }
@@ -120,7 +121,7 @@ func (k *logKeeper) describe(c container.InspectResponse) keptlogs.Task {
 func (k *logKeeper) services() (ids []string) {
 	for _, r := range k.worker.allRunners() { // first, because a task is forgotten after its log was saved
 		t, _ := r.current()
-		ids = append(ids, t.ServiceID)
+		ids = append(ids, t.Owner())
 	}
 	stored, err := k.store.Services()
 	if err != nil {
@@ -134,7 +135,7 @@ func (k *logKeeper) read(ctx context.Context, req protocol.LogRequest, each func
 	ctx, cancel := context.WithTimeout(ctx, removalWait)
 	defer cancel()
 	for _, r := range k.worker.allRunners() {
-		if t, _ := r.current(); r.isRemoved() && req.Kept.Includes(t.ServiceID) {
+		if t, _ := r.current(); r.isRemoved() && req.Kept.Includes(t.Owner()) {
 			select {
 			case <-r.done:
 			case <-ctx.Done():

@@ -83,7 +83,7 @@ func (a *Agent) streamHandler() http.Handler {
 	mux.Handle(portforward.Pattern, a.forwards)
 	mux.Handle("/", &engineAccess{
 		engine: a.cfg.Engine, container: a.containerOf, allowed: a.node.allowed, nodeName: a.nodeName,
-		beforeCopy: a.restoreMountSources,
+		beforeCopy: a.restoreMountSources, oneOff: a.worker.isOneOff,
 	})
 	return mux
 }

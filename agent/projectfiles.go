@@ -51,7 +51,7 @@ func takeBackEdits(w *worker, ended *cluster.Task, st swarm.TaskStatus) {
 		return
 	}
 	w.runners.Go(func() {
-		left := startedTasks(w, ended.ServiceID)
+		left := startedTasks(w, ended.Owner())
 		// Versions do not tell: scaling makes a new one.
 		differs := func(t *cluster.Task) bool {
 			return !reflect.DeepEqual(t.Spec.ContainerSpec.Mounts, left[0].Spec.ContainerSpec.Mounts)

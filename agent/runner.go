@@ -306,9 +306,12 @@ func (r *runner) advance(state swarm.TaskState, message string) {
 func (r *runner) fail(err error) {
 	r.update(func(st *swarm.TaskStatus) {
 		st.State, st.Err, r.cause = stateAfterFailure(st.State), err.Error(), docker.CauseOf(err)
+		if _, exited := errors.AsType[*docker.ExitError](err); exited && r.task.OneOff != nil {
+			r.cause = cluster.CauseExited
+		}
 	})
 	t, _ := r.current()
-	r.failures.add(r.log, t.ServiceID, err)
+	r.failures.add(r.log, t.Owner(), err)
 }
 
 // showError shows in the task's status why a step is retried. The status of a running task does not change.
@@ -335,7 +338,8 @@ func (r *runner) update(change func(*swarm.TaskStatus)) {
 	}
 	st.Message = ipv6.Message(exposed.Message(st.Message))
 	st.Timestamp = time.Now().UTC()
-	if r.ctl != nil && !cluster.Before(st.State, swarm.TaskStateStarting) && st.State != swarm.TaskStateRejected {
+	attachable := r.task.OneOff != nil && st.State == swarm.TaskStateReady
+	if r.ctl != nil && (attachable || !cluster.Before(st.State, swarm.TaskStateStarting)) && st.State != swarm.TaskStateRejected {
 		cs, ports := r.ctl.Status()
 		st.ContainerStatus, st.PortStatus = &cs, ports
 	}

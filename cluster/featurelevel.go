@@ -88,6 +88,9 @@ func (t *Task) Feature() Feature {
 	if t.Endpoint != nil {
 		p.endpoint = &t.Endpoint.Spec
 	}
+	if t.OneOff != nil {
+		return FeatureOneOff.Or(p.feature())
+	}
 	return p.feature()
 }
 

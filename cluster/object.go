@@ -225,6 +225,8 @@ type Task struct {
 	Retry bool `json:",omitempty"`
 	// Details belong to Status, and may be nil.
 	Details *StatusDetails `json:",omitempty"`
+	// OneOff is nil except in the tasks of "service run".
+	OneOff *OneOff `json:",omitempty"`
 }
 
 // OptionAddress is the driver option of a network attachment with the IP address that the user chose. Docker's API has
@@ -243,8 +245,16 @@ func (t *Task) FullName() string {
 }
 
 // SlotName returns the slot as text, or the node's id for a task without a slot. Slot 0 is the first slot of a
-// replicated job; Docker shows it like a task without a slot.
+// replicated job; Docker shows it like a task without a slot. A one-off task has the word "run".
 func (t *Task) SlotName() string {
+	if t.OneOff != nil {
+		return "run"
+	}
+	return t.ReplicaSlot()
+}
+
+// ReplicaSlot is [Task.SlotName], but for a one-off task it returns the slot of the replica whose volumes the task has.
+func (t *Task) ReplicaSlot() string {
 	if t.Slot != 0 || t.Numbered {
 		return strconv.Itoa(t.Slot)
 	}

@@ -50,7 +50,7 @@ func (l *decisionLog) ofTask(serviceID, taskID string) []orchestrator.Decision {
 func (m *Manager) Decisions(taskID string) []orchestrator.Decision {
 	serviceID := ""
 	if t := m.cfg.Store.Snapshot().Task(taskID); t != nil {
-		serviceID = t.ServiceID
+		serviceID = t.Owner()
 	}
 	return m.decisions.ofTask(serviceID, taskID)
 }

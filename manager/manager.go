@@ -20,6 +20,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/imagestore"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/service/oneoff"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumetransfer"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
@@ -86,6 +87,7 @@ type Manager struct {
 	autoscaler *autoscaler
 	counters   dispatcher.Counters
 	restarts   restartCount
+	oneOffs    oneoff.Holders
 	// nodeChanged is set by the orchestrator loop, and taken back by the timed work.
 	nodeChanged atomic.Bool
 	passBegan   atomic.Int64 // when the current pass of the orchestrator loop began, in Unix ns; 0 between passes
@@ -141,6 +143,9 @@ func (m *Manager) Counters() *dispatcher.Counters { return &m.counters }
 
 // Carrier returns what moves and copies volumes while this manager leads.
 func (m *Manager) Carrier() *volumetransfer.Carrier { return m.transfers }
+
+// OneOffs returns the one-off tasks whose commands wait at this manager.
+func (m *Manager) OneOffs() *oneoff.Holders { return &m.oneOffs }
 
 // Managers returns the addresses of all managers. Agents and followers use them to find the leader.
 func (m *Manager) Managers() []protocol.ManagerAddr {

@@ -15,8 +15,8 @@ import (
 
 // runTimedWork makes the changes that a user could make by hand at the right time: it starts the runs of jobs with a
 // schedule, and automatic rebalances. They are not part of the orchestrator's pass, so that a dry run comes to an end.
-// It also removes the versions of secrets and configs that nothing needs, judges updates by their error rates, and
-// finds the outcomes of releases.
+// It also removes the one-off tasks and the versions of secrets and configs that nothing needs, judges updates by their
+// error rates, and finds the outcomes of releases.
 func (m *Manager) runTimedWork(ctx context.Context) error {
 	const todo = "the leader tries again if it is still due; if this repeats, run 'miniswarm doctor'"
 	worthWarning := func(err error) bool { return ctx.Err() == nil && !cluster.Retryable(err) }
@@ -50,6 +50,11 @@ func (m *Manager) runTimedWork(ctx context.Context) error {
 		if txn := versions.Due(snap, now); txn != nil {
 			if _, err := m.cfg.Store.Propose(ctx, txn); err != nil && worthWarning(err) {
 				m.cfg.Logger.Warn("removal of replaced content not confirmed", "err", err, "todo", todo)
+			}
+		}
+		for changes := range slices.Chunk(m.oneOffs.Due(snap, now), maxBatch) {
+			if err := commit(changes...); err != nil && worthWarning(err) {
+				m.cfg.Logger.Warn("one-off tasks not removed", "err", err, "todo", todo)
 			}
 		}
 		for _, svc := range judgeUpdates(snap, m.Usage, now) {

@@ -26,7 +26,7 @@
 //     added or removed (scale.go), the update advances (update.go), and the mover goes on with a rebalance (move.go).
 //     Jobs start further slots (job.go), global services have one slot a node (global.go).
 //  4. The placer gives tasks a node from package scheduler, and addresses on their networks (schedule.go). Some tasks
-//     depend on the task before them (schedulereplacement.go, volumes.go).
+//     depend on the task before them (schedulereplacement.go, volumes.go). One-off tasks come last (oneoff.go).
 //  5. The attacher attaches nodes to the networks that their tasks need, and detaches them (nodenetworks.go).
 //
 // So scaling from 4 to 12 replicas is one plan with eight tasks that already have their nodes. A step with state of its

@@ -116,6 +116,15 @@ func (p *Planner) observeTask(old, new *cluster.Task) {
 	if t == nil {
 		t = old
 	}
+	if p.volumes.SetTask(t.ID, new) {
+		p.retryScheduling = true
+	}
+	if t.OneOff != nil {
+		if p.oneOffs[t.ID] = struct{}{}; new == nil {
+			delete(p.oneOffs, t.ID)
+		}
+		return
+	}
 	if t.ServiceID == "" {
 		if unassigned(new) || attachmentEnded(new) {
 			p.attachmentTasks[t.ID] = struct{}{}
@@ -124,9 +133,6 @@ func (p *Planner) observeTask(old, new *cluster.Task) {
 			delete(p.attachmentTasks, t.ID)
 		}
 		return
-	}
-	if p.volumes.SetTask(t.ID, new) {
-		p.retryScheduling = true
 	}
 	s := p.service(t.ServiceID)
 	switch {

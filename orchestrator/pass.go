@@ -38,6 +38,9 @@ func (p *Planner) Next(snap *cluster.Snapshot, now time.Time, ids cluster.IDs) P
 		x.reconcileService(s)
 	}
 	x.place()
+	for _, id := range slices.Sorted(maps.Keys(p.oneOffs)) {
+		reconcileOneOff(tx, &x.placer, tx.task(id))
+	}
 	x.attacher.writeAttachments(p.changedNodes)
 	return x.finish()
 }

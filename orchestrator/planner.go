@@ -45,6 +45,8 @@ type Planner struct {
 	// attachmentTasks has the ids of tasks without a service that need an address or have ended. Each stands for a
 	// container that a user attached to a network.
 	attachmentTasks map[string]struct{}
+	// oneOffs has the ids of all one-off tasks. They are few, so each pass checks them.
+	oneOffs map[string]struct{}
 }
 
 // New returns a planner without a cluster. Call Reset first.
@@ -60,6 +62,7 @@ func New(opts Options) *Planner {
 		changedNodes:    make(map[string]nodeEvent),
 		pendingServices: make(map[*service]struct{}),
 		attachmentTasks: make(map[string]struct{}),
+		oneOffs:         make(map[string]struct{}),
 	}
 }
 

@@ -136,7 +136,7 @@ type source struct {
 // countTasks counts the tasks of each node as they will be when the moves that are under way have ended.
 func (r *rebalancer) countTasks() {
 	for t := range r.snap.Tasks() {
-		if !t.Wanted() || !t.Live() {
+		if !t.Wanted() || !t.Live() || t.OneOff != nil {
 			continue
 		}
 		if toBeMoved(t) {

@@ -15,6 +15,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/service/oneoff"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
@@ -134,6 +136,14 @@ func (s *sim) command(f []string) (string, error) {
 			t.Spec.Networks[0].DriverOpts = map[string]string{cluster.OptionAddress: args[3]}
 		}
 		t.DesiredState, t.Status.State = swarm.TaskStateRunning, swarm.TaskStateNew
+		s.names[t.ID] = t.ID
+		s.commit(cluster.CreateOf(t))
+	case "oneoff": // service run
+		snap := s.state.Snapshot()
+		t, err := oneoff.NewTask(snap, snap.ServiceNamed(args[1]), api.RunRequest{Detach: len(args) == 2}, args[0], s.now)
+		if err != nil {
+			return "", err
+		}
 		s.names[t.ID] = t.ID
 		s.commit(cluster.CreateOf(t))
 	case "detach":

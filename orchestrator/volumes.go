@@ -120,7 +120,7 @@ func (pc *placer) bookVolumeNode(
 		lack = "the node is paused"
 	case n.obj.EngineGone():
 		lack = "the node's Docker Engine does not answer"
-	case volumeInUse(pc.tx, s, t, n):
+	case t.OneOff == nil && volumeInUse(pc.tx, s, t, n):
 		lack = "the previous task is still stopping"
 	default:
 		if pl, lack = pc.check(t, n.id); lack == "" {
@@ -162,7 +162,7 @@ func usedByRemovedService(tx *draft, t *cluster.Task, n *node) string {
 		return ""
 	}
 	for old := range tx.snap.TasksOfNode(n.id) {
-		if !old.Live() || tx.snap.Service(old.ServiceID) != nil {
+		if !old.Live() || tx.snap.Service(old.Owner()) != nil {
 			continue
 		}
 		for _, name := range volumeplace.Names(old, n.obj) {

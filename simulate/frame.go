@@ -85,7 +85,7 @@ func NodeName(snap *cluster.Snapshot, id string) string { return nodename.In(sna
 
 // TaskName returns the name of the task's replica: "web.3", or "agent.node2" in a global service.
 func TaskName(snap *cluster.Snapshot, t *cluster.Task) string {
-	if perNode(t) {
+	if perNode(t) && t.OneOff == nil {
 		return t.ServiceAnnotations.Name + "." + NodeName(snap, t.NodeID)
 	}
 	return t.ServiceAnnotations.Name + "." + t.SlotName()

@@ -203,6 +203,8 @@ func (m *moment) onMap(t *cluster.Task) bool {
 		return false
 	case state != "failed" && state != "lost":
 		return true
+	case t.OneOff != nil:
+		return false
 	}
 	slot := m.snap.TasksOfSlot(t.ServiceID, t.Slot)
 	if t.SlotName() == t.NodeID {
@@ -245,7 +247,7 @@ func (m *moment) taskState(t *cluster.Task) string {
 
 func (m *moment) taskView(t *cluster.Task) taskView {
 	v := taskView{
-		ID: t.ID, Name: simulate.TaskName(m.snap, t), Slot: t.Slot, Service: t.ServiceID,
+		ID: t.ID, Name: simulate.TaskName(m.snap, t), Slot: t.Slot, Service: t.Owner(),
 		Color: m.source.color(t.ServiceAnnotations.Name), State: m.taskState(t),
 		Outdated: outdated(m.snap.Service(t.ServiceID), t),
 	}

@@ -172,6 +172,9 @@ func (m *moment) serviceDetails(id string) any {
 			d.MoreTasks++
 		}
 	}
+	for t := range m.snap.OneOffs(id) {
+		d.Tasks = append(d.Tasks, m.taskRow(t))
+	}
 	slices.SortStableFunc(failures, func(a, b *cluster.Task) int { return b.UpdatedAt.Compare(a.UpdatedAt) })
 	failures = slices.CompactFunc(failures, func(a, b *cluster.Task) bool {
 		return a.NodeID == b.NodeID && a.Status.Err == b.Status.Err

@@ -75,7 +75,7 @@ func lineOf(snap *cluster.Snapshot, l simulate.Line) line {
 		}
 	case "task", string(orchestrator.Forget), string(orchestrator.Allocation):
 		out.Kind = "status"
-		if task != nil && failed(task) {
+		if task != nil && failed(task) && task.OneOff == nil {
 			out.Kind, out.About = "problem", selection{"service", task.ServiceID}
 		}
 	case string(orchestrator.Wait), string(orchestrator.GiveUp), string(orchestrator.Reject):

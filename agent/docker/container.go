@@ -125,6 +125,10 @@ func Translate(t *cluster.Task, n Node, networks map[string]string) (*Container,
 			SecurityOpt:    securityOptions(spec.Privileges),
 		},
 	}
+	if o := t.OneOff; o != nil {
+		c.Config.StdinOnce = spec.OpenStdin && !o.Detached // the end of the client's input ends the container's
+		c.Host.ConsoleSize = [2]uint{uint(o.Height), uint(o.Width)}
+	}
 	if slices.Equal(spec.Command, []string{""}) {
 		// The engine reads both forms as no entrypoint, but keeps the image's command only with this one.
 		c.Config.Entrypoint = []string{}
@@ -220,7 +224,7 @@ func labels(t *cluster.Task, nodeID string) map[string]string {
 	out[LabelTaskID] = t.ID
 	out[LabelTaskName] = t.FullName()
 	out[LabelNodeID] = nodeID
-	out[LabelServiceID] = t.ServiceID
+	out[LabelServiceID] = t.Owner()
 	out[LabelServiceName] = t.ServiceAnnotations.Name
 	return out
 }

@@ -72,13 +72,13 @@ func (e ending) cutShort() bool {
 	return e.finished.Before(e.engineStarted)
 }
 
-// exit returns the result of a container that has ended. For a job's task, exit code 0 always counts.
+// exit returns the result of a container that has ended. For a job or a one-off task, exit code 0 always counts.
 func (c *Controller) exit(ctx context.Context, have container.InspectResponse) error {
 	code := have.State.ExitCode
 	switch {
 	case c.wasUnhealthy():
 		return &ExitError{Code: code, Cause: c.errUnhealthy()}
-	case code == 0 && c.task.JobIteration != nil:
+	case code == 0 && (c.task.JobIteration != nil || c.task.OneOff != nil):
 		return nil
 	case !c.rt.Engine.Alive(ctx):
 		if ctx.Err() != nil {

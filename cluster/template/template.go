@@ -31,10 +31,10 @@ type Context struct {
 
 // ContextOf returns what the templates of a task on a node can refer to.
 func ContextOf(t *cluster.Task, nodeID string, node swarm.NodeDescription) (c Context) {
-	c.Service.ID, c.Service.Name, c.Service.Labels = t.ServiceID, t.ServiceAnnotations.Name, t.ServiceAnnotations.Labels
+	c.Service.ID, c.Service.Name, c.Service.Labels = t.Owner(), t.ServiceAnnotations.Name, t.ServiceAnnotations.Labels
 	c.Node.ID, c.Node.Hostname = nodeID, node.Hostname
 	c.Node.Platform.Architecture, c.Node.Platform.OS = node.Platform.Architecture, node.Platform.OS
-	c.Task.ID, c.Task.Name, c.Task.Slot = t.ID, t.FullName(), t.SlotName()
+	c.Task.ID, c.Task.Name, c.Task.Slot = t.ID, t.FullName(), t.ReplicaSlot()
 	return c
 }
 

@@ -19,4 +19,6 @@
 // A job is a service whose tasks end. jobs counts how far it has come, jobschedule reads its schedule, and jobstarter
 // says which runs are due. contentversions gives a secret or config new content, and finds the versions that nothing
 // needs. manager/timedwork.go asks jobstarter, contentversions and errorrate at each tick, and commits their changes.
+//
+// oneoff has the tasks of "service run", which are no replicas.
 package service

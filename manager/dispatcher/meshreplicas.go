@@ -21,7 +21,7 @@ type replica struct {
 
 // isReplica reports whether a task's container may get connections.
 func isReplica(t *cluster.Task) bool {
-	return t.Status.State == swarm.TaskStateRunning || readiness.Unproven(t)
+	return t.OneOff == nil && (t.Status.State == swarm.TaskStateRunning || readiness.Unproven(t))
 }
 
 // stopping reports whether a task is about to be stopped, by the leader or by its agent.

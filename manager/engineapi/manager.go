@@ -7,6 +7,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/imagestore"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/service/oneoff"
 	"github.com/miniswarm/miniswarm/internal/volume/volumetransfer"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -20,6 +21,13 @@ type Manager interface {
 	AutoscaleSource
 	FrameSource
 	ProxyChecker
+	OneOffSource
+}
+
+// OneOffSource removes the one-off tasks that no request holds.
+type OneOffSource interface {
+	// OneOffs returns nil if this manager runs no such tasks.
+	OneOffs() *oneoff.Holders
 }
 
 // CarrierSource moves and copies volumes.

@@ -170,7 +170,7 @@ func checkNetworkUnused(snap *cluster.Snapshot, n *cluster.Network) error {
 		return nil
 	}
 	for t := range snap.Tasks() {
-		if t.ServiceID != "" && snap.Service(t.ServiceID) == nil {
+		if t.Owner() != "" && snap.Service(t.Owner()) == nil {
 			continue // about to be removed; in Swarm such a task can make "stack rm" fail
 		}
 		if t.Wanted() && !cluster.Terminal(t.Status.State) && uses(t.Spec.Networks) {

@@ -7,6 +7,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/imagestore"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/service/oneoff"
 	"github.com/miniswarm/miniswarm/internal/volume/volumetransfer"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -27,6 +28,7 @@ func complete(c Control) Manager {
 	return completed{
 		c, partOf[CarrierSource](c, absent{}), partOf[ImageSource](c, absent{}), partOf[UsageSource](c, absent{}),
 		partOf[AutoscaleSource](c, absent{}), partOf[FrameSource](c, absent{}), partOf[ProxyChecker](c, absent{}),
+		partOf[OneOffSource](c, absent{}),
 	}
 }
 
@@ -38,6 +40,7 @@ type completed struct {
 	AutoscaleSource
 	FrameSource
 	ProxyChecker
+	OneOffSource
 }
 
 func partOf[T any](c Control, otherwise T) T {
@@ -51,6 +54,7 @@ func partOf[T any](c Control, otherwise T) T {
 type absent struct{}
 
 func (absent) Carrier() *volumetransfer.Carrier                            { return nil }
+func (absent) OneOffs() *oneoff.Holders                                    { return nil }
 func (absent) Images() *imagestore.Store                                   { return nil }
 func (absent) Usage(func(*usage.History)) bool                             { return false }
 func (absent) Autoscaling(string) (autoscale.Decision, bool)               { return autoscale.Decision{}, false }

@@ -9,6 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/service/oneoff"
 )
 
 // addRoutes adds the endpoints to both muxes. A GET pattern answers HEAD too. The node's socket passes all other
@@ -54,6 +55,9 @@ func (s *Server) addRoutes() {
 		"GET /tasks":      listTasks,
 		"GET /tasks/{id}": inspectTask,
 
+		api.StartTask: changesOneOff(oneoff.Start),
+		api.StopTask:  changesOneOff(oneoff.Stop),
+
 		"GET /secrets":              listSecrets,
 		"POST /secrets/create":      takesJSON(createSecret),
 		"GET /secrets/{id}":         inspectAs(cluster.KindSecret, objects.ClientSecret),
@@ -94,6 +98,7 @@ func (s *Server) addRoutes() {
 	s.handleBoth(api.ServiceLogs, handler(s.serviceLogs))
 	s.handleBoth(api.TaskLogs, handler(s.taskLogs))
 	s.handleBoth(api.TaskEngine, handler(s.taskEngine))
+	s.handleBoth(api.RunTask, s.forwarder.onLeaderWithoutLimit(takesJSON(runOneOff)))
 	s.swarm.Handle(string(api.RelayLog), s.forwarder.onLeaderWithoutLimit(relayTaskLog))
 	s.handleBoth(api.RemoveVolume, s.forwarder.onLeaderWithoutLimit(takesJSON(removeVolume)))
 	s.handleBoth(api.ExportVolume, s.forwarder.onLeaderWithoutLimit(exportVolume))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/logs"
 )
@@ -40,7 +41,7 @@ func listTasks(c Manager, w http.ResponseWriter, r *http.Request) error {
 	}
 	out := []swarm.Task{}
 	add := func(t *cluster.Task) {
-		if len(services) > 0 && !services[t.ServiceID] || len(nodes) > 0 && !nodes[t.NodeID] ||
+		if len(services) > 0 && !services[t.Owner()] || len(nodes) > 0 && !nodes[t.NodeID] ||
 			!matchesTask(args, snap, t) {
 			return
 		}
@@ -50,6 +51,9 @@ func listTasks(c Manager, w http.ResponseWriter, r *http.Request) error {
 	case len(services) > 0:
 		for _, id := range slices.Sorted(maps.Keys(services)) {
 			for t := range snap.TasksOfService(id) {
+				add(t)
+			}
+			for t := range snap.OneOffs(id) {
 				add(t)
 			}
 		}
@@ -68,7 +72,7 @@ func listTasks(c Manager, w http.ResponseWriter, r *http.Request) error {
 }
 
 func matchesTask(args filters.Args, snap *cluster.Snapshot, t *cluster.Task) bool {
-	if args.Contains("desired-state") && t.ServiceID != "" && snap.Service(t.ServiceID) == nil {
+	if args.Contains("desired-state") && t.Owner() != "" && snap.Service(t.Owner()) == nil {
 		return false // about to be removed; clients look up the service of every task that they are shown
 	}
 	matches := matchesPrefix(args, "id", t.ID) &&
@@ -86,6 +90,9 @@ func matchesTask(args filters.Args, snap *cluster.Snapshot, t *cluster.Task) boo
 // matchesRuntime leaves out the tasks of attached containers unless the filter asks for them, as Docker does: clients
 // look up the service of every task that they are shown, and these tasks have none.
 func matchesRuntime(args filters.Args, t *cluster.Task) bool {
+	if t.OneOff != nil {
+		return slices.Contains(args.Get("runtime"), api.RuntimeOneOff)
+	}
 	if t.Attachment() {
 		return args.Contains("runtime") && args.ExactMatch("runtime", string(swarm.RuntimeNetworkAttachment))
 	}

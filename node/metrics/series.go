@@ -454,7 +454,7 @@ var clusterSeries = []series{
 		read: leader(func(l *Leader, emit emit) {
 			oldest := math.Inf(1)
 			for t := range l.Snapshot.Tasks() {
-				if t.Wanted() && t.Status.State == swarm.TaskStatePending {
+				if t.Wanted() && t.Status.State == swarm.TaskStatePending && t.OneOff == nil {
 					oldest = min(oldest, unixTime(t.CreatedAt))
 				}
 			}
@@ -469,7 +469,7 @@ var clusterSeries = []series{
 func pending(l *Leader, emit emit) {
 	texts := map[string]int{}
 	for t := range l.Snapshot.Tasks() {
-		if t.Wanted() && t.Status.State == swarm.TaskStatePending {
+		if t.Wanted() && t.Status.State == swarm.TaskStatePending && t.OneOff == nil {
 			texts[t.Status.Err]++
 		}
 	}

@@ -111,6 +111,8 @@ func TestReach(t *testing.T) {
 
 	t.Run("forward", func(t *testing.T) { testForward(t, c, follower) })
 
+	t.Run("one-off tasks", func(t *testing.T) { testServiceRun(t, c, follower) })
+
 	t.Run("files", func(t *testing.T) {
 		dir := t.TempDir()
 		tree := filepath.Join(dir, "tree")

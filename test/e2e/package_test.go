@@ -165,7 +165,8 @@ func testSSH(t *testing.T, c *testCluster) {
 		"token worker":             "SWMTKN",
 		"metrics":                  "miniswarm_raft",
 		"service explain shop_web": "vm1",
-		"service exec shop_web.1 /witness say hello": "hello",
+		"service exec shop_web.1 /witness say hello":          "hello",
+		"service run --entrypoint /witness shop_web say once": "once",
 	} {
 		expectParts(t, c.shell(t, `"$1" --host ssh://member@127.0.0.1 `+command, c.binary), want)
 	}

@@ -42,7 +42,7 @@ func slotOf(snap *cluster.Snapshot, t *cluster.Task) iter.Seq[*cluster.Task] {
 // handoverRole says which of the two tasks of a slot t is while one replaces the other, and what is awaited. It
 // returns "" at other times.
 func handoverRole(snap *cluster.Snapshot, t *cluster.Task) string {
-	if !t.Wanted() {
+	if !t.Wanted() || t.OneOff != nil {
 		return ""
 	}
 	for other := range slotOf(snap, t) {

@@ -12,6 +12,9 @@ import (
 // container, and always one from its start on, if only an empty one.
 func ClientTask(t *cluster.Task) swarm.Task {
 	out := t.Task
+	if t.OneOff != nil {
+		out.Name, out.ServiceID, out.Slot = t.FullName(), t.Owner(), 0
+	}
 	out.Spec = specs.WithValidNameservers(out.Spec)
 	out.Status.Message, _ = protocol.CutExposedPorts(out.Status.Message)
 	out.NetworksAttachments = withIPv6Addresses(out.NetworksAttachments)

@@ -83,7 +83,7 @@ func (h *History) Add(snap *cluster.Snapshot, now time.Time, nodeID string, r Re
 
 // Sampled reports whether a task is a replica whose container runs, also if it is about to stop. The task may be nil.
 func Sampled(t *cluster.Task) bool {
-	return t != nil && t.Status.State == swarm.TaskStateRunning && !t.Attachment()
+	return t != nil && t.Status.State == swarm.TaskStateRunning && t.ServiceID != ""
 }
 
 func (h *History) size() int { return len(h.nodes) + len(h.tasks) + len(h.services) }

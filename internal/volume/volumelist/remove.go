@@ -181,6 +181,9 @@ func checkUnused(snap *cluster.Snapshot, e Entry, stays []Entry) error {
 		if !t.Live() || !slices.Contains(mountedBy(snap, t), e.Name) {
 			continue
 		}
+		if t.OneOff != nil && t.Wanted() {
+			return refuse("%s is used by a one-off task; wait for its end, or run 'miniswarm task stop %s'", e, t.ID)
+		}
 		replica := t.ServiceAnnotations.Name + "." + t.SlotName()
 		if t.Wanted() && snap.Service(t.ServiceID) != nil && e.State == Current {
 			return refuse("%s is used by replica %s; stop or remove its service, or wait until its update has ended",
@@ -343,7 +346,7 @@ func without(snap *cluster.Snapshot, v cluster.Volume, e Entry) cluster.Volume {
 // shows it once the data is gone.
 func isRemembered(snap *cluster.Snapshot, e Entry) bool {
 	for t := range snap.Tasks() {
-		if volumeplace.Home(t) == e.NodeID && slices.Contains(mountedBy(snap, t), e.Name) &&
+		if t.OneOff == nil && volumeplace.Home(t) == e.NodeID && slices.Contains(mountedBy(snap, t), e.Name) &&
 			volumeplace.Record(slices.Collect(snap.TasksOfSlot(t.ServiceID, t.Slot))) == t {
 			return true
 		}

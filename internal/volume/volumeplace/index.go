@@ -142,7 +142,7 @@ func evidenceOf(t *cluster.Task) evidence {
 		e.live = t.Live() && (t.Wanted() || !cluster.Before(t.Status.State, swarm.TaskStateStarting))
 		e.withdrawn, e.ended = t.Live() && !e.live, cluster.Terminal(t.Status.State)
 	}
-	e.claims = t.Wanted() && t.Status.State != swarm.TaskStateComplete
+	e.claims = t.Wanted() && t.OneOff == nil && t.Status.State != swarm.TaskStateComplete
 	return e
 }
 

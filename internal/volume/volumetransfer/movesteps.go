@@ -162,13 +162,13 @@ func stopLimit(tasks []*cluster.Task) time.Duration {
 	return finish + grace + stopMargin
 }
 
-// runningJob returns a task of a job that the hold would interrupt, nil if there is none.
+// runningJob returns a task of a job or a one-off task that the hold would interrupt, nil if there is none.
 func runningJob(snap *cluster.Snapshot, g group) *cluster.Task {
 	if g.Kind == cluster.TransferRestore {
 		return nil // what the job writes is given up
 	}
 	for _, t := range writers(snap, g.From, g.names()) {
-		if t.JobIteration != nil {
+		if t.JobIteration != nil || t.OneOff != nil {
 			return t
 		}
 	}

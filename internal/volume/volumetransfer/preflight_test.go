@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/service/oneoff"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -146,6 +147,28 @@ func TestNothingStopsWithoutTheImageOrDuringAJob(t *testing.T) {
 		}
 		w.expectRefusal("volume move data --cancel")(w.move(request{Node: "c"}))
 		w.do(func() { w.jobsEnd = true })
+		w.succeed(answer, err)
+	})
+}
+
+func TestMoveWaitsForAOneOffTask(t *testing.T) {
+	inWorld(t, []string{"data"}, func(w *world) {
+		w.editNode("a", func(n *cluster.Node) { n.Description = cluster.WithFeatureLevel(n.Description, 3) })
+		snap := w.Snapshot()
+		task, err := oneoff.NewTask(snap, snap.ServiceNamed("db"), api.RunRequest{}, "once", time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.do(func() { w.must(cluster.CreateOf(task)) })
+		time.Sleep(time.Minute)
+		answer, err := w.move(request{Node: "b"})
+		for _, change := range []cluster.Change{oneoff.Start(task), oneoff.Stop(task)} {
+			time.Sleep(5 * time.Minute)
+			if status, _ := w.leader().Status(t.Context(), answer.Plans[0].ID); !strings.Contains(status.Waiting, "db.run") {
+				t.Errorf("the move does not wait: %+v", status)
+			}
+			w.do(func() { w.must(change) })
+		}
 		w.succeed(answer, err)
 	})
 }

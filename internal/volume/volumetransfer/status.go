@@ -63,6 +63,9 @@ func (c *Carrier) Status(ctx context.Context, id string) (api.Transfer, error) {
 
 func waitingFor(snap *cluster.Snapshot, g group, a attempt) string {
 	if job := runningJob(snap, g); g.Step == cluster.StepWait && job != nil {
+		if job.OneOff != nil {
+			return "the one-off task " + job.FullName() + " uses the volume"
+		}
 		return "the job " + job.ServiceAnnotations.Name + " uses the volume"
 	}
 	if a.err != nil {

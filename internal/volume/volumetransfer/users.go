@@ -133,7 +133,7 @@ func overlap(a, b []string) bool {
 func writers(snap *cluster.Snapshot, node string, volumes []string) (tasks []*cluster.Task) {
 	for t := range snap.TasksOfNode(node) {
 		heldBack := t.DesiredState == swarm.TaskStateReady && cluster.Before(t.Status.State, swarm.TaskStateStarting)
-		if t.Live() && !heldBack && overlap(volumesOf(snap, t, node), volumes) {
+		if t.Live() && (!heldBack || t.OneOff != nil) && overlap(volumesOf(snap, t, node), volumes) {
 			tasks = append(tasks, t)
 		}
 	}

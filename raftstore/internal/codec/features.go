@@ -29,6 +29,12 @@ var laterFields = map[string]cluster.Feature{
 	"cluster.Backup.Bytes":       cluster.FeatureLastBackup,
 	"cluster.Backup.Volumes":     cluster.FeatureLastBackup,
 
+	"cluster.Task.OneOff":      cluster.FeatureOneOff,
+	"cluster.OneOff.ServiceID": cluster.FeatureOneOff,
+	"cluster.OneOff.Detached":  cluster.FeatureOneOff,
+	"cluster.OneOff.Height":    cluster.FeatureOneOff,
+	"cluster.OneOff.Width":     cluster.FeatureOneOff,
+
 	"cluster.Task.Retry":                 cluster.FeatureDetails,
 	"cluster.Task.Details":               cluster.FeatureDetails,
 	"cluster.TaskPatch.Details":          cluster.FeatureDetails,

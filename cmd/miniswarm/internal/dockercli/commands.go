@@ -40,7 +40,8 @@ func Nouns() []Noun {
 		{
 			Name: "service", Usage: "Manage services", new: service.NewServiceCommand, adapt: adaptService,
 			extra: []func(command.Cli) *cobra.Command{
-				explainService, execService, copyService, forwardService, restartService, listRuns, serviceStats,
+				explainService, execService, runService, copyService, forwardService, restartService, listRuns,
+				serviceStats,
 			},
 		},
 		{Name: "stack", Usage: "Deploy and manage Compose files", new: newStackCommand, adapt: adaptStack},

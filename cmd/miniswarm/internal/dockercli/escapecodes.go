@@ -40,7 +40,7 @@ func passDataOn(dc *command.DockerCli, noun *cobra.Command, e Env) {
 // that a script takes from "inspect" with a template.
 func printsData(cmd *cobra.Command, terminal bool) bool {
 	if cmd.Name() != "inspect" {
-		return slices.Contains([]string{"logs", "exec", "cp", "config", "export"}, cmd.Name())
+		return slices.Contains([]string{"logs", "exec", "run", "cp", "config", "export"}, cmd.Name())
 	}
 	format, _ := cmd.Flags().GetString("format")
 	pretty, _ := cmd.Flags().GetBool("pretty") // not every inspect has the flag

@@ -52,6 +52,11 @@ var examples = map[string][]string{
 		"service exec -it web.3 sh",
 		"service exec -e DEBUG=1 -u nobody -w /srv web ./check --all",
 	},
+	"service run": {
+		"service run -it shop_web python manage.py createsuperuser",
+		"service run -i shop_web ./import - <rows.csv",
+		"service run --detach -e BATCH=500 shop_web ./reindex",
+	},
 	"service forward": {
 		"service forward db 5432",
 		"service forward web.2 8080:80 :9090",

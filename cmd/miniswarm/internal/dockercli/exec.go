@@ -46,6 +46,11 @@ func (r *replicaCLI) connect(ctx context.Context, ref string) error {
 	if choice != "" {
 		fmt.Fprintln(r.Err(), choice)
 	}
+	return r.connectTask(task)
+}
+
+// connectTask points the client at the container of a task.
+func (r *replicaCLI) connectTask(task string) error {
 	dial := r.Cli.Client().Dialer()
 	// Docker's client allows a path before the API's paths only in a TCP address. The dialer connects to the socket
 	// anyway.

@@ -91,6 +91,8 @@ type recordingClient struct {
 	// showStopped makes ServiceRemove record the tasks that it stops.
 	showStopped bool
 	stopped     []stoppedTask
+	// showOneOffs makes TaskList return one-off tasks too.
+	showOneOffs bool
 	// networkErrs are the errors of NetworkRemove.
 	networkErrs []error
 	// nodeSpecs are the specs of the nodes that a command has read, by id. See NodeUpdate.

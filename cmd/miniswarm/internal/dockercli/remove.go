@@ -124,7 +124,7 @@ func (r *recordingClient) NetworkRemove(ctx context.Context, id string) error {
 
 // allEnded reports whether all tasks that match the filter have ended.
 func allEnded(ctx context.Context, cl client.APIClient, filter ...string) (bool, error) {
-	tasks, err := tasklist.Get(ctx, cl, filter...)
+	tasks, err := tasklist.WithOneOffs(ctx, cl, filter...)
 	if err != nil {
 		return false, fmt.Errorf("cannot tell whether the tasks have stopped yet: %w", advice.FailedRead(err))
 	}
@@ -136,7 +136,7 @@ func waitForServices(ctx context.Context, cl *recordingClient, ids []string) err
 	for _, id := range ids {
 		err := converge.Poll(ctx, func() (bool, error) {
 			// The daemon filters only by services that exist.
-			tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{})
+			tasks, err := tasklist.WithOneOffs(ctx, cl)
 			if err != nil {
 				return false, fmt.Errorf("cannot tell whether the tasks of service %s have stopped yet: %w",
 					cl.ServiceName(id), advice.FailedRead(err))

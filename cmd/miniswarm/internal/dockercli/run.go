@@ -89,6 +89,9 @@ func (n Noun) Run(ctx context.Context, e Env, args []string) error {
 			err = context.Canceled
 		}
 	}
+	if exit, ok := errors.AsType[oneOffExit](err); ok {
+		return exit.StatusError // also after Ctrl-C, which the task's command has answered
+	}
 	if err != nil && (ctx.Err() != nil || errors.Is(err, context.Canceled)) {
 		return fmt.Errorf("%s: %w", n.Name, context.Canceled)
 	}
@@ -152,6 +155,7 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 	if n.adapt != nil {
 		n.adapt(rc, noun)
 	}
+	listOneOffs(rc, noun)
 	addTimeouts(noun)
 	addWatchFlags(base, noun, e)
 	passDataOn(base, noun, e)

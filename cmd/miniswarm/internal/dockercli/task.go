@@ -26,7 +26,7 @@ import (
 // newTaskCommand returns "task", which Docker's API has and its command line has not.
 func newTaskCommand(dc command.Cli) *cobra.Command {
 	cmd := &cobra.Command{Use: "task", Short: "Show tasks", Args: cli.NoArgs, RunE: command.ShowHelp(dc.Err())}
-	cmd.AddCommand(listTasks(dc), inspectTasks(dc), explainTask(dc))
+	cmd.AddCommand(listTasks(dc), inspectTasks(dc), explainTask(dc), stopTask(dc))
 	return cmd
 }
 

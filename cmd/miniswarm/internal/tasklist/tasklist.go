@@ -9,6 +9,8 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
+
+	"github.com/miniswarm/miniswarm/internal/api"
 )
 
 // Get returns the tasks that match filters, which are pairs of a key and a value.
@@ -18,6 +20,11 @@ func Get(ctx context.Context, cl client.APIClient, pairs ...string) ([]swarm.Tas
 		f.Add(pair[0], pair[1])
 	}
 	return cl.TaskList(ctx, swarm.TaskListOptions{Filters: f})
+}
+
+// WithOneOffs is [Get] for replicas and one-off tasks.
+func WithOneOffs(ctx context.Context, cl client.APIClient, pairs ...string) ([]swarm.Task, error) {
+	return Get(ctx, cl, append(pairs, "runtime", string(swarm.RuntimeContainer), "runtime", api.RuntimeOneOff)...)
 }
 
 // HasEnded reports whether a task in this state is over.

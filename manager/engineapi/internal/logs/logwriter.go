@@ -72,7 +72,7 @@ func (l *Writer) appendDetails(b []byte, t *cluster.Task, node *cluster.Node, fr
 	start := len(b)
 	add := func(key, value string) { b = append(append(b, key...), url.QueryEscape(value)...) }
 	add("com.docker.swarm.node.id=", t.NodeID)
-	add(",com.docker.swarm.service.id=", t.ServiceID)
+	add(",com.docker.swarm.service.id=", t.Owner())
 	if !l.query.Merged {
 		add(",com.docker.swarm.task.id=", refOf(t))
 	} else {
@@ -81,7 +81,11 @@ func (l *Writer) appendDetails(b []byte, t *cluster.Task, node *cluster.Node, fr
 			add(",miniswarm.node.name=", node.Description.Hostname)
 		}
 		add(",miniswarm.service.name=", t.ServiceAnnotations.Name)
-		add(",miniswarm.task.slot=", strconv.Itoa(t.Slot))
+		slot := strconv.Itoa(t.Slot)
+		if t.OneOff != nil {
+			slot = t.SlotName()
+		}
+		add(",miniswarm.task.slot=", slot)
 	}
 	if fromNode == "" {
 		return b

@@ -27,7 +27,7 @@ func (s Subject) includes(t *cluster.Task) bool {
 	case s.Stack != "":
 		return s.inStack(t.ServiceAnnotations)
 	case s.Kind == cluster.KindService:
-		return t.ServiceID == s.ID
+		return t.Owner() == s.ID
 	}
 	return t.ID == s.ID
 }
@@ -69,10 +69,10 @@ func (s Subject) tasks(snap *cluster.Snapshot) (tasks []*cluster.Task) {
 	switch {
 	case s.Stack != "":
 		for id := range s.Sources(snap) {
-			tasks = slices.AppendSeq(tasks, snap.TasksOfService(id))
+			tasks = slices.AppendSeq(slices.AppendSeq(tasks, snap.TasksOfService(id)), snap.OneOffs(id))
 		}
 	case s.Kind == cluster.KindService:
-		tasks = slices.Collect(snap.TasksOfService(s.ID))
+		tasks = slices.AppendSeq(slices.Collect(snap.TasksOfService(s.ID)), snap.OneOffs(s.ID))
 	case snap.Task(s.ID) != nil:
 		tasks = append(tasks, snap.Task(s.ID))
 	}

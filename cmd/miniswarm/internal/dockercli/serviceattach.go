@@ -1,0 +1,132 @@
+package dockercli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/docker/cli/cli/command/container"
+	"github.com/docker/docker/api/types"
+	containertypes "github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/pkg/stdcopy"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+)
+
+const (
+	// maxInterrupts is after how many signals to end "service run" gives up on its command, as "docker run" does.
+	maxInterrupts = 3
+	// reasonLimit is how long it waits for the leader to say why the task's output has broken off.
+	reasonLimit = time.Second
+)
+
+// attachAndStart connects the command's streams and signals to a prepared task, starts the task, and waits for its end.
+func attachAndStart(
+	ctx context.Context, dc *replicaCLI, task string, req api.RunRequest, statuses <-chan api.RunStatus,
+) (st api.RunStatus, err error) {
+	if err := dc.connectTask(task); err != nil {
+		return st, err
+	}
+	conn, err := dc.Client().ContainerAttach(ctx, task,
+		containertypes.AttachOptions{Stream: true, Stdin: req.Interactive, Stdout: true, Stderr: true})
+	if err != nil {
+		return st, fmt.Errorf("the command has not run: cannot attach to its task: %w", err)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var forwarder sync.WaitGroup
+	defer forwarder.Wait()
+	defer cancel()
+	defer conn.Close()
+	if req.Interactive && req.TTY {
+		defer dc.In().RestoreTerminal()
+		defer dc.Out().RestoreTerminal()
+		if err := errors.Join(dc.In().SetRawTerminal(), dc.Out().SetRawTerminal()); err != nil {
+			return st, fmt.Errorf("the command has not run: cannot set up the terminal: %w", err)
+		}
+	}
+	// Signals wait in forwarded until the container runs.
+	forwarded, interrupts := make(chan os.Signal, 128), make(chan os.Signal, maxInterrupts)
+	signal.Notify(forwarded)
+	defer signal.Stop(forwarded)
+	signal.Notify(interrupts, os.Interrupt, syscall.SIGTERM)
+	defer signal.Stop(interrupts)
+	if err := callOneOff(ctx, dc.Cli.Client(), api.StartTask, task); err != nil {
+		return st, err
+	}
+	output := make(chan error, 1)
+	go func() { output <- copyStreams(ctx, dc, conn, task, req) }() // ends with conn, unless nobody reads the output
+	running := sync.OnceFunc(func() {
+		forwarder.Go(func() { container.ForwardAllSignals(ctx, dc.Client(), task, forwarded) })
+		if req.TTY && dc.Out().IsTerminal() {
+			_ = container.MonitorTtySize(ctx, dc, task, false) // it has no errors
+		}
+	})
+	var broken error
+	var giveUp <-chan time.Time
+	for interrupted := 0; !st.Ended || st.Exited && output != nil; {
+		select {
+		case next, open := <-statuses:
+			if !open && !st.Ended {
+				return st, errRunLost
+			} else if !open {
+				statuses = nil
+			} else if st = next; st.State == swarm.TaskStateRunning {
+				running()
+			}
+		case broken = <-output:
+			if output = nil; broken != nil {
+				giveUp = time.After(reasonLimit)
+			}
+		case <-giveUp:
+			if st.Stopping != "" {
+				return st, errors.New(st.Stopping)
+			}
+			return st, broken
+		case <-interrupts:
+			if interrupted++; interrupted == maxInterrupts {
+				fmt.Fprintln(dc.Err(), "The command has not ended after three signals; its task is being stopped.")
+				return st, context.Canceled
+			}
+		}
+	}
+	if st.Exited {
+		return st, broken
+	}
+	return st, nil
+}
+
+// copyStreams copies input and output. It returns nil if the output has ended because the container has.
+func copyStreams(
+	ctx context.Context, dc *replicaCLI, conn types.HijackedResponse, task string, req api.RunRequest,
+) (err error) {
+	if req.Interactive {
+		go func() { // a read of standard input cannot be interrupted, so this may last until the process ends
+			_, _ = io.Copy(conn.Conn, dc.In()) // the output shows a broken connection
+			_ = conn.CloseWrite()
+		}()
+	}
+	if req.TTY {
+		_, err = io.Copy(dc.Out(), conn.Reader)
+	} else {
+		_, err = stdcopy.StdCopy(dc.Out(), dc.Err(), conn.Reader)
+	}
+	if _, local := errors.AsType[*os.PathError](err); local {
+		return fmt.Errorf("cannot pass the output on, so the task is being stopped: %w", err)
+	}
+	if err != nil && !req.Interactive { // a connection with unread input also ends with an error
+		return errRunLost
+	}
+	// A connection that breaks may look like the end of the output.
+	c, err := dc.Client().ContainerInspect(ctx, task)
+	if err != nil || c.State.Running {
+		return errRunLost
+	}
+	return nil
+}

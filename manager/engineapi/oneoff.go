@@ -1,0 +1,111 @@
+package engineapi
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/service/oneoff"
+)
+
+// runHeartbeat is how often an unchanged status is sent again. Only a write finds out that a client's machine is gone.
+const runHeartbeat = 30 * time.Second
+
+// runOneOff creates a one-off task, and reports on it for as long as the client listens.
+func runOneOff(c Manager, w http.ResponseWriter, r *http.Request, req api.RunRequest) error {
+	if c.OneOffs() == nil {
+		return errNoSuchPage
+	}
+	id := c.IDs().Next()
+	defer c.OneOffs().Hold(id)()
+	var created *cluster.Task
+	ctx, cancel := context.WithTimeout(r.Context(), managerTimeout)
+	defer cancel()
+	_, err := c.Update(ctx, func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+		svc, err := objects.Find[*cluster.Service](snap, cluster.KindService, r.PathValue("id"))
+		if err != nil {
+			return nil, err
+		}
+		now := time.Now()
+		if created, err = oneoff.NewTask(snap, svc, req, id, now); err != nil {
+			return nil, err
+		}
+		return &cluster.Txn{Time: now, Changes: []cluster.Change{cluster.CreateOf(created)}}, nil
+	})
+	if err != nil {
+		return err
+	}
+	if last := reportOneOff(r.Context(), c, w, created); !req.Detach || last.Ended && !last.Exited {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), managerTimeout)
+		defer cancel()
+		// After an error, the leader's timed work removes the task.
+		_ = changeOneOff(ctx, c, id, oneoff.Remove)
+	}
+	return nil
+}
+
+// reportOneOff sends each new status of a task. It returns the last one when the client has left, or when a detached
+// task has started or ended.
+func reportOneOff(ctx context.Context, c Manager, w http.ResponseWriter, created *cluster.Task) (last api.RunStatus) {
+	snap, events, stop := c.Watch()
+	defer stop()
+	heartbeat := time.NewTicker(runHeartbeat)
+	defer heartbeat.Stop()
+	w.Header().Set("Content-Type", "application/x-ndjson")
+	for repeat, open := true, true; open; snap, _, _ = c.Stale() {
+		if st := oneoff.Status(snap, created); !last.Ended && (repeat || st != last) {
+			sent := st
+			if last.Node == "" && st.Node != "" {
+				sent.Warning = oneoff.SharedVolume(snap, snap.Task(created.ID))
+			}
+			if last = st; json.NewEncoder(w).Encode(sent) != nil || http.NewResponseController(w).Flush() != nil {
+				return last
+			}
+		}
+		if created.OneOff.Detached && (last.Ended || last.State == swarm.TaskStateRunning) {
+			return last
+		}
+		select {
+		case <-ctx.Done():
+			return last
+		case <-heartbeat.C:
+			repeat = true
+		case _, open = <-events:
+			repeat = false
+		}
+	}
+	return last
+}
+
+// changesOneOff returns the endpoint that makes a change to the one-off task in the path.
+func changesOneOff(change func(*cluster.Task) cluster.Change) endpoint {
+	return func(c Manager, w http.ResponseWriter, r *http.Request) error {
+		if err := changeOneOff(r.Context(), c, r.PathValue("id"), change); err != nil {
+			return err
+		}
+		w.WriteHeader(http.StatusNoContent)
+		return nil
+	}
+}
+
+func changeOneOff(ctx context.Context, c Manager, ref string, change func(*cluster.Task) cluster.Change) error {
+	_, err := c.Update(ctx, func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+		t, err := objects.FindTask(snap, ref)
+		switch {
+		case err != nil:
+			return nil, err
+		case t.OneOff == nil:
+			return nil, apierror.Conflict("task %s was not made by 'miniswarm service run'; "+
+				"to stop a replica, use 'miniswarm service scale' or 'miniswarm service restart'", ref)
+		}
+		return &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{change(t)}}, nil
+	})
+	return err
+}

@@ -1,0 +1,46 @@
+package orchestrator
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+)
+
+// reconcileOneOff gives a one-off task its node, or stops it. Such a task has no slot, and nothing replaces it.
+func reconcileOneOff(tx *draft, pc *placer, t *cluster.Task) {
+	svc, n := tx.snap.Service(t.Owner()), tx.nodes[t.NodeID]
+	switch {
+	case t.Live() && n.lost() && (n.obj == nil || !t.OneOff.Detached):
+		// Its command cannot reach it any more. The result of a detached task counts when the node is back.
+		tx.setStatus(t, swarm.TaskStateOrphaned, t.Status.Message, "the node is down or was removed")
+	case svc == nil || t.DesiredState == swarm.TaskStateRemove:
+		tx.discard(t)
+	case !t.Wanted() || cluster.Terminal(t.Status.State):
+		tx.shutdown(t)
+	case unassigned(t):
+		placeOneOff(tx, pc, svc, t)
+	case n.obj.Spec.Availability == swarm.NodeAvailabilityDrain || tx.barred(t) != "":
+		tx.shutdown(t)
+	}
+}
+
+// placeOneOff sends a one-off task where the replica of its slot would go. If the volumes leave a choice, it prefers
+// the node on which that slot has started last, which has the image and the paths of bind mounts.
+func placeOneOff(tx *draft, pc *placer, svc *cluster.Service, t *cluster.Task) {
+	slot := slices.Collect(tx.snap.TasksOfSlot(svc.ID, t.Slot))
+	last := &cluster.Task{}
+	for _, old := range slot {
+		if old.Status.ContainerStatus != nil && old.CreatedAt.After(last.CreatedAt) {
+			last = old
+		}
+	}
+	replica := *t
+	replica.Labels = volumeplace.Labels(tx.snap, svc, t, slot)
+	v := tx.volumes.Decide(tx.snap, svc, &replica)
+	asJob := &service{id: svc.ID, obj: svc, mode: replicatedJob} // whatever the service's mode, any node may do
+	pc.scheduleOne(asJob, t, v, cmp.Or(v.Prefer, last.NodeID), nil)
+}
