@@ -88,6 +88,8 @@ type Node struct {
 	changing sync.Mutex          // held while init, join, leave, unlock or recover change the membership
 	failing  logthrottle.Failure // of the membership
 	retry    chan struct{}       // of capacity 1; filled when the membership has failed and a restart may help
+	// readingBackup is held while a recovery stages the images of a backup, and taken before changing.
+	readingBackup sync.Mutex
 
 	mu         sync.Mutex
 	root       context.Context      // guarded by mu; the context of Run, parent of every membership

@@ -13,9 +13,6 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
-// recoveryNotBegun begins the errors of a recovery that has written nothing.
-const recoveryNotBegun = "cannot recover, and this machine's data is unchanged: "
-
 // errRecovering ends the membership of a cluster that is being recovered.
 var errRecovering = errors.New("another command is recovering the cluster on this node")
 
@@ -31,14 +28,28 @@ func (n *Node) Recover(ctx context.Context, req backup.RecoverRequest, body io.R
 	}
 	var from *recovery.Source
 	if req.FromBackup {
-		// A client may send slowly. Read the backup before taking the lock that other changes need.
 		secret, err := backup.ParseSecret(req.Secret)
 		if err != nil {
 			return nil, apierror.BadRequest("%v", err)
 		}
-		if from, err = recovery.ReadBackup(body, secret); err != nil {
-			return nil, apierror.BadRequest(recoveryNotBegun+"%v", err)
+		n.readingBackup.Lock()
+		defer n.readingBackup.Unlock()
+		if from, err = recovery.OpenBackup(body, secret, n.cfg.StateDir); err != nil {
+			return nil, apierror.BadRequest(recovery.NotBegun+"%v", err)
 		}
+		defer from.Close()
+		if req.All {
+			return n.recoverAll(ctx, req, from)
+		}
+		if err := from.CheckImageSpace(); err != nil {
+			return nil, err
+		}
+		// A client may send slowly. Read the backup before taking the lock that other changes need.
+		if err := from.Unpack(ctx, nil, req.DryRun); err != nil {
+			return nil, apierror.BadRequest(recovery.NotBegun+"%v", err)
+		}
+	} else if req.All {
+		return nil, apierror.BadRequest("--all needs a backup: add --from FILE")
 	}
 	n.changing.Lock()
 	defer n.changing.Unlock()
@@ -57,7 +68,7 @@ func (n *Node) Recover(ctx context.Context, req backup.RecoverRequest, body io.R
 // otherwise.
 func (n *Node) recoveryRefusal(req backup.RecoverRequest) string {
 	lm := n.manager()
-	if lm == nil || req.Force || req.Trial { // a node refuses a trial for another reason
+	if lm == nil || req.Force || req.Trial || req.All { // a node refuses the last two for another reason
 		return ""
 	}
 	l := lm.store.Leadership()
@@ -78,10 +89,8 @@ func (n *Node) recoverLocked(ctx context.Context, req backup.RecoverRequest, fro
 	}
 	survivors := &recovery.Survivors{Dial: n.dialSurvivor}
 	plan, err := n.recoveryMachine(survivors).Plan(ctx, req, from)
-	if refused, ok := errors.AsType[*apierror.Error](err); ok {
-		return nil, refused
-	} else if err != nil {
-		return nil, fmt.Errorf(recoveryNotBegun+"%w", err)
+	if err != nil {
+		return nil, recovery.Unchanged(err)
 	}
 	if req.DryRun {
 		return &plan.Report, nil
@@ -90,10 +99,15 @@ func (n *Node) recoverLocked(ctx context.Context, req backup.RecoverRequest, fro
 	if from == nil {
 		// The log has grown until the manager ended.
 		if plan, err = n.recoveryMachine(survivors).Plan(ctx, req, nil); err != nil {
-			return nil, fmt.Errorf(recoveryNotBegun+"%w", errors.Join(err, n.startAgain()))
+			return nil, fmt.Errorf(recovery.NotBegun+"%w", errors.Join(err, n.startAgain()))
 		}
 	}
-	if err := n.recoveryMachine(survivors).Write(plan); err != nil {
+	return n.startRecovered(ctx, n.recoveryMachine(survivors), plan)
+}
+
+// startRecovered writes the plan and starts its cluster. The caller holds changing, and has ended the membership.
+func (n *Node) startRecovered(ctx context.Context, m *recovery.Machine, plan *recovery.Plan) (*backup.Report, error) {
+	if err := m.Write(plan); err != nil {
 		step := "Fix the cause"
 		if errors.Is(err, syscall.EIO) {
 			step = "The disk may be failing (see 'dmesg'). Repair or replace it"

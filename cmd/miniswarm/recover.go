@@ -26,9 +26,14 @@ import (
 
 func recoverCommand(e *env) *cli.Command {
 	return &cli.Command{
-		Name: "recover", Usage: "Restore a cluster that has lost its majority of managers", Category: groupHealth,
-		Description: `Use it when half or more of the managers are lost for good. If their disks are
-intact, start those machines instead: then nothing is lost.
+		Name: "recover", Usage: "Restore a cluster that has lost its machines or managers", Category: groupHealth,
+		Description: `If all machines are lost, run it with --all on one empty machine. It brings back
+every service with its volumes, images, secrets and domains from a backup of
+'miniswarm backup --all', and forgets the old nodes. Nothing starts before the
+whole backup is verified, and an interrupted run can be repeated.
+
+Without --all, use it when half or more of the managers are lost for good. If
+their disks are intact, start those machines instead: then nothing is lost.
 
   1. On a manager that is left, run 'miniswarm recover --dry-run' to see what
      would be kept. If none is left, run it on the machine that is to be the
@@ -41,12 +46,15 @@ kept. Containers keep running, unless they are newer than the recovered data.
 
 To try a backup beside the working cluster, use --trial on a machine that is
 not a node. Without --trial, the services would run a second time.`,
-		UsageText: `miniswarm recover --dry-run
+		UsageText: `miniswarm recover --all --from shop.backup --key-file backup.key
+restic dump latest FILE | miniswarm recover --all --from - --key-file KEY
+miniswarm recover --dry-run
 miniswarm recover
 miniswarm recover --from cluster.backup --key-file backup.key
-miniswarm recover --trial --from cluster.backup --key-file backup.key`,
+miniswarm recover --trial --all --from shop.backup --key-file backup.key`,
 		Flags: append(
 			addressFlags(),
+			&cli.BoolFlag{Name: "all", Usage: "Restore the backup's volumes too, and forget its nodes: all machines are lost"},
 			&cli.BoolFlag{Name: "dry-run", Usage: "Show what would be kept and lost, but change nothing"},
 			&cli.BoolFlag{
 				Name: "force", Aliases: []string{"f"},
@@ -61,6 +69,7 @@ miniswarm recover --trial --from cluster.backup --key-file backup.key`,
 				Name:  flagKeyFile,
 				Usage: "File with the recovery key or passphrase of the backup; without it, the command asks",
 			},
+			&cli.BoolFlag{Name: "replace-volumes", Usage: "With --all, delete this machine's data in the backup's volumes"},
 			&cli.BoolFlag{Name: "trial", Usage: "Restore the backup only to look at it: no task and no job starts"},
 		),
 		Action: func(c *cli.Context) error { return runRecover(e, c) },
@@ -75,6 +84,13 @@ func runRecover(e *env, c *cli.Context) error {
 		ListenAddr:    c.String("listen-addr"),
 		AdvertiseAddr: c.String("advertise-addr"),
 		DataPathAddr:  c.String("data-path-addr"),
+	}
+	req.All, req.ReplaceVolumes = c.Bool("all"), c.Bool("replace-volumes")
+	switch {
+	case req.All && !req.FromBackup:
+		return usageError("miniswarm recover: --all needs a backup; add --from FILE")
+	case req.ReplaceVolumes && !req.All:
+		return usageError("miniswarm recover: only --all restores volumes; add it, or leave out --replace-volumes")
 	}
 	route := api.Recover
 	if c.Bool("trial") {
@@ -171,12 +187,18 @@ func backupSecret(e *env, c *cli.Context) (backup.Secret, error) {
 // printReport prints what was recovered, or would be, and the next steps.
 func printReport(w io.Writer, r *backup.Report) {
 	switch {
+	case r.All != nil && r.All.Repeated:
+		fmt.Fprint(w, "This machine has already restored this backup, so nothing was changed. This was the result:\n\n")
 	case r.Refused != "":
 		fmt.Fprintf(w, "This was a dry run. Without --dry-run, the recovery would be refused:\n%s.\n\n", r.Refused)
 	case r.DryRun:
 		fmt.Fprint(w, "This was a dry run; nothing was changed. To recover the cluster, leave out --dry-run.\n\n")
 	case r.Trial:
 		fmt.Fprint(w, "The backup is restored as a trial. All nodes are drained, so no task and no job starts.\n\n")
+	case r.All != nil && len(r.All.Missing)+len(r.All.Namesakes) > 0:
+		fmt.Fprint(w, "The cluster is recovered, but without some of its data. This machine is its only node.\n\n")
+	case r.All != nil:
+		fmt.Fprint(w, "The cluster is recovered with its data. This machine is its only node.\n\n")
 	default:
 		fmt.Fprint(w, "The cluster is recovered. This machine is its only manager.\n\n")
 	}
@@ -212,6 +234,9 @@ func printReport(w io.Writer, r *backup.Report) {
 		}
 		line(label, "manager %s at %s", strings.TrimSpace(d.Hostname+" "+d.NodeID), d.Addr)
 	}
+	if r.All != nil {
+		printRestored(r.All, line)
+	}
 	if len(r.Awaited) > 0 {
 		line("Awaited", "%s", screen.Plain(strings.Join(r.Awaited, ", ")))
 	}
@@ -230,17 +255,16 @@ func printReport(w io.Writer, r *backup.Report) {
 // recoverySteps returns what to do after a recovery.
 func recoverySteps(r *backup.Report) []string {
 	if r.Trial {
-		return []string{
-			"Look at what the backup has: miniswarm service ls, secret ls, config ls\n" +
-				"Do not make this node active, and let no machine join or rejoin it.",
-			"End the trial, which deletes the restored data: miniswarm leave --force",
-		}
+		return trialSteps(r.All)
 	}
 	var steps []string
 	if r.NotSigned != "" {
 		steps = append(steps, "Start the external CA again: until then no node can join or renew its certificate.\n"+
 			"This manager's new certificate is valid and need not be replaced.\n"+
 			"If the CA is lost, let the managers sign: miniswarm update --external-ca ''")
+	}
+	if r.All != nil {
+		return append(steps, restoredSteps(r.All)...)
 	}
 	if !slices.Contains(r.Known, r.Addr) {
 		steps = append(

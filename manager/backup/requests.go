@@ -23,6 +23,10 @@ type RecoverRequest struct {
 	// Trial restores the backup with all nodes drained, so that nothing runs. It is asked for by a route of its own,
 	// POST /miniswarm/recover/trial: a daemon that ignored the field would start all services.
 	Trial bool `json:"-"`
+	// All also restores the volumes of a backup of 'backup --all', and forgets its nodes. The machine must be in no
+	// cluster. ReplaceVolumes lets it delete the data that the machine has in volumes of the same names.
+	All            bool `json:",omitempty"`
+	ReplaceVolumes bool `json:",omitempty"`
 	// DryRun reports what a recovery would do, and changes nothing.
 	DryRun bool
 	// Force recovers the cluster even if it has a leader.
@@ -80,6 +84,30 @@ type Report struct {
 	MayMiss string
 	// Warnings are texts about things that may not be as intended.
 	Warnings []string `json:",omitempty"`
+	// All is set if the request had All.
+	All *Restored `json:",omitempty"`
+}
+
+// Restored says what became of the nodes, volumes and services of a backup of 'backup --all'.
+type Restored struct {
+	// Repeated says that an earlier request has done all this, and nothing was changed now.
+	Repeated bool
+	// Forgotten has the host names of the backup's nodes.
+	Forgotten []string
+	// Volumes are on this machine now. Namesakes are only in the backup: another node's volume has taken their name.
+	Volumes, Namesakes []RestoredVolume
+	// Missing has texts about what an incomplete backup lacks, and LeftOut about what it was not meant to have.
+	Missing, LeftOut []string
+	// Waiting has a text for each reason that keeps a service from starting.
+	Waiting []string
+	// Domains are the names that must lead to this machine.
+	Domains []string
+}
+
+// RestoredVolume is a volume in a backup. Node is the host name of the node that had it.
+type RestoredVolume struct {
+	Name, Node string
+	Size       int64
 }
 
 // DroppedManager is a former manager that is a worker in the recovered cluster.

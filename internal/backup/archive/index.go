@@ -54,6 +54,9 @@ type Omission struct {
 	What, Why string
 	// Volume and NodeID are set if it is a volume.
 	Volume, NodeID string `json:",omitempty"`
+	// Cache is set if a setting leaves the volume out. After a recovery its services start without it; for any other
+	// volume that the backup lacks, they wait.
+	Cache bool `json:",omitempty"`
 }
 
 func (o Omission) String() string { return o.What + ": " + o.Why }

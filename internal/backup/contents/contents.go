@@ -68,7 +68,9 @@ func Of(snap *cluster.Snapshot) (p Plan) {
 		v := archive.Volume{Name: place.Volume, NodeID: place.Node, Node: nodename.In(snap, place.Node)}
 		switch users := uses[v.Name]; {
 		case len(users) > 0 && !slices.ContainsFunc(users, func(u use) bool { return !u.excluded() }):
-			p.LeftOut = append(p.LeftOut, Omit(v, "excluded by the label "+settings.BackupExclude.Label))
+			o := Omit(v, "excluded by the label "+settings.BackupExclude.Label)
+			o.Cache = true
+			p.LeftOut = append(p.LeftOut, o)
 		case !slices.ContainsFunc(users, func(u use) bool { return device(u.mount) != "" }): // else it is named already
 			p.join(v, uses)
 		}

@@ -99,7 +99,7 @@ func (d *disk) removePartial() {
 	entries, _ := os.ReadDir(d.dir) // list reports the error
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), partialPrefix) {
-			_ = os.Remove(filepath.Join(d.dir, e.Name())) // it costs only space, and the next start tries again
+			_ = os.RemoveAll(filepath.Join(d.dir, e.Name())) // it costs only space, and the next start tries again
 		}
 	}
 }

@@ -76,11 +76,11 @@ func Open(cfg Config) *Store {
 	return s
 }
 
-// Lacking returns how many images are not complete in a store's directory.
-func Lacking(dir string, snap *cluster.Snapshot) (n int) {
+// Lacking returns how many images are not complete in a store's directory once the arriving digests are there.
+func Lacking(dir string, snap *cluster.Snapshot, arriving map[string]bool) (n int) {
 	d := disk{dir: dir}
 	for img := range snap.Images() {
-		if slices.ContainsFunc(img.Blobs, func(b cluster.Blob) bool { return !d.has(b) }) {
+		if slices.ContainsFunc(img.Blobs, func(b cluster.Blob) bool { return !arriving[b.Digest] && !d.has(b) }) {
 			n++
 		}
 	}

@@ -74,7 +74,7 @@ func (h *Host) collectGarbage(ctx context.Context) (left bool, err error) {
 			left = true
 			continue
 		}
-		err = errors.Join(err, h.tidyPlace(ctx, d, d.place(name)))
+		err = errors.Join(err, d.place(name).remove(unclaimedFile), h.tidyPlace(ctx, d, d.place(name)))
 		left = left || d.place(name).has(incoming.file())
 		release()
 	}

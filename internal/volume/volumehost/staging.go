@@ -18,6 +18,7 @@ import (
 //	journal/                   changes of the spare copy that are not applied yet
 //	activation.json            the last activation
 //	origin.json                the origin that the volume has inherited
+//	unclaimed                  the volume comes from a backup, and no cluster has run on the machine since
 //	export-*/                  copies for exports that run
 //
 // A directory without its record is rubbish. The empty place has nothing, and stands for a disk that cannot be seen.
@@ -35,6 +36,7 @@ const (
 	exportPrefix   = "export-"
 	activationFile = "activation.json"
 	originFile     = "origin.json"
+	unclaimedFile  = "unclaimed"
 )
 
 // record describes a staging directory.

@@ -24,7 +24,7 @@ const (
 
 // Names returns what recoveries leave in the state directory.
 func Names() []string {
-	return []string{statedir.RaftDir + formerSuffix, FormerManagerDir, readyDir, newDir}
+	return []string{statedir.RaftDir + formerSuffix, FormerManagerDir, readyDir, newDir, reportFile}
 }
 
 // replacedNames are the files and directories that a recovery may replace, in this order. Package identity keeps its
@@ -45,6 +45,16 @@ func (m *Machine) Write(p *Plan) error {
 	}
 	if p.Report.NewNode { // the tasks that another node has left are not this node's
 		if err := os.RemoveAll(filepath.Join(m.StateDir, statedir.AgentDir)); err != nil {
+			return err
+		}
+	}
+	if p.whole != nil {
+		if err := p.whole.images.Commit(); err != nil {
+			return fmt.Errorf("cannot move the backup's images into place: %w", err)
+		}
+	}
+	if p.Report.All != nil {
+		if err := saveReport(m.StateDir, &p.Report); err != nil {
 			return err
 		}
 	}

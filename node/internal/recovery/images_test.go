@@ -17,14 +17,14 @@ func TestImagesPushedAfterTheBackupAreNamed(t *testing.T) {
 	if err := errors.Join(os.Mkdir(images, 0o700), os.WriteFile(filepath.Join(images, hex), nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	if got := imageWarnings(state.Snapshot(), dir); len(got) != 1 || !strings.Contains(got[0], "deleted an hour") {
+	if got := imageWarnings(state.Snapshot(), dir, nil); len(got) != 1 || !strings.Contains(got[0], "deleted an hour") {
 		t.Errorf("with a file that no image has: %q", got)
 	}
 	img := &cluster.Image{ID: "sha256:" + hex, Blobs: []cluster.Blob{{Digest: "sha256:" + hex}}}
 	if _, err := state.Apply(&cluster.Txn{Changes: []cluster.Change{cluster.CreateOf(img)}}, 1); err != nil {
 		t.Fatal(err)
 	}
-	if got := imageWarnings(state.Snapshot(), dir); got != nil {
+	if got := imageWarnings(state.Snapshot(), dir, nil); got != nil {
 		t.Errorf("with a complete image: %q", got)
 	}
 }

@@ -20,9 +20,6 @@ import (
 // find this manager by themselves.
 func (p *Plan) otherNodes(snap *cluster.Snapshot, now time.Time) (changes []cluster.Change) {
 	r := &p.Report
-	for _, m := range p.salvaged.Members {
-		r.Known = append(r.Known, m.Addr)
-	}
 	// The managers may have changed since a backup, so its addresses do not tell what the workers know.
 	needRejoin := r.Backup != nil || !slices.Contains(r.Known, p.state.AdvertiseAddr)
 	for o := range snap.Nodes() {
@@ -59,7 +56,6 @@ func (p *Plan) otherNodes(snap *cluster.Snapshot, now time.Time) (changes []clus
 	slices.SortFunc(r.Dropped, func(a, b backup.DroppedManager) int {
 		return cmp.Or(cmp.Compare(a.Hostname, b.Hostname), cmp.Compare(a.NodeID, b.NodeID))
 	})
-	slices.Sort(r.Known)
 	slices.Sort(r.Awaited)
 	return changes
 }

@@ -4,6 +4,8 @@
 // [Machine.Plan] reads the source and works out the new cluster in memory. [Machine.Write] puts it on disk. A crash
 // at any moment leaves the former state or the recovered one: see [Finish]. Package node stops the running manager
 // before and starts the new one afterwards.
+//
+// [OpenBackup] also reads the backups that have images and volumes, and [Machine.RestoreAll] restores these volumes.
 package recovery
 
 import (
@@ -46,6 +48,8 @@ type Machine struct {
 	// ManagerRuns says that this machine's manager is running. It ends before anything is written.
 	ManagerRuns bool
 	Survivors   *Survivors
+	// Description is that of the node which 'recover --all' makes of this machine.
+	Description swarm.NodeDescription
 }
 
 // Plan is a recovered cluster that is ready to be written.
@@ -61,6 +65,9 @@ type Plan struct {
 	newKeys bool
 	// survivors are the other managers that are alive, by node id.
 	survivors map[string]bool
+	// whole is as in [Source]. all says that its volumes are restored, and its nodes forgotten.
+	whole *wholeBackup
+	all   bool
 }
 
 // Plan works out the recovered cluster from a backup, or from this machine's disk if from is nil. It writes nothing.
@@ -77,6 +84,7 @@ func (m *Machine) Plan(ctx context.Context, req backup.RecoverRequest, from *Sou
 	}
 	p := &Plan{
 		Report: backup.Report{DryRun: req.DryRun, Trial: req.Trial}, salvaged: from.Salvaged, newKeys: !own.hasKeys,
+		whole: from.whole, all: req.All,
 	}
 	p.describeSource(from)
 	snap := p.salvaged.State.Snapshot()
@@ -91,7 +99,9 @@ func (m *Machine) Plan(ctx context.Context, req backup.RecoverRequest, from *Sou
 			"recover on another machine, or first run 'miniswarm leave --force', "+
 			"which deletes this node's tasks and cluster data", own.id.ClusterID, c.ID)
 	}
-	p.Report.NodeID = m.ownNodeID(own, from)
+	if !req.All {
+		p.Report.NodeID = m.ownNodeID(own, from)
+	}
 	former := own.state
 	if n := snap.Node(p.Report.NodeID); former == nil && n != nil {
 		former = addressesOf(n)
@@ -110,6 +120,11 @@ func (m *Machine) Plan(ctx context.Context, req backup.RecoverRequest, from *Sou
 	}
 	if !req.Trial {
 		p.survivors = m.Survivors.find(ctx, snap, p.Report.NodeID)
+	}
+	if req.All && !req.Force {
+		if err := p.refuseSurvivors(snap); err != nil {
+			return nil, err
+		}
 	}
 	if err := m.makeOnlyManager(p, former, snap); err != nil {
 		return nil, err
@@ -152,6 +167,14 @@ func (p *Plan) describeSource(from *Source) {
 		r.MayMiss = "all changes since the backup was taken, at " + r.Backup.Taken.Local().Format(time.RFC3339)
 	} else if Voters(s.Members) > 1 {
 		r.MayMiss = "changes that had not reached this manager's disk, if there were any"
+	}
+	for _, m := range s.Members {
+		r.Known = append(r.Known, m.Addr)
+	}
+	slices.Sort(r.Known)
+	if w := from.whole; w != nil && !p.all && len(w.index.Volumes) > 0 {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("the backup also has %s, which only --all restores; "+
+			"'miniswarm volume import VOLUME NODE --from-backup FILE' takes one", plural.Count(len(w.index.Volumes), "volume")))
 	}
 	r.Term, r.Index, r.Committed, r.LastChange = s.Term, s.Index, s.Committed, s.LastChange()
 }
@@ -196,14 +219,21 @@ func (m *Machine) makeOnlyManager(p *Plan, former *statedir.State, snap *cluster
 	r, state := &p.Report, p.state
 	c := *snap.Cluster()
 	c.Epoch = m.nextEpoch(&c, former)
-	changes := append([]cluster.Change{cluster.UpdateOf(&c)}, p.otherNodes(snap, m.Now())...)
-	changes = append(changes, p.ownNode(snap.Node(r.NodeID)))
-	moves, warnings := volumetransfer.GiveUpMoves(snap, m.Now())
-	r.Warnings = append(r.Warnings, warnings...)
-	r.Warnings = append(r.Warnings, imageWarnings(snap, m.StateDir)...)
-	txn := &cluster.Txn{Time: m.Now(), Changes: append(changes, moves...)}
+	txn := &cluster.Txn{Time: m.Now()}
+	if p.all {
+		txn.Changes = p.replaceNodes(snap, &c, txn.Time)
+	} else {
+		moves, warnings := volumetransfer.GiveUpMoves(snap, txn.Time)
+		txn.Changes = append(p.otherNodes(snap, txn.Time), moves...)
+		r.Warnings = append(r.Warnings, warnings...)
+	}
+	txn.Changes = append(txn.Changes, cluster.UpdateOf(&c), p.ownNode(snap.Node(r.NodeID), m.Description))
+	r.Warnings = append(r.Warnings, imageWarnings(snap, m.StateDir, p.whole)...)
 	if _, err := p.salvaged.State.Apply(txn, p.salvaged.Index+1); err != nil {
 		return fmt.Errorf("make this machine the only manager: %w", err)
+	}
+	if p.all {
+		r.All = p.whole.describe(snap, p.salvaged.State.Snapshot(), r.NodeID)
 	}
 	r.Addr, r.Epoch, r.Objects = state.AdvertiseAddr, c.Epoch, backup.Count(p.salvaged.State.Snapshot())
 	state.RaftID, state.Epoch = p.self.RaftID, c.Epoch
@@ -223,12 +253,12 @@ func (m *Machine) nextEpoch(c *cluster.Cluster, former *statedir.State) uint64 {
 }
 
 // ownNode creates this machine's node as a manager, or makes a manager of its existing one.
-func (p *Plan) ownNode(existing *cluster.Node) cluster.Change {
+func (p *Plan) ownNode(existing *cluster.Node, description swarm.NodeDescription) cluster.Change {
 	n := &cluster.Node{}
 	if existing != nil {
 		*n = *existing
 	} else {
-		n.ID = p.self.NodeID
+		n.ID, n.Description = p.self.NodeID, description
 		n.Spec.Availability, n.Spec.Labels = swarm.NodeAvailabilityActive, map[string]string{}
 		n.Status = swarm.NodeStatus{State: swarm.NodeStateUnknown, Addr: p.state.DataAddr}
 	}
@@ -288,10 +318,14 @@ func (m *Machine) checkTrial(p *Plan, own *remains) error {
 }
 
 // imageWarnings says how many of the cluster's images this machine lacks, and what it has of others.
-func imageWarnings(snap *cluster.Snapshot, stateDir string) (warnings []string) {
+func imageWarnings(snap *cluster.Snapshot, stateDir string, whole *wholeBackup) (warnings []string) {
+	var arriving map[string]bool
+	if whole != nil {
+		arriving = whole.blobs
+	}
 	dir := filepath.Join(stateDir, statedir.ImagesDir)
-	if n := imagestore.Lacking(dir, snap); n > 0 {
-		warnings = append(warnings, fmt.Sprintf("this machine lacks %s that the cluster keeps, and a backup has none: "+
+	if n := imagestore.Lacking(dir, snap, arriving); n > 0 {
+		warnings = append(warnings, fmt.Sprintf("this machine lacks %s that the cluster keeps: "+
 			"push them or deploy their stacks again, or copy the files in %s from a former manager before it rejoins",
 			plural.Count(n, "image"), dir))
 	}

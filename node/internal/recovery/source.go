@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"path/filepath"
@@ -17,11 +18,24 @@ import (
 const NoLog = "This node is a worker, so its disk has no copy of the cluster. " +
 	"Run this command on a remaining manager, or use a backup: miniswarm recover --from FILE"
 
+// NotBegun begins the errors of a recovery that has written nothing.
+const NotBegun = "cannot recover, and this machine's data is unchanged: "
+
+// Unchanged returns the error of a recovery that has written nothing. A refusal stays as it is.
+func Unchanged(err error) error {
+	if refused, ok := errors.AsType[*apierror.Error](err); ok {
+		return refused
+	}
+	return fmt.Errorf(NotBegun+"%w", err)
+}
+
 // Source is the data from which a cluster is recovered.
 type Source struct {
 	// Backup describes the backup, nil if the data are from this machine's own disk.
 	Backup   *backup.Manifest
 	Salvaged *raftstore.Salvaged
+	// whole is nil unless the source is a backup of 'backup --all'.
+	whole *wholeBackup
 }
 
 // ReadBackup reads a backup to its end, so that nothing of a damaged backup is used. Errors name the offset.

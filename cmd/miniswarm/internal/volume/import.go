@@ -21,21 +21,32 @@ import (
 type importOptions struct {
 	input                       string
 	force, outsideLinks, dryRun bool
+	backup                      backupOptions
 }
 
 func importCommand(dc CLI) *cobra.Command {
 	var o importOptions
 	cmd := &cobra.Command{
 		Use:   "import [OPTIONS] VOLUME NODE",
-		Short: "Make a volume on a node from a tar archive",
-		Long: `Make a volume on a node from a tar archive, which may be compressed with gzip.
+		Short: "Make a volume on a node from a tar archive or a backup",
+		Long: `Make a volume on a node from a tar archive, which may be compressed with gzip,
+or from a backup that 'miniswarm backup --all' wrote.
 
 The node unpacks the archive beside the volume, and then exchanges the two. An
 import that fails or is interrupted before that changes nothing.`,
 		Args: cli.ExactArgs(2),
 		Example: "  miniswarm volume import shop_db vm2 -i db.tar\n" +
-			"  tar -C /srv/site -c . | miniswarm volume import site vm1 -i -",
+			"  tar -C /srv/site -c . | miniswarm volume import site vm1 -i -\n" +
+			"  miniswarm volume import shop_db vm2 --from-backup shop.backup --key-file KEY",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case o.backup.file == "" && o.backup != backupOptions{}:
+				return errors.New("--key-file, --from-volume and --from-node need --from-backup FILE")
+			case o.backup.file != "" && cmd.Flags().Changed("input"):
+				return errors.New("--input and --from-backup both name what to read; leave out one of them")
+			case o.backup.file != "":
+				o.input, o.outsideLinks = o.backup.file, true // the links were in the volume, so its containers need them
+			}
 			return importArchive(cmd.Context(), dc, args[0], args[1], o)
 		},
 	}
@@ -44,6 +55,10 @@ import that fails or is interrupted before that changes nothing.`,
 	f.BoolVarP(&o.force, "force", "f", false, "Delete the data that the volume has on the node")
 	f.BoolVar(&o.outsideLinks, "keep-outside-links", false,
 		"Accept symbolic links that lead out of the volume; the import never follows them")
+	f.StringVar(&o.backup.file, "from-backup", "", "Take the volume from this backup, or with - from standard input")
+	f.StringVar(&o.backup.keyFile, "key-file", "", "File with the recovery key or passphrase of the backup")
+	f.StringVar(&o.backup.volume, "from-volume", "", "The volume's name in the backup, if it is another one")
+	f.StringVar(&o.backup.node, "from-node", "", "The node that had the volume, if the backup has it from several")
 	f.BoolVar(&o.dryRun, "dry-run", false, "Check the volume and the node, but send nothing")
 	return cmd
 }
@@ -51,7 +66,7 @@ import that fails or is interrupted before that changes nothing.`,
 // openInput returns the archive and its size, 0 if that is not known.
 func openInput(dc CLI, o importOptions) (io.ReadCloser, int64, error) {
 	if o.input == "-" {
-		if dc.In().IsTerminal() && !o.dryRun {
+		if dc.In().IsTerminal() && (!o.dryRun || o.backup.file != "") {
 			return nil, 0, errors.New("cannot read a tar archive from the terminal; " +
 				"name a file with -i, or redirect standard input")
 		}
@@ -73,11 +88,20 @@ func openInput(dc CLI, o importOptions) (io.ReadCloser, int64, error) {
 }
 
 func importArchive(ctx context.Context, dc CLI, name, node string, o importOptions) error {
-	in, size, err := openInput(dc, o)
+	file, size, err := openInput(dc, o)
 	if err != nil {
 		return err
 	}
-	defer in.Close()
+	defer file.Close()
+	var in io.Reader = file
+	if o.backup.file != "" {
+		v, err := openBackupVolume(file, name, o.backup)
+		if err != nil {
+			return err
+		}
+		in, size = v, v.Size
+		fmt.Fprintln(dc.Out(), v.origin())
+	}
 	query := url.Values{"node": {node}, "force": {strconv.FormatBool(o.force)}, "size": {fmt.Sprint(size)},
 		"keep-outside-links": {strconv.FormatBool(o.outsideLinks)}}
 	plan, link, err := openArchive(ctx, dc, api.ImportVolume, name, query, o.dryRun)

@@ -1,0 +1,111 @@
+package volume
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/backup/archive"
+	"github.com/miniswarm/miniswarm/manager/backup"
+)
+
+// backupOptions choose a volume in a backup of 'backup --all'.
+type backupOptions struct{ file, keyFile, volume, node string }
+
+// backupVolume reads one volume of a backup as a tar archive. That archive ends only if the volume's checksum is right,
+// so a node activates nothing else.
+type backupVolume struct {
+	archive.Volume
+	backup *archive.Reader
+	part   *archive.Part // nil until the first read has passed the parts before it
+}
+
+func openBackupVolume(in io.Reader, name string, o backupOptions) (*backupVolume, error) {
+	key, err := readKey(o.keyFile)
+	if err != nil {
+		return nil, err
+	}
+	r, err := archive.NewReader(in, key)
+	if errors.Is(err, archive.ErrNeedsKey) {
+		return nil, fmt.Errorf("%w; add --key-file with the key that it was made with", err)
+	} else if err != nil {
+		return nil, err
+	}
+	v, err := findInBackup(r.Index(), cmp.Or(o.volume, name), o.node)
+	return &backupVolume{Volume: v, backup: r}, err
+}
+
+// readKey returns "" without a file, which opens only a backup whose data is not encrypted.
+func readKey(path string) (string, error) {
+	if path == "" {
+		return "", nil
+	}
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return "", fmt.Errorf("cannot read the key file: %w", err)
+	}
+	first, _, _ := strings.Cut(string(text), "\n")
+	secret, err := backup.ParseSecret(first)
+	if err != nil {
+		return "", fmt.Errorf("cannot use the key file %s: %w", path, err)
+	}
+	return secret.Text(), nil
+}
+
+// findInBackup returns the only volume of that name. node may be empty.
+func findInBackup(index archive.Index, name, node string) (archive.Volume, error) {
+	var found []archive.Volume
+	var all, nodes []string
+	for _, v := range index.Volumes {
+		all = append(all, v.Name+" from "+v.Node)
+		if v.Name == name && (node == "" || node == v.Node || node == v.NodeID) {
+			found, nodes = append(found, v), append(nodes, fmt.Sprintf("%s (%s)", v.Node, v.NodeID))
+		}
+	}
+	switch {
+	case len(found) == 1:
+		return found[0], nil
+	case len(found) > 1:
+		return archive.Volume{}, fmt.Errorf("the backup has a volume %s from each of %s; choose one with --from-node",
+			name, screen.Plain(strings.Join(nodes, ", ")))
+	case node != "":
+		name += " from " + node
+	}
+	return archive.Volume{}, fmt.Errorf("the backup has no volume %s%s; it has %s. If the volume has another name "+
+		"there, add --from-volume NAME", name, whyOmitted(index.LeftOut, name),
+		cmp.Or(screen.Plain(strings.Join(all, ", ")), "none"))
+}
+
+func whyOmitted(omitted []archive.Omission, volume string) string {
+	if i := slices.IndexFunc(omitted, func(o archive.Omission) bool { return o.Volume == volume }); i >= 0 {
+		return " (" + screen.Plain(omitted[i].Why) + ")"
+	}
+	return ""
+}
+
+func (v *backupVolume) Read(p []byte) (int, error) {
+	for v.part == nil {
+		switch part, err := v.backup.Next(); {
+		case err == io.EOF:
+			return 0, fmt.Errorf("the backup is incomplete, and lacks this volume%s; use another backup",
+				whyOmitted(v.backup.End().Missing, v.Name))
+		case err != nil:
+			return 0, err
+		case part.Volume != nil && part.Volume.Dir == v.Dir:
+			v.part = part
+		}
+	}
+	return v.part.Read(p)
+}
+
+// origin says whose data the volume has, and of when.
+func (v *backupVolume) origin() string {
+	return fmt.Sprintf("The backup of %s has volume %s from %s.",
+		v.backup.Index().Taken.Local().Format(time.RFC3339), v.Name, screen.Plain(v.Node))
+}

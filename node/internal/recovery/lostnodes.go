@@ -1,0 +1,179 @@
+package recovery
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/backup/archive"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+	"github.com/miniswarm/miniswarm/manager/identity"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+// After the loss of all machines, the nodes are removed, and their data counts as moved to this machine. So replicas
+// follow their volumes as after a move, and wait for those that are not restored as after the removal of a node.
+
+// volumeLevel is the feature level that records of volumes need.
+const volumeLevel cluster.FeatureLevel = 2
+
+// oneOfEachName chooses among the volumes that several nodes had under one name: a machine can have only one. That of
+// the first replica wins, and then the largest.
+func oneOfEachName(snap *cluster.Snapshot, volumes []archive.Volume) []archive.Volume {
+	slots := map[volumeplace.Place]int{}
+	for t := range snap.Tasks() {
+		for _, p := range placesOf(snap, t) {
+			if slot, ok := slots[p]; t.Wanted() && t.Slot > 0 && (!ok || t.Slot < slot) {
+				slots[p] = t.Slot
+			}
+		}
+	}
+	slot := func(v archive.Volume) int {
+		return cmp.Or(slots[volumeplace.Place{Volume: v.Name, Node: v.NodeID}], math.MaxInt)
+	}
+	sorted := slices.SortedStableFunc(slices.Values(volumes), func(a, b archive.Volume) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(slot(a), slot(b)), cmp.Compare(b.Size, a.Size))
+	})
+	return slices.CompactFunc(sorted, func(a, b archive.Volume) bool { return a.Name == b.Name })
+}
+
+// placesOf returns where the task has its volumes.
+func placesOf(snap *cluster.Snapshot, t *cluster.Task) (places []volumeplace.Place) {
+	if home := volumeplace.Home(t); home != "" {
+		for _, name := range volumeplace.Names(t, snap.Node(home)) {
+			places = append(places, volumeplace.Place{Volume: name, Node: snap.Volume(name).Follow(home)})
+		}
+	}
+	return places
+}
+
+// forgetNodes removes all nodes, and refuses their certificates in c. The replicas start at once, whatever their
+// restart policies say: they have not failed.
+func forgetNodes(snap *cluster.Snapshot, c *cluster.Cluster, now time.Time) (changes []cluster.Change) {
+	removed := map[string]time.Time{}
+	maps.Copy(removed, c.Removed)
+	for n := range snap.Nodes() {
+		removed[n.ID] = now.Add(identity.RemovedFor(c.Spec.CAConfig.NodeCertExpiry))
+		for _, change := range simulate.NodeRemoval(snap, n, now) {
+			if t := snap.Task(change.ID); change.Kind == cluster.KindTask && isReplica(snap, t) {
+				change = cluster.UpdateOf(unassigned(t, now))
+			}
+			changes = append(changes, change)
+		}
+	}
+	c.Removed = removed
+	return changes
+}
+
+func isReplica(snap *cluster.Snapshot, t *cluster.Task) bool {
+	s := snap.Service(t.ServiceID)
+	return s != nil && s.Spec.Mode.Replicated != nil && t.Wanted()
+}
+
+// unassigned returns the task as it was before it got a node, but with the place of its data.
+func unassigned(t *cluster.Task, now time.Time) *cluster.Task {
+	next := *t
+	next.Labels = nil // they name nodes
+	if home := volumeplace.Home(t); home != "" {
+		next.Labels = map[string]string{cluster.LabelVolumeNode: home}
+	}
+	next.NodeID, next.NetworksAttachments, next.GenericResources, next.Details = "", nil, nil, nil
+	next.Status = swarm.TaskStatus{State: swarm.TaskStatePending, Timestamp: now, Message: "restored from a backup"}
+	return &next
+}
+
+// arrivals returns the places whose users go on on this machine: those that are restored, and those without data to
+// wait for.
+func (w *wholeBackup) arrivals(snap *cluster.Snapshot) map[volumeplace.Place]bool {
+	places := map[volumeplace.Place]bool{}
+	for _, v := range w.volumes {
+		places[volumeplace.Place{Volume: v.Name, Node: v.NodeID}] = true
+	}
+	for _, o := range w.index.LeftOut {
+		if o.Cache {
+			places[volumeplace.Place{Volume: o.Volume, Node: o.NodeID}] = true
+		}
+	}
+	for t := range snap.Tasks() {
+		for _, p := range placesOf(snap, t) {
+			n := snap.Node(p.Node)
+			neverMade := n != nil && n.LacksVolume(p.Volume) && !slices.Contains(snap.VolumeNodes(p.Volume), p.Node)
+			if isReplica(snap, t) && neverMade && !hasVolume(w.index.Volumes, p.Volume, p.Node) {
+				places[p] = true
+			}
+		}
+	}
+	return places
+}
+
+// moveVolumes records that the data of the places is on the node now. Transfers and spare copies have gone with the
+// machines. The host names keep a volume outdated if its old machine joins again.
+func moveVolumes(snap *cluster.Snapshot, places map[volumeplace.Place]bool, node string, now time.Time) (
+	changes []cluster.Change, warnings []string,
+) {
+	records := map[string]*cluster.Volume{}
+	for old := range snap.Volumes() {
+		v := &cluster.Volume{Name: old.Name, Meta: old.Meta, Hostnames: map[string]string{}}
+		maps.Copy(v.Hostnames, old.Hostnames)
+		for _, o := range old.Outdated {
+			if places[volumeplace.Place{Volume: v.Name, Node: o.MovedTo}] {
+				o.MovedTo, o.Since = node, now
+			}
+			v.Outdated = append(v.Outdated, o)
+		}
+		if records[v.Name] = v; len(old.Copies) > 0 {
+			warnings = append(warnings, fmt.Sprintf("volume %[1]s has no spare copy and no schedule for one any more: "+
+				"once there is another node, run 'miniswarm volume copy %[1]s NODE'", v.Name))
+		}
+	}
+	for _, p := range slices.SortedFunc(maps.Keys(places), func(a, b volumeplace.Place) int {
+		return cmp.Compare(a.Node, b.Node)
+	}) {
+		if records[p.Volume] == nil {
+			records[p.Volume] = &cluster.Volume{Name: p.Volume, Hostnames: map[string]string{}}
+		}
+		v := records[p.Volume]
+		v.Outdated = append(v.Outdated, cluster.OutdatedVolume{Node: p.Node, MovedTo: node, Since: now})
+		if n := snap.Node(p.Node); n != nil {
+			v.Hostnames[p.Node] = n.Description.Hostname
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(records)) {
+		if snap.Volume(name) == nil {
+			changes = append(changes, cluster.CreateOf(records[name]))
+		} else {
+			changes = append(changes, cluster.UpdateOf(records[name]))
+		}
+	}
+	return changes, warnings
+}
+
+// refuseSurvivors refuses to forget a manager that answers: its replicas would run a second time.
+func (p *Plan) refuseSurvivors(snap *cluster.Snapshot) error {
+	for n := range snap.Nodes() {
+		if p.survivors[n.ID] {
+			return apierror.Conflict("manager %s of this cluster still answers at %s, so its services would run twice, "+
+				"each on its own data. Switch the old machines off, or add --trial to try the backup; "+
+				"--force recovers anyway", nodename.Of(n), n.ManagerAddr)
+		}
+	}
+	return nil
+}
+
+// replaceNodes returns the changes for 'recover --all', and edits c.
+func (p *Plan) replaceNodes(snap *cluster.Snapshot, c *cluster.Cluster, now time.Time) []cluster.Change {
+	volumes, warnings := moveVolumes(snap, p.whole.arrivals(snap), p.Report.NodeID, now)
+	p.Report.Warnings = append(p.Report.Warnings, warnings...)
+	if len(volumes) > 0 { // the store raises the level only for changes that pass through the log
+		c.FeatureLevel = max(c.FeatureLevel, volumeLevel)
+	}
+	return append(forgetNodes(snap, c, now), volumes...)
+}

@@ -1,0 +1,108 @@
+package recovery
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/backup/archive"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+	"github.com/miniswarm/miniswarm/manager/backup"
+	"github.com/miniswarm/miniswarm/node/internal/statedir"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// reportFile has the report of 'recover --all', for a user who repeats the command because its answer was lost.
+const reportFile = "recovered.json"
+
+// describe says what 'recover --all' makes of the backup's state.
+func (w *wholeBackup) describe(before, after *cluster.Snapshot, self string) *backup.Restored {
+	r := &backup.Restored{}
+	for n := range before.Nodes() {
+		r.Forgotten = append(r.Forgotten, nodename.Of(n))
+	}
+	for _, v := range w.index.Volumes {
+		named := backup.RestoredVolume{Name: v.Name, Node: v.Node, Size: v.Size}
+		if hasVolume(w.volumes, v.Name, v.NodeID) {
+			r.Volumes = append(r.Volumes, named)
+		} else if !slices.ContainsFunc(w.end.Missing, func(o archive.Omission) bool {
+			return o.Volume == v.Name && o.NodeID == v.NodeID
+		}) {
+			r.Namesakes = append(r.Namesakes, named)
+		}
+	}
+	for _, o := range w.end.Missing {
+		r.Missing = append(r.Missing, o.String())
+	}
+	for _, o := range w.index.LeftOut {
+		r.LeftOut = append(r.LeftOut, o.String())
+	}
+	ix := volumeplace.IndexOf(after)
+	for s := range after.Services() {
+		for _, why := range obstacles(after, ix, s, after.Node(self)) {
+			r.Waiting = append(r.Waiting, s.Spec.Name+": "+why)
+		}
+		for _, d := range domain.Of(&s.Spec) {
+			r.Domains = append(r.Domains, domain.Spelling(d.Name))
+		}
+	}
+	for _, list := range []*[]string{&r.Forgotten, &r.Waiting, &r.Domains} {
+		slices.Sort(*list)
+		*list = slices.Compact(*list)
+	}
+	return r
+}
+
+// obstacles returns why replicas of the service do not start on the only node.
+func obstacles(snap *cluster.Snapshot, ix *volumeplace.Index, s *cluster.Service, n *cluster.Node) (whys []string) {
+	if p := s.Spec.TaskTemplate.Placement; p != nil {
+		for _, text := range p.Constraints {
+			if c, _ := scheduler.ParseConstraints([]string{text}); len(c) > 0 && !c[0].Matches(n) {
+				whys = append(whys, fmt.Sprintf("no node meets its constraint %s; make a node meet it, or run "+
+					"'miniswarm service update --constraint-rm %q %s'", text, text, s.Spec.Name))
+			}
+		}
+		if unfit := scheduler.UnfitPlatforms(snap, *p); len(unfit) > 0 {
+			whys = append(whys, "its image is not made for "+strings.Join(unfit, ", "))
+		}
+	}
+	for t := range snap.TasksOfService(s.ID) {
+		if !isReplica(snap, t) || t.NodeID != "" {
+			continue
+		}
+		// With an unmet constraint, only lost data is news.
+		if d := ix.Decide(snap, s, t); d.Wait != "" && d.Node != n.ID {
+			whys = append(whys, d.Wait)
+		}
+	}
+	return whys
+}
+
+// saveReport precedes the commit. The report counts only beside a state.json of its epoch.
+func saveReport(stateDir string, r *backup.Report) error {
+	text, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	return statedir.WriteFile(filepath.Join(stateDir, reportFile), text)
+}
+
+// EarlierReport returns the report of the 'recover --all' that has made this machine's cluster from the same backup,
+// nil if there was none.
+func EarlierReport(stateDir string, from *backup.Manifest, trial bool) *backup.Report {
+	var r backup.Report
+	text, _ := os.ReadFile(filepath.Join(stateDir, reportFile)) // without a report, the command refuses a member
+	state, _ := statedir.Load(stateDir)
+	if state == nil || json.Unmarshal(text, &r) != nil || r.All == nil || r.Backup == nil || r.Epoch != state.Epoch ||
+		r.Trial != trial || r.Backup.ClusterID != from.ClusterID || !r.Backup.Taken.Equal(from.Taken) {
+		return nil
+	}
+	r.All.Repeated = true
+	return &r
+}

@@ -1,0 +1,203 @@
+package recovery
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/backup/archive"
+	"github.com/miniswarm/miniswarm/internal/image/imagestore"
+	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+	"github.com/miniswarm/miniswarm/manager/backup"
+	"github.com/miniswarm/miniswarm/node/internal/statedir"
+)
+
+// logBytes is roughly what the new raft log takes. [Machine.Plan] checks the exact figure.
+const logBytes = 128 << 20
+
+// Volumes is the Docker Engine that gets the volumes of a backup: see volumehost.Restore.
+type Volumes interface {
+	Check(ctx context.Context, name string) error
+	CheckSpace(bytes int64, otherDir string, otherBytes int64) error
+	Stage(ctx context.Context, name string, labels map[string]string, archive io.Reader) error
+	Activate(ctx context.Context, name string) error
+}
+
+// wholeBackup is what a backup of 'backup --all' has besides the cluster's state. It may come from a pipe, so it is
+// read once.
+type wholeBackup struct {
+	in *archive.Reader
+	// readState returns a new copy of the state: a plan changes the one that it gets.
+	readState func() (*Source, error)
+	images    *imagestore.Staging
+	// blobs has the digests that were read. volumes are those to restore, and after the end those that were read.
+	blobs   map[string]bool
+	volumes []archive.Volume
+	index   archive.Index
+	end     archive.End
+}
+
+// OpenBackup reads the state from a backup of either kind. [Source.Unpack] must read the rest, and [Source.Close] must
+// follow.
+func OpenBackup(r io.Reader, secret backup.Secret, stateDir string) (*Source, error) {
+	buffered := bufio.NewReader(r)
+	if !archive.Detect(buffered) {
+		return ReadBackup(buffered, secret)
+	}
+	in, err := archive.NewReader(buffered, secret.Text())
+	if err != nil {
+		return nil, err
+	}
+	part, err := in.Next()
+	if err == io.EOF || err == nil && !part.State {
+		err = errors.New("the backup does not begin with the cluster's state; use another backup")
+	}
+	if err != nil {
+		return nil, err
+	}
+	sealed, err := io.ReadAll(part)
+	if err != nil {
+		return nil, err
+	}
+	w := &wholeBackup{in: in, index: in.Index(), blobs: map[string]bool{}}
+	w.images = imagestore.NewStaging(filepath.Join(stateDir, statedir.ImagesDir))
+	w.readState = func() (*Source, error) {
+		s, err := ReadBackup(bytes.NewReader(sealed), secret)
+		if err == nil {
+			s.whole = w
+		}
+		return s, err
+	}
+	return w.readState()
+}
+
+// Whole reports whether the source is a backup of 'backup --all'.
+func (s *Source) Whole() bool { return s.whole != nil }
+
+// Close deletes the images that were unpacked and not used.
+func (s *Source) Close() {
+	if s.whole != nil {
+		s.whole.images.Close()
+	}
+}
+
+// chooseVolumes makes Unpack restore the volumes of a whole backup. It refuses if they would replace data or do not fit.
+func (s *Source) chooseVolumes(ctx context.Context, to Volumes, stateDir string) error {
+	w := s.whole
+	w.volumes = oneOfEachName(s.Salvaged.State.Snapshot(), w.index.Volumes)
+	var size int64
+	var withData []string
+	for _, v := range w.volumes {
+		size += v.Size
+		if err := to.Check(ctx, v.Name); volumecopy.CodeOf(err) == volumecopy.HasData {
+			withData = append(withData, v.Name)
+		} else if err != nil {
+			return fmt.Errorf("cannot restore volume %s: %w", v.Name, err)
+		}
+	}
+	if len(withData) > 0 {
+		return fmt.Errorf("this machine has data in volumes that the backup would replace: %s. Use another machine, "+
+			"or add --replace-volumes to delete that data", strings.Join(withData, ", "))
+	}
+	if size == 0 {
+		return nil
+	}
+	return to.CheckSpace(size, stateDir, w.imageBytes()+logBytes)
+}
+
+func (w *wholeBackup) imageBytes() (size int64) {
+	for _, b := range w.index.Blobs {
+		size += b.Size
+	}
+	return size
+}
+
+// CheckImageSpace refuses a backup whose images do not fit.
+func (s *Source) CheckImageSpace() error {
+	if s.whole == nil || len(s.whole.index.Blobs) == 0 {
+		return nil
+	}
+	return s.whole.images.CheckRoom(s.whole.imageBytes())
+}
+
+// Unpack reads and verifies the rest of the backup. Unless dryRun is set, it stages the images and the chosen volumes.
+func (s *Source) Unpack(ctx context.Context, to Volumes, dryRun bool) error {
+	w := s.whole
+	if w == nil {
+		return nil
+	}
+	var read []archive.Volume
+	for {
+		part, err := w.in.Next()
+		switch {
+		case err == io.EOF:
+			w.volumes, w.end = read, w.in.End()
+			return nil
+		case err != nil:
+			return err
+		case part.Blob != nil:
+			if w.blobs[part.Blob.Digest] = true; !dryRun {
+				err = w.images.Put(cluster.Blob{Digest: part.Blob.Digest, Size: part.Blob.Size}, part)
+			}
+		case part.Volume != nil && hasVolume(w.volumes, part.Volume.Name, part.Volume.NodeID):
+			if read = append(read, *part.Volume); !dryRun {
+				err = to.Stage(ctx, part.Volume.Name, part.Volume.Labels, part)
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func hasVolume(volumes []archive.Volume, name, node string) bool {
+	return slices.ContainsFunc(volumes, func(v archive.Volume) bool { return v.Name == name && v.NodeID == node })
+}
+
+// RestoreAll restores the volumes of a whole backup, and returns the plan for its cluster. The volumes are activated
+// only when the whole backup is verified. A dry run reads it too, and writes nothing.
+func (m *Machine) RestoreAll(ctx context.Context, req backup.RecoverRequest, from *Source, to Volumes) (*Plan, error) {
+	// Reading may take hours, so whatever can be refused is refused before.
+	copied, err := from.whole.readState()
+	if err != nil {
+		return nil, Unchanged(err)
+	}
+	check := req
+	check.DryRun = true
+	plan, err := m.Plan(ctx, check, copied)
+	if err != nil {
+		return nil, Unchanged(err)
+	}
+	refusal := plan.Report.Refused
+	if err := cmp.Or(from.chooseVolumes(ctx, to, m.StateDir), from.CheckImageSpace()); err != nil {
+		refusal = err.Error()
+	}
+	if refusal != "" && !req.DryRun {
+		return nil, apierror.Conflict(NotBegun+"%s", refusal)
+	}
+	if err := from.Unpack(ctx, to, req.DryRun); err != nil {
+		return nil, apierror.BadRequest(NotBegun+"%v", err)
+	}
+	if plan, err = m.Plan(ctx, req, from); err != nil {
+		return nil, Unchanged(err)
+	}
+	if plan.Report.Refused = refusal; req.DryRun {
+		return plan, nil
+	}
+	for _, v := range from.whole.volumes {
+		if err := to.Activate(ctx, v.Name); err != nil {
+			return nil, fmt.Errorf("the recovery did not finish: cannot create volume %s: %w\n"+
+				"Fix the cause, then run the command again; an unfinished recovery is safe to repeat", v.Name, err)
+		}
+	}
+	return plan, nil
+}
