@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/https/accesslog"
 	"github.com/miniswarm/miniswarm/internal/stream/leaderconn"
 	"github.com/miniswarm/miniswarm/internal/stream/portforward"
 	"github.com/miniswarm/miniswarm/internal/stream/tasklog"
@@ -80,6 +81,9 @@ func (a *Agent) streamHandler() http.Handler {
 	mux.Handle("POST /seed-obstacles", serveSeedObstacles(a.project))
 	mux.HandleFunc("POST /service-warnings/{id}", a.serveServiceWarnings)
 	mux.Handle("POST "+protocol.PathReadiness+"{task}", serveResponses(a.worker.runnerOf))
+	if a.cfg.Proxy != nil {
+		mux.HandleFunc("POST "+accesslog.Path, a.cfg.Proxy.ServeLog)
+	}
 	mux.Handle(portforward.Pattern, a.forwards)
 	mux.Handle("/", &engineAccess{
 		engine: a.cfg.Engine, container: a.containerOf, allowed: a.node.allowed, nodeName: a.nodeName,

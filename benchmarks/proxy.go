@@ -30,6 +30,7 @@ type proxyBenchmark struct {
 	length       time.Duration
 
 	built   built
+	image   string // of the replicas
 	ours    *system
 	proxies []runningProxy
 	out     *table
@@ -47,6 +48,7 @@ func proxyFlags(f *flag.FlagSet) func(context.Context, *table) error {
 	f.IntVar(&p.rounds, "rounds", 3, "how many `times` each proxy gets each load")
 	f.DurationVar(&p.length, "for", 2*time.Second, "how long a load lasts, in whole seconds")
 	f.IntVar(&p.idle, "idle", 10_000, "how many idle `connections`")
+	onlyRules := f.Bool("only-rules", false, "measure only what the rules of a domain cost")
 	names := f.String("peers", "caddy,traefik,haproxy", "the `programs` to compare with; those not on PATH are left out")
 	return func(ctx context.Context, out *table) (err error) {
 		if p.rounds < 1 || p.idle < 1 || p.length < time.Second {
@@ -71,12 +73,18 @@ func proxyFlags(f *flag.FlagSet) func(context.Context, *table) error {
 		if err := p.start(ctx, strings.Split(*names, ","), &peers); err != nil {
 			return err
 		}
+		if *onlyRules {
+			return p.measureRules(ctx)
+		}
 		for _, load := range p.loads() {
 			if err := p.measure(ctx, load); err != nil {
 				return fmt.Errorf("%s: %w", load.name, err)
 			}
 		}
-		return p.measureMemory(ctx)
+		if err := p.measureMemory(ctx); err != nil {
+			return err
+		}
+		return p.measureRules(ctx)
 	}
 }
 
@@ -128,23 +136,37 @@ func (p *proxyBenchmark) measure(ctx context.Context, load proxyLoad) error {
 }
 
 func (p *proxyBenchmark) cost(ctx context.Context, proxy runningProxy, load proxyLoad) (time.Duration, error) {
-	before, err := usedBy(proxy.pid)
+	command := strings.Replace(load.command, "URL", fmt.Sprintf("https://%s:%d", siteName, proxy.addr.Port()), 1)
+	return p.costOf(ctx, []string{proxy.pid}, strings.Fields(command), load.answered)
+}
+
+// costOf returns the processor time that some processes take together for one request of a command.
+func (p *proxyBenchmark) costOf(
+	ctx context.Context, pids, command []string, answered *regexp.Regexp,
+) (time.Duration, error) {
+	used := func() (sum time.Duration, err error) {
+		for _, pid := range pids {
+			one, e := usedBy(pid)
+			sum, err = sum+one, errors.Join(err, e)
+		}
+		return sum, err
+	}
+	before, err := used()
 	if err != nil {
 		return 0, err
 	}
-	command := strings.Replace(load.command, "URL", fmt.Sprintf("https://%s:%d", siteName, proxy.addr.Port()), 1)
-	said, err := p.ours.Output(ctx, "vm1", strings.Fields(command)...)
+	said, err := p.ours.Output(ctx, "vm1", command...)
 	if err != nil {
 		return 0, err
 	}
 	var requests int
-	if found := load.answered.FindStringSubmatch(said); found != nil {
+	if found := answered.FindStringSubmatch(said); found != nil {
 		requests, _ = strconv.Atoi(found[1]) // digits only
 	}
 	if requests == 0 || loadFailed.MatchString(said) {
 		return 0, fmt.Errorf("requests failed:\n%s", said)
 	}
-	after, err := usedBy(proxy.pid)
+	after, err := used()
 	return (after - before) / time.Duration(requests), err
 }
 

@@ -19,8 +19,8 @@ import (
 )
 
 // peerProxies has how each of the other proxies is started. In the texts, DIR is the directory of the files, PORT the
-// proxy's port and REPLICA the replica's address. None writes an access log, and all keep enough connections to the
-// replica.
+// proxy's port and REPLICA the replica's address. All keep enough connections to the replica. Only Caddy writes an
+// access log, and only for loggedName.
 var peerProxies = map[string]struct {
 	args  string
 	files map[string]string
@@ -36,6 +36,17 @@ var peerProxies = map[string]struct {
 }
 https://bench.test:PORT {
 	tls DIR/site.pem DIR/site.pem
+	reverse_proxy REPLICA {
+		transport http {
+			keepalive_idle_conns_per_host 200
+		}
+	}
+}
+https://logged.test:PORT {
+	tls DIR/logged.pem DIR/logged.pem
+	log {
+		output file DIR/access.log
+	}
 	reverse_proxy REPLICA {
 		transport http {
 			keepalive_idle_conns_per_host 200
@@ -88,7 +99,8 @@ func (p *proxyBenchmark) start(ctx context.Context, names []string, peers *errgr
 		}
 		port, dir := uint16(8443+i), filepath.Join(p.built.dir, name)
 		fill := strings.NewReplacer("DIR", dir, "PORT", fmt.Sprint(port), "REPLICA", replica.String()).Replace
-		err := p.writeCertificate(filepath.Join(name, "site.pem"))
+		err := errors.Join(p.writeCertificate(filepath.Join(name, "site.pem"), siteName),
+			p.writeCertificate(filepath.Join(name, "logged.pem"), loggedName))
 		for file, text := range peer.files {
 			_, e := p.built.write(filepath.Join(name, file), []byte(fill(text)))
 			err = errors.Join(err, e)
@@ -123,6 +135,7 @@ func (p *proxyBenchmark) startPages(ctx context.Context) (replica netip.AddrPort
 		"service", "create", "--name", "pages", "--domain", siteName+":8000", image); err != nil {
 		return replica, err
 	}
+	p.image = image
 	// The host has an /etc of its own.
 	if _, err := p.ours.Output(ctx, host.Name, "sh", "-c", "echo 127.0.0.1 "+siteName+" >>/etc/hosts"); err != nil {
 		return replica, err
@@ -136,12 +149,12 @@ func (p *proxyBenchmark) startPages(ctx context.Context) (replica netip.AddrPort
 }
 
 // writeCertificate writes a certificate and its key, of the kind that the cluster has.
-func (p *proxyBenchmark) writeCertificate(name string) error {
+func (p *proxyBenchmark) writeCertificate(name, domain string) error {
 	ca, err := newAuthority()
 	if err != nil {
 		return err
 	}
-	cert, err := ca.issue(siteName)
+	cert, err := ca.issue(domain)
 	if err != nil {
 		return err
 	}
@@ -155,7 +168,7 @@ func (p *proxyBenchmark) writeCertificate(name string) error {
 }
 
 // await adds a proxy when it answers. Its process is known by its name and one of its arguments.
-func (p *proxyBenchmark) await(ctx context.Context, name string, port uint16, argument string) error {
+func (p *proxyBenchmark) await(ctx context.Context, name string, port uint16, argument string) (err error) {
 	proxy := runningProxy{name: name, addr: netip.AddrPortFrom(p.ours.hosts[0].Addr, port)}
 	if err := waitUntil(ctx, name+" answers", func(ctx context.Context) (bool, error) {
 		c, err := proxy.connect(ctx)
@@ -163,9 +176,16 @@ func (p *proxyBenchmark) await(ctx context.Context, name string, port uint16, ar
 	}); err != nil {
 		return err
 	}
+	proxy.pid, err = p.processOf(name, argument)
+	p.proxies = append(p.proxies, proxy)
+	return err
+}
+
+// processOf returns the pid of a program on the host.
+func (p *proxyBenchmark) processOf(name, argument string) (string, error) {
 	network, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", p.ours.hosts[0].PID))
 	if err != nil {
-		return err
+		return "", err
 	}
 	processes, _ := filepath.Glob("/proc/[0-9]*") // the pattern is right
 	for _, dir := range processes {
@@ -173,12 +193,10 @@ func (p *proxyBenchmark) await(ctx context.Context, name string, port uint16, ar
 		in, _ := os.Readlink(dir + "/ns/net")
 		line, _ := os.ReadFile(dir + "/cmdline")
 		if in == network && slices.Contains(strings.Split(string(line), "\x00"), argument) && isProgram(dir, name) {
-			proxy.pid = filepath.Base(dir)
-			p.proxies = append(p.proxies, proxy)
-			return nil
+			return filepath.Base(dir), nil
 		}
 	}
-	return fmt.Errorf("%s answers, but its process was not found", name)
+	return "", fmt.Errorf("the process of %s was not found", name)
 }
 
 // isProgram tells a program from the wrappers that have started it, which have the same arguments.

@@ -76,6 +76,9 @@ func (p specParts) feature() (newest Feature) {
 // FeatureOf returns the newest feature that a service's spec uses.
 func FeatureOf(spec *swarm.ServiceSpec) Feature {
 	f := specParts{spec.Labels, &spec.TaskTemplate, spec.EndpointSpec}.feature()
+	if HasDomainRules(spec.Labels) { // the replicas can run on older nodes
+		f = f.Or(FeatureDomainRules)
+	}
 	if asksForAutoscaling(spec.Labels) {
 		return f.Or(FeatureAutoscale)
 	}

@@ -92,6 +92,7 @@ func (m *membership) prepareAgent() error {
 func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks) error {
 	proxy := proxyhost.New(proxyhost.Config{
 		Dir: filepath.Join(m.node.cfg.RunDir, "proxy"), StoredSites: m.storedCertificates, Logger: m.logger,
+		LogDir: filepath.Join(cfg.StateDir, "domain-logs"),
 	})
 	mesh, err := ingress.New(
 		ingress.Config{Logger: m.logger, StateDir: cfg.StateDir, RunDir: m.node.cfg.RunDir, Engine: networks})

@@ -16,7 +16,7 @@ func dropTakenDomains(snap *cluster.Snapshot, s *cluster.Service) (note string) 
 	}
 	owners := domain.Owners(snap, s.ID)
 	isTaken := func(d cluster.Domain) bool { return owners[domain.Route(d)] != nil }
-	for _, d := range domain.Of(&s.Spec) {
+	for _, d := range domain.Claimed(&s.Spec) {
 		if isTaken(d) {
 			note += "; " + d.URL() + " stays with service " + owners[domain.Route(d)].Spec.Name
 		}

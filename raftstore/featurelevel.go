@@ -37,6 +37,10 @@ func featureOfSpecs(snap *cluster.Snapshot, txn *cluster.Txn) (newest cluster.Fe
 		if f.Level == 0 {
 			continue
 		}
+		// Once all managers know the guard that an older leader has stored, none that ignores it may return.
+		if cluster.HasGuardedDomain(svc.Spec.Labels) && snap.CheckFeature(f) == nil {
+			newest = newest.Or(f)
+		}
 		if old := snap.Service(svc.ID); old != nil && (cluster.FeatureOf(&old.Spec).Level >= f.Level ||
 			old.PreviousSpec != nil && cluster.FeatureOf(old.PreviousSpec).Level >= f.Level) {
 			continue
@@ -59,7 +63,7 @@ func withFeatureLevel(snap *cluster.Snapshot, txn *cluster.Txn, level cluster.Fe
 	for i, change := range raised.Changes {
 		if writesCluster(change) {
 			next := *change.Object.(*cluster.Cluster)
-			next.FeatureLevel = level
+			next.FeatureLevel, next.PastLevel2 = level, level > 2
 			raised.Changes[i].Object = &next
 		}
 	}

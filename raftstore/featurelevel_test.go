@@ -102,3 +102,22 @@ func TestALongStepInAScheduleRaisesTheLevel(t *testing.T) {
 		}
 	}
 }
+
+func TestAGuardOfADomainKeepsOlderManagersOut(t *testing.T) {
+	svc := &cluster.Service{}
+	svc.ID, svc.Spec.Name = "id", "web"
+	svc.Spec.Labels = map[string]string{cluster.LabelDomain: "a.test", cluster.LabelDomainPassword: "logins"}
+	txn := &cluster.Txn{Changes: []cluster.Change{cluster.CreateOf(svc)}}
+	s := stateOf(t, nodeOfLevel("a", swarm.NodeRoleManager, 2))
+	if _, _, err := encodeForAll(s.Snapshot(), codec.ProposalID{}, txn); err == nil {
+		t.Error("it is stored beside a manager of level 2")
+	}
+	s = stateOf(t, nodeOfLevel("a", swarm.NodeRoleManager, 3))
+	raised, _, err := encodeForAll(s.Snapshot(), codec.ProposalID{}, txn)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, need, _ := codec.EncodeEntryWithFeature(codec.ProposalID{}, raised); need.Level != 3 {
+		t.Errorf("a manager of level %d can read the entry", need.Level)
+	}
+}

@@ -55,6 +55,9 @@ type MeshService struct {
 	BySource bool `json:",omitempty"`
 	// Domains lead to the replicas that have an address on the ingress network.
 	Domains []cluster.Domain `json:",omitempty"`
+	// Guarded is set if the domains may be served only with the [DomainRules] that guard them. Then the only ports of
+	// domains are in [Backend.GuardedPorts]. So a version that knows no rules has the routes, and no replica for them.
+	Guarded bool `json:",omitempty"`
 	// Backends are sorted by task id.
 	Backends []Backend
 }
@@ -91,6 +94,8 @@ type Backend struct {
 	ExposedPort uint16 `json:",omitempty"`
 	// OwnDomains has those domains of its MeshService that the replica serves at another port, until it is replaced.
 	OwnDomains []cluster.Domain `json:",omitempty"`
+	// GuardedPorts replaces these two if its MeshService is Guarded. It has a port, or 0, for each of the domains.
+	GuardedPorts []uint16 `json:",omitempty"`
 }
 
 // DomainPort returns the port at which the replica serves a domain of its service, or 0 if it does not serve it.
@@ -151,7 +156,8 @@ type BackendAddr struct{ NetworkID, Addr string }
 func (b Backend) Equal(o Backend) bool {
 	return b.TaskID == o.TaskID && b.NodeID == o.NodeID && b.Addr == o.Addr && b.Draining == o.Draining &&
 		slices.Equal(b.Networks, o.Networks) && slices.Equal(b.Names, o.Names) && b.Own.Equal(o.Own) &&
-		b.IPv6 == o.IPv6 && b.Slot == o.Slot && b.ExposedPort == o.ExposedPort && slices.Equal(b.OwnDomains, o.OwnDomains)
+		b.IPv6 == o.IPv6 && b.Slot == o.Slot && b.ExposedPort == o.ExposedPort &&
+		slices.Equal(b.OwnDomains, o.OwnDomains) && slices.Equal(b.GuardedPorts, o.GuardedPorts)
 }
 
 // Equal reports whether all fields are equal.

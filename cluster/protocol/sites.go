@@ -1,17 +1,30 @@
 package protocol
 
-import "net/netip"
+import (
+	"net/netip"
 
-// Sites has what a node's proxy needs besides the [Mesh]: the certificates of the domains in use. If Complete is set,
-// it replaces everything that was sent before; otherwise it has the differences. Nodes keep it in memory only.
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// Sites has what a node's proxy needs besides the [Mesh]: the certificates and rules of the domains in use. If
+// Complete is set, it replaces everything that was sent before; otherwise it has the differences. Nodes keep it in
+// memory only. Rules travel with the certificates, so that a node which can serve a name also has its rules.
 type Sites struct {
 	Complete bool     `json:",omitempty"`
 	Put      []Site   `json:",omitempty"`
 	Remove   []string `json:",omitempty"`
+	// RemoveRules has ids of services.
+	PutRules    []DomainRules `json:",omitempty"`
+	RemoveRules []string      `json:",omitempty"`
 	// Trusted has the proxies in front of the nodes. Every message has the whole list.
 	Trusted []netip.Prefix `json:",omitempty"`
 	// Check, unless it is 0, asks for a [ProxyStatus] with this number once the proxy has these sites.
 	Check uint64 `json:",omitempty"`
+}
+
+// Changes returns how many sites and rules the message puts or removes.
+func (s *Sites) Changes() int {
+	return len(s.Put) + len(s.Remove) + len(s.PutRules) + len(s.RemoveRules)
 }
 
 // Site has the fields of a cluster.Certificate that a proxy needs.
@@ -20,6 +33,27 @@ type Site struct {
 	Chain, Key []byte `json:",omitempty"`
 	Thumbprint string `json:",omitempty"`
 }
+
+// DomainRules are the rules for the domains of one service.
+type DomainRules struct {
+	ServiceID string
+	Domains   []cluster.Domain
+	// Redirects are names that lead to the first of Domains.
+	Redirects []cluster.Domain `json:",omitempty"`
+	// Logins has a bcrypt hash for each user, and Allow the clients that may come. Without them, everybody may.
+	Logins map[string]string `json:",omitempty"`
+	Allow  []netip.Prefix    `json:",omitempty"`
+	// Closed is set if one of these two is asked for and cannot be read. Then nobody may come.
+	Closed bool `json:",omitempty"`
+	// Page is the body of a 503. Stopped is set beside it if the service is to have no replica, so no request waits.
+	Page     []byte `json:",omitempty"`
+	Stopped  bool   `json:",omitempty"`
+	Compress bool   `json:",omitempty"`
+	Log      bool   `json:",omitempty"`
+}
+
+// Guards reports whether the rules keep any client out.
+func (r *DomainRules) Guards() bool { return r.Closed || r.Logins != nil || r.Allow != nil }
 
 // ProxyStatus is the state of a node's proxy. An agent sends it when asked.
 type ProxyStatus struct {

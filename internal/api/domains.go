@@ -6,6 +6,8 @@ import "time"
 const (
 	Domains  Route = "GET /miniswarm/domains"    // DomainList
 	DomainCA Route = "GET /miniswarm/domains/ca" // DomainRoot
+
+	DomainLogs Route = "POST /miniswarm/domains/logs" // accesslog.Query; lines of accesslog.Entry
 )
 
 // DomainList has the domains of all services, sorted by name and path.
@@ -22,6 +24,8 @@ type Domain struct {
 	// Port is 0 for the only one that the image exposes.
 	Port               uint16 `json:",omitempty"`
 	Service, ServiceID string
+	// RedirectsTo is the URL of the service's first domain, if the name only leads there.
+	RedirectsTo string `json:",omitempty"`
 	// Source is "acme", "cluster" or "secret". It is empty without a certificate, as are Issuer and Expires.
 	Source  string    `json:",omitempty"`
 	Issuer  string    `json:",omitempty"`

@@ -17,4 +17,7 @@
 //     another one if that is safe (delivery.go).
 //  2. Package upstream sends the request and passes the answer on. "miniswarm lb --http" uses it too.
 //  3. The proxy's counts go back through proxyhost to the agent, and join the samples of internal/load.
+//
+// Rules are labels too. Package rules reads them on the leader, and they travel with the certificates. The proxy
+// applies them (rules.go), with package htpasswd for logins and package accesslog for "domain logs".
 package https

@@ -86,9 +86,9 @@ func parseRoots(value string) (string, error) {
 	return value, nil
 }
 
-const maxTrustedProxies = 256
+const maxRanges = 256
 
-func parseProxies(value string) (ranges []netip.Prefix, err error) {
+func parseRanges(value string) (ranges []netip.Prefix, err error) {
 	for _, item := range Items(value) {
 		p, err := netip.ParsePrefix(item)
 		if addr, errAddr := netip.ParseAddr(item); errAddr == nil {
@@ -97,16 +97,38 @@ func parseProxies(value string) (ranges []netip.Prefix, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("%.80q is no IP address or range: give one such as 192.0.2.7 or 10.1.0.0/16", item)
 		}
-		if ranges = append(ranges, p.Masked()); len(ranges) > maxTrustedProxies {
-			return nil, fmt.Errorf("at most %d addresses and ranges can be trusted", maxTrustedProxies)
+		if mapped := p.Addr().BitLen() - 32; p.Addr().Is4In6() && p.Bits() >= mapped { // the proxy unmaps its clients
+			p = netip.PrefixFrom(p.Addr().Unmap(), p.Bits()-mapped)
 		}
+		if ranges = append(ranges, p.Masked()); len(ranges) > maxRanges {
+			return nil, fmt.Errorf("at most %d addresses and ranges can be listed", maxRanges)
+		}
+	}
+	return ranges, nil
+}
+
+// parseClients knows no word such as "none", which could mean no list or no client.
+func parseClients(value string) ([]netip.Prefix, error) {
+	ranges, err := parseRanges(value)
+	if err == nil && len(ranges) == 0 && strings.TrimSpace(value) != "" {
+		err = fmt.Errorf("%.80q has no address: give one such as 192.0.2.7 or 10.1.0.0/16", value)
+	}
+	return ranges, err
+}
+
+// DomainAllowOf returns the value of [DomainAllow] in the labels of a service. An older version may have stored one
+// that is invalid.
+func DomainAllowOf(labels map[string]string) ([]netip.Prefix, error) {
+	ranges, err := parseClients(labels[DomainAllow.Label])
+	if err != nil {
+		return nil, fmt.Errorf("label %s: %w", DomainAllow.Label, err)
 	}
 	return ranges, nil
 }
 
 // TrustedProxiesOf returns the value of [TrustedProxies] in the labels of the cluster.
 func TrustedProxiesOf(labels map[string]string) []netip.Prefix {
-	ranges, _ := parseProxies(labels[TrustedProxies.Label]) // none for a value that an older version has stored
+	ranges, _ := parseRanges(labels[TrustedProxies.Label]) // none for a value that an older version has stored
 	return ranges
 }
 

@@ -142,7 +142,7 @@ var (
 	TrustedProxies = add(Setting{
 		Name: "trusted-proxies", Scope: Cluster, Label: "miniswarm.trusted-proxies", Type: List,
 		Help:  `Addresses or ranges of proxies in front of the domains, which may name the client; or "none"`,
-		Check: checkedBy("miniswarm.trusted-proxies", parseProxies), FromFlag: orOff(parseProxies),
+		Check: checkedBy("miniswarm.trusted-proxies", parseRanges), FromFlag: orOff(parseRanges),
 	})
 )
 
@@ -232,6 +232,32 @@ var (
 	DomainCertificate = add(Setting{
 		Name: "domain-certificate", Scope: Service, Label: "miniswarm.domain.certificate", Type: List,
 		Help: "Set the secrets that have your own certificates for the domains, each with chain and key in PEM",
+	})
+	DomainPassword = add(Setting{
+		Name: "domain-password", Scope: Service, Label: cluster.LabelDomainPassword, Type: Text,
+		Help: "Ask visitors of the domains for a login from this secret, a file as 'htpasswd -B' writes it",
+	})
+	DomainAllow = add(Setting{
+		Name: "domain-allow", Scope: Service, Label: cluster.LabelDomainAllow, Type: List,
+		Help:  "Serve the domains only to clients with these addresses or ranges",
+		Check: checkedBy(cluster.LabelDomainAllow, parseClients),
+	})
+	DomainRedirect = add(Setting{
+		Name: "domain-redirect", Scope: Service, Label: cluster.LabelDomainRedirect, Type: List,
+		Help:  "Redirect these names to the first domain, with path and query",
+		Check: checkedBy(cluster.LabelDomainRedirect, domain.ParseRedirects),
+	})
+	DomainUnavailablePage = add(Setting{
+		Name: "domain-unavailable-page", Scope: Service, Label: cluster.LabelDomainPage, Type: Text,
+		Help: "Show visitors of the domains the page in this config while no replica can answer",
+	})
+	DomainCompress = add(Setting{
+		Name: "domain-compress", Scope: Service, Label: cluster.LabelDomainCompress, Type: Bool, Default: "false",
+		Help: "Compress the text that the domains serve, with zstd or gzip",
+	})
+	DomainLog = add(Setting{
+		Name: "domain-log", Scope: Service, Label: cluster.LabelDomainLog, Type: Bool, Default: "false",
+		Help: "Keep the requests to the domains for 'miniswarm domain logs'",
 	})
 	UpdateMaxErrorRate = add(Setting{
 		Name: "update-max-error-rate", Scope: Service, Label: "miniswarm.update.max-error-rate", Type: Text,

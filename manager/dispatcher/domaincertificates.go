@@ -6,6 +6,7 @@ import (
 	"context"
 	"maps"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -18,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/https/rules"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
@@ -31,11 +33,17 @@ const (
 // certificateTable has what all proxies get besides the mesh. It is never modified.
 type certificateTable struct {
 	byName  map[string]protocol.Site
+	rules   map[string]protocol.DomainRules // by the id of the service
 	trusted []netip.Prefix
 }
 
 func certificatesOf(snap *cluster.Snapshot) *certificateTable {
-	t := &certificateTable{byName: map[string]protocol.Site{}}
+	t := &certificateTable{byName: map[string]protocol.Site{}, rules: map[string]protocol.DomainRules{}}
+	for svc := range snap.Services() {
+		if cluster.HasDomainRules(svc.Spec.Labels) {
+			t.rules[svc.ID], _ = rules.Of(snap, svc) // "domain ls" shows the error
+		}
+	}
 	for c := range snap.Certificates() {
 		if c.UnusedSince.IsZero() {
 			t.byName[c.Name] = protocol.Site{Name: c.Name, Chain: c.Chain, Key: c.Key, Thumbprint: c.Thumbprint}
@@ -74,7 +82,17 @@ func (t *certificateTable) since(sent *certificateTable) (m protocol.Sites, chan
 			m.Remove = append(m.Remove, name)
 		}
 	}
-	return m, m.Complete || len(m.Put)+len(m.Remove) > 0 || !slices.Equal(t.trusted, sent.trusted)
+	for _, id := range slices.Sorted(maps.Keys(t.rules)) {
+		if !reflect.DeepEqual(t.rules[id], sent.rules[id]) {
+			m.PutRules = append(m.PutRules, t.rules[id])
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(sent.rules)) {
+		if _, has := t.rules[id]; !has {
+			m.RemoveRules = append(m.RemoveRules, id)
+		}
+	}
+	return m, m.Complete || m.Changes() > 0 || !slices.Equal(t.trusted, sent.trusted)
 }
 
 // proxies has what the leader wants of the nodes' proxies.
@@ -102,7 +120,16 @@ func (p *proxies) current() *certificateTable {
 	return p.table
 }
 
-func changesProxies(ev cluster.Event) bool {
+// changedBy reports whether an event may change the table.
+func (p *proxies) changedBy(ev cluster.Event) bool {
+	switch ev.Kind {
+	case cluster.KindService:
+		svc, _ := ev.New.(*cluster.Service)
+		_, had := p.current().rules[ev.ID()]
+		return had || svc != nil && cluster.HasDomainRules(svc.Spec.Labels)
+	case cluster.KindSecret, cluster.KindConfig:
+		return len(p.current().rules) > 0
+	}
 	return ev.Kind == cluster.KindCertificate || ev.Kind == cluster.KindCluster
 }
 

@@ -13,12 +13,24 @@ import (
 type serviceDomains struct {
 	obj  *cluster.Service
 	list []cluster.Domain
+	// guarded is as in protocol.MeshService.
+	guarded bool
 	// own has the result of otherPorts by the spec version of a task.
 	own map[uint64][]cluster.Domain
 }
 
 func domainsOf(s *cluster.Service) serviceDomains {
-	return serviceDomains{obj: s, list: domain.Of(&s.Spec)}
+	return serviceDomains{obj: s, list: domain.Of(&s.Spec), guarded: cluster.HasGuardedDomain(s.Spec.Labels)}
+}
+
+// addDomains completes the entry of the service.
+func (d *serviceDomains) addDomains(s *protocol.MeshService) {
+	if s.Domains, s.Guarded = d.list, d.guarded; d.guarded {
+		s.Domains = nil
+		for _, listed := range d.list {
+			s.Domains = append(s.Domains, domain.Route(listed))
+		}
+	}
 }
 
 // addPorts completes the entry of a task's replica.
@@ -35,6 +47,12 @@ func (d *serviceDomains) addPorts(b *protocol.Backend, t *cluster.Task) {
 		d.own[t.SpecVersion.Index] = own
 	}
 	b.ExposedPort, b.OwnDomains = exposed.Only(), own
+	if d.guarded {
+		for _, listed := range d.list {
+			b.GuardedPorts = append(b.GuardedPorts, b.DomainPort(listed))
+		}
+		b.ExposedPort, b.OwnDomains = 0, nil
+	}
 }
 
 // otherPorts returns the domains that a task serves at another port than the spec names. A new port alone holds for all

@@ -84,6 +84,10 @@ func TestDomainsLeadToThePortOfEachReplica(t *testing.T) {
 		update("a.test:80", "app:4")
 		update("a.test:80", "app:5")
 		check("two updates after a wrong port was corrected", "a.test: c/80")
+		w.editWeb(func(s *cluster.Service) {
+			s.Spec.Labels = map[string]string{cluster.LabelDomain: "a.test:80", cluster.LabelDomainPassword: "missing"}
+		})
+		check("with a guard, for a node that knows no rules", "a.test:")
 	})
 }
 

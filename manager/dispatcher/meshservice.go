@@ -104,7 +104,7 @@ func (s *meshService) addChanges(u *meshUpdate, all protocol.Endpoints, changed 
 	slices.Sort(changed)
 	changed = slices.Compact(changed)
 	entry := &protocol.MeshService{ServiceID: id, Name: s.obj.Spec.Name, Ports: all.Ports, BySource: s.bySource}
-	entry.Domains = s.domains.list
+	s.domains.addDomains(entry)
 	for _, n := range withAlias(all.Networks, s.alias) {
 		n.VIP = virtualIP(s.obj, n.NetworkID)
 		entry.Networks = append(entry.Networks, n)

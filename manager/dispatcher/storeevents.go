@@ -19,7 +19,7 @@ func (d *Dispatcher) followStore(ctx context.Context, events <-chan []cluster.Ev
 			if !ok {
 				return ErrStopped
 			}
-			if slices.ContainsFunc(batch, changesProxies) && d.proxies.refresh(d.cfg.Store) {
+			if slices.ContainsFunc(batch, d.proxies.changedBy) && d.proxies.refresh(d.cfg.Store) {
 				d.mu.Lock()
 				d.wakeAllLocked()
 				d.mu.Unlock()

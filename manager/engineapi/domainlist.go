@@ -1,6 +1,7 @@
 package engineapi
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/https/certificates"
+	"github.com/miniswarm/miniswarm/internal/https/rules"
 )
 
 func listDomains(c Manager, w http.ResponseWriter, r *http.Request) error {
@@ -38,6 +40,7 @@ func listDomains(c Manager, w http.ResponseWriter, r *http.Request) error {
 			list.Warnings = append(list.Warnings, strings.Join(p.Nodes, ", ")+" does not serve the domains: "+p.Message)
 		}
 	}
+	list.Warnings = append(list.Warnings, rules.Closed(snap)...)
 	return reply(w, http.StatusOK, list)
 }
 
@@ -54,24 +57,25 @@ func showDomainCA(c Manager, w http.ResponseWriter, r *http.Request) error {
 	return reply(w, http.StatusOK, api.DomainRoot{Root: string(ca.Root)})
 }
 
-// checkCertificates checks the secrets from which a service takes certificates. old is nil for a new service.
+// checkCertificates checks the secrets from which a service takes certificates, and what its rules name. old is nil for
+// a new service.
 func checkCertificates(snap *cluster.Snapshot, spec swarm.ServiceSpec, old *cluster.Service) ([]string, error) {
 	var before map[string]string
 	if old != nil {
 		before = old.Spec.Labels
 	}
 	warnings, err := certificates.CheckService(snap, &spec, before, time.Now())
-	if err != nil {
+	if err := cmp.Or(err, rules.CheckService(snap, spec.Labels, before)); err != nil {
 		return nil, httpapi.InvalidArgumentf("%v", err)
 	}
 	return warnings, nil
 }
 
-// checkPlannedCertificates is checkCertificates for a dry run. It leaves out one that writes secrets, because the
-// request does not have their content.
+// checkPlannedCertificates is checkCertificates for a dry run. It leaves out one that writes secrets or configs,
+// because the request does not have their content.
 func checkPlannedCertificates(snap *cluster.Snapshot, req dryrun.Request) error {
 	for _, svc := range req.Services {
-		if !svc.Rollback && len(req.Secrets) == 0 {
+		if !svc.Rollback && len(req.Secrets)+len(req.Configs) == 0 {
 			if _, err := checkCertificates(snap, svc.Spec, snap.Service(svc.ID)); err != nil {
 				return err
 			}

@@ -1,6 +1,7 @@
 package engineapi
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/https/certificates"
+	"github.com/miniswarm/miniswarm/internal/https/rules"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 )
 
@@ -33,7 +35,8 @@ func setContent(k cluster.Kind) endpoint {
 				Outdated: usersOf(snap, k, next.Spec.Name, func(id string) bool { return id != next.ID }),
 			}
 			if k == cluster.KindSecret && answer.Changed {
-				if answer.Warnings, err = certificates.CheckContent(snap, next, time.Now()); err != nil {
+				answer.Warnings, err = certificates.CheckContent(snap, next, time.Now())
+				if err := cmp.Or(err, rules.CheckContent(snap, next)); err != nil {
 					return nil, httpapi.InvalidArgumentf("%v", err)
 				}
 			}

@@ -97,6 +97,7 @@ func (s *Server) addRoutes() {
 	s.handleBoth(api.StackLogs, handler(s.stackLogs))
 	s.handleBoth(api.ServiceLogs, handler(s.serviceLogs))
 	s.handleBoth(api.TaskLogs, handler(s.taskLogs))
+	s.handleBoth(api.DomainLogs, s.forwarder.onLeaderWithoutLimit(takesJSON(domainLogs)))
 	s.handleBoth(api.TaskEngine, handler(s.taskEngine))
 	s.handleBoth(api.RunTask, s.forwarder.onLeaderWithoutLimit(takesJSON(runOneOff)))
 	s.swarm.Handle(string(api.RelayLog), s.forwarder.onLeaderWithoutLimit(relayTaskLog))

@@ -17,6 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/https/certificates"
+	"github.com/miniswarm/miniswarm/internal/https/rules"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
@@ -94,6 +95,10 @@ func removeSecretOrConfig(c Manager, w http.ResponseWriter, r *http.Request, k c
 		}
 		goes := func(id string) bool { return id == named.ID || !named.Replaced }
 		users := usersOf(snap, k, named.Spec.Name, goes)
+		if byRules := rules.Users(snap, k, named.Spec.Name); len(byRules) > 0 && !named.Replaced {
+			return nil, apierror.RuleInUse.Mark(httpapi.InvalidArgumentf("%s '%s' is in use by a rule for the domains of %s",
+				k, named.Spec.Name, strings.Join(byRules, ", ")))
+		}
 		var byDomains []string
 		if k == cluster.KindSecret && !named.Replaced {
 			byDomains = certificates.Users(snap, named.Spec.Name)

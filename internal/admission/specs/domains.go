@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/https/rules"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -24,7 +25,7 @@ import (
 func CheckDomains(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.Service) error {
 	old := cmp.Or(current, &cluster.Service{})
 	domains := domain.Of(&spec)
-	changed := !slices.Equal(domains, domain.Of(&old.Spec))
+	changed := !slices.Equal(domain.Claimed(&spec), domain.Claimed(&old.Spec))
 	if changed || !reflect.DeepEqual(spec.EndpointSpec, old.Spec.EndpointSpec) {
 		if err := checkProxyPorts(snap, spec, old.ID); err != nil {
 			return err
@@ -33,11 +34,11 @@ func CheckDomains(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *clust
 	if len(domains) == 0 {
 		return nil
 	}
-	if err := checkServable(snap, spec); err != nil || !changed {
+	if err := cmp.Or(checkServable(snap, spec), checkRules(snap, spec, old.Spec.Labels)); err != nil || !changed {
 		return err
 	}
 	owners := domain.Owners(snap, old.ID)
-	for _, d := range domains {
+	for _, d := range domain.Claimed(&spec) {
 		if route := domain.Route(d); owners[route] != nil {
 			other := owners[route].Spec.Name
 			return spareOtherStack(apierror.DomainInUse.Mark(
@@ -46,6 +47,24 @@ func CheckDomains(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *clust
 		}
 	}
 	return cmp.Or(checkRunningImage(snap, spec, old), checkReplacedPort(snap, domains, old))
+}
+
+// checkRules refuses a change of domains or rules that leads in a circle, or that a manager would ignore. That an older
+// leader has stored other rules before does not help.
+func checkRules(snap *cluster.Snapshot, spec swarm.ServiceSpec, old map[string]string) error {
+	differs := func(label string) bool { return spec.Labels[label] != old[label] }
+	if !cluster.HasDomainRules(spec.Labels) ||
+		!differs(cluster.LabelDomain) && !slices.ContainsFunc(cluster.DomainRuleLabels(), differs) {
+		return nil
+	}
+	redirects, _ := domain.ParseRedirects(spec.Labels[cluster.LabelDomainRedirect]) // the setting's check reports it
+	for _, d := range redirects {
+		if domain.HasName(domain.Of(&spec), d.Name) {
+			return httpapi.InvalidArgumentf("%s is a domain of the service and cannot be redirected too: "+
+				"leave it out of --domain or of --domain-redirect", d.Name)
+		}
+	}
+	return snap.CheckFeature(cluster.FeatureDomainRules)
 }
 
 // checkReplacedPort refuses a domain without a port in place of port 80 or 443, unless the replicas are known to have
@@ -179,11 +198,11 @@ func OpensProxyPorts(snap *cluster.Snapshot, labels map[string]string) bool {
 	return true
 }
 
-// newDomains returns the names and paths that a service gains. old is nil for a new service.
+// newDomains returns the names and paths that a service gains, also redirected ones. old is nil for a new service.
 func newDomains(spec swarm.ServiceSpec, old *cluster.Service) []cluster.Domain {
-	was := domain.Of(&cmp.Or(old, &cluster.Service{}).Spec)
+	was := domain.Claimed(&cmp.Or(old, &cluster.Service{}).Spec)
 	isOld := func(d cluster.Domain) bool { return slices.ContainsFunc(was, d.SameRoute) }
-	return slices.DeleteFunc(domain.Of(&spec), isOld)
+	return slices.DeleteFunc(domain.Claimed(&spec), isOld)
 }
 
 // issuerOf says where the certificate of a name comes from. It returns "" if the name gets none.
@@ -204,16 +223,17 @@ func issuerOf(snap *cluster.Snapshot, spec swarm.ServiceSpec, name string) (issu
 	}
 }
 
-// DomainWarnings says what a user does not expect of the domains that a service gains or loses. old is nil for a new
-// service.
+// DomainWarnings says what a user does not expect of the domains that a service gains or loses, and of their rules. old
+// is nil for a new service.
 func DomainWarnings(snap *cluster.Snapshot, spec swarm.ServiceSpec, old *cluster.Service) (warnings []string) {
+	warnings = rules.Warnings(snap, spec, cmp.Or(old, &cluster.Service{}).Spec.Labels)
 	if old != nil && cluster.HasDomain(old.Spec.Labels) && staysConnected(snap, spec, old.ID) {
-		return []string{"the replicas of service " + spec.Name + " keep the connection to the outside that their " +
-			"domain needed, until they are replaced: run 'miniswarm service update --force " + spec.Name + "'"}
+		return append(warnings, "the replicas of service "+spec.Name+" keep the connection to the outside that their "+
+			"domain needed, until they are replaced: run 'miniswarm service update --force "+spec.Name+"'")
 	}
 	added := newDomains(spec, old)
 	if len(added) == 0 {
-		return nil
+		return warnings
 	}
 	var without []string
 	for _, d := range added {
@@ -271,9 +291,12 @@ func leadsTo(d cluster.Domain) string {
 
 // DomainNotes says, for a dry run, what the change of a service's domains does. old is nil for a new service.
 func DomainNotes(snap *cluster.Snapshot, spec swarm.ServiceSpec, old *cluster.Service) (notes []string) {
-	added, now := newDomains(spec, old), domain.Of(&spec)
+	added, now := newDomains(spec, old), domain.Claimed(&spec)
 	for _, d := range added {
 		note := leadsTo(d)
+		if slices.Contains(domain.Redirects(spec.Labels), d) {
+			note = domain.Address(d) + " is redirected to " + domain.Address(now[0])
+		}
 		if issuer := issuerOf(snap, spec, d.Name); issuer != "" {
 			note += ", with a certificate from " + issuer
 		}
@@ -283,10 +306,10 @@ func DomainNotes(snap *cluster.Snapshot, spec swarm.ServiceSpec, old *cluster.Se
 		notes = append(notes, "every node opens ports 80 and 443 for the proxy")
 	}
 	if old != nil {
-		for _, d := range domain.Of(&old.Spec) {
+		for _, d := range domain.Claimed(&old.Spec) {
 			if i := slices.IndexFunc(now, d.SameRoute); i < 0 {
 				notes = append(notes, domain.Address(d)+" no longer leads to this service")
-			} else if now[i] != d {
+			} else if now[i] != d && domain.HasName(domain.Of(&spec), d.Name) {
 				notes = append(notes, leadsTo(now[i])+" from now on; requests fail unless the replicas listen there")
 			}
 		}

@@ -209,6 +209,9 @@ var (
 	CertificateInUse = reason("certificate-in-use", "", "as the certificate of domains",
 		"For each service that has it as a certificate, run 'miniswarm service update --domain-certificate \"\" SERVICE'\n"+
 			"first, or name the secrets that stay. If replicas get the secret too, --secret-rm takes it from them.")
+	RuleInUse = reason("rule-in-use", "", "is in use by a rule for the domains",
+		"Run 'miniswarm service update' with --domain-password or --domain-unavailable-page for each of these\n"+
+			"services first. Name another one, or \"\" to remove the rule.")
 	BadName = reason("bad-name", "", "name must be valid as a DNS name component",
 		"Use up to 63 letters, digits, - and _, with a letter or digit at both ends.")
 	Ambiguous = reason("ambiguous", "", "matches found)",

@@ -63,7 +63,7 @@ func CheckContent(snap *cluster.Snapshot, next contentversions.Version, now time
 }
 
 func (c secretCache) warnings(snap *cluster.Snapshot, spec *swarm.ServiceSpec, now time.Time) (warnings []string) {
-	secrets, domains := secretNames(snap, spec.Labels), domain.Of(spec)
+	secrets, domains := secretNames(snap, spec.Labels), domain.Claimed(spec)
 	inUse := slices.ContainsFunc(domains, func(d cluster.Domain) bool {
 		own, _ := c.choose(snap, secrets, d.Name, now)
 		return own.bundle != nil

@@ -16,12 +16,16 @@ func List(snap *cluster.Snapshot, now time.Time) []api.Domain {
 	list := []api.Domain{}
 	account := snap.Issuer(settingsOf(snap).accountID())
 	for svc := range snap.Services() {
-		for _, d := range domain.Of(&svc.Spec) {
+		own := domain.Of(&svc.Spec)
+		for _, d := range domain.Claimed(&svc.Spec) {
 			shown := api.Domain{State: api.DomainPending}
 			if c := snap.Certificate(d.Name); c != nil {
 				shown = describe(snap, c, account, now)
 			}
 			shown.Name, shown.Path, shown.Port, shown.Service, shown.ServiceID = d.Name, d.Path, d.Port, svc.Spec.Name, svc.ID
+			if !domain.HasName(own, d.Name) {
+				shown.RedirectsTo = own[0].URL()
+			}
 			list = append(list, shown)
 		}
 	}

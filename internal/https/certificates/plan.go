@@ -62,7 +62,7 @@ func allDrained(snap *cluster.Snapshot) bool {
 func namesInUse(snap *cluster.Snapshot) map[string][]string {
 	names := map[string][]string{}
 	for svc := range snap.Services() {
-		if domains := domain.Of(&svc.Spec); len(domains) > 0 {
+		if domains := domain.Claimed(&svc.Spec); len(domains) > 0 {
 			secrets := secretNames(snap, svc.Spec.Labels)
 			for _, d := range domains {
 				names[d.Name] = append(names[d.Name], secrets...)

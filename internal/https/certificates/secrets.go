@@ -7,21 +7,14 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// secretNames returns the names of the secrets from which a service with these labels takes certificates. In a stack,
-// a name means the stack's own secret if there is one.
+// secretNames returns the names of the secrets from which a service with these labels takes certificates.
 func secretNames(snap *cluster.Snapshot, labels map[string]string) (names []string) {
 	for _, name := range settings.Items(settings.DomainCertificate.Text(labels)) {
-		if stack := labels[stacklabel.Key]; stack != "" {
-			if _, ok := contentversions.Current(snap, cluster.KindSecret, stack+"_"+name); ok {
-				name = stack + "_" + name
-			}
-		}
-		names = append(names, name)
+		names = append(names, contentversions.NameInStack(snap, cluster.KindSecret, name, labels))
 	}
 	return names
 }

@@ -11,7 +11,7 @@ import (
 func Owners(snap *cluster.Snapshot, except string) map[cluster.Domain]*cluster.Service {
 	owners := map[cluster.Domain]*cluster.Service{}
 	for s := range snap.Services() {
-		for _, d := range Of(&s.Spec) {
+		for _, d := range Claimed(&s.Spec) {
 			if s.ID != except {
 				owners[Route(d)] = s
 			}
@@ -23,15 +23,22 @@ func Owners(snap *cluster.Snapshot, except string) map[cluster.Domain]*cluster.S
 // Route returns a domain without its port: what only one service can have.
 func Route(d cluster.Domain) cluster.Domain { return cluster.Domain{Name: d.Name, Path: d.Path} }
 
-// Without returns the labels of a service without the domains for which drop is true. It does not modify labels.
+// Without returns the labels of a service without the domains and redirected names for which drop is true. It does not
+// modify labels.
 func Without(labels map[string]string, drop func(cluster.Domain) bool) map[string]string {
-	domains := InLabels(labels)
+	labels = without(labels, cluster.LabelDomainRedirect, Redirects(labels), drop)
+	return without(labels, cluster.LabelDomain, InLabels(labels), drop)
+}
+
+func without(
+	labels map[string]string, label string, domains []cluster.Domain, drop func(cluster.Domain) bool,
+) map[string]string {
 	if !slices.ContainsFunc(domains, drop) {
 		return labels
 	}
 	labels = maps.Clone(labels)
-	if labels[cluster.LabelDomain] = Format(slices.DeleteFunc(domains, drop)); !cluster.HasDomain(labels) {
-		delete(labels, cluster.LabelDomain)
+	if labels[label] = Format(slices.DeleteFunc(domains, drop)); labels[label] == "" {
+		delete(labels, label)
 	}
 	return labels
 }

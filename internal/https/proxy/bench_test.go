@@ -38,6 +38,29 @@ func BenchmarkRequest(b *testing.B) {
 	}
 }
 
+// BenchmarkRules shows what each rule adds to a short request.
+//
+//	go test -run - -bench Rules -benchmem ./internal/https/proxy
+func BenchmarkRules(b *testing.B) {
+	for name, rules := range map[string]*Rules{"none": nil, "password": {Logins: annsLogin}, "log": {Log: true}} {
+		b.Run(name, func(b *testing.B) {
+			r := onLoopback(b)
+			replica, ln := r.listen("a")
+			go answerAll(ln, answerOf(100))
+			if r.route(replica); rules != nil {
+				r.apply(r.ruled(*rules, replica))
+			}
+			c, req := r.client(1), newRequest("GET", "/", nil)
+			req.SetBasicAuth("ann", "right")
+			for n := 0; b.Loop(); n++ {
+				if expect(b, summary(c.RoundTrip(req)), "200"); n%1000 == 0 {
+					r.TakeLog()
+				}
+			}
+		})
+	}
+}
+
 // fetch reads an answer that must have that size.
 func (c client) fetch(size int) {
 	resp := must(c.RoundTrip(newRequest("GET", "/", nil)))

@@ -17,11 +17,16 @@ const maxCompared = 32
 
 // route chooses among the replicas that serve one path of one name.
 type route struct {
-	path     string
-	bySource bool
-	members  []member // sorted by task
-	draining []*replica
-	nobody   *replica // only counts: the requests that find no replica
+	path      string
+	loosePath string // see loosely
+	service   string
+	rules     *Rules // nil without any
+	guarded   bool   // also while the rules have not come
+	redirects bool   // its name is one of rules.Redirects
+	bySource  bool
+	members   []member // sorted by task
+	draining  []*replica
+	nobody    *replica // only counts: the requests that find no replica
 
 	mu    sync.Mutex // guards next, picks and member.picked
 	next  int        // where the comparison begins, so that equal replicas take turns
@@ -34,8 +39,18 @@ type member struct {
 	picked int    // route.picks when it was last chosen
 }
 
-func newRoute(listed Route, replicaOf replicaFinder) *route {
-	r := &route{path: listed.Path, bySource: listed.BySource, nobody: replicaOf(listed.ServiceID, Replica{})}
+// newRoute makes a route with its rules, which may be nil.
+func newRoute(listed Route, rules *Rules, replicaOf replicaFinder) *route {
+	r := &route{
+		path: listed.Path, service: listed.ServiceID, rules: rules, guarded: listed.Guarded,
+		bySource: listed.BySource, nobody: replicaOf(listed.ServiceID, Replica{}),
+	}
+	if rules != nil && rules.Guards() {
+		r.guarded, listed.Replicas = true, slices.Concat(listed.Replicas, listed.Behind)
+	}
+	if r.guarded {
+		r.loosePath, _ = loosely(r.path)
+	}
 	byTask := func(a, b Replica) int { return strings.Compare(a.TaskID, b.TaskID) }
 	for _, e := range slices.SortedFunc(slices.Values(listed.Replicas), byTask) {
 		if replica := replicaOf(listed.ServiceID, e); e.serves() {

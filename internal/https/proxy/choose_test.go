@@ -9,7 +9,7 @@ import (
 
 // routeOf returns a route whose replicas have their tasks as addresses.
 func routeOf(bySource bool, replicas ...Replica) *route {
-	return newRoute(Route{BySource: bySource, Replicas: replicas}, func(_ string, listed Replica) *replica {
+	return newRoute(Route{BySource: bySource, Replicas: replicas}, nil, func(_ string, listed Replica) *replica {
 		r := newReplica(replicaKey{}, nil)
 		r.backend.Addr = listed.TaskID
 		return r

@@ -21,6 +21,10 @@ type delivery struct {
 	name, path string
 	client     netip.Addr
 
+	admitted       *Rules // that have let the request in
+	user, password string // once they were right
+	task           string // of the last replica that was tried
+
 	tried    map[*replica]bool // has those that have failed; true if in this round
 	again    bool              // the first round is over
 	failures int               // for which the request may be to blame
@@ -37,16 +41,22 @@ func (d *delivery) run(options upstream.Options) {
 		// Each attempt takes the newest table.
 		rs, now := d.proxy.routes.Load(), time.Now()
 		route := rs.hosts[d.name].route(d.path)
-		if route == nil {
+		if route == nil || route.redirects {
 			d.noRoute()
+			return
+		}
+		if !d.admit(route.rules) { // a request that has waited must not pass a guard that came meanwhile
+			return
+		}
+		if route.rules != nil && route.rules.Stopped {
+			d.unavailable(route.rules)
 			return
 		}
 		// Replicas that were not tried yet get more time: a dead node may have had many.
 		patience := d.proxy.limits.patience
 		if d.waited(now, patience) && d.again || d.waited(now, 4*patience) {
 			route.nobody.count(now.Sub(d.trouble), true)
-			d.w.Header().Set("Retry-After", "1")
-			upstream.Refuse(d.w, d.r, http.StatusServiceUnavailable, "the service has no replica that can answer")
+			d.unavailable(route.rules)
 			return
 		}
 		to, late := route.choose(d.client, d.tried, now), false
@@ -95,6 +105,7 @@ func (d *delivery) pause(rs *routes, route *route) {
 // attempt sends the request to a replica from choose, and reports whether the client has got an answer.
 func (d *delivery) attempt(e *exchange) (done bool) {
 	req, to, began := e.req, e.to, e.began
+	d.task = to.task
 	defer to.open.Add(-1)
 	e.track()
 	defer e.untrack()
@@ -105,6 +116,11 @@ func (d *delivery) attempt(e *exchange) (done bool) {
 	err := req.Send(ctx, to.backend)
 	took := time.Since(began)
 	switch {
+	case err == nil && d.prefersPage(req):
+		e.count(took, true)
+		req.Drop()
+		d.unavailable(d.admitted)
+		return true
 	case err == nil:
 		to.missed.Store(nil)
 		e.answer(took)

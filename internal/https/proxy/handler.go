@@ -3,6 +3,7 @@ package proxy
 import (
 	"net/http"
 	"strings"
+	"time"
 
 	"golang.org/x/net/http/httpguts"
 
@@ -48,14 +49,28 @@ func (p *Proxy) handle(w http.ResponseWriter, r *http.Request, from *clientConn)
 		d.noRoute()
 		return
 	}
-	// A replica that does not resolve /admin/../public would serve a path for which it has no route.
-	if !within(r.URL.Path, route.path) && !resolvePath(r.URL, route.path) {
-		upstream.Refuse(w, r, http.StatusBadRequest, "this path is ambiguous because of its escaped slashes")
+	if route.rules != nil && route.rules.Log {
+		noting := &statusWriter{ResponseWriter: w}
+		d.w = noting
+		defer d.logRequest(route.service, noting, time.Now())
+	}
+	if s.evadesGuard(r.URL, route) {
+		upstream.Refuse(d.w, r, http.StatusBadRequest, "this path could be read as one that is protected")
 		return
 	}
-	d.run(upstream.Options{
+	// A replica that does not resolve /admin/../public would serve a path for which it has no route.
+	if !within(r.URL.Path, route.path) && !resolvePath(r.URL, route.path) {
+		upstream.Refuse(d.w, r, http.StatusBadRequest, "this path is ambiguous because of its escaped slashes")
+		return
+	}
+	options := upstream.Options{
 		Origin: origin, Silence: p.limits.silence, Doubt: p.limits.doubt, Hold: p.limits.hold, Cork: &from.Cork,
-	})
+	}
+	if route.rules == nil {
+		d.run(options)
+	} else {
+		d.deliverByRules(route, options)
+	}
 }
 
 // redirect answers a request that came without TLS. Such a request never reaches a replica.
@@ -66,8 +81,7 @@ func redirect(w http.ResponseWriter, r *http.Request, name string, s *host) {
 			"this domain has no certificate yet; 'miniswarm domain ls' shows why")
 		return
 	}
-	to := "https://" + name + "/" + strings.TrimPrefix(upstream.ValidURL(r.URL).RequestURI(), "/")
-	w.Header().Set("Location", to)
+	w.Header().Set("Location", "https://"+name+targetURI(r))
 	upstream.Refuse(w, r, http.StatusPermanentRedirect, "this domain is served with HTTPS")
 }
 

@@ -1,5 +1,5 @@
 // Package proxy is the HTTP and HTTPS proxy of domains. It knows nothing of the cluster: a [Table] tells it the names,
-// their certificates and their replicas.
+// their certificates, their rules and their replicas.
 //
 // Each request goes to the replica with the fewest open requests, or to the one that belongs to the client's address.
 // If the replica cannot be reached, the request goes to another one. If it fails later, only GET, HEAD, OPTIONS and
@@ -19,6 +19,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/https/accesslog"
+	"github.com/miniswarm/miniswarm/internal/https/htpasswd"
 )
 
 // Options are the settings of a Proxy.
@@ -66,6 +69,9 @@ type Proxy struct {
 	dial   dialFunc
 	routes atomic.Pointer[routes]
 
+	passwords *htpasswd.Checker
+	requests  accesslog.Buffer
+
 	mu       sync.Mutex // guards replicas, and makes calls of Apply take turns
 	replicas map[replicaKey]*replica
 }
@@ -74,7 +80,7 @@ type Proxy struct {
 func New(o Options) *Proxy {
 	p := &Proxy{
 		log: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), linger: o.Linger, limits: defaultLimits,
-		dial: new(net.Dialer).DialContext, replicas: map[replicaKey]*replica{},
+		dial: new(net.Dialer).DialContext, replicas: map[replicaKey]*replica{}, passwords: htpasswd.NewChecker(),
 	}
 	p.routes.Store(&routes{replaced: make(chan struct{})})
 	return p

@@ -25,6 +25,7 @@ type replicaKey struct {
 
 // replica is what the proxy knows of one port of one task. All routes and tables that list it share it.
 type replica struct {
+	task    string
 	backend *upstream.Backend
 	listed  bool         // in the present table; guarded by Proxy.mu
 	times   *answerTimes // of its service
@@ -57,7 +58,7 @@ func newReplica(key replicaKey, dial dialFunc) *replica {
 		defer cancel()
 		return dial(ctx, "tcp", addr)
 	}}
-	return &replica{backend: backend, exchanges: map[*exchange]struct{}{}}
+	return &replica{task: key.task, backend: backend, exchanges: map[*exchange]struct{}{}}
 }
 
 func (r *replica) avoided(now time.Time) bool {

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/https/upstream"
 )
 
@@ -28,6 +29,7 @@ type host struct {
 	chain, key  []byte // from which certificate was made
 	certificate *tls.Certificate
 	routes      []*route // the longest path is first
+	guarded     bool     // one of the routes is
 }
 
 func (r Replica) serves() bool { return !r.Draining && !r.Unreachable }
@@ -44,9 +46,22 @@ func compile(t Table, old *routes, replicaOf replicaFinder) (*routes, error) {
 		}
 		return next.hosts[name]
 	}
+	rulesOf := map[cluster.Domain]*Rules{}
+	for i := range t.Rules {
+		for _, d := range t.Rules[i].Domains {
+			rulesOf[cluster.Domain{Name: d.Name, Path: d.Path}] = &t.Rules[i]
+		}
+	}
 	for _, listed := range t.Routes {
 		s := hostOf(listed.Name)
-		s.routes = append(s.routes, newRoute(listed, replicaOf))
+		r := newRoute(listed, rulesOf[cluster.Domain{Name: listed.Name, Path: listed.Path}], replicaOf)
+		s.routes, s.guarded = append(s.routes, r), s.guarded || r.guarded
+	}
+	for i, rules := range t.Rules { // after the routes, which win if an older version has stored both
+		for _, d := range rules.Redirects {
+			s := hostOf(d.Name)
+			s.routes = append(s.routes, &route{service: rules.ServiceID, rules: &t.Rules[i], redirects: true})
+		}
 	}
 	for _, s := range next.hosts {
 		slices.SortStableFunc(s.routes, func(a, b *route) int { return cmp.Compare(len(b.path), len(a.path)) })

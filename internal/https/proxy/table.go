@@ -3,15 +3,22 @@ package proxy
 import (
 	"net/netip"
 	"time"
+
+	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
 // Table is all that a proxy needs to know. Each one replaces the one before.
 type Table struct {
 	Routes []Route
 	Sites  []Site
+	// Rules hold for the routes that have the names and paths of their domains.
+	Rules []Rules `json:",omitempty"`
 	// Trusted has the proxies in front, whose forwarded headers and PROXY protocol count.
 	Trusted []netip.Prefix `json:",omitempty"`
 }
+
+// Rules are the rules for the domains of one service.
+type Rules = protocol.DomainRules
 
 // Route sends the requests for a name and a path to a service. The longest path that matches whole segments wins.
 type Route struct {
@@ -21,6 +28,10 @@ type Route struct {
 	// BySource is set if the client's address chooses the replica.
 	BySource bool `json:",omitempty"`
 	Replicas []Replica
+	// Guarded is set if the route may be served only with rules that guard it. Its replicas are then in Behind, where a
+	// version that knows no rules does not find them.
+	Guarded bool      `json:",omitempty"`
+	Behind  []Replica `json:",omitempty"`
 }
 
 // Replica is one place to which the requests of a route can go.

@@ -195,6 +195,9 @@ func (c *child) handle(req request) (r reply) {
 	if req.Counts {
 		r.Counts = c.proxy.TakeCounts()
 	}
+	if req.Logs {
+		r.Logs = c.proxy.TakeLog()
+	}
 	r.Busy = c.proxy.Busy()
 	return r
 }
@@ -206,7 +209,7 @@ func (c *child) apply(t *proxy.Table, keepCertificates bool) error {
 	case last == nil:
 		defer close(c.hasTable)
 	case keepCertificates:
-		t.Sites = last.Sites
+		t.Sites, t.Rules = last.Sites, last.Rules
 	}
 	c.greeting.Table = t
 	return c.proxy.Apply(*t)

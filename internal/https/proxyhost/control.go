@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/miniswarm/miniswarm/internal/https/accesslog"
 	"github.com/miniswarm/miniswarm/internal/https/proxy"
 )
 
@@ -27,17 +28,19 @@ type greeting struct {
 
 type request struct {
 	Table *proxy.Table `json:",omitempty"`
-	// KeepSites says that the certificates are those of the last table.
+	// KeepSites says that the certificates and rules are those of the last table.
 	KeepSites bool `json:",omitempty"`
 	// Retire makes the proxy stop accepting, and end with its last connection.
 	Retire bool `json:",omitempty"`
 	Counts bool `json:",omitempty"`
+	Logs   bool `json:",omitempty"`
 }
 
 type reply struct {
 	// Err names the parts of the table that the proxy cannot use.
-	Err    string         `json:",omitempty"`
-	Counts []proxy.Counts `json:",omitempty"`
+	Err    string            `json:",omitempty"`
+	Counts []proxy.Counts    `json:",omitempty"`
+	Logs   []accesslog.Batch `json:",omitempty"`
 	// Busy is the result of [proxy.Proxy.Busy] after the request. Every reply has it.
 	Busy []string `json:",omitempty"`
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/https/accesslog"
 	"github.com/miniswarm/miniswarm/internal/https/proxy"
 )
 
@@ -32,6 +33,8 @@ const (
 type Config struct {
 	// Dir has the control sockets. It exists only while there are domains, and should not outlive a boot.
 	Dir string
+	// LogDir has the logs of requests.
+	LogDir string
 	// StoredSites returns the certificates that a manager has in its store, or nil. They are used if no leader sends
 	// any. It may be nil.
 	StoredSites func() *protocol.Sites
@@ -60,10 +63,15 @@ type Status struct {
 }
 
 // Host runs the proxy of one node while there are domains. Its methods may be called from any goroutine. All but
-// TakeCounts and Remove return at once.
+// TakeCounts, ServeLog and Remove return at once.
 type Host struct {
 	cfg  Config
 	wake wakeup.Signal
+
+	logs         *accesslog.Files
+	rulesChanged wakeup.Signal
+	collecting   sync.Mutex // keeps the batches in order, and guards logErr
+	logErr       error
 
 	mu          sync.Mutex // guards all fields below
 	next        round
@@ -71,6 +79,7 @@ type Host struct {
 	unreachable map[string]bool
 	status      Status
 	counts      map[countKey]proxy.Counts // not taken yet
+	batches     []accesslog.Batch         // not written yet
 	onBusy      func(tasks []string)
 	toldBusy    []string // to onBusy
 }
@@ -79,7 +88,8 @@ type Host struct {
 type round struct {
 	table    table
 	services []protocol.MeshService
-	count    bool                       // take the counts
+	count    bool // take the counts
+	takeLogs bool
 	check    uint64                     // see protocol.Sites
 	answer   func(protocol.ProxyStatus) // of the check
 	done     []func()                   // called at the end, in this order
@@ -93,7 +103,10 @@ func New(cfg Config) *Host {
 	if cfg.plain == nil {
 		cfg.plain, cfg.secure = everywhere(80), everywhere(443)
 	}
-	return &Host{cfg: cfg, wake: wakeup.New(), counts: map[countKey]proxy.Counts{}}
+	return &Host{
+		cfg: cfg, wake: wakeup.New(), counts: map[countKey]proxy.Counts{},
+		logs: accesslog.NewFiles(cfg.LogDir), rulesChanged: wakeup.New(),
+	}
 }
 
 // Run supervises the proxy until ctx ends. The proxy goes on after that.
@@ -104,18 +117,19 @@ func (h *Host) Run(ctx context.Context) error {
 	if running := s.adopt(ctx); running != nil {
 		h.change(func() { h.next.table.assume(*running) })
 	}
+	s.readers.Go(func() { h.keepLogs(ctx) })
 	var useStored <-chan time.Time
 	for {
 		h.mu.Lock()
 		r := h.next
-		h.next.count, h.next.check, h.next.done = false, 0, nil
+		h.next.count, h.next.takeLogs, h.next.check, h.next.done = false, false, 0, nil
 		h.mu.Unlock()
-		counts := s.converge(ctx, &r)
+		taken := s.converge(ctx, &r)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		h.tellBusy(s.busy())
-		h.finish(&r, s.status(r.table), counts)
+		h.finish(&r, s.status(r.table), taken)
 		if useStored == nil && r.table.certificates == 0 && !r.table.empty() && h.cfg.StoredSites != nil {
 			useStored = time.After(h.cfg.leaderFirst)
 		}
@@ -136,6 +150,7 @@ func (h *Host) assumeStored() {
 		h.change(func() {
 			if h.next.table.certificates == 0 {
 				h.next.table.updateCertificates(stored)
+				h.rulesChanged.Send()
 			}
 		})
 	}
@@ -158,11 +173,11 @@ func (h *Host) tellBusy(tasks []string) {
 }
 
 // finish records the result of a round, and tells those who wait for it.
-func (h *Host) finish(r *round, st Status, counts []proxy.Counts) {
+func (h *Host) finish(r *round, st Status, taken reply) {
 	h.mu.Lock()
-	h.status = st
+	h.status, h.batches = st, append(h.batches, taken.Logs...)
 	if r.count {
-		addCounts(h.counts, counts)
+		addCounts(h.counts, taken.Counts)
 	}
 	h.mu.Unlock()
 	if r.check != 0 {
@@ -223,6 +238,7 @@ func (h *Host) SetUnreachable(nodeIDs map[string]bool) {
 func (h *Host) UpdateSites(update *protocol.Sites, answer func(protocol.ProxyStatus)) {
 	h.change(func() {
 		h.next.table.updateCertificates(update)
+		h.rulesChanged.Send()
 		if update.Check != 0 {
 			h.next.check, h.next.answer = update.Check, answer
 		}
@@ -254,7 +270,7 @@ func (h *Host) Status() Status {
 	return h.status
 }
 
-// Remove ends all proxies at once, and removes their directory. Run must have ended.
+// Remove ends all proxies at once, and removes their directory and their logs. Run must have ended.
 func (h *Host) Remove(ctx context.Context) error {
 	for _, p := range find(h.cfg.Dir) {
 		_ = p.Kill() // it may have ended already
@@ -264,7 +280,7 @@ func (h *Host) Remove(ctx context.Context) error {
 		release()
 		p.forget()
 	}
-	if err := os.RemoveAll(h.cfg.Dir); err != nil {
+	if err := errors.Join(os.RemoveAll(h.cfg.Dir), os.RemoveAll(h.cfg.LogDir)); err != nil {
 		return fmt.Errorf("remove the proxy's directory: %w", err)
 	}
 	return nil

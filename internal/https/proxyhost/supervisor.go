@@ -82,12 +82,12 @@ func (s *supervisor) connect(ctx context.Context, p *process) error {
 }
 
 // converge returns when every proxy that runs has the table, and one runs if that is possible. It returns the counts
-// of requests if the round asks for them.
-func (s *supervisor) converge(ctx context.Context, r *round) []proxy.Counts {
+// and the logs of requests if the round asks for them.
+func (s *supervisor) converge(ctx context.Context, r *round) reply {
 	t := r.table
-	counts := s.update(ctx, t, r.count)
+	taken := s.update(ctx, t, request{Counts: r.count, Logs: r.takeLogs})
 	if ctx.Err() != nil {
-		return counts // the connections have ended, and the processes have not
+		return taken // the connections have ended, and the processes have not
 	}
 	s.forgetEnded()
 	switch {
@@ -98,21 +98,21 @@ func (s *supervisor) converge(ctx context.Context, r *round) []proxy.Counts {
 		s.replace(ctx, t, publishedPorts(r.services))
 	}
 	s.retireOthers(ctx)
-	return counts
+	return taken
 }
 
 func (s *supervisor) upToDate() bool { return s.current != nil && s.current.Binary == s.cfg.binary }
 
-// update calls all processes at the same time.
-func (s *supervisor) update(ctx context.Context, t table, count bool) []proxy.Counts {
-	counts := make([][]proxy.Counts, len(s.processes))
+// update calls all processes at the same time. It returns the counts and logs that ask asks for.
+func (s *supervisor) update(ctx context.Context, t table, ask request) (all reply) {
+	replies := make([]reply, len(s.processes))
 	var calls sync.WaitGroup
 	for i, p := range s.processes {
-		req := request{Counts: count}
+		req := ask
 		if t.known() && p.sent != t.versions {
-			req.Table = new(t.Table)
+			req.Table = t.forProxies()
 			if req.KeepSites = p.sent.certificates == t.certificates; req.KeepSites {
-				req.Table.Sites = nil
+				req.Table.Sites, req.Table.Rules = nil, nil
 			}
 		}
 		if req == (request{}) && len(p.busy) == 0 {
@@ -120,13 +120,16 @@ func (s *supervisor) update(ctx context.Context, t table, count bool) []proxy.Co
 		}
 		calls.Go(func() {
 			r, err := p.call(ctx, s.cfg.tick, req)
-			if counts[i] = r.Counts; err == nil && req.Table != nil {
+			if replies[i] = r; err == nil && req.Table != nil {
 				p.sent, p.tableErr = t.versions, r.Err
 			}
 		})
 	}
 	calls.Wait()
-	return slices.Concat(counts...)
+	for _, r := range replies {
+		all.Counts, all.Logs = append(all.Counts, r.Counts...), append(all.Logs, r.Logs...)
+	}
+	return all
 }
 
 func (s *supervisor) forgetEnded() {
@@ -176,7 +179,7 @@ func (s *supervisor) start(ctx context.Context, t table, published map[uint16]st
 		err = s.connect(ctx, p)
 	}
 	if err == nil {
-		if s.update(ctx, t, false); p.ended() {
+		if s.update(ctx, t, request{}); p.ended() {
 			err = errEnded
 		}
 	}

@@ -14,7 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/proxy"
 )
 
-// versions count the changes of a table's parts. A part with 0 is not known yet.
+// versions count the changes of a table's parts. A part with 0 is not known yet. The rules are part of the
+// certificates.
 type versions struct{ routes, certificates uint64 }
 
 // table is what the proxies are to have. Its lists are replaced, never modified.
@@ -32,7 +33,7 @@ func (t *table) assume(running proxy.Table) {
 		t.Routes, t.routes = running.Routes, 1
 	}
 	if t.certificates == 0 {
-		t.Sites, t.Trusted, t.certificates = running.Sites, running.Trusted, 1
+		t.Sites, t.Rules, t.Trusted, t.certificates = running.Sites, running.Rules, running.Trusted, 1
 	}
 }
 
@@ -44,7 +45,7 @@ func (t *table) setRoutes(routes []proxy.Route) {
 }
 
 func (t *table) updateCertificates(update *protocol.Sites) {
-	if !update.Complete && len(update.Put)+len(update.Remove) == 0 && slices.Equal(update.Trusted, t.Trusted) {
+	if !update.Complete && update.Changes() == 0 && slices.Equal(update.Trusted, t.Trusted) {
 		return
 	}
 	byName := map[string]proxy.Site{}
@@ -60,24 +61,62 @@ func (t *table) updateCertificates(update *protocol.Sites) {
 		delete(byName, name)
 	}
 	t.Sites = slices.SortedFunc(maps.Values(byName), func(a, b proxy.Site) int { return cmp.Compare(a.Name, b.Name) })
-	t.Trusted = update.Trusted
+	t.Rules = slices.DeleteFunc(slices.Clone(t.Rules), func(old proxy.Rules) bool {
+		return update.Complete || slices.Contains(update.RemoveRules, old.ServiceID) ||
+			slices.ContainsFunc(update.PutRules, func(r proxy.Rules) bool { return r.ServiceID == old.ServiceID })
+	})
+	t.Rules, t.Trusted = append(t.Rules, update.PutRules...), update.Trusted
 	t.certificates++
+}
+
+// forProxies returns the table in which each domain that the rules guard has a guarded route. The routes may be older
+// than the rules, such as those from the disk, and the proxy may be of a version that ignores rules.
+func (t *table) forProxies() *proxy.Table {
+	sent := t.Table
+	sent.Routes = slices.Clone(t.Routes)
+	for _, rules := range t.Rules {
+		if !rules.Guards() {
+			continue
+		}
+		for _, d := range rules.Domains {
+			i := slices.IndexFunc(sent.Routes, func(r proxy.Route) bool { return r.Name == d.Name && r.Path == d.Path })
+			if i < 0 { // or a shorter path would get its requests
+				i, sent.Routes = len(sent.Routes), append(sent.Routes, proxy.Route{
+					Name: d.Name, Path: d.Path, ServiceID: rules.ServiceID,
+				})
+			}
+			guard(&sent.Routes[i])
+		}
+	}
+	return &sent
+}
+
+func guard(r *proxy.Route) {
+	if !r.Guarded {
+		r.Guarded, r.Behind, r.Replicas = true, r.Replicas, nil
+	}
 }
 
 // routesOf returns the routes of all domains. unreachable has the ids of the nodes that are taken for dead.
 func routesOf(services []protocol.MeshService, unreachable map[string]bool) (routes []proxy.Route) {
 	for i := range services {
 		s := &services[i]
-		for _, d := range s.Domains {
+		for at, d := range s.Domains {
 			r := proxy.Route{Name: d.Name, Path: d.Path, ServiceID: s.ServiceID, BySource: s.BySource}
 			for _, b := range s.Backends {
-				addr, err := netip.ParseAddr(b.Addr)
-				if port := b.DomainPort(d); err == nil && port != 0 {
+				port := b.DomainPort(d)
+				if s.Guarded && at < len(b.GuardedPorts) {
+					port = b.GuardedPorts[at]
+				}
+				if addr, err := netip.ParseAddr(b.Addr); err == nil && port != 0 {
 					r.Replicas = append(r.Replicas, proxy.Replica{
 						TaskID: b.TaskID, Addr: netip.AddrPortFrom(addr, port), Slot: b.Slot,
 						Draining: b.Draining, Unreachable: unreachable[b.NodeID],
 					})
 				}
+			}
+			if s.Guarded {
+				guard(&r)
 			}
 			routes = append(routes, r)
 		}

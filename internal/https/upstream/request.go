@@ -116,6 +116,12 @@ func (q *Request) readShortBody() error {
 
 // Refuse answers with a line of text, without waiting for the request's body.
 func Refuse(w http.ResponseWriter, r *http.Request, status int, text string) {
+	SkipBody(w, r)
+	http.Error(w, text, status)
+}
+
+// SkipBody prepares an answer that does not wait for the request's body.
+func SkipBody(w http.ResponseWriter, r *http.Request) {
 	if r.ProtoMajor == 1 {
 		limit, control := time.Now().Add(restOfBody), http.NewResponseController(w)
 		_ = control.SetWriteDeadline(limit) // fails if the client has gone
@@ -124,8 +130,10 @@ func Refuse(w http.ResponseWriter, r *http.Request, status int, text string) {
 			_ = control.SetReadDeadline(limit)
 		}
 	}
-	http.Error(w, text, status)
 }
+
+// Head returns the status and the headers of the answer, between Send and Answer.
+func (q *Request) Head() (status int, h http.Header) { return q.status, q.resp.Header }
 
 // Repeatable reports whether the request may be sent again after a backend has got it.
 func (q *Request) Repeatable() bool { return q.in.ContentLength == 0 && safeMethod(q.in.Method) }

@@ -77,6 +77,17 @@ func Current(snap *cluster.Snapshot, k cluster.Kind, name string) (v Version, ok
 	return Version{}, false
 }
 
+// NameInStack returns the secret or config that a name means in the labels of a service: the stack's own if the service
+// is in a stack that has one.
+func NameInStack(snap *cluster.Snapshot, k cluster.Kind, name string, labels map[string]string) string {
+	if stack := labels[stacklabel.Key]; stack != "" {
+		if _, ok := Current(snap, k, stack+"_"+name); ok {
+			return stack + "_" + name
+		}
+	}
+	return name
+}
+
 // WithContent returns the version that has the name and content of spec, with the labels of spec. It has no id if there
 // is no such version yet. An earlier version is used again so that services which were rolled back to it keep their
 // tasks.

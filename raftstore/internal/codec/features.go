@@ -16,6 +16,7 @@ var laterFields = map[string]cluster.Feature{
 	"cluster.Scaling.Reason":       cluster.FeatureAutoscale,
 	"cluster.Scaling.Since":        cluster.FeatureAutoscale,
 
+	"cluster.Cluster.PastLevel2":   {Level: 3, Name: "raising the cluster's feature level"},
 	"cluster.Image.ForDeployment":  cluster.FeatureDeploymentImages,
 	"cluster.Release.DependsOn":    cluster.FeatureReleaseOrder,
 	"cluster.Dependency.Service":   cluster.FeatureReleaseOrder,

@@ -35,7 +35,7 @@ func newDomainCommand(dc command.Cli) *cobra.Command {
 			"sets it, and 'miniswarm service update' has --domain-add and --domain-rm.",
 		RunE: command.ShowHelp(dc.Err()),
 	}
-	cmd.AddCommand(listDomains(dc), showDomainCA(dc))
+	cmd.AddCommand(listDomains(dc), showDomainCA(dc), showDomainLogs(dc))
 	return cmd
 }
 
@@ -138,7 +138,6 @@ type domainRow struct {
 func (r *domainRow) MarshalJSON() ([]byte, error) { return formatter.MarshalJSON(r) }
 
 func (r *domainRow) Name() string    { return r.d.Name + r.d.Path }
-func (r *domainRow) Spelled() string { return r.Name() + domain.Spelling(r.d.Name) }
 func (r *domainRow) Service() string { return r.d.Service }
 func (r *domainRow) Source() string  { return r.d.Source }
 func (r *domainRow) Issuer() string  { return cmp.Or(r.d.Issuer, "-") }
@@ -146,6 +145,13 @@ func (r *domainRow) State() string   { return string(r.d.State) }
 func (r *domainRow) Code() string    { return r.d.Code }
 func (r *domainRow) Says() string    { return r.d.Says }
 func (r *domainRow) Cure() string    { return r.d.Cure }
+
+func (r *domainRow) Spelled() string {
+	if r.d.RedirectsTo != "" {
+		return r.Name() + domain.Spelling(r.d.Name) + " -> " + r.d.RedirectsTo
+	}
+	return r.Name() + domain.Spelling(r.d.Name)
+}
 
 func (r *domainRow) Expires() string {
 	if r.d.Expires.IsZero() {

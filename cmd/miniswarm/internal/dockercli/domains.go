@@ -1,12 +1,15 @@
 package dockercli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/docker/cli/opts"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
 
@@ -19,14 +22,18 @@ import (
 const flagDomainAdd, flagDomainRemove = "domain-add", "domain-rm"
 
 // addDomainFlags gives "service update" the flags that edit the list of --domain. Both that command and "service
-// create" refuse a domain that the leader would store and ignore.
+// create" refuse a domain or a rule that the leader would store and ignore.
 func addDomainFlags(rc *recordingCLI, cmd *cobra.Command) {
 	f := cmd.Flags()
 	runBefore(cmd, func(cmd *cobra.Command) error {
-		if domains, _ := domain.Parse(flagText(f.Lookup(settings.Domain.Name))); len(domains) == 0 {
-			return nil // the flag's own check reports an error
+		given := cmp.Or(f.Lookup("label"), f.Lookup("label-add")).Value.(*opts.ListOpts)
+		labels := opts.ConvertKVStringsToMap(given.GetSlice())
+		for _, s := range settings.Of(settings.Service) {
+			if f.Changed(s.Name) { // the flag's own check reports an error
+				labels[s.Label], _ = s.ValueOfFlag(flagText(f.Lookup(s.Name)), time.Now())
+			}
 		}
-		return stack.RequireDomains(cmd.Context(), rc.Client())
+		return stack.RequireDomains(cmd.Context(), rc.Client(), labels)
 	})
 	if cmd.Name() != "update" {
 		return

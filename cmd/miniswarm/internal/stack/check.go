@@ -119,8 +119,8 @@ func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]api.
 	}
 	if leader <= cluster.BaseFeatureLevel {
 		problems = append(problems, lostAliases(d.specs.Services)...)
-		problems = append(problems, lostDomains(d.specs.Services)...)
 	}
+	problems = append(problems, lostDomains(leader, d.specs.Services)...)
 	return d.findNewContent(ctx, problems)
 }
 

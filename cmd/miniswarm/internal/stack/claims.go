@@ -19,7 +19,7 @@ type claims struct {
 }
 
 func claimsOf(spec swarm.ServiceSpec) claims {
-	return claims{cmp.Or(spec.EndpointSpec, &swarm.EndpointSpec{}).Ports, domain.Of(&spec)}
+	return claims{cmp.Or(spec.EndpointSpec, &swarm.EndpointSpec{}).Ports, domain.Claimed(&spec)}
 }
 
 // keys returns the keys under which an index has the claims, and those under which it has the claims that may clash.

@@ -13,25 +13,45 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
-var errNoDomains = errors.New("a domain needs a newer miniswarm: the leader would store its label and serve nothing; " +
-	"upgrade miniswarm on the managers")
+var (
+	errNoDomains = errors.New("a domain needs a newer miniswarm: the leader would store its label and serve nothing; " +
+		"upgrade miniswarm on the managers")
+	errNoRules = errors.New("a rule for a domain needs a newer miniswarm: the leader would store its label and serve " +
+		"the domain without it; upgrade miniswarm on the managers")
+)
 
-// RequireDomains returns an error if the leader is known to be too old for domains.
-func RequireDomains(ctx context.Context, cl client.APIClient) error {
-	answer, err := daemonclient.Check(ctx, cl, api.CheckRequest{})
-	refusal, refused := errors.AsType[*daemonclient.RefusalError](err)
-	if refused && refusal.Status == http.StatusNotFound ||
-		err == nil && answer.FeatureLevel < cluster.FeatureDomains.Level {
+// ignoredBy returns an error if a leader of this level would ignore the domains or the rules in a service's labels.
+func ignoredBy(leader cluster.FeatureLevel, labels map[string]string) error {
+	switch {
+	case leader < cluster.FeatureDomains.Level && cluster.HasDomain(labels):
 		return errNoDomains
+	case leader < cluster.FeatureDomainRules.Level && cluster.SetsDomainRule(labels):
+		return errNoRules
+	}
+	return nil
+}
+
+// RequireDomains returns an error if the leader is too old for the domains or the rules in a service's labels.
+func RequireDomains(ctx context.Context, cl client.APIClient, labels map[string]string) error {
+	if ignoredBy(cluster.BaseFeatureLevel, labels) == nil {
+		return nil
+	}
+	answer, err := daemonclient.Check(ctx, cl, api.CheckRequest{})
+	if refusal, ok := errors.AsType[*daemonclient.RefusalError](err); err == nil ||
+		ok && refusal.Status == http.StatusNotFound {
+		return ignoredBy(answer.FeatureLevel, labels)
+	}
+	if cluster.SetsDomainRule(labels) {
+		return err // an old leader may be back in time for the next request
 	}
 	return nil // the request that follows reports other errors
 }
 
-// lostDomains names the services whose domains an old leader would ignore.
-func lostDomains(services []swarm.ServiceSpec) (problems []api.Problem) {
+// lostDomains names the services whose domains or rules the leader would ignore.
+func lostDomains(leader cluster.FeatureLevel, services []swarm.ServiceSpec) (problems []api.Problem) {
 	for _, spec := range services {
-		if cluster.HasDomain(spec.Labels) {
-			problems = append(problems, api.Problem{Kind: "service", Name: spec.Name, Message: errNoDomains.Error()})
+		if err := ignoredBy(leader, spec.Labels); err != nil {
+			problems = append(problems, api.Problem{Kind: "service", Name: spec.Name, Message: err.Error()})
 		}
 	}
 	return problems

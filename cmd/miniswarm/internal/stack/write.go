@@ -150,7 +150,7 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (done co
 	done = converge.Written{ID: old.ID, Name: spec.Name}
 	if step.releasesPorts {
 		what := "published ports that move to another service"
-		if !slices.Equal(domain.Of(&spec), domain.Of(&old.Spec)) {
+		if !slices.Equal(domain.Claimed(&spec), domain.Claimed(&old.Spec)) {
 			what = "domains or ports that another service needs"
 		}
 		done.Headline = "Updating service " + spec.Name + " first, to free " + what

@@ -1,0 +1,99 @@
+package dockercli
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/base/timetext"
+	"github.com/miniswarm/miniswarm/internal/https/accesslog"
+)
+
+func showDomainLogs(dc command.Cli) *cobra.Command {
+	var q accesslog.Query
+	var since, until, tail, format string
+	cmd := &cobra.Command{
+		Use: "logs [OPTIONS] DOMAIN|SERVICE", Short: "Show the requests that all nodes have answered",
+		Long: "Show the requests that all nodes have answered, for a service with --domain-log.\n\n" +
+			"A line has the time, client, user, request, status, duration, replica and node.",
+		Args: cli.ExactArgs(1), ValidArgsFunction: cobra.NoFileCompletions,
+		Example: "  miniswarm domain logs -f shop.example.com\n  miniswarm domain logs --since 2h --format json shop_web",
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if q.Since, q.Until, err = timetext.Range(since, until, time.Now()); err != nil {
+				return cli.StatusError{Status: err.Error(), StatusCode: ExitUsage}
+			}
+			if n, err := strconv.Atoi(tail); err == nil && n >= 0 {
+				q.Tail = &n
+			} else if !strings.EqualFold(tail, "all") {
+				return flagError("--tail", fmt.Errorf(`%q is no number of lines: give one such as 100, or "all"`, tail))
+			}
+			if format != "" && !strings.EqualFold(format, "json") {
+				return flagError("--format", errors.New(`the only other format is "json"`))
+			}
+			q.Name = args[0]
+			return printDomainLogs(cmd.Context(), dc, q, format != "")
+		},
+	}
+	f := cmd.Flags()
+	f.BoolVarP(&q.Follow, "follow", "f", false, "Go on with new requests")
+	f.StringVar(&since, "since", "", "Show requests since a time or for how long, such as 2026-03-10, 14:00 or 2d")
+	f.StringVar(&until, "until", "", "Show requests before a time, written as for --since")
+	f.StringVarP(&tail, "tail", "n", "all", "Number of requests to show from the end of the log")
+	f.StringVar(&format, "format", "", `"json" prints an object for each request`)
+	return cmd
+}
+
+func printDomainLogs(ctx context.Context, dc command.Cli, q accesslog.Query, asJSON bool) error {
+	query, err := json.Marshal(q)
+	if err != nil {
+		return err
+	}
+	body, err := daemonclient.Open(ctx, dc.Client(), api.DomainLogs.Method(), api.DomainLogs.Path(),
+		http.Header{"Content-Type": {"application/json"}}, bytes.NewReader(query))
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	in, out := json.NewDecoder(body), json.NewEncoder(dc.Out())
+	out.SetEscapeHTML(false)
+	for err == nil {
+		var e accesslog.Entry
+		switch readErr := in.Decode(&e); {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case errors.Is(readErr, io.EOF) && (!q.Follow || !q.Until.IsZero() && time.Now().After(q.Until)):
+			return nil
+		case readErr != nil:
+			return errors.New("the log has broken off, because the leader or all nodes have gone; run the command again")
+		case e.Notice != "" && e.Node != "":
+			fmt.Fprintf(dc.Err(), "node %s: %s\n", e.Node, e.Notice)
+		case e.Notice != "":
+			fmt.Fprintln(dc.Err(), e.Notice)
+		case asJSON:
+			err = out.Encode(e)
+		default:
+			_, err = io.WriteString(dc.Out(), requestLine(e))
+		}
+	}
+	return err
+}
+
+// requestLine quotes what the visitor has written, so that it can neither end the field nor command a terminal.
+func requestLine(e accesslog.Entry) string {
+	return fmt.Sprintf("%s %s %s %q %d %.1fms %s %s\n", e.Time.Local().Format("2006-01-02T15:04:05.000Z07:00"), e.Client,
+		cmp.Or(e.User, "-"), e.Method+" "+e.Host+e.Target, e.Status, 1000*e.Seconds, cmp.Or(e.Replica, "-"), e.Node)
+}

@@ -1,0 +1,64 @@
+// Package htpasswd reads files of logins as "htpasswd -B" writes them, and checks passwords with bounded work.
+package htpasswd
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"golang.org/x/crypto/bcrypt"
+)
+
+// maxCost takes about a second for one check, and each step doubles that.
+const maxCost = 14
+
+var bcryptHash = regexp.MustCompile(`^\$2[aby]\$\d\d\$[./A-Za-z0-9]{53}$`)
+
+// File has the hash of each user's password.
+type File map[string]string
+
+// Parse reads lines of USER:HASH. An error continues a sentence whose subject is the file. It quotes nothing, because a
+// secret that was named by mistake must stay secret.
+func Parse(data []byte) (File, error) {
+	text := strings.TrimPrefix(string(data), "\ufeff")
+	if strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") {
+		return nil, errors.New("is in UTF-16, not in UTF-8")
+	}
+	file := File{}
+	for i, line := range strings.Split(text, "\n") {
+		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+			continue
+		}
+		user, rest, _ := strings.Cut(line, ":")
+		hash, _, _ := strings.Cut(rest, ":") // a comment may follow
+		switch cost, err := bcrypt.Cost([]byte(hash)); {
+		case user == "" || hash == "":
+			return nil, fmt.Errorf("has no USER:HASH in line %d", i+1)
+		case !bcryptHash.MatchString(hash):
+			return nil, fmt.Errorf("has %s in line %d, where a bcrypt hash is needed", kindOf(hash), i+1)
+		case err != nil || cost > maxCost:
+			return nil, fmt.Errorf("has the cost %s in line %d, but only %d to %d let a node check a login in time",
+				hash[4:6], i+1, bcrypt.MinCost, maxCost)
+		case file[user] != "":
+			return nil, fmt.Errorf("names a user for the second time in line %d", i+1)
+		}
+		file[user] = hash
+	}
+	if len(file) == 0 {
+		return nil, errors.New("has no login")
+	}
+	return file, nil
+}
+
+func kindOf(hash string) string {
+	switch {
+	case strings.HasPrefix(hash, "$apr1$"), strings.HasPrefix(hash, "$1$"):
+		return "an MD5 hash"
+	case strings.HasPrefix(hash, "{SHA}"), strings.HasPrefix(hash, "$5$"), strings.HasPrefix(hash, "$6$"):
+		return "a SHA hash"
+	case strings.HasPrefix(hash, "$2"), strings.HasPrefix(hash, "$$2"):
+		return "a damaged hash"
+	}
+	return "a plain password or an unknown hash"
+}

@@ -1,0 +1,66 @@
+package proxy
+
+import (
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/internal/https/upstream"
+)
+
+var (
+	escapedByte = regexp.MustCompile(`%[[:xdigit:]]{2}`)
+	parameters  = regexp.MustCompile(`;[^/]*`)
+)
+
+// evadesGuard reports whether a program could read a path that leads to chosen as one that another service guards. The
+// two services may well run the same program, and /Admin;x is /admin to some.
+func (s *host) evadesGuard(u *url.URL, chosen *route) bool {
+	isOther := func(r *route) bool { return r.guarded && r.service != chosen.service }
+	if !s.guarded || !slices.ContainsFunc(s.routes, isOther) {
+		return false
+	}
+	raw := upstream.RawPath(u)
+	spellings := []string{raw}
+	if strings.Contains(raw, ";") { // programs drop parameters before or after they decode
+		spellings = append(spellings, parameters.ReplaceAllString(raw, ""))
+	}
+	for _, spelling := range spellings {
+		path, climbs := loosely(spelling)
+		if climbs { // programs disagree on where that leads, and browsers never send it
+			return true
+		}
+		for _, r := range s.routes {
+			if len(r.path) >= len(chosen.path) && isOther(r) && within(path, r.loosePath) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// loosely reads a path as the most lenient programs do. It reports whether the path has a segment such as "..".
+func loosely(path string) (read string, climbs bool) {
+	for range 3 { // each program on the way may decode once more
+		if !strings.Contains(path, "%") {
+			break
+		}
+		path = escapedByte.ReplaceAllStringFunc(path, func(escape string) string {
+			c, _ := url.PathUnescape(escape) // it is valid
+			return c
+		})
+	}
+	var b strings.Builder
+	for segment := range strings.FieldsFuncSeq(path, func(r rune) bool { return r == '/' || r == '\\' }) {
+		if end := strings.IndexAny(segment, ";?#\x00"); end >= 0 {
+			segment = segment[:end]
+		}
+		if name := strings.TrimSpace(strings.TrimRight(segment, ". \t\r\n")); name != "" {
+			b.WriteString("/" + strings.ToLower(strings.ToUpper(name)))
+		} else if strings.Count(segment, ".") > 1 {
+			return "", true
+		}
+	}
+	return b.String(), false
+}

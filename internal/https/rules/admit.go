@@ -1,0 +1,99 @@
+package rules
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/https/htpasswd"
+	"github.com/miniswarm/miniswarm/internal/service/contentversions"
+	"github.com/miniswarm/miniswarm/internal/settings"
+)
+
+// CheckService refuses labels that newly name a secret or config which is of no use. old has the labels before.
+func CheckService(snap *cluster.Snapshot, labels, old map[string]string) error {
+	isNew := func(k cluster.Kind) bool { return nameOf(snap, k, labels) != nameOf(snap, k, old) }
+	if _, err := logins(snap, labels); err != nil && isNew(cluster.KindSecret) {
+		return err
+	}
+	if _, err := page(snap, labels); err != nil && isNew(cluster.KindConfig) {
+		return err
+	}
+	return nil
+}
+
+// CheckContent refuses the next version of a secret if it would close a domain.
+func CheckContent(snap *cluster.Snapshot, next contentversions.Version) error {
+	if users := Users(snap, cluster.KindSecret, next.Spec.Name); len(users) > 0 {
+		if _, err := htpasswd.Parse(next.Spec.Data); err != nil {
+			return fmt.Errorf("service %s takes its logins from secret %s, but the new content %w: "+
+				"give what 'htpasswd -nB USER' prints", users[0], next.Spec.Name, err)
+		}
+	}
+	return nil
+}
+
+// Warnings says where the rules of a service do not hold, and which guard it loses. old has the labels before.
+func Warnings(snap *cluster.Snapshot, spec swarm.ServiceSpec, old map[string]string) (warnings []string) {
+	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
+	if !cluster.HasDomain(spec.Labels) {
+		if cluster.SetsDomainRule(spec.Labels) {
+			warn("service %s has no domain, so its rules for domains do nothing and guard no port", spec.Name)
+		}
+		return warnings
+	}
+	for _, guard := range []*settings.Setting{settings.DomainPassword, settings.DomainAllow} {
+		switch _, listed := spec.Labels[guard.Label]; {
+		case guard.Text(spec.Labels) != "":
+		case guard.Text(old) != "":
+			warn("the domains of service %s are no longer guarded by --%s", spec.Name, guard.Name)
+		case listed: // a variable in a Compose file may be unset
+			warn("the label %s of service %s is empty, so it guards nothing", guard.Label, spec.Name)
+		}
+	}
+	if cluster.HasGuardedDomain(spec.Labels) && spec.EndpointSpec != nil {
+		for _, p := range spec.EndpointSpec.Ports {
+			warn("service %s also publishes its port %d, and the rules of its domains do not guard that: "+
+				"remove the published port, unless it is meant to be open", spec.Name, p.TargetPort)
+		}
+	}
+	if nodes := olderNodes(snap, spec.Labels); nodes != "" {
+		warn("miniswarm on %s is too old for the rules of service %s: such a node ignores them, and answers 503 "+
+			"for a domain with a password or a list of clients; upgrade it", nodes, spec.Name)
+	}
+	if err := snap.CheckFeature(cluster.FeatureDomainRules); err != nil && cluster.HasGuardedDomain(spec.Labels) {
+		warn("the domains of service %s are open to everybody while an older manager leads: %v", spec.Name, err)
+	}
+	return slices.Compact(warnings)
+}
+
+func olderNodes(snap *cluster.Snapshot, labels map[string]string) string {
+	if !cluster.HasDomainRules(labels) {
+		return ""
+	}
+	var names []string
+	for n := range snap.Nodes() {
+		if n.FeatureLevel() < cluster.FeatureDomainRules.Level && n.Status.State != swarm.NodeStateUnknown {
+			names = append(names, nodename.Of(n))
+		}
+	}
+	slices.Sort(names)
+	return strings.Join(names, ", ")
+}
+
+// Closed says which services serve nobody because a guard cannot be read, and why.
+func Closed(snap *cluster.Snapshot) (texts []string) {
+	for svc := range snap.Services() {
+		if cluster.HasGuardedDomain(svc.Spec.Labels) {
+			if _, err := Of(snap, svc); err != nil {
+				texts = append(texts, fmt.Sprintf("the domains of service %s answer 503: %v", svc.Spec.Name, err))
+			}
+		}
+	}
+	slices.Sort(texts)
+	return texts
+}

@@ -1,0 +1,113 @@
+// Package rules is the leader's part of the rules for domains. It turns a service's labels, its secret and its config
+// into what the proxies get (rules.go), and refuses or warns of changes (admit.go). It has no state.
+package rules
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/https/htpasswd"
+	"github.com/miniswarm/miniswarm/internal/service/contentversions"
+	"github.com/miniswarm/miniswarm/internal/settings"
+)
+
+// Of returns the rules of a service. The error says why they are Closed.
+func Of(snap *cluster.Snapshot, svc *cluster.Service) (protocol.DomainRules, error) {
+	labels := svc.Spec.Labels
+	r := protocol.DomainRules{
+		ServiceID: svc.ID, Domains: domain.Of(&svc.Spec), Redirects: domain.Redirects(labels),
+		Compress: settings.DomainCompress.Bool(labels), Log: settings.DomainLog.Bool(labels),
+	}
+	r.Page, _ = page(snap, labels) // visitors then get the usual line of text
+	if m := svc.Spec.Mode.Replicated; r.Page != nil && m != nil && m.Replicas != nil {
+		r.Stopped = *m.Replicas == 0
+	}
+	var errLogins, errAllow error
+	r.Logins, errLogins = logins(snap, labels)
+	r.Allow, errAllow = settings.DomainAllowOf(labels)
+	err := cmp.Or(errLogins, errAllow)
+	r.Closed = err != nil
+	return r, err
+}
+
+// nameOf returns the name of the secret with a service's logins, or of the config with its page, or "".
+func nameOf(snap *cluster.Snapshot, k cluster.Kind, labels map[string]string) string {
+	setting := settings.DomainPassword
+	if k == cluster.KindConfig {
+		setting = settings.DomainUnavailablePage
+	}
+	if name := setting.Text(labels); name != "" {
+		return contentversions.NameInStack(snap, k, name, labels)
+	}
+	return ""
+}
+
+func logins(snap *cluster.Snapshot, labels map[string]string) (htpasswd.File, error) {
+	name := nameOf(snap, cluster.KindSecret, labels)
+	if name == "" {
+		return nil, nil
+	}
+	v, ok := contentversions.Current(snap, cluster.KindSecret, name)
+	if !ok {
+		return nil, fmt.Errorf("there is no secret %s for --domain-password: create it with "+
+			"'htpasswd -nB USER | miniswarm secret create %[1]s -'", name)
+	}
+	file, err := htpasswd.Parse(v.Spec.Data)
+	if err != nil {
+		return nil, fmt.Errorf("secret %s %w: --domain-password needs what 'htpasswd -nB USER' prints", name, err)
+	}
+	return file, nil
+}
+
+func page(snap *cluster.Snapshot, labels map[string]string) ([]byte, error) {
+	name := nameOf(snap, cluster.KindConfig, labels)
+	if name == "" {
+		return nil, nil
+	}
+	v, ok := contentversions.Current(snap, cluster.KindConfig, name)
+	if !ok {
+		return nil, errors.New("there is no config " + name + " for --domain-unavailable-page: create it with " +
+			"'miniswarm config create " + name + " FILE.html'")
+	}
+	return v.Spec.Data, nil
+}
+
+// Users returns the sorted names of the services whose rules name a secret or config.
+func Users(snap *cluster.Snapshot, k cluster.Kind, name string) (users []string) {
+	for svc := range snap.Services() {
+		if nameOf(snap, k, svc.Spec.Labels) == name {
+			users = append(users, svc.Spec.Name)
+		}
+	}
+	slices.Sort(users)
+	return users
+}
+
+// Logs returns the services that a domain or a service's name means: those with a log, and those without. host is empty
+// for a service. A name without a path means all its paths.
+func Logs(snap *cluster.Snapshot, name string) (logged, silent []*cluster.Service, host string) {
+	asked, _ := domain.Parse(name) // none for most names of services
+	isAsked := func(d cluster.Domain) bool {
+		return len(asked) == 1 && d.Name == asked[0].Name && (asked[0].Path == "" || d.Path == asked[0].Path)
+	}
+	for svc := range snap.Services() {
+		switch {
+		case slices.ContainsFunc(domain.Claimed(&svc.Spec), isAsked):
+			host = asked[0].Name
+		case !strings.EqualFold(svc.Spec.Name, name) || !cluster.HasDomain(svc.Spec.Labels):
+			continue
+		}
+		if settings.DomainLog.Bool(svc.Spec.Labels) {
+			logged = append(logged, svc)
+		} else {
+			silent = append(silent, svc)
+		}
+	}
+	return logged, silent, host
+}

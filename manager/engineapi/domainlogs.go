@@ -1,0 +1,106 @@
+package engineapi
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/https/accesslog"
+	"github.com/miniswarm/miniswarm/internal/https/rules"
+)
+
+// domainLogs answers with the requests that all nodes have logged for a domain.
+func domainLogs(c Manager, w http.ResponseWriter, r *http.Request, q accesslog.Query) error {
+	ctx, cancel := context.WithTimeout(r.Context(), managerTimeout)
+	snap, err := c.Read(ctx)
+	if cancel(); err != nil {
+		return err
+	}
+	logged, silent, host := rules.Logs(snap, q.Name)
+	if len(logged)+len(silent) == 0 {
+		return apierror.NotFound.Mark(apierror.New(http.StatusNotFound,
+			"%q is no domain, and no service that has one; 'miniswarm domain ls' lists them", q.Name))
+	}
+	const noLog = "service %s keeps no log: run 'miniswarm service update --domain-log %[1]s'"
+	if len(logged) == 0 {
+		return apierror.Conflict(noLog, silent[0].Spec.Name)
+	}
+	w.Header().Set("Content-Type", "application/x-ndjson")
+	out := json.NewEncoder(w)
+	send := func(e accesslog.Entry) {
+		e.Replica = replicaName(snap, e.Replica)
+		_ = out.Encode(e) // the request's context ends too
+	}
+	for _, svc := range silent {
+		send(accesslog.Entry{Notice: fmt.Sprintf(noLog, svc.Spec.Name)})
+	}
+	var sources []accesslog.Source
+	for n := range snap.Nodes() {
+		if why := whyNoLog(n); why != "" {
+			send(accesslog.Entry{Node: nodename.Of(n), Notice: "its requests are missing: " + why})
+			continue
+		}
+		for _, svc := range logged {
+			ofNode := q
+			ofNode.ServiceID, ofNode.Host = svc.ID, host
+			sources = append(sources, accesslog.Source{Node: nodename.Of(n), Open: openDomainLog(c, n.ID, ofNode)})
+		}
+	}
+	accesslog.Merge(r.Context(), q, sources, send, func() {
+		_ = http.NewResponseController(w).Flush() // as for Encode
+		if now, _, _ := c.Stale(); now != nil {
+			snap = now // it has the names of new replicas
+		}
+	})
+	return nil
+}
+
+func whyNoLog(n *cluster.Node) string {
+	switch {
+	case n.Status.State == swarm.NodeStateDown:
+		return "it is down"
+	case n.Status.State != swarm.NodeStateReady:
+		return "it is not connected"
+	case n.FeatureLevel() < cluster.FeatureDomainRules.Level:
+		return "its miniswarm is too old to log them"
+	case n.NoDataPlane:
+		return "it runs no proxy"
+	}
+	return ""
+}
+
+// replicaName returns SERVICE.SLOT.TASK, or the id alone if the task is gone or has no slot.
+func replicaName(snap *cluster.Snapshot, taskID string) string {
+	short := taskID[:min(len(taskID), 12)]
+	if t := snap.Task(taskID); t != nil && t.Slot != 0 {
+		return fmt.Sprintf("%s.%d.%s", t.ServiceAnnotations.Name, t.Slot, short)
+	}
+	return short
+}
+
+func openDomainLog(c Manager, nodeID string, q accesslog.Query) func(context.Context) (io.ReadCloser, error) {
+	return func(ctx context.Context) (io.ReadCloser, error) {
+		body, _ := json.Marshal(q) // it was read from JSON
+		req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://node"+accesslog.Path, bytes.NewReader(body))
+		if err != nil {
+			return nil, err
+		}
+		resp, err := nodeTransport(c, nodeID).RoundTrip(req)
+		if err != nil {
+			return nil, err
+		}
+		if resp.StatusCode != http.StatusOK {
+			return nil, errors.Join(errors.New("it answers "+resp.Status), resp.Body.Close())
+		}
+		return resp.Body, nil
+	}
+}
