@@ -60,11 +60,17 @@ func TestKeptLogsAreMergedWithThoseOfExistingTasks(t *testing.T) {
 			t.Errorf("%s: %q, %v; want %s", path, stdout, err, want)
 		}
 	}
-	next, _ := w.following("/services/shop_web/logs?stdout=1&follow=1&since=1")
-	for want := 1; want <= 8; want++ {
-		if got := next(); got != fmt.Sprint(want) {
-			t.Fatalf("followed: %q, want %d", got, want)
+	for _, query := range []string{"since=1", "until=99999999999"} {
+		next, _ := w.following("/services/shop_web/logs?stdout=1&follow=1&" + query)
+		for want := 1; want <= 8; want++ {
+			if got := next(); got != fmt.Sprint(want) {
+				t.Fatalf("followed with %s: %q, want %d", query, got, want)
+			}
 		}
+	}
+	const mistyped = "/miniswarm/tasks/shopfrontend/logs?stdout=1&follow=1&since=1"
+	if body, _ := w.logBody(mistyped); !strings.Contains(body, "no such task or service: shopfrontend") {
+		t.Errorf("following a mistyped name: %q", body)
 	}
 	for path, want := range map[string]string{
 		"/miniswarm/services/shop_web/logs?": "task.id=" + old +
@@ -84,16 +90,52 @@ func TestKeptLogsAreMergedWithThoseOfExistingTasks(t *testing.T) {
 	w.refused("GET", "/tasks/"+old, nil, 404, "task "+old+" not found")
 }
 
+func TestKeptLogsAreReadThroughAFollower(t *testing.T) {
+	t.Parallel()
+	leader := newWorld(t)
+	f := follower(t, leader)
+	leader.addLogging("shop", "web", timedLog([]int{2}))
+	f.addLogging("shop", "web", nil)
+	leader.control.setLog("kept on node1", keptLog("abcdefghijkl", "web1", "mnopqrstuvwx", "mnopqrstuvwx"))
+	for path, want := range map[string]string{
+		"/miniswarm/services/shop_web/logs?until=3":  "1 2 3",
+		"/miniswarm/tasks/mnopqrstuvwx/logs?since=1": "3 4",
+	} {
+		body, _ := f.logBody(path + "&stdout=1")
+		if stdout, _, err := demux(t, body); err != nil || strings.Join(strings.Fields(stdout), " ") != want {
+			t.Errorf("%s: %q, %v; want %s", path, stdout, err, want)
+		}
+	}
+}
+
+func TestFollowedLogEndsAtItsTime(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	until := int(time.Now().Unix()) + 1
+	w.addLogging("shop", "web", timedLog([]int{2}, until+1))
+	w.control.setLog("kept on node1", keptLog("abcdefghijkl"))
+	body, _ := w.logBody(fmt.Sprint("/miniswarm/stacks/shop/logs?stdout=1&follow=1&until=", until))
+	if stdout, _, err := demux(t, body); err != nil || stdout != "1\n2\n" || time.Now().Unix() < int64(until) {
+		t.Errorf("%q, %v", stdout, err)
+	}
+}
+
 func TestNodeThatIsDownMayHaveKeptLogs(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.addLogging("shop", "web", timedLog([]int{2}))
 	down := aNode("node2", "vm2")
 	down.Status.State = swarm.NodeStateDown
+	longDown := aNode("node3", "vm3")
+	longDown.Status.State = swarm.NodeStateDown
+	w.control.now = time.Now().AddDate(0, 0, -8)
+	w.control.put(t, longDown)
+	w.control.now = time.Now()
 	w.control.put(t, down)
 	const named = "node vm2 is down, and may have logs of removed tasks"
 	for since, want := range map[string]bool{"0": false, "1": true, "9999999999": false} {
-		if body, _ := w.logBody("/services/shop_web/logs?stdout=1&since=" + since); strings.Contains(body, named) != want {
+		body, _ := w.logBody("/services/shop_web/logs?stdout=1&since=" + since)
+		if strings.Contains(body, named) != want || strings.Contains(body, "vm3") {
 			t.Errorf("since %s: %q", since, body)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -21,14 +22,18 @@ const noTask = "kept"
 
 // keepers returns the nodes that may keep logs of removed tasks for a query.
 func keepers(snap *cluster.Snapshot, q Query, subject Subject) (nodes []*cluster.Node) {
-	c := snap.Cluster()
-	if !q.ReachesBack() || q.Tail == "0" || subject.Kind == cluster.KindTask && !subject.Removed ||
-		c != nil && settings.LogLimitsOf(c.Spec.Labels).Age == 0 {
+	var labels map[string]string
+	if c := snap.Cluster(); c != nil {
+		labels = c.Spec.Labels
+	}
+	age := settings.LogLimitsOf(labels).Age
+	if !q.ReachesBack() || q.Tail == "0" || subject.Kind == cluster.KindTask && !subject.Removed || age == 0 {
 		return nil
 	}
+	since := later(q.Since, time.Now().Add(-age))
 	for n := range snap.Nodes() {
 		// A node that was down all the time has no lines, and should not make every such command fail.
-		if n.Status.State != swarm.NodeStateDown || !n.UpdatedAt.Before(q.Since) {
+		if n.Status.State != swarm.NodeStateDown || !n.UpdatedAt.Before(since) {
 			nodes = append(nodes, n)
 		}
 	}

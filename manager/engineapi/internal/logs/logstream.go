@@ -60,6 +60,7 @@ type Stream struct {
 
 // NewStream returns a Stream that writes to out.
 func NewStream(m Manager, q Query, subject Subject, out *Writer) *Stream {
+	q.Follow = q.Follow && !subject.Removed // nothing follows, and a mistyped name must get its error
 	return &Stream{
 		manager: m,
 		query:   q,
@@ -86,7 +87,7 @@ func (s *Stream) Run(ctx context.Context, isManager func() bool) {
 		return
 	}
 	if !s.query.Until.IsZero() {
-		defer time.AfterFunc(time.Until(s.query.Until)+untilDelay, cancel).Stop()
+		defer time.AfterFunc(time.Until(s.query.Until.Add(untilDelay)), cancel).Stop()
 	}
 	for s.query.Follow {
 		start, changes, stop := s.manager.Watch()
