@@ -40,14 +40,20 @@ func (s *Store) Read(req protocol.LogRequest, each func(protocol.LogMessage) err
 	if err != nil {
 		return err
 	}
+	slices.SortFunc(files, func(a, b file) int { return b.newest.Compare(a.newest) })
+	n, noTail := strconv.Atoi(req.Tail)
 	var chunks []chunk
+	counted := 0
 	for _, f := range files {
-		if req.Kept.Includes(f.service) && !f.newest.Before(since.Truncate(time.Second)) {
+		if req.Kept.Includes(f.service) && !f.newest.Before(time.Unix(0, r.from).Truncate(time.Second)) {
 			chunks = r.scan(chunks, filepath.Join(s.dir, f.name), f.service)
 		}
+		if noTail == nil && req.Kept.TailOfAll && len(chunks) > 2*counted {
+			counted = len(chunks)
+			r.tail(oneCopy(slices.Clone(chunks)), n) // so that files before the tail are not read
+		}
 	}
-	chunks = oneCopy(chunks)
-	if n, err := strconv.Atoi(req.Tail); err == nil {
+	if chunks = oneCopy(chunks); noTail == nil {
 		chunks = r.tail(chunks, n)
 	}
 	return cmp.Or(r.merge(chunks, each), r.problem)
@@ -89,6 +95,7 @@ func oneCopy(chunks []chunk) []chunk {
 }
 
 // tail leaves the chunks that have the last n lines of each task, or of all. The latest chunk must be the first.
+// For the last lines of all, it moves r.from to where they begin.
 func (r *reading) tail(chunks []chunk, n int) []chunk {
 	if !r.Kept.TailOfAll {
 		later := map[string]int{}

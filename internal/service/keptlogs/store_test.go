@@ -113,6 +113,25 @@ func TestReading(t *testing.T) {
 	}
 }
 
+func TestTailReadsNoOlderFiles(t *testing.T) {
+	withStore(t, 1<<30, func(s fixture) {
+		s.save(task("web", "old"), logOf(time.Now(), 0, nil, 0))
+		path := s.filling[fileKey{"web", ordinary}].path
+		err := os.WriteFile(path, []byte("damaged\n"), 0o600)
+		if err = cmp.Or(err, os.Chtimes(path, time.Now(), time.Now())); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(24 * time.Hour)
+		for i, id := range []string{"a", "b", "c"} {
+			s.save(task("web", id), logOf(time.Now(), 0, nil, i))
+		}
+		s.want(protocol.LogRequest{Tail: "2", Kept: &protocol.KeptLogs{TailOfAll: true}}, "b:1 c:2")
+		if _, err := s.read(protocol.LogRequest{Tail: "4", Kept: &protocol.KeptLogs{TailOfAll: true}}); err == nil {
+			t.Error("a longer tail has not read the older file")
+		}
+	})
+}
+
 func TestALogThatIsSavedAgainIsReadOnce(t *testing.T) {
 	withStore(t, 1<<30, func(s fixture) {
 		start := time.Now()
