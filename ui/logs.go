@@ -68,7 +68,7 @@ func (l *Live) logs(ctx context.Context, snap *cluster.Snapshot, about selection
 
 var (
 	taskDetail  = regexp.MustCompile(`com\.docker\.swarm\.task\.id=([^,]+)`)
-	nameDetails = regexp.MustCompile(`miniswarm\.service\.name=([^,]+),miniswarm\.task\.slot=(\d+)`)
+	nameDetails = regexp.MustCompile(`miniswarm\.service\.name=([^,]+),miniswarm\.task\.slot=(\w+)`)
 	colorCode   = regexp.MustCompile(`\x1b\[[0-9;]*m`)
 )
 

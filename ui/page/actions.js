@@ -123,7 +123,7 @@ async function followPresent(signal) {
       const use = get('load', { nodes: nodes.join(',') }, { signal })
         .then(load => ({ load, loadError: '' }), error => ({ load: null, loadError: messageOf(error) }));
       // The logs of a node that has died take long to fail. The rest does not wait for them.
-      if (logRequests === 0) loadLogs();
+      if (logRequests === 0 && (!state.logSearch || Date.now() - logsLoadedAt >= searchPause)) loadLogs();
       await Promise.all([
         use.then(changes => signal.aborted || set(changes)), loadHistory(), loadStacks(), loadVolumes(), load(),
       ]);
@@ -134,7 +134,9 @@ async function followPresent(signal) {
 
 const showsLiveDetails = () => state.source.kind === 'live' && state.tab === 'details';
 
-let logRequests = 0;
+// A search asks every node for the logs of removed tasks, so it is repeated less often.
+const searchPause = 30_000;
+let logRequests = 0, logsLoadedAt = 0;
 
 export async function loadLogs() {
   const { selection, logSearch } = state;
@@ -142,6 +144,7 @@ export async function loadLogs() {
   logRequests++;
   const logs = await get('logs', { kind: selection.kind, id: selection.id, search: logSearch }).catch(messageOf);
   logRequests--;
+  logsLoadedAt = Date.now();
   if (state.selection === selection && state.logSearch === logSearch) set({ logs });
 }
 
