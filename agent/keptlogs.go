@@ -106,19 +106,22 @@ func (k *logKeeper) describe(c container.InspectResponse) keptlogs.Task {
 	kept := keptlogs.Task{Container: c.ID}
 	kept.ID, kept.ServiceID = labels[docker.LabelTaskID], labels[docker.LabelServiceID]
 	name := strings.TrimSuffix(labels[docker.LabelTaskName], "."+kept.ID)
-	kept.Slot, _ = strconv.Atoi(name[strings.LastIndexByte(name, '.')+1:]) // 0 for the id of a node
+	slot := name[strings.LastIndexByte(name, '.')+1:]
+	kept.Slot, _ = strconv.Atoi(slot) // 0 for the id of a node
+	kept.OneOff = slot == "run"
 	if r := k.worker.runnerOf(kept.ID); r != nil {
 		t, st := r.current()
 		spec, _ := json.Marshal(t.Spec.ContainerSpec) // it came as JSON
 		kept.Release, kept.Ended = fmt.Sprintf("%.8x", sha256.Sum256(spec)), st.Timestamp
 		kept.Crashed = st.State == swarm.TaskStateFailed || st.State == swarm.TaskStateComplete && t.JobIteration == nil
-		kept.Crashed = kept.Crashed && t.OneOff == nil
+		kept.Crashed = kept.Crashed && !kept.OneOff
 	}
 	return kept
 }
 
-// services returns the ids of the services of which this node has logs or tasks.
-func (k *logKeeper) services() (ids []string) {
+// services returns the ids of the services of which this node has logs or tasks. If the list is not complete, the
+// leader must not get it: its answer would remove the logs of the other services.
+func (k *logKeeper) services() (ids []string, complete bool) {
 	for _, r := range k.worker.allRunners() { // first, because a task is forgotten after its log was saved
 		t, _ := r.current()
 		ids = append(ids, t.Owner())
@@ -127,20 +130,24 @@ func (k *logKeeper) services() (ids []string) {
 	if err != nil {
 		k.failed(err)
 	}
-	return slices.Compact(slices.Sorted(slices.Values(append(ids, stored...))))
+	return slices.Compact(slices.Sorted(slices.Values(append(ids, stored...)))), err == nil
 }
 
 // read answers a request for kept logs. It first waits for the tasks that the managers have just removed.
 func (k *logKeeper) read(ctx context.Context, req protocol.LogRequest, each func(protocol.LogMessage) error) error {
 	ctx, cancel := context.WithTimeout(ctx, removalWait)
 	defer cancel()
+	var unsaved error
 	for _, r := range k.worker.allRunners() {
 		if t, _ := r.current(); r.isRemoved() && req.Kept.Includes(t.Owner()) {
 			select {
 			case <-r.done:
 			case <-ctx.Done():
+				if k.worker.runnerOf(t.ID) != nil {
+					unsaved = fmt.Errorf("the log of task %.12s is still being saved; try again in a minute", t.ID)
+				}
 			}
 		}
 	}
-	return k.store.Read(req, each)
+	return cmp.Or(k.store.Read(req, each), unsaved)
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -85,6 +86,51 @@ func TestLogIsKeptAcrossARestartUntilTheNodeLeaves(t *testing.T) {
 			t.Errorf("after leaving: %v", err)
 		}
 		w.start()
+	})
+}
+
+func TestLogOfAOneOffTaskIsKeptUnderItsService(t *testing.T) {
+	withWorld(t, func(w *world) {
+		m := w.restartWith(w.engine)
+		w.engine.SetImage("web:1", fake.Program{Exits: time.Millisecond, ExitCode: 3})
+		task := w.task("t1", running)
+		task.ServiceID, task.OneOff = "", &cluster.OneOff{ServiceID: "svc1", Detached: true}
+		m.complete(task)
+		if got, _ := w.agent.keeper.services(); !slices.Equal(got, []string{"svc1"}) {
+			t.Errorf("the services are %q", got)
+		}
+		w.engine.Print(w.engine.Ids()[0], "stderr", time.Now(), "boom")
+		m.assign(protocol.Assignments{RemoveTasks: []string{"t1"}})
+		var got protocol.RemovedTask
+		err := w.agent.readLog(w.life, protocol.LogRequest{Stderr: true, Kept: &protocol.KeptLogs{}},
+			func(m protocol.LogMessage) error { got = *m.Task; return nil })
+		if err != nil || got != (protocol.RemovedTask{ID: "t1", ServiceID: "svc1", OneOff: true}) {
+			t.Errorf("kept %+v, %v", got, err)
+		}
+		if files, _ := filepath.Glob(filepath.Join(w.dir, keptLogsName, "svc1.ordinary.*")); len(files) != 1 {
+			t.Errorf("the files without crashes: %q", files)
+		}
+	})
+}
+
+func TestReaderLearnsOfALogThatIsStillBeingSaved(t *testing.T) {
+	withWorld(t, func(w *world) {
+		w.crashAndRemove(w.restartWith(brokenLogs{Engine: w.engine}))
+		err := w.agent.readLog(w.life, protocol.LogRequest{Stderr: true, Kept: &protocol.KeptLogs{}}, nil)
+		if err == nil || !strings.Contains(err.Error(), "task t1 is still being saved") {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+func TestNodeThatCannotListItsLogsAsksForNoLimits(t *testing.T) {
+	withWorld(t, func(w *world) {
+		if err := os.WriteFile(filepath.Join(w.dir, keptLogsName), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if hellos := w.restartWith(w.engine).heard().hellos; hellos[len(hellos)-1].KeepsLogs {
+			t.Error("the leader was given an incomplete list of services")
+		}
 	})
 }
 

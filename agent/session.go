@@ -210,6 +210,7 @@ func (s *session) sendHello(running ...string) error {
 	defer s.describing.Unlock()
 	cfg := s.a.cfg
 	description := cluster.WithVolumes(s.a.describer.description(), s.a.inventory.Report())
+	logServices, keepsLogs := s.a.keeper.services()
 	return s.send(protocol.FromAgent{Hello: &protocol.Hello{
 		Description: cluster.WithFeatureLevel(description, cluster.CurrentFeatureLevel),
 		DataAddr:    cfg.DataAddr,
@@ -227,8 +228,8 @@ func (s *session) sendHello(running ...string) error {
 		Proxy:          cfg.Proxy != nil,
 		MeshDigest:     s.a.dataPlane.Digest(),
 		Running:        running,
-		KeepsLogs:      true,
-		LogServices:    s.a.keeper.services(),
+		KeepsLogs:      keepsLogs,
+		LogServices:    logServices,
 	}})
 }
 

@@ -42,4 +42,5 @@ func (k *KeptLogs) Includes(serviceID string) bool {
 type RemovedTask struct {
 	ID, ServiceID string
 	Slot          int
+	OneOff        bool `json:",omitempty"`
 }

@@ -36,8 +36,8 @@ func (k *sentLogKeeping) difference(snap *cluster.Snapshot, a *protocol.Assignme
 	changed := !k.sent || k.setting != labels[settings.KeepLogs.Label]
 	if a != nil {
 		for _, t := range a.Tasks {
-			if !k.services[t.ServiceID] && snap.Service(t.ServiceID) != nil {
-				k.services[t.ServiceID], changed = true, true
+			if id := t.Owner(); !k.services[id] && snap.Service(id) != nil {
+				k.services[id], changed = true, true
 			}
 		}
 	}

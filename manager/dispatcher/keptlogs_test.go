@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -36,8 +38,15 @@ func TestNodesLearnWhichLogsToKeep(t *testing.T) {
 		want(a, "with another task", "[]")
 		w.commit(cluster.RemoveOf(w.store.Snapshot().Service("other")))
 		want(a, "after a service without tasks was removed", "[{168h0m0s 1073741824 ["+webService+"]}]")
+		other = &cluster.Service{}
+		other.ID, other.Spec.Name = "repaired", "repaired"
+		oneOff := &cluster.Task{OneOff: &cluster.OneOff{ServiceID: other.ID}}
+		oneOff.ID, oneOff.NodeID, oneOff.DesiredState = "run", "n1", swarm.TaskStateRunning
+		oneOff.Status.State = swarm.TaskStateAssigned
+		w.commit(cluster.CreateOf(other), cluster.CreateOf(oneOff))
+		want(a, "with a one-off task", "[{168h0m0s 1073741824 [repaired "+webService+"]}]")
 		w.commitCluster(func(c *cluster.Cluster) { c.Spec.Labels = map[string]string{settings.KeepLogs.Label: "off"} })
-		want(a, "switched off", "[{0s 0 ["+webService+"]}]")
+		want(a, "switched off", "[{0s 0 [repaired "+webService+"]}]")
 
 		want(old, "an older node", "[]")
 		if err := w.d.TaskLogs(w.t.Context(), "n2", protocol.LogRequest{Kept: &protocol.KeptLogs{}}, nil); err != nil {

@@ -19,7 +19,7 @@ func keptLog(tasks ...string) logReader {
 		since, _ := time.Parse(time.RFC3339Nano, req.Since)
 		for i, id := range tasks {
 			m := protocol.LogMessage{Timestamp: time.Unix(int64(i+1), 0), Data: fmt.Appendln(nil, i+1),
-				Task: &protocol.RemovedTask{ID: id, ServiceID: "shopweb", Slot: 7}}
+				Task: &protocol.RemovedTask{ID: id, ServiceID: "shopweb", Slot: 7, OneOff: id == "oneoff"}}
 			if id != "" && !m.Timestamp.Before(since) && req.Kept.Includes("shopweb") && strings.HasPrefix(id, req.Kept.Task) {
 				if err := each(m); err != nil {
 					return err
@@ -105,6 +105,17 @@ func TestKeptLogsAreReadThroughAFollower(t *testing.T) {
 		if stdout, _, err := demux(t, body); err != nil || strings.Join(strings.Fields(stdout), " ") != want {
 			t.Errorf("%s: %q, %v; want %s", path, stdout, err, want)
 		}
+	}
+}
+
+func TestKeptLinesOfAOneOffTaskAreNamedSo(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.addLogging("shop", "web")
+	w.control.setLog("kept on node1", keptLog("oneoff"))
+	body, _ := w.logBody("/miniswarm/services/shop_web/logs?stdout=1&details=1&since=1")
+	if !strings.Contains(body, "service.id=shopweb,") || !strings.Contains(body, "=shop_web,miniswarm.task.slot=run 1") {
+		t.Errorf("%q", body)
 	}
 }
 

@@ -20,6 +20,7 @@ const chunkSize = 256 << 10
 type chunk struct {
 	Task, Container string
 	Slot            int
+	OneOff          bool `json:",omitempty"`
 	// Attempt tells two copies of a container's log apart. The daemon may have stopped before it removed the container.
 	Attempt      uint32
 	Number       int   // in the log
@@ -79,7 +80,7 @@ func (c chunk) lines(unzip *gzip.Reader) (lines []protocol.LogMessage, err error
 		return nil, err
 	}
 	frames, err := io.ReadAll(unzip)
-	task := &protocol.RemovedTask{ID: c.Task, ServiceID: c.service, Slot: c.Slot}
+	task := &protocol.RemovedTask{ID: c.Task, ServiceID: c.service, Slot: c.Slot, OneOff: c.OneOff}
 	for in := bytes.NewReader(frames); err == nil && in.Len() > 0; {
 		var m protocol.LogMessage
 		if m, err = tasklog.ReadLine(in); err == nil {

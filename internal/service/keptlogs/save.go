@@ -50,7 +50,9 @@ func (s *Store) Save(t Task, read func(each func(protocol.LogMessage) error) err
 	s.mu.Lock()
 	key := fileKey{t.ServiceID, s.loops.classOf(t)}
 	s.mu.Unlock()
-	c := chunk{Task: t.ID, Slot: t.Slot, Container: fmt.Sprintf("%.12s", t.Container), Attempt: rand.Uint32()}
+	c := chunk{
+		Task: t.ID, Slot: t.Slot, OneOff: t.OneOff, Container: fmt.Sprintf("%.12s", t.Container), Attempt: rand.Uint32(),
+	}
 	zip, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
 	var frames []byte
 	written := map[string]bool{}

@@ -90,6 +90,9 @@ func removedTask(snap *cluster.Snapshot, nodeID string, r protocol.RemovedTask) 
 	t := &cluster.Task{}
 	t.ID, t.ServiceID, t.Slot, t.NodeID = r.ID, r.ServiceID, r.Slot, nodeID
 	t.DesiredState, t.Status.State = swarm.TaskStateRemove, swarm.TaskStateRemove
+	if r.OneOff {
+		t.ServiceID, t.OneOff = "", &cluster.OneOff{ServiceID: r.ServiceID}
+	}
 	if svc := snap.Service(r.ServiceID); svc != nil {
 		t.ServiceAnnotations.Name = svc.Spec.Name
 	}
