@@ -30,6 +30,10 @@ func (n *Node) recoverAll(ctx context.Context, req backup.RecoverRequest, from *
 	n.changing.Lock()
 	defer n.changing.Unlock()
 	if report := recovery.EarlierReport(n.cfg.StateDir, from.Backup, req.Trial); report != nil {
+		if m := n.current(); m == nil || m.awaitCluster(ctx) != nil {
+			return nil, apierror.Unavailable("this machine has already restored this backup, but its cluster does not " +
+				"run; 'miniswarm doctor' says why")
+		}
 		return report, nil
 	}
 	if n.mayHaveMembership() {
@@ -46,11 +50,13 @@ func (n *Node) recoverAll(ctx context.Context, req backup.RecoverRequest, from *
 	if err != nil {
 		return nil, apierror.Unavailable(recovery.NotBegun+"the volumes need the Docker Engine: %v; start it", err)
 	}
-	volumes, err := volumehost.NewRestore(ctx, docker.CopyEngine{Adapter: engine}, req.ReplaceVolumes, n.cfg.Logger)
+	origin := fmt.Sprint(from.Backup.ClusterID, " ", from.Backup.Taken.UnixNano())
+	volumes, err := volumehost.NewRestore(ctx, docker.CopyEngine{Adapter: engine}, origin, req.ReplaceVolumes,
+		n.cfg.Logger)
 	if err != nil {
 		return nil, fmt.Errorf(recovery.NotBegun+"%w", err)
 	}
-	machine := n.recoveryMachine(&recovery.Survivors{Dial: n.dialSurvivor})
+	machine := n.recoveryMachine(&recovery.Survivors{Dial: n.dialSurvivor, Idle: true})
 	machine.Description = placementFacts(info)
 	plan, err := machine.RestoreAll(ctx, req, from, volumes)
 	if err := volumes.Close(context.WithoutCancel(ctx)); err != nil {

@@ -158,10 +158,10 @@ func runRecover(e *env, c *cli.Context) error {
 			return advice.Add(fmt.Errorf("the cluster is recovered (see above), but --format failed: %w", err),
 				"Do not repeat the recovery.")
 		}
-		return err
+		return cmp.Or(err, incomplete(report.All))
 	}
 	printReport(e.stdout, &report)
-	return nil
+	return incomplete(report.All)
 }
 
 // backupSecret returns the recovery key or passphrase from the key file, or asks for it on the terminal.

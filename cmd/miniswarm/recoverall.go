@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -22,7 +23,8 @@ func printRestored(r *backup.Restored, line func(label, format string, args ...a
 		}
 		return texts
 	}
-	list("Forgotten", []string{strings.Join(r.Forgotten, ", ") + "; new nodes may have these names"})
+	list("Forgotten", []string{strings.Join(r.Forgotten, ", ") + "; new nodes may have these names",
+		"if one of them still runs, so do its containers, and the data there is newer"})
 	list("Volumes", volumes(r.Volumes, ""))
 	list("Skipped", volumes(r.Namesakes, " stays in the backup: a node has only one volume of a name"))
 	if len(r.Missing) > 0 {
@@ -30,6 +32,14 @@ func printRestored(r *backup.Restored, line func(label, format string, args ...a
 	}
 	list("Not saved", r.LeftOut)
 	list("Waiting", r.Waiting)
+}
+
+// incomplete lets a script notice that the backup lacks data. r is nil without --all.
+func incomplete(r *backup.Restored) error {
+	if r == nil || len(r.Missing) == 0 {
+		return nil
+	}
+	return errors.New("the backup is incomplete: see the line Missing of the report")
 }
 
 // restoredSteps returns what to do after 'recover --all'.
@@ -47,7 +57,8 @@ func restoredSteps(r *backup.Restored) []string {
 		"Add nodes: 'miniswarm token manager' and 'miniswarm token worker' print the commands.")
 	if len(r.Namesakes) > 0 {
 		steps = append(steps, "Bring each skipped volume to a node of its own:\n"+
-			"miniswarm volume import VOLUME NODE --from-backup FILE --key-file KEY --from-node OLD-NODE")
+			"miniswarm volume import VOLUME NODE --from-backup FILE --key-file KEY --from-node OLD-NODE\n"+
+			"When all volumes of a service are imported: miniswarm service update --force SERVICE")
 	}
 	return append(steps, "Make a backup, and set up its timer on this machine: see docs/backup.md")
 }

@@ -20,23 +20,31 @@ type Restore struct {
 	host    *Host
 	disk    disk
 	id      string
+	origin  string
 	replace bool
 }
 
-// NewRestore deletes what an interrupted restore has staged. replace allows it to delete the data of existing volumes.
-func NewRestore(ctx context.Context, engine docker.CopyEngine, replace bool, log *slog.Logger) (*Restore, error) {
+// NewRestore deletes what an interrupted restore has staged. origin identifies the backup. replace allows it to delete
+// the data of existing volumes.
+func NewRestore(
+	ctx context.Context, engine docker.CopyEngine, origin string, replace bool, log *slog.Logger,
+) (*Restore, error) {
 	d, err := findDisk(ctx, engine)
 	if err != nil {
 		return nil, err
 	}
-	r := &Restore{host: &Host{Filled: func(string) {}, engine: engine, log: log}, disk: d, id: rand.Text(), replace: replace}
+	host := &Host{Filled: func(string) {}, engine: engine, log: log}
+	r := &Restore{host: host, disk: d, id: rand.Text(), origin: origin, replace: replace}
 	return r, r.Close(ctx)
 }
 
-// about returns a conversation without a leader. It may replace what an unfinished restore has activated.
+// about returns a conversation without a leader. It may replace what an unfinished restore of the same backup has
+// activated.
 func (r *Restore) about(ctx context.Context, name string) *conversation {
 	c := &conversation{Host: r.host, ctx: ctx, disk: r.disk, place: r.disk.place(name)}
-	c.req.ID, c.req.Volume, c.req.Replace = r.id, name, r.replace || c.place.has(unclaimedFile)
+	var origin string
+	_, _ = c.place.read(unclaimedFile, &origin) // without a mark, the volume is somebody's
+	c.req.ID, c.req.Volume, c.req.Replace = r.id, name, r.replace || origin == r.origin
 	return c
 }
 
@@ -80,13 +88,13 @@ func (r *Restore) Stage(ctx context.Context, name string, labels map[string]stri
 	return c.place.write(incoming.file(), record{Copy: volumecopy.Copy{ID: r.id}, Labels: labels, Whole: true, Import: true})
 }
 
-// Activate makes the staged files the engine's volume. Until a [Host] runs, a later restore may replace that unasked.
+// Activate makes the staged files the engine's volume. Until a [Host] runs, the same backup may replace that unasked.
 func (r *Restore) Activate(ctx context.Context, name string) error {
 	if err := r.Check(ctx, name); err != nil { // the mark must not come beside data that was written meanwhile
 		return err
 	}
 	c := r.about(ctx, name)
-	if err := c.place.write(unclaimedFile, struct{}{}); err != nil {
+	if err := c.place.write(unclaimedFile, r.origin); err != nil {
 		return err
 	}
 	return c.activate()

@@ -140,6 +140,9 @@ func (d *decision) withData() Destination {
 	}
 	switch {
 	case len(all) > 0 && len(common) == 0:
+		if i := slices.IndexFunc(all, func(p Place) bool { return d.snap.Node(p.Node) == nil }); i >= 0 {
+			return d.on(all[i]) // nothing can be moved from there
+		}
 		return Destination{Wait: d.apart(all)}
 	case len(all) > 0:
 		return d.oneOf(common, all)
@@ -395,6 +398,8 @@ func (d *decision) on(p Place) Destination {
 	v := Destination{Node: p.Node, Volume: p.Volume}
 	n := d.snap.Node(p.Node)
 	switch why, outdated := Barred(d.snap, d.task, p.Node); {
+	case outdated && n == nil && !d.snap.Volume(p.Volume).OutdatedOn(p.Node): // only its other volumes were saved
+		v.Wait, v.Cause = d.lost(p), cluster.CauseVolumeLost
 	case outdated:
 		v.Wait = statuscode.VolumeUndecided.Text(why + "; 'miniswarm volume ls' shows where its volumes are")
 	case why != "":

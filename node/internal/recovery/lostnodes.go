@@ -26,7 +26,8 @@ import (
 const volumeLevel cluster.FeatureLevel = 2
 
 // oneOfEachName chooses among the volumes that several nodes had under one name: a machine can have only one. That of
-// the first replica wins, and then the largest.
+// the first replica wins, and then that of the node with the most data, so that volumes which belong together come
+// from one node.
 func oneOfEachName(snap *cluster.Snapshot, volumes []archive.Volume) []archive.Volume {
 	slots := map[volumeplace.Place]int{}
 	for t := range snap.Tasks() {
@@ -39,8 +40,13 @@ func oneOfEachName(snap *cluster.Snapshot, volumes []archive.Volume) []archive.V
 	slot := func(v archive.Volume) int {
 		return cmp.Or(slots[volumeplace.Place{Volume: v.Name, Node: v.NodeID}], math.MaxInt)
 	}
+	sizes := map[string]int64{}
+	for _, v := range volumes {
+		sizes[v.NodeID] += v.Size
+	}
 	sorted := slices.SortedStableFunc(slices.Values(volumes), func(a, b archive.Volume) int {
-		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(slot(a), slot(b)), cmp.Compare(b.Size, a.Size))
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(slot(a), slot(b)),
+			cmp.Compare(sizes[b.NodeID], sizes[a.NodeID]), cmp.Compare(a.NodeID, b.NodeID))
 	})
 	return slices.CompactFunc(sorted, func(a, b archive.Volume) bool { return a.Name == b.Name })
 }

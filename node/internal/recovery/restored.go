@@ -61,17 +61,6 @@ func (w *wholeBackup) describe(before, after *cluster.Snapshot, self string) *ba
 
 // obstacles returns why replicas of the service do not start on the only node.
 func obstacles(snap *cluster.Snapshot, ix *volumeplace.Index, s *cluster.Service, n *cluster.Node) (whys []string) {
-	if p := s.Spec.TaskTemplate.Placement; p != nil {
-		for _, text := range p.Constraints {
-			if c, _ := scheduler.ParseConstraints([]string{text}); len(c) > 0 && !c[0].Matches(n) {
-				whys = append(whys, fmt.Sprintf("no node meets its constraint %s; make a node meet it, or run "+
-					"'miniswarm service update --constraint-rm %q %s'", text, text, s.Spec.Name))
-			}
-		}
-		if unfit := scheduler.UnfitPlatforms(snap, *p); len(unfit) > 0 {
-			whys = append(whys, "its image is not made for "+strings.Join(unfit, ", "))
-		}
-	}
 	for t := range snap.TasksOfService(s.ID) {
 		if !isReplica(snap, t) || t.NodeID != "" {
 			continue
@@ -80,6 +69,23 @@ func obstacles(snap *cluster.Snapshot, ix *volumeplace.Index, s *cluster.Service
 		if d := ix.Decide(snap, s, t); d.Wait != "" && d.Node != n.ID {
 			whys = append(whys, d.Wait)
 		}
+	}
+	p, lacksData := s.Spec.TaskTemplate.Placement, len(whys) > 0
+	if p == nil {
+		return whys
+	}
+	for _, text := range p.Constraints {
+		if c, _ := scheduler.ParseConstraints([]string{text}); len(c) == 0 || c[0].Matches(n) {
+			continue
+		}
+		cure := fmt.Sprintf("make a node meet it, or run 'miniswarm service update --constraint-rm %q %s'", text, s.Spec.Name)
+		if lacksData {
+			cure = "import its data before you change that, or it starts without"
+		}
+		whys = append(whys, fmt.Sprintf("no node meets its constraint %s; %s", text, cure))
+	}
+	if unfit := scheduler.UnfitPlatforms(snap, *p); len(unfit) > 0 {
+		whys = append(whys, "its image is not made for "+strings.Join(unfit, ", "))
 	}
 	return whys
 }

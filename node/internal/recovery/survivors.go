@@ -20,7 +20,9 @@ const (
 // Survivors finds the other managers that are still alive. Their containers run, so a recovery must not start these a
 // second time. It asks once, however often a recovery is planned.
 type Survivors struct {
-	Dial  func(ctx context.Context, network, addr string) (net.Conn, error)
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+	// Idle also asks the managers that run no tasks. They keep their workers running.
+	Idle  bool
 	alive map[string]bool // by node id; nil until they were asked
 }
 
@@ -38,7 +40,7 @@ func (s *Survivors) find(ctx context.Context, snap *cluster.Snapshot, self strin
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for n := range snap.Nodes() {
-		if n.ID == self || n.ManagerAddr == "" || !mayRunTasks(n) {
+		if n.ID == self || n.ManagerAddr == "" || !s.Idle && !mayRunTasks(n) {
 			continue
 		}
 		asking.Go(func() {

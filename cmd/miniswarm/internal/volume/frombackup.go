@@ -78,8 +78,8 @@ func findInBackup(index archive.Index, name, node string) (archive.Volume, error
 		name += " from " + node
 	}
 	return archive.Volume{}, fmt.Errorf("the backup has no volume %s%s; it has %s. If the volume has another name "+
-		"there, add --from-volume NAME", name, whyOmitted(index.LeftOut, name),
-		cmp.Or(screen.Plain(strings.Join(all, ", ")), "none"))
+		"there, add --from-volume NAME. 'miniswarm backup --check' says whether the backup is incomplete",
+		name, whyOmitted(index.LeftOut, name), cmp.Or(screen.Plain(strings.Join(all, ", ")), "none"))
 }
 
 func whyOmitted(omitted []archive.Omission, volume string) string {

@@ -99,6 +99,11 @@ func importArchive(ctx context.Context, dc CLI, name, node string, o importOptio
 		if err != nil {
 			return err
 		}
+		if o.dryRun { // only its end shows whether the backup has all of it
+			if _, err := io.Copy(io.Discard, v); err != nil {
+				return err
+			}
+		}
 		in, size = v, v.Size
 		fmt.Fprintln(dc.Out(), v.origin())
 	}

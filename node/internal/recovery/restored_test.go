@@ -1,0 +1,57 @@
+package recovery
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/backup/archive"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+	"github.com/miniswarm/miniswarm/node/internal/statedir"
+	"github.com/miniswarm/miniswarm/raftstore"
+)
+
+func TestVolumesOfOneNameComeFromOneNode(t *testing.T) {
+	chosen := oneOfEachName(cluster.NewState().Snapshot(), []archive.Volume{
+		{Name: "data", NodeID: "a", Size: 9}, {Name: "wal", NodeID: "a", Size: 1},
+		{Name: "data", NodeID: "b", Size: 5}, {Name: "wal", NodeID: "b", Size: 2},
+	})
+	if len(chosen) != 2 || chosen[0].NodeID != "a" || chosen[1].NodeID != "a" {
+		t.Errorf("chosen: %+v", chosen)
+	}
+}
+
+// Removing a constraint gives up the data that a replica waits for.
+func TestTheReportDoesNotAdviseToGiveUpData(t *testing.T) {
+	data, wal := archive.Volume{Name: "data", NodeID: "a"}, archive.Volume{Name: "wal", NodeID: "a"}
+	for _, volumes := range [][]archive.Volume{{data, wal}, {data}, {}} {
+		state, c, s, n := cluster.NewState(), &cluster.Cluster{}, &cluster.Service{}, &cluster.Node{}
+		c.ID, c.Spec.Name = "cluster", cluster.ClusterName
+		s.ID, s.Spec.Name, s.Spec.Mode.Replicated = "service", "db", &swarm.ReplicatedService{Replicas: new(uint64(1))}
+		s.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==a"}}
+		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{
+			{Type: mount.TypeVolume, Source: "data", Target: "/data"}, {Type: mount.TypeVolume, Source: "wal", Target: "/wal"},
+		}}
+		n.ID, n.Description.Hostname = "a", "a"
+		n.Description = cluster.WithVolumes(cluster.WithFeatureLevel(n.Description, cluster.CurrentFeatureLevel),
+			[]cluster.NodeVolume{{Name: "data", Size: 1}, {Name: "wal", Size: 1}})
+		task := volumeplace.Sample(s, 1)
+		task.ID, task.NodeID, task.Status.State = "task", "a", swarm.TaskStateRunning
+		for _, o := range []cluster.Object{c, s, n, task} {
+			state.Restore(o)
+		}
+		w := &wholeBackup{index: archive.Index{Volumes: volumes}, volumes: volumes}
+		p := &Plan{salvaged: &raftstore.Salvaged{State: state}, state: &statedir.State{}, whole: w, all: true}
+		p.self.NodeID, p.Report.NodeID = "new", "new"
+		must(t, (&Machine{Now: time.Now}).makeOnlyManager(p, nil, state.Snapshot()))
+
+		said, whole := strings.Join(p.Report.All.Waiting, "\n"), len(volumes) == 2
+		if strings.Contains(said, "--constraint-rm") != whole || strings.Contains(said, "--from-backup") == whole {
+			t.Errorf("with %d volumes, the report says:\n%s", len(volumes), said)
+		}
+	}
+}
