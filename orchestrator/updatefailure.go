@@ -113,7 +113,7 @@ func failUpdate(snap *cluster.Snapshot, c *cluster.Service, rollBack bool, why, 
 	case rollBack && c.PreviousSpec != nil:
 		did = statuscode.RolledBack.Text()
 		status.State = swarm.UpdateStateRollbackStarted
-		c.Spec = settings.KeepScaled(*c.PreviousSpec, &c.Spec)
+		c.Spec = keepGuards(settings.KeepScaled(*c.PreviousSpec, &c.Spec), c.Spec.Labels)
 		note = dropTakenDomains(snap, c)
 		details.RolledBack, details.Why = true, why+note
 		c.SpecVersion, c.RegistryAuth = c.PreviousSpecVersion, c.PreviousRegistryAuth

@@ -60,7 +60,7 @@ func restoredSteps(r *backup.Restored) []string {
 			"miniswarm volume import VOLUME NODE --from-backup FILE --key-file KEY --from-node OLD-NODE\n"+
 			"When all volumes of a service are imported: miniswarm service update --force SERVICE")
 	}
-	return append(steps, "Make a backup, and set up its timer on this machine: see docs/backup.md")
+	return append(steps, "Make a backup, and set up its timer on this machine: see docs/nightly-backup.md")
 }
 
 // trialSteps returns what to do after 'recover --trial'. r is nil without --all.

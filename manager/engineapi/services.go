@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/https/rules"
 	"github.com/miniswarm/miniswarm/internal/image/keptimages"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -261,6 +262,9 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 		checked := svc
 		if rollback == "previous" { // a secret that is gone must not hold up a rollback
 			checked = &next
+			if _, err := rules.Of(snap, &next); err != nil {
+				ofChange = append(ofChange, "the domains of the service answer 503: "+err.Error())
+			}
 		}
 		ofSecrets, err := checkCertificates(snap, next.Spec, checked)
 		if err != nil {
