@@ -59,30 +59,45 @@ func (c *conversation) export() (r volumecopy.Result, err error) {
 	if err != nil {
 		return r, err
 	}
-	if slices.ContainsFunc(users, func(u user) bool { return u.Running && u.Writes }) {
-		watch.stop()
-		return c.exportInUse(volumes, dirs)
+	cure := "choose a time at which nothing starts to write it"
+	// A writer that has stopped may be a job, which can start again at any time.
+	if slices.ContainsFunc(users, func(u user) bool { return u.Writes }) {
+		switch room, err := c.hasRoomToCopy(dirs); {
+		case err != nil:
+			return r, err
+		case room:
+			watch.stop()
+			return c.exportInUse(volumes, dirs)
+		case slices.ContainsFunc(users, func(u user) bool { return u.Running && u.Writes }):
+			watch.stop()
+			return c.exportPaused(volumes, dirs)
+		}
+		cure += ", or make room for a copy on its node's disk"
 	}
 	if r, err = c.sendArchives(watch.ctx, dirs, watch.confirm); err != nil {
-		return r, cmp.Or(context.Cause(watch.ctx), err)
+		if err = cmp.Or(context.Cause(watch.ctx), err); volumecopy.CodeOf(err) == volumecopy.InUse {
+			err = volumecopy.Refuse(volumecopy.InUse, "%v; if that repeats, %s", err, cure)
+		}
+		return r, err
 	}
 	r.Taken = time.Now()
 	return r, nil
 }
 
-// exportInUse makes copies first, so that the writers do not wait for the archive's reader.
-func (c *conversation) exportInUse(volumes []volume, dirs []string) (r volumecopy.Result, err error) {
+func (c *conversation) hasRoomToCopy(dirs []string) (bool, error) {
 	var need int64
 	for _, dir := range dirs {
 		size, err := treecopy.Measure(c.ctx, dir)
 		if err != nil {
-			return r, err
+			return false, err
 		}
 		need += size.Disk
 	}
-	if c.disk.checkSpace(max(need, 1), "") != nil {
-		return c.exportPaused(volumes, dirs)
-	}
+	return c.disk.checkSpace(max(need, 1), "") == nil, nil
+}
+
+// exportInUse makes copies first, so that the writers do not wait for the archive's reader.
+func (c *conversation) exportInUse(volumes []volume, dirs []string) (r volumecopy.Result, err error) {
 	if err := os.MkdirAll(string(c.place), 0o700); err != nil {
 		return r, err
 	}

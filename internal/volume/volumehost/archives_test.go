@@ -60,7 +60,26 @@ func TestAStartSpoilsAnExportWithoutPause(t *testing.T) {
 			w.a.with(func() { w.a.start("job", "db").stop() })
 		}
 	}), nil)
-	w.refused(err, volumecopy.InUse)
+	if w.refused(err, volumecopy.InUse); !strings.Contains(err.Error(), "choose a time") {
+		t.Errorf("no cure in %q", err)
+	}
+}
+
+func TestAJobThatHasRunBeforeSpoilsNoExport(t *testing.T) {
+	w := newWorld(t)
+	before := files{"table": noise(6 << 20)}
+	w.a.set("db", before)
+	w.a.with(func() { w.a.start("job.1", "db").stop() })
+	var archive bytes.Buffer
+	must(t, errOf(w.Export(t.Context(), "a", volumecopy.Export{ID: "e", Volume: "db"}, writerFunc(func(p []byte) {
+		if archive.Len() == 0 {
+			w.a.with(func() { w.a.start("job.2", "db") })
+			w.a.set("db", second)
+		}
+		archive.Write(p)
+	}), nil)))
+	must(t, w.importOnB(&archive, volumecopy.Import{}))
+	w.expect(w.b.dir("db"), before)
 }
 
 // In 'export | import', the import cannot see the exit code of the export.
