@@ -35,7 +35,7 @@ func (stream) discard()                  {}
 type file struct{ *wholefile.File }
 
 func (f file) keep(complete bool) (string, error) {
-	if !complete { // the old file may be the last one with the missing data
+	if !complete { // it must not pass for a complete one, or replace the last one with the missing data
 		f.Divert(".incomplete")
 	}
 	return f.Target(), f.Commit()

@@ -69,7 +69,7 @@ func TestAnIncompleteBackupReplacesNoFile(t *testing.T) {
 	for _, c := range []struct {
 		complete bool
 		want     string
-	}{{false, name}, {true, name}, {false, name + ".incomplete"}} {
+	}{{false, name + ".incomplete"}, {true, name}, {false, name + ".incomplete"}} {
 		dest, err := openDestination(t.Context(), Options{File: name, Force: true})
 		if err != nil {
 			t.Fatal(err)

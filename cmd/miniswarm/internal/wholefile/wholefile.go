@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
+	"time"
 
 	"golang.org/x/term"
 
@@ -16,6 +18,13 @@ import (
 // ErrTerminal refuses a terminal as the destination.
 var ErrTerminal = errors.New("cannot write a tar archive to the terminal; " +
 	"name a file, or redirect standard output")
+
+const (
+	// partialSuffix tells our unfinished files from those of other programs.
+	partialSuffix = ".miniswarm.partial"
+	// abandonedAfter is how long an unfinished file must be unchanged before another run removes it.
+	abandonedAfter = 24 * time.Hour
+)
 
 // File is a file that gets its name when it is whole.
 type File struct {
@@ -52,19 +61,35 @@ func Create(name string, replace, dryRun bool) (f *File, err error) {
 			return nil, err
 		}
 	}
-	if f.File, err = os.CreateTemp(filepath.Dir(f.name), "."+filepath.Base(f.name)+".*.partial"); err != nil {
+	if !dryRun {
+		removeAbandoned(filepath.Dir(f.name))
+	}
+	if f.File, err = os.CreateTemp(filepath.Dir(f.name), "."+filepath.Base(f.name)+".*"+partialSuffix); err != nil {
 		return nil, fmt.Errorf("cannot write %s: %w", name, errors.Unwrap(err))
 	}
 	f.partial = f.Name()
 	return f, nil
 }
 
+// removeAbandoned removes what killed runs have left, as far as it may.
+func removeAbandoned(dir string) {
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if !strings.HasPrefix(e.Name(), ".") || !strings.HasSuffix(e.Name(), partialSuffix) {
+			continue
+		}
+		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > abandonedAfter {
+			_ = os.Remove(filepath.Join(dir, e.Name()))
+		}
+	}
+}
+
 // Streams reports whether the file is a device or pipe, whose reader has what was written before a failure.
 func (f *File) Streams() bool { return f.partial == "" }
 
-// Divert gives the file a new name that ends with suffix, if it would replace another.
+// Divert adds suffix to the name that the file gets, unless it streams.
 func (f *File) Divert(suffix string) {
-	if _, err := os.Lstat(f.name); err == nil && !f.Streams() {
+	if !f.Streams() {
 		f.name += suffix
 	}
 }

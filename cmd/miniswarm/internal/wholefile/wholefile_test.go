@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"time"
 )
 
 func TestAnArchiveFileReplacesNothingSilently(t *testing.T) {
@@ -41,5 +42,28 @@ func TestAnArchiveFileReplacesNothingSilently(t *testing.T) {
 	}
 	if left, _ := os.ReadDir(dir); len(left) != 3 {
 		t.Errorf("the directory has %v", left)
+	}
+}
+
+func TestOnlyOurAbandonedFilesAreRemoved(t *testing.T) {
+	dir := t.TempDir()
+	begin := func(name string) string {
+		f, err := Create(filepath.Join(dir, name), false, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		f.Close()
+		return f.Name()
+	}
+	killed, running, foreign := begin("monday"), begin("tuesday"), filepath.Join(dir, ".film.1.partial")
+	_ = os.WriteFile(foreign, nil, 0o600)
+	for _, name := range []string{killed, foreign} {
+		_ = os.Chtimes(name, time.Time{}, time.Now().Add(-25*time.Hour))
+	}
+	begin("wednesday")
+	for name, stays := range map[string]bool{killed: false, running: true, foreign: true} {
+		if _, err := os.Stat(name); (err == nil) != stays {
+			t.Errorf("%s should stay: %t; %v", name, stays, err)
+		}
 	}
 }
