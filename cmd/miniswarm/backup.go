@@ -236,7 +236,7 @@ func unverifiedBackup(err error) error {
 	return fmt.Errorf("the new backup failed its check and was not saved: %s; run the command again", cause)
 }
 
-func checkBackup(e *env, c *cli.Context) error {
+func checkBackup(e *env, c *cli.Context) (err error) {
 	in := io.Reader(e.stdin)
 	if name := c.Args().First(); name != "-" {
 		f, err := os.Open(name)
@@ -246,7 +246,13 @@ func checkBackup(e *env, c *cli.Context) error {
 		defer f.Close()
 		in = f
 	}
-	buffered := bufio.NewReader(in)
+	input := wholebackup.Until(c.Context, in)
+	defer func() {
+		if input.Close(); err != nil && c.Context.Err() != nil { // the backup is not to blame
+			err = c.Context.Err()
+		}
+	}()
+	buffered := bufio.NewReader(input)
 	if in = buffered; archive.Detect(buffered) {
 		return checkWholeBackup(e, c, in)
 	}

@@ -21,7 +21,7 @@ import (
 
 const (
 	flagToCommand = "to-command"
-	howToMakeKey  = "To make a key, run '(umask 077; head -c 32 /dev/urandom | base64 > %s)'.\n" +
+	howToMakeKey  = "To make a key, run '(set -C; umask 077; head -c 32 /dev/urandom | base64 > %s)'.\n" +
 		"Keep a copy of it outside the cluster."
 )
 
@@ -36,6 +36,7 @@ func wholeBackupFlags() []cli.Flag {
 			Name: flagToCommand, Usage: "In place of FILE, give the backup to this shell command; a failure kills it",
 		},
 		&cli.BoolFlag{Name: "keep-incomplete", Usage: "Let that command keep a backup that lacks something"},
+		&cli.StringSliceFlag{Name: "exclude-volume", Usage: "Leave out the volume of this name, on all nodes"},
 		&cli.StringFlag{
 			Name: flagIfOlderThan, Usage: "Do nothing if the last complete backup is newer than this, such as 4h",
 		},
@@ -85,7 +86,7 @@ func saveAll(e *env, c *cli.Context, cl client.APIClient, secret backup.Secret) 
 	r, err := wholebackup.All(c.Context, cl, wholebackup.Options{
 		Secret: secret, File: c.Args().First(), Force: c.Bool("force"),
 		Command: c.String(flagToCommand), KeepIncomplete: c.Bool("keep-incomplete"),
-		Plain: c.Bool("no-encrypt-data"), MaxPause: c.Duration("max-pause"),
+		Plain: c.Bool("no-encrypt-data"), MaxPause: c.Duration("max-pause"), Excluded: c.StringSlice("exclude-volume"),
 		Stdout: screen.Raw(e.stdout), Stderr: screen.Raw(e.stderr),
 	})
 	if err != nil {

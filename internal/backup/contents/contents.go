@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
@@ -31,6 +32,11 @@ type Plan struct {
 	// LeftOut is not meant to be in the backup. Missing is, but cannot be found.
 	LeftOut, Missing []archive.Omission
 	Warnings         []string
+	// Devices has the names that a service declares as a folder, disk or export. Only a node can tell whether that is
+	// so: its engine keeps a plain volume that had the name before.
+	Devices map[string]bool
+	// Removed has the ids of the nodes in Groups that have left the cluster.
+	Removed map[string]bool
 }
 
 // Omit returns the omission of a volume.
@@ -45,8 +51,9 @@ type use struct {
 	mount   mount.Mount
 }
 
-// Of returns the plan for a state.
-func Of(snap *cluster.Snapshot) (p Plan) {
+// Of returns the plan for a state, without the volumes of the excluded names.
+func Of(snap *cluster.Snapshot, excluded ...string) Plan {
+	p := Plan{Devices: map[string]bool{}, Removed: map[string]bool{}}
 	sizes := keptimages.Blobs(snap)
 	for _, digest := range slices.Sorted(maps.Keys(sizes)) {
 		p.Blobs = append(p.Blobs, archive.Blob{Digest: digest, Size: sizes[digest]})
@@ -64,18 +71,47 @@ func Of(snap *cluster.Snapshot) (p Plan) {
 			p.addService(snap, s, uses)
 		}
 	}
-	for _, place := range places(snap) {
-		v := archive.Volume{Name: place.Volume, NodeID: place.Node, Node: nodename.In(snap, place.Node)}
-		switch users := uses[v.Name]; {
-		case len(users) > 0 && !slices.ContainsFunc(users, func(u use) bool { return !u.excluded() }):
-			o := Omit(v, "excluded by the label "+settings.BackupExclude.Label)
-			o.Cache = true
-			p.LeftOut = append(p.LeftOut, o)
-		case !slices.ContainsFunc(users, func(u use) bool { return device(u.mount) != "" }): // else it is named already
-			p.join(v, uses)
+	all := places(snap)
+	all = append(all, p.placesOfIdle(snap, all, uses)...)
+	for _, place := range all {
+		p.addVolume(snap, place, uses, slices.Contains(excluded, place.Volume))
+	}
+	for _, name := range excluded {
+		if !hasName(all, name) {
+			p.Warnings = append(p.Warnings, fmt.Sprintf("No node has a volume %q, which --exclude-volume names.", name))
 		}
 	}
 	return p
+}
+
+// addVolume plans to save a volume, or says why not.
+func (p *Plan) addVolume(snap *cluster.Snapshot, place volumeplace.Place, uses map[string][]use, excluded bool) {
+	v := archive.Volume{Name: place.Volume, NodeID: place.Node, Node: nodename.In(snap, place.Node)}
+	n, users := snap.Node(v.NodeID), uses[v.Name]
+	down := n != nil && n.Status.State == swarm.NodeStateDown
+	o := Omit(v, "")
+	switch {
+	case excluded:
+		o.Why, o.Cache = "excluded by --exclude-volume", true
+	case len(users) > 0 && !slices.ContainsFunc(users, func(u use) bool { return !u.excluded() }):
+		o.Why, o.Cache = "excluded by the label "+settings.BackupExclude.Label, true
+	case p.Devices[v.Name] && (n == nil || down || !n.ReportsVolumes()):
+		o.Why = "its node cannot be asked, and a service declares it as a folder, disk or export"
+	case down && len(users) == 0 && reportedEmpty(n, v.Name):
+		o.Why = "its node is down, but it was empty, and no service uses it"
+	default:
+		if p.join(v, uses); n == nil {
+			p.Removed[v.NodeID] = true
+		}
+		return
+	}
+	p.LeftOut = append(p.LeftOut, o)
+}
+
+// reportedEmpty does not trust earlier releases, which report a size of 0 for minutes after the first write.
+func reportedEmpty(n *cluster.Node, name string) bool {
+	v, ok := n.Volume(name)
+	return ok && v.Size == 0 && n.FeatureLevel() >= 3
 }
 
 // addService notes which volumes the service uses, and names its other data.
@@ -90,7 +126,9 @@ func (p *Plan) addService(snap *cluster.Snapshot, s *cluster.Service, uses map[s
 		u := use{s, m}
 		unmatched = slices.DeleteFunc(unmatched, u.matches)
 		for _, name := range u.names(snap) {
-			uses[name] = append(uses[name], u)
+			if uses[name] = append(uses[name], u); device(m) != "" {
+				p.Devices[name] = true
+			}
 		}
 		what := fmt.Sprintf("%s in service %s", m.Target, s.Spec.Name)
 		switch _, sent := cluster.SentFiles(m); {
@@ -101,7 +139,7 @@ func (p *Plan) addService(snap *cluster.Snapshot, s *cluster.Service, uses map[s
 			p.leaveOut(what, "its volume only mounts "+device(m))
 		case m.Source == "":
 			p.leaveOut(what, "its volume has no name, and ends with the replica")
-		case !volumeplace.IsLocal(m) && !strings.Contains(m.Source, ".Task."):
+		case m.Type != mount.TypeVolume || !volumeplace.OnDisk(driver(m).Name, driver(m).Options):
 			p.leaveOut(what, "its data is not on the disk of a node")
 		}
 	}
@@ -139,7 +177,6 @@ func (p *Plan) join(v archive.Volume, uses map[string][]use) {
 func places(snap *cluster.Snapshot) (all []volumeplace.Place) {
 	known := map[string]bool{}
 	for _, e := range volumelist.Of(snap, time.Time{}).Volumes {
-		// The data of a removed node counts only while a replica waits for it.
 		if e.State == volumelist.Current && e.Doubt != volumelist.NodeRemoved {
 			all, known[e.Name] = append(all, volumeplace.Place{Volume: e.Name, Node: e.NodeID}), true
 		}
@@ -161,6 +198,48 @@ func places(snap *cluster.Snapshot) (all []volumeplace.Place) {
 		return cmp.Or(strings.Compare(a.Volume, b.Volume), strings.Compare(a.Node, b.Node))
 	})
 	return slices.Compact(all)
+}
+
+// placesOfIdle looks for the services' volumes that have no known place, as between the runs of a job. It returns
+// those that have gone with a node, and names the others.
+func (p *Plan) placesOfIdle(
+	snap *cluster.Snapshot, known []volumeplace.Place, uses map[string][]use,
+) (lost []volumeplace.Place) {
+	for _, name := range slices.Sorted(maps.Keys(uses)) {
+		wanted := func(u use) bool { return volumeplace.IsLocal(u.mount) && !u.excluded() }
+		if p.Devices[name] || hasName(known, name) || !slices.ContainsFunc(uses[name], wanted) {
+			continue
+		}
+		nodes := snap.Volume(name).Originals()
+		for _, u := range uses[name] {
+			nodes = append(nodes, homes(snap, u.service, name)...)
+		}
+		removed := func(id string) bool { return id != "" && snap.Node(snap.Volume(name).Follow(id)) == nil }
+		if i := slices.IndexFunc(nodes, removed); i >= 0 {
+			lost = append(lost, volumeplace.Place{Volume: name, Node: snap.Volume(name).Follow(nodes[i])})
+		} else {
+			p.leaveOut("volume "+name, "no node reports it")
+		}
+	}
+	return lost
+}
+
+// homes returns the nodes on which the slots of a service last had the volume.
+func homes(snap *cluster.Snapshot, s *cluster.Service, name string) (nodes []string) {
+	slots := map[int][]*cluster.Task{}
+	for t := range snap.TasksOfService(s.ID) {
+		slots[t.Slot] = append(slots[t.Slot], t)
+	}
+	for _, slot := range slices.Sorted(maps.Keys(slots)) {
+		if t := volumeplace.Record(slots[slot]); t != nil && slices.Contains(volumeplace.Names(t, nil), name) {
+			nodes = append(nodes, volumeplace.Home(t))
+		}
+	}
+	return nodes
+}
+
+func hasName(places []volumeplace.Place, name string) bool {
+	return slices.ContainsFunc(places, func(p volumeplace.Place) bool { return p.Volume == name })
 }
 
 // names returns the volumes that the mount stands for. A template gives one for each replica.
@@ -198,9 +277,11 @@ func (u use) matches(text string) bool {
 }
 
 // device returns the folder, disk or export behind a volume, "" if it has none.
-func device(m mount.Mount) string {
+func device(m mount.Mount) string { return driver(m).Options["device"] }
+
+func driver(m mount.Mount) mount.Driver {
 	if o := m.VolumeOptions; o != nil && o.DriverConfig != nil {
-		return o.DriverConfig.Options["device"]
+		return *o.DriverConfig
 	}
-	return ""
+	return mount.Driver{}
 }

@@ -35,6 +35,8 @@ type Options struct {
 	// Plain encrypts only the state.
 	Plain    bool
 	MaxPause time.Duration
+	// Excluded are the names of volumes to leave out.
+	Excluded []string
 	// Stdout and Stderr are not escaped. Stderr gets progress and warnings.
 	Stdout, Stderr io.Writer
 }
@@ -78,12 +80,12 @@ func (r *run) write(ctx context.Context, dest io.Writer) error {
 	if err != nil {
 		return err
 	}
-	plan := contents.Of(salvaged.State.Snapshot())
+	plan := contents.Of(salvaged.State.Snapshot(), r.Excluded...)
 	for _, text := range plan.Warnings {
 		r.warn(text)
 	}
 	r.result = Result{Manifest: manifest, Taken: manifest.Taken, LeftOut: plan.LeftOut, Missing: plan.Missing}
-	volumes, batches, err := r.inspect(ctx, plan.Groups)
+	volumes, batches, err := r.inspect(ctx, plan)
 	if err != nil {
 		return err
 	}

@@ -1,11 +1,25 @@
 package wholebackup
 
 import (
+	"context"
 	"io"
 
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
+
+// Until returns a reader that fails when ctx ends, even while in is silent. After that or Close, its goroutine ends
+// with the next read of in, or with the process.
+func Until(ctx context.Context, in io.Reader) io.ReadCloser {
+	r, pipe := io.Pipe()
+	stop := context.AfterFunc(ctx, func() { pipe.CloseWithError(ctx.Err()) })
+	go func() {
+		defer stop()
+		_, err := io.Copy(pipe, in)
+		pipe.CloseWithError(err)
+	}()
+	return r
+}
 
 // Check reads all of a backup. With the zero secret it reads only a plain one, and compares only checksums.
 func Check(in io.Reader, secret backup.Secret) (Result, error) {

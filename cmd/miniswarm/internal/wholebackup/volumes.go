@@ -25,28 +25,33 @@ import (
 
 // inspect asks the nodes, and returns the volumes that can be read. batches has the numbers of those that follow each
 // other and are exported together.
-func (r *run) inspect(
-	ctx context.Context, groups [][]archive.Volume,
-) (volumes []archive.Volume, batches []int, err error) {
-	for _, group := range groups {
+func (r *run) inspect(ctx context.Context, plan contents.Plan) (volumes []archive.Volume, batches []int, err error) {
+	for _, group := range plan.Groups {
 		var found []archive.Volume
 		together := true
 		for _, v := range group {
-			if v.NodeID == "" {
-				r.result.Missing = append(r.result.Missing, contents.Omit(v, "its node was removed"))
+			if plan.Removed[v.NodeID] {
+				r.result.Missing = append(r.result.Missing, contents.Omit(v, "its node was removed; import the volume "+
+					"from a backup, start its service without it by 'miniswarm service update --force', or exclude it"))
 				continue
 			}
 			info, err := daemonclient.Read[volumecopy.Info](ctx, r.cl, api.VolumeContents, nil, v.NodeID, v.Name)
+			// An older node does not say whether a volume that it cannot read is elsewhere.
+			unclear := info.Unsupported != "" && !info.ExportsTogether
 			switch {
 			case apierror.NoSuchRoute.Caused(err):
 				return nil, nil, errors.New("this manager or the leader runs an older miniswarm, which cannot make " +
 					"a whole backup; upgrade the managers")
 			case err != nil:
 				r.result.Missing = append(r.result.Missing, contents.Omit(v, reason(err)))
+			case plan.Devices[v.Name] && (!info.Exists || info.Elsewhere || unclear): // the plan names it already
 			case !info.Exists:
 				r.result.Missing = append(r.result.Missing, contents.Omit(v, "the node no longer has it"))
 			case info.Elsewhere:
 				r.result.LeftOut = append(r.result.LeftOut, contents.Omit(v, "it is a folder, NFS or another driver's"))
+			case unclear:
+				r.result.Missing = append(r.result.Missing, contents.Omit(v, info.Unsupported+"; upgrade miniswarm on "+
+					v.Node+", so that backups can leave out what is not on its disk"))
 			case info.Unsupported != "":
 				r.result.Missing = append(r.result.Missing, contents.Omit(v, info.Unsupported))
 			default:

@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
+	"github.com/miniswarm/miniswarm/internal/backup/contents"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
@@ -24,8 +25,11 @@ func manager() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc(string(api.VolumeContents), func(w http.ResponseWriter, r *http.Request) {
 		name := r.PathValue("name")
-		info := volumecopy.Info{Exists: name != "gone", Elsewhere: name == "nfs", ExportsTogether: name != "old"}
-		if name == "nfs" || name == "hidden" {
+		name = strings.TrimPrefix(name, "declared-")
+		info := volumecopy.Info{
+			Exists: name != "gone", Elsewhere: name == "nfs", ExportsTogether: !strings.HasPrefix(name, "old"),
+		}
+		if name == "nfs" || name == "old-nfs" || name == "hidden" {
 			info.Unsupported = "it cannot be read"
 		}
 		if name == "down" {
@@ -67,13 +71,14 @@ func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
 	}
 	t.Cleanup(func() { cl.Close() })
 	save := func(groups string, o Options) string {
-		var plan [][]archive.Volume
+		plan := contents.Plan{Devices: map[string]bool{}, Removed: map[string]bool{"lost": true}}
 		for group := range strings.FieldsSeq(groups) {
 			var volumes []archive.Volume
 			for name := range strings.SplitSeq(group, "+") {
-				volumes = append(volumes, archive.Volume{Name: name, Node: "a", NodeID: "a"})
+				volumes = append(volumes, archive.Volume{Name: name, Node: "a", NodeID: name})
+				plan.Devices[name] = strings.HasPrefix(name, "declared-")
 			}
-			plan = append(plan, volumes)
+			plan.Groups = append(plan.Groups, volumes)
 		}
 		var file, said bytes.Buffer
 		o.Stderr = &said
@@ -88,7 +93,9 @@ func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
 		checked, err := Check(&file, backup.Secret{})
 		var missing []string
 		for _, o := range checked.Missing {
-			missing = append(missing, o.Volume)
+			if missing = append(missing, o.Volume); strings.Contains(o.Why, "upgrade") {
+				missing = append(missing, "(upgrade)")
+			}
 		}
 		return fmt.Sprint(batches, names(checked.Volumes), missing, err, strings.Contains(said.String(), "one moment"))
 	}
@@ -101,6 +108,9 @@ func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
 		{"db+old", Options{}, "[1 1] [db old] [] <nil> true"},
 		{"down gone+db hidden busy+log moved web", Options{},
 			"[1 2 1 1] [db web] [down gone hidden busy log moved] <nil> false"},
+		{"lost old-nfs", Options{}, "[] [] [lost old-nfs (upgrade)] <nil> false"},
+		{"declared-db declared-nfs declared-old-nfs declared-gone declared-hidden", Options{},
+			"[1] [declared-db] [declared-hidden] <nil> false"},
 		{"cut web", Options{}, "no backup"},
 		{"busy web", Options{Command: "restic"}, "no backup"},
 		{"busy web", Options{Command: "restic", KeepIncomplete: true}, "[1 1] [web] [busy] <nil> false"},

@@ -1,0 +1,86 @@
+package contents
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+func TestNoVolumeIsDroppedUnnamed(t *testing.T) {
+	type objects = []cluster.Object
+	with := func(name string, d mount.Driver) *cluster.Service {
+		m := volume(name)
+		m.VolumeOptions = &mount.VolumeOptions{DriverConfig: &d}
+		return service("s", "", m)
+	}
+	db, folder := service("s", "", volume("db")), with("db", mount.Driver{Options: map[string]string{"device": "/srv"}})
+	ended := running(db, "gone")
+	ended.DesiredState, ended.Status.State = swarm.TaskStateComplete, swarm.TaskStateComplete
+	scaledDown := running(db, "")
+	scaledDown.DesiredState, scaledDown.Status.State = swarm.TaskStateRemove, swarm.TaskStateShutdown
+	scaledDown.Labels = map[string]string{cluster.LabelVolumeNode: "gone"}
+	givenUp := running(db, "")
+	givenUp.Status.State, givenUp.Labels = swarm.TaskStatePending, map[string]string{cluster.LabelVolumeNode: ""}
+	copied := &cluster.Volume{Name: "db", Copies: []cluster.SpareCopy{{Node: "a", From: "gone", Taken: time.Now()}}}
+	up := func(size int64) *cluster.Node {
+		n := node("a")
+		n.Description = cluster.WithVolumes(n.Description, []cluster.NodeVolume{{Name: "db", Size: size}})
+		n.Description = cluster.WithFeatureLevel(n.Description, 3)
+		return n
+	}
+	down := func(size int64) *cluster.Node { n := up(size); n.Status.State = swarm.NodeStateDown; return n }
+	for _, c := range []struct {
+		name     string
+		objects  objects
+		excluded []string
+		want     string
+	}{
+		{"a job's node is removed", objects{db, ended}, nil, "lost db"},
+		{"scaled to 0", objects{db, scaledDown}, nil, "lost db"},
+		{"only a spare copy is left", objects{db, node("a"), copied}, nil, "lost db"},
+		{"imported or made anew", objects{db, ended, copied, up(1)}, nil, "save db"},
+		{"given up", objects{db, ended, givenUp}, nil, "without volume db"},
+		{"no trace", objects{db}, nil, "without volume db"},
+		{"the service is removed too", objects{node("a"), copied}, nil, ""},
+		{"another driver", objects{with("v{{.Task.Slot}}", mount.Driver{Name: "ceph"})}, nil,
+			"without /v{{.Task.Slot}} in service s"},
+		{"of one task", objects{with("v{{.Task.ID}}", mount.Driver{})}, nil, ""},
+		{"declared as a folder", objects{folder, up(1)}, nil, "save db, without /db in service s"},
+		{"a folder of a node that is down", objects{folder, down(1)}, nil,
+			"without /db in service s, without volume db on a"},
+		{"down, unused and empty", objects{down(0)}, nil, "without volume db on a"},
+		{"down and unused", objects{down(1)}, nil, "save db"},
+		{"down and empty", objects{db, down(0)}, nil, "save db"},
+		{"excluded", objects{up(1)}, []string{"db", "typo"}, "cache volume db on a, warning"},
+	} {
+		txn, state := &cluster.Txn{Time: time.Now()}, cluster.NewState()
+		for _, o := range c.objects {
+			txn.Changes = append(txn.Changes, cluster.CreateOf(o))
+		}
+		if _, err := state.Apply(txn, 1); err != nil {
+			t.Fatal(err)
+		}
+		p := Of(state.Snapshot(), c.excluded...)
+		var got []string
+		for _, g := range p.Groups {
+			got = append(got, map[bool]string{false: "save ", true: "lost "}[p.Removed[g[0].NodeID]]+g[0].Name)
+		}
+		for _, o := range p.LeftOut {
+			if !strings.HasPrefix(o.What, "image ") {
+				got = append(got, fmt.Sprint(map[bool]string{false: "without ", true: "cache "}[o.Cache], o.What))
+			}
+		}
+		for range p.Warnings {
+			got = append(got, "warning")
+		}
+		if got := strings.Join(got, ", "); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}
