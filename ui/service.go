@@ -141,7 +141,7 @@ func imageOf(s *cluster.Service) string {
 // outdated reports whether a task differs from what its service wants. The version alone does not tell, because
 // scaling changes it, too.
 func outdated(s *cluster.Service, t *cluster.Task) bool {
-	if s == nil || s.SpecVersion == t.SpecVersion || t.OneOff != nil {
+	if s == nil || s.SpecVersion == t.SpecVersion {
 		return false
 	}
 	different, _ := t.Differs(s)
