@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
+	_ "github.com/miniswarm/miniswarm/internal/base/protoconflict" // backup and Docker's commands each link a raft
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
 
