@@ -556,6 +556,23 @@ func TestExitCode255(t *testing.T) {
 	}
 }
 
+// A program may answer the stop signal of a reboot with exit code 0.
+func TestAOneOffTaskIsNotCompletedByAReboot(t *testing.T) {
+	withBench(t, func(b *bench) {
+		b.rt.EngineStarted = func(context.Context) (time.Time, error) { return time.Now().Add(time.Minute), nil }
+		b.e.SetImage("web:1", fake.Program{})
+		task := b.task("web:1")
+		task.OneOff = &cluster.OneOff{Detached: true}
+		b.up(b.controller(task))
+		b.e.Exit(b.e.Ids()[0], 0)
+		task.Status.State = swarm.TaskStateRunning
+		err := b.controller(task).Wait(b.Context())
+		if err == nil || !strings.Contains(err.Error(), cluster.EndedWithEngineText) {
+			b.Errorf("the task ends with %v", err)
+		}
+	})
+}
+
 // At a reboot the daemon stops first. Its next run finds that the container has ended.
 func TestAShutdownIsNoFailureOfTheTask(t *testing.T) {
 	for name, reboot := range map[string]bool{"a reboot": true, "a crash while only the daemon is away": false} {

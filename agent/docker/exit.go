@@ -51,6 +51,7 @@ type ending struct {
 	oomKilled bool // the kernel has killed one of its processes, at any time
 	// watched is set if the daemon has followed the engine's events since it saw the container run.
 	watched bool
+	oneOff  bool
 	// finished is when the container ended, engineStarted when the engine last started. Each is zero if it is not known.
 	finished, engineStarted time.Time
 }
@@ -60,10 +61,13 @@ type ending struct {
 // answer that signal with any exit code.
 //
 // Exit code 0 counts only if it was watched. Otherwise a service with restart condition on-failure might not come back.
+// Nothing repeats a one-off task, so its 0 also counts if the engine has run since before its end.
 func (e ending) cutShort() bool {
 	switch {
 	case e.watched, e.oomKilled && e.code == exitCodeOfKill:
 		return false
+	case e.code == 0 && e.oneOff:
+		return e.engineStarted.IsZero() || e.finished.Before(e.engineStarted)
 	case e.code == 0, e.code == exitCodeOfLost:
 		return true
 	case e.finished.IsZero(), e.engineStarted.IsZero():
@@ -72,13 +76,13 @@ func (e ending) cutShort() bool {
 	return e.finished.Before(e.engineStarted)
 }
 
-// exit returns the result of a container that has ended. For a job or a one-off task, exit code 0 always counts.
+// exit returns the result of a container that has ended. For a job, exit code 0 always counts.
 func (c *Controller) exit(ctx context.Context, have container.InspectResponse) error {
 	code := have.State.ExitCode
 	switch {
 	case c.wasUnhealthy():
 		return &ExitError{Code: code, Cause: c.errUnhealthy()}
-	case code == 0 && (c.task.JobIteration != nil || c.task.OneOff != nil):
+	case code == 0 && c.task.JobIteration != nil:
 		return nil
 	case !c.rt.Engine.Alive(ctx):
 		if ctx.Err() != nil {
@@ -109,6 +113,7 @@ func (c *Controller) exit(ctx context.Context, have container.InspectResponse) e
 func (c *Controller) ending(ctx context.Context, state *container.State) (end ending, err error) {
 	epoch := c.rt.Watcher.Epoch()
 	end = ending{code: state.ExitCode, oomKilled: state.OOMKilled, watched: epoch != 0 && c.runningEpoch == epoch}
+	end.oneOff = c.task.OneOff != nil
 	end.finished, _ = time.Parse(time.RFC3339Nano, state.FinishedAt)
 	if !end.watched && c.rt.EngineStarted != nil {
 		end.engineStarted, err = c.rt.EngineStarted(ctx)

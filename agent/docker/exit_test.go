@@ -25,6 +25,9 @@ func TestWhichEndsAShutdownHasCaused(t *testing.T) {
 		{"a signal while only the daemon was away", ending{code: 143, finished: after, engineStarted: boot}, false},
 		{"a signal that was watched", ending{code: 143, watched: true}, false},
 		{"success that was watched", ending{watched: true}, false},
+		{"a one-off task answers a reboot with 0", ending{oneOff: true, finished: before, engineStarted: boot}, true},
+		{"a one-off task ends without the daemon", ending{oneOff: true, finished: after, engineStarted: boot}, false},
+		{"a one-off task, and an engine of unknown age", ending{oneOff: true, finished: after}, true},
 		{"a signal, and an engine of unknown age", ending{code: 143, finished: before}, true},
 		{"a crash, and an engine of unknown age", ending{code: 1, finished: before}, false},
 	} {
