@@ -227,6 +227,9 @@ func (m *Machine) makeOnlyManager(p *Plan, former *statedir.State, snap *cluster
 		txn.Changes = append(p.otherNodes(snap, txn.Time), moves...)
 		r.Warnings = append(r.Warnings, warnings...)
 	}
+	if r.Backup != nil {
+		txn.Changes = append(txn.Changes, p.stopWaitingOneOffs(snap)...)
+	}
 	txn.Changes = append(txn.Changes, cluster.UpdateOf(&c), p.ownNode(snap.Node(r.NodeID), m.Description))
 	r.Warnings = append(r.Warnings, imageWarnings(snap, m.StateDir, p.whole)...)
 	if _, err := p.salvaged.State.Apply(txn, p.salvaged.Index+1); err != nil {
@@ -239,6 +242,18 @@ func (m *Machine) makeOnlyManager(p *Plan, former *statedir.State, snap *cluster
 	state.RaftID, state.Epoch = p.self.RaftID, c.Epoch
 	state.Managers = []protocol.ManagerAddr{{NodeID: r.NodeID, Addr: state.AdvertiseAddr}}
 	return nil
+}
+
+// stopWaitingOneOffs keeps the commands of "service run --detach" from running long after they were given, or twice.
+func (p *Plan) stopWaitingOneOffs(snap *cluster.Snapshot) (changes []cluster.Change) {
+	for t := range snap.OneOffs("") {
+		if t.OneOff.Detached && t.Wanted() && cluster.Before(t.Status.State, swarm.TaskStateRunning) {
+			changes = append(changes, cluster.PatchTask(t.ID, cluster.TaskPatch{DesiredState: swarm.TaskStateShutdown}))
+			p.Report.Warnings = append(p.Report.Warnings, fmt.Sprintf("one-off task %s had not started when the backup "+
+				"was taken, and is stopped; repeat its 'miniswarm service run' if it is still needed", t.FullName()))
+		}
+	}
+	return changes
 }
 
 // nextEpoch returns an epoch that is greater than any that this machine has seen. Nodes follow the greatest one.
