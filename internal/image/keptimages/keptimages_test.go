@@ -331,3 +331,15 @@ func TestRemoveWhileTasksStop(t *testing.T) {
 		}
 	}
 }
+
+func TestRemoveNamesAOneOffTask(t *testing.T) {
+	w := newWorld(t)
+	w.push(1, "web:1")
+	task := &cluster.Task{OneOff: &cluster.OneOff{ServiceID: "s"}}
+	task.ID, task.Status.State = "t1", swarm.TaskStateRunning
+	task.Spec = service(cluster.KeptRef("web:1", id(1))).Spec.TaskTemplate
+	w.apply(&cluster.Txn{Changes: []cluster.Change{cluster.CreateOf(task)}})
+	if _, _, err := Remove(w.Snapshot(), "0101", w.now); !strings.Contains(fmt.Sprint(err), "task stop t1") {
+		t.Errorf("got %v", err)
+	}
+}

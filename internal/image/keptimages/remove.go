@@ -52,8 +52,11 @@ func whyNeeded(snap *cluster.Snapshot, img *cluster.Image) (why, step string) {
 		return "it is used by " + strings.Join(users, ", "), step
 	}
 	for t := range snap.Tasks() {
-		if snap.Service(t.ServiceID) == nil && !cluster.Terminal(t.Status.State) &&
-			slices.Contains(cluster.KeptImages(&t.Spec), img.ID) {
+		switch {
+		case cluster.Terminal(t.Status.State) || !slices.Contains(cluster.KeptImages(&t.Spec), img.ID):
+		case t.OneOff != nil:
+			return "it is used by one-off task " + t.FullName(), "wait for its end, or run 'miniswarm task stop " + t.ID + "'"
+		case snap.Service(t.ServiceID) == nil:
 			return "the tasks of a removed service are still stopping", "try again when they have stopped"
 		}
 	}
