@@ -18,14 +18,24 @@ func reconcileOneOff(tx *draft, pc *placer, t *cluster.Task) {
 		// Its command cannot reach it any more. The result of a detached task counts when the node is back.
 		tx.setStatus(t, swarm.TaskStateOrphaned, t.Status.Message, "the node is down or was removed")
 	case svc == nil || t.DesiredState == swarm.TaskStateRemove:
-		tx.discard(t)
+		if tx.discard(t) && !cluster.Terminal(t.Status.State) {
+			recordOneOffStop(tx, t, "the service was removed")
+		}
 	case !t.Wanted() || cluster.Terminal(t.Status.State):
 		tx.shutdown(t)
 	case unassigned(t):
 		placeOneOff(tx, pc, svc, t)
-	case n.obj.Spec.Availability == swarm.NodeAvailabilityDrain || tx.barred(t) != "":
-		tx.shutdown(t)
+	case n.obj.Spec.Availability == swarm.NodeAvailabilityDrain:
+		recordOneOffStop(tx, tx.shutdown(t), "the node was drained")
+	case tx.barred(t) != "":
+		recordOneOffStop(tx, tx.shutdown(t), tx.barred(t))
 	}
+}
+
+// recordOneOffStop keeps the reason, because no command waits for a detached task that could print it.
+func recordOneOffStop(tx *draft, t *cluster.Task, why string) {
+	reason := "the one-off task is stopped: " + why
+	tx.record(Decision{Kind: ScaleDown, ServiceID: t.Owner(), Tasks: []string{t.ID}, Reason: reason})
 }
 
 // placeOneOff sends a one-off task where the replica of its slot would go. If the volumes leave a choice, it prefers

@@ -37,7 +37,7 @@ type RunStatus struct {
 	Node string `json:",omitempty"`
 	// Waiting is why the task does not get further at present.
 	Waiting string `json:",omitempty"`
-	// Warning is sent once.
+	// Warning is sent once. It has a line for each warning.
 	Warning string `json:",omitempty"`
 	// Stopping is why the cluster stops the task.
 	Stopping string `json:",omitempty"`

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -63,7 +64,7 @@ func reportOneOff(ctx context.Context, c Manager, w http.ResponseWriter, created
 		if st := oneoff.Status(snap, created); !last.Ended && (repeat || st != last) {
 			sent := st
 			if last.Node == "" && st.Node != "" {
-				sent.Warning = oneoff.SharedVolume(snap, snap.Task(created.ID))
+				sent.Warning = strings.Join(oneoff.Warnings(snap, snap.Task(created.ID)), "\n")
 			}
 			if last = st; json.NewEncoder(w).Encode(sent) != nil || http.NewResponseController(w).Flush() != nil {
 				return last

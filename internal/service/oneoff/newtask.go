@@ -53,20 +53,18 @@ func NewTask(
 	return t, nil
 }
 
-// slotFor returns the slot whose volumes a one-off task gets: the first one that runs, or else is to run.
-func slotFor(snap *cluster.Snapshot, svc *cluster.Service) (slot int) {
+// slotFor returns the slot whose volumes a one-off task gets: the lowest that the service has. The state of its replica
+// does not count, or chance would choose the data of a service that crashes.
+func slotFor(snap *cluster.Snapshot, svc *cluster.Service) int {
 	if svc.Spec.Mode.Replicated == nil {
 		return 0
 	}
-	for t := range snap.TasksOfService(svc.ID) {
-		if t.Running() {
+	for t := range snap.TasksOfService(svc.ID) { // by slot
+		if t.DesiredState != swarm.TaskStateRemove {
 			return t.Slot
 		}
-		if slot == 0 && t.Wanted() {
-			slot = t.Slot
-		}
 	}
-	return max(slot, 1)
+	return 1
 }
 
 func containerFor(c swarm.ContainerSpec, req api.RunRequest) *swarm.ContainerSpec {

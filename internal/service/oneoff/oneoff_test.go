@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/template"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -128,12 +129,14 @@ func TestStatus(t *testing.T) {
 		{swarm.TaskStateFailed, "n1", "starting container failed: not found", 127, 127, false, "not found"},
 		{swarm.TaskStateFailed, "n1", "starting container failed: denied", 126, 126, false, "denied"},
 		{swarm.TaskStateFailed, "n1", "starting container failed: no user", 128, 125, false, "no user"},
+		{swarm.TaskStateOrphaned, "n1", "the node is down", 0, 125, false, "may still run"},
+		{swarm.TaskStateFailed, "n1", cluster.EndedWithEngineText, 143, 125, false, "cut short"},
 		{swarm.TaskStateShutdown, "n1", "", 0, 125, false, "was stopped"},
 	} {
 		task := mustTask(t, "t1", api.RunRequest{})
 		task.NodeID = c.node
 		task.Status = swarm.TaskStatus{State: c.state, Err: c.err, ContainerStatus: &swarm.ContainerStatus{ExitCode: c.code}}
-		if c.exited && c.code != 0 {
+		if c.exited && c.code != 0 || task.EndedWithEngine() {
 			task.Details = &cluster.StatusDetails{Cause: cluster.CauseExited}
 		}
 		st := Status(snapshotOf(web(), task), task)
@@ -149,9 +152,10 @@ func TestStatus(t *testing.T) {
 	}
 }
 
-func TestSharedVolume(t *testing.T) {
+func TestSecondWriter(t *testing.T) {
 	for name, change := range map[string]func(*cluster.Task){
 		"writes":       func(*cluster.Task) {},
+		"writes once":  func(r *cluster.Task) { r.ServiceID, r.OneOff = "", &cluster.OneOff{ServiceID: "s1"} },
 		"reads":        func(r *cluster.Task) { r.Spec.ContainerSpec.Mounts[0].ReadOnly = true },
 		"has ended":    func(r *cluster.Task) { r.Status.State = swarm.TaskStateFailed },
 		"is elsewhere": func(r *cluster.Task) { r.NodeID = "n2" },
@@ -161,8 +165,55 @@ func TestSharedVolume(t *testing.T) {
 		task.NodeID, replica.NodeID, replica.OneOff, replica.ServiceID = "n1", "n1", nil, "s1"
 		task.Status.State, replica.Status.State = swarm.TaskStateAssigned, swarm.TaskStateRunning
 		change(replica)
-		if got := SharedVolume(snapshotOf(task, replica), task); (got != "") != (name == "writes") {
+		if got := secondWriter(snapshotOf(task, replica), task); (got != "") != strings.HasPrefix(name, "writes") {
 			t.Errorf("a replica that %s: %q", name, got)
+		}
+	}
+}
+
+func replicaOn(node string, slot int, desired, state swarm.TaskState) *cluster.Task {
+	r := volumeplace.Sample(web(), slot)
+	r.ID, r.NodeID, r.DesiredState, r.Status.State = fmt.Sprint("r", slot), node, desired, state
+	r.Status.ContainerStatus = &swarm.ContainerStatus{ContainerID: "c"}
+	return r
+}
+
+func TestSlotIsTheLowestWhateverItsState(t *testing.T) {
+	second := replicaOn("n1", 2, swarm.TaskStateRunning, swarm.TaskStateRunning)
+	for desired, want := range map[swarm.TaskState]int{
+		swarm.TaskStateReady: 1, swarm.TaskStateShutdown: 1, swarm.TaskStateRemove: 2,
+	} {
+		if got := slotFor(snapshotOf(replicaOn("n1", 1, desired, swarm.TaskStateFailed), second), web()); got != want {
+			t.Errorf("the first replica has the desired state %s: got slot %d, want %d", desired, got, want)
+		}
+	}
+}
+
+func TestWhoseData(t *testing.T) {
+	volume, bind := mount.Mount{Type: mount.TypeVolume, Source: "data"}, mount.Mount{Type: mount.TypeBind, Source: "/a"}
+	for _, c := range []struct {
+		mount    mount.Mount
+		replicas uint64
+		node     string
+		state    swarm.TaskState
+		want     string
+	}{
+		{volume, 1, "n1", swarm.TaskStateRunning, ""},
+		{volume, 0, "n1", swarm.TaskStateShutdown, ""},
+		{volume, 2, "n1", swarm.TaskStateRunning, "replica web.1 on node vm1"},
+		{volume, 1, "n2", swarm.TaskStateRunning, "may be empty"},
+		{bind, 1, "n1", swarm.TaskStateFailed, ""},
+		{bind, 1, "n2", swarm.TaskStateRunning, "may be empty"},
+		{mount.Mount{Type: mount.TypeBind, Source: "/a", ReadOnly: true}, 2, "n2", swarm.TaskStateRunning, ""},
+	} {
+		svc, task := web(), mustTask(t, "t1", api.RunRequest{})
+		replica := replicaOn(c.node, 1, swarm.TaskStateRunning, c.state)
+		svc.Spec.Mode.Replicated.Replicas, task.NodeID = &c.replicas, "n1"
+		task.Spec.ContainerSpec.Mounts = []mount.Mount{c.mount}
+		replica.Spec = task.Spec
+		got := whoseData(snapshotOf(svc, task, replica), task)
+		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%+v: got %q", c, got)
 		}
 	}
 }

@@ -3,9 +3,7 @@ package oneoff
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
-	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -43,6 +41,11 @@ func Status(snap *cluster.Snapshot, created *cluster.Task) api.RunStatus {
 	switch {
 	case st.State == swarm.TaskStateComplete:
 		st.Ended, st.Exited = true, true
+	case t.EndedWithEngine(): // its exit code only answers the engine's stop signal
+		return fail(ExitNotRun, fmt.Sprintf("the task was cut short on node %s: %s", st.Node, err))
+	case st.State == swarm.TaskStateOrphaned:
+		return fail(ExitNotRun, "node "+st.Node+" is down or was removed, so the task's result is unknown; "+
+			"the command may still run there until the node is back")
 	case statuscode.CauseOf(t) == cluster.CauseExited:
 		st.Ended, st.Exited, st.ExitCode = true, true, code
 		if code == exitKilled { // the command could not say why, but the node may know: too little memory
@@ -76,26 +79,4 @@ func whyStopped(snap *cluster.Snapshot, t *cluster.Task) string {
 		return stopped + ": " + barred
 	}
 	return stopped + " by 'miniswarm task stop', or because the cluster's leader has changed"
-}
-
-// SharedVolume returns a warning if a replica on the task's node may write to one of its volumes, and otherwise "".
-func SharedVolume(snap *cluster.Snapshot, t *cluster.Task) string {
-	n := snap.Node(t.NodeID)
-	own := volumeplace.Names(t, n)
-	for other := range snap.TasksOfNode(t.NodeID) {
-		if other.ServiceID == "" || !other.Live() || other.Spec.ContainerSpec == nil {
-			continue
-		}
-		writer, c := *other, *other.Spec.ContainerSpec
-		c.Mounts = slices.DeleteFunc(slices.Clone(c.Mounts), func(m mount.Mount) bool { return m.ReadOnly })
-		writer.Spec.ContainerSpec = &c
-		for _, name := range volumeplace.Names(&writer, n) {
-			if slices.Contains(own, name) {
-				return fmt.Sprintf("replica %s.%s is writing to volume %s, which this task uses too; "+
-					"stop the replica first if the data allows only one program at a time",
-					other.ServiceAnnotations.Name, other.SlotName(), name)
-			}
-		}
-	}
-	return ""
 }

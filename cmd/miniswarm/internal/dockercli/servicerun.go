@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -87,7 +88,7 @@ func runService(dc command.Cli) *cobra.Command {
 }
 
 // runOneOff runs a task to its end, or a detached one to its start, and returns its last status.
-func runOneOff(ctx context.Context, dc *replicaCLI, service string, req api.RunRequest) (api.RunStatus, error) {
+func runOneOff(ctx context.Context, dc *replicaCLI, service string, req api.RunRequest) (st api.RunStatus, err error) {
 	// The request holds the task. It outlasts Ctrl-C once the task's command is there to answer that.
 	holding, release := context.WithCancel(context.WithoutCancel(ctx))
 	var reader sync.WaitGroup
@@ -102,17 +103,30 @@ func runOneOff(ctx context.Context, dc *replicaCLI, service string, req api.RunR
 	if req.Detach {
 		goal = swarm.TaskStateRunning
 	}
-	st, err := awaitState(dc, statuses, goal)
+	st, err = awaitState(dc, statuses, goal)
 	if req.Detach && err == nil && (st.Exited || !st.Ended) {
 		fmt.Fprintln(dc.Out(), st.TaskID)
 		return api.RunStatus{}, nil
 	}
-	if st.TaskID != "" {
+	if req.Detach && err != nil && (ctx.Err() == nil || st.TaskID == "") { // a stored task needs no request
+		if st.TaskID != "" {
+			fmt.Fprintln(dc.Out(), st.TaskID)
+		}
+		return st, fmt.Errorf("the connection to the leader has ended, but the task may be running, or start later; "+
+			"look at 'miniswarm service ps %s' before you run the command again", service)
+	}
+	if task := st.TaskID; task != "" {
 		defer func() {
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupLimit)
+			cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupLimit)
 			defer cancel()
-			// The leader does this too when the request ends, but the next command must not find the task.
-			_ = callOneOff(ctx, dc.Cli.Client(), api.StopTask, st.TaskID)
+			// The leader does this too when an attached task's request ends, but the next command must not find it.
+			err := callOneOff(cleanup, dc.Cli.Client(), api.StopTask, task)
+			refusal, refused := errors.AsType[*daemonclient.RefusalError](err)
+			gone := st.Ended || refused && refusal.Status == http.StatusNotFound
+			if err != nil && ctx.Err() != nil && !gone {
+				fmt.Fprintf(dc.Err(), "The task may still run; use 'miniswarm task stop %s'. Stopping it failed: %v\n",
+					task, err)
+			}
 		}()
 	}
 	if !outlast() {
@@ -183,8 +197,9 @@ func awaitState(dc command.Cli, statuses <-chan api.RunStatus, goal swarm.TaskSt
 			if !open {
 				return st, errors.New("lost the connection to the leader before the task had started; try again")
 			}
-			if st = next; st.Warning != "" {
-				say("Warning: " + st.Warning)
+			st = next
+			for line := range strings.Lines(st.Warning) {
+				say("Warning: " + strings.TrimSpace(line))
 			}
 			if st.Waiting != "" {
 				say("Waiting: " + st.Waiting)
