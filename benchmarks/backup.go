@@ -81,7 +81,8 @@ func (d *backupBenchmark) run(ctx context.Context) error {
 	if err := fillVolume(d.volume, d.size/backupFileMiB, backupFileMiB<<20, backupFileMiB<<20); err != nil {
 		return err
 	}
-	if _, err := d.timed(ctx, "echo benchmark-key > key; $M volume inspect data; restic init"); err != nil {
+	const newKey = "echo SWMBKP-1-$(head -c 32 /dev/urandom | base64 | tr -d =) > key; "
+	if _, err := d.timed(ctx, newKey+"$M volume inspect data; restic init"); err != nil {
 		return err
 	}
 	pid, err := processWith(d.leader.DaemonSocket)

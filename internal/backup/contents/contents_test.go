@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
@@ -53,11 +54,14 @@ func TestAPlanFindsAllDataAndNamesTheRest(t *testing.T) {
 		volume("r{{.Task.Slot}}"), nfs, mount.Mount{Type: mount.TypeBind, Source: "/srv", Target: "/in"},
 		mount.Mount{Type: mount.TypeVolume, Target: "/tmp"})
 	gone := service("gone", "", volume("unreported"))
+	waiting := volumeplace.Sample(service("lost", "", volume("lost")), 1)
+	waiting.ID, waiting.Labels = "lost", map[string]string{cluster.LabelVolumeNode: "removed"}
+	waiting.Status.Err = statuscode.VolumeLost.Text("lost", "removed", "")
 	txn := &cluster.Txn{Time: time.Now()}
 	for _, o := range []cluster.Object{
 		node("a", "data", "wal", "x-dumps", "logs", "moved", "shop_cache", "shared", "r1"), node("b", "logs", "moved"),
 		service("db", "", volume("data"), volume("x-dumps")), service("dump", "", volume("wal"), volume("x-dumps")),
-		service("other", "", volume("shared")), web, running(web, "a"), gone, running(gone, "b"),
+		service("other", "", volume("shared")), web, running(web, "a"), gone, running(gone, "b"), waiting,
 		&cluster.Volume{Name: "moved", Outdated: []cluster.OutdatedVolume{{Node: "a", MovedTo: "b"}}},
 		&cluster.Image{ID: "sha256:1", Blobs: []cluster.Blob{{Digest: "sha256:1", Size: 3}}},
 	} {
@@ -80,7 +84,8 @@ func TestAPlanFindsAllDataAndNamesTheRest(t *testing.T) {
 		got = append(got, o.What)
 	}
 	want := []string{
-		"[{sha256:1 3}] []", "a: logs", "b: logs", "b: moved", "a: shared", "b: unreported", "a: data wal x-dumps",
+		"[{sha256:1 3}] []", "a: logs", "b: logs", "removed: lost", "b: moved", "a: shared", "b: unreported",
+		"a: data wal x-dumps",
 		"image app:1", "/nfs in service web", "/in in service web", "/tmp in service web",
 		"volume r1 on a", "volume shop_cache on a",
 		`Service web has no volume or mount "shop_none", which its label miniswarm.backup.exclude names.`,

@@ -503,6 +503,28 @@ func TestDamageIsMended(t *testing.T) {
 	})
 }
 
+func TestABackupGetsNoDamagedBlob(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group, a, b, c *testManager) {
+		g.push(a, "1", "app", "layer")
+		read := func() (string, error) {
+			w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil)
+			r.SetPathValue("digest", blobOf("layer").Digest)
+			err := a.ServeChecked(w, r, blobOf("layer"))
+			return w.Body.String(), err
+		}
+		a.damage(t, "layer")
+		if got, err := read(); got != "layer" {
+			t.Errorf("got %q: %v", got, err)
+		}
+		for _, m := range g.managers {
+			m.damage(t, "layer")
+		}
+		if got, err := read(); got != "" || err == nil {
+			t.Errorf("without a right copy, got %q: %v", got, err)
+		}
+	})
+}
+
 func TestCleaningSparesAPushInProgress(t *testing.T) {
 	inGroup(t, func(t *testing.T, g *group, a, _, _ *testManager) {
 		g.push(a, "1", "old", "shared", "old")
