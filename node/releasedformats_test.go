@@ -58,6 +58,25 @@ func TestReleasedFormats(t *testing.T) {
 	})
 }
 
+// testdata/writebackup.sh made the backups of the later releases.
+func TestReleasedBackups(t *testing.T) {
+	t.Parallel()
+	for _, commit := range []string{"ab99e912", "7eaade2a"} {
+		n := newNode(t, withoutEngine)
+		n.dialSurvivor = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
+		run(t, n)
+		req := backup.RecoverRequest{FromBackup: true, Secret: releasedFile(t, "backup.key"), ListenAddr: freePort(t)}
+		report, err := n.Recover(t.Context(), req, strings.NewReader(releasedFile(t, "../"+commit+".backup")))
+		must(t, err)
+		secret, _, err := client(t, n).SecretInspectWithRaw(t.Context(), "password")
+		must(t, err)
+		data := snapshot(t, n).Secret(secret.ID).Spec.Data
+		if report.Backup.Version != commit || report.Objects["service"] != 1 || string(data) != "open sesame" {
+			t.Errorf("%s: the secret is %q, and the report %+v", commit, data, report)
+		}
+	}
+}
+
 // unpackState fills the state directory. It replaces the node's addresses, which this machine does not have.
 func unpackState(t *testing.T, c *Config) {
 	t.Helper()

@@ -90,7 +90,7 @@ func (s *Source) Close() {
 	}
 }
 
-// chooseVolumes makes Unpack restore the volumes of a whole backup. It refuses if they would replace data or do not fit.
+// chooseVolumes makes Unpack restore volumes. It refuses if they would replace data or do not fit.
 func (s *Source) chooseVolumes(ctx context.Context, to Volumes, stateDir string) error {
 	w := s.whole
 	w.volumes = oneOfEachName(s.Salvaged.State.Snapshot(), w.index.Volumes)
