@@ -1,15 +1,9 @@
 package e2e
 
 import (
-	"bytes"
-	"errors"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/miniswarm/miniswarm/internal/backup/archive"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -39,17 +33,18 @@ func TestEverythingBack(t *testing.T) {
 			}
 		}
 	}
-	expect(true, "vm1", `$M init >/dev/null; echo 'a passphrase' > key; docker tag `+c.witness+`:1 own:1; $M image push own:1
+	expect(true, "vm1", `$M init >/dev/null; echo 'a passphrase' > key
+		docker tag `+c.witness+`:1 own:1; $M image push own:1
 		echo hush | $M secret create password -; $M node update --label-add zone=a vm1
-		$M service create -q --name db --restart-condition none --secret password --mount src=db,dst=/data own:1
+		$M service create -q --name db --restart-condition none --secret password --mount src=db,dst=/data \
+			--mount src=cache,dst=/cache --backup-exclude cache own:1
 		$M service create -d --name zoned --constraint node.labels.zone==a own:1
 		echo orders > $V/db/_data/file; ln -s /etc/hosts $V/db/_data/link`)
 	eventually(t, "the volume is reported", stepTimeout, func() error {
 		_, err := sh("vm1", "$M volume export --dry-run db")
 		return err
 	})
-	expect(true, "vm1", "$M backup --key-file key state; $M volume export db -o db.tar")
-	writeWholeBackup(t, c, dir)
+	expect(true, "vm1", "$M backup --key-file key state; $M backup --all --no-encrypt-data --key-file key whole")
 	const restore = "$M recover --all --key-file key --from "
 	expect(false, "vm2", restore+"whole", "manager vm1 of this cluster still answers")
 	if err := c.Fail(t.Context(), "vm1"); err != nil {
@@ -58,7 +53,7 @@ func TestEverythingBack(t *testing.T) {
 
 	expect(false, "vm2", restore+"state", "only the cluster's state")
 	expect(false, "vm2", "head -c -2000 whole | "+restore+"-", "data is unchanged")
-	expect(true, "vm2", restore+`whole --dry-run; test -z "$(docker volume ls -q)"`, "db from vm1")
+	expect(true, "vm2", restore+`whole --dry-run; test -z "$(docker volume ls -q)"; test ! -e $V/db`, "db from vm1")
 	expect(true, "vm2", restore+`whole --trial; test -z "$(docker ps -aq)"; cat $V/db/_data/file; $M leave --force
 		echo drill > $V/db/_data/file`, "docker volume rm db", "orders")
 	expect(false, "vm2", restore+"whole", "--replace-volumes")
@@ -73,40 +68,5 @@ func TestEverythingBack(t *testing.T) {
 	const one = "$M volume import old vm2 --from-volume db --key-file key --from-backup "
 	expect(false, "vm2", "sed s/orders/ORDERS/ whole | "+one+"-", "nothing was changed")
 	expect(true, "vm2", "test ! -e $V/old; "+one+"whole; cat $V/old/_data/file", "orders")
-}
-
-// writeWholeBackup joins the state, the images and the export of volume db of vm1.
-func writeWholeBackup(t *testing.T, c *testCluster, dir string) {
-	t.Helper()
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	read := func(path ...string) []byte {
-		t.Helper()
-		data, err := os.ReadFile(filepath.Join(path...))
-		check(err)
-		return data
-	}
-	info, err := c.swarm("vm1").Info(t.Context())
-	check(err)
-	index := archive.Index{ClusterID: info.Swarm.Cluster.ID, Taken: time.Now(),
-		Volumes: []archive.Volume{{Name: "db", Node: "vm1", NodeID: info.Swarm.NodeID, Size: 4096}}}
-	images := filepath.Join(c.Dir(), "vm1", "miniswarm", "images")
-	files, err := os.ReadDir(images)
-	check(err)
-	for _, f := range files {
-		index.Blobs = append(index.Blobs, archive.Blob{Digest: "sha256:" + f.Name(), Size: int64(len(read(images, f.Name())))})
-	}
-	var out bytes.Buffer
-	w, err := archive.NewWriter(&out, "a passphrase", index, true)
-	check(err)
-	check(w.State(read(dir, "state")))
-	for i, b := range index.Blobs {
-		check(w.Blob(b, bytes.NewReader(read(images, files[i].Name()))))
-	}
-	check(errors.Join(w.Volume(w.Index().Volumes[0], bytes.NewReader(read(dir, "db.tar"))), w.Close(nil)))
-	check(os.WriteFile(filepath.Join(dir, "whole"), out.Bytes(), 0o600))
+	expect(true, "vm2", "$M backup --all --key-file key second")
 }
