@@ -30,7 +30,8 @@ func (c *domainLab) rules(t *testing.T) {
 			}
 			defer resp.Body.Close()
 			body, _ := io.ReadAll(resp.Body)
-			if got := fmt.Sprint(resp.StatusCode, " ", resp.Header.Get("Location"), string(body)); !strings.HasPrefix(got, want) {
+			got := fmt.Sprint(resp.StatusCode, " ", resp.Header.Get("Location"), string(body))
+			if !strings.HasPrefix(got, want) {
 				return fmt.Errorf("got %q", got)
 			}
 			return nil
@@ -47,7 +48,8 @@ func (c *domainLab) rules(t *testing.T) {
 	answers("vm3", "https://ann:first@shop.test/", "401")
 	answers("vm1", "https://www.shop.test/a?b", "308 https://shop.test/a?b")
 
-	inOrder := regexp.MustCompile(`(?s)- "GET shop.test/" 401 \S+ - vm2\n.*ann "GET shop.test/" 200 \S+ shop\.\d\.\w+ vm3\n` +
+	inOrder := regexp.MustCompile(`(?s)- "GET shop.test/" 401 \S+ - vm2\n` +
+		`.*ann "GET shop.test/" 200 \S+ shop\.\d\.\w+ vm3\n` +
 		`.*"GET www.shop.test/a\?b" 308 \S+ - vm1`)
 	eventually(t, "the log has the requests of all nodes", stepTimeout, func() error {
 		out, err := c.tryMiniswarm(t, "vm1", "domain", "logs", "shop")

@@ -27,8 +27,8 @@ type stream struct {
 	head    Entry
 }
 
-// Merge passes the entries of all sources to each, in the order of time. It calls flush before it may wait. A source that
-// fails is named in a notice. With Follow, it returns when Until has passed, ctx has ended, or no source is left.
+// Merge passes the entries of all sources to each, in the order of time. It calls flush before it may wait. A source
+// that fails is named in a notice. With Follow, it returns when Until has passed, ctx has ended, or no source is left.
 func Merge(ctx context.Context, q Query, sources []Source, each func(Entry), flush func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var readers sync.WaitGroup

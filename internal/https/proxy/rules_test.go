@@ -113,7 +113,8 @@ func TestNoSpellingReachesAGuardedPathThroughAnotherService(t *testing.T) {
 		"200 open": "/ /administer /x/admin /a;b /a%2fb /a..b/.well-known /%25",
 		"200 help": "/admin/help/x",
 		"401":      "/admin /admin/ //admin /./admin /x/../admin /%61dmin /admin%2fx /%2e/admin",
-		"400": `/Admin /%2fadmin /admin;x /;x/admin /;a%2fb/admin /admin\x /\admin /%5cadmin /x/..;/admin /admin/../x /admin. ` +
+		"400": `/Admin /%2fadmin /admin;x /;x/admin /;a%2fb/admin /admin\x /\admin /%5cadmin /x/..;/admin ` +
+			`/admin/../x /admin. ` +
 			`/admin%20 /admin%00 /%2561dmin /x/%252e%252e/admin /x\y/../admin;a /admin/help/..;/x /admin%3f /admin#x`,
 	} {
 		for path := range strings.FieldsSeq(paths) {
