@@ -68,5 +68,29 @@ func TestEverythingBack(t *testing.T) {
 	const one = "$M volume import old vm2 --from-volume db --key-file key --from-backup "
 	expect(false, "vm2", "sed s/orders/ORDERS/ whole | "+one+"-", "nothing was changed")
 	expect(true, "vm2", "test ! -e $V/old; "+one+"whole; cat $V/old/_data/file", "orders")
-	expect(true, "vm2", "$M backup --all --key-file key second")
+
+	// The recovered cluster is backed up and restored in turn, with a daemon that is killed while it stages the volume.
+	expect(true, "vm2", `head -c 8000000 /dev/urandom > $V/db/_data/large; $M backup --all --key-file key second
+		$M leave --force; docker volume rm db cache old; mkfifo pipe`)
+	cut := make(chan error, 1)
+	go func() {
+		_, err := sh("vm2", "{ head -c -4000000 second; cat pipe; } | "+restore+"-")
+		cut <- err
+	}()
+	eventually(t, "the volume is being staged", stepTimeout, func() error {
+		_, err := sh("vm2", "test -e $V/../miniswarm-copies/db/incoming/large")
+		return err
+	})
+	if err := c.KillDaemon(t.Context(), "vm2"); err != nil {
+		t.Fatal(err)
+	}
+	expect(true, "vm2", `: > pipe; test -z "$(docker volume ls -q)"`)
+	if err := <-cut; err == nil {
+		t.Fatal("the interrupted recovery reports success")
+	}
+	if err := c.StartDaemon(t.Context(), "vm2"); err != nil {
+		t.Fatal(err)
+	}
+	expect(true, "vm2", restore+"second; cat $V/db/_data/file $V/old/_data/file", "newer", "orders")
+	c.waitRunning(t, "db", 1)
 }
