@@ -32,12 +32,12 @@ secrets:
 `
 
 // needsCoupons begins a release of the site that reads a table for which nobody has written a migration.
-const needsCoupons = `import asyncio, socket, database
+const needsCoupons = `import asyncio, concurrent.futures, socket, database
 async def coupons():
     async with database.pool() as db:
-        if not await db.fetchval("select to_regclass('coupons')"):
-            raise SystemExit("no coupons in " + socket.gethostname())
-asyncio.run(coupons())
+        return await db.fetchval("select to_regclass('coupons')")
+if not concurrent.futures.ThreadPoolExecutor().submit(asyncio.run, coupons()).result():
+    raise SystemExit("no coupons in " + socket.gethostname())
 `
 
 const createCoupons = `import asyncio, database
