@@ -14,7 +14,7 @@ const resticBackup = `"$1" backup --all --key-file "$RESTIC_PASSWORD_FILE" --no-
 const resticRecovery = `restic dump latest miniswarm.tar | "$1" recover --all --from - --key-file "$RESTIC_PASSWORD_FILE"`
 
 // withRestic runs a script on the first manager, with the repository that the guide has made.
-func (s *shop) withRestic(t *testing.T, script string) {
+func (s *shop) withRestic(t *testing.T, script string) string {
 	t.Helper()
 	env := []string{"RESTIC_REPOSITORY=" + s.repository, "RESTIC_PASSWORD_FILE=" + filepath.Join(s.keys, "backup.key"),
 		"RESTIC_CACHE_DIR=" + t.TempDir()}
@@ -23,6 +23,7 @@ func (s *shop) withRestic(t *testing.T, script string) {
 	if t.Log(out); err != nil {
 		t.Fatalf("%s: %v", script, err)
 	}
+	return out
 }
 
 // The backup is made under orders. Then all three machines are gone, with the project's folder.
@@ -52,7 +53,7 @@ func (s *shop) lostAgain(t *testing.T) {
 // recoverAll runs the one command, and opens the shop again. takeStock then looks for the orders of earlier chapters.
 func (s *shop) recoverAll(t *testing.T) {
 	host := s.managers[0]
-	s.withRestic(t, resticRecovery)
+	expectParts(t, s.withRestic(t, resticRecovery), "recovered with its data", "in DNS: "+shopName)
 	s.waitAllReady(t)
 	s.containers(t)
 	eventually(t, host+" serves https://"+shopName+" with the old CA", stepTimeout, func() error {

@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
-
-	"golang.org/x/crypto/bcrypt"
 )
 
-// maxCost takes about a second for one check, and each step doubles that.
-const maxCost = 14
+// minCost is bcrypt's least. maxCost takes about a second for one check, and each step doubles that.
+const minCost, maxCost = 4, 14
 
 var bcryptHash = regexp.MustCompile(`^\$2[aby]\$\d\d\$[./A-Za-z0-9]{53}$`)
 
@@ -32,14 +31,14 @@ func Parse(data []byte) (File, error) {
 		}
 		user, rest, _ := strings.Cut(line, ":")
 		hash, _, _ := strings.Cut(rest, ":") // a comment may follow
-		switch cost, err := bcrypt.Cost([]byte(hash)); {
+		switch {
 		case user == "" || hash == "":
 			return nil, fmt.Errorf("has no USER:HASH in line %d", i+1)
 		case !bcryptHash.MatchString(hash):
 			return nil, fmt.Errorf("has %s in line %d, where a bcrypt hash is needed", kindOf(hash), i+1)
-		case err != nil || cost > maxCost:
+		case costOf(hash) < minCost || costOf(hash) > maxCost:
 			return nil, fmt.Errorf("has the cost %s in line %d, but only %d to %d let a node check a login in time",
-				hash[4:6], i+1, bcrypt.MinCost, maxCost)
+				hash[4:6], i+1, minCost, maxCost)
 		case file[user] != "":
 			return nil, fmt.Errorf("names a user for the second time in line %d", i+1)
 		}
@@ -49,6 +48,11 @@ func Parse(data []byte) (File, error) {
 		return nil, errors.New("has no login")
 	}
 	return file, nil
+}
+
+func costOf(hash string) int {
+	cost, _ := strconv.Atoi(hash[4:6]) // bcryptHash has two digits there
+	return cost
 }
 
 func kindOf(hash string) string {

@@ -48,8 +48,8 @@ func (w *wholeBackup) describe(before, after *cluster.Snapshot, self string) *ba
 		for _, why := range obstacles(after, ix, s, after.Node(self)) {
 			r.Waiting = append(r.Waiting, s.Spec.Name+": "+why)
 		}
-		for _, d := range domain.Of(&s.Spec) {
-			r.Domains = append(r.Domains, domain.Spelling(d.Name))
+		for _, d := range domain.Claimed(&s.Spec) {
+			r.Domains = append(r.Domains, d.Name)
 		}
 	}
 	for _, list := range []*[]string{&r.Forgotten, &r.Waiting, &r.Domains} {
