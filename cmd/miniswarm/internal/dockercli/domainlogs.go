@@ -70,19 +70,22 @@ func printDomainLogs(ctx context.Context, dc command.Cli, q accesslog.Query, asJ
 	defer body.Close()
 	in, out := json.NewDecoder(body), json.NewEncoder(dc.Out())
 	out.SetEscapeHTML(false)
+	var incomplete error
 	for err == nil {
 		var e accesslog.Entry
 		switch readErr := in.Decode(&e); {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case errors.Is(readErr, io.EOF) && (!q.Follow || !q.Until.IsZero() && time.Now().After(q.Until)):
-			return nil
+			return incomplete
 		case readErr != nil:
 			return errors.New("the log has broken off, because the leader or all nodes have gone; run the command again")
-		case e.Notice != "" && e.Node != "":
-			fmt.Fprintf(dc.Err(), "node %s: %s\n", e.Node, e.Notice)
 		case e.Notice != "":
+			if e.Node != "" {
+				e.Notice = "node " + e.Node + ": " + e.Notice
+			}
 			fmt.Fprintln(dc.Err(), e.Notice)
+			incomplete = errors.New("the log is incomplete; see above for what is missing")
 		case asJSON:
 			err = out.Encode(e)
 		default:

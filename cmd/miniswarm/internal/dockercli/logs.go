@@ -135,6 +135,9 @@ func showLogs(dc command.Cli, cmd *cobra.Command, route api.Route, name string, 
 	if err != nil {
 		return err
 	}
+	if since.After(time.Now()) {
+		fmt.Fprintf(dc.Err(), "Warning: --since means %s, which is in the future.\n", since.Format(time.RFC3339))
+	}
 	if !since.IsZero() {
 		query.Set("since", unixTime(since))
 	}

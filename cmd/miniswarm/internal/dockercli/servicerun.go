@@ -56,8 +56,8 @@ func runService(dc command.Cli) *cobra.Command {
 			if cmd.Flags().Changed("entrypoint") {
 				req.Entrypoint = &entrypoint
 			}
-			if err := dc.In().CheckTty(req.Interactive && !req.Detach, req.TTY); err != nil {
-				return err
+			if err := checkRunInput(dc, req); err != nil {
+				return oneOffExit{cli.StatusError{StatusCode: oneoff.ExitNotRun, Status: err.Error()}}
 			}
 			if req.TTY {
 				height, width := dc.Out().GetTtySize()
@@ -85,6 +85,17 @@ func runService(dc command.Cli) *cobra.Command {
 	f.StringVarP(&req.User, "user", "u", "", `Username or UID (format: "<name|uid>[:<group|gid>]")`)
 	f.StringVarP(&req.Workdir, "workdir", "w", "", "Working directory inside the container")
 	return cmd
+}
+
+// checkRunInput refuses flags with which the command would not get its input.
+func checkRunInput(dc command.Cli, req api.RunRequest) error {
+	if req.Interactive && req.Detach {
+		return errors.New("a detached task gets no input, and would wait for it for ever; leave out --detach or -i")
+	}
+	if err := dc.In().CheckTty(req.Interactive, req.TTY); err != nil {
+		return fmt.Errorf("%w; leave out -t", err)
+	}
+	return nil
 }
 
 // runOneOff runs a task to its end, or a detached one to its start, and returns its last status.

@@ -2,6 +2,7 @@ package dockercli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -73,6 +74,22 @@ func TestDetachedRunThatIsCutOff(t *testing.T) {
 				t.Errorf("stopped: %t; %s", stopped.Load(), got)
 			}
 		})
+	}
+}
+
+func TestRunRefusesInputThatWouldBeLost(t *testing.T) {
+	dc, err := command.NewDockerCli(command.WithInputStream(io.NopCloser(strings.NewReader("rows"))))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for flags, want := range map[string]string{"-di": "leave out --detach or -i", "-it": "leave out -t"} {
+		cmd := runService(dc)
+		cmd.SilenceErrors, cmd.SilenceUsage = true, true
+		cmd.SetArgs([]string{flags, "web", "cat"})
+		exit, _ := errors.AsType[oneOffExit](cmd.Execute())
+		if exit.StatusCode != 125 || !strings.Contains(exit.Status, want) {
+			t.Errorf("%s: %+v", flags, exit)
+		}
 	}
 }
 
