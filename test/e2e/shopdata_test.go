@@ -162,10 +162,16 @@ func (s *shop) nodeReturns(t *testing.T) {
 	s.owner(t, "volume ls --filter name=shop_data --filter node="+s.deadHost, "outdated")
 	s.audit(t, nil)
 	expectSameContainers(t, db, s.waitRunning(t, "shop_db", 1))
-	starts, err := s.Output(t.Context(), s.deadHost, "docker", "events", "--since", began.Format(time.RFC3339Nano),
+	s.expectNoDatabase(t, s.deadHost, began)
+}
+
+// expectNoDatabase checks that a host has not started the database since a time.
+func (s *shop) expectNoDatabase(t *testing.T, host string, began time.Time) {
+	t.Helper()
+	starts, err := s.Output(t.Context(), host, "docker", "events", "--since", began.Format(time.RFC3339Nano),
 		"--until", time.Now().Format(time.RFC3339Nano), "--filter", "event=start",
 		"--filter", "label="+serviceLabel+"=shop_db")
 	if err != nil || starts != "" {
-		t.Errorf("%s has started a database (%v):\n%s", s.deadHost, err, starts)
+		t.Errorf("%s has started a database (%v):\n%s", host, err, starts)
 	}
 }

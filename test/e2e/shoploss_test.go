@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 // resticBackup is the command of the nightly timer, as the guide sets it up. The variables are in shop.env.
@@ -30,11 +31,25 @@ func (s *shop) withRestic(t *testing.T, script string) string {
 func (s *shop) allIsLost(t *testing.T) {
 	s.withRestic(t, resticBackup)
 	s.customer.stop()
+	s.deadHost = s.dataHost(t)
 	for _, host := range s.managers {
 		inject(t, s.Fail, host)
 	}
 	s.hosts, s.managers = s.newHosts, []string{s.newHosts[0].Name}
 	s.recoverAll(t)
+}
+
+// The database's old machine has its container and its volume. The recovered cluster does not take it back.
+func (s *shop) lostNodeReturns(t *testing.T) {
+	began := time.Now()
+	inject(t, s.Start, s.deadHost)
+	out, err := s.tryMiniswarm(t, s.deadHost, "rejoin", s.hosts[0].Addr.String())
+	if t.Log(out, err); err == nil {
+		t.Errorf("%s has rejoined", s.deadHost)
+	}
+	s.waitAllReady(t)
+	s.expectNoDatabase(t, s.deadHost, began)
+	inject(t, s.Fail, s.deadHost)
 }
 
 // Backups go on after a restore: orders that the new machine has taken come back, too.
@@ -55,7 +70,8 @@ func (s *shop) recoverAll(t *testing.T) {
 	host := s.managers[0]
 	expectParts(t, s.withRestic(t, resticRecovery), "recovered with its data", "in DNS: "+shopName)
 	s.waitAllReady(t)
-	s.containers(t)
+	s.waitRunning(t, "shop_db", 1) // the site may have scaled itself
+	s.waitRunning(t, "shop_worker", 1)
 	eventually(t, host+" serves https://"+shopName+" with the old CA", stepTimeout, func() error {
 		return fetchShop(t.Context(), s.addr(host, 443), s.roots, s.version)
 	})

@@ -56,6 +56,7 @@ var shopChapters = []struct {
 	{"the node returns", (*shop).nodeReturns, failedRequests},
 	{"load", (*shop).load, noHarm},
 	{"all is lost", (*shop).allIsLost, databaseAway},
+	{"a lost node returns", (*shop).lostNodeReturns, databaseAway},
 	{"and lost again", (*shop).lostAgain, databaseAway},
 }
 
