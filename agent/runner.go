@@ -339,7 +339,8 @@ func (r *runner) update(change func(*swarm.TaskStatus)) {
 	st.Message = ipv6.Message(exposed.Message(st.Message))
 	st.Timestamp = time.Now().UTC()
 	attachable := r.task.OneOff != nil && st.State == swarm.TaskStateReady
-	if r.ctl != nil && (attachable || !cluster.Before(st.State, swarm.TaskStateStarting)) && st.State != swarm.TaskStateRejected {
+	if r.ctl != nil && (attachable || !cluster.Before(st.State, swarm.TaskStateStarting)) &&
+		st.State != swarm.TaskStateRejected {
 		cs, ports := r.ctl.Status()
 		st.ContainerStatus, st.PortStatus = &cs, ports
 	}

@@ -2,7 +2,8 @@
 # Installs what this project needs on a Debian machine and is missing, and nothing else:
 #   scripts/setup.sh [demo|test|test-all|engines|lint|bench]
 # demo and test are what the lab runs on. test-all adds the C compiler of Go's race detector, Locust, Prometheus, CFSSL (an
-# external CA) and Chromium; bench adds restic, wrk, h2load and HAProxy. lint is shellcheck, TypeScript and the C compiler.
+# external CA), restic and Chromium; bench adds restic, wrk, h2load and HAProxy. lint is shellcheck, TypeScript and the
+# C compiler.
 # engines, and test-all too, unpacks several versions of Docker Engine for the lab. test-all also makes the stand-ins for
 # the public images of examples/shop, which curl uploads to a lab, and the base of the hosts that systemd-nspawn boots.
 # It is silent when nothing is missing, and needs root only when something is.
@@ -26,7 +27,7 @@ need=(
 case $what in
 demo | engines) ;;
 test) need+=(rsync:rsync bsdtar:libarchive-tools) ;;
-test-all) need+=(rsync:rsync bsdtar:libarchive-tools curl:curl ssh:openssh-client sshd:openssh-server gcc:gcc git:git locust:python3-locust prometheus:prometheus cfssl:golang-cfssl chromium:chromium certutil:libnss3-tools mmdebstrap:mmdebstrap systemd-nspawn:systemd-container) ;;
+test-all) need+=(rsync:rsync restic:restic bsdtar:libarchive-tools curl:curl ssh:openssh-client sshd:openssh-server gcc:gcc git:git locust:python3-locust prometheus:prometheus cfssl:golang-cfssl chromium:chromium certutil:libnss3-tools mmdebstrap:mmdebstrap systemd-nspawn:systemd-container) ;;
 bench) need+=(wrk:wrk restic:restic h2load:nghttp2-client haproxy:haproxy rsync:rsync ssh:openssh-client sshd:openssh-server) ;;
 lint) need=(gcc:gcc shellcheck:shellcheck tsc:node-typescript) ;;
 *) die "unknown set \"$what\"; use demo, test, test-all, engines, lint or bench" ;;

@@ -92,7 +92,8 @@ func saveAll(e *env, c *cli.Context, cl client.APIClient, secret backup.Secret) 
 	if err != nil {
 		return api.SavedBackup{}, withAdvice(err, c)
 	}
-	fmt.Fprintf(e.stderr, "Wrote %s to %s.\n%s%s", bytesize.Text(r.Bytes), r.Where, describeState(r.Manifest), r.Describe())
+	fmt.Fprintf(e.stderr, "Wrote %s to %s.\n%s%s", bytesize.Text(r.Bytes), r.Where, describeState(r.Manifest),
+		r.Describe())
 	return api.SavedBackup{Bytes: r.Bytes, Volumes: len(r.Volumes)}, r.Err()
 }
 

@@ -12,7 +12,8 @@ import (
 const resticBackup = `"$1" backup --all --key-file "$RESTIC_PASSWORD_FILE" --no-encrypt-data \
 	--to-command 'restic backup --stdin --stdin-filename miniswarm.tar --host shop'`
 
-const resticRecovery = `restic dump latest miniswarm.tar | "$1" recover --all --from - --key-file "$RESTIC_PASSWORD_FILE"`
+const resticRecovery = `restic dump latest miniswarm.tar |
+	"$1" recover --all --from - --key-file "$RESTIC_PASSWORD_FILE"`
 
 // withRestic runs a script on the first manager, with the repository that the guide has made.
 func (s *shop) withRestic(t *testing.T, script string) string {

@@ -85,7 +85,8 @@ func (r *Restore) Stage(ctx context.Context, name string, labels map[string]stri
 	if err != nil {
 		return classify(err)
 	}
-	return c.place.write(incoming.file(), record{Copy: volumecopy.Copy{ID: r.id}, Labels: labels, Whole: true, Import: true})
+	return c.place.write(incoming.file(),
+		record{Copy: volumecopy.Copy{ID: r.id}, Labels: labels, Whole: true, Import: true})
 }
 
 // Activate makes the staged files the engine's volume. Until a [Host] runs, the same backup may replace that unasked.
