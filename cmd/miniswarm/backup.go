@@ -72,20 +72,6 @@ miniswarm backup --check --key-file /root/backup.key /srv/backup/monday`,
 	}
 }
 
-// readKeyFile returns the recovery key or passphrase on the first line of a file.
-func readKeyFile(path string) (backup.Secret, error) {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return backup.Secret{}, fmt.Errorf("cannot read the key file: %w", err)
-	}
-	first, _, _ := strings.Cut(string(text), "\n")
-	secret, err := backup.ParseSecret(first)
-	if err != nil {
-		return backup.Secret{}, fmt.Errorf("cannot use the key file %s: %w", path, err)
-	}
-	return secret, nil
-}
-
 // checkKeyEncoding is for a new backup, which must open with the key as its user would type it. A byte order mark
 // cannot be dropped: it is part of the key of earlier backups.
 func checkKeyEncoding(path, key string, warnings io.Writer) error {
@@ -103,7 +89,7 @@ func runBackup(ctx context.Context, e *env, c *cli.Context) (err error) {
 	name := c.Args().First()
 	secret, isNew := backup.NewRecoveryKey(), true
 	if path := c.String(flagKeyFile); path != "" {
-		secret, err = readKeyFile(path)
+		secret, err = wholebackup.ReadKeyFile(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			if c.Bool("all") {
 				return advice.Add(err, howToMakeKey, path)
@@ -265,7 +251,7 @@ func checkBackup(e *env, c *cli.Context) (err error) {
 			"The checksums of all %d bytes are correct. To check the content as well, add --key-file.\n", size)
 		return nil
 	}
-	secret, err := readKeyFile(c.String(flagKeyFile))
+	secret, err := wholebackup.ReadKeyFile(c.String(flagKeyFile))
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/wholebackup"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
@@ -167,7 +168,7 @@ func runRecover(e *env, c *cli.Context) error {
 // backupSecret returns the recovery key or passphrase from the key file, or asks for it on the terminal.
 func backupSecret(e *env, c *cli.Context) (backup.Secret, error) {
 	if path := c.String(flagKeyFile); path != "" {
-		return readKeyFile(path)
+		return wholebackup.ReadKeyFile(path)
 	}
 	in, ok := e.stdin.(*os.File)
 	if !ok || c.String("from") == "-" || !term.IsTerminal(int(in.Fd())) {

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/wholebackup"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
 	_ "github.com/miniswarm/miniswarm/internal/base/protoconflict" // backup and Docker's commands each link a raft
 	"github.com/miniswarm/miniswarm/manager/backup"
@@ -28,11 +28,14 @@ type backupVolume struct {
 }
 
 func openBackupVolume(in io.Reader, name string, o backupOptions) (*backupVolume, error) {
-	key, err := readKey(o.keyFile)
-	if err != nil {
-		return nil, err
+	var secret backup.Secret // the zero one opens only a backup whose data is not encrypted
+	if o.keyFile != "" {
+		var err error
+		if secret, err = wholebackup.ReadKeyFile(o.keyFile); err != nil {
+			return nil, err
+		}
 	}
-	r, err := archive.NewReader(in, key)
+	r, err := archive.NewReader(in, secret.Text())
 	if errors.Is(err, archive.ErrNeedsKey) {
 		return nil, fmt.Errorf("%w; add --key-file with the key that it was made with", err)
 	} else if err != nil {
@@ -40,23 +43,6 @@ func openBackupVolume(in io.Reader, name string, o backupOptions) (*backupVolume
 	}
 	v, err := findInBackup(r.Index(), cmp.Or(o.volume, name), o.node)
 	return &backupVolume{Volume: v, backup: r}, err
-}
-
-// readKey returns "" without a file, which opens only a backup whose data is not encrypted.
-func readKey(path string) (string, error) {
-	if path == "" {
-		return "", nil
-	}
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return "", fmt.Errorf("cannot read the key file: %w", err)
-	}
-	first, _, _ := strings.Cut(string(text), "\n")
-	secret, err := backup.ParseSecret(first)
-	if err != nil {
-		return "", fmt.Errorf("cannot use the key file %s: %w", path, err)
-	}
-	return secret.Text(), nil
 }
 
 // findInBackup returns the only volume of that name. node may be empty.
