@@ -139,6 +139,8 @@ type Cluster struct {
 	FeatureLevel FeatureLevel `json:",omitempty"`
 	// LastBackup is the last complete backup of everything.
 	LastBackup Backup `json:",omitzero"`
+	// Grants are the keys with restricted access, ordered by name.
+	Grants []Grant `json:",omitempty"`
 	// PastLevel2 is set with a higher FeatureLevel. Managers of level 2 do not compare levels, and stop only at a field
 	// that they do not know. A label alone would not keep them from leading.
 	PastLevel2 bool `json:",omitempty"`

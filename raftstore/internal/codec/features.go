@@ -30,6 +30,18 @@ var laterFields = map[string]cluster.Feature{
 	"cluster.Backup.Bytes":       cluster.FeatureLastBackup,
 	"cluster.Backup.Volumes":     cluster.FeatureLastBackup,
 
+	"cluster.Cluster.Grants":    cluster.FeatureAccess,
+	"cluster.Grant.ID":          cluster.FeatureAccess,
+	"cluster.Grant.Name":        cluster.FeatureAccess,
+	"cluster.Grant.Created":     cluster.FeatureAccess,
+	"cluster.Grant.Read":        cluster.FeatureAccess,
+	"cluster.Grant.Logs":        cluster.FeatureAccess,
+	"cluster.Grant.Stacks":      cluster.FeatureAccess,
+	"cluster.Grant.Domains":     cluster.FeatureAccess,
+	"cluster.Grant.Ports":       cluster.FeatureAccess,
+	"cluster.Grant.MaxReplicas": cluster.FeatureAccess,
+	"cluster.Grant.MaxBytes":    cluster.FeatureAccess,
+
 	"cluster.Task.OneOff":      cluster.FeatureOneOff,
 	"cluster.OneOff.ServiceID": cluster.FeatureOneOff,
 	"cluster.OneOff.Detached":  cluster.FeatureOneOff,

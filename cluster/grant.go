@@ -1,0 +1,25 @@
+package cluster
+
+import "time"
+
+// FeatureAccess is needed of managers that enforce grants and keep the access log.
+var FeatureAccess = Feature{Level: 3, Name: "keys with restricted access"}
+
+// Grant says what the holder of an ssh key may do. It is immutable.
+type Grant struct {
+	// ID tells a grant from an earlier one of the same name.
+	ID      string
+	Name    string
+	Created time.Time
+	// Read allows to look at the whole cluster, and Logs to read the logs of all services as well.
+	Read bool `json:",omitempty"`
+	Logs bool `json:",omitempty"`
+	// Stacks are the stacks that the holder may deploy.
+	Stacks []string `json:",omitempty"`
+	// Domains and Ports, such as "8080/tcp", may be added to these stacks.
+	Domains []string `json:",omitempty"`
+	Ports   []string `json:",omitempty"`
+	// MaxReplicas limits the replicas of each stack, and MaxBytes the images and files that it keeps.
+	MaxReplicas uint64 `json:",omitempty"`
+	MaxBytes    int64  `json:",omitempty"`
+}
