@@ -23,6 +23,8 @@ type Replica struct {
 
 	// most is the cores that it could use on an empty node, and wanted a bound of what it uses in this second.
 	most, wanted float64
+	// mostFree and free are most and Available without the limit.
+	mostFree, free float64
 }
 
 // Busy returns the share that it has used of the processor time that it could get.
@@ -86,15 +88,19 @@ func (r *Replica) shedding(t terms) float64 {
 //
 // requests: those that run, and those that wait. For one core and g = q = 1 that is u/(1-u), as in M/M/1. g is below 1
 // for few users, since none waits for its own request (Schweitzer's approximation). q is below 1 for replicas that
-// share a node's cores, since they share one queue for them.
+// share a node's cores, since they share one queue for them. A replica with a limit follows its [quota].
 func (r *Replica) solve(t terms, b balance, g float64) (answered, queue float64) {
 	if b.total <= 0 || r.Available <= 0 {
 		return 0, b.total / b.perQueued
 	}
 	capacity, q := r.Available/t.cost, r.Available/r.most
-	linear, crowd := mul(b.perQueued, r.Available)+mul(b.perAnswered, capacity), mul(b.total, g)
-	root := math.Sqrt(mul(linear-crowd, linear-crowd) + mul(mul(4, crowd), mul(b.perQueued, q)))
-	answered = mul(capacity, min(1, mul(2, b.total)/(linear+crowd+root)))
+	if r.most < r.mostFree {
+		answered = r.quota(t.cost).answered(b, t.cost, capacity, g)
+	} else {
+		linear, crowd := mul(b.perQueued, r.Available)+mul(b.perAnswered, capacity), mul(b.total, g)
+		root := math.Sqrt(mul(linear-crowd, linear-crowd) + mul(mul(4, crowd), mul(b.perQueued, q)))
+		answered = mul(capacity, min(1, mul(2, b.total)/(linear+crowd+root)))
+	}
 	return answered, max(0, (b.total-mul(b.perAnswered, answered))/b.perQueued)
 }
 

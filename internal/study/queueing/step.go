@@ -86,7 +86,8 @@ func (s *Service) route(nodes []float64, onNode [][]*Replica) (astray, failed fl
 			continue
 		}
 		cores := nodes[r.Node]
-		r.most = min(cores, cmp.Or(r.Limit, cores), cmp.Or(s.Load.Cores, cores))
+		r.mostFree = min(cores, cmp.Or(s.Load.Cores, cores))
+		r.most = min(r.mostFree, cmp.Or(r.Limit, cores))
 		r.Available = min(r.most, max(r.Available, cores/float64(len(onNode[r.Node])))) // a guess, until it is shared
 		r.Users, r.Arrived, r.Failed = 0, 0, 0
 		living = append(living, r)
@@ -164,7 +165,8 @@ func share(cores float64, replicas []*Replica) {
 		stretch = cores / wanted
 	}
 	for _, r := range replicas {
-		r.Available = min(r.most, max(fair, mul(stretch, r.wanted)))
+		r.free = min(r.mostFree, max(fair, mul(stretch, r.wanted)))
+		r.Available = min(r.most, r.free)
 	}
 }
 

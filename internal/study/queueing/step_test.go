@@ -216,7 +216,7 @@ func TestResultsAreTheSameBitForBit(t *testing.T) {
 			}
 		})
 	}
-	if got := fmt.Sprintf("%x", sum.Sum64()); got != "75e3127c14dcbf30" {
+	if got := fmt.Sprintf("%x", sum.Sum64()); got != "ae63701dccff42ed" {
 		t.Errorf("the sum of all results is %s", got)
 	}
 }
