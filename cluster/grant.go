@@ -8,9 +8,9 @@ var FeatureAccess = Feature{Level: 3, Name: "keys with restricted access"}
 // Grant says what the holder of an ssh key may do. It is immutable.
 type Grant struct {
 	// ID tells a grant from an earlier one of the same name.
-	ID      string
-	Name    string
-	Created time.Time
+	ID      string    `json:",omitempty"`
+	Name    string    `json:",omitempty"`
+	Created time.Time `json:",omitzero"`
 	// Read allows to look at the whole cluster, and Logs to read the logs of all services as well.
 	Read bool `json:",omitempty"`
 	Logs bool `json:",omitempty"`
