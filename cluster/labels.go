@@ -19,7 +19,8 @@ const (
 )
 
 // LabelSocket is a label of a service's containers. It says what a mount of /var/run/docker.sock leads to: "cluster"
-// (the default) is the daemon's socket, "engine" that of the Docker Engine.
+// (the default) is the daemon's socket, "engine" that of the Docker Engine, and "discover" one that only lists what
+// proxies and monitors look for.
 const LabelSocket = "miniswarm.socket"
 
 // Labels of the cluster.

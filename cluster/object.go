@@ -26,6 +26,7 @@ const (
 	KindRelease
 	KindCertificate
 	KindIssuer
+	KindAccess
 
 	kindEnd
 )
@@ -44,6 +45,7 @@ var kindNames = [...]string{
 	KindRelease:     "release",
 	KindCertificate: "certificate",
 	KindIssuer:      "issuer",
+	KindAccess:      "access record",
 }
 
 func (k Kind) String() string {
@@ -57,12 +59,13 @@ func (k Kind) String() string {
 func Kinds() []Kind {
 	return []Kind{
 		KindCluster, KindNode, KindNetwork, KindSecret, KindConfig, KindService, KindTask, KindVolume, KindNotifier,
-		KindImage, KindRelease, KindCertificate, KindIssuer,
+		KindImage, KindRelease, KindCertificate, KindIssuer, KindAccess,
 	}
 }
 
 // Object is one record of a table. Its dynamic type is one of *Cluster, *Node, *Service, *Task, *Network, *Secret,
-// *Config, *Volume, *Notifier, *Image, *Release, *Certificate and *Issuer. Objects in tables are immutable.
+// *Config, *Volume, *Notifier, *Image, *Release, *Certificate, *Issuer and *AccessEntry. Objects in tables are
+// immutable.
 type Object interface {
 	// Kind is the table the object belongs to.
 	Kind() Kind
@@ -107,6 +110,8 @@ func NewObject(k Kind) (Object, error) {
 		return new(Certificate), nil
 	case KindIssuer:
 		return new(Issuer), nil
+	case KindAccess:
+		return new(AccessEntry), nil
 	}
 	return nil, fmt.Errorf("unknown object kind %d", k)
 }

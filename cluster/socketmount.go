@@ -10,15 +10,27 @@ import (
 
 // Values of [LabelSocket].
 const (
-	SocketCluster = "cluster"
-	SocketEngine  = "engine"
+	SocketCluster  = "cluster"
+	SocketEngine   = "engine"
+	SocketDiscover = "discover"
 )
 
-// MountsDaemonSocket reports whether a mount of a container gets the socket of its node's daemon. In Docker Swarm the
+// FeatureDiscover is needed of nodes that run a container with [SocketDiscover]. Older ones would give it the engine.
+var FeatureDiscover = Feature{Level: 3, Name: "the label miniswarm.socket=discover"}
+
+// OnlyDiscovers reports whether a container gets the socket for discovery in place of the daemon's. c may be nil.
+func OnlyDiscovers(c *swarm.ContainerSpec) bool { return c != nil && socketLabel(c) == SocketDiscover }
+
+// socketLabel ignores case and spaces, like every setting that is a choice.
+func socketLabel(c *swarm.ContainerSpec) string {
+	return strings.ToLower(strings.TrimSpace(c.Labels[LabelSocket]))
+}
+
+// MountsDaemonSocket reports whether a mount of a container gets a socket of its node's daemon. In Docker Swarm the
 // engine's socket serves the cluster, so tools ask for that one.
 func MountsDaemonSocket(c *swarm.ContainerSpec, m mount.Mount) bool {
-	label := strings.ToLower(strings.TrimSpace(c.Labels[LabelSocket])) // as for every setting that is a choice
-	return isInRun(m, "miniswarm.sock") || isInRun(m, "docker.sock") && (label == "" || label == SocketCluster)
+	served := slices.Contains([]string{"", SocketCluster, SocketDiscover}, socketLabel(c))
+	return isInRun(m, "miniswarm.sock") || isInRun(m, "docker.sock") && served
 }
 
 // isInRun reports whether the source of a bind mount is a file in /run or /var/run, which is a link to it.

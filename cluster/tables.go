@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -125,6 +126,7 @@ func (s *State) Apply(txn *Txn, index uint64) ([]Event, error) {
 			events = append(events, ev)
 		}
 	}
+	events = slices.DeleteFunc(events, func(e Event) bool { return e.Kind == KindAccess }) // they must wake nobody
 	for i := range events {
 		s.t.kinds[events[i].Kind].modified = index
 	}

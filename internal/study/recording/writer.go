@@ -53,6 +53,9 @@ func (w *Writer) write(f *simulate.Frame) error {
 	if f.Full {
 		changes = nil
 		for _, k := range cluster.Kinds() {
+			if k == cluster.KindAccess { // it names people, and no decision depends on it
+				continue
+			}
 			for o := range f.Snapshot.Objects(k) {
 				changes = append(changes, cluster.Event{Kind: k, New: o})
 			}

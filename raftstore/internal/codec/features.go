@@ -42,6 +42,8 @@ var laterFields = map[string]cluster.Feature{
 	"cluster.Grant.MaxReplicas": cluster.FeatureAccess,
 	"cluster.Grant.MaxBytes":    cluster.FeatureAccess,
 
+	"cluster.Release.Author": cluster.FeatureAccess,
+
 	"cluster.Task.OneOff":      cluster.FeatureOneOff,
 	"cluster.OneOff.ServiceID": cluster.FeatureOneOff,
 	"cluster.OneOff.Detached":  cluster.FeatureOneOff,
@@ -69,4 +71,5 @@ var laterKinds = map[cluster.Kind]cluster.Feature{
 	cluster.KindRelease:     cluster.FeatureReleases,
 	cluster.KindCertificate: cluster.FeatureDomains,
 	cluster.KindIssuer:      cluster.FeatureDomains,
+	cluster.KindAccess:      cluster.FeatureAccess,
 }
