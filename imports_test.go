@@ -67,6 +67,7 @@ var importers = map[string][]string{
 	"go.etcd.io/etcd/server/v3/storage/wal": {"raftstore"},
 	"github.com/mholt/acmez/v3/acme":        {"internal/https/certificates"},
 	"go.etcd.io/bbolt":                      {"agent"},
+	"go.starlark.net":                       {"internal/study/strategy"},
 	"filippo.io/age":                        {"internal/backup/archive"},
 	"github.com/urfave/cli/v2":              {"cmd/miniswarm"},
 	"github.com/docker/cli": {

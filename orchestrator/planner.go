@@ -101,6 +101,16 @@ func (p *Planner) Reset(snap *cluster.Snapshot) {
 	p.retryScheduling, p.allocator.changedNetworks, p.allocator.retryAllocation = true, true, true
 }
 
+// SetScores lets f rank the nodes until the next Reset, see [scheduler.ScoreFunc]. The next pass tries the tasks that
+// wait again, because any change may have changed a score.
+func (p *Planner) SetScores(name scheduler.Strategy, f scheduler.ScoreFunc) {
+	p.accounts.SetScores(name, f)
+	p.retryScheduling = true
+}
+
+// ScoreErr returns the first error of the function that was last given to SetScores.
+func (p *Planner) ScoreErr() error { return p.accounts.ScoreErr() }
+
 // Failures returns the recent failures of tasks that the scheduler remembers.
 func (p *Planner) Failures() []scheduler.Failures { return p.accounts.Failures() }
 

@@ -21,6 +21,7 @@ type Accounts struct {
 	// index is the log index of the latest observed change, for decisions.
 	index    uint64
 	strategy Strategy
+	scoring  *scoring // nil except in simulations
 
 	byID     map[string]*node
 	byNumber []*node // by node.num; nil where free

@@ -46,8 +46,11 @@ func (c *whatIf) assume(size float64, format string, args ...any) {
 
 // Alternatives returns small changes with which task i of the group would get another node, the smallest first. It
 // tries more tasks or less room on the chosen node, and gives excluded nodes what they lack. Each change is checked by
-// placing the group again. Alternatives books nothing.
+// placing the group again. Alternatives books nothing. With a [ScoreFunc] there are none, which would take too long.
 func (a *Accounts) Alternatives(g Group, i int, now time.Time) []Alternative {
+	if a.scoring != nil {
+		return nil
+	}
 	placements := a.tryPlace(g, now).Placements
 	chosen := nodeOf(placements, i)
 	undo := a.addTasks(assigned(g.Task, placements[:min(i, len(placements))]))

@@ -98,6 +98,8 @@ type NodeResult struct {
 	ActiveTasks    int `json:"active_tasks"`
 	// ReservedPercent is the reserved share of CPUs or memory, whichever is larger. Only the strategy Pack sets it.
 	ReservedPercent float64 `json:"reserved_percent,omitempty"`
+	// Score is what a [ScoreFunc] gave the node, "None" if it excluded the node. It is empty if none was asked.
+	Score string `json:"score,omitempty"`
 	// Rank is the rank among the nodes that fit, 1 for the best; 0 if the node does not fit.
 	Rank int `json:"rank,omitempty"`
 	// Branch has the node's values for the spread preferences.

@@ -148,6 +148,9 @@ func (a *Accounts) explainResult(t *cluster.Task, res Result, now time.Time) Dec
 		}
 	}
 	d.Why = d.why(dem.branchTasks())
+	if a.scoring != nil {
+		a.explainScores(&d, t, now)
+	}
 	return d
 }
 

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -98,6 +99,10 @@ func (d *Decision) writeRanking(b *strings.Builder) {
 	if d.Strategy == Pack {
 		head += "\tRESERVED"
 	}
+	scored := slices.ContainsFunc(d.Table, func(row NodeResult) bool { return row.Score != "" })
+	if scored {
+		head += "\tSCORE"
+	}
 	for _, s := range d.Spread {
 		head += "\t" + strings.ToUpper(s)
 	}
@@ -114,6 +119,9 @@ func (d *Decision) writeRanking(b *strings.Builder) {
 		fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%d", rank, name(row), row.RecentFailures, row.ServiceTasks, row.ActiveTasks)
 		if d.Strategy == Pack {
 			fmt.Fprintf(t, "\t%.4g%%", row.ReservedPercent)
+		}
+		if scored {
+			fmt.Fprintf(t, "\t%s", cmp.Or(row.Score, "-"))
 		}
 		for _, s := range row.Branch {
 			fmt.Fprintf(t, "\t%q", s)

@@ -47,6 +47,8 @@ const (
 	// FilterFeatureLevel needs a version of miniswarm that has the features of the task. Swarm does not have this
 	// filter. It is checked before FilterHostPort.
 	FilterFeatureLevel
+	// FilterStrategy needs a score from a [ScoreFunc]. Only simulations have this filter.
+	FilterStrategy
 
 	filterCount
 )
@@ -64,6 +66,7 @@ var filterNames = [filterCount]string{
 	FilterHostPort:     "host-port",
 	FilterMaxReplicas:  "max-replicas",
 	FilterFeatureLevel: "feature-level",
+	FilterStrategy:     "strategy",
 }
 
 var filterCodes = [filterCount]*statuscode.Code{
@@ -79,6 +82,7 @@ var filterCodes = [filterCount]*statuscode.Code{
 	FilterHostPort:     statuscode.HostPort,
 	FilterMaxReplicas:  statuscode.MaxReplicas,
 	FilterFeatureLevel: statuscode.TooOld,
+	FilterStrategy:     statuscode.NoScore,
 }
 
 func (f Filter) String() string {

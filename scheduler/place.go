@@ -38,6 +38,9 @@ type Result struct {
 
 // Place finds nodes for up to g.N tasks and books them. Equal Accounts give equal results.
 func (a *Accounts) Place(g Group, now time.Time) Result {
+	if a.scoring != nil {
+		return a.placeByScores(g, now)
+	}
 	p := groupPlacement{a: a, requirements: a.requirementsOf(g.Task), left: max(g.N, 0)}
 	if p.left > 0 && !a.stillPending(p.requirements, &p.rejected) {
 		p.bad = a.badNodes(g.Task, now)

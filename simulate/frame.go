@@ -32,8 +32,10 @@ type Frame struct {
 	Notes []string
 	// Silent has the ids of the simulated nodes that are off or cut off, also before the leader has noticed.
 	Silent map[string]bool
-	// Err says why a scheduled event was refused.
+	// Err says why a scheduled event was refused, or why Scorer has failed.
 	Err error
+	// Scorer ranks the nodes of a simulated world. It is nil if the cluster's strategy does.
+	Scorer Scorer
 	// Traffic has the simulated loads and what has become of them up to this frame. It is nil without any.
 	Traffic *simload.State
 

@@ -196,7 +196,7 @@ func (m *Meter) nodesNeeded(nodes []*cluster.Node, groups []scheduler.Group) int
 			cmp.Compare(x.MemoryBytes, y.MemoryBytes))
 	})
 	return sort.Search(len(nodes), func(k int) bool {
-		a := scheduler.New()
+		a := m.last.withScorer(scheduler.New(), snap)
 		a.SetCluster(snap.Cluster())
 		for _, n := range nodes[:k] {
 			a.SetNode(n)

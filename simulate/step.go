@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/scheduler"
 )
 
 type scheduled struct {
@@ -193,7 +194,14 @@ func (w *World) expireTimers() {
 
 // pass runs the orchestrator once. A pass without new tasks leaves the seed, so that a clone draws the same ids.
 func (w *World) pass() {
+	if w.scorer != nil {
+		w.planner.SetScores(scheduler.Strategy(w.scorer.Name()), w.scorer.Begin(w.Snapshot(), w.print))
+	}
 	plan := w.planner.Next(w.Snapshot(), w.now, cluster.SeededIDs(w.seed))
+	if err := w.planner.ScoreErr(); err != nil {
+		w.frame.Err = err
+		w.Notef("%v", err)
+	}
 	w.passDue, w.wake = false, plan.Wake
 	if !w.wake.After(w.now) {
 		w.wake = time.Time{}

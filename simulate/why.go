@@ -187,7 +187,7 @@ func predecessors(f *Frame, t *cluster.Task) (all, own []*cluster.Task) {
 // accountsAt returns the scheduler's accounts as they were before decision k of the frame. A pass first ends tasks and
 // then places groups. Reports of agents in the same frame came after the pass.
 func accountsAt(f *Frame, k int, now time.Time) *scheduler.Accounts {
-	a := scheduler.FromSnapshot(f.Before)
+	a := f.withScorer(scheduler.FromSnapshot(f.Before), f.Before)
 	seen := make(map[string]bool)
 	for _, ev := range f.Changes {
 		if ev.Kind != cluster.KindTask || seen[ev.ID()] {
@@ -218,7 +218,7 @@ func accountsAt(f *Frame, k int, now time.Time) *scheduler.Accounts {
 
 // atPresent explains a task by the cluster of one frame.
 func (e *Explanation) atPresent(f *Frame, t *cluster.Task) {
-	a := scheduler.FromSnapshot(f.Snapshot)
+	a := f.withScorer(scheduler.FromSnapshot(f.Snapshot), f.Snapshot)
 	a.SetFailures(f.Failures)
 	e.Task, e.NodeID, e.Time, e.Decision = TaskName(f.Snapshot, t), t.NodeID, f.Time, a.Explain(t, f.Time)
 	node, winners := NodeName(f.Snapshot, t.NodeID), e.Decision.Winners

@@ -109,6 +109,9 @@ type model struct {
 	// traffic is nil until a service gets a load. loadSet is when that last happened.
 	traffic *simload.State
 	loadSet time.Time
+	// scorer is nil if the cluster's strategy ranks the nodes. printed counts the lines that it has printed.
+	scorer  Scorer
+	printed int
 }
 
 func (m model) clone() model {
@@ -140,7 +143,7 @@ func FromFrame(f Frame, opts Options) *World {
 		seed:   opts.Seed*0x9e3779b97f4a7c15 + snap.Index()<<32,
 		timers: newTimers(), managers: slices.Clone(f.Managers),
 		silent: make(map[string]bool), killed: make(map[string]bool), joined: snap.Len(cluster.KindNode),
-		traffic: f.Traffic, loadSet: f.Time,
+		traffic: f.Traffic, loadSet: f.Time, scorer: f.Scorer,
 	}}
 	w.load(snap, f.Failures)
 	for n := range snap.Nodes() {
@@ -203,7 +206,7 @@ func (w *World) takeFrame() Frame {
 
 func (w *World) complete(f Frame) Frame {
 	f.Time, f.Snapshot, f.Managers, f.Silent, f.Mask = w.now, w.Snapshot(), slices.Clone(w.managers), w.silent, w.mask
-	f.Traffic = w.traffic
+	f.Traffic, f.Scorer = w.traffic, w.scorer
 	return f
 }
 
@@ -290,7 +293,11 @@ func (w *World) apply(changes []cluster.Change) error {
 
 // SetStrategy changes the strategy for the tasks that are placed from now on.
 func (w *World) SetStrategy(s scheduler.Strategy) error {
-	return w.Commit(strategyChange(w.Snapshot(), s))
+	err := w.Commit(strategyChange(w.Snapshot(), s))
+	if err == nil && w.scorer != nil {
+		w.SetScorer(nil)
+	}
+	return err
 }
 
 func strategyChange(snap *cluster.Snapshot, s scheduler.Strategy) cluster.Change {

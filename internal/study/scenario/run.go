@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/study/strategy"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -32,6 +33,8 @@ const RunIn = 30 * time.Second
 type RunOptions struct {
 	// Strategy replaces the scenario's unless it is empty.
 	Strategy scheduler.Strategy
+	// Script replaces the scenario's strategy unless it is nil.
+	Script *strategy.Script
 	// Then is applied at the scenario's end, and played until the world has settled. The result's moves are counted
 	// from there.
 	Then Event
@@ -74,6 +77,9 @@ func (r *Result) Observe(f simulate.Frame) {
 	if r.frames == 0 {
 		r.began, r.Answers = f.Time, make([]Answer, len(r.Questions))
 		r.Strategy = scheduler.StrategyOf(f.Snapshot.Cluster())
+		if f.Scorer != nil {
+			r.Strategy = scheduler.Strategy(f.Scorer.Name())
+		}
 	}
 	r.Last, r.Seconds = f, f.Time.Sub(r.began).Seconds()
 	r.frames, r.changes = r.frames+1, r.changes+len(f.Changes)
@@ -168,7 +174,7 @@ func (r *Result) Err() error {
 // Run plays the scenario to its end. An event that the world refuses ends it with an error.
 func (s *Scenario) Run(ctx context.Context, opts RunOptions) (*Result, error) {
 	own := *s
-	own.Strategy = cmp.Or(string(opts.Strategy), s.Strategy)
+	own.Use(opts)
 	if s.Until > 0 && !opts.Then.Empty() { // the world runs on for Then, but the scenario has ended
 		own.Events = slices.DeleteFunc(slices.Clone(s.Events), func(e Event) bool { return e.At > s.Until })
 	}

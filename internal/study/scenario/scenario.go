@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 	"github.com/miniswarm/miniswarm/internal/study/leaderwork"
+	"github.com/miniswarm/miniswarm/internal/study/strategy"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -30,6 +31,8 @@ type Scenario struct {
 	Events    []Event         `yaml:"events"`
 	Questions []Question      `yaml:"questions"`
 
+	// Script ranks the nodes in place of Strategy, unless it is nil.
+	Script *strategy.Script `yaml:"-"`
 	// From is the cluster with which the scenario begins, nil for an empty one.
 	From *simulate.Frame `yaml:"-"`
 }
@@ -60,6 +63,13 @@ func parse(name string, text []byte, dir string) (*Scenario, error) {
 
 // prepare checks what can be checked without a world, and loads the stacks.
 func (s *Scenario) prepare(dir string) error {
+	if s.Strategy != "" {
+		opts, err := LoadStrategy(s.Strategy, dir)
+		if err != nil {
+			return err
+		}
+		s.Use(opts)
+	}
 	if _, err := s.options(); err != nil {
 		return err
 	}
@@ -112,6 +122,9 @@ func (s *Scenario) World() (*simulate.World, error) {
 		return nil, errors.New(`the scenario has no nodes: add a line such as "nodes: 3"`)
 	default:
 		w = simulate.New(opts)
+	}
+	if s.Script != nil {
+		w.SetScorer(s.Script)
 	}
 	leaderwork.Add(w)
 	if len(s.Nodes) > 0 {

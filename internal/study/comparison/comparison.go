@@ -1,0 +1,82 @@
+// Package comparison plays workloads with several strategies, and sets their figures side by side. It reads no file and
+// no clock, so the command and the page get the same numbers.
+package comparison
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/miniswarm/miniswarm/internal/study/scenario"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+// Outcome is how one strategy has fared with one workload.
+type Outcome struct {
+	Seed uint64
+	simulate.Figures
+	// Answered and Failed count the requests to all services with a load. MeanSeconds is the mean time of the answered
+	// ones, WorstP95Seconds the highest P95 that a service had in any second.
+	Answered, Failed, MeanSeconds, WorstP95Seconds float64
+}
+
+// OutcomeOf returns the outcome of a played scenario.
+func OutcomeOf(r *scenario.Result) Outcome {
+	o := Outcome{Figures: r.Figures}
+	for _, l := range r.Loads {
+		o.Answered, o.Failed = o.Answered+l.Answered, o.Failed+l.Failed
+		o.MeanSeconds += float64(l.MeanSeconds * l.Answered) // the conversion rounds alike on all platforms
+		o.WorstP95Seconds = max(o.WorstP95Seconds, l.WorstP95Seconds)
+	}
+	if o.Answered > 0 {
+		o.MeanSeconds /= o.Answered
+	}
+	return o
+}
+
+// Column has the outcomes of one strategy, in the order of the seeds.
+type Column struct {
+	Strategy string
+	Outcomes []Outcome
+}
+
+// Workload returns the scenario of a seed.
+type Workload func(seed uint64) (*scenario.Scenario, error)
+
+// Run plays the workload of each seed with each strategy. The scenarios' questions are not asked. An error of a script
+// is a [*strategy.Error].
+func Run(ctx context.Context, workload Workload, seeds []uint64, strategies []scenario.RunOptions) ([]Column, error) {
+	columns := make([]Column, len(strategies))
+	for _, seed := range seeds {
+		generated, err := workload(seed)
+		if err != nil {
+			return nil, fmt.Errorf("seed %d: %w", seed, err)
+		}
+		s := *generated
+		s.Questions = nil
+		for i, opts := range strategies {
+			r, err := s.Run(ctx, opts)
+			if err != nil {
+				return nil, fmt.Errorf("seed %d: %w", seed, err)
+			}
+			o := OutcomeOf(r)
+			o.Seed = seed
+			columns[i] = Column{string(r.Strategy), append(columns[i].Outcomes, o)}
+		}
+	}
+	return columns, nil
+}
+
+// Spread is a figure over all seeds.
+type Spread struct{ Mean, Min, Max float64 }
+
+// Spread returns the spread of a figure. The column must have an outcome.
+func (c Column) Spread(figure func(Outcome) float64) Spread {
+	var values []float64
+	sum := 0.0
+	for _, o := range c.Outcomes {
+		v := figure(o)
+		values, sum = append(values, v), sum+v
+	}
+	return Spread{sum / float64(len(values)), slices.Min(values), slices.Max(values)}
+}

@@ -1,0 +1,178 @@
+// Package strategy runs a student's placement strategy in simulations: a Starlark script with a function
+// score(task, node). docs/strategies.md describes what a script sees.
+//
+// script.go compiles and calls a script, values.go has the task and the nodes that it sees, score.go reads what it
+// returns, and steps.go bounds its time and memory. Nothing here reads a clock or depends on the platform.
+package strategy
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.starlark.net/resolve"
+	"go.starlark.net/starlark"
+	"go.starlark.net/syntax"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// MaxSize is the size of the longest script, in bytes.
+const MaxSize = 32 << 10
+
+// maxText is the length to which a printed line or a message is cut.
+const maxText = 300
+
+// Script is a compiled strategy. It never changes, so simulations may share it.
+type Script struct {
+	name  string
+	score *starlark.Function
+	// printed has the lines that the script printed outside of score.
+	printed []string
+}
+
+// Error is a mistake in a script.
+type Error struct {
+	File string
+	// Line is 0 if the mistake has none.
+	Line    int
+	Message string
+	// Service and Node name the task and the node at hand. They are empty unless score was running.
+	Service, Node string
+}
+
+func (e *Error) Error() string {
+	text := e.File
+	if e.Line > 0 {
+		text += fmt.Sprintf(", line %d", e.Line)
+	}
+	if e.Node != "" {
+		text += fmt.Sprintf(", for a task of %s on %s", e.Service, e.Node)
+	}
+	return text + ": " + e.Message
+}
+
+// Compile reads a script and runs its top level. name is for messages. Its errors are of the type [*Error].
+func Compile(name string, source []byte) (*Script, error) {
+	s := &Script{name: name}
+	globals, err := s.run(source)
+	if err != nil {
+		return nil, s.mistake(err)
+	}
+	s.score, _ = globals["score"].(*starlark.Function)
+	if s.score == nil {
+		return nil, s.mistake(errors.New(`there is no function score: begin with "def score(task, node):"`))
+	}
+	if n := s.score.NumParams(); n < 2 || n > 3 {
+		return nil, s.mistake(errors.New("score must take (task, node) or (task, node, nodes)"))
+	}
+	return s, nil
+}
+
+// run runs the top level. The globals are frozen, so that no call of score can leave anything to the next one.
+func (s *Script) run(source []byte) (starlark.StringDict, error) {
+	if len(source) > MaxSize {
+		return nil, fmt.Errorf("a script has at most %d KiB: shorten it", MaxSize>>10)
+	}
+	text, err := inputfile.Text(source)
+	if err != nil {
+		return nil, err
+	}
+	options := syntax.FileOptions{Set: true, While: true, TopLevelControl: true, GlobalReassign: true}
+	file, err := options.Parse(s.name, text, 0)
+	if err != nil {
+		return nil, err
+	}
+	if err := countSteps(file); err != nil {
+		return nil, err
+	}
+	program, err := starlark.FileProgram(file, predeclared.Has)
+	if err != nil {
+		return nil, err
+	}
+	thread := newThread(func(line string) { s.printed = append(s.printed, line) })
+	globals, err := program.Init(thread, predeclared)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range globals.Keys() {
+		if err := charge(thread, globals[name]); err != nil { // freezing visits all of it
+			return nil, err
+		}
+	}
+	globals.Freeze()
+	return globals, nil
+}
+
+func newThread(print func(string)) *starlark.Thread {
+	thread := &starlark.Thread{Print: func(_ *starlark.Thread, line string) { print(shortened(line)) }}
+	thread.SetMaxExecutionSteps(maxSteps)
+	thread.OnMaxSteps = func(*starlark.Thread) { thread.Cancel(errTooManySteps.Error()) }
+	return thread
+}
+
+func shortened(text string) string {
+	if len(text) <= maxText {
+		return text
+	}
+	return strings.ToValidUTF8(text[:maxText], "") + "..."
+}
+
+// Name returns the name that Compile was given.
+func (s *Script) Name() string { return s.name }
+
+// Printed returns what the script printed at its top level.
+func (s *Script) Printed() []string { return s.printed }
+
+// Begin returns the function that scores nodes in one pass of the scheduler over snap. print gets what it prints.
+func (s *Script) Begin(snap *cluster.Snapshot, print func(string)) scheduler.ScoreFunc {
+	thread, steps := newThread(print), uint64(0)
+	return func(t *cluster.Task, nodes []scheduler.NodeState) ([]scheduler.Score, error) {
+		task, all := taskValue(snap, t), nodeValues(snap, nodes)
+		scores := make([]scheduler.Score, len(nodes))
+		for i := range nodes {
+			if !nodes[i].Fits {
+				continue
+			}
+			thread.Steps = 0
+			result, err := starlark.Call(thread, s.score, starlark.Tuple{task, all[i], all}[:s.score.NumParams()], nil)
+			if err == nil {
+				scores[i], err = scoreOf(result)
+			}
+			if steps += thread.Steps; err == nil && steps > maxPassSteps {
+				err = errLongPass
+			}
+			if err != nil {
+				e := s.mistake(err)
+				e.Service, e.Node = t.ServiceAnnotations.Name, nodeName(nodes[i].Node)
+				return nil, e
+			}
+		}
+		return scores, nil
+	}
+}
+
+// mistake finds the line of an error. One without a line is about score as a whole.
+func (s *Script) mistake(err error) *Error {
+	e := &Error{File: s.name, Message: err.Error()}
+	if s.score != nil {
+		e.Line = int(s.score.Position().Line)
+	}
+	if bad, ok := errors.AsType[syntax.Error](err); ok {
+		e.Line, e.Message = int(bad.Pos.Line), bad.Msg
+	} else if bad, ok := errors.AsType[resolve.ErrorList](err); ok {
+		e.Line, e.Message = int(bad[0].Pos.Line), bad[0].Msg
+	} else if bad, ok := errors.AsType[*starlark.EvalError](err); ok {
+		for _, frame := range slices.Backward(bad.CallStack) {
+			if frame.Pos.Line > 0 { // built-in functions have none
+				e.Line = int(frame.Pos.Line)
+				break
+			}
+		}
+	}
+	e.Message = shortened(strings.TrimPrefix(e.Message, "Starlark computation cancelled: "))
+	return e
+}
