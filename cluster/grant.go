@@ -19,7 +19,7 @@ type Grant struct {
 	// Domains and Ports, such as "8080/tcp", may be added to these stacks.
 	Domains []string `json:",omitempty"`
 	Ports   []string `json:",omitempty"`
-	// MaxReplicas limits the replicas of each stack, and MaxBytes the images and files that it keeps.
+	// MaxReplicas limits the replicas of each stack, and MaxBytes the images and files that the key has pushed.
 	MaxReplicas uint64 `json:",omitempty"`
 	MaxBytes    int64  `json:",omitempty"`
 }

@@ -41,4 +41,7 @@ const (
 	LabelMoveError = "miniswarm.move-error"
 	// LabelMovedTo is the id of the node for which a rebalance created this task.
 	LabelMovedTo = "miniswarm.moved-to"
+	// LabelOwnVolumes has, with commas, the task's volumes that are in [Cluster.VolumeOwners]. It is not stored: the
+	// leader adds it for the node, which alone knows what is behind these names.
+	LabelOwnVolumes = "miniswarm.own-volumes"
 )

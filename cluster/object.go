@@ -146,6 +146,8 @@ type Cluster struct {
 	LastBackup Backup `json:",omitzero"`
 	// Grants are the keys with restricted access, ordered by name.
 	Grants []Grant `json:",omitempty"`
+	// VolumeOwners has the stack of each volume that a restricted key has deployed, by the volume's name.
+	VolumeOwners map[string]string `json:",omitempty"`
 	// PastLevel2 is set with a higher FeatureLevel. Managers of level 2 do not compare levels, and stop only at a field
 	// that they do not know. A label alone would not keep them from leading.
 	PastLevel2 bool `json:",omitempty"`

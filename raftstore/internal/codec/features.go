@@ -42,7 +42,9 @@ var laterFields = map[string]cluster.Feature{
 	"cluster.Grant.MaxReplicas": cluster.FeatureAccess,
 	"cluster.Grant.MaxBytes":    cluster.FeatureAccess,
 
-	"cluster.Release.Author": cluster.FeatureAccess,
+	"cluster.Release.Author":       cluster.FeatureAccess,
+	"cluster.Cluster.VolumeOwners": cluster.FeatureAccess,
+	"cluster.Image.PushedBy":       cluster.FeatureAccess,
 
 	"cluster.Task.OneOff":      cluster.FeatureOneOff,
 	"cluster.OneOff.ServiceID": cluster.FeatureOneOff,
