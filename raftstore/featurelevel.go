@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/raftstore/internal/codec"
 )
 
@@ -25,10 +26,20 @@ func encodeForAll(snap *cluster.Snapshot, id codec.ProposalID, txn *cluster.Txn)
 	return txn, data, err
 }
 
-// featureOfSpecs returns the newest feature that txn brings into the spec of a service. A feature that the spec had
-// before does not count: an older leader may have stored it, and refusing now would stop the orchestrator.
+// featureEven keeps out older leaders, which would spread instead, and refuse every change of the cluster's settings.
+var featureEven = cluster.Feature{Level: 3, Name: "the strategy even"}
+
+func isEven(c *cluster.Cluster) bool {
+	return c != nil && settings.Strategy.Text(c.Spec.Labels) == "even"
+}
+
+// featureOfSpecs returns the newest feature that txn brings into the spec of the cluster or a service. A feature that
+// the spec had before does not count: an older leader may have stored it, and refusing now would stop the orchestrator.
 func featureOfSpecs(snap *cluster.Snapshot, txn *cluster.Txn) (newest cluster.Feature) {
 	for i := range txn.Changes {
+		if c, _ := txn.Changes[i].Object.(*cluster.Cluster); isEven(c) && !isEven(snap.Cluster()) {
+			newest = newest.Or(featureEven)
+		}
 		svc, ok := txn.Changes[i].Object.(*cluster.Service)
 		if !ok {
 			continue

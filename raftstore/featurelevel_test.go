@@ -121,3 +121,15 @@ func TestAGuardOfADomainKeepsOlderManagersOut(t *testing.T) {
 		t.Errorf("a manager of level %d can read the entry", need.Level)
 	}
 }
+
+func TestTheStrategyEvenWaitsForEveryManager(t *testing.T) {
+	for level, refused := range map[cluster.FeatureLevel]bool{2: true, 3: false} {
+		snap := stateOf(t, nodeOfLevel("a", swarm.NodeRoleManager, level)).Snapshot()
+		next := *snap.Cluster()
+		next.Spec.Labels = map[string]string{"miniswarm.strategy": "Even"}
+		txn, _, err := encodeForAll(snap, codec.ProposalID{}, &cluster.Txn{Changes: []cluster.Change{cluster.UpdateOf(&next)}})
+		if (err != nil) != refused || !refused && txn.Changes[0].Object.(*cluster.Cluster).FeatureLevel != 3 {
+			t.Errorf("beside a manager of level %d: %+v, %v", level, txn, err)
+		}
+	}
+}

@@ -45,8 +45,10 @@ type Decision struct {
 	RunnersUp []Choice `json:"runners_up,omitempty"`
 	// Explanation is Swarm's text for tasks that fit nowhere.
 	Explanation string `json:"explanation,omitempty"`
-	// Strategy is Pack if the tasks were packed, and empty if they were spread.
+	// Strategy is the one that placed the tasks, and empty for Spread.
 	Strategy Strategy `json:"strategy,omitempty"`
+	// Uneven is set if Spread has placed them less evenly than Even would have.
+	Uneven *Uneven `json:"uneven,omitempty"`
 	// Failing has the recent failures of the nodes that ranked last because of them, by node id.
 	Failing map[string]int `json:"failing,omitempty"`
 
@@ -142,8 +144,13 @@ func choiceOf(c *candidate) Choice {
 func (p *groupPlacement) summarize(d *Decision, g Group, now time.Time) {
 	d.ServiceID, d.Service, d.TaskID = g.Task.ServiceID, g.Task.ServiceAnnotations.Name, g.Task.ID
 	d.Index, d.Time, d.Wanted, d.Placed, d.Nodes = p.a.index, now, g.N, len(p.placements), len(p.a.sorted())
-	if p.pack {
+	switch {
+	case p.pack:
 		d.Strategy = Pack
+	case p.a.strategy == Even:
+		d.Strategy = Even
+	case d.Placed > 1:
+		d.Uneven, _, _ = findUneven(&p.eligible.root, p.eligible.rules.spread)
 	}
 	if !p.passed {
 		d.Examined = d.Nodes

@@ -18,10 +18,11 @@
 //     chance; here equal Accounts give equal results.
 //  3. Placement preferences split the nodes into branches by label, and tasks are spread over the branches first.
 //  4. Within a branch, the best node gets tasks until the next one is better, and so on. After the last node, the
-//     remaining tasks go round robin over all nodes that still pass.
+//     remaining tasks go round robin over all nodes that still pass. That can leave the nodes [Uneven].
 //
 // A cluster may choose the strategy [Pack] instead. Step 2 then ranks the fullest node first, and in step 4 each node
-// gets tasks until it is full.
+// gets tasks until it is full. With [Even], steps 3 and 4 give one task at a time to the branch with the fewest, and
+// there to the node that ranks first at that moment.
 //
 // # The cost
 //

@@ -57,6 +57,8 @@ type branch struct {
 	leaf     *leaf     // nil if there are children
 	// tasks is used while a group is placed: the number of its service's tasks in the branch.
 	tasks int
+	// chosen is the child that gets the next task by the strategy Even.
+	chosen *branch
 }
 
 // rules are the parts of a task that decide which nodes are eligible.

@@ -30,7 +30,8 @@ func (a *Accounts) Explain(t *cluster.Task, now time.Time) Decision {
 // ExplainInGroup returns the full decision for task i of a group that has not been placed yet. The table counts the
 // earlier tasks of the group. ExplainInGroup books nothing.
 func (a *Accounts) ExplainInGroup(g Group, i int, now time.Time) Decision {
-	placements := a.tryPlace(g, now).Placements
+	group := a.tryPlace(g, now)
+	placements := group.Placements
 	defer a.addTasks(assigned(g.Task, placements[:min(i, len(placements))]))()
 	res := a.tryPlace(Group{Task: g.Task, N: 1}, now)
 	chosen, alone := nodeOf(placements, i), nodeOf(res.Placements, 0)
@@ -50,6 +51,9 @@ func (a *Accounts) ExplainInGroup(g Group, i int, now time.Time) Decision {
 	}
 	d.Why = fmt.Sprintf("it is one of %d tasks that were placed together and divided among %s; "+
 		"had it been the only new task, it would have gone to %s", g.N, among, a.byID[alone].name())
+	if d.Uneven = group.Decision.Uneven; d.Uneven != nil {
+		d.Why += fmt.Sprintf(". Swarm's rule was uneven: %s, which the strategy even avoids", d.Uneven)
+	}
 	return d
 }
 

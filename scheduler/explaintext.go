@@ -34,6 +34,9 @@ func (d *Decision) writeShort(b *strings.Builder) {
 	if more := d.WinnerNodes - len(d.Winners); more > 0 {
 		fmt.Fprintf(b, "and %d more nodes\n", more)
 	}
+	if d.Uneven != nil {
+		fmt.Fprintf(b, "Swarm's rule was uneven: %s\n", d.Uneven)
+	}
 	for _, c := range d.RunnersUp {
 		fmt.Fprintf(b, "%s ranked next: it had %s\n", cmp.Or(c.Hostname, c.NodeID), c.load())
 	}

@@ -45,7 +45,11 @@ func (a *Accounts) Place(g Group, now time.Time) Result {
 	if p.left > 0 && !a.stillPending(p.requirements, &p.rejected) {
 		p.bad = a.badNodes(g.Task, now)
 		p.prepare()
-		p.spread(&p.eligible.root, p.left)
+		if a.strategy == Even {
+			p.placeEvenly()
+		} else {
+			p.spread(&p.eligible.root, p.left)
+		}
 		if !p.passed {
 			a.rememberPending(p.requirements, &p.rejected)
 		}

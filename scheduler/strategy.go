@@ -13,6 +13,8 @@ type Strategy string
 const (
 	// Spread prefers the node with the fewest tasks of the service, as Swarm does. It is the default.
 	Spread Strategy = "spread"
+	// Even ranks as Spread does, but anew for each task of a group, where Swarm's rule can leave the nodes [Uneven].
+	Even Strategy = "even"
 	// Pack prefers the node with the largest reserved share, so that other nodes stay free. Tasks that reserve neither
 	// CPUs nor memory are still spread: they never fill a node, so one node would get them all.
 	Pack Strategy = "pack"

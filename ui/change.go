@@ -69,7 +69,7 @@ func (f form) change(snap *cluster.Snapshot) (c *change, err error) {
 		err = c.readNewService(f)
 	case "add":
 		err = c.readNewNodes(f, snap)
-	case string(scheduler.Spread), string(scheduler.Pack):
+	case string(scheduler.Spread), string(scheduler.Even), string(scheduler.Pack):
 		c.title, c.strategy = "new tasks are placed with the strategy "+c.kind, scheduler.Strategy(c.kind)
 	case "wait":
 		err = c.readWait(f)

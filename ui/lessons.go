@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -54,6 +56,10 @@ func listLessons() ([]lessonFile, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the lessons: %w; this is a bug in miniswarm, please report it", err)
 	}
+	// They come sorted by name, but 10 belongs after 9.
+	slices.SortStableFunc(files, func(a, b fs.DirEntry) int {
+		return strings.Index(a.Name(), "-") - strings.Index(b.Name(), "-")
+	})
 	all := make([]lessonFile, len(files))
 	for i, file := range files {
 		faulty := func(err error) error {

@@ -225,7 +225,8 @@ func TestGroupsLeadToEveryNodeOnce(t *testing.T) {
 
 func TestLessonsAgreeWithTheScheduler(t *testing.T) {
 	all := runLessons(t)
-	expectEqual(t, "lessons", len(all), 9)
+	expectEqual(t, "lessons", len(all), 10)
+	expectEqual(t, "the last lesson", all[9].ID, "10-uneven")
 	for _, l := range all {
 		text, err := lessons.Files.ReadFile(l.ID + ".yml")
 		must(t, err)

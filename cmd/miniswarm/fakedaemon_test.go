@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -656,6 +657,11 @@ func (f *fakeDaemon) explainService(r *http.Request) (any, error) {
 	s, err := f.find(r.PathValue("id"))
 	if err != nil {
 		return nil, err
+	}
+	if before, err := strconv.ParseUint(s.Spec.Labels["uneven-from"], 10, 64); err == nil {
+		told := swarm.Service{Spec: s.Spec, PreviousSpec: &swarm.ServiceSpec{}}
+		told.PreviousSpec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &before}
+		return map[string]any{"Service": told, "Unevenness": "placed unevenly\n"}, nil
 	}
 	return map[string]any{"Service": s, "Text": "one replica more:\n  it would go to vm2 now\n\n"}, nil
 }

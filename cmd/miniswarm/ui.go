@@ -27,7 +27,7 @@ func uiCommand(e *env) *cli.Command {
 		Usage:     "Watch and study a cluster in a web browser",
 		ArgsUsage: "[RECORDING]",
 		Category:  groupTools,
-		Description: `The page shows where tasks run and why, previews changes, and has nine lessons.
+		Description: `The page shows where tasks run and why, previews changes, and has ten lessons.
 It shows the cluster of this manager, a file from "miniswarm record", or a
 sandbox: a simulated cluster that needs neither root nor Docker.
 

@@ -22,7 +22,7 @@ questions:
     spread: web
     expect: 2, 1, 1
     explanation: >-
-      A task goes to the node with the fewest tasks of its service, so that the loss of a machine costs few replicas.
+      The node with the fewest tasks of the service ranks first, so that the loss of a machine costs few replicas.
       After three tasks all nodes are equal again, and the lowest node id wins. Select a task to see its decision.
   - at: 20s
     answer_at: 35s

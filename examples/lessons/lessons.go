@@ -3,7 +3,7 @@ package lessons
 
 import "embed"
 
-// Files has the lessons. Their names sort in the order in which they are read.
+// Files has the lessons. Their names begin with the number of their place in the order.
 //
 //go:embed *.yml
 var Files embed.FS

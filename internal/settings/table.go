@@ -115,9 +115,9 @@ var (
 	})
 	Strategy = add(Setting{
 		Name: "strategy", Scope: Cluster, Label: "miniswarm.strategy",
-		Type: Choice, Choices: []string{"spread", "pack"}, Default: "spread",
-		Help:    `Where new tasks go: "spread" over the nodes, or "pack" onto few`,
-		Invalid: "unknown strategy %q: use spread or pack",
+		Type: Choice, Choices: []string{"spread", "even", "pack"}, Default: "spread",
+		Help:    `Where new tasks go: "spread" over the nodes as in Swarm, strictly "even", or "pack" onto few`,
+		Invalid: "unknown strategy %q: use spread, even or pack",
 	})
 )
 

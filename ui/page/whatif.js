@@ -35,6 +35,7 @@ const kinds = {
   },
   pack: { text: 'new tasks are packed onto few nodes', fields: {} },
   spread: { text: 'new tasks are spread over all nodes', fields: {} },
+  even: { text: 'each new task goes to the node with the fewest', fields: {} },
   wait: { text: 'time passes', fields: { minutes: '5' } },
 };
 

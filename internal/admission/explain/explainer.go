@@ -35,6 +35,8 @@ type Service struct {
 	Tasks []Task
 	// Omitted counts the current tasks beyond the limit.
 	Omitted int
+	// Unevenness has some lines if the strategy even would have placed the newest tasks better.
+	Unevenness string `json:",omitempty"`
 	// Next is where one more replica would go. It is nil for global services and for jobs.
 	Next *scheduler.Decision `json:",omitempty"`
 	// Without are the nodes that cannot run a task of a global service or global job.
@@ -109,10 +111,14 @@ func (e *Explainer) Summary(svc *cluster.Service, limit int) string {
 
 func (e *Explainer) service(svc *cluster.Service, limit int, compact bool, explain func(*cluster.Task) Task) Service {
 	out := Service{Service: objects.ClientService(svc), Tasks: []Task{}}
+	var newest *cluster.Task
 	for t := range e.snap.TasksOfService(svc.ID) {
 		if e.current != nil && out.Omitted > 0 {
 			out.Omitted = max(e.current[svc.ID]-len(out.Tasks), 1)
 			break
+		}
+		if isCurrent(t) && (newest == nil || !t.CreatedAt.Before(newest.CreatedAt)) {
+			newest = t
 		}
 		switch {
 		case !isCurrent(t):
@@ -121,6 +127,9 @@ func (e *Explainer) service(svc *cluster.Service, limit int, compact bool, expla
 		default:
 			out.Tasks = append(out.Tasks, explain(t))
 		}
+	}
+	if newest != nil {
+		out.Unevenness = unevenness(svc.Spec.Name, e.decisions(newest.ID))
 	}
 	switch m := svc.Spec.Mode; {
 	case m.Replicated != nil:

@@ -35,6 +35,7 @@ func (e *Explainer) compactText(svc *cluster.Service, s *Service) string {
 		e.writeTaskLine(&b, &s.Tasks[i], width)
 	}
 	writeOmitted(&b, s)
+	b.WriteString(s.Unevenness)
 	writeWithout(&b, s)
 	writeNext(&b, s, volumeplace.Stays(svc))
 	return b.String()
@@ -63,6 +64,7 @@ func (e *Explainer) fullText(svc *cluster.Service, s *Service) string {
 		writeOmitted(&b, s)
 		b.WriteByte('\n')
 	}
+	b.WriteString(s.Unevenness)
 	writeWithout(&b, s)
 	if s.Next != nil {
 		if volumeplace.Stays(svc) {
@@ -214,6 +216,9 @@ func (e *Explainer) taskText(t *cluster.Task, shown *Task) string {
 	b.WriteByte('\n')
 	b.WriteString(scheduledAgain)
 	b.WriteString(indent(shown.Now.Text()))
+	if text := unevenness(shown.Service, shown.Recorded); text != "" {
+		b.WriteString("\n" + text)
+	}
 	return b.String()
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -38,6 +39,8 @@ func choice(d *scheduler.Decision, nodeID string, p *swarm.Placement, has string
 		return "" // the decision is about other nodes
 	case suitable == 1:
 		return "no other node was suitable"
+	case d.Uneven != nil:
+		return fmt.Sprintf("Swarm's rule divided %d new tasks unevenly", d.Placed)
 	case d.Placed > 1 && len(labels) > 0:
 		return spreadOver(labels)
 	case d.Strategy == scheduler.Pack && len(labels) > 0:
@@ -88,4 +91,16 @@ func nextNode(d *scheduler.Decision) string {
 		}
 	}
 	return name + ": " + d.Why
+}
+
+// unevenness says that Swarm's rule has placed a task's group unevenly, and what helps. It returns "" if it has not.
+func unevenness(service string, recorded []orchestrator.Decision) string {
+	for _, d := range recorded {
+		if p := d.Placement; p != nil && p.Uneven != nil {
+			return fmt.Sprintf("Swarm's rule placed %d new tasks of %s unevenly: %s.\n"+
+				"To even them out, run 'miniswarm rebalance %[2]s'. To avoid it, run 'miniswarm update --strategy even'.\n",
+				p.Placed, service, p.Uneven)
+		}
+	}
+	return ""
 }

@@ -142,3 +142,25 @@ func BenchmarkSummary(b *testing.B) {
 		})
 	}
 }
+
+func TestUnevenPlacementIsNamed(t *testing.T) {
+	all := runningCluster(3, 1, 30)
+	svc, last := all[3].(*cluster.Service), all[len(all)-1].(*cluster.Task)
+	uneven := &scheduler.Uneven{Most: "vm2", MostTasks: 5, Fewest: "vm1", FewestTasks: 1}
+	e := New(snapshotOf(t, all), func(id string) []orchestrator.Decision {
+		if id != last.ID {
+			return nil
+		}
+		d := &scheduler.Decision{Placed: 8, Nodes: 3, WinnerNodes: 2, Uneven: uneven}
+		return []orchestrator.Decision{{Kind: orchestrator.Place, Placement: d}}
+	}, time.Now())
+	const want = "Swarm's rule placed 8 new tasks of web0 unevenly: vm2 ended with 5 tasks of this service, and vm1 with 1."
+	for _, text := range []string{
+		e.Service(svc, 2, true).Text, e.Service(svc, MaxTasks, false).Text, e.Service(svc, 0, true).Unevenness,
+		e.Task(last).Text,
+	} {
+		if strings.Count(text, want) != 1 || strings.Contains(text, " evenly") {
+			t.Errorf("got:\n%s", text)
+		}
+	}
+}

@@ -122,7 +122,7 @@ var mistakes = map[string]string{
 	"nodes: {cpus: NaN}":                  "invalid CPUs",
 	"nodes: [1, role: master]":            `entry 2 of "nodes": unknown role "master"`,
 	"nodes: [name: a, name: a]":           "there is a node a already",
-	"nodes: 1\nstrategy: best":            "spread or pack",
+	"nodes: 1\nstrategy: best":            "spread, even or pack",
 	"nodes: 1\nevents: [{fial: a}]":       `line 2: unknown key "fial"`,
 	"nodes: 1\nevents: [{at: -1s}]":       "invalid time",
 	"nodes: 1\nevents: [{at: 1s}]":        "event 1: no action",

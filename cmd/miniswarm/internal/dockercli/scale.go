@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/internal/admission/explain"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
@@ -24,6 +25,7 @@ import (
 func adaptScale(rc *recordingCLI, cmd *cobra.Command) {
 	adviseOnScale(rc, cmd)
 	waitForConvergence(rc, cmd)
+	noteUnevenness(rc, cmd)
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		detach, _ := cmd.Flags().GetBool("detach")
@@ -41,6 +43,27 @@ func adaptScale(rc *recordingCLI, cmd *cobra.Command) {
 			printStopped(cmd.Context(), rc, before)
 		}
 		return err
+	}
+}
+
+// noteUnevenness makes "service scale" say if the strategy even would have placed the new replicas better. It is only
+// advice, so it ignores errors.
+func noteUnevenness(rc *recordingCLI, cmd *cobra.Command) {
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		detach, _ := cmd.Flags().GetBool("detach") // before run, which sets it
+		dryRun, _ := cmd.Flags().GetBool(flagDryRun)
+		if err := run(cmd, args); err != nil || detach || dryRun {
+			return err
+		}
+		for _, id := range rc.recorder().Written {
+			told, _ := daemonclient.Read[explain.Service](cmd.Context(), rc.recorder().APIClient, api.ExplainService,
+				url.Values{"limit": {"0"}}, id)
+			if s := told.Service; s.PreviousSpec != nil && settings.Replicas(&s.Spec) > settings.Replicas(s.PreviousSpec) {
+				fmt.Fprint(rc.Err(), told.Unevenness)
+			}
+		}
+		return nil
 	}
 }
 

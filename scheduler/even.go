@@ -1,0 +1,64 @@
+package scheduler
+
+import "cmp"
+
+// placeEvenly places the group by the strategy Even: one task at a time, each on the best node at that moment.
+func (p *groupPlacement) placeEvenly() {
+	for p.left > 0 {
+		r := p.evenRun(&p.eligible.root)
+		if r == nil {
+			return
+		}
+		p.passed = true
+		r.giveToFirst()
+		for b := &p.eligible.root; b != nil; b = b.chosen {
+			b.tasks++
+		}
+	}
+}
+
+// evenRun returns the run that has the node for the next task of a branch, nil if all nodes are full. The branch with
+// the fewest tasks of the service comes first, and among equal ones that with the best node.
+func (p *groupPlacement) evenRun(b *branch) (best *run) {
+	b.chosen = nil
+	if b.leaf != nil {
+		if r := p.runOf(b.leaf); r.bestToFront() {
+			return r
+		}
+		return nil
+	}
+	for _, c := range b.children {
+		if best != nil && c.tasks > b.chosen.tasks {
+			continue
+		}
+		r := p.evenRun(c)
+		if r != nil && (best == nil || cmp.Or(c.tasks-b.chosen.tasks, r.inUse[0].compare(&best.inUse[0])) < 0) {
+			best, b.chosen = r, c
+		}
+	}
+	return best
+}
+
+// bestToFront makes the leaf's best node the first of inUse, which is a heap here. It returns false if all are full.
+func (r *run) bestToFront() bool {
+	if c := r.peek(); c != nil && (len(r.inUse) == 0 || c.compareFully(&r.inUse[0]) < 0) {
+		r.useNext()
+		for i := len(r.inUse) - 1; i > 0; i = (i - 1) / 2 {
+			r.inUse[i], r.inUse[(i-1)/2] = r.inUse[(i-1)/2], r.inUse[i]
+		}
+	}
+	return len(r.inUse) > 0
+}
+
+// giveToFirst assigns one task to the first candidate, and restores the heap.
+func (r *run) giveToFirst() {
+	r.give(0)
+	heap := candidateHeap(r.inUse)
+	if heap[0].capacity > 0 {
+		heap.down(0)
+		return
+	}
+	r.p.fails[heap[0].first]++
+	r.full = append(r.full, heap.pop())
+	r.inUse = heap
+}
