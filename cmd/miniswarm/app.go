@@ -65,6 +65,7 @@ miniswarm service scale shop_web=12`
 		startCommand(e),
 		stopCommand(e),
 		tokenCommand(e),
+		accessCommand(e),
 		updateCommand(e),
 		rebalanceCommand(e),
 		caCommand(e),

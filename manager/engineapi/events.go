@@ -85,7 +85,7 @@ func (s *Server) streamEvents(w http.ResponseWriter, r *http.Request) error {
 	defer cancel()
 	var fromEngine io.ReadCloser
 	var ids localengine.NetworkIDs
-	if !req.swarmOnly() {
+	if !req.swarmOnly() && !restricted(r) { // the engine's events have the commands of exec
 		ids = s.engine.NetworkIDs(ctx)
 		query := r.URL.Query()
 		if args := req.args.Clone(); args.Contains("network") {

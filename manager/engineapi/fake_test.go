@@ -195,6 +195,8 @@ type fakeControl struct {
 	leader, addr string
 	forward      func(nodeID string) http.RoundTripper
 	members      []protocol.Member
+	// inTouch makes the own state as new as the leader's.
+	inTouch bool
 	// agents are the connections to the nodes, by node id.
 	agents map[string]func() net.Conn
 	// logs are the logs by task id.
@@ -252,6 +254,9 @@ func (c *fakeControl) Forward(nodeID string) http.RoundTripper { return c.forwar
 func (c *fakeControl) Stale() (*cluster.Snapshot, time.Duration, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.inTouch {
+		return c.state.Snapshot(), 0, true
+	}
 	return c.state.Snapshot(), 12300 * time.Millisecond, c.leader != ""
 }
 

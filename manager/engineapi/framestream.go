@@ -31,6 +31,9 @@ func streamFrames(c Manager, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if restricted(r) { // who knows the key can try guesses against the masks
+		r.Header.Del(recording.HeaderKey)
+	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	out, answer := recording.NewWriter(w, []byte(r.Header.Get(recording.HeaderKey))), http.NewResponseController(w)
 	poll := time.NewTicker(managersPoll)

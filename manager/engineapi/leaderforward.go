@@ -112,7 +112,7 @@ func (f *forwarder) leaderHandler(e endpoint, limit time.Duration) http.Handler 
 // control returns the manager for a request. If this machine is not a manager, a forwarded request is misdirected:
 // the manager that sent it looks for the leader again.
 func (f *forwarder) control(r *http.Request) (Manager, error) {
-	c, err := f.manager()
+	c, err := f.managerFor(r)
 	if err != nil && r.Header.Get(headerForwarded) != "" {
 		return nil, errMisdirected
 	}
@@ -204,7 +204,7 @@ func (f *forwarder) forward(c Manager, id, addr string, w http.ResponseWriter, r
 	var failed error
 	proxy := &httputil.ReverseProxy{
 		Rewrite: func(p *httputil.ProxyRequest) {
-			p.SetURL(&url.URL{Scheme: "https", Host: addr, Path: protocol.PathEngine})
+			p.SetURL(&url.URL{Scheme: "https", Host: addr, Path: protocol.PathEngine + grantPrefix(ctx)})
 			p.Out.URL.RawQuery = p.In.URL.RawQuery
 			p.Out.Header.Set(headerForwarded, f.local.Info().NodeID)
 		},

@@ -13,6 +13,8 @@ import (
 	"github.com/docker/docker/api/types/network"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/caller"
+	"github.com/miniswarm/miniswarm/internal/access/view"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
@@ -91,6 +93,9 @@ func (s *Server) snapshot(ctx context.Context) *cluster.Snapshot {
 		s.cfg.Logger.Debug("cluster state is unavailable", "err", err)
 		return nil
 	}
+	if g := caller.Of(ctx).Grant; g != nil {
+		return view.Of(snap, g, g.Read)
+	}
 	return snap
 }
 
@@ -113,6 +118,9 @@ func (s *Server) listNetworks(w http.ResponseWriter, r *http.Request) error {
 		if matches {
 			out = append(out, n)
 		}
+	}
+	if restricted(r) {
+		return reply(w, http.StatusOK, out)
 	}
 	var local []json.RawMessage
 	ctx, cancel := context.WithTimeout(r.Context(), localengine.ShortTimeout)
@@ -224,7 +232,7 @@ func (s *Server) inspectNetwork(w http.ResponseWriter, r *http.Request) error {
 			return reply(w, http.StatusOK, n)
 		}
 	}
-	if scope == specs.ScopeSwarm {
+	if scope == specs.ScopeSwarm || restricted(r) {
 		return networkNotFound(ref)
 	}
 	return s.engine.Pass(w, r)

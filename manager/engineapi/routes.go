@@ -106,6 +106,7 @@ func (s *Server) addRoutes() {
 	s.handleBoth(api.VolumeContents, s.forwarder.onLeaderWithoutLimit(volumeContents))
 	s.handleBoth(api.ImportVolume, s.forwarder.onLeaderWithoutLimit(importVolume))
 	s.addNodePages()
+	addGrantRoutes(s)
 	addTransferRoutes(s.forwarder, s.handleBoth)
 	addImageRoutes(s.forwarder, s.socket, s.handleBoth)
 	s.handleBoth(api.Record, s.forwarder.onLeaderWithoutLimit(streamFrames))

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"os"
 	"runtime"
@@ -15,6 +16,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/versions"
 
+	"github.com/miniswarm/miniswarm/internal/access/view"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
@@ -77,6 +79,9 @@ func (s *Server) info(w http.ResponseWriter, r *http.Request) error {
 		}
 		warnings = append(warnings, warning)
 	}
+	if restricted(r) {
+		maps.DeleteFunc(answer, func(field string, _ json.RawMessage) bool { return !view.ShowsInfo(field) })
+	}
 	warnings = append(warnings, sw.Warnings...)
 	jsonObject(answer).set("Swarm", sw)
 	jsonObject(answer).set("Warnings", warnings)
@@ -102,7 +107,7 @@ func machineInfo() map[string]json.RawMessage {
 func (s *Server) swarmInfo(w http.ResponseWriter, r *http.Request) swarm.Info {
 	info := s.cfg.Local.Info()
 	info.LocalNodeState = cmp.Or(info.LocalNodeState, swarm.LocalNodeStateInactive)
-	c, err := s.forwarder.manager()
+	c, err := s.forwarder.managerFor(r)
 	if err != nil {
 		return info
 	}

@@ -34,7 +34,8 @@ var shownTaskID = regexp.MustCompile(`^[a-z0-9]{12,25}$`)
 func (s *Server) taskLogs(w http.ResponseWriter, r *http.Request) error {
 	return s.logs(w, r, func(snap *cluster.Snapshot, ref string) (*swarm.ContainerSpec, logs.Subject, error) {
 		t, err := objects.FindTask(snap, ref)
-		if q, _ := logs.ReadQuery(r); err != nil && q.ReachesBack() && shownTaskID.MatchString(ref) {
+		q, _ := logs.ReadQuery(r)
+		if err != nil && q.ReachesBack() && shownTaskID.MatchString(ref) && readsAllLogs(r) {
 			return &swarm.ContainerSpec{}, logs.Subject{Kind: cluster.KindTask, ID: ref, Removed: true}, nil
 		}
 		if err != nil {
@@ -72,7 +73,7 @@ const maxRemoteLogs = 64
 // logs answers with the logs of one or more tasks. Each manager merges them itself, so that the stream continues when
 // the leader changes; only the lines come through the leader. Errors after the first byte are part of the stream.
 func (s *Server) logs(w http.ResponseWriter, r *http.Request, find findLogs) error {
-	c, err := s.forwarder.manager()
+	c, err := s.forwarder.managerFor(r)
 	if err != nil {
 		return err
 	}

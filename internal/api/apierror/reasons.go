@@ -21,6 +21,7 @@ const (
 // The reasons, each with its code, field, frozen text and advice. A released code never changes.
 var (
 	InvalidSetting = reason("invalid-setting", "", " has the invalid value ", "")
+	NotGranted     = reason("not-granted", "", " may not do this (", "")
 
 	// Nodes and managers.
 	NodeNotDown = reason("node-not-down", "", "is not down and can't be removed",

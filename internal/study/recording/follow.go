@@ -84,7 +84,7 @@ func stream(ctx context.Context, open Opener, path, key string, yield func(simul
 		} else if err != nil {
 			return err
 		}
-		if f.Mask = masker(key).serviceSpec; !yield(f) {
+		if f.Mask = masker(key).specs().ServiceSpec; !yield(f) {
 			return nil
 		}
 	}

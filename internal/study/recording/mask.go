@@ -4,15 +4,12 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
-	"maps"
-	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/mask"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
@@ -29,101 +26,22 @@ func (m masker) text(s string) string {
 	return "masked-" + hex.EncodeToString(h.Sum(nil)[:8])
 }
 
-// privateLabel matches the key of a label that may hold a credential, privateValue such a value.
-var (
-	privateLabel = regexp.MustCompile(`(?i)pass|pwd|secret|token|key|auth|credential|header|hook|dsn|^miniswarm\.acme\.`)
-	privateValue = regexp.MustCompile(`(?i)://[^/]*@|(pass\w*|secret|token|key)\W?[=:]|SWM(TKN|KEY)-|PRIVATE KEY|bearer `)
-)
-
-// credentialInText matches a credential that an error quotes, such as an option of a mount. Its groups stay.
-var credentialInText = regexp.MustCompile(
-	`(?i)((?:pass\w*|secret|token|key)=|SWM(?:TKN|KEY)-)[^\s,;"')]+|(://)[^\s/]+(@)`)
-
-// maskError hides credentials in the error of a task. Reasons quote such errors, and get the same result.
-func maskError(text string) string { return credentialInText.ReplaceAllString(text, "$1$2***$3") }
+func (m masker) specs() mask.Func { return m.text }
 
 func maskReasons(decisions []orchestrator.Decision) []orchestrator.Decision {
 	decisions = slices.Clone(decisions)
 	for i := range decisions {
-		decisions[i].Reason = maskError(decisions[i].Reason)
+		decisions[i].Reason = mask.Error(decisions[i].Reason)
 	}
 	return decisions
 }
 
-func (m masker) labels(labels map[string]string) map[string]string {
-	out := maps.Clone(labels)
-	for key, value := range labels {
-		if privateLabel.MatchString(key) || privateValue.MatchString(value) {
-			out[key] = m.text(value)
-		}
-	}
-	return out
-}
-
-// options masks the options of a driver. The type of a volume stays, because it says whether the data is on the node.
-func (m masker) options(options map[string]string) map[string]string {
-	out := maps.Clone(options)
-	for key, value := range options {
-		if key != "type" {
-			out[key] = m.text(value)
-		}
-	}
-	return out
-}
-
-// deepCopy returns v as a reader of its JSON gets it. Docker's specs always have a JSON form.
-func deepCopy[T any](v T) (c T) {
-	text, _ := json.Marshal(v)
-	_ = json.Unmarshal(text, &c)
-	return c
-}
-
-func (m masker) serviceSpec(spec swarm.ServiceSpec) swarm.ServiceSpec {
-	spec.Labels, spec.TaskTemplate = m.labels(spec.Labels), m.taskSpec(spec.TaskTemplate)
-	return spec
-}
-
-func (m masker) taskSpec(spec swarm.TaskSpec) swarm.TaskSpec {
-	spec = deepCopy(spec)
-	if d := spec.LogDriver; d != nil {
-		d.Options = m.options(d.Options)
-	}
-	for i := range spec.Networks {
-		spec.Networks[i].DriverOpts = m.labels(spec.Networks[i].DriverOpts)
-	}
-	c := spec.ContainerSpec
-	if c == nil {
-		return spec
-	}
-	c.Labels = m.labels(c.Labels)
-	for i, pair := range c.Env {
-		if name, value, ok := strings.Cut(pair, "="); ok {
-			c.Env[i] = name + "=" + m.text(value)
-		}
-	}
-	commands := [][]string{c.Command, c.Args}
-	if h := c.Healthcheck; h != nil && len(h.Test) > 0 {
-		commands = append(commands, h.Test[1:]) // the first word is NONE, CMD or CMD-SHELL
-	}
-	for _, words := range commands {
-		for i := range words {
-			words[i] = m.text(words[i])
-		}
-	}
-	for _, mount := range c.Mounts {
-		if v := mount.VolumeOptions; v != nil {
-			if v.Labels = m.labels(v.Labels); v.DriverConfig != nil {
-				v.DriverConfig.Options = m.options(v.DriverConfig.Options)
-			}
-		}
-	}
-	return spec
-}
-
 func (m masker) template(t *cluster.Task) *template {
 	return &template{
-		Spec: m.taskSpec(t.Spec), Endpoint: t.Endpoint, RegistryAuth: m.text(t.RegistryAuth),
-		ServiceAnnotations: swarm.Annotations{Name: t.ServiceAnnotations.Name, Labels: m.labels(t.ServiceAnnotations.Labels)},
+		Spec: m.specs().TaskSpec(t.Spec), Endpoint: t.Endpoint, RegistryAuth: m.text(t.RegistryAuth),
+		ServiceAnnotations: swarm.Annotations{
+			Name: t.ServiceAnnotations.Name, Labels: m.specs().Labels(t.ServiceAnnotations.Labels),
+		},
 	}
 }
 
@@ -136,7 +54,7 @@ func (m masker) object(o cluster.Object) cluster.Object {
 		c.ID, c.Meta, c.DefaultAddrPool, c.SubnetSize = o.ID, o.Meta, o.DefaultAddrPool, o.SubnetSize
 		c.FeatureLevel, c.LastBackup = o.FeatureLevel, o.LastBackup
 		c.Spec = swarm.Spec{Orchestration: o.Spec.Orchestration, Dispatcher: o.Spec.Dispatcher}
-		c.Spec.Name, c.Spec.Labels = o.Spec.Name, m.labels(o.Spec.Labels)
+		c.Spec.Name, c.Spec.Labels = o.Spec.Name, m.specs().Labels(o.Spec.Labels)
 		return c
 	case *cluster.Secret:
 		s := &cluster.Secret{Replaced: o.Replaced}
@@ -152,7 +70,7 @@ func (m masker) object(o cluster.Object) cluster.Object {
 		n.Description = cluster.WithWireGuard(n.Description, cluster.WireGuard{Unsupported: n.WireGuard().Unsupported})
 		return &n
 	case *cluster.Network:
-		return m.network(o)
+		return m.specs().Network(o)
 	case *cluster.Notifier:
 		return &cluster.Notifier{ID: o.ID, Meta: o.Meta}
 	case *cluster.Release:
@@ -165,24 +83,24 @@ func (m masker) object(o cluster.Object) cluster.Object {
 		return o
 	case *cluster.Service:
 		s := *o
-		s.Spec, s.RegistryAuth = m.serviceSpec(s.Spec), m.text(s.RegistryAuth)
+		s.Spec, s.RegistryAuth = m.specs().ServiceSpec(s.Spec), m.text(s.RegistryAuth)
 		if s.PreviousRegistryAuth = m.text(s.PreviousRegistryAuth); s.PreviousSpec != nil {
-			s.PreviousSpec = new(m.serviceSpec(*s.PreviousSpec))
+			s.PreviousSpec = new(m.specs().ServiceSpec(*s.PreviousSpec))
 		}
 		if s.UpdateStatus != nil {
 			s.UpdateStatus = new(*s.UpdateStatus)
-			s.UpdateStatus.Message = maskError(s.UpdateStatus.Message)
+			s.UpdateStatus.Message = mask.Error(s.UpdateStatus.Message)
 		}
 		if s.UpdateDetails != nil {
 			s.UpdateDetails = new(*s.UpdateDetails)
-			s.UpdateDetails.Why = maskError(s.UpdateDetails.Why)
+			s.UpdateDetails.Why = mask.Error(s.UpdateDetails.Why)
 		}
 		return &s
 	case *cluster.Task:
 		t := *o
 		new(template).fill(&t)
-		t.Status.Err = maskError(t.Status.Err)
-		t.Labels, t.NetworksAttachments = m.labels(t.Labels), slices.Clone(t.NetworksAttachments)
+		t.Status.Err = mask.Error(t.Status.Err)
+		t.Labels, t.NetworksAttachments = m.specs().Labels(t.Labels), slices.Clone(t.NetworksAttachments)
 		for i, a := range o.NetworksAttachments {
 			n := swarm.Network{ID: a.Network.ID, DriverState: swarm.Driver{Name: a.Network.DriverState.Name}}
 			n.Spec.Name, n.Spec.Ingress = a.Network.Spec.Name, a.Network.Spec.Ingress
@@ -191,18 +109,4 @@ func (m masker) object(o cluster.Object) cluster.Object {
 		return &t
 	}
 	return nil
-}
-
-func (m masker) network(n *cluster.Network) *cluster.Network {
-	n = deepCopy(n)
-	n.Spec.Labels, n.DriverState.Options = m.labels(n.Spec.Labels), m.labels(n.DriverState.Options)
-	if d := n.Spec.DriverConfiguration; d != nil {
-		d.Options = m.labels(d.Options)
-	}
-	for _, ipam := range []*swarm.IPAMOptions{n.Spec.IPAMOptions, n.IPAMOptions} {
-		if ipam != nil {
-			ipam.Driver.Options = m.labels(ipam.Driver.Options)
-		}
-	}
-	return n
 }

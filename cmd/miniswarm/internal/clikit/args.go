@@ -94,6 +94,7 @@ var takeNoArguments = map[string]string{
 	"ca":         "",
 	"recover":    " Name the backup with --from.",
 	"lb":         " Name the nodes with --to.",
+	"access ls":  "",
 	"lab up":     " Name the lab with --name.",
 	"lab down":   " Name the lab with --name.",
 	"lab ls":     " Name the lab with --name.",

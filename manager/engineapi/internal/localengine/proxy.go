@@ -19,6 +19,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/access/caller"
+	"github.com/miniswarm/miniswarm/internal/access/routes"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/enginedial"
@@ -119,7 +121,16 @@ func UnreadableAnswer(err error) error {
 // ServeHTTP passes a request on to the engine with the path that the client sent, including streams and hijacked
 // connections. The engine may answer before it has read the whole body, as docker load does.
 func (e *Engine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	e.proxy.ServeHTTP(w, httpapi.FullDuplex(w, apiversion.Restore(r)))
+	e.pass(w, apiversion.Restore(r))
+}
+
+// pass refuses the request of a grant, whichever endpoint has come here: the engine would do anything for it.
+func (e *Engine) pass(w http.ResponseWriter, r *http.Request) {
+	if g := caller.Of(r.Context()).Grant; g != nil {
+		httpapi.WriteError(w, routes.Refusal(g, r))
+		return
+	}
+	e.proxy.ServeHTTP(w, httpapi.FullDuplex(w, r))
 }
 
 // Open sends a request to the engine and returns the answer, whatever its status. The caller closes the body.
@@ -182,5 +193,5 @@ func (e *Engine) PassForNetwork(w http.ResponseWriter, r *http.Request, name, ac
 		RawPath:  apiversion.Path(r, "/networks/"+url.PathEscape(name)+action),
 		RawQuery: r.URL.RawQuery,
 	}
-	e.proxy.ServeHTTP(w, httpapi.FullDuplex(w, r2))
+	e.pass(w, r2)
 }

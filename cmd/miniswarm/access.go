@@ -1,0 +1,238 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"path"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/docker/docker/client"
+	"github.com/docker/go-units"
+	"github.com/urfave/cli/v2"
+	"golang.org/x/crypto/ssh"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/access/grants"
+	"github.com/miniswarm/miniswarm/internal/access/relay"
+	"github.com/miniswarm/miniswarm/internal/access/sshkey"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
+)
+
+func accessCommand(e *env) *cli.Command {
+	return &cli.Command{
+		Name: "access", Usage: "Give ssh keys the right to look, or to deploy some stacks", Category: groupCluster,
+		Subcommands: []*cli.Command{
+			{
+				Name: "create", Usage: "Store a grant, and print the line for authorized_keys", ArgsUsage: "NAME",
+				UsageText: "miniswarm access create ci --deploy shop-staging --ssh-key ci.pub >> ~/.ssh/authorized_keys\n" +
+					"miniswarm access create viewer --read --ssh-key viewer.pub",
+				Flags: grantFlags(), Action: withClient(e, createGrant),
+			},
+			{
+				Name: "ls", Aliases: []string{"list"}, Usage: "List the grants", UsageText: "miniswarm access ls",
+				Action: withClient(e, listGrants),
+			},
+			{
+				Name: "rm", Aliases: []string{"remove"}, Usage: "Remove grants, and end their connections",
+				ArgsUsage: "NAME...", UsageText: "miniswarm access rm ci", Action: withClient(e, removeGrants),
+			},
+			{
+				Name: "serve", Usage: "Relay the API with the rights of a grant; sshd runs this", ArgsUsage: "NAME",
+				UsageText: "miniswarm access serve ci",
+				Flags:     []cli.Flag{&cli.StringFlag{Name: "socket", Usage: "Path of the daemon's socket"}},
+				Action:    func(c *cli.Context) error { return serveGrant(e, c) },
+			},
+		},
+	}
+}
+
+func grantFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{Name: "ssh-key", Usage: `File with the holder's public key; "-" reads standard input`},
+		&cli.BoolFlag{Name: "read", Usage: "Allow to see the cluster, without variables, arguments, contents and logs"},
+		&cli.BoolFlag{Name: "logs", Usage: "With --read, allow to read the logs of all services"},
+		&cli.StringSliceFlag{Name: "deploy", Usage: "Allow to deploy these stacks, separated by commas"},
+		&cli.StringSliceFlag{Name: "domain", Usage: "Allow to add this domain to the stacks"},
+		&cli.StringSliceFlag{Name: "port", Usage: "Allow to publish this port, such as 8080 or 53/udp"},
+		&cli.UintFlag{Name: "max-replicas", Usage: "Most replicas of each stack", Value: grants.DefaultMaxReplicas},
+		&cli.StringFlag{
+			Name: "max-bytes", Usage: "Most bytes of pushed images and files of each stack",
+			Value: units.BytesSize(grants.DefaultMaxBytes),
+		},
+		&cli.BoolFlag{Name: "replace", Usage: "Change an existing grant to what these flags say"},
+	}
+}
+
+// grantOfFlags returns the grant that the command line asks for.
+func grantOfFlags(c *cli.Context) (g cluster.Grant, err error) {
+	if c.NArg() != 1 {
+		return g, usageError("miniswarm access create needs one name, such as ci; separate stacks by commas.\n" +
+			"See 'miniswarm access create --help'.")
+	}
+	g = cluster.Grant{
+		Name: c.Args().First(), Read: c.Bool("read"), Logs: c.Bool("logs"),
+		Stacks: c.StringSlice("deploy"), Domains: c.StringSlice("domain"), Ports: c.StringSlice("port"),
+	}
+	if c.IsSet("max-replicas") {
+		if g.MaxReplicas = uint64(c.Uint("max-replicas")); g.MaxReplicas == 0 {
+			return g, usageError("--max-replicas is 0: give the number of replicas that a stack may have")
+		}
+	}
+	if text := c.String("max-bytes"); c.IsSet("max-bytes") {
+		if g.MaxBytes, err = units.RAMInBytes(strings.TrimRight(strings.TrimSpace(text), "iI")); g.MaxBytes <= 0 {
+			return g, usageError("--max-bytes %q: give a size such as 500MiB or 10GiB", text)
+		}
+	}
+	if g, err = grants.Clean(g); err != nil {
+		return g, usageError("%v", err)
+	}
+	return g, nil
+}
+
+// keyOfFlags returns the key that --ssh-key names. It is nil if only the rights of a grant are to be changed.
+func keyOfFlags(e *env, c *cli.Context) (key ssh.PublicKey, err error) {
+	var data []byte
+	file := c.String("ssh-key")
+	switch {
+	case !c.IsSet("ssh-key") && c.Bool("replace"):
+		return nil, nil
+	case file == "":
+		return nil, usageError("name the holder's public key with --ssh-key FILE; 'ssh-keygen -f ci' makes ci.pub")
+	case file == "-":
+		data, err = inputfile.Read(e.stdin)
+	case strings.Contains(file, " AAAA") && !strings.Contains(file, "PRIVATE"): // the key itself
+		data, file = []byte(file), "KEY"
+	case strings.Contains(file, "\n"): // an error must not repeat it
+		data, file = []byte(file), "KEY"
+	default:
+		data, err = inputfile.ReadFile(file)
+	}
+	if err == nil {
+		key, err = sshkey.Parse(data)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("--ssh-key %s: %w", file, err)
+	}
+	return key, nil
+}
+
+func createGrant(e *env, c *cli.Context, cl *client.Client) error {
+	g, err := grantOfFlags(c)
+	if err != nil {
+		return err
+	}
+	key, err := keyOfFlags(e, c)
+	if err != nil {
+		return err
+	}
+	body, err := daemonclient.Do(c.Context, cl, api.CreateGrant.Method(), api.CreateGrant.Path(),
+		api.GrantRequest{Grant: g, Replace: c.Bool("replace")})
+	if err != nil {
+		return err
+	}
+	var a api.GrantAnswer
+	if err := json.Unmarshal(body, &a); err != nil {
+		return daemonclient.AdviseVersions(fmt.Errorf("cannot read the daemon's answer: %w", err))
+	}
+	switch {
+	case a.Before == nil:
+		fmt.Fprintf(e.stderr, "Created the grant %s: %s\n", g.Name, rights(a.Grant))
+	case a.Before.ID == a.Grant.ID:
+		fmt.Fprintf(e.stderr, "The grant %s exists already: %s\n", g.Name, rights(a.Grant))
+	default:
+		fmt.Fprintf(e.stderr, "Changed the grant %s, and ended its connections.\n  before: %s\n  now:    %s\n",
+			g.Name, rights(*a.Before), rights(a.Grant))
+	}
+	if key == nil {
+		return nil
+	}
+	fmt.Fprintln(e.stderr, "On a manager, add this line to ~/.ssh/authorized_keys of a user who may use the daemon.\n"+
+		"Remove any other line with the same key: sshd takes the first.")
+	_, err = fmt.Fprintln(e.stdout, sshkey.Line(key, serveCommand(e, c, g.Name), "miniswarm-access-"+g.Name))
+	return err
+}
+
+// serveCommand returns the forced command of a grant. It depends neither on PATH nor on variables.
+func serveCommand(e *env, c *cli.Context, name string) string {
+	program, socket := e.executable, ""
+	if u, err := url.Parse(c.String(flagHost)); err == nil {
+		socket = path.Join("/", u.Path)
+	}
+	if !strings.HasPrefix(c.String(flagHost), "unix://") {
+		program = "/usr/bin/miniswarm"
+	}
+	command := shellWord(program) + " access serve " + name
+	if socket != "/" && "unix://"+socket != daemonclient.DefaultHost {
+		command += " --socket " + shellWord(socket)
+	}
+	return command
+}
+
+// rights says what a grant allows, as the flags of create.
+func rights(g cluster.Grant) string {
+	var flags []string
+	add := func(flag string, given bool, values ...string) {
+		if given {
+			flags = append(flags, strings.TrimSpace(flag+" "+strings.Join(values, ",")))
+		}
+	}
+	add("--read", g.Read)
+	add("--logs", g.Logs)
+	add("--deploy", len(g.Stacks) > 0, g.Stacks...)
+	add("--domain", len(g.Domains) > 0, g.Domains...)
+	add("--port", len(g.Ports) > 0, g.Ports...)
+	add("--max-replicas", g.MaxReplicas > 0, fmt.Sprint(g.MaxReplicas))
+	add("--max-bytes", g.MaxBytes > 0, units.BytesSize(float64(g.MaxBytes)))
+	return strings.Join(flags, " ")
+}
+
+func listGrants(e *env, c *cli.Context, cl *client.Client) error {
+	all, err := daemonclient.Read[[]cluster.Grant](c.Context, cl, api.Grants, nil)
+	if err != nil {
+		return err
+	}
+	table := tabwriter.NewWriter(e.stdout, 0, 8, 3, ' ', 0)
+	fmt.Fprintln(table, "NAME\tSINCE\tALLOWS")
+	for _, g := range all {
+		fmt.Fprintf(table, "%s\t%s\t%s\n", g.Name, g.Created.Local().Format("2006-01-02 15:04"), rights(g))
+	}
+	return table.Flush()
+}
+
+func removeGrants(e *env, c *cli.Context, cl *client.Client) error {
+	if c.NArg() == 0 {
+		return usageError("miniswarm access rm needs the name of a grant; 'miniswarm access ls' lists them")
+	}
+	var failed []error
+	for _, name := range c.Args().Slice() {
+		if _, err := daemonclient.Do(c.Context, cl, api.RemoveGrant.Method(), api.RemoveGrant.Path(name), nil); err != nil {
+			failed = append(failed, err)
+			continue
+		}
+		fmt.Fprintln(e.stdout, name)
+		fmt.Fprintf(e.stderr, "Delete its lines from authorized_keys too: they would work for a new grant named %s.\n", name)
+	}
+	return errors.Join(failed...)
+}
+
+// serveGrant reads nothing that the holder of the key could set: neither its command nor MINISWARM_HOST.
+func serveGrant(e *env, c *cli.Context) error {
+	if c.NArg() != 1 {
+		return usageError("miniswarm access serve needs the name of a grant, as in the line that 'access create' prints")
+	}
+	socket := cmp.Or(c.String("socket"), strings.TrimPrefix(daemonclient.DefaultHost, "unix://"))
+	conn, err := new(net.Dialer).DialContext(c.Context, "unix", socket)
+	if err != nil {
+		return fmt.Errorf("cannot reach this machine's daemon: %w; an administrator must check that it runs, "+
+			"and that this user is in the group of its socket (usually docker)", err)
+	}
+	return relay.Run(c.Context, conn, c.Args().First(), e.stdin, screen.Raw(e.stdout))
+}

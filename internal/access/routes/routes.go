@@ -1,0 +1,61 @@
+// Package routes says which grant may call which route of the daemon. What is not listed is refused.
+package routes
+
+import (
+	"net/http"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+)
+
+// Class says who may call a route, and what its endpoint sees of the cluster.
+type Class int
+
+// The classes. Except in Deploy, an endpoint can change nothing and reads only a view (package view).
+const (
+	// Refused is for administrators.
+	Refused Class = iota
+	// Any is for every grant. Without Read, other stacks are not in the view.
+	Any
+	// Explain is like Any. But what is said about a grant's own service takes the other stacks into account.
+	Explain
+	// Read is about the whole cluster.
+	Read
+	// Logs needs Logs, or else finds only the grant's own stacks.
+	Logs
+	// Deploy needs a stack. The endpoint reads the whole state, and must check what the request names.
+	Deploy
+)
+
+// Of returns the class of a pattern of the daemon's ServeMux.
+func Of(pattern string) Class { return Table[api.Route(pattern)] }
+
+// Check returns why a grant may not send a request that matches the pattern, or nil.
+func Check(g *cluster.Grant, pattern string, r *http.Request) error {
+	deploys := len(g.Stacks) > 0
+	var flag string
+	switch class := Of(pattern); {
+	case class == Any, class == Explain, class == Read && g.Read, class == Logs && (g.Logs || deploys),
+		class == Deploy && deploys:
+		return nil
+	case class == Read:
+		flag = "--read"
+	case class == Logs:
+		flag = "--read --logs"
+	case class == Deploy:
+		flag = "--deploy STACK"
+	default:
+		return Refusal(g, r)
+	}
+	return apierror.NotGranted.Mark(apierror.New(http.StatusForbidden,
+		"the key %s may not do this (%s %.200s); an administrator can allow it with "+
+			"'miniswarm access create %[1]s --replace %[4]s'", g.Name, r.Method, r.URL.EscapedPath(), flag))
+}
+
+// Refusal is the error for a request that no grant allows.
+func Refusal(g *cluster.Grant, r *http.Request) error {
+	return apierror.NotGranted.Mark(apierror.New(http.StatusForbidden,
+		"the key %s may not do this (%s %.200s), and no grant allows it; ask an administrator to run the command",
+		g.Name, r.Method, r.URL.EscapedPath()))
+}

@@ -1,0 +1,183 @@
+// Package view makes the state of the cluster as a grant sees it. An endpoint cannot tell what it never had.
+package view
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/mask"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+)
+
+// Hidden stands in the place of a value that a grant may not see.
+const Hidden = "(hidden)"
+
+var hide mask.Func = func(s string) string {
+	if s == "" {
+		return ""
+	}
+	return Hidden
+}
+
+// Of returns what g sees of snap. Its own stacks are whole, except for the content of secrets and the logins at
+// registries. With others, the other stacks are there without their private values; otherwise they are missing.
+func Of(snap *cluster.Snapshot, g *cluster.Grant, others bool) *cluster.Snapshot {
+	v := viewer{snap: snap, grant: g, others: others, specs: map[*swarm.ContainerSpec]swarm.TaskSpec{}}
+	state, modified := cluster.NewState(), map[cluster.Kind]uint64{}
+	for _, k := range cluster.Kinds() {
+		modified[k] = snap.Modified(k)
+		for o := range snap.Objects(k) {
+			if shown := v.object(o); shown != nil {
+				state.Restore(shown)
+			}
+		}
+	}
+	state.RestoreIndex(snap.Index(), modified)
+	return state.Snapshot()
+}
+
+// Owns reports whether an object belongs to one of the grant's stacks.
+func Owns(g *cluster.Grant, o cluster.Object) bool {
+	var labels map[string]string
+	switch o := o.(type) {
+	case *cluster.Service:
+		labels = o.Spec.Labels
+	case *cluster.Task:
+		labels = o.ServiceAnnotations.Labels
+	case *cluster.Network:
+		labels = o.Spec.Labels
+	case *cluster.Secret:
+		labels = o.Spec.Labels
+	case *cluster.Config:
+		labels = o.Spec.Labels
+	case *cluster.Release:
+		return slices.Contains(g.Stacks, o.Stack)
+	}
+	return slices.Contains(g.Stacks, labels[stacklabel.Key])
+}
+
+type viewer struct {
+	snap   *cluster.Snapshot
+	grant  *cluster.Grant
+	others bool
+	// specs has the masked specs, which many tasks share.
+	specs map[*swarm.ContainerSpec]swarm.TaskSpec
+}
+
+// object returns what is shown of o, or nil. A kind that is not listed is not shown.
+func (v viewer) object(o cluster.Object) cluster.Object {
+	own := Owns(v.grant, o)
+	switch o := o.(type) {
+	case *cluster.Cluster:
+		return clusterOf(o)
+	case *cluster.Node: // its labels stay, because constraints read them
+		n := *o
+		n.Instance = ""
+		return &n
+	case *cluster.Volume, *cluster.Image:
+		return o
+	case *cluster.Issuer:
+		return &cluster.Issuer{ID: o.ID, Meta: o.Meta, Root: o.Root}
+	case *cluster.Certificate:
+		c := *o
+		c.Key, c.Ordering.Key = nil, nil
+		return &c
+	// A deployment looks up the networks, secrets and configs that it names as external.
+	case *cluster.Network:
+		if own {
+			return o
+		}
+		return hide.Network(o)
+	case *cluster.Secret:
+		s := *o
+		if s.Spec.Data = nil; !own {
+			s.Spec.Labels, s.Spec.Driver = hideAll(s.Spec.Labels), nil
+		}
+		return &s
+	case *cluster.Config:
+		c := *o
+		if !own {
+			c.Spec.Labels, c.Spec.Data = hideAll(c.Spec.Labels), nil
+		}
+		return &c
+	}
+	if !own && !v.others {
+		return nil
+	}
+	switch o := o.(type) {
+	case *cluster.Service:
+		return serviceOf(*o, own)
+	case *cluster.Task:
+		return v.task(*o, own)
+	case *cluster.Release:
+		return releaseOf(*o, own)
+	}
+	return nil
+}
+
+// hideAll hides the labels of a secret or config, where tools keep digests of the content.
+func hideAll(labels map[string]string) map[string]string {
+	out := map[string]string{}
+	for key, value := range labels {
+		if out[key] = value; key != stacklabel.Key {
+			out[key] = hide(value)
+		}
+	}
+	return out
+}
+
+// clusterOf copies only listed fields, so that a new one stays out.
+func clusterOf(o *cluster.Cluster) *cluster.Cluster {
+	c := &cluster.Cluster{
+		ClusterInfo: o.ClusterInfo, RootCA: o.RootCA, Epoch: o.Epoch, FeatureLevel: o.FeatureLevel,
+		LastBackup: o.LastBackup,
+	}
+	c.Spec.Labels, c.Spec.TaskDefaults = hide.Labels(o.Spec.Labels), swarm.TaskDefaults{}
+	c.Spec.CAConfig = swarm.CAConfig{NodeCertExpiry: o.Spec.CAConfig.NodeCertExpiry}
+	return c
+}
+
+func serviceOf(s cluster.Service, own bool) *cluster.Service {
+	if s.RegistryAuth, s.PreviousRegistryAuth = "", ""; own {
+		return &s
+	}
+	if s.Spec = hide.ServiceSpec(s.Spec); s.PreviousSpec != nil {
+		s.PreviousSpec = new(hide.ServiceSpec(*s.PreviousSpec))
+	}
+	return &s
+}
+
+func (v viewer) task(t cluster.Task, own bool) *cluster.Task {
+	if t.RegistryAuth = ""; own {
+		return &t
+	}
+	spec, known := v.specs[t.Spec.ContainerSpec]
+	if !known || t.Spec.ContainerSpec == nil {
+		spec = hide.TaskSpec(t.Spec)
+		v.specs[t.Spec.ContainerSpec] = spec
+	}
+	t.Spec, t.Labels, t.ServiceAnnotations.Labels = spec, hide.Labels(t.Labels), hide.Labels(t.ServiceAnnotations.Labels)
+	return &t
+}
+
+func releaseOf(r cluster.Release, own bool) *cluster.Release {
+	if r.Logins = nil; own {
+		return &r
+	}
+	r.Services, r.Networks = slices.Clone(r.Services), nil
+	for i, spec := range r.Services {
+		r.Services[i] = hide.ServiceSpec(spec)
+	}
+	return &r
+}
+
+var infoFields = strings.Fields(`ID Name OSType OSVersion OperatingSystem KernelVersion Architecture NCPU MemTotal
+	ServerVersion Driver LoggingDriver CgroupDriver CgroupVersion SystemTime Containers ContainersRunning
+	ContainersPaused ContainersStopped Images MemoryLimit SwapLimit CpuCfsPeriod CpuCfsQuota CPUShares CPUSet PidsLimit
+	OomKillDisable IPv4Forwarding LiveRestoreEnabled IndexServerAddress`)
+
+// ShowsInfo reports whether grants see a field of the engine's /info. Proxies and mirrors may have passwords.
+func ShowsInfo(field string) bool { return slices.Contains(infoFields, field) }

@@ -1,0 +1,27 @@
+package api
+
+import "github.com/miniswarm/miniswarm/cluster"
+
+// The routes of keys with restricted access.
+const (
+	Grants      Route = "GET /miniswarm/access/grants"           // []cluster.Grant
+	CreateGrant Route = "POST /miniswarm/access/grants"          // GrantRequest; GrantAnswer
+	RemoveGrant Route = "DELETE /miniswarm/access/grants/{name}" // only a status
+	// ServeGrant upgrades the connection to one on which only the grant's requests are answered.
+	ServeGrant Route = "POST /miniswarm/access/grants/{name}/serve"
+	// AsGrant precedes the path of a grant's request that a manager forwards. An older leader answers it with 404.
+	AsGrant Route = " /miniswarm/access/as/{grant}/"
+)
+
+// GrantRequest asks for a grant. The leader chooses its ID and time.
+type GrantRequest struct {
+	Grant cluster.Grant
+	// Replace allows to change a grant that exists.
+	Replace bool `json:",omitempty"`
+}
+
+// GrantAnswer has the stored grant, and the one that had its name before. They have the same ID if nothing changed.
+type GrantAnswer struct {
+	Grant  cluster.Grant
+	Before *cluster.Grant `json:",omitempty"`
+}

@@ -1,0 +1,117 @@
+package engineapi
+
+import (
+	"context"
+	"net/http"
+	"path"
+	"sync"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/caller"
+	"github.com/miniswarm/miniswarm/internal/access/grants"
+	"github.com/miniswarm/miniswarm/internal/access/relay"
+	"github.com/miniswarm/miniswarm/internal/access/routes"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/beat"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
+)
+
+// grantPoll is how often an open connection looks whether its grant is still there.
+const grantPoll = 200 * time.Millisecond
+
+// gate is where the requests of grants come in: from a relay on this machine, or from another manager.
+type gate struct{ *Server }
+
+// serve turns the connection of a relay into one that has only the rights of a grant.
+func (g gate) serve(w http.ResponseWriter, r *http.Request) error {
+	c, err := g.forwarder.manager()
+	if err != nil {
+		return err
+	}
+	snap, err := readSoon(r.Context(), c)
+	if err != nil {
+		return err
+	}
+	grant, err := grants.Named(snap, r.PathValue("name"))
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(caller.With(r.Context(), caller.Caller{Grant: grant}))
+	var watcher sync.WaitGroup
+	defer func() { cancel(); watcher.Wait() }()
+	watcher.Go(func() {
+		for beat.Wait(ctx, grantPoll) && g.holds(grant) == nil {
+		}
+		cancel()
+	})
+	next := g.guard(g.socket, g.completeServiceAnswers(g.socket))
+	return relay.Serve(ctx, w, g.engine.WithHeaders(g.recoverPanics(handler(
+		func(w http.ResponseWriter, r *http.Request) error {
+			r.Header.Del(headerForwarded)
+			err := g.holds(grant)
+			if err == nil {
+				next.ServeHTTP(w, r)
+			}
+			return err
+		}))))
+}
+
+// holds returns an error if the grant is gone, or if this machine could have missed that. It lasts through an election.
+func (g gate) holds(grant *cluster.Grant) error {
+	c, err := g.forwarder.manager()
+	if err != nil {
+		return err
+	}
+	snap, age, known := c.Stale()
+	if !known || age > electionTimeout {
+		return errNoLeader
+	}
+	_, err = grants.WithID(snap, grant.ID)
+	return err
+}
+
+// forwarded answers a request that another manager has got from a grant. Only the id counts: the leader looks up what
+// the grant allows.
+func (g gate) forwarded(w http.ResponseWriter, r *http.Request) error {
+	c, err := g.forwarder.control(r)
+	if err != nil {
+		return err
+	}
+	if self, _, _ := c.Leader(); !self {
+		return errMisdirected
+	}
+	snap, err := readSoon(r.Context(), c)
+	if mayRetry(err) {
+		return errMisdirected
+	} else if err != nil {
+		return err
+	}
+	grant, err := grants.WithID(snap, r.PathValue("grant"))
+	if err != nil {
+		return err
+	}
+	ctx := caller.With(r.Context(), caller.Caller{Grant: grant})
+	http.StripPrefix(grantPrefix(ctx), g.guard(g.swarm, g.swarm)).ServeHTTP(w, r.WithContext(ctx))
+	return nil
+}
+
+// guard lets a request go on to next only if its grant may call the route that mux chooses.
+func (gate) guard(mux *http.ServeMux, next http.Handler) http.Handler {
+	return apiversion.Strip(handler(func(w http.ResponseWriter, r *http.Request) error {
+		_, pattern := mux.Handler(r)
+		err := routes.Check(caller.Of(r.Context()).Grant, pattern, r)
+		if err == nil {
+			next.ServeHTTP(w, r)
+		}
+		return err
+	}))
+}
+
+// grantPrefix returns what precedes the path of a request on its way to the leader: nothing for an administrator.
+func grantPrefix(ctx context.Context) string {
+	if g := caller.Of(ctx).Grant; g != nil {
+		return path.Clean(api.AsGrant.Path(g.ID))
+	}
+	return ""
+}

@@ -1,0 +1,67 @@
+package engineapi
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/grants"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+)
+
+func addGrantRoutes(s *Server) {
+	s.handleBoth(api.Grants, s.forwarder.onLeader(listGrants))
+	s.handleBoth(api.CreateGrant, s.forwarder.onLeader(takesJSON(createGrant)))
+	s.handleBoth(api.RemoveGrant, s.forwarder.onLeader(removeGrant))
+	s.socket.Handle(string(api.ServeGrant), handler(gate{s}.serve))
+	s.swarm.Handle(string(api.AsGrant), handler(gate{s}.forwarded))
+}
+
+func listGrants(c Manager, w http.ResponseWriter, r *http.Request) error {
+	snap, err := c.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	return reply(w, http.StatusOK, append([]cluster.Grant{}, grants.All(snap)...))
+}
+
+// createGrant stores a grant. A changed one gets a new id, which ends the connections of the former.
+func createGrant(c Manager, w http.ResponseWriter, r *http.Request, req api.GrantRequest) error {
+	g, err := grants.Clean(req.Grant)
+	if err != nil {
+		return err
+	}
+	g.ID, g.Created = c.IDs().Next(), time.Now().UTC()
+	var answer api.GrantAnswer
+	_, err = c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+		before, _ := grants.Named(snap, g.Name) // nil for a new one
+		switch answer = (api.GrantAnswer{Grant: g, Before: before}); {
+		case before != nil && grants.Same(*before, g):
+			answer.Grant = *before
+			return &cluster.Txn{}, nil
+		case before != nil && !req.Replace:
+			return nil, apierror.Conflict("the grant %s exists and allows something else, as 'miniswarm access ls' "+
+				"shows; to change it for all its keys, add --replace", g.Name)
+		}
+		return &cluster.Txn{Time: g.Created, Changes: []cluster.Change{grants.Set(snap, g.Name, &g)}}, nil
+	})
+	if err != nil {
+		return err
+	}
+	return reply(w, http.StatusOK, answer)
+}
+
+func removeGrant(c Manager, w http.ResponseWriter, r *http.Request) error {
+	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+		g, err := grants.Named(snap, r.PathValue("name"))
+		if err != nil {
+			return nil, err
+		}
+		return &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{grants.Set(snap, g.Name, nil)}}, nil
+	})
+	if err == nil {
+		w.WriteHeader(http.StatusNoContent)
+	}
+	return err
+}

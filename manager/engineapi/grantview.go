@@ -1,0 +1,82 @@
+package engineapi
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/caller"
+	"github.com/miniswarm/miniswarm/internal/access/routes"
+	"github.com/miniswarm/miniswarm/internal/access/view"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/api"
+)
+
+// restricted reports whether a request comes from a grant.
+func restricted(r *http.Request) bool { return caller.Of(r.Context()).Grant != nil }
+
+// readsAllLogs reports whether the sender of a request may read logs whose stack is not known.
+func readsAllLogs(r *http.Request) bool {
+	g := caller.Of(r.Context()).Grant
+	return g == nil || g.Logs
+}
+
+// managerFor returns this machine's manager as the endpoint of a request may use it.
+func (f *forwarder) managerFor(r *http.Request) (Manager, error) {
+	c, err := f.manager()
+	g := caller.Of(r.Context()).Grant
+	if err != nil || g == nil || routes.Of(r.Pattern) == routes.Deploy {
+		return c, err
+	}
+	return viewControl{c, g, r}, nil
+}
+
+// viewControl is the Manager of a grant's request that only reads.
+type viewControl struct {
+	Manager
+	grant   *cluster.Grant
+	request *http.Request
+}
+
+// Read implements Control.
+func (c viewControl) Read(ctx context.Context) (*cluster.Snapshot, error) {
+	snap, err := c.Manager.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return c.view(snap), nil
+}
+
+// Stale implements Control.
+func (c viewControl) Stale() (*cluster.Snapshot, time.Duration, bool) {
+	snap, age, known := c.Manager.Stale()
+	return c.view(snap), age, known
+}
+
+// Update implements Control.
+func (c viewControl) Update(context.Context, func(*cluster.Snapshot) (*cluster.Txn, error)) (uint64, error) {
+	return 0, routes.Refusal(c.grant, c.request)
+}
+
+func (c viewControl) view(snap *cluster.Snapshot) *cluster.Snapshot {
+	others := c.grant.Read
+	switch routes.Of(c.request.Pattern) {
+	case routes.Logs:
+		others = c.grant.Logs
+	case routes.Explain:
+		others = others || c.namesOwn(snap)
+	}
+	return view.Of(snap, c.grant, others)
+}
+
+// namesOwn reports whether the request asks for the explanation of a task or service in one of the grant's stacks.
+func (c viewControl) namesOwn(snap *cluster.Snapshot) bool {
+	ref := c.request.PathValue("id")
+	if c.request.Pattern == string(api.ExplainTask) {
+		t, err := objects.FindTask(snap, ref)
+		return err == nil && view.Owns(c.grant, t)
+	}
+	s, err := objects.Find[*cluster.Service](snap, cluster.KindService, ref)
+	return err == nil && view.Owns(c.grant, s)
+}
