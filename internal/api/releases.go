@@ -39,8 +39,9 @@ type Release struct {
 	ID       string
 	Number   int
 	Time     time.Time
-	Found    bool `json:",omitempty"`
-	Restores int  `json:",omitempty"`
+	Found    bool   `json:",omitempty"`
+	Restores int    `json:",omitempty"`
+	Author   string `json:",omitempty"`
 	State    cluster.ReleaseState
 	Reason   string   `json:",omitempty"`
 	Changes  []string `json:",omitempty"`

@@ -8,6 +8,7 @@ import (
 	"os"
 	"runtime/debug"
 
+	"github.com/miniswarm/miniswarm/internal/access/audit"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
@@ -38,6 +39,7 @@ type Server struct {
 	swarm        *http.ServeMux
 	socket       *http.ServeMux
 	forwarder    *forwarder
+	accessLog    *audit.Log
 	simulations  simulationLimiter
 	explainIndex explainIndex
 	resolvConfs  resolvConfs
@@ -63,18 +65,21 @@ func NewServer(cfg Config, manager func() (Manager, error)) (*Server, error) {
 		simulations: make(simulationLimiter, 1),
 		resolvConfs: resolvConfs{dir: cfg.ResolvConfDir, engine: e},
 	}
+	s.accessLog = newAccessLog(s.forwarder)
 	s.addRoutes()
 	return s, nil
 }
 
 // Socket returns the handler of the node's unix socket.
 func (s *Server) Socket() http.Handler {
-	routes := apiversion.Strip(s.awaitStartup(s.completeServiceAnswers(s.socket)))
+	routes := apiversion.Strip(s.awaitStartup(s.accessLog.Handler(s.completeServiceAnswers(s.socket))))
 	return s.engine.WithHeaders(s.recoverPanics(routes))
 }
 
 // Cluster returns the handler for requests that other managers forward to this one, because it leads.
-func (s *Server) Cluster() http.Handler { return s.recoverPanics(apiversion.Strip(s.swarm)) }
+func (s *Server) Cluster() http.Handler {
+	return s.recoverPanics(withForwardedLogin(apiversion.Strip(s.swarm)))
+}
 
 // handler is an endpoint that returns its error instead of writing it.
 type handler func(w http.ResponseWriter, r *http.Request) error

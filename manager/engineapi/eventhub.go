@@ -73,11 +73,12 @@ func (h *eventHub) subscribe() (past []events.Message, next <-chan events.Messag
 }
 
 // Run publishes the events of the cluster while this node is a manager, until ctx ends. Without Run, /events has only
-// the events of the engine.
+// the events of the engine, and the access log is stored only when it is read.
 func (s *Server) Run(ctx context.Context) error {
-	var indexing sync.WaitGroup
-	defer indexing.Wait()
-	indexing.Go(func() { s.explainIndex.keep(ctx, s.cfg.Local) })
+	var others sync.WaitGroup
+	defer others.Wait()
+	others.Go(func() { s.explainIndex.keep(ctx, s.cfg.Local) })
+	others.Go(func() { s.accessLog.Run(ctx, s.cfg.Logger) })
 	for {
 		if c, err := s.forwarder.manager(); err == nil {
 			s.events.publishChanges(ctx, c)

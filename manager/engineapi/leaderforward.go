@@ -207,6 +207,7 @@ func (f *forwarder) forward(c Manager, id, addr string, w http.ResponseWriter, r
 			p.SetURL(&url.URL{Scheme: "https", Host: addr, Path: protocol.PathEngine + grantPrefix(ctx)})
 			p.Out.URL.RawQuery = p.In.URL.RawQuery
 			p.Out.Header.Set(headerForwarded, f.local.Info().NodeID)
+			sendLogin(p.Out)
 		},
 		Transport:     transport,
 		FlushInterval: -1,

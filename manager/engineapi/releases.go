@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/audit"
+	"github.com/miniswarm/miniswarm/internal/access/caller"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
@@ -44,6 +46,9 @@ func editStack[A any](c Manager, w http.ResponseWriter, r *http.Request, edit fu
 			return nil, apierror.NoHistory.Mark(apierror.Conflict("%v", err))
 		}
 		stack := releases.Of(snap, r.PathValue("id"), time.Now())
+		if audit.IsOn(snap) {
+			stack.Author = caller.Of(r.Context()).Name()
+		}
 		if answer, err = edit(stack); err != nil {
 			return nil, err
 		}

@@ -105,6 +105,8 @@ func (s *Server) addRoutes() {
 	s.handleBoth(api.ExportVolume, s.forwarder.onLeaderWithoutLimit(exportVolume))
 	s.handleBoth(api.VolumeContents, s.forwarder.onLeaderWithoutLimit(volumeContents))
 	s.handleBoth(api.ImportVolume, s.forwarder.onLeaderWithoutLimit(importVolume))
+	s.handleBoth(api.AccessLog, showAccessLog(s.forwarder, s.accessLog))
+	s.swarm.Handle(string(api.AppendAccessLog), s.forwarder.onLeader(takesJSON(appendAccessLog)))
 	s.addNodePages()
 	addGrantRoutes(s)
 	addTransferRoutes(s.forwarder, s.handleBoth)

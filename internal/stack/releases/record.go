@@ -143,7 +143,7 @@ func (s *Stack) recordFound(ids cluster.IDs) {
 		return
 	}
 	r := s.next(ids)
-	r.Found, r.Written = true, true
+	r.Found, r.Written, r.Author = true, true, ""
 	if last != nil {
 		r.DependsOn = last.DependsOn
 		r.Once = slices.DeleteFunc(slices.Clone(last.Once), func(name string) bool {
@@ -161,6 +161,7 @@ func (s *Stack) recordFound(ids cluster.IDs) {
 // next returns the release that follows the newest.
 func (s *Stack) next(ids cluster.IDs) *cluster.Release {
 	r := &cluster.Release{ID: ids.Next(), Meta: swarm.Meta{CreatedAt: s.now}, Stack: s.name, Number: 1}
+	r.Author = s.Author
 	if last := s.newest(); last != nil {
 		r.Number = last.Number + 1
 	}
@@ -181,7 +182,7 @@ func (s *Stack) push(r *cluster.Release) {
 		}
 		if !hasOutcome(last) && (r.Written || hasOutcome(r)) { // the same deployment again, and it got further
 			merged.State, merged.Reason, merged.Written = r.State, r.Reason, last.Written || r.Written
-			merged.ID, merged.Meta = r.ID, r.Meta // the earlier command stays overtaken
+			merged.ID, merged.Meta, merged.Author = r.ID, r.Meta, r.Author // the earlier command stays overtaken
 		}
 		if r.Written && r.State != cluster.ReleaseFailed { // the files have gone back too, so nothing is wrong any more
 			merged.OnFailure = false

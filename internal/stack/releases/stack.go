@@ -29,6 +29,9 @@ const (
 
 // Stack is a stack in one snapshot. Its methods edit its history, and [Stack.Txn] returns the edits.
 type Stack struct {
+	// Author is recorded in a release that begins.
+	Author string
+
 	name string
 	snap *cluster.Snapshot
 	now  time.Time
@@ -131,7 +134,7 @@ func (s *Stack) View() api.Stack {
 func viewOf(r *cluster.Release) api.Release {
 	return api.Release{
 		ID: r.ID, Number: r.Number, Time: r.CreatedAt, Found: r.Found, Restores: r.Restores,
-		State: r.State, Reason: r.Reason, Changes: r.Changes,
+		State: r.State, Reason: r.Reason, Changes: r.Changes, Author: r.Author,
 	}
 }
 

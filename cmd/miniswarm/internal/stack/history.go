@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,7 +19,8 @@ import (
 )
 
 const (
-	historyFormat = "table {{.Release}}\t{{.When}}\t{{.Outcome}}\t{{.Changes}}"
+	historyFormat      = "table {{.Release}}\t{{.When}}\t{{.Outcome}}\t{{.Changes}}"
+	historyWithAuthors = "table {{.Release}}\t{{.When}}\t{{.Author}}\t{{.Outcome}}\t{{.Changes}}"
 	// The table leaves out images' digests if the changes are longer than shortChanges, and cuts them at longChanges.
 	shortChanges, longChanges = 80, 200
 )
@@ -54,11 +56,14 @@ func printHistory(dc CLI, all []api.Release, format string, noTrunc bool) error 
 	plain := format == "" || format == formatter.TableFormatKey
 	if plain {
 		format = historyFormat
+		if slices.ContainsFunc(all, func(r api.Release) bool { return r.Author != "" }) {
+			format = historyWithAuthors
+		}
 	}
 	header := &releaseRow{}
 	header.Header = formatter.SubHeaderContext{
 		"Release": "RELEASE", "When": "WHEN", "Time": "TIME", "Outcome": "OUTCOME", "Reason": "REASON",
-		"Changes": "CHANGES",
+		"Changes": "CHANGES", "Author": "AUTHOR",
 	}
 	err := screen.PrintRows(dc.Out(), format, header, all, func(r api.Release) *releaseRow {
 		return &releaseRow{r: r, cuts: plain && !noTrunc}
@@ -85,6 +90,7 @@ func (r *releaseRow) MarshalJSON() ([]byte, error) { return formatter.MarshalJSO
 func (r *releaseRow) Release() int    { return r.r.Number }
 func (r *releaseRow) When() string    { return when(r.r) }
 func (r *releaseRow) Time() string    { return r.r.Time.Local().Format(time.RFC3339) }
+func (r *releaseRow) Author() string  { return r.r.Author }
 func (r *releaseRow) Outcome() string { return string(r.r.State) }
 func (r *releaseRow) Reason() string  { return r.r.Reason }
 

@@ -1,0 +1,153 @@
+package audit
+
+import (
+	"bufio"
+	"cmp"
+	"io"
+	"net"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/caller"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+)
+
+// Handler logs the requests that next answers. Their paths must not have an API version.
+func (l *Log) Handler(next http.Handler) http.Handler {
+	mux := http.NewServeMux()
+	add := func(route api.Route, a action) {
+		mux.HandleFunc(string(route), func(w http.ResponseWriter, r *http.Request) {
+			l.serve(route, a.refine(route, r), next, w, r)
+		})
+	}
+	for route, a := range actions {
+		add(route, a)
+	}
+	for _, route := range quietWrites {
+		add(route, action{is: quiet})
+	}
+	add(otherRoutes, action{})
+	return mux
+}
+
+func (l *Log) serve(route api.Route, a action, next http.Handler, w http.ResponseWriter, r *http.Request) {
+	snap := l.state()
+	if snap == nil || !IsOn(snap) && a.is&ofGrants == 0 {
+		next.ServeHTTP(w, r)
+		return
+	}
+	r = r.WithContext(caller.WithLogin(r.Context()))
+	subject := a.subject(snap, route, r) // afterwards the object may be gone
+	var body head
+	if a.is&(namedInBody|mayBeDry) != 0 && r.Body != nil {
+		body.limit = httpapi.MaxBody
+		r.Body = readCloser{io.TeeReader(r.Body, &body), r.Body}
+	}
+	answer := &watchedAnswer{ResponseWriter: w, refusal: head{limit: apierror.MaxBody}}
+	answer.log = func() {
+		e := cluster.AccessEntry{Who: caller.Of(r.Context()).Name()}
+		e.Result, e.Reason = a.result(answer.status, answer.refusal.bytes)
+		sent := decodeBody(body.bytes)
+		dry := a.is&mayBeDry != 0 && sent.DryRun
+		if (a.is&quiet != 0 || dry) && e.Result != cluster.AccessRefused || !IsOn(snap) && !carriedOut(&e) {
+			return
+		}
+		if route == api.CommitImage {
+			subject = strings.Join(sent.Names, ",")
+		} else if a.is&namedInBody != 0 {
+			subject = sent.Name
+		}
+		if e.Result == cluster.AccessFailed && r.Context().Err() != nil {
+			e.Reason = "outcome-unknown" // the client has left, perhaps after its change was proposed
+		}
+		if e.What = strings.TrimSpace(a.words + " " + word(subject)); a.words == "" {
+			e.What = word(r.Method) + " " + word(r.URL.Path)
+		}
+		l.add(e)
+	}
+	defer answer.end() // also if the handler breaks the connection by a panic
+	next.ServeHTTP(answer, r)
+	answer.begin(http.StatusOK)
+}
+
+// result leaves out the message of an error, which may quote a secret value.
+func (a action) result(status int, refusal []byte) (_ cluster.AccessResult, reason string) {
+	switch {
+	case status == 0:
+		return cluster.AccessFailed, "no answer"
+	case succeeded(status) && a.is&lasting != 0:
+		return cluster.AccessStarted, ""
+	case succeeded(status):
+		return cluster.AccessDone, ""
+	}
+	e := apierror.Read(status, refusal, "")
+	if status == http.StatusForbidden {
+		return cluster.AccessRefused, word(cmp.Or(e.Field, e.Code))
+	}
+	return cluster.AccessFailed, word(cmp.Or(e.Code, strconv.Itoa(status)))
+}
+
+func succeeded(status int) bool { return status > 0 && status < http.StatusMultipleChoices }
+
+type readCloser struct {
+	io.Reader
+	io.Closer
+}
+
+// head keeps the first bytes that are written to it.
+type head struct {
+	bytes []byte
+	limit int
+}
+
+func (h *head) Write(p []byte) (int, error) {
+	h.bytes = append(h.bytes, p[:min(len(p), h.limit-len(h.bytes))]...)
+	return len(p), nil
+}
+
+// watchedAnswer calls log once: when a success begins, because a stream may last for hours, or when an error has ended.
+type watchedAnswer struct {
+	http.ResponseWriter
+	log     func()
+	status  int
+	refusal head
+}
+
+func (a *watchedAnswer) begin(status int) {
+	if a.status != 0 || status < http.StatusOK && status != http.StatusSwitchingProtocols {
+		return
+	}
+	if a.status = status; succeeded(status) {
+		a.log()
+	}
+}
+
+func (a *watchedAnswer) end() {
+	if !succeeded(a.status) {
+		a.log()
+	}
+}
+
+func (a *watchedAnswer) WriteHeader(status int) {
+	a.begin(status)
+	a.ResponseWriter.WriteHeader(status)
+}
+
+func (a *watchedAnswer) Write(p []byte) (int, error) {
+	if a.begin(http.StatusOK); !succeeded(a.status) {
+		_, _ = a.refusal.Write(p)
+	}
+	return a.ResponseWriter.Write(p)
+}
+
+// Hijack is for [http.ResponseController], which finds the other abilities of the connection by Unwrap.
+func (a *watchedAnswer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	a.begin(http.StatusSwitchingProtocols)
+	return http.NewResponseController(a.ResponseWriter).Hijack()
+}
+
+func (a *watchedAnswer) Unwrap() http.ResponseWriter { return a.ResponseWriter }

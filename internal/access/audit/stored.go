@@ -1,0 +1,80 @@
+// Package audit keeps the log of who did what. The manager that gets a request describes it ([Log.Handler]), and sends
+// its lines to the leader in the background ([Log.Run]), so a request never waits for the log or fails with it. The
+// leader stores them in raft ([Append]).
+package audit
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// Requests that were carried out and those that were not have separate room, so that one kind cannot push out the other.
+const (
+	keptCarriedOut = 5000
+	keptOthers     = 1000
+)
+
+// IsOn reports whether the cluster logs requests.
+func IsOn(snap *cluster.Snapshot) bool {
+	c := snap.Cluster()
+	return c != nil && len(c.Grants) > 0
+}
+
+func carriedOut(e *cluster.AccessEntry) bool {
+	return e.Result == cluster.AccessDone || e.Result == cluster.AccessStarted
+}
+
+func byTime(a, b *cluster.AccessEntry) int {
+	return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.ID, b.ID))
+}
+
+// Entries returns the stored lines, the oldest first.
+func Entries(snap *cluster.Snapshot) []*cluster.AccessEntry {
+	return slices.SortedFunc(snap.AccessEntries(), byTime)
+}
+
+// Append returns the transaction that stores new lines and removes those for which there is no room any more. It
+// passes over lines that are stored already, and never raises the cluster's feature level.
+func Append(snap *cluster.Snapshot, lines []*cluster.AccessEntry) *cluster.Txn {
+	txn := &cluster.Txn{}
+	if snap.FeatureLevel() < cluster.FeatureAccess.Level {
+		return txn
+	}
+	all := slices.Collect(snap.AccessEntries())
+	for _, e := range lines {
+		if snap.Object(cluster.KindAccess, e.ID) == nil {
+			txn.Changes, all = append(txn.Changes, cluster.CreateOf(e)), append(all, e)
+		}
+	}
+	others := slices.DeleteFunc(slices.Clone(all), carriedOut)
+	all = slices.DeleteFunc(all, func(e *cluster.AccessEntry) bool { return !carriedOut(e) })
+	for _, e := range slices.Concat(surplus(all, keptCarriedOut), surplus(others, keptOthers)) {
+		txn.Changes = append(txn.Changes, cluster.RemoveOf(e))
+	}
+	return txn
+}
+
+// surplus returns the lines beyond the limit: each time the oldest of the sender who has the most. So a busy sender
+// pushes out their own lines, and not those of others.
+func surplus(lines []*cluster.AccessEntry, limit int) (gone []*cluster.AccessEntry) {
+	if len(lines) <= limit {
+		return nil
+	}
+	slices.SortFunc(lines, byTime)
+	bySender := map[string][]*cluster.AccessEntry{}
+	for _, e := range lines {
+		bySender[e.Who] = append(bySender[e.Who], e)
+	}
+	for range len(lines) - limit {
+		var most []*cluster.AccessEntry
+		for _, own := range bySender {
+			if len(own) > len(most) || len(own) == len(most) && len(own) > 0 && byTime(own[0], most[0]) < 0 {
+				most = own
+			}
+		}
+		gone, bySender[most[0].Who] = append(gone, most[0]), most[1:]
+	}
+	return gone
+}

@@ -1,0 +1,87 @@
+package engineapi
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/url"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/audit"
+	"github.com/miniswarm/miniswarm/internal/access/caller"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+)
+
+// headerLogin names the user of a request that a manager forwards. That manager always sets it, and the leader reads it
+// only on the managers' port, so a client cannot choose it.
+const headerLogin = "Miniswarm-Login"
+
+func sendLogin(out *http.Request) {
+	out.Header.Set(headerLogin, url.PathEscape(caller.Of(out.Context()).Login))
+}
+
+func withForwardedLogin(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		login, _ := url.PathUnescape(r.Header.Get(headerLogin))
+		next.ServeHTTP(w, r.WithContext(caller.With(r.Context(), caller.Caller{Login: login})))
+	})
+}
+
+// newAccessLog returns the log of the requests that this node gets. Its lines travel to the leader as a request.
+func newAccessLog(f *forwarder) *audit.Log {
+	state := func() (snap *cluster.Snapshot) {
+		if c, err := f.manager(); err == nil {
+			snap, _, _ = c.Stale()
+		}
+		return snap
+	}
+	return audit.New(state, func(ctx context.Context, lines []*cluster.AccessEntry) error {
+		if _, err := f.manager(); err != nil && !errors.Is(err, apierror.ErrNotReady) {
+			return nil // this node was demoted or has left, and no leader will listen to it
+		}
+		body, err := json.Marshal(lines)
+		if err != nil {
+			return err
+		}
+		r, err := http.NewRequestWithContext(ctx, http.MethodPost, api.AppendAccessLog.Path(), bytes.NewReader(body))
+		if err != nil {
+			return err
+		}
+		r.Header.Set("Content-Type", "application/json")
+		answer := httpapi.NewBufferedAnswer()
+		f.onLeader(takesJSON(appendAccessLog)).ServeHTTP(answer, r)
+		if answer.Status != http.StatusNoContent {
+			return answer.Refusal()
+		}
+		return nil
+	})
+}
+
+func appendAccessLog(c Manager, w http.ResponseWriter, r *http.Request, lines []*cluster.AccessEntry) error {
+	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+		return audit.Append(snap, lines), nil
+	})
+	if err == nil {
+		w.WriteHeader(http.StatusNoContent)
+	}
+	return err
+}
+
+// showAccessLog first stores the lines of this manager, so that users see what they have just done.
+func showAccessLog(f *forwarder, log *audit.Log) http.Handler {
+	show := f.onLeader(func(c Manager, w http.ResponseWriter, r *http.Request) error {
+		snap, err := c.Read(r.Context())
+		if err != nil {
+			return err
+		}
+		return reply(w, http.StatusOK, api.AccessLogAnswer{On: audit.IsOn(snap), Entries: audit.Entries(snap)})
+	})
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_ = log.Flush(r.Context()) // they are sent again later
+		show.ServeHTTP(w, r)
+	})
+}
