@@ -209,7 +209,7 @@ func (p *primeBenchmark) measureModel(ctx context.Context) error {
 			}
 			p.out.add(fmt.Sprintf("%d replicas, %d users", replicas, users),
 				fmt.Sprintf("lab %.0f/s in %.1f ms", real.AnsweredPerSecond, real.Latency.Mean),
-				fmt.Sprintf("model %.0f/s in %.1f ms", answered, mean),
+				fmt.Sprintf("model %.0f/s in %.0f ms", answered, mean),
 				fmt.Sprintf("rate %+.1f %%, time %.2fx", 100*(answered/real.AnsweredPerSecond-1), mean/real.Latency.Mean))
 		}
 	}
