@@ -341,6 +341,9 @@ func (a *Agent) containerNode() docker.Node {
 	}
 	if a.cfg.Socket != nil {
 		n.Socket = a.cfg.Socket.Path
+		if discover := a.cfg.Socket.Discover; discover != nil {
+			n.DiscoverSocket = discover.Path
+		}
 	}
 	return n
 }

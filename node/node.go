@@ -19,7 +19,6 @@ import (
 	"github.com/miniswarm/miniswarm/agent"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/access/caller"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
@@ -192,13 +191,8 @@ func (n *Node) Run(ctx context.Context) error {
 	n.mu.Lock()
 	n.root = ctx
 	n.mu.Unlock()
-	server := &http.Server{
-		Handler:           n.api.Socket(),
-		ReadHeaderTimeout: 10 * time.Second,
-		ErrorLog:          slog.NewLogLogger(n.cfg.Logger.Handler(), slog.LevelDebug),
-		BaseContext:       func(net.Listener) context.Context { return ctx },
-		ConnContext:       caller.WithPeer,
-	}
+	server := newSocketServer(ctx, n.api.Socket(), n.cfg.Logger)
+	serveDiscovery := openDiscovery(n.cfg, n.api.Discovery())
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
 		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
@@ -208,6 +202,7 @@ func (n *Node) Run(ctx context.Context) error {
 		return nil
 	})
 	g.Go(func() error { return n.api.Run(gctx) })
+	g.Go(func() error { serveDiscovery(gctx); return nil })
 	g.Go(func() error { n.holders.Renew(gctx, n.cfg.Logger); return nil })
 	g.Go(func() error { n.restartAfterFailures(gctx); return nil })
 	g.Go(func() error { n.followRecoveries(gctx); return nil })

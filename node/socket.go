@@ -105,6 +105,9 @@ func socketHolders(cfg Config) socketholders.Holders {
 	h := socketholders.Holders{Engine: cfg.Engine}
 	if path, err := filepath.Abs(cfg.Socket); err == nil && strings.HasPrefix(cfg.Engine, "unix://") {
 		h.Socket = &docker.DaemonSocket{Path: path}
+		if path, err = filepath.Abs(discoverSocket(cfg)); err == nil {
+			h.Socket.Discover = &docker.DaemonSocket{Path: path}
+		}
 	}
 	return h
 }

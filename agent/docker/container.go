@@ -45,6 +45,8 @@ type Node struct {
 	Files string
 	// Socket is the path of the daemon's socket; "" if the engine's containers cannot mount it.
 	Socket string
+	// DiscoverSocket is the same for containers with miniswarm.socket=discover.
+	DiscoverSocket string
 	// Allowed has the special rights that the node's containers may have.
 	Allowed cluster.Allowance
 	// Names is set if the node has a DNS server for its containers.
@@ -475,5 +477,6 @@ func expand(t *cluster.Task, n Node) (expanded, error) {
 			return expanded{}, err
 		}
 	}
-	return expanded{f.Env, f.Hostname, withDaemonSocket(f.Mounts, t.Spec.ContainerSpec, n.Socket)}, nil
+	mounts, err := withDaemonSocket(f.Mounts, t.Spec.ContainerSpec, n)
+	return expanded{f.Env, f.Hostname, mounts}, err
 }

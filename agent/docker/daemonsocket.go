@@ -22,16 +22,23 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// withDaemonSocket returns the mounts with socket as the source of those that ask for the daemon's socket. An empty
-// socket changes nothing.
-func withDaemonSocket(mounts []mount.Mount, spec *swarm.ContainerSpec, socket string) []mount.Mount {
+// withDaemonSocket returns the mounts with the node's socket as the source of those that ask for the daemon's socket.
+// On a node without one they stay as they are, unless that would give a container more than it has asked for.
+func withDaemonSocket(mounts []mount.Mount, spec *swarm.ContainerSpec, n Node) ([]mount.Mount, error) {
+	socket := n.Socket
+	if cluster.OnlyDiscovers(spec) {
+		if socket = n.DiscoverSocket; socket == "" {
+			return nil, errors.New("miniswarm.socket=discover needs a Docker Engine on the daemon's machine; " +
+				"start the daemon with a unix socket as --engine, or run the service on another node")
+		}
+	}
 	mounts = slices.Clone(mounts)
 	for i, m := range mounts {
 		if socket != "" && cluster.MountsDaemonSocket(spec, m) {
 			mounts[i].Source = socket
 		}
 	}
-	return mounts
+	return mounts, nil
 }
 
 // DaemonSocket is the socket of this machine's daemon, as containers have it. A bind mount holds a file, not its name:
@@ -39,6 +46,8 @@ func withDaemonSocket(mounts []mount.Mount, spec *swarm.ContainerSpec, socket st
 type DaemonSocket struct {
 	// Path is absolute.
 	Path string
+	// Discover is what containers with miniswarm.socket=discover get in its place. It may be nil.
+	Discover *DaemonSocket
 
 	mu sync.Mutex // held while the mounts of a container are read or changed
 }
@@ -133,14 +142,18 @@ func startedBefore(c container.InspectResponse, socket fs.FileInfo) bool {
 // keepDaemonSocket makes sure that a container which an earlier daemon has started reaches this one. If its mount
 // cannot be renewed, the container is started again. It stays the same task, so it uses no restart attempt.
 func (c *Controller) keepDaemonSocket(ctx context.Context) error {
-	if c.rt.Socket == nil || len(c.task.Spec.ContainerSpec.Mounts) == 0 {
+	socket := c.rt.Socket
+	if socket != nil && cluster.OnlyDiscovers(c.task.Spec.ContainerSpec) {
+		socket = socket.Discover
+	}
+	if socket == nil || len(c.task.Spec.ContainerSpec.Mounts) == 0 {
 		return nil
 	}
 	have, err := c.inspect(ctx)
 	if err != nil {
 		return err
 	}
-	_, cause := c.rt.Socket.Renew(have)
+	_, cause := socket.Renew(have)
 	if cause == nil || c.task.JobIteration != nil { // a job would do its work twice
 		return nil
 	}

@@ -44,6 +44,7 @@ func accessCommand(e *env) *cli.Command {
 				Name: "rm", Aliases: []string{"remove"}, Usage: "Remove grants, and end their connections",
 				ArgsUsage: "NAME...", UsageText: "miniswarm access rm ci", Action: withClient(e, removeGrants),
 			},
+			accessLogCommand(e),
 			{
 				Name: "serve", Usage: "Relay the API with the rights of a grant; sshd runs this", ArgsUsage: "NAME",
 				UsageText: "miniswarm access serve ci",

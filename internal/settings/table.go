@@ -286,8 +286,10 @@ var (
 	})
 	Socket = add(Setting{
 		Name: "socket", Scope: Container, Label: cluster.LabelSocket, When: NoFlag,
-		Type: Choice, Choices: []string{cluster.SocketCluster, cluster.SocketEngine}, Default: cluster.SocketCluster,
-		Help: "What a mount of /var/run/docker.sock leads to: the cluster, or the node's Docker Engine",
+		Type: Choice, Choices: []string{cluster.SocketCluster, cluster.SocketEngine, cluster.SocketDiscover},
+		Default: cluster.SocketCluster,
+		Help: "What a mount of /var/run/docker.sock leads to: the cluster, the node's Docker Engine, " +
+			"or only the lists that Traefik and Prometheus read",
 	})
 )
 

@@ -2,7 +2,9 @@ package dispatcher
 
 import (
 	"slices"
+	"strings"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -65,7 +67,7 @@ func (a *sentAssignments) difference(
 		if known && desired == t.DesiredState {
 			continue
 		}
-		send := withLogDriver(t, snap.Cluster())
+		send := withoutUnknownSocket(withLogDriver(t, snap.Cluster()), node)
 		if shouldStop(t) && isReplica(t) && !drained(t) {
 			if known {
 				continue
@@ -97,6 +99,20 @@ func (a *sentAssignments) difference(
 	a.seq++
 	msg.Seq = a.seq
 	return msg
+}
+
+// withoutUnknownSocket takes the socket from a task that only discovers, if its node was downgraded after it got the
+// task. That node would mount the engine's.
+func withoutUnknownSocket(t *cluster.Task, n *cluster.Node) *cluster.Task {
+	if !cluster.OnlyDiscovers(t.Spec.ContainerSpec) || n.FeatureLevel() >= cluster.FeatureDiscover.Level {
+		return t
+	}
+	out, c := *t, *t.Spec.ContainerSpec
+	c.Mounts = slices.DeleteFunc(slices.Clone(c.Mounts), func(m mount.Mount) bool {
+		return cluster.MountsDaemonSocket(&c, m) || m.Type == mount.TypeBind && strings.Contains(m.Source, "{{")
+	})
+	out.Spec.ContainerSpec = &c
+	return &out
 }
 
 // withLogDriver returns the task with the cluster's default log driver, unless its service names one. A container keeps

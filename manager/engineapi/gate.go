@@ -45,7 +45,7 @@ func (g gate) serve(w http.ResponseWriter, r *http.Request) error {
 		}
 		cancel()
 	})
-	next := g.guard(g.socket, g.completeServiceAnswers(g.socket))
+	next := apiversion.Strip(g.accessLog.Handler(g.guard(g.socket, g.completeServiceAnswers(g.socket))))
 	return relay.Serve(ctx, w, g.engine.WithHeaders(g.recoverPanics(handler(
 		func(w http.ResponseWriter, r *http.Request) error {
 			r.Header.Del(headerForwarded)
@@ -92,20 +92,20 @@ func (g gate) forwarded(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	ctx := caller.With(r.Context(), caller.Caller{Grant: grant})
-	http.StripPrefix(grantPrefix(ctx), g.guard(g.swarm, g.swarm)).ServeHTTP(w, r.WithContext(ctx))
+	http.StripPrefix(grantPrefix(ctx), apiversion.Strip(g.guard(g.swarm, g.swarm))).ServeHTTP(w, r.WithContext(ctx))
 	return nil
 }
 
 // guard lets a request go on to next only if its grant may call the route that mux chooses.
 func (gate) guard(mux *http.ServeMux, next http.Handler) http.Handler {
-	return apiversion.Strip(handler(func(w http.ResponseWriter, r *http.Request) error {
+	return handler(func(w http.ResponseWriter, r *http.Request) error {
 		_, pattern := mux.Handler(r)
 		err := routes.Check(caller.Of(r.Context()).Grant, pattern, r)
 		if err == nil {
 			next.ServeHTTP(w, r)
 		}
 		return err
-	}))
+	})
 }
 
 // grantPrefix returns what precedes the path of a request on its way to the leader: nothing for an administrator.

@@ -19,7 +19,7 @@ import (
 func checkSocketMounts(snap *cluster.Snapshot, services []swarm.ServiceSpec) (problems []api.Problem) {
 	for _, spec := range services {
 		c := spec.TaskTemplate.ContainerSpec
-		if !slices.ContainsFunc(c.Mounts, func(m mount.Mount) bool {
+		if cluster.OnlyDiscovers(c) || !slices.ContainsFunc(c.Mounts, func(m mount.Mount) bool {
 			return cluster.MountsDaemonSocket(c, m) && path.Base(m.Source) == "docker.sock"
 		}) {
 			continue

@@ -15,10 +15,13 @@ const toolStack = `
 services:
   prometheus:
     image: ${IMAGE}
-    entrypoint: [/usr/bin/prometheus, --config.file=/prometheus.yml, --storage.tsdb.path=/tmp]
+    entrypoint: [/usr/bin/prometheus, --config.file=/prometheus.yml, --storage.tsdb.path=/dev/shm]
     ports: ["9090:9090"]
+    labels: {miniswarm.socket: discover}
+    user: "65534"
     configs: [prometheus.yml]
     volumes:
+      - ${BINARY}:/miniswarm:ro
       - /var/run/docker.sock:/var/run/docker.sock:ro
       - /usr:/usr:ro
       - /lib:/lib:ro
@@ -28,6 +31,10 @@ services:
   bare:
     image: ${IMAGE}
     labels: {miniswarm.socket: engine}
+    volumes: ["/var/run/docker.sock:/var/run/docker.sock", "${BINARY}:/miniswarm:ro"]
+  whole:
+    image: ${IMAGE}
+    environment: [PASSWORD=hunter2]
     volumes: ["/var/run/docker.sock:/var/run/docker.sock", "${BINARY}:/miniswarm:ro"]
 configs:
   prometheus.yml: {file: "${CONFIG}"}
@@ -40,8 +47,9 @@ scrape_configs:
     relabel_configs: [{source_labels: [__meta_dockerswarm_node_label_step], target_label: node}]
 `
 
-// Debian's Prometheus runs as a service and mounts the engine's socket. It sees the cluster, and still does after the
-// daemon was restarted, was killed, and after a boot. So does a container that was started by hand.
+// Debian's Prometheus runs as a service and mounts the engine's socket for discovery. It sees the cluster, and still
+// does after the daemon was restarted, was killed, and after a boot. So do containers with the whole socket: a replica,
+// and one that was started by hand.
 func TestToolsThatMountTheSocket(t *testing.T) {
 	c := ownCluster(t, "socket", lab.Options{Nodes: 1, Managers: 1, Cluster: true})
 	c.managers = []string{"vm1"}
@@ -86,8 +94,11 @@ func TestToolsThatMountTheSocket(t *testing.T) {
 		}
 	}
 	prometheusSees("start")
-	bare := c.waitRunning(t, "tools_bare", 1)[0]
-	_, err := c.tryDocker(t, "vm1", "exec", bare.id, "/miniswarm", "--host", "/var/run/docker.sock", "node", "ls")
+	ask := func(service string, args ...string) (string, error) {
+		id := c.waitRunning(t, service, 1)[0].id
+		return c.tryDocker(t, "vm1", append([]string{"exec", id, "/miniswarm", "--host", "/var/run/docker.sock"}, args...)...)
+	}
+	_, err := ask("tools_bare", "node", "ls")
 	if err == nil || !strings.Contains(err.Error(), "not a manager") {
 		t.Errorf("with the label, node ls must reach the bare engine: %v", err)
 	}
@@ -100,6 +111,16 @@ func TestToolsThatMountTheSocket(t *testing.T) {
 	prometheusSees("crash")
 	byHandSees()
 	expectSameContainers(t, before, c.replicas(t, "tools_prometheus"))
+	_, err = ask("tools_prometheus", "service", "rm", "tools_whole")
+	if err == nil || !strings.Contains(err.Error(), "miniswarm.socket=discover") {
+		t.Errorf("discovery must not remove a service: %v", err)
+	}
+	for service, sees := range map[string]bool{"tools_whole": true, "tools_prometheus": false} {
+		said, err := ask(service, "service", "inspect", "tools_whole")
+		if err != nil || !strings.Contains(said, "PASSWORD") || strings.Contains(said, "hunter2") != sees {
+			t.Errorf("%s must see the value of a variable: %t; got %v\n%s", service, sees, err, said)
+		}
+	}
 	mounts := c.docker(t, "vm1", "exec", before[0].id, "/usr/bin/grep", "docker.sock", "/proc/mounts")
 	if strings.Count(mounts, "\n") != 1 || !strings.Contains(mounts, " ro,") {
 		t.Errorf("the socket must be mounted once, and read-only:\n%s", mounts)

@@ -36,6 +36,8 @@ const (
 	mayBeDry
 	// ofGrants requests switch the log on or off, and belong in it.
 	ofGrants
+	// opens requests count as refused whenever they fail.
+	opens
 )
 
 const (
@@ -83,6 +85,10 @@ var actions = map[api.Route]action{
 	api.CopyVolume:      {words: "volume copy", is: lasting | mayBeDry},
 	api.MoveNodeVolumes: {words: "move the volumes of", of: cluster.KindNode, is: lasting | mayBeDry},
 
+	api.CreateGrant: {words: "access create", is: ofGrants | namedInBody},
+	api.RemoveGrant: {words: "access rm", is: ofGrants},
+	api.ServeGrant:  {words: "access serve", is: quiet | opens},
+
 	"POST /containers/{id}/exec":   {words: "exec in container", is: lasting},
 	"GET /containers/{id}/archive": {words: "copy from container", is: lasting},
 	"GET /containers/{id}/export":  {words: "export container", is: lasting},
@@ -129,6 +135,7 @@ func (a action) refine(route api.Route, r *http.Request) action {
 type fromBody struct {
 	Name   string
 	Names  []string
+	Grant  struct{ Name string }
 	DryRun bool
 }
 
@@ -137,6 +144,17 @@ func decodeBody(body []byte) (b fromBody) {
 		return fromBody{}
 	}
 	return b
+}
+
+// subject returns the name in the field that the route's endpoint reads. A client could fill the others at will.
+func (b fromBody) subject(route api.Route) string {
+	switch route {
+	case api.CommitImage:
+		return strings.Join(b.Names, ",")
+	case api.CreateGrant:
+		return b.Grant.Name
+	}
+	return b.Name
 }
 
 // subject returns the name of what the request is about, if its URL has one.

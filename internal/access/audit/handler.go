@@ -56,10 +56,8 @@ func (l *Log) serve(route api.Route, a action, next http.Handler, w http.Respons
 		if (a.is&quiet != 0 || dry) && e.Result != cluster.AccessRefused || !IsOn(snap) && !carriedOut(&e) {
 			return
 		}
-		if route == api.CommitImage {
-			subject = strings.Join(sent.Names, ",")
-		} else if a.is&namedInBody != 0 {
-			subject = sent.Name
+		if a.is&namedInBody != 0 {
+			subject = sent.subject(route)
 		}
 		if e.Result == cluster.AccessFailed && r.Context().Err() != nil {
 			e.Reason = "outcome-unknown" // the client has left, perhaps after its change was proposed
@@ -85,7 +83,7 @@ func (a action) result(status int, refusal []byte) (_ cluster.AccessResult, reas
 		return cluster.AccessDone, ""
 	}
 	e := apierror.Read(status, refusal, "")
-	if status == http.StatusForbidden {
+	if status == http.StatusForbidden || a.is&opens != 0 {
 		return cluster.AccessRefused, word(cmp.Or(e.Field, e.Code))
 	}
 	return cluster.AccessFailed, word(cmp.Or(e.Code, strconv.Itoa(status)))

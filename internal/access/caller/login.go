@@ -11,11 +11,15 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/miniswarm/miniswarm/internal/access/grants"
 )
 
 // Name returns the caller as the access log and the history of a stack show them.
 func (c Caller) Name() string {
 	switch {
+	case c.Grant != nil && grants.IsDiscovery(c.Grant):
+		return c.Grant.Name
 	case c.Grant != nil:
 		return "key " + c.Grant.Name
 	case c.Login != "":

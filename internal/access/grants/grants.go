@@ -21,6 +21,12 @@ const (
 	DefaultMaxBytes    = 10 << 30
 )
 
+// Discovery is the grant of containers with miniswarm.socket=discover. Every cluster has it, and none stores it.
+var Discovery = &cluster.Grant{ID: cluster.SocketDiscover, Name: cluster.LabelSocket + "=discover", Read: true}
+
+// IsDiscovery reports whether g is [Discovery].
+func IsDiscovery(g *cluster.Grant) bool { return g.ID == Discovery.ID }
+
 // validName matches the names of grants and stacks. A grant's name is a word of a shell's command.
 var validName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$`)
 
@@ -88,6 +94,9 @@ func Named(snap *cluster.Snapshot, name string) (*cluster.Grant, error) {
 
 // WithID returns the grant with that id, or the error for its holder.
 func WithID(snap *cluster.Snapshot, id string) (*cluster.Grant, error) {
+	if id == Discovery.ID {
+		return Discovery, nil
+	}
 	for _, g := range All(snap) {
 		if g.ID == id {
 			return &g, nil

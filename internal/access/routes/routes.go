@@ -3,8 +3,10 @@ package routes
 
 import (
 	"net/http"
+	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/grants"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
@@ -33,6 +35,11 @@ func Of(pattern string) Class { return Table[api.Route(pattern)] }
 
 // Check returns why a grant may not send a request that matches the pattern, or nil.
 func Check(g *cluster.Grant, pattern string, r *http.Request) error {
+	if grants.IsDiscovery(g) && !slices.Contains(forDiscovery, pattern) {
+		return apierror.NotGranted.Mark(apierror.New(http.StatusForbidden,
+			"a container with the label miniswarm.socket=discover may only list services, tasks, networks and nodes "+
+				"(not %s %.200s); without the label it has all rights", r.Method, r.URL.EscapedPath()))
+	}
 	deploys := len(g.Stacks) > 0
 	var flag string
 	switch class := Of(pattern); {

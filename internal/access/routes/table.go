@@ -120,6 +120,8 @@ var Table = map[api.Route]Class{
 	api.CreateGrant:           Refused,
 	api.RemoveGrant:           Refused,
 	api.ServeGrant:            Refused,
+	api.AccessLog:             Refused,
+	api.AppendAccessLog:       Refused,
 	api.AsGrant:               Refused,
 
 	// The data in volumes.
@@ -143,4 +145,9 @@ var Table = map[api.Route]Class{
 	"POST /networks/{id}/disconnect": Refused,
 	api.Prefix + "/":                 Refused,
 	"/":                              Refused,
+}
+
+// forDiscovery has all that the service discovery of Traefik and Prometheus needs.
+var forDiscovery = []string{
+	"GET /_ping", "GET /version", "GET /services", "GET /tasks", "GET /networks", "GET /nodes", "GET /nodes/{id}",
 }

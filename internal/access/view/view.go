@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/grants"
 	"github.com/miniswarm/miniswarm/internal/access/mask"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
@@ -109,13 +110,27 @@ func (v viewer) object(o cluster.Object) cluster.Object {
 	}
 	switch o := o.(type) {
 	case *cluster.Service:
-		return serviceOf(*o, own)
+		s := serviceOf(*o, own)
+		if grants.IsDiscovery(v.grant) && !own {
+			showTraefiks(s.Spec.Labels, o.Spec.Labels)
+		}
+		return s
 	case *cluster.Task:
 		return v.task(*o, own)
 	case *cluster.Release:
 		return releaseOf(*o, own)
 	}
 	return nil
+}
+
+// showTraefiks restores the labels that are written for Traefik. It would drop a route that lacks one, such as the
+// users of a middleware or passHostHeader.
+func showTraefiks(shown, all map[string]string) {
+	for key, value := range all {
+		if strings.HasPrefix(key, "traefik.") {
+			shown[key] = value
+		}
+	}
 }
 
 // hideAll hides the labels of a secret or config, where tools keep digests of the content.

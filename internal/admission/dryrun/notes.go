@@ -35,7 +35,7 @@ func socketNotes(spec swarm.ServiceSpec, old *swarm.ContainerSpec) []string {
 }
 
 func daemonSocketMount(c *swarm.ContainerSpec) (m mount.Mount, found bool) {
-	if c == nil {
+	if c == nil || cluster.OnlyDiscovers(c) {
 		return m, false
 	}
 	i := slices.IndexFunc(c.Mounts, func(m mount.Mount) bool { return cluster.MountsDaemonSocket(c, m) })

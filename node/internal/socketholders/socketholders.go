@@ -70,6 +70,9 @@ func (h Holders) Renew(ctx context.Context, log *slog.Logger) {
 			log.Info("renewed socket in container", "container", name(c))
 		}
 	}
+	if h.Socket != nil && h.Socket.Discover != nil {
+		Holders{h.Socket.Discover, h.Engine}.Renew(ctx, log)
+	}
 }
 
 // failedToReturn reports whether a container should always run, has run before, and its last start has failed. After a

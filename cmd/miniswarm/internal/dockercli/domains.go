@@ -33,6 +33,10 @@ func addDomainFlags(rc *recordingCLI, cmd *cobra.Command) {
 				labels[s.Label], _ = s.ValueOfFlag(flagText(f.Lookup(s.Name)), time.Now())
 			}
 		}
+		given = cmp.Or(f.Lookup("container-label"), f.Lookup("container-label-add")).Value.(*opts.ListOpts)
+		if err := stack.RequireDiscovery(cmd.Context(), rc.Client(), given.GetSlice()); err != nil {
+			return err
+		}
 		return stack.RequireDomains(cmd.Context(), rc.Client(), labels)
 	})
 	if cmd.Name() != "update" {

@@ -121,6 +121,7 @@ func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]api.
 		problems = append(problems, lostAliases(d.specs.Services)...)
 	}
 	problems = append(problems, lostDomains(leader, d.specs.Services)...)
+	problems = append(problems, lostDiscovery(leader, d.specs.Services)...)
 	return d.findNewContent(ctx, problems)
 }
 

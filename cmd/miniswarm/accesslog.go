@@ -1,0 +1,72 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"text/tabwriter"
+	"time"
+
+	"github.com/docker/docker/client"
+	"github.com/urfave/cli/v2"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+)
+
+func accessLogCommand(e *env) *cli.Command {
+	return &cli.Command{
+		Name: "log", Aliases: []string{"logs"}, Usage: "List who has changed, run or exported what, and what was refused",
+		UsageText: "miniswarm access log --tail 20\nminiswarm access log --who ci --json",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "who", Usage: "Show only this grant or login"},
+			&cli.UintFlag{Name: "tail", Aliases: []string{"n"}, Usage: "Show only this many lines", DefaultText: "all"},
+			&cli.BoolFlag{Name: "json", Usage: "Print a JSON object for each line"},
+		},
+		Action: withClient(e, printAccessLog),
+	}
+}
+
+func printAccessLog(e *env, c *cli.Context, cl *client.Client) error {
+	if c.NArg() > 0 {
+		return usageError("miniswarm access log takes no argument; choose a grant or login with --who NAME")
+	}
+	log, err := daemonclient.Read[api.AccessLogAnswer](c.Context, cl, api.AccessLog, nil)
+	if err != nil {
+		return err
+	}
+	if !log.On {
+		fmt.Fprintln(e.stderr, "This cluster has no grants, so it logs nothing. 'miniswarm access create' begins the log.")
+		if len(log.Entries) == 0 {
+			return nil
+		}
+	}
+	lines := slices.DeleteFunc(log.Entries, func(l *cluster.AccessEntry) bool {
+		return c.IsSet("who") && l.Who != c.String("who") && l.Who != "key "+c.String("who")
+	})
+	if tail := c.Uint("tail"); c.IsSet("tail") && tail < uint(len(lines)) {
+		lines = lines[len(lines)-int(tail):]
+	}
+	if c.Bool("json") {
+		for _, l := range lines {
+			if err := json.NewEncoder(e.stdout).Encode(l); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	table := tabwriter.NewWriter(e.stdout, 0, 8, 3, ' ', 0)
+	fmt.Fprintln(table, "WHEN\tWHO\tRESULT\tWHAT")
+	for _, l := range lines {
+		what := l.What
+		if l.Reason != "" {
+			what += " (" + l.Reason + ")"
+		}
+		if l.Count > 1 {
+			what += fmt.Sprintf(", %d times", l.Count)
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", l.Time.Local().Format(time.DateTime), l.Who, l.Result, what)
+	}
+	return table.Flush()
+}
