@@ -2,6 +2,7 @@ package ui
 
 import (
 	"bytes"
+	"cmp"
 	"compress/zlib"
 	"encoding/base64"
 	"encoding/json"
@@ -32,10 +33,14 @@ var (
 
 // link is how a sandbox came about. A simulation repeats itself exactly, so that is enough to restore it.
 type link struct {
-	// A sandbox begins with a number of nodes, or as a copy of a lesson at a step.
-	nodes  int
-	lesson string
-	at     int
+	// A sandbox begins with a number of nodes, as a copy of a lesson at a step, or with a seed of a challenge.
+	nodes     int
+	lesson    string
+	at        int
+	challenge string
+	seed      uint64
+	// script is the strategy, empty for Swarm's. The page takes it out of a link, and sends it only after a click.
+	script string
 	events []event
 }
 
@@ -57,12 +62,19 @@ func (l link) encode() (string, error) {
 	switch {
 	case l.lesson != "":
 		text = fmt.Sprintf("lesson=%s&at=%d", url.QueryEscape(l.lesson), l.at)
+	case l.challenge != "":
+		text = fmt.Sprintf("challenge=%s&seed=%d", l.challenge, l.seed)
 	case l.nodes == 0:
 		return "", errors.New("it began as a copy of a real cluster; send a recording instead")
 	case l.nodes > maxLinkNodes:
 		return "", errLinkTooLarge
 	}
-	if len(l.events) == 0 {
+	if l.script != "" {
+		text += "&script=" + url.QueryEscape(l.script)
+	}
+	if len(text) > maxLinkLength {
+		return "", errLinkTooLong
+	} else if len(l.events) == 0 {
 		return text, nil
 	}
 	for _, e := range l.events {
@@ -95,6 +107,10 @@ func decodeLink(text string) (l link, err error) {
 	}
 	if l.lesson = values.Get("lesson"); l.lesson != "" {
 		if l.at, err = strconv.Atoi(values.Get("at")); err != nil || l.at < 0 {
+			return l, errLinkDamaged
+		}
+	} else if l.challenge = values.Get("challenge"); l.challenge != "" {
+		if l.seed, err = strconv.ParseUint(cmp.Or(values.Get("seed"), "1"), 10, 31); err != nil {
 			return l, errLinkDamaged
 		}
 	} else if l.nodes, err = strconv.Atoi(values.Get("nodes")); err != nil || l.nodes < 1 || l.nodes > maxLinkNodes {

@@ -36,7 +36,7 @@ func newServer(t testing.TB, nodes int) *Server {
 func expectRestored(t *testing.T, src *source) {
 	t.Helper()
 	other := newServer(t, 1)
-	id, err := other.openLink(t.Context(), src.linkText())
+	id, err := other.openLink(t.Context(), src.linkText(), "")
 	must(t, err)
 	got := other.source(id)
 	expectEqual(t, "the source", got.sourceInfo, src.sourceInfo)
@@ -113,7 +113,7 @@ func TestLinksHaveLimits(t *testing.T) {
 		one(`"kind":"autoscale","service":"web","autoscale":"min=1,max=9000,cpu=0.5"`): "5000 replicas",
 		one(`"kind":"fail","node":"node9"`):                                            "change 1",
 	} {
-		_, err := s.openLink(t.Context(), text)
+		_, err := s.openLink(t.Context(), text, "")
 		expectError(t, err, want)
 	}
 	day := s.source(kindSandbox).at(1).frames
@@ -122,7 +122,7 @@ func TestLinksHaveLimits(t *testing.T) {
 
 	late, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()
-	_, err := s.openLink(late, good)
+	_, err := s.openLink(late, good, "")
 	expectError(t, err, "takes more than")
 	expectEqual(t, "the sandbox after the refusals", s.source(kindSandbox).linkText(), "nodes=2")
 }
@@ -172,7 +172,7 @@ func FuzzRestore(f *testing.F) {
 	}
 	s := newServer(f, 1)
 	f.Fuzz(func(t *testing.T, events string) {
-		if src, err := s.restore(t.Context(), linkWith(events)); err == nil {
+		if src, err := s.restore(t.Context(), linkWith(events), ""); err == nil {
 			src.at(math.MaxInt).clusterMap(nil)
 		}
 	})

@@ -15,6 +15,8 @@ import (
 // maxRestoreTime ends a link that is slow within its other limits.
 const maxRestoreTime = 20 * time.Second
 
+const cannotOpenLink = "cannot open the link: "
+
 var (
 	errLinkTooLarge = fmt.Errorf("a link holds at most %d nodes and %d replicas", maxLinkNodes, maxLinkReplicas)
 	errLinkTooBusy  = fmt.Errorf("a link holds at most %.0f simulated hours and %d changes of tasks and nodes",
@@ -22,34 +24,36 @@ var (
 	errOtherVersion = errors.New("it is probably from another version of miniswarm")
 )
 
-// openLink restores the sandbox of a link, and returns its id. It replaces a sandbox with that id.
-func (s *Server) openLink(ctx context.Context, text string) (string, error) {
-	for _, id := range []string{kindSandbox, copyID} {
-		if src := s.source(id); src != nil && text != "" && src.linkText() == text {
+// openLink restores the sandbox of a link, and returns its id. It replaces a sandbox with that id. script is the
+// strategy, empty for Swarm's; one in the link's text never runs.
+func (s *Server) openLink(ctx context.Context, text, script string) (string, error) {
+	for _, id := range []string{kindSandbox, copyID, challengeID} {
+		if src := s.source(id); src != nil && text != "" && script == "" && src.linkText() == text {
 			return id, nil
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxRestoreTime)
 	defer cancel()
-	src, err := s.restore(ctx, text)
+	src, err := s.restore(ctx, text, script)
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		err = fmt.Errorf("its simulation takes more than %v here; try a faster machine", maxRestoreTime)
 	} else if err == nil {
 		err = ctx.Err() // the last steps may be missing
 	}
 	if err != nil {
-		return "", fmt.Errorf("cannot open the link: %w", err)
+		return "", fmt.Errorf(cannotOpenLink+"%w", err)
 	}
 	s.put(src)
 	return src.ID, nil
 }
 
 // restore makes the changes of a link again.
-func (s *Server) restore(ctx context.Context, text string) (*source, error) {
+func (s *Server) restore(ctx context.Context, text, script string) (*source, error) {
 	l, err := decodeLink(text)
 	if err != nil {
 		return nil, err
 	}
+	l.script = script
 	src, err := s.beginning(ctx, l)
 	if err != nil {
 		return nil, err
@@ -80,8 +84,13 @@ func (s *Server) restore(ctx context.Context, text string) (*source, error) {
 
 // beginning returns the sandbox of a link before its events.
 func (s *Server) beginning(ctx context.Context, l link) (*source, error) {
-	if l.lesson == "" {
-		return newSandbox(ctx, l.nodes)
+	switch {
+	case l.challenge != "":
+		return s.newChallenge(ctx, l)
+	case l.lesson == "":
+		return newSandbox(ctx, l.nodes, l.script)
+	case l.script != "":
+		return nil, errors.New("a script cannot continue a lesson; use it in a new sandbox or in a challenge")
 	}
 	if lesson := s.source(l.lesson); lesson != nil && lesson.Kind == kindLesson {
 		if m := lesson.at(l.at); m.number == l.at {

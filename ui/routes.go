@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/study/challenge"
 )
 
 var errReadOnly = errors.New("this view can preview changes but not make them; " +
@@ -42,8 +44,10 @@ func (s *Server) API() http.Handler {
 		if err != nil {
 			return nil, err
 		}
-		return s.openLink(r.Context(), string(text))
+		return s.openLink(r.Context(), string(text), "")
 	}))
+	mux.Handle("POST /api/run", withTrial(s.runScript))
+	mux.Handle("POST /api/challenges/{id}", withTrial(s.judge))
 	if s.live != nil {
 		s.addLiveRoutes(mux)
 	}
@@ -176,14 +180,15 @@ func intParameter(r *http.Request, name string) (int, error) {
 }
 
 type catalog struct {
-	Sources []sourceInfo `json:"sources"`
-	Lessons []lessonInfo `json:"lessons"`
+	Sources    []sourceInfo           `json:"sources"`
+	Lessons    []lessonInfo           `json:"lessons"`
+	Challenges []*challenge.Challenge `json:"challenges"`
 }
 
 func (s *Server) catalog(*http.Request) (any, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var c catalog
+	c := catalog{Challenges: s.challenges}
 	for _, src := range s.sources {
 		c.Sources = append(c.Sources, src.sourceInfo)
 	}

@@ -33,13 +33,20 @@ type checkpoint struct {
 	world *simulate.World
 }
 
-// newSandbox returns a simulated cluster with a few services, which reserve about half of it.
-func newSandbox(ctx context.Context, nodes int) (*source, error) {
+// newSandbox returns a simulated cluster with a few services, which reserve about half of it. script places
+// them, unless it is empty.
+func newSandbox(ctx context.Context, nodes int, script string) (*source, error) {
 	world, err := scenario.Sandbox(nodes)
+	if err == nil {
+		err = useScript(world, script)
+	}
 	if err != nil {
 		return nil, err
 	}
 	s := newSource(sourceInfo{ID: kindSandbox, Kind: kindSandbox, Title: "Sandbox", CanChange: true})
+	if script != "" {
+		s.Title = "Sandbox with your strategy"
+	}
 	s.add(world.Frame())
 	perFiveNodes := func(n int) string { return strconv.Itoa(max(1, n*nodes/5)) }
 	for _, f := range []form{
@@ -61,7 +68,12 @@ func newSandbox(ctx context.Context, nodes int) (*source, error) {
 		s.add(frame)
 		s.run(ctx, world, maxRunTime)
 	}
-	s.link.nodes = nodes
+	for _, f := range s.frames {
+		if f.Err != nil {
+			return nil, f.Err
+		}
+	}
+	s.link.nodes, s.link.script = nodes, script
 	s.publishLink()
 	return s, nil
 }

@@ -24,6 +24,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/study/challenge"
 )
 
 //go:embed page
@@ -43,9 +45,10 @@ type Options struct {
 
 // Server serves the page and its sources.
 type Server struct {
-	secret  string
-	live    *Live
-	lessons []lessonFile
+	secret     string
+	live       *Live
+	lessons    []lessonFile
+	challenges []*challenge.Challenge
 
 	mu sync.Mutex
 	// sources has at most one source with each id. The page opens the first.
@@ -59,7 +62,10 @@ func New(ctx context.Context, opts Options) (*Server, error) {
 	if s.lessons, err = listLessons(); err != nil {
 		return nil, err
 	}
-	sandbox, err := newSandbox(ctx, opts.SandboxNodes)
+	if s.challenges, err = challenge.All(); err != nil {
+		return nil, err
+	}
+	sandbox, err := newSandbox(ctx, opts.SandboxNodes, "")
 	if err != nil {
 		return nil, fmt.Errorf("cannot create the sandbox: %w", err)
 	}

@@ -76,7 +76,7 @@ func TestPageAsASite(t *testing.T) {
 	}
 	for name, test := range map[string]func(*testing.T, string){
 		"lessons": siteAgreesWithTheBinary, "link": siteKeepsASandboxInItsAddress, "recording": siteOpensDroppedFiles,
-		"failures": siteSaysWhyItCannotRun,
+		"failures": siteSaysWhyItCannotRun, "strategy": siteRunsAStrategy,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, dir) })
 	}
@@ -191,11 +191,12 @@ func siteSaysWhyItCannotRun(t *testing.T, dir string) {
 	b.see("#failure", "This browser cannot run the page")
 }
 
-// BenchmarkSite measures the size of the site, the time until a new visitor sees the first lesson, and the longest task
-// of the main thread while 100 nodes are shown and one fails. Browsers only report tasks of 50 ms and more.
+// BenchmarkSite measures the size of the site, the time until a new visitor sees the first lesson, the time from
+// "Run" to a challenge's result, and the longest task of the main thread while 100 nodes are shown and one fails.
+// Browsers only report tasks of 50 ms and more.
 func BenchmarkSite(bench *testing.B) {
 	dir := buildSite(bench)
-	var firstLesson, longest, longestAtStart float64
+	var firstLesson, result, longest, longestAtStart float64
 	all, err := listLessons()
 	must(bench, err)
 	openTab(serve(bench, Options{SandboxNodes: 1}), "").see("#map", "node") // a visitor's browser runs already
@@ -207,6 +208,14 @@ func BenchmarkSite(bench *testing.B) {
 				await new Promise(requestAnimationFrame);
 			}
 			return performance.now()`)
+
+		b.do(chromedp.Navigate("data:,"), chromedp.Navigate(s.url+"#challenge=zone"))
+		b.see(".entrant", "pack")
+		result += evaluate[float64](b, `
+			const began = performance.now();
+			document.getElementById('run').click();
+			while (!document.querySelector('#strategy [role=status] p')) await new Promise(requestAnimationFrame);
+			return performance.now() - began`)
 
 		b.do(chromedp.Navigate("data:,"), chromedp.Navigate(s.url+"#nodes=100"))
 		b.wait(`window.longest = 0;
@@ -227,6 +236,7 @@ func BenchmarkSite(bench *testing.B) {
 	bench.ReportMetric(0, "ns/op")
 	bench.ReportMetric(bytesToLoad(bench, dir)/1e6, "MB-to-load")
 	bench.ReportMetric(firstLesson/float64(bench.N), "ms-to-first-lesson")
+	bench.ReportMetric(result/float64(bench.N), "ms-to-challenge-result")
 	bench.ReportMetric(longestAtStart, "ms-longest-task-opening")
 	bench.ReportMetric(longest, "ms-longest-task-playing")
 }

@@ -16,5 +16,6 @@
 // frames (manager/engineapi/framestream.go). Package recording masks what is private (mask.go), writes and reads the
 // frames (writer.go, reader.go), and checks that this program decides as the leader did (replay.go).
 //
-// Package ui shows the same worlds and recordings in a browser.
+// Package ui shows the same worlds and recordings in a browser. Package challenge has the workloads on which it judges
+// a student's strategy.
 package study

@@ -29,8 +29,8 @@ export const mapQuery = () => ({
 let replacesAddress = false;
 
 /** Each source, and each change of a sandbox, becomes an entry for the back button. */
-function writeAddress() {
-  const fragment = `#${state.link || state.source.id}`;
+export function writeAddress() {
+  const fragment = `#${state.draft || state.link || state.source.id}`;
   const shown = replacesAddress ? location.hash.replace(/&step=\d+$/, '') : location.hash;
   if (fragment !== shown) history[replacesAddress ? 'replaceState' : 'pushState'](null, '', fragment);
   replacesAddress = false;
@@ -42,10 +42,10 @@ export const leaveSource = () => requests.abort();
 /**
  * Opens a source or a lesson; for an unknown id, the first source.
  * @param {string} id
- * @param {{fromAddress?: boolean, step?: number}} [options]
+ * @param {{fromAddress?: boolean, step?: number, begin?: Partial<typeof state>}} [options]
  */
 export async function openSource(id, options = {}) {
-  const { fromAddress = false, step = -1 } = options;
+  const { fromAddress = false, step = -1, begin } = options;
   requests.abort();
   const { signal } = requests = new AbortController();
   try {
@@ -58,6 +58,7 @@ export async function openSource(id, options = {}) {
       ? { id, kind: 'lesson', title: lesson.title, canChange: false }
       : catalog.sources.find(s => s.id === id) ?? catalog.sources[0];
     set({ ...sourceState(), catalog, source, lesson, step, tab: 'details', playing: source.kind === 'live' });
+    set({ ...begin });
     replacesAddress = fromAddress;
     if (source.kind !== 'sandbox') writeAddress();
     document.title = `${source.title} · miniswarm`;
@@ -255,7 +256,7 @@ export function togglePlay() {
 export async function playChange() {
   const { signal } = requests;
   const timeline = await get(sourcePath('timeline'), { after: -1, revision: -1 }, { signal });
-  set({ steps: [] });
+  set({ steps: [], draft: '' });
   addSteps(timeline);
   show(state.step + 1);
   play();

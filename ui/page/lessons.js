@@ -3,8 +3,9 @@
 import { copyToSandbox, goTo, goToEnd, openSource, play } from './actions.js';
 import { h } from './dom.js';
 import { lastStep, set, state } from './state.js';
+import { challengeListView, openChallenge } from './strategy.js';
 import { inBrowser } from './transport.js';
-import { button } from './widgets.js';
+import { button, prose } from './widgets.js';
 
 export function lessonListView() {
   return [
@@ -13,6 +14,7 @@ export function lessonListView() {
     state.catalog.lessons.map(({ id, title, summary }, i) =>
       h('button.lesson-link', { 'aria-current': id === state.source.id, onclick: () => openSource(id) },
         h('span.number', {}, i + 1), h('b', {}, title), h('span.dim', {}, summary))),
+    challengeListView(),
     inBrowser && h('p.dim', { id: 'about' },
       'The scheduler of miniswarm runs in your browser; nothing is sent anywhere. ',
       h('a', { href: 'LICENSE.txt' }, 'License'), ' · ', h('a', { href: 'THIRD-PARTY-NOTICES.txt' }, 'Notices')),
@@ -41,12 +43,6 @@ function watch() {
   else set({ tab: 'details', selection: show, details: state.selection?.id === show.id ? state.details : null });
 }
 
-/**
- * Sets what stands between backticks as code.
- * @param {string} text
- */
-const prose = text => text.split('`').map((piece, i) => i % 2 ? h('code', {}, piece) : piece);
-
 /** @param {import('./types.js').Lesson} lesson */
 export function lessonView({ id, title, parts, exercise }) {
   const { prediction, revealed } = state;
@@ -71,5 +67,7 @@ export function lessonView({ id, title, parts, exercise }) {
       !revealed && [h('span.dim', {}, 'Watch the map…'), button('Skip to the result', goToEnd)],
       revealed && !finished && button('Next question', nextQuestion, { class: 'primary' }),
       finished && next && button('Next lesson', () => openSource(next.id), { class: 'primary' }),
+      finished && !next && button('First challenge', () => openChallenge(state.catalog.challenges[0].id),
+        { class: 'primary' }),
       finished && button('Continue in a sandbox', copyToSandbox)));
 }

@@ -4,8 +4,11 @@ import { leaveSource, openSource, showError, showMap } from './actions.js';
 import { post } from './api.js';
 import { h } from './dom.js';
 import { lastStep, set, state } from './state.js';
+import { openChallenge, openEditor } from './strategy.js';
 import { inBrowser } from './transport.js';
 import { button } from './widgets.js';
+
+export const maxLinkLength = 8000;
 
 /** Ends the request for an address that is no longer the page's. */
 let restoring = new AbortController();
@@ -26,6 +29,8 @@ export async function openAddress() {
   }
   const [, link, step = -1] = /^(.*?)(?:&step=(\d{1,9}))?$/s.exec(fragment) ?? [];
   try {
+    const fields = new URLSearchParams(link);
+    if (fields.has('script') || fields.has('challenge')) return await openEditor(link, Number(step), signal);
     await openSource(await post('link', {}, new Blob([link]), signal), { fromAddress: true, step: Number(step) });
   } catch (error) {
     if (signal.aborted) return;
@@ -37,9 +42,10 @@ export async function openAddress() {
 /** Copies the address, with the step if that is not the last. */
 export async function copyLink() {
   showMap();
-  if (!state.link) return showError(state.noLink);
+  if (state.draft.length > maxLinkLength) return showError('This script is too long for a link. Send it as a file.');
+  if (!state.draft && !state.link) return showError(state.noLink);
   const address = new URL(location.href);
-  address.hash = state.link + (state.step < lastStep() ? `&step=${state.step}` : '');
+  address.hash = state.draft || state.link + (state.step < lastStep() ? `&step=${state.step}` : '');
   set({ shared: { address: address.href, copied: false } });
   // A page that came without HTTPS has no clipboard, and the user may forbid it.
   await navigator.clipboard?.writeText(address.href)
@@ -50,16 +56,19 @@ export async function copyLink() {
 export const welcomeView = () => state.welcome && state.tab === 'lessons' && h('p.notice', {},
   h('span', {}, h('b', {}, 'A simulated cluster with a real scheduler. '),
     'Choose a replica to learn why it is there.'),
-  button('First lesson', () => openSource(state.catalog.lessons[0].id), { class: 'primary' }));
+  h('span.actions', {}, button('Write a strategy', () => openChallenge(state.catalog.challenges[0].id)),
+    button('First lesson', () => openSource(state.catalog.lessons[0].id), { class: 'primary' })));
 
 export function sharedView() {
   if (!state.shared) return null;
   const { address, copied } = state.shared;
+  const content = state.draft ? 'your script'
+    : `${state.editor?.shown ? 'your script, and ' : ''}this sandbox with all your changes`;
   /** @param {Event} event */
   const onfocus = event => /** @type {HTMLInputElement} */ (event.target).select();
   return h('div.notice', { id: 'shared', role: 'status' },
     h('label', {}, h('b', {}, copied ? 'The link is copied. ' : 'Copy this link. '),
-      inBrowser ? 'It holds this sandbox with all your changes.'
+      inBrowser ? `It holds ${content}.`
         : 'Send others only the part from # on. It opens this sandbox behind the address of their own page.',
       h('input', { readonly: true, value: address, onfocus })),
     button('Close', () => set({ shared: null })));

@@ -10,6 +10,7 @@ import { drawMap } from './map.js';
 import { problemsView } from './problems.js';
 import { stacksView } from './stacks.js';
 import { onChange, set, state } from './state.js';
+import { editorView } from './strategy.js';
 import { playerView, timelineView } from './timeline.js';
 import { volumesView } from './volumes.js';
 import { whatIfView } from './whatif.js';
@@ -41,12 +42,13 @@ function sideView() {
 }
 
 function noticesView() {
-  const { problem, error, lesson, preview } = state;
+  const { problem, error, lesson, editor, preview } = state;
   return [
     problem && h('p.notice.problem', { role: 'alert' }, problem),
     error && h('p.notice.problem', { role: 'alert' }, error, button('Dismiss', () => set({ error: '' }))),
     welcomeView(),
     sharedView(),
+    editor && editorView(editor),
     problemsView(),
     lesson && lessonView(lesson),
     preview && h('p.notice', {}, h('span', {}, h('b', {}, `Preview: ${preview.title}.`), ' Nothing has changed yet.'),
@@ -86,7 +88,7 @@ const keys = {
 
 addEventListener('keydown', event => {
   const target = /** @type {Element} */ (event.target);
-  const typing = target.matches('input:not([type=range]), select') && event.key !== 'Escape';
+  const typing = target.matches('input:not([type=range]), select, textarea') && event.key !== 'Escape';
   if (typing || target.closest('dialog') || event.ctrlKey || event.metaKey || event.altKey || !keys[event.key]) return;
   event.preventDefault();
   keys[event.key]();

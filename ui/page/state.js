@@ -43,12 +43,15 @@ export const sourceState = () => ({
   part: 0,
   prediction: '',
   revealed: false,
+  editor: /** @type {import('./types.js').Editor|null} */ (null),
+  // The link to a script that has not run yet. It takes the place of the sandbox's link.
+  draft: '',
   problem: '',
   error: '',
 });
 
 export const state = {
-  catalog: /** @type {import('./types.js').Catalog} */ ({ sources: [], lessons: [] }),
+  catalog: /** @type {import('./types.js').Catalog} */ ({ sources: [], lessons: [], challenges: [] }),
   source: /** @type {import('./types.js').Source} */ ({ id: '', kind: 'sandbox', title: '', canChange: false }),
   tab: 'details',
   speed: 1,

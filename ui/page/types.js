@@ -2,7 +2,8 @@
 
 /**
  * @typedef {{id: string, kind: 'live'|'recording'|'sandbox'|'lesson', title: string, canChange: boolean}} Source
- * @typedef {{sources: Source[], lessons: {id: string, title: string, summary: string}[]}} Catalog
+ * @typedef {{sources: Source[], lessons: {id: string, title: string, summary: string}[],
+ *   challenges: Challenge[]}} Catalog
  * @typedef {{kind: 'task'|'node'|'service', id: string}} Selection
  * @typedef {Selection & {name: string}} Match
  *
@@ -73,6 +74,22 @@
  * @property {string[]} [labels]
  * @property {Load} [load]
  *
+ * @typedef {{id: string, title: string, summary: string, situation: string, question: string, figure: string,
+ *   bound: string, solution: string, reasons: string, group: string}} Challenge
+ * @typedef {{seed: number, figure: number, bound: number, waiting: number, passed: boolean}} Outcome
+ * @typedef {{name: string, outcomes: Outcome[], script?: string}} Entrant
+ * @typedef {{text: string, line?: number}} Mistake
+ *
+ * @typedef {object} Editor
+ * @property {string} start The link to the sandbox without a script and changes.
+ * @property {string} script
+ * @property {string} [shown] The script that has placed the tasks on the map.
+ * @property {Challenge} [challenge]
+ * @property {number} seed
+ * @property {Mistake} [mistake]
+ * @property {boolean} [running]
+ * @property {boolean} [revealed]
+ *
  * @typedef {object} Candidate
  * @property {string} node_id
  * @property {string} [hostname]
@@ -82,6 +99,7 @@
  * @property {number} service_tasks
  * @property {number} active_tasks
  * @property {number} [reserved_percent]
+ * @property {string} [score]
  * @property {number} [rank]
  * @property {string[]} [branch]
  *

@@ -12,6 +12,8 @@ import { bar, button, input, link, more, swatch } from './widgets.js';
 export function whyView(details) {
   const { task, placedAt, candidates = [] } = details;
   const [smallest, ...others] = details.alternatives ?? [];
+  const scored = candidates.some(({ score }) => score);
+  const headings = ['Rank', 'Node', ...scored ? ['Score'] : ['This service', 'All tasks']];
   return [
     h('p.context', {}, swatch(task.color), link('service', task.service, details.serviceName), ` · ${task.status}`,
       placedAt >= 0 && [' · ', button(`placed at ${clock(placedAt)}`, () => goTo(placedAt), { class: 'link' })]),
@@ -34,8 +36,8 @@ export function whyView(details) {
       load();
     }),
     h('table.ranking', {},
-      h('thead', {}, h('tr', {}, ['Rank', 'Node', 'This service', 'All tasks'].map(text => h('th', {}, text)))),
-      candidates.map(candidate => candidateRows(candidate, details))),
+      h('thead', {}, h('tr', {}, headings.map(text => h('th', {}, text)))),
+      candidates.map(candidate => candidateRows(candidate, details, scored))),
     more(details.moreCandidates),
   ];
 }
@@ -57,8 +59,8 @@ function filterCounts({ nodes, rejected }) {
     }));
 }
 
-/** @param {import('./types.js').Candidate} node @param {TaskDetails} details */
-function candidateRows(node, { task, second }) {
+/** @param {import('./types.js').Candidate} node @param {TaskDetails} details @param {boolean} scored */
+function candidateRows(node, { task, second }, scored) {
   const result = node.node_id === task.nodeID ? 'chosen' : node.node_id === second ? 'second' : '';
   // Filters that pass without comparing numbers share one line.
   const plain = node.filters.filter(({ passed, detail }) => passed && !/\b\d/.test(detail));
@@ -67,8 +69,10 @@ function candidateRows(node, { task, second }) {
       h('td', {}, link('node', node.node_id, node.hostname ?? node.node_id),
         node.branch && h('span.dim', {}, ` in ${node.branch.map(value => value || '(no label)').join(' / ')}`),
         result && h('span.tag', { class: result }, result)),
-      h('td', {}, node.service_tasks), h('td', {}, node.active_tasks)),
-    h('tr.filters', {}, h('td', { colspan: 4 },
+      scored ? h('td', {}, h('b', {}, node.score ?? '–'))
+        : [h('td', {}, node.service_tasks), h('td', {}, node.active_tasks)]),
+    h('tr.filters', {}, h('td', { colspan: scored ? 3 : 4 },
+      scored && h('span.dim', {}, `${count(node.active_tasks, 'task')}, ${node.service_tasks} of this service`),
       plain.map(({ filter, detail }) => h('span.dim', { title: detail }, `✓ ${filter}`)),
       node.filters.filter(f => !plain.includes(f)).map(({ filter, passed, detail }) =>
         h('div', { class: passed ? 'dim' : 'bad' }, `${passed ? '✓' : '✕'} ${filter}: ${detail}`)),

@@ -41,6 +41,12 @@ export const input = (props, action) => h('input', {
 /** @param {number} part @param {number} whole */
 export const bar = (part, whole) => h('span.bar', {}, h('i', { style: `width:${percent(part, whole)}` }));
 
+/**
+ * Sets what stands between backticks as code.
+ * @param {string} text
+ */
+export const prose = text => text.split('`').map((piece, i) => i % 2 ? h('code', {}, piece) : piece);
+
 /** @param {string} verdict */
 export const isLimit = verdict => verdict !== 'idle' && verdict !== 'unknown';
 

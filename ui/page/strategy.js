@@ -1,0 +1,163 @@
+// A strategy of one's own: the editor, and the challenges around it. A script from a link runs only after a click.
+
+import { openSource, writeAddress } from './actions.js';
+import { messageOf, post } from './api.js';
+import { comparisonView, enter, verdictView } from './comparison.js';
+import { byID, h, valueOf } from './dom.js';
+import { examples, reference } from './examples.js';
+import { maxLinkLength } from './link.js';
+import { set, state } from './state.js';
+import { button, facts, menu, prose } from './widgets.js';
+
+/** @typedef {import('./types.js').Editor} Editor */
+
+/** The scripts that have run since the page was loaded. The back button need not ask for them again. */
+const accepted = new Set();
+
+const firstScript = Object.values(examples)[0];
+
+/** @param {string} start @param {string} script */
+const linkTo = (start, script) => `${start}&${new URLSearchParams({ script })}`;
+
+/** @param {string} id */
+export const openChallenge = id => location.hash = `challenge=${id}&seed=1`;
+
+/** @param {Partial<Editor>} changes */
+const update = changes => state.editor && set({ editor: { ...state.editor, ...changes } });
+
+/**
+ * Opens a link with a challenge or a script. Until the script runs, the map shows what Swarm's rule does.
+ * @param {string} link
+ * @param {number} step
+ * @param {AbortSignal} signal
+ */
+export async function openEditor(link, step, signal) {
+  const fields = new URLSearchParams(link);
+  const script = fields.get('script');
+  const seed = Number(fields.get('seed') ?? 1);
+  for (const name of ['script', 'changes']) fields.delete(name);
+  const start = String(fields);
+  const id = await post('link', {}, new Blob([script === null ? link : start]), signal);
+  const editor = { start, seed, script: script ?? firstScript };
+  const draft = script === null ? '' : link;
+  await openSource(id, { fromAddress: true, step: draft ? -1 : step, begin: { editor, draft } });
+  if (signal.aborted) return;
+  const challenge = state.catalog.challenges.find(({ id }) => id === fields.get('challenge'));
+  update({ challenge });
+  set({ groupBy: challenge?.group ?? '' });
+  if (accepted.has(script)) await run(step);
+  if (!challenge) return;
+  await enter(challenge, seed, 'Swarm', { strategy: 'spread' });
+  await enter(challenge, seed, 'pack', { strategy: 'pack' });
+}
+
+async function run(step = -1) {
+  const { editor, source } = state;
+  if (!editor || editor.running) return;
+  const { start, script, challenge, seed } = editor;
+  const fields = new URLSearchParams(state.draft || start);
+  fields.delete('script');
+  set({ draft: state.draft || linkTo(start, script) });
+  writeAddress(); // whatever happens, a reload keeps the script
+  update({ running: true, mistake: undefined });
+  try {
+    let { id, mistake } = await post('run', {}, { link: String(fields), script });
+    if (source !== state.source) return;
+    if (id) {
+      accepted.add(script);
+      const draft = state.editor?.script === script && state.draft.length <= maxLinkLength ? '' : state.draft;
+      const begin = { editor: state.editor, draft, groupBy: state.groupBy };
+      await openSource(id, { fromAddress: true, step, begin });
+      update({ shown: script });
+      if (challenge) mistake = await enter(challenge, seed, '', { script });
+    }
+    update({ running: false, mistake });
+  } catch (error) {
+    update({ running: false, mistake: { text: messageOf(error) } });
+  }
+}
+
+/** @param {string} script */
+function edit(script) {
+  update({ script, mistake: undefined });
+  if (state.editor) set({ draft: linkTo(state.editor.start, script), shared: null });
+}
+
+/**
+ * Replaces the script as typing would, so that Ctrl+Z brings the old one back.
+ * @param {string} script
+ */
+export function replaceScript(script) {
+  const area = /** @type {HTMLTextAreaElement} */ (byID('script'));
+  area.focus();
+  area.select();
+  if (!document.execCommand('insertText', false, script)) edit(script);
+}
+
+/**
+ * Shows the script of the editor on another seed.
+ * @param {Editor} editor
+ * @param {number} seed
+ */
+export const watchSeed = ({ challenge, script }, seed) =>
+  location.hash = linkTo(`challenge=${challenge?.id}&seed=${seed}`, script);
+
+/**
+ * Enter keeps the indentation, and with Ctrl it runs the script. Tab is left to those who have no mouse.
+ * @param {KeyboardEvent} event
+ */
+function onkeydown(event) {
+  if (event.key !== 'Enter' || event.isComposing) return;
+  if (event.ctrlKey || event.metaKey) return void run();
+  const { value, selectionStart } = /** @type {HTMLTextAreaElement} */ (event.target);
+  const line = value.slice(0, selectionStart).split('\n').at(-1) ?? '';
+  const indentation = /^\s*/.exec(line)?.[0] + (line.endsWith(':') ? '    ' : '');
+  if (document.execCommand('insertText', false, `\n${indentation}`)) event.preventDefault();
+}
+
+export function challengeListView() {
+  return [
+    h('h2.further', {}, 'Write a strategy of your own'),
+    h('p.answer', {}, 'A few lines decide where each task goes. Beat Swarm in a challenge, or ',
+      button('try them in a sandbox', () => location.hash = linkTo('nodes=5', firstScript), { class: 'link' }), '.'),
+    state.catalog.challenges.map(({ id, title, summary }, i) =>
+      h('button.lesson-link', { 'aria-current': id === state.editor?.challenge?.id, onclick: () => openChallenge(id) },
+        h('span.number', {}, 'ABCD'[i]), h('b', {}, title), h('span.dim', {}, summary))),
+  ];
+}
+
+/** @param {Editor} editor */
+export function editorView(editor) {
+  const { challenge, script, shown, mistake, running, seed } = editor;
+  const lines = script.split('\n');
+  return h('section', { id: 'strategy' },
+    challenge ? [
+      h('p.context', {}, `Challenge: ${challenge.title}`), h('p', {}, prose(challenge.situation)),
+      h('h2', {}, challenge.question),
+    ] : [
+      h('p.context', {}, 'A strategy of your own'),
+      h('p', {}, '"Run" places the services of this sandbox anew. Your script also decides after each "What if?".'),
+    ],
+    h('div.bench', { key: 'bench' },
+      h('div', {},
+        h('div.editor', {},
+          h('div.lines', { 'aria-hidden': true },
+            lines.map((_, i) => h('div', { class: i + 1 === mistake?.line && 'bad' }, i + 1))),
+          h('textarea', {
+            id: 'script', 'aria-label': 'Your strategy', value: script, rows: Math.max(7, lines.length + 1),
+            wrap: 'off', spellcheck: 'false', autocapitalize: 'off', autocorrect: 'off', onkeydown,
+            oninput: (/** @type {Event} */ event) => edit(valueOf(event)), onchange: writeAddress,
+          })),
+        h('div.actions', {},
+          button(running ? 'Running…' : 'Run', run, { id: 'run', class: 'primary', title: 'Ctrl+Enter' }),
+          menu({ id: 'examples', 'aria-label': 'Examples', value: '' },
+            [['', 'Start from an example…'], ...Object.keys(examples).map(name => [name, name])],
+            name => replaceScript(examples[name]))),
+        mistake && h('p.callout.problem.mistake', { role: 'alert' }, mistake.text),
+        h('details', { key: 'reference' }, h('summary.dim', {}, 'What a script sees'),
+          h('p', {}, prose(reference.rule)), facts(reference.fields))),
+      challenge && comparisonView(challenge, seed)),
+    challenge && verdictView(editor, challenge),
+    h('p.context.caption', {}, `The map shows ${shown ? 'your strategy' : 'Swarm\'s rule'}`,
+      challenge && ` on seed ${seed}`, shown ? '. Choose a task to see the scores.' : ', until you choose "Run".'));
+}
