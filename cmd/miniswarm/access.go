@@ -109,9 +109,7 @@ func keyOfFlags(e *env, c *cli.Context) (key ssh.PublicKey, err error) {
 		return nil, usageError("name the holder's public key with --ssh-key FILE; 'ssh-keygen -f ci' makes ci.pub")
 	case file == "-":
 		data, err = inputfile.Read(e.stdin)
-	case strings.Contains(file, " AAAA") && !strings.Contains(file, "PRIVATE"): // the key itself
-		data, file = []byte(file), "KEY"
-	case strings.Contains(file, "\n"): // an error must not repeat it
+	case strings.Contains(file, " AAAA"), strings.Contains(file, "\n"): // the key itself, which an error must not repeat
 		data, file = []byte(file), "KEY"
 	default:
 		data, err = inputfile.ReadFile(file)
@@ -157,20 +155,20 @@ func createGrant(e *env, c *cli.Context, cl *client.Client) error {
 	}
 	fmt.Fprintln(e.stderr, "On a manager, add this line to ~/.ssh/authorized_keys of a user who may use the daemon.\n"+
 		"Remove any other line with the same key: sshd takes the first.")
-	_, err = fmt.Fprintln(e.stdout, sshkey.Line(key, serveCommand(e, c, g.Name), "miniswarm-access-"+g.Name))
+	_, err = fmt.Fprintln(e.stdout, sshkey.Line(key, serveCommand(e, c.String(flagHost), a), "miniswarm-access-"+g.Name))
 	return err
 }
 
 // serveCommand returns the forced command of a grant. It depends neither on PATH nor on variables.
-func serveCommand(e *env, c *cli.Context, name string) string {
+func serveCommand(e *env, host string, a api.GrantAnswer) string {
 	program, socket := e.executable, ""
-	if u, err := url.Parse(c.String(flagHost)); err == nil {
+	if u, err := url.Parse(host); err == nil {
 		socket = path.Join("/", u.Path)
 	}
-	if !strings.HasPrefix(c.String(flagHost), "unix://") {
-		program = "/usr/bin/miniswarm"
+	if !strings.HasPrefix(host, "unix://") {
+		program = cmp.Or(a.Program, "/usr/bin/miniswarm")
 	}
-	command := shellWord(program) + " access serve " + name
+	command := shellWord(program) + " access serve " + a.Grant.Name
 	if socket != "/" && "unix://"+socket != daemonclient.DefaultHost {
 		command += " --socket " + shellWord(socket)
 	}

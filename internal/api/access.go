@@ -24,4 +24,6 @@ type GrantRequest struct {
 type GrantAnswer struct {
 	Grant  cluster.Grant
 	Before *cluster.Grant `json:",omitempty"`
+	// Program is the path of miniswarm on the leader.
+	Program string
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/caller"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
@@ -29,7 +30,8 @@ func listDomains(c Manager, w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	list := api.DomainList{Domains: certificates.List(snap, time.Now())}
-	if askNodes && len(list.Domains) > 0 {
+	g := caller.Of(r.Context()).Grant
+	if askNodes && len(list.Domains) > 0 && (g == nil || g.Read) { // the answers are about all stacks
 		ctx, cancel := context.WithTimeout(r.Context(), proxyCheckTimeout)
 		defer cancel()
 		var asking sync.WaitGroup
@@ -40,7 +42,9 @@ func listDomains(c Manager, w http.ResponseWriter, r *http.Request) error {
 			list.Warnings = append(list.Warnings, strings.Join(p.Nodes, ", ")+" does not serve the domains: "+p.Message)
 		}
 	}
-	list.Warnings = append(list.Warnings, rules.Closed(snap)...)
+	if g == nil { // a view lacks the secrets that rules name
+		list.Warnings = append(list.Warnings, rules.Closed(snap)...)
+	}
 	return reply(w, http.StatusOK, list)
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/access/caller"
 	"github.com/miniswarm/miniswarm/internal/access/grants"
+	"github.com/miniswarm/miniswarm/internal/access/mask"
 	"github.com/miniswarm/miniswarm/internal/access/relay"
 	"github.com/miniswarm/miniswarm/internal/access/routes"
 	"github.com/miniswarm/miniswarm/internal/api"
@@ -100,11 +101,15 @@ func (g gate) forwarded(w http.ResponseWriter, r *http.Request) error {
 func (gate) guard(mux *http.ServeMux, next http.Handler) http.Handler {
 	return handler(func(w http.ResponseWriter, r *http.Request) error {
 		_, pattern := mux.Handler(r)
-		err := routes.Check(caller.Of(r.Context()).Grant, pattern, r)
-		if err == nil {
+		if err := routes.Check(caller.Of(r.Context()).Grant, pattern, r); err != nil {
+			return err
+		}
+		if routes.Of(pattern) == routes.Read { // these answers have more sources than the view
+			mask.Answer(next).ServeHTTP(w, r)
+		} else {
 			next.ServeHTTP(w, r)
 		}
-		return err
+		return nil
 	})
 }
 

@@ -2,6 +2,7 @@ package engineapi
 
 import (
 	"net/http"
+	"os"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -49,6 +50,7 @@ func createGrant(c Manager, w http.ResponseWriter, r *http.Request, req api.Gran
 	if err != nil {
 		return err
 	}
+	answer.Program, _ = os.Executable() // the command has a default
 	return reply(w, http.StatusOK, answer)
 }
 

@@ -3,14 +3,17 @@ package engineapi
 import (
 	"context"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/access/caller"
+	"github.com/miniswarm/miniswarm/internal/access/mask"
 	"github.com/miniswarm/miniswarm/internal/access/routes"
 	"github.com/miniswarm/miniswarm/internal/access/view"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
 // restricted reports whether a request comes from a grant.
@@ -57,6 +60,15 @@ func (c viewControl) Stale() (*cluster.Snapshot, time.Duration, bool) {
 // Update implements Control.
 func (c viewControl) Update(context.Context, func(*cluster.Snapshot) (*cluster.Txn, error)) (uint64, error) {
 	return 0, routes.Refusal(c.grant, c.request)
+}
+
+// Decisions implements Control. Their reasons quote the errors of tasks.
+func (c viewControl) Decisions(taskID string) []orchestrator.Decision {
+	all := slices.Clone(c.Manager.Decisions(taskID))
+	for i := range all {
+		all[i].Reason = mask.Quotes(all[i].Reason)
+	}
+	return all
 }
 
 func (c viewControl) view(snap *cluster.Snapshot) *cluster.Snapshot {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/view"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
@@ -35,6 +36,11 @@ func listVolumes(c Manager, w http.ResponseWriter, r *http.Request) error {
 	list := volumelist.Of(snap, time.Now(), names...)
 	if ask != "" {
 		list.Complete(r.Context(), c.Dial, volumereport.Question{Names: names, Measure: ask == api.AskSizes})
+	}
+	if restricted(r) { // the options of a share have its password
+		for i, v := range list.Volumes {
+			list.Volumes[i].Labels, list.Volumes[i].Options = view.HideValues(v.Labels), view.HideValues(v.Options)
+		}
 	}
 	return reply(w, http.StatusOK, list)
 }

@@ -56,8 +56,8 @@ func Check(g *cluster.Grant, pattern string, r *http.Request) error {
 		return Refusal(g, r)
 	}
 	return apierror.NotGranted.Mark(apierror.New(http.StatusForbidden,
-		"the key %s may not do this (%s %.200s); an administrator can allow it with "+
-			"'miniswarm access create %[1]s --replace %[4]s'", g.Name, r.Method, r.URL.EscapedPath(), flag))
+		"the key %s may not do this (%s %.200s); an administrator can add %s to its grant with "+
+			"'miniswarm access create %[1]s --replace'", g.Name, r.Method, r.URL.EscapedPath(), flag))
 }
 
 // Refusal is the error for a request that no grant allows.

@@ -26,7 +26,9 @@ var hide mask.Func = func(s string) string {
 // Of returns what g sees of snap. Its own stacks are whole, except for the content of secrets and the logins at
 // registries. With others, the other stacks are there without their private values; otherwise they are missing.
 func Of(snap *cluster.Snapshot, g *cluster.Grant, others bool) *cluster.Snapshot {
-	v := viewer{snap: snap, grant: g, others: others, specs: map[*swarm.ContainerSpec]swarm.TaskSpec{}}
+	v := viewer{
+		grant: g, others: others, networks: map[string]*cluster.Network{}, specs: map[specKey]swarm.ServiceSpec{},
+	}
 	state, modified := cluster.NewState(), map[cluster.Kind]uint64{}
 	for _, k := range cluster.Kinds() {
 		modified[k] = snap.Modified(k)
@@ -61,11 +63,18 @@ func Owns(g *cluster.Grant, o cluster.Object) bool {
 }
 
 type viewer struct {
-	snap   *cluster.Snapshot
 	grant  *cluster.Grant
 	others bool
-	// specs has the masked specs, which many tasks share.
-	specs map[*swarm.ContainerSpec]swarm.TaskSpec
+	// These have what is masked already, because many tasks share it.
+	networks map[string]*cluster.Network
+	specs    map[specKey]swarm.ServiceSpec
+}
+
+// specKey is equal for tasks with the same spec and service.
+type specKey struct {
+	container *swarm.ContainerSpec
+	service   string
+	version   swarm.Version
 }
 
 // object returns what is shown of o, or nil. A kind that is not listed is not shown.
@@ -91,17 +100,17 @@ func (v viewer) object(o cluster.Object) cluster.Object {
 		if own {
 			return o
 		}
-		return hide.Network(o)
+		return v.network(o)
 	case *cluster.Secret:
 		s := *o
 		if s.Spec.Data = nil; !own {
-			s.Spec.Labels, s.Spec.Driver = hideAll(s.Spec.Labels), nil
+			s.Spec.Labels, s.Spec.Driver = HideValues(s.Spec.Labels), nil
 		}
 		return &s
 	case *cluster.Config:
 		c := *o
 		if !own {
-			c.Spec.Labels, c.Spec.Data = hideAll(c.Spec.Labels), nil
+			c.Spec.Labels, c.Spec.Data = HideValues(c.Spec.Labels), nil
 		}
 		return &c
 	}
@@ -133,8 +142,8 @@ func showTraefiks(shown, all map[string]string) {
 	}
 }
 
-// hideAll hides the labels of a secret or config, where tools keep digests of the content.
-func hideAll(labels map[string]string) map[string]string {
+// HideValues hides all labels or options but the name of the stack. In those of a secret, tools keep its digest.
+func HideValues(labels map[string]string) map[string]string {
 	out := map[string]string{}
 	for key, value := range labels {
 		if out[key] = value; key != stacklabel.Key {
@@ -162,27 +171,53 @@ func serviceOf(s cluster.Service, own bool) *cluster.Service {
 	if s.Spec = hide.ServiceSpec(s.Spec); s.PreviousSpec != nil {
 		s.PreviousSpec = new(hide.ServiceSpec(*s.PreviousSpec))
 	}
+	if s.UpdateStatus != nil {
+		s.UpdateStatus = new(*s.UpdateStatus)
+		s.UpdateStatus.Message = mask.Quotes(s.UpdateStatus.Message)
+	}
+	if s.UpdateDetails != nil {
+		s.UpdateDetails = new(*s.UpdateDetails)
+		s.UpdateDetails.Why = mask.Quotes(s.UpdateDetails.Why)
+	}
 	return &s
 }
 
 func (v viewer) task(t cluster.Task, own bool) *cluster.Task {
+	t.NetworksAttachments = slices.Clone(t.NetworksAttachments)
+	for i, a := range t.NetworksAttachments {
+		if n := (&cluster.Network{Network: a.Network}); !Owns(v.grant, n) {
+			t.NetworksAttachments[i].Network = v.network(n).Network
+		}
+	}
 	if t.RegistryAuth = ""; own {
 		return &t
 	}
-	spec, known := v.specs[t.Spec.ContainerSpec]
-	if !known || t.Spec.ContainerSpec == nil {
-		spec = hide.TaskSpec(t.Spec)
-		v.specs[t.Spec.ContainerSpec] = spec
+	key := specKey{t.Spec.ContainerSpec, t.ServiceID, t.SpecVersion}
+	spec, known := v.specs[key]
+	if !known || t.ServiceID == "" {
+		spec = hide.ServiceSpec(swarm.ServiceSpec{Annotations: t.ServiceAnnotations, TaskTemplate: t.Spec})
+		v.specs[key] = spec
 	}
-	t.Spec, t.Labels, t.ServiceAnnotations.Labels = spec, hide.Labels(t.Labels), hide.Labels(t.ServiceAnnotations.Labels)
+	t.Spec, t.ServiceAnnotations, t.Labels = spec.TaskTemplate, spec.Annotations, hide.Labels(t.Labels)
+	if t.Status.Err != "" {
+		t.Status.Err = mask.Quotes(t.Status.Err)
+	}
 	return &t
+}
+
+// network masks a network once. Its table comes before that of the tasks, whose copies may be older.
+func (v viewer) network(n *cluster.Network) *cluster.Network {
+	if v.networks[n.ID] == nil {
+		v.networks[n.ID] = hide.Network(n)
+	}
+	return v.networks[n.ID]
 }
 
 func releaseOf(r cluster.Release, own bool) *cluster.Release {
 	if r.Logins = nil; own {
 		return &r
 	}
-	r.Services, r.Networks = slices.Clone(r.Services), nil
+	r.Services, r.Networks, r.Reason = slices.Clone(r.Services), nil, mask.Quotes(r.Reason)
 	for i, spec := range r.Services {
 		r.Services[i] = hide.ServiceSpec(spec)
 	}

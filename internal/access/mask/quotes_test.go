@@ -1,0 +1,49 @@
+package mask
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"strconv"
+	"testing"
+)
+
+var quotes = map[string]string{
+	`unhealthy container; its health check printed "no \"x\" here"; restarts`: `unhealthy container; ` +
+		`its health check printed ***; restarts`,
+	`its health check printed "cut off...`:                        `its health check printed ***`,
+	`exec: "/run --pw x": stat /run --pw x: no such file`:         `exec: ***: no such file`,
+	`exec: "run": executable file not found in $PATH`:             `exec: ***: executable file not found in $PATH`,
+	`mount //nas:/v, flags: 0x1, data: user=u,pw=x: denied`:       `mount //nas:/v, flags: 0x1, data: *** denied`,
+	`invalid environment variable: =x`:                            `invalid environment variable: ***`,
+	`expanding env "PW": template: function "x" not defined`:      `expanding env "PW": ***`,
+	`failed to initialize logging driver: Post "https://h/x": no`: `failed to initialize logging driver: ***`,
+	`no suitable node (insufficient resources on 2 nodes)`:        `no suitable node (insufficient resources on 2 nodes)`,
+}
+
+func TestQuotes(t *testing.T) {
+	for text, want := range quotes {
+		if got := Quotes(text); got != want || Quotes(got) != want {
+			t.Errorf("%s:\n got %s, then %s\nwant %s", text, got, Quotes(got), want)
+		}
+	}
+}
+
+func TestAnswerMasksLinesThatComeInPieces(t *testing.T) {
+	for text, want := range quotes {
+		body, _ := json.Marshal([]string{text})
+		body = append(append(body, '\n'), body...)
+		answer := httptest.NewRecorder()
+		Answer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Length", strconv.Itoa(len(body)))
+			w.WriteHeader(http.StatusOK)
+			for i := range body {
+				_, _ = w.Write(body[i : i+1])
+			}
+		})).ServeHTTP(answer, httptest.NewRequest("GET", "/", nil))
+		line, _ := json.Marshal([]string{want})
+		if got := answer.Body.String(); got != string(line)+"\n"+string(line) || answer.Header().Get("Content-Length") != "" {
+			t.Errorf("%s: got %s with %v", text, got, answer.Header())
+		}
+	}
+}
