@@ -266,3 +266,12 @@ func TestEveryPackageHasAComment(t *testing.T) {
 		}
 	}
 }
+
+// Scripts run only in simulations, so nothing of a real leader can reach their interpreter.
+func TestALeaderHasNoStarlark(t *testing.T) {
+	for _, p := range packages(t) {
+		if inAny(p.ImportPath, []string{"manager", "agent"}) && slices.Contains(p.Deps, "go.starlark.net/starlark") {
+			t.Errorf("%s depends on Starlark", p.ImportPath)
+		}
+	}
+}

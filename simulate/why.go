@@ -42,6 +42,10 @@ func Why(frames []Frame, taskID string) (Explanation, error) {
 		if t == nil {
 			continue
 		}
+		if f.Scorer != nil && perNode(t) { // its node was given
+			f = new(*f)
+			f.Scorer = nil
+		}
 		last = cmp.Or(last, f)
 		for k, d := range slices.Backward(f.Decisions) {
 			switch {

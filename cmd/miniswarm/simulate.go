@@ -17,7 +17,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/study/recording"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
-	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -29,6 +28,9 @@ func simulateCommand(e *env) *cli.Command {
 the nodes, and "pack" onto few. SCENARIO is a YAML file; see docs/simulation.md.
 No real cluster is changed, and only --from-cluster needs one.
 
+--strategy names others to compare, also your own; see docs/strategies.md. The
+time line and --why are about the first one.
+
 --add, --scale, --drain and --fail take effect once the simulated cluster has
 settled, or at --until. The simulation then continues to show their results.
 Name a node by its hostname, by a label such as zone=a, or as "leader".
@@ -37,6 +39,7 @@ Name a node by its hostname, by a label such as zone=a, or as "leader".
 how many replicas and machines the load needs; see docs/simulated-load.md.`,
 		UsageText: `miniswarm simulate -c compose.yml --nodes 100 --fail node7
 miniswarm simulate examples/scenarios/zone-fails.yml --why web.3
+miniswarm simulate -c compose.yml --nodes 9 --strategy mine.star,spread
 miniswarm simulate --from-cluster --drain vm2 --add 1
 miniswarm simulate --from-cluster --rate web=2000
 miniswarm simulate -c compose.yml --rate web=requests.csv --policies
@@ -68,14 +71,17 @@ miniswarm simulate --replay update.jsonl.gz`,
 			&cli.StringSliceFlag{Name: "drain", Usage: "Drain this node in the simulation"},
 			&cli.StringSliceFlag{Name: "fail", Usage: "Turn this node off in the simulation"},
 		}, simulatedLoadFlags(), []cli.Flag{
-			&cli.StringFlag{Name: "strategy", Usage: `Simulate only this strategy: "spread" or "pack"`},
+			&cli.StringSliceFlag{
+				Name: "strategy", Usage: `Compare these strategies: "spread", "pack", "even", or a script such as mine.star`,
+			},
+			&cli.IntFlag{Name: "seeds", Usage: "Play the scenario's generated workload with this many seeds"},
 			&cli.DurationFlag{
 				Name:  "until",
 				Usage: "End the scenario at this simulated time, such as 90s (default: once nothing changes)",
 			},
 			&cli.StringSliceFlag{Name: "why", Usage: "Show why this replica, such as web.3, runs on its node"},
 			&cli.BoolFlag{Name: "all", Aliases: []string{"a"}, Usage: "Do not shorten long lists"},
-			formatFlag(),
+			&cli.StringFlag{Name: "format", Aliases: []string{"f"}, Usage: `"json", a Go template, or "csv" for the figures`},
 		}),
 		Action: func(c *cli.Context) error { return runSimulate(e, c) },
 	}
@@ -105,6 +111,8 @@ func checkSimulateFlags(c *cli.Context) error {
 				choose(c.Bool("from-cluster") || c.IsSet("from-recording"), "", " or --nodes"))
 		case c.Bool("policies") && among("why"):
 			return simulateUsage("--why cannot be used with --policies")
+		case onlyFigures(c) && among("why", "policies", "replay"):
+			return simulateUsage("--%s cannot be used with --seeds or --format csv, which show only the figures", name)
 		case !c.IsSet("compose-file") && among("stack", "profile", "env-file"):
 			return simulateUsage("--%s needs a Compose file (-c)", name)
 		}
@@ -114,6 +122,10 @@ func checkSimulateFlags(c *cli.Context) error {
 		return simulateUsage("give one scenario or one recording")
 	case !ownNodes && !c.IsSet("compose-file") && !c.IsSet("replay"):
 		return simulateUsage("give a scenario, a Compose file (-c), --from-cluster, --from-recording or --replay")
+	case c.IsSet("seeds") && (c.Int("seeds") < 1 || c.Int("seeds") > maxSeeds):
+		return simulateUsage("--seeds must be from 1 to %d", maxSeeds)
+	case c.Bool("policies") && len(c.StringSlice("strategy")) > 1:
+		return simulateUsage("--policies takes one --strategy")
 	case c.IsSet("until") && c.Duration("until") <= 0:
 		return simulateUsage("--until must be later than 0s")
 	}
@@ -134,6 +146,10 @@ func runSimulate(e *env, c *cli.Context) error {
 	if then.Load, err = loadsOfFlags(c); err != nil {
 		return err
 	}
+	strategies, err := strategiesOfFlags(c, then)
+	if err != nil {
+		return err
+	}
 	s, err := loadScenario(e, c, nodes)
 	if err == nil && then.Load != nil && c.Bool("from-cluster") {
 		var notes strings.Builder
@@ -144,29 +160,35 @@ func runSimulate(e *env, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	if c.Bool("policies") {
-		return comparePolicies(e, c, s, then)
+	if len(strategies) > 0 {
+		s.Use(strategies[0])
+	} else if strategies = defaultStrategies(s, then); then.Load != nil && !onlyFigures(c) {
+		strategies = strategies[:1]
 	}
-	first, err := s.Run(c.Context, scenario.RunOptions{Then: then})
+	switch {
+	case c.Bool("policies"):
+		return comparePolicies(e, c, s, then)
+	case onlyFigures(c):
+		return compareStrategies(e, c, s, strategies)
+	}
+	first, err := s.Run(c.Context, strategies[0])
 	if err != nil {
 		return err
 	}
-	if then.Load != nil {
+	if then.Load != nil && len(strategies) == 1 {
 		return cmp.Or(printSized(e, c, first, then.Load), first.Err())
 	}
 	results := []*scenario.Result{first}
-	if !c.IsSet("strategy") {
-		opts := scenario.RunOptions{Then: then, Strategy: scheduler.Pack}
-		if first.Strategy == scheduler.Pack {
-			opts.Strategy = scheduler.Spread
-		}
-		s.Questions = nil // they are about the first strategy
-		second, err := s.Run(c.Context, opts)
-		if err != nil {
+	s.Questions = nil // they are about the first strategy
+	for _, opts := range strategies[1:] {
+		next, err := s.Run(c.Context, opts)
+		if err != nil && !c.IsSet("strategy") {
 			return fmt.Errorf("no result: simulate compares two strategies by default, and the run with %q failed: "+
 				"%w; to run only %[3]q, add --strategy %[3]s", opts.Strategy, err, first.Strategy)
+		} else if err != nil {
+			return err
 		}
-		results = append(results, second)
+		results = append(results, next)
 	}
 	return cmp.Or(printSimulation(e, c, s.Title, results), first.Err())
 }
@@ -215,7 +237,7 @@ func loadScenario(e *env, c *cli.Context, nodes scenario.Nodes) (s *scenario.Sce
 			return nil, err
 		}
 	}
-	s.Strategy, s.Until = cmp.Or(c.String("strategy"), s.Strategy), cmp.Or(c.Duration("until"), s.Until)
+	s.Until = cmp.Or(c.Duration("until"), s.Until)
 	s.SubnetSize = cmp.Or(uint32(min(c.Uint("subnet-size"), math.MaxUint32)), s.SubnetSize)
 	s.Questions = append(s.Questions, whyQuestions(c)...)
 	switch {

@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/study/comparison"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -159,7 +160,9 @@ func (t simulationText) figures(results []*scenario.Result) {
 		"STRATEGY", "tasks running", "tasks without a node", "nodes in use", "nodes needed for placed tasks",
 		"tasks per node", "evenness (1 is even)", "tasks moved", "most replicas lost at once", "seconds to repair",
 	}
+	var columns []comparison.Column
 	for _, r := range results {
+		columns = append(columns, comparison.Column{Outcomes: []comparison.Outcome{comparison.OutcomeOf(r)}})
 		f, repair := r.Figures, "-"
 		if f.Unrepaired > 0 {
 			repair = plural.Count(f.Unrepaired, "replica") + " still down"
@@ -173,15 +176,24 @@ func (t simulationText) figures(results []*scenario.Result) {
 			rows[i] += fmt.Sprint("\t", value)
 		}
 	}
+	for _, row := range comparison.Rows(columns) {
+		if row.Load {
+			rows = append(rows, rowText(row))
+		}
+	}
 	table := tabwriter.NewWriter(t.out, 0, 8, 3, ' ', 0)
 	fmt.Fprintln(table, strings.Join(rows, "\n"))
 	_ = table.Flush() // the caller's Flush reports errors
-	if len(results) > 1 && !slices.ContainsFunc(slices.Collect(results[0].Last.Snapshot.Tasks()), scheduler.Pack.Packs) {
-		t.linef(`The columns compare two placement strategies. "pack" fills few nodes only with tasks that`)
+	packs := slices.ContainsFunc(results, func(r *scenario.Result) bool { return r.Strategy == scheduler.Pack })
+	if packs && len(results) > 1 &&
+		!slices.ContainsFunc(slices.Collect(results[0].Last.Snapshot.Tasks()), scheduler.Pack.Packs) {
+		t.linef(`The columns compare placement strategies. "pack" fills few nodes only with tasks that`)
 		t.linef(`reserve CPUs or memory; no task here does, so it places them as "spread" does.`)
 	}
-	if len(results) > 1 && results[1].Figures.Waiting > 0 {
-		t.linef("To see why tasks have no node with %q, add --strategy %[1]s.", results[1].Strategy)
+	for _, r := range results[1:] {
+		if r.Figures.Waiting > 0 {
+			t.linef("To see why tasks have no node with %q, use only --strategy %[1]s.", r.Strategy)
+		}
 	}
 }
 

@@ -12,6 +12,9 @@
 //  5. Package sizing plays a load again and again, to compare scaling policies (policies.go) or to find enough
 //     replicas and machines (needs.go).
 //
+// Package strategy runs a script that ranks the nodes in such a world, and package comparison plays scenarios with
+// several strategies and seeds.
+//
 // "miniswarm record" (cmd/miniswarm/record.go) is the way from a real cluster to the disk. The leader streams its
 // frames (manager/engineapi/framestream.go). Package recording masks what is private (mask.go), writes and reads the
 // frames (writer.go, reader.go), and checks that this program decides as the leader did (replay.go).

@@ -57,7 +57,7 @@ func Run(ctx context.Context, workload Workload, seeds []uint64, strategies []sc
 		for i, opts := range strategies {
 			r, err := s.Run(ctx, opts)
 			if err != nil {
-				return nil, fmt.Errorf("seed %d: %w", seed, err)
+				return nil, fmt.Errorf("with seed %d, %w", seed, err)
 			}
 			o := OutcomeOf(r)
 			o.Seed = seed
@@ -75,7 +75,7 @@ func (c Column) Spread(figure func(Outcome) float64) Spread {
 	var values []float64
 	sum := 0.0
 	for _, o := range c.Outcomes {
-		v := figure(o)
+		v := float64(figure(o)) // rounded, so that no platform fuses a product in it with the sum
 		values, sum = append(values, v), sum+v
 	}
 	return Spread{sum / float64(len(values)), slices.Min(values), slices.Max(values)}

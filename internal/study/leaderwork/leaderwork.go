@@ -45,7 +45,11 @@ func (l *leader) Look(w *simulate.World) (again time.Time, busy bool, err error)
 		w.Notef("%s: scheduled run skipped, because the last one is still going", job.Spec.Name)
 	}
 
-	moves := l.rebalancer.Due(snap, now)
+	var moves []orchestrator.Move
+	var rebalance time.Time
+	if w.Scorer() == nil { // a rebalance spreads tasks, whatever their scores are
+		moves, rebalance = l.rebalancer.Due(snap, now), l.rebalancer.Next(snap)
+	}
 	if len(moves) > 0 {
 		w.Notef("an automatic rebalance moves %s", plural.Count(len(moves), "replica"))
 	}
@@ -53,7 +57,6 @@ func (l *leader) Look(w *simulate.World) (again time.Time, busy bool, err error)
 		changes = append(changes, move.Change())
 	}
 
-	rebalance := l.rebalancer.Next(snap)
 	for _, at := range []time.Time{l.jobs.Next(now), rebalance} {
 		if !at.IsZero() && (again.IsZero() || at.Before(again)) {
 			again = at

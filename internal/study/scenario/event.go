@@ -305,6 +305,8 @@ func (e Event) setRebalance(w *simulate.World) error {
 		return fmt.Errorf("invalid rebalance %q: use auto, off, or a quiet time of at least 1s", e.Rebalance)
 	case quiet == 0:
 		w.Notef("automatic rebalancing is off")
+	case w.Scorer() != nil:
+		w.Notef("automatic rebalancing is left out, because it would not follow %s", w.Scorer().Name())
 	default:
 		w.Notef("the cluster rebalances when no node has changed for %s", quiet)
 	}

@@ -123,7 +123,8 @@ func (c *LoadChange) Changed(l queueing.Load, level float64) queueing.Load {
 
 // hasLoad reports whether the scenario gives any service a load.
 func (s *Scenario) hasLoad() bool {
-	return len(s.Load) > 0 || slices.ContainsFunc(s.Events, func(e Event) bool { return len(e.Load) > 0 })
+	return len(s.Load) > 0 || s.Generate != nil && len(s.Generate.Rate) > 0 ||
+		slices.ContainsFunc(s.Events, func(e Event) bool { return len(e.Load) > 0 })
 }
 
 // scheduleLoad schedules the first loads, and a frame for each moment at which the traffic is looked up: not every

@@ -186,7 +186,7 @@ func (s *Scenario) Run(ctx context.Context, opts RunOptions) (*Result, error) {
 	r.Observe(w.Frame())
 	var before *cluster.Snapshot
 	// What is under way in a real cluster is no effect of opts.Then.
-	if s.From != nil && (s.Stack != nil || len(own.Events) > 0 || opts.Then.Empty()) {
+	if s.From != nil && (s.Stack != nil || s.Generate != nil || len(own.Events) > 0 || opts.Then.Empty()) {
 		before = w.Snapshot()
 	}
 	if err := s.play(ctx, w, r); err != nil {

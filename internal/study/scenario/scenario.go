@@ -27,6 +27,7 @@ type Scenario struct {
 	Timing    simulate.Timing `yaml:"timing"`
 	Nodes     NodeList        `yaml:"nodes"`
 	Stack     *Stack          `yaml:"stack"`
+	Generate  *Generate       `yaml:"generate"`
 	Load      Loads           `yaml:"load"`
 	Events    []Event         `yaml:"events"`
 	Questions []Question      `yaml:"questions"`
@@ -123,17 +124,24 @@ func (s *Scenario) World() (*simulate.World, error) {
 	default:
 		w = simulate.New(opts)
 	}
-	if s.Script != nil {
-		w.SetScorer(s.Script)
-	}
 	leaderwork.Add(w)
 	if len(s.Nodes) > 0 {
 		if _, err := w.Do(simulate.EventFunc(s.Nodes.join)); err != nil {
 			return nil, err
 		}
 	}
+	if s.Script != nil {
+		w.SetScorer(s.Script)
+	}
 	if s.Stack != nil {
 		w.Schedule(w.Now(), Event{Deploy: s.Stack})
+	}
+	if s.Generate != nil {
+		e, err := s.Generate.event(s.Seed)
+		if err != nil {
+			return nil, err
+		}
+		w.Schedule(w.Now(), e)
 	}
 	s.scheduleLoad(w)
 	for _, e := range s.Events {

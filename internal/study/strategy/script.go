@@ -30,8 +30,6 @@ const maxText = 300
 type Script struct {
 	name  string
 	score *starlark.Function
-	// printed has the lines that the script printed outside of score.
-	printed []string
 }
 
 // Error is a mistake in a script.
@@ -93,7 +91,7 @@ func (s *Script) run(source []byte) (starlark.StringDict, error) {
 	if err != nil {
 		return nil, err
 	}
-	thread := newThread(func(line string) { s.printed = append(s.printed, line) })
+	thread := newThread(func(string) {}) // no simulation has begun that could show it
 	globals, err := program.Init(thread, predeclared)
 	if err != nil {
 		return nil, err
@@ -123,9 +121,6 @@ func shortened(text string) string {
 
 // Name returns the name that Compile was given.
 func (s *Script) Name() string { return s.name }
-
-// Printed returns what the script printed at its top level.
-func (s *Script) Printed() []string { return s.printed }
 
 // Begin returns the function that scores nodes in one pass of the scheduler over snap. print gets what it prints.
 func (s *Script) Begin(snap *cluster.Snapshot, print func(string)) scheduler.ScoreFunc {
@@ -162,7 +157,7 @@ func (s *Script) mistake(err error) *Error {
 		e.Line = int(s.score.Position().Line)
 	}
 	if bad, ok := errors.AsType[syntax.Error](err); ok {
-		e.Line, e.Message = int(bad.Pos.Line), bad.Msg
+		e.Line, e.Message = int(bad.Pos.Line), bad.Msg+syntaxHint(bad.Msg)
 	} else if bad, ok := errors.AsType[resolve.ErrorList](err); ok {
 		e.Line, e.Message = int(bad[0].Pos.Line), bad[0].Msg
 	} else if bad, ok := errors.AsType[*starlark.EvalError](err); ok {
@@ -175,4 +170,17 @@ func (s *Script) mistake(err error) *Error {
 	}
 	e.Message = shortened(strings.TrimPrefix(e.Message, "Starlark computation cancelled: "))
 	return e
+}
+
+// syntaxHint explains the habits from Python that Starlark's parser only calls unexpected. It has no codes for them.
+func syntaxHint(message string) string {
+	switch {
+	case strings.HasPrefix(message, "got '**'"):
+		return "; Starlark has no **, so write x * x"
+	case strings.HasPrefix(message, "got import"), strings.HasPrefix(message, "got from"):
+		return "; a strategy cannot import anything"
+	case strings.Contains(message, "indent"):
+		return "; indent the lines of a block alike, all with spaces or all with tabs"
+	}
+	return ""
 }

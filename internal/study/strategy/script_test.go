@@ -3,12 +3,16 @@ package strategy_test
 import (
 	"errors"
 	"fmt"
+	"os"
+	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
 	"github.com/miniswarm/miniswarm/internal/study/strategy"
+	"github.com/miniswarm/miniswarm/scheduler"
 )
 
 const shop = `
@@ -80,10 +84,15 @@ func TestMistakes(t *testing.T) {
 		"":                             "mine.star: there is no function score",
 		"def score(node): return 1":    "mine.star, line 1: score must take",
 		"x = 1\ndef score(task, node)": "mine.star, line 2: got",
-		"load('a.star', 'b')":          "mine.star, line 1: a strategy cannot load",
-		strings.Repeat("#", 40_000):    "at most 32 KiB",
-		body("return taks"):            "mine.star, line 2: undefined: taks",
-		body("return node.task"):       "line 2, for a task of db on node1: node has no .task field or method (did you",
+		body("return node.tasks ** 2"): "write x * x",
+		"import math":                  "cannot import",
+		"def score(task, node):\n    x = 1\n\treturn x":    "line 3: got indent, want primary expression; indent the",
+		strings.Repeat("(", 30_000):                        "mine.star, line 1",
+		"x = 1" + strings.Repeat("+1", 15_000):             "nested too deeply",
+		"load('a.star', 'b')":                              "mine.star, line 1: a strategy cannot load",
+		strings.Repeat("#", 40_000):                        "at most 32 KiB",
+		body("return taks"):                                "mine.star, line 2: undefined: taks",
+		body("return node.task"):                           "line 2, for a task of db on node1: node has no .task field or method (did you",
 		body("x = 1\nreturn x / (2 - node.service_tasks)"): "line 3, for a task of web on node2: floating-point division",
 		body("return 1 + 'a'"):                             "unknown binary op: int + string",
 		body("return node.name"):                           "a value of type string",
@@ -118,6 +127,7 @@ func TestGreedyScriptsAreStopped(t *testing.T) {
 		long + "('{0}' * 10000).format(s)", long + "('%(a)s' * 10000) % {'a': s}",
 		long + "[s[::-1] for i in range(100000)]", long + "[s.upper() for i in range(100000)]",
 		long + "sorted(['x'] * 10000, key=s.split)", long + "e = s.codepoints()\n[list(e) for i in range(10000)]",
+		"int('9' * 900000)", "n = int('9' * 2000)\n[-n for i in range(100000)]", long + "s.strip(s)",
 		nested + "str(t)", nested + "{t: 1}", nested + "{}[t]", nested + "t in {}", nested + "print(t)",
 	} {
 		sources = append(sources, body(lines))
@@ -134,4 +144,152 @@ func TestGreedyScriptsAreStopped(t *testing.T) {
 			t.Errorf("%s: took %d MiB", source, used)
 		}
 	}
+}
+
+func printed(r *scenario.Result) (lines []string) {
+	for _, e := range r.Timeline {
+		if _, line, ok := strings.Cut(e.Text, "mine.star prints"); ok {
+			lines = append(lines, strings.TrimPrefix(line, ": "))
+		}
+	}
+	return lines
+}
+
+func TestWhatAScriptSees(t *testing.T) {
+	r, err := play(t, shop, body(`if task.service == "web" and node.service_tasks == 1 and node.name == "node1":
+    print(task.service, task.replicas, task.cpus, task.memory // MiB, task.resources, task.cpu_limit)
+    print(task.labels["tier"], task.labels["team"], [n.fits for n in nodes])
+    print(node.role, node.labels, node.cpus, node.memory // GiB, node.free_cpus, node.free_memory // GiB)
+    print(node.free_resources, node.tasks, node.services, node.failures)
+return node.tasks`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := []string{
+		"web 4 0.5 1024 {} 1.5", "front shop [True, True, True]", `manager {"zone": "a"} 4.0 8 3.5 7`,
+		`{"gpu": 2} 2 {"db": 1, "web": 1} 0`,
+	}
+	if got := printed(r); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestPrintIsBounded(t *testing.T) {
+	r, err := play(t, shop, body("for i in range(100):\n    print(i, 'x' * 1000)\nreturn 0"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := printed(r); len(got) != 21 || len(got[0]) > 310 || !strings.Contains(got[20], "only 20 lines") {
+		t.Errorf("got %d lines: %.500q", len(got), got)
+	}
+}
+
+// With equal scores, single tasks go where Swarm puts them, also around preferences and failures.
+func TestEqualScoresSpread(t *testing.T) {
+	const world = `
+nodes: {count: 5, labels: {zone: [a, a, a, b, b]}}
+stack: {services: {web: {image: web, deploy: {replicas: 0, placement: {preferences: [{spread: node.labels.zone}]}}}}}
+until: 3m
+events:
+  - {at: 0s, tasks: {nodes: node1, do: crash, after: 1s}}
+  - {at: 1s, scale: {web: 1}}
+  - {at: 60s, scale: {web: 2}}
+  - {at: 70s, scale: {web: 3}}
+  - {at: 80s, scale: {web: 4}}
+questions: [{where: web.4}]
+`
+	s, err := scenario.Parse("test", []byte(world))
+	if err != nil {
+		t.Fatal(err)
+	}
+	spread, err := s.Run(t.Context(), scenario.RunOptions{Strategy: scheduler.Spread})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := play(t, world, body("return 0"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := tasksPerNode(r), tasksPerNode(spread); got != want || got != "[0 1 1 1 1]" {
+		t.Errorf("got %s, spread has %s", got, want)
+	}
+	if why := r.Answers[0].Why; !strings.Contains(why, "both have the score 0") {
+		t.Errorf("the reason is %q", why)
+	}
+}
+
+func TestWhyShowsScores(t *testing.T) {
+	const update = "events: [{at: 10s, update: {service: web}}, {at: 40s, fail: node3}]\n"
+	for _, c := range []struct{ events, source, summary, scores string }{
+		{"", "return (-node.service_tasks, node.free_cpus / 2)", "node1 has the highest score: (0, 2.0), node2 has",
+			"node1 (0, 2.0); node2 (-1, 1.75); node3 (-1, 1.75); "},
+		{"", `return None if node.name == "node1" else 7`, "both have the score 7; node3 has fewer tasks in total",
+			"node3 7; node2 7; node1 None; "},
+		{"", "return None", "web.3 waits: no suitable node (the strategy excludes 3 nodes)",
+			"node1 None; node2 None; node3 None; "},
+		{update, "return int(node.name[4:])", "node2 has the highest score: 2, node1 has 1", "node2 2; node1 1; node3 ; "},
+	} {
+		r, err := play(t, shop+c.events+"questions: [{where: web.3}]", body(c.source))
+		if err != nil {
+			t.Fatal(err)
+		}
+		e, scores := r.Answers[0].Explanation, ""
+		for _, row := range e.Decision.Table {
+			scores += row.Hostname + " " + row.Score + "; "
+		}
+		if !strings.Contains(e.Summary, c.summary) || scores != c.scores {
+			t.Errorf("%s: got %q with %q, want %q with %q", c.source, e.Summary, scores, c.summary, c.scores)
+		}
+	}
+}
+
+func TestRebalancingIsLeftOut(t *testing.T) {
+	r, err := play(t, shop+"events: [{rebalance: 5s}, {at: 3s, join: 1}]", body("return node.tasks"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := tasksPerNode(r); got != "[5 0 0 0]" || !r.Settled {
+		t.Errorf("the nodes have %s tasks; settled: %t", got, r.Settled)
+	}
+}
+
+func TestDocs(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/strategies.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := play(t, shop, body(`print(*["node." + f for f in dir(node)])
+print(*["task." + f for f in dir(task)])`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var listed []string
+	for _, m := range regexp.MustCompile("`((task|node)\\.\\w+)`").FindAllSubmatch(page, -1) {
+		listed = append(listed, string(m[1]))
+	}
+	slices.Sort(listed)
+	if seen := strings.Fields(strings.Join(printed(r)[:2], " ")); !slices.Equal(listed, seen) {
+		t.Errorf("the page lists %q, but a script sees %q", listed, seen)
+	}
+	world := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindSubmatch(page)[1]
+	examples := regexp.MustCompile("(?s)```python\n(.*?)```").FindAllSubmatch(page, -1)
+	if len(examples) < 2 {
+		t.Errorf("the page has %d examples", len(examples))
+	}
+	for _, m := range examples {
+		if r, err := play(t, string(world), string(m[1])); err != nil || r.Figures.Running == 0 {
+			t.Errorf("%s runs no task: %v", m[1], err)
+		}
+	}
+}
+
+func FuzzCompile(f *testing.F) {
+	f.Add("x = [1, 2][1:] * 2\nx += [-3]\n" + body("return {'a': x}['a'], len(nodes) % 2"))
+	f.Add("def f(a=1 << 2, *b, **c): return lambda: a not in b\nf(*[1], **{'k': 2})()")
+	f.Fuzz(func(t *testing.T, source string) {
+		_, err := strategy.Compile("mine.star", []byte(source))
+		if _, ok := errors.AsType[*strategy.Error](err); err != nil && !ok {
+			t.Errorf("got an error of the type %T", err)
+		}
+	})
 }

@@ -120,6 +120,10 @@ func rewrite(n syntax.Node) {
 				u.X = sized(u.X)
 			}
 		}
+	case *syntax.UnaryExpr:
+		if n.Op == syntax.MINUS || n.Op == syntax.TILDE {
+			n.X = sized(n.X)
+		}
 	case *syntax.SliceExpr:
 		n.X = sized(n.X)
 	case *syntax.IndexExpr:
@@ -130,7 +134,7 @@ func rewrite(n syntax.Node) {
 }
 
 func sized(e syntax.Expr) syntax.Expr {
-	if _, is := e.(*syntax.Literal); is {
+	if l, is := e.(*syntax.Literal); is && len(l.Raw) < 64 {
 		return e
 	}
 	return call(nameSized, e)
@@ -203,8 +207,10 @@ func counted(f value) value {
 			}
 			switch b.Name() {
 			case "append", "extend", "add", "get", "setdefault": // they do not read all of their receiver
-			case "join", "replace", "format": // they may copy one string for each part of another
+			case "join", "replace", "format", "strip", "lstrip", "rstrip": // they use one string for each part of another
 				steps *= size(b.Receiver(), maxDepth)
+			case "int":
+				steps *= steps
 			case "sorted":
 				if len(args) > 1 {
 					return nil, errors.New("sorted: name the second argument, as in key=...")
@@ -250,7 +256,9 @@ func size(v value, depth int) int {
 		v.Entries()(func(key, item value) bool { return add(key) && add(item) })
 	case starlark.Iterable:
 		starlark.Elements(v)(add)
-	case *starlark.Function: // freezing it visits these
+	case *starlark.Builtin: // freezing a function visits what it holds
+		add(v.Receiver())
+	case *starlark.Function:
 		for i := 0; i < v.NumParams() && add(v.ParamDefault(i)); i++ {
 		}
 		for i := 0; i < v.NumFreeVars() && total < maxSteps; i++ {
