@@ -82,7 +82,6 @@ var filterCodes = [filterCount]*statuscode.Code{
 	FilterHostPort:     statuscode.HostPort,
 	FilterMaxReplicas:  statuscode.MaxReplicas,
 	FilterFeatureLevel: statuscode.TooOld,
-	FilterStrategy:     statuscode.NoScore,
 }
 
 func (f Filter) String() string {
@@ -119,6 +118,9 @@ func (unknownFilterError) Unwrap() error { return errors.ErrUnsupported }
 func (f Filter) explanation(n int) string {
 	if f == filterNone || f >= filterCount {
 		return ""
+	}
+	if f == FilterStrategy { // no real cluster has this text, so it needs no code
+		return "the strategy excludes " + plural.Count(n, "node")
 	}
 	return filterCodes[f].Text(plural.Count(n, "node"))
 }
@@ -237,7 +239,7 @@ func Reasons(explanation string) []Filter {
 	}
 	var out []Filter
 	for f := filterNone + 1; f < filterCount; f++ {
-		if filterCodes[f].In(explanation) {
+		if filterCodes[f] != nil && filterCodes[f].In(explanation) {
 			out = append(out, f)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 func TestReasonsAreReadBackFromExplanations(t *testing.T) {
-	for f := filterNone + 1; f < filterCount; f++ {
+	for f := filterNone + 1; f < FilterStrategy; f++ { // the filters of a real cluster
 		for n := range 3 {
 			other := FilterResource
 			if f == other {

@@ -50,7 +50,6 @@ var (
 	HostPort    = code("host-mode port already in use on %s", `host-mode port already in use on `)
 	MaxReplicas = code("max replicas per node limit exceed%.0s", `max replicas per node limit exceed`)
 	TooOld      = code("miniswarm is too old on %s", `miniswarm is too old on `)
-	NoScore     = code("the strategy excludes %s", `the strategy excludes `) // only in simulations
 )
 
 // Errors of tasks that have failed.

@@ -15,7 +15,6 @@ var all = map[*Code][]any{
 	NoSuitableNode: nil, NotReady: {"1 node"}, NoResources: {"1 node"}, NoPlugin: {"1 node"}, Constraints: {"1 node"},
 	Platform: {"1 node"}, NoDataPlane: {"1 node"}, NoPrivileged: {"1 node"}, NoDevices: {"1 node"}, NoGPUs: {"1 node"},
 	HostPort: {"1 node"}, MaxReplicas: {"1 node"}, TooOld: {"1 node"}, NonZeroExit: {1}, OverMemoryLimit: {"1 GiB"},
-	NoScore:         {"1 node"},
 	NodeOutOfMemory: nil, Unhealthy: nil, NoBindSource: nil, PullRefused: nil, InProgress: {"update"},
 	UpdateWaits: {"update", "no room"}, Paused: {"update"}, Completed: {"rollback"}, RolledBack: nil,
 	TaskFailed: {"t1"}, NodeDown: {"vm1"}, NodeDrained: {"vm1"}, EngineLost: {"vm1"},
