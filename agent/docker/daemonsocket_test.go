@@ -66,3 +66,15 @@ func TestContainerIsRestartedIfItsSocketCannotBeRenewed(t *testing.T) {
 		})
 	}
 }
+
+func TestDiscoveryNeverGetsAnotherSocket(t *testing.T) {
+	withBench(t, func(b *bench) {
+		b.rt.Node = func() docker.Node { return docker.Node{ID: node1, Socket: "/run/miniswarm.sock"} }
+		b.e.SetImage("tool:1", fake.Program{})
+		task := b.task("tool:1")
+		const source = "/var/run/docker.sock"
+		task.Spec.ContainerSpec.Labels = map[string]string{"miniswarm.socket": "discover"}
+		task.Spec.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: source, Target: source}}
+		b.wantErr(b.controller(task).Prepare(b.Context()), "miniswarm.socket=discover needs")
+	})
+}

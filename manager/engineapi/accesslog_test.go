@@ -57,3 +57,29 @@ func TestAccessLogAndAuthorsThroughAFollower(t *testing.T) {
 		})
 	}
 }
+
+func TestAccessLogHasAGrantFromItsBeginningToItsEnd(t *testing.T) {
+	w := newWorld(t)
+	c := &cluster.Cluster{FeatureLevel: 3} // the store raises it with the first grant
+	c.ID = "cluster"
+	w.control.put(t, c, aService("svc1", "web", 1))
+	ann := w.loggedInAs("ann")
+	viewer := w.grant(cluster.Grant{Name: "viewer", Read: true})
+	viewer.api = nil // Docker's document has no status 403 here
+	viewer.do("GET", "/v1.44/services", nil)
+	viewer.do("DELETE", "/v1.44/services/svc1", nil)
+	viewer.do("GET", api.AccessLog.Path(), nil)
+	ann.do("POST", api.ServeGrant.Path("gone"), nil)
+	ann.do("DELETE", api.RemoveGrant.Path("viewer"), nil)
+	ann.do("DELETE", "/services/svc1", nil)
+	want := []string{
+		"ann: access rm viewer: done",
+		"ann: access serve gone: refused",
+		"key viewer: GET /miniswarm/access/log: refused",
+		"key viewer: service rm web: refused",
+		"unknown: access create viewer: done",
+	}
+	if got := slices.Sorted(slices.Values(ann.accessLog())); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

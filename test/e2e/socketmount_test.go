@@ -115,10 +115,14 @@ func TestToolsThatMountTheSocket(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "miniswarm.socket=discover") {
 		t.Errorf("discovery must not remove a service: %v", err)
 	}
-	for service, sees := range map[string]bool{"tools_whole": true, "tools_prometheus": false} {
-		said, err := ask(service, "service", "inspect", "tools_whole")
-		if err != nil || !strings.Contains(said, "PASSWORD") || strings.Contains(said, "hunter2") != sees {
-			t.Errorf("%s must see the value of a variable: %t; got %v\n%s", service, sees, err, said)
+	if said, err := ask("tools_whole", "service", "inspect", "tools_whole"); !strings.Contains(said, "hunter2") {
+		t.Errorf("without the label, a container sees variables: %v\n%s", err, said)
+	}
+	for _, list := range []string{"services", "tasks"} {
+		said := c.docker(t, "vm1", "exec", before[0].id,
+			"/usr/bin/curl", "-sS", "--unix-socket", "/var/run/docker.sock", "http://docker/"+list)
+		if !strings.Contains(said, "PASSWORD") || strings.Contains(said, "hunter2") {
+			t.Errorf("discovery must list %s without the values of variables:\n%s", list, said)
 		}
 	}
 	mounts := c.docker(t, "vm1", "exec", before[0].id, "/usr/bin/grep", "docker.sock", "/proc/mounts")
