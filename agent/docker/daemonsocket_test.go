@@ -75,6 +75,7 @@ func TestDiscoveryNeverGetsAnotherSocket(t *testing.T) {
 		const source = "/var/run/docker.sock"
 		task.Spec.ContainerSpec.Labels = map[string]string{"miniswarm.socket": "discover"}
 		task.Spec.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: source, Target: source}}
-		b.wantErr(b.controller(task).Prepare(b.Context()), "miniswarm.socket=discover needs")
+		b.wantErr(b.controller(task).Prepare(b.Context()), "miniswarm.socket=discover needs a Docker Engine on the "+
+			"daemon's machine; start the daemon with a unix socket as --engine, or run the service on another node")
 	})
 }
