@@ -303,6 +303,10 @@ func (a *Agent) newRuntime(secrets *secretStore) *docker.Runtime {
 	if a.pulled != nil {
 		puller = a.pulled
 	}
+	var volumes docker.VolumeInspector
+	if a.cfg.VolumeCopies != nil {
+		volumes = docker.CopyEngine{Adapter: a.cfg.VolumeCopies}
+	}
 	return &docker.Runtime{
 		Engine:        reportingEngine{docker.LimitLogs(a.keeper, a.watcher.Epoch), a.inventory},
 		Watcher:       a.watcher,
@@ -317,6 +321,7 @@ func (a *Agent) newRuntime(secrets *secretStore) *docker.Runtime {
 		Files:         a.cfg.Files,
 		Project:       a.project,
 		Edits:         a.project,
+		Volumes:       volumes,
 		Socket:        a.cfg.Socket,
 		Offline:       a.cfg.Offline,
 		Listeners:     a.cfg.Listeners,

@@ -56,6 +56,8 @@ type Runtime struct {
 	Files    *Files
 	// Project is nil if tasks with a project's files are rejected.
 	Project ProjectMounts
+	// Volumes is nil if the engine has no volumes, as in tests.
+	Volumes VolumeInspector
 	// Edits is nil if volumes keep the files that they were filled with.
 	Edits ProjectEdits
 	// Socket is the daemon's socket. It may be nil.
@@ -205,6 +207,9 @@ func (c *Controller) Prepare(ctx context.Context) error {
 	c.askForIPv6(want, names)
 	c.adaptDNS(want, node)
 	if err := c.makeFiles(ctx); err != nil {
+		return err
+	}
+	if err := c.checkOwnVolumes(ctx, want.Host.Mounts); err != nil {
 		return err
 	}
 	if err := c.provideProjectMounts(ctx, want); err != nil {

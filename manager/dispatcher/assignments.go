@@ -68,6 +68,7 @@ func (a *sentAssignments) difference(
 			continue
 		}
 		send := withoutUnknownSocket(withLogDriver(t, snap.Cluster()), node)
+		send = withOwnVolumes(send, snap.Cluster())
 		if shouldStop(t) && isReplica(t) && !drained(t) {
 			if known {
 				continue

@@ -61,7 +61,7 @@ func NewServer(cfg Config, manager func() (Manager, error)) (*Server, error) {
 		events:      newEventHub(),
 		swarm:       http.NewServeMux(),
 		socket:      http.NewServeMux(),
-		forwarder:   &forwarder{local: cfg.Local, manager: manager, logger: cfg.Logger},
+		forwarder:   &forwarder{local: cfg.Local, manager: manager, engine: e, logger: cfg.Logger},
 		simulations: make(simulationLimiter, 1),
 		resolvConfs: resolvConfs{dir: cfg.ResolvConfDir, engine: e},
 	}

@@ -28,14 +28,18 @@ func (s *Server) checkObjects(c Manager, w http.ResponseWriter, r *http.Request,
 	}
 	check := objectCheck{snap: snap, problems: []api.Problem{}}
 	for _, spec := range req.Secrets {
-		if old := objectNamed[*cluster.Secret](snap, cluster.KindSecret, spec.Name); old != nil {
+		if err := admitContent(r, snap, &cluster.Secret{Secret: swarm.Secret{Spec: spec}}); err != nil {
+			check.add("secret", spec.Name, err)
+		} else if old := objectNamed[*cluster.Secret](snap, cluster.KindSecret, spec.Name); old != nil {
 			check.add("secret", spec.Name, checkOnlyLabels(old.Spec.Name, spec.Name, old.Spec.Data, spec.Data))
 		} else {
 			check.add("secret", spec.Name, validateSecret(r, spec))
 		}
 	}
 	for _, spec := range req.Configs {
-		if old := objectNamed[*cluster.Config](snap, cluster.KindConfig, spec.Name); old != nil {
+		if err := admitContent(r, snap, &cluster.Config{Config: swarm.Config{Spec: spec}}); err != nil {
+			check.add("config", spec.Name, err)
+		} else if old := objectNamed[*cluster.Config](snap, cluster.KindConfig, spec.Name); old != nil {
 			check.add("config", spec.Name, checkOnlyLabels(old.Spec.Name, spec.Name, old.Spec.Data, spec.Data))
 		} else {
 			check.add("config", spec.Name, validateConfig(r, spec))
@@ -76,6 +80,7 @@ func (c *objectCheck) add(kind, name string, err error) {
 // returns the services that are accepted.
 func (c *objectCheck) apply(r *http.Request, req *api.CheckRequest) (valid []swarm.ServiceSpec, err error) {
 	sim := dryrun.New(c.snap, time.Now())
+	admitIn(sim, r) // the request has no logins, so the registries are asked later
 	if err := sim.Apply(&dryrun.Request{Remove: req.Remove}); err != nil {
 		return nil, err
 	}

@@ -77,7 +77,7 @@ func (s *Server) dryRun(c Manager, w http.ResponseWriter, r *http.Request, req d
 		}
 		var old *cluster.Service
 		if svc.ID != "" {
-			old = serviceBeforeUpdate(c, svc.ID)
+			old = withUsableLogin(r.Context(), serviceBeforeUpdate(c, svc.ID), imageOf(svc.Spec))
 		}
 		if err := s.checkNewImage(images, c, old, svc.Spec, svc.RegistryAuth); err != nil {
 			return err
@@ -97,8 +97,12 @@ func (s *Server) dryRun(c Manager, w http.ResponseWriter, r *http.Request, req d
 		if err != nil {
 			return err
 		}
+		pulls := admitIn(sim, r)
 		if err := sim.Apply(&req); err != nil {
 			return s.explainUnknownNetwork(r.Context(), err)
+		}
+		if err := s.provePlanned(images, req, *pulls); err != nil {
+			return err
 		}
 		return answerDryRun(w, r, sim.Run)
 	})

@@ -5,15 +5,19 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/distribution/reference"
 	"github.com/docker/docker/api/types/registry"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/admit"
+	"github.com/miniswarm/miniswarm/internal/access/caller"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/image/imagestore"
@@ -41,10 +45,11 @@ func (e imageEndpoint) serve(c Manager, w http.ResponseWriter, r *http.Request) 
 }
 
 // addImageRoutes adds the routes of kept images. Blobs go to the manager behind the socket, which need not lead.
-func addImageRoutes(f *forwarder, socket *http.ServeMux, handleBoth func(api.Route, http.Handler)) {
+func addImageRoutes(f *forwarder, socket, swarm *http.ServeMux, handleBoth func(api.Route, http.Handler)) {
+	var p pushes
 	for route, e := range map[api.Route]endpoint{
-		api.MissingBlobs: takesJSON(missingBlobs),
-		api.UploadBlob:   imageEndpoint(uploadBlob).serve,
+		api.MissingBlobs: takesJSON(p.missing),
+		api.UploadBlob:   p.upload,
 		api.ReadBlob:     readBlob,
 	} {
 		socket.Handle(string(route), handler(func(w http.ResponseWriter, r *http.Request) error {
@@ -55,19 +60,11 @@ func addImageRoutes(f *forwarder, socket *http.ServeMux, handleBoth func(api.Rou
 			return e(c, w, r)
 		}))
 	}
-	handleBoth(api.CommitImage, f.onLeaderWithoutLimit(takesJSON(commitImage)))
+	commit := f.onLeaderWithoutLimit(takesJSON(commitImage))
+	socket.Handle(string(api.CommitImage), p.ifSent(f, commit))
+	swarm.Handle(string(api.CommitImage), commit)
 	handleBoth(api.Images, f.onLeader(listImages))
 	handleBoth(api.RemoveImage, f.onLeader(imageEndpoint(removeImage).serve))
-}
-
-func missingBlobs(c Manager, w http.ResponseWriter, r *http.Request, req api.Blobs) error {
-	if _, err := readSoon(r.Context(), c); err != nil { // without a leader the upload would be in vain
-		return err
-	}
-	return imageEndpoint(func(s *imagestore.Store, r *http.Request) (any, error) {
-		missing, err := s.Missing(r.PathValue("id"), req.Blobs)
-		return api.Blobs{Blobs: missing}, err
-	}).serve(c, w, r)
 }
 
 func readSoon(ctx context.Context, c Manager) (*cluster.Snapshot, error) {
@@ -76,22 +73,18 @@ func readSoon(ctx context.Context, c Manager) (*cluster.Snapshot, error) {
 	return leaderControl{Manager: c}.Read(ctx)
 }
 
-func uploadBlob(s *imagestore.Store, r *http.Request) (any, error) {
-	size, err := strconv.ParseInt(r.URL.Query().Get("size"), 10, 64)
-	if err != nil {
-		return nil, errBlobSize
-	}
+func uploadBlob(s *imagestore.Store, r *http.Request, b cluster.Blob) (err error) {
 	content := io.Reader(r.Body)
 	switch encoding := r.Header.Get("Content-Encoding"); encoding {
 	case "":
 	case "gzip":
 		if content, err = gzip.NewReader(content); err != nil {
-			return nil, apierror.BadRequest("cannot decompress the blob: %v", err)
+			return apierror.BadRequest("cannot decompress the blob: %v", err)
 		}
 	default:
-		return nil, apierror.BadRequest("unknown Content-Encoding %q: use gzip or none", encoding)
+		return apierror.BadRequest("unknown Content-Encoding %q: use gzip or none", encoding)
 	}
-	return struct{}{}, s.Upload(r.PathValue("id"), cluster.Blob{Digest: r.PathValue("digest"), Size: size}, content)
+	return s.Upload(r.PathValue("id"), b, content)
 }
 
 func readBlob(c Manager, w http.ResponseWriter, r *http.Request) error {
@@ -107,7 +100,14 @@ func readBlob(c Manager, w http.ResponseWriter, r *http.Request) error {
 
 func commitImage(c Manager, w http.ResponseWriter, r *http.Request, req api.CommitRequest) error {
 	return imageEndpoint(func(s *imagestore.Store, r *http.Request) (any, error) {
-		return s.Commit(r.Context(), r.PathValue("id"), req)
+		g := caller.Of(r.Context()).Grant
+		if g == nil {
+			return s.Commit(r.Context(), r.PathValue("id"), req)
+		}
+		return s.CommitIf(r.Context(), r.PathValue("id"), req,
+			func(snap *cluster.Snapshot, img *cluster.Image, names []string) ([]string, error) {
+				return admit.Push(snap, g, img, names)
+			})
 	}).serve(c, w, r)
 }
 
@@ -116,7 +116,11 @@ func listImages(c Manager, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return reply(w, http.StatusOK, keptimages.List(snap))
+	list := keptimages.List(snap)
+	if g := caller.Of(r.Context()).Grant; g != nil && !g.Read {
+		list = slices.DeleteFunc(list, func(i api.Image) bool { return !admit.HasImage(snap, g, snap.Image(i.ID)) })
+	}
+	return reply(w, http.StatusOK, list)
 }
 
 func removeImage(s *imagestore.Store, r *http.Request) (any, error) {
@@ -134,6 +138,10 @@ func pinKeptImage(c Manager, spec *swarm.ServiceSpec, old *cluster.Service) (war
 // engine. Docker's commands ask it for the digest before they create or update a service.
 func (s *Server) inspectDistribution(w http.ResponseWriter, r *http.Request) error {
 	ref := strings.TrimSuffix(strings.TrimPrefix(r.URL.Path, "/distribution/"), "/json")
+	_, err := reference.ParseAnyReference(ref)
+	if restricted(r) && (err != nil || !strings.HasSuffix(r.URL.Path, "/json")) { // the engine gets the path
+		return apierror.BadRequest("%.200q is not the name of an image; write it as NAME[:TAG], in lowercase", ref)
+	}
 	img, err := findKeptImage(r.Context(), s.forwarder.manager, ref)
 	if err != nil {
 		return err

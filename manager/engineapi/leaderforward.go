@@ -21,6 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
@@ -60,6 +61,7 @@ var (
 type forwarder struct {
 	local   Local
 	manager func() (Manager, error)
+	engine  *localengine.Engine
 	logger  *slog.Logger
 	stale   staleConnections
 }
@@ -129,7 +131,11 @@ func (f *forwarder) tryOnLeader(
 	case err != nil:
 		return err
 	case self:
-		return e(leaderControl{c, r.Header.Get(api.HeaderRelease)}, w, r)
+		c := leaderControl{admitControl{c, f.engine, r}, r.Header.Get(api.HeaderRelease)}
+		if err := checkNamed(c, r); err != nil {
+			return err
+		}
+		return e(c, w, r)
 	}
 	return f.forward(c, id, addr, w, r)
 }

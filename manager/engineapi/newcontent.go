@@ -42,7 +42,8 @@ func setContent(k cluster.Kind) endpoint {
 			}
 			switch {
 			case req.DryRun && answer.Changed:
-				return &cluster.Txn{}, snap.CheckFeature(cluster.FeatureVersions)
+				_, err := admitted(r, snap, contentversions.MakeCurrent(snap, next))
+				return &cluster.Txn{}, cmp.Or(err, snap.CheckFeature(cluster.FeatureVersions))
 			case req.DryRun, !answer.Changed && req.Labels == nil:
 				return &cluster.Txn{}, nil
 			}
@@ -69,6 +70,9 @@ func versionFor(
 		return old, next, err
 	}
 	old, _ = contentversions.Current(snap, k, contentversions.Of(named).Spec.Name) // every version has a current one
+	if err := owned(r, old.Object()); err != nil {
+		return old, next, err
+	}
 	spec := old.Spec
 	if spec.Data = req.Data; req.Labels != nil {
 		spec.Labels, spec.Templating = req.Labels, req.Templating

@@ -11,6 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/admit"
+	"github.com/miniswarm/miniswarm/internal/access/caller"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
@@ -34,6 +36,9 @@ func (s *Server) nodeSources(c Manager, w http.ResponseWriter, r *http.Request, 
 	answer.LostImages = slices.DeleteFunc(req.Images, func(id string) bool {
 		return snap.Image(id) != nil && len(snap.Image(id).Holders) > 0
 	})
+	if g := caller.Of(r.Context()).Grant; g != nil { // obstacles name the files in a volume
+		maps.DeleteFunc(req.Seeds, func(name, _ string) bool { return !admit.HasVolume(snap, g, name) })
+	}
 	limit := bindCheckTimeout
 	if len(req.Seeds) > 0 {
 		limit = seedCheckTimeout
@@ -48,8 +53,10 @@ func (s *Server) nodeSources(c Manager, w http.ResponseWriter, r *http.Request, 
 			continue
 		}
 		g.Go(func() error {
-			missing, err := s.missingPaths(ctx, c, n.ID, req.Paths)
-			out.Missing, out.Silent = missing, err != nil
+			if out.Missing, out.Silent = req.Paths, false; !restricted(r) { // a grant has no paths of the hosts
+				missing, err := s.missingPaths(ctx, c, n.ID, req.Paths)
+				out.Missing, out.Silent = missing, err != nil
+			}
 			if len(req.Seeds) > 0 && len(out.Volumes) > 0 {
 				node := nodeTransport(c, n.ID)
 				out.Obstacles, _ = postToNode[map[string]string](ctx, node, "/seed-obstacles", req.Seeds) // or none

@@ -110,7 +110,7 @@ func (s *Server) addRoutes() {
 	s.addNodePages()
 	addGrantRoutes(s)
 	addTransferRoutes(s.forwarder, s.handleBoth)
-	addImageRoutes(s.forwarder, s.socket, s.handleBoth)
+	addImageRoutes(s.forwarder, s.socket, s.swarm, s.handleBoth)
 	s.handleBoth(api.Record, s.forwarder.onLeaderWithoutLimit(streamFrames))
 	// The socket's handlers for networks decide whether a network is the cluster's, and then send the request here.
 	s.swarm.Handle("POST /networks/create", s.forwarder.onLeader(createNetwork))

@@ -201,7 +201,7 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 	}
 	var warnings, ofChange []string
 	if rollback != "previous" { // a rollback ignores the specification in the request
-		old := serviceBeforeUpdate(c, r.PathValue("id"))
+		old := withUsableLogin(r.Context(), serviceBeforeUpdate(c, r.PathValue("id")), imageOf(spec))
 		if warnings, err = pinKeptImage(c, &spec, old); err != nil {
 			return err
 		}

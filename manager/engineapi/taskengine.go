@@ -53,6 +53,9 @@ func (s *Server) taskEngineOnLeader(c Manager, w http.ResponseWriter, r *http.Re
 		return err
 	}
 	t, err := objects.FindTask(snap, r.PathValue("id"))
+	if err == nil {
+		err = admitExec(snap, t, r)
+	}
 	switch {
 	case err != nil:
 		return err

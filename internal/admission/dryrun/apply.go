@@ -59,5 +59,5 @@ func (s *Simulation) Commit(changes []cluster.Change) error {
 		}
 		s.answer.Services = append(s.answer.Services, p)
 	}
-	return s.World.Commit(changes...)
+	return s.commit(changes...)
 }

@@ -120,6 +120,10 @@ func inOrder(a, b Task) int {
 // Simulation is a copy of the cluster in which changes are made.
 type Simulation struct {
 	World *simulate.World
+	// Admit, if set, returns what is stored of the changes of one request, or refuses them.
+	Admit func(*cluster.Snapshot, []cluster.Change) ([]cluster.Change, error)
+	// LabelsOf, if set, returns the labels of a new secret or config, of which a request has only the name.
+	LabelsOf func(name string) map[string]string
 
 	before *cluster.Snapshot
 	ids    cluster.IDs
@@ -175,14 +179,18 @@ func (s *Simulation) Apply(req *Request) error {
 // setContent creates a secret or config and adds its name to created, or gives the one that exists another version.
 func (s *Simulation) setContent(k cluster.Kind, x Object, created *[]string) error {
 	snap := s.World.Snapshot()
-	if _, exists := contentversions.Current(snap, k, x.Name); exists {
+	v := contentversions.Of(snap.Object(k, x.ID))
+	if current, exists := contentversions.Current(snap, k, x.Name); exists {
+		v.Spec.Labels = current.Spec.Labels
 		s.answer.NewContent = append(s.answer.NewContent, k.String()+" "+x.Name)
 	} else {
 		*created = append(*created, x.Name)
+		if s.LabelsOf != nil {
+			v.Spec.Labels = s.LabelsOf(x.Name)
+		}
 	}
-	v := contentversions.Of(snap.Object(k, x.ID))
 	v.Kind, v.ID, v.Spec.Name = k, x.ID, x.Name
-	return s.World.Commit(contentversions.MakeCurrent(snap, v)...)
+	return s.commit(contentversions.MakeCurrent(snap, v)...)
 }
 
 func (s *Simulation) createNetwork(spec swarm.NetworkSpec) error {
@@ -196,13 +204,22 @@ func (s *Simulation) createNetwork(spec swarm.NetworkSpec) error {
 	n := &cluster.Network{}
 	n.ID, n.Spec = s.ids.Next(), spec
 	s.answer.Networks = append(s.answer.Networks, spec.Name)
-	return s.World.Commit(cluster.CreateOf(n))
+	return s.commit(cluster.CreateOf(n))
+}
+
+func (s *Simulation) commit(changes ...cluster.Change) (err error) {
+	if s.Admit != nil {
+		if changes, err = s.Admit(s.World.Snapshot(), changes); err != nil {
+			return err
+		}
+	}
+	return s.World.Commit(changes...)
 }
 
 // plan makes the changes of one service.
 func (s *Simulation) plan(p ServicePlan, changes ...cluster.Change) error {
 	s.answer.Services = append(s.answer.Services, p)
-	return s.World.Commit(changes...)
+	return s.commit(changes...)
 }
 
 // applyService creates or updates a service.

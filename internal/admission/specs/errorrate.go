@@ -41,5 +41,5 @@ func answersAsBefore(svc, old *cluster.Service) bool {
 	template := func(s *cluster.Service) swarm.ServiceSpec {
 		return swarm.ServiceSpec{TaskTemplate: s.Spec.TaskTemplate, EndpointSpec: s.Spec.EndpointSpec}
 	}
-	return errorrate.Failed(old) && judged && is == was && sameMeaning(template(svc), template(old))
+	return errorrate.Failed(old) && judged && is == was && SameMeaning(template(svc), template(old))
 }

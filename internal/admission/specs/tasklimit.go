@@ -25,16 +25,16 @@ const (
 // be over its limit, as after it has lost nodes, and must be able to go on.
 func CheckTaskLimit(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.Service) error {
 	nodes := uint64(snap.Len(cluster.KindNode))
-	total, before := tasksAskedFor(&spec, nodes), uint64(0)
+	total, before := TasksAskedFor(&spec, nodes), uint64(0)
 	if current != nil {
-		before = tasksAskedFor(&current.Spec, nodes)
+		before = TasksAskedFor(&current.Spec, nodes)
 	}
 	if total <= before {
 		return nil
 	}
 	for svc := range snap.Services() {
 		if current == nil || svc.ID != current.ID {
-			total += tasksAskedFor(&svc.Spec, nodes)
+			total += TasksAskedFor(&svc.Spec, nodes)
 		}
 	}
 	const tooMany = "too many tasks: with service %s, all services together would have %d, "
@@ -53,9 +53,9 @@ func CheckTaskLimit(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *clu
 	return nil
 }
 
-// tasksAskedFor returns the number of a service's slots. The completed tasks of a job are kept, so they count. A global
+// TasksAskedFor returns the number of a service's slots. The completed tasks of a job are kept, so they count. A global
 // service counts for every node, whatever its constraints, and one with autoscaling for its maximum.
-func tasksAskedFor(spec *swarm.ServiceSpec, nodes uint64) uint64 {
+func TasksAskedFor(spec *swarm.ServiceSpec, nodes uint64) uint64 {
 	switch m, policy := spec.Mode, settings.ScalingPolicyOf(spec); {
 	case policy.On():
 		return uint64(policy.Max)

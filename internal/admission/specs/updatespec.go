@@ -82,7 +82,7 @@ func Update(svc *cluster.Service, spec swarm.ServiceSpec, version uint64, creds 
 		}
 	}
 	scalesPaused := updateState(svc) == swarm.UpdateStatePaused && sameButReplicas(svc.Spec, spec)
-	if !sameMeaning(svc.Spec, spec) && !scalesPaused {
+	if !SameMeaning(svc.Spec, spec) && !scalesPaused {
 		previous := svc.Spec
 		svc.PreviousSpec, svc.PreviousSpecVersion = &previous, svc.SpecVersion
 		svc.PreviousRegistryAuth = svc.RegistryAuth
@@ -105,7 +105,7 @@ func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) 
 	// New labels, such as more time for a replica to become ready, are for the update that is under way.
 	relabeled := state == swarm.UpdateStateUpdating && svc.RegistryAuth == old.RegistryAuth &&
 		!maps.Equal(svc.Spec.Labels, old.Spec.Labels) && sameButLabels(svc.Spec, old.Spec)
-	if old.PreviousSpec != nil && !sameMeaning(autoscale.Declared(*old.PreviousSpec), autoscale.Declared(svc.Spec)) &&
+	if old.PreviousSpec != nil && !SameMeaning(autoscale.Declared(*old.PreviousSpec), autoscale.Declared(svc.Spec)) &&
 		(relabeled || unready || orchestrator.NeverWorked(snap, old, now)) {
 		svc.PreviousSpec, svc.PreviousSpecVersion = old.PreviousSpec, old.PreviousSpecVersion
 		svc.PreviousRegistryAuth = old.PreviousRegistryAuth
@@ -147,7 +147,7 @@ func replicas(spec swarm.ServiceSpec) uint64 {
 
 func sameButReplicas(a, b swarm.ServiceSpec) bool {
 	a.Mode.Replicated = b.Mode.Replicated
-	return sameMeaning(a, b)
+	return SameMeaning(a, b)
 }
 
 // checksAsBefore reports whether a spec asks the same of the same replicas. More time comes too late for them.
@@ -158,12 +158,12 @@ func checksAsBefore(spec, old swarm.ServiceSpec) bool {
 
 func sameButLabels(a, b swarm.ServiceSpec) bool {
 	a.Labels = b.Labels
-	return sameMeaning(a, b)
+	return SameMeaning(a, b)
 }
 
-// sameMeaning reports whether two specifications differ at most in what clients add by themselves: defaults, and the
+// SameMeaning reports whether two specifications differ at most in what clients add by themselves: defaults, and the
 // platforms of the image, which they send only if they have asked the registry.
-func sameMeaning(a, b swarm.ServiceSpec) bool {
+func SameMeaning(a, b swarm.ServiceSpec) bool {
 	plain := func(spec swarm.ServiceSpec) swarm.ServiceSpec {
 		spec = WithDefaults(spec)
 		placement := *spec.TaskTemplate.Placement

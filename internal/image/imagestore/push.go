@@ -109,7 +109,23 @@ func (s *Store) hold(ctx context.Context, req holdRequest) error {
 }
 
 // Commit records an image when a majority of the managers has its blobs. Only the leader can do that.
-func (s *Store) Commit(ctx context.Context, push string, req api.CommitRequest) (answer api.CommitAnswer, err error) {
+func (s *Store) Commit(ctx context.Context, push string, req api.CommitRequest) (api.CommitAnswer, error) {
+	return s.CommitIf(ctx, push, req, func(_ *cluster.Snapshot, _ *cluster.Image, names []string) ([]string, error) {
+		return names, nil
+	})
+}
+
+// Blobs returns all parts of the image with that manifest or index.
+func (s *Store) Blobs(ctx context.Context, root cluster.Blob) ([]cluster.Blob, error) {
+	img, err := readImage(root, func(b cluster.Blob) ([]byte, error) { return s.fetcher.read(ctx, b) })
+	return img.Blobs, err
+}
+
+// CommitIf is Commit, if admit does not refuse the record. admit may change it, and returns the names that it gets.
+func (s *Store) CommitIf(
+	ctx context.Context, push string, req api.CommitRequest,
+	admit func(*cluster.Snapshot, *cluster.Image, []string) ([]string, error),
+) (answer api.CommitAnswer, err error) {
 	if err := s.checkPush(push, req.Root); err != nil {
 		return answer, err
 	}
@@ -136,7 +152,12 @@ func (s *Store) Commit(ctx context.Context, push string, req api.CommitRequest) 
 	defer cancel()
 	defer s.survey.Send() // also if the outcome is unknown
 	_, err = s.cfg.State.Update(ctx, func(snap *cluster.Snapshot) (txn *cluster.Txn, _ error) {
-		txn, displaced = keptimages.Record(snap, withKnownHolders(snap, img), names, time.Now())
+		record := withKnownHolders(snap, img)
+		admitted, err := admit(snap, &record, names)
+		if err != nil {
+			return nil, err
+		}
+		txn, displaced = keptimages.Record(snap, record, admitted, time.Now())
 		return txn, nil
 	})
 	if err != nil {
@@ -159,6 +180,7 @@ func (s *Store) Commit(ctx context.Context, push string, req api.CommitRequest) 
 func withKnownHolders(snap *cluster.Snapshot, img cluster.Image) cluster.Image {
 	if old := snap.Image(img.ID); old != nil {
 		img.Holders = slices.Compact(slices.Sorted(slices.Values(slices.Concat(img.Holders, old.Holders))))
+		img.PushedBy = old.PushedBy
 	}
 	return img
 }

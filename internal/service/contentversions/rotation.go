@@ -8,6 +8,7 @@
 package contentversions
 
 import (
+	"cmp"
 	"crypto/subtle"
 	"fmt"
 	"iter"
@@ -81,7 +82,7 @@ func Current(snap *cluster.Snapshot, k cluster.Kind, name string) (v Version, ok
 // is in a stack that has one.
 func NameInStack(snap *cluster.Snapshot, k cluster.Kind, name string, labels map[string]string) string {
 	if stack := labels[stacklabel.Key]; stack != "" {
-		if _, ok := Current(snap, k, stack+"_"+name); ok {
+		if v, ok := Current(snap, k, stack+"_"+name); ok && cmp.Or(v.Stack(), stack) == stack {
 			return stack + "_" + name
 		}
 	}

@@ -1,0 +1,45 @@
+package docker
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/volume"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+)
+
+// VolumeInspector is the part of the engine that describes volumes; [CopyEngine] implements it.
+type VolumeInspector interface {
+	InspectVolume(ctx context.Context, name string) (volume.Volume, error)
+}
+
+// checkOwnVolumes refuses a volume of a restricted key if this node has something else under that name. The engine
+// would mount it as it is, and its options may lead to the host's files or to a server.
+func (c *Controller) checkOwnVolumes(ctx context.Context, mounts []mount.Mount) error {
+	own := strings.Split(c.task.Labels[cluster.LabelOwnVolumes], ",")
+	for _, m := range mounts {
+		o := m.VolumeOptions
+		if m.Source == "" || !slices.Contains(own, m.Source) || c.rt.Volumes == nil ||
+			o != nil && o.DriverConfig != nil && len(o.DriverConfig.Options) > 0 { // only administrators deploy options
+			continue
+		}
+		v, err := c.rt.Volumes.InspectVolume(ctx, m.Source)
+		stack := v.Labels[stacklabel.Key]
+		switch {
+		case cerrdefs.IsNotFound(err):
+		case err != nil:
+			return fmt.Errorf("inspect volume %s: %w", m.Source, err)
+		case v.Driver != "local" || len(v.Options) > 0 ||
+			stack != "" && stack != c.task.ServiceAnnotations.Labels[stacklabel.Key]:
+			return fmt.Errorf("volume %s on this node has a driver, options or another stack, and a restricted key "+
+				"may not use it; give the stack's volume another name", m.Source)
+		}
+	}
+	return nil
+}

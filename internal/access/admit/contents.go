@@ -1,0 +1,85 @@
+package admit
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/service/contentversions"
+	"github.com/miniswarm/miniswarm/internal/settings"
+)
+
+// use is a secret or config that a service needs, with the field that names it. Its id is empty in a label.
+type use struct {
+	field string
+	contentversions.Reference
+}
+
+func (j *judge) uses(spec *swarm.ServiceSpec) (all []use) {
+	for ref := range contentversions.References(&spec.TaskTemplate) {
+		field := "Secrets"
+		if ref.Kind == cluster.KindConfig {
+			field = "Configs"
+		}
+		all = append(all, use{containerField + field, ref})
+	}
+	add := func(s *settings.Setting, k cluster.Kind, names ...string) {
+		for _, name := range slices.DeleteFunc(names, func(name string) bool { return name == "" }) {
+			name = contentversions.NameInStack(j.snap, k, name, spec.Labels)
+			all = append(all, use{"Labels[" + s.Label + "]", contentversions.Reference{Kind: k, Name: name}})
+		}
+	}
+	add(settings.DomainCertificate, cluster.KindSecret, settings.Items(settings.DomainCertificate.Text(spec.Labels))...)
+	add(settings.DomainPassword, cluster.KindSecret, settings.DomainPassword.Text(spec.Labels))
+	add(settings.DomainUnavailablePage, cluster.KindConfig, settings.DomainUnavailablePage.Text(spec.Labels))
+	return all
+}
+
+// references refuses the secrets and configs of others. Nodes get them by their ids, so the id decides.
+func (j *judge) references(stack string, spec *swarm.ServiceSpec) *fault {
+	for _, u := range j.uses(spec) {
+		if u.ID == "" {
+			current, exists := contentversions.Current(j.snap, u.Kind, u.Name)
+			if u.ID = current.ID; !exists {
+				continue // the check of a deployment comes before its secrets, and a write refuses a missing one
+			}
+		}
+		if f := foreign(stack, u.field, u.Kind, u.Name, j.object(u.Kind, u.ID)); f != nil {
+			return f
+		}
+	}
+	return nil
+}
+
+// content checks a change of a secret or config.
+func (j *judge) content(c cluster.Change, o cluster.Object) *fault {
+	v, stack := contentversions.Of(o), StackOf(o)
+	old := contentversions.Of(j.snap.Object(c.Kind, c.ID))
+	if c.Action != cluster.Update || old.Replaced != v.Replaced { // more than its labels change
+		needsIt := func(spec *swarm.ServiceSpec) bool {
+			return slices.ContainsFunc(j.uses(spec), func(u use) bool { return u.Kind == v.Kind && u.Name == v.Spec.Name })
+		}
+		if svc := cmp.Or(j.neighbour(stack, needsIt), j.lockedUser(stack, needsIt)); svc != nil {
+			return &fault{"Data", fmt.Sprintf("service %s uses it, and the key may not change that service", svc.Spec.Name),
+				"an administrator can give it new content"}
+		}
+	}
+	if c.Action == cluster.Remove {
+		return nil
+	}
+	spec := any(v.Spec)
+	if secret, ok := o.(*cluster.Secret); ok {
+		spec = secret.Spec
+	}
+	templating := cmp.Or(v.Spec.Templating, &swarm.Driver{})
+	return cmp.Or(
+		unlisted("", reflect.ValueOf(spec)),
+		checkLabels("Labels", stack, v.Spec.Labels),
+		oneOf("Templating.Name", templating.Name, "golang"),
+		onlyOptions("Templating.Options", templating.Options),
+	)
+}

@@ -1,0 +1,126 @@
+package admit
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/distribution/reference"
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/go-units"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/image/keptimages"
+)
+
+// keptImages refuses images and files that the cluster keeps for others. Those that it lacks are refused later, except
+// in a dry run.
+func (j *judge) keptImages(stack string, task *swarm.TaskSpec) *fault {
+	for _, id := range cluster.KeptImages(task) {
+		if img := j.snap.Image(id); img != nil && !j.mayUse(stack, img) {
+			field := containerField + "Mounts"
+			if own, _ := cluster.KeptImage(task.ContainerSpec.Image); own == id {
+				field = containerField + "Image"
+			}
+			return &fault{field, "the cluster keeps " + id + " for somebody else", "push it with this key, or " + deployOnce}
+		}
+	}
+	return nil
+}
+
+func (j *judge) mayUse(stack string, img *cluster.Image) bool {
+	return slices.Contains(img.PushedBy, j.grant.ID) || j.had(stack, func(spec *swarm.ServiceSpec) bool {
+		return slices.Contains(cluster.KeptImages(&spec.TaskTemplate), img.ID)
+	})
+}
+
+// HasImage reports whether the key has pushed a kept image, or one of its stacks has had it.
+func HasImage(snap *cluster.Snapshot, grant *cluster.Grant, img *cluster.Image) bool {
+	j := &judge{snap: snap, grant: grant}
+	return slices.ContainsFunc(grant.Stacks, func(stack string) bool { return j.mayUse(stack, img) })
+}
+
+// SameRepository reports whether two images differ at most in tag and digest. A stored login serves only these: with
+// another image, the key could send it to a registry of its own, or read other private images.
+func SameRepository(a, b string) bool {
+	first, err := reference.ParseNormalizedNamed(a)
+	second, otherErr := reference.ParseNormalizedNamed(b)
+	return cmp.Or(err, otherErr) == nil && first.Name() == second.Name()
+}
+
+// guardImage takes from a service a login that was given for another repository, and notes an image that is new.
+func (j *judge) guardImage(stack string, next *cluster.Service) {
+	image := containerOf(&next.Spec).Image
+	isGiven := next.RegistryAuth == j.login
+	given := func(spec *swarm.ServiceSpec, login string) {
+		isGiven = isGiven || spec != nil && login == next.RegistryAuth && SameRepository(containerOf(spec).Image, image)
+	}
+	if old := j.snap.Service(next.ID); old != nil {
+		given(&old.Spec, old.RegistryAuth)
+		given(old.PreviousSpec, old.PreviousRegistryAuth)
+	}
+	for r := range j.snap.Releases() {
+		for i := 0; i < len(r.Services) && r.Stack == stack; i++ {
+			given(&r.Services[i], r.Logins[r.Services[i].Name])
+		}
+	}
+	if !isGiven {
+		next.RegistryAuth = ""
+	}
+	_, isKept := cluster.KeptImage(image)
+	if !isKept && !j.had(stack, func(spec *swarm.ServiceSpec) bool { return containerOf(spec).Image == image }) {
+		j.result.Pulls = append(j.result.Pulls, Pull{next.Spec.Name, image, next.RegistryAuth})
+	}
+}
+
+// Push records the key in an image that it pushes, and returns the names that the image may get. A name outranks the
+// registry for all stacks. So a deployment, which names its images by digest, gets only those of the key's stacks.
+func Push(snap *cluster.Snapshot, grant *cluster.Grant, img *cluster.Image, names []string) (kept []string, _ error) {
+	j := &judge{snap: snap, grant: grant}
+	for _, name := range names {
+		stack := StackFor(grant, name)
+		holder, _ := keptimages.Find(snap, name)
+		usesIt := func(spec *swarm.ServiceSpec) bool {
+			used, _, _ := strings.Cut(containerOf(spec).Image, "@")
+			used, _ = keptimages.Name(used)
+			return used == name
+		}
+		switch {
+		case !strings.Contains(name, "/") && j.newName(stack, "", name) == nil &&
+			(holder == nil || j.mayUse(stack, holder) || len(holder.PushedBy) > 0) &&
+			cmp.Or(j.neighbour(stack, usesIt), j.lockedUser(stack, usesIt)) == nil:
+			kept = append(kept, name)
+		case !img.ForDeployment:
+			return nil, refusal(grant, "image "+name, &fault{"Names", "the name would count for other stacks too",
+				"use a new name that begins with " + stack + "_, or an administrator can push it"})
+		}
+	}
+	if !slices.Contains(img.PushedBy, grant.ID) {
+		img.PushedBy = append(slices.Clip(img.PushedBy), grant.ID)
+	}
+	return kept, Room(snap, grant, img.Blobs)
+}
+
+// Room refuses blobs with which the key would have pushed more than its limit.
+func Room(snap *cluster.Snapshot, grant *cluster.Grant, blobs []cluster.Blob) error {
+	blobs = slices.Clip(blobs)
+	for img := range snap.Images() {
+		if slices.Contains(img.PushedBy, grant.ID) {
+			blobs = append(blobs, img.Blobs...)
+		}
+	}
+	var total float64
+	seen := make(map[cluster.Blob]bool)
+	for _, b := range blobs {
+		if b.MediaType = ""; !seen[b] {
+			seen[b], total = true, total+float64(max(b.Size, 0))
+		}
+	}
+	if total <= float64(grant.MaxBytes) {
+		return nil
+	}
+	return refusal(grant, "push", &fault{"Size", fmt.Sprintf("its images and files would have %s, and its limit is %s",
+		units.BytesSize(total), units.BytesSize(float64(grant.MaxBytes))),
+		"an administrator can remove images, or create the key again with a higher --max-bytes"})
+}

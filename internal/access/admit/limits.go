@@ -1,0 +1,124 @@
+package admit
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// maxObjects limits each kind of object in a stack, because all managers keep them in memory.
+const maxObjects = 200
+
+func tooMany(field, kind, stack string) *fault {
+	return &fault{field, fmt.Sprintf("stack %s has %d %ss already", stack, maxObjects, kind),
+		"use those, or " + deployIt}
+}
+
+func (j *judge) objectLimit(created cluster.Object) *fault {
+	n := 0
+	for o := range j.snap.Objects(created.Kind()) {
+		if StackOf(o) == StackOf(created) {
+			n++
+		}
+	}
+	if n < maxObjects {
+		return nil
+	}
+	return tooMany("Name", created.Kind().String(), StackOf(created))
+}
+
+// total adds up what the services of a stack ask for, before and after the transaction. each is the amount of one task.
+func (j *judge) total(stack string, each func(*swarm.TaskSpec) float64) (before, after float64) {
+	nodes := uint64(j.snap.Len(cluster.KindNode))
+	of := func(spec *swarm.ServiceSpec) float64 {
+		return float64(specs.TasksAskedFor(spec, nodes)) * each(&spec.TaskTemplate)
+	}
+	amount := func(o cluster.Object) float64 {
+		svc, ok := o.(*cluster.Service)
+		if !ok || StackOf(svc) != stack {
+			return 0
+		}
+		update := cmp.Or(svc.Spec.UpdateConfig, &swarm.UpdateConfig{})
+		if svc.PreviousSpec != nil && update.FailureAction == swarm.UpdateFailureActionRollback {
+			return max(of(&svc.Spec), of(svc.PreviousSpec)) // the leader may go back without asking
+		}
+		return of(&svc.Spec)
+	}
+	for svc := range j.snap.Services() {
+		before += amount(svc)
+	}
+	for t := range j.snap.OneOffs("") {
+		if StackOf(t) == stack && !cluster.Terminal(t.Status.State) {
+			before += each(&t.Spec)
+		}
+	}
+	after = before
+	for _, c := range j.changes {
+		after += amount(c.Object) - amount(j.snap.Object(c.Kind, c.ID))
+	}
+	return before, after
+}
+
+// replicaLimit refuses to raise the tasks of a stack above the grant's limit. oneOffs are added by the transaction.
+func (j *judge) replicaLimit(stack string, oneOffs float64) *fault {
+	before, after := j.total(stack, func(*swarm.TaskSpec) float64 { return 1 })
+	if after += oneOffs; after <= max(before, float64(j.grant.MaxReplicas)) {
+		return nil
+	}
+	return &fault{"Mode", fmt.Sprintf("stack %s would have up to %.0f replicas, and the key's limit is %d",
+		stack, after, j.grant.MaxReplicas), grantIt + "a higher --max-replicas"}
+}
+
+// reservationLimit leaves half of the cluster to others, whose tasks would otherwise find no node.
+func (j *judge) reservationLimit(stack string) *fault {
+	for _, limited := range []struct {
+		field string
+		of    func(swarm.Resources) int64
+	}{
+		{"NanoCPUs", func(r swarm.Resources) int64 { return r.NanoCPUs }},
+		{"MemoryBytes", func(r swarm.Resources) int64 { return r.MemoryBytes }},
+	} {
+		var all float64
+		for n := range j.snap.Nodes() {
+			all += float64(limited.of(n.Description.Resources))
+		}
+		before, after := j.total(stack, func(t *swarm.TaskSpec) float64 {
+			reserved := cmp.Or(cmp.Or(t.Resources, &swarm.ResourceRequirements{}).Reservations, &swarm.Resources{})
+			return float64(max(limited.of(*reserved), 0))
+		})
+		if after > max(before, all/2) {
+			return &fault{"TaskTemplate.Resources.Reservations." + limited.field,
+				"stack " + stack + " would reserve more than half of the cluster", "reserve less, or " + deployOnce}
+		}
+	}
+	return nil
+}
+
+// placement refuses new constraints that choose managers although there are workers.
+func (j *judge) placement(stack string, p *swarm.Placement) *fault {
+	if p == nil || j.had(stack, func(spec *swarm.ServiceSpec) bool {
+		return slices.Equal(cmp.Or(spec.TaskTemplate.Placement, &swarm.Placement{}).Constraints, p.Constraints)
+	}) {
+		return nil
+	}
+	constraints, _ := scheduler.ParseConstraints(p.Constraints) // the checks of all specs refuse invalid ones
+	var hasWorkers, fitsManager bool
+	for n := range j.snap.Nodes() {
+		fits := !slices.ContainsFunc(constraints, func(c scheduler.Constraint) bool { return !c.Matches(n) })
+		if n.Spec.Role != swarm.NodeRoleWorker {
+			fitsManager = fitsManager || fits
+		} else if hasWorkers = true; fits {
+			return nil
+		}
+	}
+	if !hasWorkers || !fitsManager {
+		return nil
+	}
+	return &fault{"TaskTemplate.Placement.Constraints", "only managers meet them", "allow a worker, or " + deployOnce}
+}

@@ -1,0 +1,241 @@
+package admit
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+)
+
+var (
+	// sentSource has no room for a template, which could turn it into a path of the host.
+	sentSource = regexp.MustCompile(`^/` + regexp.QuoteMeta(cluster.ImageHost) + `/[\w.-]+@sha256:[0-9a-f]{64}$`)
+	volumeName = regexp.MustCompile(`^[a-zA-Z0-9][\w.-]{1,254}$`)
+	slot       = regexp.MustCompile(`\{\{ *\.Task\.Slot *\}\}`)
+)
+
+// maxTmpfs is the largest size that a service without a limit of memory may ask for.
+const maxTmpfs = 1 << 30
+
+func mountField(i int) string { return fmt.Sprintf("%sMounts[%d].", containerField, i) }
+
+func (j *judge) mounts(stack string, spec *swarm.ServiceSpec) *fault {
+	for i, m := range containerOf(spec).Mounts {
+		var f *fault
+		switch field := mountField(i); m.Type {
+		case mount.TypeBind:
+			if !sentSource.MatchString(m.Source) {
+				f = notForKeys(field+"Source", "a path of the host, "+m.Source)
+			}
+		case mount.TypeVolume:
+			f = j.volume(stack, field, spec, m)
+		case mount.TypeTmpfs:
+			f = checkTmpfs(field, spec, cmp.Or(m.TmpfsOptions, &mount.TmpfsOptions{}))
+		default:
+			f = notForKeys(field+"Type", fmt.Sprintf("%q", m.Type))
+		}
+		if f != nil {
+			return f
+		}
+	}
+	return nil
+}
+
+func checkTmpfs(field string, spec *swarm.ServiceSpec, o *mount.TmpfsOptions) *fault {
+	limits := cmp.Or(cmp.Or(spec.TaskTemplate.Resources, &swarm.ResourceRequirements{}).Limits, &swarm.Limit{})
+	if o.SizeBytes > maxTmpfs && limits.MemoryBytes == 0 {
+		return notForKeys(field+"TmpfsOptions.SizeBytes", "more than 1 GiB without a limit of memory")
+	}
+	for _, option := range o.Options {
+		if f := oneOf(field+"TmpfsOptions.Options", strings.Join(option, "="), "exec", "noexec"); f != nil {
+			return f
+		}
+	}
+	return nil
+}
+
+func (j *judge) volume(stack, field string, spec *swarm.ServiceSpec, m mount.Mount) *fault {
+	o := cmp.Or(m.VolumeOptions, &mount.VolumeOptions{})
+	seed, isSeeded := cluster.Seed(m)
+	switch {
+	case o.Subpath != "" && !isSeeded: // with that label, the node makes sure that the path stays inside
+		return notForKeys(field+"VolumeOptions.Subpath", "this field")
+	case strings.Contains(seed, "{{"):
+		return notForKeys(field+"VolumeOptions.Labels["+cluster.LabelSeed+"]", "a template here")
+	}
+	f := cmp.Or(
+		checkLabels(field+"VolumeOptions.Labels", stack, o.Labels, volumeLabels...),
+		oneOf(field+"VolumeOptions.DriverConfig.Name", cmp.Or(o.DriverConfig, &mount.Driver{}).Name, "local"),
+	)
+	for _, name := range j.volumeNames(spec, m) {
+		if !volumeName.MatchString(name) {
+			return notForKeys(field+"Source", fmt.Sprintf("%q: the only template is {{.Task.Slot}} of a replica", m.Source))
+		}
+		if f == nil {
+			f = j.ownsVolume(stack, field+"Source", name)
+		}
+	}
+	return f
+}
+
+// volumeNames returns the names that a mount has in the slots of a service. Other templates stay as they are.
+func (j *judge) volumeNames(spec *swarm.ServiceSpec, m mount.Mount) (names []string) {
+	if m.Type != mount.TypeVolume || m.Source == "" {
+		return nil
+	}
+	if spec.Mode.Replicated == nil || !slot.MatchString(m.Source) {
+		return []string{m.Source}
+	}
+	slots := int(min(max(specs.TasksAskedFor(spec, 0), 1), maxObjects+1)) // claimVolumes refuses more
+	if svc := j.snap.ServiceNamed(spec.Name); svc != nil {
+		for t := range j.snap.TasksOfService(svc.ID) { // scaling down may leave high slots
+			slots = max(slots, t.Slot)
+		}
+	}
+	for i := range slots {
+		names = append(names, slot.ReplaceAllString(m.Source, strconv.Itoa(i+1)))
+	}
+	return names
+}
+
+// mountsVolume reports whether a spec has a volume in a mount that meets a condition.
+func (j *judge) mountsVolume(spec *swarm.ServiceSpec, name string, meets func(mount.Mount) bool) bool {
+	return slices.ContainsFunc(containerOf(spec).Mounts, func(m mount.Mount) bool {
+		return meets(m) && slices.Contains(j.volumeNames(spec, m), name)
+	})
+}
+
+func anyMount(mount.Mount) bool { return true }
+
+// declaredBy returns the stack whose file declares a mount's volume as its own. It is "" for an external volume.
+func declaredBy(m mount.Mount) string {
+	return cmp.Or(m.VolumeOptions, &mount.VolumeOptions{}).Labels[stacklabel.Key]
+}
+
+// ownsVolume allows a volume that is recorded for the stack, one that an administrator has deployed as the stack's own,
+// and a name that nobody has used.
+func (j *judge) ownsVolume(stack, field, name string) *fault {
+	refuse := func(why string) *fault {
+		return &fault{field, "volume " + name + " " + why, "choose another name, or " + deployIt}
+	}
+	hasOptions := func(m mount.Mount) bool {
+		return m.VolumeOptions != nil && len(cmp.Or(m.VolumeOptions.DriverConfig, &mount.Driver{}).Options) > 0
+	}
+	owner := cmp.Or(j.snap.Cluster().VolumeOwners[name], j.claims[name])
+	switch {
+	case j.had(stack, func(s *swarm.ServiceSpec) bool { return j.mountsVolume(s, name, hasOptions) }):
+		return refuse("was deployed with driver options")
+	case owner != "" && owner != stack:
+		return refuse("belongs to another stack")
+	}
+	isDeployed := owner == stack || j.had(stack, func(s *swarm.ServiceSpec) bool {
+		return j.mountsVolume(s, name, func(m mount.Mount) bool { return declaredBy(m) == stack })
+	})
+	if j.neighbour(stack, func(s *swarm.ServiceSpec) bool {
+		return j.mountsVolume(s, name, func(m mount.Mount) bool { return !isDeployed || declaredBy(m) != "" })
+	}) != nil {
+		return refuse("is used outside the stack")
+	}
+	if isDeployed {
+		return nil
+	}
+	exists := j.snap.Volume(name) != nil
+	for n := range j.snap.Nodes() {
+		_, has := n.Volume(name)
+		exists = exists || has
+	}
+	if exists {
+		return &fault{field, "volume " + name + " exists, and is not recorded as this stack's",
+			"choose another name, or " + deployOnce + ", without 'external'"}
+	}
+	return j.newName(stack, field, name)
+}
+
+// HasVolume reports whether one of the key's stacks may mount a volume.
+func HasVolume(snap *cluster.Snapshot, grant *cluster.Grant, name string) bool {
+	j := &judge{snap: snap, grant: grant}
+	return slices.ContainsFunc(grant.Stacks, func(stack string) bool { return j.ownsVolume(stack, "", name) == nil })
+}
+
+// writesForLocked refuses to write to a volume of a locked service, which may run what it finds there.
+func (j *judge) writesForLocked(stack string, spec *swarm.ServiceSpec) *fault {
+	for i, m := range containerOf(spec).Mounts {
+		if _, isSeeded := cluster.Seed(m); m.ReadOnly && !isSeeded {
+			continue
+		}
+		for _, name := range j.volumeNames(spec, m) {
+			svc := j.lockedUser(stack, func(s *swarm.ServiceSpec) bool { return j.mountsVolume(s, name, anyMount) })
+			if svc != nil {
+				return &fault{mountField(i) + "Source",
+					fmt.Sprintf("volume %s is also mounted by %s, which the key may not change", name, svc.Spec.Name),
+					"mount it read-only, or " + deployIt}
+			}
+		}
+	}
+	return nil
+}
+
+// claimVolumes records the volumes of an admitted service as its stack's.
+func (j *judge) claimVolumes(svc *cluster.Service) *fault {
+	stack, owners := StackOf(svc), j.snap.Cluster().VolumeOwners
+	for i, m := range containerOf(&svc.Spec).Mounts {
+		for _, name := range j.volumeNames(&svc.Spec, m) {
+			if owners[name] != "" {
+				continue
+			}
+			if j.claims[name] = stack; count(owners, stack)+count(j.claims, stack) > maxObjects {
+				return tooMany(mountField(i)+"Source", "volume", stack)
+			}
+		}
+	}
+	return nil
+}
+
+func count(owners map[string]string, stack string) (n int) {
+	for _, owner := range owners {
+		if owner == stack {
+			n++
+		}
+	}
+	return n
+}
+
+// SpareVolumes refuses the changes of an administrator in which a stack takes a key's volume for its own, as shop with
+// db_data would after shop_db with data. The key would read what that stack writes.
+func SpareVolumes(snap *cluster.Snapshot, changes []cluster.Change) error {
+	if cl := snap.Cluster(); cl == nil || len(cl.VolumeOwners) == 0 {
+		return nil
+	}
+	j := &judge{snap: snap}
+	for _, c := range changes {
+		svc, ok := c.Object.(*cluster.Service)
+		if !ok {
+			continue
+		}
+		for _, m := range containerOf(&svc.Spec).Mounts {
+			for _, name := range j.volumeNames(&svc.Spec, m) {
+				owner := snap.Cluster().VolumeOwners[name]
+				hasKey := slices.ContainsFunc(snap.Cluster().Grants, func(g cluster.Grant) bool {
+					return slices.Contains(g.Stacks, owner)
+				})
+				if hasKey && declaredBy(m) != "" && declaredBy(m) != owner {
+					return apierror.New(http.StatusConflict, "service %s: volume %s belongs to stack %s, which a restricted "+
+						"key deploys; give the volume another name, or declare it as external to share it",
+						svc.Spec.Name, name, owner)
+				}
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,100 @@
+package admit
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/settings"
+)
+
+func isNoNetwork(o cluster.Object) bool {
+	n, ok := o.(*cluster.Network)
+	return ok && reflect.DeepEqual(n.Spec, specs.PredefinedNetwork(network.NetworkNone).Spec)
+}
+
+// network checks a change of a network.
+func (j *judge) network(c cluster.Change, n *cluster.Network) *fault {
+	if old := j.snap.Network(c.ID); isNoNetwork(n) || old != nil && reflect.DeepEqual(old.Spec, n.Spec) {
+		return nil // a removal
+	}
+	driver, ipam := cmp.Or(n.Spec.DriverConfiguration, &swarm.Driver{}), cmp.Or(n.Spec.IPAMOptions, &swarm.IPAMOptions{})
+	f := cmp.Or(
+		unlisted("", reflect.ValueOf(n.Spec)),
+		checkLabels("Labels", StackOf(n), n.Spec.Labels),
+		oneOf("Scope", n.Spec.Scope, specs.ScopeSwarm),
+		oneOf("DriverConfiguration.Name", driver.Name, specs.DriverOverlay),
+		onlyOptions("DriverConfiguration.Options", driver.Options, "encrypted"),
+		oneOf("IPAMOptions.Driver.Name", ipam.Driver.Name, "default"),
+		onlyOptions("IPAMOptions.Driver.Options", ipam.Driver.Options),
+	)
+	if f != nil {
+		f.cure = "remove it, or " + deployOnce
+	}
+	return f
+}
+
+// networks checks which networks a service joins, and under which names.
+func (j *judge) networks(stack string, spec *swarm.ServiceSpec) *fault {
+	for i, a := range spec.TaskTemplate.Networks {
+		field, n := fmt.Sprintf("TaskTemplate.Networks[%d].Target", i), j.object(cluster.KindNetwork, a.Target)
+		if isNoNetwork(n) {
+			continue
+		}
+		if n, ok := n.(*cluster.Network); ok && (n.Local() || n.Spec.Ingress) {
+			return notForKeys(field, "the network "+n.Spec.Name)
+		}
+		if f := foreign(stack, field, cluster.KindNetwork, cmp.Or(annotations(n).Name, a.Target), n); f != nil {
+			return f
+		}
+		// Names count only on the stack's own networks, so they can mislead only a guest that an administrator has let in.
+		guest := j.neighbour(stack, func(other *swarm.ServiceSpec) bool {
+			return slices.ContainsFunc(other.TaskTemplate.Networks, func(b swarm.NetworkAttachmentConfig) bool {
+				return b.Target == a.Target
+			})
+		})
+		for _, name := range namesOf(spec) {
+			if guest != nil && j.misleads(stack, name.text) {
+				return &fault{name.field, fmt.Sprintf("service %s is on the same network, and could mistake the name %q",
+					guest.Spec.Name, name.text), "choose another name, or " + deployOnce}
+			}
+		}
+	}
+	return nil
+}
+
+// hostName is a name under which other containers find a service.
+type hostName struct{ field, text string }
+
+func namesOf(spec *swarm.ServiceSpec) []hostName {
+	names := []hostName{
+		{"Name", spec.Name},
+		{"Labels[" + settings.Alias.Label + "]", settings.Alias.Text(spec.Labels)},
+		{containerField + "Hostname", containerOf(spec).Hostname},
+	}
+	for i, a := range spec.TaskTemplate.Networks {
+		for _, alias := range a.Aliases {
+			names = append(names, hostName{fmt.Sprintf("TaskTemplate.Networks[%d].Aliases", i), alias})
+		}
+	}
+	return slices.DeleteFunc(names, func(n hostName) bool { return n.text == "" })
+}
+
+// misleads reports whether a name is new to the stack, and may mean another stack's service or a host outside.
+func (j *judge) misleads(stack, name string) bool {
+	hasIt := func(spec *swarm.ServiceSpec) bool {
+		return slices.ContainsFunc(namesOf(spec), func(n hostName) bool { return strings.EqualFold(n.text, name) })
+	}
+	return !j.had(stack, hasIt) && (strings.ContainsAny(name, ".{") || j.neighbour(stack, hasIt) != nil)
+}
+
+func containerOf(spec *swarm.ServiceSpec) *swarm.ContainerSpec {
+	return cmp.Or(spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{})
+}

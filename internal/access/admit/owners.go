@@ -1,0 +1,160 @@
+package admit
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/service/contentversions"
+)
+
+const stackField = "Labels[" + stacklabel.Key + "]"
+
+func annotations(o cluster.Object) swarm.Annotations {
+	switch o := o.(type) {
+	case *cluster.Service:
+		return o.Spec.Annotations
+	case *cluster.Task:
+		return swarm.Annotations{Labels: o.ServiceAnnotations.Labels}
+	case *cluster.Network:
+		return o.Spec.Annotations
+	}
+	return contentversions.Of(o).Spec.Annotations
+}
+
+// StackOf returns the stack that an object belongs to. It is "" for all kinds that a key may not write.
+func StackOf(o cluster.Object) string {
+	if r, ok := o.(*cluster.Release); ok {
+		return r.Stack
+	}
+	return annotations(o).Labels[stacklabel.Key]
+}
+
+// Owns refuses an object that is not in one of the key's stacks.
+func Owns(grant *cluster.Grant, o cluster.Object) error {
+	return refusal(grant, title(o), (&judge{grant: grant}).owner(o, nil))
+}
+
+func (j *judge) deploys(stack string) bool {
+	return stack != "" && slices.Contains(j.grant.Stacks, stack)
+}
+
+func notOwned(grant *cluster.Grant) *fault {
+	return &fault{stackField, "it is not in the key's stacks (" + strings.Join(grant.Stacks, ", ") + ")",
+		grantIt + "another --deploy"}
+}
+
+// owner checks whose an object is before and after a change. One of the two may be nil.
+func (j *judge) owner(old, next cluster.Object) *fault {
+	o := cmp.Or(old, next)
+	switch {
+	case old == nil && isNoNetwork(next): // it is created for its first service
+		return nil
+	case !j.deploys(StackOf(o)):
+		return notOwned(j.grant)
+	case next != nil && StackOf(next) != StackOf(o):
+		return &fault{stackField, "an object stays in its stack", "an administrator can change the label"}
+	case old != nil, o.Kind() == cluster.KindTask, o.Kind() == cluster.KindRelease:
+		return nil
+	case j.hadName(o):
+		return j.objectLimit(o)
+	}
+	return cmp.Or(j.newName(StackOf(o), "Name", annotations(o).Name), j.objectLimit(o))
+}
+
+// hadName reports whether a new object has the name of one that its stack has or had, as a new version does.
+func (j *judge) hadName(o cluster.Object) bool {
+	name, stack := annotations(o).Name, StackOf(o)
+	if o.Kind() == cluster.KindService {
+		return j.had(stack, func(spec *swarm.ServiceSpec) bool { return spec.Name == name })
+	}
+	current, ok := contentversions.Current(j.snap, o.Kind(), name)
+	return ok && current.Stack() == stack
+}
+
+// newName keeps a key from taking a name that another stack will want, or that looks like an id.
+func (j *judge) newName(stack, field, name string) *fault {
+	if !strings.HasPrefix(name, stack+"_") {
+		return &fault{field, fmt.Sprintf("the new name %q does not begin with %s_", name, stack),
+			"leave out 'name:', or " + deployOnce}
+	}
+	if other := j.otherStackFor(stack, name); other != "" {
+		return &fault{field, fmt.Sprintf("the new name %q looks like one of stack %s", name, other),
+			"choose another name, or " + deployOnce}
+	}
+	return nil
+}
+
+// otherStackFor returns a stack that fits a name at least as well as the given one, or "".
+func (j *judge) otherStackFor(stack, name string) string {
+	begins := func(s string) bool { return strings.HasPrefix(strings.ToLower(name), strings.ToLower(s)+"_") }
+	var known []string
+	for _, g := range j.snap.Cluster().Grants {
+		known = append(known, g.Stacks...)
+	}
+	for _, k := range []cluster.Kind{cluster.KindService, cluster.KindNetwork, cluster.KindSecret, cluster.KindConfig} {
+		for o := range j.snap.Objects(k) {
+			known = append(known, StackOf(o))
+		}
+	}
+	for _, other := range known {
+		if other != stack && begins(other) && (len(other) >= len(stack) || !begins(stack)) {
+			return other
+		}
+	}
+	return ""
+}
+
+// StackFor returns the stack of the key in which a new object may have that name, or else its first stack.
+func StackFor(grant *cluster.Grant, name string) (stack string) {
+	for _, s := range grant.Stacks {
+		if stack == "" || strings.HasPrefix(name, s+"_") && (!strings.HasPrefix(name, stack+"_") || len(s) > len(stack)) {
+			stack = s
+		}
+	}
+	return stack
+}
+
+// had reports whether a spec that the stack has, or can roll back to, meets a condition. Each such spec was deployed
+// by an administrator, or admitted here.
+func (j *judge) had(stack string, meets func(*swarm.ServiceSpec) bool) bool {
+	for svc := range j.snap.Services() {
+		before := svc.PreviousSpec
+		if StackOf(svc) == stack &&
+			(meets(&svc.Spec) || before != nil && before.Labels[stacklabel.Key] == stack && meets(before)) {
+			return true
+		}
+	}
+	for r := range j.snap.Releases() {
+		for i := range r.Services {
+			if r.Stack == stack && meets(&r.Services[i]) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// neighbour returns a service outside a stack that meets a condition, or nil.
+func (j *judge) neighbour(stack string, meets func(*swarm.ServiceSpec) bool) *cluster.Service {
+	for svc := range j.snap.Services() {
+		if StackOf(svc) != stack && meets(&svc.Spec) {
+			return svc
+		}
+	}
+	return nil
+}
+
+// foreign refuses the use of a network, secret or config that is not the stack's. o may be nil.
+func foreign(stack, field string, k cluster.Kind, name string, o cluster.Object) *fault {
+	if o != nil && StackOf(o) == stack {
+		return nil
+	}
+	return &fault{field, fmt.Sprintf("%s %s is not part of stack %s", k, name, stack),
+		fmt.Sprintf("an administrator can create it with the label %s=%s, or deploy the service", stacklabel.Key, stack)}
+}

@@ -1,0 +1,133 @@
+package admit
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
+)
+
+const containerField = "TaskTemplate.ContainerSpec."
+
+// service adds a change of a service to the result, or refuses it.
+func (j *judge) service(c cluster.Change) *fault {
+	old := j.snap.Service(c.ID)
+	asked, _ := c.Object.(*cluster.Service)
+	if old != nil {
+		if f := j.locked(old); f != nil {
+			if asked != nil && specs.SameMeaning(old.Spec, asked.Spec) {
+				return nil // storing it would run a job again, or exchange the login
+			}
+			return f
+		}
+	}
+	if asked != nil {
+		next, stack := *asked, StackOf(asked)
+		if f := j.checkSpec(stack, &next.Spec); f != nil {
+			return f
+		}
+		// A failed update goes back by itself, so the key could choose an administrator's earlier spec.
+		if before := next.PreviousSpec; before != nil && old != nil && !j.mayReturnTo(stack, before) {
+			next.PreviousSpec, next.PreviousSpecVersion = &old.Spec, old.SpecVersion
+			next.PreviousRegistryAuth = old.RegistryAuth
+		}
+		j.guardImage(stack, &next)
+		if f := cmp.Or(j.replicaLimit(stack, 0), j.reservationLimit(stack), j.claimVolumes(&next)); f != nil {
+			return f
+		}
+		c.Object = &next
+	}
+	j.result.Changes = append(j.result.Changes, c)
+	return nil
+}
+
+func (j *judge) mayReturnTo(stack string, spec *swarm.ServiceSpec) bool {
+	return StackOf(&cluster.Service{Service: swarm.Service{Spec: *spec}}) == stack && j.checkSpec(stack, spec) == nil
+}
+
+// locked returns why the key may only leave a stored service unchanged, or nil.
+func (j *judge) locked(svc *cluster.Service) *fault {
+	f := j.checkSpec(StackOf(svc), &svc.Spec)
+	if f == nil {
+		return nil
+	}
+	return &fault{f.field, "the deployed service has what the key may not set (" + f.why + ")",
+		"the key can only leave it unchanged, and an administrator can do the rest"}
+}
+
+// checkSpec returns the first thing in a spec that the key may not set.
+func (j *judge) checkSpec(stack string, spec *swarm.ServiceSpec) *fault {
+	if f := j.checkAlone(stack, spec); f != nil {
+		return f
+	}
+	return j.writesForLocked(stack, spec)
+}
+
+// checkAlone is checkSpec without a look at the locked services of the stack.
+func (j *judge) checkAlone(stack string, spec *swarm.ServiceSpec) *fault {
+	task := &spec.TaskTemplate
+	if task.ContainerSpec == nil {
+		return notForKeys("TaskTemplate.Runtime", "a service without containers")
+	}
+	return cmp.Or(
+		j.mounts(stack, spec),
+		unlisted("", reflect.ValueOf(spec)),
+		oneOf("TaskTemplate.Runtime", task.Runtime, swarm.RuntimeContainer),
+		checkLabels("Labels", stack, spec.Labels, serviceLabels...),
+		checkContainer(stack, task.ContainerSpec),
+		checkLogDriver(task.LogDriver),
+		j.keptImages(stack, task),
+		j.references(stack, spec),
+		j.networks(stack, spec),
+		j.ports(stack, spec),
+		j.domains(stack, spec),
+		j.placement(stack, task.Placement),
+	)
+}
+
+// maxUlimit is the usual hard limit of open files.
+const maxUlimit = 1 << 20
+
+func checkContainer(stack string, c *swarm.ContainerSpec) *fault {
+	if c.OomScoreAdj < 0 {
+		return notForKeys(containerField+"OomScoreAdj", "a negative value")
+	}
+	for i, u := range c.Ulimits {
+		if u != nil && (!slices.Contains([]string{"nofile", "nproc", "core"}, u.Name) ||
+			min(u.Soft, u.Hard) < 0 || max(u.Soft, u.Hard) > maxUlimit) {
+			return notForKeys(fmt.Sprintf("%sUlimits[%d]", containerField, i),
+				fmt.Sprintf("other limits than nofile, nproc and core, from 0 to %d", maxUlimit))
+		}
+	}
+	return cmp.Or(
+		oneOf(containerField+"Isolation", c.Isolation, container.IsolationDefault),
+		checkLabels(containerField+"Labels", stack, c.Labels),
+	)
+}
+
+// checkLogDriver allows the drivers that take neither an address nor a path of the host.
+func checkLogDriver(d *swarm.Driver) *fault {
+	if d == nil {
+		return nil
+	}
+	return cmp.Or(
+		oneOf("TaskTemplate.LogDriver.Name", d.Name, "json-file", "local", "none"),
+		onlyOptions("TaskTemplate.LogDriver.Options", d.Options, "max-size", "max-file", "compress", "tag", "labels", "mode"),
+	)
+}
+
+// lockedUser returns a service of the stack that meets a condition and has what the key may not set, or nil.
+func (j *judge) lockedUser(stack string, meets func(*swarm.ServiceSpec) bool) *cluster.Service {
+	for svc := range j.snap.Services() {
+		if StackOf(svc) == stack && meets(&svc.Spec) && j.checkAlone(stack, &svc.Spec) != nil {
+			return svc
+		}
+	}
+	return nil
+}

@@ -1,0 +1,70 @@
+package admit
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/https/domain"
+)
+
+func portsOf(spec *swarm.ServiceSpec) []swarm.PortConfig {
+	if spec.EndpointSpec == nil {
+		return nil
+	}
+	return spec.EndpointSpec.Ports
+}
+
+// ports allows the ports of the routing mesh that the grant names, or that the stack has had at the same addresses.
+func (j *judge) ports(stack string, spec *swarm.ServiceSpec) *fault {
+	for i, p := range portsOf(spec) {
+		field := fmt.Sprintf("EndpointSpec.Ports[%d].", i)
+		if f := oneOf(field+"PublishMode", p.PublishMode, swarm.PortConfigPublishModeIngress); f != nil {
+			return f
+		}
+		hasIt := func(other *swarm.ServiceSpec) bool {
+			return slices.ContainsFunc(portsOf(other), func(q swarm.PortConfig) bool {
+				// Each port without a number takes another free one.
+				return q.PublishedPort == p.PublishedPort && q.Protocol == p.Protocol && q.PublishMode == p.PublishMode &&
+					(p.PublishedPort != 0 || other.Name == spec.Name && q == p && len(portsOf(other)) >= len(portsOf(spec)))
+			})
+		}
+		name := fmt.Sprintf("%d/%s", p.PublishedPort, cluster.Transport(p))
+		switch {
+		case j.had(stack, hasIt):
+		case p.PublishedPort == 0:
+			return &fault{field + "PublishedPort", "a key may not take a free port", "name a port, or " + deployOnce}
+		case !slices.Contains(j.grant.Ports, name):
+			return &fault{field + "PublishedPort", fmt.Sprintf("port %s is new to stack %s", name, stack),
+				deployOnce + ", or create the key again with --port " + name}
+		}
+	}
+	return nil
+}
+
+// domains allows the routes that the grant names or that the stack has had, and longer paths below them as long as no
+// other stack has a part of that name.
+func (j *judge) domains(stack string, spec *swarm.ServiceSpec) *fault {
+	granted, _ := domain.Parse(strings.Join(j.grant.Domains, ",")) // they were checked for the grant
+	for _, d := range domain.Claimed(spec) {
+		isShared := j.neighbour(stack, func(other *swarm.ServiceSpec) bool {
+			return domain.HasName(domain.Claimed(other), d.Name)
+		}) != nil
+		allows := func(own cluster.Domain) bool {
+			return own.SameRoute(d) || !isShared && own.Name == d.Name && strings.HasPrefix(d.Path, own.Path+"/")
+		}
+		hasIt := func(other *swarm.ServiceSpec) bool { return slices.ContainsFunc(domain.Claimed(other), allows) }
+		if !slices.ContainsFunc(granted, allows) && !j.had(stack, hasIt) {
+			label := cluster.LabelDomain
+			if !slices.ContainsFunc(domain.Of(spec), d.SameRoute) {
+				label = cluster.LabelDomainRedirect
+			}
+			return &fault{"Labels[" + label + "]", fmt.Sprintf("domain %s is new to stack %s", domain.Route(d), stack),
+				fmt.Sprintf("%s, or create the key again with --domain %s", deployOnce, domain.Route(d))}
+		}
+	}
+	return nil
+}

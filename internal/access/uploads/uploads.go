@@ -1,0 +1,99 @@
+// Package uploads remembers which blobs each restricted key has sent to this manager. A digest alone must not give a
+// key the layer of another stack, so it may push only what it has sent or has already.
+package uploads
+
+import (
+	"maps"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/admit"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+)
+
+const (
+	// keptFor is as long as the store keeps a blob that no image names.
+	keptFor = time.Hour
+	// maxBlobs bounds what small blobs can cost.
+	maxBlobs = 10_000
+)
+
+// Ledger has the recent uploads. The zero Ledger is ready for use.
+type Ledger struct {
+	mu      sync.Mutex
+	uploads map[upload]state // guarded by mu
+}
+
+type upload struct {
+	grant string
+	blob  cluster.Blob // without its media type
+}
+
+type state struct {
+	began time.Time
+	done  bool
+}
+
+func uploadOf(g *cluster.Grant, b cluster.Blob) upload {
+	return upload{g.ID, cluster.Blob{Digest: b.Digest, Size: b.Size}}
+}
+
+// Send runs store, which checks the blob's content, if the key has room for it beside its other uploads.
+func (l *Ledger) Send(snap *cluster.Snapshot, g *cluster.Grant, b cluster.Blob, store func() error) error {
+	if err := l.reserve(snap, g, b); err != nil {
+		return err
+	}
+	err := store()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if u := uploadOf(g, b); err == nil {
+		l.uploads[u] = state{time.Now(), true}
+	} else if !l.uploads[u].done {
+		delete(l.uploads, u)
+	}
+	return err
+}
+
+func (l *Ledger) reserve(snap *cluster.Snapshot, g *cluster.Grant, b cluster.Blob) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(l.uploads, func(_ upload, s state) bool { return time.Since(s.began) > keptFor })
+	blobs := []cluster.Blob{b}
+	for u := range l.uploads {
+		if u.grant == g.ID {
+			blobs = append(blobs, u.blob)
+		}
+	}
+	if len(blobs) > maxBlobs {
+		return apierror.New(http.StatusTooManyRequests,
+			"key %s has sent %d parts of images within an hour; try again later", g.Name, maxBlobs)
+	}
+	if err := admit.Room(snap, g, blobs); err != nil {
+		return err
+	}
+	if l.uploads == nil {
+		l.uploads = make(map[upload]state)
+	}
+	l.uploads[uploadOf(g, b)] = state{time.Now(), l.uploads[uploadOf(g, b)].done}
+	return nil
+}
+
+// Unsent returns the blobs that the key has neither sent nor in one of its images.
+func (l *Ledger) Unsent(snap *cluster.Snapshot, g *cluster.Grant, blobs []cluster.Blob) []cluster.Blob {
+	has := make(map[string]bool)
+	for img := range snap.Images() {
+		if admit.HasImage(snap, g, img) {
+			for _, b := range img.Blobs {
+				has[b.Digest] = true
+			}
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(blobs), func(b cluster.Blob) bool {
+		return has[b.Digest] || l.uploads[uploadOf(g, b)].done
+	})
+}

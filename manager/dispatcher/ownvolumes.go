@@ -1,0 +1,27 @@
+package dispatcher
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+)
+
+// withOwnVolumes returns the task with [cluster.LabelOwnVolumes], if a restricted key has deployed one of its volumes.
+func withOwnVolumes(t *cluster.Task, c *cluster.Cluster) *cluster.Task {
+	stack := t.ServiceAnnotations.Labels[stacklabel.Key]
+	if c == nil || len(c.VolumeOwners) == 0 || stack == "" {
+		return t
+	}
+	own := slices.DeleteFunc(volumeplace.Names(t, nil), func(name string) bool { return c.VolumeOwners[name] != stack })
+	if len(own) == 0 {
+		return t
+	}
+	out := *t
+	out.Labels = map[string]string{cluster.LabelOwnVolumes: strings.Join(own, ",")}
+	maps.Copy(out.Labels, t.Labels)
+	return &out
+}

@@ -1,0 +1,169 @@
+package engineapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/admit"
+	"github.com/miniswarm/miniswarm/internal/access/caller"
+	"github.com/miniswarm/miniswarm/internal/access/grants"
+	"github.com/miniswarm/miniswarm/internal/access/routes"
+	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
+)
+
+// admitted returns what the sender of a request may store of some changes.
+func admitted(r *http.Request, snap *cluster.Snapshot, changes []cluster.Change) (admit.Result, error) {
+	g := caller.Of(r.Context()).Grant
+	if g == nil {
+		return admit.Result{Changes: changes}, admit.SpareVolumes(snap, changes)
+	}
+	if _, err := grants.WithID(snap, g.ID); err != nil {
+		return admit.Result{}, err
+	}
+	return admit.Changes(snap, g, r.Header.Get(headerRegistryAuth), changes)
+}
+
+// admitControl is the Manager of a request that may write. No endpoint has another way to change a stack.
+type admitControl struct {
+	Manager
+	engine  *localengine.Engine
+	request *http.Request
+}
+
+var errAskRegistry = errors.New("the registry must be asked first")
+
+// Update commits only what is admitted. It asks registries between its attempts, so that no other writer waits.
+func (c admitControl) Update(ctx context.Context, fn func(*cluster.Snapshot) (*cluster.Txn, error)) (uint64, error) {
+	var proven, open []admit.Pull
+	for {
+		index, err := c.Manager.Update(ctx, func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+			txn, err := fn(snap)
+			if err != nil || txn == nil {
+				return txn, err
+			}
+			result, err := admitted(c.request, snap, txn.Changes)
+			if err != nil {
+				return nil, err
+			}
+			open = slices.DeleteFunc(result.Pulls, func(p admit.Pull) bool { return slices.Contains(proven, p) })
+			if len(open) > 0 {
+				return nil, errAskRegistry
+			}
+			txn.Changes = result.Changes
+			return txn, nil
+		})
+		if !errors.Is(err, errAskRegistry) {
+			return index, err
+		}
+		if err := provePulls(ctx, c.engine, open); err != nil {
+			return 0, err
+		}
+		proven = append(proven, open...)
+	}
+}
+
+func provePulls(ctx context.Context, engine *localengine.Engine, pulls []admit.Pull) error {
+	for _, p := range pulls {
+		if _, err := engine.ImageDigest(ctx, p.Image, p.Login); err != nil {
+			return p.Refuse(caller.Of(ctx).Grant, err)
+		}
+	}
+	return nil
+}
+
+// admitIn makes a dry run refuse what the real requests would. pulls collects the images that these would ask for.
+func admitIn(sim *dryrun.Simulation, r *http.Request) (pulls *[]admit.Pull) {
+	pulls = new([]admit.Pull)
+	sim.Admit = func(snap *cluster.Snapshot, changes []cluster.Change) ([]cluster.Change, error) {
+		result, err := admitted(r, snap, changes)
+		*pulls = append(*pulls, result.Pulls...)
+		return result.Changes, err
+	}
+	if g := caller.Of(r.Context()).Grant; g != nil {
+		sim.LabelsOf = func(name string) map[string]string {
+			return map[string]string{stacklabel.Key: admit.StackFor(g, name)}
+		}
+	}
+	return pulls
+}
+
+// provePlanned asks the registries about the images of a dry run, except for those that are yet to be built.
+func (s *Server) provePlanned(ctx context.Context, req dryrun.Request, pulls []admit.Pull) error {
+	var asked []admit.Pull
+	for _, p := range pulls {
+		for _, svc := range req.Services {
+			if svc.Spec.Name == p.Service && svc.Resolved {
+				p.Login = cmp.Or(svc.RegistryAuth, p.Login)
+				asked = append(asked, p)
+			}
+		}
+	}
+	return provePulls(ctx, s.engine, asked)
+}
+
+// admitContent refuses a secret or config that a deployment could not create, or whose labels it could not update.
+func admitContent(r *http.Request, snap *cluster.Snapshot, o cluster.Object) error {
+	change := cluster.CreateOf(o)
+	if old := objectNamed[cluster.Object](snap, o.Kind(), o.ObjectName()); old != nil {
+		change.Action, change.ID = cluster.Update, old.ObjectID()
+	}
+	_, err := admitted(r, snap, []cluster.Change{change})
+	return err
+}
+
+// owned refuses an object that is not in a stack of the request's grant, if it has one.
+func owned(r *http.Request, o cluster.Object) error {
+	if g := caller.Of(r.Context()).Grant; g != nil {
+		return admit.Owns(g, o)
+	}
+	return nil
+}
+
+// checkNamed refuses a grant's request whose path names what belongs to another stack. The endpoint could otherwise
+// tell something without writing, such as whether a secret has the content that was sent.
+func checkNamed(c Manager, r *http.Request) error {
+	before, _, namesOne := strings.Cut(r.Pattern, "s/{id}")
+	if !restricted(r) || routes.Of(r.Pattern) != routes.Deploy || !namesOne {
+		return nil
+	}
+	kind, ref := before[strings.LastIndex(before, "/")+1:], r.PathValue("id")
+	if kind == "stack" {
+		return owned(r, &cluster.Release{Stack: ref})
+	}
+	snap, err := c.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	for _, k := range cluster.Kinds() {
+		if k.String() != kind {
+			continue
+		}
+		o, err := objects.Find[cluster.Object](snap, k, ref)
+		if k == cluster.KindTask {
+			o, err = objects.FindTask(snap, ref)
+		}
+		if err == nil { // otherwise the endpoint says so in its own words
+			return owned(r, o)
+		}
+	}
+	return nil
+}
+
+// withUsableLogin returns a service without its registry login, if a grant must not use that for the image.
+func withUsableLogin(ctx context.Context, svc *cluster.Service, image string) *cluster.Service {
+	g := caller.Of(ctx).Grant
+	if g == nil || svc == nil || admit.Owns(g, svc) == nil && admit.SameRepository(imageOf(svc.Spec), image) {
+		return svc
+	}
+	without := *svc
+	without.RegistryAuth = ""
+	return &without
+}
