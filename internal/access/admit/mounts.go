@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
@@ -75,6 +76,7 @@ func (j *judge) volume(stack, field string, spec *swarm.ServiceSpec, m mount.Mou
 		return notForKeys(field+"VolumeOptions.Labels["+cluster.LabelSeed+"]", "a template here")
 	}
 	f := cmp.Or(
+		unlisted(field+"VolumeOptions", reflect.ValueOf(o)),
 		checkLabels(field+"VolumeOptions.Labels", stack, o.Labels, volumeLabels...),
 		oneOf(field+"VolumeOptions.DriverConfig.Name", cmp.Or(o.DriverConfig, &mount.Driver{}).Name, "local"),
 	)

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 )
@@ -55,6 +56,8 @@ func (j *judge) owner(old, next cluster.Object) *fault {
 	switch {
 	case old == nil && isNoNetwork(next): // it is created for its first service
 		return nil
+	case old == nil && annotations(o).Labels[specs.LabelPredefined] != "" && o.Kind() == cluster.KindNetwork:
+		return notForKeys("TaskTemplate.Networks.Target", "a network of the host")
 	case !j.deploys(StackOf(o)):
 		return notOwned(j.grant)
 	case next != nil && StackOf(next) != StackOf(o):
