@@ -213,7 +213,7 @@ func counted(f value) value {
 				steps *= steps
 			case "sorted":
 				if len(args) > 1 {
-					return nil, errors.New("sorted: name the second argument, as in key=...")
+					return nil, errors.New("sorted: name the second argument, as in key=len")
 				}
 			default:
 				steps += size(b.Receiver(), maxDepth)
