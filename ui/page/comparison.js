@@ -66,6 +66,7 @@ function entrantView({ name, outcomes, script }, top, judged) {
   const figures = outcomes.map(o => o.figure);
   const [least, most] = [Math.min(...figures), Math.max(...figures)].map(rounded);
   const passed = outcomes.filter(o => o.passed).length;
+  const counts = outcomes.every(o => o.figure >= o.bound); // less is only possible by leaving tasks out
   return h('div.entrant', { key: name },
     h('div.seeds', { 'aria-hidden': true }, outcomes.map(o => h('i', {
       class: judged && (o.passed ? 'good' : o.figure > top ? 'bad cut' : 'bad'),
@@ -73,9 +74,9 @@ function entrantView({ name, outcomes, script }, top, judged) {
     }))),
     script ? button(name, () => replaceScript(script), { class: 'link', title: 'Edit this script' })
       : h('div', {}, name),
-    h('b', { title: 'The mean' }, rounded(figures.reduce((a, b) => a + b) / figures.length)),
-    h('div.dim', {}, least === most ? 'always' : `${least}–${most}`),
-    judged && h('div', { class: passed === outcomes.length ? 'good' : 'dim' }, `${passed} pass`));
+    h('b', { title: 'The mean' }, counts ? rounded(figures.reduce((a, b) => a + b) / figures.length) : '–'),
+    h('div', { class: passed === outcomes.length ? 'good' : 'dim' }, judged ? `${passed} pass` : '\u00a0'),
+    h('div.dim', {}, !counts ? 'tasks wait' : least === most ? 'always' : `${least}–${most}`));
 }
 
 /** @param {import('./types.js').Editor} editor @param {Challenge} challenge */
