@@ -21,7 +21,7 @@ import (
 const challengeID = "challenge"
 
 // maxScriptTime ends a script that is slow within its limit of steps, since somebody waits for the page.
-const maxScriptTime = 5 * time.Second
+const maxScriptTime = 10 * time.Second
 
 const scriptName = "your script"
 

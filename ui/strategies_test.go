@@ -52,14 +52,16 @@ func TestAMistakeInAScriptHasItsLine(t *testing.T) {
 	} {
 		for _, request := range [][2]string{{"run", "nodes=3"}, {"run", "challenge=room"}, {"challenges/room", ""}} {
 			got := call[trialResult](s, request[0], form{"link": request[1], "script": "def score(task, node):\n  " + body})
-			if m := got.Mistake; m == nil || m.Line != 2 || !strings.Contains(m.Text, want) || strings.Contains(m.Text, "link") {
+			m := got.Mistake
+			if m == nil || m.Line != 2 || !strings.Contains(m.Text, want) || strings.Contains(m.Text, "link") {
 				t.Errorf("%v with %q: %+v, want %q", request, body, m, want)
 			}
 		}
 	}
 	for _, f := range []form{
 		{"link": "nodes=3", "script": " \n"}, {"link": "challenge=other", "script": lastNodeFirst},
-		{"link": "challenge=room&seed=-1", "script": lastNodeFirst}, {"link": "lesson=1-spread&at=0", "script": lastNodeFirst},
+		{"link": "challenge=room&seed=-1", "script": lastNodeFirst},
+		{"link": "lesson=1-spread&at=0", "script": lastNodeFirst},
 	} {
 		if _, err := try[trialResult](s, "run", f); err == nil {
 			t.Errorf("%v is accepted", f)

@@ -13,7 +13,7 @@ solution: |
       spoils = node.free_cpus >= 6 and left < 6
       return (not spoils, -left)
 reasons: >-
-  Swarm's rule leaves a little room everywhere, and 6 CPUs nowhere. Packing is not enough either: what the small machines
-  cannot hold all goes to one large machine, and spoils it. This rule first avoids a machine on which the task would take
-  the last room for a `db`, and then fills the smallest gap. It works only because it knows the size of what is to come.
-  In a real cluster, deploy the large service first, or keep machines for it with a constraint.
+  Swarm's rule leaves a little room everywhere, and 6 CPUs nowhere. Packing is not enough either: what the small
+  machines cannot hold all goes to one large machine, and spoils it. This rule first avoids a machine on which the
+  task would take the last room for a `db`, and then fills the smallest gap. It works only because it knows the size
+  of what is to come. In a real cluster, deploy the large service first, or keep machines for it with a constraint.
