@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/access/caller"
 	"github.com/miniswarm/miniswarm/internal/api"
@@ -80,6 +82,22 @@ func TestAccessLogHasAGrantFromItsBeginningToItsEnd(t *testing.T) {
 		"unknown: access create viewer: done",
 	}
 	if got := slices.Sorted(slices.Values(ann.accessLog())); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// The check before a deployment reports a refusal with the status 200, and the command goes no further.
+func TestAccessLogHasWhatTheCheckRefuses(t *testing.T) {
+	w := newWorld(t)
+	c := &cluster.Cluster{FeatureLevel: 3}
+	c.ID = "cluster"
+	w.control.put(t, c)
+	ci := w.grant(cluster.Grant{Name: "ci", Stacks: []string{"shop"}})
+	must[api.CheckAnswer](ci, http.StatusOK, "POST", api.Check.Path(), api.CheckRequest{})
+	must[api.CheckAnswer](ci, http.StatusOK, "POST", api.Check.Path(),
+		api.CheckRequest{Services: []swarm.ServiceSpec{serviceSpec("other_web")}})
+	want := []string{"key ci: deploy service other_web: refused", "unknown: access create ci: done"}
+	if got := slices.Sorted(slices.Values(w.accessLog())); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

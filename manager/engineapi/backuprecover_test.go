@@ -15,7 +15,8 @@ import (
 
 func TestBackupRecoverRejoin(t *testing.T) {
 	t.Parallel()
-	s, err := New(Config{Local: &fakeLocal{}, Engine: "unix://" + noEngine(t), Logger: slog.New(slog.DiscardHandler)})
+	local := &fakeLocal{err: errNoLeader}
+	s, err := New(Config{Local: local, Engine: "unix://" + noEngine(t), Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

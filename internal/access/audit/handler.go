@@ -3,6 +3,7 @@ package audit
 import (
 	"bufio"
 	"cmp"
+	"encoding/json"
 	"io"
 	"net"
 	"net/http"
@@ -48,9 +49,14 @@ func (l *Log) serve(route api.Route, a action, next http.Handler, w http.Respons
 		r.Body = readCloser{io.TeeReader(r.Body, &body), r.Body}
 	}
 	answer := &watchedAnswer{ResponseWriter: w, refusal: head{limit: apierror.MaxBody}}
+	answer.mayRefuse = route == api.Check
 	answer.log = func() {
 		e := cluster.AccessEntry{Who: caller.Of(r.Context()).Name()}
 		e.Result, e.Reason = a.result(answer.status, answer.refusal.bytes)
+		if p := refusedIn(answer); p != nil {
+			e.Result, e.Reason = cluster.AccessRefused, word(p.Field)
+			a.words, subject = "deploy "+p.Kind, p.Name
+		}
 		sent := decodeBody(body.bytes)
 		dry := a.is&mayBeDry != 0 && sent.DryRun
 		if (a.is&quiet != 0 || dry) && e.Result != cluster.AccessRefused || !IsOn(snap) && !carriedOut(&e) {
@@ -89,6 +95,20 @@ func (a action) result(status int, refusal []byte) (_ cluster.AccessResult, reas
 	return cluster.AccessFailed, word(cmp.Or(e.Code, strconv.Itoa(status)))
 }
 
+// refusedIn returns the first object that a key may not deploy. 'stack deploy' learns that from [api.Check], and stops.
+func refusedIn(answer *watchedAnswer) *api.Problem {
+	var checked api.CheckAnswer
+	if !answer.mayRefuse || json.Unmarshal(answer.refusal.bytes, &checked) != nil {
+		return nil
+	}
+	for _, p := range checked.Problems {
+		if apierror.KeyMayNot.Caused(&apierror.Error{Code: p.Code}) {
+			return &p
+		}
+	}
+	return nil
+}
+
 func succeeded(status int) bool { return status > 0 && status < http.StatusMultipleChoices }
 
 type readCloser struct {
@@ -113,19 +133,23 @@ type watchedAnswer struct {
 	log     func()
 	status  int
 	refusal head
+	// mayRefuse is set if the body of a success can have refusals too. It is then treated like an error.
+	mayRefuse bool
 }
+
+func (a *watchedAnswer) isKept() bool { return a.mayRefuse || !succeeded(a.status) }
 
 func (a *watchedAnswer) begin(status int) {
 	if a.status != 0 || status < http.StatusOK && status != http.StatusSwitchingProtocols {
 		return
 	}
-	if a.status = status; succeeded(status) {
+	if a.status = status; !a.isKept() {
 		a.log()
 	}
 }
 
 func (a *watchedAnswer) end() {
-	if !succeeded(a.status) {
+	if a.isKept() {
 		a.log()
 	}
 }
@@ -136,7 +160,7 @@ func (a *watchedAnswer) WriteHeader(status int) {
 }
 
 func (a *watchedAnswer) Write(p []byte) (int, error) {
-	if a.begin(http.StatusOK); !succeeded(a.status) {
+	if a.begin(http.StatusOK); a.isKept() {
 		_, _ = a.refusal.Write(p)
 	}
 	return a.ResponseWriter.Write(p)
