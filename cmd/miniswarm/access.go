@@ -65,7 +65,7 @@ func grantFlags() []cli.Flag {
 		&cli.StringSliceFlag{Name: "port", Usage: "Allow to publish this port, such as 8080 or 53/udp"},
 		&cli.UintFlag{Name: "max-replicas", Usage: "Most replicas of each stack", Value: grants.DefaultMaxReplicas},
 		&cli.StringFlag{
-			Name: "max-bytes", Usage: "Most bytes of pushed images and files of each stack",
+			Name: "max-bytes", Usage: "Most bytes of the images and files that the key has pushed",
 			Value: units.BytesSize(grants.DefaultMaxBytes),
 		},
 		&cli.BoolFlag{Name: "replace", Usage: "Change an existing grant to what these flags say"},

@@ -99,8 +99,9 @@ func admitIn(sim *dryrun.Simulation, r *http.Request) (pulls *[]admit.Pull) {
 func (s *Server) provePlanned(ctx context.Context, req dryrun.Request, pulls []admit.Pull) error {
 	var asked []admit.Pull
 	for _, p := range pulls {
+		isUnbuilt := slices.ContainsFunc(req.Unbuilt, func(name string) bool { return admit.SameRepository(name, p.Image) })
 		for _, svc := range req.Services {
-			if svc.Spec.Name == p.Service && svc.Resolved {
+			if svc.Spec.Name == p.Service && !isUnbuilt {
 				p.Login = cmp.Or(svc.RegistryAuth, p.Login)
 				asked = append(asked, p)
 			}

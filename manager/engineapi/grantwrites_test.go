@@ -206,7 +206,6 @@ var forbiddenAtFirst = []forbidden{
 }
 
 func planOf(svc dryrun.Service) dryrun.Request {
-	svc.Resolved = true
 	return dryrun.Request{Services: []dryrun.Service{svc}}
 }
 
@@ -272,6 +271,9 @@ func TestKeysDeployOrdinaryServices(t *testing.T) {
 		must[any](key, http.StatusCreated, "POST", "/services/create", spec)
 		must[any](key, http.StatusOK, "POST", key.updatePath(spec.Name), spec)
 	}
+	toBuild := planOf(dryrun.Service{Spec: shopSpec(t, "shop_new", inContainer(`"Image": "private:latest"`))})
+	toBuild.Unbuilt = []string{"private"}
+	must[any](key, http.StatusOK, "POST", api.Plan.Path(), toBuild)
 	if owners := key.control.snapshot().Cluster().VolumeOwners; owners["shop_data"]+owners["shop_data1"] != "shopshop" {
 		t.Errorf("the volumes are not recorded: %v", owners)
 	}
@@ -341,7 +343,12 @@ func TestLockedServicesAreOnlyLeftUnchanged(t *testing.T) {
 		key.refusedAt("Data", "POST", api.SecretContent.Path("shop_key"), api.ContentRequest{Data: []byte("x"), DryRun: dry})
 	}
 
-	// The service is free again, but its task is still the old one, and a failed update must not return to that.
+	paged := shopSpec(t, "shop_paged", `"Labels": {"miniswarm.domain": "shop.test:80", `+
+		`"miniswarm.domain.unavailable-page": "prod_page"}`)
+	must[any](admin, http.StatusCreated, "POST", "/services/create", paged)
+	key.refusedAt("Data", "POST", "/configs/create", `{"Name": "shop_prod_page", "Data": "eA==", `+ownLabels+`}`)
+
+	// The first service is free again, but its task is still the old one, and a failed update must not return to that.
 	must[any](admin, http.StatusOK, "POST", admin.updatePath(spec.Name), shopSpec(t, spec.Name, ""))
 	key.refusedAt("CapabilityAdd", "POST", "/miniswarm/tasks/task1/engine/v1.44/containers/x/exec", "{}")
 	must[any](key, http.StatusOK, "POST", key.updatePath(spec.Name), shopSpec(t, spec.Name, ""))

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -61,7 +62,11 @@ func (j *judge) content(c cluster.Change, o cluster.Object) *fault {
 	old := contentversions.Of(j.snap.Object(c.Kind, c.ID))
 	if c.Action != cluster.Update || old.Replaced != v.Replaced { // more than its labels change
 		needsIt := func(spec *swarm.ServiceSpec) bool {
-			return slices.ContainsFunc(j.uses(spec), func(u use) bool { return u.Kind == v.Kind && u.Name == v.Spec.Name })
+			return slices.ContainsFunc(j.uses(spec), func(u use) bool {
+				// In a label, a new object of the service's stack would take the place of one outside.
+				shadows := u.ID == "" && spec.Labels[stacklabel.Key] == stack && stack+"_"+u.Name == v.Spec.Name
+				return u.Kind == v.Kind && (u.Name == v.Spec.Name || shadows)
+			})
 		}
 		if svc := cmp.Or(j.neighbour(stack, needsIt), j.lockedUser(stack, needsIt)); svc != nil {
 			return &fault{"Data", fmt.Sprintf("service %s uses it, and the key may not change that service", svc.Spec.Name),

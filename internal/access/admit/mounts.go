@@ -70,6 +70,8 @@ func (j *judge) volume(stack, field string, spec *swarm.ServiceSpec, m mount.Mou
 	o := cmp.Or(m.VolumeOptions, &mount.VolumeOptions{})
 	seed, isSeeded := cluster.Seed(m)
 	switch {
+	case cluster.CreatedFolder(m) != "":
+		return notForKeys(field+"VolumeOptions.DriverConfig", "a folder of the host, "+cluster.CreatedFolder(m))
 	case o.Subpath != "" && !isSeeded: // with that label, the node makes sure that the path stays inside
 		return notForKeys(field+"VolumeOptions.Subpath", "this field")
 	case strings.Contains(seed, "{{"):

@@ -36,6 +36,8 @@ type Request struct {
 	Services []Service
 	// Remove has ids or names of services.
 	Remove []string
+	// Unbuilt has the images that the real deployment would build, so no registry has them.
+	Unbuilt []string `json:",omitempty"`
 }
 
 // Object is a secret or config. Services refer to it by its id.

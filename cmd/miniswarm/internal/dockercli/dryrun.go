@@ -48,7 +48,8 @@ func (c *recordingCLI) StartDryRun(cmd *cobra.Command) bool {
 }
 
 // PrintPlan asks the daemon for the result of the collected changes, and prints it.
-func (c *recordingCLI) PrintPlan(ctx context.Context) error {
+func (c *recordingCLI) PrintPlan(ctx context.Context, unbuilt ...string) error {
+	c.recorder().plan.Unbuilt = unbuilt
 	plan, err := daemonclient.Plan(ctx, c.recorder().APIClient, c.recorder().plan)
 	return printDryRun(c, plan, err)
 }

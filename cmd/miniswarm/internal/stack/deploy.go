@@ -30,7 +30,7 @@ type CLI interface {
 	// StartDryRun makes the client collect changes instead of making them, if the command has --dry-run.
 	StartDryRun(*cobra.Command) bool
 	// PrintPlan prints what the collected changes would do.
-	PrintPlan(context.Context) error
+	PrintPlan(ctx context.Context, unbuilt ...string) error
 	// ResolveImages asks the registries about images, each with its login. The client keeps the answers.
 	ResolveImages(ctx context.Context, logins map[string]string)
 	// Waiter waits for the services that the client has written so far.
@@ -219,7 +219,7 @@ func (d *deployment) apply(ctx context.Context, steps []deployStep, dry bool) er
 	if err := d.writeAll(ctx, steps, dry); err != nil || !dry {
 		return err
 	}
-	return d.dc.PrintPlan(ctx)
+	return d.dc.PrintPlan(ctx, d.unbuilt...)
 }
 
 // advisePartialDeploy adds to the error of a failed write what has become of the stack.

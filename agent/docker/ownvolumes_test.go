@@ -1,0 +1,41 @@
+package docker
+
+import (
+	"context"
+	"testing"
+
+	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/volume"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+)
+
+type volumesByName map[string]volume.Volume
+
+func (all volumesByName) InspectVolume(_ context.Context, name string) (volume.Volume, error) {
+	if v, ok := all[name]; ok {
+		return v, nil
+	}
+	return volume.Volume{}, cerrdefs.ErrNotFound
+}
+
+func TestAKeysVolumeMustBePlain(t *testing.T) {
+	bind := volume.Volume{Driver: "local", Options: map[string]string{"o": "bind", "device": "/"}}
+	c := &Controller{task: &cluster.Task{}, rt: &Runtime{Volumes: volumesByName{
+		"plain": {Driver: "local", Labels: map[string]string{stacklabel.Key: "shop"}},
+		"other": {Driver: "local", Labels: map[string]string{stacklabel.Key: "prod"}},
+		"bind":  bind, "unrecorded": bind, "plugin": {Driver: "nfs"},
+	}}}
+	c.task.Labels = map[string]string{cluster.LabelOwnVolumes: "new,plain,other,bind,plugin"}
+	c.task.ServiceAnnotations.Labels = map[string]string{stacklabel.Key: "shop"}
+	for name, refused := range map[string]bool{
+		"new": false, "plain": false, "unrecorded": false, "other": true, "bind": true, "plugin": true,
+	} {
+		err := c.checkOwnVolumes(t.Context(), []mount.Mount{{Type: mount.TypeVolume, Source: name}})
+		if (err != nil) != refused {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
