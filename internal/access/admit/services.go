@@ -57,8 +57,8 @@ func (j *judge) locked(svc *cluster.Service) *fault {
 	if f == nil {
 		return nil
 	}
-	return &fault{f.field, "the deployed service has what the key may not set (" + f.why + ")",
-		"the key can only leave it unchanged, and an administrator can do the rest"}
+	return &fault{f.field, f.why + ", and the service has that now",
+		"the key can only leave this service unchanged, so ask an administrator"}
 }
 
 // checkSpec returns the first thing in a spec that the key may not set.
