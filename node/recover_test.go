@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/grants"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/manager/backup"
@@ -156,6 +157,11 @@ func TestRecoverFromBackupOnNewMachine(t *testing.T) {
 	c := newTestCluster(t, 3, 1)
 	worker, key := c.nodes[3], backup.NewRecoveryKey()
 	c.write("kept")
+	_, err := c.leader().manager().store.Update(t.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+		viewer := cluster.Grant{ID: "id", Name: "viewer", Read: true}
+		return &cluster.Txn{Changes: []cluster.Change{grants.Set(snap, viewer.Name, &viewer)}}, nil
+	})
+	must(t, err)
 	data := backUp(t, c.nodes[1], key) // any manager will do
 	m, err := CheckBackup(bytes.NewReader(data), key)
 	must(t, err)
@@ -186,6 +192,8 @@ func TestRecoverFromBackupOnNewMachine(t *testing.T) {
 		snap.Node(r.NodeID).RaftID != fresh.manager().store.Members()[0].RaftID {
 		t.Errorf("recovered %+v", r)
 	}
+	_, err = grants.Named(snap, "viewer")
+	must(t, err)
 	must(t, worker.Rejoin(t.Context(), r.Addr))
 	awaitSession(t, fresh, worker)
 

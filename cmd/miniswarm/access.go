@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/url"
 	"path"
 	"strings"
@@ -32,7 +31,7 @@ func accessCommand(e *env) *cli.Command {
 		Subcommands: []*cli.Command{
 			{
 				Name: "create", Usage: "Store a grant, and print the line for authorized_keys", ArgsUsage: "NAME",
-				UsageText: "miniswarm access create ci --deploy shop-staging --ssh-key ci.pub >> ~/.ssh/authorized_keys\n" +
+				UsageText: "miniswarm access create ci --deploy shop-staging --ssh-key ci.pub\n" +
 					"miniswarm access create viewer --read --ssh-key viewer.pub",
 				Flags: grantFlags(), Action: withClient(e, createGrant),
 			},
@@ -228,10 +227,5 @@ func serveGrant(e *env, c *cli.Context) error {
 		return usageError("miniswarm access serve needs the name of a grant, as in the line that 'access create' prints")
 	}
 	socket := cmp.Or(c.String("socket"), strings.TrimPrefix(daemonclient.DefaultHost, "unix://"))
-	conn, err := new(net.Dialer).DialContext(c.Context, "unix", socket)
-	if err != nil {
-		return fmt.Errorf("cannot reach this machine's daemon: %w; an administrator must check that it runs, "+
-			"and that this user is in the group of its socket (usually docker)", err)
-	}
-	return relay.Run(c.Context, conn, c.Args().First(), e.stdin, screen.Raw(e.stdout))
+	return relay.Run(c.Context, socket, c.Args().First(), e.stdin, screen.Raw(e.stdout))
 }

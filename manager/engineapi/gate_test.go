@@ -35,14 +35,10 @@ func (w *world) throughRelay(name string) *world {
 	holder := *w
 	holder.http = &http.Client{Timeout: w.http.Timeout, Transport: &http.Transport{
 		DialContext: func(context.Context, string, string) (net.Conn, error) {
-			daemon, err := net.Dial("unix", w.socket)
-			if err != nil {
-				return nil, err
-			}
 			client, sshd := net.Pipe()
 			relays.Go(func() {
 				defer sshd.Close()
-				_ = relay.Run(w.t.Context(), daemon, name, sshd, sshd) // the client sees the end of its connection
+				_ = relay.Run(w.t.Context(), w.socket, name, sshd, sshd) // the client sees the end of its connection
 			})
 			return client, nil
 		},

@@ -3,7 +3,10 @@
 package relay
 
 import (
+	"bufio"
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -22,27 +25,24 @@ const (
 	protocol = "miniswarm-access"
 	// answerTimeout is longer than the daemon waits for its start and for the managers.
 	answerTimeout = time.Minute
+	// requestTimeout is how long a refusal waits for a request. A person at a terminal sends none.
+	requestTimeout = 3 * time.Second
 )
 
-// Run relays between the client's streams and the daemon at conn, until the daemon closes the connection. A read of in
+// Run relays between the client's streams and the daemon's socket, until the daemon closes the connection. A read of in
 // may outlast it.
-func Run(ctx context.Context, conn net.Conn, grant string, in io.Reader, out io.Writer) error {
+func Run(ctx context.Context, socket, grant string, in io.Reader, out io.Writer) error {
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", socket)
+	if err != nil {
+		return refuse(ctx, in, out, apierror.Unavailable("ssh has logged in, but cannot reach the daemon: %v; an "+
+			"administrator must check that it runs, and that this user is in the group of its socket (usually docker)", err))
+	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	_ = conn.SetDeadline(time.Now().Add(answerTimeout))
-	req := upgrade.NewRequest(api.ServeGrant.Method(), "miniswarm", api.ServeGrant.Path(grant))
-	stream, refusal, err := upgrade.Ask(conn, req, protocol)
+	stream, err := restrict(conn, grant)
 	if err != nil {
-		return fmt.Errorf("ask the daemon for the grant %s: %w", grant, err)
+		return refuse(ctx, in, out, err)
 	}
-	if refusal != nil {
-		if err = httpapi.ReadError(refusal, "the daemon"); apierror.NoSuchRoute.Caused(err) {
-			return errors.New("this machine's daemon is too old for keys with restricted access; " +
-				"an administrator must upgrade and restart it")
-		}
-		return err
-	}
-	_ = conn.SetDeadline(time.Time{})
 	go func() {
 		_, _ = io.Copy(stream, in) // the other direction notices a broken connection
 		_ = stream.CloseWrite()
@@ -51,6 +51,48 @@ func Run(ctx context.Context, conn net.Conn, grant string, in io.Reader, out io.
 		return fmt.Errorf("the connection of the grant %s has ended: %w", grant, err)
 	}
 	return nil
+}
+
+// restrict returns the connection once the daemon has confirmed that it has only the rights of the grant.
+func restrict(conn net.Conn, grant string) (*upgrade.Conn, error) {
+	_ = conn.SetDeadline(time.Now().Add(answerTimeout))
+	req := upgrade.NewRequest(api.ServeGrant.Method(), "miniswarm", api.ServeGrant.Path(grant))
+	stream, refusal, err := upgrade.Ask(conn, req, protocol)
+	if err != nil {
+		return nil, fmt.Errorf("ask the daemon for the grant %s: %w", grant, err)
+	}
+	if refusal != nil {
+		if err = httpapi.ReadError(refusal, "the daemon"); apierror.NoSuchRoute.Caused(err) {
+			return nil, errors.New("this machine's daemon is too old for keys with restricted access; " +
+				"an administrator must upgrade and restart it")
+		}
+		return nil, err
+	}
+	return stream, conn.SetDeadline(time.Time{})
+}
+
+// refuse answers the client's first request with err, and returns err. Docker's client often drops what ssh prints.
+func refuse(ctx context.Context, in io.Reader, out io.Writer, err error) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	first := make(chan *http.Request, 1)
+	go func() {
+		req, _ := http.ReadRequest(bufio.NewReader(io.LimitReader(in, http.DefaultMaxHeaderBytes)))
+		first <- req
+	}()
+	select {
+	case <-ctx.Done():
+	case req := <-first:
+		if body, _ := json.Marshal(apierror.Of(err)); req != nil {
+			answer := http.Response{
+				StatusCode: http.StatusForbidden, ProtoMajor: 1, ProtoMinor: 1, Request: req, Close: true,
+				Header:        http.Header{"Content-Type": {"application/json"}},
+				ContentLength: int64(len(body)), Body: io.NopCloser(bytes.NewReader(body)),
+			}
+			_ = answer.Write(out) // fails only if the client is gone
+		}
+	}
+	return err
 }
 
 // Serve takes over the connection of a request, and answers the further requests on it with h. It returns when the

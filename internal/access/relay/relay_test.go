@@ -1,16 +1,23 @@
 package relay
 
 import (
+	"bufio"
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
 
 // Whatever answers without confirming the grant would take the client's requests for an administrator's.
 func TestNothingPassesWithoutAConfirmation(t *testing.T) {
+	dir, err := os.MkdirTemp("", "relay") // the path of a socket is short
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
 	for _, c := range []struct {
 		status     int
 		body, want string
@@ -19,19 +26,32 @@ func TestNothingPassesWithoutAConfirmation(t *testing.T) {
 		{http.StatusNotFound, `{"message":"the cluster has no grant named ci"}`, "no grant named ci"},
 		{http.StatusOK, "", "200 OK"},
 	} {
-		daemon := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			w.WriteHeader(c.status)
-			_, _ = io.WriteString(w, c.body)
-		}))
-		defer daemon.Close()
-		conn, err := net.Dial("tcp", daemon.Listener.Addr().String())
+		socket := filepath.Join(dir, "s")
+		daemon, err := net.Listen("unix", socket)
 		if err != nil {
 			t.Fatal(err)
 		}
-		in, out := strings.NewReader("GET /swarm HTTP/1.1\r\nHost: x\r\n\r\n"), new(strings.Builder)
-		err = Run(t.Context(), conn, "ci", in, out)
-		if err == nil || !strings.Contains(err.Error(), c.want) || int64(in.Len()) != in.Size() || out.Len() > 0 {
-			t.Errorf("%d %s: %v; %d bytes are unread, the client got %q", c.status, c.body, err, in.Len(), out)
+		after := make(chan []byte)
+		go func() {
+			conn, _ := daemon.Accept()
+			defer conn.Close()
+			in := bufio.NewReader(conn)
+			_, _ = http.ReadRequest(in)
+			answer := http.Response{
+				StatusCode: c.status, ContentLength: int64(len(c.body)), Body: io.NopCloser(strings.NewReader(c.body)),
+			}
+			_ = answer.Write(conn)
+			rest, _ := io.ReadAll(in)
+			after <- rest
+		}()
+		var out strings.Builder
+		err = Run(t.Context(), socket, "ci", strings.NewReader("GET /swarm HTTP/1.1\r\nHost: x\r\n\r\n"), &out)
+		if rest := <-after; err == nil || len(rest) > 0 {
+			t.Errorf("%d %s: %v; the daemon got %q", c.status, c.body, err, rest)
 		}
+		if got := out.String(); !strings.HasPrefix(got, "HTTP/1.1 403") || !strings.Contains(got, c.want) {
+			t.Errorf("%d %s: the client got %q", c.status, c.body, got)
+		}
+		daemon.Close()
 	}
 }

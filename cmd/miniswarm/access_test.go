@@ -1,0 +1,43 @@
+package main
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+)
+
+func TestTheForcedCommandNamesProgramAndSocket(t *testing.T) {
+	answer := api.GrantAnswer{Grant: cluster.Grant{Name: "ci"}, Program: "/opt/miniswarm"}
+	for host, want := range map[string]string{
+		daemonclient.DefaultHost: "'/my bin/miniswarm' access serve ci",
+		"/srv/a b.sock":          "'/my bin/miniswarm' access serve ci --socket '/srv/a b.sock'",
+		"ssh://root@vm1":         "/opt/miniswarm access serve ci",
+		"ssh://root@vm1/srv/s":   "/opt/miniswarm access serve ci --socket /srv/s",
+	} {
+		if got := serveCommand(&env{executable: "/my bin/miniswarm"}, daemonclient.URL(host), answer); got != want {
+			t.Errorf("%s:\n got %s\nwant %s", host, got, want)
+		}
+	}
+}
+
+// Its output is appended to authorized_keys.
+func TestAccessCreatePrintsNothingAfterAMistake(t *testing.T) {
+	host := filepath.Join(t.TempDir(), "none.sock")
+	for typed, want := range map[string]string{
+		"ci --read":                        "--ssh-key FILE",
+		"ci --deploy a b":                  "separate stacks by commas",
+		"ci --deploy a --max-bytes lots":   "give a size",
+		"ci --deploy a --max-replicas 0":   "--max-replicas is 0",
+		"ci --read --ssh-key access.go":    "not a public key",
+		"ci --read --ssh-key no-such-file": "no-such-file",
+	} {
+		code, out, errs := call(t.Context(), strings.Fields("-H "+host+" access create "+typed)...)
+		if code == 0 || out != "" || !strings.Contains(errs, want) {
+			t.Errorf("%s: code %d, %q, %q", typed, code, out, errs)
+		}
+	}
+}
