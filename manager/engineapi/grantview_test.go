@@ -190,8 +190,8 @@ func TestAConnectionEndsWithItsGrant(t *testing.T) {
 				t.Errorf("repeating the request has changed the grant: %+v", again)
 			}
 			end(w)
-			if _, err := io.Copy(io.Discard, events.Body); errors.Is(err, context.DeadlineExceeded) {
-				t.Error("the stream goes on")
+			if _, err := io.Copy(io.Discard, events.Body); !errors.Is(err, io.ErrUnexpectedEOF) {
+				t.Errorf("the stream is not cut off: %v", err)
 			}
 		})
 	}

@@ -102,17 +102,19 @@ func Serve(ctx context.Context, w http.ResponseWriter, h http.Handler) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	context.AfterFunc(ctx, func() { conn.Close() })
+	// The connection ends before its requests do. Otherwise a stream that is cut off would look complete.
+	requests, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	end := func() { conn.Close(); cancel() }
+	defer end()
+	defer context.AfterFunc(ctx, end)()
 	if conn.Reader.Buffered() > 0 || conn.Confirm(protocol) != nil { // Run sends nothing before the answer
 		return nil
 	}
 	server := &http.Server{
 		Handler: h, ReadHeaderTimeout: answerTimeout,
-		BaseContext: func(net.Listener) context.Context { return ctx },
+		BaseContext: func(net.Listener) context.Context { return requests },
 	}
-	_ = server.Serve(&single{Conn: conn.Conn, end: cancel, ended: ctx.Done()}) // it ends with the connection
+	_ = server.Serve(&single{Conn: conn.Conn, end: end, ended: requests.Done()}) // it ends with the connection
 	return nil
 }
 
@@ -134,4 +136,4 @@ func (s *single) Accept() (conn net.Conn, err error) {
 
 func (s *single) Addr() net.Addr    { return s.LocalAddr() }
 func (s *single) CloseWrite() error { return upgrade.CloseWrite(s.Conn) }
-func (s *single) Close() error      { s.end(); return s.Conn.Close() }
+func (s *single) Close() error      { s.end(); return nil }
