@@ -99,6 +99,9 @@ func TestNoAnswerToAViewerIsPrivate(t *testing.T) {
 		}
 		method, path := requestFor(route, "prod")
 		for _, query := range []string{"?until=1&verbose=1", "?until=1&stale=1", "?until=1&summary=1&status=1"} {
+			if path == "/events" { // the fake engine never ends its events
+				query += `&filters={"scope":["swarm"]}`
+			}
 			admin, got := w.do(method, path+query, nil), viewer.do(method, path+query, nil)
 			if hasPrivate(got.body) || got.status != admin.status {
 				t.Errorf("%s %s: %d %s\nan administrator gets %d", method, path+query, got.status, got.body, admin.status)
