@@ -129,10 +129,15 @@ func (r *report) endPackage(s step, e event, output map[[2]string][]string, test
 	var found []failure
 	for _, test := range tests {
 		lines := output[[2]string{e.Package, test}]
+		said := errorLines(lines)
 		text += "--- " + test + "\n" + strings.Join(lines, "")
+		if slices.ContainsFunc(lines, logged.MatchString) {
+			// Who searches the output for FAIL is at the end of the logs, hundreds of lines below the cause.
+			text += strings.Join(said, "")
+		}
 		// A test fails with each of its subtests. The subtests say more, unless the test has something to say itself.
 		inner := slices.ContainsFunc(tests, func(other string) bool { return strings.HasPrefix(other, test+"/") })
-		if said := errorLines(lines); !inner || len(said) > 0 {
+		if !inner || len(said) > 0 {
 			found = append(found, failure{name: e.Package + " " + test, output: said, again: again(s, e.Package, test)})
 		}
 	}

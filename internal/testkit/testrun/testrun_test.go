@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -49,6 +50,9 @@ func TestSummary(t *testing.T) {
 		if !strings.Contains(summary, want) {
 			t.Errorf("the summary lacks %q", want)
 		}
+	}
+	if !regexp.MustCompile(`--- FAIL: TestBad/two_words .*\n    a_test.go:7: got 1,`).MatchString(b.String()) {
+		t.Error("the test's own message does not follow the log of the host")
 	}
 	if strings.Contains(summary, "endless") {
 		t.Error("the summary repeats the log of a host")
