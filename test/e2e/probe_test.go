@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/procfs"
+
 	"github.com/miniswarm/miniswarm/examples/prime/load/loadgen"
 )
 
@@ -16,6 +18,8 @@ import (
 type probe struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
+	// waitedBefore is waitedForDisk at the start.
+	waitedBefore time.Duration
 
 	mu       sync.Mutex
 	asked    int
@@ -40,7 +44,7 @@ func startProbe(t *testing.T, addrs ...string) *probe { return startProbeWithin(
 // startProbeWithin is startProbe with another time limit for each request.
 func startProbeWithin(t *testing.T, limit time.Duration, addrs ...string) *probe {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
-	p := &probe{cancel: cancel}
+	p := &probe{cancel: cancel, waitedBefore: waitedForDisk()}
 	for _, addr := range addrs {
 		p.wg.Go(func() {
 			tick := time.NewTicker(20 * time.Millisecond)
@@ -82,6 +86,19 @@ func (p *probe) watchProcessor(ctx context.Context) {
 			p.mu.Unlock()
 		}
 	}
+}
+
+// waitedForDisk returns for how long since the boot some process has waited for a disk, or 0 if the kernel does not say.
+func waitedForDisk() time.Duration {
+	proc, err := procfs.NewDefaultFS()
+	if err != nil {
+		return 0
+	}
+	stalls, err := proc.PSIStatsForResource("io")
+	if err != nil || stalls.Some == nil {
+		return 0
+	}
+	return time.Duration(stalls.Some.Total) * time.Microsecond
 }
 
 func (p *probe) stop() {
