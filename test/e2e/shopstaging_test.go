@@ -11,7 +11,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 )
 
-// The chapters about a second copy of the shop, beside the one that takes orders.
+// The chapters about a second copy of the shop, beside the one that takes orders. The key ci deploys it.
 
 const stagingName = "staging.internal"
 
@@ -56,16 +56,13 @@ func (s *shop) stagingCrashes(t *testing.T) {
 	s.write(t, "logins.txt", "anna:"+string(hash)+"\n")
 	s.write(t, "staging.yml", stagingFile)
 	s.edit(t, "app/web.py", func(text string) string { return needsCoupons + text })
-	_, err = s.deploy(t, s.version, "-c", "compose.yml", "-c", "staging.yml", "staging")
-	if err == nil || !strings.Contains(err.Error(), "no coupons in") {
-		t.Fatalf("the deployment does not fail with the crash: %v", err)
+	s.giveKey(t, "ci", "--deploy", "staging", "--domain", stagingName)
+	out, err := s.withKey(t, "ci", "miniswarm stack deploy -c compose.yml -c staging.yml staging")
+	if err == nil || !strings.Contains(out, "no coupons in") {
+		t.Fatalf("the deployment does not fail with the crash: %v\n%s", err, out)
 	}
 	crashes := func(flags ...string) []string {
-		args := append([]string{"sh", "-c", `"$@" 2>&1`, "sh", s.binary, "service", "logs", "--raw"}, flags...)
-		out, err := s.Output(t.Context(), "vm1", append(args, "staging_web")...)
-		if err != nil {
-			t.Fatal(err)
-		}
+		out := s.mustWithKey(t, "ci", "miniswarm service logs --raw staging_web "+strings.Join(flags, " "))
 		return strings.Split(out, "no coupons in ")[1:]
 	}
 	first, failed := crashes("--since", "1d")[0], map[string]bool{}
@@ -90,8 +87,8 @@ func (s *shop) stagingCrashes(t *testing.T) {
 
 // One command in the crashing release repairs it. Then only those with the password see the copy.
 func (s *shop) stagingIsRepaired(t *testing.T) {
-	expectParts(t, s.shell(t, `"$@" service run -i staging_web python - <`+fileWith(t, createCoupons),
-		s.laptop()...), "CREATE TABLE")
+	expectParts(t, s.mustWithKey(t, "ci", "miniswarm service run -i staging_web python - <"+fileWith(t, createCoupons)),
+		"CREATE TABLE")
 	s.waitRunning(t, "staging_web", 1)
 	for _, host := range s.managers {
 		eventually(t, host+" asks for the password", stepTimeout, func() error {
@@ -111,6 +108,4 @@ func (s *shop) stagingIsRepaired(t *testing.T) {
 			return nil
 		})
 	}
-	s.miniswarm(t, "vm1", "stack", "rm", "--wait", "staging")
-	s.miniswarm(t, "vm1", "volume", "rm", "staging_data")
 }

@@ -44,6 +44,8 @@ var shopChapters = []struct {
 	{"another carrier", (*shop).anotherCarrier, failedRequests},
 	{"a staging copy crashes", (*shop).stagingCrashes, noHarm},
 	{"and is repaired", (*shop).stagingIsRepaired, noHarm},
+	{"its key rolls back", (*shop).keyRollsBack, noHarm},
+	{"and is not root", (*shop).keyIsNotRoot, noHarm},
 	{"restart of every daemon", (*shop).restartDaemons, failedRequests},
 	{"backup", (*shop).backup, noHarm},
 	{"more backups", (*shop).moreBackups, noHarm},
