@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -186,22 +185,6 @@ func labFlagsText(c *cli.Context) string {
 		}
 	}
 	return out
-}
-
-// plainShellWord matches a word that needs no quotes in a shell.
-var plainShellWord = regexp.MustCompile(`^[\w./-]+$`)
-
-// shellWord returns s as one word for a shell, in quotes only if it needs them.
-func shellWord(s string) string {
-	if plainShellWord.MatchString(s) {
-		return s
-	}
-	return shellQuote(s)
-}
-
-// shellQuote returns s in a shell's single quotes.
-func shellQuote(s string) string {
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
 func labDown(e *env) *cli.Command {
