@@ -198,6 +198,44 @@ func TestSendersPushOutOnlyTheirOwnLines(t *testing.T) {
 	}
 }
 
+func TestShortLivedContainersAreOneSender(t *testing.T) {
+	w := newWorld(t, ci)
+	var lines []*cluster.AccessEntry
+	for i := range keptCarriedOut + 10 {
+		e := &cluster.AccessEntry{ID: fmt.Sprint(i), Time: time.Unix(int64(i), 0), Who: "ann", Result: cluster.AccessDone}
+		if lines = append(lines, e); i >= 3 {
+			e.Who = fmt.Sprintf("container %012x", i)
+		}
+	}
+	_ = w.store(t.Context(), lines)
+	if got := Entries(w.snapshot()); len(got) != keptCarriedOut || got[2].Who != "ann" {
+		t.Errorf("%d lines are kept, and the third is %+v", len(got), got[2])
+	}
+}
+
+func TestRefusalsLeaveAChangeThatMayHaveBeenMade(t *testing.T) {
+	left, hangUp := context.WithCancel(caller.With(t.Context(), caller.Caller{Login: "ci"}))
+	hangUp()
+	for status, want := range map[int]bool{500: true, 503: true, 400: false} {
+		w := newWorld(t, ci)
+		flood := func() {
+			for i := range waitingOthers {
+				w.ask("ci", fmt.Sprint("GET /", i), refused)
+			}
+		}
+		flood()
+		w.Handler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) })).
+			ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(left, "DELETE", "/services/svc1", nil))
+		for range keptOthers/waitingOthers + 1 {
+			_ = w.Flush(t.Context())
+			flood()
+		}
+		if got := slices.Contains(w.lines(), "1x service rm shop_web: failed outcome-unknown"); got != want {
+			t.Errorf("status %d: the line is kept: %t", status, got)
+		}
+	}
+}
+
 func TestTheLogDoesNotRaiseTheFeatureLevel(t *testing.T) {
 	if txn := Append(cluster.NewState().Snapshot(), []*cluster.AccessEntry{{ID: "a"}}); len(txn.Changes) > 0 {
 		t.Errorf("got %v", txn.Changes)

@@ -52,7 +52,7 @@ func (l *Log) serve(route api.Route, a action, next http.Handler, w http.Respons
 	answer.mayRefuse = route == api.Check
 	answer.log = func() {
 		e := cluster.AccessEntry{Who: caller.Of(r.Context()).Name()}
-		e.Result, e.Reason = a.result(answer.status, answer.refusal.bytes)
+		e.Result, e.Reason = a.result(answer.status, answer.refusal.bytes, r.Context().Err() != nil)
 		if p := refusedIn(answer); p != nil {
 			e.Result, e.Reason = cluster.AccessRefused, word(p.Field)
 			a.words, subject = "deploy "+p.Kind, p.Name
@@ -65,9 +65,6 @@ func (l *Log) serve(route api.Route, a action, next http.Handler, w http.Respons
 		if a.is&namedInBody != 0 {
 			subject = sent.subject(route)
 		}
-		if e.Result == cluster.AccessFailed && r.Context().Err() != nil {
-			e.Reason = "outcome-unknown" // the client has left, perhaps after its change was proposed
-		}
 		if e.What = strings.TrimSpace(a.words + " " + word(subject)); a.words == "" {
 			e.What = word(r.Method) + " " + word(r.URL.Path)
 		}
@@ -79,10 +76,10 @@ func (l *Log) serve(route api.Route, a action, next http.Handler, w http.Respons
 }
 
 // result leaves out the message of an error, which may quote a secret value.
-func (a action) result(status int, refusal []byte) (_ cluster.AccessResult, reason string) {
+func (a action) result(status int, refusal []byte, clientLeft bool) (_ cluster.AccessResult, reason string) {
 	switch {
 	case status == 0:
-		return cluster.AccessFailed, "no answer"
+		return cluster.AccessFailed, outcomeUnknown
 	case succeeded(status) && a.is&lasting != 0:
 		return cluster.AccessStarted, ""
 	case succeeded(status):
@@ -91,6 +88,9 @@ func (a action) result(status int, refusal []byte) (_ cluster.AccessResult, reas
 	e := apierror.Read(status, refusal, "")
 	if status == http.StatusForbidden || a.is&opens != 0 {
 		return cluster.AccessRefused, word(cmp.Or(e.Field, e.Code))
+	}
+	if status == http.StatusServiceUnavailable || clientLeft && status >= http.StatusInternalServerError {
+		return cluster.AccessFailed, outcomeUnknown // the change may have been proposed
 	}
 	return cluster.AccessFailed, word(cmp.Or(e.Code, strconv.Itoa(status)))
 }

@@ -57,7 +57,9 @@ func (l *Log) add(e cluster.AccessEntry) {
 		}
 	}
 	if room <= 0 {
-		e.What, e.Reason = uncounted, ""
+		if e.What = uncounted; !carriedOut(&e) {
+			e.Reason = ""
+		}
 	}
 	i := slices.IndexFunc(l.waiting, func(w *cluster.AccessEntry) bool {
 		return w.Who == e.Who && w.What == e.What && w.Result == e.Result && w.Reason == e.Reason

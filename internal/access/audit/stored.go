@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/caller"
 )
 
 // Requests that were carried out and those that were not have separate room, so that one kind cannot push out the other.
@@ -22,8 +23,13 @@ func IsOn(snap *cluster.Snapshot) bool {
 	return c != nil && len(c.Grants) > 0
 }
 
+// outcomeUnknown is the reason of a failed request whose change may have been made.
+const outcomeUnknown = "outcome-unknown"
+
+// carriedOut reports whether a request has had an effect, or may have had one.
 func carriedOut(e *cluster.AccessEntry) bool {
-	return e.Result == cluster.AccessDone || e.Result == cluster.AccessStarted
+	return e.Result == cluster.AccessDone || e.Result == cluster.AccessStarted ||
+		e.Result == cluster.AccessFailed && e.Reason == outcomeUnknown
 }
 
 func byTime(a, b *cluster.AccessEntry) int {
@@ -65,7 +71,8 @@ func surplus(lines []*cluster.AccessEntry, limit int) (gone []*cluster.AccessEnt
 	slices.SortFunc(lines, byTime)
 	bySender := map[string][]*cluster.AccessEntry{}
 	for _, e := range lines {
-		bySender[e.Who] = append(bySender[e.Who], e)
+		sender := caller.Group(e.Who)
+		bySender[sender] = append(bySender[sender], e)
 	}
 	for range len(lines) - limit {
 		var most []*cluster.AccessEntry
@@ -74,7 +81,7 @@ func surplus(lines []*cluster.AccessEntry, limit int) (gone []*cluster.AccessEnt
 				most = own
 			}
 		}
-		gone, bySender[most[0].Who] = append(gone, most[0]), most[1:]
+		gone, bySender[caller.Group(most[0].Who)] = append(gone, most[0]), most[1:]
 	}
 	return gone
 }

@@ -28,6 +28,16 @@ func (c Caller) Name() string {
 	return "unknown"
 }
 
+const containerPrefix, anyContainer = "container ", "a container"
+
+// Group returns one name for all containers, because each run of a job has a new one. Other names stay as they are.
+func Group(name string) string {
+	if strings.HasPrefix(name, containerPrefix) {
+		return anyContainer
+	}
+	return name
+}
+
 type peerKey struct{}
 
 // WithPeer is for [net/http.Server.ConnContext]. It costs nothing until [WithLogin] asks who has connected.
@@ -73,12 +83,12 @@ func login(proc fs.FS, pid, uid int, name func(uid string) string) string {
 	// A container's users are not the machine's, and it inherits the login of whoever started the engine.
 	for _, id := range containerID.FindAllString(groups, -1) {
 		if !strings.Contains(read("self", "cgroup"), id) {
-			return "container " + id[:12]
+			return containerPrefix + id[:12]
 		}
 	}
 	switch {
 	case innerPID.MatchString(status):
-		return "a container"
+		return anyContainer
 	case loginUID == "" || loginUID == noLogin:
 		return name(strconv.Itoa(uid))
 	}
