@@ -10,17 +10,11 @@ import (
 
 // Discovery returns the handler of the socket that containers with miniswarm.socket=discover get.
 func (s *Server) Discovery() http.Handler {
-	reads := gate{s}.guard(s.socket, s.awaitStartup(s.socket))
-	others := s.accessLog.Handler(reads)
+	next := s.accessLog.Handler(gate{s}.guard(s.socket, s.awaitStartup(s.socket)))
 	return s.engine.WithHeaders(s.recoverPanics(apiversion.Strip(http.HandlerFunc(
 		func(w http.ResponseWriter, r *http.Request) {
 			r = r.WithContext(caller.With(r.Context(), caller.Caller{Grant: grants.Discovery}))
 			r.Header.Del(headerForwarded)
-			// Tools try further lists at every poll, and do without them. That is no news for the access log.
-			if r.Method == http.MethodGet {
-				reads.ServeHTTP(w, r)
-			} else {
-				others.ServeHTTP(w, r)
-			}
+			next.ServeHTTP(w, r)
 		}))))
 }

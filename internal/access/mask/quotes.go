@@ -7,14 +7,18 @@ import (
 	"regexp"
 )
 
+// unquoted matches a value whose end nothing marks: all up to the last cause that the kernel gives, or else all the rest.
+const unquoted = `(?:.*(: (?:no such file or directory|permission denied|not a directory|invalid argument|` +
+	`connection refused|connection timed out|no route to host|operation not permitted|no such device))|.*)`
+
 // quotation matches what an error of a task quotes from its spec or its container. Its groups stay.
-var quotation = regexp.MustCompile(`(its health check printed )"(?:[^"\\]|\\.)*"?` +
-	`|(exec: )"(?:[^"\\]|\\.)*"?(?:: stat [^:]*)?` +
-	`|(, data: )\S+` +
+var quotation = regexp.MustCompile(`(?s)(its health check printed )"(?:[^"\\]|\\.)*"?` +
+	`|(exec: )"(?:[^"\\]|\\.)*"?(?:: stat ` + unquoted + `)?` +
+	`|(, data: )` + unquoted +
 	`|(invalid environment variable:? |expanding env "[^"]*": |failed to initialize logging driver: ).*`)
 
 // Quotes is [Error], and also hides the commands, variables, options and output of health checks that a text quotes.
-func Quotes(text string) string { return Error(quotation.ReplaceAllString(text, "$1$2$3$4***")) }
+func Quotes(text string) string { return Error(quotation.ReplaceAllString(text, "$1$2$4$6***$3$5")) }
 
 var jsonString = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 

@@ -11,14 +11,19 @@ import (
 var quotes = map[string]string{
 	`unhealthy container; its health check printed "no \"x\" here"; restarts`: `unhealthy container; ` +
 		`its health check printed ***; restarts`,
-	`its health check printed "cut off...`:                        `its health check printed ***`,
-	`exec: "/run --pw x": stat /run --pw x: no such file`:         `exec: ***: no such file`,
-	`exec: "run": executable file not found in $PATH`:             `exec: ***: executable file not found in $PATH`,
-	`mount //nas:/v, flags: 0x1, data: user=u,pw=x: denied`:       `mount //nas:/v, flags: 0x1, data: *** denied`,
-	`invalid environment variable: =x`:                            `invalid environment variable: ***`,
-	`expanding env "PW": template: function "x" not defined`:      `expanding env "PW": ***`,
-	`failed to initialize logging driver: Post "https://h/x": no`: `failed to initialize logging driver: ***`,
-	`no suitable node (insufficient resources on 2 nodes)`:        `no suitable node (insufficient resources on 2 nodes)`,
+	`its health check printed "cut off...`:                                `its health check printed ***`,
+	`exec: "/run --pw x": stat /run --pw x: not a directory`:              `exec: ***: not a directory`,
+	`exec: "/a :80 x": stat /a :80 x: no such file or directory: unknown`: `exec: ***: no such file or directory: unknown`,
+	`exec: "/a b: c d": stat /a b: c...`:                                  `exec: ***`,
+	"exec: \"/a\\nx\": stat /a\nx: permission denied":                     `exec: ***: permission denied`,
+	"invalid environment variable: =x\ny":                                 `invalid environment variable: ***`,
+	`flags: 0x1, data: pw=x y: z: an unknown cause`:                       `flags: 0x1, data: ***`,
+	`exec: "run": executable file not found in $PATH`:                     `exec: ***: executable file not found in $PATH`,
+	`mount //nas:/v, flags: 0x1, data: user=u,pw=x y: permission denied`:  `mount //nas:/v, flags: 0x1, data: ***: permission denied`,
+	`invalid environment variable: =x`:                                    `invalid environment variable: ***`,
+	`expanding env "PW": template: function "x" not defined`:              `expanding env "PW": ***`,
+	`failed to initialize logging driver: Post "https://h/x": no`:         `failed to initialize logging driver: ***`,
+	`no suitable node (insufficient resources on 2 nodes)`:                `no suitable node (insufficient resources on 2 nodes)`,
 }
 
 func TestQuotes(t *testing.T) {
