@@ -26,11 +26,14 @@ func ParseCSV(text string) (Curve, error) {
 	// 1/12/2026 has two readings. Within a day they give the same load, and across midnight only one is short enough.
 	curve, err := curveOf(rows, monthFirst)
 	if err != nil && slashed.MatchString(rows[0].time) {
-		if other, err := curveOf(rows, dayFirst); err == nil {
-			return other, nil
+		if other, otherErr := curveOf(rows, dayFirst); len(other) > len(curve) { // the reading that gets further
+			curve, err = other, otherErr
 		}
 	}
-	return curve, err
+	if err != nil {
+		return nil, err
+	}
+	return curve, nil
 }
 
 // row is a line of data.
@@ -154,7 +157,9 @@ func (h *header) appendRow(rows []row, line int, fields []string, separator rune
 	return append(rows, row{line, cells[0], rows[len(rows)-1].level}), nil
 }
 
+// curveOf returns the curve of the rows. With an error, it returns the points before the faulty row.
 func curveOf(rows []row, order dateOrder) (curve Curve, err error) {
+	const day, longest = 24 * 60 * 60, int(MaxDuration / time.Second)
 	var first, gap float64
 	for i, r := range rows {
 		at, dated, err := parseTime(r.time, order)
@@ -162,22 +167,29 @@ func curveOf(rows []row, order dateOrder) (curve Curve, err error) {
 			first = at
 		}
 		second := math.Round(at - first) // the times of samples have fractions
+		if !dated && isClock.MatchString(r.time) && second <= float64(curve.End()-day/2) {
+			second += day // midnight has passed
+		}
 		switch {
 		case err != nil:
 		case !dated && at != math.Trunc(at):
 			err = fmt.Errorf("%s is not a whole second: %s", r.time, csvForm)
 		case i > 0 && second <= float64(curve.End()):
-			err = fmt.Errorf("%s follows %s: sort the lines, the oldest first, and give each second once",
-				r.time, rows[i-1].time)
-		case second >= MaxDuration.Seconds():
+			err = fmt.Errorf("%s follows %s: sort the lines, the oldest first, and give each second once, "+
+				"with its date if there are several days", r.time, rows[i-1].time)
+		case second > MaxDuration.Seconds():
 			err = fmt.Errorf("a load lasts at most %.0f hours, and %s is not within those after %s",
 				MaxDuration.Hours(), r.time, rows[0].time)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("line %d: %w", r.line, err)
+			return curve, fmt.Errorf("line %d: %w", r.line, err)
 		}
 		gap = second - float64(curve.End())
 		curve = append(curve, Point{Second: int(second), Level: r.level})
 	}
-	return append(curve, Point{Second: min(curve.End()+int(cmp.Or(gap, 1)), int(MaxDuration/time.Second))}), nil
+	end := min(curve.End()+int(cmp.Or(gap, 1)), longest)
+	if curve.End() == longest { // an export of the last 24 hours has a sample at both ends
+		curve = curve[:len(curve)-1]
+	}
+	return append(curve, Point{Second: end}), nil
 }

@@ -29,12 +29,22 @@ var usualFiles = []string{
 	"Zeit;Anfragen\n01.12.2026 23:59;10\n02.12.2026 00:00;2,5\n02.12.2026 00:01;0\n",
 	"12/1/2026 11:59:00 PM,10\n12/2/2026 12:00:00 AM,2.5\n12/2/2026 12:01:00 AM,0\n",
 	"01/12/2026 23:59,10\n02/12/2026 00:00,2.5\n02/12/2026 00:01,0\n",
+	"23:59,10\n00:00,2.5\n00:01,0\n",
 	"time of day,requests\n12:59 pm,10\n1:00 pm,2.5\n1:01 pm,0\n",
 }
 
 func TestCSVInItsUsualForms(t *testing.T) {
 	want := Curve{{0, 10, false}, {60, 2.5, false}, {120, 0, false}, {180, 0, false}}
 	for _, text := range usualFiles {
+		if got, err := ParseCSV(text); err != nil || !slices.Equal(got, want) {
+			t.Errorf("%q: %v, %v", text, got, err)
+		}
+	}
+}
+
+func TestASampleAfter24HoursIsTheEnd(t *testing.T) {
+	want := Curve{{0, 10, false}, {43200, 4, false}, {86400, 0, false}}
+	for _, text := range []string{"0,10\n43200,4\n86400,7\n", "10:00,10\n22:00,4\n10:00,7\n"} {
 		if got, err := ParseCSV(text); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%q: %v, %v", text, got, err)
 		}
@@ -74,11 +84,13 @@ func TestCSVErrorsNameTheCause(t *testing.T) {
 		"2026-13-01 10:00,5\n":         "is not a time",
 		"0.5,1\n":                      "not a whole second",
 		"5,1\n4,1\n":                   "4 follows 5",
-		"0,1\n86400,1\n":               "at most 24 hours",
+		"0,1\n86401,1\n":               "at most 24 hours",
 		"0,\"1,200\"\n":                "two ways",
 		"0;1.200\n":                    "two ways",
 		"0,1\ntotal,1\n":               `line 2: "total"`,
 		"second,requests\n0,1,200\n":   "two columns",
+
+		"13/12/2026 10:01,1\n13/12/2026 10:00,1\n": "line 2: 13/12/2026 10:00 follows",
 	} {
 		if _, err := ParseCSV(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", text, err, want)
