@@ -112,15 +112,20 @@ func (e *Explainer) Summary(svc *cluster.Service, limit int) string {
 func (e *Explainer) service(svc *cluster.Service, limit int, compact bool, explain func(*cluster.Task) Task) Service {
 	out := Service{Service: objects.ClientService(svc), Tasks: []Task{}}
 	var newest *cluster.Task
-	for t := range e.snap.TasksOfService(svc.ID) {
-		if e.current != nil && out.Omitted > 0 {
-			out.Omitted = max(e.current[svc.ID]-len(out.Tasks), 1)
-			break
-		}
+	see := func(t *cluster.Task) {
 		if isCurrent(t) && (newest == nil || !t.CreatedAt.Before(newest.CreatedAt)) {
 			newest = t
 		}
-		switch {
+	}
+	for t := range e.snap.TasksOfService(svc.ID) {
+		if e.current != nil && out.Omitted > 0 {
+			out.Omitted = max(e.current[svc.ID]-len(out.Tasks), 1)
+			for t := range e.snap.TasksOfSlot(svc.ID, e.current[svc.ID]) { // scaling up fills the last slots
+				see(t)
+			}
+			break
+		}
+		switch see(t); {
 		case !isCurrent(t):
 		case len(out.Tasks) == min(limit, MaxTasks):
 			out.Omitted++
@@ -128,14 +133,14 @@ func (e *Explainer) service(svc *cluster.Service, limit int, compact bool, expla
 			out.Tasks = append(out.Tasks, explain(t))
 		}
 	}
-	if newest != nil {
-		out.Unevenness = unevenness(svc.Spec.Name, e.decisions(newest.ID))
-	}
 	switch m := svc.Spec.Mode; {
 	case m.Replicated != nil:
 		next := e.accounts.Explain(e.nextReplica(svc), e.now)
 		next.TaskID = ""
 		out.Next = &next
+		if newest != nil {
+			out.Unevenness = e.unevenness(svc, e.decisions(newest.ID), &next)
+		}
 	case m.Global != nil, m.GlobalJob != nil:
 		out.Without = e.unsuitableNodes(svc)
 	}

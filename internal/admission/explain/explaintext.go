@@ -216,7 +216,7 @@ func (e *Explainer) taskText(t *cluster.Task, shown *Task) string {
 	b.WriteByte('\n')
 	b.WriteString(scheduledAgain)
 	b.WriteString(indent(shown.Now.Text()))
-	if text := unevenness(shown.Service, shown.Recorded); text != "" {
+	if text := e.unevenness(e.snap.Service(t.ServiceID), shown.Recorded, &shown.Now); text != "" {
 		b.WriteString("\n" + text)
 	}
 	return b.String()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -93,14 +94,37 @@ func nextNode(d *scheduler.Decision) string {
 	return name + ": " + d.Why
 }
 
-// unevenness says that Swarm's rule has placed a task's group unevenly, and what helps. It returns "" if it has not.
-func unevenness(service string, recorded []orchestrator.Decision) string {
+// unevenness says that Swarm's rule has placed a task's group unevenly, and what helps. It returns "" if it has not, or
+// if the table of now shows that the gap has closed.
+func (e *Explainer) unevenness(svc *cluster.Service, recorded []orchestrator.Decision, now *scheduler.Decision) string {
 	for _, d := range recorded {
-		if p := d.Placement; p != nil && p.Uneven != nil {
-			return fmt.Sprintf("Swarm's rule placed %d new tasks of %s unevenly: %s.\n"+
-				"To even them out, run 'miniswarm rebalance %[2]s'. To avoid it, run 'miniswarm update --strategy even'.\n",
-				p.Placed, service, p.Uneven)
+		p := d.Placement
+		if svc == nil || p == nil || p.Uneven == nil || presentGap(p.Uneven, now) < 2 {
+			continue
 		}
+		text := fmt.Sprintf("Swarm's rule placed %d new tasks of %s unevenly: %s.\n", p.Placed, svc.Spec.Name, p.Uneven)
+		if svc.Spec.Mode.Replicated != nil && orchestrator.BindingVolume(svc) == "" {
+			text += fmt.Sprintf("To even them out, run 'miniswarm rebalance %s'.\n", svc.Spec.Name)
+		}
+		if scheduler.StrategyOf(e.snap.Cluster()) == scheduler.Spread {
+			text += "To avoid it, run 'miniswarm update --strategy even'.\n"
+		}
+		return text
 	}
 	return ""
+}
+
+// presentGap returns how many more tasks of the service u.Most has than u.Fewest.
+func presentGap(u *scheduler.Uneven, now *scheduler.Decision) int {
+	tasks, level := make(map[string]int), slices.Index(now.Spread, u.Label)
+	for _, row := range now.Table {
+		name := cmp.Or(row.Hostname, row.NodeID)
+		if level >= 0 && level < len(row.Branch) {
+			name = row.Branch[level]
+		}
+		if tasks[name] += row.ServiceTasks; row.NodeID == now.CurrentNode {
+			tasks[name]++ // the table leaves out the explained task
+		}
+	}
+	return tasks[u.Most] - tasks[u.Fewest]
 }

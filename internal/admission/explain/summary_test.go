@@ -147,20 +147,47 @@ func TestUnevenPlacementIsNamed(t *testing.T) {
 	all := runningCluster(3, 1, 30)
 	svc, last := all[3].(*cluster.Service), all[len(all)-1].(*cluster.Task)
 	uneven := &scheduler.Uneven{Most: "vm2", MostTasks: 5, Fewest: "vm1", FewestTasks: 1}
-	e := New(snapshotOf(t, all), func(id string) []orchestrator.Decision {
+	decisions := func(id string) []orchestrator.Decision {
 		if id != last.ID {
 			return nil
 		}
 		d := &scheduler.Decision{Placed: 8, Nodes: 3, WinnerNodes: 2, Uneven: uneven}
 		return []orchestrator.Decision{{Kind: orchestrator.Place, Placement: d}}
-	}, time.Now())
+	}
+	if e := New(snapshotOf(t, all), decisions, time.Now()); e.Service(svc, 0, true).Unevenness != "" ||
+		strings.Contains(e.Task(last).Text, "rebalance") {
+		t.Error("the nodes are even by now, but the note is still there")
+	}
+	all[5].(*cluster.Task).NodeID = all[2].ObjectID() // from vm1 to vm2
+	snap := snapshotOf(t, all)
+	e := New(snap, decisions, time.Now())
 	const want = "Swarm's rule placed 8 new tasks of web0 unevenly: vm2 ended with 5 tasks of this service, and vm1 with 1."
 	for _, text := range []string{
 		e.Service(svc, 2, true).Text, e.Service(svc, MaxTasks, false).Text, e.Service(svc, 0, true).Unevenness,
-		e.Task(last).Text,
+		e.Task(last).Text, NewIndex(snap).Summary(snap, decisions, svc, 2),
 	} {
-		if strings.Count(text, want) != 1 || strings.Contains(text, " evenly") {
+		if strings.Count(text, want) != 1 || strings.Contains(text, " evenly") ||
+			!strings.Contains(text, "rebalance web0") || !strings.Contains(text, "--strategy even") {
 			t.Errorf("got:\n%s", text)
 		}
+	}
+
+	c := &cluster.Cluster{}
+	c.ID, c.Spec.Name, c.Spec.Labels = "c", cluster.ClusterName, map[string]string{scheduler.LabelStrategy: "even"}
+	svc.Spec.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}}
+	text := New(snapshotOf(t, append(all, c)), decisions, time.Now()).Task(last).Text
+	if !strings.HasSuffix(text, want+"\n") {
+		t.Errorf("a job in a cluster with the strategy even needs no advice:\n%s", text)
+	}
+
+	uneven.Label, uneven.Most, uneven.Fewest = "node.labels.zone", "a", "b"
+	for i, zone := range []string{"a", "b", "a"} {
+		all[i].(*cluster.Node).Spec.Labels = map[string]string{"zone": zone}
+	}
+	last.Spec.Placement = &swarm.Placement{
+		Preferences: []swarm.PlacementPreference{{Spread: &swarm.SpreadOver{SpreadDescriptor: uneven.Label}}},
+	}
+	if text := New(snapshotOf(t, all), decisions, time.Now()).Task(last).Text; !strings.Contains(text, `"a" ended`) {
+		t.Errorf("the zones are uneven:\n%s", text)
 	}
 }

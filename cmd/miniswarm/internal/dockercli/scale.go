@@ -23,9 +23,10 @@ import (
 // adaptScale makes "service scale" wait for the replicas. On a terminal it then lists the tasks that it has stopped.
 // Docker's own command sends the new number of replicas to the daemon, as an update of the service.
 func adaptScale(rc *recordingCLI, cmd *cobra.Command) {
-	adviseOnScale(rc, cmd)
+	growing := url.Values{} // the services that get more replicas
+	adviseOnScale(rc, cmd, growing)
 	waitForConvergence(rc, cmd)
-	noteUnevenness(rc, cmd)
+	noteUnevenness(rc, cmd, growing)
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		detach, _ := cmd.Flags().GetBool("detach")
@@ -48,7 +49,7 @@ func adaptScale(rc *recordingCLI, cmd *cobra.Command) {
 
 // noteUnevenness makes "service scale" say if the strategy even would have placed the new replicas better. It is only
 // advice, so it ignores errors.
-func noteUnevenness(rc *recordingCLI, cmd *cobra.Command) {
+func noteUnevenness(rc *recordingCLI, cmd *cobra.Command, growing url.Values) {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		detach, _ := cmd.Flags().GetBool("detach") // before run, which sets it
@@ -56,12 +57,10 @@ func noteUnevenness(rc *recordingCLI, cmd *cobra.Command) {
 		if err := run(cmd, args); err != nil || detach || dryRun {
 			return err
 		}
-		for _, id := range rc.recorder().Written {
+		for _, id := range growing["service"] {
 			told, _ := daemonclient.Read[explain.Service](cmd.Context(), rc.recorder().APIClient, api.ExplainService,
 				url.Values{"limit": {"0"}}, id)
-			if s := told.Service; s.PreviousSpec != nil && settings.Replicas(&s.Spec) > settings.Replicas(s.PreviousSpec) {
-				fmt.Fprint(rc.Err(), told.Unevenness)
-			}
+			fmt.Fprint(rc.Err(), told.Unevenness)
 		}
 		return nil
 	}
@@ -87,12 +86,11 @@ func printStopped(ctx context.Context, rc *recordingCLI, before []stoppedTask) {
 }
 
 // adviseOnScale makes "service scale" refuse a service with autoscaling, and warn if more replicas cannot help. It
-// leaves all other errors to Docker's command.
-func adviseOnScale(rc *recordingCLI, cmd *cobra.Command) {
+// leaves all other errors to Docker's command. It adds the services that run and get more replicas to growing.
+func adviseOnScale(rc *recordingCLI, cmd *cobra.Command, growing url.Values) {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx, cl := cmd.Context(), rc.recorder().APIClient
-		growing := url.Values{}
 		for _, arg := range args {
 			name, count, _ := strings.Cut(arg, "=")
 			replicas, err := strconv.ParseUint(count, 10, 31)
