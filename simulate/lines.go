@@ -124,7 +124,7 @@ func (f *Frame) addDecision(gs *lineGroups, d *orchestrator.Decision) {
 		gs.add(key, s.Spec.Name, "", "")
 	}
 	if d.Kind == orchestrator.Place && d.Placement != nil {
-		key.text = placementReason(d.Placement)
+		key.text = f.placementReason(d.Placement)
 	}
 	for _, id := range d.Tasks {
 		t := f.task(id)
@@ -133,7 +133,7 @@ func (f *Frame) addDecision(gs *lineGroups, d *orchestrator.Decision) {
 		}
 		name := TaskName(f.Snapshot, t)
 		if d.Kind == orchestrator.Place && d.Placement != nil && len(d.Tasks) <= maxNodeLines {
-			key.text = "placed on " + NodeName(f.Snapshot, t.NodeID) + nodeLoad(d.Placement, t.NodeID)
+			key.text = "placed on " + NodeName(f.Snapshot, t.NodeID) + f.nodeLoad(d.Placement, t.NodeID)
 		}
 		gs.add(key, name, id, t.NodeID)
 	}
@@ -142,15 +142,26 @@ func (f *Frame) addDecision(gs *lineGroups, d *orchestrator.Decision) {
 // maxNodeLines is how many nodes get a line of their own when tasks of a service are placed or replaced.
 const maxNodeLines = 8
 
-func placementReason(d *scheduler.Decision) string {
+func (f *Frame) placementReason(d *scheduler.Decision) string {
+	if f.scored(d) {
+		return fmt.Sprintf("placed on %s by %s", plural.Count(d.WinnerNodes, "node"), d.Strategy)
+	}
 	if d.Strategy == scheduler.Pack {
 		return "packed onto " + plural.Count(d.WinnerNodes, "node")
 	}
 	return "spread over " + plural.Count(d.WinnerNodes, "node")
 }
 
+// scored reports whether the frame's Scorer has made the decision.
+func (f *Frame) scored(d *scheduler.Decision) bool {
+	return f.Scorer != nil && string(d.Strategy) == f.Scorer.Name()
+}
+
 // nodeLoad returns the values that ranked a chosen node.
-func nodeLoad(d *scheduler.Decision, nodeID string) string {
+func (f *Frame) nodeLoad(d *scheduler.Decision, nodeID string) string {
+	if f.scored(d) {
+		return " by " + string(d.Strategy)
+	}
 	for _, c := range d.Winners {
 		switch {
 		case c.NodeID != nodeID:

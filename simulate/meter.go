@@ -20,6 +20,7 @@ type Figures struct {
 	// Nodes counts the nodes that are ready and not drained, NodesInUse those with a replica of a replicated service.
 	Nodes, NodesInUse int
 	// NodesNeeded is an estimate of how few of these nodes would hold the placed replicas if the strategy placed all anew.
+	// It is -1 if a [Scorer] fails on fewer nodes.
 	NodesNeeded int
 	// FewestTasks and MostTasks are the extremes of tasks per node.
 	FewestTasks, MostTasks int
@@ -195,7 +196,8 @@ func (m *Meter) nodesNeeded(nodes []*cluster.Node, groups []scheduler.Group) int
 		return -cmp.Or(cmp.Compare(constrained[a.ID], constrained[b.ID]), cmp.Compare(x.NanoCPUs, y.NanoCPUs),
 			cmp.Compare(x.MemoryBytes, y.MemoryBytes))
 	})
-	return sort.Search(len(nodes), func(k int) bool {
+	failed := false
+	needed := sort.Search(len(nodes), func(k int) bool {
 		a := m.last.withScorer(scheduler.New(), snap)
 		a.SetCluster(snap.Cluster())
 		for _, n := range nodes[:k] {
@@ -207,9 +209,14 @@ func (m *Meter) nodesNeeded(nodes []*cluster.Node, groups []scheduler.Group) int
 					a.Check(g.Task, n.ID, m.last.Time)
 				}
 			} else if len(a.Place(g, m.last.Time).Placements) < g.N {
+				failed = failed || a.ScoreErr() != nil
 				return false
 			}
 		}
 		return true
 	})
+	if failed {
+		return -1
+	}
+	return needed
 }

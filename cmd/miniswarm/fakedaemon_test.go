@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -26,6 +25,8 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/study/recording"
+	"github.com/miniswarm/miniswarm/internal/study/scenario"
 )
 
 // fakeDaemon serves the Engine API on a unix socket, as a cluster of three nodes whose tasks start at once.
@@ -202,6 +203,15 @@ func (f *fakeDaemon) routes() http.Handler {
 		})
 	}
 	mux.HandleFunc("/miniswarm/tasks/{id}/engine/{rest...}", f.window)
+	mux.HandleFunc(api.Record.Path(), func(w http.ResponseWriter, _ *http.Request) {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if world, err := scenario.Sandbox(3); err == nil && f.member {
+			_ = recording.NewWriter(w, nil).Write(world.Frame())
+		} else {
+			http.NotFound(w, nil)
+		}
+	})
 	mux.HandleFunc("/_ping", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Api-Version", "1.51")
 		fmt.Fprint(w, "OK")
@@ -658,10 +668,8 @@ func (f *fakeDaemon) explainService(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if before, err := strconv.ParseUint(s.Spec.Labels["uneven-from"], 10, 64); err == nil {
-		told := swarm.Service{Spec: s.Spec, PreviousSpec: &swarm.ServiceSpec{}}
-		told.PreviousSpec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &before}
-		return map[string]any{"Service": told, "Unevenness": "placed unevenly\n"}, nil
+	if s.Spec.Labels["uneven"] != "" {
+		return map[string]any{"Service": s, "Unevenness": "placed unevenly\n"}, nil
 	}
 	return map[string]any{"Service": s, "Text": "one replica more:\n  it would go to vm2 now\n\n"}, nil
 }

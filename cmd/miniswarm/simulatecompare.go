@@ -57,7 +57,7 @@ func compareStrategies(e *env, c *cli.Context, s *scenario.Scenario, strategies 
 		return simulateUsage(`--seeds repeats a generated workload, and this one is the same for every seed; ` +
 			`use a scenario with "generate", see docs/strategies.md`)
 	}
-	columns, err := comparison.Run(c.Context, s.WithSeed, seeds, strategies)
+	columns, err := comparison.Run(c.Context, *s, seeds, strategies)
 	if err != nil {
 		return err
 	}

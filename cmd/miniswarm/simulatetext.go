@@ -170,7 +170,8 @@ func (t simulationText) figures(results []*scenario.Result) {
 			repair = fmt.Sprintf("%.1f", f.RepairSeconds)
 		}
 		for i, value := range []any{
-			r.Strategy, f.Running, f.Waiting, fmt.Sprintf("%d of %d", f.NodesInUse, f.Nodes), f.NodesNeeded,
+			r.Strategy, f.Running, f.Waiting, fmt.Sprintf("%d of %d", f.NodesInUse, f.Nodes),
+			choose[any](f.NodesNeeded < 0, "unknown", f.NodesNeeded),
 			fmt.Sprintf("%d to %d", f.FewestTasks, f.MostTasks), fmt.Sprintf("%.2f", f.Evenness), f.Moved, f.MostLost, repair,
 		} {
 			rows[i] += fmt.Sprint("\t", value)

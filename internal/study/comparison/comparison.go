@@ -1,5 +1,5 @@
-// Package comparison plays workloads with several strategies, and sets their figures side by side. It reads no file and
-// no clock, so the command and the page get the same numbers.
+// Package comparison plays a scenario with several strategies and seeds, and sets their figures side by side for
+// "miniswarm simulate".
 package comparison
 
 import (
@@ -40,20 +40,12 @@ type Column struct {
 	Outcomes []Outcome
 }
 
-// Workload returns the scenario of a seed.
-type Workload func(seed uint64) (*scenario.Scenario, error)
-
-// Run plays the workload of each seed with each strategy. The scenarios' questions are not asked. An error of a script
-// is a [*strategy.Error].
-func Run(ctx context.Context, workload Workload, seeds []uint64, strategies []scenario.RunOptions) ([]Column, error) {
+// Run plays the scenario with each seed and each strategy. Its questions are not asked. An error of a script is
+// a [*strategy.Error].
+func Run(ctx context.Context, s scenario.Scenario, seeds []uint64, strategies []scenario.RunOptions) ([]Column, error) {
 	columns := make([]Column, len(strategies))
 	for _, seed := range seeds {
-		generated, err := workload(seed)
-		if err != nil {
-			return nil, fmt.Errorf("seed %d: %w", seed, err)
-		}
-		s := *generated
-		s.Questions = nil
+		s.Seed, s.Questions = seed, nil
 		for i, opts := range strategies {
 			r, err := s.Run(ctx, opts)
 			if err != nil {

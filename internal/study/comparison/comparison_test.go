@@ -25,7 +25,7 @@ def score(task, node):
 		t.Fatal(err)
 	}
 	run := func() []Column {
-		columns, err := Run(t.Context(), s.WithSeed, []uint64{1, 2, 3},
+		columns, err := Run(t.Context(), *s, []uint64{1, 2, 3},
 			[]scenario.RunOptions{{Strategy: scheduler.Spread}, {Script: script}})
 		if err != nil {
 			t.Fatal(err)

@@ -60,6 +60,9 @@ func Rows(columns []Column) (rows []Row) {
 // Cell returns the figure of column i: "4", or "4.2 (3 to 6)" if the seeds differ.
 func (r Row) Cell(i int) string {
 	s := r.Spreads[i]
+	if s.Min < 0 {
+		return "unknown (the script fails on fewer nodes)"
+	}
 	low, high := fmt.Sprintf("%.*f", r.Decimals, s.Min), fmt.Sprintf("%.*f", r.Decimals, s.Max)
 	if low == high {
 		return low
@@ -74,7 +77,11 @@ func WriteCSV(w io.Writer, columns []Column) error {
 	for i, c := range columns {
 		for _, r := range rows {
 			s, seeds := r.Spreads[i], strconv.Itoa(len(c.Outcomes))
-			lines = append(lines, []string{c.Strategy, r.Name, seeds, number(s.Mean), number(s.Min), number(s.Max)})
+			line := []string{c.Strategy, r.Name, seeds, number(s.Mean), number(s.Min), number(s.Max)}
+			if s.Min < 0 { // unknown
+				clear(line[3:])
+			}
+			lines = append(lines, line)
 		}
 	}
 	return csv.NewWriter(w).WriteAll(lines)

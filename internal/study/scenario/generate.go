@@ -48,10 +48,3 @@ func draw[T any](random *rand.Rand, values []T, otherwise T) T {
 	}
 	return values[random.IntN(len(values))]
 }
-
-// WithSeed returns the scenario with another seed. It never fails; its form is that of a comparison's workload.
-func (s *Scenario) WithSeed(seed uint64) (*Scenario, error) {
-	other := *s
-	other.Seed = seed
-	return &other, nil
-}

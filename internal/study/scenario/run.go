@@ -174,7 +174,9 @@ func (r *Result) Err() error {
 // Run plays the scenario to its end. An event that the world refuses ends it with an error.
 func (s *Scenario) Run(ctx context.Context, opts RunOptions) (*Result, error) {
 	own := *s
-	own.Use(opts)
+	if own.Use(opts); own.Script != nil {
+		own.Script = own.Script.WithContext(ctx)
+	}
 	if s.Until > 0 && !opts.Then.Empty() { // the world runs on for Then, but the scenario has ended
 		own.Events = slices.DeleteFunc(slices.Clone(s.Events), func(e Event) bool { return e.At > s.Until })
 	}
@@ -206,7 +208,7 @@ func (s *Scenario) Run(ctx context.Context, opts RunOptions) (*Result, error) {
 	if r.Settled = w.Settled(); before != nil {
 		r.Moves = append([]simulate.Move{}, simulate.Moves(before, w.Snapshot())...)
 	}
-	return r, r.Finish()
+	return r, cmp.Or(r.Finish(), ctx.Err()) // an interrupted script leaves wrong figures
 }
 
 // play plays the scenario's own events, and answers the questions that have a time.

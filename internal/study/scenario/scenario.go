@@ -103,6 +103,9 @@ func (s *Scenario) options() (opts simulate.Options, err error) {
 	if s.SubnetSize != 0 && (s.SubnetSize < 10 || s.SubnetSize > 29) {
 		return opts, fmt.Errorf("invalid subnet size %d: use a prefix length from 10 to 29", s.SubnetSize)
 	}
+	if s.SubnetSize == 0 && s.Generate != nil { // all generated services share one network
+		opts.SubnetSize = 16
+	}
 	if s.Strategy != "" {
 		opts.Strategy, err = scheduler.ParseStrategy(s.Strategy)
 	}

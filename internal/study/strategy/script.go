@@ -6,6 +6,7 @@
 package strategy
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -30,6 +31,8 @@ const maxText = 300
 type Script struct {
 	name  string
 	score *starlark.Function
+	// interrupted returns an error once a pass is to end.
+	interrupted func() error
 }
 
 // Error is a mistake in a script.
@@ -55,7 +58,7 @@ func (e *Error) Error() string {
 
 // Compile reads a script and runs its top level. name is for messages. Its errors are of the type [*Error].
 func Compile(name string, source []byte) (*Script, error) {
-	s := &Script{name: name}
+	s := &Script{name: name, interrupted: context.Background().Err}
 	globals, err := s.run(source)
 	if err != nil {
 		return nil, s.mistake(err)
@@ -122,6 +125,9 @@ func shortened(text string) string {
 // Name returns the name that Compile was given.
 func (s *Script) Name() string { return s.name }
 
+// WithContext returns a copy that fails when ctx ends, because a single pass may take long.
+func (s *Script) WithContext(ctx context.Context) *Script { return &Script{s.name, s.score, ctx.Err} }
+
 // Begin returns the function that scores nodes in one pass of the scheduler over snap. print gets what it prints.
 func (s *Script) Begin(snap *cluster.Snapshot, print func(string)) scheduler.ScoreFunc {
 	thread, steps := newThread(print), uint64(0)
@@ -131,6 +137,9 @@ func (s *Script) Begin(snap *cluster.Snapshot, print func(string)) scheduler.Sco
 		for i := range nodes {
 			if !nodes[i].Fits {
 				continue
+			}
+			if err := s.interrupted(); err != nil {
+				return nil, err
 			}
 			thread.Steps = 0
 			result, err := starlark.Call(thread, s.score, starlark.Tuple{task, all[i], all}[:s.score.NumParams()], nil)

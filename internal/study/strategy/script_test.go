@@ -1,6 +1,7 @@
 package strategy_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -58,9 +59,12 @@ func tasksPerNode(r *scenario.Result) string {
 func TestPlacement(t *testing.T) {
 	for source, want := range map[string]string{
 		body("return -node.service_tasks * 100 - node.tasks"): "[2 2 1]",
-		body("return 0"):          "[2 2 1]",
-		body("return node.tasks"): "[5 0 0]",
-		body("return None"):       "[0 0 0]",
+		body("return 0"):                                                                 "[2 2 1]",
+		body("return node.tasks"):                                                        "[5 0 0]",
+		body("return None"):                                                              "[0 0 0]",
+		body(`return 100 * ("db" in node.services)`):                                     "[5 0 0]",
+		body(`return -("db" in node.services)`):                                          "[1 2 2]",
+		body(`return node.tasks if "%s" % True == "True" else None`):                     "[5 0 0]",
 		body(`return None if node.labels["zone"] == "a" else 1`):                         "[0 5 0]",
 		body(`return (node.name != "node1", -node.tasks)`):                               "[0 3 2]",
 		body(`return (1 << 70) + int(node.name[4:])`):                                    "[0 0 5]",
@@ -250,6 +254,46 @@ func TestRebalancingIsLeftOut(t *testing.T) {
 	}
 	if got := tasksPerNode(r); got != "[5 0 0 0]" || !r.Settled {
 		t.Errorf("the nodes have %s tasks; settled: %t", got, r.Settled)
+	}
+}
+
+func TestTheTimeLineNamesTheScript(t *testing.T) {
+	r, err := play(t, "nodes: 3\ngenerate: {services: 1, replicas: [9]}\nevents: [{at: 9s, scale: {app001: 10}}]",
+		body("return node.tasks"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"placed on 1 node by mine.star", "placed on node1 by mine.star"} {
+		if !strings.Contains(fmt.Sprint(r.Timeline), want) {
+			t.Errorf("%q is not in %v", want, r.Timeline)
+		}
+	}
+}
+
+func TestGeneratedServicesHaveAddresses(t *testing.T) {
+	r, err := play(t, "nodes: 3\ngenerate: {services: 60, replicas: [4]}", body("return 0"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.Figures.Running != 240 {
+		t.Errorf("%d tasks run, want 240", r.Figures.Running)
+	}
+}
+
+func TestAContextEndsAPass(t *testing.T) {
+	r, err := play(t, shop, body("return 0"))
+	script, _ := strategy.Compile("mine.star", []byte(body("print(1)")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	snap := r.Last.Snapshot
+	accounts := scheduler.FromSnapshot(snap)
+	accounts.SetScores("mine.star", script.WithContext(ctx).Begin(snap, func(string) { cancel() }))
+	accounts.Place(scheduler.Group{Task: slices.Collect(snap.Tasks())[0], N: 1}, r.Last.Time)
+	if err := accounts.ScoreErr(); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v", err)
 	}
 }
 

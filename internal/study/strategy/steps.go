@@ -32,6 +32,7 @@ var (
 // The names of the functions that rewritten code calls. No script can spell them.
 const (
 	nameSized   = "$sized"
+	nameNumber  = "$number"
 	nameCounted = "$counted"
 )
 
@@ -55,6 +56,7 @@ var predeclared = func() starlark.StringDict {
 			})
 	}
 	add(nameSized, func(t *starlark.Thread, v value) (value, error) { return v, charge(t, v) })
+	add(nameNumber, func(t *starlark.Thread, v value) (value, error) { return number(v), charge(t, v) })
 	add(nameCounted, func(_ *starlark.Thread, f value) (value, error) { return counted(f), nil })
 	for _, op := range arithmetic {
 		for _, op := range []syntax.Token{op, op + toAssignment} {
@@ -122,7 +124,7 @@ func rewrite(n syntax.Node) {
 		}
 	case *syntax.UnaryExpr:
 		if n.Op == syntax.MINUS || n.Op == syntax.TILDE {
-			n.X = sized(n.X)
+			n.X = call(nameNumber, n.X)
 		}
 	case *syntax.SliceExpr:
 		n.X = sized(n.X)
@@ -163,6 +165,9 @@ func (o *operand) Binary(_ syntax.Token, x value, _ starlark.Side) (value, error
 	}
 	a, b := size(x, maxDepth), size(y, maxDepth)
 	_, isText := x.(starlark.String)
+	if !isText { // "%s" % True is "True"
+		x, y = number(x), number(y)
+	}
 	switch {
 	case op == syntax.STAR:
 		a, b = a*repeats(x, y), b*repeats(y, x)
