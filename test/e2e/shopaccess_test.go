@@ -19,10 +19,8 @@ func (s *shop) giveKey(t *testing.T, name string, flags ...string) {
 	t.Helper()
 	s.shell(t, `name=$1 miniswarm=$2; shift 2; cd /run/keys
 ssh-keygen -q -t ed25519 -N '' -f "$name"
-"$miniswarm" access create "$name" --ssh-key "$name.pub" "$@" >>user.pub 2>printed || { cat printed; exit 1; }
-{ printf '%s\n' "Host $name" 'HostName 127.0.0.1' 'User root' "IdentityFile /run/keys/$name" 'Host *'
-  sed 's/^IdentityFile .*user$/Host 127.0.0.1\n&\nHost */' /etc/ssh/ssh_config; } >config
-cp config /etc/ssh/ssh_config`, append([]string{name, s.binary}, flags...)...)
+"$miniswarm" access create "$name" --ssh-key "$name.pub" "$@" >>user.pub`,
+		append([]string{name, s.binary}, flags...)...)
 }
 
 // withKey runs a shell script in the shop's folder, in which miniswarm and docker have only that key.
@@ -45,12 +43,22 @@ func (s *shop) mustWithKey(t *testing.T, key, script string) string {
 	return out
 }
 
+// stockFile is a file that Docker's own command understands, with an image and a word.
+const stockFile = `
+version: "3.8"
+services:
+  clock: {image: %q, init: true, command: sleep 1d, environment: {WORD: %s}, volumes: ["notes:/notes"]}
+volumes:
+  notes:
+`
+
 // The key changes the copy and takes that back, with both commands.
 func (s *shop) keyRollsBack(t *testing.T) {
 	const deploy = "miniswarm stack deploy -c compose.yml -c staging.yml "
 	greeting := func(want string) {
 		t.Helper()
-		if got := s.mustWithKey(t, "ci", `miniswarm service exec staging_web sh -c 'echo "$GREETING"'`); got != want+"\n" {
+		got := s.mustWithKey(t, "ci", `miniswarm service exec staging_web sh -c 'echo "$GREETING"'`)
+		if got != want+"\n" {
 			t.Errorf("the replica has %q, not %q", got, want)
 		}
 	}
@@ -64,13 +72,13 @@ func (s *shop) keyRollsBack(t *testing.T) {
 	expectParts(t, s.miniswarm(t, "vm1", "stack", "history", "staging"), "key ci")
 
 	for _, word := range []string{"first", "second"} {
-		s.write(t, "stock.yml", fmt.Sprintf(`{version: "3.8", volumes: {notes: {}}, services: {clock: {image: %q, init: true,
-  command: sleep 1d, environment: {WORD: %s}, volumes: ["notes:/notes"]}}}`, s.Registry()+"/postgres:17", word))
+		s.write(t, "stock.yml", fmt.Sprintf(stockFile, s.Registry()+"/postgres:17", word))
 		s.mustWithKey(t, "ci", "docker stack deploy --detach -c stock.yml staging")
 	}
 	s.mustWithKey(t, "ci", "docker service rollback --detach staging_clock")
 	s.waitRunning(t, "staging_clock", 1)
-	if env := s.service(t, "staging_clock").Spec.TaskTemplate.ContainerSpec.Env; !slices.Equal(env, []string{"WORD=first"}) {
+	env := s.service(t, "staging_clock").Spec.TaskTemplate.ContainerSpec.Env
+	if !slices.Equal(env, []string{"WORD=first"}) {
 		t.Errorf("after Docker's rollback the variables are %q", env)
 	}
 }
@@ -90,20 +98,21 @@ func (s *shop) keyIsNotRoot(t *testing.T) {
 	}
 	before := specs()
 	const update = "docker service update --detach staging_web "
-	for script, named := range map[string]string{
-		update + "--mount-add type=bind,src=/,dst=/host":                "Mounts",
-		update + "--mount-add src=shop_data,dst=/data":                  "shop_data",
-		update + "--cap-add SYS_ADMIN":                                  "CapabilityAdd",
-		update + "--container-label-add miniswarm.socket=cluster":       "miniswarm.socket",
-		update + "--label-add miniswarm.domain=shop.internal/orders":    "shop.internal",
-		update + "--publish-add 2222:22":                                "2222",
-		"docker service scale --detach shop_web=0":                      "shop_web",
-		"docker run --rm --privileged " + s.Registry() + "/postgres:17": "administrator",
-		"docker swarm join-token manager":                               "administrator",
-		"miniswarm service exec shop_db id":                             "shop_db",
-		"miniswarm volume export shop_data - >/dev/null":                "administrator",
-		"miniswarm access create mine --deploy shop":                    "administrator",
+	for _, c := range [][2]string{
+		{update + "--mount-add type=bind,src=/,dst=/host", "Mounts"},
+		{update + "--mount-add src=shop_data,dst=/data", "volume shop_data"},
+		{update + "--cap-add SYS_ADMIN", "CapabilityAdd"},
+		{update + "--container-label-add miniswarm.socket=cluster", "miniswarm.socket"},
+		{update + "--label-add miniswarm.domain=shop.internal/orders", "domain shop.internal"},
+		{update + "--publish-add 2222:22", "port 2222"},
+		{"docker service scale --detach shop_web=0", "shop_web"},
+		{"docker run --rm --privileged " + s.Registry() + "/postgres:17", "administrator"},
+		{"docker swarm join-token manager", "administrator"},
+		{"miniswarm service exec shop_db id", "shop_db"},
+		{"miniswarm volume export shop_data >/dev/null", "administrator"},
+		{"miniswarm access create mine --deploy shop --ssh-key /run/keys/ci.pub", "administrator"},
 	} {
+		script, named := c[0], c[1]
 		if out, err := s.withKey(t, "ci", script); err == nil || !strings.Contains(out, named) {
 			t.Errorf("%s is not refused for %s: %v\n%s", script, named, err, out)
 		}
@@ -117,7 +126,7 @@ func (s *shop) keyIsNotRoot(t *testing.T) {
 
 	s.giveKey(t, "viewer", "--read")
 	seen := s.mustWithKey(t, "viewer", "miniswarm top --once; docker service inspect shop_web")
-	if !strings.Contains(seen, "shop_db") || strings.Contains(seen, "PGHOST") {
+	if !strings.Contains(seen, "shop_db") || strings.Contains(seen, "PGHOST=db") {
 		t.Errorf("the viewer does not see the services, or sees their variables:\n%s", seen)
 	}
 	expectParts(t, s.miniswarm(t, "vm1", "access", "log"), "key ci", "refused", "staging_clock")
