@@ -87,7 +87,8 @@ func grantOfFlags(c *cli.Context) (g cluster.Grant, err error) {
 		}
 	}
 	if text := c.String("max-bytes"); c.IsSet("max-bytes") {
-		if g.MaxBytes, err = units.RAMInBytes(strings.TrimRight(strings.TrimSpace(text), "iI")); g.MaxBytes <= 0 {
+		g.MaxBytes, err = units.RAMInBytes(strings.TrimRight(strings.TrimSpace(text), "iI"))
+		if err != nil || g.MaxBytes <= 0 {
 			return g, usageError("--max-bytes %q: give a size such as 500MiB or 10GiB", text)
 		}
 	}
