@@ -35,13 +35,16 @@ type imageReader struct {
 	read  func(cluster.Blob) ([]byte, error)
 	image cluster.Image
 	sizes map[string]int64
+	// manifests has the digests of those blobs that were read as a manifest or index.
+	manifests map[string]bool
 	// volumes has the paths that its configurations declare as a VOLUME.
 	volumes []string
 }
 
 // readImage returns the record of the image with that manifest or index, without names and holders.
 func readImage(root cluster.Blob, read func(cluster.Blob) ([]byte, error)) (cluster.Image, error) {
-	r := imageReader{read: read, image: cluster.Image{ID: root.Digest}, sizes: map[string]int64{}}
+	r := imageReader{read: read, sizes: map[string]int64{}, manifests: map[string]bool{}}
+	r.image.ID = root.Digest
 	err := r.manifest(root)
 	return r.image, err
 }
@@ -63,7 +66,7 @@ func checkPlatforms(platforms []swarm.Platform) error {
 // Volumes returns the paths that a kept image declares as a VOLUME, for any of its platforms.
 func (s *Store) Volumes(ctx context.Context, img *cluster.Image) ([]string, error) {
 	read := func(b cluster.Blob) ([]byte, error) { return s.fetcher.read(ctx, b) }
-	r := imageReader{read: read, sizes: map[string]int64{}}
+	r := imageReader{read: read, sizes: map[string]int64{}, manifests: map[string]bool{}}
 	err := r.manifest(img.Blobs[0])
 	return r.volumes, err
 }
@@ -109,9 +112,19 @@ func (r *imageReader) describe(b cluster.Blob) (*description, error) {
 }
 
 func (r *imageReader) manifest(b cluster.Blob) error {
+	// What is not read here is not in the record, and nobody checks who has sent it.
+	if _, seen := r.sizes[b.Digest]; seen && !r.manifests[b.Digest] {
+		return apierror.BadRequest("invalid image: blob %s is both a manifest and a part of one", b.Digest)
+	}
+	r.manifests[b.Digest] = true
 	d, err := r.describe(b)
 	if d == nil {
 		return err
+	}
+	var config cluster.Blob
+	err = json.Unmarshal(d.Config, &config)
+	if len(d.Manifests) > 0 && (len(d.Layers) > 0 || config.Digest != "") {
+		return apierror.BadRequest("invalid image: blob %s is both a manifest and an index", b.Digest)
 	}
 	for _, child := range d.Manifests {
 		if err := r.manifest(child); err != nil {
@@ -121,8 +134,7 @@ func (r *imageReader) manifest(b cluster.Blob) error {
 	if len(d.Manifests) > 0 {
 		return nil
 	}
-	var config cluster.Blob
-	if json.Unmarshal(d.Config, &config) != nil || config.Digest == "" {
+	if err != nil || config.Digest == "" {
 		return apierror.BadRequest("invalid image: blob %s is neither a manifest nor an index with manifests", b.Digest)
 	}
 	for _, layer := range d.Layers {

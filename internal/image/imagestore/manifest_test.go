@@ -21,9 +21,13 @@ func TestReadImage(t *testing.T) {
 	if img, err := readImage(c.manifest("", "", "files"), c.read); err != nil || len(img.Platforms) > 0 {
 		t.Errorf("a project's files have the platforms %v: %v", img.Platforms, err)
 	}
+	both := c.addJSON(map[string]any{"manifests": []cluster.Blob{amd}, "layers": []cluster.Blob{blobOf("other")}})
+	hidesArm := c.addJSON(map[string]any{"config": c.add("{}"), "layers": []cluster.Blob{arm}})
 	for want, root := range map[string]cluster.Blob{
 		"absent":             index(amd, blobOf("other")),
 		"neither a manifest": index(),
+		"and an index":       both,
+		"and a part of one":  index(hidesArm, arm),
 		"cannot read":        c.add("text"),
 		"two sizes":          index(amd, cluster.Blob{Digest: amd.Digest, Size: 1}),
 		"invalid digest":     index(cluster.Blob{Digest: "md5:1"}),
