@@ -1,19 +1,27 @@
 package engineapi
 
 import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
 	"encoding/json"
+	"encoding/pem"
 	"fmt"
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/admit"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/service/oneoff"
 )
 
 const ownLabels = `"Labels": {"com.docker.stack.namespace": "shop"}`
@@ -33,6 +41,19 @@ func shopSpec(t *testing.T, name, patch string) swarm.ServiceSpec {
 		t.Fatalf("%s: %v", patch, err)
 	}
 	return spec
+}
+
+// aCertificate returns a certificate with its key.
+func aCertificate(t *testing.T) []byte {
+	key, _ := ecdsa.GenerateKey(elliptic.P256(), rand.Reader) // the system's randomness does not fail
+	c := &x509.Certificate{DNSNames: []string{"shop.test", "prod.test"}, NotAfter: time.Now().Add(time.Hour)}
+	cert, err := x509.CreateCertificate(rand.Reader, c, c, key.Public(), key)
+	private, keyErr := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil || keyErr != nil {
+		t.Fatal(err, keyErr)
+	}
+	return append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}),
+		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...)
 }
 
 // withNeighbours returns the world of an administrator with the stacks shop, shop_db and prod, and that of a key for shop.
@@ -59,13 +80,15 @@ func withNeighbours(t *testing.T) (admin, key *world) {
 		c.ID, c.Spec.Annotations, c.Spec.Data = stack+"config", inStack(stack, stack+"_page"), []byte("page")
 		objects = append(objects, n, s, c)
 	}
+	cert := &cluster.Secret{}
+	cert.ID, cert.Spec.Annotations, cert.Spec.Data = "shopcert", inStack("shop", "shop_cert"), aCertificate(t)
 	earlier := &cluster.Secret{Replaced: true}
 	earlier.ID, earlier.Spec.Name = "earlier", "shop_key"
 	prod, db := aService("prodweb", "prod_web", 1), aService("dbmain", "shop_db_main", 1)
 	prod.Spec.Annotations, db.Spec.Annotations = inStack("prod", "prod_web"), inStack("shop_db", "shop_db_main")
 	prod.Spec.Labels[cluster.LabelDomain] = "prod.test:80"
 	prod.Spec.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: "shopnet", Aliases: []string{"api"}}}
-	w.control.put(t, append(objects, earlier, prod, db, &cluster.Image{
+	w.control.put(t, append(objects, cert, earlier, prod, db, &cluster.Image{
 		ID: foreignImage, Names: []cluster.ImageName{{Name: "prod_web:latest"}}, Blobs: []cluster.Blob{{}},
 		Platforms: []swarm.Platform{{OS: "linux", Architecture: "amd64"}},
 	})...)
@@ -173,6 +196,7 @@ var forbiddenAlways = []forbidden{
 	{"Configs", inContainer(`"Configs": [{"ConfigID": "prodconfig", "ConfigName": "prod_page", "File": {"Name": "x"}}]`)},
 	{"", `"Labels": {"miniswarm.domain": "shop.test:80", "miniswarm.domain.certificate": "prod_key"}`},
 	{"-page]", `"Labels": {"miniswarm.domain": "shop.test:80", "miniswarm.domain.unavailable-page": "prod_page"}`},
+	{".certificate]", `"Labels": {"miniswarm.domain": "prod.test/shop:80", "miniswarm.domain.certificate": "cert"}`},
 	{"Ulimits[0]", inContainer(`"Ulimits": [{"Name": "memlock", "Soft": -1, "Hard": -1}]`)},
 	{"OomScoreAdj", inContainer(`"OomScoreAdj": -1000`)},
 	{"SizeBytes", inMount(`"Type": "tmpfs", "TmpfsOptions": {"SizeBytes": 100000000000}`)},
@@ -200,6 +224,10 @@ var forbiddenAtFirst = []forbidden{
 	{"Mounts", inVolume(`"Labels": {"miniswarm.seed": "` + foreignImage + `"}`)},
 	{"Aliases", inTask(`"Networks": [{"Target": "shopnet", "Aliases": ["API"]}]`)},
 	{"Hostname", inTask(`"Networks": [{"Target": "shopnet"}], "ContainerSpec": {"Hostname": "prod_web"}`)},
+	{"Hostname", inPort(`"PublishedPort": 8080`) + "," + inContainer(`"Hostname": "db"`)},
+	{"Hostname", inPort(`"PublishedPort": 8080`) + "," + inContainer(`"Hostname": "shop_db_main"`)},
+	{"Hostname", `"Labels": {"miniswarm.domain": "shop.test:80"},` + inContainer(`"Hostname": "shop-api.prod.test"`)},
+	{"Constraints", `"Labels": {"io.miniswarm.constraints-of-sharers": "[[\"node.role==manager\"]]"}`},
 	{"[miniswarm.alias]", inTask(`"Networks": [{"Target": "shopnet"}]`) + `, "Labels": {"miniswarm.alias": "a.com"}`},
 	{"Constraints", inTask(`"Placement": {"Constraints": ["node.role==manager"]}`)},
 	{"Source", inMount(`"Type": "volume", "Source": "shop_old", "VolumeOptions": {` + ownLabels + `}`)},
@@ -262,6 +290,9 @@ func TestKeysDeployOrdinaryServices(t *testing.T) {
 		secretWith("shopsecret", "shop_key"), inPort(`"PublishedPort": 8080`), `"Mode": {"Replicated": null, "Global": {}}`,
 		inTask(`"Networks": [{"Target": "shop_default", "Aliases": ["web"]}]`), inTask(`"Networks": [{"Target": "none"}]`),
 		inTask(`"Placement": {"Constraints": ["node.role==worker"]}, "Resources": {"Limits": {"MemoryBytes": 9000000}}`),
+		`"Labels": {"io.miniswarm.constraints-of-sharers": "[[\"node.role==worker\"]]"}`, inContainer(`"Hostname": "db"`),
+		`"Labels": {"miniswarm.domain": "shop.test:80", "miniswarm.domain.certificate": "cert"},` +
+			inContainer(`"Hostname": "shop-web"`),
 		inTask(`"LogDriver": {"Name": "json-file", "Options": {"max-size": "1m"}}`),
 		inContainer(`"Healthcheck": {"Test": ["NONE"]}, "CapabilityDrop": ["ALL"], "Privileges": {"NoNewPrivileges": true}`),
 		`"Labels": {"miniswarm.domain": "shop.test/api:80 prod.test/shop:80"}, "UpdateConfig": {"Order": "start-first"}`,
@@ -339,6 +370,10 @@ func TestLockedServicesAreOnlyLeftUnchanged(t *testing.T) {
 	key.refusedAt("CapabilityAdd", "DELETE", "/services/shop_agent", nil)
 	key.refusedAt("CapabilityAdd", "POST", "/miniswarm/tasks/task1/engine/v1.44/containers/x/exec", "{}")
 	key.refusedAt("Source", "POST", "/services/create", shopSpec(t, "shop_writer", volumeNamed("shop_jobs")))
+	relay := shopSpec(t, "shop_relay", inContainer(`"Mounts": [{"Type": "volume", "Source": "shop_jobs", "Target": "/x"},`+
+		`{"Type": "volume", "Source": "shop_inbox", "Target": "/y", "VolumeOptions": {`+ownLabels+`}}]`))
+	must[any](admin, http.StatusCreated, "POST", "/services/create", relay)
+	key.refusedAt("Source", "POST", "/services/create", shopSpec(t, "shop_writer", volumeNamed("shop_inbox")))
 	for _, dry := range []bool{false, true} {
 		key.refusedAt("Data", "POST", api.SecretContent.Path("shop_key"), api.ContentRequest{Data: []byte("x"), DryRun: dry})
 	}
@@ -356,6 +391,45 @@ func TestLockedServicesAreOnlyLeftUnchanged(t *testing.T) {
 	if before.TaskTemplate.ContainerSpec.CapabilityAdd != nil {
 		t.Error("the service can still go back to its capabilities")
 	}
+}
+
+func TestKeysKeepWhatALabelCanReturnTo(t *testing.T) {
+	_, key := withNeighbours(t)
+	must[any](key, http.StatusCreated, "POST", "/configs/create",
+		`{"Name": "shop_prod_page", "Data": "eA==", `+ownLabels+`}`)
+	must[any](key, http.StatusCreated, "POST", "/services/create", shopSpec(t, "shop_web",
+		`"Labels": {"miniswarm.domain": "shop.test:80", "miniswarm.domain.unavailable-page": "prod_page"}`))
+	must[any](key, http.StatusOK, "POST", key.updatePath("shop_web"), shopSpec(t, "shop_web", ""))
+	key.refusedAt("-page]", "DELETE", "/configs/shop_prod_page", nil)
+	must[any](key, http.StatusOK, "POST", api.ConfigContent.Path("shop_prod_page"), api.ContentRequest{Data: []byte("y")})
+	must[any](key, http.StatusOK, "DELETE", "/services/shop_web", nil)
+	must[any](key, http.StatusNoContent, "DELETE", "/configs/shop_prod_page", nil)
+}
+
+func TestKeysTakeNoVolumeThatAnOlderNodeMayHave(t *testing.T) {
+	admin, key := withNeighbours(t)
+	spec, old := shopSpec(t, "shop_web", volumeNamed("shop_data")), aNode("node3", "vm3")
+	old.Description = cluster.WithFeatureLevel(old.Description, cluster.BaseFeatureLevel)
+	admin.control.put(t, old)
+	key.refusedAt("Source", "POST", "/services/create", spec)
+	upgraded := *admin.control.snapshot().Node(old.ID)
+	upgraded.Description, upgraded.Status.State = cluster.WithFeatureLevel(old.Description, 2), swarm.NodeStateDown
+	admin.control.put(t, &upgraded)
+	must[any](key, http.StatusCreated, "POST", "/services/create", spec)
+}
+
+func TestOneOffTasksCountAsReservations(t *testing.T) {
+	admin, key := withNeighbours(t)
+	half := admin.control.snapshot().Node("node1").Description.Resources.MemoryBytes
+	must[any](key, http.StatusCreated, "POST", "/services/create",
+		shopSpec(t, "shop_web", inTask(fmt.Sprintf(`"Resources": {"Reservations": {"MemoryBytes": %d}}`, half))))
+	snap := admin.control.snapshot()
+	task, err := oneoff.NewTask(snap, snap.ServiceNamed("shop_web"), api.RunRequest{}, "run", time.Now())
+	if err == nil {
+		_, err = admit.Changes(snap, &cluster.Grant{Stacks: []string{"shop"}, MaxReplicas: 2}, "",
+			[]cluster.Change{cluster.CreateOf(task)})
+	}
+	contains(t, fmt.Sprint(err), "more than half of the cluster")
 }
 
 func TestKeysOnlyRunPlainCommandsInTheirTasks(t *testing.T) {

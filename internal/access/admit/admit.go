@@ -5,7 +5,8 @@
 // owners of volumes are in [cluster.Cluster.VolumeOwners], those of images in [cluster.Image.PushedBy]. A name alone
 // proves nothing: it only limits which new names a key may take.
 //
-// A service is locked if its stored spec has something that the key could not have set.
+// A service is locked if its stored spec has something that the key could not have set, or if it writes to a
+// volume of a locked service.
 package admit
 
 import (
@@ -132,7 +133,7 @@ func (j *judge) task(c cluster.Change, t *cluster.Task) *fault {
 	case svc == nil:
 		return nil
 	case c.Action == cluster.Create:
-		return cmp.Or(j.locked(svc), j.replicaLimit(StackOf(svc), 1))
+		return cmp.Or(j.locked(svc), j.replicaLimit(StackOf(svc)), j.reservationLimit(StackOf(svc)))
 	}
 	return j.locked(svc)
 }

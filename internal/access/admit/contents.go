@@ -56,6 +56,25 @@ func (j *judge) references(stack string, spec *swarm.ServiceSpec) *fault {
 	return nil
 }
 
+// stillNamed refuses to remove what a label means, now or after a failed update. The leader goes back without asking,
+// and the same name would then mean a secret or config outside the stack.
+func (j *judge) stillNamed(v contentversions.Version) *fault {
+	if v.Replaced || slices.ContainsFunc(j.changes, func(c cluster.Change) bool {
+		return c.Kind == v.Kind && c.Object != nil && annotations(c.Object).Name == v.Spec.Name // its next version
+	}) {
+		return nil
+	}
+	for svc := range j.snap.Services() {
+		for _, u := range slices.Concat(j.uses(&svc.Spec), j.uses(cmp.Or(svc.PreviousSpec, &svc.Spec))) {
+			if StackOf(svc) == v.Stack() && u.ID == "" && u.Kind == v.Kind && u.Name == v.Spec.Name {
+				return &fault{u.field, "service " + svc.Spec.Name + " names it, or can roll back to that",
+					"remove it after the service's next change, or an administrator can remove it"}
+			}
+		}
+	}
+	return nil
+}
+
 // content checks a change of a secret or config.
 func (j *judge) content(c cluster.Change, o cluster.Object) *fault {
 	v, stack := contentversions.Of(o), StackOf(o)
@@ -74,7 +93,7 @@ func (j *judge) content(c cluster.Change, o cluster.Object) *fault {
 		}
 	}
 	if c.Action == cluster.Remove {
-		return nil
+		return j.stillNamed(v)
 	}
 	spec := any(v.Spec)
 	if secret, ok := o.(*cluster.Secret); ok {

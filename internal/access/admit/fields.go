@@ -115,7 +115,7 @@ func onlyOptions(field string, options map[string]string, allowed ...string) *fa
 
 // serviceLabels are the labels of a service that programs act on, and that a key may set.
 var serviceLabels = []string{
-	"com.docker.stack.image", volumeplace.LabelLinked,
+	"com.docker.stack.image", volumeplace.LabelLinked, volumeplace.LabelSharers,
 	settings.Alias.Label, settings.Autoscale.Label, settings.BackupExclude.Label, settings.Balance.Label,
 	settings.Domain.Label, settings.DomainAllow.Label, settings.DomainCertificate.Label, settings.DomainCompress.Label,
 	settings.DomainLog.Label, settings.DomainPassword.Label, settings.DomainRedirect.Label,

@@ -2,6 +2,7 @@ package admit
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -40,6 +42,9 @@ func (j *judge) total(stack string, each func(*swarm.TaskSpec) float64) (before,
 		return float64(specs.TasksAskedFor(spec, nodes)) * each(&spec.TaskTemplate)
 	}
 	amount := func(o cluster.Object) float64 {
+		if t, ok := o.(*cluster.Task); ok && StackOf(t) == stack && !cluster.Terminal(t.Status.State) {
+			return each(&t.Spec) // a one-off task
+		}
 		svc, ok := o.(*cluster.Service)
 		if !ok || StackOf(svc) != stack {
 			return 0
@@ -54,9 +59,7 @@ func (j *judge) total(stack string, each func(*swarm.TaskSpec) float64) (before,
 		before += amount(svc)
 	}
 	for t := range j.snap.OneOffs("") {
-		if StackOf(t) == stack && !cluster.Terminal(t.Status.State) {
-			before += each(&t.Spec)
-		}
+		before += amount(t)
 	}
 	after = before
 	for _, c := range j.changes {
@@ -65,10 +68,10 @@ func (j *judge) total(stack string, each func(*swarm.TaskSpec) float64) (before,
 	return before, after
 }
 
-// replicaLimit refuses to raise the tasks of a stack above the grant's limit. oneOffs are added by the transaction.
-func (j *judge) replicaLimit(stack string, oneOffs float64) *fault {
+// replicaLimit refuses to raise the tasks of a stack above the grant's limit.
+func (j *judge) replicaLimit(stack string) *fault {
 	before, after := j.total(stack, func(*swarm.TaskSpec) float64 { return 1 })
-	if after += oneOffs; after <= max(before, float64(j.grant.MaxReplicas)) {
+	if after <= max(before, float64(j.grant.MaxReplicas)) {
 		return nil
 	}
 	return &fault{"Mode", fmt.Sprintf("stack %s would have up to %.0f replicas, and the key's limit is %d",
@@ -95,6 +98,22 @@ func (j *judge) reservationLimit(stack string) *fault {
 		if after > max(before, all/2) {
 			return &fault{"TaskTemplate.Resources.Reservations." + limited.field,
 				"stack " + stack + " would reserve more than half of the cluster", "reserve less, or " + deployOnce}
+		}
+	}
+	return nil
+}
+
+// sharers checks the constraints that a service takes from those that share its volumes.
+func (j *judge) sharers(stack string, spec *swarm.ServiceSpec) *fault {
+	text := spec.Labels[volumeplace.LabelSharers]
+	if text == "" || j.had(stack, func(s *swarm.ServiceSpec) bool { return s.Labels[volumeplace.LabelSharers] == text }) {
+		return nil
+	}
+	var lists [][]string
+	_ = json.Unmarshal([]byte(text), &lists) // the scheduler reads it in the same way
+	for _, list := range lists {
+		if f := j.placement(stack, &swarm.Placement{Constraints: list}); f != nil {
+			return f
 		}
 	}
 	return nil

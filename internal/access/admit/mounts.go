@@ -3,6 +3,7 @@ package admit
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"net/http"
 	"reflect"
 	"regexp"
@@ -16,6 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
@@ -158,6 +160,10 @@ func (j *judge) ownsVolume(stack, field, name string) *fault {
 	for n := range j.snap.Nodes() {
 		_, has := n.Volume(name)
 		exists = exists || has
+		if !has && !n.LacksVolume(name) && n.FeatureLevel() < cluster.FeatureAccess.Level { // newer ones check it themselves
+			return &fault{field, fmt.Sprintf("node %s does not say whether it has a volume %s", nodename.Of(n), name),
+				"an administrator can upgrade or remove that node"}
+		}
 	}
 	if exists {
 		return &fault{field, "volume " + name + " exists, and is not recorded as this stack's",
@@ -172,19 +178,28 @@ func HasVolume(snap *cluster.Snapshot, grant *cluster.Grant, name string) bool {
 	return slices.ContainsFunc(grant.Stacks, func(stack string) bool { return j.ownsVolume(stack, "", name) == nil })
 }
 
+// written yields the volumes that a spec can write to, each with the index of its mount.
+func (j *judge) written(spec *swarm.ServiceSpec) iter.Seq2[int, string] {
+	return func(yield func(int, string) bool) {
+		for i, m := range containerOf(spec).Mounts {
+			_, isSeeded := cluster.Seed(m)
+			for _, name := range j.volumeNames(spec, m) {
+				if (!m.ReadOnly || isSeeded) && !yield(i, name) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // writesForLocked refuses to write to a volume of a locked service, which may run what it finds there.
 func (j *judge) writesForLocked(stack string, spec *swarm.ServiceSpec) *fault {
-	for i, m := range containerOf(spec).Mounts {
-		if _, isSeeded := cluster.Seed(m); m.ReadOnly && !isSeeded {
-			continue
-		}
-		for _, name := range j.volumeNames(spec, m) {
-			svc := j.lockedUser(stack, func(s *swarm.ServiceSpec) bool { return j.mountsVolume(s, name, anyMount) })
-			if svc != nil {
-				return &fault{mountField(i) + "Source",
-					fmt.Sprintf("volume %s is also mounted by %s, which the key may not change", name, svc.Spec.Name),
-					"mount it read-only, or " + deployIt}
-			}
+	for i, name := range j.written(spec) {
+		mountsIt := func(s *swarm.ServiceSpec) bool { return s.Name != spec.Name && j.mountsVolume(s, name, anyMount) }
+		if svc := j.lockedUser(stack, mountsIt); svc != nil {
+			return &fault{mountField(i) + "Source",
+				fmt.Sprintf("volume %s is also mounted by %s, which the key may not change", name, svc.Spec.Name),
+				"mount it read-only, or " + deployIt}
 		}
 	}
 	return nil

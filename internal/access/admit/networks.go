@@ -70,6 +70,25 @@ func (j *judge) networks(stack string, spec *swarm.ServiceSpec) *fault {
 	return nil
 }
 
+// ingressName checks the host name of a service on the ingress network, which all stacks share. The engine answers
+// their lookups with it. Aliases do not count there, and the name of a container ends in a random id.
+func (j *judge) ingressName(stack string, spec *swarm.ServiceSpec) *fault {
+	name := containerOf(spec).Hostname
+	hasIt := func(s *swarm.ServiceSpec) bool {
+		return containerOf(s).Hostname == name && (cluster.HasDomain(s.Labels) || len(portsOf(s)) > 0)
+	}
+	if name == "" || !hasIt(spec) || j.had(stack, hasIt) {
+		return nil
+	}
+	isOwn := strings.HasPrefix(name, stack+"-") || j.newName(stack, "", name) == nil
+	if isOwn && !strings.ContainsAny(name, ".{") && !j.misleads(stack, name) {
+		return nil
+	}
+	return &fault{containerField + "Hostname",
+		fmt.Sprintf("with a port or domain, other stacks could mistake the name %q", name),
+		"use a new name without dots that begins with " + stack + "-, or " + deployOnce}
+}
+
 // hostName is a name under which other containers find a service.
 type hostName struct{ field, text string }
 

@@ -38,7 +38,7 @@ func (j *judge) service(c cluster.Change) *fault {
 			next.PreviousRegistryAuth = old.RegistryAuth
 		}
 		j.guardImage(stack, &next)
-		if f := cmp.Or(j.replicaLimit(stack, 0), j.reservationLimit(stack), j.claimVolumes(&next)); f != nil {
+		if f := cmp.Or(j.replicaLimit(stack), j.reservationLimit(stack), j.claimVolumes(&next)); f != nil {
 			return f
 		}
 		c.Object = &next
@@ -85,9 +85,11 @@ func (j *judge) checkAlone(stack string, spec *swarm.ServiceSpec) *fault {
 		j.keptImages(stack, task),
 		j.references(stack, spec),
 		j.networks(stack, spec),
+		j.ingressName(stack, spec),
 		j.ports(stack, spec),
 		j.domains(stack, spec),
 		j.placement(stack, task.Placement),
+		j.sharers(stack, spec),
 	)
 }
 
@@ -122,12 +124,29 @@ func checkLogDriver(d *swarm.Driver) *fault {
 	)
 }
 
-// lockedUser returns a service of the stack that meets a condition and has what the key may not set, or nil.
+// lockedUser returns a service of the stack that meets a condition and is locked, or nil.
 func (j *judge) lockedUser(stack string, meets func(*swarm.ServiceSpec) bool) *cluster.Service {
 	for svc := range j.snap.Services() {
-		if StackOf(svc) == stack && meets(&svc.Spec) && j.checkAlone(stack, &svc.Spec) != nil {
+		if StackOf(svc) == stack && meets(&svc.Spec) && j.isLocked(svc, map[string]bool{}) {
 			return svc
 		}
 	}
 	return nil
+}
+
+// isLocked reports whether a service has what the key may not set, or writes to a volume of one that is locked.
+func (j *judge) isLocked(svc *cluster.Service, seen map[string]bool) bool {
+	stack := StackOf(svc)
+	if seen[svc.ID] = true; j.checkAlone(stack, &svc.Spec) != nil {
+		return true
+	}
+	for _, name := range j.written(&svc.Spec) {
+		for other := range j.snap.Services() {
+			if !seen[other.ID] && StackOf(other) == stack && j.mountsVolume(&other.Spec, name, anyMount) &&
+				j.isLocked(other, seen) {
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 func portsOf(spec *swarm.ServiceSpec) []swarm.PortConfig {
@@ -49,21 +50,28 @@ func (j *judge) ports(stack string, spec *swarm.ServiceSpec) *fault {
 // other stack has a part of that name.
 func (j *judge) domains(stack string, spec *swarm.ServiceSpec) *fault {
 	granted, _ := domain.Parse(strings.Join(j.grant.Domains, ",")) // they were checked for the grant
+	holds := func(meets func(cluster.Domain) bool) bool {
+		return slices.ContainsFunc(granted, meets) ||
+			j.had(stack, func(s *swarm.ServiceSpec) bool { return slices.ContainsFunc(domain.Claimed(s), meets) })
+	}
 	for _, d := range domain.Claimed(spec) {
 		isShared := j.neighbour(stack, func(other *swarm.ServiceSpec) bool {
 			return domain.HasName(domain.Claimed(other), d.Name)
 		}) != nil
-		allows := func(own cluster.Domain) bool {
+		if !holds(func(own cluster.Domain) bool {
 			return own.SameRoute(d) || !isShared && own.Name == d.Name && strings.HasPrefix(d.Path, own.Path+"/")
-		}
-		hasIt := func(other *swarm.ServiceSpec) bool { return slices.ContainsFunc(domain.Claimed(other), allows) }
-		if !slices.ContainsFunc(granted, allows) && !j.had(stack, hasIt) {
+		}) {
 			label := cluster.LabelDomain
 			if !slices.ContainsFunc(domain.Of(spec), d.SameRoute) {
 				label = cluster.LabelDomainRedirect
 			}
 			return &fault{"Labels[" + label + "]", fmt.Sprintf("domain %s is new to stack %s", domain.Route(d), stack),
 				fmt.Sprintf("%s, or create the key again with --domain %s", deployOnce, domain.Route(d))}
+		}
+		// A certificate serves all paths of its name.
+		if s := settings.DomainCertificate; s.Text(spec.Labels) != "" &&
+			(isShared || !holds(cluster.Domain{Name: d.Name}.SameRoute)) {
+			return notForKeys("Labels["+s.Label+"]", "a certificate while the stack has only a part of "+d.Name)
 		}
 	}
 	return nil
