@@ -59,6 +59,7 @@ func Validate(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.S
 		func() error { return validateTemplates(spec) },
 		func() error { return validateRunnable(t.ContainerSpec, current) },
 		func() error { return validateLabels(spec) },
+		func() error { return validateDiscover(t.ContainerSpec) },
 		func() error { return validateAutoscale(spec, current) },
 		func() error { return validateUpdate(spec) },
 		func() error { return validateEndpoint(spec.EndpointSpec) },
