@@ -32,7 +32,7 @@ func (f *forwarder) managerFor(r *http.Request) (Manager, error) {
 	if err != nil || g == nil || routes.Of(r.Pattern) == routes.Deploy {
 		return c, err
 	}
-	return viewControl{c, g, r}, nil
+	return viewControl{c, g, r, &f.views}, nil
 }
 
 // viewControl is the Manager of a grant's request that only reads.
@@ -40,6 +40,7 @@ type viewControl struct {
 	Manager
 	grant   *cluster.Grant
 	request *http.Request
+	views   *view.Cache
 }
 
 // Read implements Control.
@@ -79,7 +80,7 @@ func (c viewControl) view(snap *cluster.Snapshot) *cluster.Snapshot {
 	case routes.Explain:
 		others = others || c.namesOwn(snap)
 	}
-	return view.Of(snap, c.grant, others)
+	return c.views.Of(snap, c.grant, others)
 }
 
 // namesOwn reports whether the request asks for the explanation of a task or service in one of the grant's stacks.

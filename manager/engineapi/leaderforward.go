@@ -15,6 +15,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/access/view"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
@@ -64,6 +65,7 @@ type forwarder struct {
 	engine  *localengine.Engine
 	logger  *slog.Logger
 	stale   staleConnections
+	views   view.Cache
 }
 
 // onLeader returns a handler that runs an endpoint on the leader: here, or by forwarding the request.

@@ -14,7 +14,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/access/caller"
-	"github.com/miniswarm/miniswarm/internal/access/view"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
@@ -94,7 +93,7 @@ func (s *Server) snapshot(ctx context.Context) *cluster.Snapshot {
 		return nil
 	}
 	if g := caller.Of(ctx).Grant; g != nil {
-		return view.Of(snap, g, g.Read)
+		return s.forwarder.views.Of(snap, g, g.Read)
 	}
 	return snap
 }

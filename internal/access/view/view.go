@@ -23,6 +23,11 @@ var hide mask.Func = func(s string) string {
 	return Hidden
 }
 
+// forDiscovery has the kinds that the routes of [grants.Discovery] read.
+var forDiscovery = []cluster.Kind{
+	cluster.KindCluster, cluster.KindNode, cluster.KindNetwork, cluster.KindService, cluster.KindTask,
+}
+
 // Of returns what g sees of snap. Its own stacks are whole, except for the content of secrets and the logins at
 // registries. With others, the other stacks are there without their private values; otherwise they are missing.
 func Of(snap *cluster.Snapshot, g *cluster.Grant, others bool) *cluster.Snapshot {
@@ -32,6 +37,9 @@ func Of(snap *cluster.Snapshot, g *cluster.Grant, others bool) *cluster.Snapshot
 	state, modified := cluster.NewState(), map[cluster.Kind]uint64{}
 	for _, k := range cluster.Kinds() {
 		modified[k] = snap.Modified(k)
+		if grants.IsDiscovery(g) && !slices.Contains(forDiscovery, k) {
+			continue
+		}
 		for o := range snap.Objects(k) {
 			if shown := v.object(o); shown != nil {
 				state.Restore(shown)
