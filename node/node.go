@@ -156,6 +156,7 @@ func New(cfg Config) (*Node, error) {
 	n.api, err = engineapi.NewServer(engineapi.Config{
 		Local:   n,
 		Engine:  cfg.Engine,
+		Socket:  cfg.Socket,
 		Logger:  cfg.Logger,
 		Version: cfg.Version,
 		About:   n.pages,

@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/url"
-	"path"
 	"strings"
 	"text/tabwriter"
 
@@ -155,22 +153,15 @@ func createGrant(e *env, c *cli.Context, cl *client.Client) error {
 	}
 	fmt.Fprintln(e.stderr, "On a manager, add this line to ~/.ssh/authorized_keys of a user who may use the daemon.\n"+
 		"Remove any other line with the same key: sshd takes the first.")
-	_, err = fmt.Fprintln(e.stdout, sshkey.Line(key, serveCommand(e, c.String(flagHost), a), "miniswarm-access-"+g.Name))
+	_, err = fmt.Fprintln(e.stdout, sshkey.Line(key, serveCommand(a), "miniswarm-access-"+g.Name))
 	return err
 }
 
 // serveCommand returns the forced command of a grant. It depends neither on PATH nor on variables.
-func serveCommand(e *env, host string, a api.GrantAnswer) string {
-	program, socket := e.executable, ""
-	if u, err := url.Parse(host); err == nil {
-		socket = path.Join("/", u.Path)
-	}
-	if !strings.HasPrefix(host, "unix://") {
-		program = cmp.Or(a.Program, "/usr/bin/miniswarm")
-	}
-	command := shellWord(program) + " access serve " + a.Grant.Name
-	if socket != "/" && "unix://"+socket != daemonclient.DefaultHost {
-		command += " --socket " + shellWord(socket)
+func serveCommand(a api.GrantAnswer) string {
+	command := shellWord(cmp.Or(a.Program, "/usr/bin/miniswarm")) + " access serve " + a.Grant.Name
+	if a.Socket != "" && "unix://"+a.Socket != daemonclient.DefaultHost {
+		command += " --socket " + shellWord(a.Socket)
 	}
 	return command
 }

@@ -11,15 +11,14 @@ import (
 )
 
 func TestTheForcedCommandNamesProgramAndSocket(t *testing.T) {
-	answer := api.GrantAnswer{Grant: cluster.Grant{Name: "ci"}, Program: "/opt/miniswarm"}
-	for host, want := range map[string]string{
-		daemonclient.DefaultHost: "'/my bin/miniswarm' access serve ci",
-		"/srv/a b.sock":          "'/my bin/miniswarm' access serve ci --socket '/srv/a b.sock'",
-		"ssh://root@vm1":         "/opt/miniswarm access serve ci",
-		"ssh://root@vm1/srv/s":   "/opt/miniswarm access serve ci --socket /srv/s",
+	for socket, want := range map[string]string{
+		strings.TrimPrefix(daemonclient.DefaultHost, "unix://"): "'/my bin/miniswarm' access serve ci",
+
+		"/srv/a b.sock": "'/my bin/miniswarm' access serve ci --socket '/srv/a b.sock'",
 	} {
-		if got := serveCommand(&env{executable: "/my bin/miniswarm"}, daemonclient.URL(host), answer); got != want {
-			t.Errorf("%s:\n got %s\nwant %s", host, got, want)
+		answer := api.GrantAnswer{Grant: cluster.Grant{Name: "ci"}, Program: "/my bin/miniswarm", Socket: socket}
+		if got := serveCommand(answer); got != want {
+			t.Errorf("%s:\n got %s\nwant %s", socket, got, want)
 		}
 	}
 }

@@ -24,6 +24,6 @@ type GrantRequest struct {
 type GrantAnswer struct {
 	Grant  cluster.Grant
 	Before *cluster.Grant `json:",omitempty"`
-	// Program is the path of miniswarm on the leader.
-	Program string
+	// Program and Socket are the paths of miniswarm and of its socket on the manager that was asked.
+	Program, Socket string
 }

@@ -101,3 +101,27 @@ func TestAccessLogHasWhatTheCheckRefuses(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestAccessLogHasAKeysReleaseAndWhatDiscoveryIsRefused(t *testing.T) {
+	w := newWorld(t)
+	c := &cluster.Cluster{FeatureLevel: 3}
+	c.ID = "cluster"
+	w.control.put(t, c)
+	w.grant(cluster.Grant{Name: "ci", Stacks: []string{"shop"}}).
+		do("POST", api.BeginRelease.Path("shop"), api.BeginRequest{}, headerLogin, "ann")
+	if got := slices.Collect(w.control.snapshot().Releases()); len(got) != 1 || got[0].Author != "key ci" {
+		t.Errorf("got %+v, want a release by the key", got)
+	}
+	tool := *w
+	tool.api, tool.http = nil, directClient(w.api.Discovery())
+	tool.do("GET", "/v1.44/services", nil)
+	tool.do("GET", "/v1.44/secrets", nil)
+	want := []string{
+		"key ci: stack deploy shop: started",
+		"miniswarm.socket=discover: GET /secrets: refused",
+		"unknown: access create ci: done",
+	}
+	if got := slices.Sorted(slices.Values(w.accessLog())); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

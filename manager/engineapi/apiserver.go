@@ -21,7 +21,9 @@ import (
 type Config struct {
 	Local Local
 	// Engine is the address of the local Docker Engine, in the form of DOCKER_HOST: unix:///path or tcp://host:port.
-	Engine  string
+	Engine string
+	// Socket is the path at which [Server.Socket] is served.
+	Socket  string
 	Logger  *slog.Logger
 	Version string
 	// About answers GET /metrics, /healthz, /readyz, /doctor and, on the leader, /doctor/cluster. Without it these

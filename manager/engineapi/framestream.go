@@ -27,15 +27,15 @@ func streamFrames(c Manager, w http.ResponseWriter, r *http.Request) error {
 	if err != nil || r.Method == http.MethodHead {
 		return err
 	}
-	frames, err := c.Frames(r.Context(), replayable)
+	frames, err := c.Frames(r.Context(), replayable && !restricted(r))
 	if err != nil {
 		return err
 	}
-	if restricted(r) { // who knows the key can try guesses against the masks
-		r.Header.Del(recording.HeaderKey)
-	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	out, answer := recording.NewWriter(w, []byte(r.Header.Get(recording.HeaderKey))), http.NewResponseController(w)
+	if restricted(r) {
+		out.MaskAlike()
+	}
 	poll := time.NewTicker(managersPoll)
 	defer poll.Stop()
 	var last simulate.Frame

@@ -3,6 +3,7 @@ package engineapi
 import (
 	"net/http"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -13,10 +14,25 @@ import (
 
 func addGrantRoutes(s *Server) {
 	s.handleBoth(api.Grants, s.forwarder.onLeader(listGrants))
-	s.handleBoth(api.CreateGrant, s.forwarder.onLeader(takesJSON(createGrant)))
+	create := s.forwarder.onLeader(takesJSON(createGrant))
+	s.swarm.Handle(string(api.CreateGrant), create)
+	s.socket.Handle(string(api.CreateGrant), withOwnPaths(&s.cfg, create))
 	s.handleBoth(api.RemoveGrant, s.forwarder.onLeader(removeGrant))
 	s.socket.Handle(string(api.ServeGrant), handler(gate{s}.serve))
 	s.swarm.Handle(string(api.AsGrant), handler(gate{s}.forwarded))
+}
+
+// These headers have the paths of the manager that was asked, for the leader's answer. The leader's own may differ.
+const headerProgram, headerSocket = "Miniswarm-Program", "Miniswarm-Socket"
+
+func withOwnPaths(cfg *Config, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		program, _ := os.Executable() // the command has defaults for both
+		socket, _ := filepath.Abs(cfg.Socket)
+		r.Header.Set(headerProgram, program)
+		r.Header.Set(headerSocket, socket)
+		next.ServeHTTP(w, r)
+	})
 }
 
 func listGrants(c Manager, w http.ResponseWriter, r *http.Request) error {
@@ -50,7 +66,7 @@ func createGrant(c Manager, w http.ResponseWriter, r *http.Request, req api.Gran
 	if err != nil {
 		return err
 	}
-	answer.Program, _ = os.Executable() // the command has a default
+	answer.Program, answer.Socket = r.Header.Get(headerProgram), r.Header.Get(headerSocket)
 	return reply(w, http.StatusOK, answer)
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -15,11 +16,14 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/access/caller"
 	"github.com/miniswarm/miniswarm/internal/access/routes"
 	"github.com/miniswarm/miniswarm/internal/access/view"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/study/recording"
 	"github.com/miniswarm/miniswarm/orchestrator"
+	"github.com/miniswarm/miniswarm/simulate"
 )
 
 const (
@@ -197,5 +201,51 @@ func TestAConnectionEndsWithItsGrant(t *testing.T) {
 				t.Errorf("the stream is not cut off: %v", err)
 			}
 		})
+	}
+}
+
+// oneFrame is a leader whose term ends after the first frame.
+type oneFrame struct{ Manager }
+
+func (c oneFrame) Frames(ctx context.Context, replayable bool) (<-chan simulate.Frame, error) {
+	snap, err := c.Read(ctx)
+	frames := make(chan simulate.Frame, 1)
+	frames <- simulate.Frame{Snapshot: snap, Full: true, Replayable: replayable}
+	close(frames)
+	return frames, err
+}
+
+// A key that deploys could otherwise set its guesses as variables, and look for their masks in other stacks.
+func TestTheMasksInAKeysFramesTellNothing(t *testing.T) {
+	w := newWorld(t)
+	svc := aService("svc1", "web", 1)
+	svc.Spec.TaskTemplate.ContainerSpec.Env = []string{"A=one", "A=two"}
+	w.control.put(t, svc)
+	c, _ := w.api.forwarder.manager()
+	for _, grant := range []*cluster.Grant{nil, {Read: true}} {
+		ctx, answer := caller.With(t.Context(), caller.Caller{Grant: grant}), httptest.NewRecorder()
+		err := streamFrames(oneFrame{c}, answer, httptest.NewRequestWithContext(ctx, "GET", "/?replayable=1", nil))
+		if err != nil || answer.Body.Len() == 0 {
+			t.Fatalf("no frame: %v", err)
+		}
+		for f, err := range recording.Read(answer.Body) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			env := f.Snapshot.Service("svc1").Spec.TaskTemplate.ContainerSpec.Env
+			if admin := grant == nil; (env[0] != env[1]) != admin || f.Replayable != admin {
+				t.Errorf("the grant %v sees %q; replayable: %t", grant, env, f.Replayable)
+			}
+		}
+	}
+}
+
+func TestANewGrantHasThePathsOfTheManagerThatWasAsked(t *testing.T) {
+	f := follower(t, withAllRoutes(t, http.NotFound))
+	f.api.cfg.Socket = "/srv/follower.sock"
+	got := must[api.GrantAnswer](f, http.StatusOK, "POST", api.CreateGrant.Path(),
+		api.GrantRequest{Grant: cluster.Grant{Name: "viewer", Read: true}})
+	if got.Socket != f.api.cfg.Socket || got.Program == "" {
+		t.Errorf("got %+v", got)
 	}
 }

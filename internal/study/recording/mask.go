@@ -15,11 +15,15 @@ import (
 
 // masker replaces private values by a keyed hash. Equal values stay equal, so the orchestrator finds the same
 // differences between specs. The key is not in the recording, so a value cannot be found by guessing.
+// Without a key, all values get the same mask.
 type masker []byte
 
 func (m masker) text(s string) string {
 	if s == "" {
 		return ""
+	}
+	if m == nil {
+		return "masked"
 	}
 	h := hmac.New(sha256.New, m)
 	h.Write([]byte(s))

@@ -40,6 +40,10 @@ func NewWriter(w io.Writer, key []byte) *Writer {
 	return &Writer{out: out, encoder: json.NewEncoder(out), mask: key, templates: make(map[templateKey]int)}
 }
 
+// MaskAlike gives all private values the same mask, so that a reader who can set a value cannot find it elsewhere.
+// Such frames cannot be replayed.
+func (w *Writer) MaskAlike() { w.mask = nil }
+
 // Write writes one frame completely.
 func (w *Writer) Write(f simulate.Frame) error {
 	if err := w.write(&f); err != nil {
