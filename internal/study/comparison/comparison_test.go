@@ -8,6 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
 	"github.com/miniswarm/miniswarm/internal/study/strategy"
 	"github.com/miniswarm/miniswarm/scheduler"
+	"github.com/miniswarm/miniswarm/simulate"
 )
 
 func TestRun(t *testing.T) {
@@ -50,5 +51,30 @@ def score(task, node):
 	var text strings.Builder
 	if err := WriteCSV(&text, columns); err != nil || !strings.Contains(text.String(), "\nspread,nodes in use,3,6.000,") {
 		t.Errorf("got %v and\n%s", err, &text)
+	}
+}
+
+func TestSecondsToRepair(t *testing.T) {
+	for _, c := range []struct {
+		seeds     []simulate.Figures
+		cell, csv string
+	}{
+		{[]simulate.Figures{{}}, "-", "1,,,"},
+		{[]simulate.Figures{{MostLost: 2, Unrepaired: 2}}, "-", "1,,,"},
+		{[]simulate.Figures{{MostLost: 1, RepairSeconds: 4}}, "4.0", "1,4.000,4.000,4.000"},
+	} {
+		columns := []Column{{Strategy: "spread"}}
+		for _, f := range c.seeds {
+			columns[0].Outcomes = append(columns[0].Outcomes, Outcome{Figures: f})
+		}
+		for _, r := range Rows(columns) {
+			if r.Name == "seconds to repair" && r.Cell(0) != c.cell {
+				t.Errorf("%+v: the cell is %q, want %q", c.seeds, r.Cell(0), c.cell)
+			}
+		}
+		var text strings.Builder
+		if err := WriteCSV(&text, columns); err != nil || !strings.Contains(text.String(), "repair,"+c.csv+"\n") {
+			t.Errorf("%+v: got %v and\n%s", c.seeds, err, &text)
+		}
 	}
 }

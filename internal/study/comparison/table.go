@@ -14,6 +14,8 @@ type Row struct {
 	// Decimals is how many are worth showing. Load is set for figures about requests.
 	Decimals int
 	Load     bool
+	// zeroIsNone is set for the duration of what may never happen.
+	zeroIsNone bool
 	// Spreads are in the order of the columns.
 	Spreads []Spread
 }
@@ -31,7 +33,7 @@ var figures = []struct {
 	{Row{Name: "evenness (1 is even)", Decimals: 2}, func(o Outcome) float64 { return o.Evenness }},
 	{Row{Name: "tasks moved"}, func(o Outcome) float64 { return float64(o.Moved) }},
 	{Row{Name: "most replicas lost at once"}, func(o Outcome) float64 { return float64(o.MostLost) }},
-	{Row{Name: "seconds to repair", Decimals: 1}, func(o Outcome) float64 { return o.RepairSeconds }},
+	{Row{Name: "seconds to repair", Decimals: 1, zeroIsNone: true}, func(o Outcome) float64 { return o.RepairSeconds }},
 	{Row{Name: "replicas still down"}, func(o Outcome) float64 { return float64(o.Unrepaired) }},
 	// It is a share, because a run without "until" lasts longer if requests queue up.
 	{Row{Name: "requests failed (%)", Decimals: 1, Load: true}, func(o Outcome) float64 {
@@ -60,6 +62,9 @@ func Rows(columns []Column) (rows []Row) {
 // Cell returns the figure of column i: "4", or "4.2 (3 to 6)" if the seeds differ.
 func (r Row) Cell(i int) string {
 	s := r.Spreads[i]
+	if r.zeroIsNone && s.Max == 0 {
+		return "-"
+	}
 	if s.Min < 0 {
 		return "unknown (the script fails on fewer nodes)"
 	}
@@ -78,7 +83,7 @@ func WriteCSV(w io.Writer, columns []Column) error {
 		for _, r := range rows {
 			s, seeds := r.Spreads[i], strconv.Itoa(len(c.Outcomes))
 			line := []string{c.Strategy, r.Name, seeds, number(s.Mean), number(s.Min), number(s.Max)}
-			if s.Min < 0 { // unknown
+			if s.Min < 0 || r.zeroIsNone && s.Max == 0 { // unknown, or none
 				clear(line[3:])
 			}
 			lines = append(lines, line)

@@ -17,6 +17,8 @@ import (
 // maxParts is the length of the longest tuple that is a score.
 const maxParts = 16
 
+var errBadScore = errors.New("score returned")
+
 // score has numbers, of which the first counts most. A single number is a tuple of one.
 type score []starlark.Value
 
@@ -32,16 +34,16 @@ func scoreOf(result starlark.Value) (scheduler.Score, error) {
 		parts = slices.Collect(v.Elements())
 	}
 	if len(parts) == 0 || len(parts) > maxParts {
-		return nil, fmt.Errorf("score returned %d values: return from 1 to %d", len(parts), maxParts)
+		return nil, fmt.Errorf("%w %d values: return from 1 to %d", errBadScore, len(parts), maxParts)
 	}
 	for i, part := range parts {
 		if b, ok := part.(starlark.Bool); ok {
 			parts[i] = number(b)
 		} else if f, ok := starlark.AsFloat(part); !ok {
-			return nil, fmt.Errorf("score returned a value of type %s: return a number, a tuple of numbers, or None",
-				part.Type())
+			return nil, fmt.Errorf("%w a value of type %s: return a number, a tuple of numbers, or None",
+				errBadScore, part.Type())
 		} else if math.IsNaN(f) {
-			return nil, errors.New("score returned nan, which is neither higher nor lower than a number")
+			return nil, fmt.Errorf("%w nan, which is neither higher nor lower than a number", errBadScore)
 		}
 	}
 	return parts, nil

@@ -33,6 +33,7 @@ type Script struct {
 	score *starlark.Function
 	// interrupted returns an error once a pass is to end.
 	interrupted func() error
+	returns     []int // see returnLines
 }
 
 // Error is a mistake in a script.
@@ -87,6 +88,7 @@ func (s *Script) run(source []byte) (starlark.StringDict, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.returns = returnLines(file)
 	if err := countSteps(file); err != nil {
 		return nil, err
 	}
@@ -126,7 +128,9 @@ func shortened(text string) string {
 func (s *Script) Name() string { return s.name }
 
 // WithContext returns a copy that fails when ctx ends, because a single pass may take long.
-func (s *Script) WithContext(ctx context.Context) *Script { return &Script{s.name, s.score, ctx.Err} }
+func (s *Script) WithContext(ctx context.Context) *Script {
+	return &Script{s.name, s.score, ctx.Err, s.returns}
+}
 
 // Begin returns the function that scores nodes in one pass of the scheduler over snap. print gets what it prints.
 func (s *Script) Begin(snap *cluster.Snapshot, print func(string)) scheduler.ScoreFunc {
@@ -143,7 +147,9 @@ func (s *Script) Begin(snap *cluster.Snapshot, print func(string)) scheduler.Sco
 			}
 			thread.Steps = 0
 			result, err := starlark.Call(thread, s.score, starlark.Tuple{task, all[i], all}[:s.score.NumParams()], nil)
-			if err == nil {
+			if err == nil && len(s.returns) == 0 {
+				err = errors.New(`score returns nothing, which excludes every node: end it with "return" and a number`)
+			} else if err == nil {
 				scores[i], err = scoreOf(result)
 			}
 			if steps += thread.Steps; err == nil && steps > maxPassSteps {
@@ -165,10 +171,20 @@ func (s *Script) mistake(err error) *Error {
 	if s.score != nil {
 		e.Line = int(s.score.Position().Line)
 	}
+	if errors.Is(err, errBadScore) {
+		e.Line = 0 // of several returns, Starlark does not tell which it took
+		if len(s.returns) == 1 {
+			e.Line = s.returns[0]
+		}
+	}
 	if bad, ok := errors.AsType[syntax.Error](err); ok {
-		e.Line, e.Message = int(bad.Pos.Line), bad.Msg+syntaxHint(bad.Msg)
+		e.Line, e.Message = int(bad.Pos.Line), withHint(bad.Msg)
+		atEnd := strings.HasPrefix(bad.Msg, "got newline, want '") || bad.Msg == "not an identifier"
+		if atEnd && bad.Pos.Col == 1 { // the parser has already read the end of the line
+			e.Line--
+		}
 	} else if bad, ok := errors.AsType[resolve.ErrorList](err); ok {
-		e.Line, e.Message = int(bad[0].Pos.Line), bad[0].Msg
+		e.Line, e.Message = int(bad[0].Pos.Line), withHint(bad[0].Msg)
 	} else if bad, ok := errors.AsType[*starlark.EvalError](err); ok {
 		for _, frame := range slices.Backward(bad.CallStack) {
 			if frame.Pos.Line > 0 { // built-in functions have none
@@ -181,15 +197,40 @@ func (s *Script) mistake(err error) *Error {
 	return e
 }
 
-// syntaxHint explains the habits from Python that Starlark's parser only calls unexpected. It has no codes for them.
-func syntaxHint(message string) string {
-	switch {
+// withHint explains the habits from Python that Starlark only calls unexpected or undefined. It has no codes for them.
+func withHint(message string) string {
+	switch plain, _, _ := strings.Cut(message, " (did you mean"); {
+	case plain == "undefined: nodes":
+		return plain + `; add it as a parameter, as in "def score(task, node, nodes):"`
+	case plain == "undefined: round":
+		return plain + "; Starlark has no round, so write (x + 0.5) // 1"
+	case strings.HasPrefix(message, "got for,"):
+		return message + "; Starlark has no generators, so write a list: sum([n.tasks for n in nodes])"
+	case strings.HasPrefix(message, "got is,"):
+		return message + "; Starlark has no is, so write == None or != None"
+	case strings.HasPrefix(message, "got string literal"):
+		return message + `; if this is an f-string, write "{}".format(x) instead`
 	case strings.HasPrefix(message, "got '**'"):
-		return "; Starlark has no **, so write x * x"
+		return message + "; Starlark has no **, so write x * x"
 	case strings.HasPrefix(message, "got import"), strings.HasPrefix(message, "got from"):
-		return "; a strategy cannot import anything"
+		return message + "; a strategy cannot import anything"
 	case strings.Contains(message, "indent"):
-		return "; indent the lines of a block alike, all with spaces or all with tabs"
+		return message + "; indent the lines of a block alike, all with spaces or all with tabs"
 	}
-	return ""
+	return message
+}
+
+// returnLines returns the lines in which score returns a value. It has a single 0 if no plain def makes score.
+func returnLines(file *syntax.File) []int {
+	lines := []int{0}
+	syntax.Walk(file, func(n syntax.Node) bool {
+		def, isDef := n.(*syntax.DefStmt)
+		if isDef && def.Name.Name == "score" {
+			lines = nil
+		} else if r, ok := n.(*syntax.ReturnStmt); ok && r.Result != nil {
+			lines = append(lines, int(r.Return.Line))
+		}
+		return !isDef || def.Name.Name == "score"
+	})
+	return lines
 }

@@ -113,6 +113,44 @@ func TestMistakes(t *testing.T) {
 	}
 }
 
+func TestLinesAndHints(t *testing.T) {
+	const two = "def score(task, node):\n    "
+	for _, c := range []struct {
+		source string
+		line   int
+		want   string
+	}{
+		{"def score(task, node)\n    return 1\n", 1, "want ':'"},
+		{"def score(task, node) # mine\r\n\r\n    return 1\r\n", 1, "want ':'"},
+		{body("if node.tasks\n    return 1"), 2, "want ':'"},
+		{body("return 1 +\nreturn 1"), 2, "got newline"},
+		{body("return node.\nreturn 1"), 2, "not an identifier"},
+		{body("while True: pass"), 2, "stopped after"},
+		{body("while True:\n    pass"), 2, "stopped after"},
+		{body("x = node.tasks\nwhile True:\n    x = 1\nreturn node.tasks"), 3, "stopped after"},
+		{body("return 'a'"), 2, "type string"},
+		{body("def f():\n    return 1\nreturn 'a'"), 4, "type string"},
+		{body("if node.tasks:\n    return 1\nreturn 'a'"), 0, "type string"},
+		{"score = lambda task, node: 'a'", 0, "type string"},
+		{body("return sum(n.tasks for n in nodes)"), 2, "no generators"},
+		{body("x = (n for n in nodes)"), 2, "no generators"},
+		{body(`print(f"{node.name}")`), 2, "f-string"},
+		{body(`x = f"{node.name}"`), 2, "f-string"},
+		{body("if node is None:\n    return 1"), 2, "== None"},
+		{body("return node is not None"), 2, "!= None"},
+		{body("return round(node.cpus)"), 2, "no round"},
+		{two + "return len(nodes)", 2, "undefined: nodes; add it as a parameter"},
+		{two + "return nodee", 2, "did you mean node?"},
+		{body("-node.tasks"), 1, "score returns nothing"},
+		{body("def f():\n    return 1\nf()\nreturn"), 1, "score returns nothing"},
+	} {
+		_, err := play(t, shop, c.source)
+		if e, ok := errors.AsType[*strategy.Error](err); !ok || e.Line != c.line || !strings.Contains(e.Message, c.want) {
+			t.Errorf("%s: got %v, want line %d and %q", c.source, err, c.line, c.want)
+		}
+	}
+}
+
 func TestGreedyScriptsAreStopped(t *testing.T) {
 	const nested = "t = (1,)\nfor i in range(60):\n    t = (t, t)\n"
 	const long = "s = 'x' * 100000\n"
@@ -282,7 +320,7 @@ func TestGeneratedServicesHaveAddresses(t *testing.T) {
 
 func TestAContextEndsAPass(t *testing.T) {
 	r, err := play(t, shop, body("return 0"))
-	script, _ := strategy.Compile("mine.star", []byte(body("print(1)")))
+	script, _ := strategy.Compile("mine.star", []byte(body("print(1)\nreturn 0")))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -303,7 +341,8 @@ func TestDocs(t *testing.T) {
 		t.Fatal(err)
 	}
 	r, err := play(t, shop, body(`print(*["node." + f for f in dir(node)])
-print(*["task." + f for f in dir(task)])`))
+print(*["task." + f for f in dir(task)])
+return 0`))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -126,6 +126,9 @@ func rewrite(n syntax.Node) {
 		if n.Op == syntax.MINUS || n.Op == syntax.TILDE {
 			n.X = call(nameNumber, n.X)
 		}
+	case *syntax.WhileStmt: // constants have no line, so these calls give one to a loop that is stopped
+		mark := call(nameCounted, &syntax.Ident{NamePos: n.While, Name: nameCounted})
+		n.Cond, n.Body = call(nameCounted, n.Cond), slices.Insert(n.Body, 0, syntax.Stmt(&syntax.ExprStmt{X: mark}))
 	case *syntax.SliceExpr:
 		n.X = sized(n.X)
 	case *syntax.IndexExpr:
