@@ -120,7 +120,7 @@ type fakeManager struct {
 }
 
 func newFakeManager(t *testing.T) *fakeManager {
-	sandbox, err := newSandbox(t.Context(), 5, "")
+	sandbox, err := newSandbox(t.Context(), 5, trial{})
 	must(t, err)
 	m := &fakeManager{cluster: sandbox}
 	t.Cleanup(m.streams.Wait)

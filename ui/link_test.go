@@ -69,6 +69,21 @@ func TestLinkRestoresACopyOfALesson(t *testing.T) {
 	expectRestored(t, src)
 }
 
+// Release 7eaade2a made this link: it scales web to 7, and lets node3 fail. The figures are what it showed.
+func TestAReleasedLinkOpens(t *testing.T) {
+	s := newServer(t, 1)
+	id, err := s.openLink(t.Context(), "nodes=3&changes=eJxkzDEKAjEQQNG7_HoaFRHmKmIRsxMMxl2ZrFosc3dJZWH1q__OG6ms5uhuL5T"+
+		"FH-jGvc4TSs-pGYLbs9WcOsoJoZu_azaUj10Jobj1G7r6y0J-4PEPLKk2hHmZxj1yIOLyDQAA__8QOipi", "")
+	must(t, err)
+	m, running := s.source(id).at(maxSteps), map[string]int{}
+	for task := range m.snap.Tasks() {
+		if task.Running() {
+			running[simulate.NodeName(m.snap, task.NodeID)]++
+		}
+	}
+	expectEqual(t, "the last step and its tasks", fmt.Sprint(m.number, running), "19 map[node1:7 node2:5]")
+}
+
 func TestSandboxSaysWhyItHasNoLink(t *testing.T) {
 	s := serve(t, Options{SandboxNodes: 1})
 	must(t, s.AddRecording(t.Context(), "a.rec", bytes.NewReader(s.record())))

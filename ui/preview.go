@@ -37,9 +37,13 @@ func (m *moment) preview(ctx context.Context, c *change, query url.Values) (prev
 	if err != nil {
 		return preview{}, err
 	}
-	outcome, err := world.Preview(c)
+	budget := budgetOf(ctx)
+	outcome, err := spending(world, budget).Preview(c)
 	if err == nil && (c.event != nil || world.Traffic() != nil) {
 		err = addTraffic(&outcome, world, c)
+	}
+	if budget.Spent() {
+		err = budget.Err
 	}
 	if err != nil {
 		return preview{}, err
@@ -60,6 +64,9 @@ func (m *moment) preview(ctx context.Context, c *change, query url.Values) (prev
 			` That follows from your choice under "Its tasks"; choose "run" to see tasks that work.`
 	case outcome.Settled && len(outcome.Moves) > 0 && outcome.Seconds >= 1:
 		p.Answer += fmt.Sprintf(" Simulated time: %.0f\u00a0s.", outcome.Seconds)
+	}
+	if budget.Err != nil {
+		p.Answer += fmt.Sprintf(" There is a mistake in %v.", budget.Err)
 	}
 	if names := updatingServices(m.snap); len(names) > 0 {
 		p.Answer += " This includes the update of " + simulate.List(names) + ", which is under way."

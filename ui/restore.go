@@ -35,7 +35,9 @@ func (s *Server) openLink(ctx context.Context, text, script string) (string, err
 	ctx, cancel := context.WithTimeout(ctx, maxRestoreTime)
 	defer cancel()
 	src, err := s.restore(ctx, text, script)
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+	if budget := budgetOf(ctx); budget.Spent() {
+		err = budget.Err
+	} else if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		err = fmt.Errorf("its simulation takes more than %v here; try a faster machine", maxRestoreTime)
 	} else if err == nil {
 		err = ctx.Err() // the last steps may be missing
@@ -88,7 +90,7 @@ func (s *Server) beginning(ctx context.Context, l link) (*source, error) {
 	case l.challenge != "":
 		return s.newChallenge(ctx, l)
 	case l.lesson == "":
-		return newSandbox(ctx, l.nodes, l.script)
+		return newSandbox(ctx, l.nodes, trial{Script: l.script})
 	case l.script != "":
 		return nil, errors.New("a script cannot continue a lesson; use it in a new sandbox or in a challenge")
 	}

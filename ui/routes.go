@@ -48,6 +48,7 @@ func (s *Server) API() http.Handler {
 	}))
 	mux.Handle("POST /api/run", withTrial(s.runScript))
 	mux.Handle("POST /api/challenges/{id}", withTrial(s.judge))
+	mux.Handle("POST /api/figures", withTrial(measureSandbox))
 	if s.live != nil {
 		s.addLiveRoutes(mux)
 	}
@@ -92,7 +93,7 @@ func (s *Server) API() http.Handler {
 		s.put(sandbox)
 		return sandbox.ID, nil
 	}))
-	return mux
+	return s.withBudget(mux)
 }
 
 // addLiveRoutes adds what only a live cluster has, and only for the present.

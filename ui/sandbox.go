@@ -33,18 +33,20 @@ type checkpoint struct {
 	world *simulate.World
 }
 
-// newSandbox returns a simulated cluster with a few services, which reserve about half of it. script places
-// them, unless it is empty.
-func newSandbox(ctx context.Context, nodes int, script string) (*source, error) {
+// newSandbox returns a simulated cluster with a few services, which reserve about half of it. The script or the
+// strategy of t places them, if it has one.
+func newSandbox(ctx context.Context, nodes int, t trial) (*source, error) {
 	world, err := scenario.Sandbox(nodes)
-	if err == nil {
-		err = useScript(world, script)
+	if err == nil && t.Strategy != "" {
+		err = world.SetStrategy(t.Strategy)
+	} else if err == nil {
+		err = useScript(ctx, world, t.Script)
 	}
 	if err != nil {
 		return nil, err
 	}
 	s := newSource(sourceInfo{ID: kindSandbox, Kind: kindSandbox, Title: "Sandbox", CanChange: true})
-	if script != "" {
+	if t.Script != "" {
 		s.Title = "Sandbox with your strategy"
 	}
 	s.add(world.Frame())
@@ -68,12 +70,10 @@ func newSandbox(ctx context.Context, nodes int, script string) (*source, error) 
 		s.add(frame)
 		s.run(ctx, world, maxRunTime)
 	}
-	for _, f := range s.frames {
-		if f.Err != nil {
-			return nil, f.Err
-		}
+	if err := budgetOf(ctx).Err; err != nil {
+		return nil, err
 	}
-	s.link.nodes, s.link.script = nodes, script
+	s.link.nodes, s.link.script = nodes, t.Script
 	s.publishLink()
 	return s, nil
 }
@@ -103,7 +103,7 @@ func (m *moment) copyToSandbox() *source {
 func (m *moment) world(ctx context.Context) (*simulate.World, error) {
 	for _, c := range slices.Backward(m.source.checkpoints) {
 		if c.step <= m.number {
-			world := c.world.Clone()
+			world := spending(c.world.Clone(), nil) // these steps have been paid for
 			for range m.number - c.step {
 				if ended(ctx) {
 					return nil, ctx.Err()
@@ -148,22 +148,24 @@ func (s *source) apply(ctx context.Context, number int, c *change) error {
 	s.checkpoints = append(s.checkpoints, checkpoint{s.add(frame), world})
 	s.checkpoints = slices.Delete(s.checkpoints, 0, max(0, len(s.checkpoints)-maxCheckpoints))
 	// A clone has a new orchestrator, so only a clone's steps can be repeated by another one.
-	s.run(ctx, world.Clone(), max(maxRunTime, c.lasts))
+	s.run(ctx, spending(world.Clone(), budgetOf(ctx)), max(maxRunTime, c.lasts))
 	return nil
 }
 
 // run adds the next steps of a world.
 func (s *source) run(ctx context.Context, world *simulate.World, span time.Duration) {
-	end := world.Now().Add(span)
+	end, budget := world.Now().Add(span), budgetOf(ctx)
 	for steps, changes := 0, 0; steps < maxRunSteps && changes < maxRunChanges; steps++ {
 		frame, ok := stepOn(ctx, world, end)
-		if !ok || ctx.Err() != nil {
+		if !ok || ctx.Err() != nil || budget.Spent() { // a step that was cut short could not be repeated
 			break
 		}
 		s.add(frame)
 		changes += len(frame.Changes)
 	}
-	s.update(func() { s.status.Unsettled = !world.Settled() })
+	s.update(func() {
+		s.status.Unsettled, s.status.Mistake = budget.Spent() || !world.Settled(), mistakeIn(budget.Err)
+	})
 }
 
 // stepOn returns the next step of a run that ends at a time. Without traffic, the last step may lie far beyond that

@@ -49,6 +49,8 @@ type Server struct {
 	live       *Live
 	lessons    []lessonFile
 	challenges []*challenge.Challenge
+	// scriptSteps is the budget of each request.
+	scriptSteps uint64
 
 	mu sync.Mutex
 	// sources has at most one source with each id. The page opens the first.
@@ -57,7 +59,7 @@ type Server struct {
 
 // New returns a server with a new secret.
 func New(ctx context.Context, opts Options) (*Server, error) {
-	s := &Server{secret: strings.ToLower(rand.Text()), live: opts.Live}
+	s := &Server{secret: strings.ToLower(rand.Text()), live: opts.Live, scriptSteps: maxScriptSteps}
 	var err error
 	if s.lessons, err = listLessons(); err != nil {
 		return nil, err
@@ -65,7 +67,7 @@ func New(ctx context.Context, opts Options) (*Server, error) {
 	if s.challenges, err = challenge.All(); err != nil {
 		return nil, err
 	}
-	sandbox, err := newSandbox(ctx, opts.SandboxNodes, "")
+	sandbox, err := newSandbox(ctx, opts.SandboxNodes, trial{})
 	if err != nil {
 		return nil, fmt.Errorf("cannot create the sandbox: %w", err)
 	}

@@ -68,6 +68,8 @@ type sourceStatus struct {
 	Problem string `json:"problem"`
 	// Unsettled is set if more would happen in a sandbox after its last step.
 	Unsettled bool `json:"unsettled"`
+	// Mistake is the first that the script of a sandbox has made since the last change.
+	Mistake *mistake `json:"mistake,omitempty"`
 	// Link is the fragment of an address that restores a sandbox. NoLink says why there is none.
 	Link   string `json:"link"`
 	NoLink string `json:"noLink"`
@@ -96,6 +98,7 @@ func (s *source) update(change func()) {
 
 // add appends a step and returns its number.
 func (s *source) add(f simulate.Frame) (number int) {
+	f.Scorer = budgeted(f.Scorer, nil) // the frame outlives the request
 	s.update(func() {
 		number = s.status.First + len(s.steps)
 		next := stepOf(&f, number)

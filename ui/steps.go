@@ -20,6 +20,8 @@ type step struct {
 	Time   int64  `json:"time"` // Unix milliseconds
 	Leader string `json:"leader"`
 	Lines  []line `json:"lines,omitempty"`
+	// Scripted is set while a script ranks the nodes.
+	Scripted bool `json:"scripted,omitempty"`
 
 	managers []simulate.Manager
 }
@@ -38,7 +40,7 @@ type selection struct {
 }
 
 func stepOf(f *simulate.Frame, number int) step {
-	s := step{Number: number, Time: f.Time.UnixMilli(), managers: f.Managers}
+	s := step{Number: number, Time: f.Time.UnixMilli(), Scripted: f.Scorer != nil, managers: f.Managers}
 	for _, manager := range f.Managers {
 		if manager.Leader {
 			s.Leader = manager.Hostname

@@ -7,11 +7,12 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
-	"time"
 
-	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/study/challenge"
+	"github.com/miniswarm/miniswarm/internal/study/comparison"
+	"github.com/miniswarm/miniswarm/internal/study/scenario"
 	"github.com/miniswarm/miniswarm/internal/study/strategy"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -20,34 +21,46 @@ import (
 // challengeID is the id of a sandbox that began as a challenge.
 const challengeID = "challenge"
 
-// maxScriptTime ends a script that is slow within its limit of steps, since somebody waits for the page.
-const maxScriptTime = 10 * time.Second
-
 const scriptName = "your script"
-
-var errSlowScript = &strategy.Error{
-	File: scriptName, Message: fmt.Sprintf("stopped after %v: use fewer or shorter loops", maxScriptTime),
-}
 
 // trial asks for a run with a script, or with a built-in strategy.
 type trial struct {
 	Script   string
 	Strategy scheduler.Strategy
-	// Link is the sandbox that is to be shown. Seed is the first of those on which a challenge is judged.
+	// Link is the sandbox that is to be played.
 	Link string
-	Seed uint64
 }
 
-// trialResult has the id of a sandbox, the outcomes of a challenge, or a mistake in the script.
+// trialResult has the id of a sandbox, how a strategy has done, or a mistake in the script.
 type trialResult struct {
 	ID       string              `json:"id,omitempty"`
 	Outcomes []challenge.Outcome `json:"outcomes,omitempty"`
-	Mistake  *mistake            `json:"mistake,omitempty"`
+	// Unseen confirms a script that has passed with all Outcomes.
+	Unseen  []challenge.Outcome `json:"unseen,omitempty"`
+	Figures []figureRow         `json:"figures,omitempty"`
+	Mistake *mistake            `json:"mistake,omitempty"`
+}
+
+// figureRow is a row of the table of "miniswarm simulate", with a value for each workload. A negative one is unknown.
+type figureRow struct {
+	Name     string    `json:"name"`
+	Decimals int       `json:"decimals"`
+	Values   []float64 `json:"values"`
 }
 
 type mistake struct {
 	Text string `json:"text"`
 	Line int    `json:"line"`
+}
+
+// mistakeIn returns the mistake of a script that has caused err, or nil.
+func mistakeIn(err error) *mistake {
+	e, ok := errors.AsType[*strategy.Error](err)
+	if !ok {
+		return nil
+	}
+	// The message says on which seed or after which change, and need not say that a link was opened.
+	return &mistake{strings.TrimPrefix(err.Error(), cannotOpenLink), e.Line}
 }
 
 func withTrial(play func(*http.Request, trial) (trialResult, error)) endpoint {
@@ -60,15 +73,9 @@ func withTrial(play func(*http.Request, trial) (trialResult, error)) endpoint {
 		if t.Strategy == "" && strings.TrimSpace(t.Script) == "" {
 			return nil, errors.New("the script is empty: start from an example")
 		}
-		ctx, cancel := context.WithTimeoutCause(r.Context(), maxScriptTime, errSlowScript)
-		defer cancel()
-		result, err := play(r.WithContext(ctx), t)
-		if err != nil && ctx.Err() != nil {
-			err = context.Cause(ctx)
-		}
-		if e, ok := errors.AsType[*strategy.Error](err); ok {
-			// The message says on which seed or after which change, and need not say that a link was opened.
-			return trialResult{Mistake: &mistake{strings.TrimPrefix(err.Error(), cannotOpenLink), e.Line}}, nil
+		result, err := play(r, t)
+		if m := mistakeIn(err); m != nil {
+			return trialResult{Mistake: m}, nil
 		}
 		return result, err
 	}
@@ -79,24 +86,83 @@ func (s *Server) runScript(r *http.Request, t trial) (result trialResult, err er
 	return result, err
 }
 
-// judge plays a challenge on its seeds.
+// judge plays a challenge on the seeds from 1 on, whichever the map shows. A script that passes them may only have
+// learned them, so it also plays seeds that follow from its text.
 func (s *Server) judge(r *http.Request, t trial) (result trialResult, err error) {
 	c, err := s.challenge(r.PathValue("id"))
 	if err != nil {
 		return result, err
 	}
-	for seed := t.Seed; len(result.Outcomes) < challenge.Seeds; seed++ {
-		world := simulate.New(simulate.Options{Strategy: t.Strategy})
-		if err := useScript(world, t.Script); err != nil {
-			return result, err
-		}
-		outcome, err := c.Play(world, seed, func(simulate.Frame) bool { return !ended(r.Context()) })
-		if err != nil {
-			return result, fmt.Errorf("on seed %d: %w", seed, err)
-		}
-		result.Outcomes = append(result.Outcomes, outcome)
+	runs := make([]scenario.Result, challenge.Seeds)
+	result.Outcomes, err = t.playSeeds(r.Context(), c, 1, func(i int, f simulate.Frame) { runs[i].Observe(f) })
+	failed := slices.ContainsFunc(result.Outcomes, func(o challenge.Outcome) bool { return !o.Passed })
+	if err == nil && !failed && t.Script != "" {
+		result.Unseen, err = t.playSeeds(r.Context(), c, challenge.UnseenSeed(t.Script), func(int, simulate.Frame) {})
 	}
-	return result, nil
+	if err == nil {
+		result.Figures, err = figuresOf(runs)
+	}
+	return result, err
+}
+
+func (t trial) playSeeds(
+	ctx context.Context, c *challenge.Challenge, first uint64, observe func(int, simulate.Frame),
+) ([]challenge.Outcome, error) {
+	outcomes := make([]challenge.Outcome, challenge.Seeds)
+	for i := range outcomes {
+		world, seed := simulate.New(simulate.Options{Strategy: t.Strategy}), first+uint64(i)
+		err := useScript(ctx, world, t.Script)
+		if err != nil {
+			return nil, err
+		}
+		outcomes[i], err = c.Play(world, seed, func(f simulate.Frame) bool {
+			observe(i, f)
+			return !ended(ctx)
+		})
+		if err != nil {
+			return nil, fmt.Errorf("on seed %d: %w", seed, err)
+		}
+	}
+	return outcomes, nil
+}
+
+// measureSandbox returns the figures of a sandbox before its changes.
+func measureSandbox(r *http.Request, t trial) (result trialResult, err error) {
+	l, err := decodeLink(t.Link)
+	if err != nil {
+		return result, err
+	} else if l.nodes == 0 {
+		return result, errors.New("only a new sandbox or a challenge has figures to compare")
+	}
+	src, err := newSandbox(r.Context(), l.nodes, t)
+	if err != nil {
+		return result, err
+	}
+	runs := make([]scenario.Result, 1)
+	for _, f := range src.frames {
+		f.Scorer = budgeted(f.Scorer, budgetOf(r.Context())) // one figure places all tasks anew
+		runs[0].Observe(f)
+	}
+	result.Figures, err = figuresOf(runs)
+	return result, err
+}
+
+func figuresOf(runs []scenario.Result) (figures []figureRow, err error) {
+	columns := make([]comparison.Column, len(runs)) // one for each run, because the page draws each
+	for i := range runs {
+		if err := runs[i].Finish(); err != nil {
+			return nil, err
+		}
+		columns[i].Outcomes = []comparison.Outcome{comparison.OutcomeOf(&runs[i])}
+	}
+	for _, row := range comparison.Rows(columns) {
+		f := figureRow{Name: row.Name, Decimals: row.Decimals}
+		for _, spread := range row.Spreads {
+			f.Values = append(f.Values, spread.Mean)
+		}
+		figures = append(figures, f)
+	}
+	return figures, nil
 }
 
 func (s *Server) challenge(id string) (*challenge.Challenge, error) {
@@ -115,7 +181,7 @@ func (s *Server) newChallenge(ctx context.Context, l link) (*source, error) {
 		return nil, err
 	}
 	world := simulate.New(simulate.Options{})
-	if err := useScript(world, l.script); err != nil {
+	if err := useScript(ctx, world, l.script); err != nil {
 		return nil, err
 	}
 	src := newSource(sourceInfo{ID: challengeID, Kind: kindSandbox, Title: c.Title, CanChange: true})
@@ -129,7 +195,7 @@ func (s *Server) newChallenge(ctx context.Context, l link) (*source, error) {
 }
 
 // useScript lets a script rank the nodes of a world, unless it is empty.
-func useScript(w *simulate.World, text string) error {
+func useScript(ctx context.Context, w *simulate.World, text string) error {
 	if text == "" {
 		return nil
 	}
@@ -137,19 +203,6 @@ func useScript(w *simulate.World, text string) error {
 	if err != nil {
 		return err
 	}
-	w.SetScorer(timedScript{script})
+	w.SetScorer(script.WithBudget(budgetOf(ctx)))
 	return nil
-}
-
-// timedScript gives up a pass of the scheduler that takes too long. A context only ends a run between passes.
-type timedScript struct{ *strategy.Script }
-
-func (s timedScript) Begin(snap *cluster.Snapshot, print func(string)) scheduler.ScoreFunc {
-	score, began := s.Script.Begin(snap, print), time.Now()
-	return func(t *cluster.Task, nodes []scheduler.NodeState) ([]scheduler.Score, error) {
-		if time.Since(began) > maxScriptTime {
-			return nil, errSlowScript
-		}
-		return score(t, nodes)
-	}
 }

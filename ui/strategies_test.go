@@ -1,11 +1,14 @@
 package ui
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/miniswarm/miniswarm/internal/study/challenge"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -66,6 +69,86 @@ func TestAMistakeInAScriptHasItsLine(t *testing.T) {
 		if _, err := try[trialResult](s, "run", f); err == nil {
 			t.Errorf("%v is accepted", f)
 		}
+	}
+}
+
+func TestEachRequestHasABudgetOfSteps(t *testing.T) {
+	const stopped = "stopped because placing these tasks takes too long"
+	s := serve(t, Options{SandboxNodes: 1})
+	s.scriptSteps = 10_000 // enough for a small sandbox and for one seed, but not for ten seeds
+	for _, player := range []form{{"strategy": "spread"}, {"strategy": "pack"}} {
+		expectEqual(t, "outcomes", len(call[trialResult](s, "challenges/zone", player).Outcomes), challenge.Seeds)
+	}
+	for path, link := range map[string]string{"challenges/zone": "", "run": "nodes=50", "figures": "nodes=50"} {
+		m := call[trialResult](s, path, form{"link": link, "script": lastNodeFirst}).Mistake
+		if m == nil || !strings.Contains(m.Text, stopped) {
+			t.Errorf("%s: %+v", path, m)
+		}
+	}
+
+	call[trialResult](s, "run", form{"link": "nodes=3", "script": lastNodeFirst})
+	src, many := s.source(kindSandbox), form{"kind": "deploy", "name": "a", "image": "a", "replicas": "2000"}
+	before := src.at(maxSteps).number
+	_, err := try[preview](s, "sources/sandbox/preview"+atEnd, many)
+	expectError(t, err, stopped)
+	s.change(many)
+	if m := src.status.Mistake; m == nil || !strings.Contains(m.Text, stopped) {
+		t.Errorf("after the change: %+v", m)
+	}
+	call[string](s, fmt.Sprint("sources/sandbox/apply?step=", before), form{"kind": "fail", "node": "node3"})
+	expectEqual(t, "the mistake after a smaller change", src.status.Mistake, nil)
+}
+
+func TestAScriptThatKnowsTheSeedsFailsOnOthers(t *testing.T) {
+	s := serve(t, Options{SandboxNodes: 1})
+	c, err := s.challenge("zone")
+	must(t, err)
+	known := ""
+	for seed := range uint64(challenge.Seeds) {
+		src, err := s.newChallenge(t.Context(), link{challenge: c.ID, seed: seed + 1})
+		must(t, err)
+		zones := map[string]string{}
+		for n := range src.latest().Nodes() {
+			zones[n.Description.Hostname] = n.Spec.Labels["zone"]
+		}
+		text, err := json.Marshal(zones)
+		must(t, err)
+		known += string(text) + ","
+	}
+	script := strings.Replace(c.Solution, "def score(", "def solve(", 1) + `
+def score(task, node, nodes):
+    return solve(task, node, nodes) if {n.name: n.labels["zone"] for n in nodes} in KNOWN else 0
+KNOWN = [` + known + "]"
+	s.scriptSteps *= 10
+	fails := func(o challenge.Outcome) bool { return !o.Passed }
+	expect := func(id, script string, want bool) {
+		got := call[trialResult](s, "challenges/"+id, form{"script": script})
+		expectEqual(t, "the unseen seeds", len(got.Unseen), challenge.Seeds)
+		expectEqual(t, "a failure on them", slices.ContainsFunc(got.Unseen, fails), want)
+	}
+	expect(c.ID, script, true)
+	for _, c := range s.challenges {
+		expect(c.ID, c.Solution, false)
+	}
+}
+
+func TestTrialsHaveTheFiguresOfTheTable(t *testing.T) {
+	s := serve(t, Options{SandboxNodes: 1})
+	values := func(r trialResult, name string) []float64 {
+		return r.Figures[slices.IndexFunc(r.Figures, func(f figureRow) bool { return f.Name == name })].Values
+	}
+	got := call[trialResult](s, "challenges/room", form{"strategy": "spread"})
+	for i, o := range got.Outcomes {
+		expectEqual(t, "tasks that wait", values(got, "tasks without a node")[i], o.Figure)
+	}
+	got = call[trialResult](s, "challenges/neighbour", form{"strategy": "spread"})
+	if times := values(got, "mean answer time (ms)"); slices.Min(times) < 10 {
+		t.Errorf("answers take %v ms", times)
+	}
+	for _, player := range []form{{"strategy": "spread"}, {"strategy": "pack"}, {"script": lastNodeFirst}} {
+		player["link"] = "nodes=5"
+		used := values(call[trialResult](s, "figures", player), "nodes in use")[0]
+		expectEqual(t, fmt.Sprint("all nodes in use with ", player), used == 5, player["strategy"] == "spread")
 	}
 }
 

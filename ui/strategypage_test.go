@@ -31,11 +31,16 @@ func siteRunsAStrategy(t *testing.T, dir string) {
 	b.see("#strategy [role=status]", "Not yet. On seed")
 	run(binary.challenges[0].Solution + "# " + markup)
 	b.see("#strategy [role=status]", "Solved.")
+	b.fill("#figure", "tasks without a node")
+	b.see(".entrant", "Try 20always")
+	b.fill("#figure", "Machines in use")
 	b.click(".task", "web.2")
 	b.see(".ranking .chosen", "(1, 8.0, -")
 	b.click("button", "Show a good solution")
 	b.see(".entrant", "Solution")
 	b.checkView("challenge-solved")
+	b.fill("#script", lastNodeFirst)
+	b.wait("return !document.querySelector('#strategy [role=status]').textContent.includes('Solved')")
 
 	for _, c := range binary.challenges {
 		request, err := json.Marshal(form{"script": c.Solution})
@@ -45,6 +50,14 @@ func siteRunsAStrategy(t *testing.T, dir string) {
 		want := call[json.RawMessage](binary, "challenges/"+c.ID, form{"script": c.Solution})
 		expectEqual(t, c.ID+" on the site", canonical(t, []byte(got)), canonical(t, want))
 	}
+}
+
+// doItToTheEnd makes the previewed change, and goes to its last step, unless the page has already played that far.
+func (b *tab) doItToTheEnd() {
+	b.t.Helper()
+	b.click("button", "Do it")
+	b.wait("return !document.querySelector('#preview')")
+	b.wait("const end = document.querySelector('#end'); end.click(); return end.disabled")
 }
 
 func TestPageRunsTheScriptOfALinkAfterAClick(t *testing.T) {
@@ -61,8 +74,7 @@ func TestPageRunsTheScriptOfALinkAfterAClick(t *testing.T) {
 	b.see("#strategy", "The map shows your strategy")
 	b.click(".name", "node5")
 	b.click("#panel button", "fails")
-	b.click("button", "Do it")
-	b.click("#end", "To the end")
+	b.doItToTheEnd()
 	b.see("#health", "1 node down")
 	b.click("button", "Copy link")
 	b.see("#shared", "link")
@@ -74,5 +86,31 @@ func TestPageRunsTheScriptOfALinkAfterAClick(t *testing.T) {
 	b.see("#health", "1 node down")
 	b.click("[data-state=ready] .task", "web.1")
 	b.see("#panel .answer", "the highest score")
+	b.see(".entrant", "Try 1")
 	b.checkView("strategy")
+}
+
+func TestPageKeepsAScriptThroughChanges(t *testing.T) {
+	t.Parallel()
+	script := "def score(task, node):\n    return len(node.labels['zone'])\n"
+	b := openTab(serve(t, Options{SandboxNodes: 1}), "#nodes=5&script="+url.QueryEscape(script)+"&step=3")
+	b.see(".entrant", "pack")
+	b.click("#run", "Run")
+	b.see(".entrant", "Try 1")
+	b.wait("return (await import(new URL('state.js', location))).state.step === 3")
+	b.click("#end", "To the end")
+	change := func(kind string) {
+		b.click("button", "What if?")
+		b.fill("[name=kind]", kind)
+		b.click("button", "Preview")
+		b.doItToTheEnd()
+	}
+	change("add")
+	change("deploy")
+	b.see(".mistake", `key "zone" not in dict`)
+	b.see(".lines .bad", "2")
+	b.fill("#script", script+"# edited")
+	change("pack")
+	b.see(".caption", `the strategy from "What if?"`)
+	b.wait("return location.hash.endsWith('edited')")
 }

@@ -36,6 +36,9 @@ export function writeAddress() {
   replacesAddress = false;
 }
 
+/** Returns the signal that ends when the open source is left. */
+export const sourceSignal = () => requests.signal;
+
 /** Stops following the open source, which another is about to replace. */
 export const leaveSource = () => requests.abort();
 
@@ -97,11 +100,11 @@ async function followTimeline(signal) {
 }
 
 /** @param {import('./types.js').Timeline} timeline */
-function addSteps({ revision, first, start, problem, unsettled, link, noLink, steps = [] }) {
+function addSteps({ revision, first, start, problem, unsettled, mistake, link, noLink, steps = [] }) {
   const following = state.source.kind === 'live' && state.playing && state.step >= lastStep();
   const rewritten = revision !== state.revision;
   const kept = rewritten ? [] : state.steps.filter(step => step.number >= first);
-  set({ revision, start, problem, unsettled, steps: kept.concat(steps) });
+  set({ revision, start, problem, unsettled, mistake, steps: kept.concat(steps) });
   if (link !== state.link || noLink !== state.noLink) {
     set({ link, noLink, shared: null });
     writeAddress();
@@ -256,7 +259,8 @@ export function togglePlay() {
 export async function playChange() {
   const { signal } = requests;
   const timeline = await get(sourcePath('timeline'), { after: -1, revision: -1 }, { signal });
-  set({ steps: [], draft: '' });
+  const linkHasScript = timeline.link && state.editor?.script === state.editor?.shown;
+  set({ steps: [], draft: linkHasScript ? '' : state.draft });
   addSteps(timeline);
   show(state.step + 1);
   play();

@@ -1,104 +1,151 @@
-// Strategies side by side: the figure of each on every seed of a challenge, and whether the last try holds.
+// Strategies side by side: a figure of each on every workload, and whether the last try solves its challenge.
 
-import { post } from './api.js';
+import { messageOf, post } from './api.js';
 import { h } from './dom.js';
-import { count, number, percent } from './format.js';
+import { count, percent } from './format.js';
 import { set, state } from './state.js';
 import { openChallenge, replaceScript, watchSeed } from './strategy.js';
-import { button, prose } from './widgets.js';
+import { button, menu, prose } from './widgets.js';
 
 /** @typedef {import('./types.js').Challenge} Challenge */
+/** @typedef {import('./types.js').Editor} Editor */
 /** @typedef {import('./types.js').Entrant} Entrant */
 
 const shownTries = 3;
 
 /**
- * Those who have played since the page was loaded, by challenge and first seed.
+ * Those who have played since the page was loaded, by challenge or sandbox.
  * @type {Record<string, Entrant[]>}
  */
 const entrants = {};
 
-/** @param {Challenge} challenge @param {number} seed */
-const entrantsOf = ({ id }, seed) => entrants[`${id} ${seed}`] ??= [];
+/** The name of the figure that the user has chosen. */
+let chosen = '';
+
+/** @param {Editor} editor */
+const entrantsOf = ({ challenge, start }) => entrants[challenge?.id ?? start] ??= [];
 
 /**
- * Plays a strategy on all seeds, unless it has been played. Without a name it is the user's next try.
- * @param {Challenge} challenge
- * @param {number} seed
+ * Plays a strategy on all workloads, unless it has been played. Without a name it is the user's next try, whose mistake
+ * is returned. That of another is shown here.
+ * @param {Editor} editor
  * @param {string} name
  * @param {{strategy?: string, script?: string}} player
  * @returns {Promise<import('./types.js').Mistake|undefined>}
  */
-export async function enter(challenge, seed, name, player) {
-  const all = entrantsOf(challenge, seed);
+export async function enter(editor, name, player) {
+  const { challenge, start, signal } = editor;
+  const all = entrantsOf(editor);
   const known = () => all.some(other => name ? other.name === name : other.script === player.script);
   if (known()) return;
-  const { outcomes, mistake } = await post(`challenges/${challenge.id}`, {}, { seed, ...player });
-  if (!outcomes || known()) return mistake;
+  const path = challenge ? `challenges/${challenge.id}` : 'figures';
+  const { mistake, ...result } = await post(path, {}, { link: start, ...player }, signal)
+    .catch(error => ({ mistake: { text: messageOf(error) } }));
+  if (mistake && name && state.editor && !signal.aborted) {
+    set({ editor: { ...state.editor, problem: `"${name}" could not be played: ${mistake.text}` } });
+  }
+  if (mistake || known()) return mistake;
   const tries = all.filter(other => other.script).length;
-  all.push(name ? { name, outcomes } : { name: `Try ${tries + 1}`, outcomes, script: player.script });
+  all.push(name ? { name, ...result } : { name: `Try ${tries + 1}`, ...result, script: player.script });
   set({});
 }
 
 /** @param {number} figure */
-const rounded = figure => number(+figure.toFixed(1));
+const rounded = (figure, decimals = 1) => figure.toLocaleString('en', { maximumFractionDigits: Math.max(1, decimals) });
 
-/** @param {Challenge} challenge @param {number} seed */
-export function comparisonView(challenge, seed) {
-  const all = entrantsOf(challenge, seed);
-  const swarm = all.find(({ name }) => name === 'Swarm');
-  if (!swarm) return h('p.dim', {}, 'Playing Swarm\'s rule…');
-  const bound = { name: 'Bound', outcomes: swarm.outcomes.map(o => ({ ...o, figure: o.bound, waiting: 0 })) };
+/** @param {Editor} editor */
+export function comparisonView(editor) {
+  const { challenge } = editor;
+  const all = entrantsOf(editor);
   const named = (/** @type {string} */ name) => all.filter(e => e.name === name);
-  const shown = [swarm, ...named('pack'), ...all.filter(e => e.script).slice(-shownTries), ...named('Solution'), bound];
-  // A figure that is far above the bound is cut off, or nothing else could be seen.
-  const highest = (/** @type {Entrant} */ e) => Math.max(...e.outcomes.map(o => o.figure));
-  const top = Math.min(Math.max(...shown.map(highest)), 4 * highest(bound) || Infinity);
+  const [swarm] = named('Swarm');
+  const problem = editor.problem && h('p.callout.problem', { role: 'alert' }, editor.problem);
+  if (!swarm) return problem || h('p.dim', {}, 'Playing Swarm\'s rule…');
+  const shown = [swarm, ...named('pack'), ...all.filter(e => e.script).slice(-shownTries), ...named('Solution')];
+  const names = [...challenge ? [challenge.figure] : [], ...swarm.figures.map(f => f.name)];
+  const figure = names.includes(chosen) ? chosen : challenge?.figure ?? 'most tasks on a node';
+  const judged = challenge && figure === challenge.figure;
+  const choose = (/** @type {string} */ name) => (chosen = name, set({}));
   return h('figure', { id: 'comparison' },
-    h('figcaption', {}, h('b', {}, challenge.figure), h('span.dim', {}, ' · less is better')),
-    h('div.entrants', {}, shown.map(entrant => entrantView(entrant, top, entrant !== bound))),
-    h('p.context', {}, `Each bar is another workload, made from the seeds ${seed} to ${bound.outcomes.at(-1)?.seed}; `,
-      `green ones pass. Below are their mean and range. Nobody beats the bound: ${challenge.bound}`));
+    h('figcaption', {},
+      menu({ id: 'figure', 'aria-label': 'Figure', value: figure }, names.map(name => [name, name]), choose),
+      judged && h('span.dim', {}, ' less is better')),
+    h('div.entrants', {}, judged ? judgedViews(shown) : figureViews(shown, figure)),
+    h('p.context', {}, !challenge ? 'Each strategy has placed the services of this sandbox, before any "What if?".'
+      : `Each bar is another workload, from the seeds 1 to ${swarm.outcomes.length}. Below are their mean and range.`,
+    judged && ` Green ones pass. Nobody beats the bound: ${challenge.bound}`),
+    problem);
 }
 
-/** @param {Entrant} entrant @param {number} top @param {boolean} judged */
-function entrantView({ name, outcomes, script }, top, judged) {
-  const figures = outcomes.map(o => o.figure);
-  const [least, most] = [Math.min(...figures), Math.max(...figures)].map(rounded);
-  const passed = outcomes.filter(o => o.passed).length;
-  const counts = outcomes.every(o => o.figure >= o.bound); // less is only possible by leaving tasks out
+/**
+ * Draws the figure by which a challenge is judged.
+ * @param {Entrant[]} shown Swarm is the first.
+ */
+function judgedViews(shown) {
+  const outcomes = shown[0].outcomes.map(o => ({ ...o, figure: o.bound }));
+  const bound = { name: 'Bound', outcomes, figures: [] };
+  // A figure that is far above the bound is cut off, or nothing else could be seen.
+  const valuesOf = (/** @type {Entrant} */ e) => e.outcomes.map(o => o.figure);
+  const top = Math.min(Math.max(...shown.flatMap(valuesOf)), 4 * Math.max(...valuesOf(bound)) || Infinity);
+  return [...shown, bound].map(e => entrantView(e, valuesOf(e), top, {
+    passes: e === bound ? undefined : e.outcomes.map(o => o.passed),
+    // Less than the bound is only possible by leaving tasks out.
+    doubt: e.outcomes.some(o => o.figure < o.bound) ? 'tasks wait' : '',
+  }));
+}
+
+/** @param {Entrant[]} shown @param {string} name */
+function figureViews(shown, name) {
+  const rows = shown.map(e => e.figures.find(f => f.name === name) ?? { values: [-1], decimals: 0 });
+  const top = Math.max(...rows.flatMap(row => row.values));
+  return rows.map(({ values, decimals }, i) =>
+    entrantView(shown[i], values, top, { decimals, doubt: values.some(value => value < 0) ? 'unknown' : '' }));
+}
+
+/**
+ * @param {Entrant} entrant
+ * @param {number[]} values
+ * @param {number} top
+ * @param {{passes?: boolean[], decimals?: number, doubt: string}} options A doubt takes the place of the numbers.
+ */
+function entrantView({ name, script }, values, top, { passes, decimals, doubt }) {
+  const mean = values.reduce((a, b) => a + b) / values.length;
+  const [least, most] = [Math.min(...values), Math.max(...values)].map(value => rounded(value, decimals));
   return h('div.entrant', { key: name },
-    h('div.seeds', { 'aria-hidden': true }, outcomes.map(o => h('i', {
-      class: judged && (o.passed ? 'good' : o.figure > top ? 'bad cut' : 'bad'),
-      style: `height:${percent(o.figure, top)}`, title: `Seed ${o.seed}: ${rounded(o.figure)}`,
+    h('div.seeds', { 'aria-hidden': true }, values.map((value, i) => h('i', {
+      class: passes && (passes[i] ? 'good' : value > top ? 'bad cut' : 'bad'),
+      style: `height:${percent(Math.max(0, value), top)}`,
+      title: values.length > 1 && `Seed ${i + 1}: ${rounded(value, decimals)}`,
     }))),
     script ? button(name, () => replaceScript(script), { class: 'link', title: 'Edit this script' })
       : h('div', {}, name),
-    h('b', { title: 'The mean' }, counts ? rounded(figures.reduce((a, b) => a + b) / figures.length) : '–'),
-    h('div', { class: passed === outcomes.length ? 'good' : 'dim' }, judged ? `${passed} pass` : '\u00a0'),
-    h('div.dim', {}, !counts ? 'tasks wait' : least === most ? 'always' : `${least}–${most}`));
+    h('b', { title: 'The mean' }, doubt ? '–' : rounded(mean, decimals)),
+    h('div.dim', {}, doubt || values.length > 1 && (least === most ? 'always' : `${least}–${most}`)),
+    passes && h('div', { class: passes.every(Boolean) ? 'good' : 'dim' }, `${passes.filter(Boolean).length} pass`));
 }
 
-/** @param {import('./types.js').Editor} editor @param {Challenge} challenge */
+/** @param {Editor} editor @param {Challenge} challenge */
 export function verdictView(editor, challenge) {
-  const { seed, shown, revealed, running, mistake } = editor;
-  const last = !running && !mistake && shown && entrantsOf(challenge, seed).find(e => e.script === shown);
-  const miss = last && last.outcomes.find(o => !o.passed);
+  const { seed, script, revealed, running, mistake } = editor;
+  const tries = entrantsOf(editor).filter(e => e.script);
+  const last = !running && !mistake && tries.find(e => e.script === script);
+  const miss = last && [...last.outcomes, ...last.unseen ?? []].find(o => !o.passed);
   const solved = last && !miss;
   const next = state.catalog.challenges[state.catalog.challenges.findIndex(({ id }) => id === challenge.id) + 1];
   const reveal = () => {
     set({ editor: { ...editor, revealed: true } });
-    return enter(challenge, seed, 'Solution', { script: challenge.solution });
+    return enter(editor, 'Solution', { script: challenge.solution });
   };
   return h('div', { key: 'verdict', role: 'status' },
-    solved && h('p', {}, h('b.good', {}, 'Solved. '), 'Your strategy also holds on the seeds that you have not seen.'),
-    miss && h('p', {}, h('b.warn', {}, 'Not yet. '), `On seed ${miss.seed}, `,
+    solved && h('p', {}, h('b.good', {}, 'Solved. '), 'Your strategy also holds on ten seeds that you have not seen.'),
+    miss && h('p', {}, h('b.warn', {}, 'Not yet. '),
+      last.unseen ? `These ten pass, but on the new seed ${miss.seed}, ` : `On seed ${miss.seed}, `,
       miss.waiting > 0 ? `${count(miss.waiting, 'task')} found no node. `
         : `your figure is ${rounded(miss.figure)} and the bound ${rounded(miss.bound)}. `,
       miss.seed !== seed && button(`Watch seed ${miss.seed}`, () => watchSeed(editor, miss.seed), { class: 'link' })),
     revealed && h('div.callout', {}, h('b', {}, 'A good solution'), h('pre', {}, challenge.solution),
       h('p', {}, prose(challenge.reasons))),
-    last && h('div.actions', {},
+    tries.length > 0 && h('div.actions', {},
       solved && next && button('Next challenge', () => openChallenge(next.id), { class: 'primary' }),
       !revealed && button('Show a good solution', reveal)));
 }

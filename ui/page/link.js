@@ -45,7 +45,8 @@ export async function copyLink() {
   if (state.draft.length > maxLinkLength) return showError('This script is too long for a link. Send it as a file.');
   if (!state.draft && !state.link) return showError(state.noLink);
   const address = new URL(location.href);
-  address.hash = state.draft || state.link + (state.step < lastStep() ? `&step=${state.step}` : '');
+  const step = state.draft ? state.editor?.step ?? -1 : state.step < lastStep() ? state.step : -1;
+  address.hash = (state.draft || state.link) + (step < 0 ? '' : `&step=${step}`);
   set({ shared: { address: address.href, copied: false } });
   // A page that came without HTTPS has no clipboard, and the user may forbid it.
   await navigator.clipboard?.writeText(address.href)

@@ -44,6 +44,8 @@ export const sourceState = () => ({
   prediction: '',
   revealed: false,
   editor: /** @type {import('./types.js').Editor|null} */ (null),
+  // What the script that is shown has done wrong after a change.
+  mistake: /** @type {import('./types.js').Mistake|undefined} */ (undefined),
   // The link to a script that has not run yet. It takes the place of the sandbox's link.
   draft: '',
   problem: '',

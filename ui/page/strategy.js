@@ -1,12 +1,12 @@
 // A strategy of one's own: the editor, and the challenges around it. A script from a link runs only after a click.
 
-import { openSource, writeAddress } from './actions.js';
+import { openSource, sourceSignal, writeAddress } from './actions.js';
 import { messageOf, post } from './api.js';
 import { comparisonView, enter, verdictView } from './comparison.js';
 import { byID, h, valueOf } from './dom.js';
 import { examples, reference } from './examples.js';
 import { maxLinkLength } from './link.js';
-import { set, state } from './state.js';
+import { set, state, stepAt } from './state.js';
 import { button, facts, menu, prose } from './widgets.js';
 
 /** @typedef {import('./types.js').Editor} Editor */
@@ -38,48 +38,51 @@ export async function openEditor(link, step, signal) {
   for (const name of ['script', 'changes']) fields.delete(name);
   const start = String(fields);
   const id = await post('link', {}, new Blob([script === null ? link : start]), signal);
-  const editor = { start, seed, script: script ?? firstScript };
+  const editor = { start, seed, signal, script: script ?? firstScript, step: script === null ? -1 : step };
   const draft = script === null ? '' : link;
   await openSource(id, { fromAddress: true, step: draft ? -1 : step, begin: { editor, draft } });
   if (signal.aborted) return;
   const challenge = state.catalog.challenges.find(({ id }) => id === fields.get('challenge'));
   update({ challenge });
   set({ groupBy: challenge?.group ?? '' });
-  if (accepted.has(script)) await run(step);
-  if (!challenge) return;
-  await enter(challenge, seed, 'Swarm', { strategy: 'spread' });
-  await enter(challenge, seed, 'pack', { strategy: 'pack' });
+  if (accepted.has(script)) await run();
+  for (const [name, strategy] of [['Swarm', 'spread'], ['pack', 'pack']]) {
+    if (!signal.aborted) await enter({ ...editor, challenge }, name, { strategy });
+  }
 }
 
-async function run(step = -1) {
-  const { editor, source } = state;
+async function run() {
+  const { editor } = state;
   if (!editor || editor.running) return;
-  const { start, script, challenge, seed } = editor;
+  const { start, script, step } = editor;
+  const signal = sourceSignal();
+  /** @param {Partial<Editor>} changes */
+  const updateIfOpen = changes => editor.signal.aborted || update(changes);
   const fields = new URLSearchParams(state.draft || start);
   fields.delete('script');
   set({ draft: state.draft || linkTo(start, script) });
   writeAddress(); // whatever happens, a reload keeps the script
   update({ running: true, mistake: undefined });
   try {
-    let { id, mistake } = await post('run', {}, { link: String(fields), script });
-    if (source !== state.source) return;
+    let { id, mistake } = await post('run', {}, { link: String(fields), script }, signal);
+    signal.throwIfAborted();
     if (id) {
       accepted.add(script);
       const draft = state.editor?.script === script && state.draft.length <= maxLinkLength ? '' : state.draft;
       const begin = { editor: state.editor, draft, groupBy: state.groupBy };
       await openSource(id, { fromAddress: true, step, begin });
-      update({ shown: script });
-      if (challenge) mistake = await enter(challenge, seed, '', { script });
+      updateIfOpen({ shown: script, step: -1 });
+      mistake = await enter(editor, '', { script });
     }
-    update({ running: false, mistake });
+    updateIfOpen({ running: false, mistake });
   } catch (error) {
-    update({ running: false, mistake: { text: messageOf(error) } });
+    updateIfOpen({ running: false, mistake: signal.aborted ? undefined : { text: messageOf(error) } });
   }
 }
 
 /** @param {string} script */
 function edit(script) {
-  update({ script, mistake: undefined });
+  update({ script, step: -1, mistake: undefined });
   if (state.editor) set({ draft: linkTo(state.editor.start, script), shared: null });
 }
 
@@ -128,7 +131,12 @@ export function challengeListView() {
 
 /** @param {Editor} editor */
 export function editorView(editor) {
-  const { challenge, script, shown, mistake, running, seed } = editor;
+  const { challenge, script, shown, running, seed } = editor;
+  const mistake = editor.mistake ?? (script === shown ? state.mistake : undefined);
+  const step = stepAt(state.step);
+  const [strategy, advice] = !shown ? ['Swarm\'s rule', ', until you choose "Run".']
+    : step && !step.scripted ? ['the strategy from "What if?"', ', until you choose "Run".']
+    : [script === shown ? 'your strategy' : 'the script that ran last', '. Choose a task to see the scores.'];
   const lines = script.split('\n');
   return h('section', { id: 'strategy' },
     challenge ? [
@@ -156,8 +164,7 @@ export function editorView(editor) {
         mistake && h('p.callout.problem.mistake', { role: 'alert' }, mistake.text),
         h('details', { key: 'reference' }, h('summary.dim', {}, 'What a script sees'),
           h('p', {}, prose(reference.rule)), facts(reference.fields))),
-      challenge && comparisonView(challenge, seed)),
+      comparisonView(editor)),
     challenge && verdictView(editor, challenge),
-    h('p.context.caption', {}, `The map shows ${shown ? 'your strategy' : 'Swarm\'s rule'}`,
-      challenge && ` on seed ${seed}`, shown ? '. Choose a task to see the scores.' : ', until you choose "Run".'));
+    h('p.context.caption', {}, `The map shows ${strategy}`, challenge && ` on seed ${seed}`, advice));
 }

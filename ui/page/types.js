@@ -8,9 +8,9 @@
  * @typedef {Selection & {name: string}} Match
  *
  * @typedef {{kind: 'change'|'decision'|'status'|'problem', text: string, about?: Selection}} Line
- * @typedef {{number: number, time: number, leader: string, lines?: Line[]}} Step
+ * @typedef {{number: number, time: number, leader: string, lines?: Line[], scripted?: boolean}} Step
  * @typedef {{revision: number, first: number, start: number, problem: string, unsettled: boolean,
- *   link: string, noLink: string, steps?: Step[]}} Timeline
+ *   mistake?: Mistake, link: string, noLink: string, steps?: Step[]}} Timeline
  *
  * @typedef {{method?: string, body?: string|Blob, signal?: AbortSignal}} SendOptions
  * @typedef {(address: string, options: SendOptions) => Promise<Response>} Send
@@ -77,7 +77,8 @@
  * @typedef {{id: string, title: string, summary: string, situation: string, question: string, figure: string,
  *   bound: string, solution: string, reasons: string, group: string}} Challenge
  * @typedef {{seed: number, figure: number, bound: number, waiting: number, passed: boolean}} Outcome
- * @typedef {{name: string, outcomes: Outcome[], script?: string}} Entrant
+ * @typedef {{name: string, decimals: number, values: number[]}} Figure
+ * @typedef {{name: string, outcomes: Outcome[], unseen?: Outcome[], figures: Figure[], script?: string}} Entrant
  * @typedef {{text: string, line?: number}} Mistake
  *
  * @typedef {object} Editor
@@ -85,7 +86,10 @@
  * @property {string} script
  * @property {string} [shown] The script that has placed the tasks on the map.
  * @property {Challenge} [challenge]
- * @property {number} seed
+ * @property {number} seed The seed that the map shows.
+ * @property {number} step The step to which the script's link points, or -1.
+ * @property {AbortSignal} signal Ends when another address is opened.
+ * @property {string} [problem] Why a strategy is missing from the comparison.
  * @property {Mistake} [mistake]
  * @property {boolean} [running]
  * @property {boolean} [revealed]

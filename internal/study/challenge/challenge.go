@@ -8,6 +8,7 @@ import (
 	"context"
 	"embed"
 	"fmt"
+	"hash/crc32"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -23,6 +24,12 @@ var texts embed.FS
 
 // Seeds is the number of seeds in a row on which a solution must hold.
 const Seeds = 10
+
+// UnseenSeed returns the first of the further seeds on which a script must hold. They change with its text, so it
+// cannot be fitted to them. They lie above the first [Seeds], and are small enough for a link.
+func UnseenSeed(script string) uint64 {
+	return Seeds + 1 + uint64(crc32.ChecksumIEEE([]byte(script))%1_000_000)
+}
 
 // Challenge is one exercise. The exported fields come from its file.
 type Challenge struct {

@@ -29,8 +29,9 @@ const maxText = 300
 
 // Script is a compiled strategy. It never changes, so simulations may share it.
 type Script struct {
-	name  string
-	score *starlark.Function
+	name   string
+	score  *starlark.Function
+	budget *Budget
 	// interrupted returns an error once a pass is to end.
 	interrupted func() error
 	returns     []int // see returnLines
@@ -129,7 +130,7 @@ func (s *Script) Name() string { return s.name }
 
 // WithContext returns a copy that fails when ctx ends, because a single pass may take long.
 func (s *Script) WithContext(ctx context.Context) *Script {
-	return &Script{s.name, s.score, ctx.Err, s.returns}
+	return &Script{s.name, s.score, s.budget, ctx.Err, s.returns}
 }
 
 // Begin returns the function that scores nodes in one pass of the scheduler over snap. print gets what it prints.
@@ -152,12 +153,14 @@ func (s *Script) Begin(snap *cluster.Snapshot, print func(string)) scheduler.Sco
 			} else if err == nil {
 				scores[i], err = scoreOf(result)
 			}
-			if steps += thread.Steps; err == nil && steps > maxPassSteps {
+			steps += thread.Steps
+			if paid := s.budget.spend(thread.Steps); err == nil && (!paid || steps > maxPassSteps) {
 				err = errLongPass
 			}
 			if err != nil {
 				e := s.mistake(err)
 				e.Service, e.Node = t.ServiceAnnotations.Name, nodeName(nodes[i].Node)
+				s.budget.note(e)
 				return nil, e
 			}
 		}
