@@ -1,4 +1,4 @@
-# What is worth waking somebody for, and what can wait until morning. docs/operations.md says what to do; so does miniswarm doctor.
+# What is worth waking somebody for, and what can wait until morning. miniswarm doctor says what to do.
 groups:
   - name: miniswarm
     rules:
