@@ -79,8 +79,9 @@ func TestMoveWithEveryFaultAtEveryStep(t *testing.T) {
 		table += "\n"
 	}
 	t.Log("\n" + table)
-	if manual, err := os.ReadFile("../../../docs/volumes.md"); err != nil || !strings.Contains(string(manual), table) {
-		t.Errorf("docs/volumes.md does not have this table (%v)", err)
+	manual, err := os.ReadFile("../../../docs/volume-copies-reference.md")
+	if err != nil || !strings.Contains(string(manual), table) {
+		t.Errorf("docs/volume-copies-reference.md does not have this table (%v)", err)
 	}
 }
 
