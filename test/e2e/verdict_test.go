@@ -17,8 +17,8 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// verdictLag is the time within which a verdict follows a change, as docs/load.md says. Before that, "idle" may be the
-// verdict from before the load, and proves nothing.
+// verdictLag is the time within which a verdict follows a change (docs/load-reference.md). Before that, "idle" may be
+// the verdict from before the load, and proves nothing.
 const verdictLag = 15 * time.Second
 
 // situation is a service under some load, and the verdict that it deserves.

@@ -80,7 +80,7 @@ var Keys = []Key{
 	newKey("services.*.logging", Honoured, ""),
 	newKey("services.*.networks", Honoured, "with `aliases` and `driver_opts`"),
 	newKey("services.*.ports", Honoured, "short and long form; every port of a `published` range is opened; "+
-		"a port with a [host address](services.md#ports-on-one-address) is open on that address only"),
+		"a port with a [host address](services-reference.md#ports-on-one-address) is open on that address only"),
 	newKey("services.*.volumes", Honoured, "short and long form"),
 	newKey("services.*.secrets", Honoured, "`mode` may be a string of octal digits"),
 	newKey("services.*.configs", Honoured, "`mode` may be a string of octal digits"),
