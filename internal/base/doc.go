@@ -8,6 +8,7 @@
 //   - stacklabel has the label that names an object's stack.
 //   - bytesize and plural format sizes and counts.
 //   - timetext reads times and durations as people write them.
+//   - localpath translates between the paths of a client on Windows and those of nodes.
 //
 // These touch the machine, the clock or goroutines:
 //
