@@ -354,6 +354,11 @@ return 0`))
 	if seen := strings.Fields(strings.Join(printed(r)[:2], " ")); !slices.Equal(listed, seen) {
 		t.Errorf("the page lists %q, but a script sees %q", listed, seen)
 	}
+	howTo, err := os.ReadFile("../../../docs/try-a-strategy.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	page = append(page, howTo...)
 	world := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindSubmatch(page)[1]
 	examples := regexp.MustCompile("(?s)```python\n(.*?)```").FindAllSubmatch(page, -1)
 	if len(examples) < 2 {
