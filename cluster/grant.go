@@ -1,13 +1,16 @@
 package cluster
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // FeatureAccess is needed of managers that enforce grants and keep the access log.
 var FeatureAccess = Feature{Level: 3, Name: "keys with restricted access"}
 
 // Grant says what the holder of an ssh key may do. It is immutable.
 type Grant struct {
-	// ID tells a grant from an earlier one of the same name.
+	// ID tells a grant from an earlier one of the same name. That of a changed grant is "ORIGIN.NEW".
 	ID      string    `json:",omitempty"`
 	Name    string    `json:",omitempty"`
 	Created time.Time `json:",omitzero"`
@@ -22,4 +25,10 @@ type Grant struct {
 	// MaxReplicas limits the replicas of each stack, and MaxBytes the images and files that the key has pushed.
 	MaxReplicas uint64 `json:",omitempty"`
 	MaxBytes    int64  `json:",omitempty"`
+}
+
+// Origin returns the id that the grant had when it was created. It outlasts changes of the rights.
+func (g *Grant) Origin() string {
+	origin, _, _ := strings.Cut(g.ID, ".")
+	return origin
 }

@@ -36,7 +36,7 @@ type Image struct {
 	Push   string
 	// ForDeployment is set if a deployment made that push. It names the image by its id, perhaps after further builds.
 	ForDeployment bool `json:",omitempty"`
-	// PushedBy has the ids of the grants that have pushed it.
+	// PushedBy has the [Grant.Origin] of the grants that have pushed it.
 	PushedBy []string `json:",omitempty"`
 }
 

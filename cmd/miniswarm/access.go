@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"text/tabwriter"
 
@@ -141,12 +142,12 @@ func createGrant(e *env, c *cli.Context, cl *client.Client) error {
 	}
 	switch {
 	case a.Before == nil:
-		fmt.Fprintf(e.stderr, "Created the grant %s: %s\n", g.Name, rights(a.Grant))
+		fmt.Fprintf(e.stderr, "Created the grant %s: %s\n", g.Name, grants.Flags(a.Grant))
 	case a.Before.ID == a.Grant.ID:
-		fmt.Fprintf(e.stderr, "The grant %s exists already: %s\n", g.Name, rights(a.Grant))
+		fmt.Fprintf(e.stderr, "The grant %s exists already: %s\n", g.Name, grants.Flags(a.Grant))
 	default:
 		fmt.Fprintf(e.stderr, "Changed the grant %s, and ended its connections.\n  before: %s\n  now:    %s\n",
-			g.Name, rights(*a.Before), rights(a.Grant))
+			g.Name, grants.Flags(*a.Before), grants.Flags(a.Grant))
 	}
 	if key == nil {
 		return nil
@@ -166,24 +167,6 @@ func serveCommand(a api.GrantAnswer) string {
 	return command
 }
 
-// rights says what a grant allows, as the flags of create.
-func rights(g cluster.Grant) string {
-	var flags []string
-	add := func(flag string, given bool, values ...string) {
-		if given {
-			flags = append(flags, strings.TrimSpace(flag+" "+strings.Join(values, ",")))
-		}
-	}
-	add("--read", g.Read)
-	add("--logs", g.Logs)
-	add("--deploy", len(g.Stacks) > 0, g.Stacks...)
-	add("--domain", len(g.Domains) > 0, g.Domains...)
-	add("--port", len(g.Ports) > 0, g.Ports...)
-	add("--max-replicas", g.MaxReplicas > 0, fmt.Sprint(g.MaxReplicas))
-	add("--max-bytes", g.MaxBytes > 0, units.BytesSize(float64(g.MaxBytes)))
-	return strings.Join(flags, " ")
-}
-
 func listGrants(e *env, c *cli.Context, cl *client.Client) error {
 	all, err := daemonclient.Read[[]cluster.Grant](c.Context, cl, api.Grants, nil)
 	if err != nil {
@@ -192,7 +175,7 @@ func listGrants(e *env, c *cli.Context, cl *client.Client) error {
 	table := tabwriter.NewWriter(e.stdout, 0, 8, 3, ' ', 0)
 	fmt.Fprintln(table, "NAME\tSINCE\tALLOWS")
 	for _, g := range all {
-		fmt.Fprintf(table, "%s\t%s\t%s\n", g.Name, g.Created.Local().Format("2006-01-02 15:04"), rights(g))
+		fmt.Fprintf(table, "%s\t%s\t%s\n", g.Name, g.Created.Local().Format("2006-01-02 15:04"), grants.Flags(g))
 	}
 	return table.Flush()
 }
@@ -213,10 +196,14 @@ func removeGrants(e *env, c *cli.Context, cl *client.Client) error {
 	return errors.Join(failed...)
 }
 
-// serveGrant reads nothing that the holder of the key could set: neither its command nor MINISWARM_HOST.
+// serveGrant obeys nothing that the holder of the key could set: neither its command nor MINISWARM_HOST.
 func serveGrant(e *env, c *cli.Context) error {
 	if c.NArg() != 1 {
 		return usageError("miniswarm access serve needs the name of a grant, as in the line that 'access create' prints")
+	}
+	if asked := os.Getenv("SSH_ORIGINAL_COMMAND"); asked != "" && !strings.Contains(asked, "dial-stdio") {
+		return errors.New("this key runs no commands on this machine; on your own, " +
+			"run 'miniswarm -H ssh://USER@HOST COMMAND'")
 	}
 	socket := cmp.Or(c.String("socket"), strings.TrimPrefix(daemonclient.DefaultHost, "unix://"))
 	return relay.Run(c.Context, socket, c.Args().First(), e.stdin, screen.Raw(e.stdout))

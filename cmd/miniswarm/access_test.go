@@ -40,3 +40,11 @@ func TestAccessCreatePrintsNothingAfterAMistake(t *testing.T) {
 		}
 	}
 }
+
+func TestAKeyThatAsksForACommandGetsAHint(t *testing.T) {
+	t.Setenv("SSH_ORIGINAL_COMMAND", "miniswarm service ls")
+	code, _, errs := call(t.Context(), "access", "serve", "ci", "--socket", filepath.Join(t.TempDir(), "none.sock"))
+	if code == 0 || !strings.Contains(errs, "-H ssh://") {
+		t.Errorf("code %d, %q", code, errs)
+	}
+}

@@ -85,3 +85,10 @@ func showAccessLog(f *forwarder, log *audit.Log) http.Handler {
 		show.ServeHTTP(w, r)
 	})
 }
+
+// markUnchanged tells the access log whether an update has no effect. The last attempt of a transaction counts.
+func markUnchanged(w http.ResponseWriter, unchanged bool) {
+	if w.Header().Del(api.HeaderUnchanged); unchanged {
+		w.Header().Set(api.HeaderUnchanged, "true")
+	}
+}

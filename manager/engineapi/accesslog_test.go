@@ -125,3 +125,28 @@ func TestAccessLogHasAKeysReleaseAndWhatDiscoveryIsRefused(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestAccessLogLeavesOutWhatHasNoEffect(t *testing.T) {
+	admin, key := withNeighbours(t)
+	c := *admin.control.snapshot().Cluster()
+	c.FeatureLevel = 3
+	admin.control.put(t, &c)
+	spec := shopSpec(t, "shop_web", "")
+	must[any](key, http.StatusCreated, "POST", "/services/create", spec)
+	before := len(admin.accessLog())
+	must[any](key, http.StatusForbidden, "GET", api.Stats.Path(), nil)
+	secret := swarm.SecretSpec{Annotations: inStack("shop", "shop_key")}
+	update := func() []string {
+		version := admin.control.snapshot().Secret("shopsecret").Version.Index
+		must[any](key, http.StatusOK, "POST", fmt.Sprint("/secrets/shop_key/update?version=", version), secret)
+		must[any](key, http.StatusOK, "POST", key.updatePath(spec.Name), spec)
+		return admin.accessLog()[before:]
+	}
+	if got := update(); len(got) > 0 {
+		t.Errorf("without a change the log has %q", got)
+	}
+	secret.Labels["a"], spec.TaskTemplate.ForceUpdate = "b", 1
+	if got := update(); len(got) != 2 {
+		t.Errorf("after two changes the log has %q", got)
+	}
+}

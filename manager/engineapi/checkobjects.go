@@ -116,6 +116,7 @@ func (c *objectCheck) serviceRequest(spec swarm.ServiceSpec, planned map[string]
 	req := &dryrun.Request{Services: []dryrun.Service{{Spec: spec}}}
 	if old := c.snap.ServiceNamed(spec.Name); old != nil && inSameStack(old.Spec.Labels, spec.Labels) {
 		req.Services[0].ID = old.ID
+		req.Services[0].Spec.TaskTemplate.ForceUpdate = old.Spec.TaskTemplate.ForceUpdate // a deployment keeps it
 	}
 	plan := func(list *[]dryrun.Object, id, name string) string {
 		if !planned[id] {

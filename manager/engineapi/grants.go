@@ -49,11 +49,18 @@ func createGrant(c Manager, w http.ResponseWriter, r *http.Request, req api.Gran
 	if err != nil {
 		return err
 	}
-	g.ID, g.Created = c.IDs().Next(), time.Now().UTC()
+	id := c.IDs().Next()
+	g.Created = time.Now().UTC()
 	var answer api.GrantAnswer
 	_, err = c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 		before, _ := grants.Named(snap, g.Name) // nil for a new one
+		if g.ID = id; before != nil {
+			g.ID = before.Origin() + "." + id
+		}
 		switch answer = (api.GrantAnswer{Grant: g, Before: before}); {
+		case before == nil && req.Replace:
+			return nil, apierror.New(http.StatusNotFound, "there is no grant named %s to replace: check the name with "+
+				"'miniswarm access ls', or leave out --replace to create it", g.Name)
 		case before != nil && grants.Same(*before, g):
 			answer.Grant = *before
 			return &cluster.Txn{}, nil

@@ -158,6 +158,25 @@ func checkNamed(c Manager, r *http.Request) error {
 	return nil
 }
 
+// stackAccess lets a command refuse before its first step. checkNamed has refused the stacks of others.
+func stackAccess(c Manager, w http.ResponseWriter, r *http.Request) error {
+	snap, err := c.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	var removals []cluster.Change
+	for svc := range snap.Services() {
+		if r.URL.Query().Get("remove") == "true" && admit.StackOf(svc) == r.PathValue("id") {
+			removals = append(removals, cluster.RemoveOf(svc))
+		}
+	}
+	if _, err := admitted(r, snap, removals); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
 // withUsableLogin returns a service without its registry login, if a grant must not use that for the image.
 func withUsableLogin(ctx context.Context, svc *cluster.Service, image string) *cluster.Service {
 	g := caller.Of(ctx).Grant

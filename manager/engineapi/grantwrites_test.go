@@ -484,3 +484,66 @@ func TestNoStackTakesTheVolumeOfAKeyForItsOwn(t *testing.T) {
 	spec.TaskTemplate.ContainerSpec.Mounts[0].VolumeOptions = nil // as for an external volume
 	must[any](admin, http.StatusCreated, "POST", "/services/create", spec)
 }
+
+func TestADeploymentPassesALockedServiceThatWasRestartedAndScaled(t *testing.T) {
+	admin, key := withNeighbours(t)
+	patch := inContainer(`"CapabilityAdd": ["ALL"]`) + `, "Labels": {"miniswarm.autoscale": "min=1,max=5,cpu=0.5"}`
+	stored, inFile := shopSpec(t, "shop_store", patch), shopSpec(t, "shop_store", patch)
+	stored.TaskTemplate.ForceUpdate, stored.Mode.Replicated.Replicas = 1, new(uint64(3))
+	must[any](admin, http.StatusCreated, "POST", "/services/create", stored)
+	check := must[api.CheckAnswer](key, http.StatusOK, "POST", api.Check.Path(),
+		api.CheckRequest{Services: []swarm.ServiceSpec{inFile}})
+	if len(check.Problems) > 0 {
+		t.Errorf("the check finds %+v", check.Problems)
+	}
+	inFile.TaskTemplate.ForceUpdate = 1 // as both commands do when they write
+	must[any](key, http.StatusOK, "POST", api.Plan.Path(), planOf(dryrun.Service{ID: "shop_store", Spec: inFile}))
+	must[any](key, http.StatusOK, "POST", key.updatePath("shop_store"), inFile)
+}
+
+func TestKeysLearnBeforehandWhichStacksTheyMayChange(t *testing.T) {
+	admin, key := withNeighbours(t)
+	removal := api.StackAccess.Path("shop") + "?remove=true"
+	key.refusedAt("namespace]", "GET", api.StackAccess.Path("prod"), nil)
+	must[any](key, http.StatusCreated, "POST", "/services/create", shopSpec(t, "shop_web", ""))
+	must[any](key, http.StatusNoContent, "GET", removal, nil)
+	must[any](admin, http.StatusCreated, "POST", "/services/create",
+		shopSpec(t, "shop_agent", inContainer(`"CapabilityAdd": ["ALL"]`)))
+	key.refusedAt("CapabilityAdd", "GET", removal, nil)
+	must[any](key, http.StatusNoContent, "GET", api.StackAccess.Path("shop"), nil)
+	must[any](admin, http.StatusNoContent, "GET", removal, nil)
+}
+
+func TestAChangedGrantKeepsItsImages(t *testing.T) {
+	admin, _ := withNeighbours(t)
+	set := func(g cluster.Grant, replace bool) *cluster.Grant {
+		return new(must[api.GrantAnswer](admin, http.StatusOK, "POST", api.CreateGrant.Path(),
+			api.GrantRequest{Grant: g, Replace: replace}).Grant)
+	}
+	g := cluster.Grant{Name: "cd", Stacks: []string{"shop"}}
+	img := &cluster.Image{ID: "i", Blobs: []cluster.Blob{{Size: 9}}}
+	must[any](admin, http.StatusNotFound, "POST", api.CreateGrant.Path(), api.GrantRequest{Grant: g, Replace: true})
+	if _, err := admit.Push(admin.control.snapshot(), set(g, false), img, nil); err != nil {
+		t.Fatal(err)
+	}
+	admin.control.put(t, img)
+	for _, g.MaxBytes = range []int64{10, 11} {
+		changed, snap := set(g, true), admin.control.snapshot()
+		if !admit.HasImage(snap, changed, img) || admit.Room(snap, changed, []cluster.Blob{{Size: 3}}) == nil {
+			t.Errorf("the grant %s has lost its image, or that no longer counts", changed.ID)
+		}
+	}
+	must[any](admin, http.StatusNoContent, "DELETE", api.RemoveGrant.Path(g.Name), nil)
+	if admit.HasImage(admin.control.snapshot(), set(g, false), img) {
+		t.Error("a new grant of that name has the image")
+	}
+}
+
+func TestAdviceKeepsTheRightsOfTheGrant(t *testing.T) {
+	_, key := withNeighbours(t)
+	const has = "--deploy shop --domain prod.test/shop,shop.test --port 8080/tcp"
+	const limits = " --max-replicas 50 --max-bytes 10GiB"
+	contains(t, key.do("GET", "/events", nil).message(), "'miniswarm access create ci --read "+has+limits+" --replace'")
+	contains(t, key.do("POST", "/services/create", shopSpec(t, "shop_web", inPort(`"PublishedPort": 8081`))).message(),
+		"'miniswarm access create ci "+has+",8081/tcp"+limits+" --replace'")
+}

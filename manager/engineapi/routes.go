@@ -83,6 +83,7 @@ func (s *Server) addRoutes() {
 		api.ImageVolumes:   takesJSON(imageVolumes),
 
 		api.Stacks:        listStacks,
+		api.StackAccess:   stackAccess,
 		api.StackHistory:  stackHistory,
 		api.BeginRelease:  takesJSON(beginRelease),
 		api.ReportRelease: takesJSON(reportRelease),

@@ -3,6 +3,7 @@ package engineapi
 import (
 	"crypto/subtle"
 	"fmt"
+	"maps"
 	"net/http"
 	"regexp"
 	"slices"
@@ -72,6 +73,7 @@ func updateLabels[T cluster.Object](
 		if o.ObjectMeta().Version.Index != version {
 			return nil, httpapi.ErrOutOfSequence
 		}
+		markUnchanged(w, maps.Equal(contentversions.Of(o).Spec.Labels, contentversions.Of(next).Spec.Labels))
 		return &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{cluster.UpdateOf(next)}}, nil
 	}
 	return changeObject(c, w, r, k, http.StatusOK, txn)

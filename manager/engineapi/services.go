@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"net/http"
+	"reflect"
 	"time"
 
 	"github.com/docker/docker/api/types/filters"
@@ -277,6 +278,8 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 		if svc.Version.Index != version { // Docker checks the version last, too
 			return nil, httpapi.ErrOutOfSequence
 		}
+		markUnchanged(w, specs.SameMeaning(svc.Spec, next.Spec) && next.RegistryAuth == svc.RegistryAuth &&
+			next.UpdateStatus == nil && reflect.DeepEqual(next.JobStatus, svc.JobStatus))
 		return &cluster.Txn{
 			Time:    time.Now(),
 			Guards:  append(specGuards(snap), imageGuards...),

@@ -45,7 +45,7 @@ func (p Pull) Refuse(grant *cluster.Grant, cause error) error {
 const (
 	deployIt   = "an administrator can deploy it; the key can then only leave this service unchanged"
 	deployOnce = "an administrator can deploy it for this stack once"
-	grantIt    = "an administrator can create the key again with "
+	grantIt    = "an administrator can allow it with "
 )
 
 // fault says why a field is refused, and what helps.

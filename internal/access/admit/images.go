@@ -3,6 +3,7 @@ package admit
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/grants"
 	"github.com/miniswarm/miniswarm/internal/image/keptimages"
 )
 
@@ -30,7 +32,7 @@ func (j *judge) keptImages(stack string, task *swarm.TaskSpec) *fault {
 }
 
 func (j *judge) mayUse(stack string, img *cluster.Image) bool {
-	return slices.Contains(img.PushedBy, j.grant.ID) || j.had(stack, func(spec *swarm.ServiceSpec) bool {
+	return slices.Contains(img.PushedBy, j.grant.Origin()) || j.had(stack, func(spec *swarm.ServiceSpec) bool {
 		return slices.Contains(cluster.KeptImages(&spec.TaskTemplate), img.ID)
 	})
 }
@@ -96,8 +98,8 @@ func Push(snap *cluster.Snapshot, grant *cluster.Grant, img *cluster.Image, name
 				"use a new name that begins with " + stack + "_, or an administrator can push it"})
 		}
 	}
-	if !slices.Contains(img.PushedBy, grant.ID) {
-		img.PushedBy = append(slices.Clip(img.PushedBy), grant.ID)
+	if !slices.Contains(img.PushedBy, grant.Origin()) {
+		img.PushedBy = append(slices.Clip(img.PushedBy), grant.Origin())
 	}
 	return kept, Room(snap, grant, img.Blobs)
 }
@@ -106,7 +108,7 @@ func Push(snap *cluster.Snapshot, grant *cluster.Grant, img *cluster.Image, name
 func Room(snap *cluster.Snapshot, grant *cluster.Grant, blobs []cluster.Blob) error {
 	blobs = slices.Clip(blobs)
 	for img := range snap.Images() {
-		if slices.Contains(img.PushedBy, grant.ID) {
+		if slices.Contains(img.PushedBy, grant.Origin()) {
 			blobs = append(blobs, img.Blobs...)
 		}
 	}
@@ -122,5 +124,6 @@ func Room(snap *cluster.Snapshot, grant *cluster.Grant, blobs []cluster.Blob) er
 	}
 	return refusal(grant, "push", &fault{"Size", fmt.Sprintf("its images and files would have %s, and its limit is %s",
 		units.BytesSize(total), units.BytesSize(float64(grant.MaxBytes))),
-		"an administrator can remove images, or create the key again with a higher --max-bytes"})
+		"an administrator can remove images, or allow more with " +
+			grants.Command(grant, cluster.Grant{MaxBytes: int64(math.Ceil(total/units.GiB)) * units.GiB})})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/grants"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -75,7 +76,7 @@ func (j *judge) replicaLimit(stack string) *fault {
 		return nil
 	}
 	return &fault{"Mode", fmt.Sprintf("stack %s would have up to %.0f replicas, and the key's limit is %d",
-		stack, after, j.grant.MaxReplicas), grantIt + "a higher --max-replicas"}
+		stack, after, j.grant.MaxReplicas), grantIt + grants.Command(j.grant, cluster.Grant{MaxReplicas: uint64(after)})}
 }
 
 // reservationLimit leaves half of the cluster to others, whose tasks would otherwise find no node.

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/grants"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
@@ -46,8 +47,8 @@ func (j *judge) deploys(stack string) bool {
 }
 
 func notOwned(grant *cluster.Grant) *fault {
-	return &fault{stackField, "it is not in the key's stacks (" + strings.Join(grant.Stacks, ", ") + ")",
-		grantIt + "another --deploy"}
+	return &fault{stackField, "the key may deploy only " + strings.Join(grant.Stacks, ", "),
+		"check the stack's name; " + grantIt + grants.Command(grant, cluster.Grant{Stacks: []string{"STACK"}})}
 }
 
 // owner checks whose an object is before and after a change. One of the two may be nil.

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/grants"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -40,7 +41,7 @@ func (j *judge) ports(stack string, spec *swarm.ServiceSpec) *fault {
 			return &fault{field + "PublishedPort", "a key may not take a free port", "name a port, or " + deployOnce}
 		case !slices.Contains(j.grant.Ports, name):
 			return &fault{field + "PublishedPort", fmt.Sprintf("port %s is new to stack %s", name, stack),
-				deployOnce + ", or create the key again with --port " + name}
+				deployOnce + ", or allow it with " + grants.Command(j.grant, cluster.Grant{Ports: []string{name}})}
 		}
 	}
 	return nil
@@ -66,7 +67,8 @@ func (j *judge) domains(stack string, spec *swarm.ServiceSpec) *fault {
 				label = cluster.LabelDomainRedirect
 			}
 			return &fault{"Labels[" + label + "]", fmt.Sprintf("domain %s is new to stack %s", domain.Route(d), stack),
-				fmt.Sprintf("%s, or create the key again with --domain %s", deployOnce, domain.Route(d))}
+				deployOnce + ", or allow it with " +
+					grants.Command(j.grant, cluster.Grant{Domains: []string{domain.Route(d).String()}})}
 		}
 		// A certificate serves all paths of its name.
 		if s := settings.DomainCertificate; s.Text(spec.Labels) != "" &&

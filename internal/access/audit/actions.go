@@ -38,6 +38,8 @@ const (
 	ofGrants
 	// opens requests count as refused whenever they fail.
 	opens
+	// unlogged requests are those whose refusal commands such as 'service scale' and 'node ls' pass over.
+	unlogged
 )
 
 const (
@@ -85,6 +87,12 @@ var actions = map[api.Route]action{
 	api.CopyVolume:      {words: "volume copy", is: lasting | mayBeDry},
 	api.MoveNodeVolumes: {words: "move the volumes of", of: cluster.KindNode, is: lasting | mayBeDry},
 
+	api.Stats:      {is: unlogged},
+	api.Resources:  {is: unlogged},
+	api.Volumes:    {is: unlogged},
+	api.LastBackup: {is: unlogged},
+
+	api.StackAccess: {words: "change stack", is: quiet},
 	api.CreateGrant: {words: "access create", is: ofGrants | namedInBody},
 	api.RemoveGrant: {words: "access rm", is: ofGrants},
 	api.ServeGrant:  {words: "access serve", is: quiet | opens},

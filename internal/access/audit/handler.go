@@ -37,7 +37,7 @@ func (l *Log) Handler(next http.Handler) http.Handler {
 
 func (l *Log) serve(route api.Route, a action, next http.Handler, w http.ResponseWriter, r *http.Request) {
 	snap := l.state()
-	if snap == nil || !IsOn(snap) && a.is&ofGrants == 0 {
+	if snap == nil || a.is&unlogged != 0 || !IsOn(snap) && a.is&ofGrants == 0 {
 		next.ServeHTTP(w, r)
 		return
 	}
@@ -51,6 +51,9 @@ func (l *Log) serve(route api.Route, a action, next http.Handler, w http.Respons
 	answer := &watchedAnswer{ResponseWriter: w, refusal: head{limit: apierror.MaxBody}}
 	answer.mayRefuse = route == api.Check
 	answer.log = func() {
+		if succeeded(answer.status) && w.Header().Get(api.HeaderUnchanged) != "" {
+			return
+		}
 		e := cluster.AccessEntry{Who: caller.Of(r.Context()).Name()}
 		e.Result, e.Reason = a.result(answer.status, answer.refusal.bytes, r.Context().Err() != nil)
 		if p := refusedIn(answer); p != nil {

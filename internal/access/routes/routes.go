@@ -41,23 +41,23 @@ func Check(g *cluster.Grant, pattern string, r *http.Request) error {
 				"(not %s %.200s); without the label it has all rights", r.Method, r.URL.EscapedPath()))
 	}
 	deploys := len(g.Stacks) > 0
-	var flag string
+	var more cluster.Grant
 	switch class := Of(pattern); {
 	case class == Any, class == Explain, class == Read && g.Read, class == Logs && (g.Logs || deploys),
 		class == Deploy && deploys:
 		return nil
 	case class == Read:
-		flag = "--read"
+		more.Read = true
 	case class == Logs:
-		flag = "--read --logs"
+		more.Read, more.Logs = true, true
 	case class == Deploy:
-		flag = "--deploy STACK"
+		more.Stacks = []string{"STACK"}
 	default:
 		return Refusal(g, r)
 	}
 	return apierror.NotGranted.Mark(apierror.New(http.StatusForbidden,
-		"the key %s may not do this (%s %.200s); an administrator can add %s to its grant with "+
-			"'miniswarm access create %[1]s --replace'", g.Name, r.Method, r.URL.EscapedPath(), flag))
+		"the key %s may not do this (%s %.200s); an administrator can allow it with %s",
+		g.Name, r.Method, r.URL.EscapedPath(), grants.Command(g, more)))
 }
 
 // Refusal is the error for a request that no grant allows.

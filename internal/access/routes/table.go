@@ -79,6 +79,7 @@ var Table = map[api.Route]Class{
 	api.ImageVolumes:             Deploy,
 	api.CheckImage:               Deploy,
 	"GET /distribution/":         Deploy,
+	api.StackAccess:              Deploy,
 	api.BeginRelease:             Deploy,
 	api.ReportRelease:            Deploy,
 	api.RollBackStack:            Deploy,

@@ -38,7 +38,7 @@ type state struct {
 }
 
 func uploadOf(g *cluster.Grant, b cluster.Blob) upload {
-	return upload{g.ID, cluster.Blob{Digest: b.Digest, Size: b.Size}}
+	return upload{g.Origin(), cluster.Blob{Digest: b.Digest, Size: b.Size}}
 }
 
 // Send runs store, which checks the blob's content, if the key has room for it beside its other uploads.
@@ -63,7 +63,7 @@ func (l *Ledger) reserve(snap *cluster.Snapshot, g *cluster.Grant, b cluster.Blo
 	maps.DeleteFunc(l.uploads, func(_ upload, s state) bool { return time.Since(s.began) > keptFor })
 	blobs := []cluster.Blob{b}
 	for u := range l.uploads {
-		if u.grant == g.ID {
+		if u.grant == g.Origin() {
 			blobs = append(blobs, u.blob)
 		}
 	}

@@ -1,15 +1,20 @@
 package daemonclient
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/docker/cli/cli/connhelper"
 	"github.com/docker/docker/client"
 
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 )
 
@@ -26,6 +31,19 @@ func ParallelRequests(host string) int {
 		return http.DefaultMaxIdleConnsPerHost
 	}
 	return 16
+}
+
+// CheckStackAccess returns the refusal for a restricted key that may not deploy a stack, or not remove it. Such keys
+// come by ssh. Other errors, such as those of an older daemon, are left to the command's own requests.
+func CheckStackAccess(ctx context.Context, cl client.APIClient, host, stack string, remove bool) error {
+	if !isSSH(host) {
+		return nil
+	}
+	_, err := Get(ctx, cl, api.StackAccess.URL(url.Values{"remove": {strconv.FormatBool(remove)}}, stack))
+	if refusal, ok := errors.AsType[*RefusalError](err); ok && refusal.Status == http.StatusForbidden {
+		return advice.Add(err, "Nothing was changed.")
+	}
+	return nil
 }
 
 // withDefaultSocket adds the daemon's socket to an ssh URL without a path, which would lead to the Docker Engine.
@@ -74,6 +92,9 @@ func withSSHAdvice(err error, host string) error {
 		err = fmt.Errorf("cannot connect to the miniswarm daemon at %s: "+
 			"it does not run, or that user is not in the group of its socket (usually docker)", host)
 	case !client.IsErrConnectionFailed(err):
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+			return advice.Add(err, "A restricted key also loses its connections when its grant is changed or removed.")
+		}
 		return err
 	}
 	return advice.Add(err,

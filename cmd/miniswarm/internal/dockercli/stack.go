@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/stack"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
 //lint:file-ignore SA1019 see commands.go
@@ -115,6 +116,12 @@ func stackRemove(dc command.Cli) *cobra.Command {
 	}
 	detach := cmd.Flags().BoolP("detach", "d", true, "Do not wait for stack removal")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		for _, name := range args {
+			err := daemonclient.CheckStackAccess(cmd.Context(), dc.Client(), dc.DockerEndpoint().Host, name, true)
+			if err != nil {
+				return err
+			}
+		}
 		return stackswarm.RunRemove(cmd.Context(), dc, options.Remove{Namespaces: args, Detach: *detach})
 	}
 	return cmd

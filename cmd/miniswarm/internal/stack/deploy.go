@@ -21,6 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/image"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
@@ -132,6 +133,10 @@ func (d *deployment) load(cmd *cobra.Command) (err error) {
 		return errors.New("the stack has no name: give one as an argument, or as \"name:\" in the Compose file")
 	}
 	if err := ValidNames(cmd, append([]string{d.name}, cmd.Flags().Args()...)); err != nil {
+		return err
+	}
+	host := d.dc.DockerEndpoint().Host
+	if err := daemonclient.CheckStackAccess(cmd.Context(), d.dc.Client(), host, d.name, false); err != nil {
 		return err
 	}
 	listErr := list()
