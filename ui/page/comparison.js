@@ -73,6 +73,7 @@ export function comparisonView(editor) {
     h('div.entrants', {}, judged ? judgedViews(shown) : figureViews(shown, figure)),
     h('p.context', {}, !challenge ? 'Each strategy has placed the services of this sandbox, before any "What if?".'
       : `Each bar is another workload, from the seeds 1 to ${swarm.outcomes.length}. Below are their mean and range.`,
+    ' "pack" fills one node after the other.',
     judged && ` Green ones pass. Nobody beats the bound: ${challenge.bound}`),
     problem);
 }

@@ -4,7 +4,8 @@
 export const examples = {
   'Spread, like Swarm': `def score(task, node):
     # The highest score gets the task.
-    return -node.service_tasks * 100 - node.tasks
+    replicas = node.service_tasks
+    return -replicas * 100 - node.tasks
 `,
   'Most free memory': `def score(task, node):
     return node.free_memory / GiB

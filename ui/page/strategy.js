@@ -106,14 +106,17 @@ export const watchSeed = ({ challenge, script }, seed) =>
   location.hash = linkTo(`challenge=${challenge?.id}&seed=${seed}`, script);
 
 /**
- * Enter keeps the indentation, and with Ctrl it runs the script. Tab is left to those who have no mouse.
+ * Enter keeps the indentation, and with Ctrl it runs the script. Backspace takes back a whole level. Tab is left to
+ * those who have no mouse.
  * @param {KeyboardEvent} event
  */
 function onkeydown(event) {
+  const area = /** @type {HTMLTextAreaElement} */ (event.target);
+  const { value, selectionStart, selectionEnd } = area;
+  const line = value.slice(0, selectionStart).split('\n').at(-1) ?? '';
+  if (event.key === 'Backspace' && selectionStart === selectionEnd && /^( {4})+$/.test(line)) area.selectionStart -= 4;
   if (event.key !== 'Enter' || event.isComposing) return;
   if (event.ctrlKey || event.metaKey) return void run();
-  const { value, selectionStart } = /** @type {HTMLTextAreaElement} */ (event.target);
-  const line = value.slice(0, selectionStart).split('\n').at(-1) ?? '';
   const indentation = /^\s*/.exec(line)?.[0] + (line.endsWith(':') ? '    ' : '');
   if (document.execCommand('insertText', false, `\n${indentation}`)) event.preventDefault();
 }
@@ -162,9 +165,10 @@ export function editorView(editor) {
             [['', 'Start from an example…'], ...Object.keys(examples).map(name => [name, name])],
             name => replaceScript(examples[name]))),
         mistake && h('p.callout.problem.mistake', { role: 'alert' }, mistake.text),
+        challenge && verdictView(editor, challenge),
         h('details', { key: 'reference' }, h('summary.dim', {}, 'What a script sees'),
           h('p', {}, prose(reference.rule)), facts(reference.fields))),
       comparisonView(editor)),
-    challenge && verdictView(editor, challenge),
-    h('p.context.caption', {}, `The map shows ${strategy}`, challenge && ` on seed ${seed}`, advice));
+    h('p.context.caption', {}, `The map shows ${strategy}`, challenge && ` on seed ${seed}`, advice,
+      !shown && new URLSearchParams(state.draft).has('changes') && ' The link\'s changes follow then.'));
 }

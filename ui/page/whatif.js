@@ -64,6 +64,9 @@ function choicesOf(field) {
   return field === 'node' && nodes.length === totals.nodes ? nodes.map(({ id, name }) => [id, name]) : undefined;
 }
 
+/** Only a node that is down can come back, and only another can fail. @param {string} kind */
+const lastNodeFor = kind => state.map?.nodes?.findLast(node => (node.state === 'down') === (kind === 'recover'))?.id;
+
 /** Returns the change as the form shows it. */
 function currentChange() {
   const { kind } = state.change;
@@ -72,7 +75,9 @@ function currentChange() {
   for (const [field, preset] of Object.entries(kinds[kind].fields)) {
     if (field === 'behavior' && !isSimulated()) continue;
     const present = field === 'cost' ? state.load?.traffic?.[change.service]?.cost : undefined;
-    change[field] = state.change[field] ?? present ?? choicesOf(field)?.at(field === 'node' ? -1 : 0)?.[0] ?? preset;
+    const choices = choicesOf(field);
+    const fitting = field === 'node' && choices ? lastNodeFor(kind) : undefined;
+    change[field] = state.change[field] ?? present ?? fitting ?? choices?.at(field === 'node' ? -1 : 0)?.[0] ?? preset;
   }
   return change;
 }
