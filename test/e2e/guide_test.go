@@ -20,21 +20,21 @@ type guideStep struct{ host, command, output string }
 var (
 	consoleBlock = regexp.MustCompile("(?s)```console\n(.*?)```")
 	// A command is the rest of a line after a prompt, or a here-document.
-	promptedCommand = regexp.MustCompile(`(?m)^(vm\d)# (.*<<'END'\n(?s:.*?)\nEND$|.*)`)
+	promptedCommand = regexp.MustCompile(`(?m)^(vm\d|ci)[#$] (.*<<'END'\n(?s:.*?)\nEND$|.*)`)
 )
 
 func guideSteps(page string) (steps []guideStep) {
 	for _, block := range consoleBlock.FindAllStringSubmatch(page, -1) {
 		outputs := promptedCommand.Split(block[1], -1)[1:]
 		for i, m := range promptedCommand.FindAllStringSubmatch(block[1], -1) {
-			steps = append(steps, guideStep{m[1], m[2], strings.TrimSpace(outputs[i])})
+			steps = append(steps, guideStep{strings.Replace(m[1], "ci", "vm1", 1), m[2], strings.TrimSpace(outputs[i])})
 		}
 	}
 	return steps
 }
 
 // followGuide runs the commands of docs/guide.md on three hosts that are in no cluster. Pebble stands in for Let's
-// Encrypt, the hosts' own /etc/hosts for DNS, and a receiver for the chat.
+// Encrypt, the hosts' own /etc/hosts for DNS, a receiver for the chat, and vm1 for CI's machine.
 func (s *shop) followGuide(t *testing.T) {
 	const name = "shop.example.com"
 	ca := pebbletest.Start(t, pebbletest.Options{Addr: s.MachineAddr(), HTTPPort: 80, Lifetime: 90 * 24 * time.Hour})
@@ -68,6 +68,8 @@ func (s *shop) followGuide(t *testing.T) {
 		"https://chat.example.com/hooks/SECRET", chat.url,
 		"sftp:backup@store.example.com:shop", s.repository,
 		"/etc/miniswarm", s.keys,
+		"/root/ci", "/run/keys/vm1.example.com",
+		"/root/.ssh/authorized_keys", "/run/keys/user.pub",
 		"systemctl start miniswarm-backup", asUnit,
 		"systemctl enable --now miniswarm-backup.timer", "true",
 	).Replace(readFile(t, "../../docs/guide.md"))
@@ -102,8 +104,10 @@ func (s *shop) followGuide(t *testing.T) {
 		t.Error("the shop is open to plain HTTP")
 	}
 	s.expectOutput(t, "with 1 volume, saved by vm1", "info")
+	s.expectOutput(t, "stack deploy shop", "access", "log", "--who", "shop-ci")
 
 	// The CA and the receiver end with this chapter, and the story goes on with the example as it is.
+	s.miniswarm(t, "vm1", "access", "rm", "shop-ci")
 	s.miniswarm(t, "vm1", "update", "--acme-email", "off", "--notify", "off")
 	if err := os.Remove(filepath.Join(s.dir, ".env")); err != nil {
 		t.Fatal(err)
