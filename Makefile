@@ -51,9 +51,10 @@ packages: build ## .deb, .rpm and tarball for ARCHS, archives for CLIENTS, and c
 	rm -rf out/packages
 	go -C packaging run . -version $(VERSION) -time $(SOURCE_DATE_EPOCH) $(foreach a,$(ARCHS) $(CLIENTS),$(a)=../out/$(a)/miniswarm)
 
-site: ## the sandbox and the lessons as static files for any web server, in out/site
+site: ## the sandbox, the lessons and the manual as static files for any web server, in out/site (SOURCE=URL for links to code)
+	-scripts/setup.sh site
 	rm -rf out/site
-	go -C packaging run ./site
+	go -C packaging run ./site $(if $(SOURCE),-source $(SOURCE))
 
 test: ## the tests of all packages, samples of the long ones, and the story on three real engines (root; installs what is missing)
 	scripts/setup.sh test

@@ -1,7 +1,6 @@
 package miniswarm
 
 import (
-	"bytes"
 	"io/fs"
 	"os"
 	"path"
@@ -151,13 +150,19 @@ func TestArchitectureNamesExistingFiles(t *testing.T) {
 	}
 }
 
-// TestPagesAreListed checks that the README's table leads to every page below docs.
+// TestPagesAreListed checks that the table of contents leads to every page below docs, and that the README is not one.
 func TestPagesAreListed(t *testing.T) {
-	readme := []byte(read(t, "README.md"))
 	for _, page := range filesNamed(t, ".md") {
-		if path.Dir(page) == "docs" && !bytes.Contains(readme, []byte("]("+page+")")) {
-			t.Errorf("README.md does not link to %s", page)
+		dir, name := path.Split(page)
+		if !strings.HasPrefix(dir, "docs/") || name == "README.md" {
+			continue
 		}
+		if !strings.Contains(read(t, dir+"README.md"), "]("+name+")") {
+			t.Errorf("%sREADME.md does not link to %s", dir, name)
+		}
+	}
+	if links := regexp.MustCompile(`\]\(docs/[\w/-]+\.md`).FindAllString(read(t, "README.md"), -1); len(links) > 12 {
+		t.Errorf("README.md has %d links into the manual, not at most 12", len(links))
 	}
 }
 

@@ -1,9 +1,9 @@
 #!/bin/bash
 # Installs what this project needs on a Debian machine and is missing, and nothing else:
-#   scripts/setup.sh [demo|test|test-all|engines|lint|bench]
+#   scripts/setup.sh [demo|test|test-all|engines|lint|bench|site]
 # demo and test are what the lab runs on. test-all adds the C compiler of Go's race detector, Locust, Prometheus, CFSSL (an
-# external CA), restic and Chromium; bench adds restic, wrk, h2load and HAProxy. lint is shellcheck, TypeScript and the
-# C compiler.
+# external CA), restic, MkDocs and Chromium; bench adds restic, wrk, h2load and HAProxy. lint is shellcheck, TypeScript and the
+# C compiler. site is MkDocs.
 # engines, and test-all too, unpacks several versions of Docker Engine for the lab. test-all also makes the stand-ins for
 # the public images of examples/shop, which curl uploads to a lab, and the base of the hosts that systemd-nspawn boots.
 # It is silent when nothing is missing, and needs root only when something is.
@@ -27,10 +27,11 @@ need=(
 case $what in
 demo | engines) ;;
 test) need+=(rsync:rsync bsdtar:libarchive-tools) ;;
-test-all) need+=(rsync:rsync restic:restic bsdtar:libarchive-tools curl:curl ssh:openssh-client sshd:openssh-server gcc:gcc git:git locust:python3-locust prometheus:prometheus cfssl:golang-cfssl chromium:chromium certutil:libnss3-tools mmdebstrap:mmdebstrap systemd-nspawn:systemd-container) ;;
+test-all) need+=(rsync:rsync restic:restic mkdocs:mkdocs bsdtar:libarchive-tools curl:curl ssh:openssh-client sshd:openssh-server gcc:gcc git:git locust:python3-locust prometheus:prometheus cfssl:golang-cfssl chromium:chromium certutil:libnss3-tools mmdebstrap:mmdebstrap systemd-nspawn:systemd-container) ;;
 bench) need+=(wrk:wrk restic:restic h2load:nghttp2-client haproxy:haproxy rsync:rsync ssh:openssh-client sshd:openssh-server) ;;
 lint) need=(gcc:gcc shellcheck:shellcheck tsc:node-typescript) ;;
-*) die "unknown set \"$what\"; use demo, test, test-all, engines, lint or bench" ;;
+site) need=(mkdocs:mkdocs) ;;
+*) die "unknown set \"$what\"; use demo, test, test-all, engines, lint, bench or site" ;;
 esac
 PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
 
@@ -43,9 +44,12 @@ for entry in "${need[@]}"; do
 		missing+=("$package")
 	fi
 done
-# A module of Debian's Python, without a program of its own.
+# Modules of Debian's Python, without a program of their own.
 if [ "$what" = test-all ] && ! /usr/bin/python3 -c 'import uvicorn' 2>/dev/null; then
 	missing+=(python3-uvicorn)
+fi
+if [[ " ${need[*]} " == *" mkdocs:mkdocs "* ]] && ! /usr/bin/python3 -c 'import material' 2>/dev/null; then
+	missing+=(mkdocs-material)
 fi
 # The compiler alone does not link: it wants the C library's headers.
 if [[ " ${need[*]} " == *" gcc:gcc "* ]] && ! [ -e /usr/include/stdlib.h ]; then
@@ -111,8 +115,10 @@ mount_cgroups() {
 
 if [ ${#missing[@]} -gt 0 ]; then install_packages "${missing[@]}"; fi
 # Since Debian 13, the docker command is a package of its own.
-if [ "$what" != lint ] && ! command -v docker >/dev/null; then install_packages docker-cli; fi
-if [ "$what" != lint ]; then mount_cgroups; fi
+if [ "$what" != lint ] && [ "$what" != site ]; then
+	if ! command -v docker >/dev/null; then install_packages docker-cli; fi
+	mount_cgroups
+fi
 if [ "$what" = engines ] || [ "$what" = test-all ]; then "$(dirname "$0")/engines.sh"; fi
 if [ "$what" = test-all ]; then "$(dirname "$0")/stand-ins.sh"; fi
 if [ "$what" = test-all ]; then "$(dirname "$0")/systemd-base.sh"; fi

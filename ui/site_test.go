@@ -24,7 +24,7 @@ import (
 // buildSite returns the folder of a new site.
 func buildSite(t testing.TB) string {
 	dir := t.TempDir()
-	cmd := exec.CommandContext(t.Context(), "go", "-C", "../packaging", "run", "./site", "-out", dir)
+	cmd := exec.CommandContext(t.Context(), "go", "-C", "../packaging", "run", "./site", "-manual=false", "-out", dir)
 	out, err := cmd.CombinedOutput()
 	if t.Logf("%s", out); err != nil {
 		t.Fatal(err)

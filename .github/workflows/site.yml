@@ -24,7 +24,8 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: "1.26"
-      - run: make site
+      - run: sudo apt-get update && sudo apt-get install -y mkdocs mkdocs-material
+      - run: make site SOURCE="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/main"
       - uses: actions/upload-pages-artifact@v3
         with:
           path: out/site

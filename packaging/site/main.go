@@ -1,5 +1,5 @@
-// Command site writes the page of "miniswarm ui" as static files, with its Go code as WebAssembly. "make site" runs it,
-// in the folder packaging.
+// Command site writes the page of "miniswarm ui" as static files, with its Go code as WebAssembly, and the manual beside
+// it. "make site" runs it, in the folder packaging.
 package main
 
 import (
@@ -19,8 +19,19 @@ const root = ".."
 func main() {
 	out := flag.String("out", "../out/site", "directory for the site")
 	vet := flag.Bool("vet", false, "write nothing, and run go vet on the code that only the site has")
+	manual := flag.Bool("manual", true, "write the manual too")
+	source := flag.String("source", "https://github.com/miniswarm/miniswarm/blob/main",
+		"where the manual's links to source files lead")
 	flag.Parse()
-	if err := run(*out, *vet); err != nil {
+	err := run(*out, *vet)
+	if err == nil && *manual && !*vet {
+		if !hasMkDocs() { // the lessons need only Go
+			fmt.Fprintln(os.Stderr, "site: the manual is left out; it needs the packages mkdocs and mkdocs-material")
+			return
+		}
+		err = writeManual(filepath.Join(*out, "manual"), *source)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "site:", err)
 		os.Exit(1)
 	}

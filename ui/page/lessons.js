@@ -17,6 +17,7 @@ export function lessonListView() {
     challengeListView(),
     inBrowser && h('p.dim', { id: 'about' },
       'The scheduler of miniswarm runs in your browser; nothing is sent anywhere. ',
+      h('a', { href: 'manual/docs/index.html' }, 'Manual'), ' · ',
       h('a', { href: 'LICENSE.txt' }, 'License'), ' · ', h('a', { href: 'THIRD-PARTY-NOTICES.txt' }, 'Notices')),
   ];
 }
