@@ -64,8 +64,11 @@ function choicesOf(field) {
   return field === 'node' && nodes.length === totals.nodes ? nodes.map(({ id, name }) => [id, name]) : undefined;
 }
 
-/** Only a node that is down can come back, and only another can fail. @param {string} kind */
-const lastNodeFor = kind => state.map?.nodes?.findLast(node => (node.state === 'down') === (kind === 'recover'))?.id;
+/**
+ * Only a node that is down can come back, and only another can fail.
+ * @param {string} kind
+ */
+const lastNodeFor = kind => state.map?.nodes?.filter(n => (n.state === 'down') === (kind === 'recover')).at(-1)?.id;
 
 /** Returns the change as the form shows it. */
 function currentChange() {
