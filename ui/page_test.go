@@ -156,7 +156,7 @@ func TestPageTeachesAllLessons(t *testing.T) {
 	}
 	b.click("button", "Continue in a sandbox")
 	b.see("#panel", "Simulated machines")
-	b.see(".chip", "db1/1")
+	b.see(".chip", "api20/20") // as the last lesson ends
 }
 
 func TestPageOpensARecording(t *testing.T) {
