@@ -186,16 +186,18 @@ func TestDocumentedCommandsExist(t *testing.T) {
 	for _, m := range row.FindAllStringSubmatch(read(t, "docs/commands.md"), -1) {
 		options[m[1]] = m[2]
 	}
-	command := regexp.MustCompile("(?m)(?:^(?: {4}|# )|`|\\| |&& |\\$\\()miniswarm ([a-z][^\n`|#&)]*)")
+	command := regexp.MustCompile("(?m)(?:^(?: {4}(?:\\w*[#$] )?)|`|\\| |&& |\\$\\()miniswarm ([a-z][^\n`|#&)]*)")
 	word := regexp.MustCompile(`^[a-z][a-z-]*$`)
 	flag := regexp.MustCompile(`(?:^| )(--[a-z][a-z0-9-]*)`)
 	quoted := regexp.MustCompile(`'[^']*'`) // such as the command line of another program
+	indent := func(code string) string { return strings.ReplaceAll(code, "\n", "\n    ") }
 	found := 0
 	for _, page := range filesNamed(t, ".md") {
 		if page == "docs/commands.md" || page == "CHANGELOG.md" {
 			continue
 		}
-		for _, m := range command.FindAllStringSubmatch(strings.ReplaceAll(read(t, page), "\\\n", ""), -1) {
+		text := fencedCode.ReplaceAllStringFunc(strings.ReplaceAll(read(t, page), "\\\n", ""), indent)
+		for _, m := range command.FindAllStringSubmatch(text, -1) {
 			words := strings.Fields(m[1])
 			name, ok := words[0], false
 			if len(words) > 1 && word.MatchString(words[1]) {

@@ -10,7 +10,7 @@ import (
 )
 
 func TestLinksOutsideTheRepository(t *testing.T) {
-	files := map[string]string{"docs/a.md": "a", "examples/shop/README.md": "shop"}
+	files := map[string]string{"pages/a.md": "a", "examples/shop/README.md": "shop"}
 	for before, after := range map[string]string{
 		"[x](a.md#the---force-flag)":  "[x](a.md#the-force-flag)",
 		"[x](#here)":                  "[x](#here)",
@@ -18,7 +18,7 @@ func TestLinksOutsideTheRepository(t *testing.T) {
 		"[x](../cluster/doc.go)":      "[x](https://source.test/main/cluster/doc.go)",
 		"[x](https://example.com/a/)": "[x](https://example.com/a/)",
 	} {
-		if got := withSiteLinks("docs/b.md", before, files, "https://source.test/main/"); got != after {
+		if got := withSiteLinks("pages/b.md", before, files, "https://source.test/main/"); got != after {
 			t.Errorf("%s becomes %s, not %s", before, got, after)
 		}
 	}
