@@ -284,8 +284,12 @@ func describeState(m *backup.Manifest) string {
 func countObjects(counts map[string]int) string {
 	var parts []string
 	for _, kind := range slices.Sorted(slices.Values(cluster.Kinds())) {
+		name := kind.String()
+		if kind == cluster.KindVolume { // the state knows only volumes that were moved or copied, and has no data
+			name = "volume record"
+		}
 		if n := counts[kind.String()]; n > 0 {
-			parts = append(parts, plural.Count(n, kind.String()))
+			parts = append(parts, plural.Count(n, name))
 		}
 	}
 	return strings.Join(parts, ", ")

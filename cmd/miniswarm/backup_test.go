@@ -69,7 +69,8 @@ func TestCountObjectsShowsEveryKind(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	for _, kind := range cluster.Kinds() {
-		if got, want := countObjects(map[string]int{kind.String(): 1}), "1 "+kind.String(); got != want {
+		got, want := countObjects(map[string]int{kind.String(): 1}), "1 "+kind.String()
+		if !strings.HasPrefix(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
@@ -88,5 +89,11 @@ func TestAWholeBackupRefusesFlagsThatDoNotFit(t *testing.T) {
 		if code != exitUsage || !strings.Contains(said, want) {
 			t.Errorf("%s: code %d, %q", args, code, said)
 		}
+	}
+}
+
+func TestRecordsOfVolumesAreNotCountedAsVolumes(t *testing.T) {
+	if got := countObjects(map[string]int{"service": 1, "volume": 2}); got != "1 service, 2 volume records" {
+		t.Errorf("the content is %q", got)
 	}
 }

@@ -65,7 +65,7 @@ func storedRootError(err error) error {
 		err = &rewordedError{"its key does not belong to its certificate", err}
 	}
 	return fmt.Errorf("the root CA that the managers store is damaged: %w"+adviceBug+
-		". To repair the cluster, restore an earlier backup (see docs/recovery.md)", err)
+		". To repair the cluster, restore an earlier backup (see docs/lost-managers.md)", err)
 }
 
 // ClockError means that a certificate is not valid according to the clock of this machine or of the peer. Usually the
