@@ -29,7 +29,9 @@ func (c *testCluster) taskFiles(ctx context.Context, host string) (string, error
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	out, err := c.Output(ctx, host, "sh", "-c", "ls -d /run/miniswarm/*/* 2>/dev/null || true")
+	// The socket for discovery belongs to the daemon, and lasts as long.
+	out, err := c.Output(ctx, host, "sh", "-c",
+		"ls -d /run/miniswarm/*/* 2>/dev/null | grep -vx /run/miniswarm/discover/api.sock || true")
 	return strings.TrimSpace(out), err
 }
 
