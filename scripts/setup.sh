@@ -44,11 +44,13 @@ for entry in "${need[@]}"; do
 		missing+=("$package")
 	fi
 done
-# Modules of Debian's Python, without a program of their own.
+# A module of Debian's Python, without a program of its own.
 if [ "$what" = test-all ] && ! /usr/bin/python3 -c 'import uvicorn' 2>/dev/null; then
 	missing+=(python3-uvicorn)
 fi
-if [[ " ${need[*]} " == *" mkdocs:mkdocs "* ]] && ! /usr/bin/python3 -c 'import material' 2>/dev/null; then
+# The theme of the manual is a folder in Debian 12, and a module elsewhere.
+if [[ " ${need[*]} " == *" mkdocs:mkdocs "* ]] && ! [ -d /usr/share/mkdocs/themes/material ] &&
+	! /usr/bin/python3 -c 'import material' 2>/dev/null; then
 	missing+=(mkdocs-material)
 fi
 # The compiler alone does not link: it wants the C library's headers.
