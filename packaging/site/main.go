@@ -1,5 +1,5 @@
-// Command site writes the page of "miniswarm ui" as static files, with its Go code as WebAssembly, and the manual beside
-// it. "make site" runs it, in the folder packaging.
+// Command site writes the page of "miniswarm ui" as static files, with its Go code as WebAssembly, and the manual
+// beside it. "make site" runs it, in the folder packaging.
 package main
 
 import (

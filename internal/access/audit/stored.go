@@ -11,7 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/access/caller"
 )
 
-// Requests that were carried out and those that were not have separate room, so that one kind cannot push out the other.
+// Requests that were carried out and those that were not have separate room, so that neither pushes out the other.
 const (
 	keptCarriedOut = 5000
 	keptOthers     = 1000

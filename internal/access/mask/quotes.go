@@ -7,7 +7,7 @@ import (
 	"regexp"
 )
 
-// unquoted matches a value whose end nothing marks: all up to the last cause that the kernel gives, or else all the rest.
+// unquoted matches a value whose end nothing marks: all up to the last cause that the kernel gives, or else the rest.
 const unquoted = `(?:.*(: (?:no such file or directory|permission denied|not a directory|invalid argument|` +
 	`connection refused|connection timed out|no route to host|operation not permitted|no such device))|.*)`
 

@@ -69,7 +69,7 @@ func asLine(text string) string {
 	return string(ssh.MarshalAuthorizedKey(key))
 }
 
-// Line returns the line, without its end, with which sshd runs the shell's command for this key and allows nothing else.
+// Line returns the line, without its end, with which sshd runs the shell's command for this key, and nothing else.
 func Line(key ssh.PublicKey, command, comment string) string {
 	return fmt.Sprintf(`restrict,command="%s" %s %s`, strings.ReplaceAll(command, `"`, `\"`),
 		strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key))), comment)

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/access/admit"
 	"github.com/miniswarm/miniswarm/internal/access/grants"
 	"github.com/miniswarm/miniswarm/internal/access/mask"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
@@ -52,22 +53,7 @@ func Of(snap *cluster.Snapshot, g *cluster.Grant, others bool) *cluster.Snapshot
 
 // Owns reports whether an object belongs to one of the grant's stacks.
 func Owns(g *cluster.Grant, o cluster.Object) bool {
-	var labels map[string]string
-	switch o := o.(type) {
-	case *cluster.Service:
-		labels = o.Spec.Labels
-	case *cluster.Task:
-		labels = o.ServiceAnnotations.Labels
-	case *cluster.Network:
-		labels = o.Spec.Labels
-	case *cluster.Secret:
-		labels = o.Spec.Labels
-	case *cluster.Config:
-		labels = o.Spec.Labels
-	case *cluster.Release:
-		return slices.Contains(g.Stacks, o.Stack)
-	}
-	return slices.Contains(g.Stacks, labels[stacklabel.Key])
+	return slices.Contains(g.Stacks, admit.StackOf(o))
 }
 
 type viewer struct {
