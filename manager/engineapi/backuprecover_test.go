@@ -15,8 +15,7 @@ import (
 
 func TestBackupRecoverRejoin(t *testing.T) {
 	t.Parallel()
-	local := &fakeLocal{err: errNoLeader}
-	s, err := New(Config{Local: local, Engine: "unix://" + noEngine(t), Logger: slog.New(slog.DiscardHandler)})
+	s, err := New(Config{Local: &fakeLocal{}, Engine: "unix://" + noEngine(t), Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +32,7 @@ func TestBackupRecoverRejoin(t *testing.T) {
 		} else {
 			req.Header.Set("Content-Type", "application/json")
 		}
-		resp, err := http.DefaultClient.Do(req)
+		resp, err := server.Client().Do(req)
 		if err != nil {
 			return 0, "", err
 		}

@@ -172,6 +172,9 @@ func (l *fakeLocal) Control() (Control, error) {
 	if l.onControl != nil {
 		return l.onControl()
 	}
+	if l.control == nil && l.err == nil {
+		return nil, errNever // as a real node does: every request asks for the manager, and uses it if there is no error
+	}
 	return l.control, l.err
 }
 
