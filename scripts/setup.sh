@@ -1,11 +1,12 @@
 #!/bin/bash
 # Installs what this project needs on a Debian machine and is missing, and nothing else:
-#   scripts/setup.sh [demo|test|test-all|engines|lint|bench|site]
-# demo and test are what the lab runs on. test-all adds the C compiler of Go's race detector, Locust, Prometheus, CFSSL (an
-# external CA), restic, MkDocs and Chromium; bench adds restic, wrk, h2load and HAProxy. lint is shellcheck, TypeScript and the
-# C compiler. site is MkDocs.
-# engines, and test-all too, unpacks several versions of Docker Engine for the lab. test-all also makes the stand-ins for
-# the public images of examples/shop, which curl uploads to a lab, and the base of the hosts that systemd-nspawn boots.
+#   scripts/setup.sh [demo|test|test-gate|test-all|engines|lint|bench|site]
+# demo and test are what the lab runs on. test-gate adds the C compiler of Go's race detector, Chromium, MkDocs, restic,
+# ssh, several versions of Docker Engine, the binaries of old releases, and the stand-ins for public images, which curl
+# uploads to a lab. test-all adds Locust, Prometheus, CFSSL (an external CA) and the base of the hosts that systemd-nspawn
+# boots. bench adds restic, wrk, h2load and HAProxy to what the lab needs, and engines the versions of Docker Engine.
+# lint is shellcheck, TypeScript and the C compiler. site is MkDocs.
+# Where no lab can run, it says so before it installs anything.
 # It is silent when nothing is missing, and needs root only when something is.
 set -euo pipefail
 
@@ -24,18 +25,57 @@ need=(
 	iptables:iptables nft:nftables ip:iproute2 nsenter:util-linux mount:mount mkfs.ext4:e2fsprogs modprobe:kmod
 	sysctl:procps
 )
+gate=(
+	rsync:rsync bsdtar:libarchive-tools restic:restic mkdocs:mkdocs curl:curl ssh:openssh-client sshd:openssh-server
+	gcc:gcc git:git chromium:chromium certutil:libnss3-tools
+)
 case $what in
 demo | engines) ;;
 test) need+=(rsync:rsync bsdtar:libarchive-tools) ;;
-test-all) need+=(rsync:rsync restic:restic mkdocs:mkdocs bsdtar:libarchive-tools curl:curl ssh:openssh-client sshd:openssh-server gcc:gcc git:git locust:python3-locust prometheus:prometheus cfssl:golang-cfssl chromium:chromium certutil:libnss3-tools mmdebstrap:mmdebstrap systemd-nspawn:systemd-container) ;;
+test-gate) need+=("${gate[@]}") ;;
+test-all) need+=("${gate[@]}" locust:python3-locust prometheus:prometheus cfssl:golang-cfssl mmdebstrap:mmdebstrap systemd-nspawn:systemd-container) ;;
 bench) need+=(wrk:wrk restic:restic h2load:nghttp2-client haproxy:haproxy rsync:rsync ssh:openssh-client sshd:openssh-server) ;;
 lint) need=(gcc:gcc shellcheck:shellcheck tsc:node-typescript) ;;
 site) need=(mkdocs:mkdocs) ;;
-*) die "unknown set \"$what\"; use demo, test, test-all, engines, lint, bench or site" ;;
+*) die "unknown set \"$what\"; use demo, test, test-gate, test-all, engines, lint, bench or site" ;;
 esac
 PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
 
-[ "$(uname -s)" = Linux ] || die "miniswarm's hosts are made of Linux namespaces; this is $(uname -s)"
+no_lab() {
+	cat >&2 <<-END
+		setup: this machine cannot run the simulated hosts of a lab: $*.
+		Nothing was installed or compiled. These work without a lab:
+		  go run ./cmd/miniswarm ui --sandbox 5    the scheduler on simulated machines, in a browser
+		  make test-short                          the tests that need neither root nor engines
+	END
+	exit 1
+}
+
+# Engines need control groups. An init system mounts them; a machine without one may not have them.
+check_cgroups() {
+	local groups=/sys/fs/cgroup
+	if [ -d $groups/devices ]; then
+		groups=$groups/devices
+	elif ! [ -e $groups/cgroup.controllers ]; then
+		mount -t cgroup2 -o nosuid,nodev,noexec cgroup2 $groups 2>/dev/null ||
+			no_lab "it has no control groups, and they cannot be mounted on $groups"
+		say "mounted control groups on $groups"
+	fi
+	[ -w $groups ] || no_lab "its control groups in $groups are read-only; start a container with --privileged"
+}
+
+check_lab() {
+	[ "$(uname -s)" = Linux ] || no_lab "they are made of Linux namespaces, and this is $(uname -s)"
+	[ "$(id -u)" = 0 ] || no_lab "that needs root; run the command as root"
+	unshare --mount --net --pid --fork true 2>/dev/null ||
+		no_lab "it may not create namespaces; start a container with --privileged"
+	check_cgroups
+}
+
+if [ "$what" != lint ] && [ "$what" != site ]; then check_lab; fi
+if ! command -v go >/dev/null; then
+	die "the go command is missing, and Debian's is too old: install the release that go.mod names ($(sed -n 's/^go //p' "$(dirname "$0")/../go.mod")) from https://go.dev/dl/ and put it on PATH"
+fi
 
 missing=()
 for entry in "${need[@]}"; do
@@ -107,24 +147,15 @@ install_packages() {
 	fi
 }
 
-# Engines need control groups. An init system mounts them; a machine without one may not have them.
-mount_cgroups() {
-	if [ -e /sys/fs/cgroup/cgroup.controllers ] || [ -d /sys/fs/cgroup/devices ]; then return; fi
-	[ "$(id -u)" = 0 ] || die "no control groups are mounted on /sys/fs/cgroup. Run scripts/setup.sh $what as root."
-	say "mounting control groups on /sys/fs/cgroup"
-	mount -t cgroup2 -o nosuid,nodev,noexec cgroup2 /sys/fs/cgroup
-}
-
 if [ ${#missing[@]} -gt 0 ]; then install_packages "${missing[@]}"; fi
 # Since Debian 13, the docker command is a package of its own.
-if [ "$what" != lint ] && [ "$what" != site ]; then
-	if ! command -v docker >/dev/null; then install_packages docker-cli; fi
-	mount_cgroups
-fi
-if [ "$what" = engines ] || [ "$what" = test-all ]; then "$(dirname "$0")/engines.sh"; fi
-if [ "$what" = test-all ]; then "$(dirname "$0")/stand-ins.sh"; fi
-if [ "$what" = test-all ]; then "$(dirname "$0")/systemd-base.sh"; fi
+if [ "$what" != lint ] && [ "$what" != site ] && ! command -v docker >/dev/null; then install_packages docker-cli; fi
 
-if ! command -v go >/dev/null; then
-	die "the go command is missing, and Debian's is too old: install the release that go.mod names ($(sed -n 's/^go //p' "$(dirname "$0")/../go.mod")) from https://go.dev/dl/ and put it on PATH"
+scripts=$(dirname "$0")
+if [[ $what == engines || $what == test-* ]]; then "$scripts/engines.sh"; fi
+if [[ $what == test-* ]]; then "$scripts/stand-ins.sh"; fi
+if [ "$what" = test-gate ]; then "$scripts/old-releases.sh" latest; fi
+if [ "$what" = test-all ]; then
+	"$scripts/old-releases.sh"
+	"$scripts/systemd-base.sh"
 fi

@@ -1,0 +1,41 @@
+#!/bin/bash
+# Builds the released commits from which the tests upgrade real hosts, and keeps the binaries:
+#   scripts/old-releases.sh [latest | --path COMMIT]
+# latest builds only the latest release. --path prints where a commit's binary is, and builds nothing.
+# It is silent when nothing is missing.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+root=/var/lib/miniswarm-releases
+commits=(16071de ab99e912 ad0ced6d)
+
+die() {
+	echo "setup: $*" >&2
+	exit 1
+}
+
+build() (
+	commit=$1
+	echo "setup: building release $commit in $root"
+	mkdir -p "$root"
+	work=$(mktemp -d "$root/.new.XXXXXX")
+	trap 'rm -rf "$work"' EXIT
+	git archive "$commit" | tar -x -C "$work" ||
+		die "this clone lacks commit $commit; a shallow clone needs 'git fetch --unshallow'"
+	CGO_ENABLED=0 go -C "$work" build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$commit" \
+		-o miniswarm ./cmd/miniswarm
+	mv "$work/miniswarm" "$root/$commit"
+)
+
+case ${1:-} in
+"") ;;
+latest) commits=("${commits[-1]}") ;;
+--path)
+	[ -x "$root/$2" ] || die "release $2 is not built. Run scripts/setup.sh test-all as root."
+	exec echo "$root/$2"
+	;;
+*) die "unknown argument \"$1\"; use latest, or --path COMMIT" ;;
+esac
+for commit in "${commits[@]}"; do
+	if ! [ -x "$root/$commit" ]; then build "$commit"; fi
+done
