@@ -73,11 +73,10 @@ func (f *faultCluster) changeAddress(t *testing.T, host string) {
 	through := f.others(host)
 	p := startProbe(t, f.publishedAddrs(host)...)
 	moved := time.Now()
-	f.expectNoEffect(t, through, func() time.Duration {
+	f.expectShortSilenceWithoutEffect(t, through, func() {
 		moved = time.Now()
 		f.moveTo(t, host)
 		f.waitAddresses(t, through[0], host)
-		return time.Since(moved)
 	})
 	t.Logf("address of %s changed -> known to the cluster, all healthy after %.1f s", host, time.Since(moved).Seconds())
 	p.expectRecovered(t, "clients of the other nodes", moved)
@@ -86,13 +85,11 @@ func (f *faultCluster) changeAddress(t *testing.T, host string) {
 // comesBackElsewhere changes a manager's address while its daemon is stopped.
 func (f *faultCluster) comesBackElsewhere(t *testing.T) {
 	host := f.others(f.currentLeader(t))[0]
-	f.expectNoEffect(t, f.others(host), func() time.Duration {
-		began := time.Now()
+	f.expectShortSilenceWithoutEffect(t, f.others(host), func() {
 		f.must(t, f.KillDaemon(t.Context(), host))
 		f.moveTo(t, host)
 		f.must(t, f.StartDaemon(t.Context(), host))
 		f.waitAddresses(t, f.others(host)[0], host)
-		return time.Since(began)
 	})
 }
 
@@ -153,7 +150,7 @@ func (f *faultCluster) nodesSetDown(t *testing.T, since time.Time) []string {
 func (f *faultCluster) copied(t *testing.T, host string) {
 	ctx := t.Context()
 	before, tasks := f.waitHealthy(t), f.taskIDs(t)
-	// The original is frozen while its disk is copied, on a busy machine for longer than the grace period.
+	// The original is frozen while its disk is copied; see allowSilence.
 	f.miniswarm(t, f.leader(), "update", "--dispatcher-heartbeat", "8s")
 	name, err := f.Copy(ctx, host)
 	f.must(t, err)

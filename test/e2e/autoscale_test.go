@@ -76,7 +76,8 @@ services:
 	defer stop()
 	client.Go(func() {
 		for n := 0; ctx.Err() == nil; n++ {
-			if _, err := ask(ctx, c.addr(fmt.Sprint("vm", 1+n%3), 8080)); err != nil && ctx.Err() == nil {
+			addr := c.addr(fmt.Sprint("vm", 1+n%3), 8080)
+			if _, err := askWithin(ctx, addr, stepTimeout); err != nil && ctx.Err() == nil {
 				t.Errorf("request %d failed: %v", n, err)
 			}
 			time.Sleep(20 * time.Millisecond)

@@ -34,7 +34,7 @@ func (f *faultCluster) setClocks(t *testing.T, ahead time.Duration, hosts ...str
 
 // workerAhead sets a worker's clock ahead while its daemon runs, and then restarts the daemon.
 func (f *faultCluster) workerAhead(t *testing.T) {
-	f.expectNoEffect(t, f.managers, func() time.Duration {
+	f.expectShortSilenceWithoutEffect(t, f.managers, func() {
 		f.setClocks(t, 26*time.Hour, "vm4")
 		leader := f.currentLeader(t)
 		eventually(t, "the leader's log reports the clock difference", stepTimeout, func() error {
@@ -49,13 +49,10 @@ func (f *faultCluster) workerAhead(t *testing.T) {
 				{"vm4", "clock", "failure", "ahead of the leader's"},
 			})
 		})
-		began := time.Now()
 		f.must(t, f.KillDaemon(t.Context(), "vm4"))
 		f.must(t, f.StartDaemon(t.Context(), "vm4"))
 		f.waitNodeState(t, "vm4", "Ready")
-		took := time.Since(began)
 		f.setClocks(t, 0, "vm4")
-		return took
 	})
 }
 

@@ -29,8 +29,7 @@ const (
 	taskLabel    = "com.docker.swarm.task.id"
 )
 
-// stepTimeout limits every wait that has no shorter limit of its own. On an idle machine such a wait takes a second or
-// two.
+// stepTimeout only ends a wait that hangs. On an idle machine most waits take a second or two.
 const stepTimeout = 90 * time.Second
 
 // testCluster is a lab with a cluster on some of its hosts.
@@ -93,9 +92,9 @@ func (c *testCluster) checkReady(ctx context.Context) error {
 	return nil
 }
 
-// allowSilence lets nodes be silent for a minute before they are set Down, until the test ends. Tests that restart a
-// daemon and expect its containers to stay need this: on a busy machine a restart may take longer than the default of
-// three seconds.
+// allowSilence lets nodes be silent for a minute before they are set Down, until the test ends. It is for tests about a
+// node that is back within the grace period: with the default of three seconds, they would assert how fast the machine
+// restarts a daemon. The dispatcher's tests check the period itself, on virtual time.
 func (c *testCluster) allowSilence(t *testing.T) {
 	t.Helper()
 	c.miniswarm(t, c.leader(), "update", "--dispatcher-heartbeat", "20s")
@@ -355,7 +354,7 @@ func (c *testCluster) miniswarm(t *testing.T, host string, args ...string) strin
 
 func (c *testCluster) tryMiniswarm(t *testing.T, host string, args ...string) (string, error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
 	defer cancel()
 	return c.Output(ctx, host, append([]string{c.binary}, args...)...)
 }
@@ -373,7 +372,7 @@ func (c *testCluster) docker(t *testing.T, host string, args ...string) string {
 
 func (c *testCluster) tryDocker(t *testing.T, host string, args ...string) (out string, err error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
 	defer cancel()
 	// Docker's commands read an object and write it back, and fail if the leader has changed it in between.
 	err = wait.Update(ctx, func() (err error) {

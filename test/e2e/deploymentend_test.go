@@ -28,7 +28,7 @@ services:
 `)
 	const (
 		output = `  | witness: unknown command ["boom"]`
-		create = "service create --update-monitor 1m --name " // a busy machine may be slow to see a crash
+		create = "service create --update-monitor 1m --name " // the crash must fall into it
 	)
 	var wg sync.WaitGroup
 	for command, want := range map[string][]string{

@@ -110,30 +110,19 @@ func (c *testCluster) waitForFindings(t *testing.T, ask []string, code int, want
 	return nil
 }
 
-// diskIsSlow reports whether a finding is about the latency of this machine's disk. The hosts of all labs share the
-// disk, so the finding says nothing about the cluster.
-func diskIsSlow(f finding) bool {
-	return f.Check == "disk latency" && strings.Contains(f.Says, "writing 4 KiB to disk")
-}
-
 // checkHealthy returns nil if doctor has checked this many nodes and found nothing wrong.
 func (d diagnosis) checkHealthy(nodes int) error {
 	if d.Cluster == nil || len(d.Cluster.Nodes) != nodes {
 		return fmt.Errorf("not all nodes reported: %+v", d)
 	}
-	slow := false
 	for _, where := range append([]report{d.Node, {"cluster", d.findings("cluster")}}, d.Cluster.Nodes...) {
 		for _, f := range where.Findings {
-			switch {
-			case f.Level == "ok":
-			case diskIsSlow(f):
-				slow = true
-			default:
+			if f.Level != "ok" {
 				return fmt.Errorf("%s: %+v", where.Hostname, f)
 			}
 		}
 	}
-	if d.code != 0 && !slow {
+	if d.code != 0 {
 		return fmt.Errorf("nothing is wrong, but the exit code is %d", d.code)
 	}
 	return nil
@@ -161,7 +150,6 @@ func TestDoctor(t *testing.T) {
 	}
 	healthy(t)
 	var out string
-	// The exit code is not 0 while another lab keeps the disk busy; see diskIsSlow.
 	eventually(t, "doctor finds nothing wrong on a worker", stepTimeout, func() (err error) {
 		if out, err = c.tryMiniswarm(t, "vm4", "doctor", "--all"); err != nil {
 			return fmt.Errorf("%w\n%s", err, out)

@@ -119,7 +119,7 @@ func (c *domainLab) slowRequest(t *testing.T) {
 	if err := <-slow; err != nil {
 		t.Errorf("the slow request: %v", err)
 	}
-	eventually(t, "the new version answers", time.Minute, func() error {
+	eventually(t, "the new version answers", stepTimeout, func() error {
 		a, err := other.get()
 		if err == nil && a.Version != "next" {
 			err = fmt.Errorf("version %q answers", a.Version)

@@ -111,11 +111,7 @@ func TestEncryptedClusterOverIPv6(t *testing.T) {
 		})
 	}
 	c.miniswarm(t, "vm1", "service", "update", "--quiet", "--image", c.witness+":h2", "web")
-	p.stop()
-	failures, asked := p.failed() // the change of a key may drop a packet, so a request may be slow
-	if t.Logf("%d of %d requests failed", len(failures), asked); len(failures) > 0 || asked == 0 {
-		t.Errorf("while keys and replicas changed: %v", failures)
-	}
+	p.expectNoFailures(t, "while keys and replicas changed")
 	for host, none := range nothingPlain {
 		if !none() {
 			t.Errorf("%s has sent packets without encryption", host)

@@ -29,13 +29,12 @@ func TestEngineGone(t *testing.T) {
 	if err := c.StopEngine(ctx, "vm2"); err != nil {
 		t.Fatal(err)
 	}
-	ended := time.Now() // the engine tells of a container's end only after it has unmounted its files
 	c.waitNodeState(t, "vm2", "disconnected")
 	now := c.waitRunning(t, "w", 3)
 	t.Logf("three replicas again after %.1f s", time.Since(stopped).Seconds())
 	expectSameContainers(t, replicasOn(before, "vm1", "vm3"), now)
 	c.waitRouted(t, now, 8080, "vm1", "vm2", "vm3")
-	expectBriefFailures(t, p, ended)
+	p.expectRecovered(t, "clients", stopped)
 
 	c.expectOutput(t, "Disconnected", "node", "ls")
 	c.expectOutput(t, "vm2 is disconnected: its Docker Engine does not answer", "doctor")
@@ -54,25 +53,6 @@ func TestEngineGone(t *testing.T) {
 	c.waitNodeState(t, "vm2", "ready")
 	c.waitRunning(t, "g", 3)
 	c.clearMounts(t, "vm2")
-}
-
-// expectBriefFailures ends a probe. Requests may have failed for a second after a replica had ended, unless the machine
-// was too busy to tell. New routes go through the leader's log, so the time in which the disk held others up is added.
-func expectBriefFailures(t *testing.T, p *probe, ended time.Time) {
-	t.Helper()
-	p.stop()
-	failures, asked := p.failed()
-	if len(failures) == 0 {
-		t.Logf("none of %d requests failed", asked)
-		return
-	}
-	last := slices.MaxFunc(failures, func(a, b failure) int { return a.at.Compare(b.at) })
-	span, disk := last.at.Sub(ended), waitedForDisk()-p.waitedBefore
-	t.Logf("%d of %d requests failed, until %.2f s after the end; %.2f s of waiting for the disk", len(failures), asked,
-		span.Seconds(), disk.Seconds())
-	if span > time.Second+disk && p.starved.Before(ended) {
-		t.Errorf("requests failed for %s, the last through %s: %v", span, last.addr, last.err)
-	}
 }
 
 // expectOutput waits until a command on vm1 prints a text, whatever its exit code is.
@@ -134,10 +114,10 @@ func TestEngineGoneWithLiveRestore(t *testing.T) {
 
 	there := replicasOn(before, "vm2")
 	p = startProbe(t, c.addr("vm1", 8080), c.addr("vm2", 8080))
+	killed := time.Now()
 	kill(there[0])
-	ended := time.Now()
 	waitReplaced(there[0], 4)
-	expectBriefFailures(t, p, ended)
+	p.expectRecovered(t, "clients", killed)
 
 	// A daemon that starts without the engine tells the living from the dead. The leader waits for it meanwhile.
 	c.allowSilence(t)

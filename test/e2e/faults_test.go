@@ -58,13 +58,6 @@ func (f *faultCluster) runScenarios(t *testing.T, all []scenario) {
 	}
 }
 
-// grace is how long a node may be silent before its tasks are replaced. A shorter fault must not affect any task.
-const grace = 3 * time.Second
-
-// slack is how much longer than the fault itself a node may be silent. Nodes send four heartbeats a second: the last
-// one may be a quarter of a second older than the fault, and the next one as much later than its end.
-const slack = 500 * time.Millisecond
-
 // Faults happen on real machines, one after the other in two clusters (docs/reliability.md has the F numbers).
 // Acknowledged writes remain, no container restarts without need, and the cluster is healthy again after each fault.
 func TestFaults(t *testing.T) {
@@ -184,38 +177,36 @@ func (f *faultCluster) spreadReplicas(t *testing.T) {
 	f.waitHealthy(t)
 }
 
+// expectShortSilenceWithoutEffect is expectNoEffect for a fault that silences a node for less than the grace period.
+func (f *faultCluster) expectShortSilenceWithoutEffect(t *testing.T, through []string, fault func()) {
+	t.Helper()
+	f.allowSilence(t)
+	f.expectNoEffect(t, through, fault)
+}
+
 // expectNoEffect carries out a fault that must not affect any task: afterwards the cluster has the same tasks and
-// containers as before, and it still accepts writes through the managers named. On a busy machine the fault may take
-// longer than the grace period. Its effects then prove nothing, and the test only logs that.
-func (f *faultCluster) expectNoEffect(t *testing.T, through []string, fault func() (longest time.Duration)) {
+// containers as before, and it still accepts writes through the managers named.
+func (f *faultCluster) expectNoEffect(t *testing.T, through []string, fault func()) {
 	t.Helper()
 	before, tasks := f.waitHealthy(t), f.taskIDs(t)
 	w := f.ledger.write(t, through...)
 	w.acknowledged(t, 5)
-	longest := fault()
+	fault()
 	ended := time.Now()
 	took := w.next(t, ended)
 	w.stop()
 	t.Logf("longest time without an acknowledged write: %.2f s", took.Seconds())
 	after := f.waitHealthy(t)
-	if longest+slack >= grace {
-		t.Logf(
-			"the fault took %.1f s on this busy machine, about the grace period or longer: effects not checked",
-			longest.Seconds())
-		f.uneven = true
-		return
-	}
 	expectSameContainers(t, before, after)
 	if now := f.taskIDs(t); !maps.Equal(tasks, now) {
 		t.Errorf("tasks were %v and are %v", tasks, now)
 	}
 }
 
-// applyFault starts a fault, waits, and ends it. It returns how long the fault lasted.
-func applyFault(t *testing.T, during time.Duration, do, undo func(context.Context) error) time.Duration {
+// applyFault starts a fault, waits, and ends it.
+func applyFault(t *testing.T, during time.Duration, do, undo func(context.Context) error) {
 	t.Helper()
 	ctx := t.Context()
-	began := time.Now()
 	if err := do(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -223,7 +214,6 @@ func applyFault(t *testing.T, during time.Duration, do, undo func(context.Contex
 	if err := undo(ctx); err != nil {
 		t.Fatal(err)
 	}
-	return time.Since(began)
 }
 
 // onHost binds an operation of the lab to a host.
@@ -242,40 +232,23 @@ func (f *faultCluster) starved(t *testing.T) {
 		{"machine of a worker frozen", "vm4", f.Pause},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f.expectNoEffect(t, f.others(follower), func() time.Duration {
-				return applyFault(t, 2*time.Second, onHost(c.host, c.stop), onHost(c.host, f.Resume))
+			f.expectShortSilenceWithoutEffect(t, f.others(follower), func() {
+				applyFault(t, 2*time.Second, onHost(c.host, c.stop), onHost(c.host, f.Resume))
 			})
 		})
 	}
 	t.Run("worker with little processor time", func(t *testing.T) {
-		f.expectNoEffect(t, f.others(follower), func() time.Duration {
+		f.expectShortSilenceWithoutEffect(t, f.others(follower), func() {
 			f.must(t, f.Starve(t.Context(), "vm4", 0.3))
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			defer cancel()
 			for range 2 {
 				go func() { _ = f.Exec(ctx, "vm4", []string{"sh", "-c", "while :; do :; done"}, lab.Stdio{}) }()
 			}
-			longest := f.longestSilence(ctx, "vm4")
+			<-ctx.Done()
 			f.must(t, f.Resume(t.Context(), "vm4"))
-			return longest
 		})
 	})
-}
-
-// longestSilence returns the longest time, until ctx ends, in which the daemon of a host did not answer. Other programs
-// on this machine may leave a starved host no processor time at all.
-func (f *faultCluster) longestSilence(ctx context.Context, host string) (longest time.Duration) {
-	daemon, last := f.swarm(host), time.Now()
-	for ctx.Err() == nil {
-		if _, err := daemon.Ping(ctx); err == nil {
-			longest, last = max(longest, time.Since(last)), time.Now()
-		}
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-ctx.Done():
-		}
-	}
-	return max(longest, time.Since(last))
 }
 
 func (f *faultCluster) shortCut(t *testing.T) {
@@ -285,9 +258,9 @@ func (f *faultCluster) shortCut(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			p := startProbe(t, f.publishedAddrs(host)...)
 			var lost time.Time
-			f.expectNoEffect(t, f.others(follower), func() time.Duration {
+			f.expectShortSilenceWithoutEffect(t, f.others(follower), func() {
 				lost = time.Now()
-				return applyFault(t, 1500*time.Millisecond, onHost(host, f.Cut), onHost(host, f.Heal))
+				applyFault(t, 1500*time.Millisecond, onHost(host, f.Cut), onHost(host, f.Heal))
 			})
 			p.expectRecovered(t, "clients of the other nodes", lost)
 		})
@@ -296,13 +269,11 @@ func (f *faultCluster) shortCut(t *testing.T) {
 
 func (f *faultCluster) flapping(t *testing.T) {
 	follower := f.others(f.currentLeader(t))[0]
-	f.expectNoEffect(t, f.others(follower), func() (longest time.Duration) {
+	f.expectShortSilenceWithoutEffect(t, f.others(follower), func() {
 		for range 4 {
-			longest = max(longest,
-				applyFault(t, 800*time.Millisecond, onHost(follower, f.Cut), onHost(follower, f.Heal)))
+			applyFault(t, 800*time.Millisecond, onHost(follower, f.Cut), onHost(follower, f.Heal))
 			time.Sleep(800 * time.Millisecond)
 		}
-		return longest
 	})
 }
 
@@ -310,14 +281,13 @@ func (f *faultCluster) flapping(t *testing.T) {
 func (f *faultCluster) reelection(t *testing.T) {
 	leader := f.currentLeader(t)
 	p := startProbe(t, f.publishedAddrs()...)
-	f.expectNoEffect(t, f.others(leader), func() time.Duration {
+	f.expectShortSilenceWithoutEffect(t, f.others(leader), func() {
 		began := time.Now()
 		f.must(t, f.PauseDaemon(t.Context(), leader))
 		w := f.ledger.write(t, f.others(leader)...)
 		w.next(t, began.Add(100*time.Millisecond)) // leave out writes that had begun before
 		w.stop()
 		f.must(t, f.Resume(t.Context(), leader))
-		return time.Since(began)
 	})
 	if now := f.currentLeader(t); now == leader {
 		t.Errorf("%s still leads", now)
@@ -329,7 +299,7 @@ func (f *faultCluster) bridge(t *testing.T) {
 	leader := f.currentLeader(t)
 	a, b := f.others(leader)[0], f.others(leader)[1]
 	// The followers do not reach each other, but both reach the leader: this affects nothing.
-	f.expectNoEffect(t, f.managers, func() time.Duration {
+	f.expectNoEffect(t, f.managers, func() {
 		ctx := t.Context()
 		f.must(t, f.Lose(ctx, a, b, 100))
 		f.must(t, f.Lose(ctx, b, a, 100))
@@ -338,7 +308,6 @@ func (f *faultCluster) bridge(t *testing.T) {
 			t.Errorf("%s leads instead of %s, which both followers reach", now, leader)
 		}
 		f.must(t, f.Heal(ctx, a))
-		return 0
 	})
 	// One follower does not reach the leader, only the other follower. It must not take over leadership.
 	ctx := t.Context()
@@ -364,8 +333,8 @@ func (f *faultCluster) oneWay(t *testing.T) {
 		"the leader does not hear the follower": {follower, leader},
 	} {
 		t.Run(what, func(t *testing.T) {
-			f.expectNoEffect(t, []string{leader, rest}, func() time.Duration {
-				return applyFault(t, 2*time.Second, func(ctx context.Context) error {
+			f.expectShortSilenceWithoutEffect(t, []string{leader, rest}, func() {
+				applyFault(t, 2*time.Second, func(ctx context.Context) error {
 					return f.Lose(ctx, way[0], way[1], 100)
 				}, onHost(follower, f.Heal))
 			})
@@ -471,9 +440,9 @@ func (f *faultCluster) frozen(t *testing.T) {
 	took := w.next(t, lost)
 	w.stop()
 	t.Logf("longest time without an acknowledged write: %.2f s", took.Seconds())
+	p.expectRecovered(t, "clients of the other nodes", lost)
 	f.must(t, f.Resume(ctx, host))
 	now := f.waitHealthy(t)
-	p.expectRecovered(t, "clients of the other nodes", lost)
 	expectSameContainers(t, replicasOn(before, rest...), now)
 	for _, r := range replicasOn(before, host) {
 		if slices.ContainsFunc(now, func(n replica) bool { return n.id == r.id }) {
@@ -487,9 +456,8 @@ func (f *faultCluster) frozen(t *testing.T) {
 // serving, and the node keeps its tasks.
 func (f *faultCluster) engineHangs(t *testing.T) {
 	p := startProbe(t, f.publishedAddrs()...)
-	f.expectNoEffect(t, f.managers, func() time.Duration {
+	f.expectNoEffect(t, f.managers, func() {
 		applyFault(t, 5*time.Second, onHost("vm4", f.PauseEngine), onHost("vm4", f.Resume))
-		return 0
 	})
 	p.expectNoFailures(t, "while the engine of vm4 hung")
 	f.miniswarm(t, f.leader(), "service", "scale", "--detach", "w=12")
@@ -502,13 +470,12 @@ func (f *faultCluster) engineHangs(t *testing.T) {
 // paused, as Docker Swarm does, and the task continues with the container.
 func (f *faultCluster) renamed(t *testing.T) {
 	ctx := t.Context()
-	f.expectNoEffect(t, f.managers, func() time.Duration {
+	f.expectNoEffect(t, f.managers, func() {
 		r := replicasOn(f.replicas(t, "w"), "vm4")[0]
 		f.must(t, f.engine("vm4").ContainerRename(ctx, r.id, "somebody-elses-idea"))
 		f.must(t, f.engine("vm4").ContainerPause(ctx, r.id))
 		time.Sleep(time.Second)
 		f.must(t, f.engine("vm4").ContainerUnpause(ctx, r.id))
-		return 0
 	})
 	r := replicasOn(f.replicas(t, "w"), "vm4")
 	f.miniswarm(t, f.leader(), "service", "update", "--detach", "--force", "--update-parallelism", "0", "w")
@@ -539,6 +506,7 @@ func (f *faultCluster) together(t *testing.T) {
 		}
 		return err
 	})
+	failing := time.Now()
 	f.must(t, f.Fail(ctx, "vm4"))
 	f.must(t, f.KillDaemon(ctx, leader))
 	lost := time.Now()
@@ -558,7 +526,7 @@ func (f *faultCluster) together(t *testing.T) {
 	})
 	t.Logf("a node and the leader's process lost -> update complete after %.1f s", time.Since(lost).Seconds())
 	w.stop()
-	p.expectRecovered(t, "clients of the other nodes", lost)
+	p.expectRecovered(t, "clients of the other nodes", failing)
 	f.must(t, f.Start(ctx, "vm4"))
 	f.spreadReplicas(t)
 }

@@ -12,7 +12,7 @@ import (
 // The real binary of the base level runs beside today's. A port with a host address stands for every newer feature.
 func TestFeatureLevels(t *testing.T) {
 	c := ownCluster(t, "levels", lab.Options{Nodes: 3})
-	old := buildRelease(t, baseLevelRelease)
+	old := releasedBinary(t, baseLevelRelease)
 	c.managers, c.workers = []string{"vm1", "vm2"}, []string{"vm3"}
 	c.downgrade(t, "vm2", old, baseLevelRelease)
 	c.downgrade(t, "vm3", old, baseLevelRelease)

@@ -17,8 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// images are built once a run. The tags h1 and h2 have a health check. Its timeout is long,
-// because a busy machine may take seconds to start the check.
+// images are built once a run. The tags h1 and h2 have a health check. Its timeout only ends a hang.
 var images = []struct{ name, tag, health string }{
 	{"prime", "1", ""}, {"prime", "2", ""},
 	{"prime", "h1", `CMD ["/prime", "-healthcheck"]`}, {"prime", "h2", `CMD ["/prime", "-healthcheck"]`},

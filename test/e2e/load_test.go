@@ -215,12 +215,12 @@ func TestConnectionsAreFinished(t *testing.T) {
 	}
 }
 
-// A replica hangs while it is to stop, as it may on a machine without processor time. It still answers the requests
-// that were sent to it.
+// A replica hangs while it is to stop, as it may on a machine without processor time. Its stop signal is held back for
+// as long as miniswarm waits for a replica to accept the connections that were sent to it.
 func TestAReplicaThatStandsStill(t *testing.T) {
 	c := sharedCluster(t)
 	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "w", "--replicas", "3", "--publish", "8080:8000",
-		c.witness+":1")
+		"--stop-grace-period", "5m", c.witness+":1")
 	var still replica
 	for _, r := range c.waitRunning(t, "w", 3) {
 		if r.host != "vm1" {
@@ -244,7 +244,7 @@ func TestAReplicaThatStandsStill(t *testing.T) {
 		_, err := c.Output(t.Context(), still.host, "grep", "^State:.T", "/proc/"+pid+"/status")
 		return err
 	})
-	p := startProbeWithin(t, stepTimeout, c.addr("vm1", 8080), c.addr("vm2", 8080), c.addr("vm3", 8080))
+	p := startProbe(t, c.addr("vm1", 8080), c.addr("vm2", 8080), c.addr("vm3", 8080))
 	eventually(t, "requests wait for the hanging replica", stepTimeout, func() error {
 		listener, err := c.Output(t.Context(), still.host, "awk",
 			"$4 == \"0A\" && $5 ~ /:0000000[3-9A-F]$|:000000[1-9A-F][0-9A-F]$/",
@@ -259,19 +259,15 @@ func TestAReplicaThatStandsStill(t *testing.T) {
 	if err := c.updateNode(t.Context(), still.host, drain); err != nil {
 		t.Errorf("drain %s: %v", still.host, err)
 	}
-	// The replica would have got its stop signal long ago if miniswarm did not wait for it to accept its connections.
-	// miniswarm waits for twice as long as this loop runs.
-	for began := time.Now(); time.Since(began) < time.Second; time.Sleep(50 * time.Millisecond) {
-		told, err := c.Output(t.Context(), still.host, "awk", "/^ShdPnd/ && $2 ~ /4...$/", "/proc/"+pid+"/status")
-		if err != nil || told != "" && time.Since(drained) < 2*time.Second {
-			t.Errorf("the replica was told to stop before it had accepted all connections (%v)", err)
-			break
-		}
+	eventually(t, "the replica is told to stop", stepTimeout, func() error {
+		_, err := c.Output(t.Context(), still.host, "grep", "^ShdPnd.*4...$", "/proc/"+pid+"/status")
+		return err
+	})
+	// A slow machine can only make this longer.
+	if held := time.Since(drained); held < 2*time.Second {
+		t.Errorf("the replica was told to stop after %s, before it had accepted its connections", held)
 	}
 	signal("CONT")
-	if took := time.Since(drained); took >= 2*time.Second {
-		t.Skipf("the replica hung for %s on this busy machine, longer than miniswarm waits for it", took)
-	}
 	c.waitRunningElsewhere(t, "w", 3, still.host)
-	p.expectNoFailures(t, "service w")
+	p.expectRecovered(t, "clients", drained)
 }

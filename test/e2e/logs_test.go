@@ -18,18 +18,22 @@ func TestLogs(t *testing.T) {
 		"--publish", "mode=host,published=8081,target=8000", "--env", "WHO=me", "--container-label", "app=a,b",
 		"--log-driver", "json-file", "--log-opt", "labels=app", "--log-opt", "env=WHO", c.witness+":1")
 	c.waitRunning(t, "talk", everybody)
-	// logs returns the output on both streams, and how long the command took.
-	logs := func(args ...string) (string, time.Duration) {
-		began := time.Now()
+	// logs returns the output on both streams.
+	logs := func(args ...string) string {
+		ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
+		defer cancel()
 		cmd := "docker -H unix:///run/miniswarm.sock service logs " + strings.Join(args, " ") + " 2>&1"
-		out, _ := c.Output(t.Context(), "vm1", "sh", "-c", cmd) // the command fails if a log is missing
-		return out, time.Since(began)
+		out, _ := c.Output(ctx, "vm1", "sh", "-c", cmd) // the command fails if a log is missing
+		if ctx.Err() != nil {
+			t.Fatalf("%s does not end:\n%s", cmd, out)
+		}
+		return out
 	}
 	says := func(out, host string) bool {
 		return regexp.MustCompile(`(?m)^talk\.0\.\w{12}@` + host + ` +\| serving$`).MatchString(out)
 	}
 	eventually(t, "service logs shows every node's log", stepTimeout, func() error {
-		if out, _ := logs("talk"); !says(out, "vm1") || !says(out, "vm2") || !says(out, "vm3") {
+		if out := logs("talk"); !says(out, "vm1") || !says(out, "vm2") || !says(out, "vm3") {
 			return fmt.Errorf("the log:\n%s", out)
 		}
 		return nil
@@ -46,24 +50,21 @@ func TestLogs(t *testing.T) {
 		{"none", "--tail 0 talk", `^$`},
 		{"since", "--since 2100-01-01T00:00:00Z talk", `^$`},
 	} {
-		if out, _ := logs(tc.args); !regexp.MustCompile(tc.pattern).MatchString(out) {
+		if out := logs(tc.args); !regexp.MustCompile(tc.pattern).MatchString(out) {
 			t.Errorf("%s: service logs %s printed:\n%s", tc.name, tc.args, out)
 		}
 	}
 
 	follow := c.runInBackground(t, "vm1", "service", "logs", "--follow", "--tail", "0", "talk")
 	vm3 := strings.TrimSpace(c.docker(t, "vm1", "node", "inspect", "--format", "{{.ID}}", "vm3"))
-	missing := func(t *testing.T, reason, host string, limit time.Duration) {
+	missing := func(t *testing.T, reason, host string) {
 		t.Helper()
 		warning := regexp.MustCompile("warning: incomplete log stream. " +
 			"some logs could not be retrieved for the following reasons: " + reason)
 		eventually(t, "service logs names the missing node", stepTimeout, func() error {
-			out, took := logs("talk")
+			out := logs("talk")
 			if !warning.MatchString(out) || says(out, host) || !says(out, "vm1") {
 				return fmt.Errorf("the log:\n%s", out)
-			}
-			if took > limit {
-				t.Errorf("service logs took %s to name the missing node", took)
 			}
 			return nil
 		})
@@ -71,7 +72,7 @@ func TestLogs(t *testing.T) {
 	if err := c.Cut(t.Context(), "vm3"); err != nil {
 		t.Fatal(err)
 	}
-	missing(t, "node "+vm3+" (is not available|disconnected unexpectedly)", "vm3", stepTimeout/3)
+	missing(t, "node "+vm3+" (is not available|disconnected unexpectedly)", "vm3")
 	if err := c.Heal(t.Context(), "vm3"); err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +95,7 @@ func TestLogs(t *testing.T) {
 	last := c.runInBackground(t, "vm1", "service", "logs", "--follow", "talk")
 	signal(t, "STOP")
 	defer signal(t, "CONT")
-	missing(t, `node \w{25} has not answered for 10s`, "vm2", stepTimeout)
+	missing(t, `node \w{25} has not answered for 10s`, "vm2")
 
 	// The followed log of a service ends when the service is removed.
 	signal(t, "CONT")

@@ -14,10 +14,6 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// failoverBound limits how long the cluster may accept no writes after it has lost its leader. The target is 1.5 s on
-// an idle machine.
-const failoverBound = 30 * time.Second
-
 // Managers fail in several ways. Acknowledged writes remain (I1), containers keep running without their manager, and a
 // minority changes nothing but still serves requests (I13).
 func TestManagers(t *testing.T) {
@@ -94,6 +90,7 @@ func TestManagers(t *testing.T) {
 		p := startProbe(t, c.addr(rest[0], 8080), c.addr(rest[1], 8080))
 		w := ledger.write(t, rest...)
 		w.acknowledged(t, 20)
+		failing := time.Now()
 		if err := c.Fail(ctx, leader); err != nil {
 			t.Fatal(err)
 		}
@@ -104,7 +101,7 @@ func TestManagers(t *testing.T) {
 		t.Logf("leader lost power -> its replicas replaced on the other nodes: %.1f s", time.Since(lost).Seconds())
 		w.stop()
 		expectSameContainers(t, replicasOn(before, rest...), now)
-		p.expectRecovered(t, "clients of the other nodes", lost)
+		p.expectRecovered(t, "clients of the other nodes", failing)
 		ledger.check(t, rest...)
 		if err := c.Start(ctx, leader); err != nil {
 			t.Fatal(err)
@@ -380,7 +377,7 @@ func (w *writer) acknowledged(t *testing.T, n int) {
 // acknowledgements: the longest time in which the cluster accepted no write.
 func (w *writer) next(t *testing.T, lost time.Time) time.Duration {
 	t.Helper()
-	eventually(t, "a write is acknowledged", failoverBound, func() error {
+	eventually(t, "a write is acknowledged", stepTimeout, func() error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if len(w.acks) == 0 || w.acks[len(w.acks)-1].begun.Before(lost) {

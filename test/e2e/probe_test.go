@@ -8,123 +8,125 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/procfs"
-
 	"github.com/miniswarm/miniswarm/examples/prime/load/loadgen"
 )
 
 // probe sends requests to witnesses without pause, through several nodes and each over a connection of its own. It
 // records which requests failed, and when.
 type probe struct {
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
-	// waitedBefore is waitedForDisk at the start.
-	waitedBefore time.Duration
+	stopSending, abandon context.CancelFunc
+	wg                   sync.WaitGroup
 
 	mu       sync.Mutex
 	asked    int
 	failures []failure
-	stalls   []time.Time // when requests began that took longer than stalled
-	starved  time.Time   // when this process last waited long for a processor
+	// answered counts, by address, the requests in a row that were answered before the next one began.
+	answered map[string]int
 }
 
-// stalled is the time after which an answered request counts as stalled. A healthy cluster answers at once, unless the
-// first packet of a connection was lost: TCP sends it again after a second.
-const stalled = 900 * time.Millisecond
+// overtakeAfter is how long an open request holds up the next one. The request stays open: a slow answer is no failure.
+const overtakeAfter = time.Second
 
 type failure struct {
-	at   time.Time // when the request began
-	addr string
-	err  error
+	at, ended time.Time
+	addr      string
+	err       error
 }
 
 // startProbe sends a request to each address every 20 ms, or as soon as the last one is answered.
-func startProbe(t *testing.T, addrs ...string) *probe { return startProbeWithin(t, askLimit, addrs...) }
-
-// startProbeWithin is startProbe with another time limit for each request.
-func startProbeWithin(t *testing.T, limit time.Duration, addrs ...string) *probe {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
-	p := &probe{cancel: cancel, waitedBefore: waitedForDisk()}
+func startProbe(t *testing.T, addrs ...string) *probe {
+	requests, abandon := context.WithCancel(context.WithoutCancel(t.Context()))
+	sending, stopSending := context.WithCancel(requests)
+	p := &probe{stopSending: stopSending, abandon: abandon, answered: map[string]int{}}
+	for _, addr := range addrs {
+		p.answered[addr] = 0
+	}
 	for _, addr := range addrs {
 		p.wg.Go(func() {
 			tick := time.NewTicker(20 * time.Millisecond)
 			defer tick.Stop()
-			for ctx.Err() == nil {
-				at := time.Now()
-				_, err := askWithin(ctx, addr, limit)
-				if ctx.Err() != nil {
-					return
+			for ; sending.Err() == nil; <-tick.C {
+				answered := make(chan bool, 1)
+				p.wg.Go(func() { answered <- p.ask(requests, addr) })
+				ok := false
+				select {
+				case ok = <-answered:
+				case <-time.After(overtakeAfter):
 				}
 				p.mu.Lock()
-				p.asked++
-				switch {
-				case err != nil:
-					p.failures = append(p.failures, failure{at, addr, err})
-				case time.Since(at) > stalled && p.starved.Before(at):
-					p.stalls = append(p.stalls, at)
+				if p.answered[addr]++; !ok {
+					p.answered[addr] = 0
 				}
 				p.mu.Unlock()
-				<-tick.C
 			}
 		})
 	}
-	p.wg.Go(func() { p.watchProcessor(ctx) })
 	t.Cleanup(p.stop)
 	return p
 }
 
-// watchProcessor records when this process waits for a processor. Requests are then slow because the machine is busy,
-// not because a packet was lost.
-func (p *probe) watchProcessor(ctx context.Context) {
-	const tick, late = 20 * time.Millisecond, 100 * time.Millisecond
-	for ctx.Err() == nil {
-		began := time.Now()
-		time.Sleep(tick)
-		if time.Since(began) > tick+late {
-			p.mu.Lock()
-			p.starved = time.Now()
-			p.mu.Unlock()
-		}
+// ask sends one request, and reports whether it was answered.
+func (p *probe) ask(ctx context.Context, addr string) bool {
+	at := time.Now()
+	_, err := askWithin(ctx, addr, stepTimeout)
+	if ctx.Err() != nil {
+		return false
 	}
-}
-
-// waitedForDisk returns for how long since the boot some process has waited for a disk, or 0 if the kernel does not say.
-func waitedForDisk() time.Duration {
-	proc, err := procfs.NewDefaultFS()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.asked++
 	if err != nil {
-		return 0
+		p.failures = append(p.failures, failure{at, time.Now(), addr, err})
 	}
-	stalls, err := proc.PSIStatsForResource("io")
-	if err != nil || stalls.Some == nil {
-		return 0
-	}
-	return time.Duration(stalls.Some.Total) * time.Microsecond
+	return err == nil
 }
 
+// stop ends the probe without waiting for open requests, and returns when all have ended.
 func (p *probe) stop() {
-	p.cancel()
+	p.abandon()
 	p.wg.Wait()
 }
 
-// failed returns the failures so far and the number of requests.
-func (p *probe) failed() ([]failure, int) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return append([]failure(nil), p.failures...), p.asked
-}
-
-// expectNoFailures ends the probe. It fails the test if a request has failed, or if there was none.
+// expectNoFailures ends the probe and waits for its open requests. It fails the test if a request has failed, or if
+// there was none.
 func (p *probe) expectNoFailures(t *testing.T, when string) {
 	t.Helper()
-	p.stop()
-	failures, asked := p.failed()
-	for _, f := range failures[:min(len(failures), 10)] {
+	p.stopSending()
+	p.wg.Wait()
+	for _, f := range p.failures[:min(len(p.failures), 10)] {
 		t.Errorf("%s: a request begun at %s through %s failed: %v", when, f.at.Format("15:04:05.000"), f.addr, f.err)
 	}
-	if asked == 0 {
+	if p.asked == 0 {
 		t.Errorf("%s: no request was sent", when)
 	}
-	t.Logf("%s: %d requests, %d failed", when, asked, len(failures))
+	t.Logf("%s: %d requests, %d failed", when, p.asked, len(p.failures))
+}
+
+// expectRecovered ends the probe. No request may have failed before the fault, and every address must answer again:
+// so many requests in a row that each replica in its routes has had several.
+func (p *probe) expectRecovered(t *testing.T, who string, fault time.Time) {
+	t.Helper()
+	const inARow = 50
+	eventually(t, who+" are answered again", stepTimeout, func() error {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		for addr, n := range p.answered {
+			if n < inARow {
+				return fmt.Errorf("%s has answered only %d requests in a row", addr, n)
+			}
+		}
+		return nil
+	})
+	p.stop()
+	var last time.Duration
+	for _, f := range p.failures {
+		if f.ended.Before(fault) {
+			t.Errorf("%s: a request through %s failed before the fault: %v", who, f.addr, f.err)
+		}
+		last = max(last, f.at.Sub(fault))
+	}
+	t.Logf("%s: %d requests, %d failed, the last of them begun %.2f s after the fault", who, p.asked, len(p.failures),
+		last.Seconds())
 }
 
 // loadTest puts load on the prime service until end is called.

@@ -44,8 +44,8 @@ func TestRecover(t *testing.T) {
 	// the lost nodes are noticed.
 	c.waitRouted(t, old, 8080, survivor, "vm4")
 	p := startProbe(t, c.addr(survivor, 8080), c.addr("vm4", 8080))
-	onAll(t, []string{wiped, kept}, func(host string) error { return c.Fail(ctx, host) })
 	lost := time.Now()
+	onAll(t, []string{wiped, kept}, func(host string) error { return c.Fail(ctx, host) })
 	if err := os.RemoveAll(filepath.Join(c.Dir(), wiped, "miniswarm")); err != nil {
 		t.Fatal(err)
 	}
@@ -122,10 +122,10 @@ func TestRecover(t *testing.T) {
 	c.tryBackup(t, wiped, file, keyFile)
 	c.miniswarm(t, survivor, "backup", "--force", "--key-file", keyFile, file)
 	p = startProbe(t, c.addr("vm4", 8080), c.addr(kept, 8080))
+	lost = time.Now()
 	if err := c.Fail(ctx, survivor); err != nil {
 		t.Fatal(err)
 	}
-	lost = time.Now()
 	out = c.miniswarm(t, wiped, "recover", "--from", file, "--key-file", keyFile)
 	rejoin := "miniswarm rejoin " + c.addr(wiped, 2377)
 	if !strings.Contains(out, rejoin) || !strings.Contains(out, "--availability drain") {

@@ -2,9 +2,7 @@ package e2e
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -17,20 +15,18 @@ const firstRelease = "16071de"
 // baseLevelRelease is the last commit without feature levels.
 const baseLevelRelease = "ab99e912"
 
-// buildRelease builds the command of an earlier commit.
-func buildRelease(t *testing.T, commit string) string {
+// latestRelease is the commit from which most users upgrade.
+const latestRelease = "ad0ced6d"
+
+// releasedBinary returns the command of an earlier commit. A script builds it beforehand, because a compiler beside the
+// labs would starve their daemons.
+func releasedBinary(t *testing.T, commit string) string {
 	t.Helper()
-	dir := t.TempDir()
-	cmd := exec.CommandContext(t.Context(), "sh", "-ec", `
-		git -C ../.. archive -o "$2/source.tar" "$1"
-		cd "$2"
-		tar -xf source.tar
-		go build -ldflags "-s -w -X main.version=$1" -o miniswarm ./cmd/miniswarm`, "sh", commit, dir)
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("build commit %s (a shallow clone needs 'git fetch --unshallow'): %v\n%s", commit, err, out)
+	out, err := exec.CommandContext(t.Context(), "../../scripts/old-releases.sh", "--path", commit).CombinedOutput()
+	if err != nil {
+		t.Fatalf("the binary of commit %s: %v\n%s", commit, err, out)
 	}
-	return filepath.Join(dir, "miniswarm")
+	return strings.TrimSpace(string(out))
 }
 
 // downgrade restarts a host's daemon with the binary of an earlier commit. Each host has its own mounts, and so can
@@ -69,16 +65,19 @@ func (c *testCluster) restartAfter(t *testing.T, host string, command ...string)
 	return fmt.Sprint(v)
 }
 
-// A cluster of the first release is upgraded node by node. No request fails and no container restarts. After each
+func TestUpgradeFromFirstRelease(t *testing.T)  { testUpgradeFrom(t, firstRelease) }
+func TestUpgradeFromLatestRelease(t *testing.T) { testUpgradeFrom(t, latestRelease) }
+
+// testUpgradeFrom upgrades a cluster of a release node by node. No request fails and no container restarts. After each
 // step, all nodes take part in an update, whichever version leads.
-func TestUpgradeFromFirstRelease(t *testing.T) {
+func testUpgradeFrom(t *testing.T, release string) {
 	c := ownCluster(t, "release", lab.Options{Nodes: 4})
-	old := buildRelease(t, firstRelease)
+	old := releasedBinary(t, release)
 	c.managers, c.workers = []string{"vm1", "vm2", "vm3"}, []string{"vm4"}
 	nodes := []string{"vm1", "vm2", "vm3", "vm4"}
 	var addrs []string
 	for _, host := range nodes {
-		c.downgrade(t, host, old, firstRelease)
+		c.downgrade(t, host, old, release)
 		addrs = append(addrs, c.addr(host, 80))
 	}
 	c.miniswarm(t, "vm1", "init", "--dispatcher-heartbeat", "20s") // see allowSilence
@@ -113,7 +112,7 @@ func TestUpgradeFromFirstRelease(t *testing.T) {
 	p := startProbe(t, addrs...)
 	// vm1 leads at first. Once the third manager has restarted, a new leader has an old worker.
 	for _, host := range []string{"vm2", "vm1", "vm3", "vm4"} {
-		c.upgrade(t, host, firstRelease)
+		c.upgrade(t, host, release)
 		c.waitAllReady(t)
 		for _, m := range c.managers {
 			eventually(t, m+" answers", stepTimeout, func() error {
@@ -134,7 +133,7 @@ func TestUpgradeFromFirstRelease(t *testing.T) {
 	}
 	p.expectNoFailures(t, "the upgrade")
 	expectSameContainers(t, before, allAnswer("web", 80))
-	eventually(t, "replicas that the first release has started see IPv6 clients", stepTimeout, func() error {
+	eventually(t, "replicas that the release has started see IPv6 clients", stepTimeout, func() error {
 		request := func() (response, error) { return ask(t.Context(), c.addr6("vm1", 80)) }
 		return askAllReplicas(byShortID(before), 10, request, c.MachineAddr6().String())
 	})

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
@@ -53,7 +52,7 @@ func (c *testCluster) waitRouted(t *testing.T, all []replica, port int, hosts ..
 // primeReplica sends a request to the prime service over a connection of its own, and returns the replica that
 // answered.
 func primeReplica(ctx context.Context, addr string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/primes?start=1&end=10", nil)
 	if err != nil {

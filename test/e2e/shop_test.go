@@ -154,7 +154,7 @@ func (s *shop) expectVersion(t *testing.T, version string, replicas int) {
 	for _, site := range s.sites() {
 		seen := map[string]bool{}
 		eventually(t, fmt.Sprintf("%d replicas answer at %s", replicas, site), stepTimeout, func() error {
-			a, err := askWithin(t.Context(), site, orderLimit)
+			a, err := askWithin(t.Context(), site, stepTimeout)
 			if err != nil || a.Version != version {
 				t.Fatalf("%s answers with version %q, not %s: %v", site, a.Version, version, err)
 			}

@@ -14,8 +14,6 @@ import (
 const (
 	// orderPause is the time between two orders.
 	orderPause = 50 * time.Millisecond
-	// orderLimit is the time limit of a request. A busy machine may be slow to commit an order.
-	orderLimit = 30 * time.Second
 	// connectLimit is how long the customer waits for a host that has no power.
 	connectLimit = 2 * time.Second
 )
@@ -85,7 +83,7 @@ func (c *customer) order(ctx context.Context, addrs []string, n int) {
 
 // postOrder places one order over a connection of its own.
 func postOrder(ctx context.Context, addr, item string) (id int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, orderLimit)
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+addr+"/orders?item="+item, nil)
 	if err != nil {

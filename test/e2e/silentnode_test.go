@@ -69,7 +69,7 @@ func TestSilentNodeKeepsWhatCannotMove(t *testing.T) {
 
 	must(c.Cut)
 	waitGivenUp()
-	eventually(t, "clients are refused, and not left waiting", rerouteBound, func() error {
+	eventually(t, "clients are refused, and not left waiting", stepTimeout, func() error {
 		if _, err := ask(t.Context(), c.addr("vm2", 8080)); !strings.Contains(fmt.Sprint(err), "refused") {
 			return fmt.Errorf("the request ended with %v", err)
 		}

@@ -35,8 +35,8 @@ services:
 volumes: {data: {}}
 `
 
-// healthy succeeds if doctor finds no failure, and nothing that ufw blocks. A busy machine can cause other warnings.
-const healthy = "miniswarm doctor >found || test $? = 1 || { cat found; false; }; fails grep blocks found"
+// healthy succeeds if doctor finds nothing wrong.
+const healthy = "miniswarm doctor"
 
 // Two hosts that boot systemd go through the life of a server, from the package's installation to its purge.
 func TestSystemd(t *testing.T) {
@@ -88,7 +88,7 @@ func (h *bootedHosts) install(t *testing.T) {
 		sed -i '$d' /etc/default/miniswarm; miniswarm stop; systemctl disable miniswarm`,
 		`invalid --log-level "verbose"`, "The daemon has not started")
 
-	// On a busy machine, a daemon may take longer to restart than three default heartbeats.
+	// Daemons restart in this test; see allowSilence.
 	h.run(t, "vm1", "miniswarm init --advertise-addr 192.168.77.11 --dispatcher-heartbeat 20s",
 		"Started the daemon as the systemd service")
 	token := strings.TrimSpace(h.run(t, "vm1", "miniswarm token --quiet worker"))

@@ -33,7 +33,8 @@ func (a response) from() string {
 	return host
 }
 
-// askLimit is the time limit of a request.
+// askLimit ends an attempt that may get no answer, so that the next one can begin. A request that must succeed is
+// repeated by eventually, or has stepTimeout.
 const askLimit = 5 * time.Second
 
 // newConnections is the client for single requests. Request.Close would not do: if a request is cancelled while it
@@ -90,7 +91,7 @@ type openConnection struct {
 
 func dialOpen(t *testing.T, addr string) *openConnection {
 	t.Helper()
-	conn, err := net.DialTimeout("tcp", addr, 5*time.Second)
+	conn, err := net.DialTimeout("tcp", addr, stepTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +101,7 @@ func dialOpen(t *testing.T, addr string) *openConnection {
 
 // request sends a line and waits for the answer to it.
 func (k *openConnection) request(line string) (a response, err error) {
-	_ = k.conn.SetDeadline(time.Now().Add(10 * time.Second))
+	_ = k.conn.SetDeadline(time.Now().Add(stepTimeout))
 	if _, err := fmt.Fprintln(k.conn, line); err != nil {
 		return a, err
 	}

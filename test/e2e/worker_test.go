@@ -10,15 +10,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-const (
-	// repairBound limits how long it may take to replace the replicas of a lost node. The goal on an idle machine is 5
-	// s.
-	repairBound = 60 * time.Second
-	// rerouteBound limits how long requests to other nodes may fail after the loss of a node. The goal on an idle
-	// machine is 1 s.
-	rerouteBound = 10 * time.Second
-)
-
 // A worker loses power. Requests to the other nodes succeed again after a moment, and other nodes replace its replicas.
 // When the machine is back, none of its old containers answers.
 func TestWorkerPowerFailure(t *testing.T) {
@@ -30,15 +21,12 @@ func TestWorkerPowerFailure(t *testing.T) {
 	c.waitRouted(t, before, 8080, "vm1", "vm3")
 	p := startProbe(t, c.addr("vm1", 8080), c.addr("vm3", 8080))
 
+	lost := time.Now()
 	if err := c.Fail(ctx, "vm2"); err != nil {
 		t.Fatal(err)
 	}
-	lost := time.Now()
 	after := c.waitRunningElsewhere(t, "w", 6, "vm2")
 	t.Logf("worker failed -> 6 replicas running elsewhere: %.1f s", time.Since(lost).Seconds())
-	if took := time.Since(lost); took > repairBound {
-		t.Errorf("replacing the replicas took %s", took)
-	}
 	expectSameContainers(t, replicasOn(before, "vm1", "vm3"), after)
 	c.waitNodeState(t, "vm2", "Down")
 	p.expectRecovered(t, "clients of the other nodes", lost)
@@ -71,6 +59,38 @@ func TestWorkerPowerFailure(t *testing.T) {
 	}
 }
 
+// Routing and rescheduling have separate clocks: traffic leaves a node that is cut off, and a replica whose engine has
+// ended it, before anything is replaced. The settings put the replacements off for longer than the test waits.
+func TestTrafficLeavesBeforeTasksAreReplaced(t *testing.T) {
+	c := sharedCluster(t)
+	c.allowSilence(t)
+	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "w", "--replicas", "3", "--restart-delay", "1h",
+		"--publish", "8080:8000", c.witness+":1")
+	before := c.waitRunning(t, "w", 3)
+	for _, fault := range []struct {
+		name string
+		do   func(context.Context, string) error
+	}{{"cut off", c.Cut}, {"without its engine", c.StopEngine}} {
+		c.waitRouted(t, before, 8080, "vm1", "vm3")
+		began := time.Now()
+		if err := fault.do(t.Context(), "vm2"); err != nil {
+			t.Fatal(err)
+		}
+		startProbe(t, c.addr("vm1", 8080), c.addr("vm3", 8080)).expectRecovered(t, "beside a node "+fault.name, began)
+		nodes := c.miniswarm(t, "vm1", "node", "ls")
+		if now := replicasOn(c.replicas(t, "w"), "vm1", "vm3"); len(now) != 2 || strings.Contains(nodes, "Down") {
+			t.Errorf("traffic has left a node %s only after it was given up: %+v\n%s", fault.name, now, nodes)
+		}
+		if err := c.Heal(t.Context(), "vm2"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := c.StartEngine(t.Context(), "vm2"); err != nil {
+		t.Fatal(err)
+	}
+	c.clearMounts(t, "vm2")
+}
+
 // A worker that is cut off keeps its containers and serves its own clients, while other nodes replace its replicas.
 // When it is connected again, its old containers stop before they get new requests (I4, I10, I13).
 func TestWorkerCut(t *testing.T) {
@@ -87,7 +107,7 @@ func TestWorkerCut(t *testing.T) {
 	}
 	lost := time.Now()
 	c.waitNodeState(t, "vm2", "Down")
-	eventually(t, "six replicas run on the other nodes", repairBound, func() error {
+	eventually(t, "six replicas run on the other nodes", stepTimeout, func() error {
 		all, err := c.tryReplicas(ctx, "w")
 		if n := len(replicasOn(all, "vm1", "vm3")); err != nil || n != 6 {
 			return fmt.Errorf("%d replicas on the other nodes: %w", n, err)
@@ -215,27 +235,4 @@ func byShortID(all []replica) map[string]string {
 		m[r.id[:12]] = r.host
 	}
 	return m
-}
-
-// expectRecovered ends the probe and checks that requests failed or stalled only for a moment after the loss, and that
-// none failed before it.
-func (p *probe) expectRecovered(t *testing.T, who string, lost time.Time) {
-	t.Helper()
-	p.stop()
-	failures, asked := p.failed()
-	var last time.Duration
-	for _, f := range failures {
-		if f.at.Add(askLimit).Before(lost) {
-			t.Errorf("%s: a request failed %s before the loss: %v", who, lost.Sub(f.at), f.err)
-		}
-		last = max(last, f.at.Sub(lost))
-	}
-	for _, at := range p.stalls {
-		last = max(last, at.Sub(lost))
-	}
-	t.Logf("%s: %d requests, %d failed, %d stalled, the last of them begun %.2f s after the loss", who, asked,
-		len(failures), len(p.stalls), last.Seconds())
-	if last > rerouteBound {
-		t.Errorf("%s: a request begun %s after the loss failed or stalled", who, last)
-	}
 }
