@@ -15,16 +15,18 @@ ON_ENGINE = MINISWARM_LAB=1 MINISWARM_LAB_ENGINE=$(or $(abspath $(wildcard $(ENG
 ON_OLDEST = MINISWARM_LAB=1 MINISWARM_LAB_ENGINE=20.10
 OLDEST_SAMPLE = ^Test(PublishedPorts|Names|ContainerSettings|NetworksForStockTools|EngineGone|EngineRestart)$$
 ENCRYPTED_SAMPLE = ^Test(PublishedPorts|Names|UnderLoad)$$
+GATE_SAMPLE = ^($(shell awk '/^Test/ { printf "%s%s", bar, $$1; bar = "|" }' test/e2e/gate.txt))$$
+RACE_TEST = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -timeout 40m $(RACE_PACKAGES)
 
 # One way to compile everything: binaries, tests and clones in other folders share what is compiled already.
 export CGO_ENABLED ?= 0
-export GOFLAGS := $(shell go env GOFLAGS) -trimpath
+export GOFLAGS := $(shell go env GOFLAGS 2>/dev/null) -trimpath
 # Fewer garbage collections shorten compilers, linters and tests. The daemons of labs keep Go's defaults.
-lint test test-all test-short: export GOGC ?= 400
-lint test test-all test-short: export GOMEMLIMIT ?= 2GiB
+lint test test-gate test-all test-short: export GOGC ?= 400
+lint test test-gate test-all test-short: export GOMEMLIMIT ?= 2GiB
 
 .DEFAULT_GOAL := build
-.PHONY: build install uninstall packages site test test-all test-short oracle sim fuzz soak stress demo lint vuln bench clean help
+.PHONY: build install uninstall packages site test test-gate test-all test-short oracle sim fuzz soak stress demo lint vuln bench clean help
 
 build: ## the one static binary, bin/miniswarm
 	$(BUILD) -o bin/miniswarm ./cmd/miniswarm
@@ -62,7 +64,13 @@ test: ## the tests of all packages, samples of the long ones, and the story on t
 
 # Labs have the machine to themselves. Beside them the simulator would starve their daemons, and Chromium would give up
 # its requests whenever a lab adds an address to the machine.
-test-all: ## adds the race detector, every end-to-end test, the page in Chromium, more seeds, and a comparison with a real Docker Swarm (root; installs what is missing)
+test-gate: ## what every change must pass beside lint and test: the end-to-end tests of test/e2e/gate.txt, the page in Chromium, the race detector (root; installs what is missing)
+	scripts/setup.sh test-gate
+	$(TESTRUN) -steps 2 "$(ON_ENGINE) $(LAB_TEST) -timeout 60m -parallel 3 ./test/e2e -run $(GATE_SAMPLE)" wait \
+		"go test -tags browser ./ui -run TestPage" "go -C packaging test ./..." wait \
+		"$(RACE_TEST)"
+
+test-all: ## every test on real hosts, also with the race detector, the page in Chromium, more seeds, and a comparison with a real Docker Swarm (root; installs what is missing)
 	scripts/setup.sh test-all
 	$(TESTRUN) -steps 2 "$(ON_ENGINE) MINISWARM_TEST_ALL=1 $(LAB_TEST) -timeout 60m -parallel 3 ./test/e2e" wait \
 		"$(ON_OLDEST) $(LAB_TEST) -timeout 20m ./test/e2e -run $(OLDEST_SAMPLE)" \
@@ -71,7 +79,7 @@ test-all: ## adds the race detector, every end-to-end test, the page in Chromium
 		"MINISWARM_TEST_ALL=1 go test -p 1 -timeout 40m ./test/sim ./raftstore/... ./orchestrator ./scheduler ./cluster/..." \
 		"go test -tags browser ./ui -run TestPage" \
 		"go -C scheduler/swarmkit test -timeout 40m -parallel 100 -seeds 3000 ." "go -C packaging test ./..." wait \
-		"$(ON_OLDEST) CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -timeout 40m $(RACE_PACKAGES)"
+		"$(ON_OLDEST) $(RACE_TEST)"
 
 test-short: ## what needs neither root nor engines
 	$(TESTRUN) "go test -short ./..."
@@ -103,7 +111,7 @@ COUNT ?= 20
 stress: ## the tests of files that have changed since the commit SINCE, COUNT times each, beside busy loops
 	scripts/stress.sh $(SINCE) $(COUNT)
 
-demo: ## the whole story on three hosts, under three minutes (root; installs what is missing)
+demo: ## the whole story on three hosts (root; installs what is missing)
 	scripts/setup.sh demo
 	@$(MAKE) --no-print-directory build
 	go build -o bin/miniswarm-demo ./examples/prime/demo

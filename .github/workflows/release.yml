@@ -1,4 +1,4 @@
-# Publishes what "make packages" builds for a tag: packages, clients and their checksums.
+# Publishes what "make packages" builds for a tag: packages, clients and their checksums. All tests must pass first.
 name: Release
 
 on:
@@ -9,7 +9,11 @@ permissions:
   contents: read
 
 jobs:
+  tests:
+    uses: ./.github/workflows/all-tests.yml
+
   release:
+    needs: tests
     runs-on: ubuntu-latest
     timeout-minutes: 60
     permissions:
