@@ -210,7 +210,7 @@ func (c *testCluster) waitEnded(t *testing.T, service string, n int, state swarm
 	t.Helper()
 	var tasks []swarm.Task
 	eventually(t, fmt.Sprintf("%s has %d tasks that are %s", service, n, state), stepTimeout, func() error {
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
 		defer cancel()
 		all, err := c.swarm(c.leader()).TaskList(ctx, swarm.TaskListOptions{
 			Filters: filters.NewArgs(filters.Arg("service", service)),

@@ -27,7 +27,7 @@ func (c *testCluster) taskFiles(ctx context.Context, host string) (string, error
 	if err != nil || !now.On {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	// The socket for discovery belongs to the daemon, and lasts as long.
 	out, err := c.Output(ctx, host, "sh", "-c",
@@ -358,7 +358,7 @@ func (c *testCluster) buildNotes(t *testing.T, example string) string {
 
 // requestPage requests the page of the example over a connection of its own. With POST it adds a note to the page.
 func requestPage(ctx context.Context, method, address, note string, want int) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, address, strings.NewReader(url.Values{"note": {note}}.Encode()))
 	if err != nil {

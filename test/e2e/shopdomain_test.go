@@ -42,7 +42,7 @@ func (s *shop) byName(t *testing.T) {
 }
 
 func fetchShop(ctx context.Context, addr string, roots *x509.CertPool, version string) error {
-	client := http.Client{Timeout: askLimit, Transport: &http.Transport{
+	client := http.Client{Timeout: stepTimeout, Transport: &http.Transport{
 		TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, network, addr)
