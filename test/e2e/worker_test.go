@@ -60,12 +60,12 @@ func TestWorkerPowerFailure(t *testing.T) {
 }
 
 // Routing and rescheduling have separate clocks: traffic leaves a node that is cut off, and a replica whose engine has
-// ended it, before anything is replaced. The settings put the replacements off for longer than the test waits.
+// ended it, before anything is replaced. The node is not even Down by then, and no other has room.
 func TestTrafficLeavesBeforeTasksAreReplaced(t *testing.T) {
 	c := sharedCluster(t)
 	c.allowSilence(t)
-	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "w", "--replicas", "3", "--restart-delay", "1h",
-		"--publish", "8080:8000", c.witness+":1")
+	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "w", "--replicas", "3", "--publish", "8080:8000",
+		"--replicas-max-per-node", "1", c.witness+":1")
 	before := c.waitRunning(t, "w", 3)
 	for _, fault := range []struct {
 		name string
@@ -77,9 +77,8 @@ func TestTrafficLeavesBeforeTasksAreReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 		startProbe(t, c.addr("vm1", 8080), c.addr("vm3", 8080)).expectRecovered(t, "beside a node "+fault.name, began)
-		nodes := c.miniswarm(t, "vm1", "node", "ls")
-		if now := replicasOn(c.replicas(t, "w"), "vm1", "vm3"); len(now) != 2 || strings.Contains(nodes, "Down") {
-			t.Errorf("traffic has left a node %s only after it was given up: %+v\n%s", fault.name, now, nodes)
+		if nodes := c.miniswarm(t, "vm1", "node", "ls"); strings.Contains(nodes, "Down") {
+			t.Errorf("traffic has left a node %s only when it was Down:\n%s", fault.name, nodes)
 		}
 		if err := c.Heal(t.Context(), "vm2"); err != nil {
 			t.Fatal(err)
