@@ -14,6 +14,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/lab/claim"
 )
 
@@ -133,7 +134,7 @@ func (w *world) upstream(at, answer string) {
 func (w *world) question(network, from, at, name string, kind uint16) (*dns.Msg, error) {
 	c := dns.Client{
 		Net:     network,
-		Timeout: 5 * time.Second,
+		Timeout: wait.Limit,
 		Dialer:  &net.Dialer{LocalAddr: &net.UDPAddr{IP: net.ParseIP(from)}},
 	}
 	if network == "tcp" {
@@ -170,63 +171,65 @@ func (w *world) ask(from, at, name string, kind uint16) string {
 }
 
 func TestAnswers(t *testing.T) {
-	w := newWorld(t)
-	w.upstream("127.0.70.1", "192.0.2.1")
-	w.upstream("127.0.70.3", "192.0.2.3")
-	const both, back, own, stranger = "127.0.60.1", "127.0.60.2", "127.0.60.3", "127.0.60.9"
-	const front, inner = "127.0.50.1", "127.0.50.2"
-	for _, c := range []struct{ from, at, name, want string }{
-		{both, front, "web", "10.0.1.2"},
-		{both, front, "WEB", "10.0.1.2"},
-		{both, front, "web.front", "10.0.1.2"},
-		{both, front, "web.back", "10.0.2.2"},
-		{both, front, "www", "10.0.1.2"},
-		{both, front, "tasks.web", "10.0.1.11 10.0.1.12"},
-		{both, front, "tasks.www", "10.0.1.11 10.0.1.12"},
-		{both, front, "db", "10.0.2.21 10.0.2.22"},
-		{both, front, "tasks.db", "10.0.2.21 10.0.2.22"},
-		{both, front, "web.1.aaa", "10.0.1.11"},
-		{both, front, "0123456789ab", "10.0.1.11"},
-		{both, front, "hosty", "10.0.1.11"},
-		{both, front, "idle", "10.0.1.3"},
-		{both, front, "tasks.idle", ""},
-		{both, front, "none", ""},
-		{both, front, "example.org", "192.0.2.1"},
-		{back, inner, "web", "10.0.2.2"},
-		{back, inner, "shared", "10.0.2.2 10.0.2.21 10.0.2.22"}, // of two services
-		{back, inner, "idle", "NXDOMAIN"},                       // on a network that the client is not on
-		{back, inner, "web.front", "NXDOMAIN"},
-		{back, inner, "example.org", "NXDOMAIN"},
-		{own, front, "db", "192.0.2.3"}, // not a name here, so its own name server is asked
-		{own, front, "example.org", "192.0.2.3"},
-		{stranger, front, "web", "NXDOMAIN"}, // from nowhere that is known
-		{stranger, front, "example.org", "NXDOMAIN"},
-	} {
-		if got := w.ask(c.from, c.at, c.name, dns.TypeA); got != c.want {
-			t.Errorf("%s asks %s for %s: %q, want %q", c.from, c.at, c.name, got, c.want)
+	wait.WithStoppedClock(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.upstream("127.0.70.1", "192.0.2.1")
+		w.upstream("127.0.70.3", "192.0.2.3")
+		const both, back, own, stranger = "127.0.60.1", "127.0.60.2", "127.0.60.3", "127.0.60.9"
+		const front, inner = "127.0.50.1", "127.0.50.2"
+		for _, c := range []struct{ from, at, name, want string }{
+			{both, front, "web", "10.0.1.2"},
+			{both, front, "WEB", "10.0.1.2"},
+			{both, front, "web.front", "10.0.1.2"},
+			{both, front, "web.back", "10.0.2.2"},
+			{both, front, "www", "10.0.1.2"},
+			{both, front, "tasks.web", "10.0.1.11 10.0.1.12"},
+			{both, front, "tasks.www", "10.0.1.11 10.0.1.12"},
+			{both, front, "db", "10.0.2.21 10.0.2.22"},
+			{both, front, "tasks.db", "10.0.2.21 10.0.2.22"},
+			{both, front, "web.1.aaa", "10.0.1.11"},
+			{both, front, "0123456789ab", "10.0.1.11"},
+			{both, front, "hosty", "10.0.1.11"},
+			{both, front, "idle", "10.0.1.3"},
+			{both, front, "tasks.idle", ""},
+			{both, front, "none", ""},
+			{both, front, "example.org", "192.0.2.1"},
+			{back, inner, "web", "10.0.2.2"},
+			{back, inner, "shared", "10.0.2.2 10.0.2.21 10.0.2.22"}, // of two services
+			{back, inner, "idle", "NXDOMAIN"},                       // on a network that the client is not on
+			{back, inner, "web.front", "NXDOMAIN"},
+			{back, inner, "example.org", "NXDOMAIN"},
+			{own, front, "db", "192.0.2.3"}, // not a name here, so its own name server is asked
+			{own, front, "example.org", "192.0.2.3"},
+			{stranger, front, "web", "NXDOMAIN"}, // from nowhere that is known
+			{stranger, front, "example.org", "NXDOMAIN"},
+		} {
+			if got := w.ask(c.from, c.at, c.name, dns.TypeA); got != c.want {
+				t.Errorf("%s asks %s for %s: %q, want %q", c.from, c.at, c.name, got, c.want)
+			}
 		}
-	}
-	for _, c := range []struct{ from, at, of, want string }{
-		{both, front, "10.0.1.11", "web.1.aaa.front."},
-		{both, front, "10.0.1.2", "web.front."},
-		{both, front, "10.0.2.21", "db.1.ccc.back."},
-		{both, front, "10.0.1.200", "NXDOMAIN"},
-		{back, inner, "10.0.1.11", "NXDOMAIN"},
-	} {
-		name, err := dns.ReverseAddr(c.of)
-		if err != nil {
-			t.Fatal(err)
+		for _, c := range []struct{ from, at, of, want string }{
+			{both, front, "10.0.1.11", "web.1.aaa.front."},
+			{both, front, "10.0.1.2", "web.front."},
+			{both, front, "10.0.2.21", "db.1.ccc.back."},
+			{both, front, "10.0.1.200", "NXDOMAIN"},
+			{back, inner, "10.0.1.11", "NXDOMAIN"},
+		} {
+			name, err := dns.ReverseAddr(c.of)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := w.ask(c.from, c.at, name, dns.TypePTR); got != c.want {
+				t.Errorf("%s asks %s for %s: %q, want %q", c.from, c.at, c.of, got, c.want)
+			}
 		}
-		if got := w.ask(c.from, c.at, name, dns.TypePTR); got != c.want {
-			t.Errorf("%s asks %s for %s: %q, want %q", c.from, c.at, c.of, got, c.want)
+		if got := w.ask(both, front, "web", dns.TypeAAAA); got != "" {
+			t.Errorf("IPv6 address of a name that has none: %q", got)
 		}
-	}
-	if got := w.ask(both, front, "web", dns.TypeAAAA); got != "" {
-		t.Errorf("IPv6 address of a name that has none: %q", got)
-	}
-	if r, err := w.question("tcp", both, front, "tasks.web", dns.TypeA); err != nil || len(r.Answer) != 2 {
-		t.Errorf("over TCP: %v, %v", r, err)
-	}
+		if r, err := w.question("tcp", both, front, "tasks.web", dns.TypeA); err != nil || len(r.Answer) != 2 {
+			t.Errorf("over TCP: %v, %v", r, err)
+		}
+	})
 }
 
 // An answer that is too long for a datagram is truncated, and complete over TCP. Its addresses are in random order.
@@ -262,28 +265,30 @@ func TestManyTasks(t *testing.T) {
 // The node's own name servers are asked in turn. The server reads their file again when it changes, and never asks
 // itself.
 func TestUpstreams(t *testing.T) {
-	w := newWorld(t)
-	w.upstream("127.0.70.1", "192.0.2.1")
-	w.upstream("127.0.70.2", "fails")
-	const from, at = "127.0.60.1", "127.0.50.1"
-	for i, c := range []struct {
-		servers []string
-		want    string
-	}{
-		{[]string{"127.0.70.9", "127.0.70.1"}, "192.0.2.1"}, // nobody there
-		{[]string{"127.0.70.2", "127.0.70.1"}, "192.0.2.1"},
-		{[]string{"127.0.50.2", "127.0.70.1"}, "192.0.2.1"}, // itself
-		{[]string{"127.0.70.2"}, "SERVFAIL"},
-		{[]string{"127.0.50.2"}, "SERVFAIL"},
-	} {
-		w.resolvers(c.servers...)
-		if err := os.Chtimes(w.conf, time.Time{}, time.Unix(int64(i+1), 0)); err != nil { // another than before
-			t.Fatal(err)
+	wait.WithStoppedClock(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.upstream("127.0.70.1", "192.0.2.1")
+		w.upstream("127.0.70.2", "fails")
+		const from, at = "127.0.60.1", "127.0.50.1"
+		for i, c := range []struct {
+			servers []string
+			want    string
+		}{
+			{[]string{"127.0.70.9", "127.0.70.1"}, "192.0.2.1"}, // nobody there
+			{[]string{"127.0.70.2", "127.0.70.1"}, "192.0.2.1"},
+			{[]string{"127.0.50.2", "127.0.70.1"}, "192.0.2.1"}, // itself
+			{[]string{"127.0.70.2"}, "SERVFAIL"},
+			{[]string{"127.0.50.2"}, "SERVFAIL"},
+		} {
+			w.resolvers(c.servers...)
+			if err := os.Chtimes(w.conf, time.Time{}, time.Unix(int64(i+1), 0)); err != nil { // another than before
+				t.Fatal(err)
+			}
+			if got := w.ask(from, at, "example.org", dns.TypeA); got != c.want {
+				t.Errorf("%v: %q, want %q", c.servers, got, c.want)
+			}
 		}
-		if got := w.ask(from, at, "example.org", dns.TypeA); got != c.want {
-			t.Errorf("%v: %q, want %q", c.servers, got, c.want)
-		}
-	}
+	})
 }
 
 // A new table replaces the old one and its listeners.
@@ -316,47 +321,47 @@ func TestSetAgain(t *testing.T) {
 
 // Changes of routes wait for Set. So Set must not wait for a name server that does not answer.
 func TestSetDoesNotWaitForNameServers(t *testing.T) {
-	w := newWorld(t)
-	silent, err := net.ListenPacket("udp4", fmt.Sprintf("127.0.70.1:%d", w.port))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
-	answered := make(chan error, 1)
-	go func() {
-		_, err := w.question("udp", "127.0.60.1", "127.0.50.1", "example.org", dns.TypeA)
-		answered <- err
-	}()
-	if _, _, err := silent.ReadFrom(make([]byte, 512)); err != nil { // it has been asked
-		t.Fatal(err)
-	}
-	began := time.Now()
-	if err := w.server.Set(Table{}); err != nil {
-		t.Fatal(err)
-	}
-	if took := time.Since(began); took >= oneAnswer {
-		t.Errorf("it took %v", took)
-	}
-	<-answered // by then, or not at all
+	wait.WithStoppedClock(t, func(t *testing.T) {
+		w := newWorld(t)
+		silent, err := net.ListenPacket("udp4", fmt.Sprintf("127.0.70.1:%d", w.port))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer silent.Close()
+		answered := make(chan error, 1)
+		go func() {
+			_, err := w.question("udp", "127.0.60.1", "127.0.50.1", "example.org", dns.TypeA)
+			answered <- err
+		}()
+		if _, _, err := silent.ReadFrom(make([]byte, 512)); err != nil { // it has been asked
+			t.Fatal(err)
+		}
+		if err := w.server.Set(Table{}); err != nil { // it hangs if it waits for the limit of the question
+			t.Fatal(err)
+		}
+		<-answered
+	})
 }
 
 // A client that is no container of this node gets the names of the network on which it asks.
 func TestClientsThatAreNoContainers(t *testing.T) {
-	x := newIndex(example())
-	for _, c := range []struct {
-		from, listen string
-		networks     []string
-		confined     bool
-	}{
-		{"10.0.1.200", "127.0.50.1", []string{"f"}, false},
-		{"10.0.2.200", "127.0.50.2", []string{"b"}, true},
-		{"10.0.1.200", "127.0.50.2", nil, true}, // of another network
-		{"192.0.2.1", "127.0.50.1", nil, true},
-		{"10.0.1.200", "127.0.50.9", nil, true},
-	} {
-		got := x.client(addr(c.from), addr(c.listen))
-		if !slices.Equal(got.Networks, c.networks) || got.Confined != c.confined {
-			t.Errorf("%s at %s is %+v", c.from, c.listen, got)
+	wait.WithStoppedClock(t, func(t *testing.T) {
+		x := newIndex(example())
+		for _, c := range []struct {
+			from, listen string
+			networks     []string
+			confined     bool
+		}{
+			{"10.0.1.200", "127.0.50.1", []string{"f"}, false},
+			{"10.0.2.200", "127.0.50.2", []string{"b"}, true},
+			{"10.0.1.200", "127.0.50.2", nil, true}, // of another network
+			{"192.0.2.1", "127.0.50.1", nil, true},
+			{"10.0.1.200", "127.0.50.9", nil, true},
+		} {
+			got := x.client(addr(c.from), addr(c.listen))
+			if !slices.Equal(got.Networks, c.networks) || got.Confined != c.confined {
+				t.Errorf("%s at %s is %+v", c.from, c.listen, got)
+			}
 		}
-	}
+	})
 }

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// Limit only ends tests that hang: on a busy machine, everything may take long.
+// Limit only ends tests that hang. It also replaces those limits of the product that a test does not want to reach.
 const Limit = 2 * time.Minute
 
 // Within calls check until it returns nil. When the limit has passed or ctx has ended, it returns the last error.
