@@ -9,7 +9,6 @@ import (
 	"os"
 	"sync"
 	"testing"
-	"time"
 
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
@@ -35,10 +34,11 @@ func start(t testing.TB, cfg Config) (b *Balancer, address string, stop func() e
 	t.Helper()
 	cfg.Listen = claim.Addr(t).String()
 	if os.Getenv(inNamespace) == "" {
-		// On a busy machine, the default limits would mark healthy backends as down.
-		cfg.DialTimeout = cmp.Or(cfg.DialTimeout, time.Minute)
-		cfg.Check.Timeout = cmp.Or(cfg.Check.Timeout, time.Minute)
+		// A test sets the limits that it wants to reach. Those in a namespace wait for real timeouts.
+		cfg.DialTimeout = cmp.Or(cfg.DialTimeout, wait.Limit)
+		cfg.Check.Timeout = cmp.Or(cfg.Check.Timeout, wait.Limit)
 	}
+	cfg.Patience = cmp.Or(cfg.Patience, wait.Limit)
 	if cfg.Grace == 0 {
 		cfg.Grace = -1 // the default in these tests
 	}
@@ -131,25 +131,27 @@ func blackHole(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := raw.Control(func(fd uintptr) { err = unix.Listen(int(fd), 0) }); err != nil {
+	control := func(call func(fd int) error) (err error) {
+		failed := raw.Control(func(fd uintptr) { err = call(int(fd)) })
+		return cmp.Or(failed, err)
+	}
+	if err := control(func(fd int) error { return unix.Listen(fd, 0) }); err != nil { // the queue has one place
 		t.Fatal(err)
 	}
-	timeouts := 0
-	for range 10 {
-		conn, err := net.DialTimeout("tcp", ln.Addr().String(), 100*time.Millisecond)
-		if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() {
-			if timeouts++; timeouts == 2 { // one timeout may mean that this machine is busy
-				return ln.Addr().String()
-			}
-			continue
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { conn.Close() })
+	conn, err := net.DialTimeout("tcp", ln.Addr().String(), wait.Limit)
+	if err != nil {
+		t.Fatal(err)
 	}
-	t.Fatal("the listener's queue does not fill")
-	return ""
+	t.Cleanup(func() { conn.Close() })
+	wait.Until(t, func() error {
+		return control(func(fd int) error {
+			if n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0); n != 1 {
+				return cmp.Or(err, errors.New("the listener's queue is empty"))
+			}
+			return nil
+		})
+	})
+	return ln.Addr().String()
 }
 
 // onlyTimesOut returns a dial function for which time limits count only for one address.

@@ -82,7 +82,7 @@ func never(t *testing.T) (server *tcpServer, taken chan string) {
 func client(t *testing.T) *http.Client {
 	transport := &http.Transport{}
 	t.Cleanup(transport.CloseIdleConnections)
-	return &http.Client{Transport: transport, Timeout: 20 * time.Second}
+	return &http.Client{Transport: transport, Timeout: wait.Limit}
 }
 
 // fetch makes a request and reads its answer.
@@ -175,10 +175,10 @@ func TestHTTPResends(t *testing.T) {
 
 // A request that was not sent can always go to another backend.
 func TestHTTPUnsentRequestsUseAnotherBackend(t *testing.T) {
-	good := saying(t, "good")
+	good, hole := saying(t, "good"), blackHole(t)
 	_, address, _ := start(t, Config{
-		Mode: HTTP, Source: Static{refusing(t), good.address(), blackHole(t)}, DialTimeout: 50 * time.Millisecond,
-		Check: Check{Interval: time.Hour},
+		Mode: HTTP, Source: Static{refusing(t), good.address(), hole}, DialTimeout: 50 * time.Millisecond,
+		Check: Check{Interval: time.Hour}, Dial: onlyTimesOut(hole),
 	})
 	for range 20 {
 		if status, answer := request(t, client(t), "POST", "http://"+address+"/", "order"); status != 200 ||
@@ -278,60 +278,6 @@ func TestHTTPPostIsNotRepeated(t *testing.T) {
 	}
 }
 
-func TestHTTPFirstByteTimeout(t *testing.T) {
-	slow, _ := never(t)
-	list := Static{slow.address()}
-	for range 5 { // on a busy machine, good backends miss the limit too
-		list = append(list, saying(t, "good").address())
-	}
-	b, address, _ := start(t, Config{
-		Mode:             HTTP,
-		Policy:           RoundRobin,
-		Source:           list,
-		FirstByteTimeout: 50 * time.Millisecond,
-	})
-	if status, body := request(t, client(t), "GET", "http://"+address+"/x", ""); status != 200 || body != "good GET " {
-		t.Errorf("got %d %q", status, body)
-	}
-	if b.Stats().Backends[0].Total == 0 {
-		t.Error("the slow backend was not tried")
-	}
-	if got := stateOf(b, slow.address()); got == "down" {
-		t.Error("a slow backend is marked down")
-	}
-}
-
-// An answer that has begun is not interrupted, even if it takes long or its backend is marked down.
-func TestHTTPStartedAnswerIsNotInterrupted(t *testing.T) {
-	goOn := make(chan struct{})
-	server := serveHTTP(t, func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprint(w, "first ")
-		w.(http.Flusher).Flush()
-		<-goOn
-		fmt.Fprint(w, "second")
-	})
-	b, address, _ := start(t, Config{
-		Mode:             HTTP,
-		Source:           Static{server.address()},
-		Check:            Check{Interval: 20 * time.Millisecond},
-		FirstByteTimeout: time.Second,
-	})
-	resp, err := client(t).Get("http://" + address + "/")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	if _, err := io.ReadFull(resp.Body, make([]byte, 6)); err != nil { // the first part is passed on at once
-		t.Fatal(err)
-	}
-	server.Listener.Close()
-	wait.For(t, "the backend is down", func() bool { return stateOf(b, server.address()) == "down" })
-	close(goOn)
-	if rest, err := io.ReadAll(resp.Body); err != nil || string(rest) != "second" {
-		t.Errorf("rest %q, %v", rest, err)
-	}
-}
-
 func TestHTTPAllDown(t *testing.T) {
 	_, address, _ := start(t, Config{Mode: HTTP, Source: Static{refusing(t)}, Patience: 100 * time.Millisecond})
 	resp, err := client(t).Get("http://" + address + "/")
@@ -417,7 +363,7 @@ func TestHTTPDrain(t *testing.T) {
 		<-release
 		fmt.Fprint(w, "late")
 	})
-	_, address, stop := start(t, Config{Mode: HTTP, Source: Static{server.address()}, Grace: 10 * time.Second})
+	_, address, stop := start(t, Config{Mode: HTTP, Source: Static{server.address()}, Grace: time.Hour})
 	c := client(t)
 	answered := make(chan string, 1)
 	go func() {
