@@ -80,7 +80,7 @@ func init() {
 		return
 	}
 	p, ln := New(Options{}), must(net.FileListener(os.NewFile(3, "socket")))
-	p.limits.dial, p.limits.redial = time.Minute, time.Minute // a busy machine is not a dead one
+	p.limits = withoutShortLimits(p.limits)
 	r := &rig{certificate: newCertificate(shop)}
 	if err := p.Apply(r.table(Replica{TaskID: "a", Addr: netip.MustParseAddrPort(addr)})); err != nil {
 		panic(err)

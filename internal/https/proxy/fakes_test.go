@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/testkit/pipenet"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 const shop = "shop.test"
@@ -59,10 +60,16 @@ type rig struct {
 	pipes map[string]*pipenet.Listener // by address; nil on loopback
 }
 
+// withoutShortLimits is for the real clock. The tests of these limits run in virtual time.
+func withoutShortLimits(l limits) limits {
+	l.head, l.patience, l.dial, l.redial = wait.Limit, wait.Limit, wait.Limit, wait.Limit
+	return l
+}
+
 // onLoopback starts a proxy on real sockets.
 func onLoopback(t testing.TB) *rig {
 	r := &rig{Proxy: New(Options{}), t: t}
-	r.limits.dial, r.limits.redial = time.Minute, time.Minute // a busy machine is not a dead one
+	r.limits = withoutShortLimits(r.limits)
 	r.serve(must(net.Listen("tcp", "127.0.0.1:0")), must(net.Listen("tcp", "127.0.0.1:0")))
 	return r
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/miniswarm/miniswarm/ingress/lb"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 func TestTheLoadBalancerKeepsTheClientsAddress(t *testing.T) {
@@ -15,6 +16,7 @@ func TestTheLoadBalancerKeepsTheClientsAddress(t *testing.T) {
 	ln := must(net.Listen("tcp", "127.0.0.1:0"))
 	balancer := must(lb.New(lb.Config{
 		Listener: ln, Source: lb.Static{r.secure.Addr().String()}, ProxyProtocol: true, Grace: -1,
+		DialTimeout: wait.Limit, Check: lb.Check{Timeout: wait.Limit},
 	}))
 	ctx, stop := context.WithCancel(t.Context())
 	ran := make(chan error)

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/miniswarm/miniswarm/ingress/lb"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 const uvicornApp = `
@@ -112,7 +113,10 @@ func TestPostsJustWhenUvicornClosesAnIdleConnection(t *testing.T) {
 
 	addr, ended = slowToClose(t, uvicorn)
 	ln := must(net.Listen("tcp", "127.0.0.1:0"))
-	balancer := must(lb.New(lb.Config{Mode: lb.HTTP, Listener: ln, Source: lb.Static{addr.String()}, Grace: -1}))
+	balancer := must(lb.New(lb.Config{
+		Mode: lb.HTTP, Listener: ln, Source: lb.Static{addr.String()}, Grace: -1,
+		DialTimeout: wait.Limit, Check: lb.Check{Timeout: wait.Limit},
+	}))
 	ctx, stop := context.WithCancel(t.Context())
 	ran := make(chan error)
 	go func() { ran <- balancer.Run(ctx) }()

@@ -380,7 +380,7 @@ func TestAProxyThatHangsIsReplaced(t *testing.T) {
 	m.route(m.service("b"))
 	m.await("the proxy is killed", func(Status) bool { return syscall.Kill(pid, 0) != nil })
 
-	m.cfg.tick = time.Minute // a busy machine needs longer for a start
+	m.cfg.tick = time.Minute // the next proxy is not to be killed
 	m.startDaemon("1")
 	m.serve("b")
 	m.expect("b")
