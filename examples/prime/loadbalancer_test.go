@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/examples/prime/load/loadgen"
 	"github.com/miniswarm/miniswarm/ingress/lb"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/lab/claim"
 )
 
@@ -57,7 +58,10 @@ func TestClientsLoseNothing(t *testing.T) {
 	victim, first := startProcess(t)
 	_, second := startProcess(t)
 	_, third := startProcess(t)
-	balancer, err := lb.New(lb.Config{Listen: "127.0.0.1:0", Mode: lb.HTTP, Source: lb.Static{first, second, third}})
+	balancer, err := lb.New(lb.Config{
+		Listen: "127.0.0.1:0", Mode: lb.HTTP, Source: lb.Static{first, second, third},
+		Patience: wait.Limit, DialTimeout: wait.Limit, Check: lb.Check{Timeout: wait.Limit},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +70,7 @@ func TestClientsLoseNothing(t *testing.T) {
 	go func() { ended <- balancer.Run(ctx) }()
 	<-balancer.Ready()
 
-	load, stop := context.WithTimeout(ctx, time.Minute)
+	load, stop := context.WithTimeout(ctx, wait.Limit)
 	defer stop()
 	var crowd *loadgen.Generator
 	killed := false
@@ -74,7 +78,7 @@ func TestClientsLoseNothing(t *testing.T) {
 	crowd, err = loadgen.New(loadgen.Config{
 		Targets: []string{"http://" + balancer.Addr().String()}, Users: 30, FirstPhase: "three",
 		ThinkMin: 10 * time.Millisecond, ThinkMax: 50 * time.Millisecond,
-		LiveInterval: 10 * time.Millisecond,
+		LiveInterval: 10 * time.Millisecond, Timeout: wait.Limit,
 		Live: func(l loadgen.Live) {
 			switch {
 			case l.Requests >= 100 && !killed:

@@ -2,16 +2,32 @@ package main
 
 import (
 	"context"
-	"encoding/csv"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
+	"strings"
 	"testing"
-	"time"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
-// TestLocust runs the story's Locust file for real: 20 users for 5 seconds against the service on loopback. With
+// untilEnough is a second Locust file. It prints each request, and ends the run when users have asked a second time.
+const untilEnough = `
+import os
+from locust import events
+
+seen = 0
+
+@events.request.add_listener
+def count(name, exception, **_):
+    global seen
+    seen += 1
+    print("request", name, exception, flush=True)
+    if seen == 30:
+        os._exit(0)
+`
+
+// TestLocust runs the story's Locust file for real: 20 users send 30 requests to the service on loopback. With
 // MINISWARM_LAB=1 a machine without Locust fails the test; without it the test is left out, being slow.
 func TestLocust(t *testing.T) {
 	if os.Getenv("MINISWARM_LAB") != "1" {
@@ -22,7 +38,7 @@ func TestLocust(t *testing.T) {
 		t.Fatalf("locust is missing: apt-get install python3-locust: %v", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	base, ended := startServe(t, ctx, settings{grace: 20 * time.Second, replica: "r1"})
+	base, ended := startServe(t, ctx, settings{grace: wait.Limit, replica: "r1"})
 	defer func() {
 		cancel()
 		if err := <-ended; err != nil {
@@ -30,39 +46,15 @@ func TestLocust(t *testing.T) {
 		}
 	}()
 
-	prefix := filepath.Join(t.TempDir(), "out")
-	limited, stop := context.WithTimeout(ctx, 90*time.Second)
-	defer stop()
-	cmd := exec.CommandContext(limited, locust, "-f", "locustfile.py", "--headless", "--users", "20", "--spawn-rate", "20",
-		"--run-time", "5s", "--exit-code-on-error", "1", "--csv", prefix, "--host", base)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("locust: %v\n%s", err, out)
-	}
-
-	file, err := os.Open(prefix + "_stats.csv")
-	if err != nil {
+	ending := filepath.Join(t.TempDir(), "enough.py")
+	if err := os.WriteFile(ending, []byte(untilEnough), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	defer file.Close()
-	rows, err := csv.NewReader(file).ReadAll()
-	if err != nil || len(rows) == 0 {
-		t.Fatalf("locust's statistics: %v, %v", rows, err)
+	limited, stop := context.WithTimeout(ctx, wait.Limit)
+	defer stop()
+	out, err := exec.CommandContext(limited, locust, "-f", "locustfile.py,"+ending, "--headless", "--users", "20",
+		"--spawn-rate", "20", "--host", base).CombinedOutput()
+	if good := strings.Count(string(out), "request /primes None\n"); err != nil || good != 30 {
+		t.Errorf("locust: %d of 30 requests succeeded (%v):\n%s", good, err, out)
 	}
-	column := map[string]int{}
-	for i, name := range rows[0] {
-		column[name] = i
-	}
-	for _, row := range rows[1:] {
-		if row[column["Name"]] != "/primes" {
-			continue
-		}
-		requests, _ := strconv.Atoi(row[column["Request Count"]])
-		failures, _ := strconv.Atoi(row[column["Failure Count"]])
-		t.Logf("%d requests, %d failures, median %s ms", requests, failures, row[column["Median Response Time"]])
-		if requests < 20 || failures != 0 { // every user asks at once, then waits
-			t.Errorf("%d requests, %d failures; want at least 20 and none", requests, failures)
-		}
-		return
-	}
-	t.Errorf("locust asked for no /primes: %v", rows)
 }

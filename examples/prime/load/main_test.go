@@ -11,11 +11,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"go.uber.org/goleak"
 
 	"github.com/miniswarm/miniswarm/examples/prime/load/loadgen"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -29,17 +30,14 @@ func TestRun(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "load.json")
 	var stdout, stderr bytes.Buffer
 	var err error
-	// A busy machine needs longer phases for four requests.
-	for long := 100 * time.Millisecond; long < time.Minute; long *= 2 {
-		stdout.Reset()
+	// Virtual time passes only between requests, when no connection is open. So both phases have enough of them.
+	synctest.Test(t, func(t *testing.T) {
 		err = run(t.Context(), []string{
-			"-users", "2", "-spawn-rate", "0", "-think-min", "5ms", "-think-max", "10ms",
-			"-phases", fmt.Sprintf("one=%s,two=%[1]s", long), "-json", file, "-max-failures", "3", server.URL,
+			"-users", "2", "-spawn-rate", "0", "-think-min", "5ms", "-think-max", "10ms", "-new-connections",
+			"-timeout", wait.Limit.String(), "-phases", "one=100ms,two=100ms", "-json", file, "-max-failures", "3",
+			server.URL,
 		}, &stdout, &stderr, false)
-		if err != nil && strings.Contains(stdout.String(), "one ") {
-			break
-		}
-	}
+	})
 	if err == nil || !strings.Contains(err.Error(), "requests failed, more than the 3 allowed") {
 		t.Errorf("err = %v; want one about failures", err)
 	}

@@ -20,6 +20,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/lab/claim"
 )
 
@@ -314,50 +315,40 @@ func TestClasses(t *testing.T) {
 // Users who keep their connections use one each; users who do not use one a request.
 func TestConnections(t *testing.T) {
 	for _, fresh := range []bool{false, true} {
-		var mu sync.Mutex
-		conns, requests := 0, 0
-		server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			mu.Lock()
-			requests++
-			mu.Unlock()
-			resp, _ := correct(r, 0)
-			_, _ = io.Copy(w, resp.Body)
-		}))
-		server.Config.ConnState = func(_ net.Conn, state http.ConnState) {
-			if state == http.StateNew {
-				mu.Lock()
-				conns++
-				mu.Unlock()
-			}
-		}
-		server.Start()
-		ctx, cancel := context.WithCancel(t.Context())
-		g, err := New(Config{
-			Targets: []string{server.URL}, Users: 3, ThinkMin: -1, ThinkMax: -1, NewConnections: fresh,
-			LiveInterval: time.Millisecond,
-			Live: func(l Live) {
-				mu.Lock()
-				defer mu.Unlock()
-				if l.Requests >= 60 && conns >= 3 || l.Elapsed > time.Minute { // a user may start late
+		// With a running clock, net/http replaces a connection if its writing goroutine is 50 ms late.
+		wait.WithStoppedClock(t, func(t *testing.T) {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			var conns, requests atomic.Int64
+			server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if requests.Add(1) >= 60 && conns.Load() >= 3 { // a user may start late
 					cancel()
 				}
-			},
+				resp, _ := correct(r, 0)
+				_, _ = io.Copy(w, resp.Body)
+			}))
+			server.Config.ConnState = func(_ net.Conn, state http.ConnState) {
+				if state == http.StateNew {
+					conns.Add(1)
+				}
+			}
+			server.Start()
+			g, err := New(Config{
+				Targets: []string{server.URL}, Users: 3, ThinkMin: -1, ThinkMax: -1, NewConnections: fresh,
+				Timeout: wait.Limit,
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			result, err := g.Run(ctx)
+			server.Close()
+			if err != nil || result.Total.Failures != 0 {
+				t.Fatalf("%v, %+v", err, result.Total)
+			}
+			if !fresh && conns.Load() != 3 || fresh && conns.Load() < requests.Load() {
+				t.Errorf("new connections %t: %d for %d requests of 3 users", fresh, conns.Load(), requests.Load())
+			}
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		result, err := g.Run(ctx)
-		server.Close()
-		if err != nil || result.Total.Failures != 0 {
-			t.Fatalf("%v, %+v", err, result.Total)
-		}
-		// net/http replaces a connection if its writing goroutine is 50 ms late.
-		if !fresh && (conns < 3 || conns > 6) {
-			t.Errorf("keep-alive: %d connections for %d requests of 3 users", conns, requests)
-		}
-		if fresh && conns < requests {
-			t.Errorf("new connections: %d for %d requests", conns, requests)
-		}
 	}
 }
 
