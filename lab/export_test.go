@@ -1,9 +1,18 @@
 package lab
 
-import "net/netip"
+import (
+	"net/netip"
+	"path/filepath"
+)
 
 // Leftovers names what the lab in dir has on the machine: network namespace, link, control group.
 func Leftovers(dir string) (space, uplink, groups string) {
 	f := newFabric(dir, netip.Prefix{})
 	return f.space, f.uplink, labGroup(dir)
+}
+
+// CPUStat returns the file in which the kernel counts the periods of a host's processor quota.
+func CPUStat(dir, host string) string {
+	root, _ := hierarchy("cpu")
+	return filepath.Join(root, hostGroup(dir, host), "cpu.stat")
 }

@@ -104,6 +104,15 @@ func TestFaults(t *testing.T) {
 		}
 		return total
 	}
+	periods := func(host, counter string) int {
+		t.Helper()
+		text, err := os.ReadFile(lab.CPUStat(l.Dir(), host))
+		must(err)
+		words := strings.Fields(string(text))
+		n, err := strconv.Atoi(words[slices.Index(words, counter)+1])
+		must(err)
+		return n
+	}
 	spent := func(host, name string, during time.Duration) int {
 		before := ticks(host, name)
 		time.Sleep(during)
@@ -131,18 +140,21 @@ func TestFaults(t *testing.T) {
 
 		must(l.Starve(ctx, "vm1", 0.5)) // the next limit replaces it
 		must(l.Starve(ctx, "vm1", 0.05))
-		began := time.Now()
-		n := spent("vm1", "yes", time.Second)
-		if took := time.Since(began); float64(n) > 12*took.Seconds() { // 100 ticks are a processor's second
-			t.Errorf("a host with 0.05 of a processor used %d ticks in %s", n, took)
+		// A period has 10 ticks, of which the host may use half a one. The kernel counts only periods with a limit.
+		began, before := periods("vm1", "nr_periods"), ticks("vm1", "yes")
+		wait.For(t, "twenty periods", func() bool { return periods("vm1", "nr_periods") >= began+20 })
+		if n, in := ticks("vm1", "yes")-before, periods("vm1", "nr_periods")-began; n > in {
+			t.Errorf("a host with 0.05 of a processor used %d ticks in %d periods", n, in)
 		}
 		if got := faults("vm1"); !slices.Equal(got, []string{"0.05 cpus"}) {
 			t.Errorf("faults: %v", got)
 		}
 		must(l.Resume(ctx, "vm1"))
-		wait.For(t, "the program runs", func() bool {
-			return spent("vm1", "yes", 500*time.Millisecond) > 10
-		})
+		began, before = periods("vm1", "nr_throttled"), ticks("vm1", "yes")
+		wait.For(t, "the program runs", func() bool { return ticks("vm1", "yes") > before+20 })
+		if n := periods("vm1", "nr_throttled") - began; n > 1 { // the last period of the limit may end late
+			t.Errorf("a resumed host was throttled in %d periods", n)
+		}
 		if err := l.Starve(ctx, "vm1", 0); err == nil {
 			t.Error("a host lives on no processor at all")
 		}

@@ -91,7 +91,7 @@ func TestMoveCopyClock(t *testing.T) {
 	})
 
 	t.Run("clock", func(t *testing.T) {
-		ahead := func(name string) time.Duration {
+		clock := func(name string) time.Time {
 			t.Helper()
 			client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true,
 				DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -102,12 +102,13 @@ func TestMoveCopyClock(t *testing.T) {
 			defer res.Body.Close()
 			date, err := http.ParseTime(res.Header.Get("Date"))
 			must(err)
-			return time.Until(date)
+			return date
 		}
 		is := func(name string, want time.Duration) {
 			t.Helper()
-			if got := ahead(name); (got - want).Abs() > 5*time.Second {
-				t.Errorf("the daemon's clock of %s is %s ahead, not %s", name, got, want)
+			earliest := time.Now().Add(want - time.Second) // the header has whole seconds
+			if got := clock(name); got.Before(earliest) || got.After(time.Now().Add(want+time.Second)) {
+				t.Errorf("the daemon's clock of %s shows %s, and not %s after %s", name, got, want, time.Now())
 			}
 		}
 		day := 24 * time.Hour

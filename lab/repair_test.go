@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -79,7 +80,7 @@ func TestRunsThatWereKilled(t *testing.T) {
 
 // waitForUnrecorded gives a process time to exit that was not yet in the lab's record when its run was killed.
 func waitForUnrecorded(dir string) {
-	limit := time.Now().Add(30 * time.Second)
+	limit := time.Now().Add(wait.Limit)
 	files, _ := filepath.Glob("/proc/[0-9]*/cmdline")
 	for _, f := range files {
 		for ; time.Now().Before(limit); time.Sleep(20 * time.Millisecond) {
@@ -90,19 +91,32 @@ func waitForUnrecorded(dir string) {
 	}
 }
 
+// cancelAt is a writer of progress that cancels at the first line with a text.
+type cancelAt struct {
+	text   string
+	cancel context.CancelFunc
+}
+
+func (c cancelAt) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), c.text) {
+		c.cancel()
+	}
+	return len(line), nil
+}
+
 func TestUpThatIsCancelled(t *testing.T) {
 	needLab(t)
 	for i, after := range []time.Duration{time.Millisecond, 50 * time.Millisecond, 250 * time.Millisecond} {
 		name := fmt.Sprintf("c%d-%d", os.Getpid(), i)
 		ctx, cancel := context.WithTimeout(t.Context(), after)
-		l, err := lab.Up(ctx, lab.Options{Name: name, NoDaemon: true, Ephemeral: true}, nil)
+		// At the latest, it is cancelled when the first of its hosts is up.
+		l, err := lab.Up(ctx, lab.Options{Name: name, NoDaemon: true, Ephemeral: true}, cancelAt{" is up ", cancel})
 		cancel()
-		if !errors.Is(err, context.DeadlineExceeded) {
+		if !errors.Is(err, ctx.Err()) {
 			t.Errorf("cancelled after %s: %v", after, err)
 		}
 		if err == nil {
-			err = l.Down(t.Context())
-			t.Errorf("it was up by then, take a shorter time; %v", err)
+			t.Errorf("it is up, and removing it returns %v", l.Down(t.Context()))
 		}
 		nothingLeft(t, filepath.Join(lab.DefaultRoot, name))
 	}
