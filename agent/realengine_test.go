@@ -108,8 +108,8 @@ func newNode(t *testing.T) *node {
 		Mesh:     w.mesh,
 		Version:  "test",
 		Managers: []protocol.ManagerAddr{{Addr: "a"}},
-		// A busy machine must not look like a silent leader: messages to a replaced session are lost.
-		Heartbeat: 20 * time.Second,
+		// No session is to be replaced for a silent leader: messages to a replaced session are lost.
+		Heartbeat: wait.Limit,
 	}
 	n := &node{world: w, lab: l, engine: engine, image: image, log: logged}
 	n.start()
@@ -401,9 +401,8 @@ func TestOnAnEngine(t *testing.T) {
 	})
 
 	part("stopping", func(t *testing.T) {
-		grace := time.Second
 		deaf := n.probe("deaf", "deaf")
-		deaf.Spec.ContainerSpec.StopGracePeriod = &grace
+		deaf.Spec.ContainerSpec.StopGracePeriod = new(time.Second)
 		polite := n.probe("polite", "serve", "5")
 		polite.Spec.ContainerSpec.StopSignal = "SIGINT"
 		polite.Spec.ContainerSpec.StopGracePeriod = new(time.Hour) // the agent must not wait for its end
@@ -415,21 +414,19 @@ func TestOnAnEngine(t *testing.T) {
 		for _, task := range []*cluster.Task{deaf, polite} {
 			stop := *task
 			stop.DesiredState = shutdown
-			began := time.Now()
 			n.assignMore(&stop)
 			st := n.reaches(task.ID, shutdown)
-			d := time.Since(began)
 			switch task.ID {
 			case "deaf":
-				const defaultGrace = 10 * time.Second
-				if d < grace || d >= defaultGrace || st.ContainerStatus.ExitCode != 137 {
-					t.Errorf("deaf: stopped after %s with %+v", d, st.ContainerStatus)
+				grace := n.inspect("deaf").Config.StopTimeout
+				if grace == nil || *grace != 1 || st.ContainerStatus.ExitCode != 137 {
+					t.Errorf("deaf: stopped with %+v, and the engine knows a grace period of %v", st.ContainerStatus, grace)
 				}
 			case "polite":
 				if st.ContainerStatus.ExitCode != 5 ||
 					!strings.Contains(n.onHost("sh", "-c", "docker logs "+st.ContainerStatus.ContainerID+" 2>&1"),
 						"got interrupt") {
-					t.Errorf("polite: stopped after %s with %+v", d, st.ContainerStatus)
+					t.Errorf("polite: stopped with %+v", st.ContainerStatus)
 				}
 			}
 		}

@@ -3,8 +3,8 @@ package main
 import (
 	"os"
 	"testing"
-	"time"
 
+	testwait "github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
@@ -23,9 +23,7 @@ func TestServicesThatComeAndGoLeaveNothing(t *testing.T) {
 	}
 	const maxEntries = 700
 	c.beforeMeasuring = func(s *raftstore.Store) { // the log grows on while a snapshot is written
-		for began := time.Now(); s.Status().LogEntries > maxEntries && time.Since(began) < time.Minute; {
-			time.Sleep(time.Millisecond)
-		}
+		testwait.For(t, "a short log", func() bool { return s.Status().LogEntries <= maxEntries })
 	}
 	all, err := c.run(t.Context(), func(cfg *raftstore.Config) { cfg.SnapshotEvery, cfg.KeepEntries = 500, 100 })
 	if err != nil {

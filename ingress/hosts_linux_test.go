@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 // These tests build clusters from network namespaces: hosts on a LAN with a Mesh each, containers on the hosts'
@@ -406,8 +407,8 @@ type connTo struct {
 
 func (c connTo) Write(b []byte) (int, error) { return c.p.WriteTo(b, c.to) }
 
-// patience limits what must happen anyway. It is long, for busy machines.
-const patience = 30 * time.Second
+// patience limits what must happen anyway.
+const patience = wait.Limit
 
 // dial connects from a namespace.
 func (s *space) dial(network string, to string) (net.Conn, error) {

@@ -79,9 +79,7 @@ func (c *tunnelCluster) spreadUntil(what string, ok func(*host, TunnelStatus) bo
 		case time.Now().After(end):
 			c.t.Fatalf("timed out waiting for %s:%s", what, waiting)
 		case changed:
-			began := time.Now()
 			c.apply()
-			end = end.Add(time.Since(began)) // it is slow on an emulated machine
 		case waiting == "":
 			return
 		}

@@ -98,12 +98,8 @@ func (r *recorder) ask(n *Node, method, path string, body any, header ...string)
 	r.t.Helper()
 	raw, err := json.Marshal(body)
 	must(r.t, err)
-	ctx := r.t.Context()
-	if strings.HasPrefix(path, "/events") || strings.Contains(path, "/logs") || path == "/miniswarm/record" {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, 300*time.Millisecond)
-		defer cancel()
-	}
+	ctx, cancel := context.WithTimeout(r.t.Context(), wait.Limit)
+	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, "http://node"+path, bytes.NewReader(raw))
 	must(r.t, err)
 	req.Header.Set("Content-Type", "application/json")
@@ -112,6 +108,9 @@ func (r *recorder) ask(n *Node, method, path string, body any, header ...string)
 	}
 	status, headers, answer := 0, "", ""
 	if resp, err := (&http.Client{Transport: socketTransport(n)}).Do(req); err == nil {
+		if strings.HasPrefix(path, "/events") || strings.Contains(path, "/logs") || path == "/miniswarm/record" {
+			defer time.AfterFunc(300*time.Millisecond, cancel).Stop()
+		}
 		all, _ := io.ReadAll(resp.Body)
 		resp.Body.Close()
 		status, headers, answer = resp.StatusCode, fmt.Sprint(resp.Header), string(all)

@@ -102,3 +102,23 @@ func TestCanceledCreationOfANetworkIsAwaited(t *testing.T) {
 		t.Errorf("the call ended before the engine had answered: %v", err)
 	}
 }
+
+func TestStopTellsTheEngineTheGracePeriod(t *testing.T) {
+	told := make(chan string, 1)
+	engine := enginemock.Start(t, enginemock.Engine29, func(_ http.ResponseWriter, r *http.Request) {
+		told <- r.URL.RawQuery
+	})
+	a, err := Open(engine.Host)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer a.Close()
+	for want, grace := range map[string]*time.Duration{"": nil, "t=0": new(time.Duration), "t=3600": new(time.Hour)} {
+		if err := a.Stop(t.Context(), "c", grace); err != nil {
+			t.Fatal(err)
+		}
+		if got := <-told; got != want {
+			t.Errorf("the engine is told %q, want %q", got, want)
+		}
+	}
+}

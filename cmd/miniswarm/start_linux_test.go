@@ -4,8 +4,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -48,12 +48,10 @@ func TestInitStartsTheDaemon(t *testing.T) {
 		t.Errorf("init says %q", out)
 	}
 	// The host name arrives with the agent's first session.
-	for began := time.Now(); out != "vm1 Leader\n"; {
-		if time.Since(began) > time.Minute {
-			t.Fatalf("node ls says %q", out)
-		}
+	wait.For(t, "the node's name and role", func() bool {
 		out = miniswarm("node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}")
-	}
+		return out == "vm1 Leader\n"
+	}, func() any { return out })
 	if out := miniswarm("leave", "--force"); !strings.HasPrefix(out, "Node left the cluster.\n\nWhat is left") {
 		t.Errorf("leave says %q", out)
 	}

@@ -61,14 +61,14 @@ func TestEveryUpdateRunsAJobAgain(t *testing.T) {
 	w.control.put(t, aCluster()...)
 	spec := serviceSpec("job")
 	spec.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}}
+	before := time.Now()
 	id := must[swarm.ServiceCreateResponse](w, 201, "POST", "/services/create", spec).ID
 	get := func() swarm.Service { return must[swarm.Service](w, 200, "GET", "/services/"+id, nil) }
 	svc := get()
 	if m := svc.Spec.Mode.ReplicatedJob; *m.MaxConcurrent != 1 || *m.TotalCompletions != 1 {
 		t.Errorf("defaults: %d of %d", *m.MaxConcurrent, *m.TotalCompletions)
 	}
-	if svc.JobStatus == nil || svc.JobStatus.JobIteration.Index != 0 ||
-		time.Since(svc.JobStatus.LastExecution) > time.Minute {
+	if svc.JobStatus == nil || svc.JobStatus.JobIteration.Index != 0 || svc.JobStatus.LastExecution.Before(before) {
 		t.Fatalf("created: %+v", svc.JobStatus)
 	}
 	first := svc.JobStatus.LastExecution

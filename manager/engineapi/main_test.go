@@ -9,7 +9,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// A fake engine on a busy machine must not be taken for one that hangs. Tests of these limits use virtual time.
+	// No test on the real clock is to reach these limits. Their own tests use virtual time.
 	localengine.PingTimeout *= 30
 	localengine.ShortTimeout *= 30
 	localengine.GetTimeout *= 30

@@ -138,7 +138,7 @@ func TestJoinFailures(t *testing.T) {
 }
 
 // testClient returns a client with this limit for addresses that do not answer and for the TLS handshake. It only
-// connects to addresses of the test itself. These connections have no limit, which a busy machine might exceed.
+// connects to addresses of the test itself. The limit does not count for these connections.
 func testClient(dialTimeout time.Duration) *Client {
 	return NewClient(ClientConfig{
 		DialTimeout: dialTimeout,

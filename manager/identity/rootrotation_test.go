@@ -255,9 +255,10 @@ func TestCertificatesUseTheCurrentExpiry(t *testing.T) {
 		if want == 0 {
 			want = DefaultValidity
 		}
+		earliest := time.Now().Add(want).Truncate(time.Second) // a certificate has whole seconds
 		cert, _ := a.sign()
-		if got := time.Until(must(parseCertificates(cert))[0].NotAfter); got < want-time.Minute || got > want {
-			t.Errorf("with an expiry of %s a certificate is valid for %s", expiry, got)
+		if end := must(parseCertificates(cert))[0].NotAfter; end.Before(earliest) || end.After(time.Now().Add(want)) {
+			t.Errorf("with an expiry of %s a certificate ends at %s, want %s", expiry, end, earliest)
 		}
 	}
 }

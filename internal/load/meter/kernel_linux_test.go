@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 // The other tests have files that imitate the kernel's. This one has the machine's own control groups, of either
@@ -31,16 +32,12 @@ func TestRealGroup(t *testing.T) {
 	}
 	await := func(right func(usage.Replica) bool) {
 		t.Helper()
-		for began := time.Now(); ; time.Sleep(500 * time.Millisecond) {
-			report := m.Sample([]Container{c})
-			if len(report.Tasks) == 1 && right(report.Tasks[0].Use) && report.Node.Busy.Known() {
-				t.Logf("%+v", report)
-				return
-			}
-			if time.Since(began) > time.Minute {
-				t.Fatalf("got %+v", report)
-			}
-		}
+		report := m.Sample([]Container{c})
+		wait.For(t, "the right figures", func() bool {
+			time.Sleep(500 * time.Millisecond) // a sample spans several periods of the quota
+			report = m.Sample([]Container{c})
+			return len(report.Tasks) == 1 && right(report.Tasks[0].Use) && report.Node.Busy.Known()
+		}, func() any { return report })
 	}
 	if swaps, _ := os.ReadFile("/proc/swaps"); after(swaps, "/") != nil {
 		t.Skip("with swap, nothing is killed at the limit")
