@@ -9,6 +9,11 @@
 // Every response has the header X-Replica with the host name, which in a container is the container's short id. It
 // shows how requests are spread over the replicas. Errors are JSON with a 4xx status: {"error": "..."}.
 //
+// # Overload
+//
+// Only as many requests compute at a time as the process has threads for (GOMAXPROCS). The others wait in line, and
+// after three seconds they get status 503. So an overloaded replica goes on answering as many requests as it can.
+//
 // # Settings
 //
 //	PORT    the TCP port, 8000 if unset

@@ -2,10 +2,13 @@ package main
 
 import (
 	"bytes"
+	"context"
 	_ "embed" // for the page below
 	"encoding/json"
+	"errors"
 	"log/slog"
 	"net/http"
+	"runtime"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -13,6 +16,9 @@ import (
 
 // replicaHeader names, in every answer, the process that gave it.
 const replicaHeader = "X-Replica"
+
+// statusClientGone is for the access log only: nobody reads the response. It is nginx's "client closed request".
+const statusClientGone = 499
 
 //go:embed docs.html
 var docsPage []byte
@@ -22,11 +28,12 @@ type service struct {
 	replica  string
 	log      *slog.Logger
 	metrics  *metrics
+	queue    queue
 	draining atomic.Bool
 }
 
 func newService(replica string, log *slog.Logger) *service {
-	return &service{replica: replica, log: log, metrics: newMetrics()}
+	return &service{replica: replica, log: log, metrics: newMetrics(), queue: newQueue(runtime.GOMAXPROCS(0))}
 }
 
 // drain makes /healthz say 503 and every answer ask its client to close the connection. It cannot be undone.
@@ -59,13 +66,24 @@ func (s *service) servePrimes(w http.ResponseWriter, r *http.Request) {
 		// request asks for this connection to end; the page does.
 		w.Header().Set("Connection", "close")
 	}
-	found, err := primes(r.Context(), asked)
-	if err != nil {
-		// Nobody reads this; the status is for the access log (nginx's "client closed request").
-		w.WriteHeader(499)
-		return
+	switch found, err := s.primesInTurn(r.Context(), asked); {
+	case errors.Is(err, errOverloaded):
+		w.Header().Set("Retry-After", "1")
+		writeError(w, http.StatusServiceUnavailable, err.Error())
+	case err != nil:
+		w.WriteHeader(statusClientGone)
+	default:
+		writeJSON(w, http.StatusOK, found)
 	}
-	writeJSON(w, http.StatusOK, found)
+}
+
+// primesInTurn gives up its place before the response is sent, so that a slow client does not keep it.
+func (s *service) primesInTurn(ctx context.Context, asked span) ([]int, error) {
+	if err := s.queue.enter(ctx); err != nil {
+		return nil, err
+	}
+	defer s.queue.leave()
+	return primes(ctx, asked)
 }
 
 func (s *service) serveDocs(w http.ResponseWriter, _ *http.Request) {
