@@ -14,7 +14,8 @@
 // A request is answered when it got status 200 and a body with as many primes as the range holds; anything else is a
 // failure with a [Class]. It belongs to the phase in which it ended. Latencies are those of answered requests, from
 // before connecting to the last byte, in a histogram of fixed size with three significant digits. Requests cut off by
-// the end of the run are neither answers nor failures; they are Unfinished.
+// the end of the run are neither answers nor failures; they are Unfinished. [Generator.Finish] ends a run without
+// cutting any off.
 //
 // # Concurrency and randomness
 //

@@ -12,7 +12,7 @@ import (
 	"syscall"
 )
 
-// Class names a kind of failure. Statuses other than 200 are "http 404" and so on.
+// Class names a kind of failure. Statuses without a name of their own are "http 404" and so on.
 type Class string
 
 const (
@@ -23,6 +23,7 @@ const (
 	Unreachable Class = "unreachable"        // no way to that host or network
 	NoSuchHost  Class = "no such host"       // its name is unknown
 	WrongAnswer Class = "wrong answer"       // status 200, but not the primes asked for
+	Overloaded  Class = "overloaded"         // status 503 from a replica itself: request and response did arrive
 	Other       Class = "other"              // see the example in Phase.Examples
 )
 
@@ -30,6 +31,8 @@ const (
 type wrongAnswerError struct{ text string }
 
 func (e *wrongAnswerError) Error() string { return e.text }
+
+var errOverloaded = errors.New("the replica answers 503 Service Unavailable")
 
 // statusError is an answer with a status other than 200.
 type statusError int
@@ -56,6 +59,7 @@ func classify(err error) Class {
 		cause error
 		class Class
 	}{
+		{errOverloaded, Overloaded},
 		{context.DeadlineExceeded, Timeout},
 		{os.ErrDeadlineExceeded, Timeout},
 		{syscall.ETIMEDOUT, Timeout},

@@ -21,6 +21,8 @@ type Generator struct {
 	cfg        Config
 	ran        atomic.Bool
 	unfinished atomic.Int64
+	finishing  context.Context // ends with Finish
+	finish     context.CancelFunc
 
 	mu       sync.Mutex // guards what follows
 	recorder *recorder  // nil before Run
@@ -32,7 +34,9 @@ func New(cfg Config) (*Generator, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Generator{cfg: cfg}, nil
+	g := &Generator{cfg: cfg}
+	g.finishing, g.finish = context.WithCancel(context.Background())
+	return g, nil
 }
 
 // Phase ends the current phase and begins one of this name: what ends from now on is counted there. Before Run it
@@ -47,6 +51,10 @@ func (g *Generator) Phase(name string) {
 	g.recorder.startPhase(name)
 }
 
+// Finish lets the users leave, each after the request that it has under way. Run then returns, and has counted every
+// request, also one that hung until its timeout.
+func (g *Generator) Finish() { g.finish() }
+
 // Run spawns the users and lets them ask until ctx ends, which is the ordinary end and no error. It returns once every
 // user is gone, with requests under way cut off. A Generator runs once; a second call is an error.
 func (g *Generator) Run(ctx context.Context) (Result, error) {
@@ -58,13 +66,19 @@ func (g *Generator) Run(ctx context.Context) (Result, error) {
 	g.recorder = newRecorder(g.cfg.FirstPhase, time.Now())
 	g.mu.Unlock()
 
+	staying, leave := context.WithCancel(ctx)
+	defer leave()
+	defer context.AfterFunc(g.finishing, leave)()
 	var all sync.WaitGroup
 	if g.cfg.Live != nil {
-		all.Go(func() { g.report(ctx) })
+		all.Go(func() { g.report(staying) })
 	}
-	g.spawn(ctx, &all)
-	<-ctx.Done()
-	end := time.Now() // the phases end here, not when the last user has stopped
+	g.spawn(staying, func(n int) { all.Go(func() { g.user(ctx, staying, n) }) })
+	<-staying.Done()
+	if ctx.Err() == nil {
+		all.Wait() // for the requests under way
+	}
+	end := time.Now() // if requests are cut off, the phases end here, not when the last user has stopped
 	all.Wait()
 	result := g.recorder.result(end)
 	result.Users, result.Seed, result.Unfinished = g.cfg.Users, g.cfg.Seed, g.unfinished.Load()
@@ -72,7 +86,7 @@ func (g *Generator) Run(ctx context.Context) (Result, error) {
 }
 
 // spawn starts the users at their times, which count from the beginning so that a late one does not delay the rest.
-func (g *Generator) spawn(ctx context.Context, all *sync.WaitGroup) {
+func (g *Generator) spawn(ctx context.Context, start func(user int)) {
 	began := time.Now()
 	for i := range g.cfg.Users {
 		if g.cfg.SpawnRate > 0 {
@@ -81,7 +95,7 @@ func (g *Generator) spawn(ctx context.Context, all *sync.WaitGroup) {
 				return
 			}
 		}
-		all.Go(func() { g.user(ctx, i) })
+		start(i)
 	}
 }
 
@@ -98,8 +112,9 @@ func (g *Generator) report(ctx context.Context) {
 	}
 }
 
-// user simulates one user, who sends a request, waits, and sends the next one, until ctx ends.
-func (g *Generator) user(ctx context.Context, n int) {
+// user simulates one user, who sends a request, waits, and sends the next one, until staying ends. Only the end
+// of ctx cuts a request off.
+func (g *Generator) user(ctx, staying context.Context, n int) {
 	g.recorder.userBegan()
 	transport := g.cfg.Transport(n)
 	if idle, ok := transport.(interface{ CloseIdleConnections() }); ok {
@@ -121,7 +136,7 @@ func (g *Generator) user(ctx context.Context, n int) {
 		if spread := g.cfg.ThinkMax - g.cfg.ThinkMin; spread > 0 {
 			think += time.Duration(random.Int64N(int64(spread)))
 		}
-		if !sleep(ctx, think) {
+		if !sleep(staying, think) {
 			return
 		}
 	}
@@ -151,6 +166,9 @@ func (g *Generator) ask(ctx context.Context, transport http.RoundTripper, target
 	if resp.StatusCode != http.StatusOK {
 		_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, 64<<10)) // so that the connection can be used again
 		done.err = statusError(resp.StatusCode)
+		if resp.StatusCode == http.StatusServiceUnavailable && done.replica != "" {
+			done.err = errOverloaded
+		}
 		return done
 	}
 	done.err = q.check(resp.Body)

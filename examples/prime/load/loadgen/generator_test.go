@@ -176,7 +176,7 @@ func TestPhases(t *testing.T) {
 		service := &fakeService{takes: 100 * time.Millisecond, answer: func(req *http.Request, nth int) (*http.Response,
 			error) {
 			if broken.Load() {
-				return response(503, "busy"), nil
+				return response(502, "busy"), nil
 			}
 			return correct(req, nth)
 		}}
@@ -211,8 +211,8 @@ func TestPhases(t *testing.T) {
 			t.Errorf("got  %q\nwant %q", got, want)
 		}
 		during := result.Phases[1]
-		if during.Classes["http 503"] != 10 || during.FailingFrom != 0.6 || during.FailingTo != 9.6 {
-			t.Errorf("classes %v from %g s to %g s; want 10 x http 503 from 0.6 to 9.6", during.Classes,
+		if during.Classes["http 502"] != 10 || during.FailingFrom != 0.6 || during.FailingTo != 9.6 {
+			t.Errorf("classes %v from %g s to %g s; want 10 x http 502 from 0.6 to 9.6", during.Classes,
 				during.FailingFrom, during.FailingTo)
 		}
 		if result.Total.Requests != 31 || result.Total.Failures != 10 {
@@ -224,7 +224,7 @@ func TestPhases(t *testing.T) {
 			t.Fatal(err)
 		}
 		var back Result
-		if err := json.Unmarshal(data, &back); err != nil || back.Phases[1].Classes["http 503"] != 10 {
+		if err := json.Unmarshal(data, &back); err != nil || back.Phases[1].Classes["http 502"] != 10 {
 			t.Errorf("through JSON: %v, %+v", err, back)
 		}
 		var table bytes.Buffer
@@ -232,7 +232,7 @@ func TestPhases(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, part := range []string{"before", "during", "after", "total",
-			"10  of the requests: http 503, such as: 503 Service Unavailable", "31  r"} {
+			"10  of the requests: http 502, such as: 502 Bad Gateway", "31  r"} {
 			if !strings.Contains(table.String(), part) {
 				t.Errorf("the table lacks %q:\n%s", part, table.String())
 			}
