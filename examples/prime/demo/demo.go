@@ -22,6 +22,8 @@ const (
 	limit = "0.10"
 )
 
+var allNodes = []string{"vm1", "vm2", "vm3"}
+
 // demo is one run of the demo.
 type demo struct {
 	set    settings
@@ -38,10 +40,8 @@ type demo struct {
 
 // Hints follow an unexpected result.
 const (
-	// cpuHint is for a measurement that is worse than expected.
-	cpuHint = " (all hosts share this machine's CPUs, so a small or busy machine can cause this)"
-	// againHint is for a result that depends on timing.
-	againHint = "; a busy machine can cause this: run the demo again, and report a bug if it happens again"
+	// bugHint is for a result that the speed of the machine does not explain.
+	bugHint = "; this is a bug in miniswarm, please report it"
 	// binaryHint is for output that the demo does not understand.
 	binaryHint = "; the miniswarm binary may not match this demo: rebuild it with 'make build'"
 )
@@ -149,11 +149,11 @@ func (s *demo) address(name string) string {
 	return s.hosts[i].Addr.String()
 }
 
-// urls returns http://HOST of all hosts.
-func (s *demo) urls() []string {
+// urls returns http://ADDRESS of some hosts.
+func (s *demo) urls(names ...string) []string {
 	var out []string
-	for _, h := range s.hosts {
-		out = append(out, "http://"+h.Addr.String())
+	for _, name := range names {
+		out = append(out, "http://"+s.address(name))
 	}
 	return out
 }

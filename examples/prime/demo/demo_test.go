@@ -100,13 +100,3 @@ func TestWhatIsPrinted(t *testing.T) {
 		t.Error("container name")
 	}
 }
-
-func TestFailsLessThan(t *testing.T) {
-	none, half := phase{Answered: 2}, phase{Answered: 1, Failures: 1}
-	if !none.failsLessThan(none) || !none.failsLessThan(half) {
-		t.Error("a phase without failures does not pass")
-	}
-	if half.failsLessThan(half) || half.failsLessThan(none) {
-		t.Error("a phase with as many failures or more passes")
-	}
-}

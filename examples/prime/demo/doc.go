@@ -5,9 +5,14 @@
 //	make demo
 //	go run ./examples/prime/demo -miniswarm bin/miniswarm
 //
-// The demo needs root and Linux, and takes less than three minutes. It checks each step and ends with exit code 1 at
-// the first unexpected result. It always writes the measurements to out/demo-report.json, and removes the hosts, also
-// after Ctrl-C.
+// The demo needs root and Linux, and takes about two minutes once it is built. It first measures what one replica can
+// do, and chooses five times that as the load, unless -users sets the number of users.
+//
+// It ends with exit code 1 at the first of these checks that fails: the replicas are spread evenly, scaling up keeps
+// the running containers, every replica answers through every node, the replicas of a failed node are replaced, and no
+// request is lost under a load that the replicas can bear. Throughput, times, verdicts and autoscaling depend on the
+// machine, so they are only reported. The demo always writes the measurements to out/demo-report.json, and removes the
+// hosts, also after Ctrl-C.
 //
 // Each container has a processor limit, so that more replicas have more processor time, even on one machine.
 package main

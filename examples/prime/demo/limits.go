@@ -1,8 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -17,8 +18,8 @@ const (
 	scaling = "min=2,max=12,cpu=0.04,shrink-after=10s"
 	// fewest is the policy's minimum.
 	fewest = 2
-	// maxScaleTime is how long the service may take to grow, and to shrink.
-	maxScaleTime = 40 * time.Second
+	// watchTime is how long the demo watches for the service to grow, and to shrink.
+	watchTime = 40 * time.Second
 )
 
 // verdict is what miniswarm says limits the service.
@@ -45,44 +46,47 @@ func (s *demo) answerRiddle(context.Context) error {
 	for _, p := range []phase{s.four, s.twelve} {
 		s.out.note("   %s, %.0f requests/s: %s (%s)", p.Name, p.RequestsPerSecond, p.Verdict.Code, p.Verdict.Text)
 	}
-	answer := s.riddleAnswer()
-	if err := expect(answer != "", "the verdict for twelve replicas is %s: %s"+againHint, s.twelve.Verdict.Code,
-		s.twelve.Verdict.Text); err != nil {
-		return err
-	}
-	s.out.ok("%s", answer)
+	s.out.note("   With twelve replicas %s.", s.riddleAnswer())
 	return nil
 }
 
-// riddleAnswer says what the verdict for twelve replicas means in this demo, "" if it explains nothing. Which one it is
-// depends on the machine and the number of users.
+// riddleAnswer says what the verdict for twelve replicas means in this demo. Which one it is depends on the machine and
+// the number of users.
 func (s *demo) riddleAnswer() string {
-	return map[string]string{
+	return cmp.Or(map[string]string{
 		"idle": "the users are the limit: they wait between requests, so they send at most " +
-			strconv.Itoa(s.set.users/int(userPause.Seconds())) + " a second, however many replicas there are",
+			strconv.Itoa(s.report.Users/int(userPause.Seconds())) + " a second, however many replicas there are",
 		"nodes-full": "the processors are the limit: all replicas share those of this machine",
 		"throttled":  "the limit of " + limit + " cores for each replica is still too low for these users",
-	}[s.twelve.Verdict.Code]
+	}[s.twelve.Verdict.Code], "the verdict is "+s.twelve.Verdict.Code)
 }
 
-// autoscale is step 13: the service grows with its load, and shrinks after it.
+// autoscale is step 13: the service grows with its load, and shrinks after it. That is reported and not checked,
+// because a service rightly does not grow on a machine whose processors are full.
 func (s *demo) autoscale(ctx context.Context) error {
 	s.out.step("13. The service chooses its own size", "It starts small. Users come, and go again.")
 	if err := s.run(ctx, "vm1", "miniswarm", "service", "scale", "--detach",
 		serviceName+"="+strconv.Itoa(fewest)); err != nil {
 		return err
 	}
-	small := func(n int) bool { return n == fewest }
-	if _, _, err := s.awaitReplicas(ctx, "shrink", small); err != nil {
+	if err := s.checkServiceList(ctx, fmt.Sprintf("%d/%d", fewest, fewest)); err != nil {
 		return err
 	}
 	if err := s.run(ctx, "vm1", "miniswarm", "service", "update", "--detach", "--autoscale", scaling,
 		serviceName); err != nil {
 		return err
 	}
+	if err := s.watchScaling(ctx); err != nil {
+		return err
+	}
+	return s.run(ctx, "vm1", "sh", "-c", "miniswarm service explain "+serviceName+" | grep -i autoscal")
+}
+
+// watchScaling lets users come and go, and says how the service has followed them.
+func (s *demo) watchScaling(ctx context.Context) error {
 	// New replicas get only new connections.
-	cfg := loadgen.Config{Targets: []string{"http://" + s.address("vm1"), "http://" + s.address("vm2")},
-		Users: max(1, s.set.users/2), Timeout: userTimeout, NewConnections: true, Seed: 3}
+	cfg := loadgen.Config{Targets: s.urls(survivors...), Users: s.bearable(), Timeout: userTimeout,
+		NewConnections: true, Seed: 3}
 	cfg.SpawnRate = float64(cfg.Users) / userPause.Seconds()
 	g, err := loadgen.New(cfg)
 	if err != nil {
@@ -91,23 +95,34 @@ func (s *demo) autoscale(ctx context.Context) error {
 	s.out.note("%d users arrive", cfg.Users)
 	result := &s.report.Autoscaling
 	if _, err := during(ctx, g, func() (err error) {
-		result.Replicas, result.Grow, err = s.awaitReplicas(ctx, "grow", func(n int) bool { return n > fewest })
+		result.Replicas, result.Grow, err = s.watchReplicas(ctx, func(n int) bool { return n > fewest })
 		return err
 	}); err != nil {
 		return err
 	}
+	if result.Replicas == 0 {
+		s.out.note("   It has not grown within %s. miniswarm says why:", watchTime)
+		return nil
+	}
 	s.out.ok("it has grown from %d to %d replicas after %.1f s", fewest, result.Replicas, result.Grow)
 	s.out.note("The users leave")
-	if _, result.Shrink, err = s.awaitReplicas(ctx, "shrink", small); err != nil {
+	n, seconds, err := s.watchReplicas(ctx, func(n int) bool { return n == fewest })
+	if err != nil {
 		return err
 	}
-	s.out.ok("it is back at %d replicas after %.1f s", fewest, result.Shrink)
-	return s.run(ctx, "vm1", "sh", "-c", "miniswarm service explain "+serviceName+" | grep -i autoscal")
+	if n == 0 {
+		s.out.note("   It is not back at %d replicas after %s. miniswarm says why:", fewest, watchTime)
+		return nil
+	}
+	result.Shrink = seconds
+	s.out.ok("it is back at %d replicas after %.1f s", fewest, seconds)
+	return nil
 }
 
-// awaitReplicas waits until all replicas run and their number is right. It returns that number and the seconds.
-func (s *demo) awaitReplicas(ctx context.Context, verb string, right func(int) bool) (int, float64, error) {
-	for began := time.Now(); ; {
+// watchReplicas waits until all replicas run and their number is right. It returns that number and the seconds, or
+// zeros after watchTime.
+func (s *demo) watchReplicas(ctx context.Context, right func(int) bool) (int, float64, error) {
+	for began := time.Now(); time.Since(began) < watchTime; {
 		text, err := s.runQuietly(ctx, "vm1", "miniswarm", "service", "ls", "--format", "{{.Replicas}}")
 		if err != nil {
 			return 0, 0, err
@@ -117,10 +132,9 @@ func (s *demo) awaitReplicas(ctx context.Context, verb string, right func(int) b
 		if n, _ := strconv.Atoi(running); running == wanted && right(n) {
 			return n, since(began), nil
 		}
-		if err := errors.Join(expect(time.Since(began) < maxScaleTime,
-			"the service did not %s within %s: it has %s replicas"+againHint, verb, maxScaleTime, text),
-			sleep(ctx, 500*time.Millisecond)); err != nil {
+		if err := sleep(ctx, 2*pollInterval); err != nil {
 			return 0, 0, err
 		}
 	}
+	return 0, 0, nil
 }

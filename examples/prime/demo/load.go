@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 
@@ -11,31 +10,49 @@ import (
 )
 
 const (
-	spawnTime   = 4 * time.Second // in which all users start
-	userTimeout = 5 * time.Second // after which a request fails
-	userPause   = 3 * time.Second // average pause between a response and the next request
+	// spawnTime is the time in which all users start.
+	spawnTime = 4 * time.Second
+	// To measure one replica, capacityUsers ask without pauses for capacityTime. They keep it busy without a long queue.
+	capacityUsers = 4
+	capacityTime  = 4 * time.Second
 )
 
-// putLoad sends requests from all users to the targets, and returns the results from the time when all users had
-// started. Users wait 1 to 5 s between a response and the next request.
-func (s *demo) putLoad(ctx context.Context, name string, targets ...string) (phase, error) {
-	g, err := loadgen.New(loadgen.Config{Targets: targets, Users: s.set.users,
-		SpawnRate: float64(s.set.users) / spawnTime.Seconds(), Timeout: userTimeout,
-		Seed: 1, FirstPhase: "arriving", Live: func(l loadgen.Live) { s.out.live("   " + l.String()) }})
+// measureCapacity returns how many requests the replica at target answers in a second.
+func (s *demo) measureCapacity(ctx context.Context, target string) (float64, error) {
+	g, err := loadgen.New(loadgen.Config{Targets: []string{target}, Users: capacityUsers, ThinkMin: -1, ThinkMax: -1,
+		Timeout: hangTime, Seed: 1})
 	if err != nil {
-		return phase{}, err
+		return 0, err
 	}
-	s.out.note("%d users request primes from %s, with pauses", s.set.users, strings.Join(targets, ", "))
+	result, err := during(ctx, g, func() error { return sleep(ctx, capacityTime) })
+	if err != nil {
+		return 0, err
+	}
+	return result.Total.AnsweredPerSecond, expect(result.Total.Answered > 0,
+		"the container answered no request for primes: %s", errorList(result.Total.Examples))
+}
+
+// putLoad sends requests from all users to the targets. It returns the figures of the time when all users were there,
+// and the account of all requests.
+func (s *demo) putLoad(ctx context.Context, name string, targets ...string) (phase, loadgen.Phase, error) {
+	users := s.report.Users
+	g, err := loadgen.New(loadgen.Config{Targets: targets, Users: users, SpawnRate: float64(users) / spawnTime.Seconds(),
+		Timeout: hangTime, Seed: 1, FirstPhase: "arriving", Live: s.showLive})
+	if err != nil {
+		return phase{}, loadgen.Phase{}, err
+	}
+	s.out.note("%d users request primes from %s, with pauses", users, strings.Join(targets, ", "))
 	var v verdict
 	result, err := during(ctx, g, func() (err error) {
 		if err := sleep(ctx, spawnTime); err != nil {
 			return err
 		}
 		g.Phase(name)
-		if err := sleep(ctx, s.set.steady); err != nil || s.firstContainers == nil { // no service, no verdict
+		err = sleep(ctx, s.set.steady)
+		g.Phase("measured")
+		if err != nil || s.firstContainers == nil { // no service, no verdict
 			return err
 		}
-		g.Phase("verdict")
 		if err := sleep(ctx, verdictTime-s.set.steady); err != nil {
 			return err
 		}
@@ -45,55 +62,44 @@ func (s *demo) putLoad(ctx context.Context, name string, targets ...string) (pha
 	})
 	s.out.endLive()
 	if err != nil {
-		return phase{}, err
+		return phase{}, loadgen.Phase{}, err
 	}
-	if n := len(result.Phases); n < 2 {
-		return phase{}, fmt.Errorf("the measurement %q ended before all users had started; "+
-			"run the demo again when this machine is less busy", name)
-	}
-	p := s.report.phase(name, result.Phases[1])
+	p := s.report.phase(name, phaseNamed(result, name))
 	p.Verdict = v
 	s.report.Phases[len(s.report.Phases)-1] = p
 	s.out.note("   %.0f responses/s from %d replicas, %d of %d requests failed, p50 %.0f ms, p95 %.0f ms",
 		p.RequestsPerSecond, p.Replicas, p.Failures, p.Answered+p.Failures, p.P50, p.P95)
-	return p, nil
+	return p, result.Total, nil
 }
 
-// during lets the users send requests until f returns.
+func (s *demo) showLive(l loadgen.Live) { s.out.live("   " + l.String()) }
+
+// during lets the users send requests until f returns. Unless f fails, it then waits for the requests under way, so
+// that one that hangs is counted as failed.
 func during(ctx context.Context, g *loadgen.Generator, f func() error) (loadgen.Result, error) {
-	ctx, stop := context.WithCancel(ctx)
+	loaded, cutOff := context.WithCancel(ctx)
+	defer cutOff()
 	failed := make(chan error, 1)
 	go func() {
-		defer stop()
-		failed <- f()
+		err := f()
+		if err != nil {
+			cutOff()
+		}
+		g.Finish()
+		failed <- err
 	}()
-	result, err := g.Run(ctx)
-	return result, errors.Join(err, <-failed)
+	result, err := g.Run(loaded)
+	return result, errors.Join(err, <-failed, ctx.Err())
 }
 
-// measureLoad puts load on the targets and checks the result. It repeats a failed measurement once, because this
-// machine may have been busy.
-func (s *demo) measureLoad(
-	ctx context.Context, name string, check func(phase) error, targets ...string,
-) (phase, error) {
-	p, err := s.putLoad(ctx, name, targets...)
-	if err != nil {
-		return p, err
+// phaseNamed returns a phase of a load, which is empty if the load had none of that name.
+func phaseNamed(r loadgen.Result, name string) loadgen.Phase {
+	for _, p := range r.Phases {
+		if p.Name == name {
+			return p
+		}
 	}
-	failed := check(p)
-	if failed == nil {
-		return p, nil
-	}
-	s.out.note("   %v; measuring again, in case this machine was busy", failed)
-	if p, err = s.putLoad(ctx, name+", again", targets...); err != nil {
-		return p, err
-	}
-	return p, check(p)
-}
-
-// failsLessThan reports whether no request failed, or a smaller part than in the other phase.
-func (p phase) failsLessThan(other phase) bool {
-	return p.failureRate() == 0 || p.failureRate() < other.failureRate()
+	return loadgen.Phase{}
 }
 
 // failureRate returns the failed part of a phase's requests.

@@ -35,11 +35,11 @@ func main() {
 
 // settings are the options of the command line.
 type settings struct {
-	miniswarm string // path of the binary
-	prime     string // directory with the service's source, Dockerfile and compose.yml
-	report    string // file
-	stateDir  string // of the lab
-	users     int
+	miniswarm string        // path of the binary
+	prime     string        // directory with the service's source, Dockerfile and compose.yml
+	report    string        // file
+	stateDir  string        // of the lab
+	users     int           // zero: chosen from what one replica can do
 	steady    time.Duration // duration of each measurement
 }
 
@@ -52,13 +52,17 @@ func run(ctx context.Context, args []string, out *os.File) (err error) {
 	flags.StringVar(&set.report, "report", "out/demo-report.json", "`file` for the results")
 	flags.StringVar(&set.stateDir, "state-dir", lab.DefaultRoot,
 		"`directory` for the hosts' disks; not on an overlay file system")
-	flags.IntVar(&set.users, "users", 1000, "number of simulated users that send requests")
+	flags.IntVar(&set.users, "users", 0,
+		"`number` of simulated users that send requests (default: five times as\nmany as one replica can serve on this machine)")
 	flags.DurationVar(&set.steady, "steady", 8*time.Second, "duration of each measurement")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	if flags.NArg() > 0 {
 		return fmt.Errorf("unexpected argument %q", flags.Arg(0))
+	}
+	if set.users < 0 {
+		return fmt.Errorf("-users cannot be %d: give a positive number, or leave it out", set.users)
 	}
 	for _, p := range []*string{&set.miniswarm, &set.prime, &set.report, &set.stateDir} {
 		if *p, err = filepath.Abs(*p); err != nil {

@@ -56,6 +56,15 @@ func (t *printer) ok(format string, args ...any) {
 	fmt.Fprintln(t.file, t.colour(green, "   ok  "+fmt.Sprintf(format, args...)))
 }
 
+// tell prints a finding.
+func (t *printer) tell(f finding) {
+	if f.ok {
+		t.ok("%s", f.text)
+	} else {
+		t.note("   %s", f.text)
+	}
+}
+
 // live prints a status line, which the next one replaces. Without a terminal it prints nothing.
 func (t *printer) live(line string) {
 	if t.terminal {

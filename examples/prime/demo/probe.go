@@ -3,23 +3,15 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"net"
-	"net/http"
 	"sync"
 	"syscall"
 	"time"
-
-	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
 const (
 	probeInterval = 25 * time.Millisecond
 	probeTimeout  = time.Second
-	pageTimeout   = 2 * time.Second
-	// startTimeout is how long a newly started service may take to respond.
-	startTimeout = 10 * time.Second
 )
 
 // probe connects to some addresses at short intervals and records the failed connections. The kernel of the replica's
@@ -101,46 +93,4 @@ func (p *probe) recovered() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.lastFailure
-}
-
-func fetch(ctx context.Context, client *http.Client, u string) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u, nil)
-	if err != nil {
-		return err
-	}
-	resp, err := client.Do(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s answers %s", u, resp.Status)
-	}
-	_, err = io.Copy(io.Discard, resp.Body)
-	return err
-}
-
-// waitForAnswer waits until an address responds.
-func waitForAnswer(ctx context.Context, u string) error {
-	client := &http.Client{Timeout: pageTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
-	for deadline := time.Now().Add(startTimeout); ; {
-		err := fetch(ctx, client, u)
-		if err == nil || ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if time.Now().After(deadline) {
-			return fmt.Errorf("%s did not respond within %s: %w"+againHint, u, startTimeout, err)
-		}
-		if err := sleep(ctx, 100*time.Millisecond); err != nil {
-			return err
-		}
-	}
-}
-
-// sleep waits for d or the end of ctx, which it returns.
-func sleep(ctx context.Context, d time.Duration) error {
-	if !retry.Sleep(ctx, d) {
-		return ctx.Err()
-	}
-	return nil
 }

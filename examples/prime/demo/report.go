@@ -17,6 +17,9 @@ type report struct {
 	Passed bool      `json:"as_told"`
 	Failed string    `json:"failed,omitempty"` // the unexpected result
 	CPUs   int       `json:"cpus"`
+	// Capacity is what one replica answers in a second. Users is the load that was chosen from it, or with -users.
+	Capacity float64 `json:"capacity"`
+	Users    int     `json:"users"`
 	// Placements are the numbers of running replicas on each host, after every change.
 	Placements []placement `json:"placements"`
 	// KeptIDs are the containers that the update from 4 to 12 replicas did not restart.
@@ -24,7 +27,8 @@ type report struct {
 	Phases   []phase         `json:"phases"`
 	Seconds  timings         `json:"seconds"`
 	Balancer *balancerResult `json:"lb,omitempty"`
-	// Autoscaling has the replicas after the first growth, and the times from the users' coming and going.
+	// Autoscaling has the replicas after the first growth, and the times from the users' coming and going. They
+	// are zero if the service did not grow or shrink.
 	Autoscaling struct {
 		Replicas int     `json:"replicas"`
 		Grow     float64 `json:"grow"`

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -25,17 +24,23 @@ func (s *demo) oneContainer(ctx context.Context) error {
 	}
 	s.out.ok("%s/docs shows its page", base)
 
-	s.out.step("2. Load", "")
-	p, err := s.measureLoad(ctx, "1 container", func(p phase) error {
-		return expect(p.Failures > 0 || p.P95 > 2000,
-			"this step needs an overloaded container, but one served all %d users; raise -users", s.set.users)
-	}, base)
+	s.out.step("2. Load", "How much can one container do on this machine?")
+	capacity, err := s.measureCapacity(ctx, base)
 	if err != nil {
 		return err
 	}
-	s.one = p
-	s.out.ok("the container is overloaded: %.0f %% of the requests fail, and the slowest 5 %% take %.0f ms or more",
-		100*p.failureRate(), p.P95)
+	users := chooseUsers(capacity, s.set.users)
+	s.report.Capacity, s.report.Users = round(capacity), users
+	why := "so the demo chooses"
+	if s.set.users > 0 {
+		why = "and -users asks for"
+	}
+	s.out.note("   It answers %.1f requests/s, %s %d users: work for %.1f replicas.", capacity, why, users,
+		float64(users)/userPause.Seconds()/capacity)
+	if s.one, _, err = s.putLoad(ctx, "1 container", base); err != nil {
+		return err
+	}
+	s.out.tell(findOverload(s.one))
 	return s.run(ctx, "vm1", "docker", "rm", "-f", "fastapi-app-prime")
 }
 
@@ -68,16 +73,8 @@ func (s *demo) formCluster(ctx context.Context) error {
 	}
 
 	s.out.step("4. Its nodes", "")
-	if _, err := s.runShown(ctx, "vm1", "miniswarm", "node", "ls"); err != nil {
-		return err
-	}
-	text, err = s.runQuietly(ctx, "vm1", "miniswarm", "node", "ls", "--format",
-		"{{.Hostname}} {{.Status}} {{.Availability}} {{.ManagerStatus}} {{.Self}}")
-	if err != nil {
-		return err
-	}
-	if err := expect(text == "vm1 Ready Active Leader true\nvm2 Ready Active  false\nvm3 Ready Active  false",
-		"node ls does not show three ready nodes with vm1 as the leader: %q"+againHint, text); err != nil {
+	if err := s.checkList(ctx, "node", "{{.Hostname}} {{.Status}} {{.Availability}} {{.ManagerStatus}} {{.Self}}",
+		"vm1 Ready Active Leader true\nvm2 Ready Active  false\nvm3 Ready Active  false"); err != nil {
 		return err
 	}
 	s.out.ok("three nodes are Ready, vm1 leads")
@@ -94,7 +91,7 @@ func (s *demo) deployFour(ctx context.Context) error {
 	if err := s.run(ctx, "vm1", "miniswarm", "stack", "deploy", "-c", "compose.yml", stackName); err != nil {
 		return err
 	}
-	converged, err := s.timeToConverge(ctx, began, 4)
+	converged, err := s.timeToConverge(ctx, began, 4, "")
 	if err != nil {
 		return err
 	}
@@ -112,7 +109,7 @@ func (s *demo) deployFour(ctx context.Context) error {
 		return err
 	}
 	if err := expect(slices.Equal(slices.Sorted(maps.Values(counts)), []int{1, 1, 2}),
-		"the nodes run %d, %d and %d replicas, not 1, 1 and 2"+againHint,
+		"the nodes run %d, %d and %d replicas, not 1, 1 and 2"+bugHint,
 		counts["vm1"], counts["vm2"], counts["vm3"]); err != nil {
 		return err
 	}
@@ -123,31 +120,28 @@ func (s *demo) deployFour(ctx context.Context) error {
 }
 
 // loadFour is step 8: load on the published port of every node.
-func (s *demo) loadFour(ctx context.Context) error {
+func (s *demo) loadFour(ctx context.Context) (err error) {
 	s.out.step("8. Load again", "Port 80 of every node leads to all replicas, on any node.")
-	for _, u := range s.urls() {
-		if err := waitForAnswer(ctx, u+"/docs"); err != nil {
-			return err
-		}
-	}
-	p, err := s.measureLoad(ctx, "4 replicas", func(p phase) error {
-		return cmp.Or(
-			expect(p.Replicas == 4, "%d replicas answered, not 4"+cpuHint, p.Replicas),
-			expect(p.RequestsPerSecond >= 2*s.one.RequestsPerSecond, "four replicas handle %.0f requests/s, "+
-				"one handled %.0f; expected at least twice as many"+cpuHint,
-				p.RequestsPerSecond, s.one.RequestsPerSecond),
-			expect(p.failsLessThan(s.one), "%.1f %% of the requests fail with four replicas; "+
-				"expected none, or less than the %.1f %% with one container"+cpuHint,
-				100*p.failureRate(), 100*s.one.failureRate()))
-	}, s.urls()...)
-	if err != nil {
+	if err := s.checkReach(ctx, s.firstContainers, allNodes...); err != nil {
 		return err
 	}
-	s.four = p
-	s.out.ok("%.1f times the responses of one container; failed requests went from %.1f %% to %.1f %% "+
-		"(this load may still be too much for four replicas)",
-		p.RequestsPerSecond/max(1, s.one.RequestsPerSecond), 100*s.one.failureRate(), 100*p.failureRate())
-	return nil
+	s.four, err = s.loadReplicas(ctx, "4 replicas")
+	return err
+}
+
+// loadReplicas puts the load on all nodes, reports the throughput, and checks that no request is lost.
+func (s *demo) loadReplicas(ctx context.Context, name string) (phase, error) {
+	p, all, err := s.putLoad(ctx, name, s.urls(allNodes...)...)
+	if err != nil {
+		return p, err
+	}
+	losses, err := findLossesIfBearable("clients of "+name, all)
+	if err != nil {
+		return p, err
+	}
+	s.out.tell(findGain(s.one, p))
+	s.out.tell(losses)
+	return p, nil
 }
 
 // deployTwelve is step 9: scaling up keeps the running containers.
@@ -160,7 +154,7 @@ func (s *demo) deployTwelve(ctx context.Context) error {
 	if err := s.run(ctx, "vm1", "miniswarm", "stack", "deploy", "-c", "compose.yml", stackName); err != nil {
 		return err
 	}
-	converged, err := s.timeToConverge(ctx, began, 12)
+	converged, err := s.timeToConverge(ctx, began, 12, "")
 	if err != nil {
 		return err
 	}
@@ -174,57 +168,49 @@ func (s *demo) deployTwelve(ctx context.Context) error {
 		return err
 	}
 	for host, n := range counts {
-		if err := expect(n == 4, "%s runs %d of the 12 replicas, not 4"+againHint, host, n); err != nil {
+		if err := expect(n == 4, "%s runs %d of the 12 replicas, not 4"+bugHint, host, n); err != nil {
 			return err
 		}
 	}
 	s.out.ok("every node runs 4 replicas")
 	for id, started := range s.firstContainers {
 		if err := expect(now[id] == started,
-			"container %.12s stopped or restarted while the service was scaled up"+againHint, id); err != nil {
+			"container %.12s stopped or restarted while the service was scaled up"+bugHint, id); err != nil {
 			return err
 		}
 		s.report.KeptIDs = append(s.report.KeptIDs, id)
 	}
 	slices.Sort(s.report.KeptIDs)
 	s.out.ok("the first four containers still run: scaling up does not restart them")
-	return nil
+	return s.checkReach(ctx, now, allNodes...)
 }
 
 // loadTwelve is step 10.
-func (s *demo) loadTwelve(ctx context.Context) error {
+func (s *demo) loadTwelve(ctx context.Context) (err error) {
 	s.out.step("10. Load again", "")
-	p, err := s.measureLoad(ctx, "12 replicas", func(p phase) error {
-		return cmp.Or(
-			expect(p.Replicas == 12, "%d replicas answered, not 12"+cpuHint, p.Replicas),
-			expect(p.RequestsPerSecond >= 0.8*s.four.RequestsPerSecond,
-				"twelve replicas handle %.0f requests/s, four handled %.0f; expected at least 80 %% of that"+cpuHint,
-				p.RequestsPerSecond, s.four.RequestsPerSecond),
-			expect(p.failureRate() <= max(s.four.failureRate(), 0.01),
-				"%.1f %% of the requests fail with twelve replicas; expected at most 1 %%, or the %.1f %% that "+
-					"failed with four"+cpuHint, 100*p.failureRate(), 100*s.four.failureRate()))
-	}, s.urls()...)
-	if err != nil {
-		return err
-	}
-	s.twelve = p
-	s.out.ok("%.0f requests/s and %d failed requests, compared to %.0f and %d with four replicas",
-		p.RequestsPerSecond, p.Failures, s.four.RequestsPerSecond, s.four.Failures)
-	return nil
+	s.twelve, err = s.loadReplicas(ctx, "12 replicas")
+	return err
 }
 
 // checkServiceList shows "service ls" and checks its columns.
 func (s *demo) checkServiceList(ctx context.Context, replicas string) error {
-	if _, err := s.runShown(ctx, "vm1", "miniswarm", "service", "ls"); err != nil {
+	return s.checkList(ctx, "service", "{{.Name}} {{.Mode}} {{.Replicas}} {{.Image}} {{.Ports}}",
+		fmt.Sprintf("%s replicated %s %s *:80->8000/tcp", serviceName, replicas, s.image))
+}
+
+// checkList waits until the list of nodes or services is as wanted in a format, and then shows it.
+func (s *demo) checkList(ctx context.Context, kind, format, want string) error {
+	if err := await(ctx, func() error {
+		text, err := s.runQuietly(ctx, "vm1", "miniswarm", kind, "ls", "--format", format)
+		if err != nil {
+			return err
+		}
+		return expect(text == want, "%s ls says %q, not %q"+bugHint, kind, text, want)
+	}); err != nil {
 		return err
 	}
-	text, err := s.runQuietly(ctx, "vm1", "miniswarm", "service", "ls", "--format",
-		"{{.Name}} {{.Mode}} {{.Replicas}} {{.Image}} {{.Ports}}")
-	if err != nil {
-		return err
-	}
-	want := fmt.Sprintf("%s replicated %s %s *:80->8000/tcp", serviceName, replicas, s.image)
-	return expect(text == want, "service ls says %q, not %q"+againHint, text, want)
+	_, err := s.runShown(ctx, "vm1", "miniswarm", kind, "ls")
+	return err
 }
 
 // checkPlacement shows "docker ps" on each running node. It returns the number of replicas of each node, and the start
@@ -299,23 +285,26 @@ func (s *demo) wantedTasks(ctx context.Context) ([]task, error) {
 	return tasks, nil
 }
 
-// timeToConverge returns the seconds from began until the last of n tasks was running. The nodes share this machine's
-// clock.
-func (s *demo) timeToConverge(ctx context.Context, began time.Time, n int) (float64, error) {
-	tasks, err := s.wantedTasks(ctx)
-	if err != nil {
-		return 0, err
-	}
+// timeToConverge waits until n tasks run, none of them on the node with the id notOn. It returns the seconds from began
+// until the last of them was running. The nodes share this machine's clock.
+func (s *demo) timeToConverge(ctx context.Context, began time.Time, n int, notOn string) (float64, error) {
 	last := began
-	for _, t := range tasks {
-		if err := expect(t.Status.State == "running", "task %s is %s, not running"+againHint, t.ID,
-			t.Status.State); err != nil {
-			return 0, err
+	err := await(ctx, func() error {
+		tasks, err := s.wantedTasks(ctx)
+		if err != nil {
+			return err
 		}
-		if t.Status.Timestamp.After(last) {
-			last = t.Status.Timestamp
+		running := 0
+		for _, t := range tasks {
+			if t.Status.State != "running" || t.NodeID == notOn {
+				continue
+			}
+			running++
+			if t.Status.Timestamp.After(last) {
+				last = t.Status.Timestamp
+			}
 		}
-	}
-	return round(last.Sub(began).Seconds()), expect(len(tasks) == n,
-		"the service has %d tasks, not %d"+againHint, len(tasks), n)
+		return expect(running == n, "%d replicas run on live nodes, not %d"+bugHint, running, n)
+	})
+	return round(last.Sub(began).Seconds()), err
 }
