@@ -84,6 +84,11 @@ type Backend struct {
 	Names []string `json:",omitempty"`
 	// Draining is set if the replica gets no new connections. Existing ones continue.
 	Draining bool `json:",omitempty"`
+	// Listed and Inside are for a replica that is starting, and so is Draining: published ports, domains and nodes of
+	// earlier releases leave it out. Listed puts it into tasks.NAME and gives it its own names. With Inside, the names
+	// and virtual addresses of its service lead to it too.
+	Listed bool `json:",omitempty"`
+	Inside bool `json:",omitempty"`
 	// Own has what the replica was started with, or is nil if that is what its MeshService has.
 	Own *Endpoints `json:",omitempty"`
 	// IPv6 is empty for a replica that is reached over IPv4 only.
@@ -155,6 +160,7 @@ type BackendAddr struct{ NetworkID, Addr string }
 // Equal reports whether all fields are equal.
 func (b Backend) Equal(o Backend) bool {
 	return b.TaskID == o.TaskID && b.NodeID == o.NodeID && b.Addr == o.Addr && b.Draining == o.Draining &&
+		b.Listed == o.Listed && b.Inside == o.Inside &&
 		slices.Equal(b.Networks, o.Networks) && slices.Equal(b.Names, o.Names) && b.Own.Equal(o.Own) &&
 		b.IPv6 == o.IPv6 && b.Slot == o.Slot && b.ExposedPort == o.ExposedPort &&
 		slices.Equal(b.OwnDomains, o.OwnDomains) && slices.Equal(b.GuardedPorts, o.GuardedPorts)

@@ -52,6 +52,8 @@ type Task struct {
 	Lacks []string
 	// IPv6 is set if the task also has its address in Subnet6.
 	IPv6 bool
+	// OnlyListed is set if the task is in tasks.NAME and has its own names, but the service's name does not lead to it.
+	OnlyListed bool
 }
 
 // Client is a container that sends questions.
@@ -125,13 +127,17 @@ func (z *zone) addService(s Service) {
 		vips = z.appendAddrs(nil, s.VIP, ipv6)
 	}
 	for name, alias := range s.names() {
-		addrs := make([]netip.Addr, 0, len(s.Tasks))
+		addrs, listed := make([]netip.Addr, 0, len(s.Tasks)), []netip.Addr(nil)
 		for _, t := range s.Tasks {
-			if name == s.Name || !slices.Contains(t.Lacks, alias) {
+			switch {
+			case name != s.Name && slices.Contains(t.Lacks, alias):
+			case t.OnlyListed:
+				listed = z.appendAddrs(listed, t.Addr, t.IPv6)
+			default:
 				addrs = z.appendAddrs(addrs, t.Addr, t.IPv6)
 			}
 		}
-		z.add("tasks."+name, addrs...)
+		z.add("tasks."+name, append(addrs, listed...)...)
 		if s.VIP.IsValid() {
 			z.add(name, vips...)
 		} else {

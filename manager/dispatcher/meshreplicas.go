@@ -11,17 +11,26 @@ import (
 
 // replica is a running task with an address. A replica that is stopping gets no new connections, but keeps those it
 // has until it ends, so that requests complete. A starting task that is unproven counts as a suspect replica.
+// Any other starting task is reached only inside its networks, and only while no replica serves: its health check may
+// need its peers.
 type replica struct {
 	backend           protocol.Backend // without Draining, Own, Slot and the ports of domains
 	task              *cluster.Task
 	slot              string
 	group             *replicaGroup
 	stopping, suspect bool
+	starting          bool
 }
 
 // isReplica reports whether a task's container may get connections.
 func isReplica(t *cluster.Task) bool {
 	return t.OneOff == nil && (t.Status.State == swarm.TaskStateRunning || readiness.Unproven(t))
+}
+
+// isStarting reports whether a task's container is starting, and has yet to become a replica.
+func isStarting(t *cluster.Task) bool {
+	return t != nil && t.OneOff == nil && t.ServiceID != "" && t.Status.State == swarm.TaskStateStarting && t.Wanted() &&
+		!isReplica(t)
 }
 
 // stopping reports whether a task is about to be stopped, by the leader or by its agent.
@@ -35,7 +44,7 @@ func (s *meshService) readTask(id string, snap *cluster.Snapshot, suspects map[s
 	}
 	t := snap.Task(id)
 	s.readReplacement(id, t)
-	if t == nil || !isReplica(t) {
+	if t == nil || !isReplica(t) && !isStarting(t) {
 		return
 	}
 	n := snap.Node(t.NodeID)
@@ -48,7 +57,10 @@ func (s *meshService) readTask(id string, snap *cluster.Snapshot, suspects map[s
 	}
 	b := protocol.Backend{TaskID: t.ID, NodeID: t.NodeID}
 	_, b.IPv6 = protocol.CutIPv6(t.Status.Message)
-	if b.Addr, b.Networks = taskAddresses(t); len(b.Networks) > 0 {
+	if b.Addr, b.Networks = taskAddresses(t); isStarting(t) {
+		b.Addr = ""
+	}
+	if len(b.Networks) > 0 {
 		b.Names = taskNames(t) // the ingress network has no names
 	} else if b.Addr == "" {
 		return
@@ -60,13 +72,14 @@ func (s *meshService) readTask(id string, snap *cluster.Snapshot, suspects map[s
 		slot:     t.SlotName(),
 		stopping: stopping(t) && !down,
 		suspect:  suspects[n.ID] || down || readiness.Unproven(t),
+		starting: isStarting(t),
 	}
 	s.count(s.replicas[id], 1)
 }
 
 func (s *meshService) count(r *replica, by int) {
 	r.group.replicas += by
-	if !r.stopping && !r.suspect {
+	if !r.stopping && !r.suspect && !r.starting {
 		s.serving += by
 	}
 }
@@ -78,11 +91,15 @@ func (s *meshService) backend(taskID string, all *protocol.Endpoints) *protocol.
 		return nil
 	}
 	b := r.backend
-	b.Draining = r.stopping || s.early[taskID] || r.suspect && !s.lastResort
+	b.Draining = r.stopping || r.starting || s.early[taskID] || r.suspect && !s.lastResort
+	b.Inside = r.starting && s.lastResort
+	b.Listed = b.Inside || b.Draining && !r.stopping && readiness.Unproven(r.task)
 	if s.bySource {
 		b.Slot = r.slot
 	}
-	s.domains.addPorts(&b, r.task)
+	if !r.starting { // its node has not reported its exposed ports
+		s.domains.addPorts(&b, r.task)
+	}
 	if !r.group.endpoints.Equal(all) {
 		b.Own = &r.group.endpoints
 		if s.alias != "" {

@@ -126,6 +126,8 @@ func (m *meshTable) harmless(before, after *cluster.Task) bool {
 	switch {
 	case before == nil || before.ServiceID == "":
 		return false
+	case isStarting(after) && !isReplica(before) && m.services[after.ServiceID] != nil:
+		return !m.services[after.ServiceID].lastResort
 	case preparing(before):
 		return after != nil && after.DesiredState == swarm.TaskStateRunning && after.Status.State == before.Status.State
 	}
@@ -134,7 +136,7 @@ func (m *meshTable) harmless(before, after *cluster.Task) bool {
 
 // markTask marks a task if the table depends on it, and reports whether it does.
 func (m *meshTable) markTask(t *cluster.Task) bool {
-	if t == nil || len(t.NetworksAttachments) == 0 || !isReplica(t) && !preparing(t) {
+	if t == nil || len(t.NetworksAttachments) == 0 || !isReplica(t) && !isStarting(t) && !preparing(t) {
 		return false
 	}
 	m.changedTasks[t.ID] = t.ServiceID

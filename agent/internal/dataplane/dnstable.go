@@ -41,9 +41,10 @@ func nameTable(node *cluster.Node, networks []*cluster.Network, services []proto
 			service.VIP, _ = netip.ParseAddr(n.VIP) // invalid in endpoint mode dnsrr
 			service.Tasks = slices.Grow(service.Tasks, len(s.Backends))
 			for _, b := range s.Backends {
-				if addr := addrOn(b, n.NetworkID); addr.IsValid() && !b.Draining {
+				if addr := addrOn(b, n.NetworkID); addr.IsValid() && (!b.Draining || b.Listed) {
 					service.Tasks = append(service.Tasks, names.Task{
 						Names: b.Names, Addr: addr, Lacks: lacks(&b, n), IPv6: b.IPv6.Has(protocol.IPv6Networks),
+						OnlyListed: b.Draining && !b.Inside,
 					})
 				} else if !b.Draining {
 					service.PartialRank = rank + 1

@@ -237,7 +237,7 @@ func virtualAddresses(s protocol.MeshService) (out []plan.Virtual) {
 					v.Backends = make([]plan.Backend, 0, len(s.Backends))
 				}
 				e := backend(&b, addr)
-				e.IPv6 = b.IPv6.Has(protocol.IPv6Networks)
+				e.Draining, e.IPv6 = b.Draining && !b.Inside, b.IPv6.Has(protocol.IPv6Networks)
 				v.Backends = append(v.Backends, e)
 			}
 		}

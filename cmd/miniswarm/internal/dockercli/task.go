@@ -106,7 +106,7 @@ func isToRun(t swarm.Task) int {
 }
 
 // findReplica returns the id of the running task that ref names: SERVICE.SLOT, a task, or a service. If a service has
-// several replicas, it returns the first one, and says so in choice.
+// several replicas, it returns the first one, and says so in choice. If none runs, one that is starting will do.
 func findReplica(ctx context.Context, cl client.APIClient, ref string) (id, choice string, err error) {
 	if id, err = findTask(ctx, cl, ref); err != nil || id != ref {
 		return id, "", err
@@ -129,9 +129,12 @@ func findReplica(ctx context.Context, cl client.APIClient, ref string) (id, choi
 	if err != nil {
 		return "", "", err
 	}
-	tasks = slices.DeleteFunc(tasks, func(t swarm.Task) bool {
-		return t.Status.State != swarm.TaskStateRunning || isToRun(t) == 0
-	})
+	state := swarm.TaskStateRunning
+	fits := func(t swarm.Task) bool { return t.Status.State == state && isToRun(t) == 1 }
+	if !slices.ContainsFunc(tasks, fits) {
+		state = swarm.TaskStateStarting
+	}
+	tasks = slices.DeleteFunc(tasks, func(t swarm.Task) bool { return !fits(t) })
 	if len(tasks) == 0 {
 		return "", "", fmt.Errorf("no replica of service %[1]s is running; 'miniswarm service ps %[1]s' shows why "+
 			"(for a job, name a task ID from that list instead of the service)", ref)
