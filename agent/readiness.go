@@ -34,6 +34,19 @@ func serveResponses(runnerOf func(taskID string) *runner) http.HandlerFunc {
 	}
 }
 
+// serveExposed is like serveResponses for a replica without published ports and domains.
+func serveExposed(runnerOf func(taskID string) *runner) http.HandlerFunc {
+	return func(w http.ResponseWriter, req *http.Request) {
+		var exposed []protocol.Expectation
+		r := runnerOf(req.PathValue("task"))
+		if c := r.container(); c != nil {
+			_, st := r.current()
+			exposed = c.Exposed(st.State == swarm.TaskStateRunning)
+		}
+		_ = json.NewEncoder(w).Encode(exposed) // the leader asks another replica
+	}
+}
+
 // container returns the controller of the task's container, nil if there is none. r may be nil.
 func (r *runner) container() (c *docker.Controller) {
 	if r != nil {

@@ -332,9 +332,10 @@ func (r *runner) update(change func(*swarm.TaskStatus)) {
 		ipv6 = ctl.IPv6()
 	}
 	var exposed protocol.ExposedPorts
+	cause := r.cause
 	unproven := st.State == swarm.TaskStateStarting && st.Err != "" // it may get traffic, see readiness.Unproven
 	if ctl, ok := r.ctl.(*docker.Controller); ok && (st.State == swarm.TaskStateRunning || unproven) {
-		exposed = ctl.ExposedPorts()
+		exposed, cause = ctl.ExposedPorts(), ctl.Readiness.Cause()
 	}
 	st.Message = ipv6.Message(exposed.Message(st.Message))
 	st.Timestamp = time.Now().UTC()
@@ -347,8 +348,8 @@ func (r *runner) update(change func(*swarm.TaskStatus)) {
 	r.status = st
 	r.notifyLocked()
 	t, report := r.task, protocol.TaskStatus{ID: r.task.ID, Status: st}
-	if r.cause != "" || len(exposed) > 0 {
-		report.Details = &cluster.StatusDetails{Cause: r.cause, ExposedPorts: exposed}
+	if cause != "" || len(exposed) > 0 {
+		report.Details = &cluster.StatusDetails{Cause: cause, ExposedPorts: exposed}
 	}
 	r.mu.Unlock()
 	r.log.Debug("task state changed", "state", st.State, "err", st.Err)

@@ -12,13 +12,14 @@ var FeatureDetails = Feature{Level: 3, Name: "the details of a status"}
 // cluster's level. Once the cluster has the level, no older manager can lead it and leave details outdated.
 func (s *Snapshot) StoresDetails() bool { return s.FeatureLevel() >= FeatureDetails.Level }
 
-// Cause says why a task waits or has ended, as far as a decision depends on that. The values are stored.
+// Cause says why a task waits, runs or has ended, as far as a decision depends on that. The values are stored.
 type Cause string
 
 // The causes.
 const (
 	CauseEvicted       Cause = "evicted"        // its node no longer suits the task, which may have run there
 	CauseReadyTimeout  Cause = "ready-timeout"  // it did not do in time what the old replicas did
+	CauseChecked       Cause = "checked"        // it has passed a health check, or done what the old replicas did
 	CauseVolumeMoving  Cause = "volume-moving"  // it waits for the end of a move
 	CauseVolumeLost    Cause = "volume-lost"    // it waits because the node with its data was removed
 	CauseVolumeMissing Cause = "volume-missing" // it waits because its data has gone from the node

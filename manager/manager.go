@@ -193,6 +193,12 @@ func (m *Manager) Usage(read func(*usage.History)) bool {
 	return d != nil
 }
 
+// Unchecked reports whether a task has started without its check; see [dispatcher.Dispatcher.Unchecked].
+func (m *Manager) Unchecked(taskID string) bool {
+	d := m.Dispatcher()
+	return d != nil && d.Unchecked(taskID)
+}
+
 // Reachability returns whether the raft group reaches a manager. Only the leader knows this for all managers. It is
 // unknown for a new member that does not vote yet: until then the cluster cannot count on it.
 func (m *Manager) Reachability(nodeID string) swarm.Reachability {

@@ -25,9 +25,7 @@ func keepsSpecOf(snap *cluster.Snapshot, s *service, old *cluster.Task) bool {
 
 // awaitsProof reports whether an update of a service with ports or domains has started a replica, and none runs yet.
 func awaitsProof(snap *cluster.Snapshot, s *service) (started bool) {
-	spec := &s.obj.Spec
-	if updateState(s.obj) != swarm.UpdateStateUpdating ||
-		!cluster.HasDomain(spec.Labels) && (spec.EndpointSpec == nil || len(spec.EndpointSpec.Ports) == 0) {
+	if updateState(s.obj) != swarm.UpdateStateUpdating || !hasPortOrDomain(&s.obj.Spec) {
 		return false
 	}
 	for t := range snap.TasksOfService(s.id) {
@@ -39,6 +37,10 @@ func awaitsProof(snap *cluster.Snapshot, s *service) (started bool) {
 		}
 	}
 	return started
+}
+
+func hasPortOrDomain(spec *swarm.ServiceSpec) bool {
+	return cluster.HasDomain(spec.Labels) || spec.EndpointSpec != nil && len(spec.EndpointSpec.Ports) > 0
 }
 
 // lacksContent reports whether a secret or config of a container was removed, so that it cannot start again.

@@ -8,11 +8,12 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
 )
 
 // An update begins with the slots that have failed, and stops no running task of another slot until these have run for
 // the monitor period. So a deployment that is repeated, or followed by another broken one, fails again in the slots
-// that are down anyway.
+// that are down anyway. If nothing else can judge a service, the first slot of any update is tried in the same way.
 
 // retry is the state of a slot that an update tries again: it has failed, and has yet to show that it works.
 type retry struct {
@@ -147,14 +148,32 @@ type openRetries struct {
 	end time.Time
 }
 
-func findOpenRetries(tx *draft, s *service, monitor time.Duration) (open openRetries) {
+// firstTrialEnd returns when the first new replica will have run for the monitor period, or zero if the update does not
+// wait for that. A queue's worker shows only by running on that it works.
+func firstTrialEnd(tx *draft, s *service, config swarm.UpdateConfig) (end time.Time) {
+	judged := s.checked || hasPortOrDomain(&s.obj.Spec) || outcome.HasHealthCheck(&s.obj.Spec.TaskTemplate)
+	if judged || s.rollingBack() || !s.servesOutdated() || config.FailureAction == swarm.UpdateFailureActionContinue {
+		return noTime
+	}
+	for _, since := range s.startEnds {
+		if end = earlier(end, tx.clampTime(since).Add(config.Monitor)); !tx.now.Before(end) {
+			return noTime
+		}
+	}
+	return end
+}
+
+func findOpenRetries(tx *draft, s *service, config swarm.UpdateConfig) (open openRetries) {
+	if open.end = firstTrialEnd(tx, s, config); !open.end.IsZero() {
+		open.all++
+	}
 	empty := false // a slot has no running task at all
 	for num, r := range s.retries {
 		if r.done && !s.servesOutdated() {
 			continue
 		}
 		if !r.since.IsZero() {
-			end := tx.clampTime(r.since).Add(monitor)
+			end := tx.clampTime(r.since).Add(config.Monitor)
 			if !tx.now.Before(end) {
 				continue
 			}

@@ -59,6 +59,8 @@ type service struct {
 	// touched has the slots in which this update has created a task, failures those in which such tasks failed early.
 	touched  intset.Set
 	failures map[int]failures
+	// checked is set if a task of this update runs because it has passed a check of its node.
+	checked bool
 	// runningSince has the time at which tasks of this update were first seen RUNNING, by task id.
 	runningSince map[string]time.Time
 	// updateStarted is UpdateStatus.StartedAt of the update that the fields above belong to.
@@ -185,7 +187,7 @@ func (s *service) forgetUpdate() {
 	clear(s.busy)
 	clear(s.failures)
 	clear(s.startEnds)
-	s.settled = noTime
+	s.settled, s.checked = noTime, false
 }
 
 // settledAt returns when the last new task of the update finished starting, zero if none has.

@@ -79,6 +79,7 @@ func recordUpdate(tx *draft, sl *slot) (busy bool) {
 		if cluster.Before(t.Status.State, swarm.TaskStateRunning) {
 			continue
 		}
+		s.checked = s.checked || statuscode.CauseOf(t) == cluster.CauseChecked
 		end := statusTime(t)
 		if end.After(s.startEnds[sl.num]) {
 			s.startEnds[sl.num] = end
@@ -108,7 +109,7 @@ func advanceUpdate(tx *draft, s *service, pc *placer) {
 	if nothingToDo || stopForFailures(tx, s, config) {
 		return
 	}
-	retries := findOpenRetries(tx, s, config.Monitor)
+	retries := findOpenRetries(tx, s, config)
 	stopDue(tx, s, retries, config.Parallelism)
 	next := retries.end
 	working := s.replacing.Len() - retries.waitingWorkers(s)
@@ -195,8 +196,8 @@ func writeUpdateStatus(tx *draft, s *service, pc *placer, retries openRetries) b
 		obstacle, final = whyNotTried(s, "they would share a writable mount or a network of the node"), true
 	}
 	if obstacle == "" && retries.all > 0 && s.servesOutdated() {
-		obstacle = fmt.Sprintf("the replicas that had failed must run for %s before others are replaced",
-			updateConfig(s).Monitor)
+		obstacle = fmt.Sprintf("the first replicas must run for %s (--%s-monitor) before others are replaced",
+			updateConfig(s).Monitor, word)
 	}
 	switch {
 	case final:

@@ -30,10 +30,11 @@ func (s *service) observeRunning(old, new *cluster.Task) {
 }
 
 // failedEarly reports whether a task that an update created counts as a failure: it ended by itself before it was
-// RUNNING, or within Monitor after that (swarm-semantics.md, 4.8).
+// RUNNING, or within Monitor after that (swarm-semantics.md, 4.8). So does one that is not ready in time, but is left
+// running because no other replica serves.
 func (s *service) failedEarly(t *cluster.Task) bool {
 	if !endedByItself(t) {
-		return false
+		return t.Status.State == swarm.TaskStateStarting && statuscode.CauseOf(t) == cluster.CauseReadyTimeout
 	}
 	monitor := updateConfig(s).Monitor
 	if ran, seen := s.runningSince[t.ID]; seen {

@@ -305,7 +305,7 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if expected, _ := c.Readiness.expected(); !have.State.Running && !waited && len(expected) > 0 &&
+		if expected, _ := c.expected(); !have.State.Running && !waited && len(expected) > 0 &&
 			health(have) == container.NoHealthcheck {
 			return endedUnready(c.exit(ctx, have), "")
 		}
@@ -331,7 +331,7 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 			waited = true
 			continue // the container may have ended in the meantime
 		case container.Healthy:
-			c.Readiness.met()
+			c.Readiness.met(true)
 			c.checkIPv6()
 			return nil
 		case container.Unhealthy:
@@ -520,7 +520,7 @@ func (c *Controller) inspect(ctx context.Context) (have container.InspectRespons
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.status = swarm.ContainerStatus{ContainerID: have.ID, PID: have.State.Pid, ExitCode: have.State.ExitCode}
-	c.exposed = exposedPorts(c.task, have)
+	c.exposed = exposedPorts(have)
 	if c.failedCheck == "" && health(have) == container.Unhealthy {
 		c.failedCheck = lastCheck(have.State.Health)
 	}

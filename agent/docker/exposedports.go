@@ -16,9 +16,9 @@ import (
 )
 
 // exposedPorts returns the TCP ports that a task's container exposes, sorted. The engine has taken them from the image,
-// and has added the targets of ports in host mode. It returns none for a task that no domain can lead to.
-func exposedPorts(t *cluster.Task, have container.InspectResponse) (ports protocol.ExposedPorts) {
-	if have.Config == nil || !t.NeedsIngress() {
+// and has added the targets of ports in host mode.
+func exposedPorts(have container.InspectResponse) (ports protocol.ExposedPorts) {
+	if have.Config == nil {
 		return nil
 	}
 	for port := range have.Config.ExposedPorts {
@@ -33,6 +33,13 @@ func exposedPorts(t *cluster.Task, have container.InspectResponse) (ports protoc
 
 // ExposedPorts returns the TCP ports that the container exposes, if it is on the ingress network.
 func (c *Controller) ExposedPorts() protocol.ExposedPorts {
+	if !c.task.NeedsIngress() {
+		return nil // no domain can lead to it
+	}
+	return c.allExposedPorts()
+}
+
+func (c *Controller) allExposedPorts() protocol.ExposedPorts {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.exposed

@@ -20,6 +20,9 @@ const (
 	// listenLimit is how long after its start a container may take to listen on its published ports. After that the
 	// task counts as running anyway. Swarm does not wait for listeners at all.
 	listenLimit = 3 * time.Second
+	// rollbackLimit takes its place in a rollback while the container listens on no port at all. Nothing else keeps a
+	// rollback from stopping all replicas of a program that starts slowly.
+	rollbackLimit = 30 * time.Second
 	// acceptLimit is how long a container that is being stopped may take to accept waiting connections.
 	acceptLimit = 2 * time.Second
 	// The pause between two checks grows from minCheckPause to maxCheckPause.
@@ -76,21 +79,22 @@ func tcpSockets(
 
 // waitForListeners waits until a container without a health check listens on its TCP ports in the routing mesh. A
 // task gets connections as soon as it is RUNNING. waitForListeners returns early if the container ends, if it has no
-// such ports, and if the kernel does not tell.
+// such ports, and if the kernel does not tell. In a rollback, a backend's exposed ports count.
 func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, have container.InspectResponse) error {
-	ports := c.servedPorts()
+	ports, patience := c.servedPorts(), listenLimit
+	if now, _ := c.Readiness.Get(); now.Rollback && len(ports) == 0 {
+		ports = c.allExposedPorts()
+	} else if now.Rollback {
+		patience = max(listenLimit, min(now.Timeout, rollbackLimit))
+	}
 	if c.rt.Listeners == nil || len(ports) == 0 || have.State.Pid == 0 {
 		return nil
 	}
-	left := listenLimit
-	if at, err := time.Parse(time.RFC3339Nano, have.State.StartedAt); err == nil {
-		// The agent may have been restarted since the container's start.
-		left = min(left, listenLimit-time.Since(at))
-	}
-	if left <= 0 {
+	started := startedAt(have)
+	if time.Since(started) >= patience {
 		return nil
 	}
-	limit := time.NewTimer(left)
+	limit := time.NewTimer(patience - time.Since(started))
 	defer limit.Stop()
 	pauses := retry.Pauses{Min: minCheckPause, Max: maxCheckPause}
 	for {
@@ -102,6 +106,12 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 		if !slices.ContainsFunc(ports, func(p uint16) bool { _, ok := open[p]; return !ok }) {
 			return nil
 		}
+		if patience > listenLimit && time.Since(started) >= listenLimit {
+			if now, _ := c.Readiness.Get(); len(open) > 0 || now.Timeout == 0 {
+				return nil
+			}
+			c.showWait(fmt.Sprintf("it listens on no port, and has %s for that", patience))
+		}
 		select {
 		case <-time.After(pauses.Next()):
 		case <-sub.C:
@@ -109,7 +119,7 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 				return err
 			}
 		case <-limit.C:
-			c.log.Info("container is not listening", "ports", ports, "after", listenLimit,
+			c.log.Info("container is not listening", "ports", ports, "after", patience,
 				"effect", "the task counts as running, but connections to at least one of these ports fail",
 				"todo", "check the target ports, and that the program listens on 0.0.0.0; "+
 					"give a slow program a health check")
@@ -118,6 +128,14 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// startedAt returns when a running container was started. The agent may have been restarted since.
+func startedAt(have container.InspectResponse) time.Time {
+	if at, err := time.Parse(time.RFC3339Nano, have.State.StartedAt); err == nil && at.Before(time.Now()) {
+		return at
+	}
+	return time.Now()
 }
 
 // waitForAccepts waits until the container has accepted all waiting connections. The routing mesh sends no new ones

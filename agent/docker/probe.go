@@ -42,6 +42,22 @@ func (c *Controller) Responses(ctx context.Context, targets []protocol.Target) [
 	return responses
 }
 
+// Exposed returns the exposed ports on which the container listens, or, if its task does not run, had to listen.
+func (c *Controller) Exposed(runs bool) (list []protocol.Expectation) {
+	if !runs {
+		list, _ = c.Readiness.expected()
+		return slices.DeleteFunc(list, func(e protocol.Expectation) bool { return !e.Exposed })
+	}
+	open := c.newProbe().tcp
+	for _, port := range c.allExposedPorts() {
+		if _, listens := open()[port]; listens {
+			target := protocol.Target{Domain: cluster.Domain{Port: port}}
+			list = append(list, protocol.Expectation{Target: target, Response: protocol.Listens, Exposed: true})
+		}
+	}
+	return list
+}
+
 // unmet says what was tried and what came at the first target where the container falls short, or "" if there is none.
 // listens is set if it has all the ports.
 func (c *Controller) unmet(

@@ -32,6 +32,7 @@ type Readiness struct {
 	mu      sync.Mutex
 	now     protocol.Readiness
 	known   bool
+	cause   cluster.Cause
 	changed wakeup.Signal
 }
 
@@ -67,11 +68,30 @@ func (r *Readiness) awaitLeader(ctx context.Context) error {
 	}
 }
 
-// met forgets what was expected, because the container has done it.
-func (r *Readiness) met() {
+// met forgets what was expected, because the container has done it. checked is false if that was nothing.
+func (r *Readiness) met(checked bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.now.Expected = nil
+	if r.now.Expected, r.cause = nil, ""; checked {
+		r.cause = cluster.CauseChecked
+	}
+}
+
+// spare reports whether a container that is not ready keeps running, and notes whether its time is up.
+func (r *Readiness) spare(late bool) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.cause = ""; late {
+		r.cause = cluster.CauseReadyTimeout
+	}
+	return !late || r.now.Spared
+}
+
+// Cause returns whether the running container has passed a check or is late for it, "" for neither.
+func (r *Readiness) Cause() cluster.Cause {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.cause
 }
 
 // Missed returns for each target what the container had to do there, if it never became ready.
@@ -105,16 +125,20 @@ func (r *Readiness) expected() (list []protocol.Expectation, timeout time.Durati
 	return list, now.Timeout
 }
 
+// expected is [Readiness.expected] without the ports that only the old image exposes.
+func (c *Controller) expected() ([]protocol.Expectation, time.Duration) {
+	list, timeout := c.Readiness.expected()
+	return slices.DeleteFunc(list, func(e protocol.Expectation) bool {
+		return e.Exposed && !slices.Contains(c.allExposedPorts(), e.Target.Port)
+	}), timeout
+}
+
 // awaitReadiness waits until a container without a health check does what the old replicas did. It returns an error if
-// the container ends or the time is up.
+// the container ends, or if the time is up and other replicas serve.
 func (c *Controller) awaitReadiness(ctx context.Context, sub *Subscription, have container.InspectResponse) error {
-	started, err := time.Parse(time.RFC3339Nano, have.State.StartedAt) // the agent may have been restarted since
-	if err != nil || started.After(time.Now()) {
-		started = time.Now()
-	}
-	pauses, lack := retry.Pauses{Min: minCheckPause}, ""
+	started, pauses, lack := startedAt(have), retry.Pauses{Min: minCheckPause}, ""
 	for {
-		expected, timeout := c.Readiness.expected()
+		expected, timeout := c.expected()
 		limit := min(newAnswerLimit, timeout)
 		if time.Since(started) < listenLimit {
 			limit = listenLimit // the only replica gets no traffic before its status says what it lacks
@@ -124,10 +148,11 @@ func (c *Controller) awaitReadiness(ctx context.Context, sub *Subscription, have
 			return context.Cause(ctx)
 		}
 		if now == "" {
-			c.Readiness.met()
+			c.Readiness.met(len(expected) > 0)
 			return nil
 		}
-		if have, err = c.inspect(ctx); err != nil {
+		have, err := c.inspect(ctx)
+		if err != nil {
 			return err
 		}
 		if !have.State.Running {
@@ -135,11 +160,13 @@ func (c *Controller) awaitReadiness(ctx context.Context, sub *Subscription, have
 		}
 		lack = now
 		age := time.Since(started)
-		if age >= timeout {
+		switch late := age >= timeout; {
+		case !c.Readiness.spare(late):
 			return readyTimeoutError(statuscode.ReadyTimeout.Text(timeout, lack))
-		}
-		if age >= listenLimit {
-			c.showProblem("not ready yet: " + lack)
+		case late:
+			c.showProblem(statuscode.ReadyTimeout.Text(timeout, lack))
+		case age >= listenLimit:
+			c.showWait(lack)
 		}
 		// Looks at the ports are cheap. Requests are in the program's log, and each may leave a traceback there.
 		if pauses.Max = min(maxCheckPause+age/20, maxReadyPause); listens {
@@ -165,6 +192,12 @@ func CauseOf(err error) cluster.Cause {
 		return cluster.CauseReadyTimeout
 	}
 	return ""
+}
+
+// showWait says what the starting container lacks, and how a person ends the wait.
+func (c *Controller) showWait(lack string) {
+	c.showProblem(fmt.Sprintf("not ready yet: %s; if that is intended, "+
+		"run 'miniswarm service update --update-ready-timeout off %s'", lack, c.task.ServiceAnnotations.Name))
 }
 
 func (c *Controller) showProblem(text string) {

@@ -27,8 +27,8 @@ func (c *Controller) Warnings() (warnings []string) {
 	}
 	for _, port := range ports {
 		if _, ok := open[port]; !ok {
-			return append(warnings, fmt.Sprintf("a replica is not listening on port %d yet, and refuses connections; "+
-				"give a slow program a health check, or check that it listens on 0.0.0.0:%[1]d", port))
+			return append(warnings, fmt.Sprintf("a replica is not listening on port %d/tcp yet, and refuses "+
+				"connections; give a slow program a health check, or check that it listens on 0.0.0.0:%[1]d", port))
 		}
 	}
 	return warnings

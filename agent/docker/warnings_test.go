@@ -19,7 +19,7 @@ func TestWarningsOfARunningContainer(t *testing.T) {
 		{"all is well", &fake.Registry{}, true, ""},
 		{"the image was built on the node", nil, true, ""},
 		{"the registry is silent", &fake.Registry{Silent: true}, true, "copy of image web:1, which may be old"},
-		{"the program is slow", &fake.Registry{}, false, "not listening on port 8000 yet"},
+		{"the program is slow", &fake.Registry{}, false, "not listening on port 8000/tcp yet"},
 	} {
 		withBench(t, func(b *bench) {
 			b.e.SetImage("web:1", fake.Program{})

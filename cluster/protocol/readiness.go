@@ -7,7 +7,7 @@ import (
 )
 
 // PathReadiness is a prefix on a stream to an agent. The leader posts a list of [Target] to it, with the id of a
-// task, and gets a [Response] for each.
+// task, and gets a [Response] for each. A GET returns an [Expectation] for each exposed port on which the task listens.
 const PathReadiness = "/readiness/"
 
 // Readiness tells an agent when a task counts as working; see package internal/service/readiness. It is not in the log.
@@ -20,6 +20,11 @@ type Readiness struct {
 	Pending bool `json:",omitempty"`
 	// Expected is what they did. An agent keeps the first list that is not pending: a later leader may not find them.
 	Expected []Expectation `json:",omitempty"`
+	// Rollback is set if the task brings back an earlier version. Nothing is expected of it, but it gets time to listen.
+	Rollback bool `json:",omitempty"`
+	// Spared is set if the task gets the traffic because no other runs. At the timeout it then says that it is late,
+	// and keeps running. The leader fails the update for that.
+	Spared bool `json:",omitempty"`
 }
 
 // Target is where clients reach a replica: a published port, or a domain.
@@ -45,4 +50,6 @@ const (
 type Expectation struct {
 	Target   Target
 	Response Response
+	// Exposed is set if only the old image names the port. It counts if the new one exposes it too.
+	Exposed bool `json:",omitempty"`
 }

@@ -91,6 +91,7 @@ type Dispatcher struct {
 	usage              *usageSamples
 	proxies            proxies
 	rejoinWait         rejoinWait
+	unchecked          sync.Map            // by task id; see Unchecked
 	storeStatusFailure logthrottle.Failure // failures to store which nodes are down
 
 	mu       sync.Mutex

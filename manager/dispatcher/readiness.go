@@ -41,6 +41,7 @@ type sentReadiness struct {
 // end with ctx.
 func (r *sessionReadiness) changes(ctx context.Context, snap *cluster.Snapshot) map[string]protocol.Readiness {
 	if !r.s.checksReadiness.Load() {
+		noteUncheckedTasks(r.s.d, snap, r.s.nodeID)
 		return nil
 	}
 	r.mu.Lock()
@@ -55,22 +56,24 @@ func (r *sessionReadiness) changes(ctx context.Context, snap *cluster.Snapshot) 
 		}
 		before := r.sent[t.ID]
 		expected, compared := results[t.ID]
-		if before.about == svc && !compared {
+		spared := readiness.Spared(snap, svc, t)
+		if before.about == svc && !compared && spared == before.Spared {
 			open[t.ID] = before
 			continue
 		}
-		now, current := readiness.Of(svc, t)
+		now, current := readiness.Of(snap, svc, t)
 		if !current {
 			now = before.Readiness
 		}
-		switch {
+		switch now.Spared = spared; {
 		case before.about != nil:
 			now.Pending, now.Expected = before.Pending && !compared, expected
 		case now.Pending:
 			r.comparisons.Go(func() { r.compare(ctx, snap, t) })
 		}
 		open[t.ID] = sentReadiness{now, svc}
-		if now.Timeout == before.Timeout && slices.Equal(now.Domains, before.Domains) && !compared {
+		if now.Timeout == before.Timeout && slices.Equal(now.Domains, before.Domains) && !compared &&
+			spared == before.Spared {
 			continue
 		}
 		if len(now.Domains) > 0 || svc.UpdateStatus != nil || before.about != nil || t.Status.Err != "" {
@@ -99,13 +102,10 @@ func nodesToTellReadiness(snap *cluster.Snapshot, ev cluster.Event) (ids []strin
 func (r *sessionReadiness) compare(ctx context.Context, snap *cluster.Snapshot, t *cluster.Task) {
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
-	expected := readiness.Compare(snap, t, func(other *cluster.Task, at []protocol.Target) []protocol.Response {
-		responses, err := askReplica(ctx, r.s.d, other, at)
-		if err != nil {
-			r.s.d.cfg.Logger.Debug("cannot ask old replica", "task", other.ID, "err", err)
-		}
-		return responses
-	})
+	expected, unchecked := readiness.Compare(snap, t, replicaNodes{ctx, r.s.d})
+	if unchecked {
+		r.s.d.unchecked.Store(t.ID, true)
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.results == nil {
@@ -115,22 +115,62 @@ func (r *sessionReadiness) compare(ctx context.Context, snap *cluster.Snapshot, 
 	r.s.wakeWriter()
 }
 
-// askReplica returns what a running task does at some targets. Nodes of earlier releases do not tell.
-func askReplica(
-	ctx context.Context, d *Dispatcher, t *cluster.Task, at []protocol.Target,
-) (responses []protocol.Response, err error) {
+// noteUncheckedTasks notes the new tasks of updates on a node whose release checks none.
+func noteUncheckedTasks(d *Dispatcher, snap *cluster.Snapshot, nodeID string) {
+	if n := snap.Node(nodeID); n == nil || n.FeatureLevel() >= cluster.CurrentFeatureLevel {
+		return
+	}
+	for t := range snap.TasksOfNode(nodeID) {
+		if svc := snap.Service(t.ServiceID); svc != nil && t.Replaces != "" && readiness.Open(svc, t) {
+			if r, _ := readiness.Of(snap, svc, t); r.Pending {
+				d.unchecked.Store(t.ID, true)
+			}
+		}
+	}
+}
+
+// Unchecked reports whether this leader has let a task of an update start without comparing it with the old replicas,
+// because a node could not be asked.
+func (d *Dispatcher) Unchecked(taskID string) bool {
+	_, is := d.unchecked.Load(taskID)
+	return is
+}
+
+// replicaNodes implements [readiness.Replicas] for one comparison, which ends with ctx.
+type replicaNodes struct {
+	ctx context.Context
+	d   *Dispatcher
+}
+
+func (n replicaNodes) Responses(t *cluster.Task, at []protocol.Target) ([]protocol.Response, error) {
+	return askReplica[protocol.Response](n.ctx, n.d, t, http.MethodPost, at)
+}
+
+func (n replicaNodes) Exposed(t *cluster.Task) ([]protocol.Expectation, error) {
+	return askReplica[protocol.Expectation](n.ctx, n.d, t, http.MethodGet, nil)
+}
+
+// askReplica returns what the node of a task says about it. Nodes of earlier releases do not tell.
+func askReplica[T any](
+	ctx context.Context, d *Dispatcher, t *cluster.Task, method string, at []protocol.Target,
+) (responses []T, err error) {
+	defer func() {
+		if err != nil {
+			d.cfg.Logger.Info("cannot ask old replica", "task", t.ID, "err", err)
+		}
+	}()
 	d.awaitFirstSession(ctx, t.NodeID)
 	d.mu.Lock()
 	s := d.sessions[t.NodeID]
 	d.mu.Unlock()
 	if s == nil || !s.checksReadiness.Load() {
-		return nil, nil
+		return nil, fmt.Errorf("node %s is not connected, or runs an earlier version", t.NodeID)
 	}
 	body, err := json.Marshal(at)
 	if err != nil {
 		return nil, err
 	}
-	req, err := http.NewRequest(http.MethodPost, "http://node"+protocol.PathReadiness+t.ID, bytes.NewReader(body))
+	req, err := http.NewRequest(method, "http://node"+protocol.PathReadiness+t.ID, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}

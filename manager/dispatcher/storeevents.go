@@ -67,6 +67,9 @@ func (d *Dispatcher) observe(batch []cluster.Event) {
 			if t := snap.Task(ev.ID()); t == nil || cluster.Terminal(t.Status.State) || !stopping(t) {
 				delete(d.drains, ev.ID())
 			}
+			if ev.New == nil {
+				d.unchecked.Delete(ev.ID())
+			}
 		case cluster.KindNode:
 			wake[ev.ID()] = true
 			if ev.New == nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/image/imagepin"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
 const (
@@ -27,6 +28,9 @@ const (
 	warningsTimeout = 3 * time.Second
 	// warningQueries is how many nodes are asked at a time.
 	warningQueries = 32
+
+	uncheckedWarning = "its update went on unchecked: a new replica was not compared with the old ones, because a " +
+		"node did not answer or runs an earlier version of miniswarm; make sure that the service works"
 )
 
 // serviceWarnings answers with what the nodes and the leader warn of about a service.
@@ -67,10 +71,15 @@ func serviceWarnings(c Manager, w http.ResponseWriter, r *http.Request) error {
 		})
 	}
 	_ = g.Wait() // see warningsTimeout; nodes of earlier releases do not answer either
+	for t := range snap.TasksOfService(svc.ID) {
+		if svc.UpdateStatus != nil && t.Running() && c.Unchecked(t.ID) && statuscode.CauseOf(t) != cluster.CauseChecked {
+			nodes[uncheckedWarning] = append(nodes[uncheckedWarning], nodename.In(snap, t.NodeID))
+		}
+	}
 	warnings := []api.ServiceWarning{}
 	for _, m := range slices.Sorted(maps.Keys(nodes)) {
 		slices.Sort(nodes[m])
-		warnings = append(warnings, api.ServiceWarning{Nodes: nodes[m], Message: m})
+		warnings = append(warnings, api.ServiceWarning{Nodes: slices.Compact(nodes[m]), Message: m})
 	}
 	_ = readUsage(c, func(h *usage.History) { // a manager that no longer leads has no such warning
 		warnings = append(warnings, failingRequests(snap, svc, h, time.Now())...)

@@ -94,7 +94,7 @@ func TestConvergedButUnreachable(t *testing.T) {
 		"--constraint", "node.hostname==vm3", c.witness+":1", "hold", "0.0.0.0:2222")
 	out := c.printed(t, "service", "create", "--name", "deaf", "-p", "2222:8099", c.witness+":1")
 	expectParts(t, out, "service deaf on vm3: not reachable, because port ", "in use by witness",
-		"not listening on port 8099 yet")
+		"not listening on port 8099/tcp yet")
 }
 
 // A job's name leads to its running task, and its files can be copied after its end although it had a secret.

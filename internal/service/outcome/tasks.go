@@ -84,6 +84,12 @@ func NeedsDecision(t swarm.Task) bool {
 		statuscode.VolumeUndecided, statuscode.VolumeLost, statuscode.VolumeExcluded) != nil
 }
 
+// HasHealthCheck reports whether a spec has a health check. Only the agent knows that of an image.
+func HasHealthCheck(spec *swarm.TaskSpec) bool {
+	c := spec.ContainerSpec
+	return c != nil && c.Healthcheck != nil && len(c.Healthcheck.Test) > 0 && c.Healthcheck.Test[0] != "NONE"
+}
+
 // IsUpdating reports whether an update or a rollback of the service is under way.
 func IsUpdating(svc swarm.Service) bool {
 	u := svc.UpdateStatus

@@ -4,10 +4,12 @@
 //
 //  1. The leader sends the new task with a pending [protocol.Readiness] ([Of], manager/dispatcher/readiness.go).
 //  2. It asks the nodes of up to three running replicas what these do at the task's published ports and domains
-//     ([Compare]), and sends the result. The task is not ready before that, so no replica has stopped for it.
+//     ([Compare]), or else at their exposed ports, and sends the result. The task is not ready before that, so no
+//     replica has stopped for it. A rollback is compared with nothing.
 //  3. The agent keeps the task STARTING until its container does the same (agent/docker/readiness.go), and fails it
 //     after the timeout. To the orchestrator, that is a health check.
-//  4. Meanwhile it gets traffic only if no other replica serves ([Unproven]).
+//  4. Meanwhile it gets traffic only if no other replica serves ([Unproven]). Then the timeout fails the update, but
+//     does not stop the task ([Spared]).
 //
 // Outside an update nothing holds a replica back. If it does not listen on the port of a domain, it runs with an error
 // in its status, and a deployment does not count it.
@@ -16,12 +18,14 @@
 package readiness
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/service/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
@@ -43,23 +47,63 @@ func Open(svc *cluster.Service, t *cluster.Task) bool {
 func Unproven(t *cluster.Task) bool {
 	st := &t.Status
 	return st.State == swarm.TaskStateStarting && st.Err != "" && st.ContainerStatus != nil &&
-		st.ContainerStatus.PID != 0 && !hasHealthCheck(t)
+		st.ContainerStatus.PID != 0 && !outcome.HasHealthCheck(&t.Spec)
 }
 
 // Of returns what the agent of an open task is told. It is pending if the task must be compared with other replicas.
 // About a task of an earlier version, the service says nothing.
-func Of(svc *cluster.Service, t *cluster.Task) (r protocol.Readiness, current bool) {
+func Of(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) (r protocol.Readiness, current bool) {
 	if isOutdated(t, svc) {
 		return r, false
 	}
 	r.Timeout, r.Domains = settings.ReadyTimeoutOf(svc.Spec.Labels), domain.Of(&svc.Spec)
-	r.Pending = r.Timeout > 0 && (outcome.IsUpdating(svc.Service) || paused(svc)) && !hasHealthCheck(t) &&
-		cluster.Before(t.Status.State, swarm.TaskStateReady) && len(targetsOf(t, r.Domains)) > 0
+	if r.Timeout > 0 && (outcome.IsUpdating(svc.Service) || paused(svc)) && !outcome.HasHealthCheck(&t.Spec) &&
+		cluster.Before(t.Status.State, swarm.TaskStateRunning) &&
+		len(t.NetworksAttachments)+len(targetsOf(t, r.Domains)) > 0 {
+		r.Rollback = goesBack(snap, svc, t)
+		r.Pending = !r.Rollback && cluster.Before(t.Status.State, swarm.TaskStateReady)
+	}
 	return r, true
 }
 
-// FailedAlone reports whether an update is paused because a new replica did not become ready, and no old one runs. The
-// restarted replica then runs unchecked, and shows nothing by that.
+// goesBack reports whether a task of an update belongs to a rollback of its service or of its stack.
+func goesBack(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) bool {
+	if u := svc.UpdateStatus.State; u == swarm.UpdateStateRollbackStarted || u == swarm.UpdateStateRollbackPaused {
+		return true
+	}
+	newest := &cluster.Release{}
+	for r := range snap.Releases() {
+		if r.Stack == svc.Spec.Labels[stacklabel.Key] && r.Number > newest.Number {
+			newest = r
+		}
+	}
+	restores := func(spec swarm.ServiceSpec) bool {
+		different, _ := t.Differs(&cluster.Service{Service: swarm.Service{Spec: spec}})
+		return spec.Name == svc.Spec.Name && !different
+	}
+	// A release has the specs of its later steps only when its command has reported.
+	return newest.Restores != 0 &&
+		(newest.State == cluster.ReleaseDeploying || slices.ContainsFunc(newest.Services, restores))
+}
+
+// Spared reports whether a task keeps running after its timeout, because it is all that its service has. An update that
+// tolerates failures needs the task to end, or it could not go on.
+func Spared(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) bool {
+	c := cmp.Or(svc.Spec.UpdateConfig, &swarm.UpdateConfig{})
+	if !Unproven(t) || !t.StartAfter.IsZero() || !outcome.IsUpdating(svc.Service) && !paused(svc) ||
+		c.FailureAction == swarm.UpdateFailureActionContinue || c.MaxFailureRatio > 0 {
+		return false
+	}
+	for o := range snap.TasksOfService(svc.ID) {
+		if o.Running() {
+			return false
+		}
+	}
+	return true
+}
+
+// FailedAlone reports whether an update is paused because a new replica did not become ready, and no old one runs. That
+// replica keeps running, or is restarted unchecked, and shows nothing by that.
 func FailedAlone(snap *cluster.Snapshot, svc *cluster.Service) (failed bool) {
 	if u := svc.UpdateStatus; u == nil || u.State != swarm.UpdateStatePaused {
 		return false
@@ -74,24 +118,40 @@ func FailedAlone(snap *cluster.Snapshot, svc *cluster.Service) (failed bool) {
 	return failed
 }
 
-// Compare returns what a task must do, because a running replica does. ask returns the responses of such a replica at
-// some targets, or none if its node does not tell.
-func Compare(
-	snap *cluster.Snapshot, t *cluster.Task, ask func(other *cluster.Task, at []protocol.Target) []protocol.Response,
-) []protocol.Expectation {
+// Replicas asks the nodes of a service's tasks what these do.
+type Replicas interface {
+	// Responses returns a response for each target.
+	Responses(t *cluster.Task, at []protocol.Target) ([]protocol.Response, error)
+	// Exposed returns the exposed ports on which the task listens.
+	Exposed(t *cluster.Task) ([]protocol.Expectation, error)
+}
+
+// Compare returns what a task must do, because a running replica does. unchecked is set if nothing is expected only
+// because the nodes of such replicas do not tell.
+func Compare(snap *cluster.Snapshot, t *cluster.Task, ask Replicas) (expected []protocol.Expectation, unchecked bool) {
 	svc := snap.Service(t.ServiceID)
 	if svc == nil {
-		return nil
+		return nil, false
 	}
-	targets := targetsOf(t, domain.Of(&svc.Spec))
+	targets, others, replaced := targetsOf(t, domain.Of(&svc.Spec)), othersOf(snap, svc, t), snap.Task(t.Replaces)
 	best := make([]protocol.Response, len(targets))
-	for _, other := range slices.Concat(othersOf(snap, svc, t), earlierAttempts(snap, svc, t)) {
-		gone := goneTargets(svc, other, targets)
-		asked := slices.Concat(targets, gone)
-		responses := ask(other, asked)
-		if len(responses) != len(asked) {
+	unchecked = len(others) > 0 || replaced != nil && replaced.Running()
+	for _, other := range slices.Concat(others, earlierAttempts(snap, svc, t)) {
+		if len(targets) == 0 {
+			exposed, err := ask.Exposed(other)
+			if len(exposed) > 0 {
+				return exposed, false
+			}
+			unchecked = unchecked && (err != nil || !other.Running())
 			continue
 		}
+		gone := goneTargets(svc, other, targets)
+		asked := slices.Concat(targets, gone)
+		responses, err := ask.Responses(other, asked)
+		if err != nil || len(responses) != len(asked) {
+			continue
+		}
+		unchecked = unchecked && !other.Running()
 		had, complete := targetsOf(other, domainsOfOld(svc, other)), true
 		for i, target := range targets {
 			best[i] = max(best[i], responses[i])
@@ -106,13 +166,12 @@ func Compare(
 			break
 		}
 	}
-	var expected []protocol.Expectation
 	for i, target := range targets {
 		if best[i] > protocol.Closed {
 			expected = append(expected, protocol.Expectation{Target: target, Response: best[i]})
 		}
 	}
-	return expected
+	return expected, unchecked && len(expected) == 0
 }
 
 // othersOf returns the running replicas that a task is compared with: the one that it replaces, other old ones, and
@@ -208,12 +267,6 @@ func isOutdated(t *cluster.Task, svc *cluster.Service) (different bool) {
 		different, _ = t.Differs(svc)
 	}
 	return different
-}
-
-// hasHealthCheck reports whether the task's spec has a health check. Only the agent knows that of an image.
-func hasHealthCheck(t *cluster.Task) bool {
-	c := t.Spec.ContainerSpec
-	return c != nil && c.Healthcheck != nil && len(c.Healthcheck.Test) > 0 && c.Healthcheck.Test[0] != "NONE"
 }
 
 func paused(svc *cluster.Service) bool {

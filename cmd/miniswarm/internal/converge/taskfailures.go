@@ -53,7 +53,8 @@ var taskAdvice = []struct {
 	// It comes first, because the error has the check's output, which may be any text.
 	{statuscode.Unhealthy, "it failed its health check; for the program's own output, run 'miniswarm service logs %s'"},
 	{statuscode.ReadyTimeout, "to see the output, run 'miniswarm service logs %s'; " +
-		"if it only needs more time, raise --update-ready-timeout, or the label miniswarm.update.ready-timeout"},
+		"if it only needs more time, raise --update-ready-timeout, or the label miniswarm.update.ready-timeout; " +
+		"if this is intended, set it to off"},
 	{statuscode.PullRefused, "check the image's name; for a private image, run 'docker login', then use " +
 		"--with-registry-auth with 'service create', 'service update', or 'stack deploy'"},
 	{statuscode.NoBindSource, "the path must exist on every node; a named volume needs no path"},
