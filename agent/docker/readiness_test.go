@@ -13,6 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster"
@@ -170,7 +172,8 @@ func TestAWaitingReplicaFollowsItsSettings(t *testing.T) {
 				r.wantProblem("")
 				r.c.Readiness.Set(protocol.Readiness{Timeout: time.Hour, Domains: []cluster.Domain{shopDomain}}) // a new leader
 				time.Sleep(10 * time.Minute)
-				r.wantProblem("not ready yet: nothing listens on port 8000, only on 80")
+				r.wantProblem("not ready yet: nothing listens on port 8000, only on 80; if that is intended, run " +
+					"'miniswarm service update --update-ready-timeout off " + b.task("web:1").ServiceAnnotations.Name + "'")
 				change(r)
 				began := time.Now()
 				if b.must(<-started); time.Since(began) > time.Second {
@@ -220,5 +223,89 @@ func TestARunningReplicaSaysThatItsDomainsPortIsClosed(t *testing.T) {
 		if len(ended) > 0 {
 			b.Errorf("it has ended: %v", <-ended)
 		}
+	})
+}
+
+// listensAfter is a program that opens its port after some time.
+func listensAfter(d time.Duration, port uint16) site {
+	return func(age time.Duration) (uint16, int) {
+		if age < d {
+			return 0, 0
+		}
+		return port, 200
+	}
+}
+
+func TestABackendListensWhereTheOldOnesDid(t *testing.T) {
+	old := protocol.Expectation{Response: protocol.Listens, Exposed: true}
+	old.Target.Port = 9000
+	for _, c := range []struct {
+		name, exposes string
+		takes         time.Duration
+		cause         cluster.Cause
+	}{
+		{"the same image", "9000/tcp 9001/tcp", time.Minute, cluster.CauseChecked},
+		{"an image with another port", "8000/tcp", 0, ""},
+	} {
+		withBench(t, func(b *bench) {
+			r, began := newReadyBench(b, fake.Program{Exposes: c.exposes}, listensAfter(time.Minute, 9000)), time.Now()
+			ctl := b.controller(b.task("web:1"))
+			ctl.Readiness.Set(protocol.Readiness{Timeout: time.Hour, Expected: []protocol.Expectation{old}})
+			if got := ctl.Exposed(false); len(got) != 1 || len(r.c.Exposed(false)) != 0 {
+				b.Errorf("%s: a replica that is not ready passes on %v", c.name, got)
+			}
+			b.up(ctl)
+			if d := time.Since(began); d < c.takes || d > c.takes+time.Second || ctl.Readiness.Cause() != c.cause {
+				b.Errorf("%s: it runs after %s with the cause %q", c.name, d, ctl.Readiness.Cause())
+			}
+			time.Sleep(time.Minute)
+			if got := ctl.Exposed(true); (len(got) == 1 && got[0] == old) != (c.cause != "") || len(got) > 1 {
+				b.Errorf("%s: its successor must do %v", c.name, got)
+			}
+		})
+	}
+}
+
+func TestARollbackOnlyGivesTimeToListen(t *testing.T) {
+	for _, c := range []struct {
+		name      string
+		published bool
+		does      site
+		takes     time.Duration
+	}{
+		{"a port that only the bad version used", true, always(8080, 200), 3 * time.Second},
+		{"a slow start", true, listensAfter(20*time.Second, 8080), 20 * time.Second},
+		{"no port at all", true, always(0, 0), 30 * time.Second},
+		{"a backend", false, listensAfter(time.Second, 8080), time.Second},
+		{"a worker with the same image", false, always(0, 0), 3 * time.Second},
+	} {
+		withBench(t, func(b *bench) {
+			newReadyBench(b, fake.Program{Exposes: "8080/tcp"}, c.does)
+			task, began := b.task("web:1"), time.Now()
+			if c.published {
+				task.Endpoint = &swarm.Endpoint{Ports: []swarm.PortConfig{{TargetPort: 8080}, {TargetPort: 9090}}}
+			}
+			ctl := b.controller(task)
+			ctl.Readiness.Set(protocol.Readiness{Timeout: time.Hour, Rollback: true})
+			if b.up(ctl); time.Since(began) < c.takes || time.Since(began) > c.takes+time.Second/10 {
+				b.Errorf("%s: it runs after %s, want %s", c.name, time.Since(began), c.takes)
+			}
+		})
+	}
+}
+
+func TestASparedReplicaOutlivesItsTimeout(t *testing.T) {
+	withBench(t, func(b *bench) {
+		r := newReadyBench(b, fake.Program{}, listensAfter(time.Hour, 8000))
+		r.c.Readiness.Set(protocol.Readiness{Timeout: time.Minute, Domains: []cluster.Domain{shopDomain}, Spared: true})
+		b.must(r.c.Prepare(b.Context()))
+		started := make(chan error, 1)
+		go func() { started <- r.c.Start(b.Context()) }()
+		time.Sleep(2 * time.Minute)
+		r.wantProblem("not ready after 1m0s: nothing listens on port 8000 of 0.0.0.0, unlike with the old replicas")
+		if cause := r.c.Readiness.Cause(); cause != cluster.CauseReadyTimeout {
+			b.Errorf("the cause is %q", cause)
+		}
+		b.must(<-started)
 	})
 }

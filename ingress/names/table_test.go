@@ -23,3 +23,17 @@ func TestAliasHasTheTasksThatWereStartedWithIt(t *testing.T) {
 		}
 	}
 }
+
+func TestAListedTaskIsNotBehindTheServicesName(t *testing.T) {
+	x := newIndex(Table{Networks: []Network{{ID: "n", Services: []Service{{Name: "web", Tasks: []Task{
+		{Addr: netip.MustParseAddr("10.0.1.1")},
+		{Addr: netip.MustParseAddr("10.0.1.2"), Names: []string{"web.2"}, OnlyListed: true},
+	}}}}}})
+	for name, want := range map[string]string{
+		"web": "[10.0.1.1]", "tasks.web": "[10.0.1.1 10.0.1.2]", "web.2": "[10.0.1.2]",
+	} {
+		if got, _ := x.lookup(Client{Networks: []string{"n"}}, name); fmt.Sprint(got) != want {
+			t.Errorf("%s has %v, want %s", name, got, want)
+		}
+	}
+}

@@ -194,3 +194,48 @@ func TestUnhealthyReplicaIsDrained(t *testing.T) {
 		})
 	})
 }
+
+func TestStartingReplicasAreReachedInsideWhileNoneServes(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.back(swarm.ResolutionModeVIP)
+		a := w.connect("n1")
+		defer a.close()
+		for i, id := range []string{"t1", "t2"} {
+			w.assignBack(id, "n1", fmt.Sprint("10.0.1.", 5+i))
+			task := *w.task(id)
+			task.NetworksAttachments = append(task.NetworksAttachments, swarm.NetworkAttachment{
+				Network: swarm.Network{Spec: swarm.NetworkSpec{Ingress: true}}, Addresses: []string{"10.0.0.5/24"},
+			})
+			w.commit(cluster.UpdateOf(&task))
+		}
+		starting := swarm.TaskStatus{State: swarm.TaskStateStarting}
+		held := swarm.TaskStatus{State: starting.State, Err: "not ready", ContainerStatus: &swarm.ContainerStatus{PID: 7}}
+		for _, step := range []struct {
+			id     string
+			status swarm.TaskStatus
+			want   string
+		}{
+			{"t1", starting, "t1 listed inside"},
+			{"t2", starting, "t1 listed inside t2 listed inside"},
+			{"t1", swarm.TaskStatus{State: swarm.TaskStateRunning}, "t1 serves published t2"},
+			{"t2", held, "t1 serves published t2 published listed"},
+			{"t1", swarm.TaskStatus{State: swarm.TaskStateFailed}, "t2 serves published"},
+		} {
+			w.commit(cluster.PatchTask(step.id, cluster.TaskPatch{Status: &step.status}))
+			time.Sleep(time.Second)
+			var got []string
+			a.locked(func() {
+				for _, b := range a.mesh[backService].Backends {
+					for i, is := range []bool{true, !b.Draining, b.Addr != "", b.Listed, b.Inside} {
+						if is {
+							got = append(got, []string{b.TaskID, "serves", "published", "listed", "inside"}[i])
+						}
+					}
+				}
+			})
+			if strings.Join(got, " ") != step.want {
+				t.Errorf("%s is %s: %q, want %q", step.id, step.status.State, got, step.want)
+			}
+		}
+	})
+}

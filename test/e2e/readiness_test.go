@@ -58,14 +58,23 @@ func (c *domainLab) onlyReplica(t *testing.T) {
 	c.restartAfter(t, "vm2", "true")
 	c.waitAllReady(t)
 	c.miniswarm(t, "vm1", "service", "update", "-d", "--update-ready-timeout", "1s", "blog")
-	eventually(t, "the task fails when its time is up", stepTimeout, func() error {
+	eventually(t, "the task says that its time is up", stepTimeout, func() error {
 		out, err := c.tryMiniswarm(t, "vm1", "service", "ps", "--no-trunc", "blog")
 		if !strings.Contains(out, "not ready after 1s: GET blog.test/ on port 8000 gets the status 500") {
 			return errors.Join(err, errors.New(out))
 		}
 		return nil
 	})
-	c.waitRunning(t, "blog", 1) // a restart is no update
+	eventually(t, "the update is paused", stepTimeout, func() error {
+		out := c.miniswarm(t, "vm1", "service", "inspect", "--format", "{{.UpdateStatus.State}}", "blog")
+		if strings.TrimSpace(out) != "paused" {
+			return errors.New(out)
+		}
+		return nil
+	})
+	if err := waits(); err != nil {
+		t.Errorf("the only replica was stopped: %v", err)
+	}
 	for _, again := range [][]string{{"blog"}, {"--update-ready-timeout", "1h", "blog"}} {
 		c.failure(t, append([]string{"service", "update"}, again...), "update paused", "service update --force blog")
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
@@ -76,6 +77,23 @@ func InProgress(t swarm.Task) bool {
 // of a domain, or is about to be stopped as unhealthy.
 func Unreachable(t swarm.Task) bool {
 	return t.Status.State == swarm.TaskStateRunning && t.Status.Err != "" && isWanted(t)
+}
+
+// Waits returns what holds up a service whose tasks show no failure, or "": the check of a starting task, or, while all
+// up-to-date tasks run, what its update waits for.
+func Waits(svc swarm.Service, current []swarm.Task) string {
+	allRun := len(current) > 0
+	for _, t := range current {
+		if t.Status.State == swarm.TaskStateStarting && t.Status.Err != "" {
+			return t.Status.Err
+		}
+		allRun = allRun && t.Status.State == swarm.TaskStateRunning
+	}
+	if u := svc.UpdateStatus; allRun && u != nil && u.State == swarm.UpdateStateUpdating &&
+		!cluster.HasDomain(svc.Spec.Labels) && u.Message != statuscode.InProgress.Text("update") {
+		return u.Message // with a domain, it may be a note about the error rate
+	}
+	return ""
 }
 
 // NeedsDecision reports whether a task waits until a person says which data it is to start with.

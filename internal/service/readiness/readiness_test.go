@@ -1,6 +1,7 @@
 package readiness_test
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/service/readiness"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -63,27 +65,59 @@ func compare(t *testing.T, svc *cluster.Service, running []*cluster.Task, does m
 	if _, err := state.Apply(&cluster.Txn{Time: time.Now(), Changes: changes}, 1); err != nil {
 		t.Fatal(err)
 	}
-	ask := func(other *cluster.Task, at []protocol.Target) (responses []protocol.Response) {
-		asked += other.ID
-		if does[other.ID] == "silent" {
-			return nil
-		}
-		for _, target := range at {
-			r, words := protocol.Closed, " "+does[other.ID]+" "
-			if strings.Contains(words, " "+name(target)+" ") {
-				r = protocol.Listens
-			} else if strings.Contains(words, " "+name(target)+"! ") {
-				r = protocol.Answers
-			}
-			responses = append(responses, r)
-		}
-		return responses
-	}
+	ask := &replicas{does: does}
+	expected, unchecked := readiness.Compare(state.Snapshot(), next, ask)
 	var words []string
-	for _, e := range readiness.Compare(state.Snapshot(), next, ask) {
+	for _, e := range expected {
 		words = append(words, name(e.Target)+strings.Repeat("!", int(e.Response-protocol.Listens)))
 	}
-	return strings.Join(words, " "), asked
+	if unchecked {
+		words = append(words, "unchecked")
+	}
+	return strings.Join(words, " "), ask.asked
+}
+
+// replicas answers as does says; see compare. The ports of a replica are all exposed.
+type replicas struct {
+	does  map[string]string
+	asked string
+}
+
+func (r *replicas) Responses(t *cluster.Task, at []protocol.Target) (responses []protocol.Response, err error) {
+	if r.asked += t.ID; r.does[t.ID] == "silent" {
+		return nil, errors.New("silent")
+	}
+	for _, target := range at {
+		response, words := protocol.Closed, " "+r.does[t.ID]+" "
+		if strings.Contains(words, " "+name(target)+" ") {
+			response = protocol.Listens
+		} else if strings.Contains(words, " "+name(target)+"! ") {
+			response = protocol.Answers
+		}
+		responses = append(responses, response)
+	}
+	return responses, nil
+}
+
+func (r *replicas) Exposed(t *cluster.Task) (exposed []protocol.Expectation, err error) {
+	if r.asked += t.ID; r.does[t.ID] == "silent" {
+		return nil, errors.New("silent")
+	}
+	for word := range strings.FieldsSeq(r.does[t.ID]) {
+		e := protocol.Expectation{Response: protocol.Listens, Exposed: true}
+		if _, err := fmt.Sscan(word, &e.Target.Port); err == nil {
+			exposed = append(exposed, e)
+		}
+	}
+	return exposed, nil
+}
+
+func snapshot(objects ...cluster.Object) *cluster.Snapshot {
+	state := cluster.NewState()
+	for _, o := range objects {
+		state.Restore(o)
+	}
+	return state.Snapshot()
 }
 
 func TestANewReplicaMustDoWhatTheOldOnesDid(t *testing.T) {
@@ -101,6 +135,10 @@ func TestANewReplicaMustDoWhatTheOldOnesDid(t *testing.T) {
 		{"another port of a domain", "a.test:80", "a.test:3000", "a.test:80!", "a.test:3000!"},
 		{"the image's port", "a.test:80", "a.test", "a.test:80!", "a.test!"},
 		{"another name", "a.test:80", "b.test/x:81", "a.test:80!", "b.test/x:81!"},
+		{"a backend", "", "", "9000 9001", "9000 9001"},
+		{"a worker", "", "", "", ""},
+		{"a silent node", "80", "80", "silent", "unchecked"},
+		{"that of a backend", "", "", "silent", "unchecked"},
 		{"a domain in place of a port", "80", "a.test:80", "80 a.test:80!", "a.test:80!"},
 	} {
 		old := []*cluster.Task{task("b", version(1, c.before), swarm.TaskStateRunning)}
@@ -122,6 +160,7 @@ func TestWhichReplicasAreAsked(t *testing.T) {
 		{"the one that is replaced", "abc", "", "", map[string]string{"b": works}, works, "b"},
 		{"another if that is broken", "abc", "", "", map[string]string{"b": "a.test:80", "a": works}, works, "ba"},
 		{"or silent", "abc", "", "", map[string]string{"b": "silent", "a": works}, works, "ba"},
+		{"one that tells is enough", "ab", "", "", map[string]string{"b": "silent"}, "", "ba"},
 		{"at most three", "abcd", "", "", map[string]string{"d": works}, "", "bac"},
 		{"a new one after the last old one", "", "x", "", map[string]string{"x": works}, works, "x"},
 		{"old ones in a paused update", "a", "x", swarm.UpdateStatePaused, map[string]string{"a": works}, works, "a"},
@@ -173,12 +212,13 @@ func TestOnlyUpdatesCompare(t *testing.T) {
 	} {
 		svc := version(2, "80")
 		c.edit(svc)
-		got, _ := readiness.Of(svc, task("new", svc, swarm.TaskStateAssigned))
+		got, _ := readiness.Of(snapshot(), svc, task("new", svc, swarm.TaskStateAssigned))
 		if got.Pending != c.pending || got.Timeout != c.timeout {
 			t.Errorf("%s: %+v", c.name, got)
 		}
 	}
-	if _, told := readiness.Of(version(2, "80"), task("old", version(1, "80"), swarm.TaskStateAssigned)); told {
+	old := task("old", version(1, "80"), swarm.TaskStateAssigned)
+	if _, told := readiness.Of(snapshot(), version(2, "80"), old); told {
 		t.Error("a restart of the old version is compared")
 	}
 }
@@ -192,6 +232,69 @@ func TestFailedAloneAsksForTheCause(t *testing.T) {
 		state.Restore(task)
 		if got := readiness.FailedAlone(state.Snapshot(), svc); got != want {
 			t.Errorf("with the cause %q: %t", cause, got)
+		}
+	}
+}
+
+func TestABackendIsComparedIfItHasANetwork(t *testing.T) {
+	svc := version(2, "")
+	next := task("new", svc, swarm.TaskStateAssigned)
+	next.NetworksAttachments = make([]swarm.NetworkAttachment, 1)
+	if got, _ := readiness.Of(snapshot(), svc, next); !got.Pending {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestARollbackIsNotCompared(t *testing.T) {
+	release := func(stack string, number, restores int, state cluster.ReleaseState, has uint64) cluster.Object {
+		return &cluster.Release{
+			ID: fmt.Sprint(stack, number), Stack: stack, Number: number, Restores: restores, State: state,
+			Services: []swarm.ServiceSpec{version(has, "80").Spec},
+		}
+	}
+	const updating, out = swarm.UpdateStateUpdating, cluster.ReleaseRollingOut
+	for _, c := range []struct {
+		name     string
+		state    swarm.UpdateState
+		history  []cluster.Object
+		rollback bool
+	}{
+		{"of a service", swarm.UpdateStateRollbackStarted, nil, true},
+		{"a paused one", swarm.UpdateStateRollbackPaused, nil, true},
+		{"of a stack", updating, []cluster.Object{release("shop", 2, 0, out, 2), release("shop", 3, 1, out, 1)}, true},
+		{"its later step", updating, []cluster.Object{release("shop", 3, 1, cluster.ReleaseDeploying, 2)}, true},
+		{"of another stack", updating, []cluster.Object{release("blog", 3, 1, out, 1)}, false},
+		{"an update after it", updating, []cluster.Object{release("shop", 3, 2, cluster.ReleaseSucceeded, 2)}, false},
+		{"a deployment after it", updating,
+			[]cluster.Object{release("shop", 3, 1, out, 1), release("shop", 4, 0, cluster.ReleaseDeploying, 1)}, false},
+	} {
+		svc := version(1, "80")
+		svc.UpdateStatus.State, svc.Spec.Labels[stacklabel.Key] = c.state, "shop"
+		got, _ := readiness.Of(snapshot(c.history...), svc, task("new", svc, swarm.TaskStateAssigned))
+		if got.Rollback != c.rollback || got.Pending == c.rollback {
+			t.Errorf("%s: %+v", c.name, got)
+		}
+	}
+}
+
+func TestTheTimeoutSparesAReplicaThatServes(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		other  swarm.TaskState
+		config *swarm.UpdateConfig
+		want   bool
+	}{
+		{"it is alone", swarm.TaskStateShutdown, nil, true},
+		{"another serves", swarm.TaskStateRunning, nil, false},
+		{"the update is to continue", swarm.TaskStateShutdown, &swarm.UpdateConfig{FailureAction: "continue"}, false},
+		{"it tolerates failures", swarm.TaskStateShutdown, &swarm.UpdateConfig{MaxFailureRatio: 1}, false},
+	} {
+		svc := version(2, "80")
+		svc.Spec.UpdateConfig = c.config
+		next := task("new", svc, swarm.TaskStateStarting)
+		next.Status.Err, next.Status.ContainerStatus = "not ready yet", &swarm.ContainerStatus{PID: 7}
+		if got := readiness.Spared(snapshot(next, task("old", version(1, "80"), c.other)), svc, next); got != c.want {
+			t.Errorf("%s: %t", c.name, got)
 		}
 	}
 }

@@ -128,8 +128,8 @@ func (w Waiter) watchTasks(ctx context.Context, id string, out *progressPrinter,
 		if len(current) > 0 && !slices.ContainsFunc(current, mayStillRun) {
 			return errAllComplete
 		}
-		if i := slices.IndexFunc(current, isHeldBack); i >= 0 { // Docker's display cuts off how to go on
-			out.message(message{ID: "waiting", Status: current[i].Status.Err})
+		if text := outcome.Waits(svc, current); text != "" { // Docker's display cuts that short, or leaves it out
+			out.message(message{ID: svc.Spec.Name, Status: text})
 		}
 		if len(current) == 0 && time.Since(began) > pendingGrace {
 			for _, r := range globalServiceReasons(ctx, cl, svc) {
@@ -159,11 +159,6 @@ func (w Waiter) watchTasks(ctx context.Context, id string, out *progressPrinter,
 // mayStillRun reports whether a task is incomplete, or part of a job, for which Docker's display knows the end.
 func mayStillRun(t swarm.Task) bool {
 	return t.Status.State != swarm.TaskStateComplete || t.JobIteration != nil
-}
-
-// isHeldBack reports whether a starting task says what it waits for.
-func isHeldBack(t swarm.Task) bool {
-	return t.Status.State == swarm.TaskStateStarting && t.Status.Err != ""
 }
 
 // lacksNode reports whether a task has waited for a node for some time.

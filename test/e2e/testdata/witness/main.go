@@ -22,7 +22,8 @@
 // VERSION in its environment is repeated in each answer, DRAIN is how long it serves on after SIGTERM, and ALSO is a
 // second address for HTTP. ONLY4 is one without IPv6. After a request for /sick/, its health check fails. One
 // for /slow/ takes a second, or as long as its query says. With BROKEN, it is healthy but answers / with the status
-// 500; with BROKEN=later, not the first time. HANGS is a path that it never answers.
+// 500; with BROKEN=later, not the first time. HANGS is a path that it never answers. LATE is how long it waits
+// before it listens.
 package main
 
 import (
@@ -149,6 +150,8 @@ func serve() error {
 		return append(b, '\n')
 	}
 
+	late, _ := time.ParseDuration(os.Getenv("LATE"))
+	time.Sleep(late)
 	lines, err := net.Listen("tcp", ":8001")
 	if err != nil {
 		return err
