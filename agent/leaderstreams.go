@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/https/accesslog"
+	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/stream/leaderconn"
 	"github.com/miniswarm/miniswarm/internal/stream/portforward"
 	"github.com/miniswarm/miniswarm/internal/stream/tasklog"
@@ -84,6 +85,7 @@ func (a *Agent) streamHandler() http.Handler {
 	mux.Handle("GET "+protocol.PathReadiness+"{task}", serveExposed(a.worker.runnerOf))
 	if a.cfg.Proxy != nil {
 		mux.HandleFunc("POST "+accesslog.Path, a.cfg.Proxy.ServeLog)
+		mux.HandleFunc("POST "+domain.ProbePath, a.cfg.Proxy.ServeProbe)
 	}
 	mux.Handle(portforward.Pattern, a.forwards)
 	mux.Handle("/", &engineAccess{

@@ -21,7 +21,7 @@ const (
 	// BaseFeatureLevel is the level of a node that reports none, and of a cluster that has used nothing newer.
 	BaseFeatureLevel FeatureLevel = 1
 	// CurrentFeatureLevel is the level of this version. It rises once in a release that adds a [Feature].
-	CurrentFeatureLevel FeatureLevel = 3
+	CurrentFeatureLevel FeatureLevel = 4
 )
 
 // Feature is something that older versions cannot store, or would run wrongly. Every version has the zero Feature.

@@ -15,6 +15,9 @@ var FeatureReleaseOrder = Feature{Level: 3, Name: "the order of a release's serv
 // FeatureOnFailure is needed of managers that remember which rollbacks followed a failure by themselves.
 var FeatureOnFailure = Feature{Level: 3, Name: "reporting the rollback of a deployment"}
 
+// FeatureDomainCheck is needed of managers that remember what a release's domains must show, and of nodes that ask.
+var FeatureDomainCheck = Feature{Level: 4, Name: "judging a release by its domains"}
+
 // Release is one deployment of a stack, with all that is needed to bring it back.
 type Release struct {
 	ID string
@@ -36,6 +39,9 @@ type Release struct {
 	Reason string
 	// Written is set once the deployment has stored all its services.
 	Written bool
+	// Expected has the HTTP statuses that the domains gave before the release, by URL. It is set only if the release has
+	// broken a domain, or if its command was interrupted before it could tell.
+	Expected map[string]int `json:",omitempty"`
 	// Changes says for people what differs from the release before. It has no values of variables.
 	Changes []string
 

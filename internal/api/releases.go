@@ -14,6 +14,7 @@ const (
 	BeginRelease  Route = "POST /miniswarm/stacks/{id}/releases"           // BeginRequest; Release
 	ReportRelease Route = "POST /miniswarm/stacks/{id}/releases/{release}" // ReleaseReport; Release
 	RollBackStack Route = "POST /miniswarm/stacks/{id}/rollback"           // RollbackRequest; RollbackAnswer
+	ProbeStack    Route = "GET /miniswarm/stacks/{id}/domains"             // []DomainAnswer
 )
 
 // HeaderRelease has the id of the release for which a request writes. The leader refuses the request if another release
@@ -76,6 +77,19 @@ type ReleaseReport struct {
 	Reason string `json:",omitempty"`
 	// Written is set once all services are stored.
 	Written bool `json:",omitempty"`
+	// Expected is as in [cluster.Release].
+	Expected map[string]int `json:",omitempty"`
+}
+
+// DomainAnswer is what a visitor gets at a domain of a stack.
+type DomainAnswer struct {
+	URL, Service string
+	// Status is 0 if no answer came in time.
+	Status int
+	// Expected is the status before a failed or interrupted release that a deployment would repeat, or 0.
+	Expected int `json:",omitempty"`
+	// Patience is how long the domain may be unavailable at the end of a deployment.
+	Patience time.Duration
 }
 
 // RollbackRequest brings back a release.

@@ -87,6 +87,7 @@ func (s *Server) addRoutes() {
 		api.StackHistory:  stackHistory,
 		api.BeginRelease:  takesJSON(beginRelease),
 		api.ReportRelease: takesJSON(reportRelease),
+		api.ProbeStack:    probeStack,
 		api.RollBackStack: takesJSON(s.rollBackStack),
 
 		api.ServiceWarnings: serviceWarnings,

@@ -19,7 +19,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/image/imagepin"
-	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
@@ -33,7 +32,7 @@ const (
 		"node did not answer or runs an earlier version of miniswarm; make sure that the service works"
 )
 
-// serviceWarnings answers with what the nodes and the leader warn of about a service.
+// serviceWarnings answers with what the nodes warn of about a service.
 func serviceWarnings(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, svc, err := readObject[*cluster.Service](r.Context(), c, cluster.KindService, r.PathValue("id"))
 	if err != nil {
@@ -81,9 +80,6 @@ func serviceWarnings(c Manager, w http.ResponseWriter, r *http.Request) error {
 		slices.Sort(nodes[m])
 		warnings = append(warnings, api.ServiceWarning{Nodes: slices.Compact(nodes[m]), Message: m})
 	}
-	_ = readUsage(c, func(h *usage.History) { // a manager that no longer leads has no such warning
-		warnings = append(warnings, failingRequests(snap, svc, h, time.Now())...)
-	})
 	return reply(w, http.StatusOK, api.WarningsAnswer{Warnings: warnings, URLs: domain.URLs(domains)})
 }
 

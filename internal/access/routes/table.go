@@ -82,6 +82,7 @@ var Table = map[api.Route]Class{
 	api.StackAccess:              Deploy,
 	api.BeginRelease:             Deploy,
 	api.ReportRelease:            Deploy,
+	api.ProbeStack:               Deploy,
 	api.RollBackStack:            Deploy,
 	api.MissingBlobs:             Deploy,
 	api.UploadBlob:               Deploy,

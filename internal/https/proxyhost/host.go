@@ -63,7 +63,7 @@ type Status struct {
 }
 
 // Host runs the proxy of one node while there are domains. Its methods may be called from any goroutine. All but
-// TakeCounts, ServeLog and Remove return at once.
+// TakeCounts, ServeLog, ServeProbe and Remove return at once.
 type Host struct {
 	cfg  Config
 	wake wakeup.Signal

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"maps"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -93,9 +95,16 @@ func changedParts(old, spec swarm.ServiceSpec, list func(noun string, names []st
 	env := changedItems(a.Env, b.Env, func(v string) string { name, _, _ := strings.Cut(v, "="); return name })
 	secrets := changedItems(a.Secrets, b.Secrets, func(r *swarm.SecretReference) string { return r.SecretName })
 	configs := changedItems(a.Configs, b.Configs, func(r *swarm.ConfigReference) string { return r.ConfigName })
-	mounts := changedItems(a.Mounts, b.Mounts, func(m mount.Mount) string { return m.Target })
-	parts = slices.Concat(parts,
-		list("env", env), list("secret", secrets), list("config", configs), list("mount", mounts))
+	var mounts, files []string
+	for _, target := range changedItems(a.Mounts, b.Mounts, func(m mount.Mount) string { return m.Target }) {
+		if name := editedFiles(a.Mounts, b.Mounts, target); name != "" {
+			files = append(files, name)
+		} else {
+			mounts = append(mounts, target)
+		}
+	}
+	parts = slices.Concat(parts, list("env", env), list("secret", secrets), list("config", configs),
+		list("files of", files), list("mount", mounts))
 	if n := settings.Replicas(&spec); spec.Mode.Replicated != nil && spec.Mode.Replicated.Replicas != nil {
 		add(!same(old.Mode, spec.Mode), "replicas "+strconv.Itoa(n))
 	} else {
@@ -114,6 +123,23 @@ func changedParts(old, spec swarm.ServiceSpec, list func(noun string, names []st
 	add(!same(was.RestartPolicy, is.RestartPolicy), "restart policy")
 	add(len(parts) == 0 || !same(otherSettings(a), otherSettings(b)), "other settings")
 	return parts
+}
+
+// editedFiles returns the name of the file or folder that is sent to a target, if only its content differs.
+func editedFiles(before, after []mount.Mount, target string) string {
+	isTarget := func(m mount.Mount) bool { return m.Target == target }
+	i, j := slices.IndexFunc(before, isTarget), slices.IndexFunc(after, isTarget)
+	if i < 0 || j < 0 {
+		return ""
+	}
+	old, now := before[i], after[j]
+	_, isSent := cluster.SentFiles(now)
+	old.Source, _, _ = strings.Cut(old.Source, "@")
+	now.Source, _, _ = strings.Cut(now.Source, "@")
+	if !isSent || !same(old, now) {
+		return ""
+	}
+	return path.Base(now.Source)
 }
 
 // otherSettings returns what [changedParts] has no name for.

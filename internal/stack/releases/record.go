@@ -52,6 +52,7 @@ func (s *Stack) Report(id string, report api.ReleaseReport) (api.Release, error)
 			r = last
 		} else {
 			r.State, r.Reason, r.Written = report.State, shortened(report.Reason), r.Written || report.Written
+			r.Expected = s.expectedOf(report)
 			s.capture(r)
 		}
 		if r.State == cluster.ReleaseInterrupted && r.Written {
@@ -93,7 +94,7 @@ func (s *Stack) settle() {
 		} else if state, reason := s.judge(last, 0); state != cluster.ReleaseRollingOut {
 			s.end(state, reason)
 		}
-	case last.State == cluster.ReleaseFailed && last.Written:
+	case last.State == cluster.ReleaseFailed && last.Written && last.Expected == nil: // replicas mend no domain
 		// The cluster keeps trying. A later rollback must not pass over a release that has come to work.
 		if state, _ := s.judge(last, recoveredAfter); state == cluster.ReleaseSucceeded && !s.hasDrifted(last) {
 			s.end(state, "")
@@ -180,7 +181,11 @@ func (s *Stack) push(r *cluster.Release) {
 		if r.Written { // the specs do not show a change of depends_on
 			merged.DependsOn = r.DependsOn
 		}
-		if !hasOutcome(last) && (r.Written || hasOutcome(r)) { // the same deployment again, and it got further
+		// It is the same deployment again, and it got further.
+		if !hasOutcome(last) && (r.Written || hasOutcome(r)) || isUnchecked(last) && hasOutcome(r) {
+			if r.State == cluster.ReleaseSucceeded || r.Expected != nil {
+				merged.Expected = r.Expected
+			}
 			merged.State, merged.Reason, merged.Written = r.State, r.Reason, last.Written || r.Written
 			merged.ID, merged.Meta, merged.Author = r.ID, r.Meta, r.Author // the earlier command stays overtaken
 		}
@@ -205,11 +210,16 @@ func (s *Stack) push(r *cluster.Release) {
 func tellsMore(r, last *cluster.Release) bool {
 	switch last.State {
 	case cluster.ReleaseSucceeded:
-		return r.State == cluster.ReleaseFailed
+		return r.State == cluster.ReleaseFailed && !isUnchecked(last)
 	case cluster.ReleaseFailed:
-		return r.State == cluster.ReleaseSucceeded || r.State == cluster.ReleaseRollingOut
+		return r.State == cluster.ReleaseSucceeded || r.State == cluster.ReleaseRollingOut && last.Expected == nil
 	}
 	return false
+}
+
+// isUnchecked reports whether the leader has found that a release succeeded, and nobody has asked its domains.
+func isUnchecked(r *cluster.Release) bool {
+	return r.State == cluster.ReleaseSucceeded && r.Expected != nil
 }
 
 func lastSuccess(history []*cluster.Release) *cluster.Release {

@@ -23,6 +23,7 @@ var laterFields = map[string]cluster.Feature{
 	"cluster.Dependency.On":        cluster.FeatureReleaseOrder,
 	"cluster.Dependency.Condition": cluster.FeatureReleaseOrder,
 	"cluster.Release.OnFailure":    cluster.FeatureOnFailure,
+	"cluster.Release.Expected":     cluster.FeatureDomainCheck,
 
 	"cluster.Cluster.LastBackup": cluster.FeatureLastBackup,
 	"cluster.Backup.Taken":       cluster.FeatureLastBackup,

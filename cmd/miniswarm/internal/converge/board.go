@@ -25,13 +25,13 @@ type board struct {
 	// size returns the rows and columns of the terminal. It is nil for other output.
 	size func() (rows, columns uint)
 
-	inPlace  []string          // the rows that the next output replaces
-	logged   map[string]string // the last status of each slow service
+	inPlace  []string           // the rows that the next output replaces
+	logged   map[[2]string]bool // the id and the news of slow services
 	failures *progressPrinter
 }
 
 func newBoard(w Waiter, quiet bool) *board {
-	b := &board{w: w, quiet: quiet, logged: make(map[string]string)}
+	b := &board{w: w, quiet: quiet, logged: make(map[[2]string]bool)}
 	b.failures = &progressPrinter{write: b, printed: make(map[string]string)}
 	if w.Out.IsTerminal() {
 		b.size = w.Terminal.GetTtySize
@@ -46,15 +46,22 @@ func (b *board) Write(p []byte) (int, error) {
 	return b.w.Out.Write(p)
 }
 
+// add prints the headline, which scripts for Docker read. A terminal has the service's line in place instead.
 func (b *board) add(f *followed) {
-	if b.quiet {
+	if b.quiet || b.size == nil && f.Done != "" {
 		fmt.Fprintln(b, f.Headline)
 	}
 }
 
 func (b *board) finish(f *followed) {
+	line := f.Headline
+	if f.Done != "" && f.ready {
+		line = f.Done + " service " + f.Name
+	} else if f.Done != "" {
+		line = "Service " + f.Name
+	}
 	if !b.quiet {
-		fmt.Fprintln(b, strings.TrimSuffix(f.Headline+": "+screen.Plain(f.status), ": "))
+		fmt.Fprintln(b, strings.TrimSuffix(line+": "+screen.Plain(f.status), ": "))
 	}
 }
 
@@ -77,8 +84,8 @@ func (b *board) show(open []*followed) {
 		b.draw(open)
 	default:
 		for _, f := range open {
-			if time.Since(f.added) >= slowAfter && b.logged[f.ID] != f.status {
-				b.logged[f.ID] = f.status
+			if news := [2]string{f.ID, f.news}; time.Since(f.added) >= slowAfter && !b.logged[news] {
+				b.logged[news] = true
 				fmt.Fprintf(b, "Waiting for service %s: %s\n", f.Name, screen.Plain(f.status))
 			}
 		}

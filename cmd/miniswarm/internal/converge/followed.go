@@ -24,9 +24,14 @@ type followed struct {
 	// runningSince says by this machine's clock since when each task runs. It is nil before the first look.
 	runningSince map[string]time.Time
 	status       string // the end of the service's line
+	news         string // the part of status whose change is worth a line in a log
 	warning      string // is printed when it is ready
-	ended        bool
+	ended, ready bool
 	err          error
+}
+
+var conditionText = map[compose.Condition]string{
+	compose.Started: "has started", compose.Healthy: "is healthy", compose.Completed: "has completed",
 }
 
 // observe takes the service and its up-to-date tasks. It reports whether the service is ready, or why it never will be.
@@ -41,10 +46,15 @@ func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, now time.Time)
 	}
 	current := outcome.Current(svc, tasks)
 	c := f.count(svc, tasks, now)
-	f.status = statusText(c, svc, current)
+	counted := "running"
+	if update.State == swarm.UpdateStateUpdating { // old replicas run too
+		counted = "updated"
+	}
+	news, phase := statusText(c, svc, current, counted)
+	f.status, f.news = news+phase, news
 	switch update.State {
 	case swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackCompleted:
-		f.status = "rolling back, " + f.status
+		f.status, f.news = "rolling back, "+f.status, "rolling back, "+f.news
 		if update.State == swarm.UpdateStateRollbackCompleted {
 			err = rolledBack(f.Name, &update)
 		}
@@ -59,7 +69,7 @@ func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, now time.Time)
 	case update.State == swarm.UpdateStateRollbackPaused:
 		return false, fmt.Errorf("service rollback paused: %s", update.Message)
 	case len(f.Awaited) > 0:
-		f.status += "; others wait for " + string(f.Awaited[0].Condition)
+		f.status += "; other services wait until it " + conditionText[f.Awaited[0].Condition]
 		return false, nil
 	case errorrate.Judging(&svc):
 		f.status += "; watching the error rate"
@@ -68,6 +78,8 @@ func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, now time.Time)
 			f.status = ""
 		} else {
 			f.warning = errorRateWarning(svc)
+			news, phase = statusText(c, svc, current, "running")
+			f.status = news + phase
 		}
 		return true, nil
 	case svc.JobStatus == nil && c.Running+c.Complete == c.Needed &&
@@ -112,12 +124,13 @@ func (f *followed) count(svc swarm.Service, tasks []swarm.Task, now time.Time) o
 	return c
 }
 
-// statusText says how far a service is, and what the first replica that is behind does.
-func statusText(c outcome.Counts, svc swarm.Service, current []swarm.Task) string {
-	text := fmt.Sprintf("%d/%d running", c.Running, c.Needed)
+// statusText says how far a service is, and what keeps the first replica that is behind. phase continues the text if
+// that replica only takes its usual steps.
+func statusText(c outcome.Counts, svc swarm.Service, current []swarm.Task, counted string) (text, phase string) {
+	text = fmt.Sprintf("%d/%d %s", c.Running, c.Needed, counted)
 	switch {
 	case len(current) == 0 && c.Needed > 0 && (svc.Spec.Mode.Global != nil || svc.Spec.Mode.GlobalJob != nil):
-		return "waiting for a suitable node"
+		return "waiting for a suitable node", ""
 	case svc.JobStatus != nil || c.Complete > 0 && c.Running == 0:
 		text = fmt.Sprintf("%d/%d complete", c.Complete, c.Needed)
 	case c.Complete > 0:
@@ -126,12 +139,12 @@ func statusText(c outcome.Counts, svc swarm.Service, current []swarm.Task) strin
 	for _, t := range current {
 		switch state := t.Status.State; {
 		case state == swarm.TaskStatePending && t.Status.Err != "":
-			return text + "; pending: " + t.Status.Err
+			return text + "; pending: " + t.Status.Err, ""
 		case outcome.Unreachable(t), state == swarm.TaskStateStarting && t.Status.Err != "":
-			return text + "; " + t.Status.Err
+			return text + "; " + t.Status.Err, ""
 		case state == swarm.TaskStatePreparing, state == swarm.TaskStateStarting:
-			return text + "; " + string(state)
+			return text, "; " + string(state)
 		}
 	}
-	return text
+	return text, ""
 }

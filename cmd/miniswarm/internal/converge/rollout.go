@@ -34,8 +34,9 @@ type Rollout struct {
 // Written is a service that a command has sent to the cluster.
 type Written struct {
 	ID, Name string
-	// Headline begins the service's line, as in "Creating service web".
-	Headline string
+	// Headline says what the command does, in Docker's words where it has some: "Creating service web". Done begins the
+	// line that says it is over, as in "Created". Without Done, the headline begins that line.
+	Headline, Done string
 	// Unchanged is set if the request has left the service as it was.
 	Unchanged bool
 	// Awaited has what other services wait for before they are written.
@@ -218,8 +219,9 @@ func (r *Rollout) succeed(ctx context.Context, ready []*followed) {
 	}
 	_ = g.Wait() // no function returns an error
 	for i, f := range ready {
-		f.ended = true
+		f.ended, f.ready = true, true
 		r.board.finish(f)
+		warnings[i].URLs = nil // the command's last line has them
 		r.w.printWarnings(f.ID, warnings[i], r.board.quiet)
 		if f.warning != "" {
 			fmt.Fprintln(r.w.Err, f.warning)

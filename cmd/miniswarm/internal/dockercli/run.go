@@ -104,6 +104,10 @@ func (n Noun) printInterrupted(w io.Writer, cmd *cobra.Command, notBegun bool) {
 		fmt.Fprintln(w, "Stopped before the deployment began: nothing in the stack was changed.")
 		return
 	}
+	if cmd.Name() == "deploy" {
+		fmt.Fprintln(w, "Stopped waiting. Any changes already sent continue; to follow and finish them, deploy again.")
+		return
+	}
 	names := objectNames(cmd)
 	if n.Name == "stack" {
 		names, _, _ = strings.Cut(names, " ") // without the number of a release
@@ -114,9 +118,7 @@ func (n Noun) printInterrupted(w io.Writer, cmd *cobra.Command, notBegun bool) {
 	}
 	fmt.Fprintf(w, "Stopped waiting. Any changes already sent continue; to follow them, run:\n    miniswarm %s %s\n",
 		n.Name, follow)
-	if cmd.Name() == "deploy" {
-		fmt.Fprintln(w, "If some services were not created or updated yet, deploy again.")
-	} else if n.Name == "stack" && cmd.Name() == "rollback" {
+	if n.Name == "stack" && cmd.Name() == "rollback" {
 		fmt.Fprintln(w, "If some services still waited for others, repeat the command.")
 	}
 }

@@ -11,12 +11,14 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/docker/cli/cli"
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/image"
 	"github.com/miniswarm/miniswarm/internal/api"
@@ -50,6 +52,7 @@ func DeployCommand(dc CLI) *cobra.Command {
 		Short: "Deploy a new stack or update an existing stack",
 		Args:  cli.RequiresMaxArgs(1),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			d.release.began = time.Now()
 			if err := d.release.readFlags(cmd); err != nil {
 				return err
 			}
@@ -112,8 +115,10 @@ type deployment struct {
 func (d *deployment) key(service string) string { return d.stack.ServiceKey(d.name, service) }
 
 // filter matches the objects of the stack.
-func (d *deployment) filter() filters.Args {
-	return filters.NewArgs(filters.Arg("label", compose.LabelStack+"="+d.name))
+func (d *deployment) filter() filters.Args { return filterOf(d.name) }
+
+func filterOf(stack string) filters.Args {
+	return filters.NewArgs(filters.Arg("label", compose.LabelStack+"="+stack))
 }
 
 // load reads the files, and the services that the stack has now.
@@ -141,7 +146,7 @@ func (d *deployment) load(cmd *cobra.Command) (err error) {
 	}
 	listErr := list()
 	dry, _ := cmd.Flags().GetBool("dry-run") // without the flag, it is no dry run
-	printNewNotes(cmd.Context(), d, dry)
+	printNotesOf(cmd.Context(), d, dry)
 	if d.specs, err = d.stack.Specs(d.name); err != nil {
 		return err
 	}
@@ -187,14 +192,18 @@ func (d *deployment) leftBehind() string {
 		strings.Join(d.pushed, ", ") + "."
 }
 
-func (d *deployment) run(ctx context.Context, dry bool) error {
+func (d *deployment) run(ctx context.Context, dry bool) (err error) {
 	steps, err := d.prepare(ctx, dry)
 	if err != nil {
 		return NotBegun{err}
 	}
 	noteTraefikLabels(ctx, d)
 	unnamed := warnOfUnnamedVolumes(ctx, d, dry)
-	defer unnamed.afterRollout(ctx)
+	defer func() {
+		if unnamed.afterRollout(ctx); err == nil && !dry && !d.detach && !d.quiet {
+			d.release.printSuccess(ctx)
+		}
+	}()
 	if d.detach && len(d.stack.Depends) > 0 && !dry {
 		fmt.Fprintln(d.dc.Err(), "Because of --detach, the services are created in the order of depends_on, "+
 			"without waiting for its conditions.")
@@ -207,8 +216,21 @@ func (d *deployment) run(ctx context.Context, dry bool) error {
 		if err := d.listDeployed(ctx); err != nil {
 			return err
 		}
+		if !d.detach && d.hasDomains() {
+			d.release.domains = &domainCheck{dc: d.dc, stack: d.name}
+			d.release.domains.begin(ctx)
+		}
 		return adviseBuild(d.apply(ctx, d.steps(d.waves), false), d.reused)
 	})
+}
+
+// hasDomains reports whether a service of the stack has a domain, now or in the files.
+func (d *deployment) hasDomains() bool {
+	specs := slices.Clone(d.specs.Services)
+	for _, svc := range d.deployed {
+		specs = append(specs, svc.Spec)
+	}
+	return slices.ContainsFunc(specs, func(spec swarm.ServiceSpec) bool { return cluster.HasDomain(spec.Labels) })
 }
 
 // apply makes the changes of a stack that has been checked.

@@ -11,17 +11,13 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
-// printNewNotes prints the notes about the files, but not again those that need no action. A dry run has all, and so
-// has a stack without a history: another program has deployed that, and the notes say what it did otherwise.
-func printNewNotes(ctx context.Context, d *deployment, dry bool) {
-	notes := d.stack.NotesAgain(func(key string) bool {
-		_, isDeployed := d.deployed[compose.ServiceName(d.name, key)]
-		return !isDeployed
-	})
-	if !slices.Equal(notes, d.stack.Notes) && (dry || len(d.deployed) == 0 || !hasHistory(ctx, d)) {
+// printNotesOf prints the notes about the files that ask for an action. A dry run has all, and so has a stack with
+// services but without a history: another program has deployed that, and the notes say what it did otherwise.
+func printNotesOf(ctx context.Context, d *deployment, dry bool) {
+	notes := d.stack.NotesToActOn()
+	if !slices.Equal(notes, d.stack.Notes) && (dry || len(d.deployed) > 0 && !hasHistory(ctx, d)) {
 		notes = d.stack.Notes
 	}
 	for _, n := range notes {

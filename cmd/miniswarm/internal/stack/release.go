@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -37,6 +39,9 @@ type release struct {
 	stack, id string
 	number    int
 	written   bool
+	began     time.Time
+	// domains is nil if the command does not ask them.
+	domains *domainCheck
 	// overtakenBy is the number of a newer release, once a report has told of one.
 	overtakenBy int
 }
@@ -69,10 +74,14 @@ func (r *release) record(ctx context.Context, d *deployment, deploy func(context
 	report, kept, err := r.run(ctx, d.detach, deploy)
 	switch {
 	case r.overtakenBy != 0, apierror.Overtaken.Caused(err): // the stack is another command's now
-	case report.State == cluster.ReleaseFailed && r.rollsBack:
+	case report.State != cluster.ReleaseFailed, errors.Is(ctx.Err(), context.Canceled):
+	case r.rollsBack:
 		return r.undo(ctx, err, d.quiet)
-	case report.State == cluster.ReleaseFailed && kept.Number > 1 && len(kept.Changes) > 0:
-		return advice.Add(err, "To take back the whole deployment, run 'miniswarm stack rollback %s'.", r.stack)
+	case r.number > 1 && (len(kept.Changes) > 0 || errors.Is(err, errDomainWorse)):
+		return advice.Add(r.withVisitors(ctx, err, r.summary("failed after")+"."),
+			"To take back the whole deployment, run 'miniswarm stack rollback %s'.", r.stack)
+	default:
+		return r.withVisitors(ctx, err, r.summary("failed after")+".")
 	}
 	return err
 }
@@ -93,11 +102,17 @@ func (r *release) run(
 	reporter.Wait()
 	r.written = r.written || err == nil
 	report = outcomeOf(ctx, err, detached)
+	if r.domains != nil && (report.State == cluster.ReleaseInterrupted || errors.Is(err, errDomainWorse)) {
+		report.Expected = r.domains.expected
+	}
 	// Also without an error: the replicas that it has seen running may be those of the newer release.
 	if kept = r.end(ctx, report); r.overtakenBy != 0 {
 		err = fmt.Errorf("overtaken by release %d of stack %s, which another command has begun", r.overtakenBy, r.stack)
 		err = advice.Add(timeout.Explained{Err: err},
 			"This command has changed nothing since. 'miniswarm stack history %s' shows how that release ends.", r.stack)
+	}
+	if kept.ID != "" { // one that has changed nothing is part of the release before it
+		r.number = cmp.Or(kept.Number, r.number-1)
 	}
 	return report, kept, err
 }
@@ -176,6 +191,7 @@ func outcomeOf(ctx context.Context, err error, detached bool) api.ReleaseReport 
 	switch {
 	case err == nil && !detached:
 		return api.ReleaseReport{State: cluster.ReleaseSucceeded}
+	case errors.Is(err, errDomainWorse): // also after Ctrl-C
 	case err == nil, errors.Is(err, context.Canceled), errors.Is(ctx.Err(), context.Canceled):
 		return api.ReleaseReport{State: cluster.ReleaseInterrupted}
 	case ctx.Err() != nil && !errors.Is(err, timeout.ErrExpired):
@@ -214,6 +230,8 @@ func (r *release) undo(ctx context.Context, failure error, quiet bool) error {
 	}
 	// The user reads the cause while the rollback goes on.
 	fmt.Fprintln(r.dc.Err(), r.dc.Describe(failure))
+	cause, _, _ := strings.Cut(apierror.WithoutRPCCode(failure.Error()), "\n")
+	failed := r.summary("failed after") + ": " + cause + "."
 	b := rollback{dc: r.dc, stack: r.stack, request: api.RollbackRequest{Undo: r.id}, quiet: quiet}
 	err := r.limit.Run(ctx, b.run)
 	switch {
@@ -224,6 +242,9 @@ func (r *release) undo(ctx context.Context, failure error, quiet bool) error {
 		err = fmt.Errorf("the deployment failed, and was not rolled back: %w", err)
 	default:
 		err = fmt.Errorf("the deployment failed, and so did the rollback to release %d: %w", b.answer.To.Number, err)
+	}
+	if !errors.Is(ctx.Err(), context.Canceled) {
+		err = advice.Add(r.withVisitors(ctx, err, failed), "Fix the cause, and run 'miniswarm stack deploy' again.")
 	}
 	return timeout.Explained{Err: err}
 }

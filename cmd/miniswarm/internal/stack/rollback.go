@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/docker/cli/cli"
 	"github.com/spf13/cobra"
@@ -62,6 +63,7 @@ type rollback struct {
 }
 
 func (b *rollback) run(ctx context.Context) (err error) {
+	began := time.Now()
 	b.request.InOrder = !b.detach && !b.request.DryRun
 	if b.answer, err = daemonclient.RollBackStack(ctx, b.dc.Client(), b.stack, b.request); err != nil {
 		return explainOldManager(err)
@@ -91,12 +93,15 @@ func (b *rollback) run(ctx context.Context) (err error) {
 		}
 		return nil
 	}
-	r := &release{dc: b.dc, stack: b.stack, written: len(b.answer.Waiting) == 0}
+	r := &release{dc: b.dc, stack: b.stack, written: len(b.answer.Waiting) == 0, began: began}
 	if b.answer.Release == nil {
 		return b.wait(ctx, r)
 	}
 	r.id, r.number = b.answer.Release.ID, b.answer.Release.Number
 	_, _, err = r.run(ctx, false, func(ctx context.Context) error { return b.wait(ctx, r) })
+	if err == nil && !b.quiet && b.request.Undo == "" {
+		r.printSuccess(ctx)
+	}
 	return err
 }
 
@@ -123,17 +128,19 @@ func (b *rollback) wait(ctx context.Context, r *release) error {
 		awaited[dep.On] = append(awaited[dep.On],
 			compose.Dependency{Condition: compose.Condition(dep.Condition), Position: "depends_on of " + dep.Service})
 	}
-	follow := func(svc api.StackService, headline string, unchanged bool) {
+	follow := func(svc api.StackService, unchanged bool) {
 		delete(waiting, svc.Name)
-		rollout.Add(ctx, converge.Written{
-			ID: svc.ID, Name: svc.Name, Headline: headline, Unchanged: unchanged, Awaited: awaited[svc.Name],
-		})
+		written := converge.Written{ID: svc.ID, Name: svc.Name, Unchanged: unchanged, Awaited: awaited[svc.Name]}
+		if written.Headline = "Service " + svc.Name + " is unchanged"; !unchanged {
+			written.Headline, written.Done = "Rolling back service "+svc.Name, "Rolled back"
+		}
+		rollout.Add(ctx, written)
 	}
 	for _, svc := range b.answer.Kept {
-		follow(svc, "Service "+svc.Name+" is unchanged", true)
+		follow(svc, true)
 	}
 	for _, svc := range b.answer.Changed {
-		follow(svc, "Rolling back service "+svc.Name, false)
+		follow(svc, false)
 	}
 	for len(waiting) > 0 {
 		step, err := b.nextStep(ctx, rollout, waiting, r.id)
@@ -144,7 +151,7 @@ func (b *rollback) wait(ctx context.Context, r *release) error {
 		}
 		for _, svc := range slices.Concat(step.Changed, step.Kept) {
 			if waiting[svc.Name] != nil {
-				follow(svc, "Rolling back service "+svc.Name, false)
+				follow(svc, false)
 			}
 		}
 	}

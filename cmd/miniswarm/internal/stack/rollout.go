@@ -40,6 +40,7 @@ func (d *deployment) rollOut(ctx context.Context, steps []deployStep) error {
 	isMet := func(dep compose.Dependency) bool {
 		return rollout.Met(compose.ServiceName(d.name, dep.Service), dep.Condition)
 	}
+	var changed []string
 	for steps = slices.Clone(steps); len(steps) > 0; {
 		i := nextStep(steps, isMet)
 		if i < 0 {
@@ -57,11 +58,17 @@ func (d *deployment) rollOut(ctx context.Context, steps []deployStep) error {
 		} else {
 			written.Awaited = awaited[written.Name]
 			rollout.Add(ctx, written)
+			if !written.Unchanged {
+				changed = append(changed, written.Name)
+			}
 		}
 		steps = slices.Delete(steps, i, i+1)
 	}
 	d.release.allWritten(ctx)
-	return rollout.Wait(ctx)
+	if err := rollout.Wait(ctx); err != nil || d.release.domains == nil {
+		return err
+	}
+	return d.release.domains.finish(ctx, changed)
 }
 
 // adviseNotDeployed says what has become of the stack after the wait for a condition of depends_on has failed.

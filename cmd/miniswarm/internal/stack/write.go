@@ -173,7 +173,7 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (done co
 		// As with Docker, a first deployment is silent about a missing digest: no other version of the image runs.
 		noDigest := func(warning string) bool { return warning == imagepin.NoDigestWarning(c.Image) }
 		d.printWarnings(slices.DeleteFunc(created.Warnings, noDigest))
-		done.ID, done.Headline = created.ID, "Creating service "+spec.Name
+		done.ID, done.Headline, done.Done = created.ID, "Creating service "+spec.Name, "Created"
 		return done, nil
 	}
 	if d.resolveImage != "always" && c.Image == old.Spec.Labels[compose.LabelImage] {
@@ -190,7 +190,7 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (done co
 	if err == nil && isUnchanged(old, now) { // the wait for the service reports an error
 		done.Unchanged, done.Headline = true, "Service "+spec.Name+" is unchanged"
 	} else {
-		done.Headline = fmt.Sprintf("Updating service %s (id: %s)", spec.Name, old.ID)
+		done.Headline, done.Done = fmt.Sprintf("Updating service %s (id: %s)", spec.Name, old.ID), "Updated"
 	}
 	return done, nil
 }

@@ -1,0 +1,86 @@
+package proxy
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/https/upstream"
+)
+
+// maxRedirects is how many redirects a probe follows.
+const maxRedirects = 5
+
+// Probe returns for each domain the status that a proxy with this table gives a visitor whom the rules let in, or 0 if
+// ctx ends first. The requests have a proxy of their own, so they are in no count and in no log.
+func Probe(ctx context.Context, t Table, domains []cluster.Domain) []int {
+	p := New(Options{})
+	t.Sites = nil
+	_ = p.Apply(t) // only certificates can fail
+	ctx = context.WithValue(ctx, dialLimit{}, 2*p.limits.dial)
+	statuses := make([]int, len(domains))
+	var probes sync.WaitGroup
+	for i, d := range domains {
+		probes.Go(func() { statuses[i] = p.routes.Load().hosts[d.Name].probe(ctx, d) })
+	}
+	probes.Wait()
+	return statuses
+}
+
+// probe follows redirects only within the domain's service, so that it passes the rules of no other. s may be nil.
+func (s *host) probe(ctx context.Context, d cluster.Domain) (status int) {
+	first := s.route(cleanPath(d.Path))
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+d.Name+cmp.Or(d.Path, "/"), nil)
+	if err != nil || first == nil {
+		return http.StatusNotFound
+	}
+	r.Header = http.Header{"User-Agent": {"miniswarm-readiness"}, "Accept": {"text/html,*/*"}}
+	for range 1 + maxRedirects {
+		route := s.route(cleanPath(r.URL.Path))
+		if route == nil || route.service != first.service {
+			break
+		}
+		var location string
+		status, location = route.probe(r)
+		r.URL, err = r.URL.Parse(location)
+		if status/100 != 3 || location == "" || err != nil || r.URL.Host != d.Name {
+			break
+		}
+	}
+	return status
+}
+
+// probe tries the replicas until one answers.
+func (r *route) probe(in *http.Request) (status int, location string) {
+	origin := upstream.Origin{For: "127.0.0.1", Host: in.Host, Proto: "https"}
+	in.RequestURI = in.URL.RequestURI()
+	req, ok := upstream.Begin(noClient{}, in, upstream.Options{Origin: origin, Hold: defaultLimits.hold})
+	if !ok {
+		return http.StatusBadRequest, ""
+	}
+	defer req.End()
+	req.Last = true
+	for tried := map[*replica]bool{}; in.Context().Err() == nil; {
+		to := r.choose(netip.Addr{}, tried, time.Now())
+		if to == nil || r.rules != nil && r.rules.Closed {
+			return http.StatusServiceUnavailable, ""
+		}
+		if tried[to] = true; req.Send(in.Context(), to.backend) == nil {
+			defer req.Drop()
+			status, h := req.Head()
+			return status, h.Get("Location")
+		}
+	}
+	return 0, ""
+}
+
+// noClient takes what would go to the client of a probe.
+type noClient struct{}
+
+func (noClient) Header() http.Header         { return http.Header{} }
+func (noClient) WriteHeader(int)             {}
+func (noClient) Write(p []byte) (int, error) { return len(p), nil }

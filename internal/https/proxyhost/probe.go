@@ -1,0 +1,25 @@
+package proxyhost
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+
+	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/https/proxy"
+)
+
+// ServeProbe answers a [domain.Probe] by the table that the node's proxy has.
+func (h *Host) ServeProbe(w http.ResponseWriter, r *http.Request) {
+	h.mu.Lock()
+	t := h.next.table
+	h.mu.Unlock()
+	var probe domain.Probe
+	if json.NewDecoder(r.Body).Decode(&probe) != nil || !t.known() {
+		http.Error(w, "its proxy cannot be asked yet", http.StatusServiceUnavailable)
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), probe.Limit)
+	defer cancel()
+	_ = json.NewEncoder(w).Encode(proxy.Probe(ctx, *t.forProxies(), probe.Domains)) // the leader may have gone
+}
