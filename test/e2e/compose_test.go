@@ -49,8 +49,8 @@ services:
 
 	out := c.miniswarm(t, "vm1", "stack", "deploy", "-c", file)
 	for _, says := range []string{
-		`Creating service shop_db: 1/1 running`,
-		`Creating service shop_migrate: 1/1 complete`,
+		`Created service shop_db: 1/1 running`,
+		`Created service shop_migrate: 1/1 complete`,
 	} {
 		if !strings.Contains(out, says) {
 			t.Errorf("stack deploy does not print %q:\n%s", says, out)

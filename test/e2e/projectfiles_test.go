@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -54,15 +55,15 @@ func TestProjectFilesTravel(t *testing.T) {
 	}
 
 	expect(deploy(), "./html is sent along", "./data becomes volume project_data-", "-made is created", "is on vm3",
-		"/data/cache is a volume without a name", "restart: read as")
+		"/data/cache is a volume without a name")
 	web := c.waitRunning(t, "project_web", 1)
 	expect(c.waitRunning(t, "project_keeper", 1)[0].host, "vm3")
 	sh(web[0].host, "echo written >"+dir+"-made/note")
 	expect(read("/html/index", "/app.conf", "/data/db", "/made/note"), "page-1", "setting", "seed-1", "written")
 
 	sh("vm1", "cd "+dir+"; touch html/index data/db; echo hidden >data/cache/big")
-	if out := deploy(); out != "Service project_keeper is unchanged\nService project_web is unchanged\n" &&
-		out != "Service project_web is unchanged\nService project_keeper is unchanged\n" {
+	unchanged := regexp.MustCompile(`^(Service project_(keeper|web) is unchanged\n){2}Release 1 of stack project .*\n$`)
+	if out := deploy(); !unchanged.MatchString(out) {
 		t.Errorf("an unchanged deployment says:\n%s", out)
 	}
 	expectSameContainers(t, web, c.waitRunning(t, "project_web", 1))

@@ -365,3 +365,26 @@ func TestReportOfAFailedRelease(t *testing.T) {
 		}
 	}
 }
+
+func TestLogHasALineForEachChangeThatMatters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _, out := startRollout(t, map[string]story{"web": func(svc *swarm.Service, age time.Duration) []swarm.Task {
+			svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating}
+			if age >= 20*time.Second {
+				svc.UpdateStatus.State = swarm.UpdateStateCompleted
+			} else if age >= 15*time.Second {
+				return []swarm.Task{task(svc, 0, swarm.TaskStateStarting, 0)}
+			}
+			return runsAfter(20*time.Second)(svc, age)
+		}})
+		r.Add(t.Context(), Written{ID: "web", Name: "web", Headline: "Updating service web (id: web)", Done: "Updated"})
+		const want = `Updating service web (id: web)
+Waiting for service web: 0/1 updated; preparing
+Waiting for service web: 1/1 running; watching for early failures
+Updated service web: 1/1 running
+`
+		if err := r.Wait(t.Context()); err != nil || out.String() != want {
+			t.Errorf("%v; it printed:\n%s", err, out)
+		}
+	})
+}

@@ -146,7 +146,8 @@ func TestUnchangedDeployDoesNotWait(t *testing.T) {
 	d := startOneService(t)
 	d.deployPinned()
 	out := d.run("stack deploy -c - s")
-	if !strings.HasSuffix(out, "Service s_web is unchanged\nWarning: service s_web on vm1, vm3: port in use\n") {
+	if !strings.Contains(out, "Service s_web is unchanged\nWarning: service s_web on vm1, vm3: port in use\n"+
+		"The deployment of stack s succeeded in ") {
 		t.Errorf("it printed:\n%s", out)
 	}
 	d.edit(func() { d.service.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused} })

@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/signal"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -78,10 +77,10 @@ func (r *release) record(ctx context.Context, d *deployment, deploy func(context
 	case r.rollsBack:
 		return r.undo(ctx, err, d.quiet)
 	case r.number > 1 && (len(kept.Changes) > 0 || errors.Is(err, errDomainWorse)):
-		return advice.Add(r.withVisitors(ctx, err, r.summary("failed after")+"."),
-			"To take back the whole deployment, run 'miniswarm stack rollback %s'.", r.stack)
+		return r.withSummary(ctx, err, r.failure(err),
+			"To take back the whole deployment, run 'miniswarm stack rollback "+r.stack+"'.")
 	default:
-		return r.withVisitors(ctx, err, r.summary("failed after")+".")
+		return r.withSummary(ctx, err, r.failure(err), deployAgain)
 	}
 	return err
 }
@@ -230,8 +229,7 @@ func (r *release) undo(ctx context.Context, failure error, quiet bool) error {
 	}
 	// The user reads the cause while the rollback goes on.
 	fmt.Fprintln(r.dc.Err(), r.dc.Describe(failure))
-	cause, _, _ := strings.Cut(apierror.WithoutRPCCode(failure.Error()), "\n")
-	failed := r.summary("failed after") + ": " + cause + "."
+	failed := r.failure(failure)
 	b := rollback{dc: r.dc, stack: r.stack, request: api.RollbackRequest{Undo: r.id}, quiet: quiet}
 	err := r.limit.Run(ctx, b.run)
 	switch {
@@ -244,7 +242,7 @@ func (r *release) undo(ctx context.Context, failure error, quiet bool) error {
 		err = fmt.Errorf("the deployment failed, and so did the rollback to release %d: %w", b.answer.To.Number, err)
 	}
 	if !errors.Is(ctx.Err(), context.Canceled) {
-		err = advice.Add(r.withVisitors(ctx, err, failed), "Fix the cause, and run 'miniswarm stack deploy' again.")
+		err = r.withSummary(ctx, err, failed, deployAgain)
 	}
 	return timeout.Explained{Err: err}
 }

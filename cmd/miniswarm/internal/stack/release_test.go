@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"testing"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -33,7 +34,7 @@ func TestOnlyAWaitThatHasEndedKnowsTheOutcome(t *testing.T) {
 			api.ReleaseReport{State: cluster.ReleaseFailed, Reason: "timed out"},
 		},
 	} {
-		if got := outcomeOf(c.ctx, c.err, c.detached); got != c.want {
+		if got := outcomeOf(c.ctx, c.err, c.detached); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
 	}

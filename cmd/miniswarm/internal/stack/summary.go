@@ -2,6 +2,7 @@ package stack
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,11 +12,14 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 )
 
 // maxAddresses is how many addresses the last line of a deployment names.
 const maxAddresses = 6
+
+const deployAgain = "When the cause is fixed, repeat 'miniswarm stack deploy'."
 
 // summary begins the sentence that says how a release has ended.
 func (r *release) summary(outcome string) string {
@@ -29,7 +33,8 @@ func (r *release) summary(outcome string) string {
 // printSuccess prints the last line of a release that has succeeded.
 func (r *release) printSuccess(ctx context.Context) {
 	var addresses, ports []string
-	services, _ := r.dc.Client().ServiceList(ctx, swarm.ServiceListOptions{Filters: filterOf(r.stack)}) // it has succeeded
+	// After an error, the line only lacks its addresses.
+	services, _ := r.dc.Client().ServiceList(ctx, swarm.ServiceListOptions{Filters: filterOf(r.stack)})
 	slices.SortFunc(services, func(a, b swarm.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) })
 	for _, svc := range services {
 		for _, d := range domain.Of(&svc.Spec) {
@@ -48,14 +53,23 @@ func (r *release) printSuccess(ctx context.Context) {
 	fmt.Fprintln(r.dc.Out(), strings.TrimSuffix(r.summary("succeeded in")+": "+strings.Join(addresses, ", "), ": "))
 }
 
-// withVisitors adds to the error of a failed deployment a sentence, and what visitors get now.
-func (r *release) withVisitors(ctx context.Context, err error, sentence string) error {
+// failure says how a release has failed. It repeats the error's first line, which other output may have pushed away.
+func (r *release) failure(err error) string {
+	cause, _, _ := strings.Cut(apierror.WithoutRPCCode(err.Error()), "\n")
+	if errors.Is(err, errDomainWorse) && !r.rollsBack { // the next line says the rest
+		cause = errDomainWorse.Error()
+	}
+	return r.summary("failed after") + ": " + cause
+}
+
+// withSummary ends the error of a failed deployment with the failure, what visitors get now, and the next step.
+func (r *release) withSummary(ctx context.Context, err error, failure, next string) error {
 	if r.domains != nil && r.domains.unchecked == nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*reportTimeout)
 		defer cancel()
 		if answers, _ := r.domains.ask(ctx, false); len(answers) > 0 { // err matters more
-			sentence += "\nFor visitors, " + describeAnswers(answers[:min(len(answers), maxAddresses)]...) + " now."
+			failure += "\nFor visitors, " + describeAnswers(answers[:min(len(answers), maxAddresses)]...) + " now."
 		}
 	}
-	return advice.Add(err, "%s", sentence)
+	return advice.Add(err, "%s\n%s", failure, next)
 }

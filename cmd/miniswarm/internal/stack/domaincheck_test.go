@@ -1,0 +1,105 @@
+package stack
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/docker/cli/cli/streams"
+	"github.com/docker/docker/client"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/testkit/pipenet"
+)
+
+// probingCLI has a daemon whose one domain gives the statuses in turn, and then the last one for ever.
+type probingCLI struct {
+	CLI
+	cl  client.APIClient
+	out strings.Builder
+}
+
+// Statuses that stand for a failure of the daemon.
+const olderManager, noLeader = -1, -2
+
+func newProbingCLI(t *testing.T, statuses []int) *probingCLI {
+	ln := pipenet.Listen()
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		status := statuses[0]
+		statuses = statuses[min(1, len(statuses)-1):]
+		w.Header().Set("Content-Type", "application/json")
+		switch status {
+		case olderManager:
+			w.WriteHeader(http.StatusNotFound)
+			_, _ = io.WriteString(w, `{"message":"page not found"}`)
+		case noLeader:
+			w.WriteHeader(http.StatusServiceUnavailable)
+			_, _ = io.WriteString(w, `{"message":"no leader"}`)
+		default:
+			_ = json.NewEncoder(w).Encode([]api.DomainAnswer{
+				{URL: "https://shop.test", Service: "shop_web", Status: status, Patience: time.Minute},
+			})
+		}
+	})}
+	go func() { _ = server.Serve(ln) }()
+	cl, err := client.NewClientWithOpts(client.WithHost("tcp://daemon.invalid:1"), client.WithDialContext(ln.Dial))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { cl.Close(); server.Close() })
+	return &probingCLI{cl: cl}
+}
+
+func (c *probingCLI) Client() client.APIClient  { return c.cl }
+func (c *probingCLI) Out() *streams.Out         { return streams.NewOut(&c.out) }
+func (c *probingCLI) Err() *streams.Out         { return c.Out() }
+func (c *probingCLI) Describe(err error) string { return err.Error() }
+
+func TestDomainsAreAskedUntilTheAnswerIsClear(t *testing.T) {
+	const s, failed, succeeded = time.Second, cluster.ReleaseFailed, cluster.ReleaseSucceeded
+	for name, c := range map[string]struct {
+		statuses  []int
+		interrupt time.Duration
+		want      cluster.ReleaseState
+		took      time.Duration
+		says      string
+	}{
+		"healthy":               {statuses: []int{200}, want: succeeded},
+		"an answer is lost":     {statuses: []int{200, 0, 200}, want: succeeded, took: s},
+		"it starts slowly":      {statuses: []int{200, 502, 502, 502, 200}, want: succeeded, took: 3 * s, says: "Waiting"},
+		"broken before":         {statuses: []int{500}, want: succeeded, says: "showed no page before either"},
+		"an older manager":      {statuses: []int{olderManager}, want: succeeded, says: "unchecked: a manager runs an older"},
+		"the leader has gone":   {statuses: []int{200, noLeader}, want: succeeded, took: s / 2, says: "went unchecked"},
+		"broken":                {statuses: []int{200, 500}, want: failed, took: 10 * s, says: "logs --since 10m shop_php"},
+		"the first answer lost": {statuses: []int{0, 200, 404}, want: failed, took: 10 * s, says: "and gave 200 OK before"},
+		"Ctrl-C while in doubt": {statuses: []int{200, 502}, interrupt: s / 2, want: cluster.ReleaseInterrupted, took: s / 2},
+		"Ctrl-C while broken":   {statuses: []int{200, 502}, interrupt: 9 * s / 2, want: failed, took: 9 * s / 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				if c.interrupt > 0 {
+					time.AfterFunc(c.interrupt, cancel)
+				}
+				dc, began := newProbingCLI(t, c.statuses), time.Now()
+				check := domainCheck{dc: dc, stack: "shop"}
+				check.begin(ctx)
+				err := check.finish(ctx, []string{"shop_php"})
+				got, text := outcomeOf(ctx, err, false).State, fmt.Sprint(dc.out.String(), err)
+				if got != c.want || time.Since(began) != c.took || !strings.Contains(text, c.says) ||
+					errors.Is(err, errDomainWorse) != (got == failed) {
+					t.Errorf("%s after %s:\n%s", got, time.Since(began), text)
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,59 @@
+package proxy
+
+import (
+	"context"
+	"net/http"
+	"net/netip"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+func TestProbeGetsWhatAVisitorWould(t *testing.T) {
+	r := onLoopback(t)
+	app := r.replica("app", func(w http.ResponseWriter, req *http.Request) {
+		if to, ok := strings.CutPrefix(req.URL.Path, "/to"); ok {
+			http.Redirect(w, req, strings.Replace(to, "/away", "https://other.test", 1), http.StatusFound)
+		} else if req.URL.Path == "/loop" {
+			http.Redirect(w, req, "/loop", http.StatusFound)
+		} else if status, err := strconv.Atoi(req.URL.Path[1:]); err == nil {
+			w.WriteHeader(status)
+		} else if req.Host != shop || req.Header.Get("X-Forwarded-Proto") != "https" {
+			w.WriteHeader(http.StatusBadRequest)
+		}
+	})
+	foreign := r.replica("foreign", func(http.ResponseWriter, *http.Request) { t.Error("another service was asked") })
+	shared := r.table(app)
+	shared.Routes = append(shared.Routes, Route{Name: shop, Path: "/admin", ServiceID: "t", Replicas: []Replica{foreign}})
+	nobody := []netip.Prefix{netip.MustParsePrefix("192.0.2.1/32")}
+	for name, c := range map[string]struct {
+		table Table
+		path  string
+		want  int
+	}{
+		"a page":                        {r.table(app), "", 200},
+		"an error":                      {r.table(app), "/500", 500},
+		"behind a password":             {r.ruled(Rules{Logins: annsLogin}, app), "/500", 500},
+		"behind a list of clients":      {r.ruled(Rules{Allow: nobody}, app), "", 200},
+		"rules that cannot be read":     {r.ruled(Rules{Closed: true}, app), "", 503},
+		"no replica":                    {r.table(), "", 503},
+		"one replica fails":             {r.table(r.raw("mute", ""), app), "", 200},
+		"a redirect to an error":        {r.table(app), "/to/500", 500},
+		"a redirect to another name":    {r.table(app), "/to/away/500", 302},
+		"a redirect to another service": {shared, "/to/admin", 302},
+		"redirects without end":         {r.table(app), "/loop", 302},
+		"no route":                      {Table{}, "", 404},
+	} {
+		if got := Probe(t.Context(), c.table, []cluster.Domain{{Name: shop, Path: c.path}}); got[0] != c.want {
+			t.Errorf("%s: got %d, want %d", name, got[0], c.want)
+		}
+	}
+
+	ctx, giveUp := context.WithCancel(t.Context())
+	hangs := r.replica("hangs", func(_ http.ResponseWriter, req *http.Request) { giveUp(); <-req.Context().Done() })
+	if got := Probe(ctx, r.table(hangs), []cluster.Domain{{Name: shop}}); got[0] != 0 {
+		t.Errorf("a replica that hangs has the status %d", got[0])
+	}
+}

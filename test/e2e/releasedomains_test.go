@@ -1,0 +1,58 @@
+package e2e
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/miniswarm/miniswarm/lab"
+)
+
+// The broken version passes its health check, has no visitors, and its domain lets no address of the lab in.
+func TestReleaseIsJudgedByItsDomain(t *testing.T) {
+	c := ownCluster(t, "judged", lab.Options{Nodes: 2})
+	c.managers, c.workers = []string{"vm1"}, []string{"vm2"}
+	c.createCluster(t)
+	deploy := func(broken, readyTimeout, flags string, succeeds bool, want ...string) {
+		t.Helper()
+		file := writeFile(t, "compose.yml", fmt.Sprintf(`name: site
+services:
+  web:
+    image: %s:h1
+    environment: {BROKEN: %q}
+    deploy:
+      update_config: {monitor: 1ms}
+      labels:
+        miniswarm.domain: site.test:8000
+        miniswarm.domain.allow: 192.0.2.1
+        miniswarm.domain.log: "true"
+        miniswarm.update.ready-timeout: %q
+`, c.witness, broken, readyTimeout))
+		out, err := c.tryMiniswarm(t, "vm1", append(strings.Fields("stack deploy "+flags), "-c", file)...)
+		t.Log(out, err)
+		if (err == nil) != succeeds {
+			t.Fatalf("the deployment has ended with %v", err)
+		}
+		for _, w := range want {
+			if !regexp.MustCompile(w).MatchString(fmt.Sprint(out, err)) {
+				t.Errorf("the deployment does not say %q", w)
+			}
+		}
+	}
+	const (
+		history = "stack history site --format {{.Release}}:{{.Outcome}}"
+		worse   = "https://site.test gives 500 Internal Server Error, and gave 200 OK before"
+	)
+	deploy("", "5m", "", true, `Release 1 of stack site succeeded in \S+: https://site.test\n<nil>$`)
+	deploy("1", "5m", "", false, worse, "service logs --since 10m site_web", "miniswarm.update.ready-timeout=off",
+		"Release 2 of stack site failed", "miniswarm stack rollback site")
+	deploy("1", "5m", "--rollback-on-failure", false, worse, "runs release 1 again", "gives 200 OK now")
+	c.untilPrinted(t, history, `^1:succeeded\n2:failed\n3:succeeded\n<nil>$`)
+	deploy("1", "off", "", true, "Updated service site_web: 1/1 running", "Release 4 of stack site succeeded")
+	deploy("1", "5m", "", true, "Warning: https://site.test gives 500")
+
+	if log := c.miniswarm(t, "vm1", "domain", "logs", "site.test"); strings.Contains(log, "GET") {
+		t.Errorf("the domain's log has requests:\n%s", log)
+	}
+}
