@@ -505,6 +505,8 @@ func TestKeysLearnBeforehandWhichStacksTheyMayChange(t *testing.T) {
 	admin, key := withNeighbours(t)
 	removal := api.StackAccess.Path("shop") + "?remove=true"
 	key.refusedAt("namespace]", "GET", api.StackAccess.Path("prod"), nil)
+	key.refusedAt("namespace]", "GET", api.ProbeStack.Path("prod"), nil)
+	must[any](key, http.StatusOK, "GET", api.ProbeStack.Path("shop"), nil)
 	must[any](key, http.StatusCreated, "POST", "/services/create", shopSpec(t, "shop_web", ""))
 	must[any](key, http.StatusNoContent, "GET", removal, nil)
 	must[any](admin, http.StatusCreated, "POST", "/services/create",

@@ -29,7 +29,8 @@ services:
         miniswarm.domain.log: "true"
         miniswarm.update.ready-timeout: %q
 `, c.witness, broken, readyTimeout))
-		out, err := c.tryMiniswarm(t, "vm1", append(strings.Fields("stack deploy "+flags), "-c", file)...)
+		command := c.binary + " stack deploy --timeout 2m " + flags + " -c " + file + " 2>&1"
+		out, err := c.Output(t.Context(), "vm1", "sh", "-c", command)
 		t.Log(out, err)
 		if (err == nil) != succeeds {
 			t.Fatalf("the deployment has ended with %v", err)
