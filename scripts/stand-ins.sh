@@ -1,11 +1,14 @@
 #!/bin/bash
-# Makes stand-ins for the public images postgres:17 and python:3.13-slim from Debian 13's packages, for labs that reach
-# no public registry:
-#   scripts/stand-ins.sh [REGISTRY]
-# With REGISTRY, such as $LAB_REGISTRY, it also puts them into that registry, over plain HTTP. They have only what
-# examples/shop needs. They are made once and kept, until this file or its entry point changes. No package is installed
-# on the machine. It is silent when nothing is missing.
+# Makes stand-ins for public images from Debian 13's packages, for labs that reach no public registry:
+#   scripts/stand-ins.sh [REGISTRY [IMAGE...]]
+# With REGISTRY, such as $LAB_REGISTRY, it puts the images into that registry, over plain HTTP; without IMAGE, those of
+# examples/shop. They have only what the shop and the tests need. Each is made once and kept, until this file or the
+# entry point of postgres changes. No package is installed on the machine. It is silent when nothing is missing.
 set -euo pipefail
+
+# Each image NAME:TAG has a function make_NAME.
+shop=(postgres:17 python:3.13-slim)
+known=("${shop[@]}" nginx:1.26 php:8.4-fpm etcd:3.5)
 
 root=/var/lib/miniswarm-stand-ins
 mirror=${DEBIAN_MIRROR:-http://deb.debian.org/debian}
@@ -89,15 +92,70 @@ import uvicorn.lifespan.on, uvicorn.protocols.http.auto, uvicorn.protocols.webso
 	pack python '{"Cmd": ["python3"], "Env": ["PATH=/usr/local/bin:/usr/sbin:/usr/bin", "PIP_NO_INDEX=1"]}'
 }
 
-# The images get their place only when they are whole. The next run removes what an interrupted one has left.
+# Like the public image, it reads /etc/nginx/conf.d, logs to its output, and finishes its requests when it stops.
+make_nginx() {
+	unpack nginx "$installers|iproute2|libbpf.*|libelf.*|libdb5.*|lib.*krb5.*|libtirpc.*" nginx
+	echo nginx:x:101:101::/:/bin/false >>nginx/etc/passwd
+	echo nginx:x:101: >>nginx/etc/group
+	cat >nginx/etc/nginx/nginx.conf <<-END
+		user nginx;
+		error_log stderr notice;
+		events {}
+		http {
+		include mime.types;
+		access_log /dev/stdout;
+		include conf.d/*.conf;
+		}
+	END
+	echo 'server { listen 80; root /usr/share/nginx/html; }' >nginx/etc/nginx/conf.d/default.conf
+	pack nginx '{"Cmd": ["nginx", "-g", "daemon off;"], "StopSignal": "SIGQUIT", "Env": ["PATH=/usr/sbin:/usr/bin"],
+		"ExposedPorts": {"80/tcp": {}}}'
+}
+
+# It has none of PHP's loadable extensions.
+make_php() {
+	unpack php "$installers|systemd.*|procps|libproc2.*|psmisc|libmagic.*|php.*-(cli|opcache|readline)|libedit.*|openssl" \
+		php8.4-fpm
+	rm -rf php/usr/lib/php/[0-9]*
+	echo www-data:x:33:33::/var/www:/bin/false >>php/etc/passwd
+	echo www-data:x:33: >>php/etc/group
+	mkdir -p php/var/www/html
+	ln -s php-fpm8.4 php/usr/sbin/php-fpm
+	cat >php/etc/php/8.4/fpm/php-fpm.conf <<-END
+		[global]
+		daemonize = no
+		error_log = /proc/self/fd/2
+		[www]
+		user = www-data
+		listen = 9000
+		pm = static
+		pm.max_children = 2
+		clear_env = no
+		catch_workers_output = yes
+	END
+	pack php '{"Cmd": ["php-fpm"], "StopSignal": "SIGQUIT", "Env": ["PATH=/usr/sbin:/usr/bin"],
+		"WorkingDir": "/var/www/html", "ExposedPorts": {"9000/tcp": {}}}'
+}
+
+make_etcd() {
+	unpack etcd "$installers|lib(pam|audit|selinux|semanage|sepol|db5|systemd).*" etcd-server etcd-client
+	rm -f etcd/usr/bin/etcdutl
+	pack etcd '{"Cmd": ["etcd"], "Env": ["PATH=/usr/bin"], "ExposedPorts": {"2379/tcp": {}, "2380/tcp": {}}}'
+}
+
+# missing IMAGE... prints the images that are not made yet.
+missing() { for image; do [ -d "$kept/${image%:*}" ] || echo "$image"; done; }
+
+# An image gets its place only when it is whole. The next run removes what an interrupted one has left.
 make_images() (
 	[ "$(id -u)" = 0 ] || die "the stand-ins for public images are missing. Run scripts/stand-ins.sh as root."
 	umask 022
-	mkdir -p "$root"
+	mkdir -p "$kept"
 	exec 9>"$root/.lock"
 	flock 9
-	if [ -d "$kept" ]; then return; fi
-	echo "setup: making stand-ins for postgres:17 and python:3.13-slim from Debian 13 in $kept"
+	mapfile -t images < <(missing "$@")
+	if [ ${#images[@]} = 0 ]; then return; fi
+	echo "setup: making stand-ins for ${images[*]} from Debian 13 in $kept"
 	work=$root/.new
 	rm -rf "$work"
 	trap 'rm -rf "$work"' EXIT
@@ -110,10 +168,11 @@ make_images() (
 		tail -n 20 log >&2
 		die "apt-get could not read the packages of Debian 13 from $mirror"
 	fi
-	make_postgres
-	make_python
-	sync images/*/*
-	mv -T images "$kept"
+	for name in "${images[@]%:*}"; do
+		"make_$name"
+		sync "images/$name"/*
+		mv -T "images/$name" "$kept/$name"
+	done
 )
 
 # push REGISTRY NAME TAG uploads an image. Without an engine in between, nothing is unpacked and compressed again.
@@ -129,10 +188,18 @@ push() {
 	echo "$1/$2:$3"
 }
 
-if [ $# -gt 1 ] || [[ ${1-x} != [[:alnum:][]* ]]; then die "use: scripts/stand-ins.sh [REGISTRY], such as \$LAB_REGISTRY"; fi
-if ! [ -d "$kept" ]; then make_images; fi
-if [ $# = 1 ]; then
-	if ! { push "$1" postgres 17 && push "$1" python 3.13-slim; }; then
+if [[ ${1-x} != [[:alnum:][]* ]]; then die "use: scripts/stand-ins.sh [REGISTRY [IMAGE...]], such as \$LAB_REGISTRY"; fi
+case $# in
+0) wanted=("${known[@]}") ;;
+1) wanted=("${shop[@]}") ;;
+*) wanted=("${@:2}") ;;
+esac
+for image in "${wanted[@]}"; do
+	printf '%s\n' "${known[@]}" | grep -Fx -- "$image" >/dev/null || die "$image has no stand-in; choose from ${known[*]}"
+done
+if [ -n "$(missing "${wanted[@]}")" ]; then make_images "${wanted[@]}"; fi
+if [ $# = 0 ]; then exit; fi
+for image in "${wanted[@]}"; do
+	push "$1" "${image%:*}" "${image#*:}" ||
 		die "cannot push to the registry $1; 'miniswarm lab env vm1' prints the address of a lab's registry"
-	fi
-fi
+done
