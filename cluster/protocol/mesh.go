@@ -58,6 +58,9 @@ type MeshService struct {
 	// Guarded is set if the domains may be served only with the [DomainRules] that guard them. Then the only ports of
 	// domains are in [Backend.GuardedPorts]. So a version that knows no rules has the routes, and no replica for them.
 	Guarded bool `json:",omitempty"`
+	// Handover is set if the service has domains, and the cluster has chosen to replace or move its only replica. It
+	// stays set while the successor runs, because only a proxy finds out when that begins to listen.
+	Handover bool `json:",omitempty"`
 	// Backends are sorted by task id.
 	Backends []Backend
 }

@@ -14,7 +14,7 @@
 // From a client to a replica, in that process:
 //
 //  1. Package proxy ends TLS (serve.go), finds the route (routes.go), chooses a replica (choose.go), and turns to
-//     another one if that is safe (delivery.go).
+//     another one if that is safe (delivery.go). While the only replica is replaced, requests wait (handover.go).
 //  2. Package upstream sends the request and passes the answer on. "miniswarm lb --http" uses it too.
 //  3. The proxy's counts go back through proxyhost to the agent, and join the samples of internal/load.
 //

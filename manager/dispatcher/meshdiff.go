@@ -86,7 +86,8 @@ func asDraining(b protocol.Backend) protocol.Backend {
 // sameEndpoints reports whether two entries of a service differ in their replicas at most.
 func sameEndpoints(a, b *protocol.MeshService) bool {
 	return a.Name == b.Name && a.BySource == b.BySource && a.Guarded == b.Guarded && slices.Equal(a.Ports, b.Ports) &&
-		slices.Equal(a.Domains, b.Domains) && slices.EqualFunc(a.Networks, b.Networks, protocol.MeshNetwork.Equal)
+		slices.Equal(a.Domains, b.Domains) && a.Handover == b.Handover &&
+		slices.EqualFunc(a.Networks, b.Networks, protocol.MeshNetwork.Equal)
 }
 
 // digest returns the digest of an entry, 0 for nil. parent is the id of the service that the entry is part of.

@@ -85,7 +85,7 @@ func withNetwork(list []protocol.MeshNetwork, n protocol.MeshNetwork) []protocol
 }
 
 // addChanges adds the changed tasks to an update, or the whole service if its endpoints have changed.
-func (s *meshService) addChanges(u *meshUpdate, all protocol.Endpoints, changed []string) {
+func (s *meshService) addChanges(u *meshUpdate, snap *cluster.Snapshot, all protocol.Endpoints, changed []string) {
 	id := s.obj.ID
 	if s.domains.obj != s.obj {
 		if s.domains = domainsOf(s.obj); len(s.domains.list) > 0 { // the spec decides which replicas keep their own ports
@@ -104,7 +104,7 @@ func (s *meshService) addChanges(u *meshUpdate, all protocol.Endpoints, changed 
 	slices.Sort(changed)
 	changed = slices.Compact(changed)
 	entry := &protocol.MeshService{ServiceID: id, Name: s.obj.Spec.Name, Ports: all.Ports, BySource: s.bySource}
-	s.domains.addDomains(entry)
+	s.domains.addDomains(entry, snap)
 	for _, n := range withAlias(all.Networks, s.alias) {
 		n.VIP = virtualIP(s.obj, n.NetworkID)
 		entry.Networks = append(entry.Networks, n)

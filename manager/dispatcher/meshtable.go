@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -85,6 +86,9 @@ func (m *meshTable) observe(ev cluster.Event) {
 		after, _ := ev.New.(*cluster.Task)
 		if preparing(before) && preparing(after) {
 			return // the steps of a preparation change no route
+		}
+		if s := m.services[cmp.Or(after, before).ServiceID]; s != nil && len(s.domains.list) > 0 {
+			m.changedServices[s.obj.ID] = true // inHandover also reads tasks that are no replicas
 		}
 		m.countReplacement(ev.ID(), before, after)
 		if m.markTask(before) || m.markTask(after) {
@@ -211,7 +215,7 @@ func (m *meshTable) advance(snap *cluster.Snapshot) *protocol.Mesh {
 		for _, taskID := range tasks[id] {
 			s.readTask(taskID, snap, m.suspects)
 		}
-		s.addChanges(u, s.endpoints(snap, m.ports), tasks[id])
+		s.addChanges(u, snap, s.endpoints(snap, m.ports), tasks[id])
 	}
 	m.forgetChanges()
 	if entries(u.Mesh) == 0 {

@@ -26,7 +26,9 @@ type route struct {
 	bySource  bool
 	members   []member // sorted by task
 	draining  []*replica
-	nobody    *replica // only counts: the requests that find no replica
+	nobody    *replica  // only counts: the requests that find no replica
+	listed    Route     // from which it was made
+	changed   time.Time // when listed last changed
 
 	mu    sync.Mutex // guards next, picks and member.picked
 	next  int        // where the comparison begins, so that equal replicas take turns
@@ -43,7 +45,7 @@ type member struct {
 func newRoute(listed Route, rules *Rules, replicaOf replicaFinder) *route {
 	r := &route{
 		path: listed.Path, service: listed.ServiceID, rules: rules, guarded: listed.Guarded,
-		bySource: listed.BySource, nobody: replicaOf(listed.ServiceID, Replica{}),
+		bySource: listed.BySource, nobody: replicaOf(listed.ServiceID, Replica{}), listed: listed, changed: time.Now(),
 	}
 	if rules != nil && rules.Guards() {
 		r.guarded, listed.Replicas = true, slices.Concat(listed.Replicas, listed.Behind)

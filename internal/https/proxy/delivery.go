@@ -28,7 +28,9 @@ type delivery struct {
 	tried    map[*replica]bool // has those that have failed; true if in this round
 	again    bool              // the first round is over
 	failures int               // for which the request may be to blame
-	trouble  time.Time         // when it first failed or found no replica
+	began    time.Time         // when it first failed or found no replica
+	trouble  time.Time         // from when its patience counts: began, unless it was held
+	held     bool              // it has a place in Proxy.held
 }
 
 func (d *delivery) run(options upstream.Options) {
@@ -37,6 +39,7 @@ func (d *delivery) run(options upstream.Options) {
 		return
 	}
 	defer req.End()
+	defer d.release()
 	for {
 		// Each attempt takes the newest table.
 		rs, now := d.proxy.routes.Load(), time.Now()
@@ -55,7 +58,7 @@ func (d *delivery) run(options upstream.Options) {
 		// Replicas that were not tried yet get more time: a dead node may have had many.
 		patience := d.proxy.limits.patience
 		if d.waited(now, patience) && d.again || d.waited(now, 4*patience) {
-			route.nobody.count(now.Sub(d.trouble), true)
+			route.nobody.count(now.Sub(d.began), true)
 			d.unavailable(route.rules)
 			return
 		}
@@ -63,13 +66,18 @@ func (d *delivery) run(options upstream.Options) {
 		if to == nil {
 			to, late = route.lastResort(d.tried, now.Add(-d.proxy.limits.lastResort)), true
 		}
+		awaited := route.awaitsSuccessor(now, d.proxy.limits.handover)
 		if to == nil {
 			d.pause(rs, route)
-		} else if d.attempt(&exchange{req: req, to: to, target: targetOf(d.r), began: now, late: late}) {
+		} else if d.attempt(&exchange{req: req, to: to, target: targetOf(d.r), began: now, late: late}, awaited) {
 			return
 		}
-		if d.trouble.IsZero() {
-			d.trouble = time.Now()
+		if d.began.IsZero() {
+			d.began = time.Now()
+			d.trouble = d.began
+		}
+		if awaited || d.held && route.listed.Handover {
+			d.hold()
 		}
 	}
 }
@@ -102,8 +110,9 @@ func (d *delivery) pause(rs *routes, route *route) {
 	}
 }
 
-// attempt sends the request to a replica from choose, and reports whether the client has got an answer.
-func (d *delivery) attempt(e *exchange) (done bool) {
+// attempt sends the request to a replica from choose, and reports whether the client has got an answer. If awaited
+// is set, the replica may not listen yet.
+func (d *delivery) attempt(e *exchange, awaited bool) (done bool) {
 	req, to, began := e.req, e.to, e.began
 	d.task = to.task
 	defer to.open.Add(-1)
@@ -122,6 +131,7 @@ func (d *delivery) attempt(e *exchange) (done bool) {
 		d.unavailable(d.admitted)
 		return true
 	case err == nil:
+		d.release() // an answer may never end
 		to.missed.Store(nil)
 		e.answer(took)
 		return true
@@ -136,7 +146,7 @@ func (d *delivery) attempt(e *exchange) (done bool) {
 	if log, _ := to.failures.Failed(began, ""); log {
 		d.proxy.log.Info("a replica failed a request", "domain", d.name, "replica", to.backend.Addr, "err", err)
 	}
-	if _, before := d.tried[to]; !before && !(e.late && unsent) { // a replica that stops may refuse
+	if _, before := d.tried[to]; !before && !(unsent && (e.late || awaited)) { // one that stops or starts may refuse
 		e.count(took, true)
 	}
 	if d.tried == nil {

@@ -43,6 +43,7 @@ type limits struct {
 	hold         time.Duration // see upstream.Options
 	lastResort   time.Duration // for which a replica drains until it gets the requests that no other one can take
 	patience     time.Duration // of a request that finds no replica
+	handover     time.Duration // the same while the cluster replaces the only replica
 	dial         time.Duration // for the first attempt to connect to a replica; a machine without power says nothing
 	redial       time.Duration // when all replicas have failed once
 }
@@ -57,6 +58,7 @@ var defaultLimits = limits{
 	hold:         250 * time.Millisecond,
 	lastResort:   3 * time.Second,
 	patience:     5 * time.Second,
+	handover:     30 * time.Second,
 	dial:         500 * time.Millisecond,
 	redial:       3 * time.Second,
 }
@@ -68,6 +70,7 @@ type Proxy struct {
 	limits limits
 	dial   dialFunc
 	routes atomic.Pointer[routes]
+	held   chan struct{} // has an element for each request that is held during a handover
 
 	passwords *htpasswd.Checker
 	requests  accesslog.Buffer
@@ -81,6 +84,7 @@ func New(o Options) *Proxy {
 	p := &Proxy{
 		log: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), linger: o.Linger, limits: defaultLimits,
 		dial: new(net.Dialer).DialContext, replicas: map[replicaKey]*replica{}, passwords: htpasswd.NewChecker(),
+		held: make(chan struct{}, maxHeld),
 	}
 	p.routes.Store(&routes{replaced: make(chan struct{})})
 	return p

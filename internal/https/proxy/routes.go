@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"net/url"
 	"path"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -55,6 +56,9 @@ func compile(t Table, old *routes, replicaOf replicaFinder) (*routes, error) {
 	for _, listed := range t.Routes {
 		s := hostOf(listed.Name)
 		r := newRoute(listed, rulesOf[cluster.Domain{Name: listed.Name, Path: listed.Path}], replicaOf)
+		if was := old.hosts[listed.Name].route(listed.Path); was != nil && reflect.DeepEqual(was.listed, listed) {
+			r.changed = was.changed
+		}
 		s.routes, s.guarded = append(s.routes, r), s.guarded || r.guarded
 	}
 	for i, rules := range t.Rules { // after the routes, which win if an older version has stored both

@@ -27,6 +27,8 @@ type Route struct {
 	ServiceID  string
 	// BySource is set if the client's address chooses the replica.
 	BySource bool `json:",omitempty"`
+	// Handover is as in protocol.MeshService. Requests that find no replica are then held for longer.
+	Handover bool `json:",omitempty"`
 	Replicas []Replica
 	// Guarded is set if the route may be served only with rules that guard it. Its replicas are then in Behind, where a
 	// version that knows no rules does not find them.
