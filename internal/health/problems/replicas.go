@@ -9,12 +9,13 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/service/readiness"
+	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 const (
 	// crashWindow is the time within which a replica must end twice to be in a crash loop.
 	crashWindow = 5 * time.Minute
-	// startupTime is how long a task may take to start before it is worth a finding.
+	// startupTime is how long a task that replaces another may take to start before it is worth a finding.
 	startupTime = 30 * time.Second
 )
 
@@ -72,9 +73,13 @@ func (r *replica) recovered(now time.Time) bool {
 }
 
 // problem returns what is wrong with the current task, or "" if it runs or is starting for the first time.
-func (r *replica) problem(now time.Time) string {
+func (r *replica) problem(s *cluster.Service, now time.Time) string {
 	t := r.current
+	// A first start, which may pull a large image, has as long as an update would give it.
+	patience := cmp.Or(settings.ReadyTimeoutOf(s.Spec.Labels), settings.ReadyTimeoutOf(nil))
 	switch ends, why := r.lastEnd(now.Add(-crashWindow)); {
+	case t.Replaces == "" && ends == 0 && now.Sub(t.CreatedAt) <= patience && (t.Status.Err == "" || t.Running()):
+		return ""
 	case readiness.Unproven(t) && ends == 0 && now.Sub(t.CreatedAt) <= startupTime: // it only says what it waits for
 		return ""
 	case t.Status.State != swarm.TaskStateRunning && t.Status.Err != "":

@@ -94,7 +94,7 @@ func service(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f Findi
 		if r.current.Status.State == swarm.TaskStateRunning {
 			running++
 		}
-		if p := r.problem(now); p == "" {
+		if p := r.problem(s, now); p == "" {
 			well++
 		} else {
 			problem = cmp.Or(problem, p)

@@ -73,6 +73,10 @@ func TestServices(t *testing.T) {
 		{"no suitable node", web(nil, swarm.TaskStatus{State: swarm.TaskStatePending, Err: noNode}), time.Hour,
 			Warning, "web: 1 of 2 tasks run; " + noNode},
 		{"starting", web(nil, preparing), time.Second, Ok, "the only service runs"},
+		{"a slow first start", web(nil, preparing), 4 * time.Minute, Ok, "the only service runs"},
+		{"a first start that does not listen yet", web(nil, closed(time.Minute)), 4 * time.Minute, Ok, "the only service"},
+		{"no node for a first start", web(nil, swarm.TaskStatus{State: swarm.TaskStatePending, Err: noNode}), time.Second,
+			Warning, noNode},
 		{"not ready yet", web(nil, unproven), 10 * time.Second, Ok, "the only service runs"},
 		{"not ready for long", web(nil, unproven), time.Minute, Warning, "web: 1 of 2 tasks run; not ready yet"},
 		{"a closed port", web(nil, closed(time.Minute)), time.Hour, Warning, "web: 2 of 2 tasks run; not listening"},
@@ -105,8 +109,10 @@ func TestServicesThatKeepFailing(t *testing.T) {
 	ended, longAgo := task(swarm.TaskStateComplete, time.Second, ""), task(swarm.TaskStateFailed, time.Hour, "exit")
 	starting, running := task(swarm.TaskStateStarting, 0, ""), task(swarm.TaskStateRunning, 0, "")
 	steady := task(swarm.TaskStateRunning, 40*time.Second, "")
+	successor := starting
 	ofOldSpec, delayed := crashed, task(swarm.TaskStateReady, 0, "")
 	ofOldSpec.SpecVersion.Index, delayed.StartAfter = 99, now.Add(4*time.Second)
+	successor.Replaces, delayed.Replaces = "gone", "gone"
 	for _, c := range []struct {
 		name  string
 		tasks []cluster.Task
@@ -121,7 +127,9 @@ func TestServicesThatKeepFailing(t *testing.T) {
 		{"a command that ends", []cluster.Task{ended, ended, running}, time.Second, "keep ending: exit code 0"},
 		{"no history", []cluster.Task{delayed}, time.Second, "0 of 1 tasks run; a task has ended"},
 		{"unhealthy again", []cluster.Task{unhealthy, starting}, time.Second, "0 of 1 tasks run; unhealthy"},
-		{"never healthy", []cluster.Task{starting}, time.Minute, "has not become healthy"},
+		{"not healthy yet", []cluster.Task{starting}, time.Minute, ""},
+		{"never healthy", []cluster.Task{starting}, 6 * time.Minute, "has not become healthy"},
+		{"a slow successor", []cluster.Task{successor}, time.Minute, "has not become healthy"},
 		{"no more attempts", []cluster.Task{longAgo}, time.Hour, "0 of 1 tasks run; exit"},
 		{"two power cuts", []cluster.Task{cutOff, cutOff, running}, time.Second, ""},
 		{"one crash", []cluster.Task{crashed, running}, time.Second, ""},
