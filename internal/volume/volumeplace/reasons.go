@@ -73,8 +73,12 @@ func (d *decision) ambiguous(name string, nodes []string) string {
 		advice = "if " + nodeName(d.snap, nodes[i]) + " finds its own empty in the next seconds, that is passed over; " +
 			"otherwise " + advice
 	}
-	return statuscode.VolumeUndecided.Text(fmt.Sprintf("there is a volume %s on each of %s; %s",
-		name, nodesWith(d.snap, name, nodes), advice) + RejoinHint(d.snap, name))
+	where := nodesWith(d.snap, name, nodes)
+	if strings.Contains(where, ", ") { // a machine that has joined again is two nodes, and is named once
+		where = "each of " + where
+	}
+	return statuscode.VolumeUndecided.Text(fmt.Sprintf("there is a volume %s on %s; %s", name, where, advice) +
+		RejoinHint(d.snap, name))
 }
 
 // RejoinHint helps to choose among the nodes that have a name. A machine that joins again is a new node, so the cluster

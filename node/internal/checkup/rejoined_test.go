@@ -86,10 +86,15 @@ func TestAdviceForAVolumeWhoseMachineJoinsAgain(t *testing.T) {
 			fresh.ID, fresh.Spec.Name = "db2", "db2"
 			unused := cluster.NewState()
 			for n := range snap.Nodes() {
+				if n.ID == old.ID { // both have measured the same size
+					n = new(*n)
+					n.Description = cluster.WithVolumes(n.Description, []cluster.NodeVolume{{Name: "data", Size: 4096}})
+				}
 				unused.Restore(n)
 			}
 			undecided := strings.Join(volumeplace.Warnings(unused.Snapshot(), nil, &fresh), "\n")
-			expect(undecided, "on each of", true)
+			expect(undecided, "there is a volume data on ", true)
+			expect(undecided, "on each of", c.hostname != "node1")
 			expect(undecided, "volume rm", false)
 			expect(undecided, "node rm --force "+old.ID, c.same)
 
