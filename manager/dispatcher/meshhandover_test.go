@@ -1,6 +1,9 @@
 package dispatcher
 
 import (
+	"errors"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/simulate"
 )
 
 func TestOnlyAPlannedSuccessorIsAHandover(t *testing.T) {
@@ -79,6 +83,69 @@ func TestOnlyAPlannedSuccessorIsAHandover(t *testing.T) {
 				w.commit(cluster.UpdateOf(&failed))
 				expect(false)
 			})
+		})
+	}
+}
+
+// The planner makes the tasks here, so that the test notices if it begins to make them differently.
+func TestWhatVisitorsOfOneReplicaGet(t *testing.T) {
+	update := func(image, onFailure string) func(*simulate.World, *cluster.Node) error {
+		return func(w *simulate.World, _ *cluster.Node) error {
+			s := *w.Snapshot().Service(webService)
+			s.PreviousSpec, s.PreviousSpecVersion = new(s.Spec), s.SpecVersion
+			s.SpecVersion.Index++
+			s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: image}
+			s.Spec.UpdateConfig = &swarm.UpdateConfig{Parallelism: 1, FailureAction: onFailure}
+			return w.Commit(cluster.UpdateOf(&s))
+		}
+	}
+	drain := func(n *swarm.NodeSpec) { n.Availability = swarm.NodeAvailabilityDrain }
+	for name, c := range map[string]struct {
+		do   func(w *simulate.World, home *cluster.Node) error
+		want string
+	}{
+		"an update":             {update("next", "pause"), "answer wait answer"},
+		"a failed update":       {update("sick", "pause"), "answer wait 503"},
+		"an automatic rollback": {update("sick", "rollback"), "answer wait answer"},
+		"a drain": {
+			func(w *simulate.World, n *cluster.Node) error { return w.UpdateNodes(drain, n) }, "answer wait answer",
+		},
+		"no place": {func(w *simulate.World, _ *cluster.Node) error {
+			return w.UpdateNodes(drain, slices.Collect(w.Snapshot().Nodes())...)
+		}, "answer 503"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, s := simulate.New(simulate.Options{}), &cluster.Service{}
+			s.ID, s.Spec.Name, s.Spec.Mode.Replicated = webService, "web", &swarm.ReplicatedService{}
+			s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "first"}
+			if err := errors.Join(w.Join(make([]simulate.Machine, 2)...), w.Commit(cluster.CreateOf(s)),
+				w.SetBehavior(simulate.Behavior{Image: "sick", Do: simulate.Unhealthy})); err != nil {
+				t.Fatal(err)
+			}
+			for range w.Until(w.Now().Add(time.Minute)) {
+			}
+			tasks := func() []*cluster.Task { return slices.Collect(w.Snapshot().TasksOfService(webService)) }
+			if err := c.do(w, w.Snapshot().Node(tasks()[0].NodeID)); err != nil {
+				t.Fatal(err)
+			}
+			seen, since := []string{"answer"}, w.Now()
+			state := seen[0]
+			for range w.Until(w.Now().Add(time.Minute)) {
+				if w.Now().After(since) { // what lasts no time reaches no visitor
+					seen = append(seen, state)
+				}
+				switch since = w.Now(); {
+				case slices.ContainsFunc(tasks(), (*cluster.Task).Running):
+					state = "answer"
+				case inHandover(w.Snapshot(), webService):
+					state = "wait"
+				default:
+					state = "503"
+				}
+			}
+			if got := strings.Join(slices.Compact(append(seen, state)), " "); got != c.want {
+				t.Errorf("visitors get %q, want %q", got, c.want)
+			}
 		})
 	}
 }
