@@ -111,6 +111,7 @@ func TestNginxBeforePHP(t *testing.T) {
     deploy: {replicas: 2, labels: {miniswarm.domain: site.test}}
   php:
     image: ${HUB}/php:8.4-fpm
+    command: [sh, -c, "sleep 1; exec php-fpm"] # as if it filled a cache; otherwise a request seldom meets the closed port
     volumes: ["./src:/var/www/html:ro"]
     deploy: {replicas: 2}
 `)
