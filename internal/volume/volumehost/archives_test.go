@@ -33,7 +33,7 @@ func TestAnExportIsReadAfterThePause(t *testing.T) {
 	w.a.run("db.1")
 	w.a.with(func() { w.a.onPause = func(string) { w.a.set("db", atPause) } })
 	var archive bytes.Buffer
-	r, err := w.Export(t.Context(), "a", volumecopy.Export{ID: "e", Volume: "db"}, writerFunc(func(p []byte) {
+	r, err := w.Export(t.Context(), "a", exportOfDB, writerFunc(func(p []byte) {
 		if archive.Len() == 0 {
 			if w.a.paused("db.1") {
 				t.Error("the writer waits for the archive's reader")
@@ -54,7 +54,7 @@ func TestAStartSpoilsAnExportWithoutPause(t *testing.T) {
 	w := newWorld(t)
 	w.a.set("db", files{"table": noise(6 << 20)})
 	started := false
-	_, err := w.Export(t.Context(), "a", volumecopy.Export{ID: "e", Volume: "db"}, writerFunc(func([]byte) {
+	_, err := w.Export(t.Context(), "a", exportOfDB, writerFunc(func([]byte) {
 		if !started {
 			started = true
 			w.a.with(func() { w.a.start("job", "db").stop() })
@@ -71,7 +71,7 @@ func TestAJobThatHasRunBeforeSpoilsNoExport(t *testing.T) {
 	w.a.set("db", before)
 	w.a.with(func() { w.a.start("job.1", "db").stop() })
 	var archive bytes.Buffer
-	must(t, errOf(w.Export(t.Context(), "a", volumecopy.Export{ID: "e", Volume: "db"}, writerFunc(func(p []byte) {
+	must(t, errOf(w.Export(t.Context(), "a", exportOfDB, writerFunc(func(p []byte) {
 		if archive.Len() == 0 {
 			w.a.with(func() { w.a.start("job.2", "db") })
 			w.a.set("db", second)
@@ -87,7 +87,7 @@ func TestASpoiledExportCannotBeImported(t *testing.T) {
 	w := newWorld(t)
 	w.a.set("db", files{"a": noise(6 << 20), "b": "gone"})
 	var archive bytes.Buffer
-	_, err := w.Export(t.Context(), "a", volumecopy.Export{ID: "e", Volume: "db"}, writerFunc(func(p []byte) {
+	_, err := w.Export(t.Context(), "a", exportOfDB, writerFunc(func(p []byte) {
 		_ = os.Remove(filepath.Join(w.a.dir("db"), "b"))
 		archive.Write(p)
 	}), nil)
@@ -138,7 +138,7 @@ func TestVolumesAreExportedAtOneMoment(t *testing.T) {
 		w.a.onPause = func(string) { pauses++; w.a.set("db", files{"n": "db"}); w.a.set("log", files{"n": "log"}) }
 	})
 	var archives bytes.Buffer
-	e := volumecopy.Export{ID: "e", Volume: "log", With: []string{"db"}}
+	e := volumecopy.Export{ID: "e", Volume: "log", With: []string{"db"}, MaxPause: wait.Limit}
 	must(t, errOf(w.Export(t.Context(), "a", e, writerFunc(func(p []byte) {
 		if archives.Len() == 0 {
 			w.a.set("db", second)

@@ -53,7 +53,7 @@ func TestMovesRestoresAndImportsKeepTheOrigin(t *testing.T) {
 	same("a move")
 
 	var archive bytes.Buffer
-	must(t, errOf(w.Export(t.Context(), "a", volumecopy.Export{ID: "e", Volume: "db"}, &archive, nil)))
+	must(t, errOf(w.Export(t.Context(), "a", exportOfDB, &archive, nil)))
 	var i volumecopy.Import
 	i.Replace = true
 	must(t, w.importOnB(&archive, i))

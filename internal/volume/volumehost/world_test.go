@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
@@ -150,8 +151,10 @@ func (w *world) Copy(
 }
 
 func aToB(id string) volumecopy.Transfer {
-	return volumecopy.Transfer{ID: id, Volume: "db", From: "a", To: "b"}
+	return volumecopy.Transfer{ID: id, Volume: "db", From: "a", To: "b", MaxPause: wait.Limit}
 }
+
+var exportOfDB = volumecopy.Export{ID: "e", Volume: "db", MaxPause: wait.Limit}
 
 func must(t *testing.T, err error) {
 	t.Helper()

@@ -20,6 +20,7 @@ import (
 	"github.com/docker/docker/api/types/volume"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 type fakeEngine struct {
@@ -198,38 +199,40 @@ func TestAVolumeThatWasEmptyBeforeARestartMayHaveData(t *testing.T) {
 }
 
 func TestAskMeasuresLikeDu(t *testing.T) {
-	dir, outside := t.TempDir(), t.TempDir()
-	in := func(name string) string { return filepath.Join(dir, name) }
-	must(t, os.Mkdir(in("sub"), 0o700), os.WriteFile(in("sub/a"), make([]byte, 1<<20), 0o600),
-		os.Link(in("sub/a"), in("b")), os.WriteFile(in("holes"), nil, 0o600), os.Truncate(in("holes"), 1<<30),
-		os.WriteFile(filepath.Join(outside, "c"), make([]byte, 1<<20), 0o600), os.Symlink(outside, in("link")))
-	unmounted := local("disk", t.TempDir())
-	unmounted.Options = map[string]string{"type": "ext4", "device": "/dev/sdb1"}
-	mounts := []container.MountPoint{{Name: "db"}}
-	server := httptest.NewServer(NewTracker(&fakeEngine{
-		volumes: []*volume.Volume{local("db", dir), unmounted},
-		containers: []container.Summary{
-			{ID: "1", Names: []string{"/shell"}, Mounts: mounts},
-			{ID: "2", Names: []string{"/db.1.x"}, Mounts: mounts, Labels: map[string]string{taskLabel: "x"}},
-		},
-	}, func() {}))
-	defer server.Close()
-	ask := func(name string) Volume {
-		dial := func(context.Context, string) (net.Conn, error) {
-			return net.Dial("tcp", server.Listener.Addr().String())
+	wait.WithStoppedClock(t, func(t *testing.T) {
+		dir, outside := t.TempDir(), t.TempDir()
+		in := func(name string) string { return filepath.Join(dir, name) }
+		must(t, os.Mkdir(in("sub"), 0o700), os.WriteFile(in("sub/a"), make([]byte, 1<<20), 0o600),
+			os.Link(in("sub/a"), in("b")), os.WriteFile(in("holes"), nil, 0o600), os.Truncate(in("holes"), 1<<30),
+			os.WriteFile(filepath.Join(outside, "c"), make([]byte, 1<<20), 0o600), os.Symlink(outside, in("link")))
+		unmounted := local("disk", t.TempDir())
+		unmounted.Options = map[string]string{"type": "ext4", "device": "/dev/sdb1"}
+		mounts := []container.MountPoint{{Name: "db"}}
+		server := httptest.NewServer(NewTracker(&fakeEngine{
+			volumes: []*volume.Volume{local("db", dir), unmounted},
+			containers: []container.Summary{
+				{ID: "1", Names: []string{"/shell"}, Mounts: mounts},
+				{ID: "2", Names: []string{"/db.1.x"}, Mounts: mounts, Labels: map[string]string{taskLabel: "x"}},
+			},
+		}, func() {}))
+		defer server.Close()
+		ask := func(name string) Volume {
+			dial := func(context.Context, string) (net.Conn, error) {
+				return net.Dial("tcp", server.Listener.Addr().String())
+			}
+			a, err := Ask(t.Context(), dial, "n1", Question{Names: []string{name}, Measure: true})
+			if err != nil || len(a.Volumes) != 1 {
+				t.Fatalf("%+v, %v", a, err)
+			}
+			return a.Volumes[0]
 		}
-		a, err := Ask(t.Context(), dial, "n1", Question{Names: []string{name}, Measure: true})
-		if err != nil || len(a.Volumes) != 1 {
-			t.Fatalf("%+v, %v", a, err)
+		if v := ask("db"); !v.Exact || v.Size < 1<<20 || v.Size > 1<<20+64<<10 || v.Disk.Total == 0 ||
+			v.TaskContainers != 1 ||
+			!slices.Equal(v.Containers, []string{"shell"}) {
+			t.Errorf("got %+v, want 1 MiB, a disk and the container shell", v)
 		}
-		return a.Volumes[0]
-	}
-	if v := ask("db"); !v.Exact || v.Size < 1<<20 || v.Size > 1<<20+64<<10 || v.Disk.Total == 0 ||
-		v.TaskContainers != 1 ||
-		!slices.Equal(v.Containers, []string{"shell"}) {
-		t.Errorf("got %+v, want 1 MiB, a disk and the container shell", v)
-	}
-	if v := ask("disk"); v.Exact || v.Size != cluster.UnknownSize || v.Disk.Total != 0 {
-		t.Errorf("a disk that is not mounted is %+v, want it unknown", v)
-	}
+		if v := ask("disk"); v.Exact || v.Size != cluster.UnknownSize || v.Disk.Total != 0 {
+			t.Errorf("a disk that is not mounted is %+v, want it unknown", v)
+		}
+	})
 }
