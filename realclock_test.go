@@ -12,8 +12,11 @@ import (
 	"testing"
 )
 
-// mayTimeOnTheRealClock has the folders whose tests are not checked yet. Only remove entries.
-var mayTimeOnTheRealClock = []string{"test/e2e"}
+// mayTimeOnTheRealClock has files of `make test-all` whose comparisons no slow machine can fail: they are lower bounds,
+// end a hang, or concern a certificate. None of their tests is in the gate.
+var mayTimeOnTheRealClock = []string{
+	"test/e2e/externalca_test.go", "test/e2e/faults_disk_test.go", "test/e2e/load_test.go", "test/e2e/verdict_test.go",
+}
 
 // A test that compares a duration on the real clock fails on a slow machine. Logging one is harmless.
 func TestNoTestComparesADurationOnTheRealClock(t *testing.T) {
@@ -23,7 +26,7 @@ func TestNoTestComparesADurationOnTheRealClock(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if dir := path.Dir(name); !slices.Contains(mayTimeOnTheRealClock, dir) {
+		if dir := path.Dir(name); !slices.Contains(mayTimeOnTheRealClock, name) {
 			packages[dir] = append(packages[dir], file)
 		}
 	}

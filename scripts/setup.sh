@@ -1,9 +1,9 @@
 #!/bin/bash
 # Installs what this project needs on a Debian machine and is missing, and nothing else:
 #   scripts/setup.sh [demo|test|test-gate|test-all|engines|lint|bench|site]
-# demo and test are what the lab runs on. test-gate adds the C compiler of Go's race detector, Chromium, MkDocs, restic,
+# demo and test are what the lab runs on. test-gate adds the C compiler of Go's race detector, Chromium, MkDocs,
 # ssh, several versions of Docker Engine, the binaries of old releases, and the stand-ins for public images, which curl
-# uploads to a lab. test-all adds Locust, Prometheus, CFSSL (an external CA) and the base of the hosts that systemd-nspawn
+# uploads to a lab. test-all adds restic, Locust, Prometheus, CFSSL (an external CA) and the base of the hosts that systemd-nspawn
 # boots. bench adds restic, wrk, h2load and HAProxy to what the lab needs, and engines the versions of Docker Engine.
 # lint is shellcheck, TypeScript and the C compiler. site is MkDocs.
 # Where no lab can run, it says so before it installs anything.
@@ -26,14 +26,14 @@ need=(
 	sysctl:procps
 )
 gate=(
-	rsync:rsync bsdtar:libarchive-tools restic:restic mkdocs:mkdocs curl:curl ssh:openssh-client sshd:openssh-server
+	rsync:rsync bsdtar:libarchive-tools mkdocs:mkdocs curl:curl ssh:openssh-client sshd:openssh-server
 	gcc:gcc git:git chromium:chromium certutil:libnss3-tools
 )
 case $what in
 demo | engines) ;;
 test) need+=(rsync:rsync bsdtar:libarchive-tools) ;;
 test-gate) need+=("${gate[@]}") ;;
-test-all) need+=("${gate[@]}" locust:python3-locust prometheus:prometheus cfssl:golang-cfssl mmdebstrap:mmdebstrap systemd-nspawn:systemd-container) ;;
+test-all) need+=("${gate[@]}" restic:restic locust:python3-locust prometheus:prometheus cfssl:golang-cfssl mmdebstrap:mmdebstrap systemd-nspawn:systemd-container) ;;
 bench) need+=(wrk:wrk restic:restic h2load:nghttp2-client haproxy:haproxy rsync:rsync ssh:openssh-client sshd:openssh-server) ;;
 lint) need=(gcc:gcc shellcheck:shellcheck tsc:node-typescript) ;;
 site) need=(mkdocs:mkdocs) ;;

@@ -57,7 +57,7 @@ func newShop(t *testing.T) *shop {
 	if err := os.CopyFS(s.dir, os.DirFS("../../examples/shop")); err != nil {
 		t.Fatal(err)
 	}
-	s.setUpLaptop(t)
+	s.startSSHForKeys(t) // the client runs on vm1, and reaches the daemon only through it
 	return s
 }
 

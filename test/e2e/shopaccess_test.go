@@ -13,16 +13,6 @@ import (
 
 // The chapters in which keys that are not root use the shop's cluster, through its sshd.
 
-// giveKey makes an ssh key and a grant, and appends what "access create" prints to root's authorized keys. The key's
-// holder reaches the cluster at ssh://NAME, and offers no other key.
-func (s *shop) giveKey(t *testing.T, name string, flags ...string) {
-	t.Helper()
-	s.shell(t, `name=$1 miniswarm=$2; shift 2; cd /run/keys
-ssh-keygen -q -t ed25519 -N '' -f "$name"
-"$miniswarm" access create "$name" --ssh-key "$name.pub" "$@" >>user.pub`,
-		append([]string{name, s.binary}, flags...)...)
-}
-
 // withKey runs a shell script in the shop's folder, in which miniswarm and docker have only that key.
 func (s *shop) withKey(t *testing.T, key, script string) (string, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), releaseLimit)

@@ -16,18 +16,6 @@ func buildClient(t *testing.T) string {
 	return client
 }
 
-// setUpLaptop starts an sshd on vm1. The client runs there, and reaches the daemon only through it. Every host
-// name leads there, and chooses the key of the same name.
-func (s *shop) setUpLaptop(t *testing.T) {
-	s.shell(t, startSSH+`sed -i 's/^root:[^:]*:/root:*:/' /etc/passwd # sshd refuses an account that is locked
-sed -i 's|/run/keys/user$|/run/keys/%n\nHostName 127.0.0.1\nUser root|' /etc/ssh/ssh_config
-ln -s user 127.0.0.1`)
-	eventually(t, "sshd answers", stepTimeout, func() error {
-		_, err := s.Output(t.Context(), "vm1", "ssh", "root@127.0.0.1", "true")
-		return err
-	})
-}
-
 // laptop returns the beginning of the owner's command line. After the power loss, sshd may be gone.
 func (s *shop) laptop() []string {
 	if s.deadHost != "" {

@@ -1,0 +1,60 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/miniswarm/miniswarm/lab"
+)
+
+// A key that is not root deploys its stack through a real sshd, and reaches nothing else. TestShop has the whole story.
+func TestAKeyDeploysOnlyItsStack(t *testing.T) {
+	c := ownCluster(t, "key", lab.Options{Nodes: 1, Managers: 1, Cluster: true})
+	c.managers = []string{"vm1"}
+	c.startSSHForKeys(t)
+	c.giveKey(t, "ci", "--deploy", "staging")
+	withKey := func(line string) (string, error) {
+		return c.tryMiniswarm(t, "vm1", append([]string{"--host", "ssh://ci"}, strings.Fields(line)...)...)
+	}
+	file := writeFile(t, "compose.yml", fmt.Sprintf("services: {web: {image: '%s:1'}}", c.witness))
+	if out, err := withKey("stack deploy -c " + file + " staging"); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	c.waitRunning(t, "staging_web", 1)
+
+	for line, named := range map[string]string{
+		"stack deploy -c " + file + " shop":                                   "shop",
+		"service update -d --mount-add type=bind,src=/,dst=/host staging_web": "Mounts",
+		"token manager": "administrator",
+	} {
+		if out, err := withKey(line); err == nil || !strings.Contains(fmt.Sprint(out, err), named) {
+			t.Errorf("%s is not refused for %s: %v\n%s", line, named, err, out)
+		}
+	}
+	if out, _ := c.Output(t.Context(), "vm1", "ssh", "ci", "id"); strings.Contains(out, "uid=") {
+		t.Errorf("the key has a shell: %s", out)
+	}
+	expectParts(t, c.miniswarm(t, "vm1", "access", "log"), "key ci", "refused", "staging_web")
+}
+
+// startSSHForKeys starts an sshd on vm1. Every host name leads there, and chooses the key of the same name.
+func (c *testCluster) startSSHForKeys(t *testing.T) {
+	c.shell(t, startSSH+`sed -i 's/^root:[^:]*:/root:*:/' /etc/passwd # sshd refuses an account that is locked
+sed -i 's|/run/keys/user$|/run/keys/%n\nHostName 127.0.0.1\nUser root|' /etc/ssh/ssh_config
+ln -s user 127.0.0.1`)
+	eventually(t, "sshd answers", stepTimeout, func() error {
+		_, err := c.Output(t.Context(), "vm1", "ssh", "root@127.0.0.1", "true")
+		return err
+	})
+}
+
+// giveKey makes an ssh key and a grant, and appends what "access create" prints to root's authorized keys. The key's
+// holder reaches the cluster at ssh://NAME, and offers no other key.
+func (c *testCluster) giveKey(t *testing.T, name string, flags ...string) {
+	t.Helper()
+	c.shell(t, `name=$1 miniswarm=$2; shift 2; cd /run/keys
+ssh-keygen -q -t ed25519 -N '' -f "$name"
+"$miniswarm" access create "$name" --ssh-key "$name.pub" "$@" >>user.pub`,
+		append([]string{name, c.binary}, flags...)...)
+}
