@@ -173,7 +173,8 @@ func TestAWaitingReplicaFollowsItsSettings(t *testing.T) {
 				r.c.Readiness.Set(protocol.Readiness{Timeout: time.Hour, Domains: []cluster.Domain{shopDomain}}) // a new leader
 				time.Sleep(10 * time.Minute)
 				r.wantProblem("not ready yet: nothing listens on port 8000, only on 80; if that is intended, run " +
-					"'miniswarm service update --update-ready-timeout off " + b.task("web:1").ServiceAnnotations.Name + "'")
+					"'miniswarm service update --update-ready-timeout off " +
+					b.task("web:1").ServiceAnnotations.Name + "'")
 				change(r)
 				began := time.Now()
 				if b.must(<-started); time.Since(began) > time.Second {

@@ -209,7 +209,8 @@ func TestStartingReplicasAreReachedInsideWhileNoneServes(t *testing.T) {
 			w.commit(cluster.UpdateOf(&task))
 		}
 		starting := swarm.TaskStatus{State: swarm.TaskStateStarting}
-		held := swarm.TaskStatus{State: starting.State, Err: "not ready", ContainerStatus: &swarm.ContainerStatus{PID: 7}}
+		held := starting
+		held.Err, held.ContainerStatus = "not ready", &swarm.ContainerStatus{PID: 7}
 		for _, step := range []struct {
 			id     string
 			status swarm.TaskStatus

@@ -45,8 +45,8 @@ func TestStartingReplicas(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		run(t, "service create --name php --replicas 2 --network back --update-monitor 1s --rollback-monitor 1s %s", image)
-		run(t, "service create -d --name client --network back --publish 8090:8000 %s:1 load http://php:8000/", c.witness)
+		run(t, "service create --name php --replicas 2 --network back --update-monitor 1s %s", image)
+		run(t, "service create -d --name client --network back -p 8090:8000 %s:1 load http://php:8000/", c.witness)
 		client := c.waitRunning(t, "client", 1)[0]
 		before := updateTable{c}.counts(t, 0)
 		run(t, "service update --env-add LATE=2s php")

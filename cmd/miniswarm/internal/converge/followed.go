@@ -85,6 +85,8 @@ func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, now time.Time)
 	case svc.JobStatus == nil && c.Running+c.Complete == c.Needed &&
 		!slices.ContainsFunc(current, outcome.Unreachable):
 		f.status += "; watching for early failures"
+	case update.Message != "" && outcome.Waits(svc, current) == update.Message:
+		f.status += "; " + update.Message
 	}
 	return false, nil
 }
