@@ -5,12 +5,14 @@ import (
 	"encoding/json"
 	"net"
 	"net/http"
+	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
 )
 
 // serveResponses tells the leader what a replica does, or has failed to do, so that a new one can be held to it.
@@ -79,10 +81,16 @@ func (r *runner) setReadiness(a *protocol.Assignments, taskID string) bool {
 	return said && c != nil
 }
 
-// showProblem shows in the status of a task what its container does not do yet, or with "" that it does.
+// showProblem shows in the status of a task what its container does not do yet, or with "" that it does. A
+// starting task on a network with names also reports its process, which puts it into tasks.NAME; see [outcome.Held].
 func (r *runner) showProblem(text string) {
+	t, _ := r.current()
+	named := slices.ContainsFunc(t.NetworksAttachments, func(a swarm.NetworkAttachment) bool {
+		return !a.Network.Spec.Ingress
+	})
 	shows := func(st swarm.TaskStatus) bool {
-		return st.Err != text && !cluster.Terminal(st.State) && !protocol.Unhealthy(st)
+		unlisted := named && st.State == swarm.TaskStateStarting && !outcome.Held(&swarm.Task{Status: st})
+		return (st.Err != text || unlisted) && !cluster.Terminal(st.State) && !protocol.Unhealthy(st)
 	}
 	if _, st := r.current(); shows(st) {
 		r.update(func(st *swarm.TaskStatus) {

@@ -221,15 +221,16 @@ func (s *session) sendHello(running ...string) error {
 		LogStream:   true,
 		Instance:    cfg.Instance,
 
-		WireGuard:      s.a.wireGuard(),
-		FromDataAddr:   s.fromDataAddr(),
-		BackendChanges: true,
-		Readiness:      cfg.Listeners != nil,
-		Proxy:          cfg.Proxy != nil,
-		MeshDigest:     s.a.dataPlane.Digest(),
-		Running:        running,
-		KeepsLogs:      keepsLogs,
-		LogServices:    logServices,
+		WireGuard:        s.a.wireGuard(),
+		FromDataAddr:     s.fromDataAddr(),
+		BackendChanges:   true,
+		Readiness:        cfg.Listeners != nil,
+		ExposedReadiness: cfg.Listeners != nil,
+		Proxy:            cfg.Proxy != nil,
+		MeshDigest:       s.a.dataPlane.Digest(),
+		Running:          running,
+		KeepsLogs:        keepsLogs,
+		LogServices:      logServices,
 	}})
 }
 

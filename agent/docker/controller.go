@@ -102,7 +102,8 @@ type Controller struct {
 	// IPv6Changed is called during Wait when the result of IPv6 or ExposedPorts has changed. It may be nil.
 	IPv6Changed func()
 	// Readiness says when the container counts as working. Problem is called with what it lacks for that, and with ""
-	// when a container that counts as running lacks nothing any more. Problem may be nil.
+	// in the first seconds of such a wait, and when a container that counts as running lacks nothing any more. Problem
+	// may be nil.
 	Readiness *Readiness
 	Problem   func(text string)
 

@@ -79,13 +79,14 @@ func tcpSockets(
 
 // waitForListeners waits until a container without a health check listens on its TCP ports in the routing mesh. A
 // task gets connections as soon as it is RUNNING. waitForListeners returns early if the container ends, if it has no
-// such ports, and if the kernel does not tell. In a rollback, a backend's exposed ports count.
+// such ports, and if the kernel does not tell. In a rollback, a backend's exposed ports count, if the other
+// replicas listened: a queue's worker may only have the image of a server.
 func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, have container.InspectResponse) error {
 	ports, patience := c.servedPorts(), listenLimit
-	if now, _ := c.Readiness.Get(); now.Rollback && len(ports) == 0 {
-		ports = c.allExposedPorts()
-	} else if now.Rollback {
-		patience = max(listenLimit, min(now.Timeout, rollbackLimit))
+	if now, _ := c.Readiness.Get(); now.Rollback && len(ports)+len(now.Expected) > 0 {
+		if patience = max(listenLimit, min(now.Timeout, rollbackLimit)); len(ports) == 0 {
+			ports = c.allExposedPorts()
+		}
 	}
 	if c.rt.Listeners == nil || len(ports) == 0 || have.State.Pid == 0 {
 		return nil
@@ -111,6 +112,8 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 				return nil
 			}
 			c.showWait(fmt.Sprintf("it listens on no port, and has %s for that", patience))
+		} else {
+			c.showProblem("")
 		}
 		select {
 		case <-time.After(pauses.Next()):

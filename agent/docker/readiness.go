@@ -41,7 +41,7 @@ func (r *Readiness) Set(next protocol.Readiness) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.known && !r.now.Pending {
-		next.Pending, next.Expected = false, r.now.Expected
+		next.Pending, next.Expected, next.Rollback = false, r.now.Expected, r.now.Rollback
 	}
 	r.now, r.known = next, true
 	r.changed.Send()
@@ -72,7 +72,10 @@ func (r *Readiness) awaitLeader(ctx context.Context) error {
 func (r *Readiness) met(checked bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.now.Expected, r.cause = nil, ""; checked {
+	if !r.now.Rollback { // waitForListeners still needs it
+		r.now.Expected = nil
+	}
+	if r.cause = ""; checked {
 		r.cause = cluster.CauseChecked
 	}
 }
@@ -125,11 +128,12 @@ func (r *Readiness) expected() (list []protocol.Expectation, timeout time.Durati
 	return list, now.Timeout
 }
 
-// expected is [Readiness.expected] without the ports that only the old image exposes.
+// expected is [Readiness.expected] without the ports that only the old image exposes. A rollback expects nothing.
 func (c *Controller) expected() ([]protocol.Expectation, time.Duration) {
+	now, _ := c.Readiness.Get()
 	list, timeout := c.Readiness.expected()
 	return slices.DeleteFunc(list, func(e protocol.Expectation) bool {
-		return e.Exposed && !slices.Contains(c.allExposedPorts(), e.Target.Port)
+		return now.Rollback || e.Exposed && !slices.Contains(c.allExposedPorts(), e.Target.Port)
 	}), timeout
 }
 
@@ -167,6 +171,8 @@ func (c *Controller) awaitReadiness(ctx context.Context, sub *Subscription, have
 			c.showProblem(statuscode.ReadyTimeout.Text(timeout, lack))
 		case age >= listenLimit:
 			c.showWait(lack)
+		default:
+			c.showProblem("")
 		}
 		// Looks at the ports are cheap. Requests are in the program's log, and each may leave a traceback there.
 		if pauses.Max = min(maxCheckPause+age/20, maxReadyPause); listens {

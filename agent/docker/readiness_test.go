@@ -269,25 +269,31 @@ func TestABackendListensWhereTheOldOnesDid(t *testing.T) {
 
 func TestARollbackOnlyGivesTimeToListen(t *testing.T) {
 	for _, c := range []struct {
-		name      string
-		published bool
-		does      site
-		takes     time.Duration
+		name  string
+		kind  string
+		does  site
+		takes time.Duration
 	}{
-		{"a port that only the bad version used", true, always(8080, 200), 3 * time.Second},
-		{"a slow start", true, listensAfter(20*time.Second, 8080), 20 * time.Second},
-		{"no port at all", true, always(0, 0), 30 * time.Second},
-		{"a backend", false, listensAfter(time.Second, 8080), time.Second},
-		{"a worker with the same image", false, always(0, 0), 3 * time.Second},
+		{"a port that only the bad version used", "published", always(8080, 200), 3 * time.Second},
+		{"a slow start", "published", listensAfter(20*time.Second, 8080), 20 * time.Second},
+		{"no port at all", "published", always(0, 0), 30 * time.Second},
+		{"a slow backend", "backend", listensAfter(20*time.Second, 8080), 20 * time.Second},
+		{"a backend with another port", "backend", always(80, 200), 3 * time.Second},
+		{"a worker with the same image", "", always(0, 0), 0},
 	} {
 		withBench(t, func(b *bench) {
 			newReadyBench(b, fake.Program{Exposes: "8080/tcp"}, c.does)
 			task, began := b.task("web:1"), time.Now()
-			if c.published {
+			if c.kind == "published" {
 				task.Endpoint = &swarm.Endpoint{Ports: []swarm.PortConfig{{TargetPort: 8080}, {TargetPort: 9090}}}
 			}
 			ctl := b.controller(task)
-			ctl.Readiness.Set(protocol.Readiness{Timeout: time.Hour, Rollback: true})
+			told := protocol.Readiness{Timeout: time.Hour, Rollback: true}
+			if c.kind == "backend" {
+				told.Expected = []protocol.Expectation{{Response: protocol.Listens, Exposed: true}}
+				told.Expected[0].Target.Port = 8080
+			}
+			ctl.Readiness.Set(told)
 			if b.up(ctl); time.Since(began) < c.takes || time.Since(began) > c.takes+time.Second/10 {
 				b.Errorf("%s: it runs after %s, want %s", c.name, time.Since(began), c.takes)
 			}

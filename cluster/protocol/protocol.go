@@ -140,6 +140,8 @@ type Hello struct {
 	Proxy bool `json:",omitempty"`
 	// Readiness says that the agent checks Assignments.Readiness, and answers at [PathReadiness].
 	Readiness bool `json:",omitempty"`
+	// ExposedReadiness is set if it also knows [Expectation.Exposed] and [Readiness.Rollback].
+	ExposedReadiness bool `json:",omitempty"`
 	// MeshDigest is the Mesh.Digest of the table that the agent has from its last session, 0 if there is none.
 	MeshDigest uint64 `json:",omitempty"`
 	// Running has the ids of the tasks whose containers run and were not told to stop. If the node was Down, those that

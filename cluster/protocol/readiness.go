@@ -20,7 +20,8 @@ type Readiness struct {
 	Pending bool `json:",omitempty"`
 	// Expected is what they did. An agent keeps the first list that is not pending: a later leader may not find them.
 	Expected []Expectation `json:",omitempty"`
-	// Rollback is set if the task brings back an earlier version. Nothing is expected of it, but it gets time to listen.
+	// Rollback is set if the task brings back an earlier version. It only gets time to listen, and Expected only says
+	// that a backend is worth that time.
 	Rollback bool `json:",omitempty"`
 	// Spared is set if the task gets the traffic because no other runs. At the timeout it then says that it is late,
 	// and keeps running. The leader fails the update for that.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/readiness"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -93,7 +94,7 @@ func (s *meshService) backend(taskID string, all *protocol.Endpoints) *protocol.
 	b := r.backend
 	b.Draining = r.stopping || r.starting || s.early[taskID] || r.suspect && !s.lastResort
 	b.Inside = r.starting && s.lastResort
-	b.Listed = b.Inside || b.Draining && !r.stopping && readiness.Unproven(r.task)
+	b.Listed = b.Inside || b.Draining && !r.stopping && outcome.Held(&r.task.Task)
 	if s.bySource {
 		b.Slot = r.slot
 	}

@@ -209,8 +209,9 @@ func TestStartingReplicasAreReachedInsideWhileNoneServes(t *testing.T) {
 			w.commit(cluster.UpdateOf(&task))
 		}
 		starting := swarm.TaskStatus{State: swarm.TaskStateStarting}
-		held := starting
-		held.Err, held.ContainerStatus = "not ready", &swarm.ContainerStatus{PID: 7}
+		begun := swarm.TaskStatus{State: starting.State, ContainerStatus: &swarm.ContainerStatus{PID: 7}}
+		held := begun
+		held.Err = "not ready"
 		for _, step := range []struct {
 			id     string
 			status swarm.TaskStatus
@@ -219,6 +220,7 @@ func TestStartingReplicasAreReachedInsideWhileNoneServes(t *testing.T) {
 			{"t1", starting, "t1 listed inside"},
 			{"t2", starting, "t1 listed inside t2 listed inside"},
 			{"t1", swarm.TaskStatus{State: swarm.TaskStateRunning}, "t1 serves published t2"},
+			{"t2", begun, "t1 serves published t2 listed"},
 			{"t2", held, "t1 serves published t2 published listed"},
 			{"t1", swarm.TaskStatus{State: swarm.TaskStateFailed}, "t2 serves published"},
 		} {

@@ -69,7 +69,7 @@ func (r *sessionReadiness) changes(ctx context.Context, snap *cluster.Snapshot) 
 		case before.about != nil:
 			now.Pending, now.Expected = before.Pending && !compared, expected
 		case now.Pending:
-			r.comparisons.Go(func() { r.compare(ctx, snap, t) })
+			r.comparisons.Go(func() { r.compare(ctx, snap, t, now.Rollback) })
 		}
 		open[t.ID] = sentReadiness{now, svc}
 		if now.Timeout == before.Timeout && slices.Equal(now.Domains, before.Domains) && !compared &&
@@ -99,11 +99,14 @@ func nodesToTellReadiness(snap *cluster.Snapshot, ev cluster.Event) (ids []strin
 	return ids
 }
 
-func (r *sessionReadiness) compare(ctx context.Context, snap *cluster.Snapshot, t *cluster.Task) {
+func (r *sessionReadiness) compare(ctx context.Context, snap *cluster.Snapshot, t *cluster.Task, rollback bool) {
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
 	expected, unchecked := readiness.Compare(snap, t, replicaNodes{ctx, r.s.d})
-	if unchecked {
+	if len(expected) > 0 && expected[0].Exposed && !r.s.checksExposed.Load() {
+		expected, unchecked = nil, true // the node would also wait for ports that the new image has given up
+	}
+	if unchecked && !rollback {
 		r.s.d.unchecked.Store(t.ID, true)
 	}
 	r.mu.Lock()
@@ -122,7 +125,7 @@ func noteUncheckedTasks(d *Dispatcher, snap *cluster.Snapshot, nodeID string) {
 	}
 	for t := range snap.TasksOfNode(nodeID) {
 		if svc := snap.Service(t.ServiceID); svc != nil && t.Replaces != "" && readiness.Open(svc, t) {
-			if r, _ := readiness.Of(snap, svc, t); r.Pending {
+			if r, _ := readiness.Of(snap, svc, t); r.Pending && !r.Rollback {
 				d.unchecked.Store(t.ID, true)
 			}
 		}

@@ -72,6 +72,7 @@ type session struct {
 	keepsLogs       atomic.Bool // from the hello
 	engineGone      atomic.Bool // from the latest hello
 	checksReadiness atomic.Bool // from the hello
+	checksExposed   atomic.Bool // see protocol.Hello
 	logs            tasklog.Client
 	proxy           sessionProxy
 
@@ -278,6 +279,7 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 		s.logKeeping = newSentLogKeeping(h.LogServices)
 	}
 	s.checksReadiness.Store(h.Readiness)
+	s.checksExposed.Store(h.ExposedReadiness)
 	s.engineGone.Store(h.EngineGone)
 	noDataPlane := !h.DataPlane
 	patch := cluster.NodePatch{

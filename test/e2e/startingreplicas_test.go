@@ -45,11 +45,14 @@ func TestStartingReplicas(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		run(t, "service create --name php --replicas 2 --network back --update-monitor 1s %s", image)
+		run(t, "service create --name php --replicas 2 --network back --update-monitor 1s --rollback-monitor 1s %s",
+			image)
 		run(t, "service create -d --name client --network back -p 8090:8000 %s:1 load http://php:8000/", c.witness)
 		client := c.waitRunning(t, "client", 1)[0]
 		before := updateTable{c}.counts(t, 0)
-		run(t, "service update --env-add LATE=2s php")
+		run(t, "service update --env-add LATE=4s php")
+		run(t, "service update --env-rm LATE php")
+		run(t, "service rollback php")
 
 		run(t, "service update -d --env-add LATE=1h php")
 		eventually(t, "the replica that is held back is in tasks.php", stepTimeout, func() error {
@@ -75,7 +78,7 @@ func TestStartingReplicas(t *testing.T) {
 
 	t.Run("the only replica outlives its timeout", func(t *testing.T) {
 		c.failure(t, strings.Fields("service update --env-add LATE=1h --update-ready-timeout 15s web"),
-			"--update-ready-timeout off web", "not ready after 15s", "set it to off")
+			"--update-ready-timeout off web", "not ready after 15s", "off web' accepts it")
 		if out := run(t, "service ps web"); strings.Contains(out, "Failed") {
 			t.Errorf("it was stopped:\n%s", out)
 		}

@@ -36,6 +36,7 @@ var (
 	ErrBlocked      = errors.New("its replicas are stuck waiting to start")
 	ErrNoDomainPort = errors.New("its domain leads to no port")
 	ErrPortClosed   = errors.New("the port of its domain does not open")
+	ErrStillHeld    = errors.New("a replica does not do what the old ones did")
 	ErrNeedsData    = errors.New("a replica does not start without its data")
 )
 
@@ -60,6 +61,7 @@ func Failure(svc swarm.Service, tasks []swarm.Task, c Course) error {
 		(policy.Condition == swarm.RestartPolicyConditionNone || policy.MaxAttempts != nil && *policy.MaxAttempts > 0)
 	// An older failure may be on a node that no longer counts.
 	justFailed := func(t swarm.Task) bool { return HasFailed(t) && c.HasFailed(SlotOf(t)) }
+	timeout, held := settings.ReadyTimeoutOf(svc.Spec.Labels), func(t swarm.Task) bool { return Held(&t) }
 	switch {
 	// An update has its own rules for failures. The managers say when a job has failed for good.
 	case limited && !IsUpdating(svc) && svc.JobStatus == nil && c.Quiet >= RestartTimeout &&
@@ -76,9 +78,11 @@ func Failure(svc swarm.Service, tasks []swarm.Task, c Course) error {
 		return ErrKeepsFailing
 	case c.Quiet >= maxBlockedTime+stopGracePeriod(svc)+finishTime(svc, current) && isBlocked(svc, current):
 		return ErrBlocked
-	case c.Quiet >= max(settings.ReadyTimeoutOf(svc.Spec.Labels), RestartTimeout) &&
-		slices.ContainsFunc(current, Unreachable):
+	case c.Quiet >= max(timeout, RestartTimeout) && slices.ContainsFunc(current, Unreachable):
 		return ErrPortClosed
+	case timeout > 0 && c.Quiet >= max(timeout, RestartTimeout) && svc.UpdateStatus == nil &&
+		slices.ContainsFunc(current, held): // it outlives its timeout, and no update is left that could fail
+		return ErrStillHeld
 	}
 	return nil
 }

@@ -79,6 +79,13 @@ func Unreachable(t swarm.Task) bool {
 	return t.Status.State == swarm.TaskStateRunning && t.Status.Err != "" && isWanted(t)
 }
 
+// Held reports whether the container of a task runs, and only its node's own check keeps the task starting. A node that
+// waits for the health check of an image reports no process.
+func Held(t *swarm.Task) bool {
+	c := t.Status.ContainerStatus
+	return t.Status.State == swarm.TaskStateStarting && c != nil && c.PID != 0 && !HasHealthCheck(&t.Spec)
+}
+
 // Waits returns what holds up a service whose tasks show no failure, or "": the check of a starting task, or, while all
 // up-to-date tasks run, what its update waits for.
 func Waits(svc swarm.Service, current []swarm.Task) string {

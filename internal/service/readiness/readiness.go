@@ -5,7 +5,7 @@
 //  1. The leader sends the new task with a pending [protocol.Readiness] ([Of], manager/dispatcher/readiness.go).
 //  2. It asks the nodes of up to three running replicas what these do at the task's published ports and domains
 //     ([Compare]), or else at their exposed ports, and sends the result. The task is not ready before that, so no
-//     replica has stopped for it. A rollback is compared with nothing.
+//     replica has stopped for it. A rollback is held to nothing.
 //  3. The agent keeps the task STARTING until its container does the same (agent/docker/readiness.go), and fails it
 //     after the timeout. To the orchestrator, that is a health check.
 //  4. Meanwhile it gets traffic only if no other replica serves ([Unproven]). Then the timeout fails the update, but
@@ -44,11 +44,7 @@ func Open(svc *cluster.Service, t *cluster.Task) bool {
 
 // Unproven reports whether the container of a task runs, but has not done what the old replicas did. Its agent says
 // that when the container has had a few seconds.
-func Unproven(t *cluster.Task) bool {
-	st := &t.Status
-	return st.State == swarm.TaskStateStarting && st.Err != "" && st.ContainerStatus != nil &&
-		st.ContainerStatus.PID != 0 && !outcome.HasHealthCheck(&t.Spec)
-}
+func Unproven(t *cluster.Task) bool { return outcome.Held(&t.Task) && t.Status.Err != "" }
 
 // Of returns what the agent of an open task is told. It is pending if the task must be compared with other replicas.
 // About a task of an earlier version, the service says nothing.
@@ -57,11 +53,11 @@ func Of(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) (r protoc
 		return r, false
 	}
 	r.Timeout, r.Domains = settings.ReadyTimeoutOf(svc.Spec.Labels), domain.Of(&svc.Spec)
+	backend := len(targetsOf(t, r.Domains)) == 0
 	if r.Timeout > 0 && (outcome.IsUpdating(svc.Service) || paused(svc)) && !outcome.HasHealthCheck(&t.Spec) &&
-		cluster.Before(t.Status.State, swarm.TaskStateRunning) &&
-		len(t.NetworksAttachments)+len(targetsOf(t, r.Domains)) > 0 {
+		cluster.Before(t.Status.State, swarm.TaskStateRunning) && (!backend || len(t.NetworksAttachments) > 0) {
 		r.Rollback = goesBack(snap, svc, t)
-		r.Pending = !r.Rollback && cluster.Before(t.Status.State, swarm.TaskStateReady)
+		r.Pending = (backend || !r.Rollback) && cluster.Before(t.Status.State, swarm.TaskStateReady)
 	}
 	return r, true
 }
@@ -90,7 +86,7 @@ func goesBack(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) boo
 // tolerates failures needs the task to end, or it could not go on.
 func Spared(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) bool {
 	c := cmp.Or(svc.Spec.UpdateConfig, &swarm.UpdateConfig{})
-	if !Unproven(t) || !t.StartAfter.IsZero() || !outcome.IsUpdating(svc.Service) && !paused(svc) ||
+	if !Unproven(t) || !t.StartAfter.IsZero() ||
 		c.FailureAction == swarm.UpdateFailureActionContinue || c.MaxFailureRatio > 0 {
 		return false
 	}

@@ -290,7 +290,7 @@ func TestTheTimeoutSparesAReplicaThatServes(t *testing.T) {
 		{"it tolerates failures", swarm.TaskStateShutdown, &swarm.UpdateConfig{MaxFailureRatio: 1}, false},
 	} {
 		svc := version(2, "80")
-		svc.Spec.UpdateConfig = c.config
+		svc.Spec.UpdateConfig, svc.UpdateStatus = c.config, nil // a later change of the service may have cleared it
 		next := task("new", svc, swarm.TaskStateStarting)
 		next.Status.Err, next.Status.ContainerStatus = "not ready yet", &swarm.ContainerStatus{PID: 7}
 		if got := readiness.Spared(snapshot(next, task("old", version(1, "80"), c.other)), svc, next); got != c.want {

@@ -149,7 +149,8 @@ func (m *serviceMonitor) report(ctx context.Context, w Waiter, svc swarm.Service
 	continues := errors.Is(err, outcome.ErrKeepsFailing) || errors.Is(err, outcome.ErrBlocked) ||
 		errors.Is(err, timeout.ErrExpired)
 	if continues || errors.Is(err, outcome.ErrNoRestart) || errors.Is(err, outcome.ErrNeedsData) ||
-		errors.Is(err, outcome.ErrNoDomainPort) || errors.Is(err, outcome.ErrPortClosed) {
+		errors.Is(err, outcome.ErrNoDomainPort) || errors.Is(err, outcome.ErrPortClosed) ||
+		errors.Is(err, outcome.ErrStillHeld) {
 		err = fmt.Errorf("service %s is not ready: %w", name, err)
 	}
 	if found := pausedTwice.FindStringSubmatch(err.Error()); found != nil && statuscode.Paused.In(found[1]) {
@@ -175,7 +176,8 @@ func (m *serviceMonitor) report(ctx context.Context, w Waiter, svc swarm.Service
 		lines = append(lines, fmt.Sprintf("Name the port with 'miniswarm service update --domain-add NAME:PORT %s'.", name))
 	case isPaused && t != nil && statuscode.ReadyTimeout.In(t.Status.Err):
 		lines = append(lines, fmt.Sprintf("Fix the cause and deploy again, or roll back. If the cause was outside the "+
-			"service, 'miniswarm service update --force %s' tries this version anew.", name))
+			"service, 'miniswarm service update --force %s' tries this version anew. If the version is meant to "+
+			"behave so, 'miniswarm service update --update-ready-timeout off %[1]s' accepts it.", name))
 	case isPaused && w.OfRelease:
 		lines = append(lines, "Fix the cause and deploy again.")
 	case isPaused:
