@@ -23,12 +23,15 @@ func TestOnlyTheNodesOwnCheckReportsATaskAsHeld(t *testing.T) {
 			back := &cluster.Network{VNI: 4097, Network: swarm.Network{ID: "net1"}}
 			back.Spec.Name = "back"
 			task := w.task("t1", running)
-			task.NetworksAttachments = []swarm.NetworkAttachment{{Network: back.Network, Addresses: []string{"10.0.1.5/24"}}}
-			port := protocol.Expectation{Target: protocol.Target{Domain: cluster.Domain{Port: 80}}, Response: protocol.Listens}
+			task.NetworksAttachments = []swarm.NetworkAttachment{
+				{Network: back.Network, Addresses: []string{"10.0.1.5/24"}},
+			}
+			told := protocol.Readiness{Timeout: time.Hour, Expected: []protocol.Expectation{{Response: protocol.Listens}}}
+			told.Expected[0].Target.Port = 80
 			w.manager("a").assign(protocol.Assignments{
 				Complete: true, Networks: []*cluster.Network{back}, Tasks: []*cluster.Task{task},
 				Node:      &cluster.Node{DataAddr: "192.0.2.1", Attachments: map[string]string{"net1": "10.0.1.2/24"}},
-				Readiness: map[string]protocol.Readiness{"t1": {Timeout: time.Hour, Expected: []protocol.Expectation{port}}},
+				Readiness: map[string]protocol.Readiness{"t1": told},
 			})
 			w.settle()
 			_, st := w.agent.worker.runnerOf("t1").current()

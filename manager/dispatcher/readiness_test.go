@@ -43,7 +43,8 @@ func TestAnUpdateBesideAnEarlierVersionIsNotedAsUnchecked(t *testing.T) {
 				defer conn.Close()
 				if req, err := http.ReadRequest(in); err == nil {
 					_, _ = io.Copy(io.Discard, req.Body)
-					fmt.Fprint(conn, "HTTP/1.1 200 OK\r\n\r\n", `[{"Target": {"Port": 9000}, "Response": 1, "Exposed": true}]`)
+					fmt.Fprint(conn, "HTTP/1.1 200 OK\r\n\r\n",
+						`[{"Target": {"Port": 9000}, "Response": 1, "Exposed": true}]`)
 				}
 				time.Sleep(time.Second)
 			}
