@@ -7,9 +7,10 @@ import "time"
 const maxHeld = 1024
 
 // awaitsSuccessor reports whether a new request is worth holding. If the old replica has gone and nothing has changed
-// for as long as a request is held, the site is down.
+// for as long as a request is held, the site is down. So it is if all of its replicas are on dead nodes.
 func (r *route) awaitsSuccessor(now time.Time, limit time.Duration) bool {
-	return r.listed.Handover && (len(r.draining) > 0 || now.Sub(r.changed) < limit)
+	dead := len(r.members) == 0 && len(r.listed.Replicas)+len(r.listed.Behind) > 0
+	return r.listed.Handover && (len(r.draining) > 0 || !dead && now.Sub(r.changed) < limit)
 }
 
 // hold renews the patience of a request, up to the limit for a handover.

@@ -62,6 +62,13 @@ func TestHowLongARequestIsHeld(t *testing.T) {
 		"a replica comes as the handover ends": {
 			func(r *rig) { r.handover() }, func(r *rig) { r.route(r.saying("b")) }, "200 after 12s",
 		},
+		"the successor's node dies later": {before: func(r *rig) {
+			b := r.saying("b")
+			r.handover(b)
+			time.Sleep(time.Hour)
+			b.Unreachable = true // the leader ends the handover only when the node is Down
+			r.handover(b)
+		}, want: "503 after 5s"},
 		"nothing has changed for long": {before: func(r *rig) {
 			r.handover(refusing("b"))
 			time.Sleep(30 * time.Second)
