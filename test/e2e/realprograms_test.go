@@ -22,7 +22,8 @@ type realStack struct {
 // newRealStack puts stand-ins for public images into the registry, which a Compose file calls ${HUB}.
 func newRealStack(t *testing.T, name string, images ...string) *realStack {
 	c := sharedCluster(t)
-	standIns := exec.CommandContext(t.Context(), "../../scripts/stand-ins.sh", append([]string{c.Registry()}, images...)...)
+	standIns := exec.CommandContext(t.Context(), "../../scripts/stand-ins.sh", c.Registry())
+	standIns.Args = append(standIns.Args, images...)
 	if out, err := standIns.CombinedOutput(); err != nil {
 		t.Fatalf("scripts/stand-ins.sh: %v\n%s", err, out)
 	}
@@ -111,7 +112,8 @@ func TestNginxBeforePHP(t *testing.T) {
     deploy: {replicas: 2, labels: {miniswarm.domain: site.test}}
   php:
     image: ${HUB}/php:8.4-fpm
-    command: [sh, -c, "sleep 1; exec php-fpm"] # as if it filled a cache; otherwise a request seldom meets the closed port
+    # It waits as if it filled a cache. Otherwise a request seldom meets the closed port.
+    command: [sh, -c, "sleep 1; exec php-fpm"]
     volumes: ["./src:/var/www/html:ro"]
     deploy: {replicas: 2}
 `)
