@@ -14,6 +14,8 @@ const (
 	slowResponse = 1000
 	// clearGain is the factor from which a higher throughput is more than chance.
 	clearGain = 1.5
+	// fewFailures is the failed part of the requests up to which a gain counts as a success.
+	fewFailures = 0.1
 )
 
 // finding is what a load has shown. One that is not ok is told in a sentence, and does not fail the demo: it depends on
@@ -40,12 +42,12 @@ func findGain(one, more phase) finding {
 		"and %.0f %% did", more.Name, more.RequestsPerSecond, one.RequestsPerSecond, 100*more.failureRate(),
 		100*one.failureRate())
 	switch {
-	case more.RequestsPerSecond >= clearGain*one.RequestsPerSecond && more.failureRate() < 0.5:
+	case more.RequestsPerSecond >= clearGain*one.RequestsPerSecond && more.failureRate() <= fewFailures:
 		return finding{true, figures}
 	case !one.overloaded():
 		return finding{false, figures + ". There is no gain to show, because one container was enough."}
 	case more.RequestsPerSecond > clearGain*one.RequestsPerSecond:
-		return finding{false, figures + ". That is a gain, but these users are still far too many."}
+		return finding{false, figures + ". That is a gain, but this machine is too small or too busy for these users."}
 	default:
 		return finding{false, figures + ". All hosts share this machine, which is too small or too busy to show a gain."}
 	}
@@ -62,8 +64,8 @@ func findLosses(clients string, all loadgen.Phase) (finding, error) {
 			errorList(examples))
 	}
 	if refused > 0 {
-		return finding{false, fmt.Sprintf("The cluster delivered all %d requests of the %s, but overloaded replicas "+
-			"refused %d.", all.Requests, clients, refused)}, nil
+		return finding{false, fmt.Sprintf("For %s, the cluster delivered all %d requests, but overloaded replicas "+
+			"refused %d.", clients, all.Requests, refused)}, nil
 	}
 	return finding{true, fmt.Sprintf("%s lost none of %d requests; the slowest took %.0f ms", clients, all.Requests,
 		all.Latency.Max)}, expect(all.Requests > 0, "%s sent no request", clients)

@@ -18,7 +18,7 @@ func TestFindGain(t *testing.T) {
 		says      string
 	}{
 		{"a gain", load(10, 20), load(40, 1), true, "answer 40 requests/s"},
-		{"a gain, but most fail", load(1, 300), load(18, 280), false, "far too many"},
+		{"a gain, but most fail", load(1, 300), load(18, 280), false, "That is a gain, but"},
 		{"a small machine", load(10, 20), load(11, 0), false, "too small"},
 		{"no answer at all", load(0, 20), load(0, 20), false, "too small"},
 		{"few users", load(10, 0), load(10, 0), false, "one container was enough"},
@@ -57,6 +57,24 @@ func TestFindLosses(t *testing.T) {
 		}
 		if got := outcome(findLossesIfBearable("clients", all)); got != tc.any {
 			t.Errorf("%s, under any load: %s; want %s", tc.name, got, tc.any)
+		}
+	}
+}
+
+func TestExplainLimit(t *testing.T) {
+	for _, tc := range []struct {
+		code   string
+		failed int64
+		says   string
+	}{
+		{"idle", 0, "at most 100 a second"},
+		{"idle", 100, "requests fail although"},
+		{"nodes-full", 100, "the processors are the limit"},
+		{"unknown", 0, "the verdict is unknown"},
+	} {
+		got := explainLimit(phase{Answered: 100, Failures: tc.failed, Verdict: verdict{Code: tc.code}}, 300)
+		if !strings.Contains(got, tc.says) {
+			t.Errorf("%s with %d failures: %q; want %q", tc.code, tc.failed, got, tc.says)
 		}
 	}
 }

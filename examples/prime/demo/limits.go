@@ -46,19 +46,22 @@ func (s *demo) answerRiddle(context.Context) error {
 	for _, p := range []phase{s.four, s.twelve} {
 		s.out.note("   %s, %.0f requests/s: %s (%s)", p.Name, p.RequestsPerSecond, p.Verdict.Code, p.Verdict.Text)
 	}
-	s.out.note("   With twelve replicas %s.", s.riddleAnswer())
+	s.out.note("   With twelve replicas %s.", explainLimit(s.twelve, s.report.Users))
 	return nil
 }
 
-// riddleAnswer says what the verdict for twelve replicas means in this demo. Which one it is depends on the machine and
+// explainLimit says what the verdict for twelve replicas means in this demo. Which one it is depends on the machine and
 // the number of users.
-func (s *demo) riddleAnswer() string {
+func explainLimit(twelve phase, users int) string {
+	if twelve.Verdict.Code == "idle" && twelve.failureRate() > fewFailures {
+		return "requests fail although the replicas look idle: this machine does not give them their processor time"
+	}
 	return cmp.Or(map[string]string{
 		"idle": "the users are the limit: they wait between requests, so they send at most " +
-			strconv.Itoa(s.report.Users/int(userPause.Seconds())) + " a second, however many replicas there are",
+			strconv.Itoa(users/int(userPause.Seconds())) + " a second, however many replicas there are",
 		"nodes-full": "the processors are the limit: all replicas share those of this machine",
 		"throttled":  "the limit of " + limit + " cores for each replica is still too low for these users",
-	}[s.twelve.Verdict.Code], "the verdict is "+s.twelve.Verdict.Code)
+	}[twelve.Verdict.Code], "the verdict is "+twelve.Verdict.Code)
 }
 
 // autoscale is step 13: the service grows with its load, and shrinks after it. That is reported and not checked,

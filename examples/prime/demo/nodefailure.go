@@ -172,9 +172,11 @@ func (s *demo) failAndRepair(ctx context.Context) error {
 	}
 	p.stop()
 	s.report.Seconds.Recover = round(p.recovered().Seconds())
-	s.out.note("   Of %d test connections through the other nodes, %d got no answer, the last %.2f s after the failure. "+
-		"%d were refused, as by new replicas that do not listen yet.", p.attempts, p.failed, s.report.Seconds.Recover,
-		p.refused)
+	s.out.note("   Of %d test connections through the other nodes, %d got no answer, the last %.2f s after the failure.",
+		p.attempts, p.failed, s.report.Seconds.Recover)
+	if p.refused > 0 {
+		s.out.note("   %d more were refused by new replicas that did not listen yet.", p.refused)
+	}
 	return nil
 }
 

@@ -9,7 +9,7 @@ func (s *demo) summary() {
 		s.out.note("   %-12s %6.0f requests/s answered, %5.1f %% failed, p95 %5.0f ms", p.Name, p.RequestsPerSecond,
 			100*p.failureRate(), p.P95)
 	}
-	s.out.note("   With twelve replicas %s", s.riddleAnswer())
+	s.out.note("   With twelve replicas %s", explainLimit(s.twelve, s.report.Users))
 	sec := s.report.Seconds
 	s.out.note("   Deploying took %.1f s for 4 replicas and %.1f s for 12", sec.Converge4, sec.Converge12)
 	s.out.note("   After the node failed, its replicas were replaced within %.1f s, and connections through the "+
