@@ -26,7 +26,8 @@ func TestProbeGetsWhatAVisitorWould(t *testing.T) {
 	})
 	foreign := r.replica("foreign", func(http.ResponseWriter, *http.Request) { t.Error("another service was asked") })
 	shared := r.table(app)
-	shared.Routes = append(shared.Routes, Route{Name: shop, Path: "/admin", ServiceID: "t", Replicas: []Replica{foreign}})
+	shared.Routes = append(shared.Routes,
+		Route{Name: shop, Path: "/admin", ServiceID: "t", Replicas: []Replica{foreign}})
 	nobody := []netip.Prefix{netip.MustParsePrefix("192.0.2.1/32")}
 	for name, c := range map[string]struct {
 		table Table

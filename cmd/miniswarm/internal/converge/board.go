@@ -84,7 +84,8 @@ func (b *board) show(open []*followed) {
 		b.draw(open)
 	default:
 		for _, f := range open {
-			if news := [2]string{f.ID, f.news}; time.Since(f.added) >= slowAfter && !b.logged[news] {
+			news := [2]string{f.ID, strings.Replace(f.status, f.phase, "", 1)}
+			if time.Since(f.added) >= slowAfter && !b.logged[news] {
 				b.logged[news] = true
 				fmt.Fprintf(b, "Waiting for service %s: %s\n", f.Name, screen.Plain(f.status))
 			}

@@ -24,7 +24,7 @@ type followed struct {
 	// runningSince says by this machine's clock since when each task runs. It is nil before the first look.
 	runningSince map[string]time.Time
 	status       string // the end of the service's line
-	news         string // the part of status whose change is worth a line in a log
+	phase        string // the part of status whose change is worth no line in a log
 	warning      string // is printed when it is ready
 	ended, ready bool
 	err          error
@@ -50,11 +50,11 @@ func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, now time.Time)
 	if update.State == swarm.UpdateStateUpdating { // old replicas run too
 		counted = "updated"
 	}
-	news, phase := statusText(c, svc, current, counted)
-	f.status, f.news = news+phase, news
+	text, phase := statusText(c, svc, current, counted)
+	f.status, f.phase = text+phase, phase
 	switch update.State {
 	case swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackCompleted:
-		f.status, f.news = "rolling back, "+f.status, "rolling back, "+f.news
+		f.status = "rolling back, " + f.status
 		if update.State == swarm.UpdateStateRollbackCompleted {
 			err = rolledBack(f.Name, &update)
 		}
@@ -78,8 +78,7 @@ func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, now time.Time)
 			f.status = ""
 		} else {
 			f.warning = errorRateWarning(svc)
-			news, phase = statusText(c, svc, current, "running")
-			f.status = news + phase
+			f.status, _ = statusText(c, svc, current, "running")
 		}
 		return true, nil
 	case svc.JobStatus == nil && c.Running+c.Complete == c.Needed &&

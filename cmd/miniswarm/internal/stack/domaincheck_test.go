@@ -72,16 +72,16 @@ func TestDomainsAreAskedUntilTheAnswerIsClear(t *testing.T) {
 		took      time.Duration
 		says      string
 	}{
-		"healthy":               {statuses: []int{200}, want: succeeded},
-		"an answer is lost":     {statuses: []int{200, 0, 200}, want: succeeded, took: s},
-		"it starts slowly":      {statuses: []int{200, 502, 502, 502, 200}, want: succeeded, took: 3 * s, says: "Waiting"},
-		"broken before":         {statuses: []int{500}, want: succeeded, says: "showed no page before either"},
-		"an older manager":      {statuses: []int{olderManager}, want: succeeded, says: "unchecked: a manager runs an older"},
-		"the leader has gone":   {statuses: []int{200, noLeader}, want: succeeded, took: s / 2, says: "went unchecked"},
-		"broken":                {statuses: []int{200, 500}, want: failed, took: 10 * s, says: "logs --since 10m shop_php"},
-		"the first answer lost": {statuses: []int{0, 200, 404}, want: failed, took: 10 * s, says: "and gave 200 OK before"},
-		"Ctrl-C while in doubt": {statuses: []int{200, 502}, interrupt: s / 2, want: cluster.ReleaseInterrupted, took: s / 2},
-		"Ctrl-C while broken":   {statuses: []int{200, 502}, interrupt: 9 * s / 2, want: failed, took: 9 * s / 2},
+		"healthy":               {[]int{200}, 0, succeeded, 0, ""},
+		"an answer is lost":     {[]int{200, 0, 200}, 0, succeeded, s, ""},
+		"it starts slowly":      {[]int{200, 502, 502, 502, 200}, 0, succeeded, 3 * s, "Waiting"},
+		"broken before":         {[]int{500}, 0, succeeded, 0, "showed no page before either"},
+		"an older manager":      {[]int{olderManager}, 0, succeeded, 0, "unchecked: a manager runs an older"},
+		"the leader has gone":   {[]int{200, noLeader}, 0, succeeded, s / 2, "went unchecked"},
+		"broken":                {[]int{200, 500}, 0, failed, 10 * s, "logs --since 10m shop_php"},
+		"the first answer lost": {[]int{0, 200, 404}, 0, failed, 10 * s, "and gave 200 OK before"},
+		"Ctrl-C while in doubt": {[]int{200, 502}, s / 2, cluster.ReleaseInterrupted, s / 2, ""},
+		"Ctrl-C while broken":   {[]int{200, 502}, 9 * s / 2, failed, 9 * s / 2, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
