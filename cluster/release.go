@@ -39,8 +39,8 @@ type Release struct {
 	Reason string
 	// Written is set once the deployment has stored all its services.
 	Written bool
-	// Expected has the HTTP statuses that the domains gave before the release, by URL. It is set only if the release has
-	// broken a domain, or if its command was interrupted before it could tell.
+	// Expected has the HTTP statuses that the domains gave before the release, by URL. It is set only if a domain was
+	// seen worse, or if the command was interrupted before it could tell.
 	Expected map[string]int `json:",omitempty"`
 	// Changes says for people what differs from the release before. It has no values of variables.
 	Changes []string

@@ -32,7 +32,7 @@ const (
 		"node did not answer or runs an earlier version of miniswarm; make sure that the service works"
 )
 
-// serviceWarnings answers with what the nodes warn of about a service.
+// serviceWarnings answers with what the nodes and the leader warn of about a service.
 func serviceWarnings(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, svc, err := readObject[*cluster.Service](r.Context(), c, cluster.KindService, r.PathValue("id"))
 	if err != nil {
@@ -45,6 +45,9 @@ func serviceWarnings(c Manager, w http.ResponseWriter, r *http.Request) error {
 	defer cancel()
 	var mu sync.Mutex
 	nodes := make(map[string][]string) // by message; guarded by mu
+	for _, w := range requestWarnings(c, r, snap, svc) {
+		nodes[w.Message] = w.Nodes
+	}
 	var g errgroup.Group
 	g.SetLimit(warningQueries)
 	domains := domain.Of(&svc.Spec)

@@ -3,7 +3,6 @@ package e2e
 import (
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -62,8 +61,8 @@ func TestProjectFilesTravel(t *testing.T) {
 	expect(read("/html/index", "/app.conf", "/data/db", "/made/note"), "page-1", "setting", "seed-1", "written")
 
 	sh("vm1", "cd "+dir+"; touch html/index data/db; echo hidden >data/cache/big")
-	unchanged := regexp.MustCompile(`^(Service project_(keeper|web) is unchanged\n){2}Release 1 of stack project .*\n$`)
-	if out := deploy(); !unchanged.MatchString(out) {
+	if out := deploy(); out != "Service project_keeper is unchanged\nService project_web is unchanged\n" &&
+		out != "Service project_web is unchanged\nService project_keeper is unchanged\n" {
 		t.Errorf("an unchanged deployment says:\n%s", out)
 	}
 	expectSameContainers(t, web, c.waitRunning(t, "project_web", 1))

@@ -13,7 +13,7 @@ import (
 )
 
 // maxRedirects is how many redirects a probe follows.
-const maxRedirects = 5
+const maxRedirects = 10
 
 // Probe returns for each domain the status that a proxy with this table gives a visitor whom the rules let in, or 0 if
 // ctx ends first. The requests have a proxy of their own, so they are in no count and in no log.
@@ -35,23 +35,23 @@ func Probe(ctx context.Context, t Table, domains []cluster.Domain) []int {
 func (s *host) probe(ctx context.Context, d cluster.Domain) (status int) {
 	first := s.route(cleanPath(d.Path))
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+d.Name+cmp.Or(d.Path, "/"), nil)
-	if err != nil || first == nil {
+	if err != nil || first == nil || first.path != d.Path { // a shorter path may be another service's
 		return http.StatusNotFound
 	}
 	r.Header = http.Header{"User-Agent": {"miniswarm-readiness"}, "Accept": {"text/html,*/*"}}
 	for range 1 + maxRedirects {
 		route := s.route(cleanPath(r.URL.Path))
 		if route == nil || route.service != first.service {
-			break
+			return status
 		}
 		var location string
 		status, location = route.probe(r)
 		r.URL, err = r.URL.Parse(location)
 		if status/100 != 3 || location == "" || err != nil || r.URL.Host != d.Name {
-			break
+			return status
 		}
 	}
-	return status
+	return http.StatusLoopDetected
 }
 
 // probe tries the replicas until one answers.

@@ -36,7 +36,7 @@ func TestProbeGetsWhatAVisitorWould(t *testing.T) {
 	}{
 		"a page":                        {r.table(app), "", 200},
 		"an error":                      {r.table(app), "/500", 500},
-		"behind a password":             {r.ruled(Rules{Logins: annsLogin}, app), "/500", 500},
+		"behind a password":             {r.ruled(Rules{Logins: annsLogin}, app), "", 200},
 		"behind a list of clients":      {r.ruled(Rules{Allow: nobody}, app), "", 200},
 		"rules that cannot be read":     {r.ruled(Rules{Closed: true}, app), "", 503},
 		"no replica":                    {r.table(), "", 503},
@@ -44,12 +44,21 @@ func TestProbeGetsWhatAVisitorWould(t *testing.T) {
 		"a redirect to an error":        {r.table(app), "/to/500", 500},
 		"a redirect to another name":    {r.table(app), "/to/away/500", 302},
 		"a redirect to another service": {shared, "/to/admin", 302},
-		"redirects without end":         {r.table(app), "/loop", 302},
+		"redirects without end":         {r.table(app), "/loop", 508},
 		"no route":                      {Table{}, "", 404},
 	} {
+		if c.path != "" { // the service has that path, too
+			own := c.table.Routes[0]
+			own.Path = c.path
+			c.table.Routes = append(c.table.Routes, own)
+		}
 		if got := Probe(t.Context(), c.table, []cluster.Domain{{Name: shop, Path: c.path}}); got[0] != c.want {
 			t.Errorf("%s: got %d, want %d", name, got[0], c.want)
 		}
+	}
+
+	if got := Probe(t.Context(), r.table(foreign), []cluster.Domain{{Name: shop, Path: "/new"}}); got[0] != 404 {
+		t.Errorf("a path that the table lacks has the status %d", got[0])
 	}
 
 	ctx, giveUp := context.WithCancel(t.Context())

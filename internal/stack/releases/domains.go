@@ -13,13 +13,17 @@ import (
 // defaultPatience is shorter than the default for a new replica, because visitors get the errors meanwhile.
 const defaultPatience = time.Minute
 
+// uncheckedFor is how long an interrupted release whose replicas run is still held to its domains.
+const uncheckedFor = 15 * time.Minute
+
 // Domains returns the domains by which a release is judged, and their answers without a status. A service has none if
 // its checks are off, or if it is to have no replica.
 func (s *Stack) Domains() (domains []cluster.Domain, answers []api.DomainAnswer) {
 	var expected map[string]int
 	for _, r := range slices.Backward(s.history) {
 		if r.State != cluster.ReleaseDeploying {
-			if r.State == cluster.ReleaseInterrupted || !s.hasDrifted(r) { // a deployment completes or repeats it
+			settled := r.State == cluster.ReleaseSucceeded && s.now.Sub(r.UpdatedAt) > uncheckedFor
+			if r.State == cluster.ReleaseInterrupted || !settled && !s.hasDrifted(r) { // it is completed or repeated
 				expected = r.Expected
 			}
 			break

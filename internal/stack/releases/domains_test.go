@@ -115,3 +115,20 @@ func TestEditedFilesAreNoChangeOfTheMount(t *testing.T) {
 		}
 	}
 }
+
+func TestInterruptedReleaseOwesNothingLater(t *testing.T) {
+	s := endsOwing(t, cluster.ReleaseInterrupted)
+	s.pass(15 * 60)
+	s.expectOwed(0)
+}
+
+func TestOvertakingDeploymentInheritsTheDoubt(t *testing.T) {
+	s := newShop(t)
+	s.deploy(service("web", "app:1", withDomain), service("php", "app:1"))
+	id := s.begin()
+	s.write(service("php", "app:2"))
+	s.reportOwing(id, cluster.ReleaseDeploying)
+	s.report(id, cluster.ReleaseDeploying, true)
+	s.begin()
+	s.expectOwed(200)
+}

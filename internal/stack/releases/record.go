@@ -52,7 +52,9 @@ func (s *Stack) Report(id string, report api.ReleaseReport) (api.Release, error)
 			r = last
 		} else {
 			r.State, r.Reason, r.Written = report.State, shortened(report.Reason), r.Written || report.Written
-			r.Expected = s.expectedOf(report)
+			if r.State != cluster.ReleaseDeploying || report.Expected != nil {
+				r.Expected = s.expectedOf(report)
+			}
 			s.capture(r)
 		}
 		if r.State == cluster.ReleaseInterrupted && r.Written {

@@ -47,7 +47,7 @@ func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, now time.Time)
 	current := outcome.Current(svc, tasks)
 	c := f.count(svc, tasks, now)
 	counted := "running"
-	if update.State == swarm.UpdateStateUpdating { // old replicas run too
+	if update.State == swarm.UpdateStateUpdating && c.Running < c.Needed { // old replicas run too
 		counted = "updated"
 	}
 	text, phase := statusText(c, svc, current, counted)
@@ -78,7 +78,6 @@ func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, now time.Time)
 			f.status = ""
 		} else {
 			f.warning = errorRateWarning(svc)
-			f.status, _ = statusText(c, svc, current, "running")
 		}
 		return true, nil
 	case svc.JobStatus == nil && c.Running+c.Complete == c.Needed &&

@@ -3,6 +3,7 @@ package converge
 import (
 	"context"
 	"fmt"
+	"net/url"
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
@@ -14,7 +15,11 @@ import (
 // nodeWarnings returns what nodes know to be wrong with a service that has converged: a port that a program holds,
 // a replica that does not listen, an image that could not be pulled.
 func (w Waiter) nodeWarnings(ctx context.Context, id string) api.WarningsAnswer {
-	answer, err := daemonclient.Read[api.WarningsAnswer](ctx, w.Client, api.ServiceWarnings, nil, id)
+	var query url.Values
+	if w.AsksDomains {
+		query = url.Values{"requests": {"false"}}
+	}
+	answer, err := daemonclient.Read[api.WarningsAnswer](ctx, w.Client, api.ServiceWarnings, query, id)
 	if err != nil {
 		return api.WarningsAnswer{} // the change has succeeded all the same, and earlier releases have no such page
 	}

@@ -19,6 +19,8 @@ type Waiter struct {
 	Terminal *streams.Out
 	// OfRelease is set if the services belong to a release of a stack, which is taken back as a whole.
 	OfRelease bool
+	// AsksDomains is set if the command judges the domains itself, and so needs no warning about failing requests.
+	AsksDomains bool
 
 	// printed has the lines that a rollout has shown already.
 	printed map[string]bool

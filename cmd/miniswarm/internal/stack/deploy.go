@@ -217,7 +217,7 @@ func (d *deployment) run(ctx context.Context, dry bool) (err error) {
 			return err
 		}
 		if !d.detach && d.hasDomains() {
-			d.release.domains = &domainCheck{dc: d.dc, stack: d.name}
+			d.release.domains = &domainCheck{dc: d.dc, stack: d.name, doubts: d.release.reportDoubt}
 			d.release.domains.begin(ctx)
 		}
 		return adviseBuild(d.apply(ctx, d.steps(d.waves), false), d.reused)

@@ -30,9 +30,13 @@ var errDomainWorse = errors.New("the release has broken a domain")
 type domainCheck struct {
 	dc    CLI
 	stack string
+	// doubts is called when a domain has been worse twice.
+	doubts func(context.Context)
 
-	// before has the statuses that were not broken, by URL. expected also has those of a release that is repeated.
+	// before has the statuses that were not down, by URL. expected also has those of a release that is repeated.
 	before, expected map[string]int
+	// open has the last answers of the domains that are worse.
+	open []api.DomainAnswer
 	// unchecked says why the domains could not be asked.
 	unchecked error
 }
@@ -58,7 +62,7 @@ func (c *domainCheck) begin(ctx context.Context) {
 		var answers []api.DomainAnswer
 		answers, c.unchecked = c.ask(ctx, false)
 		for _, a := range answers {
-			if !isBroken(a.Status) {
+			if !isDown(a.Status) && isBroken(c.before[a.URL]) {
 				c.before[a.URL] = a.Status
 			}
 			c.expected[a.URL] = c.statusBefore(a)
@@ -70,7 +74,7 @@ func (c *domainCheck) begin(ctx context.Context) {
 }
 
 func (c *domainCheck) statusBefore(a api.DomainAnswer) int {
-	if status, ok := c.before[a.URL]; ok {
+	if status, ok := c.before[a.URL]; ok && (a.Expected == 0 || !isBroken(status)) {
 		return status
 	}
 	return a.Expected
@@ -79,23 +83,28 @@ func (c *domainCheck) statusBefore(a api.DomainAnswer) int {
 // finish waits until no domain is worse than before, or one has stayed so. changed names the deployment's services.
 func (c *domainCheck) finish(ctx context.Context, changed []string) error {
 	began, passed := time.Now(), make(map[string]bool)
-	var open []api.DomainAnswer
 	for count := 1; c.unchecked == nil; count++ {
-		var answers []api.DomainAnswer
-		switch answers, c.unchecked = c.ask(ctx, count > 1); {
-		case ctx.Err() != nil && count > minAnswers: // without the command, only the replicas would be judged
-			return c.failure(open, changed)
-		case errors.Is(ctx.Err(), context.Canceled), ctx.Err() != nil && count > 1:
+		answers, err := c.ask(ctx, count > 1)
+		for err != nil && len(c.open) > 0 && time.Since(began) < c.open[0].Patience && retry.Sleep(ctx, probePause) {
+			answers, err = c.ask(ctx, true) // the managers may be electing a leader
+		}
+		switch isError := func(a api.DomainAnswer) bool { return !mayBeStarting(a.Status) }; {
+		case ctx.Err() != nil && count > minAnswers && slices.ContainsFunc(c.open, isError):
+			return c.failure(changed) // without the command, only the replicas would be judged
+		case ctx.Err() != nil:
 			return ctx.Err()
-		case c.unchecked != nil:
+		case err != nil && len(c.open) > 0:
+			return fmt.Errorf("cannot ask the domains again, and last time %s: %w", describeAnswers(c.open...), err)
+		case err != nil:
+			c.unchecked = err
 			continue
 		}
-		open = nil
+		c.open = nil
 		failed := false
 		for _, a := range answers {
 			v := judgeDomain(c.statusBefore(a), a, count, time.Since(began))
 			if passed[a.URL] = passed[a.URL] || v == noWorse; !passed[a.URL] {
-				open, failed = append(open, a), failed || v == worse
+				c.open, failed = append(c.open, a), failed || v == worse
 			} else if count == 1 && isDown(a.Status) {
 				fmt.Fprintf(c.dc.Err(), "Warning: %s, and showed no page before either; "+
 					"'miniswarm stack logs %s' may show why.\n", describeAnswers(a), c.stack)
@@ -103,11 +112,12 @@ func (c *domainCheck) finish(ctx context.Context, changed []string) error {
 		}
 		switch {
 		case failed:
-			return c.failure(open, changed)
-		case len(open) == 0:
+			return c.failure(changed)
+		case len(c.open) == 0:
 			return nil
 		case count == 2:
-			fmt.Fprintf(c.dc.Out(), "Waiting for the domains to answer as before: %s\n", describeAnswers(open...))
+			fmt.Fprintf(c.dc.Out(), "Waiting for the domains to answer as before: %s\n", describeAnswers(c.open...))
+			c.doubts(ctx)
 		}
 		retry.Sleep(ctx, probePause)
 	}
@@ -115,9 +125,27 @@ func (c *domainCheck) finish(ctx context.Context, changed []string) error {
 	return nil
 }
 
-func (c *domainCheck) failure(broken []api.DomainAnswer, changed []string) error {
+// seemsWorse reports whether a deployment that has failed, for whatever reason, leaves a domain worse than it was. A
+// domain that only lacks replicas does not count: the leader sees when they recover.
+func (c *domainCheck) seemsWorse(ctx context.Context) bool {
+	return len(c.open) > 0 || slices.ContainsFunc(c.lastLook(ctx), func(a api.DomainAnswer) bool {
+		return !mayBeStarting(a.Status) && judgeDomain(c.statusBefore(a), a, 1, 0) != noWorse
+	})
+}
+
+// lastLook asks the domains after a failure, also if the time is up. The failure matters more than an error here.
+func (c *domainCheck) lastLook(ctx context.Context) (answers []api.DomainAnswer) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*reportTimeout)
+	defer cancel()
+	if c != nil && c.unchecked == nil {
+		answers, _ = c.ask(ctx, false)
+	}
+	return answers
+}
+
+func (c *domainCheck) failure(changed []string) error {
 	var parts, services []string
-	for _, a := range broken {
+	for _, a := range c.open {
 		parts = append(parts, describeAnswers(a)+", and gave "+statusText(c.statusBefore(a))+" before")
 		services = append(services, a.Service)
 	}

@@ -72,16 +72,19 @@ func TestDomainsAreAskedUntilTheAnswerIsClear(t *testing.T) {
 		took      time.Duration
 		says      string
 	}{
-		"healthy":               {[]int{200}, 0, succeeded, 0, ""},
-		"an answer is lost":     {[]int{200, 0, 200}, 0, succeeded, s, ""},
-		"it starts slowly":      {[]int{200, 502, 502, 502, 200}, 0, succeeded, 3 * s, "Waiting"},
-		"broken before":         {[]int{500}, 0, succeeded, 0, "showed no page before either"},
-		"an older manager":      {[]int{olderManager}, 0, succeeded, 0, "unchecked: a manager runs an older"},
-		"the leader has gone":   {[]int{200, noLeader}, 0, succeeded, s / 2, "went unchecked"},
-		"broken":                {[]int{200, 500}, 0, failed, 10 * s, "logs --since 10m shop_php"},
-		"the first answer lost": {[]int{0, 200, 404}, 0, failed, 10 * s, "and gave 200 OK before"},
-		"Ctrl-C while in doubt": {[]int{200, 502}, s / 2, cluster.ReleaseInterrupted, s / 2, ""},
-		"Ctrl-C while broken":   {[]int{200, 502}, 9 * s / 2, failed, 9 * s / 2, ""},
+		"healthy":                {[]int{200}, 0, succeeded, 0, ""},
+		"an answer is lost":      {[]int{200, 0, 200}, 0, succeeded, s, ""},
+		"it starts slowly":       {[]int{200, 502, 502, 502, 200}, 0, succeeded, 3 * s, "Waiting"},
+		"broken before":          {[]int{500}, 0, succeeded, 0, "showed no page before either"},
+		"an older manager":       {[]int{olderManager}, 0, succeeded, 0, "unchecked: a manager runs an older"},
+		"the leader has gone":    {[]int{200, noLeader}, 0, succeeded, s / 2, "went unchecked"},
+		"broken":                 {[]int{200, 500}, 0, failed, 10 * s, "logs --since 10m shop_php"},
+		"the first answer lost":  {[]int{0, 200, 404}, 0, failed, 10 * s, "and gave 200 OK before"},
+		"Ctrl-C while in doubt":  {[]int{200, 502}, s / 2, cluster.ReleaseInterrupted, s / 2, ""},
+		"Ctrl-C while broken":    {[]int{200, 500}, 9 * s / 2, failed, 9 * s / 2, ""},
+		"Ctrl-C while it starts": {[]int{200, 502}, 9 * s / 2, cluster.ReleaseInterrupted, 9 * s / 2, ""},
+		"an election":            {[]int{200, 500, noLeader, noLeader, noLeader, 500}, 0, failed, 21 * s / 2, ""},
+		"an API goes down":       {[]int{404, 500}, 0, failed, 10 * s, "and gave 404 Not Found before"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -91,7 +94,7 @@ func TestDomainsAreAskedUntilTheAnswerIsClear(t *testing.T) {
 					time.AfterFunc(c.interrupt, cancel)
 				}
 				dc, began := newProbingCLI(t, c.statuses), time.Now()
-				check := domainCheck{dc: dc, stack: "shop"}
+				check := domainCheck{dc: dc, stack: "shop", doubts: func(context.Context) {}}
 				check.begin(ctx)
 				err := check.finish(ctx, []string{"shop_php"})
 				got, text := outcomeOf(ctx, err, false).State, fmt.Sprint(dc.out.String(), err)
@@ -101,5 +104,21 @@ func TestDomainsAreAskedUntilTheAnswerIsClear(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestAnotherFailureKeepsWhatABrokenDomainOwes(t *testing.T) {
+	for now, want := range map[int]bool{200: false, 503: false, 500: true} {
+		check := domainCheck{dc: newProbingCLI(t, []int{200, now}), stack: "shop"}
+		if check.begin(t.Context()); check.seemsWorse(t.Context()) != want {
+			t.Errorf("with the status %d, want %t", now, want)
+		}
+	}
+}
+
+func TestRepetitionIsHeldToThePageBeforeTheFirstAttempt(t *testing.T) {
+	check := domainCheck{before: map[string]int{"https://shop.test": 404}}
+	if got := check.statusBefore(api.DomainAnswer{URL: "https://shop.test", Expected: 200}); got != 200 {
+		t.Errorf("it is compared with %d", got)
 	}
 }

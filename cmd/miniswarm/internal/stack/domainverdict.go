@@ -31,18 +31,22 @@ func isBroken(status int) bool {
 // isDown reports whether an answer is missing or blames the server.
 func isDown(status int) bool { return status == 0 || status >= 500 }
 
+// mayBeStarting reports whether an answer is missing, or is what a proxy says while the program behind it starts.
+func mayBeStarting(status int) bool {
+	return status == 0 || status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout
+}
+
 // judgeDomain compares a domain's answer with its status before the release. The answers before this one were worse
 // too; with this one they are count, and have lasted that long.
 func judgeDomain(before int, now api.DomainAnswer, count int, lasted time.Duration) verdict {
 	patience := min(errorPatience, now.Patience)
-	switch now.Status {
-	case 0, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-		patience = now.Patience // a program may still be starting
+	if mayBeStarting(now.Status) {
+		patience = now.Patience
 	}
 	switch {
-	case isBroken(before), !isBroken(now.Status):
+	case isDown(before), !isBroken(now.Status):
 		return noWorse
-	case before >= 400 && !isDown(now.Status): // nobody has seen what was behind the login
+	case before >= 400 && !isDown(now.Status): // a login or an API has shown no page to lose
 		return noWorse
 	case count < minAnswers || lasted < patience:
 		return undecided

@@ -101,7 +101,7 @@ func (r *release) run(
 	reporter.Wait()
 	r.written = r.written || err == nil
 	report = outcomeOf(ctx, err, detached)
-	if r.domains != nil && (report.State == cluster.ReleaseInterrupted || errors.Is(err, errDomainWorse)) {
+	if r.domains != nil && (report.State == cluster.ReleaseInterrupted || err != nil && r.domains.seemsWorse(ctx)) {
 		report.Expected = r.domains.expected
 	}
 	// Also without an error: the replicas that it has seen running may be those of the newer release.
@@ -176,6 +176,13 @@ func (r *release) noteOvertaken(answer api.Release) {
 func (r *release) allWritten(ctx context.Context) {
 	if r.written = true; r.id != "" {
 		_, _ = r.send(ctx, api.ReleaseReport{State: cluster.ReleaseDeploying, Written: true}) // end repeats it
+	}
+}
+
+// reportDoubt says what the domains must show again, for a deployment that overtakes this one or follows its death.
+func (r *release) reportDoubt(ctx context.Context) {
+	if r.id != "" { // end repeats it
+		_, _ = r.send(ctx, api.ReleaseReport{State: cluster.ReleaseDeploying, Expected: r.domains.expected})
 	}
 }
 

@@ -28,6 +28,7 @@ func (d *deployment) writeAll(ctx context.Context, steps []deployStep, dry bool)
 func (d *deployment) rollOut(ctx context.Context, steps []deployStep) error {
 	w := d.dc.Waiter()
 	w.OfRelease = d.release.id != ""
+	w.AsksDomains = d.release.domains != nil && d.release.domains.unchecked == nil
 	rollout := w.Rollout(d.quiet, daemonclient.ParallelRequests(d.dc.DockerEndpoint().Host))
 	defer rollout.Close()
 	awaited := make(map[string][]compose.Dependency) // by the name of the service that others wait for

@@ -64,12 +64,8 @@ func (r *release) failure(err error) string {
 
 // withSummary ends the error of a failed deployment with the failure, what visitors get now, and the next step.
 func (r *release) withSummary(ctx context.Context, err error, failure, next string) error {
-	if r.domains != nil && r.domains.unchecked == nil {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*reportTimeout)
-		defer cancel()
-		if answers, _ := r.domains.ask(ctx, false); len(answers) > 0 { // err matters more
-			failure += "\nFor visitors, " + describeAnswers(answers[:min(len(answers), maxAddresses)]...) + " now."
-		}
+	if answers := r.domains.lastLook(ctx); len(answers) > 0 {
+		failure += "\nFor visitors, " + describeAnswers(answers[:min(len(answers), maxAddresses)]...) + " now."
 	}
 	return advice.Add(err, "%s\n%s", failure, next)
 }

@@ -1,0 +1,56 @@
+package engineapi
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/settings"
+)
+
+// The latest requests are judged, because a replica may fail some while it starts. One or two errors are no state.
+const latestRequests, fewErrors, requestsAge = 5, 2, time.Minute
+
+// requestWarnings returns none to a command that judges the domains itself, and knows more about the cause.
+func requestWarnings(
+	c Manager, r *http.Request, snap *cluster.Snapshot, svc *cluster.Service,
+) (w []api.ServiceWarning) {
+	if r.URL.Query().Get("requests") != "false" { // a manager that no longer leads has no such warning
+		_ = readUsage(c, func(h *usage.History) { w = failingRequests(snap, svc, h, time.Now()) })
+	}
+	return w
+}
+
+// failingRequests warns of a service whose present replicas fail most requests. An update with a greatest error rate
+// has its own words for that.
+func failingRequests(
+	snap *cluster.Snapshot, svc *cluster.Service, h *usage.History, now time.Time,
+) []api.ServiceWarning {
+	var requests, errors uint64
+	for _, t := range slices.Backward(h.Tallies(svc.ID)[svc.SpecVersion.Index]) {
+		if requests >= latestRequests || now.Sub(t.Time) > requestsAge {
+			break
+		}
+		requests, errors = requests+t.Requests, errors+t.Errors
+	}
+	_, limited := settings.MaxErrorRateOf(svc.Spec.Labels)
+	if errors <= fewErrors || 2*errors < requests || limited && svc.UpdateStatus != nil {
+		return nil
+	}
+	var nodes []string
+	for t := range snap.TasksOfService(svc.ID) {
+		if t.Running() {
+			nodes = append(nodes, nodename.In(snap, t.NodeID))
+		}
+	}
+	slices.Sort(nodes)
+	return []api.ServiceWarning{{Nodes: slices.Compact(nodes), Message: fmt.Sprintf(
+		"its replicas have failed %d of their last %d requests; 'miniswarm service logs %s' may show why. "+
+			"With the label %s=5%%, an update to such replicas fails",
+		errors, requests, svc.Spec.Name, settings.UpdateMaxErrorRate.Label)}}
+}
