@@ -22,12 +22,6 @@ type Manager interface {
 	FrameSource
 	ProxyChecker
 	OneOffSource
-	ReadinessSource
-}
-
-// ReadinessSource knows which tasks of updates could not be compared with the old replicas.
-type ReadinessSource interface {
-	Unchecked(taskID string) bool
 }
 
 // OneOffSource removes the one-off tasks that no request holds.

@@ -28,7 +28,7 @@ func complete(c Control) Manager {
 	return completed{
 		c, partOf[CarrierSource](c, absent{}), partOf[ImageSource](c, absent{}), partOf[UsageSource](c, absent{}),
 		partOf[AutoscaleSource](c, absent{}), partOf[FrameSource](c, absent{}), partOf[ProxyChecker](c, absent{}),
-		partOf[OneOffSource](c, absent{}), partOf[ReadinessSource](c, absent{}),
+		partOf[OneOffSource](c, absent{}),
 	}
 }
 
@@ -41,7 +41,6 @@ type completed struct {
 	FrameSource
 	ProxyChecker
 	OneOffSource
-	ReadinessSource
 }
 
 func partOf[T any](c Control, otherwise T) T {
@@ -56,7 +55,6 @@ type absent struct{}
 
 func (absent) Carrier() *volumetransfer.Carrier                            { return nil }
 func (absent) OneOffs() *oneoff.Holders                                    { return nil }
-func (absent) Unchecked(string) bool                                       { return false }
 func (absent) Images() *imagestore.Store                                   { return nil }
 func (absent) Usage(func(*usage.History)) bool                             { return false }
 func (absent) Autoscaling(string) (autoscale.Decision, bool)               { return autoscale.Decision{}, false }

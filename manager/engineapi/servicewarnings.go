@@ -32,6 +32,12 @@ const (
 		"node did not answer or runs an earlier version of miniswarm; make sure that the service works"
 )
 
+// readinessSource knows which tasks of updates could not be compared with the old replicas. It is no part of [Manager],
+// because that interface is released.
+type readinessSource interface {
+	Unchecked(taskID string) bool
+}
+
 // serviceWarnings answers with what the nodes and the leader warn of about a service.
 func serviceWarnings(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, svc, err := readObject[*cluster.Service](r.Context(), c, cluster.KindService, r.PathValue("id"))
@@ -73,8 +79,10 @@ func serviceWarnings(c Manager, w http.ResponseWriter, r *http.Request) error {
 		})
 	}
 	_ = g.Wait() // see warningsTimeout; nodes of earlier releases do not answer either
+	checks, knows := c.(readinessSource)
 	for t := range snap.TasksOfService(svc.ID) {
-		if svc.UpdateStatus != nil && t.Running() && c.Unchecked(t.ID) && statuscode.CauseOf(t) != cluster.CauseChecked {
+		if knows && svc.UpdateStatus != nil && t.Running() && checks.Unchecked(t.ID) &&
+			statuscode.CauseOf(t) != cluster.CauseChecked {
 			nodes[uncheckedWarning] = append(nodes[uncheckedWarning], nodename.In(snap, t.NodeID))
 		}
 	}

@@ -138,3 +138,22 @@ func testUpgradeFrom(t *testing.T, release string) {
 		return askAllReplicas(byShortID(before), 10, request, c.MachineAddr6().String())
 	})
 }
+
+// A node of the latest release cannot say on which exposed ports its replicas listen.
+func TestAnUpdateBesideAnOlderNodeSaysThatItWentUnchecked(t *testing.T) {
+	c := ownCluster(t, "unchecked", lab.Options{Nodes: 2})
+	c.managers, c.workers = []string{"vm1"}, []string{"vm2"}
+	c.downgrade(t, "vm2", releasedBinary(t, latestRelease), latestRelease)
+	c.createCluster(t)
+	c.typed(t, "network create --driver overlay back")
+	c.typed(t, "service create --name php --network back --constraint node.hostname==vm2", c.witness+":1")
+	update := func() string { return c.shell(t, `"$1" service update --force php`, c.binary) }
+	expectParts(t, update(), "went on unchecked", "vm2")
+
+	c.allowSilence(t)
+	c.upgrade(t, "vm2", latestRelease)
+	c.waitAllReady(t)
+	if out := update(); strings.Contains(out, "unchecked") {
+		t.Errorf("after the upgrade:\n%s", out)
+	}
+}

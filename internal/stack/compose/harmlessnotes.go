@@ -24,12 +24,18 @@ var harmless = map[string]string{
 	"ignored: " + describesPort: "descriptions of ports are ignored",
 }
 
-// NotesToActOn returns the notes without those that need no action.
-func (s *Stack) NotesToActOn() []Note {
-	return slices.DeleteFunc(slices.Clone(s.Notes), func(n Note) bool {
+// NotesAgain returns the notes for a later deployment. Of those that need no action, it has only the ones about the
+// services for whose keys isNew holds.
+func (s *Stack) NotesAgain(isNew func(service string) bool) []Note {
+	return summarizeHarmless(slices.DeleteFunc(slices.Clone(s.allNotes), func(n Note) bool {
+		for key := range s.services {
+			if isNew(key) && strings.HasPrefix(n.Path+".", "services."+key+".") {
+				return false
+			}
+		}
 		return harmless[n.Text] != "" || n.Text == neverRestarts || strings.HasPrefix(n.Text, readAsPolicy) ||
 			strings.Contains(n.Text, needsNoAction)
-	})
+	}))
 }
 
 // summarizeHarmless replaces several harmless notes by one, at the place of the first, so that they hide no others.

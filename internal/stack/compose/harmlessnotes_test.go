@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestNotesWithoutActionAreLeftOut(t *testing.T) {
+func TestNotesWithoutActionAreOnlyForNewServices(t *testing.T) {
 	s := mustLoad(t, fileWith(web+`    restart: always
     expose: [80]
     oom_score_adj: 1
@@ -14,7 +14,10 @@ func TestNotesWithoutActionAreLeftOut(t *testing.T) {
     image: a
     restart: on-failure
 `))
-	if notes := s.NotesToActOn(); !slices.Equal(each(notes, func(n Note) int { return n.Line }), []int{7}) {
-		t.Errorf("the notes are %v; want only that of line 7", notes)
+	for added, want := range map[string][]int{"": {7}, "web": {4, 6, 7}, "web2": {7, 10}} {
+		notes := s.NotesAgain(func(service string) bool { return service == added })
+		if got := each(notes, func(n Note) int { return n.Line }); !slices.Equal(got, want) {
+			t.Errorf("with the new service %q, the notes are %v; want the lines %v", added, notes, want)
+		}
 	}
 }

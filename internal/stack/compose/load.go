@@ -127,7 +127,7 @@ func Load(opts Options) (*Stack, error) {
 	}
 	s.Config = s.dockerLayout()
 	slices.SortStableFunc(s.Notes, func(a, b Note) int { return cmp.Or(cmp.Compare(a.File, b.File), a.Line-b.Line) })
-	s.Notes = summarizeHarmless(s.Notes)
+	s.allNotes, s.Notes = s.Notes, summarizeHarmless(s.Notes)
 	return s, nil
 }
 

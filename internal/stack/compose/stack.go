@@ -34,6 +34,7 @@ type Stack struct {
 	opened    map[[2]string][]*document // included and extended files, by path and directory
 	places    map[string][]place        // by object, such as services.web; later places override earlier ones
 	noted     map[Note]bool
+	allNotes  []Note          // Notes, before the harmless ones are summarized
 	hasText   map[string]bool // by the path as Keys has it
 	budget    inputfile.Budget
 	suspect   []string // the path of a value that looks malformed

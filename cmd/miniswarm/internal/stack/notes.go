@@ -16,7 +16,7 @@ import (
 // printNotesOf prints the notes about the files that ask for an action. A dry run has all, and so has a stack with
 // services but without a history: another program has deployed that, and the notes say what it did otherwise.
 func printNotesOf(ctx context.Context, d *deployment, dry bool) {
-	notes := d.stack.NotesToActOn()
+	notes := d.stack.NotesAgain(func(string) bool { return false })
 	if !slices.Equal(notes, d.stack.Notes) && (dry || len(d.deployed) > 0 && !hasHistory(ctx, d)) {
 		notes = d.stack.Notes
 	}
