@@ -7,7 +7,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/service/readiness"
 )
 
@@ -36,12 +35,9 @@ func TestOnlyReplicasOnReadyNodesAreAsked(t *testing.T) {
 		if _, err := store.Apply(&cluster.Txn{Time: time.Now(), Changes: changes}, 1); err != nil {
 			t.Fatal(err)
 		}
-		var asked string
-		ask := func(old *cluster.Task, _ []protocol.Target) []protocol.Response {
-			asked += old.ID
-			return []protocol.Response{protocol.Listens}
-		}
-		if expected := readiness.Compare(store.Snapshot(), next, ask); asked != want || len(expected) != 1 {
+		ask := &replicas{does: map[string]string{"a": "80", "d": "80"}}
+		expected, _ := readiness.Compare(store.Snapshot(), next, ask)
+		if asked := ask.asked; asked != want || len(expected) != 1 {
 			t.Errorf("the node of a, b and c is %s: %q was asked, want %q; expected is %v", state, asked, want, expected)
 		}
 	}
