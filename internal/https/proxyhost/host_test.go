@@ -395,8 +395,8 @@ func TestRoutesOf(t *testing.T) {
 			{TaskID: "3", NodeID: "n", ExposedPort: 80},
 		},
 	}}, map[string]bool{"dead": true})
-	const want = "[{a.test  s true [{1 10.0.0.1:80 s.1 false true}] false []} " +
-		"{b.test /p s true [{1 10.0.0.1:81 s.1 false true} {2 10.0.0.2:81  true false}] false []}]"
+	const want = "[{a.test  s true false [{1 10.0.0.1:80 s.1 false true}] false []} " +
+		"{b.test /p s true false [{1 10.0.0.1:81 s.1 false true} {2 10.0.0.2:81  true false}] false []}]"
 	if got := fmt.Sprint(routes); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
