@@ -21,6 +21,9 @@ type replica struct {
 	group             *replicaGroup
 	stopping, suspect bool
 	starting          bool
+	// founding is set if the task was starting while no replica served. It then stays in tasks.NAME, or the first member
+	// to become healthy would hide the others from each other.
+	founding bool
 }
 
 // isReplica reports whether a task's container may get connections.
@@ -39,7 +42,8 @@ func stopping(t *cluster.Task) bool { return !t.Wanted() || protocol.Unhealthy(t
 
 // readTask adds, changes or removes the replica of a task.
 func (s *meshService) readTask(id string, snap *cluster.Snapshot, suspects map[string]bool) {
-	if old := s.replicas[id]; old != nil {
+	old := s.replicas[id]
+	if old != nil {
 		s.count(old, -1)
 		delete(s.replicas, id)
 	}
@@ -74,6 +78,7 @@ func (s *meshService) readTask(id string, snap *cluster.Snapshot, suspects map[s
 		stopping: stopping(t) && !down,
 		suspect:  suspects[n.ID] || down || readiness.Unproven(t),
 		starting: isStarting(t),
+		founding: isStarting(t) && old != nil && old.founding,
 	}
 	s.count(s.replicas[id], 1)
 }
@@ -94,7 +99,7 @@ func (s *meshService) backend(taskID string, all *protocol.Endpoints) *protocol.
 	b := r.backend
 	b.Draining = r.stopping || r.starting || s.early[taskID] || r.suspect && !s.lastResort
 	b.Inside = r.starting && s.lastResort
-	b.Listed = b.Inside || b.Draining && !r.stopping && outcome.Held(&r.task.Task)
+	b.Listed = r.founding || b.Draining && !r.stopping && outcome.Held(&r.task.Task)
 	if s.bySource {
 		b.Slot = r.slot
 	}

@@ -103,6 +103,11 @@ func (s *meshService) addChanges(u *meshUpdate, snap *cluster.Snapshot, all prot
 	}
 	slices.Sort(changed)
 	changed = slices.Compact(changed)
+	for _, taskID := range changed {
+		if r := s.replicas[taskID]; r != nil && r.starting && s.lastResort {
+			r.founding = true
+		}
+	}
 	entry := &protocol.MeshService{ServiceID: id, Name: s.obj.Spec.Name, Ports: all.Ports, BySource: s.bySource}
 	s.domains.addDomains(entry, snap)
 	for _, n := range withAlias(all.Networks, s.alias) {

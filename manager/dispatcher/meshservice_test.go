@@ -200,7 +200,7 @@ func TestStartingReplicasAreReachedInsideWhileNoneServes(t *testing.T) {
 		w.back(swarm.ResolutionModeVIP)
 		a := w.connect("n1")
 		defer a.close()
-		for i, id := range []string{"t1", "t2"} {
+		for i, id := range []string{"t1", "t2", "t3"} {
 			w.assignBack(id, "n1", fmt.Sprint("10.0.1.", 5+i))
 			task := *w.task(id)
 			task.NetworksAttachments = append(task.NetworksAttachments, swarm.NetworkAttachment{
@@ -218,8 +218,11 @@ func TestStartingReplicasAreReachedInsideWhileNoneServes(t *testing.T) {
 			want   string
 		}{
 			{"t1", starting, "t1 listed inside"},
-			{"t2", starting, "t1 listed inside t2 listed inside"},
-			{"t1", swarm.TaskStatus{State: swarm.TaskStateRunning}, "t1 serves published t2"},
+			{"t3", starting, "t1 listed inside t3 listed inside"},
+			{"t1", swarm.TaskStatus{State: swarm.TaskStateRunning}, "t1 serves published t3 listed"},
+			{"t3", swarm.TaskStatus{State: starting.State, Message: "news"}, "t1 serves published t3 listed"},
+			{"t3", swarm.TaskStatus{State: swarm.TaskStateFailed}, "t1 serves published"},
+			{"t2", starting, "t1 serves published t2"},
 			{"t2", begun, "t1 serves published t2 listed"},
 			{"t2", held, "t1 serves published t2 published listed"},
 			{"t1", swarm.TaskStatus{State: swarm.TaskStateFailed}, "t2 serves published"},
