@@ -42,11 +42,16 @@ func DomainsChanged(svc swarm.Service) bool {
 }
 
 // Counts are numbers of replicas. The steady ones have run for the monitor period.
-type Counts struct{ Needed, Running, Steady, Complete int }
+type Counts struct {
+	Needed, Running, Steady, Complete int
+
+	config swarm.UpdateConfig // says how many may fail in an update
+}
 
 // Count counts the [Current] tasks of a service. It calls ranFor for each one that runs and can be reached.
 func Count(svc swarm.Service, current []swarm.Task, ranFor func(swarm.Task) time.Duration) Counts {
 	c := Counts{Needed: Needed(svc, max(len(current), 1))}
+	c.config = *cmp.Or(svc.Spec.UpdateConfig, &c.config)
 	if svc.Spec.Mode.Global != nil && svc.ServiceStatus != nil && IsUpdating(svc) {
 		c.Needed = max(c.Needed, int(svc.ServiceStatus.DesiredTasks)) // some nodes have no up-to-date task yet
 	}
@@ -67,8 +72,11 @@ func Count(svc swarm.Service, current []swarm.Task, ranFor func(swarm.Task) time
 // Ready reports whether the service works. update is the state of the update that the deployment has started, if any.
 func (c Counts) Ready(update swarm.UpdateState) bool {
 	good := c.Steady + c.Complete
-	// An update may tolerate failures, but a service without a working replica is not ready.
-	return c.Needed <= good && c.Running <= c.Needed || update == swarm.UpdateStateCompleted && good > 0
+	// An update may tolerate failures, but a service without a working replica is not ready. That an update is
+	// complete does not show that it tolerates them: replicas also fail after its monitor period.
+	tolerated := good > 0 && (c.config.FailureAction == swarm.UpdateFailureActionContinue ||
+		float32(c.Needed-good)/float32(c.Needed) <= c.config.MaxFailureRatio)
+	return c.Needed <= good && c.Running <= c.Needed || update == swarm.UpdateStateCompleted && tolerated
 }
 
 // Needed returns how many tasks a replicated service or job needs, or else the fallback.

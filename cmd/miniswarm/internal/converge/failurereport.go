@@ -178,9 +178,7 @@ func (m *serviceMonitor) report(ctx context.Context, w Waiter, svc swarm.Service
 		lines = append(lines, fmt.Sprintf("Fix the cause and deploy again, or roll back. If the cause was outside the "+
 			"service, 'miniswarm service update --force %s' tries this version anew. If the version is meant to "+
 			"behave so, 'miniswarm service update --update-ready-timeout off %[1]s' accepts it.", name))
-	case isPaused && w.OfRelease:
-		lines = append(lines, "Fix the cause and deploy again.")
-	case isPaused:
+	case isPaused && !w.OfRelease: // a release ends with its own advice
 		lines = append(lines,
 			fmt.Sprintf("Fix the cause and update again, or go back with 'miniswarm service rollback %s'.", name))
 	case errors.Is(err, outcome.ErrNoRestart):

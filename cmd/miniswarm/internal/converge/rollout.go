@@ -233,7 +233,7 @@ func (r *Rollout) succeed(ctx context.Context, ready []*followed) {
 func (r *Rollout) fail(ctx context.Context, f *followed, cause error) {
 	f.ended = true
 	if f.err = f.monitor.outcome(ctx, r.w, f.ID, cause); f.err != nil {
-		if ctx.Err() == nil {
+		if f.status, _, _ = strings.Cut(f.status, ";"); ctx.Err() == nil { // the error has the rest
 			f.status = "failed"
 		}
 		headline, _, _ := strings.Cut(f.err.Error(), "\n")

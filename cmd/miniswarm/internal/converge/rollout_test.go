@@ -117,6 +117,15 @@ func keepsFailing(svc *swarm.Service, age time.Duration) (tasks []swarm.Task) {
 	return append(tasks, task(svc, len(tasks), swarm.TaskStateReady, age))
 }
 
+// oneOfTwoFails has an update that is complete.
+func oneOfTwoFails(svc *swarm.Service, age time.Duration) []swarm.Task {
+	*svc.Spec.Mode.Replicated.Replicas = 2
+	svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateCompleted}
+	steady := task(svc, 0, swarm.TaskStateRunning, -time.Hour)
+	steady.ID, steady.Slot = "steady", 2
+	return append(keepsFailing(svc, age), steady)
+}
+
 // rollsBack has a task that never starts, and after two seconds the old task again.
 func rollsBack(svc *swarm.Service, age time.Duration) []swarm.Task {
 	switch {
@@ -146,8 +155,8 @@ func TestWhenARolloutEnds(t *testing.T) {
 		"removed":              {line: "web: removed", err: "removed during the deployment"},
 		"keeps failing":        {story: keepsFailing, took: 11 * s, line: "web: failed", err: "keeps failing"},
 		"rolled back":          {story: rollsBack, took: 20 * s, line: "web: failed", err: "was rolled back"},
-		"unchanged in a crash loop": {unchanged: true, took: 4*18*s - 12*s, line: "web: failed", err: "keeps failing",
-			story: func(svc *swarm.Service, age time.Duration) (tasks []swarm.Task) {
+		"unchanged in a crash loop": {unchanged: true, took: 4*18*s - 12*s, line: "Service web: failed",
+			err: "keeps failing", story: func(svc *swarm.Service, age time.Duration) (tasks []swarm.Task) {
 				for n := -3; time.Duration(n)*18*s <= age+12*s; n++ { // each runs for 18 s, the present one since 12 s
 					start := time.Duration(n)*18*s - 12*s
 					t := task(svc, n+3, running, start)
@@ -190,14 +199,25 @@ func TestWhenARolloutEnds(t *testing.T) {
 			}},
 		"an update has tolerated the failure of every replica": {took: 11 * s, line: "web: failed", err: "keeps failing",
 			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
+				svc.Spec.UpdateConfig = &swarm.UpdateConfig{MaxFailureRatio: 1}
 				svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateCompleted}
 				return keepsFailing(svc, age)
 			}},
 		"an update has tolerated the failure of one replica": {line: "web: 1/2 running",
 			story: func(svc *swarm.Service, _ time.Duration) []swarm.Task {
-				*svc.Spec.Mode.Replicated.Replicas = 2
-				svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateCompleted}
-				return []swarm.Task{task(svc, 0, running, -time.Hour)}
+				svc.Spec.UpdateConfig = &swarm.UpdateConfig{MaxFailureRatio: 0.5}
+				return oneOfTwoFails(svc, 0)
+			}},
+		"an update goes on after failures": {line: "web: 1/2 running",
+			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
+				svc.Spec.UpdateConfig = &swarm.UpdateConfig{FailureAction: swarm.UpdateFailureActionContinue}
+				return oneOfTwoFails(svc, age)
+			}},
+		"a failure after the update": {story: oneOfTwoFails, took: 11 * s, line: "web: failed", err: "keeps failing"},
+		"more replicas fail than the update tolerates": {took: 11 * s, line: "web: failed", err: "keeps failing",
+			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
+				svc.Spec.UpdateConfig = &swarm.UpdateConfig{MaxFailureRatio: 0.4}
+				return oneOfTwoFails(svc, age)
 			}},
 		"scaled to 0": {took: s, line: "web: 0/0 running",
 			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
@@ -313,7 +333,8 @@ func TestTimeoutNamesEveryServiceThatIsNotReady(t *testing.T) {
 		}
 		got := fmt.Sprint(r.Wait(ctx))
 		if strings.Count(got, "is not ready: timed out") != 2 || strings.Contains(got, "service b") ||
-			strings.Count(out.String(), "Waiting for service a: 0/1 running; preparing\n") != 1 {
+			strings.Count(out.String(), "Waiting for service a: 0/1 running; preparing\n") != 1 ||
+			strings.Count(out.String(), "preparing") != 1 {
 			t.Errorf("%s\nIt printed:\n%s", got, out)
 		}
 	})
@@ -359,7 +380,8 @@ func TestReportOfAFailedRelease(t *testing.T) {
 			r.Add(t.Context(), written("web"))
 			report := fmt.Sprint(r.Wait(t.Context()))
 			if strings.Count(out.String()+report, "web.1 failed: boom") != 1 || !strings.Contains(report, "boom") ||
-				strings.Contains(report, "miniswarm service rollback") == ofRelease {
+				strings.Contains(report, "miniswarm service rollback") == ofRelease ||
+				strings.Contains(report, "Fix the cause") == ofRelease {
 				t.Errorf("release %t, quiet %t:\n%s%s", ofRelease, quiet, out, report)
 			}
 		}
@@ -384,6 +406,23 @@ Waiting for service web: 1/1 running; watching for early failures
 Updated service web: 1/1 running
 `
 		if err := r.Wait(t.Context()); err != nil || out.String() != want {
+			t.Errorf("%v; it printed:\n%s", err, out)
+		}
+	})
+}
+
+func TestLogTellsOfTheFirstReplicasTrial(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const trial = "update waits: the first replicas must run for 5s"
+		r, _, out := startRollout(t, map[string]story{"web": func(svc *swarm.Service, age time.Duration) []swarm.Task {
+			if age < 5*time.Second {
+				*svc.Spec.Mode.Replicated.Replicas = 2
+				svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, Message: trial}
+			}
+			return runsAfter(0)(svc, age)
+		}})
+		r.Add(t.Context(), written("web"))
+		if err := r.Wait(t.Context()); err != nil || strings.Count(out.String(), trial) != 1 {
 			t.Errorf("%v; it printed:\n%s", err, out)
 		}
 	})
