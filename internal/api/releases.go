@@ -35,6 +35,9 @@ type Stack struct {
 // StackService is a service of a stack.
 type StackService struct{ ID, Name string }
 
+// ReleaseUnchecked is shown for a release whose services ran after its command had ended without asking the domains.
+const ReleaseUnchecked cluster.ReleaseState = "unchecked"
+
 // Release is a deployment as clients see it; [cluster.Release] explains the fields.
 type Release struct {
 	ID       string

@@ -50,7 +50,8 @@ services:
 		"Release 2 of stack site failed", "miniswarm stack rollback site")
 	deploy("1", "5m", "--rollback-on-failure", false, worse, "runs release 1 again", "gives 200 OK now")
 	c.untilPrinted(t, history, `^1:succeeded\n2:failed\n3:succeeded\n<nil>$`)
-	deploy("1", "off", "", true, "Updated service site_web: 1/1 running", "Release 4 of stack site succeeded")
+	deploy("1", "off", "", true, "Updated service site_web: 1/1 running", "Release 4 of stack site succeeded",
+		`https://site.test \(unchecked\)`)
 	deploy("1", "5m", "", true, "Warning: https://site.test gives 500")
 
 	if log := c.miniswarm(t, "vm1", "domain", "logs", "site.test"); strings.Contains(log, "GET") {

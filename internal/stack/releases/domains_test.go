@@ -132,3 +132,18 @@ func TestOvertakingDeploymentInheritsTheDoubt(t *testing.T) {
 	s.begin()
 	s.expectOwed(200)
 }
+
+func TestRollbackPrefersAReleaseWhoseDomainsWereAsked(t *testing.T) {
+	for _, failures := range []int{1, Kept} {
+		s := endsOwing(t, cluster.ReleaseInterrupted)
+		s.expectHistory("1 succeeded", "2 unchecked")
+		for n := range failures {
+			id := s.begin()
+			s.write(service("php", "app:3", replicas(uint64(n+1))))
+			s.report(id, cluster.ReleaseFailed, true)
+		}
+		if to := s.rollBack(0).To.Number; to != 1 {
+			t.Errorf("after %d failures, it went back to release %d", failures, to)
+		}
+	}
+}

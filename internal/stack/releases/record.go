@@ -224,13 +224,14 @@ func isUnchecked(r *cluster.Release) bool {
 	return r.State == cluster.ReleaseSucceeded && r.Expected != nil
 }
 
-func lastSuccess(history []*cluster.Release) *cluster.Release {
-	for _, r := range slices.Backward(history) {
-		if r.State == cluster.ReleaseSucceeded {
-			return r
+// lastSuccess returns an unchecked release only if no other has succeeded.
+func lastSuccess(history []*cluster.Release) (last *cluster.Release) {
+	for _, r := range history {
+		if r.State == cluster.ReleaseSucceeded && (last == nil || isUnchecked(last) || !isUnchecked(r)) {
+			last = r
 		}
 	}
-	return nil
+	return last
 }
 
 // capture copies the present services into a release that is to follow the newest.

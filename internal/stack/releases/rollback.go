@@ -101,7 +101,7 @@ func (s *Stack) target(req api.RollbackRequest) (*cluster.Release, error) {
 			"'miniswarm stack history %[1]s' lists those that are kept", s.name, req.To)
 	}
 	last := s.newest()
-	if s.overtaken != "" && s.overtaken != last.ID && last.State == cluster.ReleaseSucceeded {
+	if s.overtaken != "" && s.overtaken != last.ID && last == lastSuccess(s.history) {
 		return last, nil // the history has just forgotten the newest release, which had changed nothing yet
 	}
 	before := last.Number
@@ -110,11 +110,11 @@ func (s *Stack) target(req api.RollbackRequest) (*cluster.Release, error) {
 	} else if r := s.numbered(last.Restores); r != nil && last.State != cluster.ReleaseFailed {
 		return r, nil // the command is repeated before its rollback has ended
 	}
-	for _, r := range slices.Backward(s.history) {
-		repeats := last.State == cluster.ReleaseSucceeded && sameServices(r.Services, last.Services)
-		if r.Number < before && r.State == cluster.ReleaseSucceeded && !repeats {
-			return r, nil
-		}
+	earlier := slices.DeleteFunc(slices.Clone(s.history), func(r *cluster.Release) bool {
+		return r.Number >= before || last.State == cluster.ReleaseSucceeded && sameServices(r.Services, last.Services)
+	})
+	if r := lastSuccess(earlier); r != nil {
+		return r, nil
 	}
 	if len(s.history) == 1 && !s.hasDrifted(last) {
 		return nil, apierror.Conflict("stack %s has no earlier release", s.name)

@@ -132,9 +132,13 @@ func (s *Stack) View() api.Stack {
 }
 
 func viewOf(r *cluster.Release) api.Release {
+	state := r.State
+	if isUnchecked(r) {
+		state = api.ReleaseUnchecked
+	}
 	return api.Release{
 		ID: r.ID, Number: r.Number, Time: r.CreatedAt, Found: r.Found, Restores: r.Restores,
-		State: r.State, Reason: r.Reason, Changes: r.Changes, Author: r.Author,
+		State: state, Reason: r.Reason, Changes: r.Changes, Author: r.Author,
 	}
 }
 

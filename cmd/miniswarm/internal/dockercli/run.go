@@ -105,7 +105,8 @@ func (n Noun) printInterrupted(w io.Writer, cmd *cobra.Command, notBegun bool) {
 		return
 	}
 	if cmd.Name() == "deploy" {
-		fmt.Fprintln(w, "Stopped waiting. Any changes already sent continue; to follow and finish them, deploy again.")
+		fmt.Fprintln(w, "Stopped waiting. Any changes already sent continue; to follow and finish them, deploy again.\n"+
+			"Until then, the stack's domains, if it has any, go unchecked.")
 		return
 	}
 	names := objectNames(cmd)

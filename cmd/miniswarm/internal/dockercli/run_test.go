@@ -104,3 +104,11 @@ func TestAdviceSurvivesTheTimeout(t *testing.T) {
 		t.Errorf("got %v, want %q", err, want)
 	}
 }
+
+func TestInterruptedDeploymentSaysThatDomainsWentUnchecked(t *testing.T) {
+	var out strings.Builder
+	Noun{Name: "stack"}.printInterrupted(&out, &cobra.Command{Use: "deploy"}, false)
+	if !strings.Contains(out.String(), "unchecked") {
+		t.Error(out.String())
+	}
+}

@@ -31,8 +31,7 @@ type probingCLI struct {
 const olderManager, noLeader = -1, -2
 
 func newProbingCLI(t *testing.T, statuses []int) *probingCLI {
-	ln := pipenet.Listen()
-	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	return newServedCLI(t, func(w http.ResponseWriter, _ *http.Request) {
 		status := statuses[0]
 		statuses = statuses[min(1, len(statuses)-1):]
 		w.Header().Set("Content-Type", "application/json")
@@ -48,7 +47,11 @@ func newProbingCLI(t *testing.T, statuses []int) *probingCLI {
 				{URL: "https://shop.test", Service: "shop_web", Status: status, Patience: time.Minute},
 			})
 		}
-	})}
+	})
+}
+
+func newServedCLI(t *testing.T, daemon http.HandlerFunc) *probingCLI {
+	ln, server := pipenet.Listen(), &http.Server{Handler: daemon}
 	go func() { _ = server.Serve(ln) }()
 	cl, err := client.NewClientWithOpts(client.WithHost("tcp://daemon.invalid:1"), client.WithDialContext(ln.Dial))
 	if err != nil {

@@ -76,7 +76,7 @@ func (r *release) record(ctx context.Context, d *deployment, deploy func(context
 	case report.State != cluster.ReleaseFailed, errors.Is(ctx.Err(), context.Canceled):
 	case r.rollsBack:
 		return r.undo(ctx, err, d.quiet)
-	case r.number > 1 && (len(kept.Changes) > 0 || errors.Is(err, errDomainWorse)):
+	case (len(kept.Changes) > 0 || errors.Is(err, errDomainWorse)) && r.followsSuccess(ctx):
 		return r.withSummary(ctx, err, r.failure(err),
 			"To take back the whole deployment, run 'miniswarm stack rollback "+r.stack+"'.")
 	default:

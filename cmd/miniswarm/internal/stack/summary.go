@@ -11,15 +11,18 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 // maxAddresses is how many addresses the last line of a deployment names.
 const maxAddresses = 6
 
-const deployAgain = "When the cause is fixed, repeat 'miniswarm stack deploy'."
+const deployAgain = "When the cause is fixed, repeat this command."
 
 // summary begins the sentence that says how a release has ended.
 func (r *release) summary(outcome string) string {
@@ -38,7 +41,11 @@ func (r *release) printSuccess(ctx context.Context) {
 	slices.SortFunc(services, func(a, b swarm.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) })
 	for _, svc := range services {
 		for _, d := range domain.Of(&svc.Spec) {
-			addresses = append(addresses, domain.Address(d))
+			address := domain.Address(d)
+			if settings.ReadyTimeoutOf(svc.Spec.Labels) == 0 {
+				address += " (unchecked)"
+			}
+			addresses = append(addresses, address)
 		}
 		for _, p := range svc.Endpoint.Ports {
 			port := strings.TrimSuffix(fmt.Sprintf("port %d/%s", p.PublishedPort, cluster.Transport(p)), "/tcp")
@@ -56,10 +63,20 @@ func (r *release) printSuccess(ctx context.Context) {
 // failure says how a release has failed. It repeats the error's first line, which other output may have pushed away.
 func (r *release) failure(err error) string {
 	cause, _, _ := strings.Cut(apierror.WithoutRPCCode(err.Error()), "\n")
-	if errors.Is(err, errDomainWorse) && !r.rollsBack { // the next line says the rest
-		cause = errDomainWorse.Error()
+	if errors.Is(err, errDomainWorse) && !r.rollsBack { // the cause is just above
+		return r.summary("failed after") + "."
 	}
 	return r.summary("failed after") + ": " + cause
+}
+
+// followsSuccess reports whether a rollback has a release to go back to. If the history cannot be read, it says no.
+func (r *release) followsSuccess(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTimeout)
+	defer cancel()
+	stack, _ := daemonclient.Read[api.Stack](ctx, r.dc.Client(), api.StackHistory, nil, r.stack)
+	return slices.ContainsFunc(stack.Releases, func(o api.Release) bool {
+		return o.Number < r.number && (o.State == cluster.ReleaseSucceeded || o.State == api.ReleaseUnchecked)
+	})
 }
 
 // withSummary ends the error of a failed deployment with the failure, what visitors get now, and the next step.

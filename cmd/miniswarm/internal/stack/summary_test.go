@@ -1,0 +1,39 @@
+package stack
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/miniswarm/miniswarm/internal/stack/compose"
+)
+
+func TestNextStepAfterAFailureCanBeTaken(t *testing.T) {
+	for earlier, want := range map[string]string{
+		"succeeded": "run 'miniswarm stack rollback shop'.",
+		"unchecked": "run 'miniswarm stack rollback shop'.",
+		"failed":    "repeat this command.",
+	} {
+		dc := newServedCLI(t, func(w http.ResponseWriter, _ *http.Request) { // as a release and as the history
+			fmt.Fprintf(w, `{"ID":"r","Number":2,"Changes":["web"],"Releases":[{"Number":1,"State":%q}]}`, earlier)
+		})
+		d := &deployment{dc: dc, name: "shop", stack: &compose.Stack{}}
+		got := fmt.Sprint(new(release).record(t.Context(), d, func(context.Context) error { return errDomainWorse }))
+		if !strings.HasSuffix(got, want) || strings.Count(got, errDomainWorse.Error()) != 1 {
+			t.Errorf("after a release that is %s:\n%s", earlier, got)
+		}
+	}
+}
+
+func TestLastLineMarksADomainWhoseCheckIsOff(t *testing.T) {
+	for limit, want := range map[string]string{"off": "https://shop.test (unchecked)\n", "5m": "https://shop.test\n"} {
+		dc := newServedCLI(t, func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprintf(w, `[{"Spec":{"Labels":{"miniswarm.domain":"shop.test","miniswarm.update.ready-timeout":%q}}}]`, limit)
+		})
+		if (&release{dc: dc, stack: "shop"}).printSuccess(t.Context()); !strings.HasSuffix(dc.out.String(), want) {
+			t.Errorf("with %s: %s", limit, &dc.out)
+		}
+	}
+}
