@@ -90,7 +90,7 @@ func (s *Server) addRoutes() {
 		api.ProbeStack:    probeStack,
 		api.RollBackStack: takesJSON(s.rollBackStack),
 
-		api.ServiceWarnings: serviceWarnings,
+		api.ServiceWarnings: s.forwarder.serviceWarnings,
 	} {
 		s.handleBoth(pattern, s.forwarder.onLeader(e))
 	}

@@ -39,7 +39,7 @@ type readinessSource interface {
 }
 
 // serviceWarnings answers with what the nodes and the leader warn of about a service.
-func serviceWarnings(c Manager, w http.ResponseWriter, r *http.Request) error {
+func (f *forwarder) serviceWarnings(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, svc, err := readObject[*cluster.Service](r.Context(), c, cluster.KindService, r.PathValue("id"))
 	if err != nil {
 		return err
@@ -78,8 +78,9 @@ func serviceWarnings(c Manager, w http.ResponseWriter, r *http.Request) error {
 			return err
 		})
 	}
-	_ = g.Wait() // see warningsTimeout; nodes of earlier releases do not answer either
-	checks, knows := c.(readinessSource)
+	_ = g.Wait()          // see warningsTimeout; nodes of earlier releases do not answer either
+	own, _ := f.manager() // c is a wrapper, which has only the methods of Manager
+	checks, knows := own.(readinessSource)
 	for t := range snap.TasksOfService(svc.ID) {
 		if knows && svc.UpdateStatus != nil && t.Running() && checks.Unchecked(t.ID) &&
 			statuscode.CauseOf(t) != cluster.CauseChecked {

@@ -36,7 +36,7 @@ function stackView({ name, services = [], more: rest, releases }) {
 }
 
 /** @type {Record<string, string>} */
-const stateClasses = { succeeded: 'good', failed: 'bad', deploying: 'warn', 'rolling out': 'warn' };
+const stateClasses = { succeeded: 'good', failed: 'bad', deploying: 'warn', 'rolling out': 'warn', unchecked: 'warn' };
 
 /** @param {import('./types.js').Release} release */
 function releaseView({ number, time, origin, state, reason, changes = ['no changes'] }) {
