@@ -12,7 +12,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/service/outcome"
-	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
 // slowAfter is how long a service may take before a log, which cannot show progress in place, is told why.
@@ -86,7 +85,7 @@ func (b *board) show(open []*followed) {
 	default:
 		for _, f := range open {
 			news := [2]string{f.ID, strings.Replace(f.status, f.phase, "", 1)}
-			if (time.Since(f.added) >= slowAfter || statuscode.UpdateWaits.In(f.status)) && !b.logged[news] {
+			if (time.Since(f.added) >= slowAfter || f.updateWaits) && !b.logged[news] {
 				b.logged[news] = true
 				fmt.Fprintf(b, "Waiting for service %s: %s\n", f.Name, screen.Plain(f.status))
 			}

@@ -26,6 +26,7 @@ type followed struct {
 	status       string // the end of the service's line
 	phase        string // the part of status whose change is worth no line in a log
 	warning      string // is printed when it is ready
+	updateWaits  bool   // status says what the update waits for
 	ended, ready bool
 	err          error
 }
@@ -51,7 +52,7 @@ func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, now time.Time)
 		counted = "updated"
 	}
 	text, phase := statusText(c, svc, current, counted)
-	f.status, f.phase = text+phase, phase
+	f.status, f.phase, f.updateWaits = text+phase, phase, false
 	switch update.State {
 	case swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackCompleted:
 		f.status = "rolling back, " + f.status
@@ -84,7 +85,7 @@ func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, now time.Time)
 		!slices.ContainsFunc(current, outcome.Unreachable):
 		f.status += "; watching for early failures"
 	case update.Message != "" && outcome.Waits(svc, current) == update.Message:
-		f.status += "; " + update.Message
+		f.status, f.updateWaits = f.status+"; "+update.Message, true
 	}
 	return false, nil
 }
