@@ -53,7 +53,8 @@ func run(ctx context.Context, args []string, out *os.File) (err error) {
 	flags.StringVar(&set.stateDir, "state-dir", lab.DefaultRoot,
 		"`directory` for the hosts' disks; not on an overlay file system")
 	flags.IntVar(&set.users, "users", 0,
-		"`number` of simulated users that send requests (default: five times as\nmany as one replica can serve on this machine)")
+		"`number` of simulated users that send requests (default: five times as\n"+
+			"many as one replica can serve on this machine)")
 	flags.DurationVar(&set.steady, "steady", 8*time.Second, "duration of each measurement")
 	if err := flags.Parse(args); err != nil {
 		return err
