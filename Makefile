@@ -133,7 +133,7 @@ lint: ## gofmt, vet (also for macOS and Windows), staticcheck, shellcheck, tsc, 
 vuln: ## fails on advisories that packaging/miniswarm.openvex.json does not judge (VULN=-required: also without the database)
 	go -C packaging run ./vuln $(VULN)
 
-bench: ## the measurements of docs/benchmarks.md, then the benchmarks of the packages (root; installs what is missing)
+bench: ## the measurements of docs/explanation/benchmarks.md, then the benchmarks of the packages (root; installs what is missing)
 	scripts/setup.sh bench
 	go build -o bin/benchmarks ./benchmarks
 	bin/benchmarks million

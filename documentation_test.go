@@ -95,7 +95,7 @@ func TestCommentsCiteExistingSections(t *testing.T) {
 		`(` + oneNumber + `(?:(?:, | and )` + oneNumber + `)*))?`)
 	document := regexp.MustCompile(`docs/([\w/-]+)\.md(?:, ([A-Z][\w -]*))?`)
 	sections := map[string]bool{}
-	for _, h := range headings(t, "docs/swarm-semantics.md") {
+	for _, h := range headings(t, "docs/explanation/swarm-semantics.md") {
 		n, _, _ := strings.Cut(h, " ")
 		sections[strings.TrimSuffix(n, ".")] = true
 	}
@@ -110,7 +110,7 @@ func TestCommentsCiteExistingSections(t *testing.T) {
 			}
 			for _, n := range number.FindAllString(m[1], -1) {
 				if !sections[n] {
-					t.Errorf("%s cites section %s of docs/swarm-semantics.md, which does not exist", file, n)
+					t.Errorf("%s cites section %s of docs/explanation/swarm-semantics.md, which does not exist", file, n)
 				}
 			}
 		}
@@ -179,11 +179,11 @@ func TestMakeTargetsExist(t *testing.T) {
 	}
 }
 
-// TestDocumentedCommandsExist looks for every miniswarm command of the pages, with its flags, in docs/commands.md.
+// TestDocumentedCommandsExist looks for every miniswarm command of the pages, with its flags, in docs/reference/commands.md.
 func TestDocumentedCommandsExist(t *testing.T) {
 	options := map[string]string{}
 	row := regexp.MustCompile("(?m)^\\| `(.+?)` \\|.*\\|(.*)\\|$")
-	for _, m := range row.FindAllStringSubmatch(read(t, "docs/commands.md"), -1) {
+	for _, m := range row.FindAllStringSubmatch(read(t, "docs/reference/commands.md"), -1) {
 		options[m[1]] = m[2]
 	}
 	command := regexp.MustCompile("(?m)(?:^(?: {4}(?:\\w*[#$] )?)|`|\\| |&& |\\$\\()miniswarm ([a-z][^\n`|#&)]*)")
@@ -193,7 +193,7 @@ func TestDocumentedCommandsExist(t *testing.T) {
 	indent := func(code string) string { return strings.ReplaceAll(code, "\n", "\n    ") }
 	found := 0
 	for _, page := range filesNamed(t, ".md") {
-		if page == "docs/commands.md" || page == "CHANGELOG.md" {
+		if page == "docs/reference/commands.md" || page == "CHANGELOG.md" {
 			continue
 		}
 		text := fencedCode.ReplaceAllStringFunc(strings.ReplaceAll(read(t, page), "\\\n", ""), indent)

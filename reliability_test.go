@@ -9,11 +9,11 @@ import (
 	"testing"
 )
 
-// TestEveryFailureHasATest checks that docs/reliability.md names a test for each of its failures, and that every
+// TestEveryFailureHasATest checks that docs/explanation/reliability.md names a test for each of its failures, and that every
 // test that it names exists.
 func TestEveryFailureHasATest(t *testing.T) {
 	const failures = 59
-	page := read(t, "docs/reliability.md")
+	page := read(t, "docs/explanation/reliability.md")
 	named := regexp.MustCompile("`([a-z0-9/]+)\\.((?:Test|Fuzz)\\w+)`")
 	rows := map[string]string{}
 	for line := range strings.Lines(page) {
@@ -23,12 +23,12 @@ func TestEveryFailureHasATest(t *testing.T) {
 	}
 	for i := 1; i <= failures; i++ {
 		if row := rows[fmt.Sprintf("F%d", i)]; !named.MatchString(row) {
-			t.Errorf("docs/reliability.md has no test for F%d: %q", i, row)
+			t.Errorf("docs/explanation/reliability.md has no test for F%d: %q", i, row)
 		}
 	}
 	for _, m := range named.FindAllStringSubmatch(page, -1) {
 		if pkg, test := m[1], m[2]; !hasFunction(t, pkg, test) {
-			t.Errorf("docs/reliability.md names %s.%s, which does not exist", pkg, test)
+			t.Errorf("docs/explanation/reliability.md names %s.%s, which does not exist", pkg, test)
 		}
 	}
 }

@@ -189,7 +189,7 @@ func (r *renderer) content(ctx context.Context, p secretFile) ([]byte, error) {
 		return nil, fmt.Errorf("failed to expand templated %s %s: %s", p.kind, p.name, withoutQuotes(err))
 	}
 	if at := templateLine.FindStringSubmatch(err.Error()); at != nil {
-		err = fmt.Errorf("%w; check line %s of the %s against the templates in docs/swarm-semantics.md, 6.10",
+		err = fmt.Errorf("%w; check line %s of the %s against the templates in docs/explanation/swarm-semantics.md, 6.10",
 			err, at[1], p.kind)
 	}
 	return nil, fmt.Errorf("failed to expand templated %s %s: %w", p.kind, p.name, err)
@@ -268,7 +268,7 @@ func withoutQuotes(err error) string {
 			"compare it with the targets in 'miniswarm service inspect'", where, missing.kind)
 	}
 	return where + " has a template error (details are hidden, as they may quote a secret); " +
-		"check it against the templates in docs/swarm-semantics.md, 6.10"
+		"check it against the templates in docs/explanation/swarm-semantics.md, 6.10"
 }
 
 // makeFiles writes the files of the task's secrets and configs, unless they exist. It waits for those that the

@@ -106,14 +106,14 @@ func TestTemplatesInSecretsAndConfigs(t *testing.T) {
 			`"jinja"; use a config created with --template-driver golang, or without that flag`},
 		{"a mistake", "golang!\n{{.Nope}}", "", `failed to expand templated config c: template: expansion:2:2: ` +
 			`executing "expansion" at <.Nope>: can't evaluate field Nope in type *template.Context` +
-			"; check line 2 of the config against the templates in docs/swarm-semantics.md, 6.10"},
+			"; check line 2 of the config against the templates in docs/explanation/swarm-semantics.md, 6.10"},
 		{"a missing label", `golang!{{.Service.Labels.nope}}`, "", `failed to expand templated config c: template: ` +
 			`expansion:1:10: executing "expansion" at <.Service.Labels.nope>: map has no entry for key "nope"` +
-			"; check line 1 of the config against the templates in docs/swarm-semantics.md, 6.10"},
+			"; check line 1 of the config against the templates in docs/explanation/swarm-semantics.md, 6.10"},
 		{"no such target", `golang!{{config "none"}}`, "", `failed to expand templated config c: template: ` +
 			`expansion:1:2: executing "expansion" at <config "none">: ` +
 			`error calling config: config target none not found` +
-			"; check line 1 of the config against the templates in docs/swarm-semantics.md, 6.10"},
+			"; check line 1 of the config against the templates in docs/explanation/swarm-semantics.md, 6.10"},
 		{"errors do not tell secrets", "golang!{{config (secret \"pw\")}}", "",
 			"failed to expand templated config c: " +
 				"line 1 names a config target that the service does not have (not shown, as it may be secret); " +
@@ -121,7 +121,7 @@ func TestTemplatesInSecretsAndConfigs(t *testing.T) {
 		{"a mistake after a secret", "golang!{{secret \"pw\"}}\n{{.Nope}}", "",
 			"failed to expand templated config c: line 2 has a template error " +
 				"(details are hidden, as they may quote a secret); " +
-				"check it against the templates in docs/swarm-semantics.md, 6.10"},
+				"check it against the templates in docs/explanation/swarm-semantics.md, 6.10"},
 	} {
 		task := webTask(swarm.ContainerSpec{
 			Env:     []string{"MODE=prod-{{.Task.Slot}}"},

@@ -12,7 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 )
 
-var updateDocs = flag.Bool("update", false, "write docs/commands.md")
+var updateDocs = flag.Bool("update", false, "write docs/reference/commands.md")
 
 const commandsIntro = "# Commands\n\n" +
 	"`miniswarm COMMAND --help` and `man miniswarm-COMMAND` explain each option, with defaults and examples.\n" +
@@ -23,9 +23,9 @@ const commandsIntro = "# Commands\n\n" +
 
 var helpOption = regexp.MustCompile(`(?m)^  (?:-\w, |    )(--[\w-]+)`)
 
-// docs/commands.md has a row for every command, made from its help.
+// docs/reference/commands.md has a row for every command, made from its help.
 func TestDocsListEveryCommand(t *testing.T) {
-	path := filepath.Join("..", "..", "docs", "commands.md")
+	path := filepath.Join("..", "..", "docs", "reference", "commands.md")
 	var b strings.Builder
 	b.WriteString(commandsIntro)
 	for _, help := range allHelp(t) {

@@ -25,10 +25,10 @@ func simulateCommand(e *env) *cli.Command {
 		Name: "simulate", Usage: "Simulate a cluster in virtual time, with the real scheduler", Category: groupTools,
 		ArgsUsage: "[SCENARIO]",
 		Description: `Shows where tasks go, when and why, and compares two strategies: "spread" over
-the nodes, and "pack" onto few. SCENARIO is a YAML file; see docs/simulation.md.
+the nodes, and "pack" onto few. SCENARIO is a YAML file; see docs/tasks/simulation.md.
 No real cluster is changed, and only --from-cluster needs one.
 
---strategy names others to compare, also your own; see docs/strategies.md. The
+--strategy names others to compare, also your own; see docs/reference/strategies.md. The
 time line and --why are about the first one.
 
 --add, --scale, --drain and --fail take effect once the simulated cluster has
@@ -36,7 +36,7 @@ settled, or at --until. The simulation then continues to show their results.
 Name a node by its hostname, by a label such as zone=a, or as "leader".
 
 --rate and --users begin then too. They show what becomes of the requests, and
-how many replicas and machines the load needs; see docs/simulated-load.md.`,
+how many replicas and machines the load needs; see docs/tasks/simulated-load.md.`,
 		UsageText: `miniswarm simulate -c compose.yml --nodes 100 --fail node7
 miniswarm simulate examples/scenarios/zone-fails.yml --why web.3
 miniswarm simulate -c compose.yml --nodes 9 --strategy mine.star,spread

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-var updateDocs = flag.Bool("update", false, "write docs/settings.md")
+var updateDocs = flag.Bool("update", false, "write docs/reference/settings.md")
 
 const pageIntro = `# Settings
 
@@ -18,9 +18,9 @@ file can set them; a flag only writes the label. A label that begins with ` + "`
 here has no effect: commands warn about it, and so does ` + "`miniswarm doctor`" + `.
 `
 
-// docs/settings.md is made from the table.
+// docs/reference/settings.md is made from the table.
 func TestDocsListEverySetting(t *testing.T) {
-	const path = "../../docs/settings.md"
+	const path = "../../docs/reference/settings.md"
 	var b strings.Builder
 	b.WriteString(pageIntro)
 	for _, part := range []struct {

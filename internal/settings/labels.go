@@ -45,7 +45,7 @@ func Warnings(scope Scope, labels map[string]string) (warnings []string) {
 		case s == nil && prefix != labelPrefix: // the label of another program
 			continue
 		case s == nil:
-			text += "this version of miniswarm has no such setting; docs/settings.md lists them"
+			text += "this version of miniswarm has no such setting; docs/reference/settings.md lists them"
 		case s.Scope != scope:
 			text += fmt.Sprintf("%s is a setting of a %s; %s", s.Label, s.Scope, howToLabel[s.Scope])
 		case s.Label != label:

@@ -5,7 +5,7 @@
 //
 // Labels have few values: states, roles, operations and classes of errors. They never contain names or ids of
 // services, tasks or nodes, or anything secret. Metrics about the whole cluster come from the leader only, so that
-// sums over managers are correct. The test of this package writes docs/metrics.md from the tables.
+// sums over managers are correct. The test of this package writes docs/reference/metrics.md from the tables.
 package metrics
 
 import (

@@ -25,7 +25,7 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
-var update = flag.Bool("update", false, "write docs/metrics.md anew")
+var update = flag.Bool("update", false, "write docs/reference/metrics.md anew")
 
 // described is every metric of miniswarm's, in the order of the documentation.
 func described() []timing {
@@ -38,9 +38,9 @@ func described() []timing {
 	return append(all, m.timings...)
 }
 
-// docs/metrics.md is what the tables say.
+// docs/reference/metrics.md is what the tables say.
 func TestDocsHaveEveryMetric(t *testing.T) {
-	path := filepath.Join("..", "..", "docs", "metrics.md")
+	path := filepath.Join("..", "..", "docs", "reference", "metrics.md")
 	var b strings.Builder
 	b.WriteString("# Metrics\n\n" +
 		"Every node serves these metrics for Prometheus at `/metrics`: see [how to scrape " +

@@ -8,7 +8,7 @@
 // network or container is left, and no daemon has panicked. A cluster that cannot be restored is removed.
 //
 // Tests assert order and outcome. They wait for states, up to a limit that only ends a hang, and log the times that
-// they measured, to be compared with docs/benchmarks.md.
+// they measured, to be compared with docs/explanation/benchmarks.md.
 //
 // The test binary starts itself again and runs the tests in that child. So the labs are removed whatever ends the
 // tests: a panic, the test timeout or Ctrl-C.

@@ -33,7 +33,7 @@
 // differences are below their step: "differs REASON", then the lines that only Docker Swarm (-) or only miniswarm (+)
 // prints. "differs(20) REASON" applies only to the docker command of this major version. A test fails if a difference
 // changes or disappears. A line "end" below a difference ends the script there, because the following steps would
-// differ too. Every reason must be in docs/differences.md, word for word.
+// differ too. Every reason must be in docs/reference/differences.md, word for word.
 //
 // Commands have these variables: N, a prefix for names that only this script uses (objects with this prefix are removed
 // afterwards); IMAGE and IMAGE2, two versions of a server; VM1 to VM5, the addresses of the hosts; WORKER and MANAGER,

@@ -77,9 +77,9 @@ func TestRewritten(t *testing.T) {
 	}
 }
 
-// Every difference has a reason that people can read in docs/differences.md.
+// Every difference has a reason that people can read in docs/reference/differences.md.
 func TestEveryDifferenceIsListed(t *testing.T) {
-	listed, err := os.ReadFile("../../docs/differences.md")
+	listed, err := os.ReadFile("../../docs/reference/differences.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +87,7 @@ func TestEveryDifferenceIsListed(t *testing.T) {
 		for _, st := range s.steps {
 			for _, d := range st.differs {
 				if !strings.Contains(string(listed), d.reason) {
-					t.Errorf("%s:%d: docs/differences.md does not say %q", s.path, st.first+1, d.reason)
+					t.Errorf("%s:%d: docs/reference/differences.md does not say %q", s.path, st.first+1, d.reason)
 				}
 			}
 		}

@@ -1,6 +1,6 @@
 // Package autoscale decides how many replicas a service should have. It has no I/O, clock or goroutines: once a second,
 // the caller turns samples into a [Situation] with [Observe], and gives it to [Decide] with the [Memory] of the last
-// call. An [Input] is all that a decision depends on, so recordings store it. See docs/autoscaling-reference.md.
+// call. An [Input] is all that a decision depends on, so recordings store it. See docs/reference/autoscaling.md.
 package autoscale
 
 import (
@@ -25,7 +25,7 @@ const (
 	surgeSteps = 2
 	surge      = 1.5
 	// A load that is high on the mean of lastingSteps is no burst. The replicas of a burst stay for a part of the
-	// policy's delay, but at least for minBurstDelay. docs/benchmarks.md has what these numbers were chosen by.
+	// policy's delay, but at least for minBurstDelay. docs/explanation/benchmarks.md has what these numbers were chosen by.
 	lastingSteps  = 90
 	burstPart     = 10
 	minBurstDelay = 20 * time.Second

@@ -14,7 +14,7 @@ import (
 )
 
 // These limits end the wait for a service that cannot run. A task that a node works on has none: its pull, its health
-// check and its update have their own. See docs/services-reference.md, Waiting for a deployment.
+// check and its update have their own. See docs/reference/services.md, Waiting for a deployment.
 const (
 	// maxFailures is how often one replica may fail.
 	maxFailures = 4

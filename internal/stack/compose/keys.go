@@ -54,7 +54,7 @@ const (
 	fromEnvironment    = "content from an environment variable of the shell that runs `stack deploy`"
 )
 
-// Keys says how the keys of Compose files are supported. The table in docs/compose.md is made from it.
+// Keys says how the keys of Compose files are supported. The table in docs/reference/compose.md is made from it.
 var Keys = []Key{
 	newKey("version", Honoured, "optional; files of all versions are read the same way"),
 	newKey("name", Added, "name of the stack, if the command names none"),

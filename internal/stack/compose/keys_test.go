@@ -14,12 +14,12 @@ import (
 	"github.com/compose-spec/compose-go/v2/tree"
 )
 
-var update = flag.Bool("update", false, "write the table in docs/compose.md and the notes of the corpus")
+var update = flag.Bool("update", false, "write the table in docs/reference/compose.md and the notes of the corpus")
 
-// TestDocsHaveEveryKey compares the table in docs/compose.md with Keys. Keys with the same explanation share a row.
+// TestDocsHaveEveryKey compares the table in docs/reference/compose.md with Keys. Keys with the same explanation share a row.
 func TestDocsHaveEveryKey(t *testing.T) {
 	const begin, end = "<!-- keys: made by go test ./internal/stack/compose -update -->\n", "<!-- end of keys -->\n"
-	path := filepath.Join("..", "..", "..", "docs", "compose.md")
+	path := filepath.Join("..", "..", "..", "docs", "reference", "compose.md")
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -41,7 +41,7 @@ func TestDocsHaveEveryKey(t *testing.T) {
 	}
 }
 
-// keysTable returns the table of docs/compose.md.
+// keysTable returns the table of docs/reference/compose.md.
 func keysTable() string {
 	type row struct {
 		support     Support

@@ -17,7 +17,7 @@ type Size struct {
 	marks int
 }
 
-// limit is the most that all files of a stack or scenario may cost together. docs/compose.md states it.
+// limit is the most that all files of a stack or scenario may cost together. docs/reference/compose.md states it.
 var limit = Size{Bytes: 32 << 20, Values: 1_000_000, Variables: 100_000, Files: 2000, marks: 400_000}
 
 const (

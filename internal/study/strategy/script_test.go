@@ -336,7 +336,7 @@ func TestAContextEndsAPass(t *testing.T) {
 }
 
 func TestDocs(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/strategies.md")
+	page, err := os.ReadFile("../../../docs/reference/strategies.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -354,7 +354,7 @@ return 0`))
 	if seen := strings.Fields(strings.Join(printed(r)[:2], " ")); !slices.Equal(listed, seen) {
 		t.Errorf("the page lists %q, but a script sees %q", listed, seen)
 	}
-	howTo, err := os.ReadFile("../../../docs/try-a-strategy.md")
+	howTo, err := os.ReadFile("../../../docs/tasks/try-a-strategy.md")
 	if err != nil {
 		t.Fatal(err)
 	}

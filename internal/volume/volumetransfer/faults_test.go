@@ -79,9 +79,9 @@ func TestMoveWithEveryFaultAtEveryStep(t *testing.T) {
 		table += "\n"
 	}
 	t.Log("\n" + table)
-	manual, err := os.ReadFile("../../../docs/volume-copies-reference.md")
+	manual, err := os.ReadFile("../../../docs/reference/volume-copies.md")
 	if err != nil || !strings.Contains(string(manual), table) {
-		t.Errorf("docs/volume-copies-reference.md does not have this table (%v)", err)
+		t.Errorf("docs/reference/volume-copies.md does not have this table (%v)", err)
 	}
 }
 

@@ -91,7 +91,7 @@ func engineRules(ctx context.Context, mesh *ingress.Mesh) []doctor.Finding {
 	host, _ := os.Hostname()
 	return []doctor.Finding{doctor.Broken("firewall",
 		"Restart Docker on "+host+": 'systemctl restart docker'. Without live-restore, its containers restart too. "+
-			"docs/host-network.md says how to reload a firewall without this.",
+			"docs/reference/host-network.md says how to reload a firewall without this.",
 		"Docker's firewall rules were deleted, as by a firewall's reload: containers here reach nothing outside the cluster")}
 }
 
@@ -211,7 +211,7 @@ func firewalls(blocked []ingress.Blocked, err error) (out []doctor.Finding) {
 	case err != nil: // rules that use an ipset cannot be copied, and that is no fault of theirs
 		out = append(out, doctor.Note(check,
 			"not checked (%v); the firewall matters only if nodes or published ports cannot be reached: "+
-				"then open the ports in docs/host-network.md", err))
+				"then open the ports in docs/reference/host-network.md", err))
 	case len(out) == 0:
 		out = append(out, doctor.Good(check, "no firewall on this machine blocks the cluster's traffic; "+
 			"overlay networks take packets from the nodes' addresses only"))
