@@ -26,7 +26,7 @@ lint test test-gate test-all test-short: export GOGC ?= 400
 lint test test-gate test-all test-short: export GOMEMLIMIT ?= 2GiB
 
 .DEFAULT_GOAL := build
-.PHONY: build install uninstall packages site test test-gate test-all test-short oracle sim fuzz soak stress demo lint vuln bench clean help
+.PHONY: build install uninstall packages site test test-gate test-all test-short apps oracle sim fuzz soak stress demo lint vuln bench clean help
 
 build: ## the one static binary, bin/miniswarm
 	$(BUILD) -o bin/miniswarm ./cmd/miniswarm
@@ -84,6 +84,13 @@ test-all: ## every test on real hosts, also with the race detector, the page in 
 test-short: ## what needs neither root nor engines
 	$(TESTRUN) "go test -short ./..."
 
+apps: SHELL = /bin/bash -o pipefail
+apps: ## the week of every application in examples/apps, or of APP=name; PUBLIC_IMAGES=1 with the public images (root; installs what is missing)
+	scripts/setup.sh test-gate
+	@mkdir -p out && echo "out/apps.log gets every command and its output."
+	$(ON_ENGINE) MINISWARM_APPS=$(or $(APP),all) $(LAB_TEST) -timeout 120m -parallel 4 -v ./test/e2e -run '^TestWeek$$' | \
+		tee out/apps.log | grep --line-buffered -E '^(\| |ok|FAIL|panic| *--- FAIL)|no application'
+
 oracle: ## every script of test/oracle against a real Docker Swarm, and the scheduler against swarmkit's (root; installs what is missing)
 	scripts/setup.sh test-all
 	$(ON_OLDEST) $(LAB_TEST) -timeout 60m -parallel 6 -v ./test/oracle -run TestScripts -all
@@ -126,7 +133,7 @@ lint: ## gofmt, vet (also for macOS and Windows), staticcheck, shellcheck, tsc, 
 	go -C packaging run ./site -vet
 	go run ./internal/testkit/crossvet darwin/arm64 windows/amd64
 	go tool staticcheck -tags browser ./...
-	shellcheck packaging/*.sh node/testdata/*.sh scripts/*.sh lab/*.sh .ci/run
+	shellcheck packaging/*.sh node/testdata/*.sh scripts/*.sh scripts/stand-ins/*.sh scripts/stand-ins/*.entrypoint lab/*.sh .ci/run
 	tsc -p ui
 	@$(MAKE) --no-print-directory vuln
 

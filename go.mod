@@ -46,7 +46,12 @@ require (
 	golang.zx2c4.com/wireguard/wgctrl v0.0.0-20241231184526-a9ab2273dd10
 )
 
-require filippo.io/hpke v0.4.0 // indirect
+require (
+	filippo.io/hpke v0.4.0 // indirect
+	github.com/eclipse/paho.mqtt.golang v1.5.2 // indirect
+	github.com/gorilla/websocket v1.5.3 // indirect
+	github.com/rabbitmq/amqp091-go v1.17.0 // indirect
+)
 
 require (
 	github.com/go-jose/go-jose/v4 v4.1.9 // indirect

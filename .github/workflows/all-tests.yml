@@ -15,7 +15,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        command: [.ci/run, make test-all, make oracle, make soak]
+        command: [.ci/run, make test-all, make apps, make oracle, make soak]
     runs-on: ubuntu-latest
     timeout-minutes: 300
     # ci.yml says what the container needs.

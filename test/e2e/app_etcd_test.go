@@ -1,0 +1,65 @@
+package e2e
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strconv"
+)
+
+func init() {
+	applications["etcd"] = application{
+		data:         "etcd1",
+		good:         edit{"compose.yml", "RETENTION: 24h", "RETENTION: 48h"},
+		broken:       edit{"compose.yml", "STATE: new", "STATE: exists"},
+		oneOff:       []string{"etcd_etcd1", "etcdctl", "--endpoints", "etcd2:2379", "member", "list"},
+		oneOffPrints: "http://etcd3:2380",
+		replicated:   true,
+		connect: func(_ context.Context, a *appAccess) (recordClient, error) {
+			return &etcdClient{http: a.httpClient()}, nil
+		},
+	}
+}
+
+// etcdClient uses etcd's JSON API. It stays with one member until that fails.
+type etcdClient struct {
+	http   *http.Client
+	member int
+}
+
+// call returns the values of the answer.
+func (c *etcdClient) call(ctx context.Context, method string, request map[string][]byte) (values []int, err error) {
+	body, _ := json.Marshal(request) // bytes always have a form in JSON
+	url := fmt.Sprintf("http://etcd:%d/v3/kv/%s", 23791+c.member%3, method)
+	if body, err = fetchBody(ctx, c.http, http.MethodPost, url, bytes.NewReader(body)); err != nil {
+		c.member++
+		return nil, err
+	}
+	var answer struct{ Kvs []struct{ Value []byte } }
+	err = json.Unmarshal(body, &answer)
+	for _, kv := range answer.Kvs {
+		n, _ := strconv.Atoi(string(kv.Value)) // a damaged record counts as missing
+		values = append(values, n)
+	}
+	return values, err
+}
+
+func (c *etcdClient) write(ctx context.Context, n int) error {
+	key := fmt.Append(nil, "records/", n)
+	if _, err := c.call(ctx, "put", map[string][]byte{"key": key, "value": fmt.Append(nil, n)}); err != nil {
+		return err
+	}
+	got, err := c.call(ctx, "range", map[string][]byte{"key": key})
+	if err == nil && (len(got) != 1 || got[0] != n) {
+		err = fmt.Errorf("%s has %v", key, got)
+	}
+	return err
+}
+
+func (c *etcdClient) list(ctx context.Context) ([]int, error) {
+	return c.call(ctx, "range", map[string][]byte{"key": []byte("records/"), "range_end": []byte("records0")})
+}
+
+func (c *etcdClient) close() {}

@@ -1,0 +1,354 @@
+package e2e
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/miniswarm/miniswarm/lab"
+)
+
+// appsVariable chooses the applications of TestWeek: "all", or the name of one. `make apps` sets it.
+const appsVariable = "MINISWARM_APPS"
+
+// appLimit only ends a wait for an application that never comes back.
+const appLimit = 5 * time.Minute
+
+// Every application of examples/apps lives through weekSteps on three managers of its own. The test prints the table of
+// docs/applications.md.
+func TestWeek(t *testing.T) {
+	chosen := os.Getenv(appsVariable)
+	if chosen == "" {
+		t.Skip("'make apps' runs this test")
+	}
+	names := slices.Sorted(maps.Keys(applications))
+	if chosen != "all" {
+		if !slices.Contains(names, chosen) {
+			t.Fatalf("there is no application %q; choose from %s", chosen, strings.Join(names, ", "))
+		}
+		names = []string{chosen}
+	}
+	rows := make([][]string, len(names))
+	t.Cleanup(func() {
+		head := "| application |"
+		for _, step := range weekSteps {
+			head += " " + step.name + " |"
+		}
+		fmt.Printf("%s\n|%s\n", head, strings.Repeat(" --- |", len(weekSteps)+1))
+		for i, row := range rows {
+			fmt.Printf("| %s | %s |\n", names[i], strings.Join(row, " | "))
+		}
+	})
+	for i, name := range names {
+		t.Run(name, func(t *testing.T) { newWeek(t, name).live(t, &rows[i]) })
+	}
+}
+
+// The gate has time for the quickest application.
+func TestMosquittosWeek(t *testing.T) { newWeek(t, "mosquitto").live(t, new([]string)) }
+
+func TestEveryApplicationHasItsWeek(t *testing.T) {
+	files, err := filepath.Glob("../../examples/apps/*/compose.yml")
+	if err != nil || len(files) != len(applications) {
+		t.Errorf("%d applications have a week, but there are %q: %v", len(applications), files, err)
+	}
+}
+
+// week is one application on a cluster of its own. A fourth machine stays empty until the others are lost.
+type week struct {
+	*testCluster
+	app       application
+	name, dir string     // of the stack, and of the owner's copy
+	whole     *testing.T // outlasts the steps
+	access    *appAccess
+	alerts    *receiver
+	records   *recordWriter
+	// unsavedFrom is set by a step that may lose the records that were acknowledged after that time.
+	unsavedFrom time.Time
+}
+
+func newWeek(t *testing.T, name string) *week {
+	c := ownCluster(t, "week", lab.Options{Nodes: 4, DiskMiB: 16 << 10, EngineOnDisk: true})
+	c.managers = []string{"vm1", "vm2", "vm3"}
+	w := &week{testCluster: c, app: applications[name], name: name, dir: filepath.Join(t.TempDir(), name), whole: t}
+	w.access = &appAccess{miniswarm: w.command}
+	w.useNodes(c.managers...)
+	if err := os.CopyFS(w.dir, os.DirFS("../../examples/apps/"+name)); err != nil {
+		t.Fatal(err)
+	}
+	w.useLabRegistry(t)
+	for file, text := range w.app.files {
+		w.change(t, edit{file: file, new: text})
+	}
+	return w
+}
+
+var publicImage = regexp.MustCompile(`(?m)^( +image: |FROM )(\S+)`)
+
+// useLabRegistry puts the application's images into the lab's registry, and that registry's name into its files.
+func (w *week) useLabRegistry(t *testing.T) {
+	images := map[string]bool{}
+	err := filepath.WalkDir(w.dir, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.Name() != "compose.yml" && d.Name() != "Dockerfile" {
+			return err
+		}
+		text := readFile(t, path)
+		for _, m := range publicImage.FindAllStringSubmatch(text, -1) {
+			images[m[2]] = true
+		}
+		return os.WriteFile(path, []byte(publicImage.ReplaceAllString(text, "${1}"+w.Registry()+"/$2")), 0o644)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	standIns := exec.CommandContext(t.Context(), "../../scripts/stand-ins.sh", w.Registry())
+	standIns.Args = slices.AppendSeq(standIns.Args, maps.Keys(images))
+	if out, err := standIns.CombinedOutput(); err != nil {
+		t.Fatalf("scripts/stand-ins.sh: %v\n%s", err, out)
+	}
+}
+
+// live plays the steps, and adds a cell for each to the row. It goes on after a failure as long as the client works.
+func (w *week) live(t *testing.T, row *[]string) {
+	defer func() {
+		if w.records != nil {
+			w.records.stop()
+		}
+	}()
+	for _, step := range weekSteps {
+		cell, alive := "-", true
+		passed := t.Run(step.name, func(t *testing.T) {
+			if step.name == "scale" && w.app.scales == "" {
+				return
+			}
+			alive = false
+			defer func() {
+				if t.Failed() {
+					w.try(t, "stack", "ps", "--no-trunc", w.name)
+					w.try(t, "stack", "logs", "--tail", "15", w.name)
+				}
+			}()
+			told := len(w.alertsSince(0))
+			step.play(w, t)
+			cell = w.takeStock(t, step, told)
+			alive = true
+		})
+		if !passed {
+			cell = "FAILED"
+		}
+		if *row = append(*row, cell); !alive {
+			return
+		}
+	}
+}
+
+// takeStock ends a step. The application works again and has its records, the client has seen no more than the step
+// allows, and doctor and the alerts say the same. It returns the seconds away, with the number of failed requests.
+func (w *week) takeStock(t *testing.T, step weekStep, told int) string {
+	w.records.impatient.Store(false)
+	w.waitForRecords(t)
+	eventually(t, "doctor finds no failure", appLimit, func() error {
+		failures, err := w.failures(t)
+		if len(failures) > 0 {
+			return errors.New(strings.Join(failures, "\n"))
+		}
+		return err
+	})
+	w.try(t, "doctor")
+	eventually(t, "every alert has ended", appLimit, func() error {
+		if open := w.openAlerts(); len(open) > 0 {
+			return fmt.Errorf("open: %v", open)
+		}
+		return nil
+	})
+	w.waitForRecords(t)
+	w.expectRecords(t)
+
+	seen := w.records.take()
+	t.Logf("%d records, %d failed, away for %.1f s", seen.written, len(seen.failed), seen.away.Seconds())
+	for i, err := range seen.failed {
+		if i < 4 || i == len(seen.failed)-1 {
+			t.Log(err)
+		}
+	}
+	if step.quiet(w.app) && len(seen.failed) > 0 {
+		t.Errorf("%d requests have failed", len(seen.failed))
+	}
+	for _, alert := range w.alertsSince(told) {
+		if step.harmless && len(seen.failed) == 0 && strings.Contains(alert.Key, w.name) {
+			t.Errorf("the client has seen nothing, but the cluster has posted: %s", alert.Text)
+		}
+	}
+	if len(seen.failed) > 0 {
+		return fmt.Sprintf("%.0f (%d)", seen.away.Seconds(), len(seen.failed))
+	}
+	return fmt.Sprintf("%.0f", seen.away.Seconds())
+}
+
+// waitForRecords waits until a record has gone through every node, and one more.
+func (w *week) waitForRecords(t *testing.T) {
+	t.Helper()
+	eventually(t, "the client works", appLimit, w.records.works(len(w.managers)+1))
+}
+
+func (w *week) expectRecords(t *testing.T) {
+	lost, err := w.records.missing(t.Context())
+	if err != nil {
+		t.Errorf("the client cannot list its records: %v", err)
+	}
+	if all := len(lost); !w.unsavedFrom.IsZero() {
+		maps.DeleteFunc(lost, func(_ int, acknowledged time.Time) bool { return acknowledged.After(w.unsavedFrom) })
+		t.Logf("%d records were not yet saved", all-len(lost))
+	}
+	if len(lost) > 0 {
+		t.Errorf("acknowledged records are missing: %v", slices.Sorted(maps.Keys(lost)))
+	}
+	w.unsavedFrom = time.Time{}
+}
+
+// failures returns the failures that doctor finds in the cluster and its nodes.
+func (w *week) failures(t *testing.T) (says []string, err error) {
+	d, err := w.doctor(t, w.leader())
+	for _, where := range append([]string{"cluster"}, w.managers...) {
+		for _, f := range d.findings(where) {
+			if f.Level == "failure" {
+				says = append(says, f.Says)
+			}
+		}
+	}
+	return says, err
+}
+
+func (w *week) alertsSince(n int) []struct{ Text, State, Key string } {
+	if w.alerts == nil {
+		return nil
+	}
+	w.alerts.mu.Lock()
+	defer w.alerts.mu.Unlock()
+	return slices.Clone(w.alerts.messages[n:])
+}
+
+// openAlerts returns the texts of the alerts that have not ended, by their keys. Those about full processors are left
+// out: they tell of the machine that runs the test.
+func (w *week) openAlerts() map[string]string {
+	open := map[string]string{}
+	for _, alert := range w.alertsSince(0) {
+		if delete(open, alert.Key); alert.State == "began" && !strings.Contains(alert.Text, "processors") {
+			open[alert.Key] = alert.Text
+		}
+	}
+	return open
+}
+
+// command runs miniswarm on a manager, in the owner's folder, and returns all that it has printed. A lab's hosts share
+// the machine's files, so the folder gets a path that only the command sees, as on a laptop.
+func (w *week) command(ctx context.Context, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*appLimit)
+	defer cancel()
+	const script = `mount --bind "$1" /mnt; cd "/mnt/$2"; shift 2; DOCKER_BUILDKIT=0 exec "$@" 2>&1`
+	argv := []string{"unshare", "--mount", "sh", "-ec", script, "sh", filepath.Dir(w.dir), w.name, w.binary}
+	return w.Output(ctx, w.leader(), append(argv, args...)...)
+}
+
+func (w *week) try(t *testing.T, args ...string) (string, error) {
+	t.Helper()
+	began := time.Now()
+	out, err := w.command(t.Context(), args...)
+	t.Logf("%s $ miniswarm %s (%.1f s, failed: %t)\n%s", began.Format(time.TimeOnly), strings.Join(args, " "),
+		time.Since(began).Seconds(), err != nil, out)
+	return out, err
+}
+
+// must runs a command that has to succeed. If it fails, the step goes on, to show what else is wrong.
+func (w *week) must(t *testing.T, args ...string) string {
+	t.Helper()
+	out, err := w.try(t, args...)
+	if err != nil {
+		t.Errorf("miniswarm %s: %v", strings.Join(args, " "), err)
+	}
+	return out
+}
+
+// change edits the owner's copy, and returns how to undo that.
+func (w *week) change(t *testing.T, e edit) (undo edit) {
+	t.Helper()
+	path, text := filepath.Join(w.dir, e.file), e.new
+	before, _ := os.ReadFile(path) // a new file has no text
+	if e.old != "" {
+		if !strings.Contains(string(before), e.old) {
+			t.Fatalf("%s does not have %q", e.file, e.old)
+		}
+		text = strings.ReplaceAll(string(before), e.old, e.new)
+	}
+	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return edit{file: e.file, new: string(before)}
+}
+
+// useNodes tells the client which nodes have power.
+func (w *week) useNodes(names ...string) {
+	var addrs []netip.Addr
+	for _, h := range w.hosts {
+		if slices.Contains(names, h.Name) {
+			addrs = append(addrs, h.Addr)
+		}
+	}
+	w.access.setNodes(addrs)
+}
+
+func (w *week) startCluster(t *testing.T) {
+	w.miniswarm(t, "vm1", "init")
+	token := strings.TrimSpace(w.miniswarm(t, "vm1", "token", "-q", "manager"))
+	for _, host := range w.managers[1:] {
+		w.miniswarm(t, host, "join", "--token", token, w.addr("vm1", 2377))
+	}
+	w.waitAllReady(t)
+	w.alerts = startReceiver(w.whole, w.testCluster)
+	w.must(t, "update", "--notify", w.alerts.url)
+}
+
+// open deploys the application for the first time, and starts its client.
+func (w *week) open(t *testing.T) {
+	if _, err := w.try(t, "stack", "deploy"); err != nil {
+		t.Fatalf("the first deployment: %v", err)
+	}
+	root, _ := w.command(t.Context(), "domain", "ca") // a cluster without domains has none
+	w.access.roots = x509.NewCertPool()
+	w.access.roots.AppendCertsFromPEM([]byte(root))
+	// Success has been reported, so the first attempt must work.
+	ctx, cancel := context.WithTimeout(t.Context(), appLimit)
+	defer cancel()
+	client, err := w.app.connect(ctx, w.access)
+	if err != nil {
+		t.Fatalf("the deployment has succeeded, but the client cannot begin: %v", err)
+	}
+	w.records = startRecords(w.whole.Context(), client)
+}
+
+// onAll does the same to all managers at once.
+func (w *week) onAll(t *testing.T, do func(context.Context, string) error) {
+	t.Helper()
+	errs := make([]error, len(w.managers))
+	var all sync.WaitGroup
+	for i, host := range w.managers {
+		all.Go(func() { errs[i] = do(t.Context(), host) })
+	}
+	all.Wait()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,142 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// recordPause is the time between two records.
+const recordPause = 500 * time.Millisecond
+
+// recordWriter writes numbered records all the time, and remembers what the application has acknowledged.
+type recordWriter struct {
+	// impatient is set while a machine is off. A request that nobody answers then ends after askLimit.
+	impatient atomic.Bool
+	stop      func()
+
+	using  sync.Mutex // of client and number
+	client recordClient
+	number int
+
+	mu           sync.Mutex
+	acknowledged map[int]time.Time
+	last         time.Time // of the newest acknowledgement
+	inARow       int
+	seen         clientView
+}
+
+// clientView is what a client has seen during one step.
+type clientView struct {
+	written int
+	failed  []error
+	away    time.Duration // the longest wait for an acknowledgement
+}
+
+func startRecords(ctx context.Context, client recordClient) *recordWriter {
+	ctx, cancel := context.WithCancel(ctx)
+	r := &recordWriter{client: client, acknowledged: map[int]time.Time{}, last: time.Now()}
+	var running sync.WaitGroup
+	r.stop = sync.OnceFunc(func() {
+		cancel()
+		running.Wait()
+		client.close()
+	})
+	running.Go(func() {
+		for ctx.Err() == nil {
+			_ = r.write(ctx) // take reports the failures
+			select {
+			case <-ctx.Done():
+			case <-time.After(recordPause):
+			}
+		}
+	})
+	return r
+}
+
+// write writes the next record.
+func (r *recordWriter) write(ctx context.Context) error {
+	r.using.Lock()
+	defer r.using.Unlock()
+	r.number++
+	n := r.number
+	limit := stepTimeout
+	if r.impatient.Load() {
+		limit = askLimit
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	err := r.client.write(ctx, n)
+	now := time.Now()
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err != nil {
+		r.inARow = 0
+		r.seen.failed = append(r.seen.failed, fmt.Errorf("%s record %d: %w", now.Format(time.TimeOnly), n, err))
+		return err
+	}
+	r.seen.written++
+	r.seen.away = max(r.seen.away, now.Sub(r.last)-recordPause)
+	r.acknowledged[n], r.last = now, now
+	r.inARow++
+	return nil
+}
+
+// expectFaults makes the client impatient, and returns when the last patient request has ended.
+func (r *recordWriter) expectFaults() {
+	r.using.Lock()
+	defer r.using.Unlock()
+	r.impatient.Store(true)
+}
+
+// works returns a check that passes once so many records in a row were acknowledged, from now on.
+func (r *recordWriter) works(records int) func() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	before := r.seen.written
+	return func() error {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if n := min(r.seen.written-before, r.inARow); n < records {
+			return fmt.Errorf("%d records in a row; the last failures: %v", n, r.seen.failed[max(len(r.seen.failed)-3, 0):])
+		}
+		return nil
+	}
+}
+
+// take returns what the client has seen since the last call.
+func (r *recordWriter) take() (seen clientView) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	seen, r.seen = r.seen, clientView{}
+	return seen
+}
+
+// missing returns when each record was acknowledged that the application does not have. It names a record only once.
+func (r *recordWriter) missing(ctx context.Context) (map[int]time.Time, error) {
+	r.using.Lock()
+	defer r.using.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	began := time.Now()
+	has, err := r.client.list(ctx)
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.last = r.last.Add(time.Since(began)) // the application was not away while it made the list
+	if err != nil {
+		return nil, err
+	}
+	lost := map[int]time.Time{}
+	for n, when := range r.acknowledged {
+		if !slices.Contains(has, n) {
+			lost[n] = when
+			delete(r.acknowledged, n)
+		}
+	}
+	return lost, nil
+}

@@ -1,0 +1,272 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+)
+
+type weekStep struct {
+	name string
+	play func(*week, *testing.T)
+	// quiet says whether no request may fail.
+	quiet func(application) bool
+	// harmless steps break nothing, so they cause no alert unless the client sees a failure.
+	harmless bool
+}
+
+func always(application) bool       { return true }
+func never(application) bool        { return false }
+func ifSeamless(a application) bool { return a.seamless }
+
+// weekSteps begins with the upgrade, because a cluster of today cannot go back to the latest release. From the first
+// deployment on, each step begins where the one before has ended.
+var weekSteps = []weekStep{
+	{"upgrade", (*week).upgradeCluster, always, true},
+	{"first", (*week).firstDeployment, always, true},
+	{"again", (*week).sameAgain, always, true},
+	{"release", (*week).goodRelease, ifSeamless, true},
+	{"broken", (*week).brokenRelease, ifSeamless, false},
+	{"one-off", (*week).oneOff, always, true},
+	{"scale", (*week).scale, always, true},
+	{"drain", (*week).drain, never, true},
+	{"other off", (*week).otherNodeFails, never, false},
+	{"data off", (*week).dataNodeFails, never, false},
+	{"reboot", (*week).reboot, never, false},
+	{"recovery", (*week).recovery, never, false},
+}
+
+// The latest release deploys the application. Neither the upgrade nor today's deployment of the same files restarts it.
+func (w *week) upgradeCluster(t *testing.T) {
+	old := releasedBinary(t, latestRelease)
+	for _, host := range w.managers {
+		w.downgrade(t, host, old, latestRelease)
+	}
+	w.startCluster(t)
+	w.open(t)
+	eventually(t, "the client works", appLimit, w.records.works(10))
+	w.records.take() // what it has seen so far tells of the latest release
+	before := w.containers(t)
+	w.must(t, "backup", filepath.Join(t.TempDir(), "before-upgrade.backup"))
+	for _, host := range w.managers {
+		w.upgrade(t, host, latestRelease)
+		eventually(t, host+" is back", stepTimeout, func() error {
+			_, err := w.tryMiniswarm(t, host, "node", "ls")
+			return err
+		})
+		w.waitAllReady(t)
+	}
+	w.must(t, "stack", "deploy")
+	expectSameContainers(t, before, w.containers(t))
+}
+
+func (w *week) firstDeployment(t *testing.T) {
+	if w.records == nil { // go test -run has left out the upgrade
+		w.startCluster(t)
+	} else {
+		w.records.stop()
+		w.must(t, "stack", "rm", "--wait", w.name)
+		eventually(t, "the volumes are gone", stepTimeout, func() error { return w.removeVolumes(t.Context()) })
+	}
+	w.open(t)
+}
+
+func (w *week) sameAgain(t *testing.T) {
+	before := w.containers(t)
+	w.must(t, "stack", "deploy")
+	expectSameContainers(t, before, w.containers(t))
+}
+
+func (w *week) goodRelease(t *testing.T) {
+	before := w.containers(t)
+	w.change(t, w.app.good)
+	w.must(t, "stack", "deploy")
+	w.expectServing(t)
+	if slices.Equal(before, w.containers(t)) {
+		t.Error("the release has replaced no container")
+	}
+}
+
+func (w *week) brokenRelease(t *testing.T) {
+	undo := w.change(t, w.app.broken)
+	defer w.change(t, undo)
+	if _, err := w.try(t, "stack", "deploy"); err == nil {
+		t.Error("the deployment of a broken release has succeeded")
+	}
+	w.must(t, "stack", "rollback", w.name)
+	w.expectServing(t)
+}
+
+func (w *week) oneOff(t *testing.T) {
+	before := w.containers(t)
+	expectParts(t, w.must(t, append([]string{"service", "run"}, w.app.oneOff...)...), w.app.oneOffPrints)
+	eventually(t, "the one-off task is gone", stepTimeout, func() error {
+		if now := w.containers(t); !slices.Equal(before, now) {
+			return fmt.Errorf("the containers are %+v, and were %+v", now, before)
+		}
+		return nil
+	})
+}
+
+func (w *week) scale(t *testing.T) {
+	service := w.name + "_" + w.app.scales
+	before := len(w.replicas(t, service))
+	for _, n := range []int{before + 2, before} {
+		w.must(t, "service", "scale", fmt.Sprintf("%s=%d", service, n))
+		w.waitRunning(t, service, n)
+		w.waitForRecords(t)
+	}
+}
+
+func (w *week) drain(t *testing.T) {
+	host := w.dataHost(t)
+	w.must(t, "node", "update", "--availability", "drain", "--move-volumes", "--wait", host)
+	w.expectServing(t)
+	if w.dataHost(t) == host {
+		t.Errorf("the data is still on %s", host)
+	}
+	w.must(t, "node", "update", "--availability", "active", host)
+	w.must(t, "rebalance")
+}
+
+// The application works while a node without data is off.
+func (w *week) otherNodeFails(t *testing.T) {
+	withData := strings.Fields(w.must(t, "volume", "ls", "--format", `{{if eq .State "current"}}{{.Hostname}}{{end}}`))
+	others := slices.DeleteFunc(slices.Clone(w.managers), func(h string) bool { return slices.Contains(withData, h) })
+	if len(others) == 0 {
+		t.Fatalf("every node has data, although one was drained: %v", withData)
+	}
+	host := others[0]
+	for _, r := range w.containers(t) { // a node with a replica has more to lose
+		if slices.Contains(others, r.host) {
+			host = r.host
+		}
+	}
+	w.cutPower(t, host)
+	w.records.impatient.Store(false)
+	w.waitForRecords(t)
+	w.waitForAlert(t, host)
+	w.restorePower(t, host)
+}
+
+// The service waits for its data, and the owner is told.
+func (w *week) dataNodeFails(t *testing.T) {
+	host, service := w.dataHost(t), w.name+"_"+w.app.data
+	if cut := w.cutPower(t, host); w.app.unsaved > 0 {
+		w.unsavedFrom = cut.Add(-w.app.unsaved)
+	}
+	if w.app.replicated {
+		w.waitForRecords(t)
+	}
+	w.waitForAlert(t, service)
+	failures, err := w.failures(t)
+	if expectParts(t, strings.Join(failures, "\n"), service, host); err != nil {
+		t.Error(err)
+	}
+	w.try(t, "doctor")
+	if started := w.replicas(t, service); len(started) > 0 {
+		t.Errorf("%s runs without its data: %+v", service, started)
+	}
+	w.restorePower(t, host)
+}
+
+// All machines shut down in the order that systemd has for the units, and start again.
+func (w *week) reboot(t *testing.T) {
+	w.records.expectFaults()
+	w.onAll(t, w.StopDaemon)
+	w.onAll(t, w.StopEngine)
+	w.onAll(t, w.syncDisk)
+	w.onAll(t, w.Fail)
+	w.onAll(t, w.Start)
+	w.waitAllReady(t)
+}
+
+// The client goes on during the backup. Then the three machines are lost, and the fourth gets the backup and its key.
+func (w *week) recovery(t *testing.T) {
+	w.change(t, edit{file: "../backup.key", new: "a key that is as long as the manual's: 44 B\n"})
+	w.unsavedFrom = time.Now().Add(-w.app.unsaved)
+	w.must(t, "backup", "--all", "--key-file", "../backup.key", "../monday")
+	w.must(t, "backup", "--check", "--key-file", "../backup.key", "../monday")
+	if failed := w.records.take().failed; len(failed) > 0 {
+		t.Errorf("requests have failed during the backup: %v", failed)
+	}
+	w.records.expectFaults()
+	w.onAll(t, w.Fail)
+	w.managers = []string{"vm4"}
+	w.useNodes("vm4")
+	w.must(t, "recover", "--all", "--from", "../monday", "--key-file", "../backup.key")
+}
+
+// expectServing checks a command's report of success: no request that begins after it fails.
+func (w *week) expectServing(t *testing.T) {
+	t.Helper()
+	if err := w.records.write(t.Context()); err != nil {
+		t.Errorf("the command has reported success, but the application does not answer: %v", err)
+	}
+}
+
+func (w *week) syncDisk(ctx context.Context, host string) error {
+	h, err := w.Host(host)
+	if err == nil {
+		_, err = w.Output(ctx, host, "sync", "--file-system", filepath.Join(filepath.Dir(h.DaemonLog), "disk"))
+	}
+	return err
+}
+
+// cutPower waits until the other managers have given up the host, and returns when it has lost power. What earlier
+// steps wrote is on its disk, as it would be a day later. The last records are only there if the program syncs them.
+func (w *week) cutPower(t *testing.T, host string) (cut time.Time) {
+	inject(t, w.syncDisk, host)
+	w.waitForRecords(t)
+	t.Logf("%s: %s loses power", time.Now().Format(time.TimeOnly), host)
+	w.records.expectFaults()
+	w.useNodes(w.others(host)...)
+	cut = time.Now()
+	inject(t, w.Fail, host)
+	eventually(t, host+" is Down", stepTimeout, func() error {
+		node, _, err := w.swarm(w.leader()).NodeInspectWithRaw(t.Context(), host)
+		if err != nil || node.Status.State != swarm.NodeStateDown {
+			return fmt.Errorf("it is %q: %v", node.Status.State, err)
+		}
+		return nil
+	})
+	return cut
+}
+
+func (w *week) restorePower(t *testing.T, host string) {
+	t.Logf("%s: %s has power", time.Now().Format(time.TimeOnly), host)
+	inject(t, w.Start, host)
+	w.waitAllReady(t)
+	w.useNodes(w.managers...)
+}
+
+func (w *week) waitForAlert(t *testing.T, about string) {
+	t.Helper()
+	eventually(t, "an alert about "+about, appLimit, func() error {
+		if open := slices.Collect(maps.Values(w.openAlerts())); !strings.Contains(fmt.Sprint(open), about) {
+			return fmt.Errorf("open: %q", open)
+		}
+		return nil
+	})
+}
+
+func (w *week) dataHost(t *testing.T) string {
+	t.Helper()
+	return w.waitRunning(t, w.name+"_"+w.app.data, 1)[0].host
+}
+
+// containers returns the running containers of all services.
+func (w *week) containers(t *testing.T) (all []replica) {
+	t.Helper()
+	for service := range strings.FieldsSeq(w.miniswarm(t, w.leader(), "service", "ls", "--format", "{{.Name}}")) {
+		all = append(all, w.replicas(t, service)...)
+	}
+	return all
+}
