@@ -1,0 +1,9 @@
+FROM python:3.13-slim-trixie
+ENV PYTHONUNBUFFERED=1 DJANGO_SETTINGS_MODULE=notes.settings
+WORKDIR /app
+COPY requirements.txt .
+RUN pip install --no-cache-dir -r requirements.txt
+COPY . .
+USER nobody
+EXPOSE 8000
+CMD ["gunicorn", "--bind", "0.0.0.0:8000", "--workers", "2", "notes.wsgi"]
