@@ -18,7 +18,7 @@ func init() {
 			"v/lj6L3NtZzRH+EyeyPkX06ZV2hBBVZqta7rtt0tD+UEtFehuQLthWWy1s9ZSdmRV5IZqoUymx/Udzry8Wtupw==\n"},
 		data:   "broker",
 		good:   edit{config, "max_queued_messages 1000", "max_queued_messages 50000"},
-		broken: edit{config, "listener 1883\n", ""}, // it then runs, and listens on loopback only
+		broken: edit{config, "persistence true", "persistance true"},
 		oneOff: []string{"mosquitto_broker", "mosquitto_sub", "-h", "broker", "-u", "sensor", "-P", "secret",
 			"-t", "records/1", "-v", "-C", "1"},
 		oneOffPrints: "records/1 1",

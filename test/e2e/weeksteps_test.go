@@ -213,10 +213,7 @@ func (w *week) expectServing(t *testing.T) {
 }
 
 func (w *week) syncDisk(ctx context.Context, host string) error {
-	h, err := w.Host(host)
-	if err == nil {
-		_, err = w.Output(ctx, host, "sync", "--file-system", filepath.Join(filepath.Dir(h.DaemonLog), "disk"))
-	}
+	_, err := w.Output(ctx, host, "sync", "--file-system", filepath.Join(w.Dir(), host, "disk"))
 	return err
 }
 
