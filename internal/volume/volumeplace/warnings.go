@@ -27,7 +27,7 @@ func Warnings(snap *cluster.Snapshot, old, s *cluster.Service) []string {
 	warnings = append(warnings, twoWriters(old, s)...)
 	switch m := s.Spec.Mode; {
 	case Stays(s):
-		warnings = append(warnings, furtherReplicas(old, s)...)
+		warnings = append(warnings, furtherReplicas(snap, old, s)...)
 		return append(warnings, predict(snap, s)...)
 	case m.Global == nil && m.GlobalJob == nil && (old == nil || Stays(old)):
 		return append(warnings, setFree(snap, s)...)
@@ -159,23 +159,6 @@ func setFree(snap *cluster.Snapshot, s *cluster.Service) []string {
 	return []string{fmt.Sprintf("with stay-with-volumes=false, %s can start on any node, without the data of volume %s; "+
 		"to take the data along instead, leave the setting on and run 'miniswarm volume move %s NODE'",
 		s.Spec.Name, placesText(snap, places), places[0].Volume)}
-}
-
-// furtherReplicas says that the new replicas of a service that had one do not see its data.
-func furtherReplicas(old, s *cluster.Service) []string {
-	if old == nil || !Stays(old) || severalReplicas(old) || !severalReplicas(s) {
-		return nil
-	}
-	if r := old.Spec.Mode.Replicated; r != nil && r.Replicas != nil && *r.Replicas == 0 {
-		return nil
-	}
-	for _, v := range volumesOf(Sample(s, 1), nil) {
-		if !v.ofSlot {
-			return []string{fmt.Sprintf("each node has its own volume %s: replicas of %s on further nodes do not see "+
-				"the data of the first", v.name, s.Spec.Name)}
-		}
-	}
-	return nil
 }
 
 func startsFirst(s *cluster.Service) bool {

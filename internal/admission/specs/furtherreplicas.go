@@ -1,0 +1,17 @@
+package specs
+
+import (
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+)
+
+// validateFurtherReplicas refuses replicas that would serve a site without its data.
+func validateFurtherReplicas(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.Service) error {
+	if why := volumeplace.SplitSite(snap, current, &cluster.Service{Service: swarm.Service{Spec: spec}}); why != "" {
+		return httpapi.InvalidArgumentf("%s", why)
+	}
+	return nil
+}
