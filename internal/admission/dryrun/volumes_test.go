@@ -95,6 +95,38 @@ func (w dataWorld) changeNode2(change func(*swarm.NodeSpec)) string {
 	return sim.RunNodes(func() bool { return true }).Text
 }
 
+func site(replicas uint64) edit {
+	return func(s *swarm.ServiceSpec) {
+		s.Labels = map[string]string{cluster.LabelDomain: "blog.test:80"}
+		s.Mode.Replicated = &swarm.ReplicatedService{Replicas: &replicas}
+	}
+}
+
+func TestASiteIsNotScaledAwayFromItsData(t *testing.T) {
+	first := func(s *swarm.ServiceSpec) *mount.Mount { return &s.TaskTemplate.ContainerSpec.Mounts[0] }
+	for name, tc := range map[string]struct {
+		edit    edit
+		refused bool
+	}{
+		"any node":          {constrain(), true},
+		"two nodes":         {constrain("node.hostname!=node1"), true},
+		"the node with it":  {constrain("node.hostname==node2"), false},
+		"no more replicas":  {site(1), false},
+		"no domain":         {func(s *swarm.ServiceSpec) { s.Labels = nil }, false},
+		"a cache":           {func(s *swarm.ServiceSpec) { s.Labels[cluster.LabelStayWithVolumes] = "false" }, false},
+		"a new volume":      {func(s *swarm.ServiceSpec) { first(s).Source = "other" }, false},
+		"a volume for each": {func(s *swarm.ServiceSpec) { first(s).Source = "data{{.Task.Slot}}" }, false},
+	} {
+		w := newDataWorld(t)
+		s := Service{ID: w.Snapshot().ServiceNamed("db").ID, Spec: withData(site(3), tc.edit)}
+		w.must(specs.Normalize(&s.Spec, specs.MaxAPIVersion))
+		err := In(w.World).Apply(&Request{Services: []Service{s}})
+		if (err != nil) != tc.refused || err != nil && !strings.Contains(err.Error(), "add node.hostname==node2 db") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
 func TestDryRunsTellOfVolumes(t *testing.T) {
 	drain := func(s *swarm.NodeSpec) { s.Availability = swarm.NodeAvailabilityDrain }
 	force := func(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ }
@@ -161,6 +193,19 @@ func TestDryRunsTellOfVolumes(t *testing.T) {
 				})
 			},
 			"each node has its own volume data|!leaves",
+		},
+		"a new site with two replicas": {
+			func(w dataWorld) string { return w.deploy(named("blog"), site(2)) }, "each node has its own volume data",
+		},
+		"active again after its data has moved": {
+			func(w dataWorld) string {
+				w.deploy(constrain("node.hostname==node3"))
+				old := cluster.OutdatedVolume{Node: w.node("node2").ID, MovedTo: w.node("node3").ID}
+				w.must(w.Commit(cluster.CreateOf(&cluster.Volume{Name: "data", Outdated: []cluster.OutdatedVolume{old}})))
+				w.changeNode2(drain)
+				return w.changeNode2(func(s *swarm.NodeSpec) { s.Availability = swarm.NodeAvailabilityActive })
+			},
+			"db.1 stays on node3|'miniswarm volume move data node2'",
 		},
 		"a job": {
 			func(w dataWorld) string {

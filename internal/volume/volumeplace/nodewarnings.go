@@ -131,7 +131,31 @@ func NodeWarnings(snap *cluster.Snapshot, n *cluster.Node, spec *swarm.NodeSpec)
 				head+"no longer meets the service's constraints; "+howToKeep(snap, d.service, d.Place))
 		}
 	}
+	if n.Spec.Availability == swarm.NodeAvailabilityDrain && spec.Availability == swarm.NodeAvailabilityActive {
+		warnings = append(warnings, stayingAway(snap, n)...)
+	}
 	return fewOf(warnings)
+}
+
+// stayingAway names the replicas that have left a node with their volumes. No rebalance brings them back, so two
+// members of a store may now fail together.
+func stayingAway(snap *cluster.Snapshot, n *cluster.Node) (warnings []string) {
+	told := make(map[*cluster.Service]bool) // the volumes of one service move together
+	for _, v := range n.Volumes() {
+		there := snap.Node(snap.Volume(v.Name).Follow(n.ID))
+		if there == nil || there.ID == n.ID {
+			continue
+		}
+		for _, d := range dependents(snap, there) {
+			if d.Volume == v.Name && !told[d.service] {
+				told[d.service] = true
+				warnings = append(warnings, fmt.Sprintf("%s stays on %s, to which its data has moved; to bring it "+
+					"back, run 'miniswarm volume move %s %s'",
+					list(d.replicas), nodeName(snap, there.ID), v.Name, nodeName(snap, n.ID)))
+			}
+		}
+	}
+	return warnings
 }
 
 func removalWarnings(snap *cluster.Snapshot, n *cluster.Node) (warnings []string) {
