@@ -171,6 +171,17 @@ func TestSecondWriter(t *testing.T) {
 	}
 }
 
+func TestSecondWriterNamesEveryVolume(t *testing.T) {
+	tasks := []*cluster.Task{mustTask(t, "t1", api.RunRequest{}), mustTask(t, "t2", api.RunRequest{})}
+	for _, task := range tasks {
+		task.NodeID, task.Status.State = "n1", swarm.TaskStateRunning
+		task.Spec.ContainerSpec.Mounts = []mount.Mount{{Type: "volume", Source: "config"}, {Type: "volume", Source: "db"}}
+	}
+	if got := secondWriter(snapshotOf(tasks[0], tasks[1]), tasks[0]); !strings.Contains(got, "config and db") {
+		t.Errorf("the warning is %q", got)
+	}
+}
+
 func replicaOn(node string, slot int, desired, state swarm.TaskState) *cluster.Task {
 	r := volumeplace.Sample(web(), slot)
 	r.ID, r.NodeID, r.DesiredState, r.Status.State = fmt.Sprint("r", slot), node, desired, state

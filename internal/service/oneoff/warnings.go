@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/mount"
@@ -74,11 +75,10 @@ func secondWriter(snap *cluster.Snapshot, t *cluster.Task) string {
 		writer, c := *other, *other.Spec.ContainerSpec
 		c.Mounts = slices.DeleteFunc(slices.Clone(c.Mounts), func(m mount.Mount) bool { return m.ReadOnly })
 		writer.Spec.ContainerSpec = &c
-		for _, name := range volumeplace.Names(&writer, n) {
-			if slices.Contains(own, name) {
-				return fmt.Sprintf("%s is writing to volume %s, which this task uses too; "+
-					"stop it first if the data allows only one program at a time", who, name)
-			}
+		notOwn := func(name string) bool { return !slices.Contains(own, name) }
+		if shared := slices.DeleteFunc(volumeplace.Names(&writer, n), notOwn); len(shared) > 0 {
+			return fmt.Sprintf("%s is writing to volume %s, which this task uses too; "+
+				"stop it first if the data allows only one program at a time", who, strings.Join(shared, " and "))
 		}
 	}
 	return ""
