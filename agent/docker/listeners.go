@@ -20,9 +20,10 @@ const (
 	// listenLimit is how long after its start a container may take to listen on its published ports. After that the
 	// task counts as running anyway. Swarm does not wait for listeners at all.
 	listenLimit = 3 * time.Second
-	// rollbackLimit takes its place in a rollback while the container listens on no port at all. Nothing else keeps a
-	// rollback from stopping all replicas of a program that starts slowly.
-	rollbackLimit = 30 * time.Second
+	// slowStartLimit takes its place while none of these ports is open, although the image exposes one. In a rollback it
+	// also does while the container listens on no port at all: nothing else keeps a rollback from stopping all replicas
+	// of a program that starts slowly.
+	slowStartLimit = time.Minute
 	// acceptLimit is how long a container that is being stopped may take to accept waiting connections.
 	acceptLimit = 2 * time.Second
 	// The pause between two checks grows from minCheckPause to maxCheckPause.
@@ -82,21 +83,15 @@ func tcpSockets(
 // such ports, and if the kernel does not tell. In a rollback, a backend's exposed ports count, if the other
 // replicas listened: a queue's worker may only have the image of a server.
 func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, have container.InspectResponse) error {
-	ports, patience := c.servedPorts(), listenLimit
-	if now, _ := c.Readiness.Get(); now.Rollback && len(ports)+len(now.Expected) > 0 {
-		if patience = max(listenLimit, min(now.Timeout, rollbackLimit)); len(ports) == 0 {
-			ports = c.allExposedPorts()
-		}
+	ports, exposed := c.servedPorts(), c.allExposedPorts()
+	promised := slices.ContainsFunc(ports, func(p uint16) bool { return slices.Contains(exposed, p) })
+	if now, _ := c.Readiness.Get(); now.Rollback && len(ports) == 0 && len(now.Expected) > 0 {
+		ports = exposed
 	}
 	if c.rt.Listeners == nil || len(ports) == 0 || have.State.Pid == 0 {
 		return nil
 	}
-	started := startedAt(have)
-	if time.Since(started) >= patience {
-		return nil
-	}
-	limit := time.NewTimer(patience - time.Since(started))
-	defer limit.Stop()
+	started, patience := startedAt(have), listenLimit
 	pauses := retry.Pauses{Min: minCheckPause, Max: maxCheckPause}
 	for {
 		open, err := c.rt.Listeners(have.State.Pid)
@@ -104,29 +99,33 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 			c.log.Debug("cannot read container's listening ports", "err", err)
 			return nil
 		}
-		if !slices.ContainsFunc(ports, func(p uint16) bool { _, ok := open[p]; return !ok }) {
+		closed := slices.DeleteFunc(slices.Clone(ports), func(p uint16) bool { _, ok := open[p]; return ok })
+		if len(closed) == 0 {
 			return nil
 		}
-		if patience > listenLimit && time.Since(started) >= listenLimit {
-			if now, _ := c.Readiness.Get(); len(open) > 0 || now.Timeout == 0 {
-				return nil
-			}
-			c.showWait(fmt.Sprintf("it listens on no port, and has %s for that", patience))
-		} else {
-			c.showProblem("")
+		now, _ := c.Readiness.Get()
+		age, longest := time.Since(started), max(listenLimit, min(now.Timeout, slowStartLimit))
+		if promised && len(closed) == len(ports) || now.Rollback && len(open) == 0 {
+			patience = min(age+listenLimit, longest) // a program does not open all its ports at one moment
 		}
-		select {
-		case <-time.After(pauses.Next()):
-		case <-sub.C:
-			if have, err := c.inspect(ctx); err != nil || !have.State.Running {
-				return err
-			}
-		case <-limit.C:
+		switch {
+		case age >= patience:
 			c.log.Info("container is not listening", "ports", ports, "after", patience,
 				"effect", "the task counts as running, but connections to at least one of these ports fail",
 				"todo", "check the target ports, and that the program listens on 0.0.0.0; "+
 					"give a slow program a health check")
 			return nil
+		case age >= listenLimit:
+			c.showWait(fmt.Sprintf("it has %s to listen on port %d of 0.0.0.0", longest, closed[0]))
+		default:
+			c.showProblem("")
+		}
+		select {
+		case <-time.After(min(pauses.Next(), patience-age)):
+		case <-sub.C:
+			if have, err := c.inspect(ctx); err != nil || !have.State.Running {
+				return err
+			}
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

@@ -275,8 +275,8 @@ func TestARollbackOnlyGivesTimeToListen(t *testing.T) {
 		takes time.Duration
 	}{
 		{"a port that only the bad version used", "published", always(8080, 200), 3 * time.Second},
-		{"a slow start", "published", listensAfter(20*time.Second, 8080), 20 * time.Second},
-		{"no port at all", "published", always(0, 0), 30 * time.Second},
+		{"a slow start", "published", listensAfter(20*time.Second, 8080), 22900 * time.Millisecond}, // 9090 gets 3 s more
+		{"no port at all", "published", always(0, 0), time.Minute},
 		{"a slow backend", "backend", listensAfter(20*time.Second, 8080), 20 * time.Second},
 		{"a backend with another port", "backend", always(80, 200), 3 * time.Second},
 		{"a worker with the same image", "", always(0, 0), 0},
@@ -294,6 +294,37 @@ func TestARollbackOnlyGivesTimeToListen(t *testing.T) {
 				told.Expected[0].Target.Port = 8080
 			}
 			ctl.Readiness.Set(told)
+			if b.up(ctl); time.Since(began) < c.takes || time.Since(began) > c.takes+time.Second/10 {
+				b.Errorf("%s: it runs after %s, want %s", c.name, time.Since(began), c.takes)
+			}
+		})
+	}
+}
+
+func TestASlowProgramRunsOnlyWhenItListens(t *testing.T) {
+	broker := func(age time.Duration) (uint16, int) { // as RabbitMQ, it opens a port for its peers first
+		if age < 20*time.Second {
+			return 4369, 0
+		}
+		return 5672, 0
+	}
+	for _, c := range []struct {
+		name, exposes  string
+		does           site
+		timeout, takes time.Duration
+	}{
+		{"a slow start", "4369/tcp 5672/tcp", broker, time.Hour, 20 * time.Second},
+		{"it never listens", "5672/tcp", always(0, 0), time.Hour, time.Minute},
+		{"a short timeout", "5672/tcp", broker, 10 * time.Second, 10 * time.Second},
+		{"the check is off", "5672/tcp", broker, 0, 3 * time.Second},
+		{"the image promises nothing", "4369/tcp", broker, time.Hour, 3 * time.Second},
+	} {
+		withBench(t, func(b *bench) {
+			newReadyBench(b, fake.Program{Exposes: c.exposes}, c.does)
+			task, began := b.task("web:1"), time.Now()
+			task.Endpoint = &swarm.Endpoint{Ports: []swarm.PortConfig{{TargetPort: 5672}}}
+			ctl := b.controller(task)
+			ctl.Readiness.Set(protocol.Readiness{Timeout: c.timeout})
 			if b.up(ctl); time.Since(began) < c.takes || time.Since(began) > c.takes+time.Second/10 {
 				b.Errorf("%s: it runs after %s, want %s", c.name, time.Since(began), c.takes)
 			}

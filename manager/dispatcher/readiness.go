@@ -73,7 +73,8 @@ func (r *sessionReadiness) changes(ctx context.Context, snap *cluster.Snapshot) 
 			spared == before.Spared {
 			continue
 		}
-		if len(now.Domains) > 0 || svc.UpdateStatus != nil || before.about != nil || t.Status.Err != "" {
+		if len(now.Domains) > 0 || t.NeedsIngress() || svc.UpdateStatus != nil || before.about != nil ||
+			t.Status.Err != "" {
 			changed[t.ID] = now
 		}
 	}

@@ -11,8 +11,8 @@
 //  4. Meanwhile it gets traffic only if no other replica serves ([Unproven]). Then the timeout fails the update, but
 //     does not stop the task ([Spared]).
 //
-// Outside an update nothing holds a replica back. If it does not listen on the port of a domain, it runs with an error
-// in its status, and a deployment does not count it.
+// Outside an update a replica only gets time to listen (agent/docker/listeners.go). If the port of a domain is still
+// closed then, it runs with an error in its status, and a deployment does not count it.
 //
 // Of all this, the log has only the cause of a failure, and the package does no I/O.
 package readiness
