@@ -77,8 +77,9 @@ func (r *replica) problem(s *cluster.Service, now time.Time) string {
 	t := r.current
 	// A first start, which may pull a large image, has as long as an update would give it.
 	patience := cmp.Or(settings.ReadyTimeoutOf(s.Spec.Labels), settings.ReadyTimeoutOf(nil))
+	onlySlow := t.Status.Err == "" || t.Running() || readiness.Unproven(t)
 	switch ends, why := r.lastEnd(now.Add(-crashWindow)); {
-	case t.Replaces == "" && ends == 0 && now.Sub(t.CreatedAt) <= patience && (t.Status.Err == "" || t.Running()):
+	case t.Replaces == "" && ends == 0 && now.Sub(t.CreatedAt) <= patience && onlySlow:
 		return ""
 	case readiness.Unproven(t) && ends == 0 && now.Sub(t.CreatedAt) <= startupTime: // it only says what it waits for
 		return ""

@@ -113,16 +113,19 @@ func service(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f Findi
 		return Finding{}, true
 	}
 	name := s.Spec.Name
-	advice := findReason(name)
+	advice, finding := findReason(name), Bad
+	if running == 0 && (len(ended.GivenUp) == 0 || len(s.Endpoint.Ports) > 0 || cluster.HasDomain(s.Spec.Labels)) {
+		finding = Broken // but a step that has failed, such as a migration, leaves the application running
+	}
 	if len(ended.GivenUp) > 0 {
-		return Bad("services", advice+" Then try again: 'miniswarm service update "+name+"'.",
+		return finding("services", advice+" Then try again: 'miniswarm service update "+name+"'.",
 			"%s: %d of %d tasks run; %s given up: %s", name, running, want, plural.Count(len(ended.GivenUp), "replica"),
 			orchestrator.WhyGivenUp(ended.GivenUp[0])), false
 	}
 	if problem = cmp.Or(problem, gaveUp); problem != "" {
 		problem = "; " + problem
 	}
-	return Bad("services", advice, "%s: %d of %d tasks run%s", name, running, want, problem), false
+	return finding("services", advice, "%s: %d of %d tasks run%s", name, running, want, problem), false
 }
 
 // furtherTasks looks at what counting replicas misses: a job, and a task that is to run beside the one it replaces.

@@ -77,8 +77,8 @@ func TestServices(t *testing.T) {
 		{"a first start that does not listen yet", web(nil, closed(time.Minute)), 4 * time.Minute, Ok, "the only service"},
 		{"no node for a first start", web(nil, swarm.TaskStatus{State: swarm.TaskStatePending, Err: noNode}), time.Second,
 			Warning, noNode},
-		{"not ready yet", web(nil, unproven), 10 * time.Second, Ok, "the only service runs"},
-		{"not ready for long", web(nil, unproven), time.Minute, Warning, "web: 1 of 2 tasks run; not ready yet"},
+		{"not ready yet", web(nil, unproven), time.Minute, Ok, "the only service runs"},
+		{"not ready for long", web(nil, unproven), 6 * time.Minute, Warning, "web: 1 of 2 tasks run; not ready yet"},
 		{"a closed port", web(nil, closed(time.Minute)), time.Hour, Warning, "web: 2 of 2 tasks run; not listening"},
 		{"a port that may still open", web(nil, closed(time.Second)), time.Hour, Ok, "the only service runs"},
 		{"starting for too long", web(nil, preparing), time.Hour, Warning, "web: 1 of 2 tasks run"},
@@ -113,6 +113,8 @@ func TestServicesThatKeepFailing(t *testing.T) {
 	ofOldSpec, delayed := crashed, task(swarm.TaskStateReady, 0, "")
 	ofOldSpec.SpecVersion.Index, delayed.StartAfter = 99, now.Add(4*time.Second)
 	successor.Replaces, delayed.Replaces = "gone", "gone"
+	unproven := successor
+	unproven.Status.Err, unproven.Status.ContainerStatus = "not ready yet", &swarm.ContainerStatus{PID: 7}
 	for _, c := range []struct {
 		name  string
 		tasks []cluster.Task
@@ -130,6 +132,8 @@ func TestServicesThatKeepFailing(t *testing.T) {
 		{"not healthy yet", []cluster.Task{starting}, time.Minute, ""},
 		{"never healthy", []cluster.Task{starting}, 6 * time.Minute, "has not become healthy"},
 		{"a slow successor", []cluster.Task{successor}, time.Minute, "has not become healthy"},
+		{"a successor that is not ready yet", []cluster.Task{unproven}, 10 * time.Second, ""},
+		{"a successor that is not ready for long", []cluster.Task{unproven}, time.Minute, "not ready yet"},
 		{"no more attempts", []cluster.Task{longAgo}, time.Hour, "0 of 1 tasks run; exit"},
 		{"two power cuts", []cluster.Task{cutOff, cutOff, running}, time.Second, ""},
 		{"one crash", []cluster.Task{crashed, running}, time.Second, ""},
@@ -146,6 +150,8 @@ func TestServicesThatKeepFailing(t *testing.T) {
 		level := Warning
 		if c.says == "" {
 			level = Ok
+		} else if c.tasks[len(c.tasks)-1].Status.State != swarm.TaskStateRunning {
+			level = Failure
 		}
 		if fs := Services(snapshot(t, now.Add(-c.age), changes...), now); !has(fs, "services", level, c.says) {
 			t.Errorf("%s: %+v", c.name, fs)

@@ -98,7 +98,7 @@ func FailingDomains(
 		case !known:
 			unknown = append(unknown, "requests/"+name)
 		case share >= 0.5:
-			found = append(found, doctor.Bad("domains",
+			found = append(found, doctor.Broken("domains",
 				fmt.Sprintf("'miniswarm service logs %s' or 'miniswarm service ps %[1]s' may show why.", name),
 				"service %s: %.0f%% of the requests for its domains have failed in the last %v", name, 100*share,
 				span.Round(10*time.Second)).About("requests/"+name).At(svc.ID))
