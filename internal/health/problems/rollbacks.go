@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
@@ -34,15 +36,35 @@ func rolledBack(snap *cluster.Snapshot, s *cluster.Service, now time.Time) []Fin
 		About(subject).At(s.ID)}
 }
 
-// rolledBackStacks finds the stacks whose newest release is a rollback by --rollback-on-failure, or half written.
-func rolledBackStacks(snap *cluster.Snapshot, now time.Time) (found []Finding) {
+// historiesOf returns the releases by their stacks, the newest first.
+func historiesOf(snap *cluster.Snapshot) map[string][]*cluster.Release {
 	histories := map[string][]*cluster.Release{}
-	for r := range snap.Releases() {
+	for _, r := range slices.SortedFunc(snap.Releases(), func(a, b *cluster.Release) int { return b.Number - a.Number }) {
 		histories[r.Stack] = append(histories[r.Stack], r)
 	}
+	return histories
+}
+
+// leftByRollback reports whether a service is a migration that has failed before its stack was rolled back. A rollback
+// must not run it again, so it stays failed, although the application is whole.
+func leftByRollback(snap *cluster.Snapshot, s *cluster.Service, history []*cluster.Release) bool {
+	if len(history) == 0 || history[0].Restores == 0 || !slices.Contains(history[0].Once, s.Spec.Name) ||
+		s.UpdateStatus == nil || s.UpdateStatus.State != swarm.UpdateStatePaused {
+		return false
+	}
+	for t := range snap.TasksOfService(s.ID) {
+		if !cluster.Terminal(t.Status.State) || t.CreatedAt.After(history[0].CreatedAt) {
+			return false
+		}
+	}
+	return true
+}
+
+// rolledBackStacks finds the stacks whose newest release is a rollback by --rollback-on-failure, or half written.
+func rolledBackStacks(snap *cluster.Snapshot, now time.Time) (found []Finding) {
+	histories := historiesOf(snap)
 	for _, stack := range slices.Sorted(maps.Keys(histories)) {
 		history := histories[stack]
-		slices.SortFunc(history, func(a, b *cluster.Release) int { return b.Number - a.Number })
 		r, why := history[0], ""
 		if r.State == cluster.ReleaseInterrupted && now.Sub(r.CreatedAt) <= rollbackShown {
 			found = append(found, Bad("services",

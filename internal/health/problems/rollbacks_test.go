@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -103,6 +104,30 @@ func TestRollbackOfAStack(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("%s: %q", name, got)
+		}
+	}
+}
+
+func TestAFailedMigrationIsNoProblemAfterTheRollback(t *testing.T) {
+	once := []string{"migrate"}
+	for name, c := range map[string]struct {
+		release cluster.Release
+		task    swarm.TaskState
+		problem bool
+	}{
+		"rolled back":     {cluster.Release{Restores: 1, Once: once}, swarm.TaskStateFailed, false},
+		"not rolled back": {cluster.Release{Once: once}, swarm.TaskStateFailed, true},
+		"no migration":    {cluster.Release{Restores: 1}, swarm.TaskStateFailed, true},
+		"it is restarted": {cluster.Release{Restores: 1, Once: once}, swarm.TaskStateRunning, true},
+	} {
+		s, task := &cluster.Service{}, &cluster.Task{}
+		s.ID, s.Spec.Name, s.Spec.Labels = "s", "migrate", map[string]string{stacklabel.Key: "shop"}
+		s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
+		task.ID, task.ServiceID, task.Status.State, task.DesiredState = "t", "s", c.task, swarm.TaskStateRunning
+		c.release.ID, c.release.Stack = "r", "shop"
+		snap := snapshot(t, now, cluster.CreateOf(s), cluster.CreateOf(task), cluster.CreateOf(&c.release))
+		if list := Stored(snap, nil, now); (len(list) > 0) != c.problem {
+			t.Errorf("%s: %+v", name, list)
 		}
 	}
 }

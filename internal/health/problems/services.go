@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -33,8 +34,14 @@ func Services(snap *cluster.Snapshot, now time.Time) []Finding {
 
 func failingServices(snap *cluster.Snapshot, now time.Time) (updates, incomplete []Finding) {
 	const check = "services"
+	histories := historiesOf(snap)
 	for s := range snap.Services() {
 		name := s.Spec.Name
+		if leftByRollback(snap, s, histories[s.Spec.Labels[stacklabel.Key]]) {
+			updates = append(updates, Note(check,
+				"%s failed in a release that was rolled back; it runs again with the next deployment", name))
+			continue
+		}
 		if u := s.UpdateStatus; u != nil {
 			look := "ps"
 			if statuscode.UpdateOf(s).ErrorRate == cluster.ErrorRateWorse { // its tasks run
