@@ -85,6 +85,9 @@ func (c *domainCheck) finish(ctx context.Context, changed []string) error {
 	began, passed := time.Now(), make(map[string]bool)
 	for count := 1; c.unchecked == nil; count++ {
 		answers, err := c.ask(ctx, count > 1)
+		if err == nil && count == 1 {
+			answers, began = c.awaitNew(ctx, answers), time.Now()
+		}
 		for err != nil && len(c.open) > 0 && time.Since(began) < c.open[0].Patience && retry.Sleep(ctx, probePause) {
 			answers, err = c.ask(ctx, true) // the managers may be electing a leader
 		}
@@ -123,6 +126,25 @@ func (c *domainCheck) finish(ctx context.Context, changed []string) error {
 	}
 	fmt.Fprintf(c.dc.Err(), "Warning: the domains of stack %s went unchecked: %s\n", c.stack, c.dc.Describe(c.unchecked))
 	return nil
+}
+
+// awaitNew gives new domains some time to come up, and returns the last answers. At a first deployment, a site often
+// listens before its database has made its files.
+func (c *domainCheck) awaitNew(ctx context.Context, answers []api.DomainAnswer) []api.DomainAnswer {
+	began := time.Now()
+	starting := func(a api.DomainAnswer) bool {
+		_, known := c.expected[a.URL]
+		return !known && isDown(a.Status) && time.Since(began) < min(a.Patience, firstStartPatience)
+	}
+	if i := slices.IndexFunc(answers, starting); i >= 0 {
+		fmt.Fprintf(c.dc.Out(), "Waiting for a new domain: %s\n", describeAnswers(answers[i]))
+	}
+	for slices.ContainsFunc(answers, starting) && retry.Sleep(ctx, probePause) {
+		if next, err := c.ask(ctx, true); err == nil {
+			answers = next
+		}
+	}
+	return answers
 }
 
 // seemsWorse reports whether a deployment that has failed, for whatever reason, leaves a domain worse than it was. A

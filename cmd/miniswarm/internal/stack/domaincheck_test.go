@@ -30,6 +30,9 @@ type probingCLI struct {
 // Statuses that stand for a failure of the daemon.
 const olderManager, noLeader = -1, -2
 
+// noDomain stands for a stack that has none yet.
+const noDomain = -3
+
 func newProbingCLI(t *testing.T, statuses []int) *probingCLI {
 	return newServedCLI(t, func(w http.ResponseWriter, _ *http.Request) {
 		status := statuses[0]
@@ -39,6 +42,8 @@ func newProbingCLI(t *testing.T, statuses []int) *probingCLI {
 		case olderManager:
 			w.WriteHeader(http.StatusNotFound)
 			_, _ = io.WriteString(w, `{"message":"page not found"}`)
+		case noDomain:
+			_, _ = io.WriteString(w, `[]`)
 		case noLeader:
 			w.WriteHeader(http.StatusServiceUnavailable)
 			_, _ = io.WriteString(w, `{"message":"no leader"}`)
@@ -79,6 +84,8 @@ func TestDomainsAreAskedUntilTheAnswerIsClear(t *testing.T) {
 		"an answer is lost":      {[]int{200, 0, 200}, 0, succeeded, s, ""},
 		"it starts slowly":       {[]int{200, 502, 502, 502, 200}, 0, succeeded, 3 * s, "Waiting"},
 		"broken before":          {[]int{500}, 0, succeeded, 0, "showed no page before either"},
+		"a slow first start":     {[]int{noDomain, 500, 500, 302}, 0, succeeded, 2 * s, "Waiting for a new"},
+		"broken from the start":  {[]int{noDomain, 500}, 0, succeeded, 30 * s, "showed no page before either"},
 		"an older manager":       {[]int{olderManager}, 0, succeeded, 0, "unchecked: a manager runs an older"},
 		"the leader has gone":    {[]int{200, noLeader}, 0, succeeded, s / 2, "went unchecked"},
 		"broken":                 {[]int{200, 500}, 0, failed, 10 * s, "logs --since 10m shop_php"},
@@ -115,6 +122,16 @@ func TestAnotherFailureKeepsWhatABrokenDomainOwes(t *testing.T) {
 		check := domainCheck{dc: newProbingCLI(t, []int{200, now}), stack: "shop"}
 		if check.begin(t.Context()); check.seemsWorse(t.Context()) != want {
 			t.Errorf("with the status %d, want %t", now, want)
+		}
+	}
+}
+
+func TestAFailureSaysWhetherVisitorsNoticeIt(t *testing.T) {
+	for now, want := range map[int]string{404: "Not Found, as before.", 500: "Server Error now."} {
+		r := release{domains: &domainCheck{dc: newProbingCLI(t, []int{404, now}), stack: "shop"}}
+		r.domains.begin(t.Context())
+		if err := r.withSummary(t.Context(), errors.New("failed"), "", ""); !strings.Contains(err.Error(), want) {
+			t.Errorf("with the status %d: %v", now, err)
 		}
 	}
 }

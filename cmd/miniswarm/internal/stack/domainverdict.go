@@ -12,6 +12,8 @@ const (
 	minAnswers = 3
 	// errorPatience is how long a program may answer with an error of its own.
 	errorPatience = 10 * time.Second
+	// firstStartPatience is how long a deployment waits for a new domain before it only warns.
+	firstStartPatience = 30 * time.Second
 )
 
 // verdict is what the answers of a domain say about a release.

@@ -82,7 +82,13 @@ func (r *release) followsSuccess(ctx context.Context) bool {
 // withSummary ends the error of a failed deployment with the failure, what visitors get now, and the next step.
 func (r *release) withSummary(ctx context.Context, err error, failure, next string) error {
 	if answers := r.domains.lastLook(ctx); len(answers) > 0 {
-		failure += "\nFor visitors, " + describeAnswers(answers[:min(len(answers), maxAddresses)]...) + " now."
+		when, changed := " now.", func(a api.DomainAnswer) bool {
+			return isDown(a.Status) || a.Status != r.domains.before[a.URL]
+		}
+		if answers = answers[:min(len(answers), maxAddresses)]; !slices.ContainsFunc(answers, changed) {
+			when = ", as before." // an API's 404 is no damage
+		}
+		failure += "\nFor visitors, " + describeAnswers(answers...) + when
 	}
 	return advice.Add(err, "%s\n%s", failure, next)
 }
