@@ -52,6 +52,9 @@ func (c *chatClient) write(ctx context.Context, n int) error {
 	if err := c.connect(ctx); err != nil {
 		return err
 	}
+	// Redis passes a message on at most once, so none comes back while the server subscribes anew.
+	ctx, cancel := context.WithTimeout(ctx, 2*askLimit)
+	defer cancel()
 	socket, text := c.socket, strconv.Itoa(n)
 	defer context.AfterFunc(ctx, func() { socket.Close() })()
 	err := socket.WriteMessage(websocket.TextMessage, []byte(text))

@@ -20,7 +20,7 @@ func init() {
 		broken:       djangoMigration("0003_unique", "0002_index", "CREATE UNIQUE INDEX ON notes_note (text)"),
 		oneOff:       []string{"django_web", "python", "manage.py", "showmigrations"},
 		oneOffPrints: "[X] 0002_index",
-		seamless:     true,
+		quiet:        []string{"release", "broken"},
 		connect: func(_ context.Context, a *appAccess) (recordClient, error) {
 			return djangoClient{a.httpClient()}, nil
 		},

@@ -23,6 +23,7 @@ func init() {
 			"-t", "records/1", "-v", "-C", "1"},
 		oneOffPrints: "records/1 1",
 		unsaved:      12 * time.Second, // autosave_interval, which it counts in whole seconds
+		inMemory:     true,
 		connect: func(ctx context.Context, a *appAccess) (recordClient, error) {
 			c := &mqttClient{access: a}
 			return c, c.connect(ctx)

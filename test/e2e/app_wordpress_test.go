@@ -22,6 +22,8 @@ func init() {
 			"-e", "SELECT user_email FROM wp_users"},
 		oneOffPrints: "admin@blog.internal",
 		unsaved:      35 * time.Second, // nothing syncs an upload before Linux writes it by itself
+		sharesVolume: true,
+		quiet:        []string{"release"},
 		connect:      installWordPress,
 	}
 }

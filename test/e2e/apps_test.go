@@ -30,9 +30,11 @@ type application struct {
 	oneOff       []string // the arguments of 'service run', with the service's whole name
 	oneOffPrints string
 
-	seamless   bool          // no request fails during a release, good or broken
-	replicated bool          // it serves while the node of any member is off
-	unsaved    time.Duration // by its own documents, the program loses this much when it is killed
+	quiet        []string      // the further steps in which no request may fail
+	replicated   bool          // it serves while the node of any member is off
+	unsaved      time.Duration // by its own documents, the program loses this much in a power failure
+	inMemory     bool          // that much is in no file yet, so a backup lacks it too
+	sharesVolume bool          // the replicas of scales need one volume
 
 	// connect does what the owner does after the first deployment, such as filling in an installer's form.
 	connect func(context.Context, *appAccess) (recordClient, error)

@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -76,6 +77,7 @@ type week struct {
 	access    *appAccess
 	alerts    *receiver
 	records   *recordWriter
+	moveBack  []string // the command that was advised after the drain
 	// unsavedFrom is set by a step that may lose the records that were acknowledged after that time.
 	unsavedFrom time.Time
 }
@@ -160,14 +162,13 @@ func (w *week) live(t *testing.T, row *[]string) {
 func (w *week) takeStock(t *testing.T, step weekStep, told int) string {
 	w.records.impatient.Store(false)
 	w.waitForRecords(t)
-	eventually(t, "doctor finds no failure", appLimit, func() error {
-		failures, err := w.failures(t)
-		if len(failures) > 0 {
-			return errors.New(strings.Join(failures, "\n"))
+	eventually(t, "doctor finds no problem", appLimit, func() error {
+		problems, err := w.findings(t, isProblem)
+		if len(problems) > 0 {
+			return errors.New(strings.Join(problems, "\n"))
 		}
 		return err
 	})
-	w.try(t, "doctor")
 	eventually(t, "every alert has ended", appLimit, func() error {
 		if open := w.openAlerts(); len(open) > 0 {
 			return fmt.Errorf("open: %v", open)
@@ -184,7 +185,7 @@ func (w *week) takeStock(t *testing.T, step weekStep, told int) string {
 			t.Log(err)
 		}
 	}
-	if step.quiet(w.app) && len(seen.failed) > 0 {
+	if (step.quiet || slices.Contains(w.app.quiet, step.name)) && len(seen.failed) > 0 {
 		t.Errorf("%d requests have failed", len(seen.failed))
 	}
 	for _, alert := range w.alertsSince(told) {
@@ -219,12 +220,19 @@ func (w *week) expectRecords(t *testing.T) {
 	w.unsavedFrom = time.Time{}
 }
 
-// failures returns the failures that doctor finds in the cluster and its nodes.
-func (w *week) failures(t *testing.T) (says []string, err error) {
+func isFailure(f finding) bool { return f.Level == "failure" }
+
+// isProblem also counts the warnings about the application. Others tell of the machine that runs the test.
+func isProblem(f finding) bool {
+	return isFailure(f) || f.Level == "warning" && slices.Contains([]string{"services", "domains", "volumes"}, f.Check)
+}
+
+// findings returns what doctor says of the cluster and its nodes.
+func (w *week) findings(t *testing.T, counts func(finding) bool) (says []string, err error) {
 	d, err := w.doctor(t, w.leader())
 	for _, where := range append([]string{"cluster"}, w.managers...) {
 		for _, f := range d.findings(where) {
-			if f.Level == "failure" {
+			if counts(f) {
 				says = append(says, f.Says)
 			}
 		}
@@ -321,18 +329,21 @@ func (w *week) startCluster(t *testing.T) {
 	w.must(t, "update", "--notify", w.alerts.url)
 }
 
-// open deploys the application for the first time, and starts its client.
-func (w *week) open(t *testing.T) {
+// open deploys the application for the first time, and starts its client. Success has been reported by then, so the
+// first attempt must work, unless an earlier release has reported it.
+func (w *week) open(t *testing.T, earlierRelease bool) {
 	if _, err := w.try(t, "stack", "deploy"); err != nil {
 		t.Fatalf("the first deployment: %v", err)
 	}
 	root, _ := w.command(t.Context(), "domain", "ca") // a cluster without domains has none
 	w.access.roots = x509.NewCertPool()
 	w.access.roots.AppendCertsFromPEM([]byte(root))
-	// Success has been reported, so the first attempt must work.
 	ctx, cancel := context.WithTimeout(t.Context(), appLimit)
 	defer cancel()
 	client, err := w.app.connect(ctx, w.access)
+	for err != nil && earlierRelease && retry.Sleep(ctx, recordPause) {
+		client, err = w.app.connect(ctx, w.access)
+	}
 	if err != nil {
 		t.Fatalf("the deployment has succeeded, but the client cannot begin: %v", err)
 	}

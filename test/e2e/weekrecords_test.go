@@ -25,6 +25,7 @@ type recordWriter struct {
 	mu           sync.Mutex
 	acknowledged map[int]time.Time
 	last         time.Time // of the newest acknowledgement
+	result       error     // of the newest record
 	inARow       int
 	seen         clientView
 }
@@ -74,7 +75,7 @@ func (r *recordWriter) write(ctx context.Context) error {
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if err != nil {
+	if r.result = err; err != nil {
 		r.inARow = 0
 		r.seen.failed = append(r.seen.failed, fmt.Errorf("%s record %d: %w", now.Format(time.TimeOnly), n, err))
 		return err
@@ -84,6 +85,12 @@ func (r *recordWriter) write(ctx context.Context) error {
 	r.acknowledged[n], r.last = now, now
 	r.inARow++
 	return nil
+}
+
+func (r *recordWriter) lastResult() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.result
 }
 
 // expectFaults makes the client impatient, and returns when the last patient request has ended.

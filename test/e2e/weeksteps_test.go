@@ -16,31 +16,27 @@ import (
 type weekStep struct {
 	name string
 	play func(*week, *testing.T)
-	// quiet says whether no request may fail.
-	quiet func(application) bool
+	// In a quiet step, no request of any application may fail.
+	quiet bool
 	// harmless steps break nothing, so they cause no alert unless the client sees a failure.
 	harmless bool
 }
 
-func always(application) bool       { return true }
-func never(application) bool        { return false }
-func ifSeamless(a application) bool { return a.seamless }
-
 // weekSteps begins with the upgrade, because a cluster of today cannot go back to the latest release. From the first
 // deployment on, each step begins where the one before has ended.
 var weekSteps = []weekStep{
-	{"upgrade", (*week).upgradeCluster, always, true},
-	{"first", (*week).firstDeployment, always, true},
-	{"again", (*week).sameAgain, always, true},
-	{"release", (*week).goodRelease, ifSeamless, true},
-	{"broken", (*week).brokenRelease, ifSeamless, false},
-	{"one-off", (*week).oneOff, always, true},
-	{"scale", (*week).scale, always, true},
-	{"drain", (*week).drain, never, true},
-	{"other off", (*week).otherNodeFails, never, false},
-	{"data off", (*week).dataNodeFails, never, false},
-	{"reboot", (*week).reboot, never, false},
-	{"recovery", (*week).recovery, never, false},
+	{name: "upgrade", play: (*week).upgradeCluster, quiet: true, harmless: true},
+	{name: "first", play: (*week).firstDeployment, quiet: true, harmless: true},
+	{name: "again", play: (*week).sameAgain, quiet: true, harmless: true},
+	{name: "release", play: (*week).goodRelease, harmless: true},
+	{name: "broken", play: (*week).brokenRelease},
+	{name: "one-off", play: (*week).oneOff, quiet: true, harmless: true},
+	{name: "scale", play: (*week).scale, quiet: true, harmless: true},
+	{name: "drain", play: (*week).drain, harmless: true},
+	{name: "other off", play: (*week).otherNodeFails},
+	{name: "data off", play: (*week).dataNodeFails},
+	{name: "reboot", play: (*week).reboot},
+	{name: "recovery", play: (*week).recovery},
 }
 
 // The latest release deploys the application. Neither the upgrade nor today's deployment of the same files restarts it.
@@ -50,7 +46,7 @@ func (w *week) upgradeCluster(t *testing.T) {
 		w.downgrade(t, host, old, latestRelease)
 	}
 	w.startCluster(t)
-	w.open(t)
+	w.open(t, true)
 	eventually(t, "the client works", appLimit, w.records.works(10))
 	w.records.take() // what it has seen so far tells of the latest release
 	before := w.containers(t)
@@ -75,7 +71,7 @@ func (w *week) firstDeployment(t *testing.T) {
 		w.must(t, "stack", "rm", "--wait", w.name)
 		eventually(t, "the volumes are gone", stepTimeout, func() error { return w.removeVolumes(t.Context()) })
 	}
-	w.open(t)
+	w.open(t, false)
 }
 
 func (w *week) sameAgain(t *testing.T) {
@@ -100,6 +96,14 @@ func (w *week) brokenRelease(t *testing.T) {
 	if _, err := w.try(t, "stack", "deploy"); err == nil {
 		t.Error("the deployment of a broken release has succeeded")
 	}
+	eventually(t, "doctor agrees with the client", appLimit, func() error {
+		seen := w.records.lastResult()
+		failures, err := w.findings(t, isFailure)
+		if (seen != nil) != (len(failures) > 0) {
+			return fmt.Errorf("the client's error is %v, and doctor's failures are %q", seen, failures)
+		}
+		return err
+	})
 	w.must(t, "stack", "rollback", w.name)
 	w.expectServing(t)
 }
@@ -118,6 +122,15 @@ func (w *week) oneOff(t *testing.T) {
 func (w *week) scale(t *testing.T) {
 	service := w.name + "_" + w.app.scales
 	before := len(w.replicas(t, service))
+	if w.app.sharesVolume { // that is refused, with the command that cures it
+		constraint := "node.hostname==" + w.replicas(t, service)[0].host
+		out, err := w.try(t, "service", "scale", service+"=3")
+		if expectParts(t, out, "service update --constraint-add "+constraint+" "+service); err == nil {
+			t.Fatal("replicas have started without the volume")
+		}
+		w.must(t, "service", "update", "--constraint-add", constraint, service)
+		defer w.must(t, "service", "update", "--constraint-rm", constraint, service)
+	}
 	for _, n := range []int{before + 2, before} {
 		w.must(t, "service", "scale", fmt.Sprintf("%s=%d", service, n))
 		w.waitRunning(t, service, n)
@@ -132,7 +145,11 @@ func (w *week) drain(t *testing.T) {
 	if w.dataHost(t) == host {
 		t.Errorf("the data is still on %s", host)
 	}
-	w.must(t, "node", "update", "--availability", "active", host)
+	out := w.must(t, "node", "update", "--availability", "active", host)
+	if _, advice, ok := strings.Cut(out, "run 'miniswarm "); ok {
+		advice, _, _ = strings.Cut(advice, "'")
+		w.moveBack = strings.Fields(advice)
+	}
 	w.must(t, "rebalance")
 }
 
@@ -158,6 +175,9 @@ func (w *week) otherNodeFails(t *testing.T) {
 
 // The service waits for its data, and the owner is told.
 func (w *week) dataNodeFails(t *testing.T) {
+	if w.app.replicated { // since the drain, two members have shared a node
+		w.must(t, w.moveBack...)
+	}
 	host, service := w.dataHost(t), w.name+"_"+w.app.data
 	if cut := w.cutPower(t, host); w.app.unsaved > 0 {
 		w.unsavedFrom = cut.Add(-w.app.unsaved)
@@ -165,8 +185,8 @@ func (w *week) dataNodeFails(t *testing.T) {
 	if w.app.replicated {
 		w.waitForRecords(t)
 	}
-	w.waitForAlert(t, service)
-	failures, err := w.failures(t)
+	w.waitForAlert(t, service+": 0 of 1")
+	failures, err := w.findings(t, isFailure)
 	if expectParts(t, strings.Join(failures, "\n"), service, host); err != nil {
 		t.Error(err)
 	}
@@ -191,7 +211,9 @@ func (w *week) reboot(t *testing.T) {
 // The client goes on during the backup. Then the three machines are lost, and the fourth gets the backup and its key.
 func (w *week) recovery(t *testing.T) {
 	w.change(t, edit{file: "../backup.key", new: "a key that is as long as the manual's: 44 B\n"})
-	w.unsavedFrom = time.Now().Add(-w.app.unsaved)
+	if w.unsavedFrom = time.Now(); w.app.inMemory {
+		w.unsavedFrom = w.unsavedFrom.Add(-w.app.unsaved)
+	}
 	w.must(t, "backup", "--all", "--key-file", "../backup.key", "../monday")
 	w.must(t, "backup", "--check", "--key-file", "../backup.key", "../monday")
 	if failed := w.records.take().failed; len(failed) > 0 {
