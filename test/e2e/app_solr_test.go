@@ -1,0 +1,77 @@
+package e2e
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+)
+
+func init() {
+	applications["solr"] = application{
+		data:         "solr",
+		good:         edit{"compose.yml", "HEAP: 256m", "HEAP: 300m"},
+		broken:       edit{"compose.yml", "m\n    volumes:", "mb\n    volumes:"}, // Java does not know that unit for its heap
+		oneOff:       []string{"solr_solr", "solr", "status", "--solr-url", "http://solr:8983"},
+		oneOffPrints: "/var/solr/data",
+		unsaved:      17 * time.Second, // autoCommit begins after 15 s, and has to end
+		connect: func(ctx context.Context, a *appAccess) (recordClient, error) {
+			c := solrClient{a.httpClient()}
+			return c, c.write(ctx, 0)
+		},
+	}
+}
+
+// solrClient stores each record as a document.
+type solrClient struct{ http *http.Client }
+
+const solrCore = "https://solr.internal/solr/records/"
+
+func (c solrClient) update(ctx context.Context, body string) error {
+	_, err := fetchBody(ctx, c.http, http.MethodPost, solrCore+"update", strings.NewReader(body),
+		"Content-Type", "application/json")
+	return err
+}
+
+func (c solrClient) find(ctx context.Context, query string) (numbers []int, err error) {
+	body, err := fetchBody(ctx, c.http, http.MethodGet, solrCore+query, nil)
+	if err != nil {
+		return nil, err
+	}
+	var answer struct {
+		Response struct {
+			Docs []struct {
+				ID int `json:"id,string"`
+			}
+		}
+	}
+	err = json.Unmarshal(body, &answer)
+	for _, doc := range answer.Response.Docs {
+		numbers = append(numbers, doc.ID)
+	}
+	return numbers, err
+}
+
+func (c solrClient) write(ctx context.Context, n int) error {
+	if err := c.update(ctx, fmt.Sprintf(`[{"id": "%d"}]`, n)); err != nil {
+		return err
+	}
+	got, err := c.find(ctx, fmt.Sprint("get?ids=", n))
+	if err == nil && !slices.Equal(got, []int{n}) {
+		err = fmt.Errorf("the documents with that ID are %v", got)
+	}
+	return err
+}
+
+// list begins with a soft commit, which shows all documents to searches and syncs nothing.
+func (c solrClient) list(ctx context.Context) ([]int, error) {
+	if err := c.update(ctx, `{"commit": {"softCommit": true}}`); err != nil {
+		return nil, err
+	}
+	return c.find(ctx, "select?q=*:*&fl=id&rows=100000")
+}
+
+func (solrClient) close() {}
