@@ -19,7 +19,9 @@ const contents = "docs/README.md"
 const lessonsLink = `<p><a href="../../">Open the lessons and the sandbox</a>.</p>`
 
 // manualFiles are the pages and pictures of the manual. They keep their paths, so that their links stay right.
-var manualFiles = []string{"*.md", "docs/*.md", "docs/decisions/*.md", "docs/images/*", "examples/*/README.md"}
+var manualFiles = []string{
+	"*.md", "docs/*.md", "docs/*/*.md", "docs/images/*", "examples/*/README.md", "examples/apps/*/README.md",
+}
 
 var (
 	link    = regexp.MustCompile(`\[([^\]]*)\]\(([^)\s#:]*)(#[^)\s]*)?\)`)
@@ -42,6 +44,7 @@ func writeManual(out, sourceURL string) error {
 	if err != nil {
 		return err
 	}
+	addRedirects(files)
 	if out, err = filepath.Abs(out); err != nil {
 		return err
 	}

@@ -68,7 +68,22 @@ func TestThePublishedManual(t *testing.T) {
 			}
 		}
 	}
-	if !strings.Contains(files["search/search_index.json"], `"docs/recovery.html"`) {
-		t.Error("the search does not know the page about recovery")
+	search := files["search/search_index.json"]
+	for old, now := range map[string]string{
+		"recovery.html": "tasks/recovery.html", "ui-reference.html": "reference/web-ui.html",
+		"concepts.html": "explanation/concepts.html",
+	} {
+		if !strings.Contains(files["docs/"+old], `location.replace("`+now+`"`) {
+			t.Errorf("%s does not lead to %s", old, now)
+		}
+		if !strings.Contains(search, `"docs/`+now+`"`) || strings.Contains(search, `"docs/`+old+`"`) {
+			t.Errorf("the search must know %s, and not %s", now, old)
+		}
+		if !strings.Contains(files["docs/guide.html"], `href="`+now+`" class="md-nav__link"`) {
+			t.Errorf("the navigation lacks %s", now)
+		}
+	}
+	if files["docs/index.html"] == "" {
+		t.Error("the table of contents is not where the lessons link to")
 	}
 }
