@@ -77,6 +77,9 @@ func TestLinksLeadSomewhere(t *testing.T) {
 				t.Errorf("%s links to %s, which does not exist", page, m[1])
 				continue
 			}
+			if isPointer(t, target) {
+				t.Errorf("%s links to %s, which has moved", page, m[1])
+			}
 			is := func(h string) bool { return anchorOf(h) == anchor }
 			if anchor != "" && !slices.ContainsFunc(headings(t, target), is) {
 				t.Errorf("%s links to %s: there is no such heading", page, m[1])
@@ -120,6 +123,9 @@ func TestCommentsCiteExistingSections(t *testing.T) {
 				t.Errorf("%s cites %s, which does not exist", file, page)
 				continue
 			}
+			if isPointer(t, page) {
+				t.Errorf("%s cites %s, which has moved", file, page)
+			}
 			begins := func(h string) bool { return strings.HasPrefix(m[2], h) }
 			if m[2] != "" && !slices.ContainsFunc(headings(t, page), begins) {
 				t.Errorf("%s cites %q: there is no such heading", file, m[0])
@@ -150,12 +156,67 @@ func TestArchitectureNamesExistingFiles(t *testing.T) {
 	}
 }
 
+// printedPages has the pages below docs that the messages and help texts of releases name, with the headings that they
+// name. Those binaries stay in use, so nothing leaves this list.
+var printedPages = map[string][]string{
+	"certificates.md":       {"External CA"},
+	"encryption.md":         nil,
+	"from-docker-swarm.md":  nil,
+	"host-network.md":       nil,
+	"lost-managers.md":      nil,
+	"messages.md":           nil,
+	"nightly-backup.md":     nil,
+	"operations.md":         {"Upgrading", "External CA"},
+	"recovery.md":           {"Old managers that return", "Volumes after a recovery"},
+	"recovery-reference.md": {"Old managers that return", "Volumes after a recovery"},
+	"settings.md":           nil,
+	"simulated-load.md":     nil,
+	"simulation.md":         nil,
+	"strategies.md":         nil,
+	"swarm-semantics.md":    {"6.10"},
+	"try-a-strategy.md":     nil,
+}
+
+// isPointer reports whether a file only says where a page that a release names is now.
+func isPointer(t *testing.T, page string) bool {
+	t.Helper()
+	_, printed := printedPages[strings.TrimPrefix(page, "docs/")]
+	return printed && len(headings(t, page)) == 0
+}
+
+// TestPrintedAddressesStay checks that each printed page exists. A printed heading is on that page, or one link away.
+func TestPrintedAddressesStay(t *testing.T) {
+	link := regexp.MustCompile(`\]\(([\w/-]+\.md)(?:#([\w-]+))?\)`)
+	for name, printed := range printedPages {
+		page := "docs/" + name
+		reached := headings(t, page)
+		for _, m := range link.FindAllStringSubmatch(read(t, page), -1) {
+			for _, h := range headings(t, "docs/"+m[1]) {
+				if isPointer(t, page) || anchorOf(h) == m[2] {
+					reached = append(reached, h)
+				}
+			}
+		}
+		if len(reached) == 0 {
+			t.Errorf("%s leads nowhere", page)
+		}
+		for _, want := range printed {
+			if !slices.ContainsFunc(reached, func(h string) bool { return strings.HasPrefix(h, want) }) {
+				t.Errorf("a release names %q in %s, which neither has that heading nor links to it", want, page)
+			}
+		}
+	}
+}
+
 // TestPagesAreListed checks that the table of contents leads to every page below docs, and that the README is not one.
 func TestPagesAreListed(t *testing.T) {
 	for _, page := range filesNamed(t, ".md") {
 		dir, name := path.Split(page)
-		if !strings.HasPrefix(dir, "docs/") || name == "README.md" {
+		if !strings.HasPrefix(dir, "docs/") || name == "README.md" || isPointer(t, page) {
 			continue
+		}
+		if dir != "docs/decisions/" { // which have a list of their own
+			dir, name = "docs/", strings.TrimPrefix(page, "docs/")
 		}
 		if !strings.Contains(read(t, dir+"README.md"), "]("+name+")") {
 			t.Errorf("%sREADME.md does not link to %s", dir, name)
@@ -179,7 +240,8 @@ func TestMakeTargetsExist(t *testing.T) {
 	}
 }
 
-// TestDocumentedCommandsExist looks for every miniswarm command of the pages, with its flags, in docs/reference/commands.md.
+// TestDocumentedCommandsExist looks for every miniswarm command of the pages, with its flags, in
+// docs/reference/commands.md.
 func TestDocumentedCommandsExist(t *testing.T) {
 	options := map[string]string{}
 	row := regexp.MustCompile("(?m)^\\| `(.+?)` \\|.*\\|(.*)\\|$")
