@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/https/accesslog"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/https/requestlog"
 	"github.com/miniswarm/miniswarm/internal/stream/leaderconn"
 	"github.com/miniswarm/miniswarm/internal/stream/portforward"
 	"github.com/miniswarm/miniswarm/internal/stream/tasklog"
@@ -93,7 +93,7 @@ func (a *Agent) streamHandler() http.Handler {
 	mux.Handle("POST "+protocol.PathReadiness+"{task}", serveResponses(a.worker.runnerOf))
 	mux.Handle("GET "+protocol.PathReadiness+"{task}", serveExposed(a.worker.runnerOf))
 	if a.cfg.Proxy != nil {
-		mux.HandleFunc("POST "+accesslog.Path, a.cfg.Proxy.ServeLog)
+		mux.HandleFunc("POST "+requestlog.Path, a.cfg.Proxy.ServeLog)
 		mux.HandleFunc("POST "+domain.ProbePath, a.cfg.Proxy.ServeProbe)
 	}
 	mux.Handle(portforward.Pattern, a.forwards)

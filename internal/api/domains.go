@@ -7,7 +7,7 @@ const (
 	Domains  Route = "GET /miniswarm/domains"    // DomainList
 	DomainCA Route = "GET /miniswarm/domains/ca" // DomainRoot
 
-	DomainLogs Route = "POST /miniswarm/domains/logs" // accesslog.Query; lines of accesslog.Entry
+	DomainLogs Route = "POST /miniswarm/domains/logs" // requestlog.Query; lines of requestlog.Entry
 )
 
 // DomainList has the domains of all services, sorted by name and path.

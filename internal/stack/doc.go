@@ -8,7 +8,7 @@
 //	projectfiles/decide.go, pack.go         decide what becomes of each bind mount, and pack the files to send
 //	internal/image/imagestore               keeps those archives on the managers, as it keeps images
 //	manager/engineapi/releases.go           begins a release on the leader
-//	releases/record.go, fence.go            record its specs in raft, and refuse the writes of an overtaken one
+//	releases/record.go, deploylock.go       record its specs in raft, and refuse the writes of an overtaken one
 //	cmd/miniswarm/internal/stack/write.go   creates and updates the stack's objects through the Engine API
 //	agent/docker/projectmounts.go           asks for a task's mounts before its container is created
 //	projectmounts/store.go, volumes.go      unpack the archives on the node, and fill new volumes with them

@@ -13,14 +13,14 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
-	"github.com/miniswarm/miniswarm/internal/https/accesslog"
+	"github.com/miniswarm/miniswarm/internal/https/requestlog"
 	"github.com/miniswarm/miniswarm/internal/https/rules"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/logs"
 )
 
 // domainLogs answers with the requests that all nodes have logged for a domain.
-func domainLogs(c Manager, w http.ResponseWriter, r *http.Request, q accesslog.Query) error {
+func domainLogs(c Manager, w http.ResponseWriter, r *http.Request, q requestlog.Query) error {
 	ctx, cancel := context.WithTimeout(r.Context(), managerTimeout)
 	snap, err := c.Read(ctx)
 	if cancel(); err != nil {
@@ -37,29 +37,29 @@ func domainLogs(c Manager, w http.ResponseWriter, r *http.Request, q accesslog.Q
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	out := json.NewEncoder(w)
-	send := func(e accesslog.Entry) {
+	send := func(e requestlog.Entry) {
 		e.Replica = replicaName(snap, e.Replica)
 		_ = out.Encode(e) // the request's context ends too
 	}
 	for _, svc := range silent {
-		send(accesslog.Entry{Notice: fmt.Sprintf(noLog, svc.Spec.Name)})
+		send(requestlog.Entry{Notice: fmt.Sprintf(noLog, svc.Spec.Name)})
 	}
-	var sources []accesslog.Source
+	var sources []requestlog.Source
 	for n := range snap.Nodes() {
-		if !q.Follow && (logs.DownSince(n, q.Since) || logs.DownSince(n, time.Now().Add(-accesslog.MaxAge))) {
+		if !q.Follow && (logs.DownSince(n, q.Since) || logs.DownSince(n, time.Now().Add(-requestlog.MaxAge))) {
 			continue // a follower is told, because the node may come back
 		}
 		if why := whyNoLog(n); why != "" {
-			send(accesslog.Entry{Node: nodename.Of(n), Notice: "its requests are missing: " + why})
+			send(requestlog.Entry{Node: nodename.Of(n), Notice: "its requests are missing: " + why})
 			continue
 		}
 		for _, svc := range logged {
 			ofNode := q
 			ofNode.ServiceID, ofNode.Host = svc.ID, host
-			sources = append(sources, accesslog.Source{Node: nodename.Of(n), Open: openDomainLog(c, n.ID, ofNode)})
+			sources = append(sources, requestlog.Source{Node: nodename.Of(n), Open: openDomainLog(c, n.ID, ofNode)})
 		}
 	}
-	accesslog.Merge(r.Context(), q, sources, send, func() {
+	requestlog.Merge(r.Context(), q, sources, send, func() {
 		_ = http.NewResponseController(w).Flush() // as for Encode
 		if now, _, _ := c.Stale(); now != nil {
 			snap = now // it has the names of new replicas
@@ -91,8 +91,8 @@ func replicaName(snap *cluster.Snapshot, taskID string) string {
 	return short
 }
 
-func openDomainLog(c Manager, nodeID string, q accesslog.Query) func(context.Context) (io.ReadCloser, error) {
+func openDomainLog(c Manager, nodeID string, q requestlog.Query) func(context.Context) (io.ReadCloser, error) {
 	return func(ctx context.Context) (io.ReadCloser, error) {
-		return nodecall.Open(ctx, c.Dial, nodeID, http.MethodPost, accesslog.Path, q)
+		return nodecall.Open(ctx, c.Dial, nodeID, http.MethodPost, requestlog.Path, q)
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/https/accesslog"
+	"github.com/miniswarm/miniswarm/internal/https/requestlog"
 )
 
 func TestRulesOfDomainsAreChecked(t *testing.T) {
@@ -64,16 +64,16 @@ func TestRulesOfDomainsAreChecked(t *testing.T) {
 		"https://Shop.test/": `"Node":"vm9","Notice":"its requests are missing: it is down"`,
 		"web":                "keeps no log", "typo.test": "is no domain",
 	} {
-		contains(t, w.do("POST", api.DomainLogs.Path(), accesslog.Query{Name: name}).body, want)
+		contains(t, w.do("POST", api.DomainLogs.Path(), requestlog.Query{Name: name}).body, want)
 	}
 	for _, c := range []struct {
 		down  time.Duration
-		q     accesslog.Query
+		q     requestlog.Query
 		named bool
 	}{
-		{time.Hour, accesslog.Query{Since: time.Now().Add(-2 * time.Hour)}, true},
-		{time.Hour, accesslog.Query{Since: time.Now().Add(-time.Minute)}, false},
-		{accesslog.MaxAge + time.Hour, accesslog.Query{}, false},
+		{time.Hour, requestlog.Query{Since: time.Now().Add(-2 * time.Hour)}, true},
+		{time.Hour, requestlog.Query{Since: time.Now().Add(-time.Minute)}, false},
+		{requestlog.MaxAge + time.Hour, requestlog.Query{}, false},
 	} {
 		again := *down
 		w.control.now, c.q.Name = time.Now().Add(-c.down), "shop"

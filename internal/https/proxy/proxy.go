@@ -20,8 +20,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/https/accesslog"
 	"github.com/miniswarm/miniswarm/internal/https/htpasswd"
+	"github.com/miniswarm/miniswarm/internal/https/requestlog"
 )
 
 // Options are the settings of a Proxy.
@@ -73,7 +73,7 @@ type Proxy struct {
 	held   chan struct{} // has an element for each request that is held during a handover
 
 	passwords *htpasswd.Checker
-	requests  accesslog.Buffer
+	requests  requestlog.Buffer
 
 	mu       sync.Mutex // guards replicas, and makes calls of Apply take turns
 	replicas map[replicaKey]*replica

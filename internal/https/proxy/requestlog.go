@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/https/accesslog"
+	"github.com/miniswarm/miniswarm/internal/https/requestlog"
 )
 
 // clientLeft is the status that nginx has made common for a request whose client did not wait.
@@ -36,11 +36,11 @@ func (w *statusWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // logRequest adds the request to the log of a service, when its answer has ended.
 func (d *delivery) logRequest(serviceID string, w *statusWriter, began time.Time) {
-	d.proxy.requests.Add(serviceID, accesslog.Entry{
+	d.proxy.requests.Add(serviceID, requestlog.Entry{
 		Client: d.client.String(), User: d.user, Method: d.r.Method, Host: d.name, Target: targetURI(d.r),
 		Status: cmp.Or(w.status, clientLeft), Seconds: float64(time.Since(began).Microseconds()) / 1e6, Replica: d.task,
 	})
 }
 
 // TakeLog returns the requests that have been logged since its last call.
-func (p *Proxy) TakeLog() []accesslog.Batch { return p.requests.Take() }
+func (p *Proxy) TakeLog() []requestlog.Batch { return p.requests.Take() }

@@ -20,7 +20,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/https/accesslog"
+	"github.com/miniswarm/miniswarm/internal/https/requestlog"
 )
 
 var annsLogin = map[string]string{"ann": string(must(bcrypt.GenerateFromPassword([]byte("right"), bcrypt.MinCost)))}
@@ -296,7 +296,7 @@ func TestRequestsAreLogged(t *testing.T) {
 		synctest.Wait()
 		var got []string
 		for line := range bytes.Lines(r.TakeLog()[0].Lines) {
-			var e accesslog.Entry
+			var e requestlog.Entry
 			if err := json.Unmarshal(line, &e); err != nil || bytes.Contains(line, []byte("right")) {
 				t.Errorf("%s: %v", line, err)
 			}

@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/miniswarm/miniswarm/internal/https/accesslog"
 	"github.com/miniswarm/miniswarm/internal/https/proxy"
+	"github.com/miniswarm/miniswarm/internal/https/requestlog"
 )
 
 // On a control connection the proxy first sends its descriptors, then a greeting. From then on it answers each request
@@ -38,9 +38,9 @@ type request struct {
 
 type reply struct {
 	// Err names the parts of the table that the proxy cannot use.
-	Err    string            `json:",omitempty"`
-	Counts []proxy.Counts    `json:",omitempty"`
-	Logs   []accesslog.Batch `json:",omitempty"`
+	Err    string             `json:",omitempty"`
+	Counts []proxy.Counts     `json:",omitempty"`
+	Logs   []requestlog.Batch `json:",omitempty"`
 	// Busy is the result of [proxy.Proxy.Busy] after the request. Every reply has it.
 	Busy []string `json:",omitempty"`
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
-	"github.com/miniswarm/miniswarm/internal/https/accesslog"
 	"github.com/miniswarm/miniswarm/internal/https/proxy"
+	"github.com/miniswarm/miniswarm/internal/https/requestlog"
 )
 
 const (
@@ -68,7 +68,7 @@ type Host struct {
 	cfg  Config
 	wake wakeup.Signal
 
-	logs         *accesslog.Files
+	logs         *requestlog.Files
 	rulesChanged wakeup.Signal
 	collecting   sync.Mutex // keeps the batches in order, and guards logErr
 	logErr       error
@@ -79,7 +79,7 @@ type Host struct {
 	unreachable map[string]bool
 	status      Status
 	counts      map[countKey]proxy.Counts // not taken yet
-	batches     []accesslog.Batch         // not written yet
+	batches     []requestlog.Batch        // not written yet
 	onBusy      func(tasks []string)
 	toldBusy    []string // to onBusy
 }
@@ -105,7 +105,7 @@ func New(cfg Config) *Host {
 	}
 	return &Host{
 		cfg: cfg, wake: wakeup.New(), counts: map[countKey]proxy.Counts{},
-		logs: accesslog.NewFiles(cfg.LogDir), rulesChanged: wakeup.New(),
+		logs: requestlog.NewFiles(cfg.LogDir), rulesChanged: wakeup.New(),
 	}
 }
 

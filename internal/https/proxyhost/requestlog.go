@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/https/accesslog"
 	"github.com/miniswarm/miniswarm/internal/https/proxy"
+	"github.com/miniswarm/miniswarm/internal/https/requestlog"
 )
 
 // keepLogs moves the logged requests from the proxies to the disk until ctx ends. It is apart from the rounds of Run,
@@ -20,7 +20,7 @@ func (h *Host) keepLogs(ctx context.Context) {
 	var due <-chan time.Time
 	for {
 		if due == nil && h.wantsLog() {
-			due = time.After(accesslog.Period)
+			due = time.After(requestlog.Period)
 		}
 		select {
 		case <-ctx.Done():
@@ -68,5 +68,5 @@ func (h *Host) collectLogs(ctx context.Context) error {
 	return nil
 }
 
-// ServeLog answers an [accesslog.Query].
+// ServeLog answers an [requestlog.Query].
 func (h *Host) ServeLog(w http.ResponseWriter, r *http.Request) { h.logs.Serve(w, r, h.collectLogs) }

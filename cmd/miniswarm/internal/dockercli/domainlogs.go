@@ -20,11 +20,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/timetext"
-	"github.com/miniswarm/miniswarm/internal/https/accesslog"
+	"github.com/miniswarm/miniswarm/internal/https/requestlog"
 )
 
 func showDomainLogs(dc command.Cli) *cobra.Command {
-	var q accesslog.Query
+	var q requestlog.Query
 	var since, until, tail, format string
 	cmd := &cobra.Command{
 		Use: "logs [OPTIONS] DOMAIN|SERVICE", Short: "Show the requests that all nodes have answered",
@@ -57,7 +57,7 @@ func showDomainLogs(dc command.Cli) *cobra.Command {
 	return cmd
 }
 
-func printDomainLogs(ctx context.Context, dc command.Cli, q accesslog.Query, asJSON bool) error {
+func printDomainLogs(ctx context.Context, dc command.Cli, q requestlog.Query, asJSON bool) error {
 	query, err := json.Marshal(q)
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func printDomainLogs(ctx context.Context, dc command.Cli, q accesslog.Query, asJ
 	out.SetEscapeHTML(false)
 	var incomplete error
 	for err == nil {
-		var e accesslog.Entry
+		var e requestlog.Entry
 		switch readErr := in.Decode(&e); {
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -96,7 +96,7 @@ func printDomainLogs(ctx context.Context, dc command.Cli, q accesslog.Query, asJ
 }
 
 // requestLine quotes what the visitor has written, so that it can neither end the field nor command a terminal.
-func requestLine(e accesslog.Entry) string {
+func requestLine(e requestlog.Entry) string {
 	return fmt.Sprintf("%s %s %s %q %d %.1fms %s %s\n", e.Time.Local().Format("2006-01-02T15:04:05.000Z07:00"), e.Client,
 		cmp.Or(e.User, "-"), e.Method+" "+e.Host+e.Target, e.Status, 1000*e.Seconds, cmp.Or(e.Replica, "-"), e.Node)
 }

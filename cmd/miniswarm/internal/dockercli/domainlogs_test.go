@@ -10,7 +10,7 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/docker/client"
 
-	"github.com/miniswarm/miniswarm/internal/https/accesslog"
+	"github.com/miniswarm/miniswarm/internal/https/requestlog"
 )
 
 func TestDomainLogsFailWithoutANode(t *testing.T) {
@@ -27,7 +27,7 @@ func TestDomainLogsFailWithoutANode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = printDomainLogs(t.Context(), connectedCLI{dc, cl}, accesslog.Query{}, false)
+	err = printDomainLogs(t.Context(), connectedCLI{dc, cl}, requestlog.Query{}, false)
 	if err == nil || !strings.Contains(out.String(), "node vm2") || !strings.Contains(out.String(), " 200 ") {
 		t.Errorf("%v after:\n%s", err, &out)
 	}

@@ -1,9 +1,9 @@
-// Package accesslog keeps the requests to domains, for "miniswarm domain logs".
+// Package requestlog keeps the requests to domains, for "miniswarm domain logs".
 //
 // The proxy opens no file and waits for no disk: it adds each request to a bounded [Buffer]. Its daemon takes that a
 // few times a second, and appends it to the [Files] of the service. The leader asks each node for a stream
 // ([Files.Serve]), and joins them in the order of time ([Merge]). All of these have lines of JSON, each an [Entry].
-package accesslog
+package requestlog
 
 import (
 	"bytes"

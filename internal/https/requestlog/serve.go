@@ -1,4 +1,4 @@
-package accesslog
+package requestlog
 
 import (
 	"context"
