@@ -274,6 +274,12 @@ func recoverySteps(r *backup.Report) []string {
 			"This manager's new certificate is valid and need not be replaced.\n"+
 			"If the CA is lost, let the managers sign: miniswarm update --external-ca ''")
 	}
+	if len(r.Grants) > 0 {
+		steps = append(steps, "Put back the lines in ~/.ssh/authorized_keys for these keys, unless this machine has them: "+
+			screen.Plain(strings.Join(r.Grants, ", "))+"\n"+
+			"The cluster keeps only their grants. With the FLAGS from 'miniswarm access ls', this prints a line again:\n"+
+			"miniswarm access create NAME FLAGS --ssh-key FILE")
+	}
 	if r.All != nil {
 		return append(steps, restoredSteps(r.All, r.Addr)...)
 	}

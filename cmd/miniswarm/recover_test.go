@@ -168,3 +168,28 @@ func TestForceNewClusterPrintsTheUnlockKey(t *testing.T) {
 		t.Errorf("code %d: %s%s", code, out, errs)
 	}
 }
+
+func TestRecoverSaysToPutBackAuthorizedKeys(t *testing.T) {
+	n, host := daemonWithoutEngine(t)
+	if _, err := n.Init(t.Context(), swarm.InitRequest{ListenAddr: claim.Addr(t).String()}); err != nil {
+		t.Fatal(err)
+	}
+	key := "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI" + strings.Repeat("A", 43)
+	code, _, errs := call(t.Context(), "--host", host, "access", "create", "--read", "--ssh-key", key, "viewer")
+	if code != 0 {
+		t.Fatal(errs)
+	}
+	_, out, errs := call(t.Context(), "--host", host, "recover", "--force")
+	if !strings.Contains(out, "authorized_keys") || !strings.Contains(out, "viewer") {
+		t.Errorf("recover says\n%s%s", out, errs)
+	}
+	for report, want := range map[string]bool{
+		`{"Grants": ["ci"], "All": {}}`: true, `{"All": {}}`: false, `{"Grants": ["ci"], "Trial": true}`: false,
+	} {
+		var r backup.Report
+		err := json.Unmarshal([]byte(report), &r)
+		if steps := strings.Join(recoverySteps(&r), "\n"); err != nil || strings.Contains(steps, "authorized_keys") != want {
+			t.Errorf("%s: %v\n%s", report, err, steps)
+		}
+	}
+}

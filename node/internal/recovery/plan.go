@@ -239,6 +239,9 @@ func (m *Machine) makeOnlyManager(p *Plan, former *statedir.State, snap *cluster
 		r.All = p.whole.describe(snap, p.salvaged.State.Snapshot(), r.NodeID)
 	}
 	r.Addr, r.Epoch, r.Objects = state.AdvertiseAddr, c.Epoch, backup.Count(p.salvaged.State.Snapshot())
+	for _, g := range c.Grants {
+		r.Grants = append(r.Grants, g.Name)
+	}
 	state.RaftID, state.Epoch = p.self.RaftID, c.Epoch
 	state.Managers = []protocol.ManagerAddr{{NodeID: r.NodeID, Addr: state.AdvertiseAddr}}
 	return nil
