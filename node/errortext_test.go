@@ -10,19 +10,6 @@ import (
 	"github.com/miniswarm/miniswarm/manager/identity"
 )
 
-func TestRefusalText(t *testing.T) {
-	for body, want := range map[string]string{
-		`{"message":"rpc error: code = FailedPrecondition desc = no quorum"}`: "no quorum",
-
-		"404 page not found\n": "404 page not found",
-		"":                     "404 Not Found",
-	} {
-		if got := refusalText("404 Not Found", []byte(body)); got != want {
-			t.Errorf("%q: %q, want %q", body, got, want)
-		}
-	}
-}
-
 func TestRejoinThatTimesOutSaysSo(t *testing.T) {
 	if err := explainNoAnswer(context.DeadlineExceeded); !strings.HasPrefix(err.Error(), "timed out; check") {
 		t.Error(err)

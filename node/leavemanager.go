@@ -103,7 +103,7 @@ func (lm *localManager) askLeader(ctx context.Context, method, path string, body
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, 4096))
 		return &identity.StatusError{
 			Status:  resp.StatusCode,
-			Message: fmt.Sprintf("the leader at %s answered: %s", addr, refusalText(resp.Status, text)),
+			Message: fmt.Sprintf("the leader at %s answered: %s", addr, apierror.Text(resp.Status, text)),
 		}
 	}
 	if answer == nil {

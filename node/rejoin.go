@@ -236,10 +236,10 @@ func (n *Node) askEpoch(ctx context.Context, nodeID, addr string) (uint64, error
 	}
 	if resp.StatusCode == http.StatusNotFound {
 		return 0, fmt.Errorf("the manager answered: %s; it does not know this request: "+
-			"check that both machines run the same version", refusalText(resp.Status, body))
+			"check that both machines run the same version", apierror.Text(resp.Status, body))
 	}
 	if resp.StatusCode != http.StatusOK {
-		return 0, fmt.Errorf("the manager answered: %s", refusalText(resp.Status, body))
+		return 0, fmt.Errorf("the manager answered: %s", apierror.Text(resp.Status, body))
 	}
 	var answer protocol.EpochAnswer
 	if err := json.Unmarshal(body, &answer); err != nil {

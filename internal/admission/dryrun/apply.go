@@ -3,10 +3,10 @@ package dryrun
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -27,9 +27,8 @@ func ApplyTo(w *simulate.World, req *Request) error {
 
 // withoutCode removes the gRPC code with which Docker's errors begin.
 func withoutCode(err error) error {
-	before, rest, _ := strings.Cut(err.Error(), "rpc error: ")
-	if _, text, found := strings.Cut(rest, " desc = "); found {
-		return errors.New(before + text)
+	if text := apierror.WithoutRPCCode(err.Error()); text != err.Error() {
+		return errors.New(text)
 	}
 	return err
 }

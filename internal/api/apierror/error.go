@@ -94,5 +94,5 @@ func Text(status string, body []byte) string {
 	if json.Valid(body) {
 		text = Read(0, body, "").Message
 	}
-	return cmp.Or(strings.TrimSpace(text), status)
+	return cmp.Or(strings.TrimSpace(WithoutRPCCode(text)), status)
 }

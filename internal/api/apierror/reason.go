@@ -140,7 +140,8 @@ var rpcCode = regexp.MustCompile(`rpc error: code = \w+ desc = `)
 // WithoutRPCCode removes Docker's prefix of errors that came over gRPC.
 func WithoutRPCCode(text string) string { return rpcCode.ReplaceAllString(text, "") }
 
-// Transport is an HTTP transport that remembers the reasons of refusals.
+// Transport is an HTTP transport that remembers the reasons of refusals. It takes the gRPC code out of their messages,
+// because commands quote those in warnings and tables too.
 type Transport struct{ http.RoundTripper }
 
 // RoundTrip implements http.RoundTripper.
@@ -149,6 +150,8 @@ func (t Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if err == nil && resp.StatusCode >= http.StatusBadRequest {
 		body, _ := io.ReadAll(io.LimitReader(resp.Body, MaxBody)) // the next reader gets the error again
 		Remember(*Read(resp.StatusCode, body, ""))
+		body, resp.ContentLength = rpcCode.ReplaceAll(body, nil), -1
+		resp.Header.Del("Content-Length")
 		resp.Body = struct {
 			io.Reader
 			io.Closer

@@ -23,7 +23,11 @@ func TestARefusalIsWordedForPeople(t *testing.T) {
 		{400, "rpc error: code = FailedPrecondition desc = upgrade vm2 first", "daemon: upgrade vm2 first", false},
 		{422, "the registry says: page not found", "daemon: the registry says: page not found", false},
 	} {
-		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/_ping" {
+				return
+			}
+			w.Header().Set("Content-Type", "application/json")
 			w.WriteHeader(c.status)
 			fmt.Fprintf(w, `{"message":%q}`, c.message)
 		}))
@@ -38,6 +42,9 @@ func TestARefusalIsWordedForPeople(t *testing.T) {
 		if !ok || refusal.Status != c.status || !strings.HasSuffix(err.Error(), c.want) ||
 			c.noRoute && !apierror.NoSuchRoute.Caused(err) {
 			t.Errorf("%s: got %#v: %[2]v", c.message, err)
+		}
+		if err := cl.ServiceRemove(t.Context(), "web"); !c.noRoute && !strings.HasSuffix(fmt.Sprint(err), c.want) {
+			t.Errorf("%s: Docker's client returns %v", c.message, err)
 		}
 	}
 }
