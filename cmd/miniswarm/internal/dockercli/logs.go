@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"regexp"
 	"strings"
 	"time"
 
@@ -29,7 +30,10 @@ const (
 	noColorUsage = "Do not color the names of tasks"
 )
 
-// adaptLogs makes "service logs" show the logs of all tasks as one. It also accepts SERVICE.SLOT.
+// taskName matches SERVICE.SLOT.ID[@NODE], as each line shows it. The name of a service has no dot.
+var taskName = regexp.MustCompile(`^.+\.\w+\.([a-z0-9]{12,25})(?:@.+)?$`)
+
+// adaptLogs makes "service logs" show the logs of all tasks as one. It also accepts SERVICE.SLOT, and a task's name.
 func adaptLogs(dc command.Cli, cmd *cobra.Command) {
 	cmd.Flags().Lookup("tail").Usage = tailUsage
 	cmd.Flags().Lookup("since").Usage = sinceUsage
@@ -38,7 +42,7 @@ func adaptLogs(dc command.Cli, cmd *cobra.Command) {
 	dockers := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx, cl := cmd.Context(), dc.Client()
-		ref, err := findTask(ctx, cl, args[0])
+		ref, err := findTask(ctx, cl, taskName.ReplaceAllString(args[0], "$1"))
 		if err != nil {
 			return err
 		}
@@ -46,6 +50,9 @@ func adaptLogs(dc command.Cli, cmd *cobra.Command) {
 		if _, _, err = cl.ServiceInspectWithRaw(ctx, ref, swarm.ServiceInspectOptions{}); cerrdefs.IsNotFound(err) {
 			route = api.TaskLogs
 			if _, _, err = cl.TaskInspectWithRaw(ctx, ref); cerrdefs.IsNotFound(err) {
+				if taskName.MatchString(args[0]) && !cmd.Flag("since").Changed { // kept logs need a time
+					_ = cmd.Flags().Set("since", "1970-01-02") // the flag takes any text
+				}
 				if cmd.Flag("since").Changed || cmd.Flag("until").Changed { // the task may have been removed
 					if err = showLogs(dc, cmd, route, ref, nil); !cerrdefs.IsNotFound(err) {
 						return err
