@@ -63,7 +63,7 @@ var Keys = []Key{
 	newKey("jobs", Ignored, "for a job, declare a service with deploy.mode replicated-job"),
 
 	newKey("services.*.image", Honoured, "required, unless the service has `build`"),
-	newKey(buildPath, Added, "[built with your Docker](images.md#builds) and sent to the cluster; "+
+	newKey(buildPath, Added, "[built with your Docker](../tasks/images.md#builds) and sent to the cluster; "+
 		"`provenance` and `sbom` have no effect"),
 	newKey("services.*.command", Honoured, "if it is empty, the image's command applies, as under Docker Compose"),
 	newKey("services.*.entrypoint", Honoured, "`[]` or `\"\"` removes the image's entrypoint"),
@@ -80,7 +80,7 @@ var Keys = []Key{
 	newKey("services.*.logging", Honoured, ""),
 	newKey("services.*.networks", Honoured, "with `aliases` and `driver_opts`"),
 	newKey("services.*.ports", Honoured, "short and long form; every port of a `published` range is opened; "+
-		"a port with a [host address](services-reference.md#ports-on-one-address) is open on that address only"),
+		"a port with a [host address](services.md#ports-on-one-address) is open on that address only"),
 	newKey("services.*.volumes", Honoured, "short and long form"),
 	newKey("services.*.secrets", Honoured, "`mode` may be a string of octal digits"),
 	newKey("services.*.configs", Honoured, "`mode` may be a string of octal digits"),
@@ -120,7 +120,8 @@ var Keys = []Key{
 	newKey("services.*.tmpfs", Added, "mounts of type tmpfs, with `size=`, `mode=`, `ro` and `exec`; always "+
 		"`nosuid` and `nodev`; other options are refused if they confine, otherwise ignored"),
 	newKey("services.*.volumes.[].tmpfs.mode", Added, "an octal number, such as `0700`"),
-	newKey("services.*.volumes.[].bind.create_host_path", Added, "see [the project's files](project-files.md)"),
+	newKey("services.*.volumes.[].bind.create_host_path", Added,
+		"see [the project's files](../tasks/project-files.md)"),
 	newKey("services.*.volumes.[].bind.recursive", Added, "`readonly` needs Docker Engine 25"),
 	newKey("services.*.network_mode", Added, "`host` and `none`, with which `ports` is ignored; `bridge` is ignored; "+
 		"`service:` and `container:` are refused"),
