@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+
+	"github.com/chromedp/chromedp"
 )
 
 func siteRunsAStrategy(t *testing.T, dir string) {
@@ -113,4 +115,19 @@ func TestPageKeepsAScriptThroughChanges(t *testing.T) {
 	change("pack")
 	b.see(".caption", `the strategy from "What if?"`)
 	b.wait("return location.hash.endsWith('edited')")
+}
+
+func TestPageKeepsAnEditOverAReload(t *testing.T) {
+	t.Parallel()
+	b := openTab(serve(t, Options{SandboxNodes: 1}), "#nodes=5&script=")
+	b.see(".entrant", "pack")
+	entries := evaluate[int](b, "return history.length")
+	b.click("#script", "")
+	for _, word := range []string{"not", "run"} { // the cursor stays in the editor
+		b.press(word)
+		b.wait("return location.hash.endsWith(%q)", word)
+	}
+	expectEqual(t, "entries for the back button", evaluate[int](b, "return history.length"), entries+1)
+	b.do(chromedp.Reload())
+	b.wait("return document.querySelector('#script')?.value === 'notrun'")
 }

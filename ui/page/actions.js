@@ -28,11 +28,11 @@ export const mapQuery = () => ({
 /** Whether the address is to be corrected, because the open source came from it. */
 let replacesAddress = false;
 
-/** Each source, and each change of a sandbox, becomes an entry for the back button. */
-export function writeAddress() {
+/** Each source, and each change of a sandbox, becomes an entry for the back button, unless it replaces the last. */
+export function writeAddress(replaces = false) {
   const fragment = `#${state.draft || state.link || state.source.id}`;
   const shown = replacesAddress ? location.hash.replace(/&step=\d+$/, '') : location.hash;
-  if (fragment !== shown) history[replacesAddress ? 'replaceState' : 'pushState'](null, '', fragment);
+  if (fragment !== shown) history[replaces || replacesAddress ? 'replaceState' : 'pushState'](null, '', fragment);
   replacesAddress = false;
 }
 

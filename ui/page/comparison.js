@@ -2,9 +2,9 @@
 
 import { messageOf, post } from './api.js';
 import { h } from './dom.js';
+import { openChallenge, replaceScript, watchSeed } from './draft.js';
 import { count, percent } from './format.js';
 import { set, state } from './state.js';
-import { openChallenge, replaceScript, watchSeed } from './strategy.js';
 import { button, menu, prose } from './widgets.js';
 
 /** @typedef {import('./types.js').Challenge} Challenge */

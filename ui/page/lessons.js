@@ -2,8 +2,9 @@
 
 import { copyToSandbox, goTo, goToEnd, openSource, play } from './actions.js';
 import { h } from './dom.js';
+import { openChallenge } from './draft.js';
 import { lastStep, set, state } from './state.js';
-import { challengeListView, openChallenge } from './strategy.js';
+import { challengeListView } from './strategy.js';
 import { inBrowser } from './transport.js';
 import { button, prose } from './widgets.js';
 

@@ -3,12 +3,11 @@
 import { leaveSource, openSource, showError, showMap } from './actions.js';
 import { post } from './api.js';
 import { h } from './dom.js';
+import { maxLinkLength, openChallenge } from './draft.js';
 import { lastStep, set, state } from './state.js';
-import { openChallenge, openEditor } from './strategy.js';
+import { openEditor } from './strategy.js';
 import { inBrowser } from './transport.js';
 import { button } from './widgets.js';
-
-export const maxLinkLength = 8000;
 
 /** Ends the request for an address that is no longer the page's. */
 let restoring = new AbortController();
@@ -70,7 +69,7 @@ export function sharedView() {
   return h('div.notice', { id: 'shared', role: 'status' },
     h('label', {}, h('b', {}, copied ? 'The link is copied. ' : 'Copy this link. '),
       inBrowser ? `It holds ${content}.`
-        : 'Send others only the part from # on. It opens this sandbox behind the address of their own page.',
+        : 'Send others only the part from # on. It opens this sandbox behind the address of their own web UI.',
       h('input', { readonly: true, value: address, onfocus })),
     button('Close', () => set({ shared: null })));
 }

@@ -1,11 +1,11 @@
 // A strategy of one's own: the editor, and the challenges around it. A script from a link runs only after a click.
 
-import { openSource, sourceSignal, writeAddress } from './actions.js';
+import { openSource, sourceSignal } from './actions.js';
 import { messageOf, post } from './api.js';
 import { comparisonView, enter, verdictView } from './comparison.js';
-import { byID, h, valueOf } from './dom.js';
+import { h, valueOf } from './dom.js';
+import { edit, endEdit, linkTo, maxLinkLength, openChallenge, replaceScript, update } from './draft.js';
 import { examples, reference } from './examples.js';
-import { maxLinkLength } from './link.js';
 import { set, state, stepAt } from './state.js';
 import { button, facts, menu, prose } from './widgets.js';
 
@@ -15,15 +15,6 @@ import { button, facts, menu, prose } from './widgets.js';
 const accepted = new Set();
 
 const firstScript = Object.values(examples)[0];
-
-/** @param {string} start @param {string} script */
-const linkTo = (start, script) => `${start}&${new URLSearchParams({ script })}`;
-
-/** @param {string} id */
-export const openChallenge = id => location.hash = `challenge=${id}&seed=1`;
-
-/** @param {Partial<Editor>} changes */
-const update = changes => state.editor && set({ editor: { ...state.editor, ...changes } });
 
 /**
  * Opens a link with a challenge or a script. Until the script runs, the map shows what Swarm's rule does.
@@ -61,7 +52,7 @@ async function run() {
   const fields = new URLSearchParams(state.draft || start);
   fields.delete('script');
   set({ draft: state.draft || linkTo(start, script) });
-  writeAddress(); // whatever happens, a reload keeps the script
+  endEdit(); // whatever happens, a reload keeps the script
   update({ running: true, mistake: undefined });
   try {
     let { id, mistake } = await post('run', {}, { link: String(fields), script }, signal);
@@ -79,31 +70,6 @@ async function run() {
     updateIfOpen({ running: false, mistake: signal.aborted ? undefined : { text: messageOf(error) } });
   }
 }
-
-/** @param {string} script */
-function edit(script) {
-  update({ script, step: -1, mistake: undefined });
-  if (state.editor) set({ draft: linkTo(state.editor.start, script), shared: null });
-}
-
-/**
- * Replaces the script as typing would, so that Ctrl+Z brings the old one back.
- * @param {string} script
- */
-export function replaceScript(script) {
-  const area = /** @type {HTMLTextAreaElement} */ (byID('script'));
-  area.focus();
-  area.select();
-  if (!document.execCommand('insertText', false, script)) edit(script);
-}
-
-/**
- * Shows the script of the editor on another seed.
- * @param {Editor} editor
- * @param {number} seed
- */
-export const watchSeed = ({ challenge, script }, seed) =>
-  location.hash = linkTo(`challenge=${challenge?.id}&seed=${seed}`, script);
 
 /**
  * Enter keeps the indentation, and with Ctrl it runs the script. Backspace takes back a whole level. Tab is left to
@@ -157,7 +123,7 @@ export function editorView(editor) {
           h('textarea', {
             id: 'script', 'aria-label': 'Your strategy', value: script, rows: Math.max(7, lines.length + 1),
             wrap: 'off', spellcheck: 'false', autocapitalize: 'off', autocorrect: 'off', onkeydown,
-            oninput: (/** @type {Event} */ event) => edit(valueOf(event)), onchange: writeAddress,
+            oninput: (/** @type {Event} */ event) => edit(valueOf(event)), onchange: endEdit,
           })),
         h('div.actions', {},
           button(running ? 'Running…' : 'Run', run, { id: 'run', class: 'primary', title: 'Ctrl+Enter' }),
