@@ -64,13 +64,13 @@ test: ## the tests of all packages, samples of the long ones, and the story on t
 
 # Labs have the machine to themselves. Beside them the simulator would starve their daemons, and Chromium would give up
 # its requests whenever a lab adds an address to the machine.
-test-gate: ## what every change must pass beside lint and test: the end-to-end tests of test/e2e/gate.txt, the page in Chromium, the race detector (root; installs what is missing)
+test-gate: ## what every change must pass beside lint and test: the end-to-end tests of test/e2e/gate.txt, the web UI in Chromium, the race detector (root; installs what is missing)
 	scripts/setup.sh test-gate
 	$(TESTRUN) -steps 2 "$(ON_ENGINE) $(LAB_TEST) -timeout 60m -parallel 3 ./test/e2e -run $(GATE_SAMPLE)" wait \
 		"go test -tags browser ./ui -run TestPage" "go -C packaging test ./..." wait \
 		"$(RACE_TEST)"
 
-test-all: ## every test on real hosts, also with the race detector, the page in Chromium, more seeds, and a comparison with a real Docker Swarm (root; installs what is missing)
+test-all: ## every test on real hosts, also with the race detector, the web UI in Chromium, more seeds, and a comparison with a real Docker Swarm (root; installs what is missing)
 	scripts/setup.sh test-all
 	$(TESTRUN) -steps 2 "$(ON_ENGINE) MINISWARM_TEST_ALL=1 $(LAB_TEST) -timeout 60m -parallel 3 ./test/e2e" wait \
 		"$(ON_OLDEST) $(LAB_TEST) -timeout 20m ./test/e2e -run $(OLDEST_SAMPLE)" \

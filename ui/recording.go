@@ -26,7 +26,7 @@ func (s *Server) AddRecording(ctx context.Context, name string, r io.Reader) err
 	case damage != nil:
 		src.status.Problem = fmt.Sprintf("The time line ends early: %v.", damage)
 	case src.status.First > 0:
-		src.status.Problem = fmt.Sprintf("The page keeps %d steps, so the first %d of this recording are left out.",
+		src.status.Problem = fmt.Sprintf("The web UI keeps %d steps, so the first %d of this recording are left out.",
 			maxSteps, src.status.First)
 	}
 	s.put(src)

@@ -18,7 +18,7 @@ import (
 var errReadOnly = errors.New("this view can preview changes but not make them; " +
 	"to change a live cluster, run 'miniswarm ui --allow-changes'")
 
-var errNoAnswerYet = errors.New("the cluster has not answered yet; the page keeps trying")
+var errNoAnswerYet = errors.New("the cluster has not answered yet; the web UI keeps trying")
 
 func (s *Server) routes() http.Handler {
 	mux := http.NewServeMux()
@@ -150,7 +150,7 @@ func (s *Server) withSource(answer func(*http.Request, *source) (any, error)) en
 	return func(r *http.Request) (any, error) {
 		src := s.source(r.PathValue("source"))
 		if src == nil {
-			return nil, errors.New("'miniswarm ui' no longer has what this page shows, as happens when it is " +
+			return nil, errors.New("'miniswarm ui' no longer has what this tab shows, as happens when it is " +
 				"restarted; reload the page to start over")
 		}
 		return answer(r, src)
@@ -174,7 +174,7 @@ func (s *Server) withMoment(answer func(*http.Request, *moment) (any, error)) en
 func intParameter(r *http.Request, name string) (int, error) {
 	n, err := strconv.ParseInt(r.URL.Query().Get(name), 10, 32)
 	if err != nil {
-		return 0, fmt.Errorf("the page sent the invalid parameter %s=%q; this is a bug in miniswarm, "+
+		return 0, fmt.Errorf("the web UI sent the invalid parameter %s=%q; this is a bug in miniswarm, "+
 			"please report it and reload the page", name, r.URL.Query().Get(name))
 	}
 	return int(n), nil

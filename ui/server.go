@@ -99,7 +99,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 		running.Go(func() { s.live.follow(ctx, s.source(kindLive)) })
 	}
 	if err := server.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
-		return fmt.Errorf("cannot serve the page, because this machine stopped accepting its connections: %w; "+
+		return fmt.Errorf("cannot serve the web UI, because this machine stopped accepting its connections: %w; "+
 			"run 'miniswarm ui' again", err)
 	}
 	return nil
@@ -119,7 +119,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		secret, _, hasSlash := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 		switch {
 		case !strings.EqualFold(host, "localhost") && !net.ParseIP(host).IsLoopback():
-			http.Error(w, "This page is only served as localhost or 127.0.0.1. From elsewhere, use an SSH tunnel: "+
+			http.Error(w, "The web UI is only served as localhost or 127.0.0.1. From elsewhere, use an SSH tunnel: "+
 				"ssh -L PORT:127.0.0.1:PORT HOST", http.StatusForbidden)
 		case origin != "" && !strings.EqualFold(origin, "http://"+r.Host):
 			http.Error(w, "Requests from other sites are refused. Open the address that miniswarm ui printed.",

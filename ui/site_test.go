@@ -188,7 +188,7 @@ func siteSaysWhyItCannotRun(t *testing.T, dir string) {
 	b = openTab(serveFiles(t, dir, map[string]string{
 		"start.js": "delete window.WebAssembly;" + string(script), "worker.js": "",
 	}), "")
-	b.see("#failure", "This browser cannot run the page")
+	b.see("#failure", "This browser cannot run the web UI")
 }
 
 // BenchmarkSite measures the size of the site, the time until a new visitor sees the first lesson, the time from

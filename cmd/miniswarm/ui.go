@@ -18,7 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/ui"
 )
 
-// defaultSandboxNodes is the size of the sandbox that the page offers beside a cluster or a recording.
+// defaultSandboxNodes is the size of the sandbox that the web UI offers beside a cluster or a recording.
 const defaultSandboxNodes = 5
 
 func uiCommand(e *env) *cli.Command {
@@ -27,17 +27,17 @@ func uiCommand(e *env) *cli.Command {
 		Usage:     "Watch and study a cluster in a web browser",
 		ArgsUsage: "[RECORDING]",
 		Category:  groupTools,
-		Description: `The page shows where tasks run and why, previews changes, and has ten lessons.
+		Description: `The web UI shows where tasks run and why, previews changes, and has ten lessons.
 It shows the cluster of this manager, a file from "miniswarm record", or a
 sandbox: a simulated cluster that needs neither root nor Docker.
 
-Only this machine can open the page, at the printed address.`,
+Only this machine can open the web UI, at the printed address.`,
 		UsageText: `miniswarm ui --sandbox 5
 miniswarm ui --allow-changes
 miniswarm ui monday.jsonl.gz`,
 		Flags: []cli.Flag{
 			&cli.IntFlag{Name: "sandbox", Usage: "Show a simulated cluster with this number of nodes"},
-			&cli.BoolFlag{Name: "allow-changes", Usage: "Let the page change the live cluster, after a confirmation"},
+			&cli.BoolFlag{Name: "allow-changes", Usage: "Let the web UI change the live cluster, after a confirmation"},
 			&cli.UintFlag{Name: "port", Usage: "Serve at this port of 127.0.0.1 instead of any free one"},
 		},
 		Action: func(c *cli.Context) error {
@@ -63,7 +63,7 @@ miniswarm ui monday.jsonl.gz`,
 }
 
 func serveLiveUI(c *cli.Context, e *env, opts ui.Options) error {
-	const trySandbox = "To try the page without a cluster, run: miniswarm ui --sandbox 5"
+	const trySandbox = "To try the web UI without a cluster, run: miniswarm ui --sandbox 5"
 	cl, err := newClient(c)
 	if err != nil {
 		return fmt.Errorf("%w\n%s", err, trySandbox)
@@ -84,11 +84,11 @@ func serveLiveUI(c *cli.Context, e *env, opts ui.Options) error {
 	return serveUI(c, e, opts)
 }
 
-// serveUI prints the address of the page and serves it until the command is interrupted.
+// serveUI prints the address of the web UI and serves it until the command is interrupted.
 func serveUI(c *cli.Context, e *env, opts ui.Options) error {
 	ln, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", c.Uint("port")))
 	if err != nil {
-		return fmt.Errorf("cannot serve the page: %w; choose another --port", err)
+		return fmt.Errorf("cannot serve the web UI: %w; choose another --port", err)
 	}
 	defer ln.Close()
 	server, err := ui.New(c.Context, opts)

@@ -16,11 +16,11 @@
 
   byID('loading').hidden = false;
   if (location.protocol === 'file:') {
-    refuse('Browsers do not run this page from a folder. Put the folder on any web server, for example with ' +
+    refuse('Browsers do not run the web UI from a folder. Put the folder on any web server, for example with ' +
       '"python3 -m http.server".');
   } else if (!('WebAssembly' in window && 'Worker' in window && 'DecompressionStream' in window &&
     CSS.supports('color', 'light-dark(red, red)'))) {
-    refuse('This browser cannot run the page. It needs WebAssembly, ' +
+    refuse('This browser cannot run the web UI. It needs WebAssembly, ' +
       'and Chrome 123, Firefox 120, Safari 17.5 or later.');
   }
   addEventListener('stopped', function (event) {
@@ -28,7 +28,7 @@
   });
   addEventListener('error', function (event) {
     if (byID('cover').hidden) return;
-    refuse('The page cannot start: ' + (event.message || 'one of its files is missing') + '.');
+    refuse('The web UI cannot start: ' + (event.message || 'one of its files is missing') + '.');
   }, true);
   byID('reload').onclick = function () {
     location.reload();
