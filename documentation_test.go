@@ -166,7 +166,7 @@ var printedPages = map[string][]string{
 	"lost-managers.md":      nil,
 	"messages.md":           nil,
 	"nightly-backup.md":     nil,
-	"operations.md":         {"Upgrading", "External CA"},
+	"operations.md":         {"Upgrading"},
 	"recovery.md":           {"Old managers that return", "Volumes after a recovery"},
 	"recovery-reference.md": {"Old managers that return", "Volumes after a recovery"},
 	"settings.md":           nil,
@@ -252,6 +252,8 @@ func TestDocumentedCommandsExist(t *testing.T) {
 	word := regexp.MustCompile(`^[a-z][a-z-]*$`)
 	flag := regexp.MustCompile(`(?:^| )(--[a-z][a-z0-9-]*)`)
 	quoted := regexp.MustCompile(`'[^']*'`) // such as the command line of another program
+	// What follows the service belongs to the command that is run.
+	runFlags := regexp.MustCompile(`^service run(?: +-\S+(?: +[^-\s]\S*)?)*`)
 	indent := func(code string) string { return strings.ReplaceAll(code, "\n", "\n    ") }
 	found := 0
 	for _, page := range filesNamed(t, ".md") {
@@ -274,6 +276,9 @@ func TestDocumentedCommandsExist(t *testing.T) {
 			}
 			found++
 			own, _, _ := strings.Cut(quoted.ReplaceAllString(m[1], ""), " -- ")
+			if name == "service run" {
+				own = runFlags.FindString(own)
+			}
 			for _, f := range flag.FindAllStringSubmatch(own, -1) {
 				if f[1] != "--help" && !strings.Contains(text, "`"+f[1]+"`") {
 					t.Errorf("%s: miniswarm %s has no flag %s: %s", page, name, f[1], m[0])
