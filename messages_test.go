@@ -23,8 +23,8 @@ var (
 	placeholder = regexp.MustCompile(`\.\.\.|'[A-Z]+'|\b[A-Z]+\b|\b\d+\b|unix://|\S*/\S*`)
 )
 
-// TestDocumentedMessagesExist looks for each message of docs/reference/messages.md in the strings of the code. Whoever rewords a
-// message has to change that page, too.
+// TestDocumentedMessagesExist looks for each message of docs/reference/messages.md in the strings of the code. Whoever
+// rewords a message has to change that page, too.
 func TestDocumentedMessagesExist(t *testing.T) {
 	strs := stringsOfCode(t)
 	text, err := os.ReadFile(filepath.Join("docs", "reference", "messages.md"))

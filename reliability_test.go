@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// TestEveryFailureHasATest checks that docs/explanation/reliability.md names a test for each of its failures, and that every
-// test that it names exists.
+// TestEveryFailureHasATest checks that docs/explanation/reliability.md names a test for each of its failures, and that
+// every test that it names exists.
 func TestEveryFailureHasATest(t *testing.T) {
 	const failures = 59
 	page := read(t, "docs/explanation/reliability.md")

@@ -1,6 +1,7 @@
 // Command benchmarks measures miniswarm against the bars it has set itself, and prints a table of each measurement.
 // What it is compared with runs in the same run on the same machine wherever that is possible: etcd's own server beside
-// the store, `docker run` and Docker Swarm beside the cluster. docs/explanation/benchmarks.md says how to read the figures.
+// the store, `docker run` and Docker Swarm beside the cluster. docs/explanation/benchmarks.md says how to read the
+// figures.
 //
 //	go run ./benchmarks million              decide and store 1,000,000 tasks
 //	go run ./benchmarks scale                4 -> 12 among 10,000 nodes and 100,000 tasks

@@ -25,11 +25,11 @@ func simulateCommand(e *env) *cli.Command {
 		Name: "simulate", Usage: "Simulate a cluster in virtual time, with the real scheduler", Category: groupTools,
 		ArgsUsage: "[SCENARIO]",
 		Description: `Shows where tasks go, when and why, and compares two strategies: "spread" over
-the nodes, and "pack" onto few. SCENARIO is a YAML file; see docs/tasks/simulation.md.
-No real cluster is changed, and only --from-cluster needs one.
+the nodes, and "pack" onto few. No real cluster is changed, and only
+--from-cluster needs one. SCENARIO is a YAML file; see docs/tasks/simulation.md.
 
---strategy names others to compare, also your own; see docs/reference/strategies.md. The
-time line and --why are about the first one.
+--strategy names others to compare, also your own; see
+docs/reference/strategies.md. The time line and --why are about the first one.
 
 --add, --scale, --drain and --fail take effect once the simulated cluster has
 settled, or at --until. The simulation then continues to show their results.

@@ -1,6 +1,6 @@
 // Package api has what miniswarm adds to Docker's Engine API: the routes below /miniswarm/ and their bodies.
-// docs/reference/api.md describes them. routes.go has [Route] and most routes; a subject with bodies of its own, such as images
-// or releases, has a file with both.
+// docs/reference/api.md describes them. routes.go has [Route] and most routes; a subject with bodies of its own, such
+// as images or releases, has a file with both.
 //
 // A request goes this way:
 //

@@ -58,8 +58,9 @@ func (f *faultCluster) runScenarios(t *testing.T, all []scenario) {
 	}
 }
 
-// Faults happen on real machines, one after the other in two clusters (docs/explanation/reliability.md has the F numbers).
-// Acknowledged writes remain, no container restarts without need, and the cluster is healthy again after each fault.
+// Faults happen on real machines, one after the other in two clusters (docs/explanation/reliability.md has the F
+// numbers). Acknowledged writes remain, no container restarts without need, and the cluster is healthy again after each
+// fault.
 func TestFaults(t *testing.T) {
 	needLab(t)
 	t.Parallel()

@@ -20,8 +20,8 @@ func printedBlock(t *testing.T, page, text string) string {
 	return ""
 }
 
-// The recipe of docs/tasks/nightly-backup.md runs as it is printed, on a host with systemd and the package's units. Then
-// another host recovers from its repository, as docs/tasks/recovery.md says.
+// The recipe of docs/tasks/nightly-backup.md runs as it is printed, on a host with systemd and the package's units.
+// Then another host recovers from its repository, as docs/tasks/recovery.md says.
 func TestTheNightlyBackupAsPrinted(t *testing.T) {
 	needLab(t)
 	t.Parallel()

@@ -25,7 +25,8 @@ const (
 	surgeSteps = 2
 	surge      = 1.5
 	// A load that is high on the mean of lastingSteps is no burst. The replicas of a burst stay for a part of the
-	// policy's delay, but at least for minBurstDelay. docs/explanation/benchmarks.md has what these numbers were chosen by.
+	// policy's delay, but at least for minBurstDelay. docs/explanation/benchmarks.md has what these numbers were chosen
+	// by.
 	lastingSteps  = 90
 	burstPart     = 10
 	minBurstDelay = 20 * time.Second

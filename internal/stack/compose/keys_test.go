@@ -16,7 +16,8 @@ import (
 
 var update = flag.Bool("update", false, "write the table in docs/reference/compose.md and the notes of the corpus")
 
-// TestDocsHaveEveryKey compares the table in docs/reference/compose.md with Keys. Keys with the same explanation share a row.
+// TestDocsHaveEveryKey compares the table in docs/reference/compose.md with Keys. Keys with the same explanation share
+// a row.
 func TestDocsHaveEveryKey(t *testing.T) {
 	const begin, end = "<!-- keys: made by go test ./internal/stack/compose -update -->\n", "<!-- end of keys -->\n"
 	path := filepath.Join("..", "..", "..", "docs", "reference", "compose.md")
