@@ -1,6 +1,8 @@
 # The entry points; `make help` lists them. CI calls the same targets.
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
-BUILD    = go build -ldflags "-s -w -X main.version=$(VERSION)"
+NUMBER  := $(shell sed -n 's/^const Number = "\(.*\)"/\1/p' internal/base/release/release.go)
+VERSION ?= $(shell git describe --tags --dirty --match 'v$(NUMBER).*' 2>/dev/null || echo $(NUMBER))
+COMMIT  := $(addprefix +,$(shell git describe --always --abbrev=8 --dirty=.dirty --exclude '*' 2>/dev/null))
+BUILD    = go build -ldflags "-s -w -X main.version=$(VERSION:v%=%)$(COMMIT)"
 
 TESTRUN  = go run ./internal/testkit/testrun
 # These tests build miniswarm themselves. The go command does not see that, and would reuse an outdated result.
@@ -51,7 +53,7 @@ packages: build ## .deb, .rpm and tarball for ARCHS, archives for CLIENTS, and c
 	for arch in $(ARCHS); do GOOS=linux GOARCH=$$arch $(BUILD) -buildvcs=false -o out/$$arch/miniswarm ./cmd/miniswarm || exit; done
 	for c in $(CLIENTS); do GOOS=$${c%/*} GOARCH=$${c#*/} $(BUILD) -buildvcs=false -o out/$$c/miniswarm ./cmd/miniswarm || exit; done
 	rm -rf out/packages
-	go -C packaging run . -version $(VERSION) -time $(SOURCE_DATE_EPOCH) $(foreach a,$(ARCHS) $(CLIENTS),$(a)=../out/$(a)/miniswarm)
+	go -C packaging run . -version $(VERSION)$(COMMIT) -time $(SOURCE_DATE_EPOCH) $(foreach a,$(ARCHS) $(CLIENTS),$(a)=../out/$(a)/miniswarm)
 
 site: ## the sandbox, the lessons and the manual as static files for any web server, in out/site (SOURCE=URL for links to code)
 	-scripts/setup.sh site

@@ -24,6 +24,12 @@ const (
 	CurrentFeatureLevel FeatureLevel = 4
 )
 
+// Version returns the number of the release that brought the level. Two releases share the base level.
+func (l FeatureLevel) Version() string {
+	known := map[FeatureLevel]string{1: "0.1 or 0.2", 2: "0.3", 3: "0.4", 4: "0.5"}
+	return cmp.Or(known[l], fmt.Sprintf("feature level %d", l))
+}
+
 // Feature is something that older versions cannot store, or would run wrongly. Every version has the zero Feature.
 type Feature struct {
 	Level FeatureLevel
@@ -139,8 +145,8 @@ type FeatureLevelError struct {
 }
 
 func (e *FeatureLevelError) Error() string {
-	return fmt.Sprintf("%s needs a newer miniswarm (feature level %d) on every manager; upgrade miniswarm on %s first",
-		e.Feature.Name, e.Feature.Level, strings.Join(e.Nodes, ", "))
+	return fmt.Sprintf("%s needs a newer miniswarm (%s or later) on every manager; upgrade miniswarm on %s first",
+		e.Feature.Name, e.Feature.Level.Version(), strings.Join(e.Nodes, ", "))
 }
 
 // CheckFeature returns a [*FeatureLevelError] if the cluster has not used the feature's level yet, and a manager does

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/release"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
@@ -84,7 +85,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		checkup.Shortened(standing),
 		checkup.Subnets(snap),
 		checkup.RootRotation(snap, now),
-		checkup.Versions(c.Nodes),
+		checkup.Versions(lm.mixedVersions()),
 		checkup.Autoscaling(snap, lm.manager.Autoscaling),
 		wrongPorts,
 		checkup.UnnamedVolumes(snap, unnamed),
@@ -95,6 +96,15 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		c.Findings)
 	doctor.Sort(c.Findings)
 	return c
+}
+
+// mixedVersions returns the nodes by version, if they differ. A manager that does not lead knows only their levels.
+func (lm *localManager) mixedVersions() map[string][]string {
+	var reported map[string]string
+	if d := lm.manager.Dispatcher(); d != nil {
+		reported = d.Versions()
+	}
+	return release.Mixed(lm.store.Snapshot(), reported)
 }
 
 // nodeReport lets a node check itself.

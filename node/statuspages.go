@@ -40,6 +40,13 @@ func (n *Node) statusPages() http.Handler {
 		list, _ := lm.surveyor.survey(ctx)
 		return append([]doctor.Finding{}, list...)
 	}))
+	mux.HandleFunc("GET /versions", func(w http.ResponseWriter, _ *http.Request) {
+		var mixed map[string][]string
+		if lm := n.manager(); lm != nil {
+			mixed = lm.mixedVersions()
+		}
+		writeJSON(w, mixed)
+	})
 	return mux
 }
 

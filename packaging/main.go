@@ -28,7 +28,7 @@ type release struct {
 }
 
 func main() {
-	version := flag.String("version", "dev", "version of the packages, as git describe prints it")
+	version := flag.String("version", "dev", "version of the packages, such as 0.5+COMMIT or what git describe prints")
 	epoch := flag.Int64("time", 0, "time of all files, in seconds since 1970")
 	native := flag.String("native", "../bin/miniswarm",
 		"path of a miniswarm binary that runs here; it writes the systemd unit, completions and manual pages")

@@ -15,6 +15,9 @@ import (
 func TestPackageVersion(t *testing.T) {
 	for version, want := range map[string]string{
 		"1234567":              "0.0.0+19700101000001.1234567",
+		"0.5":                  "0.5.0~19700101000001",
+		"0.5+abc.dirty":        "0.5.0~19700101000001.abc.dirty",
+		"v0.5.0+abc":           "0.5.0",
 		"v0.1.0-rc.1":          "0.1.0~rc.1",
 		"v0.1.0-rc.1-2-gabc":   "0.1.0~rc.1+2.gabc",
 		"v0.1.0":               "0.1.0",

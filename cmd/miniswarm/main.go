@@ -9,7 +9,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,19 +27,11 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/base/protoconflict"
+	"github.com/miniswarm/miniswarm/internal/base/release"
 )
 
-// version is set when the binary is linked. "go install" does not set it; then main takes it from the module.
-var version = "dev"
-
-// moduleVersion returns the version of the module from which the binary was built, or "" if Go did not record it.
-func moduleVersion() string {
-	info, ok := debug.ReadBuildInfo()
-	if !ok || info.Main.Version == "(devel)" {
-		return ""
-	}
-	return info.Main.Version
-}
+// version gets its commit from the Makefile. In other builds, main adds what Go has recorded.
+var version = release.Number
 
 // env is everything that the process gets from outside.
 type env struct {
@@ -73,8 +64,8 @@ func main() {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(exitFailed)
 	}
-	if version == "dev" {
-		version = cmp.Or(moduleVersion(), version)
+	if info, ok := debug.ReadBuildInfo(); ok && version == release.Number {
+		version = release.OfBuild(info)
 	}
 	exe, err := os.Executable()
 	if err != nil {

@@ -41,6 +41,7 @@ const (
 	DoctorNetwork   Route = "GET /miniswarm/doctor/network"           // []doctor.Finding
 	DoctorCluster   Route = "GET /miniswarm/doctor/cluster"           // doctor.Cluster
 	Problems        Route = "GET /miniswarm/problems"                 // []problems.Finding
+	Versions        Route = "GET /miniswarm/versions"                 // the result of release.Mixed
 	NodePage        Route = "GET /miniswarm/nodes/{id}/{page}"        // that node's page
 )
 

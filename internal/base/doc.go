@@ -12,6 +12,7 @@
 //
 // These touch the machine, the clock or goroutines:
 //
+//   - release names the version of this binary, and those of the nodes.
 //   - safefile writes a file so that a crash leaves the old content or the new one.
 //   - diskspace asks how full a file system is.
 //   - enginedial connects to a Docker Engine.

@@ -50,6 +50,7 @@ type session struct {
 	started   func()                  // see admit
 
 	backendChanges bool            // from the hello
+	version        string          // from the hello
 	meshDigest     uint64          // from the hello
 	logKeeping     *sentLogKeeping // from the hello; nil if the agent keeps no logs
 	meshSent       uint64          // number of the table that the node was sent last; only the writer uses it
@@ -261,7 +262,7 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 		refused := &protocol.Refused{Reason: ErrCannotEncrypt.Error()}
 		return errors.Join(explainedError{ErrCannotEncrypt}, s.send(protocol.ToAgent{Refused: refused}))
 	}
-	s.instance = h.Instance
+	s.instance, s.version = h.Instance, h.Version
 	if err := s.d.waitForDuplicate(ctx, s); err != nil {
 		if _, duplicate := errors.AsType[*DuplicateNodeError](err); !duplicate {
 			return err // the wait has ended with this manager's term; the node must look for the next leader at once
@@ -293,6 +294,17 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 		return explainedError{fmt.Errorf("cannot mark node %s as Ready: %w", s.nodeID, err)}
 	}
 	return nil
+}
+
+// Versions returns the version of miniswarm that each connected node has reported, by node id.
+func (d *Dispatcher) Versions() map[string]string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	out := make(map[string]string, len(d.sessions))
+	for id, s := range d.sessions {
+		out[id] = s.version
+	}
+	return out
 }
 
 // isMember reports whether the node is part of the cluster. A node that is not a member stops its agent for good. So a

@@ -38,6 +38,7 @@ func (s *Server) addNodePages() {
 	}
 	s.handleBoth(api.DoctorCluster, s.forwarder.onLeaderWithoutLimit(clusterDoctor))
 	s.handleBoth(api.Problems, s.forwarder.onLeaderWithoutLimit(clusterDoctor))
+	s.handleBoth(api.Versions, s.forwarder.onLeader(clusterDoctor))
 	s.swarm.Handle(string(api.NodePage), s.forwarder.onLeaderWithoutLimit(s.remotePage))
 	s.socket.Handle(string(api.NodePage), handler(s.nodePage))
 }

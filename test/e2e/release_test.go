@@ -3,9 +3,12 @@ package e2e
 import (
 	"fmt"
 	"os/exec"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/miniswarm/miniswarm/internal/base/release"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -65,19 +68,19 @@ func (c *testCluster) restartAfter(t *testing.T, host string, command ...string)
 	return fmt.Sprint(v)
 }
 
-func TestUpgradeFromFirstRelease(t *testing.T)  { testUpgradeFrom(t, firstRelease) }
-func TestUpgradeFromLatestRelease(t *testing.T) { testUpgradeFrom(t, latestRelease) }
+func TestUpgradeFromFirstRelease(t *testing.T)  { testUpgradeFrom(t, firstRelease, "0.1") }
+func TestUpgradeFromLatestRelease(t *testing.T) { testUpgradeFrom(t, latestRelease, "0.4") }
 
 // testUpgradeFrom upgrades a cluster of a release node by node. No request fails and no container restarts. After each
 // step, all nodes take part in an update, whichever version leads.
-func testUpgradeFrom(t *testing.T, release string) {
+func testUpgradeFrom(t *testing.T, commit, number string) {
 	c := ownCluster(t, "release", lab.Options{Nodes: 4})
-	old := releasedBinary(t, release)
+	old := releasedBinary(t, commit)
 	c.managers, c.workers = []string{"vm1", "vm2", "vm3"}, []string{"vm4"}
 	nodes := []string{"vm1", "vm2", "vm3", "vm4"}
 	var addrs []string
 	for _, host := range nodes {
-		c.downgrade(t, host, old, release)
+		c.downgrade(t, host, old, commit)
 		addrs = append(addrs, c.addr(host, 80))
 	}
 	c.miniswarm(t, "vm1", "init", "--dispatcher-heartbeat", "20s") // see allowSilence
@@ -109,10 +112,10 @@ func testUpgradeFrom(t *testing.T, release string) {
 	}
 	before := allAnswer("web", 80)
 
-	p := startProbe(t, addrs...)
+	p, older := startProbe(t, addrs...), slices.Clone(nodes)
 	// vm1 leads at first. Once the third manager has restarted, a new leader has an old worker.
 	for _, host := range []string{"vm2", "vm1", "vm3", "vm4"} {
-		c.upgrade(t, host, release)
+		c.upgrade(t, host, commit)
 		c.waitAllReady(t)
 		for _, m := range c.managers {
 			eventually(t, m+" answers", stepTimeout, func() error {
@@ -120,6 +123,10 @@ func testUpgradeFrom(t *testing.T, release string) {
 				return err
 			})
 		}
+		older = slices.DeleteFunc(older, func(h string) bool { return h == host })
+		eventually(t, "the versions are named after "+host, stepTimeout, func() error {
+			return c.checkVersions(t, number, older)
+		})
 		c.miniswarm(t, "vm2", "service", "restart", "--quiet", "changing")
 		allAnswer("changing", 81)
 		eventually(t, host+" answers over IPv6", stepTimeout, func() (err error) {
@@ -137,6 +144,39 @@ func testUpgradeFrom(t *testing.T, release string) {
 		request := func() (response, error) { return ask(t.Context(), c.addr6("vm1", 80)) }
 		return askAllReplicas(byShortID(before), 10, request, c.MachineAddr6().String())
 	})
+}
+
+// checkVersions checks what node ls and doctor say on vm2, which is upgraded, while the older nodes run that number.
+func (c *testCluster) checkVersions(t *testing.T, number string, older []string) error {
+	out, err := c.Output(t.Context(), "vm2", "sh", "-c", `exec 2>&1; "$0" node ls && { "$0" doctor || :; }`, c.binary)
+	if err != nil {
+		return fmt.Errorf("%w: %s", err, out)
+	}
+	text := strings.Join(strings.Fields(out), " ") // doctor wraps its lines
+	if len(older) == 0 {
+		if strings.Contains(text, "different versions") {
+			return fmt.Errorf("all nodes are upgraded, but:\n%s", out)
+		}
+		return nil
+	}
+	// An older leader words doctor's finding, and leaves node ls with the feature levels.
+	wanted := []string{
+		"of miniswarm: " + number + "( or 0.2)? on " + strings.Join(older, ", ") + " " + release.Number + `\S* on .*vm2`,
+		"the nodes run different versions: ",
+	}
+	if slices.Equal(older, c.workers) {
+		own := strings.TrimPrefix(strings.TrimSpace(c.miniswarm(t, "vm2", "--version")), "miniswarm version ")
+		upgraded := regexp.QuoteMeta(own) + " on vm1, vm2, vm3"
+		wanted = []string{
+			"of miniswarm: " + number + " on vm4 " + upgraded, "half done.*: " + number + " on vm4; " + upgraded,
+		}
+	}
+	for _, want := range wanted {
+		if !regexp.MustCompile(want).MatchString(text) {
+			return fmt.Errorf("%q is missing in:\n%s", want, out)
+		}
+	}
+	return nil
 }
 
 // A node of the latest release cannot say on which exposed ports its replicas listen.

@@ -89,6 +89,7 @@ var actions = map[api.Route]action{
 
 	api.Stats:      {is: unlogged},
 	api.Resources:  {is: unlogged},
+	api.Versions:   {is: unlogged},
 	api.Volumes:    {is: unlogged},
 	api.LastBackup: {is: unlogged},
 

@@ -46,6 +46,7 @@ var Table = map[api.Route]Class{
 	api.Record:          Read,
 	api.Doctor:          Read,
 	api.DoctorCluster:   Read,
+	api.Versions:        Read,
 	api.Problems:        Read,
 	api.NodePage:        Read,
 	"GET /metrics":      Read,

@@ -45,22 +45,22 @@ func RootRotation(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 		"the rotation of the root CA waits for %s", strings.Join(waiting, ", "))}
 }
 
-// Versions checks whether all nodes run the same version.
-func Versions(reports []doctor.Report) []doctor.Finding {
-	nodes := map[string]int{}
-	for _, r := range reports {
-		nodes[r.Version]++
-	}
-	if len(nodes) < 2 {
+// Versions names an upgrade that is half done. mixed has the names of the nodes by version, if they differ.
+func Versions(mixed map[string][]string) []doctor.Finding {
+	if len(mixed) == 0 {
 		return nil
 	}
 	var parts []string
-	for v, n := range nodes {
-		parts = append(parts, v+" on "+plural.Count(n, "node"))
+	for version, names := range mixed {
+		if len(names) > 5 {
+			names = []string{plural.Count(len(names), "node")}
+		}
+		parts = append(parts, version+" on "+strings.Join(names, ", "))
 	}
 	slices.Sort(parts)
-	return []doctor.Finding{doctor.Bad("versions", "Upgrade all nodes to one version: see docs/operations.md, Upgrading.",
-		"the nodes run different versions: %s", strings.Join(parts, ", "))}
+	return []doctor.Finding{doctor.Bad("versions",
+		"Upgrade the older nodes, or new features may be refused: see docs/tasks/upgrade.md.",
+		"an upgrade is half done, so the nodes run different versions: %s", strings.Join(parts, "; "))}
 }
 
 // Unreported is the finding about a node that is ready but sent no report. A wrong clock may be the reason.

@@ -68,7 +68,7 @@ func adaptNode(rc *recordingCLI, cmd *cobra.Command) {
 			addSettingFlags(sub, settings.Node)
 			addDrainWait(rc, sub)
 		case "ls":
-			explainAwaitedNodes(rc, sub)
+			addNodeNotes(rc, sub)
 			addResourcesFlag(rc, sub)
 		}
 		switch sub.Name() {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net/url"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -122,8 +123,8 @@ func (c *nodeListRecorder) NodeList(ctx context.Context, opts swarm.NodeListOpti
 	return c.nodes, err
 }
 
-// explainAwaitedNodes makes "node ls" say below its table which nodes a recovery waits for.
-func explainAwaitedNodes(rc *recordingCLI, list *cobra.Command) {
+// addNodeNotes makes "node ls" say below its table which nodes a recovery waits for, and which versions differ.
+func addNodeNotes(rc *recordingCLI, list *cobra.Command) {
 	run := list.RunE
 	list.RunE = func(cmd *cobra.Command, args []string) error {
 		if cmd.Flags().Changed("quiet") || cmd.Flags().Changed("format") {
@@ -133,7 +134,24 @@ func explainAwaitedNodes(rc *recordingCLI, list *cobra.Command) {
 		rc.recorder().APIClient = listed
 		err := run(cmd, args)
 		PrintAwaited(rc.Err(), listed.nodes)
+		if err == nil {
+			printVersions(cmd.Context(), rc.Err(), rc.Client())
+		}
 		return err
+	}
+}
+
+// printVersions names each node's version if they differ. It is silent if the daemon is too old, or a key may not ask.
+func printVersions(ctx context.Context, w io.Writer, cl client.APIClient) {
+	mixed, err := daemonclient.Read[map[string][]string](ctx, cl, api.Versions, nil)
+	if err != nil { // an older leader lacks the route, but this manager may have it
+		mixed, _ = daemonclient.Read[map[string][]string](ctx, cl, api.Versions, url.Values{"stale": {"true"}})
+	}
+	if len(mixed) > 0 {
+		fmt.Fprintln(w, "\nThe nodes run different versions of miniswarm:")
+	}
+	for _, version := range slices.Sorted(maps.Keys(mixed)) {
+		fmt.Fprintf(w, "  %s on %s\n", screen.Plain(version), screen.Plain(strings.Join(mixed[version], ", ")))
 	}
 }
 

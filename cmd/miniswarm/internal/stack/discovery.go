@@ -15,7 +15,7 @@ import (
 )
 
 var errNoDiscovery = errors.New("miniswarm.socket=discover needs a newer miniswarm: the leader does not know it, and " +
-	"the container could get the whole Docker Engine; upgrade miniswarm on the managers")
+	"the container could get the whole Docker Engine; upgrade miniswarm on the managers to 0.4 or later")
 
 // RequireDiscovery returns an error if the leader is too old for these labels of a container, given as KEY=VALUE.
 func RequireDiscovery(ctx context.Context, cl client.APIClient, labels []string) error {

@@ -15,9 +15,9 @@ import (
 
 var (
 	errNoDomains = errors.New("a domain needs a newer miniswarm: the leader would store its label and serve nothing; " +
-		"upgrade miniswarm on the managers")
+		"upgrade miniswarm on the managers to 0.3 or later")
 	errNoRules = errors.New("a rule for a domain needs a newer miniswarm: the leader would store its label and serve " +
-		"the domain without it; upgrade miniswarm on the managers")
+		"the domain without it; upgrade miniswarm on the managers to 0.4 or later")
 )
 
 // ignoredBy returns an error if a leader of this level would ignore the domains or the rules in a service's labels.

@@ -35,7 +35,7 @@ func (d *deployment) placeFiles(ctx context.Context, dry bool) error {
 	nodes, err := daemonclient.BindSources(ctx, d.dc.Client(), project.Question())
 	if refusal, ok := errors.AsType[*daemonclient.RefusalError](err); ok && refusal.Status == http.StatusNotFound {
 		if d.sendFiles {
-			return errors.New("--send-files needs a newer miniswarm on the managers; upgrade them first")
+			return errors.New("--send-files needs a newer miniswarm on the managers; upgrade them to 0.3 or later")
 		}
 		return nil // an earlier release has only bind mounts
 	}

@@ -1,0 +1,19 @@
+package checkup
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/miniswarm/miniswarm/node/doctor"
+)
+
+func TestAHalfDoneUpgradeNamesTheFewAndCountsTheMany(t *testing.T) {
+	got := Versions(map[string][]string{"0.5+1": strings.Fields("a b c d e f"), "0.4": {"g", "h"}})
+	if len(got) != 1 || got[0].Level != doctor.Warning ||
+		!strings.HasSuffix(got[0].Says, ": 0.4 on g, h; 0.5+1 on 6 nodes") {
+		t.Errorf("got %+v", got)
+	}
+	if got := Versions(nil); got != nil {
+		t.Errorf("with one version: %+v", got)
+	}
+}
