@@ -166,7 +166,7 @@ var printedPages = map[string][]string{
 	"lost-managers.md":      nil,
 	"messages.md":           nil,
 	"nightly-backup.md":     nil,
-	"operations.md":         {"Upgrading"},
+	"operations.md":         {"Upgrading", "External CA"},
 	"recovery.md":           {"Old managers that return", "Volumes after a recovery"},
 	"recovery-reference.md": {"Old managers that return", "Volumes after a recovery"},
 	"settings.md":           nil,
