@@ -19,6 +19,7 @@ func init() {
 		broken:       edit{"compose.yml", "0.0.0.0:5000", "0.0.0.0:443"}, // the domain still leads to 5000
 		oneOff:       []string{"registry_registry", "garbage-collect", "--dry-run", "/etc/docker/registry/config.yml"},
 		oneOffPrints: "blobs marked",
+		quiet:        []string{"release"},
 		connect: func(ctx context.Context, a *appAccess) (recordClient, error) {
 			c := imagePusher{a.httpClient()}
 			return c, c.write(ctx, 0)
