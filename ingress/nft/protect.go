@@ -51,6 +51,21 @@ func keepNames() rule {
 	return rule{"name servers keep their port", match(toNameServer(), verdict(expr.VerdictAccept))}
 }
 
+// awaitNames returns the rule that makes a lookup wait while the daemon restarts. A resolver asks again after silence,
+// but gives up at once if the kernel says that the port is closed.
+func awaitNames() rule {
+	const unreachable, port, quoted = 3, 3, 8 // ICMP's type and code, and where it quotes the packet
+	at := func(offset uint32, want ...byte) []expr.Any {
+		return []expr.Any{&expr.Payload{
+			DestRegister: reg, Base: expr.PayloadBaseTransportHeader, Offset: offset, Len: uint32(len(want)),
+		}, equals(want)}
+	}
+	return rule{"lookups wait for the name server", match(
+		protocol(unix.IPPROTO_ICMP), bridge(expr.MetaKeyOIFNAME, expr.CmpOpEq), at(0, unreachable, port),
+		at(quoted+9, unix.IPPROTO_UDP), at(quoted+22, 0, 53), verdict(expr.VerdictDrop),
+	)}
+}
+
 // toNameServer matches packets to port 53 on an overlay network, or on a loopback address other than 127.0.0.1.
 func toNameServer() []expr.Any {
 	const port = 53

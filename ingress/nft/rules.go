@@ -130,7 +130,8 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 	members := f.onlyMembers(base)
 	chains := []baseChain{
 		{chain("untracked", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -300), untracked},
-		{chain("untracked-local", nftables.ChainTypeFilter, nftables.ChainHookOutput, -300), untracked},
+		{chain("untracked-local", nftables.ChainTypeFilter, nftables.ChainHookOutput, -300),
+			slices.Concat(untracked, f.only(ipv4, awaitNames()))},
 		{chain("classify", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -150), append([]rule{
 			{"replies go back through the entry node", match(
 				connection(reply), connectionMark(plan.MarkSideMask, plan.MarkServing),

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/miekg/dns"
 )
@@ -182,15 +183,24 @@ func TestNames(t *testing.T) {
 		if err := c.StopDaemon(ctx, "vm2"); err != nil {
 			t.Fatal(err)
 		}
-		// Names are not resolved without the daemon, but the virtual address keeps working.
+		// The virtual address keeps working, and a lookup waits for the daemon.
 		if err := askAllReplicas(byShortID(web), 6, func() (response, error) {
 			out, err := c.Output(ctx, "vm2", "docker", "exec", from.id, "/witness", "get", "http://"+frontVIP+":8000/")
 			return parseResponse(out, err)
 		}, ""); err != nil {
 			t.Errorf("through the virtual address without the daemon: %v", err)
 		}
+		looked := make(chan error, 1)
+		go func() {
+			_, err := c.Output(ctx, "vm2", "docker", "exec", from.id, "/witness", "lookup", "web")
+			looked <- err
+		}()
+		time.Sleep(time.Second) // the fault lasts
 		if err := c.StartDaemon(ctx, "vm2"); err != nil {
 			t.Fatal(err)
+		}
+		if err := <-looked; err != nil {
+			t.Errorf("a lookup during the daemon's restart: %v", err)
 		}
 		finds(t, from, "web", frontVIP)
 		finds(t, from, "tasks.web", frontTasks...)
