@@ -77,7 +77,7 @@ func secondWriter(snap *cluster.Snapshot, t *cluster.Task) string {
 		writer.Spec.ContainerSpec = &c
 		notOwn := func(name string) bool { return !slices.Contains(own, name) }
 		if shared := slices.DeleteFunc(volumeplace.Names(&writer, n), notOwn); len(shared) > 0 {
-			return fmt.Sprintf("%s is writing to volume %s, which this task uses too; "+
+			return fmt.Sprintf("%s can write to volume %s, which this task uses too; "+
 				"stop it first if the data allows only one program at a time", who, strings.Join(shared, " and "))
 		}
 	}
