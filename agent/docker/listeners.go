@@ -6,9 +6,11 @@ import (
 	"path"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/prometheus/procfs"
 
@@ -81,11 +83,13 @@ func tcpSockets(
 // waitForListeners waits until a container without a health check listens on its TCP ports in the routing mesh. A
 // task gets connections as soon as it is RUNNING. waitForListeners returns early if the container ends, if it has no
 // such ports, and if the kernel does not tell. In a rollback, a backend's exposed ports count, if the other
-// replicas listened: a queue's worker may only have the image of a server.
+// replicas listened: a queue's worker may only have the image of a server. Those of a store always count.
 func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, have container.InspectResponse) error {
 	ports, exposed := c.servedPorts(), c.allExposedPorts()
 	promised := slices.ContainsFunc(ports, func(p uint16) bool { return slices.Contains(exposed, p) })
-	if now, _ := c.Readiness.Get(); now.Rollback && len(ports) == 0 && len(now.Expected) > 0 {
+	told, _ := c.Readiness.Get()
+	store := len(ports) == 0 && told.Timeout > 0 && isStore(c.task, have)
+	if store || len(ports) == 0 && told.Rollback && len(told.Expected) > 0 {
 		ports = exposed
 	}
 	if c.rt.Listeners == nil || len(ports) == 0 || have.State.Pid == 0 {
@@ -100,12 +104,12 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 			return nil
 		}
 		closed := slices.DeleteFunc(slices.Clone(ports), func(p uint16) bool { _, ok := open[p]; return ok })
-		if len(closed) == 0 {
+		if len(closed) == 0 || store && len(open) > 0 {
 			return nil
 		}
 		now, _ := c.Readiness.Get()
 		age, longest := time.Since(started), max(listenLimit, min(now.Timeout, slowStartLimit))
-		if promised && len(closed) == len(ports) || now.Rollback && len(open) == 0 {
+		if store || promised && len(closed) == len(ports) || now.Rollback && len(open) == 0 {
 			patience = min(age+listenLimit, longest) // a program does not open all its ports at one moment
 		}
 		switch {
@@ -130,6 +134,19 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// isStore reports whether a container is a server with data, such as a database: it runs its image's own program, at
+// most with flags, and has a named volume where the image declares one.
+func isStore(t *cluster.Task, have container.InspectResponse) bool {
+	spec := t.Spec.ContainerSpec
+	if have.Config == nil || len(spec.Command) > 0 || len(spec.Args) > 0 && !strings.HasPrefix(spec.Args[0], "-") {
+		return false
+	}
+	return slices.ContainsFunc(spec.Mounts, func(m mount.Mount) bool {
+		_, declared := have.Config.Volumes[path.Clean(m.Target)]
+		return declared && m.Type == mount.TypeVolume && m.Source != ""
+	})
 }
 
 // startedAt returns when a running container was started. The agent may have been restarted since.

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
@@ -325,6 +326,31 @@ func TestASlowProgramRunsOnlyWhenItListens(t *testing.T) {
 			task.Endpoint = &swarm.Endpoint{Ports: []swarm.PortConfig{{TargetPort: 5672}}}
 			ctl := b.controller(task)
 			ctl.Readiness.Set(protocol.Readiness{Timeout: c.timeout})
+			if b.up(ctl); time.Since(began) < c.takes || time.Since(began) > c.takes+time.Second/10 {
+				b.Errorf("%s: it runs after %s, want %s", c.name, time.Since(began), c.takes)
+			}
+		})
+	}
+}
+
+func TestADatabaseRunsOnlyWhenItListens(t *testing.T) {
+	for _, c := range []struct {
+		name, args, target string
+		takes              time.Duration
+	}{
+		{"the image's program", "", "/data", 20 * time.Second},
+		{"with flags", "--max-connections 500", "/data/", 20 * time.Second},
+		{"another program", "sh dump-every-night", "/data", 0},
+		{"another volume", "", "/dumps", 0},
+	} {
+		withBench(t, func(b *bench) {
+			newReadyBench(b, fake.Program{Exposes: "3306/tcp 33060/tcp", Volume: "/data"},
+				listensAfter(20*time.Second, 3306))
+			task, began := b.task("web:1"), time.Now()
+			task.Spec.ContainerSpec.Args = strings.Fields(c.args)
+			task.Spec.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "db", Target: c.target}}
+			ctl := b.controller(task)
+			ctl.Readiness.Set(protocol.Readiness{Timeout: time.Hour})
 			if b.up(ctl); time.Since(began) < c.takes || time.Since(began) > c.takes+time.Second/10 {
 				b.Errorf("%s: it runs after %s, want %s", c.name, time.Since(began), c.takes)
 			}

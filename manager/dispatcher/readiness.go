@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/service/readiness"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
 // compareTimeout is how long the running replicas may take to show what they do, all together. If they hang, an update
@@ -73,8 +74,8 @@ func (r *sessionReadiness) changes(ctx context.Context, snap *cluster.Snapshot) 
 			spared == before.Spared {
 			continue
 		}
-		if len(now.Domains) > 0 || t.NeedsIngress() || svc.UpdateStatus != nil || before.about != nil ||
-			t.Status.Err != "" {
+		mayServe := t.NeedsIngress() || len(t.NetworksAttachments) > 0 && volumeplace.First(t.Spec.ContainerSpec) != ""
+		if mayServe || len(now.Domains) > 0 || svc.UpdateStatus != nil || before.about != nil || t.Status.Err != "" {
 			changed[t.ID] = now
 		}
 	}

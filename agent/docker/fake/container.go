@@ -197,6 +197,9 @@ func (e *Engine) Inspect(ctx context.Context, id string) (container.InspectRespo
 		return container.InspectResponse{}, err
 	}
 	state, config := c.state, c.want.Config
+	if c.program.Volume != "" {
+		config.Volumes = map[string]struct{}{c.program.Volume: {}}
+	}
 	if c.program.Exposes != "" {
 		config.ExposedPorts = nat.PortSet{}
 		maps.Copy(config.ExposedPorts, c.want.Config.ExposedPorts)

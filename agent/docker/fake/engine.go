@@ -38,6 +38,8 @@ type Program struct {
 	CreateError, StartError string
 	// Exposes has the ports of the image's EXPOSE, as in "80/tcp 53/udp".
 	Exposes string
+	// Volume is the path of the image's VOLUME.
+	Volume string
 }
 
 // Registry is the behaviour of a registry for one image.
