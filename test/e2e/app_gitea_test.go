@@ -17,7 +17,7 @@ func init() {
 		broken:       edit{"compose.yml", "DB_TYPE=sqlite3", "DB_TYPE=sqlite"},
 		oneOff:       []string{"-u", "git", "gitea_server", "gitea", "admin", "user", "list"},
 		oneOffPrints: "owner@example.com",
-		quiet:        []string{"release"},
+		quiet:        []string{"release", "drain"},
 		// SQLite commits by removing its journal, and leaves it to the file system to sync that.
 		unsaved: 5 * time.Second,
 		connect: installGitea,

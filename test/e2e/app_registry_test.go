@@ -16,10 +16,10 @@ func init() {
 		files:        map[string]string{"auth/htpasswd": "ci:" + hash + "\n", ".env": "HTTP_SECRET=for-uploads\n"},
 		data:         "registry",
 		good:         edit{"auth/htpasswd", "ci:", "staging:" + hash + "\nci:"},
-		broken:       edit{"compose.yml", "0.0.0.0:5000", "0.0.0.0:443"}, // the domain still leads to 5000
+		broken:       edit{"compose.yml", "AUTH: htpasswd", "AUTH: htpassword"},
 		oneOff:       []string{"registry_registry", "garbage-collect", "--dry-run", "/etc/docker/registry/config.yml"},
 		oneOffPrints: "blobs marked",
-		quiet:        []string{"release"},
+		quiet:        []string{"release", "drain"},
 		connect: func(ctx context.Context, a *appAccess) (recordClient, error) {
 			c := imagePusher{a.httpClient()}
 			return c, c.write(ctx, 0)

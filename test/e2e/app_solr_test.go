@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
 func init() {
@@ -30,10 +32,16 @@ type solrClient struct{ http *http.Client }
 
 const solrCore = "https://solr.internal/solr/records/"
 
+// update waits while Solr itself says that it is loading its core. That counts as time away. No orchestrator can know
+// of it without a health check, because Solr's first page answers already.
 func (c solrClient) update(ctx context.Context, body string) error {
-	_, err := fetchBody(ctx, c.http, http.MethodPost, solrCore+"update", strings.NewReader(body),
-		"Content-Type", "application/json")
-	return err
+	for {
+		_, err := fetchBody(ctx, c.http, http.MethodPost, solrCore+"update", strings.NewReader(body),
+			"Content-Type", "application/json")
+		if err == nil || !strings.Contains(err.Error(), "SolrCore is loading") || !retry.Sleep(ctx, recordPause) {
+			return err
+		}
+	}
 }
 
 func (c solrClient) find(ctx context.Context, query string) (numbers []int, err error) {

@@ -35,6 +35,7 @@ type application struct {
 	unsaved      time.Duration // by its own documents, the program loses this much in a power failure
 	inMemory     bool          // that much is in no file yet, so a backup lacks it too
 	sharesVolume bool          // the replicas of scales need one volume
+	looksUpNames bool          // for every request
 
 	// connect does what the owner does after the first deployment, such as filling in an installer's form.
 	connect func(context.Context, *appAccess) (recordClient, error)
@@ -114,7 +115,7 @@ func fetchBody(ctx context.Context, c *http.Client, method, url string, body io.
 	defer resp.Body.Close()
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, 64<<20))
 	if resp.StatusCode > 299 {
-		return nil, fmt.Errorf("%s %s: %s: %.300s", method, url, resp.Status, answer)
+		return nil, fmt.Errorf("%s %s: %s: %.300s", method, req.URL.Redacted(), resp.Status, answer)
 	}
 	return answer, err
 }

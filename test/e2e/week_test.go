@@ -185,7 +185,7 @@ func (w *week) takeStock(t *testing.T, step weekStep, told int) string {
 			t.Log(err)
 		}
 	}
-	if (step.quiet || slices.Contains(w.app.quiet, step.name)) && len(seen.failed) > 0 {
+	if (step.quiet || slices.Contains(w.app.quiet, step.name)) && len(seen.failed) > seen.excused {
 		t.Errorf("%d requests have failed", len(seen.failed))
 	}
 	for _, alert := range w.alertsSince(told) {
@@ -290,8 +290,8 @@ func (w *week) must(t *testing.T, args ...string) string {
 	return out
 }
 
-// change edits the owner's copy, and returns how to undo that.
-func (w *week) change(t *testing.T, e edit) (undo edit) {
+// change edits the owner's copy.
+func (w *week) change(t *testing.T, e edit) {
 	t.Helper()
 	path, text := filepath.Join(w.dir, e.file), e.new
 	before, _ := os.ReadFile(path) // a new file has no text
@@ -304,7 +304,6 @@ func (w *week) change(t *testing.T, e edit) (undo edit) {
 	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	return edit{file: e.file, new: string(before)}
 }
 
 // useNodes tells the client which nodes have power.

@@ -51,16 +51,25 @@ func (w *week) upgradeCluster(t *testing.T) {
 	w.records.take() // what it has seen so far tells of the latest release
 	before := w.containers(t)
 	w.must(t, "backup", filepath.Join(t.TempDir(), "before-upgrade.backup"))
+	w.nodeByNode(t, func(host string) { w.upgrade(t, host, latestRelease) })
+	if w.app.looksUpNames { // lookups fail while a daemon of 0.4 is stopped, but must outlast a restart of today's
+		w.waitForRecords(t)
+		w.records.excuse()
+		w.nodeByNode(t, func(host string) { w.restartAfter(t, host, "true") })
+	}
+	w.must(t, "stack", "deploy")
+	expectSameContainers(t, before, w.containers(t))
+}
+
+func (w *week) nodeByNode(t *testing.T, restart func(host string)) {
 	for _, host := range w.managers {
-		w.upgrade(t, host, latestRelease)
+		restart(host)
 		eventually(t, host+" is back", stepTimeout, func() error {
 			_, err := w.tryMiniswarm(t, host, "node", "ls")
 			return err
 		})
 		w.waitAllReady(t)
 	}
-	w.must(t, "stack", "deploy")
-	expectSameContainers(t, before, w.containers(t))
 }
 
 func (w *week) firstDeployment(t *testing.T) {
@@ -91,8 +100,7 @@ func (w *week) goodRelease(t *testing.T) {
 }
 
 func (w *week) brokenRelease(t *testing.T) {
-	undo := w.change(t, w.app.broken)
-	defer w.change(t, undo)
+	w.change(t, w.app.broken)
 	if _, err := w.try(t, "stack", "deploy"); err == nil {
 		t.Error("the deployment of a broken release has succeeded")
 	}
