@@ -87,7 +87,7 @@ test-short: ## what needs neither root nor engines
 	$(TESTRUN) "go test -short ./..."
 
 apps: SHELL = /bin/bash -o pipefail
-apps: ## the week of every application in examples/apps, or of APP=name; PUBLIC_IMAGES=1 with the public images (root; installs what is missing)
+apps: ## the week of every application in examples/apps, or of APP=name; PUBLIC_IMAGES=1 with the public images (root; needs micromamba)
 	scripts/setup.sh test-gate
 	@mkdir -p out && echo "out/apps.log gets every command and its output."
 	$(ON_ENGINE) MINISWARM_APPS=$(or $(APP),all) $(LAB_TEST) -timeout 120m -parallel 4 -v ./test/e2e -run '^TestWeek$$' | \

@@ -53,6 +53,13 @@ unpack() {
 	echo root:x:0: >"$dir/etc/group"
 }
 
+# from_conda PACKAGE=VERSION puts a program that Debian lacks into the folder conda, without what it depends on.
+from_conda() {
+	command -v micromamba >/dev/null || die "Debian lacks $1, so it comes from conda-forge. Put micromamba on PATH."
+	micromamba create --quiet --yes --no-deps --root-prefix "$PWD/mamba" --prefix "$PWD/conda" \
+		--override-channels --channel conda-forge "$1" || die "micromamba could not get $1 from conda-forge"
+}
+
 # pack DIR CONFIG makes an image of one layer, as the three files that a registry holds. CONFIG is the image's "config".
 pack() {
 	local image=image type=application/vnd.docker

@@ -29,4 +29,6 @@ jobs:
           fetch-depth: 0 # tests build the released commits
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - if: matrix.command == 'make apps'
+        uses: mamba-org/setup-micromamba@v2
       - run: ${{ matrix.command }}
