@@ -439,6 +439,13 @@ func ask(conn net.Conn) (server, client string, err error) {
 	return server, client, nil
 }
 
+// listenOnly waits for the server without asking, as a queue's worker does.
+func listenOnly(conn net.Conn) error {
+	conn.SetDeadline(time.Now().Add(patience))
+	_, err := conn.Read(make([]byte, 1))
+	return err
+}
+
 // get makes one connection and asks one question.
 func (s *space) get(network, to string) (server, client string, err error) {
 	conn, err := s.dial(network, to)

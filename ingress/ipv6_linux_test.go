@@ -134,7 +134,7 @@ func TestIPv6KeepsClientAddress(t *testing.T) {
 		t.Errorf("new connections while %s drains: %v", b.name, got)
 	}
 	c.publish6(a.task)
-	if _, _, err := ask(conn); !errors.Is(err, syscall.ECONNRESET) {
+	if err := listenOnly(conn); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("connection to a removed replica: %v, want a reset", err)
 	}
 	h.close()

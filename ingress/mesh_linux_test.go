@@ -292,7 +292,7 @@ func TestConnectionsToADeadPeerAreReset(t *testing.T) {
 	c.dead[3] = true
 	c.apply()
 	even(t, client.survey("tcp", c.hosts[0].at(80), "192.0.2.100", 4), all[:2], 2)
-	if _, _, err := ask(lost); !errors.Is(err, syscall.ECONNRESET) {
+	if err := listenOnly(lost); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("connection to the dead node: %v, want a reset", err)
 	}
 	// The node is back.

@@ -1,10 +1,12 @@
 package ingress
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
@@ -185,8 +187,8 @@ func TestVirtualAddressFollowsItsReplicas(t *testing.T) {
 		}
 	}
 	c.virtual(one)
-	if _, _, err := ask(kept[two.name]); err == nil {
-		t.Error("the connection to a replica that is gone still answers")
+	if err := listenOnly(kept[two.name]); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("connection to a replica that is gone: %v, want a reset", err)
 	}
 	if _, _, err := ask(kept[one.name]); err != nil {
 		t.Errorf("the other connection: %v", err)

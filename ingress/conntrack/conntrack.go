@@ -1,7 +1,7 @@
 // Package conntrack removes tracked connections whose translation has become invalid. The kernel sends the packets
 // of a tracked connection to the same backend as long as it tracks the connection. After the backend is gone, they
 // would be lost. When the kernel no longer tracks the connection, the next TCP packet gets a reset, and the next UDP
-// packet goes to another backend.
+// packet goes to another backend. A TCP client is made to send that packet at once.
 //
 // A call reads the kernel's whole table of connections, however few belong to the mesh.
 package conntrack
@@ -33,27 +33,32 @@ const (
 	attrID         = 12
 	attrMarkMask   = 21
 
-	tupleIP    = 1
-	tupleProto = 2
-	ipv4Source = 1
-	ipv6Source = 3
-	protoNum   = 1
-	protoDst   = 3
+	tupleIP         = 1
+	tupleProto      = 2
+	ipv4Source      = 1
+	ipv4Destination = 2
+	ipv6Source      = 3
+	ipv6Destination = 4
+	protoNum        = 1
+	protoSrc        = 2
+	protoDst        = 3
 
-	protoInfoTCP = 1
-	tcpState     = 1
-	tcpTimeWait  = 7 // linux/netfilter/nf_conntrack_tcp.h
-	tcpClose     = 8
+	protoInfoTCP   = 1
+	tcpState       = 1
+	tcpEstablished = 3 // linux/netfilter/nf_conntrack_tcp.h
+	tcpTimeWait    = 7
+	tcpClose       = 8
 )
 
 // flow has the properties of a connection that this package uses.
 type flow struct {
-	family    byte
-	reply, id []byte // identify the connection, in the kernel's encoding
-	backend   netip.Addr
-	protocol  plan.Protocol
-	port      uint16 // the original destination port
-	closed    bool   // TCP has ended, and a new connection from the same port replaces this one
+	family              byte
+	original, reply, id []byte // identify the connection, in the kernel's encoding
+	backend             netip.Addr
+	protocol            plan.Protocol
+	port                uint16 // the original destination port
+	closed              bool   // TCP has ended, and a new connection from the same port replaces this one
+	established         bool
 }
 
 // Conn accesses the tracked connections of the network namespace in which it was opened. It is not safe for
@@ -64,6 +69,7 @@ type flow struct {
 type Conn struct {
 	// nl is nil after an error.
 	nl     *netlink.Conn
+	waker  waker // is open while nl is
 	family byte
 }
 
@@ -88,7 +94,7 @@ func (c *Conn) ready() error {
 	if err != nil {
 		return fmt.Errorf("open conntrack over netlink: %w", err)
 	}
-	c.nl = nl
+	c.nl, c.waker = nl, openWaker()
 	return nil
 }
 
@@ -98,7 +104,8 @@ func (c *Conn) Close() error {
 		return nil
 	}
 	err := c.nl.Close()
-	c.nl = nil
+	c.waker.close()
+	c.nl, c.waker = nil, nil
 	return err
 }
 
@@ -209,6 +216,10 @@ func (c *Conn) forget(ctx context.Context, mark, mask uint32, match func(flow) b
 			!errors.Is(err, fs.ErrNotExist) {
 			return n, fmt.Errorf("remove a tracked connection: %w", err)
 		}
+		if f.established {
+			c.waker.wake(end(f.original, ipv4Source, ipv6Source, protoSrc),
+				end(f.original, ipv4Destination, ipv6Destination, protoDst))
+		}
 		if !f.closed {
 			n++
 		}
@@ -232,6 +243,7 @@ func parse(b []byte) (flow, error) {
 	for ad.Next() {
 		switch ad.Type() {
 		case attrTupleOrig:
+			f.original = ad.Bytes()
 			ad.Nested(func(ad *netlink.AttributeDecoder) error {
 				return tuple(ad, func(netip.Addr) {},
 					func(p plan.Protocol, port uint16) { f.protocol, f.port = p, port })
@@ -244,11 +256,20 @@ func parse(b []byte) (flow, error) {
 		case attrProtoInfo:
 			state := attribute(attribute(ad.Bytes(), protoInfoTCP), tcpState)
 			f.closed = len(state) == 1 && (state[0] == tcpTimeWait || state[0] == tcpClose)
+			f.established = len(state) == 1 && state[0] == tcpEstablished
 		case attrID:
 			f.id = ad.Bytes()
 		}
 	}
 	return f, ad.Err()
+}
+
+// end returns the source or the destination of a tuple, by the kinds of its attributes.
+func end(tuple []byte, ipv4, ipv6, port uint16) netip.AddrPort {
+	ip, number := attribute(tuple, tupleIP), make([]byte, 2)
+	addr, _ := netip.AddrFromSlice(slices.Concat(attribute(ip, ipv4), attribute(ip, ipv6)))
+	copy(number, attribute(attribute(tuple, tupleProto), port))
+	return netip.AddrPortFrom(addr, binary.BigEndian.Uint16(number))
 }
 
 // attribute returns the value of one of the attributes in b, nil if it is missing.
