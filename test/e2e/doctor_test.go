@@ -225,12 +225,12 @@ func TestDoctor(t *testing.T) {
 				_, err := c.tryMiniswarm(t, "vm1", "service", "rm", "nowhere")
 				return err
 			},
-			code: 1,
+			code: 2,
 			ask:  []string{"vm1"},
 			wants: []wantFinding{{
 				"cluster",
 				"services",
-				"warning",
+				"failure",
 				"nowhere: 0 of 1 tasks run; no suitable node (scheduling constraints not satisfied on 4 nodes)",
 			}},
 		},

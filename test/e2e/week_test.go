@@ -78,8 +78,8 @@ type week struct {
 	alerts    *receiver
 	records   *recordWriter
 	moveBack  []string // the command that was advised after the drain
-	// unsavedFrom is set by a step that may lose the records that were acknowledged after that time.
-	unsavedFrom time.Time
+	// A step sets these if it may lose the records that were acknowledged between them.
+	unsavedFrom, unsavedUntil time.Time
 }
 
 func newWeek(t *testing.T, name string) *week {
@@ -211,7 +211,7 @@ func (w *week) expectRecords(t *testing.T) {
 		t.Errorf("the client cannot list its records: %v", err)
 	}
 	if all := len(lost); !w.unsavedFrom.IsZero() {
-		maps.DeleteFunc(lost, func(_ int, acknowledged time.Time) bool { return acknowledged.After(w.unsavedFrom) })
+		maps.DeleteFunc(lost, func(_ int, at time.Time) bool { return at.After(w.unsavedFrom) && at.Before(w.unsavedUntil) })
 		t.Logf("%d records were not yet saved", all-len(lost))
 	}
 	if len(lost) > 0 {

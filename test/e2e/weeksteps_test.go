@@ -154,10 +154,10 @@ func (w *week) drain(t *testing.T) {
 		t.Errorf("the data is still on %s", host)
 	}
 	out := w.must(t, "node", "update", "--availability", "active", host)
-	if _, advice, ok := strings.Cut(out, "run 'miniswarm "); ok {
-		advice, _, _ = strings.Cut(advice, "'")
-		w.moveBack = strings.Fields(advice)
-	}
+	expectParts(t, out, "run 'miniswarm volume move ")
+	_, advice, _ := strings.Cut(out, "run 'miniswarm ")
+	advice, _, _ = strings.Cut(advice, "'")
+	w.moveBack = strings.Fields(advice)
 	w.must(t, "rebalance")
 }
 
@@ -177,7 +177,7 @@ func (w *week) otherNodeFails(t *testing.T) {
 	w.cutPower(t, host)
 	w.records.impatient.Store(false)
 	w.waitForRecords(t)
-	w.waitForAlert(t, host)
+	w.waitForAlert(t, " is down")
 	w.restorePower(t, host)
 }
 
@@ -188,14 +188,14 @@ func (w *week) dataNodeFails(t *testing.T) {
 	}
 	host, service := w.dataHost(t), w.name+"_"+w.app.data
 	if cut := w.cutPower(t, host); w.app.unsaved > 0 {
-		w.unsavedFrom = cut.Add(-w.app.unsaved)
+		w.unsavedFrom, w.unsavedUntil = cut.Add(-w.app.unsaved), time.Now()
 	}
 	if w.app.replicated {
 		w.waitForRecords(t)
 	}
 	w.waitForAlert(t, service+": 0 of 1")
 	failures, err := w.findings(t, isFailure)
-	if expectParts(t, strings.Join(failures, "\n"), service, host); err != nil {
+	if expectParts(t, strings.Join(failures, "\n"), service+": 0 of 1", "waits for node "+host); err != nil {
 		t.Error(err)
 	}
 	w.try(t, "doctor")
@@ -229,7 +229,7 @@ func (w *week) recovery(t *testing.T) {
 	}
 	w.records.expectFaults()
 	w.onAll(t, w.Fail)
-	w.managers = []string{"vm4"}
+	w.managers, w.unsavedUntil = []string{"vm4"}, time.Now()
 	w.useNodes("vm4")
 	w.must(t, "recover", "--all", "--from", "../monday", "--key-file", "../backup.key")
 }
