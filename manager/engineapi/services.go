@@ -250,6 +250,9 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 				kept = rules.KeptByRollback(svc.Spec, svc.PreviousSpec.Labels)
 			}
 		} else {
+			if err := specs.CheckFurtherReplicas(snap, resolved, svc); err != nil {
+				return nil, err
+			}
 			next.GuardAuthors = authors
 			err = specs.Update(&next, resolved, version, creds)
 			specs.Redeploy(snap, &next, svc, time.Now())

@@ -259,6 +259,9 @@ func (s *Simulation) applyService(req Service) error {
 	if err := specs.Validate(snap, spec, old); err != nil {
 		return err
 	}
+	if err := specs.CheckFurtherReplicas(snap, spec, old); err != nil {
+		return err
+	}
 	if old == nil {
 		if err := specs.CheckNewName(snap, spec.Name); err != nil {
 			return err

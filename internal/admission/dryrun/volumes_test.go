@@ -108,13 +108,16 @@ func TestASiteIsNotScaledAwayFromItsData(t *testing.T) {
 		edit    edit
 		refused bool
 	}{
-		"any node":          {constrain(), true},
-		"two nodes":         {constrain("node.hostname!=node1"), true},
-		"the node with it":  {constrain("node.hostname==node2"), false},
-		"no more replicas":  {site(1), false},
-		"no domain":         {func(s *swarm.ServiceSpec) { s.Labels = nil }, false},
-		"a cache":           {func(s *swarm.ServiceSpec) { s.Labels[cluster.LabelStayWithVolumes] = "false" }, false},
-		"a new volume":      {func(s *swarm.ServiceSpec) { first(s).Source = "other" }, false},
+		"any node":         {constrain(), true},
+		"two nodes":        {constrain("node.hostname!=node1"), true},
+		"the node with it": {constrain("node.hostname==node2"), false},
+		"no more replicas": {site(1), false},
+		"no domain":        {func(s *swarm.ServiceSpec) { s.Labels = nil }, false},
+		"a cache":          {func(s *swarm.ServiceSpec) { s.Labels[cluster.LabelStayWithVolumes] = "false" }, false},
+		"a new volume":     {func(s *swarm.ServiceSpec) { first(s).Source = "other" }, false},
+		"behind a new volume": {func(s *swarm.ServiceSpec) {
+			s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: "volume", Source: "new", Target: "/n"}, *first(s)}
+		}, true},
 		"a volume for each": {func(s *swarm.ServiceSpec) { first(s).Source = "data{{.Task.Slot}}" }, false},
 	} {
 		w := newDataWorld(t)

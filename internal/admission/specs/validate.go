@@ -61,7 +61,6 @@ func Validate(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.S
 		func() error { return validateLabels(spec) },
 		func() error { return validateDiscover(t.ContainerSpec) },
 		func() error { return validateAutoscale(spec, current) },
-		func() error { return validateFurtherReplicas(snap, spec, current) },
 		func() error { return validateUpdate(spec) },
 		func() error { return validateEndpoint(spec.EndpointSpec) },
 		func() error { return validateNetworks(snap, t.Networks) },

@@ -17,6 +17,8 @@ const (
 	crashWindow = 5 * time.Minute
 	// startupTime is how long a task that replaces another may take to start before it is worth a finding.
 	startupTime = 30 * time.Second
+	// listenTime takes its place once the container runs. Its node gives a slow program a minute to listen.
+	listenTime = startupTime + time.Minute
 )
 
 // replica has the tasks of one slot, or of one node in a global service.
@@ -81,7 +83,7 @@ func (r *replica) problem(s *cluster.Service, now time.Time) string {
 	switch ends, why := r.lastEnd(now.Add(-crashWindow)); {
 	case t.Replaces == "" && ends == 0 && now.Sub(t.CreatedAt) <= patience && onlySlow:
 		return ""
-	case readiness.Unproven(t) && ends == 0 && now.Sub(t.CreatedAt) <= startupTime: // it only says what it waits for
+	case readiness.Unproven(t) && ends == 0 && now.Sub(t.CreatedAt) <= listenTime: // it only says what it waits for
 		return ""
 	case t.Status.State != swarm.TaskStateRunning && t.Status.Err != "":
 		return t.Status.Err

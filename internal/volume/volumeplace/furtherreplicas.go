@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -13,55 +14,60 @@ import (
 // furtherReplicas says that the new replicas of a service that had one do not see its data. Of a new service it says so
 // only if that has a domain: the members of a store are meant to have a volume each, and those of a site are not.
 func furtherReplicas(snap *cluster.Snapshot, old, s *cluster.Service) []string {
-	name := commonVolume(s, old == nil)
+	names := commonVolumes(s, old == nil)
 	hadOne := old != nil && Stays(old) && settings.Replicas(&old.Spec) == 1
 	newSite := old == nil && cluster.HasDomain(s.Spec.Labels)
-	if name == "" || !hadOne && !newSite || !spreads(snap, s) {
+	if len(names) == 0 || !hadOne && !newSite || !spreads(snap, s) {
 		return nil
 	}
 	return []string{fmt.Sprintf("each node has its own volume %s: replicas of %s on further nodes do not see the data "+
-		"of the first; to share it, keep them on one node with the constraint node.hostname==NODE", name, s.Spec.Name)}
+		"of the first; to share it, keep them on one node with the constraint node.hostname==NODE", names[0], s.Spec.Name)}
 }
 
 // SplitSite returns why a service with a domain cannot have more replicas, "" if it can. Visitors would get its files
 // from one replica and not from the next, and their uploads would be scattered.
 func SplitSite(snap *cluster.Snapshot, old, s *cluster.Service) string {
-	name := commonVolume(s, true)
+	names := commonVolumes(s, true)
 	grows := old != nil && settings.Replicas(&s.Spec) > settings.Replicas(&old.Spec)
-	if name == "" || !grows || !Stays(s) || !cluster.HasDomain(s.Spec.Labels) || !spreads(snap, s) {
+	if len(names) == 0 || !grows || !Stays(s) || !cluster.HasDomain(s.Spec.Labels) || !spreads(snap, s) {
 		return ""
 	}
-	holders := IndexOf(snap).holders(snap, name)
-	if len(holders) != 1 { // it has no data yet, or has had a volume on each node before
-		return ""
+	ix := IndexOf(snap)
+	for _, name := range names { // otherwise it has no data yet, or has had a volume on each node before
+		if holders := ix.holders(snap, name); len(holders) == 1 && snap.Node(holders[0]) != nil {
+			return splitText(s.Spec.Name, name, nodeName(snap, holders[0]))
+		}
 	}
+	return ""
+}
+
+func splitText(service, volume, node string) string {
 	return fmt.Sprintf("replicas of %[1]s on other nodes would serve its domain from an empty volume, because %[2]s is "+
 		"only on %[3]s; to let them share it, run 'miniswarm service update --constraint-add node.hostname==%[3]s "+
 		"%[1]s', or add that constraint to deploy.placement.constraints; if the volume is only a cache, add "+
-		"--stay-with-volumes=false (the label %[4]s)",
-		s.Spec.Name, name, nodeName(snap, holders[0]), cluster.LabelStayWithVolumes)
+		"--stay-with-volumes=false (the label %[4]s)", service, volume, node, cluster.LabelStayWithVolumes)
 }
 
 // spreads reports whether a service has several replicas, and more than one node for them.
 func spreads(snap *cluster.Snapshot, s *cluster.Service) bool {
 	constraints, nodes := parsed(&s.Spec.TaskTemplate), 0
 	for n := range snap.Nodes() {
-		if meets(n, constraints) {
+		if meets(n, constraints) && n.Spec.Availability != swarm.NodeAvailabilityDrain {
 			nodes++
 		}
 	}
 	return severalReplicas(s) && nodes > 1
 }
 
-// commonVolume returns a local volume that all replicas mount by one name, "" if there is none. With onlyData, it
-// leaves out those that each node fills with a project's files.
-func commonVolume(s *cluster.Service, onlyData bool) string {
+// commonVolumes returns the local volumes that all replicas mount by one name. With onlyData, it leaves out those
+// that each node fills with a project's files.
+func commonVolumes(s *cluster.Service, onlyData bool) (names []string) {
 	t := Sample(s, 1)
 	for _, v := range volumesOf(t, nil) {
 		filled := func(m mount.Mount) bool { id, _ := cluster.Seed(m); return m.Source == v.name && id != "" }
 		if !v.ofSlot && !(onlyData && slices.ContainsFunc(t.Spec.ContainerSpec.Mounts, filled)) {
-			return v.name
+			names = append(names, v.name)
 		}
 	}
-	return ""
+	return names
 }

@@ -136,9 +136,12 @@ func (c *domainCheck) awaitNew(ctx context.Context, answers []api.DomainAnswer) 
 		_, known := c.expected[a.URL]
 		return !known && isDown(a.Status) && time.Since(began) < min(a.Patience, firstStartPatience)
 	}
-	if i := slices.IndexFunc(answers, starting); i >= 0 {
-		fmt.Fprintf(c.dc.Out(), "Waiting for a new domain: %s\n", describeAnswers(answers[i]))
+	harmed := func(a api.DomainAnswer) bool { return judgeDomain(c.statusBefore(a), a, 1, 0) != noWorse }
+	i := slices.IndexFunc(answers, starting)
+	if i < 0 || slices.ContainsFunc(answers, harmed) { // a rollback must not wait
+		return answers
 	}
+	fmt.Fprintf(c.dc.Out(), "Waiting for a new domain: %s\n", describeAnswers(answers[i]))
 	for slices.ContainsFunc(answers, starting) && retry.Sleep(ctx, probePause) {
 		if next, err := c.ask(ctx, true); err == nil {
 			answers = next
