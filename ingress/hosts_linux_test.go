@@ -441,6 +441,9 @@ func ask(conn net.Conn) (server, client string, err error) {
 
 // listenOnly waits for the server without asking, as a queue's worker does.
 func listenOnly(conn net.Conn) error {
+	if err := conn.(*net.TCPConn).SetKeepAlive(false); err != nil { // Go's default would ask after 15 s
+		return err
+	}
 	conn.SetDeadline(time.Now().Add(patience))
 	_, err := conn.Read(make([]byte, 1))
 	return err
