@@ -43,8 +43,9 @@ func SplitSite(snap *cluster.Snapshot, old, s *cluster.Service) string {
 
 func splitText(service, volume, node string) string {
 	return fmt.Sprintf("replicas of %[1]s on other nodes would serve its domain from an empty volume, because %[2]s is "+
-		"only on %[3]s; to let them share it, run 'miniswarm service update --constraint-add node.hostname==%[3]s "+
-		"%[1]s', or add that constraint to deploy.placement.constraints; if the volume is only a cache, add "+
+		"only on %[3]s; to let them share it, add node.hostname==%[3]s to deploy.placement.constraints in the Compose "+
+		"file, or without a file run 'miniswarm service update --constraint-add node.hostname==%[3]s %[1]s'; "+
+		"remove that constraint before you move the volume; if the volume is only a cache, add "+
 		"--stay-with-volumes=false (the label %[4]s)", service, volume, node, cluster.LabelStayWithVolumes)
 }
 

@@ -151,7 +151,7 @@ func stayingAway(snap *cluster.Snapshot, n *cluster.Node) (warnings []string) {
 				told[d.service] = true
 				warnings = append(warnings, fmt.Sprintf("%s stays on %s, to which its data has moved; to bring it "+
 					"back, run 'miniswarm volume move %s %s'",
-					list(d.replicas), nodeName(snap, there.ID), v.Name, nodeName(snap, n.ID)))
+					d.service.Spec.Name, nodeName(snap, there.ID), v.Name, nodeName(snap, n.ID)))
 			}
 		}
 	}
