@@ -46,6 +46,7 @@ func TestLogsTakeTheNameThatALineShows(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		//lint:ignore SA1019 the product uses the same command
 		root := service.NewServiceCommand(connectedCLI{dc, cl})
 		logs, _, err := root.Find([]string{"logs"})
 		if err != nil {
