@@ -69,7 +69,7 @@ type flow struct {
 type Conn struct {
 	// nl is nil after an error.
 	nl     *netlink.Conn
-	waker  waker // is open while nl is
+	waker  *waker // is open while nl is
 	family byte
 }
 

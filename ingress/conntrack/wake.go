@@ -13,32 +13,32 @@ import (
 // because it needs the connection's sequence number.
 //
 // It has a raw socket for each address family.
-type waker map[int]int
+type waker struct{ sockets map[int]int }
 
 // openWaker leaves out a family that the kernel lacks.
-func openWaker() waker {
-	w := waker{}
+func openWaker() *waker {
+	w := &waker{map[int]int{}}
 	for _, family := range []int{unix.AF_INET, unix.AF_INET6} {
 		if fd, err := unix.Socket(family, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.IPPROTO_RAW); err == nil {
-			w[family] = fd
+			w.sockets[family] = fd
 		}
 	}
 	return w
 }
 
-func (w waker) close() {
-	for _, fd := range w {
+func (w *waker) close() {
+	for _, fd := range w.sockets {
 		_ = unix.Close(fd) // nothing is buffered
 	}
 }
 
 // wake sends one packet. If that is lost, the client gets its reset when it writes.
-func (w waker) wake(client, server netip.AddrPort) {
+func (w *waker) wake(client, server netip.AddrPort) {
 	family, to := unix.AF_INET6, unix.Sockaddr(&unix.SockaddrInet6{Addr: client.Addr().As16()})
 	if client.Addr().Is4() {
 		family, to = unix.AF_INET, &unix.SockaddrInet4{Addr: client.Addr().As4()}
 	}
-	if fd, ok := w[family]; ok {
+	if fd, ok := w.sockets[family]; ok {
 		_ = unix.Sendto(fd, strayACK(server, client), 0, to)
 	}
 }
