@@ -100,7 +100,9 @@ func (a *appAccess) httpClient() *http.Client {
 
 // fetchBody sends a request and returns the answer's body. A status above 299 is an error. header has names and values
 // in turn.
-func fetchBody(ctx context.Context, c *http.Client, method, url string, body io.Reader, header ...string) ([]byte, error) {
+func fetchBody(
+	ctx context.Context, c *http.Client, method, url string, body io.Reader, header ...string,
+) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, method, url, body)
 	if err != nil {
 		return nil, err
