@@ -295,6 +295,15 @@ func TestConnectionsToADeadPeerAreReset(t *testing.T) {
 	if err := listenOnly(lost); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("connection to the dead node: %v, want a reset", err)
 	}
+	lost.Close()
+	client.must(func() error { // as a router with NAT may, the client uses its port again
+		again, err := (&net.Dialer{LocalAddr: lost.LocalAddr(), Timeout: patience}).Dial("tcp", c.hosts[0].at(80))
+		if err == nil {
+			defer again.Close()
+			_, _, err = ask(again)
+		}
+		return err
+	})
 	// The node is back.
 	c.hosts[2].run("ip", "link", "set", "eth0", "up")
 	c.dead[3] = false

@@ -212,11 +212,11 @@ func (c *Conn) forget(ctx context.Context, mark, mask uint32, match func(flow) b
 			return n, fmt.Errorf("remove a tracked connection: %w", err)
 		}
 		// It is no error if the connection has ended in the meantime.
-		if _, err := c.execute(request(f.family, msgDelete, netlink.Acknowledge, named)); err != nil &&
-			!errors.Is(err, fs.ErrNotExist) {
+		_, err = c.execute(request(f.family, msgDelete, netlink.Acknowledge, named))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return n, fmt.Errorf("remove a tracked connection: %w", err)
 		}
-		if f.established {
+		if f.established && err == nil {
 			c.waker.wake(end(f.original, ipv4Source, ipv6Source, protoSrc),
 				end(f.original, ipv4Destination, ipv6Destination, protoDst))
 		}

@@ -132,6 +132,13 @@ func protocol(p byte) []expr.Any {
 	return []expr.Any{&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: reg}, equals([]byte{p})}
 }
 
+// transport compares bytes of a packet's transport header.
+func transport(offset uint32, want ...byte) []expr.Any {
+	return []expr.Any{&expr.Payload{
+		DestRegister: reg, Base: expr.PayloadBaseTransportHeader, Offset: offset, Len: uint32(len(want)),
+	}, equals(want)}
+}
+
 // firstOfTCP matches the first packet of a TCP connection.
 func firstOfTCP() []expr.Any {
 	const fin, syn, rst, ack = 0x01, 0x02, 0x04, 0x10

@@ -55,14 +55,13 @@ func keepNames() rule {
 // but gives up at once if the kernel says that the port is closed.
 func awaitNames() rule {
 	const unreachable, port, quoted = 3, 3, 8 // ICMP's type and code, and where it quotes the packet
-	at := func(offset uint32, want ...byte) []expr.Any {
-		return []expr.Any{&expr.Payload{
-			DestRegister: reg, Base: expr.PayloadBaseTransportHeader, Offset: offset, Len: uint32(len(want)),
-		}, equals(want)}
-	}
 	return rule{"lookups wait for the name server", match(
-		protocol(unix.IPPROTO_ICMP), bridge(expr.MetaKeyOIFNAME, expr.CmpOpEq), at(0, unreachable, port),
-		at(quoted+9, unix.IPPROTO_UDP), at(quoted+22, 0, 53), verdict(expr.VerdictDrop),
+		protocol(unix.IPPROTO_ICMP), bridge(expr.MetaKeyOIFNAME, expr.CmpOpEq), transport(0, unreachable, port),
+		transport(quoted+9, unix.IPPROTO_UDP), transport(quoted+22, 0, 53),
+		[]expr.Any{
+			ipv4.loadSource(reg), inSet(setInside), &expr.Lookup{SourceRegister: reg, SetName: setVirtuals, Invert: true},
+		},
+		verdict(expr.VerdictDrop),
 	)}
 }
 

@@ -127,11 +127,14 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 			match(f.destinationIn(base.Ingress), udpTo(plan.ProbePort), []expr.Any{&expr.Notrack{}}),
 		},
 	}
+	// If the ACK of conntrack/wake.go were tracked, the client's next connection from that port would count as its reply.
+	wakes := rule{"waking a client opens no connection", match(protocol(unix.IPPROTO_TCP),
+		transport(4, make([]byte, 8)...), transport(13, 0x10), []expr.Any{&expr.Notrack{}})}
 	members := f.onlyMembers(base)
 	chains := []baseChain{
 		{chain("untracked", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -300), untracked},
 		{chain("untracked-local", nftables.ChainTypeFilter, nftables.ChainHookOutput, -300),
-			slices.Concat(untracked, f.only(ipv4, awaitNames()))},
+			slices.Concat(untracked, []rule{wakes}, f.only(ipv4, awaitNames()))},
 		{chain("classify", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -150), append([]rule{
 			{"replies go back through the entry node", match(
 				connection(reply), connectionMark(plan.MarkSideMask, plan.MarkServing),
