@@ -22,7 +22,7 @@ func init() {
 		oneOff: []string{"mosquitto_broker", "mosquitto_sub", "-h", "broker", "-u", "sensor", "-P", "secret",
 			"-t", "records/1", "-v", "-C", "1"},
 		oneOffPrints: "records/1 1",
-		unsaved:      12 * time.Second, // autosave_interval, which it counts in whole seconds
+		unsaved:      24 * time.Second, // two saves, 11 s apart: a power failure can undo the renaming of the last
 		inMemory:     true,
 		connect: func(ctx context.Context, a *appAccess) (recordClient, error) {
 			c := &mqttClient{access: a}
