@@ -75,6 +75,7 @@ func TestNames(t *testing.T) {
 	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "db", "--endpoint-mode", "dnsrr",
 		"--replicas", "3", "--network", "name=back,alias=data", c.witness+":1")
 	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "client", "--mode", "global", "--network", "front",
+		"--dns-option", "timeout:5", "--dns-option", "attempts:2", // a resolver's defaults, which a lab's hosts shorten
 		c.witness+":1")
 	web, db, clients := c.waitRunning(t, "web", 6), c.waitRunning(t, "db", 3), c.waitRunning(t, "client", 3)
 	frontTasks, frontVIP := c.addresses(t, "web", "front")

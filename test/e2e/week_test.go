@@ -318,6 +318,10 @@ func (w *week) useNodes(names ...string) {
 }
 
 func (w *week) startCluster(t *testing.T) {
+	w.onAll(t, func(ctx context.Context, host string) error { // a lab's resolvers ask only once, unlike real machines'
+		_, err := w.Output(ctx, host, "sed", "-i", "/^options /d", "/etc/resolv.conf")
+		return err
+	})
 	w.miniswarm(t, "vm1", "init")
 	token := strings.TrimSpace(w.miniswarm(t, "vm1", "token", "-q", "manager"))
 	for _, host := range w.managers[1:] {
