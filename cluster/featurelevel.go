@@ -21,12 +21,12 @@ const (
 	// BaseFeatureLevel is the level of a node that reports none, and of a cluster that has used nothing newer.
 	BaseFeatureLevel FeatureLevel = 1
 	// CurrentFeatureLevel is the level of this version. It rises once in a release that adds a [Feature].
-	CurrentFeatureLevel FeatureLevel = 4
+	CurrentFeatureLevel FeatureLevel = 5
 )
 
 // Version returns the number of the release that brought the level. Two releases share the base level.
 func (l FeatureLevel) Version() string {
-	known := map[FeatureLevel]string{1: "0.1 or 0.2", 2: "0.3", 3: "0.4", 4: "0.5"}
+	known := map[FeatureLevel]string{1: "0.1 or 0.2", 2: "0.3", 3: "0.4", 4: "0.5", 5: "0.6"}
 	return cmp.Or(known[l], fmt.Sprintf("feature level %d", l))
 }
 

@@ -61,7 +61,7 @@ func TestReleasedFormats(t *testing.T) {
 // testdata/writebackup.sh made the backups of the later releases.
 func TestReleasedBackups(t *testing.T) {
 	t.Parallel()
-	for _, commit := range []string{"ab99e912", "7eaade2a", "ad0ced6d"} {
+	for _, commit := range []string{"ab99e912", "7eaade2a", "ad0ced6d", "0a9e312a"} {
 		n := newNode(t, withoutEngine)
 		n.dialSurvivor = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
 		run(t, n)
@@ -71,7 +71,8 @@ func TestReleasedBackups(t *testing.T) {
 		secret, _, err := client(t, n).SecretInspectWithRaw(t.Context(), "password")
 		must(t, err)
 		data := snapshot(t, n).Secret(secret.ID).Spec.Data
-		if report.Backup.Version != commit || report.Objects["service"] != 1 || string(data) != "open sesame" {
+		if !strings.HasSuffix(report.Backup.Version, commit) || report.Objects["service"] != 1 ||
+			string(data) != "open sesame" {
 			t.Errorf("%s: the secret is %q, and the report %+v", commit, data, report)
 		}
 	}

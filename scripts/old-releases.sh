@@ -7,7 +7,9 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 root=/var/lib/miniswarm-releases
-commits=(16071de ab99e912 ad0ced6d)
+commits=(16071de ab99e912 ad0ced6d 0a9e312a)
+# From 0.5 on, a release reports its number with its commit.
+declare -A numbers=([0a9e312a]=0.5)
 
 die() {
 	echo "setup: $*" >&2
@@ -22,7 +24,7 @@ build() (
 	trap 'rm -rf "$work"' EXIT
 	git archive "$commit" | tar -x -C "$work" ||
 		die "this clone lacks commit $commit; a shallow clone needs 'git fetch --unshallow'"
-	CGO_ENABLED=0 go -C "$work" build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$commit" \
+	CGO_ENABLED=0 go -C "$work" build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=${numbers[$commit]:+${numbers[$commit]}+}$commit" \
 		-o miniswarm ./cmd/miniswarm
 	mv "$work/miniswarm" "$root/$commit"
 )

@@ -117,9 +117,12 @@ func (r *sessionReadiness) compare(ctx context.Context, snap *cluster.Snapshot, 
 	r.s.wakeWriter()
 }
 
+// readinessLevel is the feature level from which every node checks the new tasks of updates.
+const readinessLevel cluster.FeatureLevel = 4
+
 // noteUncheckedTasks notes the new tasks of updates on a node whose release checks none.
 func noteUncheckedTasks(d *Dispatcher, snap *cluster.Snapshot, nodeID string) {
-	if n := snap.Node(nodeID); n == nil || n.FeatureLevel() >= cluster.CurrentFeatureLevel {
+	if n := snap.Node(nodeID); n == nil || n.FeatureLevel() >= readinessLevel {
 		return
 	}
 	for t := range snap.TasksOfNode(nodeID) {

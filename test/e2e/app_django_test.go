@@ -21,7 +21,6 @@ func init() {
 		oneOff:       []string{"django_web", "python", "manage.py", "showmigrations"},
 		oneOffPrints: "[X] 0002_index",
 		quiet:        []string{"release", "broken"},
-		looksUpNames: true,
 		connect: func(_ context.Context, a *appAccess) (recordClient, error) {
 			return djangoClient{a.httpClient()}, nil
 		},

@@ -24,7 +24,6 @@ func init() {
 		unsaved:      35 * time.Second, // nothing syncs an upload before Linux writes it by itself
 		sharesVolume: true,
 		quiet:        []string{"release"},
-		looksUpNames: true,
 		connect:      installWordPress,
 	}
 }

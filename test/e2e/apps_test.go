@@ -35,7 +35,6 @@ type application struct {
 	unsaved      time.Duration // by its own documents, the program loses this much in a power failure
 	inMemory     bool          // that much is in no file yet, so a backup lacks it too
 	sharesVolume bool          // the replicas of scales need one volume
-	looksUpNames bool          // for every request
 
 	// connect does what the owner does after the first deployment, such as filling in an installer's form.
 	connect func(context.Context, *appAccess) (recordClient, error)

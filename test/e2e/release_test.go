@@ -18,8 +18,11 @@ const firstRelease = "16071de"
 // baseLevelRelease is the last commit without feature levels.
 const baseLevelRelease = "ab99e912"
 
+// level3Release is 0.4.
+const level3Release = "ad0ced6d"
+
 // latestRelease is the commit from which most users upgrade.
-const latestRelease = "ad0ced6d"
+const latestRelease = "0a9e312a"
 
 // releasedBinary returns the command of an earlier commit. A script builds it beforehand, because a compiler beside the
 // labs would starve their daemons.
@@ -69,7 +72,7 @@ func (c *testCluster) restartAfter(t *testing.T, host string, command ...string)
 }
 
 func TestUpgradeFromFirstRelease(t *testing.T)  { testUpgradeFrom(t, firstRelease, "0.1") }
-func TestUpgradeFromLatestRelease(t *testing.T) { testUpgradeFrom(t, latestRelease, "0.4") }
+func TestUpgradeFromLatestRelease(t *testing.T) { testUpgradeFrom(t, latestRelease, "0.5") }
 
 // testUpgradeFrom upgrades a cluster of a release node by node. No request fails and no container restarts. After each
 // step, all nodes take part in an update, whichever version leads.
@@ -159,6 +162,7 @@ func (c *testCluster) checkVersions(t *testing.T, number string, older []string)
 		}
 		return nil
 	}
+	number += `(\+[0-9a-f]{8})?` // from 0.5 on, a node also reports its commit
 	// An older leader words doctor's finding, and leaves node ls with the feature levels.
 	wanted := []string{
 		"of miniswarm: " + number + "( or 0.2)? on " + strings.Join(older, ", ") + " " + release.Number + `\S* on .*vm2`,
@@ -179,11 +183,11 @@ func (c *testCluster) checkVersions(t *testing.T, number string, older []string)
 	return nil
 }
 
-// A node of the latest release cannot say on which exposed ports its replicas listen.
+// A node of 0.4 cannot say on which exposed ports its replicas listen.
 func TestAnUpdateBesideAnOlderNodeSaysThatItWentUnchecked(t *testing.T) {
 	c := ownCluster(t, "unchecked", lab.Options{Nodes: 2})
 	c.managers, c.workers = []string{"vm1"}, []string{"vm2"}
-	c.downgrade(t, "vm2", releasedBinary(t, latestRelease), latestRelease)
+	c.downgrade(t, "vm2", releasedBinary(t, level3Release), level3Release)
 	c.createCluster(t)
 	c.typed(t, "network create --driver overlay back")
 	c.typed(t, "service create --name php --network back --constraint node.hostname==vm2", c.witness+":1")
@@ -191,7 +195,7 @@ func TestAnUpdateBesideAnOlderNodeSaysThatItWentUnchecked(t *testing.T) {
 	expectParts(t, update(), "went on unchecked", "vm2")
 
 	c.allowSilence(t)
-	c.upgrade(t, "vm2", latestRelease)
+	c.upgrade(t, "vm2", level3Release)
 	c.waitAllReady(t)
 	if out := update(); strings.Contains(out, "unchecked") {
 		t.Errorf("after the upgrade:\n%s", out)

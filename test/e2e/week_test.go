@@ -185,7 +185,7 @@ func (w *week) takeStock(t *testing.T, step weekStep, told int) string {
 			t.Log(err)
 		}
 	}
-	if (step.quiet || slices.Contains(w.app.quiet, step.name)) && len(seen.failed) > seen.excused {
+	if (step.quiet || slices.Contains(w.app.quiet, step.name)) && len(seen.failed) > 0 {
 		t.Errorf("%d requests have failed", len(seen.failed))
 	}
 	for _, alert := range w.alertsSince(told) {

@@ -34,7 +34,6 @@ type recordWriter struct {
 type clientView struct {
 	written int
 	failed  []error
-	excused int           // so many of the failures are no fault of today's release
 	away    time.Duration // the longest wait for an acknowledgement
 }
 
@@ -86,12 +85,6 @@ func (r *recordWriter) write(ctx context.Context) error {
 	r.acknowledged[n], r.last = now, now
 	r.inARow++
 	return nil
-}
-
-func (r *recordWriter) excuse() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.seen.excused = len(r.seen.failed)
 }
 
 func (r *recordWriter) lastResult() error {

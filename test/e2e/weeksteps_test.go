@@ -52,11 +52,6 @@ func (w *week) upgradeCluster(t *testing.T) {
 	before := w.containers(t)
 	w.must(t, "backup", filepath.Join(t.TempDir(), "before-upgrade.backup"))
 	w.nodeByNode(t, func(host string) { w.upgrade(t, host, latestRelease) })
-	if w.app.looksUpNames { // lookups fail while a daemon of 0.4 is stopped, but must outlast a restart of today's
-		w.waitForRecords(t)
-		w.records.excuse()
-		w.nodeByNode(t, func(host string) { w.restartAfter(t, host, "true") })
-	}
 	w.must(t, "stack", "deploy")
 	expectSameContainers(t, before, w.containers(t))
 }
