@@ -95,7 +95,7 @@ func (i *certIssuer) sign(
 	ctx context.Context, c *cluster.Cluster, g identity.Grant, role identity.Role, req identity.IssueRequest,
 ) (identity.IssueResponse, error) {
 	id := identity.Identity{NodeID: g.NodeID, ClusterID: c.ID, Role: role}
-	cert, err := i.m.authority.Sign(ctx, c, []byte(req.CSR), id)
+	cert, err := i.m.authority.Replace(ctx, c, []byte(req.CSR), id, req.Current)
 	if err != nil {
 		return identity.IssueResponse{}, err
 	}
@@ -156,19 +156,19 @@ func (m *Manager) RenewHere(ctx context.Context, csrPEM []byte) (identity.IssueR
 		err := fmt.Errorf("renew certificate of manager %s: %w", m.cfg.NodeID, identity.ErrNotJoined)
 		return identity.IssueResponse{}, err
 	}
-	req := identity.IssueRequest{CSR: string(csrPEM), NodeID: m.cfg.NodeID}
+	req := identity.IssueRequest{CSR: string(csrPEM), NodeID: m.cfg.NodeID, Current: own.Period()}
 	return (&certIssuer{m: m}).Issue(ctx, req, &own.Identity, m.cfg.Addr)
 }
 
 // RenewAlone signs a certificate for this manager without the other managers. It is for a manager whose certificate
-// has expired and that reaches no manager with a valid one; see [identity.Authority.SignOwn].
+// is expired or not valid yet, and that gets no new one from a leader; see [identity.Authority.SignOwn].
 //
 // The store of this manager must list it as a manager. The store may be out of date; then the other managers refuse
 // this manager as soon as they are reached.
 func (m *Manager) RenewAlone(csrPEM []byte) (identity.IssueResponse, error) {
 	refuse := func(reason string) (identity.IssueResponse, error) {
 		return identity.IssueResponse{}, errors.New(
-			"this node must reach another manager to renew its expired certificate, because " + reason)
+			"this node must reach another manager to renew its certificate, because " + reason)
 	}
 	const notManager = "its own data does not list it as a manager"
 	own := m.cfg.Credentials.Current()
@@ -189,7 +189,7 @@ func (m *Manager) RenewAlone(csrPEM []byte) (identity.IssueResponse, error) {
 	if err != nil {
 		return identity.IssueResponse{}, err
 	}
-	m.cfg.Logger.Warn("manager renewed its own expired certificate", "node", m.cfg.NodeID,
+	m.cfg.Logger.Warn("manager renewed its own certificate", "node", m.cfg.NodeID,
 		"todo", "nothing if this manager was off for a long time; otherwise check its clock")
 	return identity.IssueResponse{Certificate: string(cert), NodeID: m.cfg.NodeID, Role: identity.Manager}, nil
 }

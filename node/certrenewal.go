@@ -36,7 +36,7 @@ func (m *membership) renewCertificate(ctx context.Context) error {
 		err := m.renewer.Run(ctx)
 		if errors.Is(err, identity.ErrRemoved) {
 			return &agent.RemovedError{Reason: fmt.Sprintf(
-				"node %s is not part of this swarm: it was removed, and its certificate has expired", m.nodeID)}
+				"node %s is not part of this swarm: it was removed, and its certificate is not valid", m.nodeID)}
 		}
 		return err
 	})
@@ -53,7 +53,7 @@ func (m *membership) certify(ctx context.Context, csrPEM []byte) (identity.Issue
 		Addr:     m.state.AdvertiseAddr,
 		Managers: m.managers(),
 		Leader:   m.agent.Leader(),
-		Expired:  m.certificateExpired(),
+		Expired:  m.checkCertificateTime() != nil,
 	}
 	if lm := m.manager(); lm != nil {
 		r.Own = lm.manager
@@ -61,9 +61,13 @@ func (m *membership) certify(ctx context.Context, csrPEM []byte) (identity.Issue
 	return r.Certify(ctx, csrPEM)
 }
 
-func (m *membership) certificateExpired() bool {
+// checkCertificateTime returns an error if this node's certificate is expired or not valid yet.
+func (m *membership) checkCertificateTime() error {
 	c := m.node.credentials.Current()
-	return c != nil && errors.Is(c.CheckTime(m.node.cfg.Now()), identity.ErrExpired)
+	if c == nil {
+		return nil
+	}
+	return c.CheckTime(m.node.cfg.Now())
 }
 
 // onTrust passes on the roots that the leader trusts. Only the latest ones count.

@@ -434,7 +434,10 @@ func (m *membership) problem() string {
 	if why := m.untrustedReason(); why != "" {
 		return why + "; " + hintUntrusted
 	}
-	if m.certificateExpired() {
+	switch err := m.checkCertificateTime(); {
+	case errors.Is(err, identity.ErrClockBehind):
+		return err.Error() + "; otherwise the daemon renews the certificate by itself"
+	case err != nil:
 		return "this node's certificate has expired, and the daemon is asking the managers to renew it; " +
 			"if this lasts, run 'miniswarm doctor' on this node"
 	}

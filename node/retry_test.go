@@ -38,7 +38,7 @@ func TestNodeStartsByItselfOnceItsPortIsFree(t *testing.T) {
 	}
 }
 
-// A machine starts with a clock that is far behind, until NTP sets it. The log says so once, and not with every
+// A machine starts with a clock that says 1970, until NTP sets it. The log says so once, and not with every
 // attempt.
 func TestClockThatIsBehindIsLoggedOnce(t *testing.T) {
 	t.Parallel()
@@ -48,7 +48,7 @@ func TestClockThatIsBehindIsLoggedOnce(t *testing.T) {
 	must(t, err)
 	must(t, stop())
 	var behind atomic.Int64
-	behind.Store(int64(26 * time.Hour))
+	behind.Store(time.Now().UnixNano())
 	n, _ = restarted(t, n, func(cfg *Config) {
 		cfg.Now = func() time.Time { return time.Now().Add(-time.Duration(behind.Load())) }
 	})

@@ -108,7 +108,7 @@ func (c *Client) RequestCertificate(ctx context.Context, addr string, root *Root
 }
 
 // RenewCertificate asks the manager at addr for a new certificate for the node in store, with the key of csrPEM. The
-// new certificate may have another role. The current certificate may have expired: see [RenewProtocol].
+// new certificate may have another role. The current certificate need not be valid now: see [RenewProtocol].
 func (c *Client) RenewCertificate(
 	ctx context.Context, addr string, store *Store, csrPEM []byte,
 ) (IssueResponse, error) {

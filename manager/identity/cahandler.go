@@ -124,6 +124,9 @@ func todoAfterIssue(err error) string {
 func (h *handler) requester(r *http.Request, req *IssueRequest) (*Identity, string, error) {
 	forwarded := req.Forwarded
 	req.Forwarded = nil // the issuer handles forwarded and direct requests alike
+	if forwarded == nil {
+		req.Current = Period{} // a node must not choose how long its next certificate is valid
+	}
 	if forwarded == nil && req.Token != "" {
 		return nil, r.RemoteAddr, nil
 	}
@@ -138,6 +141,7 @@ func (h *handler) requester(r *http.Request, req *IssueRequest) (*Identity, stri
 	case err != nil:
 		return nil, "", err
 	case forwarded == nil:
+		req.Current = periodOf(r.TLS.PeerCertificates[0])
 		return &id, r.RemoteAddr, nil
 	case id.Role != Manager:
 		return nil, "", forbidden("node %s is a %s, and only managers may forward requests", id.NodeID, id.Role)

@@ -23,6 +23,9 @@ type IssueRequest struct {
 	NodeID string `json:",omitempty"`
 	// Forwarded is set by a follower that forwards a request to the leader. Only managers may set it.
 	Forwarded *Forwarded `json:",omitempty"`
+	// Current is the validity period of the certificate that is renewed. The manager that verified the certificate
+	// sets it; a value from the node is ignored.
+	Current Period `json:",omitzero"`
 }
 
 // Forwarded tells for whom a follower forwards a request.

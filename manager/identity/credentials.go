@@ -104,7 +104,8 @@ func (c *Credentials) CheckTime(now time.Time) error {
 		return fmt.Errorf("%w (the certificate of node %s was valid until %s, this machine's clock says %s)",
 			ErrExpired, c.Identity.NodeID, formatTime(c.leaf.NotAfter), formatTime(now))
 	case now.Before(c.leaf.NotBefore):
-		return fmt.Errorf("the certificate of node %s is valid only from %s, but this machine's clock says %s: %w",
+		return fmt.Errorf("the certificate of node %s is valid only from %s, but this machine's clock says %s; "+
+			"if that is wrong, %w",
 			c.Identity.NodeID, formatTime(c.leaf.NotBefore), formatTime(now), ErrClockBehind)
 	}
 	return nil

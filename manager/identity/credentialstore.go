@@ -40,7 +40,8 @@ type StoreConfig struct {
 	Now func() time.Time
 	// Sealer encrypts the key on disk; nil leaves it plain.
 	Sealer KeySealer
-	// AllowExpired makes Load accept an expired certificate. Peers accept it only to renew it: see [RenewProtocol].
+	// AllowExpired makes Load accept a certificate that is expired or not valid yet. Peers accept it only to renew it:
+	// see [RenewProtocol].
 	AllowExpired bool
 }
 
@@ -90,11 +91,26 @@ func (s *Store) Load() (*Credentials, error) {
 		}
 	}
 	s.unstage() // an interrupted Save may have left some of the new files
-	if err := live.CheckTime(s.cfg.Now()); err != nil && !(s.cfg.AllowExpired && errors.Is(err, ErrExpired)) {
+	if err := s.checkTime(live); err != nil {
 		return nil, fmt.Errorf("cannot load this node's certificate from %s: %w", s.dir, err)
 	}
 	s.current.Store(live)
 	return live, nil
+}
+
+// checkTime returns why Load refuses c at the current time.
+func (s *Store) checkTime(c *Credentials) error {
+	now := s.cfg.Now()
+	err := c.CheckTime(now)
+	if err == nil || !s.cfg.AllowExpired {
+		return err
+	}
+	if now.Before(c.issuer.NotBefore) { // no renewal can help
+		return fmt.Errorf("the root CA is valid only from %s, but this machine's clock says %s: %w; "+
+			"if the clock is right, see docs/reference/node-certificates.md",
+			formatTime(c.issuer.NotBefore), formatTime(now), ErrClockBehind)
+	}
+	return nil
 }
 
 // Save writes new credentials to disk and then uses them for all later handshakes. If it fails, the former credentials

@@ -229,7 +229,8 @@ func TestLoadChecksTheValidity(t *testing.T) {
 		{"expired but allowed", DefaultValidity + time.Hour, true, ""},
 		{"clock back an hour", -59 * time.Minute, false, ""},
 		{"clock back a year", -year, false, "correct the clock"},
-		{"clock back a year, expired allowed", -year, true, "correct the clock"},
+		{"not valid yet but allowed", -2 * time.Hour, true, ""},
+		{"before the root", time.Until(rootStart) - time.Hour, true, "the root CA is valid only from"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			later, err := NewStore(StoreConfig{Dir: s.cfg.Dir, Now: (&clock{offset: tc.shift}).now, AllowExpired: tc.allow})

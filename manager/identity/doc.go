@@ -33,6 +33,9 @@
 // managers have expired, there is no leader to ask, and each manager signs its own with the root key in its store:
 // [Authority.SignOwn].
 //
+// A certificate that is not valid yet is renewed in the same ways. Its replacement is provisional: it also covers the
+// old period, so a clock that is behind takes nothing away. See [Authority.Replace].
+//
 // # Rotation of the root
 //
 // [Authority.Configure] begins a rotation to another root. The old root signs the new root's key ([CA.CrossSign]).

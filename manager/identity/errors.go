@@ -101,7 +101,8 @@ func (e *ClockError) Error() string {
 			whose, to, where)
 	case early && e.Remote.Before(e.NotBefore):
 		return fmt.Sprintf("%s is valid only from %s, which is in the future by the clocks of both machines "+
-			"(%s here); set both clocks with NTP, or wait until then if they are right", whose, from, local)
+			"(%s here); set both clocks with NTP; if they are right and this lasts, run 'miniswarm doctor' on %s",
+			whose, from, local, where)
 	case !early && !late && !e.Remote.Before(e.NotBefore) && !e.Remote.After(e.NotAfter):
 		return fmt.Sprintf("%s was refused as expired or not valid yet, but is valid by the clocks of both "+
 			"machines now; if the next attempt fails too, run 'miniswarm doctor' on the manager at %s", whose, e.Addr)

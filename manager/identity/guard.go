@@ -82,7 +82,7 @@ func (g *Guard) RequireRole(next http.Handler, roles ...Role) http.Handler {
 // identify returns the node that sent r, or an error with status 403.
 func (g *Guard) identify(r *http.Request) (Identity, error) { return g.identifyBy(r, FromTLS) }
 
-// identifyRenewing is identify for renewals: the certificate may have expired. See [RenewProtocol].
+// identifyRenewing is identify for renewals: a certificate may be expired or not valid yet. See [RenewProtocol].
 func (g *Guard) identifyRenewing(r *http.Request) (Identity, error) {
 	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 || len(r.TLS.VerifiedChains) > 0 {
 		return g.identify(r)
@@ -93,10 +93,7 @@ func (g *Guard) identifyRenewing(r *http.Request) (Identity, error) {
 			return Identity{}, err
 		}
 		now, leaf := g.store.cfg.Now(), cs.PeerCertificates[0]
-		at := now
-		if at.After(leaf.NotAfter) {
-			at = leaf.NotAfter
-		}
+		at := periodOf(leaf).nearest(now)
 		id, err := verifyChain(cs.PeerCertificates, own.Root, at, x509.ExtKeyUsageClientAuth)
 		manager := id.Role == Manager && !g.demoted(id.NodeID)
 		if err == nil && !manager && now.Sub(leaf.NotAfter) > maxExpired {

@@ -20,9 +20,9 @@ const (
 	minRenewPause   = 5 * time.Second
 	maxRenewBackoff = time.Hour
 	// maxUrgentBackoff applies to a requested renewal, after which the node has another role or trusts another root. It
-	// also applies to a node whose certificate has expired: nothing else works until it is renewed.
+	// also applies to a node whose certificate is not valid: nothing else works until it is renewed.
 	maxUrgentBackoff = 30 * time.Second
-	// removedLimit is how often in a row a node with an expired certificate must be told that it was removed before it
+	// removedLimit is how often in a row a node with an invalid certificate must be told that it was removed before it
 	// gives up.
 	removedLimit = 3
 
@@ -83,33 +83,35 @@ func (r *Renewer) RenewNow() {
 
 // Run renews the certificate whenever a random point between 50 % and 80 % of its validity is reached. It returns the
 // cause of ctx when ctx ends. A failed renewal is retried after 5 s. The pause doubles up to 1 h, or up to 30 s if the
-// renewal was requested or the certificate has expired.
+// renewal was requested or the certificate is not valid.
 //
 // [ErrRemoved] is a failure like others: the manager that returned it may be out of date, and a removed node learns of
-// its removal in its session with the leader. But a node with an expired certificate gets no session. So Run returns
+// its removal in its session with the leader. But a node with an invalid certificate gets no session. So Run returns
 // ErrRemoved after the node was told several times in a row.
 //
-// Run continues when the certificate has expired, because it can still be renewed. Failures are then logged at level
-// Error.
+// A certificate that is expired or not valid yet is renewed at once. Failures are then logged at level Error.
 func (r *Renewer) Run(ctx context.Context) error {
-	var soonest time.Time
+	var pause time.Duration
 	for {
 		c, err := r.cfg.Store.required()
 		if err != nil {
 			return fmt.Errorf("cannot renew this node's certificate: %w", err)
 		}
 		at := r.renewAt(c)
-		if at.Before(soonest) {
-			at = soonest // if this machine's clock is far ahead, even a new certificate seems due
-		}
-		requested, err := r.waitUntil(ctx, at)
+		soonest := time.Now().Add(pause) // if this machine's clock is far ahead, even a new certificate seems due
+		requested, err := r.wait(ctx, func() time.Duration {
+			if r.invalid() {
+				return time.Until(soonest)
+			}
+			return max(at.Sub(r.cfg.Now()), time.Until(soonest))
+		})
 		if err != nil {
 			return err
 		}
 		if err := r.renewUntilDone(ctx, requested); err != nil {
 			return err
 		}
-		soonest = r.cfg.Now().Add(minRenewPause)
+		pause = minRenewPause
 	}
 }
 
@@ -118,13 +120,17 @@ func (r *Renewer) Run(ctx context.Context) error {
 func (r *Renewer) renewAt(c *Credentials) time.Time {
 	notBefore, notAfter := c.Validity()
 	share := renewFrom + (renewTo-renewFrom)*r.cfg.Random()
-	return notBefore.Add(time.Duration(share * float64(notAfter.Sub(notBefore))))
+	after := time.Duration(share * float64(notAfter.Sub(notBefore)))
+	if c.provisional() {
+		after = min(after, provisionalFor)
+	}
+	return notBefore.Add(after)
 }
 
-// waitUntil returns when the clock reaches at, or when RenewNow was called; requested is true in the second case.
-func (r *Renewer) waitUntil(ctx context.Context, at time.Time) (requested bool, err error) {
+// wait returns when no time remains, or when RenewNow was called; requested is true in the second case.
+func (r *Renewer) wait(ctx context.Context, remaining func() time.Duration) (requested bool, err error) {
 	for {
-		left := at.Sub(r.cfg.Now())
+		left := remaining()
 		if left <= 0 {
 			return false, ctx.Err()
 		}
@@ -160,11 +166,14 @@ func (r *Renewer) renewUntilDone(ctx context.Context, urgent bool) error {
 		if removed++; !errors.Is(err, ErrRemoved) {
 			removed = 0
 		}
-		if removed >= removedLimit && r.expired() {
+		if removed >= removedLimit && r.invalid() {
 			return fmt.Errorf("cannot renew this node's certificate: %w", err)
 		}
 		r.logFailure(err, backoff)
-		requested, err := r.waitUntil(ctx, r.cfg.Now().Add(backoff))
+		failed := time.Now()
+		requested, err := r.wait(ctx, func() time.Duration {
+			return min(backoff, r.maxBackoff(urgent)) - time.Since(failed) // the certificate may become invalid
+		})
 		if err != nil {
 			return err
 		}
@@ -173,15 +182,16 @@ func (r *Renewer) renewUntilDone(ctx context.Context, urgent bool) error {
 }
 
 func (r *Renewer) maxBackoff(urgent bool) time.Duration {
-	if urgent || r.expired() {
+	if urgent || r.invalid() {
 		return maxUrgentBackoff
 	}
 	return maxRenewBackoff
 }
 
-func (r *Renewer) expired() bool {
+// invalid reports whether the certificate is expired or not valid yet.
+func (r *Renewer) invalid() bool {
 	c := r.cfg.Store.Current()
-	return c != nil && errors.Is(c.CheckTime(r.cfg.Now()), ErrExpired)
+	return c != nil && c.CheckTime(r.cfg.Now()) != nil
 }
 
 func (r *Renewer) logFailure(err error, retry time.Duration) {
@@ -190,9 +200,9 @@ func (r *Renewer) logFailure(err error, retry time.Duration) {
 		attrs = append(attrs, "todo", "if this lasts, run 'miniswarm doctor' on this node")
 	}
 	if c := r.cfg.Store.Current(); c != nil {
-		if expired := c.CheckTime(r.cfg.Now()); expired != nil {
+		if invalid := c.CheckTime(r.cfg.Now()); invalid != nil {
 			r.cfg.Logger.Error("unusable certificate not renewed; retrying",
-				append([]any{"err", fmt.Errorf("%w; %w", expired, err)}, attrs...)...)
+				append([]any{"err", fmt.Errorf("%w; %w", invalid, err)}, attrs...)...)
 			return
 		}
 	}

@@ -32,6 +32,10 @@ const (
 	pemKey         = "EC PRIVATE KEY"
 )
 
+// rootStart is when a new root becomes valid. It is fixed because the clock may be ahead when the root is created, and
+// no certificate is valid before its root.
+var rootStart = time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC)
+
 // CheckValidity returns Docker Swarm's error if d is shorter than [MinValidity]. A cluster update with such an expiry
 // is refused.
 func CheckValidity(d time.Duration) error {
@@ -84,10 +88,14 @@ func NewCA(cfg CAConfig) (*CA, error) {
 		return nil, fmt.Errorf("create root CA: %w", err)
 	}
 	now := cfg.Now()
+	notBefore := now.Add(-backdate)
+	if notBefore.After(rootStart) {
+		notBefore = rootStart
+	}
 	template := &x509.Certificate{
 		SerialNumber:          serial,
 		Subject:               pkix.Name{CommonName: caName},
-		NotBefore:             now.Add(-backdate),
+		NotBefore:             notBefore,
 		NotAfter:              now.Add(rootValidity),
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 		BasicConstraintsValid: true,
@@ -146,11 +154,11 @@ func (ca *CA) KeyPEM() ([]byte, error) {
 // The certificate begins an hour ago and is valid for the given time from now (0: [DefaultValidity]), but not longer
 // than the root. An unusable request returns a [StatusError] with status 400.
 func (ca *CA) Issue(csrPEM []byte, id Identity, validity time.Duration) ([]byte, error) {
-	return ca.issue(csrPEM, id, ca.cfg.Now().Add(-backdate), validity)
+	return ca.issue(csrPEM, id, validity, nil)
 }
 
-// issue is Issue with a given beginning.
-func (ca *CA) issue(csrPEM []byte, id Identity, notBefore time.Time, validity time.Duration) ([]byte, error) {
+// issue is Issue. If cover is not nil, the certificate is provisional and also valid during that period.
+func (ca *CA) issue(csrPEM []byte, id Identity, validity time.Duration, cover *Period) ([]byte, error) {
 	csr, err := parseRequest(csrPEM)
 	if err != nil {
 		return nil, err
@@ -170,9 +178,15 @@ func (ca *CA) issue(csrPEM []byte, id Identity, notBefore time.Time, validity ti
 	if validity <= 0 {
 		validity = DefaultValidity
 	}
-	notAfter := ca.cfg.Now().Add(validity)
-	if notAfter.After(ca.cert.NotAfter) {
-		notAfter = ca.cert.NotAfter
+	now := ca.cfg.Now()
+	period := Period{now.Add(-backdate), now.Add(validity)}
+	names := dnsNames(unit, id)
+	if cover != nil {
+		period = period.covering(*cover)
+		names = append(names, provisionalName)
+	}
+	if period.NotAfter.After(ca.cert.NotAfter) {
+		period.NotAfter = ca.cert.NotAfter
 	}
 	template := &x509.Certificate{
 		SerialNumber: serial,
@@ -181,9 +195,9 @@ func (ca *CA) issue(csrPEM []byte, id Identity, notBefore time.Time, validity ti
 			OrganizationalUnit: []string{unit},
 			Organization:       []string{id.ClusterID},
 		},
-		DNSNames:              dnsNames(unit, id),
-		NotBefore:             notBefore,
-		NotAfter:              notAfter,
+		DNSNames:              names,
+		NotBefore:             period.NotBefore,
+		NotAfter:              period.NotAfter,
 		KeyUsage:              x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 		BasicConstraintsValid: true,

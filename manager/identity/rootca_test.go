@@ -43,7 +43,7 @@ func TestRootCertificate(t *testing.T) {
 		t.Errorf("subject %s", c.Subject)
 	case !c.IsCA || c.KeyUsage&x509.KeyUsageCertSign == 0:
 		t.Error("it may not sign certificates")
-	case !c.NotBefore.Equal(epoch.Add(-time.Hour)) || !c.NotAfter.Equal(epoch.Add(20*365*24*time.Hour)):
+	case !c.NotBefore.Equal(rootStart) || !c.NotAfter.Equal(epoch.Add(20*365*24*time.Hour)):
 		t.Errorf("valid from %s to %s", c.NotBefore, c.NotAfter)
 	}
 	info := ca.Root().TLSInfo()

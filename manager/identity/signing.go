@@ -71,6 +71,14 @@ func HasKey(c *cluster.Cluster) bool {
 // answer is checked. During a rotation the cross-signed root follows the certificate, so that nodes that trust either
 // root accept it.
 func (a *Authority) Sign(ctx context.Context, c *cluster.Cluster, csrPEM []byte, id Identity) ([]byte, error) {
+	return a.Replace(ctx, c, csrPEM, id, Period{})
+}
+
+// Replace is like [Authority.Sign] for a node whose certificate is valid during current. If that period has not begun,
+// the managers' own key signs a provisional certificate, which also covers it.
+func (a *Authority) Replace(
+	ctx context.Context, c *cluster.Cluster, csrPEM []byte, id Identity, current Period,
+) ([]byte, error) {
 	rootPEM, keyPEM, crossSigned := signingRoot(c)
 	if urls := externalURLs(c.Spec.CAConfig.ExternalCAs, c.RootCA, rootPEM); len(urls) > 0 {
 		root, err := ParseRoot(rootPEM)
@@ -88,7 +96,11 @@ func (a *Authority) Sign(ctx context.Context, c *cluster.Cluster, csrPEM []byte,
 			"the managers do not have the key of the root CA, and no external CA is set up for it; " +
 			"name one with 'miniswarm update --external-ca protocol=cfssl,url=URL'"}
 	}
-	return a.signWith(c, rootPEM, keyPEM, crossSigned, csrPEM, id)
+	var cover *Period
+	if a.cfg.Now().Before(current.NotBefore) {
+		cover = &current
+	}
+	return a.signWith(c, rootPEM, keyPEM, crossSigned, csrPEM, id, cover)
 }
 
 // SignHere is like Sign, but always uses a key in c and never an external CA. It is for the recovery of a cluster whose
@@ -99,37 +111,35 @@ func (a *Authority) SignHere(c *cluster.Cluster, csrPEM []byte, id Identity) ([]
 	if len(keyPEM) == 0 {
 		rootPEM, keyPEM, crossSigned = c.RootCA, c.RootCAKey, nil
 	}
-	return a.signWith(c, rootPEM, keyPEM, crossSigned, csrPEM, id)
+	return a.signWith(c, rootPEM, keyPEM, crossSigned, csrPEM, id, nil)
 }
 
 func (a *Authority) signWith(
-	c *cluster.Cluster, rootPEM, keyPEM, crossSigned, csrPEM []byte, id Identity,
+	c *cluster.Cluster, rootPEM, keyPEM, crossSigned, csrPEM []byte, id Identity, cover *Period,
 ) ([]byte, error) {
 	ca, err := LoadCA(rootPEM, keyPEM, a.ca)
 	if err != nil {
 		return nil, fmt.Errorf("issue certificate for node %s: %w", id.NodeID, storedRootError(err))
 	}
-	cert, err := ca.Issue(csrPEM, id, c.Spec.CAConfig.NodeCertExpiry)
+	cert, err := ca.issue(csrPEM, id, c.Spec.CAConfig.NodeCertExpiry, cover)
 	if err != nil {
 		return nil, err
 	}
 	return append(cert, crossSigned...), nil
 }
 
-// SignOwn issues a certificate for this manager when its own has expired and no other manager can help: if the whole
-// cluster was off for longer than certificates are valid, no manager accepts another's connection, and there is no
-// leader. The manager has the root key in its store and could sign anything anyway. c is the cluster in that store. The
-// caller checks that this node is a manager there.
+// SignOwn issues a certificate for this manager when its own is expired or not valid yet, and no other manager can
+// help: if that is true of all managers, none accepts another's connection, and there is no leader. The manager has the
+// root key in its store and could sign anything anyway. c is the cluster in that store. The caller checks that this
+// node is a manager there.
 //
-// The new certificate begins when the expired one began. So it stays valid if this machine's clock turns out to be
-// ahead and is corrected. More than half of its validity has passed, so the renewer replaces it as soon as there is a
-// leader.
+// The new certificate is provisional: it covers the period of the old one, in case this machine's clock is wrong.
 func (a *Authority) SignOwn(c *cluster.Cluster, csrPEM []byte, own *Credentials) ([]byte, error) {
 	rootPEM, keyPEM, crossSigned := signingRoot(c)
 	if len(keyPEM) == 0 {
 		return nil, errors.New("this manager cannot renew its own certificate either: only the external CA has " +
 			"the key of the root CA, and managers ask it only through a leader; start the other managers, " +
-			"or run 'miniswarm recover' here if their certificates have expired too")
+			"or run 'miniswarm recover' here if their certificates are not valid either")
 	}
 	const failed = "this node cannot sign its own certificate either, and all managers use the same root CA, " +
 		"so fix the following first: %w"
@@ -137,8 +147,7 @@ func (a *Authority) SignOwn(c *cluster.Cluster, csrPEM []byte, own *Credentials)
 	if err != nil {
 		return nil, fmt.Errorf(failed, storedRootError(err))
 	}
-	notBefore, _ := own.Validity()
-	cert, err := ca.issue(csrPEM, own.Identity, notBefore, c.Spec.CAConfig.NodeCertExpiry)
+	cert, err := ca.issue(csrPEM, own.Identity, c.Spec.CAConfig.NodeCertExpiry, new(own.Period()))
 	if err != nil {
 		return nil, fmt.Errorf(failed, err)
 	}

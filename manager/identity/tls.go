@@ -9,15 +9,15 @@ import (
 )
 
 // RenewProtocol is the ALPN protocol that a client offers, before HTTP/1.1, to renew its certificate. On such a
-// connection the server also accepts an expired certificate. So a node that was off for longer than its certificate
-// was valid stays a member and need not leave and join again.
+// connection the server also accepts a certificate that is expired or not valid yet. So a node stays a member if it was
+// off for longer than its certificate was valid, or got its certificate while the clocks were ahead.
 //
 // This allows nothing but the renewal:
 //
 //   - The handshake proves that the client has the key, as on any connection.
 //   - The connection counts as not verified, so [FromTLS] and [Guard.RequireRole] refuse everything else. Only the
 //     handler of [IssuePath] accepts it.
-//   - That handler verifies the chain up to the cluster's root at the time when the certificate expired, and the
+//   - That handler verifies the chain up to the cluster's root at a time when the certificate is valid, and the
 //     cluster id.
 //   - The issuer looks up the node in the store. A removed node is never found there.
 //

@@ -16,7 +16,7 @@ type Certifier interface {
 	// RenewHere issues a certificate as the leader does.
 	RenewHere(ctx context.Context, csrPEM []byte) (identity.IssueResponse, error)
 	// RenewAlone issues a certificate from what this manager has on disk. It is for a cluster that cannot elect a leader
-	// because all certificates have expired.
+	// because no manager's certificate is valid.
 	RenewAlone(csrPEM []byte) (identity.IssueResponse, error)
 }
 
@@ -31,34 +31,18 @@ type Renewal struct {
 	// Leader may be missing in Managers: this machine's log may be from before a recovery, or before its removal.
 	Managers []protocol.ManagerAddr
 	Leader   string
-	Expired  bool // this node's certificate has expired
+	Expired  bool // this node's certificate is expired or not valid yet
 }
 
 // Certify gets a certificate for a key: from this machine's manager if it leads, else from any manager that answers.
-// A manager with an expired certificate issues its own if no other manager does: all certificates may have expired.
+// A manager with an invalid certificate issues its own if that fails: the other managers' certificates may be invalid
+// too, and an external CA refuses such a client.
 func (r Renewal) Certify(ctx context.Context, csrPEM []byte) (identity.IssueResponse, error) {
-	if r.Own != nil {
-		if self, _, _ := r.Own.Leader(); self {
-			return r.Own.RenewHere(ctx, csrPEM)
-		}
+	resp, errs := r.ask(ctx, csrPEM)
+	if len(errs) == 0 {
+		return resp, nil
 	}
-	var errs []error
-	refused := false
-	for _, a := range r.managersToAsk() {
-		resp, err := r.Client.RenewCertificate(ctx, a.Addr, r.Store, csrPEM)
-		if err == nil {
-			return resp, nil
-		}
-		errs = append(errs, err)
-		if answer, ok := errors.AsType[*identity.StatusError](err); ok && answer.Status < 500 {
-			refused = true
-		}
-	}
-	if r.Own == nil || refused || !r.Expired {
-		if len(errs) == 0 {
-			errs = append(errs, errors.New("no manager is known that could renew the certificate; "+
-				"name one with 'miniswarm rejoin ADDRESS'"))
-		}
+	if r.Own == nil || !r.Expired || slices.ContainsFunc(errs, isRefusal) {
 		return identity.IssueResponse{}, errors.Join(errs...)
 	}
 	resp, err := r.Own.RenewAlone(csrPEM)
@@ -66,6 +50,37 @@ func (r Renewal) Certify(ctx context.Context, csrPEM []byte) (identity.IssueResp
 		err = errors.Join(append(errs, err)...)
 	}
 	return resp, err
+}
+
+// ask returns a certificate from the leader, or else at least one error.
+func (r Renewal) ask(ctx context.Context, csrPEM []byte) (identity.IssueResponse, []error) {
+	if r.Own != nil {
+		if self, _, _ := r.Own.Leader(); self {
+			resp, err := r.Own.RenewHere(ctx, csrPEM)
+			if err != nil {
+				return identity.IssueResponse{}, []error{err}
+			}
+			return resp, nil
+		}
+	}
+	var errs []error
+	for _, a := range r.managersToAsk() {
+		resp, err := r.Client.RenewCertificate(ctx, a.Addr, r.Store, csrPEM)
+		if err == nil {
+			return resp, nil
+		}
+		errs = append(errs, err)
+	}
+	if len(errs) == 0 {
+		errs = append(errs, errors.New("no manager is known that could renew the certificate; "+
+			"name one with 'miniswarm rejoin ADDRESS'"))
+	}
+	return identity.IssueResponse{}, errs
+}
+
+func isRefusal(err error) bool {
+	answer, ok := errors.AsType[*identity.StatusError](err)
+	return ok && answer.Status < 500
 }
 
 // managersToAsk returns the other managers, the leader first: it answers without asking others, and another manager

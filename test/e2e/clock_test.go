@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"strings"
@@ -8,6 +10,8 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/lab"
 )
 
 // The clock of one machine is wrong (F12). Then all machines are off until their certificates have expired (F19). The
@@ -18,8 +22,91 @@ func TestClocks(t *testing.T) {
 		{"a worker's clock is ahead", f.workerAhead},
 		{"the leader's clock is ahead, the next leader's is right", f.leaderAhead},
 		{"a machine starts while its clock is behind", f.startsBehind},
+		{"a manager starts before its certificate begins", f.startsBeforeCertificate},
 		{"certificates expire while machines are off", f.expired},
 	})
+}
+
+// Clocks are so far ahead that nodes renew their certificates, and are then corrected. Nobody runs a command.
+func TestClocksThatWereAhead(t *testing.T) {
+	t.Run("one manager", func(t *testing.T) {
+		c := ownCluster(t, "ahead1", lab.Options{Nodes: 2, Managers: 1, Cluster: true})
+		c.managers, c.workers = []string{"vm1"}, []string{"vm2"}
+		c.waitAllReady(t)
+		c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "w", "--replicas", "8",
+			"--publish", "8080:8000", c.witness+":1")
+		c.waitRunning(t, "w", 8)
+		f := &faultCluster{testCluster: c, ledger: &writeLog{c: c}}
+		f.runScenarios(t, []scenario{
+			{"the manager runs on, the worker restarts", func(t *testing.T) { f.wasAhead(t, f.managers, f.workers) }},
+			{"both were ahead and restart", func(t *testing.T) { f.wasAhead(t, f.nodes(), f.nodes()) }},
+		})
+	})
+	t.Run("three managers", func(t *testing.T) {
+		f := newFaultCluster(t, "ahead3", 0)
+		f.runScenarios(t, []scenario{
+			{"all were ahead and restart", func(t *testing.T) { f.wasAhead(t, f.nodes(), f.nodes()) }},
+			{"the leader restarts", func(t *testing.T) {
+				leader := []string{f.currentLeader(t)}
+				f.wasAhead(t, leader, leader)
+			}},
+			{"a follower runs on", func(t *testing.T) { f.wasAhead(t, f.others(f.currentLeader(t))[:1], nil) }},
+		})
+	})
+}
+
+// wasAhead sets the clocks of the hosts in ahead past the expiry of their certificates, until they have new ones. The
+// daemons in restart are down while the clocks are corrected.
+func (f *faultCluster) wasAhead(t *testing.T, ahead, restart []string) {
+	var offset time.Duration
+	for _, host := range ahead {
+		offset = max(offset, time.Until(f.parsedCertificate(t, host).NotAfter).Truncate(day)+10*day)
+	}
+	f.setClocks(t, offset, ahead...)
+	f.waitCertificatesValid(t, offset, ahead)
+	onAll(t, restart, func(host string) error { return f.KillDaemon(t.Context(), host) })
+	f.setClocks(t, 0, ahead...)
+	onAll(t, restart, func(host string) error { return f.StartDaemon(t.Context(), host) })
+	f.waitCertificatesValid(t, 0, f.nodes())
+	f.waitHealthy(t)
+	for _, host := range f.nodes() {
+		eventually(t, "the leader gets a report from "+host, stepTimeout, func() error {
+			d, err := f.doctor(t, f.currentLeader(t))
+			if err != nil {
+				return err
+			}
+			err = d.check(wantFinding{host, "certificate", "ok", ""})
+			if err != nil && strings.Contains(err.Error(), "has no remedy") { // a passed check needs none
+				return nil
+			}
+			return err
+		})
+	}
+}
+
+// waitCertificatesValid waits until the hosts' certificates are valid by a clock that is ahead by offset.
+func (f *faultCluster) waitCertificatesValid(t *testing.T, offset time.Duration, hosts []string) {
+	t.Helper()
+	for _, host := range hosts {
+		eventually(t, host+" has a valid certificate", stepTimeout, func() error {
+			cert := f.parsedCertificate(t, host)
+			if at := time.Now().Add(offset); at.Before(cert.NotBefore) || at.After(cert.NotAfter) {
+				return fmt.Errorf("it is valid from %s to %s, not at %s", cert.NotBefore, cert.NotAfter, at)
+			}
+			return nil
+		})
+	}
+}
+
+func (f *faultCluster) parsedCertificate(t *testing.T, host string) *x509.Certificate {
+	t.Helper()
+	block, _ := pem.Decode([]byte(f.certificate(t, host)))
+	if block == nil {
+		t.Fatalf("the certificate of %s is not PEM", host)
+	}
+	cert, err := x509.ParseCertificate(block.Bytes)
+	f.must(t, err)
+	return cert
 }
 
 const day = 24 * time.Hour
@@ -83,12 +170,12 @@ func (f *faultCluster) leaderAhead(t *testing.T) {
 	expectSameContainers(t, replicasOn(before, rest...), now)
 }
 
-// startsBehind starts a daemon whose clock is so far behind that its certificate is not valid yet. A machine is in this
+// startsBehind starts a daemon whose clock is so far behind that the root CA is not valid yet. A machine is in this
 // state before it has reached its time server.
 func (f *faultCluster) startsBehind(t *testing.T) {
 	host := f.others(f.currentLeader(t))[0]
 	f.must(t, f.KillDaemon(t.Context(), host))
-	f.setClocks(t, -26*time.Hour, host)
+	f.setClocks(t, -20*365*day, host)
 	f.must(t, f.StartDaemon(t.Context(), host))
 	eventually(t, "the node says that its clock is behind", stepTimeout, func() error {
 		info, err := f.swarm(host).Info(t.Context())
@@ -108,6 +195,26 @@ func (f *faultCluster) startsBehind(t *testing.T) {
 	if log := readFile(t, f.hostNamed(t, host).DaemonLog); strings.Count(log, "cannot return to the cluster") != 1 {
 		t.Error("the log does not report the failure exactly once")
 	}
+}
+
+// startsBeforeCertificate starts a manager whose clock is a day behind. It signs a certificate for that time, which
+// must stay valid by the right clock.
+func (f *faultCluster) startsBeforeCertificate(t *testing.T) {
+	hosts := f.others(f.currentLeader(t))[:1]
+	host := hosts[0]
+	before := f.parsedCertificate(t, host)
+	f.must(t, f.KillDaemon(t.Context(), host))
+	f.setClocks(t, -day, host)
+	f.must(t, f.StartDaemon(t.Context(), host))
+	f.waitCertificatesValid(t, -day, hosts)
+	if after := f.parsedCertificate(t, host); after.NotAfter.Before(before.NotAfter) {
+		t.Errorf("the certificate ends at %s instead of %s", after.NotAfter, before.NotAfter)
+	}
+	d, err := f.doctor(t, host)
+	f.must(t, err)
+	f.must(t, d.check(wantFinding{host, "clock", "failure", "this machine's clock says"}))
+	f.setClocks(t, 0, host)
+	f.spreadReplicas(t)
 }
 
 // expired stops all daemons for longer than the 90 days for which certificates are valid. Two of the three managers

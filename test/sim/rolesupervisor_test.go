@@ -2,7 +2,6 @@ package sim
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"net/http"
 	"time"
@@ -32,7 +31,7 @@ func (p *process) certify(ctx context.Context, csrPEM []byte) (identity.IssueRes
 	r := role.Renewal{Client: identity.NewClient(identity.ClientConfig{Now: h.now, Dial: h.dial,
 		DialTimeout: 2 * time.Second}), Store: h.creds,
 		NodeID: h.id(), Addr: address(h.i), Managers: h.otherManagers(), Leader: p.agent.Leader(),
-		Expired: errors.Is(h.creds.Current().CheckTime(h.now()), identity.ErrExpired)}
+		Expired: h.creds.Current().CheckTime(h.now()) != nil}
 	if g := h.managerProcess(); g != nil {
 		r.Own = g.manager
 	}

@@ -46,6 +46,12 @@ func certificate(c *identity.Credentials, now time.Time) []doctor.Finding {
 	from, until := c.Validity()
 	day := until.UTC().Format(time.DateOnly)
 	switch left := until.Sub(now); {
+	case now.Before(from):
+		return []doctor.Finding{doctor.Broken(check,
+			"If this machine's clock is behind, let NTP set it. Otherwise the node renews the certificate by itself. "+
+				"If this lasts, look for the reason in this node's log ("+DaemonLog+").",
+			"this node's certificate is valid only from %s, but this machine's clock says %s",
+			from.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))}
 	case left <= 0:
 		advice := "Make sure that this node reaches a manager; it then renews the certificate by itself. " +
 			"If the certificate expired more than a year ago, run 'miniswarm leave --force' here and join again."

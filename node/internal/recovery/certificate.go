@@ -11,9 +11,10 @@ import (
 
 // certify issues a certificate for this machine as the cluster's managers would. If the external CA does not sign,
 // which may be as lost as the managers, the root CA's key signs, provided that the source has it.
-func (m *Machine) certify(ctx context.Context, c *cluster.Cluster, id identity.Identity, r *backup.Report) (
-	*identity.Credentials, error,
-) {
+// current is the validity period of the certificate that is replaced, if there is one.
+func (m *Machine) certify(
+	ctx context.Context, c *cluster.Cluster, id identity.Identity, current identity.Period, r *backup.Report,
+) (*identity.Credentials, error) {
 	authority, err := identity.NewAuthority(
 		identity.AuthorityConfig{Store: m.Credentials, Now: m.Now, Logger: m.Logger})
 	if err != nil {
@@ -23,7 +24,7 @@ func (m *Machine) certify(ctx context.Context, c *cluster.Cluster, id identity.I
 	if err != nil {
 		return nil, err
 	}
-	certPEM, err := authority.Sign(ctx, c, csrPEM, id)
+	certPEM, err := authority.Replace(ctx, c, csrPEM, id, current)
 	switch external := len(r.ExternalCAs) > 0; {
 	case err != nil && external && r.HasKey:
 		r.NotSigned = err.Error()

@@ -208,7 +208,11 @@ func (m *Machine) identify(ctx context.Context, p *Plan, own *identity.Credentia
 			return nil
 		}
 	}
-	if p.credentials, err = m.certify(ctx, c, id, r); err != nil {
+	var current identity.Period
+	if own != nil && own.Identity == id {
+		current = own.Period()
+	}
+	if p.credentials, err = m.certify(ctx, c, id, current, r); err != nil {
 		return fmt.Errorf("make a certificate for this manager: %w", err)
 	}
 	return nil

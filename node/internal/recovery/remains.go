@@ -29,7 +29,7 @@ type remains struct {
 }
 
 // readRemains reads the state directory. It fails only for what a person can put right without any loss: a manager
-// that is locked, or a clock that is behind.
+// that is locked, or a clock so far behind that the root CA is not valid yet.
 func (m *Machine) readRemains(req backup.RecoverRequest, fromBackup bool) (*remains, error) {
 	state, err := statedir.Load(m.StateDir)
 	r := &remains{member: state != nil || err != nil, state: state}
@@ -53,7 +53,8 @@ func (m *Machine) readRemains(req backup.RecoverRequest, fromBackup bool) (*rema
 	} else {
 		r.hasKeys = m.Keys.Loaded() // the file is written again
 	}
-	store, err := identity.NewStore(identity.StoreConfig{Dir: m.StateDir, AllowExpired: true, Sealer: m.Keys})
+	store, err := identity.NewStore(
+		identity.StoreConfig{Dir: m.StateDir, Now: m.Now, AllowExpired: true, Sealer: m.Keys})
 	if err != nil {
 		return nil, err
 	}
