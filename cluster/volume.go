@@ -38,7 +38,12 @@ type Volume struct {
 type OutdatedVolume struct {
 	Node, MovedTo string
 	Since         time.Time
+	// Unrestored is set if a recovery has removed Node without restoring its data. MovedTo is then Node itself.
+	Unrestored bool `json:",omitempty"`
 }
+
+// FeatureUnrestored keeps out older managers, which would treat an unrestored volume as moved and forget it.
+var FeatureUnrestored = Feature{Level: 5, Name: "recording a volume that was not restored"}
 
 // SpareCopy is a copy on Node of the volume on From.
 type SpareCopy struct {

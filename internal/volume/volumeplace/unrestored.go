@@ -8,10 +8,11 @@ import (
 )
 
 // No task of a global service waits for data, or outlasts its node. So where 'recover --all' has not restored such a
-// volume, the volume's record says that the data has moved from the old node to that same node: it is still there.
+// volume, the volume's record gets an entry for the old node.
 
-// Unrestored reports whether the entry stands for a volume that a recovery has not brought back.
-func Unrestored(o cluster.OutdatedVolume) bool { return o.Node == o.MovedTo }
+// Unrestored reports whether the entry stands for a volume that a recovery has not brought back. Version 0.5
+// had no field for that, and recorded only a move from the node to itself.
+func Unrestored(o cluster.OutdatedVolume) bool { return o.Unrestored || o.Node == o.MovedTo }
 
 // UnrestoredOn returns the name of the old node, and what to do, if a recovery has not brought back the volume from
 // there. Otherwise both are "".

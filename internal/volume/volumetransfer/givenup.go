@@ -28,9 +28,9 @@ func followGivenUp(snap *cluster.Snapshot) (changes []cluster.Change) {
 }
 
 // replacementNode returns the node whose volume is used in place of one that had moved to a removed node, "" if
-// there is none.
+// there is none. Only the user gives up an unrestored volume.
 func replacementNode(snap *cluster.Snapshot, volume string, o cluster.OutdatedVolume) string {
-	if snap.Node(o.MovedTo) != nil {
+	if snap.Node(o.MovedTo) != nil || volumeplace.Unrestored(o) {
 		return ""
 	}
 	nodes := slices.DeleteFunc(snap.VolumeNodes(volume), func(id string) bool { return snap.Node(id) == nil })

@@ -147,8 +147,9 @@ func moveVolumes(snap *cluster.Snapshot, places map[volumeplace.Place]bool, node
 		v := &cluster.Volume{Name: old.Name, Meta: old.Meta, Hostnames: map[string]string{}}
 		maps.Copy(v.Hostnames, old.Hostnames)
 		for _, o := range old.Outdated {
+			o.Unrestored = volumeplace.Unrestored(o)
 			if places[volumeplace.Place{Volume: v.Name, Node: o.MovedTo}] {
-				o.MovedTo, o.Since = node, now
+				o = cluster.OutdatedVolume{Node: o.Node, MovedTo: node, Since: now}
 			}
 			v.Outdated = append(v.Outdated, o)
 		}
@@ -164,11 +165,11 @@ func moveVolumes(snap *cluster.Snapshot, places map[volumeplace.Place]bool, node
 			records[p.Volume] = &cluster.Volume{Name: p.Volume, Hostnames: map[string]string{}}
 		}
 		v := records[p.Volume]
-		to := node
+		entry := cluster.OutdatedVolume{Node: p.Node, MovedTo: node, Since: now}
 		if !places[p] {
-			to = p.Node
+			entry.MovedTo, entry.Unrestored = p.Node, true
 		}
-		v.Outdated = append(v.Outdated, cluster.OutdatedVolume{Node: p.Node, MovedTo: to, Since: now})
+		v.Outdated = append(v.Outdated, entry)
 		if n := snap.Node(p.Node); n != nil {
 			v.Hostnames[p.Node] = n.Description.Hostname
 		}
@@ -199,8 +200,12 @@ func (p *Plan) refuseSurvivors(snap *cluster.Snapshot) error {
 func (p *Plan) replaceNodes(snap *cluster.Snapshot, c *cluster.Cluster, now time.Time) []cluster.Change {
 	volumes, warnings := moveVolumes(snap, p.whole.arrivals(snap), p.Report.NodeID, now)
 	p.Report.Warnings = append(p.Report.Warnings, warnings...)
-	if len(volumes) > 0 { // the store raises the level only for changes that pass through the log
+	for _, change := range volumes { // the store raises the level only for changes that pass through the log
 		c.FeatureLevel = max(c.FeatureLevel, volumeLevel)
+		if slices.ContainsFunc(change.Object.(*cluster.Volume).Outdated, volumeplace.Unrestored) {
+			c.FeatureLevel = max(c.FeatureLevel, cluster.FeatureUnrestored.Level)
+			c.PastLevel2 = true
+		}
 	}
 	return append(forgetNodes(snap, c, now), volumes...)
 }

@@ -139,6 +139,9 @@ func TestBackupsLackASkippedVolumeOfAGlobalServiceUntilItIsGivenUp(t *testing.T)
 	p := &Plan{whole: w}
 	p.Report.NodeID = self.ID
 	snap := apply(1, append(p.replaceNodes(state.Snapshot(), &cluster.Cluster{}, time.Now()), cluster.CreateOf(self)))
+	if entries := snap.Volume("logs").Outdated; entries[0].Unrestored || !entries[1].Unrestored {
+		t.Errorf("only node 2 is unrestored, but the record has %+v", entries)
+	}
 
 	list, missing := volumelist.Of(snap, time.Now()), contents.Of(snap).Missing
 	if len(missing) != 1 || !strings.Contains(missing[0].Why, "--from-node vm2'") ||
@@ -154,5 +157,24 @@ func TestBackupsLackASkippedVolumeOfAGlobalServiceUntilItIsGivenUp(t *testing.T)
 	must(t, err)
 	if snap = apply(2, changes); len(contents.Of(snap).Missing) > 0 || len(snap.Volume("logs").Outdated) != 1 {
 		t.Errorf("after volume rm, the record is %+v", snap.Volume("logs"))
+	}
+}
+
+func TestOnlyAnUnrestoredVolumeRaisesTheFeatureLevelTo5(t *testing.T) {
+	for name, tc := range map[string]struct {
+		entry cluster.OutdatedVolume
+		want  cluster.FeatureLevel
+	}{
+		"moved":           {cluster.OutdatedVolume{Node: "a", MovedTo: "b"}, 2},
+		"unrestored":      {cluster.OutdatedVolume{Node: "a", MovedTo: "a", Unrestored: true}, 5},
+		"recorded by 0.5": {cluster.OutdatedVolume{Node: "a", MovedTo: "a"}, 5},
+	} {
+		state, c := cluster.NewState(), &cluster.Cluster{}
+		state.Restore(&cluster.Volume{Name: "logs", Outdated: []cluster.OutdatedVolume{tc.entry}})
+		changes := (&Plan{whole: &wholeBackup{}}).replaceNodes(state.Snapshot(), c, time.Now())
+		got := changes[0].Object.(*cluster.Volume).Outdated[0]
+		if c.FeatureLevel != tc.want || c.PastLevel2 != (tc.want > 2) || got.Unrestored != (tc.want == 5) {
+			t.Errorf("%s: level %d, PastLevel2 %t, entry %+v", name, c.FeatureLevel, c.PastLevel2, got)
+		}
 	}
 }

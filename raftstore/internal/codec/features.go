@@ -49,6 +49,8 @@ var laterFields = map[string]cluster.Feature{
 
 	"cluster.Service.GuardAuthors": cluster.FeatureGuardAuthors,
 
+	"cluster.OutdatedVolume.Unrestored": cluster.FeatureUnrestored,
+
 	"cluster.Task.OneOff":      cluster.FeatureOneOff,
 	"cluster.OneOff.ServiceID": cluster.FeatureOneOff,
 	"cluster.OneOff.Detached":  cluster.FeatureOneOff,
