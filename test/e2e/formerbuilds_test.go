@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -96,4 +97,42 @@ func TestBuildsDoNotPileUp(t *testing.T) {
 	if id("mine:1") != mine || id(c.witness+":1") != pulled {
 		t.Errorf("the user's images have changed:\n%s", images())
 	}
+}
+
+func TestBuildCleanupKeepsTagsInUse(t *testing.T) {
+	c := ownCluster(t, "buildtags", lab.Options{Nodes: 1})
+	c.miniswarm(t, "vm1", "init")
+	docker := func(args ...string) string {
+		t.Helper()
+		out, err := c.Output(t.Context(), "vm1", append([]string{"docker"}, args...)...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return out
+	}
+	deploy := func(stack, tags string) {
+		t.Helper()
+		file := writeFile(t, "compose.yaml", fmt.Sprintf(`services: {web: {deploy: {replicas: 0},
+  build: {dockerfile_inline: "FROM %s:1\nENV A=%s", tags: [%s]}}}`, c.witness, stack, tags))
+		c.miniswarm(t, "vm1", "stack", "deploy", "-c", file, stack)
+	}
+	expectAfterCleanup := func(want ...string) {
+		t.Helper()
+		deploy("other", "")
+		got := strings.Fields(docker("image", "ls", "--format", "{{.Repository}}", "*_web"))
+		slices.Sort(got)
+		if !slices.Equal(got, want) {
+			t.Errorf("the engine has %q, want %q", got, want)
+		}
+	}
+	deploy("used", "")
+	deploy("listed", "listed_web")
+	docker("create", "--name", "mine", "used_web")
+	for _, stack := range []string{"used", "listed"} {
+		c.miniswarm(t, "vm1", "stack", "rm", stack)
+		c.miniswarm(t, "vm1", "image", "rm", stack+"_web")
+	}
+	expectAfterCleanup("listed_web", "other_web", "used_web")
+	docker("rm", "mine")
+	expectAfterCleanup("listed_web", "other_web")
 }

@@ -36,7 +36,7 @@ func (p *Pusher) Build(ctx context.Context, b compose.Build, platform string, ta
 		args = append(args, "--tag="+tag)
 	}
 	args = append(args, "--force-rm") // the old builder would leave the container of a step that fails
-	built, log := finishedBuild{tags: tags, before: listTags(ctx)}, &buildLog{}
+	built, log := finishedBuild{tags: tags, listed: listedTags(b), before: listTags(ctx)}, &buildLog{}
 	// Only buildx's default builder puts its result into the engine unasked. The old builder does, and has no --load.
 	status, err := p.runBuild(ctx, b, platform, append(slices.Clip(args), "--load"), log)
 	if status == usageStatus {
@@ -55,6 +55,17 @@ func (p *Pusher) Build(ctx context.Context, b compose.Build, platform string, ta
 	}
 	built.id = id
 	return id, nil
+}
+
+// listedTags returns the tags of the key build.tags.
+func listedTags(b compose.Build) (tags []string) {
+	for _, flag := range b.Flags {
+		if tag, ok := strings.CutPrefix(flag, "--tag="); ok {
+			tag, _ = Tagged(tag) // Docker reports an invalid one
+			tags = append(tags, tag)
+		}
+	}
+	return tags
 }
 
 // Release marks the builds as made for these names of the cluster, and removes the tags that Build has added for

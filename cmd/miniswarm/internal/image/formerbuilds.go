@@ -23,6 +23,10 @@ import (
 // this: it changes the image, and other images inherit it.
 const ownRepository = "miniswarm-build:"
 
+// listedOwner is the CLUSTER of a tag that build.tags lists too. No cluster has that name, so the tag stays, and its
+// build is removed only when the tag has moved on.
+const listedOwner = "build.tags"
+
 // Owner returns the CLUSTER of the marks: the host, and the grant of a key.
 func Owner(ctx context.Context, dc CLI) (string, error) {
 	info, err := dc.Client().Info(ctx)
@@ -46,6 +50,7 @@ type localTags map[string]string
 type finishedBuild struct {
 	id           string
 	tags, stages []string
+	listed       []string // the tags of build.tags
 	before       localTags
 }
 
@@ -60,7 +65,11 @@ func (b finishedBuild) marks(host string, names []string, pushed api.Image) loca
 		if pushed.ID != "" && !slices.Contains(pushed.Names, name) { // a key gets only names of its stacks
 			name = pushed.ID
 		}
-		mark := ownRepository + shortHash(host) + "-" + shortHash(name) + tagged
+		owner := host
+		if slices.Contains(b.listed, tag) {
+			owner = listedOwner
+		}
+		mark := ownRepository + shortHash(owner) + "-" + shortHash(name) + tagged
 		isMarked := slices.ContainsFunc(had, func(other string) bool { return strings.HasSuffix(other, tagged) })
 		// A tag that the image had before, without a mark, is the user's.
 		if b.id != "" && b.before != nil && (b.before[tag] != b.id || isMarked) {
@@ -106,6 +115,20 @@ func (local localTags) former(host string, kept []api.Image) []string {
 		return isLast
 	})
 	return append(slices.DeleteFunc(tags, func(tag string) bool { return stays[tag] }), marks...)
+}
+
+// withoutUsed drops the names of images that a container uses, or may use because Docker does not answer. Docker itself
+// protects only the last name of such an image, which is its mark.
+func (local localTags) withoutUsed(ctx context.Context, names []string) []string {
+	isUsed := map[string]bool{}
+	return slices.DeleteFunc(names, func(name string) bool {
+		id := local[name]
+		if _, known := isUsed[id]; !known {
+			out, err := runDocker(ctx, "container", "ls", "--all", "--quiet", "--filter", "ancestor="+id)
+			isUsed[id] = err != nil || len(out) > 0
+		}
+		return isUsed[id]
+	})
 }
 
 // withSteps adds the images that the old builder has made for the steps of the former builds alone, children first.
@@ -164,8 +187,11 @@ func pairs(out []byte) iter.Seq2[string, string] {
 func (p Pusher) RemoveFormerBuilds(ctx context.Context) {
 	local := listTags(ctx) // first, because another deployment marks its builds after their push
 	kept, err := Kept(ctx, p.CLI.Client())
-	former := local.former(p.Owner, kept)
-	if err != nil || len(former) == 0 {
+	if err != nil {
+		return
+	}
+	former := local.withoutUsed(ctx, local.former(p.Owner, kept))
+	if len(former) == 0 {
 		return
 	}
 	if p.hasOldBuilder {
