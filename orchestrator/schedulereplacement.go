@@ -1,6 +1,8 @@
 package orchestrator
 
 import (
+	"slices"
+
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -31,9 +33,10 @@ func requiredNode(tx *draft, s *service, t *cluster.Task) string {
 }
 
 // scheduleReplacements schedules the tasks of one spec version that are not interchangeable, because they have a
-// predecessor, a required node or a local volume. It returns the other tasks.
+// predecessor, a required node, a local volume or nodes to avoid. It returns the other tasks.
 func (pc *placer) scheduleReplacements(s *service, tasks []*cluster.Task) (others []*cluster.Task) {
-	if len(s.handovers) == 0 && localVolume(tasks[0].Spec.ContainerSpec) == "" {
+	avoids := func(t *cluster.Task) bool { return !s.mode.perNode() && len(rejectingNodes(pc.tx, t)) > 0 }
+	if len(s.handovers) == 0 && localVolume(tasks[0].Spec.ContainerSpec) == "" && !slices.ContainsFunc(tasks, avoids) {
 		return tasks
 	}
 	pc.fillEndpoints(s, tasks)
@@ -65,7 +68,7 @@ func (pc *placer) scheduleReplacements(s *service, tasks []*cluster.Task) (other
 		byVolumes := v.Node != "" || v.Wait != "" || v.Prefer != "" || len(v.Avoid)+len(v.Suit) > 0 ||
 			s.mode == replicatedJob && volumeplace.Stays(s.obj)
 		switch node, old := requiredNode(pc.tx, s, t), predecessor(pc.tx, s, t); {
-		case byVolumes || old != nil && node != "":
+		case byVolumes || avoids(t) || old != nil && node != "":
 			schedule(t, v, v.Prefer, nil)
 		case old == nil:
 			others = append(others, t)
@@ -151,6 +154,11 @@ func (pc *placer) bookNode(
 	if pl, lack = pc.check(t, preferred); lack == "" {
 		return pl, nil, ""
 	}
+	if nodes := rejectingNodes(pc.tx, t); len(nodes) > 0 {
+		if res := pc.placeExcept(constrained(t, v.Suit), nodes); len(res.Placements) > 0 {
+			return res.Placements[0], nil, "" // the decision would show those nodes as unavailable
+		}
+	}
 	res := pc.tx.accounts.Place(scheduler.Group{Task: constrained(t, v.Suit), N: 1}, pc.tx.now)
 	if len(res.Placements) == 0 && len(v.Suit) > 0 {
 		res = pc.tx.accounts.Place(scheduler.Group{Task: t, N: 1}, pc.tx.now)
@@ -191,6 +199,8 @@ func (pc *placer) scheduleOne(
 		reason += " by a rebalance"
 	case v.Node != "":
 		reason += ", which has its volume " + v.Volume
+	case pl.NodeID != preferred && len(rejectingNodes(pc.tx, t)) > 0:
+		reason += ", the best node that has not just rejected this replica"
 	}
 	if err := pc.assign(t, pl, pc.allocator.networksOf(pc.tx.snap, s, t), message); err != "" {
 		pc.tx.accounts.Unbook([]scheduler.Placement{pl})

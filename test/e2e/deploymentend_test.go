@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/lab"
 )
 
 // A deployment that cannot succeed ends with exit code 1, the reason, and the container's last output.
@@ -77,5 +79,25 @@ func TestDrainEndsWhenReplacementsRun(t *testing.T) {
 	tasks, err := c.tasks(t.Context(), "web")
 	if err != nil || len(tasks) != 1 || tasks[0].ID == old.task || tasks[0].Status.State != swarm.TaskStateRunning {
 		t.Errorf("tasks after the drain: %+v, %v", tasks, err)
+	}
+}
+
+// Only one node has the source of the bind mount, and the scheduler ranks that node last.
+func TestRejectedReplicaTriesOtherNodes(t *testing.T) {
+	c := ownCluster(t, "rejected", lab.Options{Nodes: 3})
+	c.managers, c.workers = []string{"vm1"}, []string{"vm2", "vm3"}
+	c.createCluster(t)
+	if _, err := c.Output(t.Context(), "vm3", "mkdir", "/run/only-here"); err != nil {
+		t.Fatal(err)
+	}
+	create := func(args ...string) {
+		t.Helper()
+		args = append([]string{"service", "create", "--update-monitor", "1s"}, args...)
+		c.miniswarm(t, "vm1", append(args, c.witness+":1")...)
+	}
+	create("--name", "ballast", "--constraint", "node.hostname==vm3")
+	create("--name", "web", "--mount", "type=bind,src=/run/only-here,dst=/data")
+	if host := c.waitRunning(t, "web", 1)[0].host; host != "vm3" {
+		t.Errorf("the replica runs on %s", host)
 	}
 }
