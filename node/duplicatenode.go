@@ -17,6 +17,12 @@ func (m *membership) refusedReason() string {
 	return m.refused
 }
 
+// IsDuplicate reports whether the leader refuses this machine because another one has its node ID.
+func (n *Node) IsDuplicate() bool {
+	m := n.current()
+	return m != nil && m.refusedReason() != ""
+}
+
 // onSession deletes the reasons that onRefused and onNoSession have saved.
 func (m *membership) onSession() {
 	m.mu.Lock()

@@ -265,6 +265,9 @@ func TestCopiedMachineIsRefused(t *testing.T) {
 		if !strings.Contains(info.Swarm.Error, "another machine") {
 			t.Errorf("info of the copy: %s", info.Swarm.Error)
 		}
+		if info.Swarm.NodeID != "" {
+			t.Error("the copy reports the original's node ID as its own")
+		}
 		findings := copied.checkup(t.Context()).Findings
 		if !has(findings, "session", doctor.Failure, "already connected from another machine") {
 			t.Errorf("doctor on the copy: %+v", findings)
@@ -276,6 +279,11 @@ func TestCopiedMachineIsRefused(t *testing.T) {
 		}
 		if text := original.Info().Error; text != "" {
 			t.Errorf("info of the original: %s", text)
+		}
+		role := nodeOf(t, c.leader(), id).Spec.Role
+		must(t, copied.Leave(t.Context(), true))
+		if n := nodeOf(t, c.leader(), id); n.Spec.Role != role || n.Status.State != swarm.NodeStateReady {
+			t.Errorf("after the copy has left, the original is a %s and %s", n.Spec.Role, n.Status.State)
 		}
 		must(t, stop())
 	}

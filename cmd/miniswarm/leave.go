@@ -63,6 +63,8 @@ func leftToRemove(was swarm.Info) string {
 	text := "\nWhat is left, and how to remove it if you no longer need it:\n"
 	if lastManager := was.ControlAvailable && was.Managers == 1; was.NodeID != "" && !lastManager {
 		text += fmt.Sprintf("  its entry in 'node ls'   on a manager: miniswarm node rm %.12s\n", was.NodeID)
+		// A clone reports the original's ID until the leader has refused it, which needs a connection.
+		text += "                           (not if this machine is a clone of that node)\n"
 	}
 	return text + `  images and volumes       docker image rm, docker volume rm
   the running daemon       miniswarm stop; systemctl disable miniswarm

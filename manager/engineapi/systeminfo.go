@@ -65,9 +65,15 @@ func (s *Server) swarmState() string {
 	return state + "/worker"
 }
 
+// duplicateDetector is a [Local] that knows whether another machine is connected with its node ID.
+type duplicateDetector interface{ IsDuplicate() bool }
+
 // info answers with the engine's /info, in which the Swarm field is about this cluster. Unknown fields are kept.
 func (s *Server) info(w http.ResponseWriter, r *http.Request) error {
 	sw := s.swarmInfo(w, r)
+	if local, ok := s.cfg.Local.(duplicateDetector); ok && local.IsDuplicate() {
+		sw.NodeID = "" // a client that demoted or removed this ID would hit the other machine
+	}
 	var warnings []string
 	answer, age, err := s.engine.GetCached(r.Context(), apiversion.Path(r, "/info"))
 	_ = json.Unmarshal(answer["Warnings"], &warnings) // fails if the engine has no warnings

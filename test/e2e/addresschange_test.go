@@ -161,7 +161,7 @@ func (f *faultCluster) copied(t *testing.T, host string) {
 		info, err := f.swarm(name).Info(ctx)
 		other := "already connected from another machine at " + hostOf(f.addr(host, 1))
 		if err == nil && (!strings.Contains(info.Swarm.Error, other) ||
-			!strings.Contains(info.Swarm.Error, "swarm leave --force")) {
+			!strings.Contains(info.Swarm.Error, "miniswarm leave --force")) {
 			err = fmt.Errorf("its Swarm error is %q", info.Swarm.Error)
 		}
 		return err
@@ -182,8 +182,9 @@ func (f *faultCluster) copied(t *testing.T, host string) {
 	runs, err := f.taskContainers(ctx, name, false)
 	f.must(t, err)
 	t.Logf("the copy runs %d of the original's containers", len(runs))
-	if _, err := f.tryMiniswarm(t, name, "leave", "--force"); err != nil {
-		t.Error(err)
+	said, err := f.Output(ctx, name, "sh", "-c", f.binary+" leave --force 2>&1")
+	if err != nil || strings.Contains(said, "node rm") {
+		t.Errorf("leave must succeed, and must not advise removing the original: %v\n%s", err, said)
 	}
 	if left, err := f.taskContainers(ctx, name, true); err != nil || len(left) > 0 {
 		t.Errorf("the copy has left the cluster, but still has containers: %+v (%v)", left, err)
