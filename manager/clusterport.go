@@ -122,14 +122,15 @@ func requireOwnNodeID(next http.Handler) http.Handler {
 	})
 }
 
-// removed reports whether a node was removed from the cluster so recently that its certificate may still be valid.
+// removed reports whether a node was removed from the cluster. It ignores the date of the entry, so that a clock
+// that is ahead lets no node back in.
 func (m *Manager) removed(nodeID string) bool {
 	c := m.cfg.Store.Snapshot().Cluster()
 	if c == nil {
 		return false
 	}
-	until, ok := c.Removed[nodeID]
-	return ok && time.Now().Before(until)
+	_, ok := c.Removed[nodeID]
+	return ok
 }
 
 // notMember reports whether a node is not part of the cluster: it was removed, or this manager leads, knows all nodes,

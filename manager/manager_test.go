@@ -416,7 +416,7 @@ func TestRemovedNodeIsRefused(t *testing.T) {
 	id := worker.Current().Identity.NodeID
 	_, err := s.store.Update(t.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 		c := *snap.Cluster()
-		c.Removed = map[string]time.Time{id: time.Now().Add(time.Hour)}
+		c.Removed = map[string]time.Time{id: time.Now().Add(-time.Hour)} // as a clock that is ahead sees it
 		changes := []cluster.Change{cluster.UpdateOf(&c), cluster.RemoveOf(snap.Node(id))}
 		return &cluster.Txn{Time: time.Now(), Changes: changes}, nil
 	})

@@ -1,6 +1,7 @@
 package orchestrator
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -39,6 +40,9 @@ func (c *clock) clampTime(at time.Time) time.Time {
 	c.futureTimes[at.UnixNano()] = c.now
 	return c.now
 }
+
+// clamped is clampTime for use between passes, when the present time is not known.
+func (c *clock) clamped(at time.Time) time.Time { return cmp.Or(c.futureTimes[at.UnixNano()], at) }
 
 // startTime returns when a task may start: its StartAfter by this leader's clock.
 func (c *clock) startTime(t *cluster.Task) time.Time {

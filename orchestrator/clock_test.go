@@ -61,3 +61,79 @@ func TestWaitDoesNotStartAgain(t *testing.T) {
 		t.Errorf("what is past is counted from %v", got)
 	}
 }
+
+// whileClockIsAhead makes changes during a second in which the leader's clock is 100 days ahead.
+func (s *sim) whileClockIsAhead(change func()) {
+	s.run(time.Second)
+	right := s.now
+	s.now = right.AddDate(0, 0, 100)
+	change()
+	s.settle()
+	s.now = right.Add(time.Second)
+}
+
+func TestRestartsGoOnAfterTheClockIsCorrected(t *testing.T) {
+	s := newSim(t)
+	s.addNode("n1")
+	s.setService("web", func(c *cluster.Service) {
+		c.Spec.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{
+			Delay: new(5 * time.Second), MaxAttempts: new(uint64(1)), Window: new(time.Minute),
+		}
+	})
+	s.whileClockIsAhead(func() { s.end("web", "1", swarm.TaskStateFailed, "in the future") })
+	for i := range 4 {
+		s.run(2 * time.Minute)
+		if !s.end("web", "1", swarm.TaskStateFailed, "later") {
+			t.Fatalf("no restart after failure %d\n%s", i+1, s.take())
+		}
+	}
+	for task := range s.state.Snapshot().Tasks() {
+		if task.Status.Err == "in the future" {
+			t.Error("the history keeps the oldest failure instead of a newer one")
+		}
+	}
+}
+
+func TestUpdateIsMonitoredAfterTheClockIsCorrected(t *testing.T) {
+	for _, want := range []swarm.UpdateState{swarm.UpdateStateCompleted, swarm.UpdateStatePaused} {
+		s := newSim(t)
+		s.addNode("n1")
+		s.setService("web", func(c *cluster.Service) {
+			c.Spec.Mode.Replicated.Replicas = new(uint64(2))
+			c.Spec.UpdateConfig = &swarm.UpdateConfig{
+				Parallelism: 1, Delay: 10 * time.Second, Monitor: time.Minute, FailureAction: swarm.UpdateFailureActionPause,
+			}
+		})
+		s.whileClockIsAhead(func() {
+			s.setService("web", func(c *cluster.Service) { c.Spec.TaskTemplate.ContainerSpec.Image = "app:2" })
+		})
+		s.run(90 * time.Second) // the second replica is within its monitor period
+		if want == swarm.UpdateStatePaused {
+			s.end("web", "2", swarm.TaskStateFailed, "exit")
+		}
+		s.run(2 * time.Minute)
+		if got := s.state.Snapshot().ServiceNamed("web").UpdateStatus.State; got != want {
+			t.Errorf("the update is %s, want %s\n%s", got, want, s.take())
+		}
+	}
+}
+
+func TestTasksAreOrphanedADayAfterTheClockIsCorrected(t *testing.T) {
+	s := newSim(t)
+	s.addNode("n1")
+	s.setService("web", func(*cluster.Service) {})
+	s.whileClockIsAhead(func() {
+		s.down["n1"] = true
+		s.commit(cluster.PatchNode("n1", cluster.NodePatch{Status: &swarm.NodeStatus{State: swarm.NodeStateDown}}))
+	})
+	for _, want := range []bool{true, false} {
+		s.run(orphanAfter * 2 / 3)
+		live := false
+		for task := range s.state.Snapshot().TasksOfNode("n1") {
+			live = live || task.Live()
+		}
+		if live != want {
+			t.Errorf("the node has a live task: %v, want %v", live, want)
+		}
+	}
+}

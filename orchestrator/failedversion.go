@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/service/errorrate"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
@@ -108,8 +109,8 @@ func NeverWorked(snap *cluster.Snapshot, s *cluster.Service, now time.Time) bool
 		if different && t.Running() {
 			return true
 		}
-		worked = worked || !different &&
-			(Done(t) || t.Running() && now.Sub(statusTime(t)) > monitor || lasted(t, snap.Task(t.Replaces), monitor))
+		runsOn := t.Running() && wallclock.Age(statusTime(t), now) > monitor
+		worked = worked || !different && (Done(t) || runsOn || lasted(t, snap.Task(t.Replaces), monitor))
 	}
 	return !worked
 }

@@ -77,7 +77,7 @@ func reconcileNodeSlot(tx *draft, sl *slot) {
 		return
 	}
 	restartSlot(tx, sl)
-	if slices.ContainsFunc(sl.tasks, (*cluster.Task).Wanted) || sl.awaitsRun(n) {
+	if slices.ContainsFunc(sl.tasks, (*cluster.Task).Wanted) || sl.awaitsRun(n, tx.now) {
 		return
 	}
 	if len(sl.tasks) > 0 && !mayRestart(sl.tasks[0], sl.tasks) {

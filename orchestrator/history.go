@@ -1,11 +1,13 @@
 package orchestrator
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
 // trimHistory removes the oldest finished tasks of a slot beyond the history limit (swarm-semantics.md, 2.5). The
@@ -20,7 +22,7 @@ func trimHistory(tx *draft, sl *slot, limit int) {
 	if len(sl.tasks) <= limit {
 		return
 	}
-	history := sl.history()
+	history := sl.history(tx.now)
 	all := len(history)
 	history = slices.DeleteFunc(history, sl.neededByUpdate)
 	limit += all - len(history)
@@ -46,9 +48,12 @@ func (sl *slot) neededByUpdate(t *cluster.Task) bool {
 }
 
 // history returns the finished tasks of the slot without the newest, the first to be removed first.
-func (sl *slot) history() []*cluster.Task {
+func (sl *slot) history(now time.Time) []*cluster.Task {
 	list := slices.DeleteFunc(slices.Clone(sl.tasks[1:]), func(t *cluster.Task) bool { return t.Wanted() || !finished(t) })
-	slices.SortStableFunc(list, func(a, b *cluster.Task) int { return statusTime(a).Compare(statusTime(b)) })
+	slices.SortStableFunc(list, func(a, b *cluster.Task) int {
+		x, y := statusTime(a), statusTime(b)
+		return cmp.Or(wallclock.Past(x, now).Compare(wallclock.Past(y, now)), x.Compare(y))
+	})
 	if sl.mode.job() || maxAttempts(sl.tasks[0]) > 0 {
 		return sl.countedHistory(list)
 	}

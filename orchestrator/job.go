@@ -150,7 +150,7 @@ func earlierRunDeadline(tx *draft, s *service) time.Time {
 // longer than a replacement waits for the task it replaces.
 func scaleJob(tx *draft, s *service) {
 	tx.timers.set(timerKey{s.id, wholeService}, noTime)
-	if s.awaitsRun(nil) {
+	if s.awaitsRun(nil, tx.now) {
 		return
 	}
 	leaving := s.stopping.Len()

@@ -6,6 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/orchestrator/internal/intset"
 )
 
@@ -27,8 +28,9 @@ func runStart(s *cluster.Service) time.Time {
 
 // awaitsRun reports whether a job must wait for its next run before it gets a task. n is the node of a global job's
 // slot: a node that joins at noon must not start the work of the night.
-func (s *service) awaitsRun(n *node) bool {
-	return s.scheduled() && (runStart(s.obj).IsZero() || n != nil && n.obj.CreatedAt.After(runStart(s.obj)))
+func (s *service) awaitsRun(n *node, now time.Time) bool {
+	start := runStart(s.obj)
+	return s.scheduled() && (start.IsZero() || n != nil && wallclock.Past(n.obj.CreatedAt, now).After(start))
 }
 
 // endEarlierRun ends a task of an earlier run of a job, and reports whether the task was still wanted.

@@ -171,9 +171,18 @@ const orphanAfter = 24 * time.Hour
 func (p *Planner) setOrphanTimer(n *node) {
 	at := noTime
 	if n.obj != nil && n.tasks > 0 && !n.obj.DownSince.IsZero() {
-		at = n.obj.DownSince.Add(orphanAfter)
+		at = p.clock.clamped(n.obj.DownSince).Add(orphanAfter)
 	}
 	p.clock.timers.set(timerKey{slot: n.num}, at)
+}
+
+// clampOrphanTimers counts from now for the nodes that went down in the future.
+func (p *Planner) clampOrphanTimers() {
+	for _, n := range p.byNumber {
+		if n != nil && n.obj != nil && p.clock.clampTime(n.obj.DownSince).Before(n.obj.DownSince) {
+			p.setOrphanTimer(n)
+		}
+	}
 }
 
 // orphanTasksOf gives up the tasks of nodes that have been down for orphanAfter.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -24,7 +25,13 @@ type pass struct {
 // the ids of new tasks. The planner expects to observe the committed changes of a plan before the next call. If a plan
 // is not committed, or only a part of it, the next plan has the missing changes again, so a plan may be dropped.
 func (p *Planner) Next(snap *cluster.Snapshot, now time.Time, ids cluster.IDs) Plan {
+	if wallclock.SetBack(p.clock.now, now) {
+		p.Reset(snap) // the timers were set by the old clock
+	}
 	p.clock.now = now
+	if p.firstPass {
+		p.clampOrphanTimers()
+	}
 	tx := newDraft(p, snap, ids)
 	x := &pass{Planner: p, tx: tx, mover: mover{tx: tx}}
 	x.slots = slotReconciler{tx: tx, mover: &x.mover, historyLimit: p.historyLimit}

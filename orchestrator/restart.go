@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
@@ -38,7 +39,7 @@ const maxAttemptsInHistory = 100
 // restartsSoFar returns the number of restarts that led to the task and count in the window of its policy. The window
 // does not slide: when it is over, a new one begins. A sliding window would need the time of each restart.
 func restartsSoFar(t *cluster.Task) int {
-	if since := windowStart(t); since != noTime && t.AttemptsSince.Before(since) {
+	if since := windowStart(t); since != noTime && wallclock.Past(t.AttemptsSince, statusTime(t)).Before(since) {
 		return 0
 	}
 	return t.Attempts
@@ -104,7 +105,8 @@ func hasAttemptsLeft(t *cluster.Task, slot []*cluster.Task, counts func(*cluster
 	}
 	since, count := windowStart(t), 0
 	for _, o := range slot {
-		if o.ID != t.ID && counts(o) && statusTime(o).After(since) && usedAttempt(o, slot) {
+		inWindow := since.IsZero() || wallclock.Past(statusTime(o), statusTime(t)).After(since)
+		if o.ID != t.ID && counts(o) && inWindow && usedAttempt(o, slot) {
 			count++
 		}
 	}

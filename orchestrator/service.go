@@ -191,10 +191,10 @@ func (s *service) forgetUpdate() {
 }
 
 // settledAt returns when the last new task of the update finished starting, zero if none has.
-func (s *service) settledAt() time.Time {
+func (s *service) settledAt(c *clock) time.Time {
 	if s.settled.IsZero() {
 		for _, at := range s.startEnds {
-			if at.After(s.settled) {
+			if at := c.clampTime(at); at.After(s.settled) {
 				s.settled = at
 			}
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/service/errorrate"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/orchestrator/internal/intset"
@@ -84,6 +85,7 @@ func recordUpdate(tx *draft, sl *slot) (busy bool) {
 		if end.After(s.startEnds[sl.num]) {
 			s.startEnds[sl.num] = end
 		}
+		end = tx.clampTime(end)
 		if !s.settled.IsZero() && end.After(s.settled) {
 			s.settled = end
 		}
@@ -104,6 +106,14 @@ func advanceUpdate(tx *draft, s *service, pc *placer) {
 	if paused(s.obj) {
 		return // until the user updates or rolls back the service
 	}
+	if wallclock.Future(s.updateStarted, tx.now) {
+		// New tasks would seem older than the update, which would then ignore their failures.
+		status := *s.obj.UpdateStatus
+		status.StartedAt = new(tx.now)
+		tx.editService(s).UpdateStatus = &status
+		s.all = true
+		return
+	}
 	config := updateConfig(s)
 	nothingToDo := s.outdated.Len() == 0 && s.dueToStop.Len() == 0 && !s.updating() && !hasOutdatedHandover(tx, s)
 	if nothingToDo || stopForFailures(tx, s, config) {
@@ -118,7 +128,7 @@ func advanceUpdate(tx *draft, s *service, pc *placer) {
 		pause = max(pause, errorrate.Watch(&s.obj.Spec)) // requests have to show how the new task answers
 	}
 	for num, since := range s.busy {
-		end := tx.clampTime(since).Add(pause)
+		end := since.Add(pause)
 		switch {
 		case s.replacing.Has(num):
 		case tx.now.Before(end):
@@ -133,8 +143,8 @@ func advanceUpdate(tx *draft, s *service, pc *placer) {
 		if config.Delay >= monitor {
 			monitor = config.Delay + time.Second
 		}
-		settled := s.settledAt()
-		if end := tx.clampTime(settled).Add(config.Delay + monitor); !settled.IsZero() && tx.now.Before(end) {
+		settled := s.settledAt(tx.clock)
+		if end := settled.Add(config.Delay + monitor); !settled.IsZero() && tx.now.Before(end) {
 			tx.timers.set(timerKey{s.id, wholeService}, end)
 			writeUpdateStatus(tx, s, pc, retries)
 			return

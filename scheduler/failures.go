@@ -8,6 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
 const (
@@ -38,7 +39,7 @@ func (a *Accounts) recordFailure(t *cluster.Task) {
 		return
 	}
 	at := tasktime.Reported(t)
-	if at.Sub(a.failuresSwept) >= failureWindow {
+	if wallclock.Age(a.failuresSwept, at) >= failureWindow {
 		a.sweepFailures(at)
 	}
 	key := versionOf(t)
@@ -55,7 +56,7 @@ func (a *Accounts) recordFailure(t *cluster.Task) {
 func (a *Accounts) sweepFailures(now time.Time) {
 	maps.DeleteFunc(a.failures, func(_ versionedService, byNode map[int32][]time.Time) bool {
 		maps.DeleteFunc(byNode, func(_ int32, at []time.Time) bool {
-			return !slices.ContainsFunc(at, func(f time.Time) bool { return now.Sub(f) <= failureWindow })
+			return !slices.ContainsFunc(at, func(f time.Time) bool { return wallclock.Age(f, now) <= failureWindow })
 		})
 		return len(byNode) == 0
 	})
@@ -66,7 +67,7 @@ func (a *Accounts) sweepFailures(now time.Time) {
 func recentFailures(at []time.Time, now time.Time) int32 {
 	n := int32(0)
 	for _, f := range at {
-		if now.Sub(f) <= failureWindow {
+		if wallclock.Age(f, now) <= failureWindow {
 			n++
 		}
 	}

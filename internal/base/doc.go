@@ -5,6 +5,7 @@
 //
 //   - nodename says what messages call a node.
 //   - tasktime says when a task got its state, and how long a new task is watched by default.
+//   - wallclock has the rules for times from a clock that was wrong.
 //   - stacklabel has the label that names an object's stack.
 //   - bytesize and plural format sizes and counts.
 //   - timetext reads times and durations as people write them.

@@ -206,7 +206,8 @@ func removeNodeTxn(snap *cluster.Snapshot, n *cluster.Node, now time.Time) *clus
 		next := *cl
 		next.Removed = make(map[string]time.Time, len(cl.Removed)+1)
 		for id, until := range cl.Removed {
-			if until.After(now) {
+			// The clock may be ahead now, so an entry goes only if it had already expired when this node joined.
+			if until.After(now) || until.After(n.CreatedAt) {
 				next.Removed[id] = until
 			}
 		}

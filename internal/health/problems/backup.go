@@ -7,6 +7,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 )
@@ -16,8 +17,12 @@ func DescribeBackup(b cluster.Backup, now time.Time) string {
 	if b.Taken.IsZero() {
 		return "none"
 	}
+	age := volumelist.Ago(now, b.Taken)
+	if wallclock.Future(b.Taken, now) {
+		age = "which is in the future"
+	}
 	return fmt.Sprintf("%s, %s (%s with %s, saved by %s)", b.Taken.UTC().Format("2006-01-02 15:04 MST"),
-		volumelist.Ago(now, b.Taken), bytesize.Text(b.Bytes), plural.Count(b.Volumes, "volume"), b.Host)
+		age, bytesize.Text(b.Bytes), plural.Count(b.Volumes, "volume"), b.Host)
 }
 
 // BackupDue returns when the last backup becomes overdue, and false if the cluster expects none. A quarter of the
@@ -38,7 +43,7 @@ func Backup(snap *cluster.Snapshot, hasVolumes bool, now time.Time) []Finding {
 	due, expected := BackupDue(snap)
 	var f Finding
 	switch {
-	case expected && now.After(due):
+	case expected && (now.After(due) || wallclock.Future(last.Taken, now)):
 		f = Bad(check, "Find the reason on the managers: 'journalctl -u miniswarm-backup'. Then make one: "+
 			"'systemctl reset-failed miniswarm-backup; systemctl restart miniswarm-backup', or "+
 			"'miniswarm backup --all --key-file KEY FILE'.",

@@ -23,11 +23,12 @@ func TestBackup(t *testing.T) {
 		{age: 1000 * time.Hour, says: "5 weeks ago"},
 		{every: "24h", says: "last complete backup: none", problem: true},
 		{every: "24h", age: 26 * time.Hour, says: "2026-03-03 10:00 UTC, 26 hours ago (1 KiB with 2 volumes, saved by vm1)"},
+		{every: "24h", age: -2400 * time.Hour, says: "which is in the future", problem: true},
 		{every: "1d", age: 31 * time.Hour, says: "overdue: one is expected every 1d", problem: true},
 	} {
 		object := &cluster.Cluster{}
 		object.ID, object.Spec.Labels = "c", map[string]string{settings.BackupEvery.Label: c.every}
-		if c.age > 0 {
+		if c.age != 0 {
 			object.LastBackup = cluster.Backup{Taken: now.Add(-c.age), Host: "vm1", Bytes: 1024, Volumes: 2}
 		}
 		snap := snapshot(t, now, cluster.CreateOf(object))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/service/readiness"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -49,10 +50,10 @@ func replicasOf(snap *cluster.Snapshot, s *cluster.Service) (all []*replica) {
 
 // lastEnd returns how many tasks have ended since a time, and why the last one did. Tasks of an earlier spec do not
 // count: the update may have removed the cause. Nor do those that a stopped engine or a power cut has ended.
-func (r *replica) lastEnd(since time.Time) (count int, why string) {
+func (r *replica) lastEnd(since, now time.Time) (count int, why string) {
 	var last time.Time
 	for _, t := range r.ended {
-		at := tasktime.Reported(t)
+		at := wallclock.Past(tasktime.Reported(t), now)
 		if at.Before(since) || r.current != nil && (t.SpecVersion != r.current.SpecVersion || t.EndedWithEngine()) {
 			continue
 		}
@@ -67,11 +68,12 @@ func (r *replica) lastEnd(since time.Time) (count int, why string) {
 func (r *replica) recovered(now time.Time) bool {
 	needed := startupTime
 	for _, t := range r.ended {
-		if end := tasktime.Reported(t); now.Sub(end) < crashWindow {
+		if end := tasktime.Reported(t); wallclock.Age(end, now) < crashWindow {
 			needed = max(needed, 2*end.Sub(t.CreatedAt))
 		}
 	}
-	return r.current.Status.State == swarm.TaskStateRunning && now.Sub(tasktime.Reported(r.current)) >= needed
+	return r.current.Status.State == swarm.TaskStateRunning &&
+		wallclock.Age(tasktime.Reported(r.current), now) >= needed
 }
 
 // problem returns what is wrong with the current task, or "" if it runs or is starting for the first time.
@@ -79,17 +81,18 @@ func (r *replica) problem(s *cluster.Service, now time.Time) string {
 	t := r.current
 	// A first start, which may pull a large image, has as long as an update would give it.
 	patience := cmp.Or(settings.ReadyTimeoutOf(s.Spec.Labels), settings.ReadyTimeoutOf(nil))
+	age := wallclock.Age(t.CreatedAt, now)
 	onlySlow := t.Status.Err == "" || t.Running() || readiness.Unproven(t)
-	switch ends, why := r.lastEnd(now.Add(-crashWindow)); {
-	case t.Replaces == "" && ends == 0 && now.Sub(t.CreatedAt) <= patience && onlySlow:
+	switch ends, why := r.lastEnd(now.Add(-crashWindow), now); {
+	case t.Replaces == "" && ends == 0 && age <= patience && onlySlow:
 		return ""
-	case readiness.Unproven(t) && ends == 0 && now.Sub(t.CreatedAt) <= listenTime: // it only says what it waits for
+	case readiness.Unproven(t) && ends == 0 && age <= listenTime: // it only says what it waits for
 		return ""
 	case t.Status.State != swarm.TaskStateRunning && t.Status.Err != "":
 		return t.Status.Err
 	case ends > 1 && !r.recovered(now):
 		return "its tasks keep ending: " + why
-	case t.Status.State == swarm.TaskStateRunning && now.Sub(tasktime.Reported(t)) > startupTime:
+	case t.Status.State == swarm.TaskStateRunning && wallclock.Age(tasktime.Reported(t), now) > startupTime:
 		return t.Status.Err // the port of a domain is closed
 	case t.Status.State == swarm.TaskStateRunning:
 		return ""
@@ -97,7 +100,7 @@ func (r *replica) problem(s *cluster.Service, now time.Time) string {
 		return why
 	case t.StartAfter.After(t.CreatedAt): // the cluster keeps no history
 		return "a task has ended and is being restarted"
-	case now.Sub(t.CreatedAt) <= startupTime:
+	case age <= startupTime:
 		return ""
 	case t.Status.State == swarm.TaskStateStarting:
 		return "a container has not become healthy yet"

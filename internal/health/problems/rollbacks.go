@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
@@ -22,7 +23,7 @@ const rollbackShown = 24 * time.Hour
 // subject has the update's time, so that each attempt is reported.
 func rolledBack(snap *cluster.Snapshot, s *cluster.Service, now time.Time) []Finding {
 	u, details, name := s.UpdateStatus, statuscode.UpdateOf(s), s.Spec.Name
-	if !details.RolledBack || u.CompletedAt != nil && now.Sub(*u.CompletedAt) > rollbackShown {
+	if !details.RolledBack || u.CompletedAt != nil && wallclock.Age(*u.CompletedAt, now) > rollbackShown {
 		return nil
 	}
 	why := strings.TrimSuffix(" "+details.Why, " ")
@@ -66,14 +67,14 @@ func rolledBackStacks(snap *cluster.Snapshot, now time.Time) (found []Finding) {
 	for _, stack := range slices.Sorted(maps.Keys(histories)) {
 		history := histories[stack]
 		r, why := history[0], ""
-		if r.State == cluster.ReleaseInterrupted && now.Sub(r.CreatedAt) <= rollbackShown {
+		if r.State == cluster.ReleaseInterrupted && wallclock.Age(r.CreatedAt, now) <= rollbackShown {
 			found = append(found, Bad("services",
 				fmt.Sprintf("Repeat the command, or run 'miniswarm stack rollback %s'.", stack),
 				"release %d of stack %s was interrupted, so only some services have it", r.Number, stack,
 			).About(fmt.Sprint("release/", stack, "/", r.Number)))
 			continue
 		}
-		if !r.OnFailure || now.Sub(r.CreatedAt) > rollbackShown {
+		if !r.OnFailure || wallclock.Age(r.CreatedAt, now) > rollbackShown {
 			continue
 		}
 		if i := slices.IndexFunc(history[1:], func(r *cluster.Release) bool { return !r.Found }); i >= 0 {

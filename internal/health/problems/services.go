@@ -93,7 +93,7 @@ func service(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f Findi
 	var problem, gaveUp string
 	for _, r := range replicasOf(snap, s) {
 		if r.current == nil {
-			_, why := r.lastEnd(time.Time{})
+			_, why := r.lastEnd(time.Time{}, now)
 			gaveUp = cmp.Or(gaveUp, why)
 			continue
 		}
@@ -146,7 +146,7 @@ func furtherTasks(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f 
 	}
 	if isJob(s) {
 		for _, r := range replicasOf(snap, s) {
-			if ends, why := r.lastEnd(now.Add(-crashWindow)); ends > 1 && r.current != nil {
+			if ends, why := r.lastEnd(now.Add(-crashWindow), now); ends > 1 && r.current != nil {
 				return Bad("services", findReason(name), "%s: its tasks keep failing: %s", name, why), false
 			}
 		}

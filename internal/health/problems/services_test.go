@@ -109,6 +109,7 @@ func TestServicesThatKeepFailing(t *testing.T) {
 	ended, longAgo := task(swarm.TaskStateComplete, time.Second, ""), task(swarm.TaskStateFailed, time.Hour, "exit")
 	starting, running := task(swarm.TaskStateStarting, 0, ""), task(swarm.TaskStateRunning, 0, "")
 	steady := task(swarm.TaskStateRunning, 40*time.Second, "")
+	misdated := task(swarm.TaskStateFailed, -2400*time.Hour, "exit")
 	successor := starting
 	ofOldSpec, delayed := crashed, task(swarm.TaskStateReady, 0, "")
 	ofOldSpec.SpecVersion.Index, delayed.StartAfter = 99, now.Add(4*time.Second)
@@ -136,6 +137,8 @@ func TestServicesThatKeepFailing(t *testing.T) {
 		{"a successor that is not ready for long", []cluster.Task{unproven}, 2 * time.Minute, "not ready yet"},
 		{"no more attempts", []cluster.Task{longAgo}, time.Hour, "0 of 1 tasks run; exit"},
 		{"two power cuts", []cluster.Task{cutOff, cutOff, running}, time.Second, ""},
+		{"crashes in the future", []cluster.Task{misdated, misdated, running}, time.Hour, ""},
+		{"never healthy, from the future", []cluster.Task{starting}, -2400 * time.Hour, "has not become healthy"},
 		{"one crash", []cluster.Task{crashed, running}, time.Second, ""},
 		{"crashes long ago", []cluster.Task{longAgo, longAgo, running}, time.Hour, ""},
 		{"corrected", []cluster.Task{ofOldSpec, ofOldSpec, starting}, time.Second, ""},

@@ -10,6 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
 const (
@@ -97,6 +98,7 @@ type term struct {
 	*Keeper
 	awaitProxies func(context.Context)
 	secrets      secretCache
+	clock        wallclock.Watch
 	failing      logthrottle.Failure
 	// jobs has the names that are ordered by ACME. busy of them run, and each of these is sent to ended.
 	jobs  map[string]*job
@@ -176,13 +178,18 @@ func (t *term) startJobs(ctx context.Context, snap *cluster.Snapshot, now time.T
 	}
 }
 
+func (t *term) plan(snap *cluster.Snapshot) ([]cluster.Change, error) {
+	now := t.now()
+	return plan(snap, t.secrets, now, t.clock.Observe(now))
+}
+
 func (t *term) applyPlan(ctx context.Context) (changed bool, err error) {
 	// An Update without changes would cost a round among the managers.
-	if changes, err := plan(t.store.Snapshot(), t.secrets, t.now()); err != nil || len(changes) == 0 {
+	if changes, err := t.plan(t.store.Snapshot()); err != nil || len(changes) == 0 {
 		return false, err
 	}
 	_, err = t.store.Update(ctx, func(snap *cluster.Snapshot) (*cluster.Txn, error) {
-		changes, err := plan(snap, t.secrets, t.now())
+		changes, err := t.plan(snap)
 		return &cluster.Txn{Time: t.now(), Changes: changes}, err
 	})
 	return true, err

@@ -14,6 +14,7 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -84,7 +85,9 @@ type planner struct {
 }
 
 // plan returns the next changes, none if the certificates are as they should be.
-func plan(snap *cluster.Snapshot, secrets secretCache, now time.Time) ([]cluster.Change, error) {
+func plan(
+	snap *cluster.Snapshot, secrets secretCache, now time.Time, steady wallclock.Steady,
+) ([]cluster.Change, error) {
 	p := planner{snap: snap, now: now, secrets: secrets, settings: settingsOf(snap)}
 	p.issuers = map[string]*cluster.Issuer{}
 	maps.DeleteFunc(secrets, func(id string, _ brought) bool { return snap.Secret(id) == nil })
@@ -106,7 +109,8 @@ func plan(snap *cluster.Snapshot, secrets secretCache, now time.Time) ([]cluster
 			return p.changes, nil
 		}
 	}
-	p.retire(names)
+	p.retire(names, steady.AllowsExpiry(keepUnused))
+	p.redateOrders()
 	return p.changes[:min(len(p.changes), maxChanges)], nil
 }
 
@@ -195,13 +199,31 @@ func (p *planner) issuer(id string, create func() (*cluster.Issuer, error)) (*cl
 	return i, err
 }
 
+// redateOrders counts the account's orders from the future as placed now. They would block new ones until their date.
+func (p *planner) redateOrders() {
+	account := p.snap.Issuer(p.settings.accountID())
+	if account == nil {
+		return
+	}
+	next := *account
+	next.Orders = slices.Clone(account.Orders)
+	for i, at := range next.Orders {
+		if wallclock.Future(at, p.now) {
+			next.Orders[i] = p.now
+		}
+	}
+	if !slices.Equal(next.Orders, account.Orders) {
+		p.changes = append(p.changes, cluster.UpdateOf(&next))
+	}
+}
+
 // retire marks and removes the certificates of names that are not in use.
-func (p *planner) retire(inUse map[string][]string) {
+func (p *planner) retire(inUse map[string][]string, mayExpire bool) {
 	var kept []*cluster.Certificate
 	for c := range p.snap.Certificates() {
 		switch _, used := inUse[c.Name]; {
 		case used:
-		case c.Ordering.Directory == "", !c.UnusedSince.IsZero() && p.now.Sub(c.UnusedSince) > keepUnused:
+		case c.Ordering.Directory == "", mayExpire && !c.UnusedSince.IsZero() && p.now.Sub(c.UnusedSince) > keepUnused:
 			p.changes = append(p.changes, cluster.RemoveSeen(c))
 		case c.UnusedSince.IsZero():
 			next := *c

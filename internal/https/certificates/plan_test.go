@@ -300,6 +300,9 @@ func TestUnusedNamesAreBounded(t *testing.T) {
 		t.Errorf("%d names are kept, or not the latest", snap.Len(cluster.KindCertificate))
 	}
 	w.advance(keepUnused + day)
+	if changes, err := plan(w.Snapshot(), secretCache{}, w.now(), 0); len(changes) > 0 || err != nil {
+		t.Errorf("%d names expire before the clock is trusted: %v", len(changes), err)
+	}
 	if w.settle(); w.Snapshot().Len(cluster.KindCertificate) > 0 {
 		t.Error("names are kept for ever")
 	}
@@ -345,4 +348,26 @@ func TestTheTrialOfABackupOrdersNothing(t *testing.T) {
 		time.Sleep(time.Hour)
 		w.expect("shop.example", api.DomainMissing, codeHeldBack, "all nodes are drained")
 	})
+}
+
+func TestOrdersFromTheFutureCountAsPlacedNow(t *testing.T) {
+	w := newWorld(t)
+	w.set(settings.ACMEEmail, "me@a.example")
+	w.deploy("a.example", "")
+	w.settle()
+	future := w.now().Add(100 * day)
+	account := *w.Snapshot().Issuer(settingsOf(w.Snapshot()).accountID())
+	for range maxOrders {
+		account.Orders = append(account.Orders, future)
+	}
+	c := *w.Snapshot().Certificate("a.example")
+	for range maxIssued {
+		c.Issued = append(c.Issued, cluster.Issuance{Directory: c.Ordering.Directory, Time: future})
+	}
+	w.commit(cluster.UpdateOf(&account), cluster.UpdateOf(&c))
+	w.settle()
+	at := allowedAt(w.Snapshot().Certificate(c.Name), w.Snapshot().Issuer(account.ID))
+	if !at.After(w.now()) || at.After(w.now().Add(issuedPause)) {
+		t.Errorf("the next order is allowed at %v", at)
+	}
 }

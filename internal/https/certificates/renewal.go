@@ -7,6 +7,7 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
 // The functions of this file are pure. Their figures stay below those of Let's Encrypt, which are in parentheses.
@@ -166,6 +167,12 @@ func forgetFuture(c *cluster.Certificate, now time.Time) {
 	for _, t := range []*time.Time{&c.AskAt, &c.Ordering.RetryAt, &c.Ordering.Earliest, &c.Ordering.Doubted} {
 		if t.After(now.Add(week + day)) {
 			*t = time.Time{}
+		}
+	}
+	c.Issued = slices.Clone(c.Issued)
+	for i := range c.Issued {
+		if wallclock.Future(c.Issued[i].Time, now) {
+			c.Issued[i].Time = now // the CA has counted it
 		}
 	}
 }

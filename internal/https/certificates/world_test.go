@@ -10,6 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -124,7 +125,7 @@ func (w *world) secret(name, content string) {
 func (w *world) settle() {
 	w.t.Helper()
 	for range 20 {
-		changes, err := plan(w.Snapshot(), secretCache{}, w.now())
+		changes, err := plan(w.Snapshot(), secretCache{}, w.now(), wallclock.Steady(wallclock.TrustedAfter))
 		if err != nil {
 			w.t.Fatal(err)
 		}

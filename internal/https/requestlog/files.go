@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
 const (
@@ -25,8 +27,9 @@ const (
 type Files struct {
 	dir string
 
-	mu      sync.Mutex       // guards written, and keeps readers from half of a change
+	mu      sync.Mutex       // guards the fields below, and keeps readers from half of a change
 	written map[string]int64 // bytes since the daemon's start or the removal of the files, by the id of the service
+	clock   wallclock.Watch
 }
 
 // NewFiles returns the logs in a directory, which the first request creates.
@@ -64,6 +67,9 @@ func (f *Files) Append(b Batch) error {
 func (f *Files) Prune(now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if !f.clock.Observe(now).AllowsExpiry(MaxAge) {
+		return
+	}
 	entries, _ := os.ReadDir(f.dir) // there is no directory without a log
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil && now.Sub(info.ModTime()) > MaxAge {

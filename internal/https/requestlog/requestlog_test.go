@@ -14,6 +14,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/clockstep"
 )
 
 // node has a proxy's buffer and its daemon's files.
@@ -133,6 +135,10 @@ func TestMemoryAndDiskAreBounded(t *testing.T) {
 	if n.Prune(time.Now()); used() < maxFile || used() > 2*maxFile {
 		t.Errorf("the files have %d bytes", used())
 	}
+	if n.Prune(clockstep.By(t, time.Now(), 2*MaxAge)); used() < maxFile {
+		t.Errorf("a step of the clock has left %d bytes", used())
+	}
+	n.Prune(time.Now())
 	if n.Prune(time.Now().Add(MaxAge + time.Hour)); used() > 0 {
 		t.Errorf("%d bytes are left of old files", used())
 	}

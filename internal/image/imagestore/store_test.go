@@ -28,6 +28,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
 // group is three managers with one state, on virtual time. The first one leads.
@@ -600,7 +601,7 @@ func TestSurveySaysNothingAboutALaterPush(t *testing.T) {
 	inGroup(t, func(t *testing.T, g *group, a, _, _ *testManager) {
 		before, held := g.Snapshot(), a.askAll(t.Context())
 		g.push(a, "1", "app", "layer")
-		if txn := review(before, g.Snapshot(), held, time.Now()); len(txn.Changes) > 0 {
+		if txn := review(before, g.Snapshot(), held, time.Now(), 0); len(txn.Changes) > 0 {
 			t.Errorf("got the changes %+v", txn.Changes)
 		}
 	})
@@ -621,4 +622,18 @@ func TestDeleteRemovesOnlyTheStoresFiles(t *testing.T) {
 	if _, err := os.Stat(disk.dir); err == nil {
 		t.Error("the empty directory is still there")
 	}
+}
+
+func TestImagesExpireOnlyOnceTheClockIsTrusted(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group, a, _, _ *testManager) {
+		before := g.Snapshot()
+		g.push(a, "1", "app", "layer")
+		g.push(a, "2", "app", "other layer")
+		for steady, want := range map[time.Duration]int{45 * time.Second: 0, time.Hour: 1} {
+			txn := review(before, g.Snapshot(), nil, time.Now().AddDate(0, 0, 100), wallclock.Steady(steady))
+			if len(txn.Changes) != want {
+				t.Errorf("after %v, the changes are %+v", steady, txn.Changes)
+			}
+		}
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/image/keptimages"
 )
 
@@ -15,6 +16,7 @@ const surveyInterval = 5 * time.Second
 
 // Lead records who holds which image, and removes the records that have expired, until ctx ends. The leader runs it.
 func (s *Store) Lead(ctx context.Context) {
+	var clock wallclock.Watch
 	for {
 		var again <-chan time.Time
 		if s.leases.anyPush() { // the record of an interrupted commit may still arrive
@@ -23,7 +25,8 @@ func (s *Store) Lead(ctx context.Context) {
 		if before := s.cfg.State.Snapshot(); before.Modified(cluster.KindImage) > 0 {
 			held := s.askAll(ctx)
 			_, err := s.cfg.State.Update(ctx, func(snap *cluster.Snapshot) (*cluster.Txn, error) {
-				return review(before, snap, held, time.Now()), nil
+				now := time.Now()
+				return review(before, snap, held, now, clock.Observe(now)), nil
 			})
 			if err != nil {
 				s.cfg.Logger.Debug("images not reviewed", "err", err)
@@ -83,9 +86,13 @@ func (s *Store) askAll(ctx context.Context) map[string]inventory {
 
 // review returns the changes of the records. The inventories were taken after before, so they say nothing about an
 // image that was pushed since.
-func review(before, snap *cluster.Snapshot, held map[string]inventory, now time.Time) *cluster.Txn {
+func review(
+	before, snap *cluster.Snapshot, held map[string]inventory, now time.Time, steady wallclock.Steady,
+) *cluster.Txn {
 	txn := &cluster.Txn{Time: now}
-	expired := keptimages.Expired(snap, now)
+	expired := slices.DeleteFunc(keptimages.Expired(snap, now), func(img *cluster.Image) bool {
+		return !steady.AllowsExpiry(keptimages.Grace(img))
+	})
 	if len(expired) > 0 {
 		txn.Guards = keptimages.RemovalGuards(snap)
 	}

@@ -88,6 +88,14 @@ func newestTags(images []*cluster.Image) map[string]bool {
 	return newest
 }
 
+// Grace returns how long after its push an image stays although nothing needs it.
+func Grace(img *cluster.Image) time.Duration {
+	if len(currentNames(img)) == 0 && len(img.Names) > 0 && !img.ForDeployment {
+		return replacedGrace
+	}
+	return grace
+}
+
 // Expired returns the images that the cluster no longer keeps. Their removal needs the [RemovalGuards].
 func Expired(snap *cluster.Snapshot, now time.Time) []*cluster.Image {
 	for r := range snap.Releases() {
@@ -99,11 +107,8 @@ func Expired(snap *cluster.Snapshot, now time.Time) []*cluster.Image {
 	images := slices.Collect(snap.Images())
 	newest := newestTags(images)
 	images = slices.DeleteFunc(images, func(img *cluster.Image) bool {
-		names, stays := currentNames(img), grace
-		if len(names) == 0 && len(img.Names) > 0 && !img.ForDeployment {
-			stays = replacedGrace
-		}
-		return now.Sub(img.Pushed) < stays || slices.ContainsFunc(names, func(n string) bool { return newest[n] })
+		names := currentNames(img)
+		return now.Sub(img.Pushed) < Grace(img) || slices.ContainsFunc(names, func(n string) bool { return newest[n] })
 	})
 	if len(images) == 0 {
 		return nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/internal/load/verdict"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -71,7 +72,7 @@ func Observe(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now
 		case t.Wanted() && t.NodeID == "" && t.Status.Err != "" && t.Replaces == "":
 			s.Pending++
 		case t.Running():
-			age, span := now.Sub(tasktime.Reported(t)), warmUp
+			age, span := wallclock.Age(tasktime.Reported(t), now), warmUp
 			if age >= warmUp { // only its last samples matter
 				span = min(span, (fastSteps+2)*h.Period())
 			}
@@ -96,9 +97,9 @@ func failingSlots(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) m
 		case t.Running():
 			runs[t.Slot] = true
 		case t.DesiredState == swarm.TaskStateRemove ||
-			t.SpecVersion != svc.SpecVersion && now.Sub(tasktime.Reported(t)) > failingFor:
+			t.SpecVersion != svc.SpecVersion && wallclock.Age(tasktime.Reported(t), now) > failingFor:
 		case state == swarm.TaskStateFailed || state == swarm.TaskStateRejected || state == swarm.TaskStateComplete:
-			if now.Sub(tasktime.Reported(t)) <= failingFor {
+			if wallclock.Age(tasktime.Reported(t), now) <= failingFor {
 				lately[t.Slot]++
 			}
 			failed[t.Slot] = true

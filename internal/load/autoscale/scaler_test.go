@@ -523,3 +523,19 @@ func TestServiceWithADomain(t *testing.T) {
 		}
 	}
 }
+
+func TestFailuresFromTheFutureDoNotStopScaling(t *testing.T) {
+	m := newModel(t, usual, 2)
+	m.run(60, 1)
+	right := m.now
+	m.now = right.AddDate(0, 0, 100)
+	for slot := 1; slot <= 2; slot++ {
+		m.replace(slot, swarm.TaskStateFailed)
+		m.replace(slot, swarm.TaskStateFailed)
+		m.setTask(slot, func(t *cluster.Task) { t.Status.State = swarm.TaskStateRunning })
+	}
+	m.now = right
+	if m.run(600, 3); m.replicas() < 6 {
+		t.Errorf("%d replicas: %s", m.replicas(), m.last.Reason)
+	}
+}

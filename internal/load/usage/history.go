@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
 // The bounds of a [History]. Together they keep it under about 70 MiB.
@@ -91,6 +92,9 @@ func (h *History) size() int { return len(h.nodes) + len(h.tasks) + len(h.servic
 func (h *History) at(t time.Time) int64 { return t.Sub(h.began).Milliseconds() }
 
 func (h *History) add(all map[string]*series, id string, now time.Time, r row) bool {
+	if wallclock.Stepped(h.began, now) {
+		h.began = now.Add(-now.Sub(h.began)) // the same moment by the new clock, from which samples get their dates
+	}
 	s, at := all[id], h.at(now)
 	switch {
 	case s == nil && h.size() >= MaxSeries && len(all) >= MaxSeries/5: // replicas leave room for nodes

@@ -8,6 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -27,7 +28,7 @@ func Gather(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now 
 	}
 	anyFull := false
 	for t := range snap.TasksOfService(svc.ID) {
-		reported := tasktime.Reported(t)
+		reported := wallclock.Past(tasktime.Reported(t), now)
 		if t.Status.State == swarm.TaskStateFailed && now.Sub(reported) < killedLately &&
 			t.SpecVersion == svc.SpecVersion && statuscode.OverMemoryLimit.In(t.Status.Err) {
 			in.Killed++

@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -112,11 +113,11 @@ func sortOut(
 			isNew[t.SpecVersion.Index] = !different
 		}
 		watched = watched || isNew[t.SpecVersion.Index] && t.Running() &&
-			now.Sub(tasktime.Reported(t)) >= MinWatch
+			wallclock.Age(tasktime.Reported(t), now) >= MinWatch
 	}
 	replaced := map[uint64]bool{svc.PreviousSpecVersion.Index: true}
 	for t := range snap.TasksOfService(svc.ID) {
-		if t.Running() || tasktime.Reported(t).After(began) {
+		if t.Running() || wallclock.Past(tasktime.Reported(t), now).After(began) {
 			replaced[t.SpecVersion.Index] = true
 		}
 	}
@@ -159,7 +160,7 @@ func endOfStart(snap *cluster.Snapshot, svc *cluster.Service, isNew map[uint64]b
 	}
 	old := snap.Task(first.Replaces)
 	if old != nil && cluster.Terminal(old.Status.State) && first.AppliedAt.Sub(old.AppliedAt) >= slowStart {
-		return first.AppliedAt.Add(lastReports)
+		return wallclock.Past(first.AppliedAt, now).Add(lastReports)
 	}
 	return time.Time{}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/service/jobschedule"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -17,6 +18,8 @@ type Starter struct {
 	jobs []*scheduledJob
 	// seen is the log index of the last change of services that jobs includes.
 	seen uint64
+	// checked is the time of the last call of Due.
+	checked time.Time
 }
 
 type scheduledJob struct {
@@ -29,6 +32,10 @@ type scheduledJob struct {
 // Due returns the jobs whose next run starts now, as they are to be stored, and those whose run is left out because the
 // last one is still going.
 func (s *Starter) Due(snap *cluster.Snapshot, now time.Time) (started, skipped []*cluster.Service) {
+	if wallclock.Future(s.checked, now) {
+		*s = Starter{} // the next runs were planned by a wrong clock
+	}
+	s.checked = now
 	if index := snap.Modified(cluster.KindService); index != s.seen {
 		s.seen = index
 		s.readJobs(snap, now)
@@ -66,7 +73,7 @@ func (s *Starter) Next(now time.Time) (next time.Time) {
 
 // Clone returns an independent copy.
 func (s *Starter) Clone() Starter {
-	c := Starter{seen: s.seen}
+	c := Starter{seen: s.seen, checked: s.checked}
 	for _, j := range s.jobs {
 		c.jobs = append(c.jobs, new(*j))
 	}
@@ -111,13 +118,9 @@ func (s *Starter) readJobs(snap *cluster.Snapshot, now time.Time) {
 		if _, ended := orchestrator.RunState(snap, svc); schedule.Overlap == jobschedule.Skip && ended.After(from) {
 			from = ended // the runs before that time were skipped, not missed
 		}
-		if from.After(now.Add(maxClockLead)) {
+		if wallclock.Future(from, now) { // a smaller lead counts, so that a leader whose clock is behind repeats no run
 			from = now
 		}
 		j.next = schedule.Next(from)
 	}
 }
-
-// maxClockLead is how far a stored time may be in the future and still count. Within it, a leader whose clock is behind
-// does not repeat a run. Beyond it, a clock was wrong, and that must not stop the job for long.
-const maxClockLead = time.Hour

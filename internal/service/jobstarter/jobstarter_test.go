@@ -89,3 +89,32 @@ func started(s *Starter, snap *cluster.Snapshot, now time.Time) []*cluster.Servi
 	jobs, _ := s.Due(snap, now)
 	return jobs
 }
+
+func TestScheduleGoesOnAfterTheClockIsCorrected(t *testing.T) {
+	state, start := cluster.NewState(), time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	commit := func(now time.Time, c cluster.Change) {
+		if _, err := state.Apply(&cluster.Txn{Time: now, Changes: []cluster.Change{c}}, state.Index()+1); err != nil {
+			t.Fatal(err)
+		}
+	}
+	job := &cluster.Service{}
+	job.ID, job.Spec.Name, job.JobStatus = "job", "job", &swarm.JobStatus{}
+	job.Spec.Mode.GlobalJob = &swarm.GlobalJob{}
+	job.Spec.Labels = map[string]string{cluster.LabelSchedule: "*/10 * * * *"}
+	commit(start, cluster.CreateOf(job))
+	var starter Starter
+	var got []int
+	for minute := range 25 {
+		now := start.Add(time.Duration(minute) * time.Minute)
+		if minute == 3 || minute == 4 {
+			now = now.AddDate(0, 0, 100)
+		}
+		for _, run := range started(&starter, state.Snapshot(), now) {
+			commit(now, cluster.UpdateOf(run))
+			got = append(got, minute)
+		}
+	}
+	if want := []int{3, 10, 20}; !slices.Equal(got, want) {
+		t.Errorf("runs at %v, want %v", got, want)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/diskspace"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
 // prunePeriod is how often a node that has logs looks at their age and at its disk.
@@ -28,6 +30,7 @@ type Store struct {
 	changed wakeup.Signal
 
 	mu      sync.Mutex // is held while files are changed, and guards the fields below
+	clock   wallclock.Watch
 	loops   loops
 	filling map[fileKey]*openFile
 }
@@ -89,7 +92,10 @@ func (s *Store) RemoveAll() error { return os.RemoveAll(s.dir) }
 
 // pruneLocked removes the surplus, and returns the number of files that are left.
 func (s *Store) pruneLocked() (left int, err error) {
-	limits := s.Limits()
+	limits, now := s.Limits(), time.Now()
+	if !s.clock.Observe(now).AllowsExpiry(limits.Age) {
+		limits.Age = math.MaxInt64
+	}
 	maps.DeleteFunc(s.loops, func(key loopKey, _ loop) bool { return !limits.Keeps(key.service) })
 	files, err := s.files()
 	if len(files) == 0 {
@@ -98,7 +104,7 @@ func (s *Store) pruneLocked() (left int, err error) {
 	if limits.Size, err = s.room(limits.Size, files); err != nil {
 		return len(files), err
 	}
-	gone := surplus(files, limits, time.Now())
+	gone := surplus(files, limits, now)
 	for _, f := range gone {
 		if key := (fileKey{f.service, f.class}); s.filling[key] != nil && filepath.Base(s.filling[key].path) == f.name {
 			delete(s.filling, key)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/diskspace"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
 const week = 7 * 24 * time.Hour
@@ -295,5 +296,20 @@ func FuzzFile(f *testing.F) {
 			t.Fatal(err)
 		}
 		_, _ = s.read(protocol.LogRequest{Tail: "1"}) // must not panic or hang
+	})
+}
+
+func TestLogsExpireOnlyOnceTheClockIsTrusted(t *testing.T) {
+	withStore(t, 1<<30, func(s fixture) {
+		s.save(task("web", "a"), logOf(time.Now(), 0, nil, 1))
+		time.Sleep(2 * week) // to the next daemon, this looks like a clock that is ahead
+		next := New(s.dir)
+		next.SetLimits(s.Limits())
+		for _, want := range []int{1, 0} {
+			if left, err := next.pruneLocked(); left != want || err != nil {
+				t.Errorf("%d files are left, want %d: %v", left, want, err)
+			}
+			time.Sleep(wallclock.TrustedAfter)
+		}
 	})
 }

@@ -1,6 +1,7 @@
 package oneoff
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
 // A detached task that has ended is kept for keepFor, if it is among the last keepCount of its service.
@@ -37,9 +39,12 @@ func Stop(t *cluster.Task) cluster.Change {
 	return Remove(t)
 }
 
-// Holders knows for which one-off tasks this manager has an open request. The zero value knows none. It may be used
-// concurrently.
-type Holders struct{ held sync.Map }
+// Holders knows for which one-off tasks this manager has an open request. The zero value knows none. Hold may be called
+// concurrently, also with Due.
+type Holders struct {
+	held  sync.Map
+	clock wallclock.Watch
+}
 
 // Hold keeps a task from being removed until release is called. Call it before the task is stored.
 func (h *Holders) Hold(taskID string) (release func()) {
@@ -49,8 +54,12 @@ func (h *Holders) Hold(taskID string) (release func()) {
 
 // Due returns the changes that remove the tasks whose commands are gone, and the detached ones that are too old.
 func (h *Holders) Due(snap *cluster.Snapshot, now time.Time) (changes []cluster.Change) {
+	mayExpire := h.clock.Observe(now).AllowsExpiry(keepFor)
 	tasks := slices.Collect(snap.OneOffs(""))
-	slices.SortStableFunc(tasks, func(a, b *cluster.Task) int { return b.UpdatedAt.Compare(a.UpdatedAt) })
+	slices.SortStableFunc(tasks, func(a, b *cluster.Task) int {
+		x, y := a.UpdatedAt, b.UpdatedAt
+		return cmp.Or(wallclock.Past(y, now).Compare(wallclock.Past(x, now)), y.Compare(x))
+	})
 	ended := map[string]int{} // by service
 	for _, t := range tasks {
 		if _, held := h.held.Load(t.ID); held || t.DesiredState == swarm.TaskStateRemove {
@@ -59,7 +68,7 @@ func (h *Holders) Due(snap *cluster.Snapshot, now time.Time) (changes []cluster.
 		due := !t.OneOff.Detached
 		if !due && cluster.Terminal(t.Status.State) {
 			ended[t.Owner()]++
-			due = ended[t.Owner()] > keepCount || now.Sub(t.UpdatedAt) > keepFor
+			due = ended[t.Owner()] > keepCount || mayExpire && now.Sub(t.UpdatedAt) > keepFor
 		}
 		if due {
 			changes = append(changes, Remove(t))

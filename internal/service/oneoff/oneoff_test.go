@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/template"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -248,6 +249,11 @@ func TestDue(t *testing.T) {
 	var h Holders
 	h.Hold("held")
 	h.Hold("released")()
+	for _, c := range h.Due(snapshotOf(all...), start.Add(-wallclock.TrustedAfter)) {
+		if c.ID == "old" {
+			t.Error("a task expires before the clock is trusted")
+		}
+	}
 	var got []string
 	for _, c := range h.Due(snapshotOf(all...), start) {
 		got = append(got, c.ID)

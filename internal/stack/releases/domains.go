@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/https/rules"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -26,7 +27,7 @@ func (s *Stack) Domains() (domains []cluster.Domain, answers []api.DomainAnswer)
 	var expected map[string]int
 	for _, r := range slices.Backward(s.history) {
 		if r.State != cluster.ReleaseDeploying {
-			settled := r.State == cluster.ReleaseSucceeded && s.now.Sub(r.UpdatedAt) > uncheckedFor
+			settled := r.State == cluster.ReleaseSucceeded && wallclock.Age(r.UpdatedAt, s.now) > uncheckedFor
 			if r.State == cluster.ReleaseInterrupted || !settled && !s.hasDrifted(r) { // it is completed or repeated
 				expected = r.Expected
 			}

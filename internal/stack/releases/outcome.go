@@ -10,6 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/service/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
@@ -41,9 +42,9 @@ func (s *Stack) judgeService(
 ) (ready bool, failure string) {
 	update := cmp.Or(svc.UpdateStatus, &swarm.UpdateStatus{})
 	switch {
-	case wentBack(svc, r) && statuscode.UpdateOf(svc).ErrorRate == cluster.ErrorRateWorse:
+	case s.wentBack(svc, r) && statuscode.UpdateOf(svc).ErrorRate == cluster.ErrorRateWorse:
 		return false, "its update was rolled back, because the new replicas answered worse"
-	case wentBack(svc, r):
+	case s.wentBack(svc, r):
 		return false, "its update failed and was rolled back"
 	case update.State == swarm.UpdateStatePaused, update.State == swarm.UpdateStateRollbackPaused:
 		return false, cmp.Or(update.Message, "its update is paused")
@@ -52,7 +53,7 @@ func (s *Stack) judgeService(
 	counts := outcome.Count(view, outcome.Current(view, tasks), func(t swarm.Task) time.Duration {
 		since := t.Status.Timestamp
 		if outcome.DomainsChanged(view) {
-			since = latest(since, r.CreatedAt, svc.UpdatedAt)
+			since = s.latest(since, r.CreatedAt, svc.UpdatedAt)
 		}
 		if ran := s.now.Sub(since); ran >= atLeast {
 			return ran
@@ -61,13 +62,13 @@ func (s *Stack) judgeService(
 	})
 	state := update.State
 	// What an update has tolerated counts only for its own release, and makes up for no failure.
-	if atLeast > 0 || update.CompletedAt != nil && update.CompletedAt.Before(r.CreatedAt) {
+	if atLeast > 0 || update.CompletedAt != nil && !s.sinceStartOf(r, *update.CompletedAt) {
 		state = ""
 	}
 	if counts.Ready(state) {
 		return !outcome.IsUpdating(view), "" // its end may still be a failure
 	}
-	err := outcome.Failure(view, tasks, s.course(svc, tasks, r.CreatedAt))
+	err := outcome.Failure(view, tasks, s.course(svc, tasks, wallclock.Past(r.CreatedAt, s.now)))
 	if err == nil {
 		return false, ""
 	}
@@ -84,7 +85,7 @@ func (s *Stack) upToDate(svc *cluster.Service) (tasks []swarm.Task) {
 	for t := range s.snap.TasksOfService(svc.ID) {
 		if objects.IsUpToDate(s.snap, svc, t) && !outcome.IsObsolete(svc.Service, t.Task) {
 			view := objects.ClientTask(t)
-			view.Status.Timestamp = tasktime.Reported(t)
+			view.Status.Timestamp = wallclock.Past(tasktime.Reported(t), s.now)
 			tasks = append(tasks, view)
 		}
 	}
@@ -94,11 +95,11 @@ func (s *Stack) upToDate(svc *cluster.Service) (tasks []swarm.Task) {
 
 // course reads from a service's tasks what a command would have seen that has waited since a time.
 func (s *Stack) course(svc *cluster.Service, tasks []swarm.Task, since time.Time) outcome.Course {
-	written := latest(since, svc.UpdatedAt)
+	written := s.latest(since, svc.UpdatedAt)
 	changed := written
 	var failed []swarm.Task
 	for _, t := range tasks {
-		changed = latest(changed, t.CreatedAt, t.Status.Timestamp)
+		changed = s.latest(changed, t.CreatedAt, t.Status.Timestamp)
 		if outcome.EndedEarly(t) && !t.Status.Timestamp.Before(since) {
 			failed = append(failed, t)
 		}
@@ -122,7 +123,15 @@ func (s *Stack) course(svc *cluster.Service, tasks []swarm.Task, since time.Time
 	return c
 }
 
-func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
+// latest returns the last of the times that are not in the future.
+func (s *Stack) latest(times ...time.Time) (last time.Time) {
+	for _, at := range times {
+		if wallclock.Past(at, s.now).After(last) {
+			last = at
+		}
+	}
+	return last
+}
 
 // othersStarted returns until when a task of another service was starting that existed at a time. Failures until then
 // do not count: many programs exit until their database is there.
@@ -134,7 +143,7 @@ func (s *Stack) othersStarted(svc *cluster.Service, at time.Time) (until time.Ti
 			case outcome.InProgress(t.Task):
 				return s.now
 			case t.Running():
-				until = latest(until, tasktime.Reported(t))
+				until = s.latest(until, tasktime.Reported(t))
 			}
 		}
 	}

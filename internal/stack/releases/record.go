@@ -3,12 +3,14 @@ package releases
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -87,7 +89,7 @@ func (s *Stack) settle() {
 	switch {
 	case last == nil:
 	case last.State == cluster.ReleaseDeploying:
-		if s.now.Sub(last.UpdatedAt) > abandonedAfter {
+		if wallclock.Age(last.UpdatedAt, s.now) > abandonedAfter {
 			s.abandon()
 		}
 	case last.State == cluster.ReleaseRollingOut:
@@ -240,7 +242,7 @@ func (s *Stack) capture(r *cluster.Release) {
 	r.Services, r.Logins, r.Networks = nil, make(map[string]string), make(map[string]swarm.NetworkSpec)
 	for _, svc := range s.services {
 		spec := svc.Spec
-		if wentBack(svc, r) {
+		if s.wentBack(svc, r) {
 			spec = s.failedSpec(svc, r, asked)
 		}
 		r.Services = append(r.Services, spec)
@@ -264,10 +266,16 @@ func (s *Stack) capture(r *cluster.Release) {
 }
 
 // wentBack reports whether a service has been rolled back on its own since a release began.
-func wentBack(svc *cluster.Service, r *cluster.Release) bool {
+func (s *Stack) wentBack(svc *cluster.Service, r *cluster.Release) bool {
 	u := svc.UpdateStatus
 	return u != nil && strings.HasPrefix(string(u.State), "rollback_") && u.StartedAt != nil &&
-		!u.StartedAt.Before(r.CreatedAt)
+		s.sinceStartOf(r, *u.StartedAt)
+}
+
+// sinceStartOf reports whether something happened after a release began. A date from the future does not make it part
+// of all later releases.
+func (s *Stack) sinceStartOf(r *cluster.Release, at time.Time) bool {
+	return !at.Before(r.CreatedAt) && wallclock.Future(at, s.now) == wallclock.Future(r.CreatedAt, s.now)
 }
 
 // failedSpec returns what a release has asked of a service that went back. The service has forgotten that; its tasks
@@ -278,7 +286,7 @@ func (s *Stack) failedSpec(svc *cluster.Service, r *cluster.Release, captured []
 	}
 	spec := svc.Spec
 	for t := range s.snap.TasksOfService(svc.ID) {
-		if different, moved := t.Differs(svc); (different || moved) && !t.CreatedAt.Before(r.CreatedAt) {
+		if different, moved := t.Differs(svc); (different || moved) && s.sinceStartOf(r, t.CreatedAt) {
 			spec.TaskTemplate, spec.Annotations = t.Spec, t.ServiceAnnotations
 			if t.Endpoint != nil {
 				spec.EndpointSpec = &t.Endpoint.Spec
@@ -328,7 +336,7 @@ func isScheduled(spec *swarm.ServiceSpec) bool {
 func (s *Stack) hasDrifted(r *cluster.Release) bool {
 	return !slices.EqualFunc(s.services, r.Services, func(svc *cluster.Service, spec swarm.ServiceSpec) bool {
 		return sameSpec(svc.Spec, spec) ||
-			r.State != cluster.ReleaseSucceeded && svc.Spec.Name == spec.Name && wentBack(svc, r)
+			r.State != cluster.ReleaseSucceeded && svc.Spec.Name == spec.Name && s.wentBack(svc, r)
 	})
 }
 

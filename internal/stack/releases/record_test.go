@@ -181,3 +181,19 @@ func TestChangesNameNoValues(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestReleasesFromTheFutureEnd(t *testing.T) {
+	for written, want := range map[bool]string{false: "1 interrupted", true: "1 succeeded"} {
+		s := newShop(t)
+		id := s.begin()
+		s.write(service("web", "app:1"))
+		s.report(id, cluster.ReleaseDeploying, written)
+		s.pass(10)
+		for range 2 { // one look frees the stack, and the next finds the outcome
+			for _, txn := range Due(s.Snapshot(), s.Now().AddDate(0, 0, -100)) {
+				s.commit(txn)
+			}
+		}
+		s.expectHistory(want)
+	}
+}

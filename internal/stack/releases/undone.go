@@ -18,12 +18,13 @@ func Undone(snap *cluster.Snapshot, id string, svc *cluster.Service, spec swarm.
 		return nil
 	}
 	var last *cluster.Release
-	for _, r := range Of(snap, own.Stack, time.Time{}).history {
+	s := Of(snap, own.Stack, time.Time{})
+	for _, r := range s.history {
 		if r != own && !r.Found {
 			last = r
 		}
 	}
-	if last == nil || last.State != cluster.ReleaseSucceeded && wentBack(svc, last) {
+	if last == nil || last.State != cluster.ReleaseSucceeded && s.wentBack(svc, last) {
 		return nil
 	}
 	deployed := specNamed(last.Services, spec.Name)

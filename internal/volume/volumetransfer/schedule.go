@@ -7,11 +7,9 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/service/jobschedule"
 )
-
-// maxClockLead is how far in the future a stored time may be and still count. Beyond it, a clock was wrong.
-const maxClockLead = time.Hour
 
 func parseSchedule(expression, zone string) (*jobschedule.Schedule, error) {
 	return jobschedule.Parse(map[string]string{cluster.LabelSchedule: expression, cluster.LabelScheduleTimezone: zone})
@@ -29,7 +27,7 @@ func nextRenewal(c cluster.SpareCopy) time.Time {
 // due reports whether a spare copy is to be renewed. However many times were missed, that is so once.
 func due(c cluster.SpareCopy, now time.Time) bool {
 	at := nextRenewal(c)
-	return !at.IsZero() && !now.Before(at) || c.Schedule != "" && c.Tried.After(now.Add(maxClockLead))
+	return !at.IsZero() && !now.Before(at) || c.Schedule != "" && wallclock.Future(c.Tried, now)
 }
 
 // renewal returns the changes that begin the first renewal that is due, or record why it cannot begin.
