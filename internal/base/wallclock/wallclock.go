@@ -18,8 +18,12 @@ const (
 	TrustedAfter = time.Hour
 )
 
-// Future reports whether a time is so far ahead of now that a clock must have been wrong.
-func Future(at, now time.Time) bool { return between(now, at) > maxLead }
+// Future reports whether a time is so far ahead of now that a clock must have been wrong. A time that this
+// process has stored may still have its monotonic reading. Then its age is known, whatever its date is.
+func Future(at, now time.Time) bool { return at.Sub(now) > maxLead }
+
+// FutureDate is [Future] for schedules, which follow the date alone.
+func FutureDate(at, now time.Time) bool { return between(now, at) > maxLead }
 
 // Past returns at, or the zero time if at is in the [Future].
 func Past(at, now time.Time) time.Time {

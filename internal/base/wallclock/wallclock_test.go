@@ -32,11 +32,14 @@ func TestWatch(t *testing.T) {
 	}
 }
 
-func TestTheMonotonicClockHidesNoCorrection(t *testing.T) {
+func TestTimeFromBeforeACorrection(t *testing.T) {
 	start := time.Now()
 	wrong, now := clockstep.By(t, start, jump), start.Add(time.Minute)
-	if !Future(wrong, now) || !SetBack(wrong, now) || Age(wrong, now) < jump {
+	if !FutureDate(wrong, now) || !SetBack(wrong, now) || Age(wrong.Round(0), now) < jump {
 		t.Errorf("%v counts at %v", wrong, now)
+	}
+	if got := Age(wrong, now); got != time.Minute {
+		t.Errorf("by the monotonic clock, the age is %v", got)
 	}
 	if Future(now.Add(maxLead), now) || SetBack(start, now) {
 		t.Error("an ordinary time counts as wrong")

@@ -32,7 +32,7 @@ type scheduledJob struct {
 // Due returns the jobs whose next run starts now, as they are to be stored, and those whose run is left out because the
 // last one is still going.
 func (s *Starter) Due(snap *cluster.Snapshot, now time.Time) (started, skipped []*cluster.Service) {
-	if wallclock.Future(s.checked, now) {
+	if wallclock.FutureDate(s.checked, now) {
 		*s = Starter{} // the next runs were planned by a wrong clock
 	}
 	s.checked = now
@@ -118,7 +118,7 @@ func (s *Starter) readJobs(snap *cluster.Snapshot, now time.Time) {
 		if _, ended := orchestrator.RunState(snap, svc); schedule.Overlap == jobschedule.Skip && ended.After(from) {
 			from = ended // the runs before that time were skipped, not missed
 		}
-		if wallclock.Future(from, now) { // a smaller lead counts, so that a leader whose clock is behind repeats no run
+		if wallclock.FutureDate(from, now) { // a smaller lead counts, so that a leader whose clock is behind repeats no run
 			from = now
 		}
 		j.next = schedule.Next(from)

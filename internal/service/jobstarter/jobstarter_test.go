@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/testkit/clockstep"
 )
 
 // A job is due every ten minutes. All times are in minutes.
@@ -91,7 +92,8 @@ func started(s *Starter, snap *cluster.Snapshot, now time.Time) []*cluster.Servi
 }
 
 func TestScheduleGoesOnAfterTheClockIsCorrected(t *testing.T) {
-	state, start := cluster.NewState(), time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	state, start := cluster.NewState(), time.Now()
+	start = start.Add(start.Truncate(time.Hour).Sub(start)) // keeps the monotonic reading
 	commit := func(now time.Time, c cluster.Change) {
 		if _, err := state.Apply(&cluster.Txn{Time: now, Changes: []cluster.Change{c}}, state.Index()+1); err != nil {
 			t.Fatal(err)
@@ -107,7 +109,7 @@ func TestScheduleGoesOnAfterTheClockIsCorrected(t *testing.T) {
 	for minute := range 25 {
 		now := start.Add(time.Duration(minute) * time.Minute)
 		if minute == 3 || minute == 4 {
-			now = now.AddDate(0, 0, 100)
+			now = clockstep.By(t, now, 2400*time.Hour)
 		}
 		for _, run := range started(&starter, state.Snapshot(), now) {
 			commit(now, cluster.UpdateOf(run))

@@ -27,7 +27,7 @@ func nextRenewal(c cluster.SpareCopy) time.Time {
 // due reports whether a spare copy is to be renewed. However many times were missed, that is so once.
 func due(c cluster.SpareCopy, now time.Time) bool {
 	at := nextRenewal(c)
-	return !at.IsZero() && !now.Before(at) || c.Schedule != "" && wallclock.Future(c.Tried, now)
+	return !at.IsZero() && !now.Before(at) || c.Schedule != "" && wallclock.FutureDate(c.Tried, now)
 }
 
 // renewal returns the changes that begin the first renewal that is due, or record why it cannot begin.
