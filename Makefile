@@ -110,7 +110,7 @@ fuzz: ## every fuzz test of the repository for FUZZTIME
 SOAK_SEED := $(or $(SEED),$(shell date +%s))
 soak: ## what is too long or too random for every change: fresh seeds (SEED=n repeats them), a year of use, the simulator, and fuzzing
 	MINISWARM_TEST_ALL=1 MINISWARM_TEST_SEED=$(SOAK_SEED) go test -count=1 -timeout 60m ./raftstore/... \
-		./cmd/miniswarm/internal/image && \
+		./cmd/miniswarm/internal/image ./manager/engineapi && \
 		go -C scheduler/swarmkit test -timeout 60m -parallel 100 -seed $(SOAK_SEED) -seeds 10000 . || \
 		{ echo "to repeat this, run: make soak SEED=$(SOAK_SEED)"; exit 1; }
 	@$(MAKE) --no-print-directory sim SEED=

@@ -1,10 +1,12 @@
 package orchestrator
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/https/restriction"
 )
 
 // dropTakenDomains removes the domains that other services have taken from a spec to which the service has rolled
@@ -12,7 +14,7 @@ import (
 // returns what to add to the message of the update.
 func dropTakenDomains(snap *cluster.Snapshot, s *cluster.Service) (note string) {
 	if !cluster.HasDomain(s.Spec.Labels) {
-		return proxyPortsNote(snap, s)
+		return ""
 	}
 	owners := domain.Owners(snap, s.ID)
 	isTaken := func(d cluster.Domain) bool { return owners[domain.Route(d)] != nil }
@@ -22,7 +24,24 @@ func dropTakenDomains(snap *cluster.Snapshot, s *cluster.Service) (note string) 
 		}
 	}
 	s.Spec.Labels = domain.Without(s.Spec.Labels, isTaken)
-	return note + proxyPortsNote(snap, s)
+	return note
+}
+
+// keepRestrictions adjusts the domains of a service that has rolled back from failed, so that no restriction of an
+// administrator is weakened: a deploy key can make an update fail. It returns what to add to the message of the update.
+func keepRestrictions(snap *cluster.Snapshot, failed, s *cluster.Service) (note string) {
+	for _, d := range restriction.Added(failed, s) {
+		if restriction.Weakened(snap, restriction.Serving(snap, d), s) != "" {
+			s.Spec.Labels = domain.Without(s.Spec.Labels, d.SameRoute)
+			note += "; " + d.URL() + " is not restored, because another service restricts access to it"
+		}
+	}
+	for _, d := range restriction.Abandoned(snap, failed, s) {
+		s.Spec.Labels = maps.Clone(s.Spec.Labels)
+		s.Spec.Labels[cluster.LabelDomain] = domain.Format(append(domain.Of(&s.Spec), d))
+		note += "; the service keeps " + d.URL() + ", so that access to it stays restricted"
+	}
+	return note
 }
 
 // proxyPortsNote names a service that needs port 80 or 443 in another way than s: one has a domain, and the other

@@ -114,10 +114,12 @@ func failUpdate(snap *cluster.Snapshot, c *cluster.Service, rollBack bool, why, 
 	case rollBack && c.PreviousSpec != nil:
 		did = statuscode.RolledBack.Text()
 		status.State = swarm.UpdateStateRollbackStarted
-		failed := c.Spec
-		c.Spec = settings.KeepScaled(*c.PreviousSpec, &failed)
-		c.Spec.Labels, _ = settings.GuardsAfterRollback(c.Spec.Labels, failed.Labels)
+		failed := *c
+		c.Spec = settings.KeepScaled(*c.PreviousSpec, &failed.Spec)
+		c.Spec.Labels, _ = settings.GuardsAfterRollback(c.Spec.Labels, failed.Spec.Labels)
 		note = dropTakenDomains(snap, c)
+		note += keepRestrictions(snap, &failed, c)
+		note += proxyPortsNote(snap, c)
 		details.RolledBack, details.Why = true, why+note
 		c.SpecVersion, c.RegistryAuth = c.PreviousSpecVersion, c.PreviousRegistryAuth
 		c.PreviousSpec, c.PreviousSpecVersion, c.PreviousRegistryAuth = nil, swarm.Version{}, ""

@@ -19,5 +19,6 @@
 //  3. The proxy's counts go back through proxyhost to the agent, and join the samples of internal/load.
 //
 // Rules are labels too. Package rules reads them on the leader, and they travel with the certificates. The proxy
-// applies them (rules.go), with package htpasswd for logins and package requestlog for "domain logs".
+// applies them (rules.go), with package htpasswd for logins and package requestlog for "domain logs". Package
+// restriction keeps deploy keys and automatic rollbacks from weakening what an administrator has set.
 package https

@@ -18,8 +18,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
-	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
@@ -27,6 +27,7 @@ import (
 func admitted(r *http.Request, snap *cluster.Snapshot, changes []cluster.Change) (admit.Result, error) {
 	g := caller.Of(r.Context()).Grant
 	if g == nil {
+		changes = admit.WithAuthors(snap, cluster.GuardByAdministrator, r.Header.Values(api.HeaderRestrict), changes)
 		return admit.Result{Changes: changes}, admit.SpareVolumes(snap, changes)
 	}
 	if _, err := grants.WithID(snap, g.ID); err != nil {
@@ -35,24 +36,18 @@ func admitted(r *http.Request, snap *cluster.Snapshot, changes []cluster.Change)
 	return admit.Changes(snap, g, r.Header.Get(headerRegistryAuth), changes)
 }
 
-// admittedSpec comes before the other checks of a spec, and sees to it that no guard is lost by omission. It returns
-// the authors of the guards, and notes about what it has changed in the spec. old is nil for a new service.
+// admittedSpec comes before the other checks of a spec, and adds the access restrictions that a key has omitted. It
+// returns notes about them. old is nil for a new service.
 func admittedSpec(
 	r *http.Request, snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service,
-) (_ cluster.GuardAuthors, notes []string, err error) {
-	stored, badLabel := cmp.Or(old, &cluster.Service{}), specs.CheckGuards(*spec, old)
-	asked := &cluster.Service{Service: swarm.Service{Spec: *spec}, GuardAuthors: stored.GuardAuthors}
+) (notes []string, err error) {
+	badLabel := specs.CheckGuards(*spec, old)
 	if g := caller.Of(r.Context()).Grant; g != nil {
+		asked := &cluster.Service{Service: swarm.Service{Spec: *spec}}
 		notes, err = admit.Spec(snap, g, asked, old)
 		*spec = asked.Spec
-		return asked.GuardAuthors, notes, cmp.Or(err, badLabel)
 	}
-	for _, guard := range domain.Guards {
-		if domain.HasGuard(asked, guard) && spec.Labels[guard] != stored.Spec.Labels[guard] {
-			asked.GuardAuthors = asked.GuardAuthors.With(snap, guard, cluster.GuardByAdministrator)
-		}
-	}
-	return asked.GuardAuthors, nil, badLabel
+	return notes, cmp.Or(err, badLabel)
 }
 
 // admitControl is the Manager of a request that may write. No endpoint has another way to change a stack.
@@ -111,9 +106,7 @@ func admitIn(sim *dryrun.Simulation, r *http.Request) (pulls *[]admit.Pull) {
 		*pulls = append(*pulls, result.Pulls...)
 		return result.Changes, err
 	}
-	sim.AdmitSpec = func(
-		snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service,
-	) (cluster.GuardAuthors, []string, error) {
+	sim.AdmitSpec = func(snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service) ([]string, error) {
 		return admittedSpec(r, snap, spec, old)
 	}
 	if g := caller.Of(r.Context()).Grant; g != nil {

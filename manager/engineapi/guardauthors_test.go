@@ -9,6 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/https/rules"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
@@ -123,15 +124,16 @@ func TestAnAdministratorsGuardWinsOverTheKeysFile(t *testing.T) {
 		moved := site(t, "shop_api", "prod.test/shop", "1", g[0], g[1])
 		key.updated(moved, "")
 		admin.updated(site(t, "shop_web", "shop.test", "1", g[0], g[2]), "")
-		contains(t, key.do("POST", api.Plan.Path(), planOf(dryrun.Service{ID: "shop_web", Spec: file})).body,
-			"keeps the guard")
-		contains(t, key.updated(file, ""), "keeps the guard")
+		key.refusedAt(g[0]+"]", "POST", api.Plan.Path(), planOf(dryrun.Service{ID: "shop_web", Spec: file}))
+		contains(t, key.do("POST", key.updatePath("shop_web"), file).message(),
+			"'miniswarm service update "+rules.Flag(g[0])+" VALUE shop_web'")
 		key.hasLabel("shop_web", g[0], g[2])
 		key.removes("shop_web", false)
 
 		key.refusedAt("[miniswarm.domain]", "POST", key.updatePath("shop_api")+"&rollback=previous", moved)
-		key.updated(site(t, "shop_api", "shop.test/a", "1", g[0], g[1]), "")
-		key.hasLabel("shop_api", g[0], g[2])
+		key.refusedAt("[miniswarm.domain]", "POST", key.updatePath("shop_api"),
+			site(t, "shop_api", "shop.test/a", "1", g[0], g[1]))
+		key.updated(site(t, "shop_api", "shop.test/a", "1", g[0], g[2]), "")
 		key.removes("shop_api", false)
 	}
 }
@@ -146,7 +148,7 @@ func TestAKeyDoesNotChangeAnAdministratorsLogins(t *testing.T) {
 	must[any](key, http.StatusBadRequest, "DELETE", "/secrets/own", nil)
 }
 
-func TestAGuardWithoutAnAuthorIsClosedUntilTheKeySendsIt(t *testing.T) {
+func TestAGuardWithoutAnAuthorIsTheAdministrators(t *testing.T) {
 	for _, g := range someGuards {
 		admin, key := withLogins(t)
 		file := site(t, "shop_web", "shop.test", "1", g[:]...)
@@ -156,12 +158,19 @@ func TestAGuardWithoutAnAuthorIsClosedUntilTheKeySendsIt(t *testing.T) {
 		admin.control.put(t, &stored)
 		admin.updated(file, "")
 		key.updated(site(t, "shop_web", "shop.test", "2"), "")
-		key.updated(site(t, "shop_web", "shop.test", "2", allow, "192.0.2.2", password, "shop_own"), "")
+		key.updated(file, "")
+		key.refusedAt(g[0]+"]", "POST", key.updatePath("shop_web"),
+			site(t, "shop_web", "shop.test", "2", allow, "192.0.2.2", password, "shop_own"))
 		key.hasLabel("shop_web", g[0], g[1])
 		key.removes("shop_web", false)
-		key.updated(file, "")
-		key.removes("shop_web", g[1] != "logins")
 	}
+}
+
+func TestAKeyMayWriteTheSameAllowlistDifferently(t *testing.T) {
+	admin, key := withLogins(t)
+	admin.updated(site(t, "shop_web", "shop.test", "1", allow, "192.0.2.1,10.0.0.0/8"), "")
+	key.updated(site(t, "shop_web", "shop.test", "1", allow, "10.0.0.0/8, 192.0.2.1/32"), "")
+	key.removes("shop_web", false)
 }
 
 func TestNoAuthorIsStoredBesideAnOlderManager(t *testing.T) {

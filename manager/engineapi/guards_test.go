@@ -105,8 +105,7 @@ func TestAKeyFindsNoWayAroundAnAdministratorsGuard(t *testing.T) {
 	key.refusedAt("password]", "POST", key.updatePath("shop_web"),
 		site(t, "shop_web", "shop.test", "1", password, "logins"))
 	admin.updated(site(t, "shop_web", "shop.test", "1", password, "logins"), "")
-	key.updated(site(t, "shop_web", "shop.test", "1", password, "own"), "")
-	key.hasLabel("shop_web", password, "logins")
+	key.refusedAt("password]", "POST", key.updatePath("shop_web"), site(t, "shop_web", "shop.test", "1", password, "own"))
 	key.refusedAt("Name", "POST", "/secrets/create", `{"Name": "shop_logins", "Data": "eA==", `+ownLabels+`}`)
 	key.refusedAt("Secrets", "POST", "/services/create", shopSpec(t, "shop_reader", secretWith("outside", "logins")))
 }

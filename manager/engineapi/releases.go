@@ -46,7 +46,7 @@ func editStack[A any](c Manager, w http.ResponseWriter, r *http.Request, edit fu
 			return nil, apierror.NoHistory.Mark(apierror.Conflict("%v", err))
 		}
 		stack := releases.Of(snap, r.PathValue("id"), time.Now())
-		if stack.ByKey = restricted(r); audit.IsOn(snap) {
+		if audit.IsOn(snap) {
 			stack.Author = caller.Of(r.Context()).Name()
 		}
 		if answer, err = edit(stack); err != nil {
@@ -85,7 +85,6 @@ func dryRunRollback(
 	snap *cluster.Snapshot, ids cluster.IDs, w http.ResponseWriter, r *http.Request, req api.RollbackRequest,
 ) error {
 	stack := releases.Of(snap, r.PathValue("id"), time.Now())
-	stack.ByKey = restricted(r)
 	answer, err := stack.RollBack(req, ids)
 	if err != nil {
 		return err

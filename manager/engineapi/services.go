@@ -136,7 +136,7 @@ func (s *Server) createService(c Manager, w http.ResponseWriter, r *http.Request
 		if err != nil {
 			return nil, err
 		}
-		authors, kept, err := admittedSpec(r, snap, &resolved, nil)
+		kept, err := admittedSpec(r, snap, &resolved, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -155,7 +155,7 @@ func (s *Server) createService(c Manager, w http.ResponseWriter, r *http.Request
 		if err != nil {
 			return nil, err
 		}
-		svc := &cluster.Service{RegistryAuth: r.Header.Get(headerRegistryAuth), GuardAuthors: authors}
+		svc := &cluster.Service{RegistryAuth: r.Header.Get(headerRegistryAuth)}
 		svc.ID, svc.Spec = id, resolved
 		jobs.StartRun(svc)
 		ofCluster = append(ofCluster, specs.DomainWarnings(snap, resolved, nil)...)
@@ -229,7 +229,7 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 		if err != nil {
 			return nil, err
 		}
-		authors, kept, err := admittedSpec(r, snap, &resolved, svc)
+		kept, err := admittedSpec(r, snap, &resolved, svc)
 		if err != nil {
 			return nil, err
 		}
@@ -253,7 +253,6 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 			if err := specs.CheckFurtherReplicas(snap, resolved, svc); err != nil {
 				return nil, err
 			}
-			next.GuardAuthors = authors
 			err = specs.Update(&next, resolved, version, creds)
 			specs.Redeploy(snap, &next, svc, time.Now())
 		}

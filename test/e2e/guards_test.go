@@ -18,7 +18,6 @@ func TestAKeysSiteStaysClosed(t *testing.T) {
 	c := ownCluster(t, "guards", lab.Options{Nodes: 1, Managers: 1, Cluster: true})
 	c.managers = []string{"vm1"}
 	c.startSSHForKeys(t)
-	c.giveKey(t, "ci", "--deploy", "staging,other", "--domain", "staging.test,other.test")
 	const ours, stock = "miniswarm --host ssh://ci ", "docker --host ssh://ci/run/miniswarm.sock "
 	hash, err := bcrypt.GenerateFromPassword([]byte("word"), bcrypt.MinCost)
 	if err != nil {
@@ -73,6 +72,17 @@ services:
 		answers("ann:word@", 200)
 		answers("", 401)
 	}
+	const ownList, refused = `, miniswarm.domain.allow: "192.0.2.1"`, "belongs to an administrator"
+	run(true, "miniswarm "+deploy("early", "web", "1", ownList)) // before the cluster's first key
+	c.giveKey(t, "ci", "--deploy", "early,staging,other", "--domain", "staging.test,other.test")
+	run(true, ours+"service scale early_web=0")
+	run(false, ours+"service update --domain-allow 0.0.0.0/0 early_web", refused)
+	run(true, "miniswarm service update --domain-allow '' early_web")
+	run(true, ours+"service update --domain-allow 192.0.2.1 early_web")
+	run(true, ours+"service update --domain-allow 192.0.2.2 early_web")
+	run(true, "miniswarm service update --domain-allow 192.0.2.2 early_web") // the same value takes it over
+	run(false, ours+"service update --domain-allow 0.0.0.0/0 early_web", refused)
+
 	run(true, ours+deploy("staging", "web", "1", ""))
 	run(true, ours+deploy("other", "web", "1", ""))
 	neighbour := c.waitRunning(t, "other_web", 1)[0]
@@ -113,14 +123,13 @@ services:
 	run(true, stock+strings.Replace(deploy("staging", "web", "3", ""), "--detach=false ", "", 1), kept)
 	isClosed()
 	for _, command := range []string{ours, stock} {
-		run(false, command+deploy("staging", "renamed", "3", ""), "that guard would be lost")
+		run(false, command+deploy("staging", "renamed", "3", ""), "that restriction would be lost")
 		run(false, command+deploy("staging", "web", "3", `, miniswarm.domain.allow: "${UNSET}"`), "is empty")
-		run(false, command+"stack rm staging", "that guard would be lost")
+		run(false, command+"stack rm staging", "that restriction would be lost")
 	}
 	isClosed()
 
-	const ownList = `, miniswarm.domain.allow: "192.0.2.1"`
-	run(true, ours+deploy("staging", "web", "3", ownList), "keeps the guard --domain-allow")
+	run(false, ours+deploy("staging", "web", "3", ownList), "service update --domain-allow VALUE staging_web")
 	isClosed()
 	run(true, ours+deploy("other", "web", "1", ownList))
 	run(true, ours+deploy("other", "renamed", "1", ownList))

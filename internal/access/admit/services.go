@@ -27,9 +27,9 @@ func (j *judge) service(c cluster.Change) *fault {
 			}
 			return f
 		}
-		if f := j.keepsDomains(old, asked); f != nil {
-			return f
-		}
+	}
+	if f := j.keepsRestrictions(old, asked); f != nil {
+		return f
 	}
 	if asked != nil {
 		next, stack := *asked, StackOf(asked)

@@ -126,7 +126,7 @@ type Simulation struct {
 	// Admit, if set, returns what is stored of the changes of one request, or refuses them.
 	Admit func(*cluster.Snapshot, []cluster.Change) ([]cluster.Change, error)
 	// AdmitSpec, if set, may change or refuse a spec before it is checked, and also returns notes. old may be nil.
-	AdmitSpec func(_ *cluster.Snapshot, _ *swarm.ServiceSpec, old *cluster.Service) (cluster.GuardAuthors, []string, error)
+	AdmitSpec func(_ *cluster.Snapshot, _ *swarm.ServiceSpec, old *cluster.Service) ([]string, error)
 	// LabelsOf, if set, returns the labels of a new secret or config, of which a request has only the name.
 	LabelsOf func(name string) map[string]string
 
@@ -248,13 +248,12 @@ func (s *Simulation) applyService(req Service) error {
 	if err != nil {
 		return err
 	}
-	authors := cmp.Or(old, &cluster.Service{}).GuardAuthors
 	if s.AdmitSpec != nil {
-		var kept []string
-		authors, kept, err = s.AdmitSpec(snap, &spec, old)
-		if notes = append(notes, kept...); err != nil {
+		kept, err := s.AdmitSpec(snap, &spec, old)
+		if err != nil {
 			return err
 		}
+		notes = append(notes, kept...)
 	}
 	if err := specs.Validate(snap, spec, old); err != nil {
 		return err
@@ -266,7 +265,7 @@ func (s *Simulation) applyService(req Service) error {
 		if err := specs.CheckNewName(snap, spec.Name); err != nil {
 			return err
 		}
-		svc := &cluster.Service{GuardAuthors: authors}
+		svc := &cluster.Service{}
 		svc.ID, svc.Spec = s.ids.Next(), spec
 		s.startRun(svc, nil)
 		if spec.EndpointSpec != nil {
@@ -284,7 +283,6 @@ func (s *Simulation) applyService(req Service) error {
 	if req.Rollback {
 		err = specs.RollBack(&next)
 	} else {
-		next.GuardAuthors = authors
 		err = specs.Update(&next, spec, old.Version.Index, specs.Credentials{})
 		specs.Redeploy(snap, &next, old, s.now)
 	}

@@ -56,12 +56,12 @@ func New(host, version string) (*client.Client, error) {
 }
 
 // KeepReasons lets package apierror learn the reasons of refusals, which Docker's client drops, and makes
-// [ForRelease] work. Call it before the client is shared. The transport is wrapped last, because Docker's client takes
+// [WithHeader] work. Call it before the client is shared. The transport is wrapped last, because Docker's client takes
 // its dialer from a plain one.
 func KeepReasons(cl client.APIClient) {
 	if docker, ok := cl.(*client.Client); ok {
 		wrapped := docker.HTTPClient()
-		wrapped.Transport = apierror.Transport{RoundTripper: releaseTransport{wrapped.Transport}}
+		wrapped.Transport = apierror.Transport{RoundTripper: headerTransport{wrapped.Transport}}
 		_ = client.WithHTTPClient(wrapped)(docker) // cannot fail
 	}
 }

@@ -2,32 +2,15 @@ package daemonclient
 
 import (
 	"context"
-	"net/http"
 
 	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
-type releaseKey struct{}
-
 // ForRelease returns a context whose requests change the cluster only while a release is the newest of its stack.
 func ForRelease(ctx context.Context, id string) context.Context {
-	return context.WithValue(ctx, releaseKey{}, id)
-}
-
-// releaseTransport sets the header for [ForRelease]: Docker's client has no headers for a single request.
-type releaseTransport struct{ http.RoundTripper }
-
-func (t releaseTransport) RoundTrip(req *http.Request) (*http.Response, error) {
-	if id, ok := req.Context().Value(releaseKey{}).(string); ok {
-		req = req.Clone(req.Context())
-		if req.Header == nil {
-			req.Header = make(http.Header)
-		}
-		req.Header.Set(api.HeaderRelease, id)
-	}
-	return t.RoundTripper.RoundTrip(req)
+	return WithHeader(ctx, api.HeaderRelease, id)
 }
 
 // BeginRelease tells the cluster that a deployment is about to change a stack.

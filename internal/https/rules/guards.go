@@ -62,12 +62,16 @@ func looksLikeRule(label string) bool {
 	})
 }
 
+// Flag returns the command-line flag that sets one of [domain.Guards].
+func Flag(label string) string {
+	return "--domain-" + strings.TrimPrefix(label, cluster.LabelDomain+".")
+}
+
 // Kept tells the user of the guards that a service has kept against a request.
 func Kept(service string, guards []string, why string) (notes []string) {
 	for _, guard := range guards {
-		flag := "--domain-" + strings.TrimPrefix(guard, cluster.LabelDomain+".")
 		notes = append(notes, fmt.Sprintf("service %s keeps the guard %s, because %s; an administrator "+
-			"can change that with 'miniswarm service update %[2]s VALUE %[1]s'", service, flag, why))
+			"can change that with 'miniswarm service update %[2]s VALUE %[1]s'", service, Flag(guard), why))
 	}
 	return notes
 }

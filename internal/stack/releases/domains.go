@@ -69,8 +69,8 @@ func (s *Stack) expectedOf(report api.ReleaseReport) map[string]int {
 }
 
 // keepGuards gives an earlier spec the guards of its service, and those of the services that serve its domains now.
-// It returns the service's authors with those of these guards. It refuses to choose between guards that differ.
-func (b *rollback) keepGuards(spec *swarm.ServiceSpec, authors cluster.GuardAuthors) (cluster.GuardAuthors, error) {
+// It refuses to choose between guards that differ.
+func (b *rollback) keepGuards(spec *swarm.ServiceSpec) error {
 	had := domain.Of(spec)
 	owners := domain.Owners(b.snap, "")
 	isTaken := func(now cluster.Domain) bool {
@@ -88,23 +88,16 @@ func (b *rollback) keepGuards(spec *swarm.ServiceSpec, authors cluster.GuardAuth
 			}
 			kept, _ := settings.GuardsAfterRollback(earlier, svc.Spec.Labels)
 			if from != nil && kept[guard] != spec.Labels[guard] {
-				return nil, fmt.Errorf("it would take the place of %s and %s, whose labels %s differ: "+
+				return fmt.Errorf("it would take the place of %s and %s, whose labels %s differ: "+
 					"give both the same value first, or deploy the earlier file", from.Spec.Name, svc.Spec.Name, guard)
 			}
 			spec.Labels, _ = domain.KeepGuards(spec.Labels, map[string]string{guard: kept[guard]})
-			if from == nil || svc.GuardAuthors[guard] != cluster.GuardByKey {
-				from = svc
-			}
-		}
-		if from != nil {
-			authors = authors.With(b.snap, guard, from.GuardAuthors[guard])
-		} else if b.ByKey && earlier[guard] != "" && authors[guard] == "" { // the key brings back what it has removed
-			authors = authors.With(b.snap, guard, cluster.GuardByKey)
+			from = svc
 		}
 	}
 	for _, note := range rules.KeptByRollback(*spec, earlier) {
 		b.keepsGuards = true
 		b.notef("The %s.", note)
 	}
-	return authors, nil
+	return nil
 }

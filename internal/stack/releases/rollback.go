@@ -270,13 +270,13 @@ func (b *rollback) write(spec swarm.ServiceSpec) error {
 		}
 		a.Target = id
 	}
-	old := b.snap.ServiceNamed(spec.Name)
-	authors, err := b.keepGuards(&spec, cmp.Or(old, &cluster.Service{}).GuardAuthors)
-	switch {
-	case err != nil:
+	if err := b.keepGuards(&spec); err != nil {
 		return err
+	}
+	old := b.snap.ServiceNamed(spec.Name)
+	switch {
 	case old == nil || slices.Contains(b.answer.Removed, spec.Name):
-		svc := &cluster.Service{RegistryAuth: b.to.Logins[spec.Name], GuardAuthors: authors}
+		svc := &cluster.Service{RegistryAuth: b.to.Logins[spec.Name]}
 		svc.ID, svc.Spec = b.ids.Next(), spec
 		if spec.EndpointSpec != nil {
 			svc.Endpoint.Spec = *spec.EndpointSpec
@@ -287,10 +287,10 @@ func (b *rollback) write(spec swarm.ServiceSpec) error {
 	case old.Spec.Labels[stacklabel.Key] != b.name:
 		return errors.New("a service of this name exists, and is not part of the stack")
 	}
-	return b.update(old, spec, authors)
+	return b.update(old, spec)
 }
 
-func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec, authors cluster.GuardAuthors) error {
+func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
 	state := cmp.Or(old.UpdateStatus, &swarm.UpdateStatus{}).State
 	paused := state == swarm.UpdateStatePaused || state == swarm.UpdateStateRollbackPaused
 	isRight := sameSpec(old.Spec, spec)
@@ -299,7 +299,6 @@ func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec, authors 
 	}
 	spec.TaskTemplate.ForceUpdate = old.Spec.TaskTemplate.ForceUpdate // another value would replace the tasks
 	next := *old
-	next.GuardAuthors = authors
 	if err := specs.Update(&next, spec, old.Version.Index, specs.Credentials{}); err != nil {
 		return err
 	}

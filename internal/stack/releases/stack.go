@@ -31,8 +31,6 @@ const (
 type Stack struct {
 	// Author is recorded in a release that begins.
 	Author string
-	// ByKey is set if a key asks for a rollback.
-	ByKey bool
 
 	name string
 	snap *cluster.Snapshot

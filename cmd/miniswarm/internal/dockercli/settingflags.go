@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -35,6 +37,9 @@ func addSettingFlags(cmd *cobra.Command, scope settings.Scope) {
 		runBefore(cmd, func(*cobra.Command) error {
 			if !f.Changed(s.Name) {
 				return nil
+			}
+			if slices.Contains(domain.Guards, s.Label) {
+				cmd.SetContext(daemonclient.WithHeader(cmd.Context(), api.HeaderRestrict, s.Label))
 			}
 			switch value, err := s.ValueOfFlag(flagText(f.Lookup(s.Name)), time.Now()); {
 			case err != nil:

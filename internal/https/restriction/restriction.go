@@ -1,0 +1,113 @@
+// Package restriction decides who owns the access restrictions of a domain, its basic auth and its IP allowlist, and
+// whether a change would weaken one that an administrator owns. It does no I/O.
+//
+// Two rules keep such a restriction in force, whatever a deploy key or an automatic rollback does:
+//
+//   - A service with an administrator's restriction keeps its routes ([Abandoned]). Otherwise the next request could
+//     serve them from an open service.
+//   - A service that takes requests from one with such a restriction has that restriction too ([Weakened]).
+package restriction
+
+import (
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/service/contentversions"
+	"github.com/miniswarm/miniswarm/internal/settings"
+)
+
+// ByAdministrator reports whether a service has the restriction with this label, and an administrator owns it. That is
+// the default: a key owns only what is recorded as its own, and never credentials from outside the stack.
+func ByAdministrator(snap *cluster.Snapshot, svc *cluster.Service, label string) bool {
+	if svc == nil || !domain.HasGuard(svc, label) {
+		return false
+	}
+	if svc.GuardAuthors[label] != cluster.GuardByKey {
+		return true
+	}
+	if label != cluster.LabelDomainPassword {
+		return false
+	}
+	secret, exists := contentversions.Current(snap, cluster.KindSecret, Secret(snap, svc))
+	return exists && secret.Stack() != svc.Spec.Labels[stacklabel.Key]
+}
+
+// Protected reports whether a service has any restriction that an administrator owns.
+func Protected(snap *cluster.Snapshot, svc *cluster.Service) bool {
+	return slices.ContainsFunc(domain.Guards, func(label string) bool { return ByAdministrator(snap, svc, label) })
+}
+
+// Secret returns the full name of the secret with the credentials of a service that has basic auth.
+func Secret(snap *cluster.Snapshot, svc *cluster.Service) string {
+	labels := svc.Spec.Labels
+	return contentversions.NameInStack(snap, cluster.KindSecret, settings.DomainPassword.Text(labels), labels)
+}
+
+// Serving returns the service that gets the requests for a route now, or nil.
+func Serving(snap *cluster.Snapshot, d cluster.Domain) *cluster.Service {
+	var found *cluster.Service
+	longest := -1
+	for svc := range snap.Services() {
+		for _, route := range domain.Of(&svc.Spec) {
+			if domain.Covers(route, d) && len(route.Path) > longest {
+				found, longest = svc, len(route.Path)
+			}
+		}
+	}
+	return found
+}
+
+// Added returns the routes of next that old does not have. Either may be nil.
+func Added(old, next *cluster.Service) []cluster.Domain {
+	had := routes(old)
+	return slices.DeleteFunc(routes(next), func(d cluster.Domain) bool { return slices.ContainsFunc(had, d.SameRoute) })
+}
+
+func routes(svc *cluster.Service) []cluster.Domain {
+	if svc == nil {
+		return nil
+	}
+	return domain.Of(&svc.Spec)
+}
+
+// Abandoned returns the routes with an administrator's restriction that a change gives up. next is nil for a removal.
+func Abandoned(snap *cluster.Snapshot, old, next *cluster.Service) []cluster.Domain {
+	if !Protected(snap, old) {
+		return nil
+	}
+	return Added(next, old)
+}
+
+// Weakened returns the label of an administrator's restriction on from that would not hold if to got its requests,
+// or "". from may be nil.
+func Weakened(snap *cluster.Snapshot, from, to *cluster.Service) string {
+	for _, label := range domain.Guards {
+		if !ByAdministrator(snap, from, label) {
+			continue
+		}
+		if !ByAdministrator(snap, to, label) || admitsOthers(&to.Spec, &from.Spec, label) {
+			return label
+		}
+		// In another stack, the same value can name another secret.
+		if label == cluster.LabelDomainPassword && Secret(snap, from) != Secret(snap, to) {
+			return label
+		}
+	}
+	return ""
+}
+
+// Same reports whether a restriction admits the same visitors in two specs of a stack. The order and the notation of
+// an allowlist do not matter.
+func Same(a, b *swarm.ServiceSpec, label string) bool {
+	return !admitsOthers(a, b, label) && !admitsOthers(b, a, label)
+}
+
+// admitsOthers reports whether a restriction of spec may admit a visitor whom that of reference excludes.
+func admitsOthers(spec, reference *swarm.ServiceSpec, label string) bool {
+	_, stricter := settings.GuardsAfterRollback(spec.Labels, reference.Labels)
+	return slices.Contains(stricter, label)
+}
