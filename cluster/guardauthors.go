@@ -5,7 +5,7 @@ import "maps"
 // FeatureGuardAuthors is what [Service.GuardAuthors] needs.
 var FeatureGuardAuthors = Feature{4, "recording who has set a guard"}
 
-// GuardAuthor says who has set a guard: a domain's password or list of clients. It is empty if that is unknown.
+// GuardAuthor says who has set a guard: a domain's password or list of clients. Empty means an administrator.
 type GuardAuthor string
 
 // The authors of guards.
@@ -20,8 +20,9 @@ type GuardAuthors map[string]GuardAuthor
 // With returns a copy with one more author, if the cluster can store that. Without keys it raises no feature level.
 func (a GuardAuthors) With(snap *Snapshot, guard string, author GuardAuthor) GuardAuthors {
 	hasKeys := snap.Cluster() != nil && len(snap.Cluster().Grants) > 0
-	if a[guard] == author || snap.CheckFeature(FeatureGuardAuthors) != nil ||
-		!hasKeys && snap.FeatureLevel() < FeatureGuardAuthors.Level {
+	mayStore := snap.FeatureLevel() >= FeatureGuardAuthors.Level ||
+		hasKeys && snap.CheckFeature(FeatureGuardAuthors) == nil
+	if a[guard] == author || a[guard] == "" && !mayStore { // an existing record must never go stale
 		return a
 	}
 	with := GuardAuthors{}

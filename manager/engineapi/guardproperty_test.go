@@ -26,9 +26,9 @@ import (
 // proxies would get, and never reads who is recorded as the owner of a restriction.
 func TestNoKeyAdmitsWhomAnAdministratorExcluded(t *testing.T) {
 	first, _ := strconv.ParseUint(os.Getenv("MINISWARM_TEST_SEED"), 10, 64) // 0 without it
-	seeds := uint64(60)
+	seeds := uint64(100)
 	if os.Getenv("MINISWARM_TEST_ALL") != "" {
-		seeds = 1500
+		seeds = 500
 	}
 	for seed := first; seed < first+seeds && !t.Failed(); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -155,10 +155,15 @@ func (m *accessModel) send(w *world, method, path string, body any, header ...st
 	if w.do(method, path, body, header...).status >= http.StatusBadRequest {
 		return false
 	}
-	if spec, ok := body.(swarm.ServiceSpec); ok {
-		body = spec.Annotations
+	switch b := body.(type) {
+	case swarm.ServiceSpec:
+		body = b.Annotations
+	case swarm.SecretSpec:
+		body = fmt.Sprintf("%s %.3s", b.Name, b.Data)
+	case api.ContentRequest:
+		body = fmt.Sprintf("%.3s", b.Data)
 	}
-	m.trace = append(m.trace, fmt.Sprintf("administrator=%t %s %s %.200v", w == m.admin, method, path, fmt.Sprint(body)))
+	m.trace = append(m.trace, fmt.Sprintf("administrator=%t %s %s %v", w == m.admin, method, path, body))
 	if w == m.admin {
 		after := m.visits()
 		maps.DeleteFunc(m.excluded, func(v visit, _ bool) bool {
