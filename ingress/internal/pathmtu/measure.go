@@ -1,0 +1,138 @@
+package pathmtu
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"time"
+
+	"golang.org/x/net/icmp"
+	"golang.org/x/net/ipv4"
+)
+
+const (
+	roundTime = 100 * time.Millisecond
+	// timeout leaves a node time for its other checks.
+	timeout = 5 * time.Second
+	// maxActive paths are searched at a time, so that the replies fit into the socket's buffer.
+	maxActive = 16
+	// headers is the size of the headers of IPv4 and ICMP.
+	headers = 20 + 8
+)
+
+// Path leads to an IPv4 address.
+type Path struct {
+	From, To netip.Addr
+	// Device is the index of the outgoing device. With 0, the routes choose it.
+	Device int
+	// Least and Most are the sizes of IP packets between which to search.
+	Least, Most int
+}
+
+// Measure returns the MTU of each path that passes packets of its least size, but not of its greatest, by the path's
+// index. It needs permission to open raw sockets.
+func Measure(ctx context.Context, paths []Path) (map[int]int, error) {
+	conn, err := icmp.ListenPacket("ip4:icmp", "")
+	if err != nil {
+		return nil, fmt.Errorf("ping: %w", err)
+	}
+	defer conn.Close()
+	m := measurement{conn: conn.IPv4PacketConn(), token: rand.Text(), paths: paths}
+	for _, p := range paths {
+		m.searches = append(m.searches, search{least: min(p.Least, p.Most), most: p.Most})
+	}
+	for end := time.Now().Add(timeout); ctx.Err() == nil && time.Now().Before(end); {
+		active := m.sendRound()
+		if len(active) == 0 {
+			break
+		}
+		if err := m.collect(active); err != nil {
+			return nil, fmt.Errorf("wait for ping replies: %w", err)
+		}
+	}
+	mtus := map[int]int{}
+	for i, s := range m.searches {
+		if s.narrow() {
+			mtus[i] = s.passed
+		}
+	}
+	return mtus, ctx.Err()
+}
+
+// measurement has a search for each path. A ping's id is the index of its path, and a control has the sequence number 1.
+type measurement struct {
+	conn *ipv4.PacketConn
+	// token begins the data of each ping. A raw socket also receives the replies to other pings.
+	token    string
+	paths    []Path
+	searches []search
+}
+
+// sendRound sends the pings of the first unfinished searches, and returns these.
+func (m *measurement) sendRound() (active []*search) {
+	for i := range m.searches {
+		s := &m.searches[i]
+		if s.done() || len(active) == maxActive {
+			continue
+		}
+		active = append(active, s)
+		for _, p := range s.round() {
+			if m.send(i, p) != nil {
+				break // without its control, the round proves nothing
+			}
+		}
+	}
+	return active
+}
+
+func (m *measurement) send(index int, p ping) error {
+	echo := &icmp.Echo{ID: index, Data: make([]byte, max(p.size-headers, 0))}
+	copy(echo.Data, m.token)
+	if p.control {
+		echo.Seq = 1
+	}
+	packet, err := (&icmp.Message{Type: ipv4.ICMPTypeEcho, Body: echo}).Marshal(nil)
+	if err != nil {
+		return err
+	}
+	// Pings to a machine that is off stay in the socket's buffer until ARP gives up.
+	if err := m.conn.SetWriteDeadline(time.Now().Add(roundTime)); err != nil {
+		return err
+	}
+	path := m.paths[index]
+	via := &ipv4.ControlMessage{Src: path.From.AsSlice(), IfIndex: path.Device}
+	_, err = m.conn.WriteTo(packet, via, &net.IPAddr{IP: path.To.AsSlice()})
+	return err
+}
+
+// collect reads replies for one round, or until the active searches are done.
+func (m *measurement) collect(active []*search) error {
+	if err := m.conn.SetReadDeadline(time.Now().Add(roundTime)); err != nil {
+		return err
+	}
+	buf := make([]byte, 1<<16)
+	for slices.ContainsFunc(active, func(s *search) bool { return !s.done() }) {
+		n, _, _, err := m.conn.ReadFrom(buf)
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		reply, err := icmp.ParseMessage(ipv4.ICMPTypeEchoReply.Protocol(), buf[:n])
+		if err != nil || reply.Type != ipv4.ICMPTypeEchoReply {
+			continue
+		}
+		echo, ok := reply.Body.(*icmp.Echo)
+		if ok && echo.ID < len(m.searches) && bytes.HasPrefix(echo.Data, []byte(m.token)) {
+			m.searches[echo.ID].replied(ping{size: headers + len(echo.Data), control: echo.Seq == 1})
+		}
+	}
+	return nil
+}

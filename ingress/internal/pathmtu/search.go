@@ -1,0 +1,47 @@
+// Package pathmtu finds paths that silently drop large packets. It sends pings of several sizes. The peer's kernel
+// answers them, so the peer may run any release.
+package pathmtu
+
+// patience is how many rounds must agree before a search ends below its maximum. Packets are also lost by chance.
+const patience = 6
+
+// ping is an echo request in an IP packet of this size. A control has a size that should pass, and follows the larger
+// pings of its round. Its reply shows that those were dropped for their size, and that the path is not just slow or down.
+type ping struct {
+	size    int
+	control bool
+}
+
+// search finds the largest size from least to most that passes a path. It uses no clock.
+type search struct {
+	least, most int
+	passed      int // largest size with a reply, or 0
+	controls    int // replies to controls of that size
+	silent      int // rounds since the last reply
+}
+
+// round returns the next pings to send.
+func (s *search) round() []ping {
+	s.silent++
+	pings := []ping{{size: s.most}}
+	for step := 1; s.passed > 0 && s.passed+step < s.most; step *= 2 {
+		pings = append(pings, ping{size: s.passed + step})
+	}
+	return append(pings, ping{size: max(s.passed, s.least), control: true})
+}
+
+// replied records a reply, which may belong to an earlier round.
+func (s *search) replied(p ping) {
+	s.silent = 0
+	switch {
+	case p.size > s.passed:
+		s.passed, s.controls = p.size, 0
+	case p.size == s.passed && p.control:
+		s.controls++
+	}
+}
+
+// narrow reports whether the path has proved to drop all that is larger than s.passed.
+func (s *search) narrow() bool { return s.passed < s.most && s.controls >= patience }
+
+func (s *search) done() bool { return s.passed >= s.most || s.narrow() || s.silent >= patience }

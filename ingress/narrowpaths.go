@@ -1,0 +1,119 @@
+package ingress
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"math"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/miniswarm/miniswarm/ingress/internal/pathmtu"
+	"github.com/miniswarm/miniswarm/ingress/plan"
+)
+
+const (
+	// VXLAN adds this many bytes to a packet, over IPv4 and over IPv6.
+	vxlanOverhead4, vxlanOverhead6 = 50, 70
+	// leastVXLANPing is the size that every IPv4 host must accept.
+	leastVXLANPing = 576
+	// leastPlainPing is larger, because some firewalls drop pings above about 1 KiB and pass all other large packets.
+	leastPlainPing = 1200
+)
+
+// NarrowPath is a path to another node that silently drops large packets.
+type NarrowPath struct {
+	NodeID string
+	Addr   netip.Addr
+	// Device is this machine's interface towards the node.
+	Device string
+	// MTU is the size of the largest IP packet that passes between the machines.
+	MTU int
+}
+
+// NarrowPaths returns the paths that drop packets which this machine's routes allow, the narrowest first. It pings each
+// node's own address, and also pings through VXLAN, which a network may treat differently.
+func (m *Mesh) NarrowPaths(ctx context.Context) ([]NarrowPath, error) {
+	m.mu.Lock()
+	peers, overlays := m.input.Peers, slices.Clone(m.want.Overlays)
+	// WireGuard finds its MTU by itself, and the address of a node behind NAT may be another machine's.
+	peers = slices.DeleteFunc(slices.Clone(peers), func(p plan.Node) bool { return m.tunnel.Reached(p.ID) })
+	m.mu.Unlock()
+	var probes []pathProbe
+	for _, p := range peers {
+		probes = append(probes, pathProbes(p, overlays)...)
+	}
+	if len(probes) == 0 {
+		return nil, nil
+	}
+	var paths []pathmtu.Path
+	for _, p := range probes {
+		paths = append(paths, p.path)
+	}
+	mtus, err := pathmtu.Measure(ctx, paths)
+	byNode := map[string]NarrowPath{}
+	for i, mtu := range mtus {
+		found := probes[i].to
+		found.MTU = mtu + probes[i].overhead
+		if other, ok := byNode[found.NodeID]; !ok || found.MTU < other.MTU {
+			byNode[found.NodeID] = found
+		}
+	}
+	return slices.SortedFunc(maps.Values(byNode), func(a, b NarrowPath) int {
+		return cmp.Or(cmp.Compare(a.MTU, b.MTU), a.Addr.Compare(b.Addr))
+	}), err
+}
+
+// pathProbe is one way to ping a node. Between the machines, its packets are larger by overhead.
+type pathProbe struct {
+	to       NarrowPath
+	path     pathmtu.Path
+	overhead int
+}
+
+// pathProbes returns the ways to ping a peer. A missing route or device is left to the other checks.
+func pathProbes(peer plan.Node, overlays []plan.Overlay) (probes []pathProbe) {
+	routes, err := netlink.RouteGet(peer.Underlay.AsSlice())
+	if err != nil || len(routes) == 0 {
+		return nil
+	}
+	link, err := netlink.LinkByIndex(routes[0].LinkIndex)
+	if err != nil {
+		return nil
+	}
+	to := NarrowPath{NodeID: peer.ID, Addr: peer.Underlay, Device: link.Attrs().Name}
+	mtu := min(cmp.Or(routes[0].MTU, link.Attrs().MTU), math.MaxUint16)
+	overhead := vxlanOverhead6
+	if peer.Underlay.Is4() {
+		overhead = vxlanOverhead4
+		probes = append(probes, pathProbe{to: to, path: pathmtu.Path{To: peer.Underlay, Least: leastPlainPing, Most: mtu}})
+	}
+	o, ok := widestShared(peer, overlays)
+	if !ok {
+		return probes
+	}
+	name := o.Bridge
+	if o.Ingress {
+		name = o.Device // the route to the peer may be a direct one
+	}
+	device, err := netlink.LinkByName(name)
+	if err != nil {
+		return probes
+	}
+	return append(probes, pathProbe{to: to, overhead: overhead, path: pathmtu.Path{
+		From: o.Gateway, To: peer.Gateways[o.ID], Device: device.Attrs().Index,
+		Least: leastVXLANPing, Most: min(o.MTU, mtu-overhead),
+	}})
+}
+
+// widestShared returns the unencrypted network with the largest MTU that the peer is on too, preferably ingress.
+func widestShared(peer plan.Node, overlays []plan.Overlay) (widest plan.Overlay, ok bool) {
+	for _, o := range overlays {
+		if !o.Tunnel && peer.Gateways[o.ID].IsValid() && (o.MTU > widest.MTU || o.MTU == widest.MTU && o.Ingress) {
+			widest, ok = o, true
+		}
+	}
+	return widest, ok
+}
