@@ -24,6 +24,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/https/proxyhost"
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
@@ -214,6 +215,9 @@ func New(cfg Config) (*Agent, error) {
 	a.describer = newDescriber(cfg.Engine, cfg.Hostname, cfg.TLSInfo, a.log, a.Redescribe)
 	a.describer.hostRanges = cfg.HostRanges
 	a.describer.cpuLimit = cfg.CPULimit
+	if cfg.Mesh != nil {
+		a.describer.fileLimit = openfiles.Own()
+	}
 	a.inventory = volumereport.NewTracker(cfg.VolumeList, a.Redescribe)
 	a.keeper = &logKeeper{
 		Engine: cfg.Engine, store: keptlogs.New(filepath.Join(cfg.StateDir, keptLogsName)), log: a.log,

@@ -16,6 +16,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/network/hostrange"
 )
@@ -68,6 +69,8 @@ type describer struct {
 	changed func() // called after each change
 	// hostRanges may be nil.
 	hostRanges func() []hostrange.Range
+	// fileLimit is 0 on a node without a data plane, which opens no ports.
+	fileLimit openfiles.Limit
 	// cpuLimit is Config.CPULimit.
 	cpuLimit func(system.Info) float64
 
@@ -142,7 +145,7 @@ func (d *describer) ask(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	next := describe(info)
+	next := openfiles.With(describe(info), d.fileLimit)
 	if d.cpuLimit != nil {
 		if limit := int64(math.Round(d.cpuLimit(info) * 1e9)); limit > 0 {
 			next.Resources.NanoCPUs = min(next.Resources.NanoCPUs, limit)

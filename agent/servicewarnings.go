@@ -12,7 +12,9 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/ingress/ports"
+	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 )
 
 // serveServiceWarnings tells the leader what only this node knows to be wrong with a service that counts as running.
@@ -24,7 +26,7 @@ func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "cannot read the list of published ports: "+err.Error(), http.StatusBadRequest)
 		return
 	}
-	warnings := portWarnings(a.dataPlane.Status().Err, published)
+	warnings := portWarnings(a.dataPlane.Status().Err, r.PathValue("id"), published)
 	volumes := sync.OnceValue(func() (list []*volume.Volume) {
 		if a.cfg.VolumeList != nil {
 			list, _ = a.cfg.VolumeList.NamedVolumes(r.Context()) // the user does without these warnings
@@ -50,9 +52,13 @@ func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(slices.Compact(warnings)) // the leader does without an answer
 }
 
-// portWarnings returns a warning for each published port that the data plane's error reports as in use.
-func portWarnings(err error, published []swarm.PortConfig) (warnings []string) {
+// portWarnings returns warnings about the ports of a service that the data plane's error reports as closed.
+func portWarnings(err error, serviceID string, published []swarm.PortConfig) (warnings []string) {
 	switch e := err.(type) {
+	case *ingress.PortLimitError:
+		if e.ServiceID == serviceID {
+			return []string{e.Error() + ": publish fewer ports, or " + openfiles.Hint}
+		}
 	case *ports.InUseError:
 		if slices.ContainsFunc(published, func(p swarm.PortConfig) bool {
 			return p.PublishedPort == uint32(e.Port.Port) && cluster.HostAddress(p) == e.Port.Addr &&
@@ -61,10 +67,10 @@ func portWarnings(err error, published []swarm.PortConfig) (warnings []string) {
 			return []string{"not reachable, because " + e.Error()}
 		}
 	case interface{ Unwrap() error }:
-		return portWarnings(e.Unwrap(), published)
+		return portWarnings(e.Unwrap(), serviceID, published)
 	case interface{ Unwrap() []error }:
 		for _, cause := range e.Unwrap() {
-			warnings = append(warnings, portWarnings(cause, published)...)
+			warnings = append(warnings, portWarnings(cause, serviceID, published)...)
 		}
 	}
 	return warnings

@@ -18,7 +18,7 @@ func TestOnlyTheServicesOwnPortsAreReported(t *testing.T) {
 		return fmt.Errorf("wrapped: %w", &ports.InUseError{Port: key, Process: process, PID: 7})
 	}
 	err := errors.Join(inUse(plan.TCP, 80, "nginx"), inUse(plan.UDP, 2222, "dns"), inUse(plan.TCP, 2222, "sshd"))
-	got := portWarnings(err, []swarm.PortConfig{{Protocol: "tcp", PublishedPort: 2222}})
+	got := portWarnings(err, "", []swarm.PortConfig{{Protocol: "tcp", PublishedPort: 2222}})
 	if len(got) != 1 || !strings.Contains(got[0], "in use by sshd (pid 7)") {
 		t.Errorf("got %q", got)
 	}

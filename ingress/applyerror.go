@@ -7,11 +7,11 @@ import (
 )
 
 // RoutesApplied reports whether the kernel has the new routes after an Apply that returned err. No route depends on a
-// network that waits for its last containers, and none leads through a port that another program has.
+// network that waits for its last containers, and none leads through a port that this node could not open.
 func RoutesApplied(err error) bool {
 	return err == nil || onlyCauses(err, func(cause error) bool {
 		switch cause.(type) {
-		case *HasContainersError, *ports.InUseError:
+		case *HasContainersError, *ports.InUseError, *PortLimitError:
 			return true
 		}
 		return false

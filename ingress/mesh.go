@@ -21,6 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/overlay"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 	"github.com/miniswarm/miniswarm/ingress/ports"
+	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 	"github.com/miniswarm/miniswarm/internal/network/hostrange"
 )
 
@@ -262,6 +263,8 @@ func (m *Mesh) reconcile(ctx context.Context) (changed bool, err error) {
 	m.unreachable.update(&in)
 	errs = append(errs, m.applyTunnel(in))
 	in.Confined = in.ToConfine() // also those whose port is in use on this node
+	in.Ports, err = withinLimit(in.Ports, openfiles.Own())
+	errs = append(errs, err)
 	in.Ports = m.reserve(in.Ports, &errs)
 	if rest, ok := m.withExistingBridges(in); ok {
 		changed, _, err = m.converge(ctx, rest)

@@ -28,6 +28,7 @@ import (
 	"github.com/docker/docker/pkg/jsonmessage"
 
 	"github.com/miniswarm/miniswarm/internal/base/enginedial"
+	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 )
 
 // aliveTimeout limits the check whether the engine accepts connections. It includes a question to systemd.
@@ -48,6 +49,8 @@ type Adapter struct {
 	// that hangs.
 	negotiated  atomic.Pointer[versionedClient]
 	negotiating chan struct{}
+	// calls has an element for each request in progress. All tasks of a node may call at once.
+	calls chan struct{}
 }
 
 // ValidAddress reports whether host is an address at which [Open] can reach an engine: unix, tcp or http.
@@ -81,7 +84,10 @@ func Open(host string) (*Adapter, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the address is not usable: %w", err)
 	}
-	return &Adapter{base: base, transport: transport, proxy: newProxy(base), negotiating: make(chan struct{}, 1)}, nil
+	return &Adapter{
+		base: base, transport: transport, proxy: newProxy(base), negotiating: make(chan struct{}, 1),
+		calls: make(chan struct{}, openfiles.Own().EngineCalls()),
+	}, nil
 }
 
 // Close releases idle connections.
@@ -237,7 +243,7 @@ func (a *Adapter) create(ctx context.Context, cli *client.Client, c *Container) 
 			err = fmt.Errorf("cannot connect the container to network %s in this node's Docker Engine: %w; "+
 				"each new task creates missing cluster networks there; "+
 				"if this repeats, run 'miniswarm doctor' on this node", n.Network, err)
-			return "", errors.Join(err, a.Remove(ctx, made.ID))
+			return "", errors.Join(err, a.classify(ctx, removeContainer(ctx, cli, made.ID)))
 		}
 	}
 	return made.ID, nil
@@ -297,9 +303,11 @@ func (a *Adapter) Stop(ctx context.Context, id string, grace *time.Duration) err
 
 // Remove implements Engine.
 func (a *Adapter) Remove(ctx context.Context, id string) error {
-	err := a.do(ctx, func(cli *client.Client) error {
-		return cli.ContainerRemove(ctx, id, container.RemoveOptions{Force: true, RemoveVolumes: true})
-	})
+	return a.do(ctx, func(cli *client.Client) error { return removeContainer(ctx, cli, id) })
+}
+
+func removeContainer(ctx context.Context, cli *client.Client, id string) error {
+	err := cli.ContainerRemove(ctx, id, container.RemoveOptions{Force: true, RemoveVolumes: true})
 	if cerrdefs.IsNotFound(err) || cerrdefs.IsConflict(err) && strings.Contains(err.Error(), "already in progress") {
 		return nil
 	}

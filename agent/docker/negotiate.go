@@ -74,8 +74,14 @@ func refusesVersion(err error) bool {
 }
 
 // call runs f with a client and classifies its error. If the engine refuses the API version, call negotiates again and
-// runs f once more.
+// runs f once more. Calls wait for their turn, so f must not make another one.
 func call[T any](ctx context.Context, a *Adapter, f func(*client.Client) (T, error)) (result T, err error) {
+	select {
+	case a.calls <- struct{}{}:
+		defer func() { <-a.calls }()
+	case <-ctx.Done():
+		return result, ctx.Err()
+	}
 	for range 2 {
 		var cli *client.Client
 		if cli, err = a.client(ctx); err != nil {

@@ -18,6 +18,8 @@ import (
 	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
 
+	"github.com/miniswarm/miniswarm/internal/base/openfiles"
+	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/network/resolvconf"
 )
 
@@ -47,6 +49,7 @@ type Server struct {
 	port  uint16
 	table atomic.Pointer[index]
 	up    upstreams
+	files openfiles.Limit
 
 	mu        sync.Mutex
 	listeners map[netip.Addr]*listener // guarded by mu
@@ -56,6 +59,7 @@ type Server struct {
 func New(c Config) *Server {
 	s := &Server{log: c.Logger, port: cmp.Or(c.Port, DefaultPort), listeners: map[netip.Addr]*listener{}}
 	s.log = cmp.Or(s.log, slog.New(slog.DiscardHandler))
+	s.files = openfiles.Own()
 	s.up = upstreams{log: s.log, file: c.ResolvConf, port: c.UpstreamPort, slots: make(chan struct{}, maxForwards)}
 	s.up.port = cmp.Or(s.up.port, DefaultPort)
 	if s.up.file == "" {
@@ -75,11 +79,22 @@ func (s *Server) Set(t Table) error {
 	wanted := map[netip.Addr]bool{}
 	var errs []error
 	for _, n := range t.Networks {
-		if !n.Listen.IsValid() || wanted[n.Listen] {
+		wanted[n.Listen] = true
+	}
+	// Closing comes first, because it makes room.
+	for addr, l := range s.listeners {
+		if !wanted[addr] {
+			errs = append(errs, l.close())
+			delete(s.listeners, addr)
+		}
+	}
+	var unserved []string
+	for _, n := range t.Networks {
+		if !n.Listen.IsValid() || s.listeners[n.Listen] != nil {
 			continue
 		}
-		wanted[n.Listen] = true
-		if s.listeners[n.Listen] != nil {
+		if len(s.listeners) >= s.files.Networks() {
+			unserved = append(unserved, n.Name)
 			continue
 		}
 		l, err := s.listen(n.Listen)
@@ -89,11 +104,10 @@ func (s *Server) Set(t Table) error {
 		}
 		s.listeners[n.Listen] = l
 	}
-	for addr, l := range s.listeners {
-		if !wanted[addr] {
-			errs = append(errs, l.close())
-			delete(s.listeners, addr)
-		}
+	if len(unserved) > 0 {
+		errs = append(errs, fmt.Errorf("no DNS server for %s, such as %s, because this node can hold %d networks with "+
+			"its limit of %d open files: use fewer, or %s",
+			plural.Count(len(unserved), "network"), unserved[0], s.files.Networks(), s.files, openfiles.Hint))
 	}
 	return errors.Join(errs...)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 	"github.com/miniswarm/miniswarm/internal/network/hostrange"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/manager/identity"
@@ -25,6 +26,7 @@ import (
 func storedClientNode(n *cluster.Node) swarm.Node {
 	out := n.Node
 	out.Status.State = n.State()
+	out.Description = openfiles.With(out.Description, 0)
 	out.Description = cluster.WithWireGuard(hostrange.With(out.Description, nil), cluster.WireGuard{})
 	out.Description = cluster.WithFeatureLevel(cluster.WithVolumes(out.Description, nil), cluster.BaseFeatureLevel)
 	if out.Spec.Labels == nil {

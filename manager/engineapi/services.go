@@ -259,7 +259,7 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 		if err != nil {
 			return nil, err
 		}
-		if err := specs.CheckTaskLimit(snap, next.Spec, svc); err != nil { // a rollback may add tasks, too
+		if err := specs.CheckLimits(snap, next.Spec, svc); err != nil { // a rollback may exceed them, too
 			return nil, err
 		}
 		imageGuards, err := keptimages.Require(snap, &next.Spec)

@@ -289,7 +289,7 @@ func (s *Simulation) applyService(req Service) error {
 	if err != nil {
 		return err
 	}
-	if err := specs.CheckTaskLimit(snap, next.Spec, old); err != nil { // a rollback may add tasks, too
+	if err := specs.CheckLimits(snap, next.Spec, old); err != nil { // a rollback may exceed them, too
 		return err
 	}
 	if req.Rollback {

@@ -67,7 +67,7 @@ func Validate(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.S
 		func() error { return validatePorts(snap, spec, current) },
 		func() error { return CheckDomains(snap, spec, current) },
 		func() error { return validateReferences(snap, t.ContainerSpec) },
-		func() error { return CheckTaskLimit(snap, spec, current) },
+		func() error { return CheckLimits(snap, spec, current) },
 		func() error { return validateFeature(snap, &spec, current) },
 	} {
 		if err := check(); err != nil {

@@ -5,10 +5,12 @@ import (
 	"context"
 	"net/http"
 	"net/netip"
-	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 	"github.com/miniswarm/miniswarm/internal/https/upstream"
 )
 
@@ -18,16 +20,24 @@ const maxRedirects = 10
 // Probe returns for each domain the status that a proxy with this table gives a visitor whom the rules let in, or 0 if
 // ctx ends first. The requests have a proxy of their own, so they are in no count and in no log.
 func Probe(ctx context.Context, t Table, domains []cluster.Domain) []int {
+	return probeAll(ctx, t, domains, openfiles.Own().Probes())
+}
+
+func probeAll(ctx context.Context, t Table, domains []cluster.Domain, atOnce int) []int {
 	p := New(Options{})
 	t.Sites = nil
 	_ = p.Apply(t) // only certificates can fail
 	ctx = context.WithValue(ctx, dialLimit{}, 2*p.limits.dial)
 	statuses := make([]int, len(domains))
-	var probes sync.WaitGroup
+	var probes errgroup.Group
+	probes.SetLimit(atOnce)
 	for i, d := range domains {
-		probes.Go(func() { statuses[i] = p.routes.Load().hosts[d.Name].probe(ctx, d) })
+		probes.Go(func() error {
+			statuses[i] = p.routes.Load().hosts[d.Name].probe(ctx, d)
+			return nil
+		})
 	}
-	probes.Wait()
+	_ = probes.Wait() // no function returns an error
 	return statuses
 }
 

@@ -4,12 +4,31 @@ import (
 	"context"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
 )
+
+func TestProbesTakeTurns(t *testing.T) {
+	r := onLoopback(t)
+	var open atomic.Int32
+	slow := r.replica("slow", func(w http.ResponseWriter, _ *http.Request) {
+		defer open.Add(-1)
+		if open.Add(1) > 2 {
+			w.WriteHeader(http.StatusTooManyRequests)
+		}
+		time.Sleep(10 * time.Millisecond)
+	})
+	got := probeAll(t.Context(), r.table(slow), slices.Repeat([]cluster.Domain{{Name: shop}}, 20), 2)
+	if !slices.Equal(got, slices.Repeat([]int{200}, 20)) {
+		t.Errorf("statuses: %v", got)
+	}
+}
 
 func TestProbeGetsWhatAVisitorWould(t *testing.T) {
 	r := onLoopback(t)

@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/ping"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/node/doctor"
@@ -48,10 +49,13 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 	before := mesh.Stats()
 	_, err := mesh.Verify(ctx)
 	routing, stats := a.Status().Routing, mesh.Stats()
+	_, tooManyPorts := errors.AsType[*ingress.PortLimitError](err)
 	var f doctor.Finding
 	switch {
 	case errors.Is(errors.Join(err, routing.Err), docker.ErrUnavailable): // the engine's own check has the cure
 		f = doctor.Note(checkDataPlane, "not checked, because the engine does not answer")
+	case tooManyPorts:
+		f = doctor.Broken(checkDataPlane, "Publish fewer ports, or "+openfiles.Hint+".", "%v", err)
 	case err != nil && !ingress.Waiting(err) && ingress.RoutesApplied(err):
 		f = doctor.Broken(checkDataPlane,
 			"Stop the program that has the port, or publish another port. This node then opens the port by itself.",
@@ -79,7 +83,8 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 			plural.Count(stats.Networks, "network"))
 	}
 	return slices.Concat([]doctor.Finding{f}, engineRules(ctx, mesh), hostAddresses(stats.HostPorts, ownAddresses()),
-		peers(ctx, stats), strangers(mesh.Strangers()), wireGuard(stats.Tunnel, time.Now()))
+		peers(ctx, stats), strangers(mesh.Strangers()), wireGuard(stats.Tunnel, time.Now()),
+		narrowPaths(mesh.NarrowPaths(ctx)))
 }
 
 // engineRules finds out whether a firewall's reload has deleted the engine's rules.
@@ -187,7 +192,7 @@ func NamePeers(snap *cluster.Snapshot, findings []doctor.Finding) {
 	}
 	r := strings.NewReplacer(names...)
 	for i := range findings {
-		if findings[i].Check == checkPeers || findings[i].Check == checkWireGuard {
+		if slices.Contains([]string{checkPeers, checkWireGuard, checkMTU}, findings[i].Check) {
 			findings[i].Says = r.Replace(findings[i].Says)
 		}
 	}

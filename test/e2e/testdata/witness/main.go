@@ -23,7 +23,7 @@
 // second address for HTTP. ONLY4 is one without IPv6. After a request for /sick/, its health check fails. One
 // for /slow/ takes a second, or as long as its query says. With BROKEN, it is healthy but answers / with the status
 // 500; with BROKEN=later, not the first time. HANGS is a path that it never answers. LATE is how long it waits
-// before it listens.
+// before it listens. The response to /large/ has 200 KB.
 package main
 
 import (
@@ -196,6 +196,8 @@ func serve() error {
 		}
 		if r.URL.Path == "/sick/" {
 			sick.Store(true)
+		} else if r.URL.Path == "/large/" {
+			_, _ = io.WriteString(w, strings.Repeat(" ", 200_000))
 		} else if r.URL.Path == "/slow/" {
 			wait, _ := time.ParseDuration(r.URL.RawQuery)
 			time.Sleep(max(wait, time.Second))
