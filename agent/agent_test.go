@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/internal/dataplane"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 )
 
 const (
@@ -549,7 +550,7 @@ func TestHelloDescribesTheNode(t *testing.T) {
 				{DiscreteResourceSpec: &swarm.DiscreteGenericResource{Kind: "SSD", Value: 2}}}},
 			Engine: swarm.EngineDescription{
 				EngineVersion: "20.10.24",
-				Labels:        map[string]string{"disk": "ssd", "miniswarm.feature-level": "4"},
+				Labels:        map[string]string{"disk": "ssd", "miniswarm.feature-level": "5"},
 				Plugins: []swarm.PluginDescription{
 					{Type: "Log", Name: "json-file"},
 					{Type: "Network", Name: "bridge"},
@@ -558,6 +559,7 @@ func TestHelloDescribesTheNode(t *testing.T) {
 					{Type: "Volume", Name: "local"},
 				},
 			}}
+		want = openfiles.With(want, openfiles.Own())
 		hello := protocol.Hello{Description: want, DataPlane: true, BackendChanges: true, LogStream: true, Version: "test"}
 		hello.KeepsLogs = true
 		hello.WireGuard = &cluster.WireGuard{} // nil stands for an agent of the first release
