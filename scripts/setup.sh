@@ -6,6 +6,7 @@
 # uploads to a lab. test-all adds restic, Locust, Prometheus, CFSSL (an external CA) and the base of the hosts that systemd-nspawn
 # boots. bench adds restic, wrk, h2load and HAProxy to what the lab needs, and engines the versions of Docker Engine.
 # lint is shellcheck, TypeScript and the C compiler. site is MkDocs.
+# It removes no package, and disables only the services that it has just installed.
 # Where no lab can run, it says so before it installs anything.
 # It is silent when nothing is missing, and needs root only when something is.
 set -euo pipefail
@@ -97,6 +98,10 @@ fi
 if [[ " ${need[*]} " == *" gcc:gcc "* ]] && ! [ -e /usr/include/stdlib.h ]; then
 	missing+=(libc6-dev)
 fi
+# Engines and test images come from Debian's archive, whose keys Ubuntu does not install.
+if [[ $what == engines || $what == test-* ]] && ! [ -e /usr/share/keyrings/debian-archive-keyring.gpg ]; then
+	missing+=(debian-archive-keyring)
+fi
 
 # Packages with services start them when they are installed. A second engine would fight with nobody, but nobody
 # asked for one: while this runs, Debian's own switch for that says no, and is then put back as it was.
@@ -117,34 +122,47 @@ forbid_services() {
 	chmod 755 "$policy"
 }
 
+# absent_units prints the units of the packages above that the machine does not have.
+absent_units() {
+	[ -d /run/systemd/system ] || return 0
+	local unit
+	for unit in {docker,ssh}.{service,socket} {containerd,docker-registry,prometheus,haproxy}.service; do
+		if [ "$(systemctl show --property LoadState --value "$unit")" = not-found ]; then echo "$unit"; fi
+	done
+}
+
+# disable_units UNIT... keeps units from starting at the next boot: Debian enables what it installs.
+disable_units() {
+	local unit enabled=()
+	for unit; do
+		if systemctl -q is-enabled "$unit" 2>/dev/null; then enabled+=("$unit"); fi
+	done
+	if [ ${#enabled[@]} = 0 ]; then return; fi
+	systemctl -q disable "${enabled[@]}"
+	say "the new units ${enabled[*]} are stopped and disabled, because a lab runs its own servers." \
+		"To use one, run: systemctl enable --now UNIT"
+}
+
 install_packages() {
 	command -v apt-get >/dev/null || die "missing: $*. There is no apt-get here to install them with; install their counterparts by hand."
 	[ "$(id -u)" = 0 ] || die "missing: $*. Run scripts/setup.sh $what as root to install them."
 	say "installing $* (Debian packages; no service is started)"
-	local log
+	local log absent status=0
 	log=$(mktemp)
+	mapfile -t absent < <(absent_units)
 	forbid_services
-	export DEBIAN_FRONTEND=noninteractive
-	if ! { apt-get update -q && apt-get install -q -y --no-install-recommends "$@"; } >"$log" 2>&1 </dev/null; then
+	# On Ubuntu, apt's needrestart hook would restart the machine's own services.
+	export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
+	{ apt-get update -q && apt-get install -q -y --no-install-recommends --no-remove "$@"; } >"$log" 2>&1 </dev/null ||
+		status=$?
+	restore
+	disable_units "${absent[@]}" # a failed run may have installed some packages
+	if [ $status != 0 ]; then
 		tail -n 20 "$log" >&2
-		die "apt-get could not install $*; the whole log is $log"
+		die "apt-get could not install $*; the whole log is $log." \
+			"No package was removed. If one conflicts, remove it or install the missing programs yourself."
 	fi
 	rm -f "$log"
-	restore
-	# Installing also enables services for the next boot. Those that came with it just now stay off.
-	if command -v systemctl >/dev/null && [ -d /run/systemd/system ]; then
-		if [[ " $* " == *" openssh-server "* ]]; then systemctl -q disable ssh.service ssh.socket; fi
-		local unit units=()
-		for unit in docker.service docker.socket containerd.service docker-registry.service prometheus.service haproxy.service; do
-			if [[ " $* " == *" docker.io "* || " $* " == *" ${unit%.*} "* ]] && systemctl -q is-enabled "$unit" 2>/dev/null; then
-				units+=("$unit")
-			fi
-		done
-		if [ ${#units[@]} -gt 0 ]; then
-			systemctl -q disable "${units[@]}"
-			say "${units[*]} left stopped and disabled: the lab runs engines of its own (systemctl enable --now docker starts the machine's)"
-		fi
-	fi
 }
 
 if [ ${#missing[@]} -gt 0 ]; then install_packages "${missing[@]}"; fi
