@@ -16,4 +16,5 @@
 // removes the files that no record names, and package imageclean removes unneeded images from each node's engine.
 //
 // Package imagepin is for images of a registry: it keeps a service's digest while the registry does not answer.
+// Package registryerror classifies a registry's errors.
 package image

@@ -79,7 +79,7 @@ func (s *Server) dryRun(c Manager, w http.ResponseWriter, r *http.Request, req d
 		if svc.ID != "" {
 			old = withUsableLogin(r.Context(), serviceBeforeUpdate(c, svc.ID), imageOf(svc.Spec))
 		}
-		if err := s.checkNewImage(images, c, old, svc.Spec, svc.RegistryAuth); err != nil {
+		if err := s.checkNewImage(images, c, old, svc.Spec, pullLogin{auth: svc.RegistryAuth}); err != nil {
 			return err
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
-	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -16,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/image/keptimages"
+	"github.com/miniswarm/miniswarm/internal/image/registryerror"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 )
 
@@ -28,7 +28,8 @@ const (
 )
 
 // checkImage answers GET /miniswarm/images/check: 422 if the image is known to be missing, otherwise 204. With
-// on-all-nodes=true, it answers 204 only if every node that is up has the image.
+// on-all-nodes=true, it answers 204 only if every node that is up has the image. The parameter service names the
+// service whose stored login applies, and is empty for a new service.
 func (s *Server) checkImage(c Manager, w http.ResponseWriter, r *http.Request) error {
 	image := r.URL.Query().Get("image")
 	if image == "" {
@@ -40,11 +41,30 @@ func (s *Server) checkImage(c Manager, w http.ResponseWriter, r *http.Request) e
 		if !s.allNodesSay(ctx, c, image, imageIsThere) {
 			return apierror.New(http.StatusUnprocessableEntity, "image %s is not on every node", image)
 		}
-	} else if err := s.refuseMissingImage(r.Context(), c, image, r.Header.Get(headerRegistryAuth)); err != nil {
+	} else if err := s.refuseMissingImage(r.Context(), c, image, loginForCheck(c, r, image)); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusNoContent)
 	return nil
+}
+
+// pullLogin is the registry login with which an image is checked.
+type pullLogin struct {
+	auth string
+	// uncertain means that nodes may pull with another login, so a denial proves nothing.
+	uncertain bool
+}
+
+// loginForCheck returns the request's login, or else that of the service it names. Clients before 0.6 name none.
+func loginForCheck(c Manager, r *http.Request, image string) pullLogin {
+	query := r.URL.Query()
+	login := pullLogin{auth: r.Header.Get(headerRegistryAuth), uncertain: !query.Has("service")}
+	if ref := query.Get("service"); ref != "" && login.auth == "" {
+		if svc := withUsableLogin(r.Context(), serviceBeforeUpdate(c, ref), image); svc != nil {
+			login.auth = svc.RegistryAuth
+		}
+	}
+	return login
 }
 
 // serviceBeforeUpdate returns the service that an update is about, nil if there is none. The update itself then
@@ -58,15 +78,16 @@ func serviceBeforeUpdate(c Manager, ref string) *cluster.Service {
 // checkNewImage refuses to update a service to an image that no node can get. old is nil for a new service, which is
 // refused only if it has a schedule: other services show the fault at once, by their tasks.
 func (s *Server) checkNewImage(
-	ctx context.Context, c Manager, old *cluster.Service, spec swarm.ServiceSpec, auth string,
+	ctx context.Context, c Manager, old *cluster.Service, spec swarm.ServiceSpec, login pullLogin,
 ) error {
 	if old == nil && spec.Labels[cluster.LabelSchedule] != "" {
-		return s.refuseMissingImage(ctx, c, imageOf(spec), auth)
+		return s.refuseMissingImage(ctx, c, imageOf(spec), login)
 	}
 	if old == nil || imageOf(old.Spec) == imageOf(spec) {
 		return nil
 	}
-	return s.refuseMissingImage(ctx, c, imageOf(spec), cmp.Or(auth, old.RegistryAuth))
+	login.auth = cmp.Or(login.auth, old.RegistryAuth)
+	return s.refuseMissingImage(ctx, c, imageOf(spec), login)
 }
 
 func imageOf(spec swarm.ServiceSpec) string {
@@ -76,8 +97,8 @@ func imageOf(spec swarm.ServiceSpec) string {
 	return ""
 }
 
-// refuseMissingImage returns an error if the registry and all nodes say that they do not have the image.
-func (s *Server) refuseMissingImage(ctx context.Context, c Manager, image, auth string) error {
+// refuseMissingImage returns an error if no node has the image, and its registry lacks it or denies access.
+func (s *Server) refuseMissingImage(ctx context.Context, c Manager, image string, login pullLogin) error {
 	tagged, ok := unpinned(image)
 	if !ok {
 		return nil // the client got the digest from the registry, and registries limit their requests
@@ -91,19 +112,17 @@ func (s *Server) refuseMissingImage(ctx context.Context, c Manager, image, auth 
 	}
 	ctx, cancel := context.WithTimeout(ctx, imageCheckTimeout)
 	defer cancel()
-	_, err := s.engine.ImageDigest(ctx, tagged, auth)
-	if !isUnknownManifest(err) || !s.allNodesSay(ctx, c, image, imageIsMissing) {
-		return nil
+	_, err := s.engine.ImageDigest(ctx, tagged, login.auth)
+	switch {
+	case registryerror.IsNotFound(err) && s.allNodesSay(ctx, c, image, imageIsMissing):
+		return apierror.New(http.StatusUnprocessableEntity,
+			"image %s is neither in its registry nor on any node; check its name and tag, or push it first", image)
+	case registryerror.IsDenied(err) && !login.uncertain && s.allNodesSay(ctx, c, image, imageIsMissing):
+		return apierror.New(http.StatusUnprocessableEntity,
+			"image %s does not exist or needs a login: its registry denies access, and no node has it; "+
+				"check its name, or run 'docker login' and add --with-registry-auth", image)
 	}
-	return apierror.New(http.StatusUnprocessableEntity,
-		"image %s is neither in its registry nor on any node; check its name and tag, or push it first", image)
-}
-
-// isUnknownManifest reports whether a registry has answered that it has no such image. Engines pass that on with
-// different status codes, and with the registry's error code in words.
-func isUnknownManifest(err error) bool {
-	return err != nil &&
-		(strings.Contains(err.Error(), "manifest unknown") || strings.Contains(err.Error(), "name unknown"))
+	return nil
 }
 
 // imageAnswer is what a node says about an image.

@@ -31,6 +31,9 @@ func TestMissingImageOfAnUpdateOrASchedule(t *testing.T) {
 		{"nobody has it", "manifest unknown: manifest unknown", lacks, 422},
 		{"a node has it", "manifest unknown", "200 OK\r\n\r\n{}", 200},
 		{"an older node cannot tell", "manifest unknown", "404 Not Found\r\n\r\n", 200},
+		{"access is denied", "denied: requested access to the resource is denied", lacks, 422},
+		{"access is denied, but a node has it", "denied", "200 OK\r\n\r\n{}", 200},
+		{"the rate limit is reached", "toomanyrequests: pull rate limit", lacks, 200},
 		{"the registry is down", "connection refused", lacks, 200},
 	} {
 		w := newWorld(t)
@@ -66,6 +69,37 @@ func TestMissingImageOfAnUpdateOrASchedule(t *testing.T) {
 			if a := w.do("POST", "/services/create", spec); a.status != want || dry.status != wantDry {
 				t.Errorf("%s: create %s %d %s, dry run %d, want %d", c.name, name, a.status, a.body, dry.status, want)
 			}
+		}
+	}
+}
+
+func TestImageCheckUsesTheStoredLogin(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	private := aService("id1", "private", 1)
+	private.RegistryAuth = "right"
+	w.control.put(t, append(aCluster(), private, aService("id2", "public", 1))...)
+	w.engine.mu.Lock()
+	w.engine.distribution = func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get(headerRegistryAuth) != "right" {
+			httpapi.WriteError(w, apierror.New(http.StatusForbidden, "denied"))
+		}
+	}
+	w.engine.mu.Unlock()
+	for _, c := range []struct {
+		query, login string
+		want         int
+	}{
+		{"&service=", "", 422},
+		{"&service=", "right", 204},
+		{"&service=id1", "", 204},
+		{"&service=id1", "wrong", 422},
+		{"&service=id2", "", 422},
+		{"", "", 204}, // an older client may mean the private service
+	} {
+		a := w.do("GET", "/miniswarm/images/check?image=app:2"+c.query, nil, headerRegistryAuth, c.login)
+		if a.status != c.want {
+			t.Errorf("%+v: %d %s", c, a.status, a.body)
 		}
 	}
 }

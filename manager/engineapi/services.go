@@ -119,7 +119,7 @@ func (s *Server) createService(c Manager, w http.ResponseWriter, r *http.Request
 	}
 	warnings = append(warnings, s.pinImage(r, &spec, nil)...)
 	warnings = append(warnings, specs.Warnings(spec)...)
-	if err := s.checkNewImage(r.Context(), c, nil, spec, r.Header.Get(headerRegistryAuth)); err != nil {
+	if err := s.checkNewImage(r.Context(), c, nil, spec, pullLogin{auth: r.Header.Get(headerRegistryAuth)}); err != nil {
 		return err
 	}
 	if err := checkProxyPorts(r.Context(), c, spec); err != nil {
@@ -213,7 +213,8 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 		}
 		warnings = append(warnings, s.pinImage(r, &spec, old)...)
 		warnings = append(warnings, specs.Warnings(spec)...)
-		if err := s.checkNewImage(r.Context(), c, old, spec, creds.Auth); err != nil {
+		login := pullLogin{auth: creds.Auth, uncertain: creds.From == swarm.RegistryAuthFromPreviousSpec}
+		if err := s.checkNewImage(r.Context(), c, old, spec, login); err != nil {
 			return err
 		}
 		if err := checkProxyPorts(r.Context(), c, spec); err != nil {

@@ -62,19 +62,13 @@ func TestPrivateRegistries(t *testing.T) {
 				}
 				return err
 			})
-			out = c.docker(t, "vm1", "service", "update", "--quiet", "--detach", "--update-failure-action", "continue",
-				"--image", p.image("2"), service)
-			eventually(t, "a task with the old password is rejected", stepTimeout, func() error {
-				return p.checkRejected(t, c, service, "2")
-			})
+			out, err := c.tryDocker(t, "vm1", "service", "update", "--quiet", "--detach", "--image", p.image("2"), service)
+			if err == nil || !strings.Contains(err.Error(), "does not exist or needs a login") {
+				t.Errorf("service update with the old password: %v\n%s", err, out)
+			}
 			p.login(t, c, "second")
-			// The rejected update still changes the service, and Docker's command does not repeat an update that is out of
-			// sequence.
-			eventually(t, "the update with the new password is accepted", stepTimeout, func() error {
-				_, err := c.tryDocker(t, "vm1", "service", "update", "--quiet", "--with-registry-auth", "--force",
-					"--image", p.image("2"), service)
-				return err
-			})
+			out = c.docker(t, "vm1", "service", "update", "--quiet", "--with-registry-auth", "--force",
+				"--image", p.image("2"), service)
 			if p.expectPinned(t, c, service, "2") == digest {
 				t.Errorf("both tags have the digest %s; service update printed %s", digest, out)
 			}
@@ -82,7 +76,7 @@ func TestPrivateRegistries(t *testing.T) {
 			// Without credentials the command warns, and the tasks report why they cannot run.
 			none := p.image("none")
 			create := "docker -H unix:///run/miniswarm.sock service create --detach --name other " + none + " 2>&1"
-			out, err := c.Output(t.Context(), "vm1", "sh", "-c", create)
+			out, err = c.Output(t.Context(), "vm1", "sh", "-c", create)
 			warning := "image " + none + " could not be accessed on a registry to record\n" +
 				"its digest. Each node will access " + none + " independently,\n" +
 				"possibly leading to different nodes running different\nversions of the image.\n"

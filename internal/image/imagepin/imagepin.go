@@ -17,6 +17,16 @@ func SameTag(t, old swarm.TaskSpec) bool {
 	return tag != "" && tag == oldTag && hadDigest && !hasDigest
 }
 
+// SameDigest reports whether t and old name the same image, with a digest. The registry has nothing new about it.
+func SameDigest(t, old swarm.TaskSpec) bool {
+	if !HasDigest(t) || !HasDigest(old) {
+		return false
+	}
+	named, _ := reference.ParseNormalizedNamed(t.ContainerSpec.Image) // HasDigest has parsed both
+	oldNamed, _ := reference.ParseNormalizedNamed(old.ContainerSpec.Image)
+	return named.String() == oldNamed.String()
+}
+
 // HasDigest reports whether the image of t has a digest.
 func HasDigest(t swarm.TaskSpec) bool {
 	_, has := split(t)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/image/imagepin"
+	"github.com/miniswarm/miniswarm/internal/image/registryerror"
 )
 
 // imageResolver gives images their tag, digest and platforms, for real requests and dry runs alike. Docker's client
@@ -54,6 +55,10 @@ func (r *imageResolver) resolve(
 	}
 	image := t.ContainerSpec.Image
 	found, err := r.ask(ctx, cl, image, auth)
+	if registryerror.IsRateLimited(err) {
+		kept := imagepin.Keep(t, old, "") != ""
+		return []string{rateLimitWarning(image, kept, imagepin.HasDigest(*t))}
+	}
 	if err != nil {
 		cause := "its registry did not tell the present one (" +
 			strings.TrimPrefix(err.Error(), "Error response from daemon: ") + ")"
@@ -76,6 +81,18 @@ func (r *imageResolver) resolve(
 	return nil
 }
 
+func rateLimitWarning(image string, keptDigest, hasDigest bool) string {
+	result := "Pulls may fail too."
+	switch {
+	case keptDigest:
+		result += " The service keeps its digest, so a newer push is not deployed."
+	case !hasDigest:
+		result += " The service gets no digest, so nodes may run different versions."
+	}
+	return "cannot look up image " + image + ": the registry's rate limit is reached (HTTP 429).\n" + result + "\n" +
+		"Try again later, run 'docker login' and add --with-registry-auth, or use a registry mirror."
+}
+
 func (r *imageResolver) ask(
 	ctx context.Context, cl client.APIClient, image, auth string,
 ) (registry.DistributionInspect, error) {
@@ -89,17 +106,27 @@ func (r *imageResolver) ask(
 	return found, err
 }
 
-// ResolveImages asks about several images at a time, so that the writes of their services find the answers.
-func (c *recordingCLI) ResolveImages(ctx context.Context, logins map[string]string) {
+// ResolveImages asks about several images at a time, so that the writes of their services find the answers. It
+// returns the images that were found.
+func (c *recordingCLI) ResolveImages(ctx context.Context, logins map[string]string) map[string]bool {
 	rec := c.recorder()
+	var mu sync.Mutex // guards found
+	found := make(map[string]bool)
 	var g errgroup.Group
 	g.SetLimit(daemonclient.ParallelRequests(c.DockerEndpoint().Host))
 	for image, auth := range logins {
+		t := swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: image}}
+		if addTag(&t) == nil {
+			continue
+		}
 		g.Go(func() error {
-			t := swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: image}}
-			rec.images.resolve(ctx, rec.APIClient, &t, swarm.TaskSpec{}, auth) // the write prints the warnings
+			_, err := rec.images.ask(ctx, rec.APIClient, t.ContainerSpec.Image, auth) // the write warns of an error
+			mu.Lock()
+			defer mu.Unlock()
+			found[image] = err == nil
 			return nil
 		})
 	}
 	_ = g.Wait() // no function returns an error
+	return found
 }

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/docker/cli/cli/command"
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/registry"
 	"github.com/docker/docker/api/types/swarm"
@@ -37,8 +36,9 @@ func (d *deployment) check(ctx context.Context, steps []deployStep) error {
 	if err != nil {
 		return advice.Add(err, "%s", d.leftBehind())
 	}
+	found := d.askRegistries(ctx)
 	var errs []error
-	for _, p := range append(problems, d.missingImages(ctx, d.specs.Services)...) {
+	for _, p := range append(problems, d.missingImages(ctx, found)...) {
 		if p.Warning {
 			fmt.Fprintln(d.dc.Err(), d.locate(p))
 		} else {
@@ -144,10 +144,11 @@ const tooLarge = "the content is too large"
 // sizeLimits are the daemon's limits, by kind of object.
 var sizeLimits = map[string]string{"secret": "500 KiB", "config": "1000 KiB", "service": "4 MiB"}
 
-// missingImages returns the new images that neither their registry nor any node has, each with its first service.
-// An image that could not be checked gets a warning.
-func (d *deployment) missingImages(ctx context.Context, services []swarm.ServiceSpec) []api.Problem {
-	problems, seen := make([]api.Problem, len(services)), make(map[string]bool)
+// missingImages returns the new images that no node has or can pull, each with its first service. An image that could
+// not be checked gets a warning. found has the images that are known to be in their registries.
+func (d *deployment) missingImages(ctx context.Context, found map[string]bool) []api.Problem {
+	services := d.specs.Services
+	problems, seen := make([]api.Problem, len(services)), make(map[[2]string]bool)
 	var g errgroup.Group
 	g.SetLimit(daemonclient.ParallelRequests(d.dc.DockerEndpoint().Host))
 	for i, spec := range services {
@@ -156,17 +157,15 @@ func (d *deployment) missingImages(ctx context.Context, services []swarm.Service
 		isOff := mode != nil && mode.Replicas != nil && *mode.Replicas == 0
 		isScheduled := spec.Labels[cluster.LabelSchedule] != "" // the daemon would refuse it halfway
 		old, exists := d.deployed[spec.Name]
-		if seen[image] || image == old.Spec.Labels[compose.LabelImage] || slices.Contains(d.unbuilt, image) ||
-			!exists && !isScheduled && (isOff || d.resolveImage == "never") {
+		key := [2]string{image, old.ID} // each deployed service may have its own stored login
+		if found[image] || seen[key] || image == old.Spec.Labels[compose.LabelImage] ||
+			slices.Contains(d.unbuilt, image) || !exists && !isScheduled && (isOff || d.resolveImage == "never") {
 			continue
 		}
-		seen[image] = true
-		var auth string
-		if d.sendAuth {
-			auth, _ = command.RetrieveAuthTokenFromImage(d.dc.ConfigFile(), image) // the deployment reports an error
-		}
+		seen[key] = true
+		query, auth := url.Values{"image": {image}, "service": {old.ID}}, d.login(image)
 		g.Go(func() error {
-			if missing, err := checkImage(ctx, d.dc.Client(), image, auth); missing != nil {
+			if missing, err := checkImage(ctx, d.dc.Client(), query, auth); missing != nil {
 				problems[i] = api.Problem{Kind: "image", Name: spec.Name, Message: missing.Message}
 			} else if err != nil && ctx.Err() == nil { // an image that is not known to be missing is deployed
 				message := "deployed without a check: " + d.dc.Describe(err)
@@ -176,7 +175,13 @@ func (d *deployment) missingImages(ctx context.Context, services []swarm.Service
 		})
 	}
 	_ = g.Wait() // no function returns an error
-	return slices.DeleteFunc(problems, func(p api.Problem) bool { return p.Message == "" })
+	var distinct []api.Problem
+	for _, p := range problems {
+		if p.Message != "" && !slices.ContainsFunc(distinct, func(q api.Problem) bool { return q.Message == p.Message }) {
+			distinct = append(distinct, p)
+		}
+	}
+	return distinct
 }
 
 // locate returns a problem with its file, line and key.
@@ -227,16 +232,16 @@ func (d *deployment) noteOldEngine(services []swarm.ServiceSpec) {
 	}
 }
 
-// checkImage returns the daemon's refusal if neither the registry nor any node has the image. err means that the daemon
+// checkImage returns the daemon's refusal if no node has or can pull the image of the query. err means that the daemon
 // could not be asked.
 func checkImage(
-	ctx context.Context, cl client.APIClient, image, auth string,
+	ctx context.Context, cl client.APIClient, query url.Values, auth string,
 ) (missing *daemonclient.RefusalError, err error) {
 	header := make(http.Header)
 	if auth != "" {
 		header.Set(registry.AuthHeader, auth)
 	}
-	path := api.CheckImage.URL(url.Values{"image": {image}})
+	path := api.CheckImage.URL(query)
 	answer, err := daemonclient.Open(ctx, cl, http.MethodGet, path, header, nil)
 	refusal, refused := errors.AsType[*daemonclient.RefusalError](err)
 	switch {
@@ -247,5 +252,5 @@ func checkImage(
 	case refused && refusal.Status == http.StatusNotFound: // an earlier release has no such check
 		return nil, nil
 	}
-	return nil, fmt.Errorf("cannot check whether image %s exists: %w", image, advice.FailedRead(err))
+	return nil, fmt.Errorf("cannot check whether image %s exists: %w", query.Get("image"), advice.FailedRead(err))
 }

@@ -35,7 +35,7 @@ type CLI interface {
 	// PrintPlan prints what the collected changes would do.
 	PrintPlan(ctx context.Context, unbuilt ...string) error
 	// ResolveImages asks the registries about images, each with its login. The client keeps the answers.
-	ResolveImages(ctx context.Context, logins map[string]string)
+	ResolveImages(ctx context.Context, logins map[string]string) (found map[string]bool)
 	// Waiter waits for the services that the client has written so far.
 	Waiter() converge.Waiter
 	// SetContent gives a secret or config new content, or adds that to the dry run.
@@ -180,7 +180,7 @@ func (d *deployment) prepare(ctx context.Context, dry bool) ([]deployStep, error
 	if err := d.check(ctx, steps); err != nil {
 		return nil, err
 	}
-	return steps, d.askRegistries(ctx)
+	return steps, nil
 }
 
 // leftBehind says what has become of the cluster if the deployment ends before it has begun to write.

@@ -13,7 +13,6 @@ import (
 
 	"github.com/containerd/platforms"
 	"github.com/distribution/reference"
-	"github.com/docker/cli/cli/command"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -31,12 +30,10 @@ type imageSources struct {
 	kept []api.Image
 	// refusal says why the cluster takes no images; nil if it does.
 	refusal error
-	// inRegistry has the answers so far: a silent registry takes long.
-	inRegistry map[string]bool
 }
 
 func askSources(ctx context.Context, d *deployment) (*imageSources, error) {
-	s := &imageSources{d: d, inRegistry: make(map[string]bool)}
+	s := &imageSources{d: d}
 	var err error
 	if s.kept, err = image.Kept(ctx, d.dc.Client()); errors.Is(err, image.ErrOldManager) {
 		s.refusal = err
@@ -72,7 +69,8 @@ func (s *imageSources) find(ctx context.Context, written string, old swarm.Servi
 		return "because the folder " + shownPath(buildContext) + " does not exist"
 	case imagepin.HasDigest(old.Spec.TaskTemplate) && repository(had) == repository(written):
 		// The registry has worked. It may be down, or want the login that the service has stored.
-		if missing, _ := checkImage(ctx, s.d.dc.Client(), written, s.login(written)); missing == nil {
+		query := url.Values{"image": {written}}
+		if missing, _ := checkImage(ctx, s.d.dc.Client(), query, s.d.login(written)); missing == nil {
 			return "from its registry"
 		}
 	}
@@ -84,18 +82,7 @@ func (s *imageSources) find(ctx context.Context, written string, old swarm.Servi
 }
 
 func (s *imageSources) registryHas(ctx context.Context, name string) bool {
-	if _, asked := s.inRegistry[name]; !asked {
-		_, err := s.d.dc.Client().DistributionInspect(ctx, name, s.login(name))
-		s.inRegistry[name] = err == nil
-	}
-	return s.inRegistry[name]
-}
-
-func (s *imageSources) login(name string) (auth string) {
-	if s.d.sendAuth {
-		auth, _ = command.RetrieveAuthTokenFromImage(s.d.dc.ConfigFile(), name) // the deployment reports an error
-	}
-	return auth
+	return s.d.dc.ResolveImages(ctx, map[string]string{name: s.d.login(name)})[name]
 }
 
 func repository(ref string) string {
@@ -134,24 +121,4 @@ func platformsFor(nodes []swarm.Node, p *swarm.Placement) (found []string) {
 	key := func(platform string) string { return fmt.Sprint(platform == own, platform) }
 	slices.SortFunc(found, func(a, b string) int { return strings.Compare(key(a), key(b)) })
 	return found
-}
-
-// askRegistries looks up the digests that writeService will need, side by side. A distant registry takes about a second
-// for each image, which would otherwise be most of an unchanged deployment.
-func (d *deployment) askRegistries(ctx context.Context) error {
-	logins := make(map[string]string) // by image
-	for _, spec := range d.specs.Services {
-		image := spec.TaskTemplate.ContainerSpec.Image
-		isNew := image != d.deployed[spec.Name].Spec.Labels[compose.LabelImage]
-		if d.resolveImage == "never" || d.resolveImage == "changed" && !isNew || slices.Contains(d.unbuilt, image) {
-			continue
-		}
-		var auth string
-		if d.sendAuth {
-			auth, _ = command.RetrieveAuthTokenFromImage(d.dc.ConfigFile(), image) // writeService reports an error
-		}
-		logins[image] = auth
-	}
-	d.dc.ResolveImages(ctx, logins)
-	return ctx.Err()
 }

@@ -20,7 +20,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/imagepin"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 	"github.com/miniswarm/miniswarm/internal/service/outcome"
-	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
 // createNetworks creates the networks that the stack does not have yet.
@@ -163,7 +162,7 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (done co
 			return done, fmt.Errorf("cannot read the registry login for image %s: %w", c.Image, err)
 		}
 	}
-	resolve := d.resolveImage != "never" && !slices.Contains(d.unbuilt, c.Image)
+	resolve := d.needsLookup(spec)
 	if !exists {
 		opts := swarm.ServiceCreateOptions{EncodedRegistryAuth: auth, QueryRegistry: resolve}
 		created, err := d.dc.Client().ServiceCreate(ctx, spec, opts)
@@ -176,8 +175,8 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (done co
 		done.ID, done.Headline, done.Done = created.ID, "Creating service "+spec.Name, "Created"
 		return done, nil
 	}
-	if d.resolveImage != "always" && c.Image == old.Spec.Labels[compose.LabelImage] {
-		c.Image, resolve = old.Spec.TaskTemplate.ContainerSpec.Image, false // with its digest
+	if d.keepsImage(spec) {
+		c.Image = old.Spec.TaskTemplate.ContainerSpec.Image // with its digest
 		imagepin.KeepPlatforms(&spec.TaskTemplate, old.Spec.TaskTemplate)
 	}
 	keepSpelling(&spec, old.Spec)

@@ -1,0 +1,50 @@
+package stack
+
+import (
+	"context"
+	"slices"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/image/imagepin"
+	"github.com/miniswarm/miniswarm/internal/stack/compose"
+)
+
+// keepsImage reports whether a deployed service keeps its image, with the digest and platforms that it has.
+func (d *deployment) keepsImage(spec swarm.ServiceSpec) bool {
+	old, exists := d.deployed[spec.Name]
+	if !exists {
+		return false
+	}
+	sameName := spec.TaskTemplate.ContainerSpec.Image == old.Spec.Labels[compose.LabelImage]
+	return sameName && d.resolveImage != "always" || imagepin.SameDigest(spec.TaskTemplate, old.Spec.TaskTemplate)
+}
+
+// needsLookup reports whether the registry is asked about a service's image. Each lookup downloads a manifest, which
+// may count toward the registry's rate limit.
+func (d *deployment) needsLookup(spec swarm.ServiceSpec) bool {
+	isUnbuilt := slices.Contains(d.unbuilt, spec.TaskTemplate.ContainerSpec.Image)
+	return d.resolveImage != "never" && !isUnbuilt && !d.keepsImage(spec)
+}
+
+// askRegistries looks up the digests that writeService will need, side by side. A distant registry takes about a second
+// for each image, which would otherwise be most of an unchanged deployment.
+func (d *deployment) askRegistries(ctx context.Context) (found map[string]bool) {
+	logins := make(map[string]string) // by image
+	for _, spec := range d.specs.Services {
+		if d.needsLookup(spec) {
+			image := spec.TaskTemplate.ContainerSpec.Image
+			logins[image] = d.login(image)
+		}
+	}
+	return d.dc.ResolveImages(ctx, logins)
+}
+
+// login returns the user's login for an image's registry, if --with-registry-auth is given.
+func (d *deployment) login(image string) (auth string) {
+	if d.sendAuth {
+		auth, _ = command.RetrieveAuthTokenFromImage(d.dc.ConfigFile(), image) // writeService reports an error
+	}
+	return auth
+}

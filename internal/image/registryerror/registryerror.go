@@ -1,0 +1,23 @@
+// Package registryerror classifies the registry errors that Docker Engine passes on. The engine's HTTP status varies
+// with its version and with the step that failed, but its message has the registry's error code in lowercase.
+package registryerror
+
+import "regexp"
+
+var (
+	notFound = regexp.MustCompile(`manifest unknown|name unknown`)
+	// A code stands alone, unlike the word in "connect: permission denied". For a registry with basic auth, the engine
+	// itself notices that it has no login.
+	denied = regexp.MustCompile(`(?m)(^|: )(denied|unauthorized|no basic auth credentials)(:|$)`)
+	// A response that is not JSON has no code.
+	rateLimited = regexp.MustCompile(`toomanyrequests|HTTP 429 |429 Too Many Requests`)
+)
+
+// IsNotFound reports whether the registry has no such image.
+func IsNotFound(err error) bool { return err != nil && notFound.MatchString(err.Error()) }
+
+// IsDenied reports whether the registry refuses access. Docker Hub also does so if the repository does not exist.
+func IsDenied(err error) bool { return err != nil && denied.MatchString(err.Error()) }
+
+// IsRateLimited reports whether the client has reached the registry's rate limit.
+func IsRateLimited(err error) bool { return err != nil && rateLimited.MatchString(err.Error()) }

@@ -1,0 +1,29 @@
+package registryerror
+
+import (
+	"errors"
+	"testing"
+)
+
+func TestClassification(t *testing.T) {
+	classes := map[string]func(error) bool{"not found": IsNotFound, "denied": IsDenied, "limited": IsRateLimited}
+	const head = `Head "https://registry.test/v2/denied/manifests/1": `
+	for _, c := range []struct{ message, want string }{
+		{"manifest unknown: manifest unknown", "not found"},
+		{"name unknown: repository name not known to registry", "not found"},
+		{"errors:\ndenied: requested access to the resource is denied\nunauthorized: authentication required\n", "denied"},
+		{head + "denied", "denied"},
+		{head + "unauthorized: incorrect username or password", "denied"},
+		{head + "no basic auth credentials", "denied"},
+		{"toomanyrequests: You have reached your pull rate limit.", "limited"},
+		{"error parsing HTTP 429 response body: invalid character 'T'", "limited"},
+		{head + "dial tcp 192.0.2.1:429: connect: permission denied", ""},
+		{"authorization denied by plugin opa: request rejected", ""},
+	} {
+		for class, is := range classes {
+			if got := is(errors.New(c.message)); got != (class == c.want) {
+				t.Errorf("%q: %s = %t", c.message, class, got)
+			}
+		}
+	}
+}
