@@ -64,7 +64,11 @@ func settings(root string) []Finding {
 		out = append(out, Broken(check, "Make sure that /proc/sys is mounted and that miniswarm may read it.",
 			"cannot read net.ipv4.ip_forward, which must be 1 for containers to be reached: %v", err))
 	} else if v := strings.TrimSpace(string(b)); v != "1" {
-		out = append(out, Broken(check, "1. Run 'sysctl -w net.ipv4.ip_forward=1'. 2. Find out which program resets it.",
+		out = append(out, Broken(check,
+			"1. Run 'sysctl -w net.ipv4.ip_forward=1'. "+
+				"2. Add net.ipv4.ip_forward=1 to /etc/sysctl.d/99-ip-forward.conf, "+
+				"because Docker's nftables backend does not set it at boot. "+
+				"3. If it changes again, find out which program resets it.",
 			"net.ipv4.ip_forward is %q: containers cannot be reached through this machine", v))
 	}
 	count, limit := number(read("net/netfilter/nf_conntrack_count")), number(read("net/netfilter/nf_conntrack_max"))

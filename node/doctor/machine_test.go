@@ -3,11 +3,13 @@ package doctor
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/system"
@@ -66,6 +68,16 @@ func TestInvalidEngineAddress(t *testing.T) {
 		if !has(fs, "engine", Failure, "not a valid address") || !strings.Contains(fs[0].Cure, "--engine") {
 			t.Errorf("%s: %+v", host, fs)
 		}
+	}
+}
+
+func TestForwardingHintSurvivesAReboot(t *testing.T) {
+	root := t.TempDir()
+	if err := os.CopyFS(root, fstest.MapFS{"net/ipv4/ip_forward": {Data: []byte("0\n")}}); err != nil {
+		t.Fatal(err)
+	}
+	if found := fmt.Sprintf("%+v", settings(root)); !strings.Contains(found, "/etc/sysctl.d/") {
+		t.Errorf("the hint names no persistent setting: %s", found)
 	}
 }
 
