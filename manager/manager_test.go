@@ -423,6 +423,9 @@ func TestRemovedNodeIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if !s.m.removed(id) {
+		t.Error("followers would accept the removed node")
+	}
 	conn := s.session(worker)
 	if conn == nil {
 		return
