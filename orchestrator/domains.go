@@ -1,7 +1,6 @@
 package orchestrator
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -27,21 +26,28 @@ func dropTakenDomains(snap *cluster.Snapshot, s *cluster.Service) (note string) 
 	return note
 }
 
-// keepRestrictions adjusts the domains of a service that has rolled back from failed, so that no restriction of an
-// administrator is weakened: a deploy key can make an update fail. It returns what to add to the message of the update.
-func keepRestrictions(snap *cluster.Snapshot, failed, s *cluster.Service) (note string) {
+// dropRestrictedPaths removes the paths that would bypass an administrator's restriction from a service that has rolled
+// back from failed: a deploy key can make an update fail. It returns what to add to the message of the update.
+func dropRestrictedPaths(snap *cluster.Snapshot, failed, s *cluster.Service) (note string) {
 	for _, d := range restriction.Added(failed, s) {
 		if restriction.Weakened(snap, restriction.Serving(snap, d), s) != "" {
 			s.Spec.Labels = domain.Without(s.Spec.Labels, d.SameRoute)
 			note += "; " + d.URL() + " is not restored, because another service restricts access to it"
 		}
 	}
-	for _, d := range restriction.Abandoned(snap, failed, s) {
-		s.Spec.Labels = maps.Clone(s.Spec.Labels)
-		s.Spec.Labels[cluster.LabelDomain] = domain.Format(append(domain.Of(&s.Spec), d))
-		note += "; the service keeps " + d.URL() + ", so that access to it stays restricted"
-	}
 	return note
+}
+
+// abandonsRestriction reports whether a rollback would give up a domain that an administrator has restricted, and that
+// a deploy key could then serve without the restriction.
+func abandonsRestriction(snap *cluster.Snapshot, s *cluster.Service) bool {
+	deploys := func(g cluster.Grant) bool { return len(g.Stacks) > 0 }
+	if c := snap.Cluster(); c == nil || !slices.ContainsFunc(c.Grants, deploys) {
+		return false
+	}
+	earlier := *s
+	earlier.Spec = *s.PreviousSpec
+	return len(restriction.Abandoned(snap, s, &earlier)) > 0
 }
 
 // proxyPortsNote names a service that needs port 80 or 443 in another way than s: one has a domain, and the other

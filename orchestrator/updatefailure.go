@@ -111,6 +111,10 @@ func failUpdate(snap *cluster.Snapshot, c *cluster.Service, rollBack bool, why, 
 	case status.State == swarm.UpdateStateRollbackStarted:
 		did = statuscode.Paused.Text("rollback")
 		status.State = swarm.UpdateStateRollbackPaused
+	case rollBack && c.PreviousSpec != nil && abandonsRestriction(snap, c):
+		status.State = swarm.UpdateStatePaused
+		note = "; a rollback would give up a restricted domain, so an administrator has to run " +
+			"'miniswarm service rollback " + c.Spec.Name + "'"
 	case rollBack && c.PreviousSpec != nil:
 		did = statuscode.RolledBack.Text()
 		status.State = swarm.UpdateStateRollbackStarted
@@ -118,7 +122,7 @@ func failUpdate(snap *cluster.Snapshot, c *cluster.Service, rollBack bool, why, 
 		c.Spec = settings.KeepScaled(*c.PreviousSpec, &failed.Spec)
 		c.Spec.Labels, _ = settings.GuardsAfterRollback(c.Spec.Labels, failed.Spec.Labels)
 		note = dropTakenDomains(snap, c)
-		note += keepRestrictions(snap, &failed, c)
+		note += dropRestrictedPaths(snap, &failed, c)
 		note += proxyPortsNote(snap, c)
 		details.RolledBack, details.Why = true, why+note
 		c.SpecVersion, c.RegistryAuth = c.PreviousSpecVersion, c.PreviousRegistryAuth

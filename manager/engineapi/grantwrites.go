@@ -27,7 +27,7 @@ import (
 func admitted(r *http.Request, snap *cluster.Snapshot, changes []cluster.Change) (admit.Result, error) {
 	g := caller.Of(r.Context()).Grant
 	if g == nil {
-		changes = admit.WithAuthors(snap, cluster.GuardByAdministrator, r.Header.Values(api.HeaderRestrict), changes)
+		changes = byAdministrator(r).WithAuthors(snap, changes)
 		return admit.Result{Changes: changes}, admit.SpareVolumes(snap, changes)
 	}
 	if _, err := grants.WithID(snap, g.ID); err != nil {
@@ -36,17 +36,28 @@ func admitted(r *http.Request, snap *cluster.Snapshot, changes []cluster.Change)
 	return admit.Changes(snap, g, r.Header.Get(headerRegistryAuth), changes)
 }
 
+// byAdministrator describes a request that no key has sent.
+func byAdministrator(r *http.Request) admit.Request {
+	return admit.Request{
+		Sender:   cluster.GuardByAdministrator,
+		Explicit: r.Header.Values(api.HeaderRestrict),
+		Rollback: r.Pattern == string(api.RollBackStack) || r.URL.Query().Get("rollback") == "previous",
+	}
+}
+
 // admittedSpec comes before the other checks of a spec, and adds the access restrictions that a key has omitted. It
 // returns notes about them. old is nil for a new service.
 func admittedSpec(
 	r *http.Request, snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service,
 ) (notes []string, err error) {
 	badLabel := specs.CheckGuards(*spec, old)
-	if g := caller.Of(r.Context()).Grant; g != nil {
-		asked := &cluster.Service{Service: swarm.Service{Spec: *spec}}
-		notes, err = admit.Spec(snap, g, asked, old)
-		*spec = asked.Spec
+	asked := &cluster.Service{Service: swarm.Service{Spec: *spec}}
+	g := caller.Of(r.Context()).Grant
+	if g == nil {
+		return byAdministrator(r).Takeovers(snap, old, asked), badLabel
 	}
+	notes, err = admit.Spec(snap, g, asked, old)
+	*spec = asked.Spec
 	return notes, cmp.Or(err, badLabel)
 }
 

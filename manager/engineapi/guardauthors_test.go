@@ -185,3 +185,52 @@ func TestNoAuthorIsStoredBesideAnOlderManager(t *testing.T) {
 	}
 	key.removes("shop_web", false)
 }
+
+func TestARollbackKeepsTheOwnersValueDeployable(t *testing.T) {
+	for _, how := range []string{"service", "stack"} {
+		for _, byKey := range []bool{false, true} {
+			admin, key := withLogins(t)
+			owner, other := key, admin
+			if byKey {
+				owner, other = admin, key
+			}
+			owner.updated(site(t, "shop_web", "shop.test", "1", allow, "192.0.2.1"), "")
+			must[any](owner, http.StatusOK, "POST", api.BeginRelease.Path("shop"), api.BeginRequest{})
+			wider := site(t, "shop_web", "shop.test", "2", allow, "192.0.2.0/24")
+			owner.updated(wider, "")
+			if how == "service" {
+				other.updated(wider, "&rollback=previous")
+			} else {
+				must[any](other, http.StatusOK, "POST", api.RollBackStack.Path("shop"), api.RollbackRequest{To: 1})
+			}
+			key.updated(wider, "")
+		}
+	}
+}
+
+func TestAnAdministratorTakesOverByRepeatingTheValue(t *testing.T) {
+	admin, key := withLogins(t)
+	file := site(t, "shop_web", "shop.test", "1", allow, "192.0.2.1")
+	key.updated(file, "")
+	contains(t, admin.do("POST", admin.updatePath("shop_web"), file, api.HeaderRestrict, allow).body,
+		"belonged to a deploy key")
+	key.removes("shop_web", false)
+}
+
+func TestAFailedUpdateLeavesNoRestrictedDomainToAKey(t *testing.T) {
+	admin, _ := withLogins(t)
+	spec := site(t, "shop_web", "shop.test:80,new.test", "2", allow, "192.0.2.1")
+	spec.UpdateConfig = &swarm.UpdateConfig{FailureAction: swarm.UpdateFailureActionRollback}
+	admin.updated(spec, "")
+	endsAs := func(want swarm.UpdateState) {
+		t.Helper()
+		svc := *admin.control.snapshot().ServiceNamed("shop_web")
+		svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating}
+		if got := orchestrator.FailUpdate(admin.control.snapshot(), &svc, "").UpdateStatus; got.State != want {
+			t.Errorf("the update is %s, want %s: %s", got.State, want, got.Message)
+		}
+	}
+	endsAs(swarm.UpdateStatePaused)
+	must[any](admin, http.StatusNoContent, "DELETE", api.RemoveGrant.Path("ci"), nil)
+	endsAs(swarm.UpdateStateRollbackStarted)
+}

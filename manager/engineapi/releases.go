@@ -46,6 +46,7 @@ func editStack[A any](c Manager, w http.ResponseWriter, r *http.Request, edit fu
 			return nil, apierror.NoHistory.Mark(apierror.Conflict("%v", err))
 		}
 		stack := releases.Of(snap, r.PathValue("id"), time.Now())
+		stack.ByKey = restricted(r)
 		if audit.IsOn(snap) {
 			stack.Author = caller.Of(r.Context()).Name()
 		}
@@ -85,6 +86,7 @@ func dryRunRollback(
 	snap *cluster.Snapshot, ids cluster.IDs, w http.ResponseWriter, r *http.Request, req api.RollbackRequest,
 ) error {
 	stack := releases.Of(snap, r.PathValue("id"), time.Now())
+	stack.ByKey = restricted(r)
 	answer, err := stack.RollBack(req, ids)
 	if err != nil {
 		return err

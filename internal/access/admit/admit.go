@@ -65,7 +65,7 @@ func refusal(grant *cluster.Grant, object string, f *fault) error {
 // Changes returns what to store for the changes of one transaction, or a refusal. login is the registry login that
 // came with the request. Nothing that the arguments point to is modified.
 func Changes(snap *cluster.Snapshot, grant *cluster.Grant, login string, changes []cluster.Change) (Result, error) {
-	changes = WithAuthors(snap, cluster.GuardByKey, nil, changes)
+	changes = Request{Sender: cluster.GuardByKey}.WithAuthors(snap, changes)
 	j := &judge{snap: snap, grant: grant, login: login, changes: changes, claims: map[string]string{}}
 	for _, c := range changes {
 		if err := j.change(c); err != nil {

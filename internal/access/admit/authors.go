@@ -6,36 +6,63 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/https/restriction"
+	"github.com/miniswarm/miniswarm/internal/https/rules"
 )
 
-// WithAuthors returns the changes of a request with the owner of each access restriction recorded. No other code
-// writes that record. A restriction that carries over from an administrator's stays the administrator's. Any other
-// belongs to whoever sets its value. explicit has the labels that the sender sets even if their value stays.
-func WithAuthors(
-	snap *cluster.Snapshot, sender cluster.GuardAuthor, explicit []string, changes []cluster.Change,
-) []cluster.Change {
+// Request has what decides who owns the access restrictions that a request writes.
+type Request struct {
+	Sender cluster.GuardAuthor
+	// Explicit has the labels that the sender sets even if their value stays.
+	Explicit []string
+	// Rollback is set if the sender has not chosen the values.
+	Rollback bool
+}
+
+// WithAuthors returns the changes with the owner of each restriction recorded. No other code writes that record.
+func (r Request) WithAuthors(snap *cluster.Snapshot, changes []cluster.Change) []cluster.Change {
 	changes = slices.Clone(changes)
 	for i, c := range changes {
 		asked, ok := c.Object.(*cluster.Service)
 		if !ok {
 			continue
 		}
-		old, next := snap.Service(c.ID), *asked
+		next := *asked
 		for _, label := range domain.Guards {
-			if !domain.HasGuard(asked, label) {
-				continue
-			}
-			inherited := slices.ContainsFunc(predecessors(snap, old, asked), func(from predecessor) bool {
-				return restriction.ByAdministrator(snap, from.Service, label)
-			})
-			switch {
-			case inherited:
-				next.GuardAuthors = next.GuardAuthors.With(snap, label, cluster.GuardByAdministrator)
-			case old == nil, old.Spec.Labels[label] != asked.Spec.Labels[label], slices.Contains(explicit, label):
-				next.GuardAuthors = next.GuardAuthors.With(snap, label, sender)
+			if domain.HasGuard(asked, label) {
+				next.GuardAuthors = next.GuardAuthors.With(snap, label, r.author(snap, snap.Service(c.ID), asked, label))
 			}
 		}
 		changes[i].Object = &next
 	}
 	return changes
+}
+
+// author returns who owns a restriction of next. One that carries over from an administrator's stays the
+// administrator's. Any other belongs to whoever has set its value last. old is nil for a new service.
+func (r Request) author(snap *cluster.Snapshot, old, next *cluster.Service, label string) cluster.GuardAuthor {
+	fromKey := false
+	for _, from := range predecessors(snap, old, next) {
+		if restriction.ByAdministrator(snap, from.Service, label) {
+			return cluster.GuardByAdministrator
+		}
+		isStored := from.ID != "" // a release does not say who owned the restrictions of a removed service
+		fromKey = fromKey || isStored && domain.HasGuard(from.Service, label)
+	}
+	unchanged := old != nil && old.Spec.Labels[label] == next.Spec.Labels[label] && !slices.Contains(r.Explicit, label)
+	if fromKey && (unchanged || r.Rollback) {
+		return cluster.GuardByKey
+	}
+	return r.Sender
+}
+
+// Takeovers tells an administrator which restrictions of a deploy key an update takes over.
+func (r Request) Takeovers(snap *cluster.Snapshot, old, next *cluster.Service) (notes []string) {
+	for _, label := range domain.Guards {
+		wasKeys := old != nil && domain.HasGuard(old, label) && !restriction.ByAdministrator(snap, old, label)
+		if wasKeys && domain.HasGuard(next, label) && r.author(snap, old, next, label) != cluster.GuardByKey {
+			notes = append(notes, rules.Flag(label)+" of service "+old.Spec.Name+
+				" belonged to a deploy key; from now on, only an administrator can change it")
+		}
+	}
+	return notes
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -49,7 +50,8 @@ func predecessors(snap *cluster.Snapshot, old, next *cluster.Service) (all []pre
 	}
 	for _, d := range restriction.Added(old, next) {
 		from := restriction.Serving(snap, d)
-		if !restriction.Protected(snap, from) {
+		isHandover := from != nil && slices.ContainsFunc(domain.Of(&from.Spec), d.SameRoute)
+		if !isHandover && !restriction.Protected(snap, from) {
 			from = lastOwner(snap, StackOf(next), d)
 		}
 		if from != nil {

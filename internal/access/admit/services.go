@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/https/restriction"
 )
 
 const containerField = "TaskTemplate.ContainerSpec."
@@ -33,6 +34,7 @@ func (j *judge) service(c cluster.Change) *fault {
 	}
 	if asked != nil {
 		next, stack := *asked, StackOf(asked)
+		next.Spec.Labels = restriction.Pinned(j.snap, old, next.Spec.Labels)
 		if f := j.checkSpec(stack, &next.Spec); f != nil {
 			return f
 		}

@@ -41,6 +41,17 @@ func Protected(snap *cluster.Snapshot, svc *cluster.Service) bool {
 	return slices.ContainsFunc(domain.Guards, func(label string) bool { return ByAdministrator(snap, svc, label) })
 }
 
+// Pinned returns labels with the values of the restrictions that an administrator has set on svc. A key's rollback
+// needs it: after a return to a narrower allowlist, the key could not deploy the administrator's value again.
+func Pinned(snap *cluster.Snapshot, svc *cluster.Service, labels map[string]string) map[string]string {
+	for _, label := range domain.Guards {
+		if ByAdministrator(snap, svc, label) {
+			labels, _ = domain.KeepGuards(labels, map[string]string{label: svc.Spec.Labels[label]})
+		}
+	}
+	return labels
+}
+
 // Secret returns the full name of the secret with the credentials of a service that has basic auth.
 func Secret(snap *cluster.Snapshot, svc *cluster.Service) string {
 	labels := svc.Spec.Labels

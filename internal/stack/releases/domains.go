@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/https/restriction"
 	"github.com/miniswarm/miniswarm/internal/https/rules"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -87,6 +88,9 @@ func (b *rollback) keepGuards(spec *swarm.ServiceSpec) error {
 				continue
 			}
 			kept, _ := settings.GuardsAfterRollback(earlier, svc.Spec.Labels)
+			if b.ByKey {
+				kept = restriction.Pinned(b.snap, svc, kept)
+			}
 			if from != nil && kept[guard] != spec.Labels[guard] {
 				return fmt.Errorf("it would take the place of %s and %s, whose labels %s differ: "+
 					"give both the same value first, or deploy the earlier file", from.Spec.Name, svc.Spec.Name, guard)

@@ -31,6 +31,8 @@ const (
 type Stack struct {
 	// Author is recorded in a release that begins.
 	Author string
+	// ByKey is set if a key asks for a rollback.
+	ByKey bool
 
 	name string
 	snap *cluster.Snapshot
