@@ -49,8 +49,9 @@ type Adapter struct {
 	// that hangs.
 	negotiated  atomic.Pointer[versionedClient]
 	negotiating chan struct{}
-	// calls has an element for each request in progress. All tasks of a node may call at once.
-	calls chan struct{}
+	// These have an element for each request in progress. All tasks of a node may call at once. Pulls and stops can
+	// take minutes, so they must hold up neither short calls nor each other.
+	calls, pulls, stops chan struct{}
 }
 
 // ValidAddress reports whether host is an address at which [Open] can reach an engine: unix, tcp or http.
@@ -84,9 +85,12 @@ func Open(host string) (*Adapter, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the address is not usable: %w", err)
 	}
+	files := openfiles.Own()
 	return &Adapter{
 		base: base, transport: transport, proxy: newProxy(base), negotiating: make(chan struct{}, 1),
-		calls: make(chan struct{}, openfiles.Own().EngineCalls()),
+		calls: make(chan struct{}, files.EngineCalls()),
+		pulls: make(chan struct{}, files.Pulls()),
+		stops: make(chan struct{}, files.Stops()),
 	}, nil
 }
 
@@ -182,7 +186,12 @@ func (a *Adapter) Image(ctx context.Context, ref string) (string, error) {
 
 // Pull implements Engine.
 func (a *Adapter) Pull(ctx context.Context, ref, auth string, answered func()) error {
-	body, err := call(ctx, a, func(cli *client.Client) (io.ReadCloser, error) {
+	release, err := acquire(ctx, a.pulls)
+	if err != nil {
+		return err
+	}
+	defer release()
+	body, err := callNow(ctx, a, func(cli *client.Client) (io.ReadCloser, error) {
 		return cli.ImagePull(ctx, ref, image.PullOptions{RegistryAuth: auth})
 	})
 	if err != nil {
@@ -296,9 +305,15 @@ func (a *Adapter) Stop(ctx context.Context, id string, grace *time.Duration) err
 		seconds := int(grace.Seconds())
 		o.Timeout = &seconds
 	}
-	return a.do(ctx, func(cli *client.Client) error {
-		return cli.ContainerStop(ctx, id, o)
+	release, err := acquire(ctx, a.stops)
+	if err != nil {
+		return err
+	}
+	defer release()
+	_, err = callNow(ctx, a, func(cli *client.Client) (struct{}, error) {
+		return struct{}{}, cli.ContainerStop(ctx, id, o)
 	})
+	return err
 }
 
 // Remove implements Engine.

@@ -73,15 +73,29 @@ func refusesVersion(err error) bool {
 	return cerrdefs.IsInvalidArgument(err) && strings.Contains(err.Error(), "supported API version is")
 }
 
-// call runs f with a client and classifies its error. If the engine refuses the API version, call negotiates again and
-// runs f once more. Calls wait for their turn, so f must not make another one.
-func call[T any](ctx context.Context, a *Adapter, f func(*client.Client) (T, error)) (result T, err error) {
+// acquire waits for a free slot.
+func acquire(ctx context.Context, slots chan struct{}) (release func(), err error) {
 	select {
-	case a.calls <- struct{}{}:
-		defer func() { <-a.calls }()
+	case slots <- struct{}{}:
+		return func() { <-slots }, nil
 	case <-ctx.Done():
-		return result, ctx.Err()
+		return nil, ctx.Err()
 	}
+}
+
+// call is callNow for short requests. They wait for their turn, so f must not make another one.
+func call[T any](ctx context.Context, a *Adapter, f func(*client.Client) (T, error)) (result T, err error) {
+	release, err := acquire(ctx, a.calls)
+	if err != nil {
+		return result, err
+	}
+	defer release()
+	return callNow(ctx, a, f)
+}
+
+// callNow runs f with a client and classifies its error. If the engine refuses the API version, callNow negotiates
+// again and runs f once more.
+func callNow[T any](ctx context.Context, a *Adapter, f func(*client.Client) (T, error)) (result T, err error) {
 	for range 2 {
 		var cli *client.Client
 		if cli, err = a.client(ctx); err != nil {

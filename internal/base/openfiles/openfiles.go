@@ -24,8 +24,14 @@ func (l Limit) Ports() int { return int(l / 4) }
 // Networks returns how many overlay networks may have a DNS server. Each has a socket for UDP and one for TCP.
 func (l Limit) Networks() int { return int(l / 16) }
 
-// EngineCalls returns how many requests may wait for Docker Engine at a time. Each has a connection.
-func (l Limit) EngineCalls() int { return int(l / 8) }
+// EngineCalls returns how many short requests may wait for Docker Engine at a time. Each has a connection.
+func (l Limit) EngineCalls() int { return int(l / 16) }
+
+// Pulls returns how many images may be pulled at a time. Each has a connection.
+func (l Limit) Pulls() int { return int(l / 32) }
+
+// Stops returns how many containers may be stopping at a time. Each has a connection.
+func (l Limit) Stops() int { return int(l / 32) }
 
 // Probes returns how many domains of a stack may be probed at a time. Each has a connection.
 func (l Limit) Probes() int { return int(l / 16) }
