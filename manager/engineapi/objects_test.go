@@ -522,18 +522,24 @@ func TestWarningAboutFewEntriesForSlowFollowers(t *testing.T) {
 
 func TestAClockThatIsAheadForgetsNoRemovedNode(t *testing.T) {
 	joined := time.Unix(1e9, 0)
-	c := &cluster.Cluster{Removed: map[string]time.Time{"expired": joined.Add(-time.Hour), "due": joined.Add(time.Hour)}}
-	c.ID = "c"
-	state := cluster.NewState()
-	changes := []cluster.Change{cluster.CreateOf(c), cluster.CreateOf(aNode("n", "vm2"))}
-	if _, err := state.Apply(&cluster.Txn{Time: joined, Changes: changes}, 1); err != nil {
-		t.Fatal(err)
-	}
-	snap := state.Snapshot()
-	if _, err := state.Apply(removeNodeTxn(snap, snap.Node("n"), joined.AddDate(0, 0, 100)), 2); err != nil {
-		t.Fatal(err)
-	}
-	if got := state.Snapshot().Cluster().Removed; got["due"].IsZero() || !got["expired"].IsZero() {
-		t.Errorf("the removed nodes are %v", got)
+	for name, until := range map[string]time.Time{"expired": joined.Add(-time.Hour), "due": joined.Add(time.Hour)} {
+		c := &cluster.Cluster{Removed: map[string]time.Time{"oldest": until.Add(-time.Minute)}}
+		c.ID = "c"
+		for i := range keptRemovals {
+			c.Removed[fmt.Sprint(i)] = until
+		}
+		state := cluster.NewState()
+		changes := []cluster.Change{cluster.CreateOf(c), cluster.CreateOf(aNode("n", "vm2"))}
+		if _, err := state.Apply(&cluster.Txn{Time: joined, Changes: changes}, 1); err != nil {
+			t.Fatal(err)
+		}
+		snap := state.Snapshot()
+		if _, err := state.Apply(removeNodeTxn(snap, snap.Node("n"), joined.AddDate(0, 0, 100)), 2); err != nil {
+			t.Fatal(err)
+		}
+		got := state.Snapshot().Cluster().Removed
+		if len(got) <= keptRemovals || got["oldest"].IsZero() != (name == "expired") {
+			t.Errorf("%s: %d nodes are refused, the oldest until %v", name, len(got), got["oldest"])
+		}
 	}
 }
