@@ -24,6 +24,8 @@ const (
 
 	// doubtDelay is how long a failed check of the leader delays an order.
 	doubtDelay = 2 * time.Minute
+	// maxAskPause is the longest time between two requests for renewal information.
+	maxAskPause = 12 * time.Hour
 	// maxOutages is how many attempts an order gets that the CA does not answer.
 	maxOutages = 8
 )
@@ -65,7 +67,7 @@ func followSuggestion(c *cluster.Certificate, info *acme.RenewalInfo, now time.T
 		c.RenewAt = info.SelectedTime
 	}
 	if info.RetryAfter != nil {
-		c.AskAt = now.Add(min(max(info.RetryAfter.Sub(now), time.Minute), 12*time.Hour))
+		c.AskAt = now.Add(min(max(info.RetryAfter.Sub(now), time.Minute), maxAskPause))
 	}
 }
 
@@ -137,10 +139,18 @@ func backOff(c *cluster.Certificate, f failure, circumstances string, now time.T
 	if f.Code == codeRateLimited && f.retryAfter.IsZero() {
 		least = time.Hour
 	} else if !f.retryAfter.IsZero() {
-		least = max(least, min(f.retryAfter.Sub(now), week))
+		least = max(least, min(f.retryAfter.Sub(now), longestPause(f.problem)))
 	}
 	o.Failure, o.Circumstances = f.problem, circumstances
 	o.RetryAt, o.Earliest = now.Add(max(inTime(c, pause, least, now), least)), now.Add(least)
+}
+
+// longestPause limits the pause after a failure, whatever the CA asks for.
+func longestPause(p problem) time.Duration {
+	if p.Code == codeRateLimited {
+		return week
+	}
+	return day
 }
 
 // pausesAfterRefusal returns the usual pause after the nth refusal in a row, and the least one. Even the least ones
@@ -161,14 +171,14 @@ func pausesAfterRefusal(n int) (usual, least time.Duration) {
 	return day, 6 * time.Hour
 }
 
-// forgetFuture drops the times that lie beyond the longest pause. They come from a clock that was far ahead, and to
+// forgetFuture drops the times that lie beyond their longest pause. They come from a clock that was far ahead, and to
 // wait for them would let the certificate expire.
 func forgetFuture(c *cluster.Certificate, now time.Time) {
-	for _, t := range []*time.Time{&c.AskAt, &c.Ordering.RetryAt, &c.Ordering.Earliest, &c.Ordering.Doubted} {
-		if t.After(now.Add(week + day)) {
-			*t = time.Time{}
-		}
-	}
+	o := &c.Ordering
+	c.AskAt = wallclock.Past(c.AskAt, now.Add(maxAskPause))
+	o.RetryAt = wallclock.Past(o.RetryAt, now.Add(longestPause(o.Failure)))
+	o.Earliest = wallclock.Past(o.Earliest, now.Add(longestPause(o.Failure)))
+	o.Doubted = wallclock.Past(o.Doubted, now)
 	c.Issued = slices.Clone(c.Issued)
 	for i := range c.Issued {
 		if wallclock.Future(c.Issued[i].Time, now) {

@@ -157,3 +157,20 @@ func TestNoTestReachesAPublicCA(t *testing.T) {
 		t.Errorf("dialed %s, or an HTTP proxy could", got)
 	}
 }
+
+func TestPausesFromAClockThatWasAhead(t *testing.T) {
+	for _, code := range []string{codeRefused, codeUnreachable, codeRateLimited} {
+		for _, lead := range []time.Duration{0, 12 * time.Hour, week} {
+			c, then := &cluster.Certificate{}, epoch.Add(lead)
+			c.Ordering.Doubted = then
+			followSuggestion(c, nil, then)
+			backOff(c, failure{problem: problem{Code: code}, retryAfter: then.Add(week)}, "", then)
+			forgetFuture(c, epoch)
+			for i, at := range []time.Time{c.AskAt, c.Ordering.RetryAt, c.Ordering.Earliest, c.Ordering.Doubted} {
+				if at.IsZero() != (lead > 0) {
+					t.Errorf("%s, %v ahead: time %d is %v", code, lead, i, at)
+				}
+			}
+		}
+	}
+}

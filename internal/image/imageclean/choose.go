@@ -8,6 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/image/imageproxy"
 )
 
@@ -85,7 +86,7 @@ func choose(records []record, images []docker.StoredImage, now time.Time) (candi
 		if len(pulls) == 0 || image.InUse {
 			continue
 		}
-		if c := candidateOf(image, pulls); !c.onlyIfShort || now.Sub(c.used) >= minIdle {
+		if c := candidateOf(image, pulls, now); !c.onlyIfShort || now.Sub(c.used) >= minIdle {
 			candidates = append(candidates, c)
 		}
 	}
@@ -102,7 +103,7 @@ func explained(pulls []record, name string) bool {
 	return imageproxy.Temporary(name) || slices.ContainsFunc(pulls, func(r record) bool { return r.explains(name) })
 }
 
-func candidateOf(image docker.StoredImage, pulls []record) candidate {
+func candidateOf(image docker.StoredImage, pulls []record, now time.Time) candidate {
 	c := candidate{id: image.ID, refs: []string{image.ID}}
 	for _, name := range image.Names {
 		if explained(pulls, name) {
@@ -119,7 +120,7 @@ func candidateOf(image docker.StoredImage, pulls []record) candidate {
 			c.refs = append(c.refs, r.Ref)
 		}
 		c.onlyIfShort = c.onlyIfShort || !r.kept()
-		if r.Used.After(c.used) {
+		if wallclock.Past(r.Used, now).After(c.used) { // at worst, a clock that is behind costs another pull
 			c.used = r.Used
 		}
 	}

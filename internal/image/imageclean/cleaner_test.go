@@ -330,3 +330,11 @@ func TestLargeDiskIsNotShortByItsShare(t *testing.T) {
 		t.Error("wrong limit")
 	}
 }
+
+func TestImageUsedByAClockThatWasAhead(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	records := []record{{Ref: "app:1", ID: "a", Used: now.AddDate(1, 0, 0)}}
+	if got, _ := choose(records, []docker.StoredImage{{ID: "a", Names: []string{"app:1"}}}, now); len(got) != 1 {
+		t.Errorf("the candidates are %v", got)
+	}
+}
