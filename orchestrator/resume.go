@@ -6,6 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -77,7 +78,7 @@ func resumable(snap *cluster.Snapshot, t *cluster.Task) (waiting []*cluster.Task
 			waiting = append(waiting, o)
 		case o.Wanted():
 			return nil, false
-		case o.Replaces == t.ID || o.CreatedAt.After(t.CreatedAt):
+		case o.Replaces == t.ID || tasktime.Compare(&o.Task, &t.Task) > 0:
 			// A failed update leaves newer tasks on the same node, which have ended or never started.
 			if elsewhere(o) || o.Status.State == swarm.TaskStateStarting || o.Status.State == swarm.TaskStateRunning {
 				return nil, false

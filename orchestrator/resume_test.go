@@ -68,3 +68,15 @@ func TestResumeConflictsWithTheAssignmentOfAReplacement(t *testing.T) {
 		t.Errorf("got %v, want a conflict:\n%s", err, s.table())
 	}
 }
+
+func TestTaskResumesAfterAClockThatWasAhead(t *testing.T) {
+	s, task := strandedDatabase(t)
+	future := s.now.AddDate(1, 0, 0)
+	older := *task
+	older.ID, older.NodeID, older.Status.State = "older", "n2", swarm.TaskStateFailed
+	older.Meta = swarm.Meta{Version: swarm.Version{Index: 1}, CreatedAt: future, UpdatedAt: future}
+	s.state.Restore(&older)
+	if len(Resume(s.state.Snapshot(), "n1", []string{task.ID})) == 0 {
+		t.Error("an older task on another node keeps the task from resuming")
+	}
+}

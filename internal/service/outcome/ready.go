@@ -25,7 +25,7 @@ func CrashLoop(t swarm.Task, all []swarm.Task) (proof time.Duration) {
 	const window = 5 * time.Minute
 	crashes := 0
 	for _, o := range all {
-		if SlotOf(o) == SlotOf(t) && EndedEarly(o) && t.CreatedAt.Sub(o.CreatedAt) < window {
+		if SlotOf(o) == SlotOf(t) && EndedEarly(o) && t.CreatedAt.Sub(o.CreatedAt).Abs() < window {
 			crashes, proof = crashes+1, max(proof, min(window, 2*o.Status.Timestamp.Sub(o.CreatedAt)))
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
@@ -32,7 +33,7 @@ func NewestBySlot(tasks []swarm.Task) []swarm.Task {
 	newest := make(map[string]swarm.Task)
 	for _, t := range tasks {
 		slot := SlotOf(t)
-		if old, ok := newest[slot]; !ok || old.CreatedAt.Before(t.CreatedAt) {
+		if old, ok := newest[slot]; !ok || tasktime.Compare(&old, &t) < 0 {
 			newest[slot] = t
 		}
 	}
@@ -133,7 +134,7 @@ func Current(svc swarm.Service, tasks []swarm.Task) (current []swarm.Task) {
 		slot := SlotIn(svc, t)
 		old, ok := bySlot[slot]
 		better := !ok || isWanted(t) && !isWanted(old) ||
-			isWanted(t) == isWanted(old) && old.CreatedAt.Before(t.CreatedAt)
+			isWanted(t) == isWanted(old) && tasktime.Compare(&old, &t) < 0
 		if better && !IsObsolete(svc, t) {
 			bySlot[slot] = t
 		}

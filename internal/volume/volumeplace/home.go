@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -57,7 +58,7 @@ func Record(slot []*cluster.Task) (record *cluster.Task) {
 	}
 	for _, t := range slot {
 		if (Home(t) != "" || gaveUp(t) || lacksData(t)) &&
-			(record == nil || cmp.Or(rank(t)-rank(record), t.CreatedAt.Compare(record.CreatedAt)) > 0) {
+			(record == nil || cmp.Or(rank(t)-rank(record), tasktime.Compare(&t.Task, &record.Task)) > 0) {
 			record = t
 		}
 	}

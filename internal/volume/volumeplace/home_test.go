@@ -2,6 +2,7 @@ package volumeplace
 
 import (
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
@@ -34,5 +35,19 @@ func TestCauseSaysWhereTheDataIsWhateverTheWords(t *testing.T) {
 		if forced.Labels = Labels(cluster.NewState().Snapshot(), s, forced, slot); gaveUp(forced) != want {
 			t.Errorf("a forced update after %q gives up the data: %t", cause, !want)
 		}
+	}
+}
+
+func TestRecordAfterAClockThatWasAhead(t *testing.T) {
+	task := func(index uint64, at time.Time, node string) *cluster.Task {
+		return &cluster.Task{Task: swarm.Task{
+			Meta:         swarm.Meta{Version: swarm.Version{Index: index}, CreatedAt: at, UpdatedAt: at},
+			Annotations:  swarm.Annotations{Labels: map[string]string{cluster.LabelVolumeNode: node}},
+			DesiredState: swarm.TaskStateShutdown,
+		}}
+	}
+	now := time.Unix(1e9, 0)
+	if got := Home(Record([]*cluster.Task{task(1, now.AddDate(1, 0, 0), "n1"), task(2, now, "n2")})); got != "n2" {
+		t.Errorf("the data is expected on %s", got)
 	}
 }

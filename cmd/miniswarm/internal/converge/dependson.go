@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/service/outcome"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
@@ -46,7 +47,7 @@ func checkCondition(c compose.Condition, svc swarm.Service, current []swarm.Task
 // awaitsRetry reports whether a task has ended before the running update began, which gives its replica a new task.
 func awaitsRetry(svc swarm.Service, t swarm.Task) bool {
 	return outcome.IsUpdating(svc) && svc.UpdateStatus.StartedAt != nil &&
-		t.CreatedAt.Before(*svc.UpdateStatus.StartedAt)
+		(t.CreatedAt.Before(*svc.UpdateStatus.StartedAt) || tasktime.SetBackSince(t.Meta, svc.Meta))
 }
 
 // restarts reports whether another task will replace one that has ended, by its restart policy.

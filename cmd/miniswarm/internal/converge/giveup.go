@@ -12,7 +12,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
-	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/service/outcome"
 )
 
@@ -90,7 +89,7 @@ func (m *serviceMonitor) record(svc swarm.Service, tasks []swarm.Task, now time.
 		attempt := !tasklist.HasEnded(t.Status.State) && t.DesiredState != swarm.TaskStateShutdown
 		slot := outcome.SlotIn(svc, t)
 		states[t.ID] = taskState{slot, t.Status.State, attempt}
-		old := m.states == nil && wallclock.Past(t.UpdatedAt, now).Before(svc.UpdatedAt) // it failed before this command
+		old := m.states == nil && t.Version.Index < svc.Version.Index // it failed before this command
 		if !outcome.EndedEarly(t) || old || tasklist.HasEnded(m.states[t.ID].state) {
 			continue
 		}
@@ -98,7 +97,7 @@ func (m *serviceMonitor) record(svc swarm.Service, tasks []swarm.Task, now time.
 		if m.firstFailure.IsZero() {
 			m.firstFailure = t.UpdatedAt
 		}
-		if m.lastFailed == nil || !t.UpdatedAt.Before(m.lastFailed.UpdatedAt) {
+		if m.lastFailed == nil || t.Version.Index >= m.lastFailed.Version.Index {
 			m.lastFailed = &t
 		}
 	}

@@ -160,3 +160,28 @@ func TestServiceRemovedDuringTheWait(t *testing.T) {
 		t.Errorf("got %v, want %s", err, want)
 	}
 }
+
+func TestFailuresFromAClockThatWasAhead(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	future := now.AddDate(1, 0, 0)
+	failed := swarm.Task{ID: "t", Slot: 1, Status: swarm.TaskStatus{State: swarm.TaskStateFailed}}
+	failed.Meta = swarm.Meta{Version: swarm.Version{Index: 2}, CreatedAt: future, UpdatedAt: future}
+	for _, c := range []struct {
+		index   uint64
+		updated time.Time
+		counts  bool
+	}{{1, future, true}, {3, now, false}} {
+		svc := swarm.Service{Meta: swarm.Meta{Version: swarm.Version{Index: c.index}, UpdatedAt: c.updated}}
+		svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: &c.updated}
+		for _, clientTime := range []time.Time{now, future} {
+			m := newServiceMonitor(t.Context())
+			m.record(svc, []swarm.Task{failed}, clientTime)
+			if (m.lastFailed != nil) != c.counts {
+				t.Errorf("%+v, client at %v: failures are %v", c, clientTime, m.failures)
+			}
+		}
+		if got := awaitsRetry(svc, failed); got == c.counts {
+			t.Errorf("%+v: awaits a retry: %v", c, got)
+		}
+	}
+}

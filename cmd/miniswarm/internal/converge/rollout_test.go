@@ -39,8 +39,10 @@ func (d *storyDaemon) read(id string) (svc swarm.Service, tasks []swarm.Task, er
 	svc.ID, svc.Spec.Name, svc.UpdatedAt = id, id, d.began
 	svc.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(1))}
 	tasks = d.stories[id](&svc, time.Since(d.began))
+	svc.Version.Index = uint64(svc.UpdatedAt.UnixNano()) // versions grow with time
 	for i := range tasks {
 		tasks[i].ServiceID = id
+		tasks[i].Version.Index = uint64(tasks[i].UpdatedAt.UnixNano())
 	}
 	return svc, tasks, nil
 }
