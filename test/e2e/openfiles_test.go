@@ -48,6 +48,7 @@ func TestSpecsCannotUseUpOpenFiles(t *testing.T) {
 	expect(c.run(t.Context(), t, "vm1", nil, "service", "scale", "large_web=2"), 0, "473 of the 600")
 	c.miniswarm(t, "vm1", "stack", "rm", "large")
 
+	expect(deploy("all", "1-65535:1-65535"), 1, "too many published ports")
 	expect(deploy("huge", "10000-39999:10000-39999"), 1, "too many published ports", "node vm1 can hold 128")
 	expect(deploy("sum", "8000-8127:8000-8127"), 1, "would have 129")
 	expect(deploy("fits", "8000-8126:8000-8126"), 0)

@@ -54,15 +54,31 @@ func (d *deployment) check(ctx context.Context, steps []deployStep) error {
 // The daemon's limits for the request that creates one object, and for the check of all services.
 const maxObjectBytes, maxCheckBytes = 4 << 20, 64 << 20
 
+// sizeProblem says why an object is too large to be sent, or returns "".
+func sizeProblem(spec any) string {
+	size := func(v any) int {
+		body, _ := json.Marshal(v) // askCluster reports an error
+		return len(body)
+	}
+	if size(spec) <= maxObjectBytes {
+		return ""
+	}
+	if service, ok := spec.(swarm.ServiceSpec); ok && size(service.EndpointSpec) > maxObjectBytes/2 {
+		return fmt.Sprintf("too many published ports: %d do not fit into one service; "+
+			"publish fewer, or use network_mode: host", len(service.EndpointSpec.Ports))
+	}
+	return tooLarge
+}
+
 // checkRequests has a request for each secret and config, and one for the rest, which may conflict with each other. It
 // leaves out the objects that are too large to be sent.
 func (d *deployment) checkRequests(steps []deployStep) (requests []api.CheckRequest, problems []api.Problem) {
 	fits := func(kind, name string, spec any) bool {
-		body, _ := json.Marshal(spec) // askCluster reports an error
-		if len(body) > maxObjectBytes {
-			problems = append(problems, api.Problem{Kind: kind, Name: name, Message: tooLarge})
+		message := sizeProblem(spec)
+		if message != "" {
+			problems = append(problems, api.Problem{Kind: kind, Name: name, Message: message})
 		}
-		return len(body) <= maxObjectBytes
+		return message == ""
 	}
 	all := api.CheckRequest{Networks: d.specs.Networks}
 	for _, step := range steps {
