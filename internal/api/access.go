@@ -18,8 +18,8 @@ const (
 // HeaderUnchanged marks the answer to an update that has asked for what was there. The access log leaves that out.
 const HeaderUnchanged = "Miniswarm-Unchanged"
 
-// HeaderRestrict names the label of an access restriction that the user has set with its flag. An update always sends
-// the whole spec, so the leader could not otherwise tell that an administrator has confirmed a key's value.
+// HeaderRestrict names the label of an access restriction that the user has set or removed with a flag. An update
+// sends the whole spec, so the leader could not otherwise tell that from a value that is only repeated or omitted.
 const HeaderRestrict = "Miniswarm-Restrict"
 
 // GrantRequest asks for a grant. The leader chooses its ID and time.

@@ -56,7 +56,7 @@ func admittedSpec(
 	if g == nil {
 		return byAdministrator(r).Takeovers(snap, old, asked), badLabel
 	}
-	notes, err = admit.Spec(snap, g, asked, old)
+	notes, err = admit.Spec(snap, g, asked, old, r.Header.Values(api.HeaderRestrict))
 	*spec = asked.Spec
 	return notes, cmp.Or(err, badLabel)
 }

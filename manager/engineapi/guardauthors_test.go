@@ -234,3 +234,25 @@ func TestAFailedUpdateLeavesNoRestrictedDomainToAKey(t *testing.T) {
 	must[any](admin, http.StatusNoContent, "DELETE", api.RemoveGrant.Path("ci"), nil)
 	endsAs(swarm.UpdateStateRollbackStarted)
 }
+
+func TestAKeysRequestToRemoveARestrictionFails(t *testing.T) {
+	admin, key := withLogins(t)
+	open := site(t, "shop_web", "shop.test", "1")
+	admin.updated(site(t, "shop_web", "shop.test", "1", allow, "192.0.2.1"), "")
+	a := key.do("POST", key.updatePath("shop_web"), open, api.HeaderRestrict, allow)
+	if a.status != http.StatusForbidden {
+		t.Errorf("the removal gets %d: %s", a.status, a.body)
+	}
+}
+
+func TestARollbackNamesTheRestrictionThatItRestores(t *testing.T) {
+	admin, key := withLogins(t)
+	const note = "gets its earlier --domain-allow back"
+	open := site(t, "shop_web", "shop.test", "2")
+	admin.updated(site(t, "shop_web", "shop.test", "1", allow, "192.0.2.1"), "")
+	must[any](admin, http.StatusOK, "POST", api.BeginRelease.Path("shop"), api.BeginRequest{})
+	admin.updated(open, "")
+	contains(t, key.updated(open, "&rollback=previous"), note)
+	admin.updated(open, "")
+	contains(t, key.do("POST", api.RollBackStack.Path("shop"), api.RollbackRequest{To: 1}).body, note)
+}

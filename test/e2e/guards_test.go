@@ -77,6 +77,7 @@ services:
 	c.giveKey(t, "ci", "--deploy", "early,staging,other", "--domain", "staging.test,other.test")
 	run(true, ours+"service scale early_web=0")
 	run(false, ours+"service update --domain-allow 0.0.0.0/0 early_web", refused)
+	run(false, ours+"service update --domain-allow '' early_web", "cannot remove")
 	run(true, "miniswarm service update --domain-allow '' early_web")
 	run(true, ours+"service update --domain-allow 192.0.2.1 early_web")
 	run(true, ours+"service update --domain-allow 192.0.2.2 early_web")

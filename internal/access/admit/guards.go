@@ -16,11 +16,17 @@ import (
 
 // Spec adds the access restrictions that a key's spec omits, and returns notes about them. old is nil for a new
 // service. It comes before the checks that hold for everybody, and refuses what these would answer with details of
-// other stacks.
-func Spec(snap *cluster.Snapshot, g *cluster.Grant, asked, old *cluster.Service) ([]string, error) {
+// other stacks. explicit is as in [Request].
+func Spec(snap *cluster.Snapshot, g *cluster.Grant, asked, old *cluster.Service, explicit []string) ([]string, error) {
 	j := &judge{snap: snap, grant: g}
 	if f := j.owner(cmp.Or(old, asked), asked); f != nil {
 		return nil, refusal(g, title(asked), f)
+	}
+	for _, label := range domain.Guards {
+		if slices.Contains(explicit, label) && old != nil && domain.HasGuard(old, label) && !domain.HasGuard(asked, label) {
+			return nil, refusal(g, title(asked), &fault{"Labels[" + label + "]", "deploy keys cannot remove access restrictions",
+				fmt.Sprintf(`ask an administrator to run 'miniswarm service update %s "" %s'`, rules.Flag(label), old.Spec.Name)})
+		}
 	}
 	notes, f := j.inheritRestrictions(old, asked)
 	if f != nil {

@@ -76,10 +76,22 @@ func Kept(service string, guards []string, why string) (notes []string) {
 	return notes
 }
 
-// KeptByRollback is [Kept] for a rollback to a spec with the earlier labels.
+// KeptByRollback is [Kept] for a rollback to a spec with the earlier labels, and also names what is [Restored].
 func KeptByRollback(present swarm.ServiceSpec, earlier map[string]string) []string {
 	_, kept := settings.GuardsAfterRollback(earlier, present.Labels)
-	return Kept(present.Name, kept, "a rollback admits nobody who is shut out now")
+	notes := Kept(present.Name, kept, "a rollback admits nobody who is shut out now")
+	for _, label := range domain.Guards {
+		if present.Labels[label] == "" && earlier[label] != "" {
+			notes = append(notes, Restored(present.Name, label))
+		}
+	}
+	return notes
+}
+
+// Restored tells the user that a rollback brings back a restriction that was removed.
+func Restored(service, label string) string {
+	return fmt.Sprintf("service %s gets its earlier %s back; an administrator can remove it with "+
+		`'miniswarm service update %[2]s "" %[1]s'`, service, Flag(label))
 }
 
 // LastOwner returns the spec with which a service of a stack has served a route last, or nil if that is not known.

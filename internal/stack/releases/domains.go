@@ -98,6 +98,9 @@ func (b *rollback) keepGuards(spec *swarm.ServiceSpec) error {
 			spec.Labels, _ = domain.KeepGuards(spec.Labels, map[string]string{guard: kept[guard]})
 			from = svc
 		}
+		if from == nil && earlier[guard] != "" {
+			b.notef("The %s.", rules.Restored(spec.Name, guard))
+		}
 	}
 	for _, note := range rules.KeptByRollback(*spec, earlier) {
 		b.keepsGuards = true

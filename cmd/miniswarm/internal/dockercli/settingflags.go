@@ -28,6 +28,9 @@ func addSettingFlags(cmd *cobra.Command, scope settings.Scope) {
 	if scope == settings.Container {
 		label = "container-label"
 	}
+	if scope == settings.Service && when == settings.AtUpdate {
+		runBefore(cmd, announceRestrictions) // it runs after the hooks below
+	}
 	f := cmd.Flags()
 	for _, s := range settings.Of(scope) {
 		if !s.HasFlag(when) {
@@ -37,9 +40,6 @@ func addSettingFlags(cmd *cobra.Command, scope settings.Scope) {
 		runBefore(cmd, func(*cobra.Command) error {
 			if !f.Changed(s.Name) {
 				return nil
-			}
-			if slices.Contains(domain.Guards, s.Label) {
-				cmd.SetContext(daemonclient.WithHeader(cmd.Context(), api.HeaderRestrict, s.Label))
 			}
 			switch value, err := s.ValueOfFlag(flagText(f.Lookup(s.Name)), time.Now()); {
 			case err != nil:
@@ -67,6 +67,18 @@ func addSettingFlags(cmd *cobra.Command, scope settings.Scope) {
 			return nil
 		})
 	}
+}
+
+// announceRestrictions tells the leader which access restrictions the flags of "service update" set or remove.
+func announceRestrictions(cmd *cobra.Command) error {
+	for _, flag := range []string{"label-add", "label-rm"} {
+		for _, item := range cmd.Flags().Lookup(flag).Value.(*opts.ListOpts).GetSlice() {
+			if label, _, _ := strings.Cut(item, "="); slices.Contains(domain.Guards, label) {
+				cmd.SetContext(daemonclient.WithHeader(cmd.Context(), api.HeaderRestrict, label))
+			}
+		}
+	}
+	return nil
 }
 
 func declareFlag(f *pflag.FlagSet, s *settings.Setting) {
