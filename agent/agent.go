@@ -235,9 +235,11 @@ func New(cfg Config) (*Agent, error) {
 	a.pulled = newImageCleaner(cfg, a.blobs)
 	a.project = newProjectStore(cfg, a.blobs)
 	secrets := newSecretStore()
+	runtime := a.newRuntime(secrets)
+	runtime.Hosts = docker.NewFiles(filepath.Join(cfg.StateDir, "hosts"), nil)
 	a.worker = newWorker(workerParts{
 		log:      a.log,
-		runtime:  a.newRuntime(secrets),
+		runtime:  runtime,
 		node:     a.node,
 		secrets:  secrets,
 		attached: a.attached,
@@ -264,6 +266,7 @@ func New(cfg Config) (*Agent, error) {
 		planeConfig.Proxy = cfg.Proxy.SetServices
 	}
 	a.dataPlane = dataplane.New(planeConfig)
+	runtime.ServiceNames = a.dataPlane.ServiceNames
 	if cfg.Mesh != nil {
 		a.worker.routes = a.dataPlane
 	}
@@ -271,6 +274,7 @@ func New(cfg Config) (*Agent, error) {
 		nodeID:  cfg.NodeID,
 		engine:  a.keeper,
 		files:   cfg.Files,
+		hosts:   runtime.Hosts,
 		project: a.project,
 		local:   a.networks,
 		known:   a.worker.known,

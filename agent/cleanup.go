@@ -33,6 +33,7 @@ type cleaner struct {
 	local *docker.Networks
 	// files is nil if tasks have no files.
 	files   *docker.Files
+	hosts   *docker.Files
 	project *projectmounts.Store
 	// known returns the ids of the node's tasks and networks. ok is false until they are completely known.
 	known func() (tasks, networks map[string]bool, ok bool)
@@ -78,6 +79,10 @@ func (c *cleaner) cleanUp(ctx context.Context) error {
 			return err
 		}
 	}
+	withHosts, err := c.hosts.Tasks()
+	if err != nil {
+		return err
+	}
 	withProject := c.project.Tasks()
 	// The known tasks must be read after the lists: an object that was made in between then belongs to a known task.
 	tasks, networks, _ := c.known()
@@ -92,6 +97,9 @@ func (c *cleaner) cleanUp(ctx context.Context) error {
 	}
 	if err == nil {
 		err = c.project.Remove(slices.DeleteFunc(withProject, func(id string) bool { return tasks[id] })...)
+	}
+	if err == nil {
+		err = c.hosts.Remove(slices.DeleteFunc(withHosts, func(id string) bool { return tasks[id] })...)
 	}
 	if c.networks != nil {
 		err = errors.Join(err, c.networks.Keep(ctx, func(id string) bool { return networks[id] }))

@@ -1,7 +1,6 @@
 package docker
 
 import (
-	"path"
 	"path/filepath"
 	"slices"
 
@@ -27,8 +26,7 @@ func (c *Controller) adaptDNS(want *Container, n Node) {
 	}
 	host := &want.Host
 	host.DNSOptions = resolvconf.Local().ContainerOptions(host.DNSOptions)
-	hasOwn := slices.ContainsFunc(host.Mounts, func(m mount.Mount) bool { return path.Clean(m.Target) == resolvConfPath })
-	if hasOwn || c.rt.Files == nil || !onlyInternal(c.task.NetworksAttachments) ||
+	if want.hasMount(resolvConfPath) || c.rt.Files == nil || !onlyInternal(c.task.NetworksAttachments) ||
 		!resolvconf.HidesInternalNames(n.Description.Engine.EngineVersion) {
 		return
 	}

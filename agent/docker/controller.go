@@ -54,6 +54,10 @@ type Runtime struct {
 	// rejected.
 	Payloads Payloads
 	Files    *Files
+	// Hosts holds the /etc/hosts of containers. It is on disk, because they may write to it. Nil: they get the engine's.
+	Hosts *Files
+	// ServiceNames returns the names and aliases of the services on a network. It may be nil.
+	ServiceNames func(networkID string) []string
 	// Project is nil if tasks with a project's files are rejected.
 	Project ProjectMounts
 	// Volumes is nil if the engine has no volumes, as in tests.
@@ -216,7 +220,8 @@ func (c *Controller) Prepare(ctx context.Context) error {
 	if err := c.provideProjectMounts(ctx, want); err != nil {
 		return err
 	}
-	if err := c.create(ctx, want); err != nil {
+	c.forwardServiceNames(want, node, names)
+	if err := c.createWithHosts(ctx, want, node); err != nil {
 		return c.explainMissingFiles(err)
 	}
 	if err := c.checkDomainPorts(ctx); err != nil {
@@ -356,6 +361,9 @@ func (c *Controller) startIfCreated(ctx context.Context) error {
 	if err := c.makeFiles(ctx); err != nil {
 		return err
 	}
+	if err := c.fillHosts(ctx, have); err != nil {
+		return err
+	}
 	BringEdits(ctx, c.rt, c.task) // not in Prepare: the task before this one may write until it has stopped
 	return c.start(ctx, have.ID)
 }
@@ -478,6 +486,9 @@ func (c *Controller) Remove(ctx context.Context) error {
 	}
 	if err != nil {
 		return err
+	}
+	if c.rt.Hosts != nil { // not in Discard: the engine needs the file to copy from a stopped container
+		return errors.Join(c.rt.Hosts.remove(c.task.ID), c.Discard())
 	}
 	return c.Discard()
 }

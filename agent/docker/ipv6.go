@@ -82,13 +82,20 @@ func (c *Controller) IPv6() protocol.IPv6 {
 
 // mayHaveIPv6 reports whether the task is on a network with IPv6, and has not disabled IPv6.
 func (c *Controller) mayHaveIPv6() bool {
-	for key, value := range c.task.Spec.ContainerSpec.Sysctls {
-		if strings.HasSuffix(key, "disable_ipv6") && value != "0" {
-			return false
-		}
+	if disablesIPv6(c.task) {
+		return false
 	}
 	return c.rt.Networks != nil && c.rt.Networks.IPv6 != nil && slices.ContainsFunc(c.task.NetworksAttachments,
 		func(a swarm.NetworkAttachment) bool { return dualstack.Of(&a.Network).V6.IsValid() })
+}
+
+func disablesIPv6(t *cluster.Task) bool {
+	for key, value := range t.Spec.ContainerSpec.Sysctls {
+		if strings.HasSuffix(key, "disable_ipv6") && value != "0" {
+			return true
+		}
+	}
+	return false
 }
 
 // watchIPv6 repeats checkIPv6 until stop is called.

@@ -281,18 +281,22 @@ func (c *Controller) makeFiles(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	return c.writeFiles(ctx, c.rt.Files, append(files, c.extraFiles...))
+}
+
+// writeFiles writes the task's files with the owners and labels that the engine's containers need.
+func (c *Controller) writeFiles(ctx context.Context, to *Files, files []File) error {
 	info, err := c.rt.info.get(ctx, c.rt.Engine, c.rt.Watcher.Epoch())
 	if err != nil {
 		return err
 	}
-	files = append(files, c.extraFiles...)
 	uid, gid := remapped(info)
 	for i := range files {
 		files[i].SELinux = hasSecurityOption(info, "selinux")
 		files[i].UID += uid
 		files[i].GID += gid
 	}
-	return c.rt.Files.make(c.task.ID, files)
+	return to.make(c.task.ID, files)
 }
 
 // explainMissingFiles explains the engine's error if it does not find files that exist.

@@ -3,8 +3,8 @@
 //
 //	web            the virtual address of service web, or in endpoint mode dnsrr the addresses of its tasks
 //	tasks.web      the addresses of healthy tasks that are not being stopped, in random order
-//	alias          the same as the name of its service; also tasks.alias
-//	web.1.x3fk...  one task, by the name of its container, its short id or its host name
+//	alias          the same as the name of its service; also tasks.alias. A host name is an alias
+//	web.1.x3fk...  one task, by the name of its container or its short id
 //	web.front      any of these names on network front, for a container on several networks
 //
 // It also answers reverse lookups (PTR). A container gets only names of its own networks. All other questions are
@@ -13,7 +13,7 @@
 //
 // The engine's own resolver (127.0.0.11) is between the container and this server. It knows the names of local
 // containers, gives the same answers for them, and forwards the rest. It must not know the names of services, because
-// it would return only the local replica.
+// it would return only the local replica. It always knows host names, so the agent makes it forward those.
 //
 // Answers are valid for [TTL] only, because clients that cache them would miss changes.
 package names

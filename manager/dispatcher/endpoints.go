@@ -45,6 +45,7 @@ func serviceEndpoints(snap *cluster.Snapshot, s *cluster.Service) protocol.Endpo
 		}
 		e.Networks = append(e.Networks, protocol.MeshNetwork{NetworkID: n.ID, Aliases: a.Aliases})
 	}
+	e.Networks = withAlias(e.Networks, sharedHostname(s.Spec.TaskTemplate))
 	return e
 }
 
@@ -68,7 +69,17 @@ func taskEndpoints(t *cluster.Task, s *cluster.Service) protocol.Endpoints {
 		}
 		e.Networks = append(e.Networks, n)
 	}
+	e.Networks = withAlias(e.Networks, sharedHostname(t.Spec))
 	return e
+}
+
+// sharedHostname returns the host name that all tasks of a spec have, or "". It counts as an alias, so that it leads to
+// the virtual address, which outlasts the tasks. Only a task's node can expand a template.
+func sharedHostname(spec swarm.TaskSpec) string {
+	if c := spec.ContainerSpec; c != nil && !strings.Contains(c.Hostname, "{{") {
+		return c.Hostname
+	}
+	return ""
 }
 
 // virtualIP returns the virtual address of a service on a network, or "" if it has none.
@@ -141,15 +152,11 @@ func addressOf(cidr string) string {
 // shortIDLength is the length of the container ids that engines use as host names.
 const shortIDLength = 12
 
-// taskNames returns the names of a task: its container's name, the short container id, and its host name. A host name
-// that is a template is left out, because only the task's node can expand it.
+// taskNames returns the names of a task: its container's name and the short container id.
 func taskNames(t *cluster.Task) []string {
 	names := []string{t.FullName()}
 	if c := t.Status.ContainerStatus; c != nil && len(c.ContainerID) >= shortIDLength {
 		names = append(names, c.ContainerID[:shortIDLength])
-	}
-	if c := t.Spec.ContainerSpec; c != nil && c.Hostname != "" && !strings.Contains(c.Hostname, "{{") {
-		names = append(names, c.Hostname)
 	}
 	return names
 }

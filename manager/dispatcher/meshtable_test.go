@@ -80,7 +80,8 @@ func TestServicesAreReachedByName(t *testing.T) {
 					t.Errorf("before it runs: %q", got)
 				}
 				a.report("t1", swarm.TaskStateRunning)
-				if got, want := other.backEndpoints(), network+"; t1 [{back-network 10.0.1.11}] [db.1.t1 dbhost]"; got != want {
+				want := "back-network vip=" + vip + " as [data dbhost]; t1 [{back-network 10.0.1.11}] [db.1.t1]"
+				if got := other.backEndpoints(); got != want {
 					t.Errorf("once it runs: %q, want %q", got, want)
 				}
 				// Both nodes stop sending before the task is told to stop.

@@ -161,8 +161,13 @@ func TestNames(t *testing.T) {
 			c.witness+":1")
 		out := c.waitRunning(t, "out", 1)[0]
 		finds(t, out, "example.org", "203.0.113.7")
+		_, outVIP := c.addresses(t, "out", "front")
 		for _, r := range clients {
-			finds(t, r, "herald", taskAddr(t, c, out, "front"))
+			if r.host == out.host { // the client is older than the name, so its engine answers
+				finds(t, r, "herald", taskAddr(t, c, out, "front"))
+			} else {
+				finds(t, r, "herald", outVIP)
+			}
 		}
 		in := c.waitRunning(t, "in", 1)[0]
 		finds(t, in, "db", dbTasks...)

@@ -7,7 +7,7 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// The engine answers the host name of a container on the same node with its address on the ingress network.
+// The engine may answer the host name of a container on the same node with its address on the ingress network.
 func TestAGuardedServiceIsReachedByItsHostName(t *testing.T) {
 	c := ownCluster(t, "hostname", lab.Options{Nodes: 1, Managers: 1, Cluster: true})
 	c.managers = []string{"vm1"}

@@ -116,3 +116,24 @@ func addrOn(b protocol.Backend, networkID string) netip.Addr {
 	addr, _ := netip.ParseAddr(b.Networks[i].Addr)
 	return addr
 }
+
+// ServiceNames returns the names and aliases of the services on a network.
+func (s *Syncer) ServiceNames(networkID string) (all []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.table == nil {
+		return nil
+	}
+	for _, service := range s.table.Services {
+		if len(service.Backends) == 1 && service.Backends[0].TaskID == service.ServiceID {
+			continue // an attached container, which has only its own address
+		}
+		for _, n := range service.Networks {
+			if n.NetworkID == networkID {
+				all = append(all, service.Name)
+				all = append(all, n.Aliases...)
+			}
+		}
+	}
+	return all
+}

@@ -1,0 +1,44 @@
+package docker
+
+import (
+	"slices"
+	"strings"
+)
+
+// noContainer is the target of links that lead nowhere. A container's name cannot begin with a hyphen.
+const noContainer = "-"
+
+// forwardServiceNames makes the engine's resolver forward the names of services to the node's name server. Otherwise
+// it answers the host name of a local container with that container's address, which the next release changes.
+//
+// The engine does not look up the alias of a link among a network's containers, and forwards it if the link's target
+// does not exist (Sandbox.resolveName in libnetwork). The links of a running container cannot be changed, so this
+// covers the names that exist now. networks has the engine's networks by id.
+func (c *Controller) forwardServiceNames(want *Container, n Node, networks map[string]string) {
+	if !n.Resolver.IsValid() || c.rt.ServiceNames == nil {
+		return
+	}
+	var names []string
+	for _, a := range c.task.NetworksAttachments {
+		for _, name := range c.rt.ServiceNames(a.Network.ID) {
+			names = append(names, name, strings.ToLower(name)) // links are case-sensitive
+		}
+	}
+	names = append(names, want.Config.Hostname)
+	names = slices.DeleteFunc(names, func(name string) bool { return name == "" || strings.Contains(name, ":") })
+	slices.Sort(names)
+	names = slices.Compact(names)
+	for _, a := range c.task.NetworksAttachments {
+		i := slices.IndexFunc(want.Networks, func(to Connection) bool { return to.Network == networks[a.Network.ID] })
+		if i < 0 || isLocal(a.Network) {
+			continue
+		}
+		endpoint := &want.Networks[i].Endpoint
+		for _, name := range names {
+			// The container's own name stays its own address, also for programs that do not read /etc/hosts.
+			if isIngress(a) || !strings.EqualFold(name, want.Config.Hostname) {
+				endpoint.Links = append(endpoint.Links, noContainer+":"+name)
+			}
+		}
+	}
+}
