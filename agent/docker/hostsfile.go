@@ -53,8 +53,14 @@ func (c *Controller) createWithHosts(ctx context.Context, want *Container, n Nod
 		!slices.ContainsFunc(c.task.NetworksAttachments, isIngress) || want.hasMount(hostsPath) {
 		return c.create(ctx, want)
 	}
-	// The engine's API does not tell the address of host-gateway.
-	if !slices.ContainsFunc(want.Host.ExtraHosts, func(h string) bool { return strings.HasSuffix(h, ":host-gateway") }) {
+	info, err := c.rt.info.get(ctx, c.rt.Engine, c.rt.Watcher.Epoch())
+	if err != nil {
+		return err
+	}
+	// The engine's API does not tell the address of host-gateway. In a user namespace, runc before 1.1 cannot mount
+	// from a directory that only root may enter.
+	isGateway := func(extra string) bool { return strings.HasSuffix(extra, ":host-gateway") }
+	if !slices.ContainsFunc(want.Host.ExtraHosts, isGateway) && !hasSecurityOption(info, "userns") {
 		source := filepath.Join(c.rt.Hosts.Dir(), c.task.ID, hostsName)
 		if err := c.rt.Hosts.MakeEmpty(c.task.ID, []string{source}); err != nil {
 			return fmt.Errorf("create the container's %s: %w", hostsPath, err)

@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/api/types/system"
 
 	"github.com/miniswarm/miniswarm/cluster"
 )
@@ -47,6 +48,7 @@ func TestHostsText(t *testing.T) {
 type creatingEngine struct {
 	Engine
 	confined bool
+	security []string
 	got      container.HostConfig
 }
 
@@ -58,11 +60,16 @@ func (e *creatingEngine) Create(_ context.Context, c *Container) (string, error)
 	return "id", nil
 }
 
+func (e *creatingEngine) Info(context.Context) (system.Info, error) {
+	return system.Info{SecurityOptions: e.security}, nil
+}
+
 func TestWhoWritesTheHostsFile(t *testing.T) {
 	own := []mount.Mount{{Type: mount.TypeBind, Source: "/mine", Target: hostsPath}}
 	for name, tc := range map[string]struct {
 		spec     swarm.ContainerSpec
 		confined bool
+		security []string
 		mounts   int
 	}{
 		"agent":           {mounts: 1},
@@ -70,13 +77,15 @@ func TestWhoWritesTheHostsFile(t *testing.T) {
 		"own mount":       {spec: swarm.ContainerSpec{Mounts: own}, mounts: 1},
 		"host-gateway":    {spec: swarm.ContainerSpec{Hosts: []string{"host-gateway node"}}},
 		"confined engine": {confined: true},
+		"userns-remap":    {security: []string{"name=userns"}},
 	} {
-		task, node, engine := publishedTask(tc.spec), Node{FixedAddresses: true}, &creatingEngine{confined: tc.confined}
+		task, node := publishedTask(tc.spec), Node{FixedAddresses: true}
+		engine := &creatingEngine{confined: tc.confined, security: tc.security}
 		want, err := Translate(task, node, map[string]string{"ingress": "ingress", "front": "front"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := &Controller{task: task, rt: &Runtime{Engine: engine, Hosts: NewFiles(t.TempDir(), nil)}}
+		c := &Controller{task: task, rt: &Runtime{Engine: engine, Watcher: &Watcher{}, Hosts: NewFiles(t.TempDir(), nil)}}
 		if err := c.createWithHosts(t.Context(), want, node); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
