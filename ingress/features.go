@@ -7,6 +7,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/miniswarm/miniswarm/ingress/conntrack"
+	"github.com/miniswarm/miniswarm/ingress/internal/bridgefilter"
 	"github.com/miniswarm/miniswarm/ingress/internal/command"
 	"github.com/miniswarm/miniswarm/ingress/nft"
 )
@@ -41,7 +42,8 @@ func Features() (all []Feature) {
 	if err != nil {
 		return []Feature{{Name: "network namespaces", Err: err}}
 	}
-	return all
+	module := bridgefilter.Module{Dir: bridgefilter.Sysctls}
+	return append(all, bridgeFilterFeature(module.Loaded())...)
 }
 
 // tryTable makes objects of the kinds in the mesh's table: destination translation, and maps from numbers to

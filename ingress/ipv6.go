@@ -151,7 +151,9 @@ func (m *Mesh) convergeIPv6(ctx context.Context, in plan.Input, four plan.State,
 		}
 	} else {
 		var applyErr error
-		changed, applyErr = v.apply(ctx, m.planner.IPv6(in))
+		six := m.planner.IPv6(in)
+		six.Table.BridgesFiltered = four.Table.BridgesFiltered
+		changed, applyErr = v.apply(ctx, six)
 		if v.firewalld {
 			applyErr = errors.Join(applyErr, errFirewalld)
 		}

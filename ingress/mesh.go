@@ -15,12 +15,14 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/ingress/conntrack"
+	"github.com/miniswarm/miniswarm/ingress/internal/bridgefilter"
 	"github.com/miniswarm/miniswarm/ingress/internal/wireguard"
 	"github.com/miniswarm/miniswarm/ingress/names"
 	"github.com/miniswarm/miniswarm/ingress/nft"
 	"github.com/miniswarm/miniswarm/ingress/overlay"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 	"github.com/miniswarm/miniswarm/ingress/ports"
+	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 	"github.com/miniswarm/miniswarm/internal/network/hostrange"
 )
@@ -88,6 +90,9 @@ type Mesh struct {
 	unreachable unreachablePeers
 	retryUDP    bool // dropping old UDP flows has failed and must be repeated
 
+	bridgeModule  bridgefilter.Module
+	filterFailure logthrottle.Failure
+
 	repairs      repairs
 	disturbances uint64 // the table's Disturbances at the last verifyRules
 }
@@ -138,6 +143,7 @@ func New(c Config) (*Mesh, error) {
 		runDir:         c.RunDir,
 		alwaysVXLAN:    c.AlwaysVXLAN,
 		stale:          newStaleConnections(c.Logger, conntrack.IPv4()),
+		bridgeModule:   bridgefilter.Module{Dir: bridgefilter.Sysctls, Modprobe: "modprobe"},
 		verifyInterval: defaultVerifyInterval,
 		repairs:        repairs{family: "ip"},
 		reserved:       map[plan.PortKey]*ports.Reservation{},
@@ -336,6 +342,10 @@ func (m *Mesh) converge(ctx context.Context, in plan.Input) (changed, tableAppli
 		d = plan.Compare(m.have, withoutTable(want))
 	}
 	kernelErr = errors.Join(kernelErr, m.kernel.Add(ctx, d))
+	want.Table.BridgesFiltered = m.want.Table.BridgesFiltered
+	if verify || devicesMade {
+		want.Table.BridgesFiltered = m.filterBridges(ctx, want.Overlays)
+	}
 	m.stale.keep(want.Backends)
 	var tableErr error
 	tableChanged := false

@@ -42,8 +42,18 @@ func TestVirtualAddress(t *testing.T) {
 			for _, from := range []*container{client, far, one, two} {
 				for _, network := range []string{"tcp", "udp"} {
 					n := 8
-					// The replica sees the address of the client's node.
-					got := from.survey(network, at(virtual, 8000), from.host.gateway(backSubnet).String(), n)
+					got := map[string]int{}
+					for range n {
+						server, seen, err := from.get(network, at(virtual, 8000))
+						want := from.back
+						if server == from.name {
+							want = from.host.gateway(backSubnet)
+						}
+						if err != nil || seen != want.String() {
+							t.Fatalf("%s from %s: %s saw %s (%v), want %v", network, from.name, server, seen, err, want)
+						}
+						got[server]++
+					}
 					if got[one.name] == 0 || got[two.name] == 0 || got[one.name]+got[two.name] != n {
 						t.Errorf("%s from %s on %s: answered %v", network, from.name, from.host.name, got)
 					}
@@ -63,7 +73,7 @@ func TestVirtualAddress(t *testing.T) {
 				},
 			}
 			c.apply()
-			got := client.survey("tcp", at(virtual, 8000), client.host.gateway(backSubnet).String(), 4)
+			got := client.survey("tcp", at(virtual, 8000), client.back.String(), 4)
 			if got[far.name] != 0 {
 				t.Errorf("a published port of another service answered: %v", got)
 			}
@@ -160,7 +170,7 @@ func TestVirtualAddressFollowsItsReplicas(t *testing.T) {
 	}
 	c.virtuals[0].Backends[1].Draining = true
 	c.apply()
-	seen := client.host.gateway(backSubnet).String()
+	seen := client.back.String()
 	if got := client.survey("tcp", at(virtual, 8000), seen, 4); got[one.name] != 4 {
 		t.Errorf("while one replica drains: %v", got)
 	}
@@ -218,7 +228,7 @@ func TestVirtualAddressIsRepaired(t *testing.T) {
 		}
 		return err
 	})
-	client.survey("tcp", at(virtual, 8000), h.gateway(backSubnet).String(), 2)
+	client.survey("tcp", at(virtual, 8000), client.back.String(), 2)
 	if out := h.run("nft", "list", "table", "bridge", "miniswarm"); !strings.Contains(out, virtual.String()) {
 		t.Errorf("the bridge's table: %s", out)
 	}

@@ -107,7 +107,7 @@ type Fate struct {
 	Verdict Verdict
 	// Dst is the destination after translation.
 	Dst netip.AddrPort
-	// Masqueraded is set if this node's address replaces the source.
+	// Masqueraded is set if this node's address replaces the source. The Fake models a kernel without br_netfilter.
 	Masqueraded bool
 	// Mark is the connection's mark.
 	Mark uint32

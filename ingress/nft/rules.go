@@ -84,6 +84,7 @@ func (f *family) sharedSets() []*nftables.Set {
 		},
 		{Table: f.table, Name: setVirtuals, KeyType: f.addrType},
 		{Table: f.bridgeTable, Name: setKept, KeyType: f.addrType},
+		f.selfSet(),
 	}
 	sets = slices.Concat(sets, f.boundSets(), f.memberSets(), f.reachableSets())
 	if f == ipv6 {
@@ -177,6 +178,10 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 			)},
 		})},
 		{chain("source", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, 90), append([]rule{
+			{
+				"br_netfilter translates these replies",
+				match(connectionMark(^uint32(0), plan.MarkVirtualBridged), verdict(expr.VerdictAccept)),
+			},
 			// The kernel uses this node's address on the network of the backend.
 			{
 				"replies to clients of virtual addresses come through here",
@@ -190,6 +195,9 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 			f.masqueradedClients(base), f.keepOwnSource(base), f.engineClients(base), f.leaveOverlays(),
 		)...)},
 		f.keepChain(),
+	}
+	if base.BridgesFiltered {
+		chains = append(chains, f.clientAddressChain())
 	}
 	if base.Confining {
 		chains = append(chains, f.isolateChain(base))

@@ -17,6 +17,8 @@ const (
 	MarkEntry = MarkOurs
 	// MarkVirtual marks a connection to a service's virtual address. It is also a mark of the entry node.
 	MarkVirtual = MarkEntry | 1
+	// MarkVirtualBridged replaces MarkVirtual on a connection that keeps its client's address.
+	MarkVirtualBridged = MarkEntry | 2
 	// MarkServing marks a connection that another node has translated and sent to this node. The lower bits identify
 	// that node.
 	MarkServing = MarkOurs | 0x00800000
@@ -169,6 +171,9 @@ type Base struct {
 	VXLANPort uint16
 	// Confining is set while a service publishes a port on one host address, or has a guarded domain.
 	Confining bool
+	// BridgesFiltered is set if br_netfilter is enabled on all bridges with virtual IPs, so that their clients need no
+	// masquerading. Build leaves it to the caller, who knows the kernel.
+	BridgesFiltered bool
 }
 
 // Loop is a connection by its two addresses, such as one that a node sends through this node to a replica on itself.

@@ -7,9 +7,7 @@ import (
 )
 
 // virtuals adds the virtual addresses of services. Every node has them on the network's bridge. So a container
-// reaches its own node, whose rules choose the replica. The replica sees the address of the client's node. It would
-// otherwise reply directly to the client, because both are on the same segment, and the reply would not be
-// translated back.
+// reaches its own node, whose rules choose the replica.
 func (b *builder) virtuals(prev *State) {
 	bridges := map[string]*Overlay{}
 	for i := range b.out.Overlays {

@@ -15,6 +15,7 @@ import (
 var kernelOptions = map[string]string{
 	"nftables on bridges": "CONFIG_NF_TABLES_BRIDGE",
 	"conntrack zones":     "CONFIG_NF_CONNTRACK_ZONES",
+	"br_netfilter":        "CONFIG_BRIDGE_NETFILTER",
 }
 
 // kernel tries the kernel features that published ports and overlay networks need.

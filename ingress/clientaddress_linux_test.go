@@ -1,0 +1,192 @@
+package ingress
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/miniswarm/miniswarm/ingress/internal/bridgefilter"
+	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/network/dualstack"
+)
+
+// lackModule makes the host's mesh find no br_netfilter until it restarts. It then masquerades, as 0.5 does.
+func (h *host) lackModule() {
+	h.mesh.bridgeModule = bridgefilter.Module{Dir: h.stateDir + "/missing", Modprobe: "false"}
+}
+
+// Both hosts have the sysctls off, as with Engine 28, and drop forwarded and most incoming packets, as with ufw.
+func TestVirtualIPKeepsClientAddress(t *testing.T) {
+	c := newCluster(t, options{hosts: 2})
+	subnets := dualstack.Subnets{V4: backSubnet, V6: netip.MustParsePrefix("fd01::/64")}
+	c.adjust = func(in *plan.Input) { in.Networks[1].Subnet6 = subnets.V6 }
+	c.apply()
+	for _, h := range c.hosts {
+		h.run("sh", "-ec", `sysctl -qw net.bridge.bridge-nf-call-ip6tables=0
+			iptables -w -A INPUT -p udp --dport 4789 -j ACCEPT
+			for t in iptables ip6tables; do
+				$t -w -P INPUT DROP
+				$t -w -I FORWARD -p tcp -m conntrack --ctstate INVALID -j DROP
+			done`)
+		h.run("ip", "addr", "add", subnets.To6(h.gateway(backSubnet)).String()+"/64", "dev", plan.BridgeName(backID))
+	}
+	server, near, far := c.container(1, backID), c.container(1, backID), c.container(2, backID)
+	for _, ct := range []*container{server, near, far} {
+		ct.run("ip", "addr", "add", subnets.To6(ct.back).String()+"/64", "dev", "eth1", "nodad")
+		ct.serveOn("6", ":8000")
+	}
+	server.task.IPv6 = true
+	c.virtual(server)
+	var idle []net.Conn
+	for _, family := range []func(netip.Addr) netip.Addr{netip.Addr.Unmap, subnets.To6} {
+		port := func(a netip.Addr) string { return netip.AddrPortFrom(family(a), 8000).String() }
+		for _, network := range []string{"tcp", "udp"} {
+			for _, client := range []*container{near, far} {
+				client.survey(network, port(virtual), family(client.back).String(), 2)
+				server.survey(network, port(client.back), family(server.back).String(), 1)
+			}
+			server.survey(network, port(virtual), family(server.host.gateway(backSubnet)).String(), 2)
+		}
+		idle = append(idle, far.openConnection("tcp", port(virtual)))
+	}
+	c.virtual()
+	for _, conn := range idle {
+		if err := listenOnly(conn); !errors.Is(err, syscall.ECONNRESET) {
+			t.Errorf("connection to a removed replica at %v: %v, want a reset", conn.RemoteAddr(), err)
+		}
+	}
+}
+
+// openConnection returns a connection that has had one answer.
+func (s *space) openConnection(network, to string) net.Conn {
+	s.t.Helper()
+	conn, err := s.dial(network, to)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(func() { conn.Close() })
+	if _, _, err := ask(conn); err != nil {
+		s.t.Fatal(err)
+	}
+	return conn
+}
+
+// A program may bind to its address on another network, to which the replica's replies would take another path.
+func TestVirtualIPMasqueradesSourcesOfOtherNetworks(t *testing.T) {
+	c := newCluster(t, options{hosts: 2})
+	c.apply()
+	server, client := c.container(1, backID), c.container(2, backID)
+	c.virtual(server)
+	client.run("ip", "route", "add", virtual.String(), "dev", "eth1", "src", client.addr.String())
+	client.survey("tcp", at(virtual, 8000), client.host.gateway(backSubnet).String(), 1)
+}
+
+func TestConnectionsOutliveTheEndOfMasquerading(t *testing.T) {
+	c := newCluster(t, options{hosts: 2})
+	for _, h := range c.hosts {
+		h.lackModule()
+	}
+	c.apply()
+	clients := []*container{c.container(1, backID), c.container(2, backID)}
+	server := c.container(2, backID)
+	c.virtual(server)
+	var open []net.Conn
+	for _, client := range clients {
+		for _, network := range []string{"tcp", "udp"} {
+			open = append(open,
+				client.openConnection(network, at(virtual, 8000)), client.openConnection(network, at(server.back, 8000)))
+		}
+	}
+	for _, client := range clients {
+		h := client.host
+		client.survey("tcp", at(virtual, 8000), h.gateway(backSubnet).String(), 1)
+		h.close()
+		h.start()
+		c.applyTo(h)
+		client.survey("tcp", at(virtual, 8000), client.back.String(), 1)
+		open = append(open, client.openConnection("tcp", at(virtual, 8000)))
+		for _, conn := range open {
+			if _, _, err := ask(conn); err != nil {
+				t.Errorf("from %v to %v after %s has restarted: %v", conn.LocalAddr(), conn.RemoteAddr(), h.name, err)
+			}
+		}
+	}
+}
+
+func TestBridgeFilterIsRepaired(t *testing.T) {
+	c := newCluster(t, options{hosts: 1})
+	c.apply()
+	h, bridge := c.hosts[0], plan.BridgeName(backID)
+	h.run("ip", "link", "set", bridge, "type", "bridge", "nf_call_ip6tables", "0")
+	h.must(func() error { _, err := h.mesh.Verify(t.Context()); return err })
+	if out := h.run("ip", "-d", "link", "show", bridge); !strings.Contains(out, "nf_call_ip6tables 1") {
+		t.Error(out)
+	}
+}
+
+func TestMissingBridgeFilterIsReportedOnceItIsNeeded(t *testing.T) {
+	c := newCluster(t, options{hosts: 1})
+	for networks := 1; networks <= 2; networks++ {
+		c.adjust = func(in *plan.Input) { in.Networks = in.Networks[:networks] }
+		c.apply()
+		c.hosts[0].must(func() error {
+			got := bridgeFilterFeature(false)
+			if reported := len(got) == 1 && got[0].Err != nil; reported != (networks == 2) {
+				return fmt.Errorf("with %d networks: %v", networks, got)
+			}
+			return nil
+		})
+	}
+}
+
+// This compares a virtual IP that keeps the client's address with one that masquerades: with br_netfilter, which older
+// engines turn on, and without it. The results are medians of alternating measurements.
+//
+//	go test -run xxx -bench ClientAddress -benchtime 3x ./ingress
+func BenchmarkClientAddress(b *testing.B) {
+	if _, err := exec.LookPath("wrk"); err != nil {
+		b.Skip("wrk is not installed (apt-get install wrk)")
+	}
+	modes := []string{"kept", "masq-filtered", "masq-unfiltered"}
+	clients := map[string]*container{}
+	for _, mode := range modes {
+		c := newCluster(b, options{hosts: 2, bridgeFilter: mode == "masq-filtered"})
+		for _, h := range c.hosts {
+			if mode != "kept" {
+				h.lackModule()
+			}
+		}
+		c.apply()
+		server := c.container(1, backID)
+		server.serveHTTP(8080)
+		clients["near"+mode], clients["far"+mode] = c.container(1, backID), c.container(2, backID)
+		c.virtual(server)
+	}
+	for _, load := range []struct {
+		name, path, unit string
+		args             []string
+	}{
+		{"throughput", "/bulk", "MiB/s", []string{"-t1", "-c4"}},
+		{"connect", "/", "conn/s", []string{"-t1", "-c16", "-H", "Connection: close"}},
+	} {
+		for _, place := range []string{"near", "far"} {
+			b.Run(load.name+"/"+place, func(b *testing.B) {
+				rates := map[string][]float64{}
+				for b.Loop() {
+					for _, mode := range modes {
+						rate, _ := wrk(b, clients[place+mode].space, at(virtual, 8080)+load.path, load.args...)
+						rates[mode] = append(rates[mode], rate)
+					}
+				}
+				for _, mode := range modes {
+					b.ReportMetric(median(rates[mode]), mode+":"+load.unit)
+				}
+			})
+		}
+	}
+}
