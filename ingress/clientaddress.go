@@ -36,7 +36,7 @@ func (m *Mesh) filterBridges(ctx context.Context, overlays []plan.Overlay) bool 
 	return err == nil && m.bridgeModule.Loaded()
 }
 
-// bridgeFilterFeature returns nothing while the module is neither loaded nor needed: trying it would change the machine.
+// bridgeFilterFeature returns nothing while the module is neither loaded nor needed: a trial would load it.
 func bridgeFilterFeature(loaded bool) []Feature {
 	f := Feature{Name: "br_netfilter",
 		Optional: "a service that this node's containers reach by its virtual IP sees the node's address, not theirs"}

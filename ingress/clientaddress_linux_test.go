@@ -20,7 +20,7 @@ func (h *host) lackModule() {
 	h.mesh.bridgeModule = bridgefilter.Module{Dir: h.stateDir + "/missing", Modprobe: "false"}
 }
 
-// Both hosts have the sysctls off, as with Engine 28, and drop forwarded and most incoming packets, as with ufw.
+// Both hosts have the sysctls off, as with Engine 28, and firewalls that forward only the mesh's connections.
 func TestVirtualIPKeepsClientAddress(t *testing.T) {
 	c := newCluster(t, options{hosts: 2})
 	subnets := dualstack.Subnets{V4: backSubnet, V6: netip.MustParsePrefix("fd01::/64")}
@@ -31,7 +31,7 @@ func TestVirtualIPKeepsClientAddress(t *testing.T) {
 			iptables -w -A INPUT -p udp --dport 4789 -j ACCEPT
 			for t in iptables ip6tables; do
 				$t -w -P INPUT DROP
-				$t -w -I FORWARD -p tcp -m conntrack --ctstate INVALID -j DROP
+				for p in tcp udp; do $t -w -I DOCKER-USER 2 -p $p -j DROP; $t -w -I FORWARD 3 -p $p -j DROP; done
 			done`)
 		h.run("ip", "addr", "add", subnets.To6(h.gateway(backSubnet)).String()+"/64", "dev", plan.BridgeName(backID))
 	}
@@ -60,6 +60,15 @@ func TestVirtualIPKeepsClientAddress(t *testing.T) {
 			t.Errorf("connection to a removed replica at %v: %v, want a reset", conn.RemoteAddr(), err)
 		}
 	}
+}
+
+func TestFirewallAppliesWithinANetworkIfTheSysctlSaysSo(t *testing.T) {
+	c := newCluster(t, options{hosts: 1, bridgeFilter: true})
+	c.apply()
+	server, client := c.container(1, backID), c.container(1, backID)
+	client.survey("tcp", at(server.back, 8000), client.back.String(), 1)
+	server.host.run("iptables", "-w", "-I", "DOCKER-USER", "2", "-j", "DROP")
+	client.cannotReach(at(server.back, 8000))
 }
 
 // openConnection returns a connection that has had one answer.

@@ -153,6 +153,7 @@ func (m *Mesh) convergeIPv6(ctx context.Context, in plan.Input, four plan.State,
 		var applyErr error
 		six := m.planner.IPv6(in)
 		six.Table.BridgesFiltered = four.Table.BridgesFiltered
+		six.Table.BridgesExempt = m.bridgeModule.Off("ip6tables")
 		changed, applyErr = v.apply(ctx, six)
 		if v.firewalld {
 			applyErr = errors.Join(applyErr, errFirewalld)

@@ -20,16 +20,21 @@ func (f *family) protectContainers(base plan.Base) []rule {
 		{"replies", match(connection(reply), accept)},
 		{"ports that the engine publishes", match([]expr.Any{&expr.Ct{Key: expr.CtKeySTATUS, Register: reg}},
 			masked(host32(destinationTranslated), host32(destinationTranslated)), accept)},
-	}, f.confineRules(base), []rule{
-		{"within one network", match([]expr.Any{
-			&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: reg},
-			&expr.Meta{Key: expr.MetaKeyOIFNAME, Register: fifth},
-			inSet(setBridges),
-		}, accept)},
+	}, f.confineRules(base), exemptBridged(base), []rule{
+		{"within one network", match(withinNetwork(), accept)},
 		{"containers are reached by published ports only", match(bridge(expr.MetaKeyOIFNAME, expr.CmpOpEq), drop)},
 		{"so are replicas on other nodes", match(f.destinationIn(base.Ingress), notFrom(base.Bridge), drop)},
 	}, f.only(ipv6, rule{"internal networks have no way out",
 		match([]expr.Any{&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: reg}, inSet(setGuarded)}, drop)}))
+}
+
+// withinNetwork matches packets that enter and leave through the bridge of one overlay network.
+func withinNetwork() []expr.Any {
+	return []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: reg},
+		&expr.Meta{Key: expr.MetaKeyOIFNAME, Register: fifth},
+		inSet(setBridges),
+	}
 }
 
 // protectNames returns the rule that keeps other machines away from the name server of containers. A container that

@@ -33,9 +33,11 @@
 //
 // On every overlay network except ingress, a service may have a virtual address in the network's subnet, to which
 // containers connect. The bridge of each node has this address. So a container's packet reaches its own node, which
-// chooses a replica as for a published port. Client and replica are on the same segment, and the replica would reply
-// directly. So these connections get the address of the client's node on that network as source, as with Swarm's load
-// balancer. ARP requests for virtual addresses stay on their node (see package nft). Otherwise a container could find
+// chooses a replica as for a published port. Client and replica are on the same segment, so the replica replies
+// directly, and br_netfilter translates the reply on the bridge of the client's node. Where that is not possible, the
+// connection gets the address of the client's node on that network as source, as with Swarm's load balancer.
+//
+// ARP requests for virtual addresses stay on their node (see package nft). Otherwise a container could find
 // another node's bridge.
 //
 // # Marks

@@ -23,6 +23,10 @@ const (
 	// that node.
 	MarkServing = MarkOurs | 0x00800000
 
+	// MarkWithinNetwork marks a connection between two containers of one network, so that firewalls accept it. No node
+	// has the number 0, so the mark selects no route.
+	MarkWithinNetwork = MarkServing | markDirect
+
 	markDirect   uint32 = 0x00400000
 	markPeerMask uint32 = 0x003fffff
 )
@@ -174,6 +178,9 @@ type Base struct {
 	// BridgesFiltered is set if br_netfilter is enabled on all bridges with virtual IPs, so that their clients need no
 	// masquerading. Build leaves it to the caller, who knows the kernel.
 	BridgesFiltered bool
+	// BridgesExempt is set if the machine's firewall sees bridged packets only because of BridgesFiltered. Its rules
+	// were not written for them, so their connections get MarkWithinNetwork. The caller of Build sets this too.
+	BridgesExempt bool
 }
 
 // Loop is a connection by its two addresses, such as one that a node sends through this node to a replica on itself.
