@@ -13,11 +13,11 @@ import (
 )
 
 // dnsClients returns the containers of this node by their addresses on overlay networks. Containers that do not run yet
-// are included: a process looks up names before it is healthy.
+// are included: a process looks up names before it is healthy. A task that waits to inherit an address gets it last.
 func (w *worker) dnsClients() map[netip.Addr]names.Client {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	all := map[netip.Addr]names.Client{}
+	all, unstarted := map[netip.Addr]names.Client{}, map[netip.Addr]names.Client{}
 	attached := map[string][]*cluster.Task{} // by container, which may be on several networks
 	for _, r := range w.tasks {
 		t, st := r.current()
@@ -27,6 +27,8 @@ func (w *worker) dnsClients() map[netip.Addr]names.Client {
 		if a, ok := r.ctl.(*attachmentTask); ok {
 			_, _, containerID := a.endpoint()
 			attached[containerID] = append(attached[containerID], t)
+		} else if t.DesiredState == swarm.TaskStateReady || !t.Wanted() && cluster.Before(st.State, swarm.TaskStateStarting) {
+			addClient(unstarted, t)
 		} else {
 			addClient(all, t)
 		}
@@ -37,6 +39,11 @@ func (w *worker) dnsClients() map[netip.Addr]names.Client {
 		}
 		for _, t := range tasks {
 			addClient(all, t)
+		}
+	}
+	for addr, c := range unstarted {
+		if _, used := all[addr]; !used {
+			all[addr] = c
 		}
 	}
 	return all

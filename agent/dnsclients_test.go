@@ -47,3 +47,22 @@ func TestDNSClients(t *testing.T) {
 		t.Errorf("clients (-want +got):\n%s", d)
 	}
 }
+
+// A task that waits for an address must not change what the container with that address resolves.
+func TestDNSClientWithInheritedAddress(t *testing.T) {
+	w := newWorker(workerParts{})
+	for _, state := range []swarm.TaskState{swarm.TaskStateReady, swarm.TaskStateRunning} {
+		task := &cluster.Task{}
+		task.DesiredState = state
+		task.NetworksAttachments = []swarm.NetworkAttachment{
+			{Network: swarm.Network{ID: "shared"}, Addresses: []string{"10.0.1.4/24"}},
+			{Network: swarm.Network{ID: string(state)}},
+		}
+		w.tasks[string(state)] = newRunner(task, swarm.TaskStatus{State: state}, nil, nil, nil)
+	}
+	for range 100 { // the tasks come in random order
+		if got := w.dnsClients()[netip.MustParseAddr("10.0.1.4")].Networks; !cmp.Equal(got, []string{"shared", "running"}) {
+			t.Fatalf("the client is on %v, want the networks of the running task", got)
+		}
+	}
+}

@@ -99,6 +99,7 @@ func (w *worker) apply(a *protocol.Assignments) {
 		case r.isRemoved():
 			w.returning[t.ID] = assigned
 		case r.setDesired(t):
+			w.triggers.Clients.Send() // the task may take over an address
 			w.save(r)
 		}
 	}

@@ -14,8 +14,8 @@ import (
 
 // staleConnections drops the tracked connections of one address family whose backends were removed. The kernel lists
 // all connections for that, which takes long on a busy node. So while run is active, changes of routes do not wait.
-// If a new replica gets a removed address before the search ends, the old connections stay. That needs a nearly
-// full subnet, because addresses are allocated in turn.
+// If a new replica gets a removed address before the search ends, the old connections stay. They then lead to a
+// container that runs: it resets those of TCP, and serves those of UDP.
 type staleConnections struct {
 	log      *slog.Logger
 	backends atomic.Pointer[[]netip.Addr] // sorted

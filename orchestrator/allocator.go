@@ -140,12 +140,16 @@ type lastAddress struct {
 }
 
 // noteLastAddress finds the last allocated address of each pool, so that a new leader continues after it. Finished
-// tasks count too.
+// tasks count too. Where addresses are inherited, the age of a task says nothing, and the highest address counts.
 func (al *allocator) noteLastAddress(latest map[*alloc.IPPool]lastAddress, t *cluster.Task) {
 	for _, a := range t.NetworksAttachments {
 		n := al.networks[a.Network.ID]
 		if n == nil {
 			continue
+		}
+		var when time.Time
+		if n.obj.Spec.Ingress {
+			when = t.CreatedAt
 		}
 		for _, cidr := range a.Addresses {
 			pool, at, ok := n.find(cidr)
@@ -153,8 +157,8 @@ func (al *allocator) noteLastAddress(latest map[*alloc.IPPool]lastAddress, t *cl
 				continue
 			}
 			was, seen := latest[pool]
-			if !seen || cmp.Or(t.CreatedAt.Compare(was.when), cmp.Compare(at, was.at)) > 0 {
-				latest[pool] = lastAddress{when: t.CreatedAt, at: at}
+			if !seen || cmp.Or(when.Compare(was.when), cmp.Compare(at, was.at)) > 0 {
+				latest[pool] = lastAddress{when: when, at: at}
 			}
 		}
 	}

@@ -36,12 +36,7 @@ func withdrawUnstarted(tx *draft, sl *slot) {
 			tx.recordFor(ScaleDown, sl.service, old.ID, why)
 			continue
 		}
-		t := tx.newTask(sl.service, sl.num)
-		t.Replaces, t.DesiredState, t.StartAfter, t.Labels = old.Replaces, old.DesiredState, old.StartAfter, old.Labels
-		if keepsSpecOf(tx.snap, sl.service, old) {
-			copySpec(t, old)
-		}
-		t.Attempts, t.AttemptsSince, t.Retry = old.Attempts, old.AttemptsSince, old.Retry
+		t := substitute(tx, sl, old)
 		sl.tasks[i] = t
 		tx.recordFor(Restart, sl.service, t.ID, why)
 	}

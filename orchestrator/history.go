@@ -26,6 +26,7 @@ func trimHistory(tx *draft, sl *slot, limit int) {
 	all := len(history)
 	history = slices.DeleteFunc(history, sl.neededByUpdate)
 	limit += all - len(history)
+	history = slices.DeleteFunc(history, sl.guardsAddress)
 	for _, t := range history {
 		if len(sl.tasks) <= limit {
 			return

@@ -43,6 +43,17 @@ func (tx *draft) newTask(s *service, num int) *cluster.Task {
 	return t
 }
 
+// substitute creates a task that is equal to old, which has not started, but has no node and no addresses yet.
+func substitute(tx *draft, sl *slot, old *cluster.Task) *cluster.Task {
+	t := tx.newTask(sl.service, sl.num)
+	t.Replaces, t.DesiredState, t.StartAfter, t.Labels = old.Replaces, old.DesiredState, old.StartAfter, old.Labels
+	if keepsSpecOf(tx.snap, sl.service, old) {
+		copySpec(t, old)
+	}
+	t.Attempts, t.AttemptsSince, t.Retry = old.Attempts, old.AttemptsSince, old.Retry
+	return t
+}
+
 // idBatchFrom is the number of new tasks in a pass from which on their ids are drawn in batches.
 const idBatchFrom = 1000
 

@@ -146,7 +146,7 @@ func (pc *placer) assignAttachments(ids []string) {
 			}
 		}
 		if err == "" {
-			err = pc.assign(t, scheduler.Placement{NodeID: n.id}, nets, messagePreassigned)
+			err = pc.assign(nil, t, scheduler.Placement{NodeID: n.id}, nets, messagePreassigned)
 		}
 		if err != "" {
 			if t.Status.Err != err {

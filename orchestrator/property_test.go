@@ -49,6 +49,13 @@ func newChaos(t testing.TB, seed uint64) *chaos {
 	return c
 }
 
+// upgrade lets tasks inherit addresses on the first nodes. Those that are added later are older.
+func (c *chaos) upgrade() {
+	if err := c.nodeCommand([]string{"upgrade", "n1", "n2", "n3", "n4"}); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
 func pick[T any](r *rand.Rand, list ...T) T { return list[r.IntN(len(list))] }
 
 // act makes one random change.
@@ -505,11 +512,15 @@ func (s *service) same(t *cluster.Task) bool {
 	return v == specDiff{}
 }
 
-// nothingLeaks removes all services and checks that nothing of them is left.
+// nothingLeaks removes all services and volumes, and checks that nothing of them is left.
 func (c *chaos) nothingLeaks() {
 	c.t.Helper()
 	for s := range c.state.Snapshot().Services() {
 		c.commit(cluster.RemoveOf(s))
+	}
+	c.run(time.Hour)
+	for n := range c.state.Snapshot().Nodes() {
+		c.editNode(n.ID, func(n *cluster.Node) { n.Description = cluster.WithVolumes(n.Description, nil) })
 	}
 	c.run(time.Hour)
 	snap := c.state.Snapshot()
@@ -561,6 +572,9 @@ func TestChaos(t *testing.T) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			c := newChaos(t, uint64(seed))
 			c.cut, c.moves = seed%2 == 1, seed%3 > 0
+			if seed%5 > 0 {
+				c.upgrade()
+			}
 			for range 150 {
 				c.act()
 				for range 1 + c.rand.IntN(3) {
@@ -625,6 +639,9 @@ func TestIncrementalPlanEqualsPlanFromScratch(t *testing.T) {
 			c.cut = seed%2 == 1
 			c.compare, c.moves = true, seed < n && seed%3 > 0
 			c.loose = seed%4 > 1
+			if seed < n && seed%5 > 0 {
+				c.upgrade()
+			}
 			for range 120 {
 				c.act()
 				c.pass()

@@ -305,6 +305,13 @@ func release(tx *draft, sl *slot) {
 		} else if t.Replaces != "" && !t.StartAfter.After(t.CreatedAt) { // it had no restart delay
 			why = "the task it replaces has stopped"
 		}
+		if addressInUse(tx, sl.service, t) {
+			tx.discard(t)
+			sl.tasks[i] = substitute(tx, sl, t)
+			sl.tasks[i].DesiredState = sl.mode.goal()
+			tx.recordFor(Release, sl.service, sl.tasks[i].ID, why+"; it gets a new address, as the old one may be in use")
+			continue
+		}
 		sl.tasks[i] = tx.setDesiredState(t, sl.mode.goal())
 		tx.recordFor(Release, sl.service, t.ID, why)
 	}
@@ -313,13 +320,17 @@ func release(tx *draft, sl *slot) {
 // stopOrdered returns the time from which t waits for the task before it to stop. An update gives that order only when
 // t is READY and the update is not paused, which may be long after t was created.
 func stopOrdered(tx *draft, t, before *cluster.Task) time.Time {
+	since := t.CreatedAt
+	if shareAddress(t, before) && t.StartAfter.After(since) {
+		since = t.StartAfter // see awaitedNodeOf
+	}
 	switch stored := tx.snap.Task(before.ID); {
 	case stored.Wanted():
 		return tx.now
-	case t.SpecVersion != before.SpecVersion && stored.UpdatedAt.After(t.CreatedAt):
+	case t.SpecVersion != before.SpecVersion && stored.UpdatedAt.After(since):
 		return tx.clampTime(stored.UpdatedAt)
 	}
-	return tx.clampTime(t.CreatedAt)
+	return tx.clampTime(since)
 }
 
 // wakeForRelease sets the time at which a task that was created in this pass may be released.

@@ -27,6 +27,8 @@ type placer struct {
 	attacher  *attacher
 	// retried is set when the pass tries again to schedule tasks that were pending.
 	retried bool
+	// managersCompare caches the result of managersCompareAddresses.
+	managersCompare *bool
 }
 
 // schedule schedules the groups of the draft, that of the oldest service first.
@@ -121,7 +123,7 @@ func (pc *placer) scheduleGroup(s *service, tasks []*cluster.Task) {
 			waiting = append(waiting, t.ID)
 			continue
 		}
-		if err := pc.assign(t, res.Placements[i], nets, messageAssigned); err != "" {
+		if err := pc.assign(s, t, res.Placements[i], nets, messageAssigned); err != "" {
 			short, lost = err, append(lost, res.Placements[i])
 			pc.keepPending(s, t, swarm.TaskStateNew, "created", err)
 			continue
@@ -178,7 +180,7 @@ func (pc *placer) schedulePreassigned(s *service, tasks []*cluster.Task) {
 			pc.keepPending(s, t, swarm.TaskStatePending, messagePending, explanation)
 			continue
 		}
-		if err := pc.assign(t, pl, nets, messagePreassigned); err != "" {
+		if err := pc.assign(s, t, pl, nets, messagePreassigned); err != "" {
 			pc.tx.accounts.Unbook([]scheduler.Placement{pl})
 			pc.keepPending(s, t, swarm.TaskStateNew, "created", err)
 			continue
@@ -205,11 +207,13 @@ func (pc *placer) fillEndpoints(s *service, tasks []*cluster.Task) {
 }
 
 // assign writes the node and the task's addresses into the task. If an address cannot be allocated, it returns the
-// reason.
-func (pc *placer) assign(t *cluster.Task, pl scheduler.Placement, nets []*network, message string) string {
+// reason. s is nil for a task without a slot.
+func (pc *placer) assign(s *service, t *cluster.Task, pl scheduler.Placement, nets []*network, message string) string {
 	var attachments []swarm.NetworkAttachment
+	var source *cluster.Task
 	if len(nets) > 0 {
 		n := pc.tx.nodes[pl.NodeID]
+		source = pc.addressSource(s, t, n, nets)
 		attachments = make([]swarm.NetworkAttachment, len(nets))
 		for i, net := range nets {
 			attachments[i].Network = net.obj.Network
@@ -228,7 +232,7 @@ func (pc *placer) assign(t *cluster.Task, pl scheduler.Placement, nets []*networ
 				if addr = pc.tx.bookRequestedAddr(net, requested); addr == "" {
 					return "address " + requested + " is not free in network " + net.obj.Spec.Name + "; choose another"
 				}
-			} else if addr = pc.tx.bookAddress(net); addr == "" {
+			} else if addr = pc.tx.bookTaskAddress(net, t, source); addr == "" {
 				return noAddressOn(net.obj.Spec.Name)
 			}
 			attachments[i].Addresses = []string{addr}
@@ -250,6 +254,10 @@ func (pc *placer) assign(t *cluster.Task, pl scheduler.Placement, nets []*networ
 	c.Status, p.diff.Status, c.Details, p.diff.Details = status, &status, nil, nil
 	c.NetworksAttachments, p.diff.NetworksAttachments = attachments, attachments
 	c.GenericResources, p.diff.GenericResources = pl.GenericResources, pl.GenericResources
+	if holdsAddresses(source) && !waitsFor(c, source) {
+		// No node has seen the task yet, so its desired state can still go back.
+		c.DesiredState, c.StartAfter, p.whole = swarm.TaskStateReady, pc.tx.now, true
+	}
 	return ""
 }
 

@@ -202,7 +202,7 @@ func (pc *placer) scheduleOne(
 	case pl.NodeID != preferred && len(rejectingNodes(pc.tx, t)) > 0:
 		reason += ", the best node that has not just rejected this replica"
 	}
-	if err := pc.assign(t, pl, pc.allocator.networksOf(pc.tx.snap, s, t), message); err != "" {
+	if err := pc.assign(s, t, pl, pc.allocator.networksOf(pc.tx.snap, s, t), message); err != "" {
 		pc.tx.accounts.Unbook([]scheduler.Placement{pl})
 		pc.keepPending(s, t, swarm.TaskStateNew, "created", err)
 		return ""

@@ -279,6 +279,9 @@ func (s *sim) nodeCommand(args []string) error {
 			s.editNode(id, func(n *cluster.Node) {
 				n.Description = cluster.WithFeatureLevel(n.Description, cluster.CurrentFeatureLevel)
 			})
+		case "promote", "demote":
+			roles := map[string]swarm.NodeRole{"promote": swarm.NodeRoleManager, "demote": swarm.NodeRoleWorker}
+			s.editNode(id, func(n *cluster.Node) { n.Spec.Role = roles[args[0]] })
 		case "rm":
 			s.down[id] = true
 			s.removeNode(id)
@@ -525,13 +528,13 @@ func (s *sim) table(services ...string) string {
 	return out.String()
 }
 
-// checkAddresses fails if two holders share an address.
+// checkAddresses fails if two holders share an address, except tasks of one slot of which only one may run.
 func checkAddresses(t testing.TB, snap *cluster.Snapshot) {
 	t.Helper()
 	held := make(map[string]string)
 	hold := func(network, addr, who string) {
 		key := network + " " + addr
-		if other, taken := held[key]; taken {
+		if other, taken := held[key]; taken && other != who {
 			t.Errorf("address %s on %s is held by %s and by %s", addr, network, other, who)
 		}
 		held[key] = who
@@ -552,8 +555,20 @@ func checkAddresses(t testing.TB, snap *cluster.Snapshot) {
 		}
 		for _, a := range task.NetworksAttachments {
 			for _, addr := range a.Addresses {
-				hold(a.Network.ID, addr, "task "+task.ID)
+				if a.Network.Spec.Ingress || task.ServiceID == "" {
+					hold(a.Network.ID, addr, "task "+task.ID)
+					continue
+				}
+				hold(a.Network.ID, addr, "slot "+task.ServiceID+"."+task.SlotName())
+				if mayRun(task) {
+					hold(a.Network.ID, addr+" in use", "task "+task.ID)
+				}
 			}
 		}
 	}
+}
+
+// mayRun reports whether a task that has not ended has started or is allowed to.
+func mayRun(t *cluster.Task) bool {
+	return t.Wanted() && t.DesiredState != swarm.TaskStateReady || cluster.Before(swarm.TaskStateReady, t.Status.State)
 }

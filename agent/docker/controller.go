@@ -77,6 +77,8 @@ type Runtime struct {
 	Listeners func(pid int) (map[uint16]int, error)
 	// Dial connects to a port of a running container. It is needed with Listeners, to check readiness.
 	Dial func(ctx context.Context, containerID string, pid int, port uint16) (net.Conn, error)
+	// Announce is normally the function [Announce]. It may be nil.
+	Announce func(containerID string, pid int, addrs []netip.Addr) error
 	// ForgetClosed is called with the addresses of a drained container before it is stopped, see
 	// ingress.Mesh.ForgetClosed. It may be nil.
 	ForgetClosed func(ctx context.Context, addrs []netip.Addr) error
@@ -304,6 +306,8 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	announce := sync.OnceFunc(c.announce) // to become healthy, the container may need its peers
+
 	waited := false // for the container's listeners
 	for {
 		epoch := c.rt.Watcher.Epoch()
@@ -319,6 +323,7 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 			return c.exit(ctx, have)
 		}
 		c.runningEpoch = epoch
+		announce()
 		switch health(have) {
 		case container.NoHealthcheck:
 			if waited {
@@ -399,6 +404,7 @@ func (c *Controller) start(ctx context.Context, id string) error {
 // container that becomes unhealthy. While the engine is gone, it watches the container's process.
 func (c *Controller) Wait(ctx context.Context) error {
 	defer c.watchIPv6()()
+	defer c.repeatAnnouncement(ctx)()
 	defer c.watchDomainPorts(ctx)()
 	err := c.rt.Presence.during(ctx, c.waitForExit)
 	for errors.Is(err, ErrUnavailable) && c.rt.Presence.Gone() {

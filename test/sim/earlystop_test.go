@@ -7,14 +7,12 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/container"
-
-	"github.com/miniswarm/miniswarm/agent/docker/fake"
 )
 
 // earlyStopEngine reports containers as stopped as soon as Stop is called, and stops them only later. The agent then
 // reports SHUTDOWN too early.
 type earlyStopEngine struct {
-	*fake.Engine
+	checkedEngine
 	mu       sync.Mutex
 	stopping map[string]bool // guarded by mu
 }

@@ -35,6 +35,12 @@ func TestBrokenAgentIsCaught(t *testing.T) {
 	expectViolation(t, options{bugs: injectedBugs{earlyStop: true}, faults: []faultKind{exit, transfer}}, 6, "I4: ")
 }
 
+// TestBrokenInheritanceIsCaught: the same agent makes a replacement inherit the address of a container that still runs.
+func TestBrokenInheritanceIsCaught(t *testing.T) {
+	expectViolation(t, options{bugs: injectedBugs{earlyStop: true}, faults: []faultKind{exit, transfer}}, 12,
+		"I9: two containers")
+}
+
 // TestBrokenReadsAreCaught: a manager that answers from its own replica without asking the others returns old data.
 func TestBrokenReadsAreCaught(t *testing.T) {
 	expectViolation(t, options{bugs: injectedBugs{staleReads: true}, faults: []faultKind{isolate, split, oneWay, flaky,

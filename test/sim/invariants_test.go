@@ -370,7 +370,14 @@ func (c *invariants) checkAddresses(snap *cluster.Snapshot) {
 		}
 		for _, a := range t.NetworksAttachments {
 			for _, addr := range a.Addresses {
-				claim(a.Network.ID, addr, "task "+t.ID)
+				if a.Network.Spec.Ingress {
+					claim(a.Network.ID, addr, "task "+t.ID)
+					continue
+				}
+				claim(a.Network.ID, addr, "slot "+t.ServiceID+"."+t.SlotName())
+				if mayRun(t) {
+					claim(a.Network.ID, addr+" in use", "task "+t.ID)
+				}
 			}
 		}
 	}
@@ -399,4 +406,9 @@ func wantedTasks(snap *cluster.Snapshot, service string) (running, wanted []*clu
 	}
 	slices.SortFunc(running, func(a, b *cluster.Task) int { return a.Slot - b.Slot })
 	return running, wanted
+}
+
+// mayRun reports whether a task that has not ended has started or is allowed to.
+func mayRun(t *cluster.Task) bool {
+	return t.Wanted() && t.DesiredState != swarm.TaskStateReady || cluster.Before(swarm.TaskStateReady, t.Status.State)
 }

@@ -421,7 +421,7 @@ func (w *world) api(ctx context.Context, h *host, method, path string, body any)
 // engine returns the engine that a host's agent uses.
 func (w *world) engine(h *host) docker.Engine {
 	if w.bugs.earlyStop {
-		return &earlyStopEngine{Engine: h.engine, stopping: map[string]bool{}}
+		return &earlyStopEngine{checkedEngine: checkedEngine{h.engine, w}, stopping: map[string]bool{}}
 	}
-	return h.engine
+	return checkedEngine{h.engine, w}
 }

@@ -84,7 +84,8 @@ func isReplica(snap *cluster.Snapshot, t *cluster.Task) bool {
 	return s != nil && s.Spec.Mode.Replicated != nil && t.Wanted()
 }
 
-// unassigned returns the task as it was before it got a node, but with the place of its data.
+// unassigned returns the task as it was before it got a node, but with the place of its data and with the
+// addresses that its peers may have stored. The old machines are no part of the new overlay networks.
 func unassigned(t *cluster.Task, now time.Time) *cluster.Task {
 	next := *t
 	next.Labels = nil // they name nodes
@@ -92,6 +93,13 @@ func unassigned(t *cluster.Task, now time.Time) *cluster.Task {
 		next.Labels = map[string]string{cluster.LabelVolumeNode: home}
 	}
 	next.NodeID, next.NetworksAttachments, next.GenericResources, next.Details = "", nil, nil, nil
+	for _, a := range t.NetworksAttachments {
+		// A task that is held back may have the address of the task that it waits for.
+		if t.DesiredState == swarm.TaskStateRunning && !cluster.Terminal(t.Status.State) &&
+			!a.Network.Spec.Ingress && len(a.Addresses) > 0 {
+			next.NetworksAttachments = append(next.NetworksAttachments, a)
+		}
+	}
 	next.Status = swarm.TaskStatus{State: swarm.TaskStatePending, Timestamp: now, Message: "restored from a backup"}
 	return &next
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
+	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
@@ -74,6 +75,39 @@ func TestReplicasFollowTheirRestoredVolumes(t *testing.T) {
 				t.Errorf("%d nodes are left, and %v are refused", snap.Len(cluster.KindNode), snap.Cluster().Removed)
 			}
 		})
+	}
+}
+
+func TestRestoredReplicaKeepsItsAddress(t *testing.T) {
+	const addr = "10.0.1.77/24"
+	state, s := twoReplicas()
+	net := &cluster.Network{VNI: 4097}
+	net.ID, net.Spec.Name, net.DriverState.Name = "back", "back", "overlay"
+	net.IPAMOptions = &swarm.IPAMOptions{Configs: []swarm.IPAMConfig{{Subnet: "10.0.1.0/24"}}}
+	state.Restore(net)
+	n := &cluster.Node{}
+	n.ID, n.Status.State, n.Spec.Availability = "new", swarm.NodeStateReady, swarm.NodeAvailabilityActive
+	state.Restore(n)
+	web := &cluster.Service{}
+	web.ID, web.Spec.Name, web.Spec.Mode = "web", "web", s.Spec.Mode
+	web.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{}
+	web.Spec.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: net.ID}}
+	state.Restore(web)
+	task := volumeplace.Sample(web, 1)
+	task.ID, task.NodeID, task.Status.State, task.CreatedAt = "task-web", "a", swarm.TaskStateRunning, time.Now()
+	task.NetworksAttachments = []swarm.NetworkAttachment{{Network: net.Network, Addresses: []string{addr}}}
+	state.Restore(unassigned(task, time.Now()))
+
+	var got []swarm.NetworkAttachment
+	for _, c := range orchestrator.Next(state.Snapshot(), time.Now(), cluster.SeededIDs(1)).Changes {
+		if whole, ok := c.Object.(*cluster.Task); ok && whole.ID == task.ID && whole.NodeID == n.ID {
+			got = whole.NetworksAttachments
+		} else if c.ID == task.ID && c.Task != nil {
+			got = c.Task.NetworksAttachments
+		}
+	}
+	if len(got) != 1 || !slices.Equal(got[0].Addresses, []string{addr}) {
+		t.Errorf("the replica is assigned with %+v, want %s", got, addr)
 	}
 }
 
