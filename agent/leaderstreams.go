@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/https/requestlog"
+	"github.com/miniswarm/miniswarm/internal/image/hiddenfiles"
 	"github.com/miniswarm/miniswarm/internal/stream/leaderconn"
 	"github.com/miniswarm/miniswarm/internal/stream/portforward"
 	"github.com/miniswarm/miniswarm/internal/stream/tasklog"
@@ -85,6 +86,7 @@ func (a *Agent) streamHandler() http.Handler {
 		mux.Handle("POST "+volumecopy.Path, a.copies)
 	}
 	mux.HandleFunc("GET /image", a.serveImageQuery)
+	mux.Handle("POST "+hiddenfiles.Path, hiddenfiles.Handler(a.cfg.VolumeList))
 	mux.Handle("POST /image-volumes", serveImageVolumes(a.cfg.VolumeCopies))
 	mux.Handle("POST "+volumecopy.PathPull, serveImagePull(a.worker.runtime))
 	mux.HandleFunc("POST /missing-paths", serveMissingPaths)

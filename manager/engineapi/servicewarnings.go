@@ -68,6 +68,13 @@ func (f *forwarder) serviceWarnings(c Manager, w http.ResponseWriter, r *http.Re
 		}
 		return nil
 	})
+	g.Go(func() error {
+		hidden := hiddenFileWarnings(r.Context(), c, snap, svc)
+		mu.Lock()
+		defer mu.Unlock()
+		maps.Copy(nodes, hidden)
+		return nil
+	})
 	for _, id := range nodesWithWarnings(snap, svc, len(ports) > 0) {
 		g.Go(func() error {
 			messages, err := askForWarnings(ctx, c, id, svc.ID, ports, domains)

@@ -3,7 +3,9 @@ package imagestore
 import (
 	"context"
 	"encoding/json"
+	"io"
 	"maps"
+	"os"
 	"regexp"
 	"slices"
 
@@ -39,6 +41,8 @@ type imageReader struct {
 	manifests map[string]bool
 	// volumes has the paths that its configurations declare as a VOLUME.
 	volumes []string
+	// layers are those of its first platform, from the bottom up.
+	layers []cluster.Blob
 }
 
 // readImage returns the record of the image with that manifest or index, without names and holders.
@@ -65,10 +69,26 @@ func checkPlatforms(platforms []swarm.Platform) error {
 
 // Volumes returns the paths that a kept image declares as a VOLUME, for any of its platforms.
 func (s *Store) Volumes(ctx context.Context, img *cluster.Image) ([]string, error) {
+	r, err := s.inspect(ctx, img)
+	return r.volumes, err
+}
+
+// Layers returns the layers of a kept image's first platform, from the bottom up.
+func (s *Store) Layers(ctx context.Context, img *cluster.Image) ([]cluster.Blob, error) {
+	r, err := s.inspect(ctx, img)
+	return r.layers, err
+}
+
+// OpenLayer opens this manager's copy of a blob that [Store.Layers] has returned.
+func (s *Store) OpenLayer(b cluster.Blob) (io.ReadCloser, error) {
+	return os.Open(s.disk.path(b.Digest))
+}
+
+func (s *Store) inspect(ctx context.Context, img *cluster.Image) (imageReader, error) {
 	read := func(b cluster.Blob) ([]byte, error) { return s.fetcher.read(ctx, b) }
 	r := imageReader{read: read, sizes: map[string]int64{}, manifests: map[string]bool{}}
 	err := r.manifest(img.Blobs[0])
-	return r.volumes, err
+	return r, err
 }
 
 // add reports whether the blob is new to the image.
@@ -137,7 +157,8 @@ func (r *imageReader) manifest(b cluster.Blob) error {
 	if err != nil || config.Digest == "" {
 		return apierror.BadRequest("invalid image: blob %s is neither a manifest nor an index with manifests", b.Digest)
 	}
-	for _, layer := range d.Layers {
+	layers := d.Layers
+	for _, layer := range layers {
 		if _, err := r.add(layer); err != nil {
 			return err
 		}
@@ -150,6 +171,9 @@ func (r *imageReader) manifest(b cluster.Blob) error {
 	r.volumes = slices.AppendSeq(r.volumes, maps.Keys(runs.Volumes))
 	p := swarm.Platform{OS: d.OS, Architecture: d.Architecture}
 	if p.OS != "" && p.OS != "unknown" && !slices.Contains(r.image.Platforms, p) { // attestations say "unknown"
+		if r.layers == nil {
+			r.layers = layers
+		}
 		r.image.Platforms = append(r.image.Platforms, p)
 	}
 	return nil
