@@ -73,6 +73,10 @@ type RemovedImage struct {
 	Notes []string `json:",omitempty"`
 }
 
+// AnonymousData answers with the paths at which a service's running replicas have written to anonymous volumes. It
+// fails if one of their nodes cannot tell.
+const AnonymousData Route = "GET /miniswarm/services/{id}/anonymous-data" // []string
+
 // ImageVolumes takes a list of images, and answers with the paths that each declares as a VOLUME, by image. It leaves
 // out the images that neither the cluster keeps nor a node has.
 const ImageVolumes Route = "POST /miniswarm/plan/image-volumes" // []string; map[string][]string

@@ -133,6 +133,7 @@ func TestADeployKeySeesOnlyItsStacks(t *testing.T) {
 	ci.api, both.api, logs.api = nil, nil, nil
 	for _, route := range []api.Route{
 		"GET /services/{id}", "GET /tasks/{id}", api.StackHistory, api.ExplainService, api.ExplainTask,
+		api.AnonymousData,
 		"GET /services/{id}/logs", "GET /tasks/{id}/logs", api.StackLogs, api.ServiceLogs, api.TaskLogs,
 	} {
 		found := func(holder *world, id string) bool {

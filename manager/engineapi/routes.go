@@ -90,6 +90,7 @@ func (s *Server) addRoutes() {
 		api.ProbeStack:    probeStack,
 		api.RollBackStack: takesJSON(s.rollBackStack),
 
+		api.AnonymousData:   anonymousData,
 		api.ServiceWarnings: s.forwarder.serviceWarnings,
 	} {
 		s.handleBoth(pattern, s.forwarder.onLeader(e))

@@ -153,9 +153,15 @@ func TestVolumesWithoutANameAreNamed(t *testing.T) {
 	expectParts(t, deploy("volumes:pushed", "--dry-run"), advice)
 	expectParts(t, deploy(image, "--dry-run"), "No node has "+image)
 	expectParts(t, deploy(image), advice)
-	expectParts(t, deploy(image, "--dry-run"), advice, "save the data first")
+	expectNone(t, deploy(image, "--dry-run"), "without a name")
+	oneMounted := writeFile(t, "compose.yml", `{services: {db: {image: "`+image+`", volumes: ["db:/var/lib/db"]}},
+  volumes: {db: {}}}`)
+	expectNone(t, c.printed(t, "stack", "deploy", "--dry-run", "-c", oneMounted, "mounted"), "without a name")
 
 	c.miniswarm(t, "vm1", "service", "cp", writeFile(t, "rows", "1"), "unnamed_db.1:/var/lib/db/rows")
+	out := deploy(image, "--dry-run")
+	expectParts(t, out, advice, "save the data first")
+	expectNone(t, out, "/empty is")
 	d, err := c.doctor(t, "vm1")
 	found := slices.DeleteFunc(d.findings("cluster"), func(f finding) bool {
 		return !strings.Contains(f.Says, "without a name")

@@ -34,6 +34,7 @@ var Table = map[api.Route]Class{
 	api.ExplainTask:     Explain,
 	api.ExplainService:  Explain,
 	api.ServiceWarnings: Explain,
+	api.AnonymousData:   Explain,
 
 	// The whole cluster.
 	"GET /events":       Read,

@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
@@ -23,13 +24,15 @@ type unnamedVolumes struct {
 	dry bool
 	// told has the services and paths that were named.
 	told map[[2]string]bool
+	// hasData says for the services and paths that have an anonymous volume already whether it may hold data.
+	hasData map[[2]string]bool
 	// unknown has the services whose images nobody in the cluster has yet.
 	unknown []swarm.ServiceSpec
 }
 
 // warnOfUnnamedVolumes says what can be known before the first change. Call afterRollout for the rest.
 func warnOfUnnamedVolumes(ctx context.Context, d *deployment, dry bool) *unnamedVolumes {
-	u := &unnamedVolumes{d: d, dry: dry, told: make(map[[2]string]bool)}
+	u := &unnamedVolumes{d: d, dry: dry, told: make(map[[2]string]bool), hasData: make(map[[2]string]bool)}
 	specs := slices.DeleteFunc(slices.Clone(d.specs.Services), func(s swarm.ServiceSpec) bool {
 		return s.Mode.ReplicatedJob != nil || s.Mode.GlobalJob != nil || !settings.StayWithVolumes.Bool(s.Labels)
 	})
@@ -39,10 +42,12 @@ func warnOfUnnamedVolumes(ctx context.Context, d *deployment, dry bool) *unnamed
 	}
 	declared, err := u.ask(ctx, images)
 	for _, spec := range specs {
+		old := d.deployed[spec.Name]
+		u.findData(ctx, old, declared[imageOf(old)])
 		paths, isKnown := declared[knownImage(d, spec)]
 		if !isKnown && err == nil {
 			u.unknown, unknown = append(u.unknown, spec), appendNew(unknown, spec.Labels[compose.LabelImage])
-			paths = declared[imageOf(d.deployed[spec.Name])] // the data that this deployment ends
+			paths = declared[imageOf(old)] // the data that this deployment ends
 		}
 		u.warn(spec, paths)
 	}
@@ -51,6 +56,22 @@ func warnOfUnnamedVolumes(ctx context.Context, d *deployment, dry bool) *unnamed
 			"to keep its data.\n", strings.Join(unknown, " or "))
 	}
 	return u
+}
+
+// findData fills hasData for a deployed service. declared are the VOLUME paths of its image.
+func (u *unnamedVolumes) findData(ctx context.Context, svc swarm.Service, declared []string) {
+	c := svc.Spec.TaskTemplate.ContainerSpec
+	if c == nil {
+		return
+	}
+	targets := unnamedPaths(c.Mounts, declared)
+	if len(targets) == 0 {
+		return
+	}
+	written, err := daemonclient.Read[[]string](ctx, u.d.dc.Client(), api.AnonymousData, nil, svc.ID)
+	for _, target := range targets {
+		u.hasData[[2]string{u.d.key(svc.Spec.Name), target}] = err != nil || slices.Contains(written, target)
+	}
 }
 
 // knownImage returns a service's image as nodes may have it: they pull by digest, and then lack the tag.
@@ -95,6 +116,10 @@ func (u *unnamedVolumes) warn(spec swarm.ServiceSpec, declared []string) {
 		if u.told[[2]string{key, target}] || isDeployed && !u.dry && hidesProjectFiles(mounts, target) {
 			continue
 		}
+		hasData, exists := u.hasData[[2]string{key, target}]
+		if exists && !hasData || !exists && keepsDeclaredVolume(mounts, declared) {
+			continue
+		}
 		u.told[[2]string{key, target}] = true
 		name := strings.Trim(notInVolumeName.ReplaceAllString(key+target, "-"), "-")
 		text := fmt.Sprintf("%s is a volume without a name, so its data is lost whenever a replica is replaced; "+
@@ -122,6 +147,15 @@ func unnamedPaths(mounts []mount.Mount, declared []string) (paths []string) {
 	}
 	slices.Sort(paths)
 	return paths
+}
+
+// keepsDeclaredVolume reports whether a VOLUME of the image has a lasting mount. The others then usually stay empty,
+// like MongoDB's /data/configdb.
+func keepsDeclaredVolume(mounts []mount.Mount, declared []string) bool {
+	return slices.ContainsFunc(mounts, func(m mount.Mount) bool {
+		isTarget := func(p string) bool { return path.Join("/", p) == path.Clean(m.Target) }
+		return m.Source != "" && !m.ReadOnly && slices.ContainsFunc(declared, isTarget)
+	})
 }
 
 // hidesProjectFiles reports whether a path is in a mounted folder, as /app/node_modules often is. The volume is then
