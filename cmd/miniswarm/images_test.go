@@ -258,6 +258,36 @@ func TestDeployBuildsANamedImageOnlyIfItMust(t *testing.T) {
 	})
 }
 
+func TestPullPolicyDecidesWhetherToBuild(t *testing.T) {
+	const file = "services: {web: {build: app, image: 'app:1', pull_policy: %s}}"
+	for _, c := range []struct {
+		policy, state string
+		builds        int
+	}{
+		{"missing", "new", 0},
+		{"never", "new", 1},
+		{"never", "pushed", 0},
+		{"build", "new", 1},
+		{"build", "pushed", 1},
+		{"build", "pulled", 0},
+	} {
+		t.Run(c.policy+" "+c.state, func(t *testing.T) {
+			p := newProject(t, fmt.Sprintf(file, "always"))
+			p.change(func() { p.inRegistry = "app:1" })
+			switch c.state {
+			case "pushed":
+				p.change(func() { p.kept = []api.Image{{Names: []string{"app:1"}}} })
+			case "pulled":
+				p.deploy(t, 0)
+			}
+			p.write(t, "compose.yaml", fmt.Sprintf(file, c.policy))
+			if out, builds := p.deploy(t, 0); len(builds) != c.builds {
+				t.Errorf("built %q:\n%s", builds, out)
+			}
+		})
+	}
+}
+
 func TestDeployBuildsForTheNodesThatMayRunAService(t *testing.T) {
 	p := newProject(t, `
 services:

@@ -16,6 +16,7 @@ x-app: &app
 services:
   db:
     image: ${HUB:-docker.io}/postgres:17
+    pull_policy: missing
     restart: unless-stopped
     environment:
       POSTGRES_USER: shop

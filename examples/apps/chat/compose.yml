@@ -12,6 +12,7 @@ services:
 
   redis:
     image: redis:8.0
+    pull_policy: missing
     command: redis-server --appendonly yes
     restart: unless-stopped
     volumes:

@@ -28,6 +28,7 @@ services:
 
   db:
     image: postgres:17
+    pull_policy: missing
     restart: unless-stopped
     shm_size: 128mb
     environment:
@@ -43,6 +44,7 @@ services:
 
   redis:
     image: redis:8.0
+    pull_policy: missing
     restart: unless-stopped
     volumes:
       - queue:/data

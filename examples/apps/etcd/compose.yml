@@ -1,5 +1,6 @@
 x-member: &member
   image: quay.io/coreos/etcd:v3.5.16
+  pull_policy: missing
   restart: unless-stopped
 
 x-settings: &settings

@@ -1,6 +1,7 @@
 services:
   server:
     image: gitea/gitea:1.25
+    pull_policy: missing
     container_name: gitea
     restart: always
     environment:

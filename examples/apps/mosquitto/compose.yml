@@ -1,6 +1,7 @@
 services:
   broker:
     image: eclipse-mosquitto:2
+    pull_policy: missing
     restart: unless-stopped
     ports:
       - "1883:1883"

@@ -1,6 +1,7 @@
 services:
   prometheus:
     image: prom/prometheus:v2.53.3
+    pull_policy: missing
     container_name: prometheus
     restart: unless-stopped
     command:

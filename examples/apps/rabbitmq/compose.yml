@@ -1,6 +1,7 @@
 services:
   rabbitmq:
     image: rabbitmq:4.0-management
+    pull_policy: missing
     container_name: rabbitmq
     hostname: broker1
     restart: unless-stopped

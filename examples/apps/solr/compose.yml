@@ -1,6 +1,7 @@
 services:
   solr:
     image: solr:9.10-slim
+    pull_policy: missing
     restart: unless-stopped
     command: solr-precreate records
     environment:

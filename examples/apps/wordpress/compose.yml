@@ -17,6 +17,7 @@ services:
 
   db:
     image: mariadb:11.8
+    pull_policy: missing
     restart: always
     environment:
       MARIADB_DATABASE: wordpress

@@ -17,6 +17,7 @@ func serviceNotes(snap *cluster.Snapshot, old, svc *cluster.Service, others []st
 	var had *swarm.ContainerSpec
 	if old != nil {
 		had = old.Spec.TaskTemplate.ContainerSpec
+		others = slices.Concat(others, specs.MovedTagNotes(old.Spec, svc.Spec))
 	}
 	spec := svc.Spec
 	return slices.Concat(socketNotes(spec, had), specs.Warnings(spec), specs.BalanceNotes(snap, spec),

@@ -129,10 +129,26 @@ func service(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f Findi
 			"%s: %d of %d tasks run; %s given up: %s", name, running, want, plural.Count(len(ended.GivenUp), "replica"),
 			orchestrator.WhyGivenUp(ended.GivenUp[0])), false
 	}
+	if repeatsInitStep(snap, s) {
+		advice = `If it should run once, set restart: "no" in the Compose file and deploy again. ` + advice
+	}
 	if problem = cmp.Or(problem, gaveUp); problem != "" {
 		problem = "; " + problem
 	}
 	return finding("services", advice, "%s: %d of %d tasks run%s", name, running, want, problem), false
+}
+
+// repeatsInitStep reports whether a stack's service without ports and domains is restarted after exits with 0.
+func repeatsInitStep(snap *cluster.Snapshot, s *cluster.Service) bool {
+	if s.Spec.Labels[stacklabel.Key] == "" || len(s.Endpoint.Ports) > 0 || cluster.HasDomain(s.Spec.Labels) {
+		return false
+	}
+	return slices.ContainsFunc(replicasOf(snap, s), func(r *replica) bool {
+		return r.current != nil && slices.ContainsFunc(r.ended, func(t *cluster.Task) bool {
+			return t.Status.State == swarm.TaskStateComplete && t.ID == r.current.Replaces &&
+				t.SpecVersion == r.current.SpecVersion
+		})
+	})
 }
 
 // furtherTasks looks at what counting replicas misses: a job, and a task that is to run beside the one it replaces.

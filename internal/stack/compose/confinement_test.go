@@ -22,7 +22,7 @@ func TestNoIgnoredKeyConfines(t *testing.T) {
 			"networks.*.ipv6_address networks.*.link_local_ips networks.*.gw_priority networks.*.priority " +
 			"networks.*.enable_ipv4 networks.*.ipam.options networks.*.ipam.config[].gateway " +
 			"networks.*.ipam.config[].ip_range networks.*.ipam.config[].aux_addresses",
-		"makes or chooses the image": "platform pull_policy pull_refresh_after",
+		"makes or chooses the image": "platform pull_refresh_after",
 		"runs something more":        "jobs models provider post_start pre_start pre_stop depends_on.*.restart",
 		"is for development":         "attach develop",
 	} {

@@ -26,7 +26,7 @@ func (s *Stack) dockerLayout() *types.Config {
 	for _, name := range sortedKeys(s.services) {
 		c := s.services[name]
 		svc := copyAs[types.ServiceConfig](c.ServiceConfig)
-		svc.Extras, svc.ExtraHosts = extensions(c.raw, "build"), c.extraHosts()
+		svc.Extras, svc.ExtraHosts = extensions(c.raw, "build", "pull_policy"), c.extraHosts()
 		for key, list := range map[string][]string{"group_add": c.GroupAdd, "dns_opt": c.DNSOpts} {
 			if len(list) > 0 {
 				svc.Extras[key] = list

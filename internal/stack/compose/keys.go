@@ -49,7 +49,7 @@ const (
 	noModels           = "models are not supported"
 	automaticAddresses = "the cluster assigns addresses"
 	ownMACAddress      = "each task gets its own MAC address"
-	pulledIfMissing    = "the tag is resolved at deployment, and a node pulls that image only if it lacks it"
+	noPullTimes        = "the cluster does not record when a tag was last resolved"
 	ifNodeAllows       = "only on nodes that allow it: `miniswarm node update --allow`"
 	fromEnvironment    = "content from an environment variable of the shell that runs `stack deploy`"
 )
@@ -145,8 +145,8 @@ var Keys = []Key{
 	newKey("services.*.annotations", Ignored, notForServices+"; use labels"),
 	newKey("services.*.platform", Ignored, "the image determines the platform; "+
 		"to choose nodes, use deploy.placement.constraints"),
-	newKey("services.*.pull_policy", Ignored, pulledIfMissing),
-	newKey("services.*.pull_refresh_after", Ignored, pulledIfMissing),
+	newKey(pullPolicyPath, Added, "with `missing`, an unchanged tag [keeps its digest](updates.md#pull-policy)"),
+	newKey("services.*.pull_refresh_after", Ignored, noPullTimes),
 	newKey("services.*.attach", Ignored, onlyDevelopment),
 	newKey("services.*.develop", Ignored, onlyDevelopment),
 	newKey("services.*.models", Ignored, noModels),
@@ -222,5 +222,6 @@ func isUnused(path string) bool {
 		return true
 	}
 	key := keysByPath[path]
-	return path == buildPath || key != nil && (key.Support == Ignored || key.Support == Refused)
+	return path == buildPath || path == pullPolicyPath ||
+		key != nil && (key.Support == Ignored || key.Support == Refused)
 }

@@ -30,9 +30,7 @@ func (s *Stack) normalize() error {
 		c.noteWayOut()
 		first = cmp.Or(first, c.err)
 	}
-	first = cmp.Or(first, s.resolveDependencies())
-	s.noteEndlessRestarts()
-	return first
+	return cmp.Or(first, s.resolveDependencies())
 }
 
 // mapping returns a value of the model as a mapping, or nil.

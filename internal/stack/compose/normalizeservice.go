@@ -25,6 +25,7 @@ type service struct {
 	raw   map[string]any
 	err   error // the first one
 
+	pullPolicy PullPolicy
 	privileges swarm.Privileges // from security_opt
 	// alias is from container_name. linkedAs has the names that the links of other services use, by network.
 	alias    string
@@ -98,6 +99,7 @@ func (s *Stack) addService(in *model.ServiceConfig, raw map[string]any) error {
 	c.keepEmptyCommands()
 	c.applyNetworkMode()
 	c.readSecurityOptions()
+	c.readPullPolicy()
 	c.Secrets, c.Configs = fileReferences(c, "secrets", c.Secrets), fileReferences(c, "configs", c.Configs)
 	c.Ports = c.ports()
 	c.Volumes, c.Tmpfs, c.ShmSize = c.mounts(), nil, 0

@@ -44,7 +44,7 @@ func TestKeysMeanWhatTheyDoUnderCompose(t *testing.T) {
 		{"a: {IMG, restart: no, deploy: {restart_policy: {condition: any}}}", "", restart, `["any"]`, "ignored"},
 		{"a: {IMG, deploy: {restart_policy: {condition: always}}}", "", restart, `["any"]`, ""},
 		{"a: {IMG, deploy: {restart_policy: {condition: unless-stopped}}}", "", restart, `["any"]`, ""},
-		{"a: {IMG, command: migrate}, b: {IMG, depends_on: [a]}", "", restart, `[]`, "if it should run once"},
+		{"a: {IMG, command: httpd}, b: {IMG, depends_on: [a]}", "", restart, `[]`, ""},
 		{"a: {IMG, command: serve, ports: [80]}, b: {IMG, depends_on: [a]}", "", restart, `[]`, ""},
 
 		{"a: {IMG, tmpfs: ['/s:exec,mode=0700', '/t:exec,noexec,size=1']}", "", tmpfs,

@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	model "github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 // readRestart gives Compose's ways to write a restart policy the meaning that they have there, and notes it.
@@ -29,22 +31,15 @@ func (c *service) readRestart() {
 
 func isAlways(restart string) bool { return restart == "always" || restart == "unless-stopped" }
 
-// noteEndlessRestarts notes the services that look like a step of a Compose project, such as a migration, and have no
-// restart setting. Compose runs them once. A cluster keeps Swarm's default, so that a server survives its node.
-func (s *Stack) noteEndlessRestarts() {
-	awaited := make(map[string]bool)
-	for _, dependencies := range s.Depends {
-		for _, d := range dependencies {
-			awaited[d.Service] = true
-		}
+// InitStepAdvice returns what to tell the user once the service with that key has exited with 0. Compose runs a service
+// without a restart setting once; a cluster keeps Swarm's default, so that a server survives its node. The result is ""
+// for a service that has a setting, or that the file shows to be a server.
+func InitStepAdvice(s *Stack, key string) string {
+	c := s.services[key]
+	serves := len(c.Ports) > 0 || c.raw["expose"] != nil || cluster.HasDomain(c.Deploy.Labels)
+	if c.Restart != "" || c.Deploy.RestartPolicy != nil || serves {
+		return ""
 	}
-	for _, key := range sortedKeys(s.services) {
-		c := s.services[key]
-		hasSetting := c.Restart != "" || c.Deploy.RestartPolicy != nil || c.raw["deploy"] != nil
-		serves := len(c.Ports) > 0 || c.raw["expose"] != nil || c.HealthCheck != nil
-		if awaited[key] && !hasSetting && !serves && len(c.Command)+len(c.Entrypoint) > 0 {
-			s.note(c.at(), `is started again whenever it ends, unlike under Docker Compose; `+
-				`if it should run once, set restart: "no"`)
-		}
-	}
+	return c.at().error(`exited with code 0 and is started again, unlike under Docker Compose; ` +
+		`if it should run once, set restart: "no"`).Error()
 }

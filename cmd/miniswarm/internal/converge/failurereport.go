@@ -27,6 +27,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/errorrate"
 	"github.com/miniswarm/miniswarm/internal/service/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
 const (
@@ -228,6 +229,8 @@ func describeTask(ctx context.Context, cl client.APIClient, service string, t sw
 	switch {
 	case outcome.HasFailed(t):
 		line = name + " failed: " + withTaskAdvice(service, t.Status.Err)
+	case outcome.EndedEarly(t) && t.Spec.ContainerSpec != nil && t.Spec.ContainerSpec.Labels[compose.LabelStack] != "":
+		line = name + " exited with code 0, and its restart policy starts it again" // see adviseInitStep
 	case outcome.EndedEarly(t):
 		line = name + " exited with code 0 " +
 			"(if the program is meant to end, use the mode replicated-job or the restart condition on-failure)"

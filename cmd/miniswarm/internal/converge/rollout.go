@@ -41,6 +41,8 @@ type Written struct {
 	Unchanged bool
 	// Awaited has what other services wait for before they are written.
 	Awaited []compose.Dependency
+	// InitStepAdvice is printed once if the service behaves like an init step that is restarted.
+	InitStepAdvice string
 }
 
 // Rollout returns a rollout without services, which may send that many requests at a time. The caller closes it.
@@ -100,6 +102,7 @@ func (r *Rollout) Wait(ctx context.Context) error {
 		err = advice.Add(advice.FailedRead(err),
 			"The cluster accepted the changes, so you need not repeat them; 'miniswarm service ls' shows the result.")
 	}
+	r.adviseLateInitSteps(ctx)
 	var errs []error
 	for _, f := range r.services {
 		errs = append(errs, f.err)
@@ -160,6 +163,7 @@ func (r *Rollout) look(ctx context.Context, mayGiveUp func(*followed) bool) erro
 			continue
 		}
 		r.board.showFailures(ctx, f, svc, tasks[f.ID])
+		r.adviseInitStep(f, tasks[f.ID])
 		isReady, err := f.observe(svc, tasks[f.ID], time.Now())
 		if !isReady && err == nil && mayGiveUp(f) {
 			err = f.monitor.check(ctx, r.w, svc, tasks[f.ID])

@@ -142,6 +142,42 @@ func TestSilentRegistryLeavesTheDigest(t *testing.T) {
 	}
 }
 
+func TestPullPolicyDecidesWhetherToResolve(t *testing.T) {
+	for _, c := range []struct {
+		policy, flag, running string
+		resolves              bool
+		note                  string
+	}{
+		{"missing", "", pinnedImage, false, ""},
+		{"${UNSET:-if_not_present}", "", pinnedImage, false, ""},
+		{"build", "", pinnedImage, false, ""},
+		{"never", "", pinnedImage, false, "read as missing"},
+		{"always", "", pinnedImage, true, ""},
+		{"daily", "", pinnedImage, true, "read as always"},
+		{"every_12h", "", pinnedImage, true, "read as always"},
+		{"mising", "", pinnedImage, true, "unknown value"},
+		{"missing", "--resolve-image=always", pinnedImage, true, ""},
+		{"always", "--resolve-image=changed", pinnedImage, false, ""},
+		{"missing", "", "app:set-by-hand", true, ""},
+		{"missing", "", cluster.ImageHost + "/" + pinnedImage, true, ""},
+	} {
+		d := startOneService(t)
+		d.deployPinned()
+		d.edit(func() { d.service.Spec.TaskTemplate.ContainerSpec.Image = c.running })
+		file := filepath.Join(t.TempDir(), "compose.yml")
+		text := fmt.Sprintf("services: {web: {image: 'app:1', pull_policy: %q, deploy: {replicas: 1}}}", c.policy)
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		out := d.run("stack deploy -d -c " + file + " s " + c.flag)
+		resolved := strings.Contains(out, "keeps the digest") || strings.Contains(out, "could not be accessed")
+		if resolved != c.resolves || !resolved && !strings.Contains(out, "s_web is unchanged") ||
+			!strings.Contains(out, c.note) || c.note == "" && strings.Contains(out, "pull_policy") {
+			t.Errorf("%+v:\n%s", c, out)
+		}
+	}
+}
+
 func TestUnchangedDeployDoesNotWait(t *testing.T) {
 	d := startOneService(t)
 	d.deployPinned()

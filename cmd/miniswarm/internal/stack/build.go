@@ -129,7 +129,7 @@ func (b *builder) choose(ctx context.Context, sources *imageSources, key string)
 	if _, isNamed := d.stack.HasBuild(key); isNamed && !d.rebuilds {
 		build, _ := d.stack.Build(d.name, key) // a mistake in it matters only if it is used
 		name := compose.ServiceName(d.name, key)
-		if where := sources.find(ctx, written, d.deployed[name], build.Context); where != "" {
+		if where := sources.find(ctx, name, written, build.Context); where != "" {
 			fmt.Fprintf(d.dc.Err(), "Service %s uses image %s, %s. To build it from your files, add --build.\n",
 				name, written, where)
 			if sources.refusal == nil && !isAbsent(build.Context) {

@@ -53,6 +53,7 @@ func DeployCommand(dc CLI) *cobra.Command {
 		Args:  cli.RequiresMaxArgs(1),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			d.release.began = time.Now()
+			d.overridesPullPolicy = cmd.Flags().Changed("resolve-image")
 			if err := d.release.readFlags(cmd); err != nil {
 				return err
 			}
@@ -87,6 +88,8 @@ type deployment struct {
 	resolveImage                    string
 	sendAuth, prunes, detach, quiet bool
 	rebuilds, sendFiles, forced     bool
+	// overridesPullPolicy is set if the command has --resolve-image.
+	overridesPullPolicy bool
 
 	name  string
 	stack *compose.Stack

@@ -45,11 +45,17 @@ func askSources(ctx context.Context, d *deployment) (*imageSources, error) {
 	return s, nil
 }
 
-// find returns a phrase about where an image comes from, or "" if it is nowhere to be had. old is the deployed service.
-func (s *imageSources) find(ctx context.Context, written string, old swarm.Service, buildContext string) string {
+// find returns a phrase about where an image comes from, or "" if it is to be built.
+func (s *imageSources) find(ctx context.Context, service, written, buildContext string) string {
 	name, err := image.Tagged(written)
 	if err != nil {
 		return "which names a digest"
+	}
+	old, policy := s.d.deployed[service], s.d.pullPolicy(service)
+	// Earlier releases ignore pull_policy. A service that they gave a registry's image keeps it until --build.
+	prefersBuild := s.refusal == nil && !isAbsent(buildContext) && !runsTag(old, written)
+	if policy == compose.PullBuild && prefersBuild {
+		return ""
 	}
 	for _, kept := range s.kept {
 		if slices.Contains(kept.Names, name) {
@@ -61,6 +67,8 @@ func (s *imageSources) find(ctx context.Context, written string, old swarm.Servi
 		return "because of --resolve-image never"
 	case had != "" && !isKept(had) && old.Spec.Labels[compose.LabelImage] == written:
 		return "as before"
+	case policy == compose.PullNever && prefersBuild:
+		return ""
 	case s.registryHas(ctx, written):
 		return "from its registry"
 	case s.refusal != nil:

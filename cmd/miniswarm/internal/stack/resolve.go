@@ -3,10 +3,12 @@ package stack
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/image"
 	"github.com/miniswarm/miniswarm/internal/image/imagepin"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
@@ -17,8 +19,28 @@ func (d *deployment) keepsImage(spec swarm.ServiceSpec) bool {
 	if !exists {
 		return false
 	}
+	if d.pullPolicy(spec.Name) != compose.PullAlways && runsTag(old, spec.TaskTemplate.ContainerSpec.Image) {
+		return true
+	}
 	sameName := spec.TaskTemplate.ContainerSpec.Image == old.Spec.Labels[compose.LabelImage]
 	return sameName && d.resolveImage != "always" || imagepin.SameDigest(spec.TaskTemplate, old.Spec.TaskTemplate)
+}
+
+// pullPolicy returns the pull policy of a service. With --resolve-image, only that flag decides.
+func (d *deployment) pullPolicy(service string) compose.PullPolicy {
+	if d.overridesPullPolicy {
+		return compose.PullAlways
+	}
+	return compose.PullPolicyOf(d.stack, d.key(service))
+}
+
+// runsTag reports whether a service has the tag that a file names, with any digest. An image that the cluster keeps has
+// another name in the service, so a push is deployed under every pull policy, like a local build under Compose.
+func runsTag(svc swarm.Service, written string) bool {
+	running, _, _ := strings.Cut(imageOf(svc), "@")
+	has, _ := image.Tagged(running) // an invalid name matches none
+	wants, err := image.Tagged(written)
+	return err == nil && has == wants
 }
 
 // needsLookup reports whether the registry is asked about a service's image. Each lookup downloads a manifest, which

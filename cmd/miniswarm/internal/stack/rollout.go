@@ -58,6 +58,7 @@ func (d *deployment) rollOut(ctx context.Context, steps []deployStep) error {
 			fmt.Fprintln(d.dc.Out(), written.Headline)
 		} else {
 			written.Awaited = awaited[written.Name]
+			written.InitStepAdvice = compose.InitStepAdvice(d.stack, d.key(written.Name))
 			rollout.Add(ctx, written)
 			if !written.Unchanged {
 				changed = append(changed, written.Name)

@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
@@ -190,6 +191,9 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (done co
 		done.Unchanged, done.Headline = true, "Service "+spec.Name+" is unchanged"
 	} else {
 		done.Headline, done.Done = fmt.Sprintf("Updating service %s (id: %s)", spec.Name, old.ID), "Updated"
+		for _, note := range specs.MovedTagNotes(old.Spec, now.Spec) {
+			fmt.Fprintf(d.dc.Err(), "Service %s: %s\n", spec.Name, note)
+		}
 	}
 	return done, nil
 }

@@ -1,0 +1,34 @@
+package specs
+
+import (
+	"fmt"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/image/imagepin"
+)
+
+// labelStackImage repeats the image as the Compose file has it.
+const labelStackImage = "com.docker.stack.image"
+
+// MovedTagNotes returns a note if the replicas of a stack's service are replaced only because a registry has another
+// image under the same tag. Both specifications are as the cluster stores them.
+func MovedTagNotes(old, spec swarm.ServiceSpec) []string {
+	tag := spec.Labels[labelStackImage]
+	written := swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: tag}}
+	if spec.Mode.ReplicatedJob != nil || spec.Mode.GlobalJob != nil || tag != old.Labels[labelStackImage] ||
+		!imagepin.SameTag(written, old.TaskTemplate) || !imagepin.SameTag(written, spec.TaskTemplate) ||
+		imagepin.SameDigest(spec.TaskTemplate, old.TaskTemplate) || !SameMeaning(otherCauses(old), otherCauses(spec)) {
+		return nil
+	}
+	return []string{fmt.Sprintf("its replicas are replaced only because the tag %s now points to another image; "+
+		`with "pull_policy: missing" in the Compose file, an unchanged tag keeps its image`, tag)}
+}
+
+// otherCauses returns the parts of a specification, except the image, whose change replaces tasks.
+func otherCauses(spec swarm.ServiceSpec) swarm.ServiceSpec {
+	c := *spec.TaskTemplate.ContainerSpec
+	c.Image = ""
+	spec.TaskTemplate.ContainerSpec = &c
+	return swarm.ServiceSpec{TaskTemplate: spec.TaskTemplate, EndpointSpec: spec.EndpointSpec}
+}
