@@ -401,10 +401,7 @@ func (c *Container) connect(t *cluster.Task, n Node, networks map[string]string)
 			return fmt.Errorf("network %s of task %s is not on this node; "+
 				"if this repeats, run 'miniswarm doctor' on the node", a.Network.Spec.Name, t.ID)
 		}
-		e := network.EndpointSettings{}
-		if a.Network.Spec.Ingress {
-			e.GwPriority = 1 // replies leave through the ingress network; engines before 28 ignore this
-		}
+		e := network.EndpointSettings{GwPriority: gatewayPriority(t, a)}
 		for _, cfg := range t.Spec.Networks {
 			if cfg.Target == a.Network.ID || cfg.Target == a.Network.Spec.Name {
 				// With a DNS server for the network, the engine's answer would have the local replica only.
@@ -437,9 +434,26 @@ func (c *Container) connect(t *cluster.Task, n Node, networks map[string]string)
 	return nil
 }
 
+// gatewayPriority ranks a network of a task for the default route, and for the engine's resolver, which answers with a
+// local peer's address on the first shared network. That should not be ingress, where a peer that binds its own name
+// does not listen. But a simple UDP server replies from the address of its default route, so a published UDP port needs
+// ingress first. Replies never leave through a local network. Engines before 28 ignore the priority.
+func gatewayPriority(t *cluster.Task, a swarm.NetworkAttachment) int {
+	notTCP := func(p swarm.PortConfig) bool { return cluster.Transport(p) != swarm.PortConfigProtocolTCP }
+	switch {
+	case isIngress(a):
+		return 1
+	case isLocal(a.Network), !slices.ContainsFunc(t.NetworksAttachments, isIngress):
+		return 0
+	case t.Endpoint != nil && slices.ContainsFunc(t.Endpoint.Ports, notTCP):
+		return 0
+	}
+	return 2
+}
+
 // relaxSourceCheck lets a container with several networks receive connections from the routing mesh, which keeps the
-// client's address. The container's default route may lead through another network than ingress, because engines
-// before 28 choose it by name. If the container inherits the host's strict source check (rp_filter=1), the kernel
+// client's address. The container's default route may lead through another network than ingress (see
+// gatewayPriority). If the container inherits the host's strict source check (rp_filter=1), the kernel
 // would drop such packets. Value 2 accepts a source that is reachable through any interface. The kernel uses the
 // larger of the values for "all" and for the interface.
 func (c *Container) relaxSourceCheck() {

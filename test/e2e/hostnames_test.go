@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/docker/docker/api/types/versions"
+
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -37,6 +39,10 @@ func TestHostNamesLeadToLastingAddresses(t *testing.T) {
 	app, member := c.waitRunning(t, "shop_app", 1)[0], c.waitRunning(t, "shop_member", 1)[0]
 	clients := c.waitRunning(t, "shop_web", 2)
 	_, vip := c.addresses(t, "shop_app", "shop_default")
+	engine, err := c.engine("vm1").ServerVersion(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
 	finds := func(r replica, name, want string) {
 		t.Helper()
 		if got, err := c.lookup(t.Context(), r, name); !slices.Equal(got, []string{want}) {
@@ -50,6 +56,9 @@ func TestHostNamesLeadToLastingAddresses(t *testing.T) {
 		}
 		finds(r, r.id[:12], taskAddr(t, c, r, "shop_default"))
 		finds(r, "printer", "203.0.113.9")
+		if r.host == app.host && versions.GreaterThanOrEqualTo(engine.APIVersion, "1.48") {
+			finds(r, app.id[:12], taskAddr(t, c, app, "shop_default")) // the engine answers, and both are on ingress
+		}
 		if r.host == member.host {
 			finds(r, "member1", taskAddr(t, c, member, "shop_default"))
 		}
