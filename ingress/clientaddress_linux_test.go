@@ -11,8 +11,10 @@ import (
 	"testing"
 
 	"github.com/miniswarm/miniswarm/ingress/internal/bridgefilter"
+	"github.com/miniswarm/miniswarm/ingress/overlay"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 	"github.com/miniswarm/miniswarm/internal/network/dualstack"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 // lackModule makes the host's mesh find no br_netfilter until it restarts. It then masquerades, as 0.5 does.
@@ -198,4 +200,37 @@ func BenchmarkClientAddress(b *testing.B) {
 			})
 		}
 	}
+}
+
+// An encrypted ingress network has such a rule, and a VXLAN packet has the mark of the packet inside it.
+func TestRepliesWithinANetworkAreNotRoutedAsIngressReplies(t *testing.T) {
+	c := newCluster(t, options{hosts: 2})
+	c.apply()
+	server, client := c.container(1, backID), c.container(2, backID)
+	server.host.run("ip", "rule", "add", "pref", "5000",
+		"fwmark", fmt.Sprintf("%#x/%#x", plan.MarkServing, plan.MarkSideMask), "blackhole")
+	client.survey("tcp", at(server.back, 8000), client.back.String(), 1)
+}
+
+// A replica is in the routing table before its container exists, and may call its own service to become healthy.
+func TestANewContainerReachesItsOwnService(t *testing.T) {
+	c := newCluster(t, options{hosts: 1})
+	c.apply()
+	h, server := c.hosts[0], c.container(1, backID)
+	c.virtual(server)
+	var watcher *overlay.Watcher
+	if err := h.do(func() (err error) { watcher, err = overlay.Watch(); return err }); err != nil {
+		t.Fatal(err)
+	}
+	defer watcher.Close()
+	port := "veth" + server.name + "-1"
+	h.run("ip", "link", "set", port, "nomaster")
+	h.run("ip", "link", "set", port, "master", plan.BridgeName(backID))
+	wait.For(t, "hairpin mode", func() bool {
+		if err := h.do(func() error { return h.mesh.verifyRoutes(t.Context(), watcher.Take()) }); err != nil {
+			t.Fatal(err)
+		}
+		return strings.Contains(h.run("ip", "-d", "link", "show", port), "hairpin on")
+	})
+	server.survey("tcp", at(virtual, 8000), h.gateway(backSubnet).String(), 1)
 }

@@ -184,6 +184,7 @@ func (m *Mesh) verifyRoutes(ctx context.Context, events overlay.Events) (err err
 			m.reportRepairs(changed...)
 		}
 	}
+	err = errors.Join(err, m.kernel.HairpinNew(events))
 	if events.Damage(m.want) || events.Damage(m.ipv6.want) {
 		m.known = false
 		return errors.Join(err, m.reapply(ctx))

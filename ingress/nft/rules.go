@@ -139,7 +139,11 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 		{chain("classify", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -150), append([]rule{
 			{"replies go back through the entry node", match(
 				connection(reply), connectionMark(plan.MarkSideMask, plan.MarkServing),
-				[]expr.Any{&expr.Ct{Key: expr.CtKeyMARK, Register: reg}, markPacket()},
+				[]expr.Any{
+					&expr.Ct{Key: expr.CtKeyMARK, Register: reg},
+					&expr.Cmp{Op: expr.CmpOpNeq, Register: reg, Data: host32(plan.MarkWithinNetwork)},
+					markPacket(),
+				},
 			)},
 			{"remember the entry node", match(
 				f.destinationIn(

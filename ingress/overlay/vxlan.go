@@ -181,6 +181,33 @@ func (k *Kernel) Hairpin(bridge string) error {
 	return errors.Join(errs...)
 }
 
+// HairpinNew is [Kernel.Hairpin] for the containers that have just joined an overlay network. One may need its own
+// service to become healthy, and then no change of the routes follows.
+func (k *Kernel) HairpinNew(events Events) error {
+	var errs []error
+	for e := range events {
+		if e.kind != portAdded {
+			continue
+		}
+		if err := ignoreMissing(k.hairpinPort(int(e.number), e.device)); err != nil {
+			errs = append(errs, fmt.Errorf("set hairpin mode for device %s: %w", e.device, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (k *Kernel) hairpinPort(bridgeIndex int, name string) error {
+	bridge, err := k.nl.LinkByIndex(bridgeIndex)
+	if err != nil || !strings.HasPrefix(bridge.Attrs().Name, bridgePrefix) {
+		return err
+	}
+	port, err := k.nl.LinkByName(name)
+	if err != nil || port.Attrs().MasterIndex != bridgeIndex {
+		return err
+	}
+	return k.nl.LinkSetHairpin(port, true)
+}
+
 // readOverlays returns the wanted networks whose devices are correct, and the mesh's devices that belong to no
 // wanted network.
 func (k *Kernel) readOverlays(want []plan.Overlay) ([]plan.Overlay, error) {

@@ -34,7 +34,7 @@ type Events map[event]bool
 // event has as much of a notification as is needed to find the object in a plan.State.
 type event struct {
 	kind   eventKind
-	number uint32 // table of a route, mark of a rule
+	number uint32 // table of a route, mark of a rule, index of a port's bridge
 	addr   netip.Addr
 	device string
 }
@@ -46,6 +46,7 @@ const (
 	anythingChanged
 	settingChanged
 	deviceChanged
+	portAdded
 	routeDeleted
 	ruleDeleted
 	addressDeleted
@@ -132,6 +133,11 @@ func parseEvent(m netlink.Message) event {
 	case unix.RTM_NEWLINK, unix.RTM_DELLINK:
 		h, a, _ := decode[unix.IfInfomsg](m)
 		name := a.text(unix.IFLA_IFNAME)
+		// Changes of a port's options, such as hairpin mode, are reported for the family AF_BRIDGE.
+		if m.Header.Type == unix.RTM_NEWLINK && h.Family == unix.AF_UNSPEC && strings.HasPrefix(name, "veth") &&
+			a.number(unix.IFLA_MASTER) != 0 {
+			return event{kind: portAdded, device: name, number: a.number(unix.IFLA_MASTER)}
+		}
 		// A bridge also has notifications when containers come and go.
 		if !strings.HasPrefix(name, bridgePrefix) || h.Flags&unix.IFF_UP == 0 {
 			return event{kind: deviceChanged, device: name}

@@ -24,7 +24,7 @@ const (
 	MarkServing = MarkOurs | 0x00800000
 
 	// MarkWithinNetwork marks a connection between two containers of one network, so that firewalls accept it. No node
-	// has the number 0, so the mark selects no route.
+	// has the number 0, and packets never get this mark, so it selects no route.
 	MarkWithinNetwork = MarkServing | markDirect
 
 	markDirect   uint32 = 0x00400000
