@@ -440,11 +440,14 @@ func (c *Container) connect(t *cluster.Task, n Node, networks map[string]string)
 // ingress first. Replies never leave through a local network. Engines before 28 ignore the priority.
 func gatewayPriority(t *cluster.Task, a swarm.NetworkAttachment) int {
 	notTCP := func(p swarm.PortConfig) bool { return cluster.Transport(p) != swarm.PortConfigProtocolTCP }
+	ingress := slices.IndexFunc(t.NetworksAttachments, isIngress)
 	switch {
 	case isIngress(a):
 		return 1
-	case isLocal(a.Network), !slices.ContainsFunc(t.NetworksAttachments, isIngress):
+	case isLocal(a.Network), ingress < 0:
 		return 0
+	case NetworkMTU(a.Network) > NetworkMTU(t.NetworksAttachments[ingress].Network):
+		return 0 // the container would ask its clients for segments that do not fit through ingress
 	case t.Endpoint != nil && slices.ContainsFunc(t.Endpoint.Ports, notTCP):
 		return 0
 	}

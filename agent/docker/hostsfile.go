@@ -79,6 +79,18 @@ func (c *Controller) createWithHosts(ctx context.Context, want *Container, n Nod
 	return c.create(ctx, want)
 }
 
+// prepareHosts fills the file right after the creation, because after a downgrade an older agent starts the container.
+func (c *Controller) prepareHosts(ctx context.Context) error {
+	if c.rt.Hosts == nil || !c.rt.Hosts.made(c.task.ID) {
+		return nil
+	}
+	have, err := c.inspect(ctx)
+	if err != nil || have.State.Running {
+		return err
+	}
+	return c.fillHosts(ctx, have)
+}
+
 // fillHosts writes the hosts file of a container that has not been started, if it has one of the agent.
 func (c *Controller) fillHosts(ctx context.Context, have container.InspectResponse) error {
 	if c.rt.Hosts == nil || !c.rt.Hosts.made(c.task.ID) {

@@ -30,3 +30,15 @@ func TestOwnStackWins(t *testing.T) {
 		}
 	}
 }
+
+func TestASharedAliasSkipsServicesWithoutTasks(t *testing.T) {
+	x := newIndex(Table{Networks: []Network{{ID: "net", Services: []Service{
+		{Name: "migrate", Aliases: []string{"app", "step"}, VIP: addr("10.0.1.10")},
+		{Name: "web", Aliases: []string{"app"}, VIP: addr("10.0.1.20"), Tasks: []Task{{Addr: addr("10.0.1.21")}}},
+	}}}})
+	for name, want := range map[string]string{"app": "[10.0.1.20]", "step": "[10.0.1.10]"} {
+		if got, _ := x.resolve(Client{Networks: []string{"net"}}, name); fmt.Sprint(got) != want {
+			t.Errorf("%s has %v, want %s", name, got, want)
+		}
+	}
+}

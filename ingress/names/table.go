@@ -101,13 +101,16 @@ func newIndex(t Table) *index {
 }
 
 func (z *zone) addServices(services []Service) {
-	tasks := 0
+	tasks, served := 0, map[string]bool{}
 	for _, s := range services {
 		tasks += len(s.Tasks)
+		for name := range s.names() {
+			served[name] = served[name] || len(s.Tasks) > 0
+		}
 	}
 	z.hosts, z.reverse = make(map[string][]netip.Addr, 2*tasks), make(map[netip.Addr]string, tasks)
 	for _, s := range services {
-		z.addService(s)
+		z.addService(s, served)
 	}
 	for name, addrs := range z.hosts {
 		if len(addrs) > 1 {
@@ -120,13 +123,17 @@ func (z *zone) addServices(services []Service) {
 	}
 }
 
-func (z *zone) addService(s Service) {
+// addService adds the names of a service. served has the names of the services that have tasks.
+func (z *zone) addService(s Service, served map[string]bool) {
 	var vips []netip.Addr
 	if s.VIP.IsValid() {
 		ipv6 := len(s.Tasks) == 0 || slices.ContainsFunc(s.Tasks, func(t Task) bool { return t.IPv6 })
 		vips = z.appendAddrs(nil, s.VIP, ipv6)
 	}
 	for name, alias := range s.names() {
+		if len(s.Tasks) == 0 && served[name] && name != s.Name {
+			continue // such as a finished migration that shares its host name with the application
+		}
 		addrs, listed := make([]netip.Addr, 0, len(s.Tasks)), []netip.Addr(nil)
 		for _, t := range s.Tasks {
 			switch {
