@@ -18,6 +18,8 @@ ON_OLDEST = MINISWARM_LAB=1 MINISWARM_LAB_ENGINE=20.10
 OLDEST_SAMPLE = ^Test(PublishedPorts|Names|ContainerSettings|NetworksForStockTools|EngineGone|EngineRestart)$$
 ENCRYPTED_SAMPLE = ^Test(PublishedPorts|Names|UnderLoad)$$
 GATE_SAMPLE = ^($(shell awk '/^Test/ { printf "%s%s", bar, $$1; bar = "|" }' test/e2e/gate.txt))$$
+# The known differences are those of one engine.
+AGAINST_COMPOSE = MINISWARM_LAB=1 MINISWARM_LAB_ENGINE=28.5 $(LAB_TEST) -timeout 30m ./test/oracle/compose
 RACE_TEST = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -timeout 40m $(RACE_PACKAGES)
 
 # One way to compile everything: binaries, tests and clones in other folders share what is compiled already.
@@ -66,9 +68,10 @@ test: ## the tests of all packages, samples of the long ones, and the story on t
 
 # Labs have the machine to themselves. Beside them the simulator would starve their daemons, and Chromium would give up
 # its requests whenever a lab adds an address to the machine.
-test-gate: ## what every change must pass beside lint and test: the end-to-end tests of test/e2e/gate.txt, the web UI in Chromium, the race detector (root; installs what is missing)
+test-gate: ## what every change must pass beside lint and test: the end-to-end tests of test/e2e/gate.txt, a sample of the comparison with Docker Compose, the web UI in Chromium, the race detector (root; installs what is missing)
 	scripts/setup.sh test-gate
 	$(TESTRUN) -steps 2 "$(ON_ENGINE) $(LAB_TEST) -timeout 60m -parallel 3 ./test/e2e -run $(GATE_SAMPLE)" wait \
+		"$(AGAINST_COMPOSE)" wait \
 		"go test -tags browser ./ui -run TestPage" "go -C packaging test ./..." wait \
 		"$(RACE_TEST)"
 
@@ -93,9 +96,10 @@ apps: ## the week of every application in examples/apps, or of APP=name; PUBLIC_
 	$(ON_ENGINE) MINISWARM_APPS=$(or $(APP),all) $(LAB_TEST) -timeout 120m -parallel 4 -v ./test/e2e -run '^TestWeek$$' | \
 		tee out/apps.log | grep --line-buffered -E '^(\| |ok|FAIL|panic| *--- FAIL)|no application'
 
-oracle: ## every script of test/oracle against a real Docker Swarm, and the scheduler against swarmkit's (root; installs what is missing)
+oracle: ## every script of test/oracle against a real Docker Swarm, stacks against Docker Compose, and the scheduler against swarmkit's (root; installs what is missing)
 	scripts/setup.sh test-all
 	$(ON_OLDEST) $(LAB_TEST) -timeout 60m -parallel 6 -v ./test/oracle -run TestScripts -all
+	$(AGAINST_COMPOSE) -v -all
 	go -C scheduler/swarmkit test -parallel 100 -seeds 10000 .
 
 SEEDS ?= 1000
