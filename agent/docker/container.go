@@ -430,6 +430,11 @@ func (c *Container) connect(t *cluster.Task, n Node, networks map[string]string)
 	}
 	if len(c.Networks) > 1 {
 		c.relaxSourceCheck()
+		for i, a := range t.NetworksAttachments {
+			if a.Network.Spec.Ingress {
+				c.nameInterfaceLast(i) // programs advertise the address of eth0 to their peers
+			}
+		}
 	}
 	return nil
 }

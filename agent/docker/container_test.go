@@ -179,6 +179,7 @@ func TestTranslateNetworks(t *testing.T) {
 				IPAMConfig: &network.EndpointIPAMConfig{IPv4Address: "10.0.0.7"}}}}},
 		{name: "several", node: vm1, attachments: both, mode: "ingress", sysctls: loose, want: []Connection{
 			{"ingress", network.EndpointSettings{GwPriority: 1,
+				DriverOpts: map[string]string{"com.docker.network.endpoint.ifname": "eth1"},
 				IPAMConfig: &network.EndpointIPAMConfig{IPv4Address: "10.0.0.7"}}},
 			{"app_default-net2", network.EndpointSettings{Aliases: []string{"api"}, GwPriority: 2,
 				IPAMConfig: &network.EndpointIPAMConfig{IPv4Address: "10.0.1.7"}}}}},
