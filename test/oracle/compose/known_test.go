@@ -102,7 +102,8 @@ func TestManualListsTheKnownDifferences(t *testing.T) {
 	check(t, err)
 	known := readKnown(t)
 	rows := map[string]bool{}
-	for line := range strings.Lines(string(page)) {
+	compared, _, _ := strings.Cut(string(page), "## Outside the comparison")
+	for line := range strings.Lines(compared) {
 		cells := strings.Split(strings.Trim(line, "| \n"), " | ")
 		row := cells[0]
 		if line[0] != '|' || row == "topic" || row == "---" {
