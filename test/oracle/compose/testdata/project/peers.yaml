@@ -30,14 +30,14 @@ services:
     hostname: app
     ports: ["8001:8000"]
 
-  # On another node, with a published port.
+  # On another node, with published TCP and UDP ports.
   far:
     <<: *probe
     command: serve far
     hostname: far-host
     container_name: far-container
     networks: {front: {aliases: [far-alias]}}
-    ports: ["8002:8000"]
+    ports: ["8002:8000", "8002:8000/udp"]
     deploy: {placement: {constraints: [node.hostname == vm2]}}
 
   pool:
