@@ -93,7 +93,7 @@ apps: SHELL = /bin/bash -o pipefail
 apps: ## the week of every application in examples/apps, or of APP=name; PUBLIC_IMAGES=1 with the public images (root; needs micromamba)
 	scripts/setup.sh test-gate
 	@mkdir -p out && echo "out/apps.log gets every command and its output."
-	$(ON_ENGINE) MINISWARM_APPS=$(or $(APP),all) $(LAB_TEST) -timeout 120m -parallel 4 -v ./test/e2e -run '^TestWeek$$' | \
+	$(ON_ENGINE) MINISWARM_APPS=$(or $(APP),all) $(LAB_TEST) -timeout 120m -parallel 4 -v ./test/e2e -run '^Test(Week|ReleaseUnderCompose)$$' | \
 		tee out/apps.log | grep --line-buffered -E '^(\| |ok|FAIL|panic| *--- FAIL)|no application'
 
 oracle: ## every script of test/oracle against a real Docker Swarm, stacks against Docker Compose, and the scheduler against swarmkit's (root; installs what is missing)

@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"strconv"
 	"sync"
+	"testing"
 	"time"
 )
 
@@ -35,6 +36,14 @@ type application struct {
 	unsaved      time.Duration // by its own documents, the program loses this much in a power failure
 	inMemory     bool          // that much is in no file yet, so a backup lacks it too
 	sharesVolume bool          // the replicas of scales need one volume
+
+	// brokenBeforeUpgrade has the services that do not work under the latest release, and need a restart after it.
+	brokenBeforeUpgrade []string
+	// master is set if the application fails over. It returns the service that takes the writes, once all running
+	// members agree.
+	master func(*testing.T, *week) (string, error)
+	// rejoined goes with master. It checks that a former master is an ordinary member again.
+	rejoined func(*testing.T, *week) error
 
 	// connect does what the owner does after the first deployment, such as filling in an installer's form.
 	connect func(context.Context, *appAccess) (recordClient, error)

@@ -31,6 +31,19 @@ const appLimit = 5 * time.Minute
 // Every application of examples/apps lives through weekSteps on three managers of its own. The test prints the table of
 // docs/applications.md.
 func TestWeek(t *testing.T) {
+	names := chosenApplications(t)
+	var steps []string
+	for _, step := range weekSteps {
+		steps = append(steps, step.name)
+	}
+	rows := make([][]string, len(names))
+	t.Cleanup(func() { printDowntimes(steps, names, rows) })
+	for i, name := range names {
+		t.Run(name, func(t *testing.T) { newWeek(t, name).live(t, &rows[i]) })
+	}
+}
+
+func chosenApplications(t *testing.T) []string {
 	chosen := os.Getenv(appsVariable)
 	if chosen == "" {
 		t.Skip("'make apps' runs this test")
@@ -42,19 +55,13 @@ func TestWeek(t *testing.T) {
 		}
 		names = []string{chosen}
 	}
-	rows := make([][]string, len(names))
-	t.Cleanup(func() {
-		head := "| application |"
-		for _, step := range weekSteps {
-			head += " " + step.name + " |"
-		}
-		fmt.Printf("%s\n|%s\n", head, strings.Repeat(" --- |", len(weekSteps)+1))
-		for i, row := range rows {
-			fmt.Printf("| %s | %s |\n", names[i], strings.Join(row, " | "))
-		}
-	})
-	for i, name := range names {
-		t.Run(name, func(t *testing.T) { newWeek(t, name).live(t, &rows[i]) })
+	return names
+}
+
+func printDowntimes(columns, names []string, rows [][]string) {
+	fmt.Printf("| application | %s |\n|%s\n", strings.Join(columns, " | "), strings.Repeat(" --- |", len(columns)+1))
+	for i, row := range rows {
+		fmt.Printf("| %s | %s |\n", names[i], strings.Join(row, " | "))
 	}
 }
 
@@ -77,7 +84,7 @@ type week struct {
 	access    *appAccess
 	alerts    *receiver
 	records   *recordWriter
-	moveBack  []string // the command that was advised after the drain
+	moveBack  [][]string // the commands that were advised after the drain
 	// A step sets these if it may lose the records that were acknowledged between them.
 	unsavedFrom, unsavedUntil time.Time
 }
@@ -85,6 +92,10 @@ type week struct {
 func newWeek(t *testing.T, name string) *week {
 	c := ownCluster(t, "week", lab.Options{Nodes: 4, DiskMiB: 16 << 10, EngineOnDisk: true})
 	c.managers = []string{"vm1", "vm2", "vm3"}
+	return newWeekOn(t, c, name)
+}
+
+func newWeekOn(t *testing.T, c *testCluster, name string) *week {
 	w := &week{testCluster: c, app: applications[name], name: name, dir: filepath.Join(t.TempDir(), name), whole: t}
 	w.access = &appAccess{miniswarm: w.command}
 	w.useNodes(c.managers...)
@@ -133,7 +144,7 @@ func (w *week) live(t *testing.T, row *[]string) {
 	for _, step := range weekSteps {
 		cell, alive := "-", true
 		passed := t.Run(step.name, func(t *testing.T) {
-			if step.name == "scale" && w.app.scales == "" {
+			if step.name == "scale" && w.app.scales == "" || step.name == "failover" && w.app.master == nil {
 				return
 			}
 			alive = false
@@ -146,6 +157,9 @@ func (w *week) live(t *testing.T, row *[]string) {
 			told := len(w.alertsSince(0))
 			step.play(w, t)
 			cell = w.takeStock(t, step, told)
+			if step.name == "upgrade" && len(w.app.brokenBeforeUpgrade) > 0 {
+				cell = "restart" // no client has run meanwhile
+			}
 			alive = true
 		})
 		if !passed {
@@ -175,6 +189,9 @@ func (w *week) takeStock(t *testing.T, step weekStep, told int) string {
 		}
 		return nil
 	})
+	if step.name != "upgrade" { // under 0.5, the members have learned wrong addresses of each other
+		w.writingService(t)
+	}
 	w.waitForRecords(t)
 	w.expectRecords(t)
 
@@ -193,10 +210,7 @@ func (w *week) takeStock(t *testing.T, step weekStep, told int) string {
 			t.Errorf("the client has seen nothing, but the cluster has posted: %s", alert.Text)
 		}
 	}
-	if len(seen.failed) > 0 {
-		return fmt.Sprintf("%.0f (%d)", seen.away.Seconds(), len(seen.failed))
-	}
-	return fmt.Sprintf("%.0f", seen.away.Seconds())
+	return seen.cell()
 }
 
 // waitForRecords waits until a record has gone through every node, and one more.
@@ -341,10 +355,14 @@ func (w *week) open(t *testing.T, earlierRelease bool) {
 	root, _ := w.command(t.Context(), "domain", "ca") // a cluster without domains has none
 	w.access.roots = x509.NewCertPool()
 	w.access.roots.AppendCertsFromPEM([]byte(root))
+	w.startClient(t, earlierRelease)
+}
+
+func (w *week) startClient(t *testing.T, retries bool) {
 	ctx, cancel := context.WithTimeout(t.Context(), appLimit)
 	defer cancel()
 	client, err := w.app.connect(ctx, w.access)
-	for err != nil && earlierRelease && retry.Sleep(ctx, recordPause) {
+	for err != nil && retries && retry.Sleep(ctx, recordPause) {
 		client, err = w.app.connect(ctx, w.access)
 	}
 	if err != nil {

@@ -37,6 +37,14 @@ type clientView struct {
 	away    time.Duration // the longest wait for an acknowledgement
 }
 
+// cell returns the downtime in seconds, with the number of failed requests.
+func (v clientView) cell() string {
+	if len(v.failed) > 0 {
+		return fmt.Sprintf("%.0f (%d)", v.away.Seconds(), len(v.failed))
+	}
+	return fmt.Sprintf("%.0f", v.away.Seconds())
+}
+
 func startRecords(ctx context.Context, client recordClient) *recordWriter {
 	ctx, cancel := context.WithCancel(ctx)
 	r := &recordWriter{client: client, acknowledged: map[int]time.Time{}, last: time.Now()}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 type weekStep struct {
@@ -26,6 +28,7 @@ type weekStep struct {
 // deployment on, each step begins where the one before has ended.
 var weekSteps = []weekStep{
 	{name: "upgrade", play: (*week).upgradeCluster, quiet: true, harmless: true},
+	{name: "failover", play: (*week).failover},
 	{name: "first", play: (*week).firstDeployment, quiet: true, harmless: true},
 	{name: "again", play: (*week).sameAgain, quiet: true, harmless: true},
 	{name: "release", play: (*week).goodRelease, harmless: true},
@@ -46,9 +49,27 @@ func (w *week) upgradeCluster(t *testing.T) {
 		w.downgrade(t, host, old, latestRelease)
 	}
 	w.startCluster(t)
+	if len(w.app.brokenBeforeUpgrade) > 0 {
+		w.upgradeBrokenApplication(t)
+		return
+	}
 	w.open(t, true)
 	eventually(t, "the client works", appLimit, w.records.works(10))
 	w.records.take() // what it has seen so far tells of the latest release
+	w.upgradeNodes(t)
+}
+
+// The upgrade restarts nothing, so it cannot repair an application. A restart afterwards must.
+func (w *week) upgradeBrokenApplication(t *testing.T) {
+	w.must(t, "stack", "deploy")
+	w.upgradeNodes(t)
+	for _, service := range w.app.brokenBeforeUpgrade {
+		w.must(t, "service", "update", "--force", w.name+"_"+service)
+	}
+	w.startClient(t, false)
+}
+
+func (w *week) upgradeNodes(t *testing.T) {
 	before := w.containers(t)
 	w.must(t, "backup", filepath.Join(t.TempDir(), "before-upgrade.backup"))
 	w.nodeByNode(t, func(host string) { w.upgrade(t, host, latestRelease) })
@@ -64,6 +85,15 @@ func (w *week) nodeByNode(t *testing.T, restart func(host string)) {
 			return err
 		})
 		w.waitAllReady(t)
+	}
+}
+
+// A new deployment fails over, and takes its former master back. "data off" repeats the failover after releases.
+func (w *week) failover(t *testing.T) {
+	w.firstDeployment(t)
+	w.dataNodeFails(t)
+	if err := wait.Within(t.Context(), stepTimeout, func() error { return w.app.rejoined(t, w) }); err != nil {
+		t.Errorf("the failover has worked, but the next one may not: %v", err)
 	}
 }
 
@@ -150,9 +180,10 @@ func (w *week) drain(t *testing.T) {
 	}
 	out := w.must(t, "node", "update", "--availability", "active", host)
 	expectParts(t, out, "run 'miniswarm volume move ")
-	_, advice, _ := strings.Cut(out, "run 'miniswarm ")
-	advice, _, _ = strings.Cut(advice, "'")
-	w.moveBack = strings.Fields(advice)
+	for _, advice := range strings.Split(out, "run 'miniswarm ")[1:] {
+		command, _, _ := strings.Cut(advice, "'")
+		w.moveBack = append(w.moveBack, strings.Fields(command))
+	}
 	w.must(t, "rebalance")
 }
 
@@ -176,17 +207,23 @@ func (w *week) otherNodeFails(t *testing.T) {
 	w.restorePower(t, host)
 }
 
-// The service waits for its data, and the owner is told.
+// The service waits for its data, and the owner is told. If it is a master, another member takes over.
 func (w *week) dataNodeFails(t *testing.T) {
 	if w.app.replicated { // since the drain, two members have shared a node
-		w.must(t, w.moveBack...)
+		for _, command := range w.moveBack {
+			w.must(t, command...)
+		}
 	}
-	host, service := w.dataHost(t), w.name+"_"+w.app.data
+	service := w.writingService(t)
+	host := w.waitRunning(t, service, 1)[0].host
 	if cut := w.cutPower(t, host); w.app.unsaved > 0 {
 		w.unsavedFrom, w.unsavedUntil = cut.Add(-w.app.unsaved), time.Now()
 	}
 	if w.app.replicated {
 		w.waitForRecords(t)
+	}
+	if w.app.master != nil {
+		t.Logf("%s has taken over from %s", w.writingService(t), service)
 	}
 	w.waitForAlert(t, service+": 0 of 1")
 	failures, err := w.findings(t, isFailure)
@@ -198,6 +235,19 @@ func (w *week) dataNodeFails(t *testing.T) {
 		t.Errorf("%s runs without its data: %+v", service, started)
 	}
 	w.restorePower(t, host)
+}
+
+// writingService returns the service that stores new records. It waits for a running master, if there are masters.
+func (w *week) writingService(t *testing.T) string {
+	t.Helper()
+	service := w.app.data
+	if w.app.master != nil {
+		eventually(t, "the members agree on a master", stepTimeout, func() (err error) {
+			service, err = w.app.master(t, w)
+			return err
+		})
+	}
+	return w.name + "_" + service
 }
 
 // All machines shut down in the order that systemd has for the units, and start again.

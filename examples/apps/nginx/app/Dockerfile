@@ -1,0 +1,8 @@
+FROM python:3.13-slim-trixie
+WORKDIR /app
+COPY requirements.txt .
+RUN pip install --no-cache-dir -r requirements.txt && install -d -o nobody /srv/notes
+COPY . .
+USER nobody
+EXPOSE 8000
+CMD ["gunicorn", "--bind", "0.0.0.0:8000", "--threads", "4", "--preload", "notes:app"]
