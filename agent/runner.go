@@ -205,6 +205,8 @@ func (r *runner) take(ctx context.Context, s step) bool {
 	err := r.perform(ctx, s)
 	state, message := s.done()
 	switch {
+	case err == nil && s == stepStop && r.container() != nil && r.container().Overdue() != nil:
+		r.fail(r.container().Overdue()) // later deployments must know that this version has failed
 	case err == nil:
 		r.advance(state, message)
 	case errors.Is(err, errDesiredChanged):
@@ -343,6 +345,9 @@ func (r *runner) update(change func(*swarm.TaskStatus)) {
 	if r.ctl != nil && (attachable || !cluster.Before(st.State, swarm.TaskStateStarting)) &&
 		st.State != swarm.TaskStateRejected {
 		cs, ports := r.ctl.Status()
+		if c := r.container(); c != nil && st.State == swarm.TaskStateStarting && c.ShowsHealth(st.Err) {
+			cs.PID = 0 // with a process, the task could get traffic; see outcome.Held
+		}
 		st.ContainerStatus, st.PortStatus = &cs, ports
 	}
 	r.status = st

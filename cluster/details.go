@@ -19,6 +19,8 @@ type Cause string
 const (
 	CauseEvicted       Cause = "evicted"        // its node no longer suits the task, which may have run there
 	CauseReadyTimeout  Cause = "ready-timeout"  // it did not do in time what the old replicas did
+	CauseAwaitsHealth  Cause = "awaits-health"  // it has not been healthy yet, and its status only says why
+	CauseHealthOverdue Cause = "health-overdue" // it has used up its retries before its first success
 	CauseChecked       Cause = "checked"        // it has passed a health check, or done what the old replicas did
 	CauseVolumeMoving  Cause = "volume-moving"  // it waits for the end of a move
 	CauseVolumeLost    Cause = "volume-lost"    // it waits because the node with its data was removed

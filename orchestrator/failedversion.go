@@ -44,6 +44,8 @@ func versionFailed(tx *draft, sl *slot) bool {
 		case sl.diffOf(t).different, t.Status.State == swarm.TaskStateRejected:
 		case lasted(t, tx.task(t.Replaces), updateConfig(sl.service).Monitor):
 			return false
+		case hasFailed(t) && statuscode.CauseOf(t) == cluster.CauseHealthOverdue: // it ended when it was replaced
+			return true
 		case usedAttempt(t, sl.tasks) && (!Done(t) || endedServing(tx, sl, t)):
 			return true
 		}

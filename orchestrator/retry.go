@@ -95,6 +95,8 @@ func recordRetry(tx *draft, sl *slot) {
 		return // the update has counted the failure, and its settings decide
 	case outdated && !created && t.Running() && versionFailed(tx, sl):
 		r = retry{due: true, serves: true}
+	case !created && outcome.Overdue(t):
+		r.due = true
 	case isRetry(t), afterFailure && outdated:
 	case outdated && unassigned(t) && !restarted(t) && old != nil && !old.Wanted() &&
 		(tx.mayBeRunning(old) || stoppedFor(old, t)):
@@ -227,7 +229,7 @@ func onlyRetried(tx *draft, s *service, t *cluster.Task) bool {
 }
 
 // NeedsRetry reports whether a deployment of the service's present spec has work to do, even if it changes nothing: a
-// replica of that spec was given up, or it is being restarted after it has paused an update.
+// replica of that spec was given up, or it is being restarted or still not healthy after it has paused an update.
 func NeedsRetry(snap *cluster.Snapshot, s *cluster.Service, wasPaused bool) bool {
 	same := func(t *cluster.Task) bool { return !diffSpec(t, s).different }
 	if slices.ContainsFunc(EndedReplicas(snap, s).GivenUp, same) {
@@ -235,7 +237,7 @@ func NeedsRetry(snap *cluster.Snapshot, s *cluster.Service, wasPaused bool) bool
 	}
 	if wasPaused && !modeOf(s).job() {
 		for t := range snap.TasksOfService(s.ID) {
-			if t.Wanted() && followsFailure(t, snap.Task(t.Replaces)) && same(t) {
+			if t.Wanted() && (followsFailure(t, snap.Task(t.Replaces)) || outcome.Overdue(t)) && same(t) {
 				return true
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -31,10 +32,11 @@ func (s *service) observeRunning(old, new *cluster.Task) {
 
 // failedEarly reports whether a task that an update created counts as a failure: it ended by itself before it was
 // RUNNING, or within Monitor after that (swarm-semantics.md, 4.8). So does one that is not ready in time, but is left
-// running because no other replica serves.
+// running because no other replica serves or because it may only be slow.
 func (s *service) failedEarly(t *cluster.Task) bool {
 	if !endedByItself(t) {
-		return t.Status.State == swarm.TaskStateStarting && statuscode.CauseOf(t) == cluster.CauseReadyTimeout
+		return outcome.Overdue(t) ||
+			t.Status.State == swarm.TaskStateStarting && statuscode.CauseOf(t) == cluster.CauseReadyTimeout
 	}
 	monitor := updateConfig(s).Monitor
 	if ran, seen := s.runningSince[t.ID]; seen {

@@ -226,8 +226,17 @@ func (a *Adapter) create(ctx context.Context, cli *client.Client, c *Container) 
 	if err := checkMounts(host.Mounts, cli.ClientVersion()); err != nil {
 		return "", err
 	}
-	if versions.LessThan(cli.ClientVersion(), "1.44") && config.Healthcheck != nil &&
-		config.Healthcheck.StartInterval != 0 {
+	if versions.GreaterThanOrEqualTo(cli.ClientVersion(), "1.44") {
+		im, err := cli.ImageInspect(ctx, config.Image)
+		if err != nil && !cerrdefs.IsNotFound(err) { // ContainerCreate reports that, in the words that clients know
+			return "", err
+		}
+		var ofImage *container.HealthConfig
+		if im.Config != nil {
+			ofImage = im.Config.Healthcheck
+		}
+		config = withEarlyChecks(config, ofImage)
+	} else if config.Healthcheck != nil && config.Healthcheck.StartInterval != 0 {
 		// Engines before 25 do not support it. Swarm drops it for them as well.
 		h := *config.Healthcheck
 		h.StartInterval = 0

@@ -130,6 +130,9 @@ type Controller struct {
 	ipv6    protocol.IPv6         // guarded by mu
 	exposed protocol.ExposedPorts // guarded by mu
 
+	early       earlyFailures // guarded by mu
+	shownHealth string        // see showHealth; guarded by mu
+
 	hasIPv6Addresses bool   // guarded by mu
 	failedCheck      string // the output of the health check that made the container unhealthy; guarded by mu
 	pullErr          error  // why the container has the node's own image; guarded by mu
@@ -309,6 +312,8 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	c.setShownHealth("") // the error of an earlier attempt has replaced it
+
 	announce := sync.OnceFunc(c.announce) // to become healthy, the container may need its peers
 
 	waited := false // for the container's listeners
@@ -345,13 +350,12 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 			waited = true
 			continue // the container may have ended in the meantime
 		case container.Healthy:
+			c.forgetFailedCheck()
 			c.Readiness.met(true)
 			c.checkIPv6()
 			return nil
-		case container.Unhealthy:
-			return c.stopUnhealthy(ctx)
 		}
-		if err := waitForHealth(ctx, sub, have); err != nil {
+		if err := c.awaitFirstHealth(ctx, sub, have); err != nil {
 			return err
 		}
 	}
@@ -449,16 +453,6 @@ func (c *Controller) waitForExit(ctx context.Context) error {
 	}
 }
 
-// waitForEvent waits until the container should be inspected again.
-func waitForEvent(ctx context.Context, sub *Subscription) error {
-	select {
-	case <-sub.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
 // Shutdown stops the container with the grace period of its spec. It first waits until the container has accepted
 // all waiting connections. It does nothing if the container does not run or does not exist.
 func (c *Controller) Shutdown(ctx context.Context) error {
@@ -542,6 +536,7 @@ func (c *Controller) inspect(ctx context.Context) (have container.InspectRespons
 	defer c.mu.Unlock()
 	c.status = swarm.ContainerStatus{ContainerID: have.ID, PID: have.State.Pid, ExitCode: have.State.ExitCode}
 	c.exposed = exposedPorts(have)
+	have.State.Health = c.early.observe(have)
 	if c.failedCheck == "" && health(have) == container.Unhealthy {
 		c.failedCheck = lastCheck(have.State.Health)
 	}

@@ -7,6 +7,7 @@
 //   - controller.go moves one task through its life: [Controller.Prepare], Start, Wait, Shutdown, Remove. Every step
 //     may be repeated, because an object that exists already counts as success. So the agent and the engine may restart
 //     at any time.
+//   - earlychecks.go and firsthealth.go have the rules for a container that has not yet passed its health check.
 //
 // [Engine] lists what controllers need from an engine. [Adapter] implements it for a real one, and package fake for
 // tests.

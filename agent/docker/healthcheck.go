@@ -18,12 +18,24 @@ const maxCheckOutput = 200
 
 // errUnhealthy has the engine's text, as in Swarm, and what the health check printed. That is in no log.
 func (c *Controller) errUnhealthy() error {
+	return errors.New(protocol.UnhealthyText + c.checkOutput())
+}
+
+// checkOutput returns a clause with what the failed health check printed, "" for nothing.
+func (c *Controller) checkOutput() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.failedCheck == "" {
-		return errors.New(protocol.UnhealthyText)
+		return ""
 	}
-	return fmt.Errorf("%s; its health check printed %q", protocol.UnhealthyText, c.failedCheck)
+	return fmt.Sprintf("; its health check printed %q", c.failedCheck)
+}
+
+// forgetFailedCheck keeps the output from a slow start out of the error for a later failure.
+func (c *Controller) forgetFailedCheck() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.failedCheck = ""
 }
 
 // lastCheck returns the end of what the last failed health check printed, as one line. Programs such as curl name the
@@ -62,23 +74,31 @@ const (
 // awaitsProbe reports whether the container is unhealthy only because it is or was paused. The engine sets that status
 // whenever it stops checking, and keeps it until a check passes. The count of failures stays true.
 func awaitsProbe(have container.InspectResponse) bool {
-	retries := defaultRetries
-	if check := have.Config.Healthcheck; check != nil && check.Retries > 0 {
-		retries = check.Retries
-	}
 	h := have.State.Health
-	return h != nil && h.Status == container.Unhealthy && h.FailingStreak < retries
+	return h != nil && h.Status == container.Unhealthy && h.FailingStreak < retriesOf(have)
 }
 
-// waitForHealth waits until the container should be inspected again. Checks that fail after a pause do not change the
-// status, so the engine sends no event for them.
-func waitForHealth(ctx context.Context, sub *Subscription, have container.InspectResponse) error {
-	if !awaitsProbe(have) || have.State.Paused {
-		return waitForEvent(ctx, sub)
+func retriesOf(have container.InspectResponse) int {
+	if check := have.Config.Healthcheck; check != nil && check.Retries > 0 {
+		return check.Retries
 	}
+	return defaultRetries
+}
+
+// probeTimer returns nil unless the container must be polled. Checks that fail after a pause do not change the status,
+// so the engine sends no event for them.
+func probeTimer(have container.InspectResponse) <-chan time.Time {
+	if !awaitsProbe(have) || have.State.Paused {
+		return nil
+	}
+	return time.After(probePoll)
+}
+
+// waitForHealth waits until the container should be inspected again.
+func waitForHealth(ctx context.Context, sub *Subscription, have container.InspectResponse) error {
 	select {
 	case <-sub.C:
-	case <-time.After(probePoll):
+	case <-probeTimer(have):
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}

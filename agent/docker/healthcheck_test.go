@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
 func TestAPauseIsNoFailedHealthCheck(t *testing.T) {
@@ -32,4 +34,33 @@ func TestAPauseIsNoFailedHealthCheck(t *testing.T) {
 			b.Errorf("noticed the failure after %s", d)
 		}
 	})
+}
+
+func TestAContainerThatWasNeverHealthyRunsUntilItsTimeout(t *testing.T) {
+	for _, c := range []struct {
+		told    protocol.Readiness
+		raised  time.Duration // the timeout after 30 s
+		stopped time.Duration
+		overdue bool
+	}{
+		{protocol.Readiness{Timeout: time.Minute}, 0, 15 * time.Second, false},
+		{protocol.Readiness{HealthTimeout: time.Second}, time.Second, 15 * time.Second, false},
+		{protocol.Readiness{HealthTimeout: time.Minute}, time.Hour, time.Hour, true},
+		{protocol.Readiness{HealthTimeout: time.Minute, Rollback: true}, time.Minute, time.Minute, false},
+	} {
+		withBench(t, func(b *bench) {
+			b.e.SetImage("db:1", fake.Program{Health: 15 * time.Second, Sick: true})
+			ctl, overdue := b.controller(b.task("db:1")), false
+			ctl.Problem = func(text string) { overdue = statuscode.HealthOverdue.In(text) }
+			ctl.Readiness.Set(c.told)
+			b.must(ctl.Prepare(b.Context()))
+			raise := time.AfterFunc(30*time.Second, func() { ctl.Readiness.Set(protocol.Readiness{HealthTimeout: c.raised}) })
+			defer raise.Stop()
+			began := time.Now()
+			err := ctl.Start(b.Context())
+			if d := time.Since(began); err == nil || d != c.stopped || overdue != c.overdue {
+				b.Errorf("%+v: after %s, overdue %t: %v", c.told, d, overdue, err)
+			}
+		})
+	}
 }

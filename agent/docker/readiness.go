@@ -90,6 +90,12 @@ func (r *Readiness) spare(late bool) bool {
 	return !late || r.now.Spared
 }
 
+func (r *Readiness) setCause(cause cluster.Cause) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.cause = cause
+}
+
 // Cause returns whether the running container has passed a check or is late for it, "" for neither.
 func (r *Readiness) Cause() cluster.Cause {
 	r.mu.Lock()
@@ -194,6 +200,9 @@ func (e readyTimeoutError) Error() string { return string(e) }
 
 // CauseOf returns the cause that a controller's error stands for, "" for none.
 func CauseOf(err error) cluster.Cause {
+	if _, overdue := errors.AsType[overdueError](err); overdue {
+		return cluster.CauseHealthOverdue
+	}
 	if _, late := errors.AsType[readyTimeoutError](err); late {
 		return cluster.CauseReadyTimeout
 	}

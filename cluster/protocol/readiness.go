@@ -14,6 +14,9 @@ const PathReadiness = "/readiness/"
 type Readiness struct {
 	// Timeout is how long the container may take. With 0, nothing is checked.
 	Timeout time.Duration `json:",omitempty"`
+	// HealthTimeout is how long a container that has not been healthy yet may run, even if its check has used up its
+	// retries. With 0 it is stopped then, as in Swarm.
+	HealthTimeout time.Duration `json:",omitempty"`
 	// Domains are those that the task serves. Its own copy may be outdated, because a new port replaces no task.
 	Domains []cluster.Domain `json:",omitempty"`
 	// Pending is set while the leader finds out what the other replicas do.

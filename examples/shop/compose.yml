@@ -28,8 +28,6 @@ services:
       test: pg_isready --host 127.0.0.1 --username shop
       interval: 5s
       start_period: 2m
-      # The database gets connections when its first check passes. Without this, that is after 5 s.
-      start_interval: 250ms
 
   migrate:
     <<: *app
@@ -47,7 +45,6 @@ services:
       test: [CMD, python, -c, "import urllib.request as r; r.urlopen('http://127.0.0.1:8000/')"]
       interval: 5s
       start_period: 2m
-      start_interval: 1s
     deploy:
       replicas: 2
       labels:

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/service/readiness"
@@ -62,6 +64,9 @@ func (r *sessionReadiness) changes(ctx context.Context, snap *cluster.Snapshot) 
 		now, current := readiness.Of(snap, svc, t)
 		if !current {
 			now = before.Readiness
+			if cluster.Before(t.Status.State, swarm.TaskStateReady) { // a paused update restarts replicas as they were
+				now.HealthTimeout = readiness.HealthTimeout(snap, svc)
+			}
 		}
 		switch now.Spared = spared; {
 		case before.about != nil:
@@ -71,11 +76,12 @@ func (r *sessionReadiness) changes(ctx context.Context, snap *cluster.Snapshot) 
 		}
 		open[t.ID] = sentReadiness{now, svc}
 		if now.Timeout == before.Timeout && slices.Equal(now.Domains, before.Domains) && !compared &&
-			spared == before.Spared {
+			spared == before.Spared && now.HealthTimeout == before.HealthTimeout {
 			continue
 		}
 		mayServe := t.NeedsIngress() || len(t.NetworksAttachments) > 0 && volumeplace.First(t.Spec.ContainerSpec) != ""
-		if mayServe || len(now.Domains) > 0 || svc.UpdateStatus != nil || before.about != nil || t.Status.Err != "" {
+		if mayServe || len(now.Domains) > 0 || svc.UpdateStatus != nil || before.about != nil || t.Status.Err != "" ||
+			now.HealthTimeout > 0 {
 			changed[t.ID] = now
 		}
 	}

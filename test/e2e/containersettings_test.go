@@ -131,8 +131,15 @@ var settings = []setting{
 			}
 		}),
 		shows: map[string]string{
-			"Config.Healthcheck": `{"Interval":2000000000,"Retries":4,"StartPeriod":5000000000,` +
-				`"Test":["CMD","/witness","say","ok"],"Timeout":3000000000}`,
+			"Config.Healthcheck.Test":     `["CMD","/witness","say","ok"]`,
+			"Config.Healthcheck.Interval": `2000000000`,
+			"Config.Healthcheck.Timeout":  `3000000000`,
+			"Config.Healthcheck.Retries":  `4`,
+		},
+		meant: map[string]string{
+			"Config.Healthcheck.StartPeriod":              "early checks last until the first success",
+			"Config.Healthcheck.StartInterval":            "early checks run every second",
+			"Config.Labels.miniswarm.health.counts-after": "the agent applies the declared start period",
 		},
 	},
 	{

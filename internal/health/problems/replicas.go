@@ -10,6 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/service/readiness"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
@@ -82,11 +83,12 @@ func (r *replica) problem(s *cluster.Service, now time.Time) string {
 	// A first start, which may pull a large image, has as long as an update would give it.
 	patience := cmp.Or(settings.ReadyTimeoutOf(s.Spec.Labels), settings.ReadyTimeoutOf(nil))
 	age := wallclock.Age(t.CreatedAt, now)
-	onlySlow := t.Status.Err == "" || t.Running() || readiness.Unproven(t)
+	waits := readiness.Unproven(t) || statuscode.CauseOf(t) == cluster.CauseAwaitsHealth
+	onlySlow := t.Status.Err == "" || t.Running() || waits
 	switch ends, why := r.lastEnd(now.Add(-crashWindow), now); {
 	case t.Replaces == "" && ends == 0 && age <= patience && onlySlow:
 		return ""
-	case readiness.Unproven(t) && ends == 0 && age <= listenTime: // it only says what it waits for
+	case waits && ends == 0 && age <= listenTime: // it only says what it waits for
 		return ""
 	case t.Status.State != swarm.TaskStateRunning && t.Status.Err != "":
 		return t.Status.Err

@@ -37,6 +37,7 @@ var (
 	ErrNoDomainPort = errors.New("its domain leads to no port")
 	ErrPortClosed   = errors.New("the port of its domain does not open")
 	ErrStillHeld    = errors.New("a replica does not do what the old ones did")
+	ErrNeverHealthy = errors.New("a replica did not become healthy")
 	ErrNeedsData    = errors.New("a replica does not start without its data")
 )
 
@@ -62,6 +63,9 @@ func Failure(svc swarm.Service, tasks []swarm.Task, c Course) error {
 	// An older failure may be on a node that no longer counts.
 	justFailed := func(t swarm.Task) bool { return HasFailed(t) && c.HasFailed(SlotOf(t)) }
 	timeout, held := settings.ReadyTimeoutOf(svc.Spec.Labels), func(t swarm.Task) bool { return Held(&t) }
+	timedOut := func(t swarm.Task) bool {
+		return justFailed(t) && !t.CreatedAt.Before(svc.UpdatedAt) && t.UpdatedAt.Sub(t.CreatedAt) >= timeout
+	}
 	switch {
 	// An update has its own rules for failures. The managers say when a job has failed for good.
 	case limited && !IsUpdating(svc) && svc.JobStatus == nil && c.Quiet >= RestartTimeout &&
@@ -74,6 +78,9 @@ func Failure(svc swarm.Service, tasks []swarm.Task, c Course) error {
 		return ErrNeedsData
 	case c.Patient:
 		return nil
+	case timeout > 0 && !IsUpdating(svc) && slices.ContainsFunc(tasks, timedOut) &&
+		slices.ContainsFunc(current, lacksHealth): // each further attempt would take as long
+		return ErrNeverHealthy
 	case c.Failures >= maxFailures && c.Failing >= minFailingTime && (!limited || hasWindow(policy)):
 		return ErrKeepsFailing
 	case c.Quiet >= maxBlockedTime+stopGracePeriod(svc)+finishTime(svc, current) && isBlocked(svc, current):
@@ -85,6 +92,11 @@ func Failure(svc swarm.Service, tasks []swarm.Task, c Course) error {
 		return ErrStillHeld
 	}
 	return nil
+}
+
+// lacksHealth reports whether a starting task shows a problem that does not come from its node's own check.
+func lacksHealth(t swarm.Task) bool {
+	return t.Status.State == swarm.TaskStateStarting && t.Status.Err != "" && !Held(&t)
 }
 
 // lacksDomainPort reports whether a task was rejected because its image has no port for a domain.

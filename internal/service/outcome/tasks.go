@@ -87,6 +87,12 @@ func Held(t *swarm.Task) bool {
 	return t.Status.State == swarm.TaskStateStarting && c != nil && c.PID != 0 && !HasHealthCheck(&t.Spec)
 }
 
+// Overdue reports whether a starting task has used up the retries of its health check, and is left running in case it
+// is only slow. For an update, it has failed.
+func Overdue(t *cluster.Task) bool {
+	return t.Status.State == swarm.TaskStateStarting && statuscode.CauseOf(t) == cluster.CauseHealthOverdue
+}
+
 // Waits returns what holds up a service whose tasks show no failure, or "": the check of a starting task, or, while all
 // up-to-date tasks run, what its update waits for.
 func Waits(svc swarm.Service, current []swarm.Task) string {

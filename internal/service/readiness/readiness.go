@@ -20,6 +20,7 @@ package readiness
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -53,13 +54,26 @@ func Of(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) (r protoc
 		return r, false
 	}
 	r.Timeout, r.Domains = settings.ReadyTimeoutOf(svc.Spec.Labels), domain.Of(&svc.Spec)
+	r.HealthTimeout = HealthTimeout(snap, svc)
 	backend := len(targetsOf(t, r.Domains)) == 0
-	if r.Timeout > 0 && (outcome.IsUpdating(svc.Service) || paused(svc)) && !outcome.HasHealthCheck(&t.Spec) &&
-		cluster.Before(t.Status.State, swarm.TaskStateRunning) && (!backend || len(t.NetworksAttachments) > 0) {
+	if r.Timeout > 0 && (outcome.IsUpdating(svc.Service) || paused(svc)) &&
+		cluster.Before(t.Status.State, swarm.TaskStateRunning) {
+		compared := !outcome.HasHealthCheck(&t.Spec) && (!backend || len(t.NetworksAttachments) > 0)
 		r.Rollback = goesBack(snap, svc, t)
-		r.Pending = (backend || !r.Rollback) && cluster.Before(t.Status.State, swarm.TaskStateReady)
+		r.Pending = compared && (backend || !r.Rollback) && cluster.Before(t.Status.State, swarm.TaskStateReady)
 	}
 	return r, true
+}
+
+// HealthTimeout returns [protocol.Readiness.HealthTimeout] for the tasks of a service. Compose never stops an unhealthy
+// container, so its files often lack a start period. Only 'miniswarm stack deploy' makes releases.
+func HealthTimeout(snap *cluster.Snapshot, svc *cluster.Service) time.Duration {
+	for r := range snap.Releases() {
+		if r.Stack == svc.Spec.Labels[stacklabel.Key] {
+			return settings.ReadyTimeoutOf(svc.Spec.Labels)
+		}
+	}
+	return 0
 }
 
 // goesBack reports whether a task of an update belongs to a rollback of its service or of its stack.

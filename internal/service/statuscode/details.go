@@ -13,6 +13,10 @@ func CauseOf(t *cluster.Task) cluster.Cause {
 	switch st := &t.Status; {
 	case t.Details != nil && t.Details.Cause != "":
 		return t.Details.Cause
+	case NotHealthyYet.In(st.Err):
+		return cluster.CauseAwaitsHealth
+	case HealthOverdue.In(st.Err):
+		return cluster.CauseHealthOverdue
 	case Evicted.In(st.Message):
 		return cluster.CauseEvicted
 	case VolumeMissing.In(st.Err):

@@ -52,6 +52,12 @@ var (
 	TooOld      = code("miniswarm is too old on %s", `miniswarm is too old on `)
 )
 
+// Errors of starting tasks that wait for their health check. HealthOverdue fails an update.
+var (
+	NotHealthyYet = code("not healthy yet: %s", `^not healthy yet: `)
+	HealthOverdue = code("not healthy in time: %s", `^not healthy in time: `)
+)
+
 // Errors of tasks that have failed.
 var (
 	NonZeroExit     = code("task: non-zero exit (%d)", `non-zero exit`)

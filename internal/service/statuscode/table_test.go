@@ -21,7 +21,7 @@ var all = map[*Code][]any{
 	VolumeMoving: {"data"}, VolumeUndecided: {"why"}, VolumeLost: {"data", "vm1", "advice"},
 	VolumeExcluded: {"vm1", "data", "advice"}, VolumeMissing: {"data", "vm1", "advice"},
 	AnswersWorse: {"all fail"}, ErrorRateFine: nil, ErrorRateShared: nil, ErrorRateUnjudged: nil,
-	ErrorRateAlone: nil,
+	ErrorRateAlone: nil, NotHealthyYet: {"why"}, HealthOverdue: {"why"},
 }
 
 func TestTextsHaveTheirCodes(t *testing.T) {

@@ -17,14 +17,11 @@ func TestMoveSaysWhatTheFirstHealthCheckCosts(t *testing.T) {
 		engine string
 		adds   string
 	}{
-		{container.HealthConfig{Test: check}, "28.5.2", "30s"},
-		{container.HealthConfig{Test: check, Interval: 10 * time.Second, StartInterval: time.Second}, "28.5.2", "10s"},
-		{container.HealthConfig{Test: check, Interval: time.Second, StartPeriod: time.Minute}, "28.5.2", "5s"},
-		{container.HealthConfig{Test: check, StartPeriod: time.Minute, StartInterval: time.Second}, "28.5.2", ""},
-		{container.HealthConfig{Test: check, Interval: time.Second}, "28.5.2", ""},
-		{container.HealthConfig{Test: check, Interval: 9 * time.Second, StartPeriod: time.Minute}, "25.0.3", "9s"},
+		{container.HealthConfig{Test: check}, "25.0.3", ""},
+		{container.HealthConfig{Test: check, Interval: 10 * time.Second}, "24.0.9", "10s"},
+		{container.HealthConfig{Test: check, Interval: time.Second}, "20.10.24", ""},
 		{container.HealthConfig{Test: check, StartPeriod: time.Minute, StartInterval: time.Second}, "20.10.24", "30s"},
-		{container.HealthConfig{Test: []string{"NONE"}}, "28.5.2", ""},
+		{container.HealthConfig{Test: []string{"NONE"}}, "20.10.24", ""},
 	} {
 		inWorld(t, []string{"data"}, func(w *world) {
 			w.create("checked", []string{"data"}, func(s *cluster.Service) {

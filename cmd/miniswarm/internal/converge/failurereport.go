@@ -151,7 +151,7 @@ func (m *serviceMonitor) report(ctx context.Context, w Waiter, svc swarm.Service
 		errors.Is(err, timeout.ErrExpired)
 	if continues || errors.Is(err, outcome.ErrNoRestart) || errors.Is(err, outcome.ErrNeedsData) ||
 		errors.Is(err, outcome.ErrNoDomainPort) || errors.Is(err, outcome.ErrPortClosed) ||
-		errors.Is(err, outcome.ErrStillHeld) {
+		errors.Is(err, outcome.ErrStillHeld) || errors.Is(err, outcome.ErrNeverHealthy) {
 		err = fmt.Errorf("service %s is not ready: %w", name, err)
 	}
 	if found := pausedTwice.FindStringSubmatch(err.Error()); found != nil && statuscode.Paused.In(found[1]) {

@@ -51,7 +51,8 @@ var taskAdvice = []struct {
 	advice string
 }{
 	// It comes first, because the error has the check's output, which may be any text.
-	{statuscode.Unhealthy, "it failed its health check; for the program's own output, run 'miniswarm service logs %s'"},
+	{statuscode.Unhealthy, "it failed its health check; if it only starts slowly, raise healthcheck.start_period " +
+		"or --health-start-period; for the program's own output, run 'miniswarm service logs %s'"},
 	{statuscode.ReadyTimeout, "to see the output, run 'miniswarm service logs %s'; " +
 		"if it only needs more time, raise --update-ready-timeout, or the label miniswarm.update.ready-timeout; " +
 		"if this is intended, set it to off"},

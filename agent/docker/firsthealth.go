@@ -1,0 +1,86 @@
+package docker
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/docker/docker/api/types/container"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+)
+
+// awaitFirstHealth waits until a container that has not been healthy yet should be inspected again. It stops one that
+// has used up both its retries and the time that the leader allows.
+func (c *Controller) awaitFirstHealth(ctx context.Context, sub *Subscription, have container.InspectResponse) error {
+	told, _ := c.Readiness.Get()
+	left := told.HealthTimeout - time.Since(startedAt(have))
+	var again <-chan time.Time
+	switch {
+	case health(have) != container.Unhealthy:
+		if interval := lateFirstCheck(have); interval > 0 && told.HealthTimeout > 0 {
+			c.showHealth(cluster.CauseAwaitsHealth, statuscode.NotHealthyYet.Text(fmt.Sprintf(
+				"it is checked only every %s, and gets no traffic "+
+					"until then; shorten healthcheck.interval, or upgrade its node to Docker Engine 25", interval)))
+		}
+		again = probeTimer(have)
+	case told.HealthTimeout == 0:
+		return c.stopUnhealthy(ctx)
+	case left <= 0:
+		return fmt.Errorf("%w; it did not become healthy within %s", c.stopUnhealthy(ctx), told.HealthTimeout)
+	default:
+		why := fmt.Sprintf("%d checks failed%s; it keeps running for up to %s; "+
+			"if it only starts slowly, raise healthcheck.start_period",
+			retriesOf(have), c.checkOutput(), told.HealthTimeout)
+		if told.Rollback { // its start period cannot be raised any more
+			c.showHealth(cluster.CauseAwaitsHealth, statuscode.NotHealthyYet.Text(why))
+		} else {
+			c.showHealth(cluster.CauseHealthOverdue, statuscode.HealthOverdue.Text(why))
+		}
+		again = time.After(left)
+	}
+	select {
+	case <-sub.C:
+	case <-again:
+	case <-c.Readiness.changed:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	return nil
+}
+
+// showHealth reports a text once, although every check wakes the controller.
+func (c *Controller) showHealth(cause cluster.Cause, text string) {
+	c.Readiness.setCause(cause)
+	if !c.ShowsHealth(text) {
+		c.setShownHealth(text)
+		c.showProblem(text)
+	}
+}
+
+func (c *Controller) setShownHealth(text string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.shownHealth = text
+}
+
+// ShowsHealth reports whether text is what the controller has last said about its wait for the health check.
+func (c *Controller) ShowsHealth(text string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return text != "" && text == c.shownHealth
+}
+
+// overdueError is the result of a container that was stopped while its health check was overdue.
+type overdueError struct{ cause error }
+
+func (e overdueError) Error() string { return statuscode.HealthOverdue.Text(e.cause) }
+
+// Overdue returns an error if the container has used up its retries without ever being healthy.
+func (c *Controller) Overdue() error {
+	if c.Readiness.Cause() != cluster.CauseHealthOverdue {
+		return nil
+	}
+	return overdueError{c.errUnhealthy()}
+}
