@@ -48,6 +48,15 @@ func TestMovedTag(t *testing.T) {
 		t.Errorf("only moved_cache should have the note:\n%s%s", dry, out)
 	}
 	expectParts(t, c.printed(t, "stack", "deploy", "--resolve-image=always", "-c", file, "moved"), "moved_db: "+note)
+
+	dir := filepath.Dir(writeFile(t, "Dockerfile", "FROM "+c.witness+":1"))
+	pushed, err := c.BuildImage(t.Context(), "vm1", dir, "moving:1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.miniswarm(t, "vm1", "image", "push", pushed)
+	defer c.miniswarm(t, "vm1", "image", "rm", pushed)
+	expectNone(t, c.printed(t, "stack", "deploy", "--dry-run", "-c", file, "moved"), "moved_db would not change")
 }
 
 // An init step gets its advice also if it exits after it has counted as running, and following the advice works.

@@ -90,6 +90,8 @@ type deployment struct {
 	rebuilds, sendFiles, forced     bool
 	// overridesPullPolicy is set if the command has --resolve-image.
 	overridesPullPolicy bool
+	// clusterImages is set by findPushed.
+	clusterImages []api.Image
 
 	name  string
 	stack *compose.Stack
@@ -177,6 +179,9 @@ func (d *deployment) prepare(ctx context.Context, dry bool) ([]deployStep, error
 		return nil, advice.Add(err, "Nothing was created or changed.")
 	}
 	if d.unbuilt, err = buildImages(ctx, d, d.waves, dry); err != nil {
+		return nil, advice.Add(err, "%s", d.leftBehind())
+	}
+	if err := d.findPushed(ctx); err != nil {
 		return nil, advice.Add(err, "%s", d.leftBehind())
 	}
 	steps := d.steps(d.waves)

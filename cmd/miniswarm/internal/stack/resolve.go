@@ -2,6 +2,8 @@ package stack
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -9,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/image"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/image/imagepin"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
@@ -19,11 +22,34 @@ func (d *deployment) keepsImage(spec swarm.ServiceSpec) bool {
 	if !exists {
 		return false
 	}
-	if d.pullPolicy(spec.Name) != compose.PullAlways && runsTag(old, spec.TaskTemplate.ContainerSpec.Image) {
+	if d.keepsTag(spec) && !d.isPushed(spec) {
 		return true
 	}
 	sameName := spec.TaskTemplate.ContainerSpec.Image == old.Spec.Labels[compose.LabelImage]
 	return sameName && d.resolveImage != "always" || imagepin.SameDigest(spec.TaskTemplate, old.Spec.TaskTemplate)
+}
+
+// keepsTag reports whether a service runs its tag from a registry, and its pull policy says not to resolve it again.
+func (d *deployment) keepsTag(spec swarm.ServiceSpec) bool {
+	return d.pullPolicy(spec.Name) != compose.PullAlways &&
+		runsTag(d.deployed[spec.Name], spec.TaskTemplate.ContainerSpec.Image)
+}
+
+// findPushed lists the cluster's images if a pull policy could hide a push.
+func (d *deployment) findPushed(ctx context.Context) (err error) {
+	if !slices.ContainsFunc(d.specs.Services, d.keepsTag) {
+		return nil
+	}
+	if d.clusterImages, err = image.Kept(ctx, d.dc.Client()); err != nil && !errors.Is(err, image.ErrOldManager) {
+		return fmt.Errorf("cannot list the cluster's images: %w", err)
+	}
+	return nil
+}
+
+// isPushed reports whether the cluster keeps an image under the name that a service has in the file.
+func (d *deployment) isPushed(spec swarm.ServiceSpec) bool {
+	name, _ := image.Tagged(spec.TaskTemplate.ContainerSpec.Image) // an invalid name matches none
+	return slices.ContainsFunc(d.clusterImages, func(img api.Image) bool { return slices.Contains(img.Names, name) })
 }
 
 // pullPolicy returns the pull policy of a service. With --resolve-image, only that flag decides.
