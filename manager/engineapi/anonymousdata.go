@@ -27,6 +27,9 @@ func anonymousData(c Manager, w http.ResponseWriter, r *http.Request) error {
 	for i, id := range nodes {
 		g.Go(func() (err error) {
 			answers[i], err = volumereport.Ask(ctx, c.Dial, id, volumereport.Question{Unnamed: true})
+			if err == nil && answers[i].Incomplete {
+				return context.DeadlineExceeded
+			}
 			return err
 		})
 	}

@@ -44,6 +44,8 @@ type Answer struct {
 	// Omitted is the number of volumes beyond the [Limit].
 	Omitted int       `json:",omitempty"`
 	Unnamed []Unnamed `json:",omitempty"`
+	// Incomplete is set if the search for Unnamed has timed out.
+	Incomplete bool `json:",omitempty"`
 }
 
 // Volume is one of a node's volumes.
@@ -80,7 +82,7 @@ func (t *Tracker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (t *Tracker) answer(ctx context.Context, q Question) (a Answer, err error) {
 	if q.Unnamed {
-		a.Unnamed, err = t.unnamed(ctx)
+		a.Unnamed, a.Incomplete, err = t.unnamed(ctx)
 		return a, err
 	}
 	if err := t.Refresh(ctx); err != nil {

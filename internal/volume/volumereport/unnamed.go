@@ -12,11 +12,11 @@ import (
 // Unnamed is a volume without a name to which a running task has written. It is removed with the task's container.
 type Unnamed struct{ TaskID, Target string }
 
-// unnamed returns those that it finds within the measureLimit.
-func (t *Tracker) unnamed(ctx context.Context) (found []Unnamed, err error) {
+// unnamed returns those that it finds within the measureLimit, and whether that has ended the search.
+func (t *Tracker) unnamed(ctx context.Context) (found []Unnamed, incomplete bool, err error) {
 	volumes, err := t.engine.NamedVolumes(ctx) // the list of containers lacks the directories of these volumes
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	dirs := make(map[string]string)
 	for _, v := range volumes {
@@ -36,7 +36,7 @@ func (t *Tracker) unnamed(ctx context.Context) (found []Unnamed, err error) {
 			}
 		}
 	}
-	return found, err
+	return found, ctx.Err() != nil, err
 }
 
 // hasFileSince reports whether a file in a directory was written since then. The image's files keep their times.

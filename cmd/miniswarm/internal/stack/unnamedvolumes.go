@@ -26,6 +26,8 @@ type unnamedVolumes struct {
 	told map[[2]string]bool
 	// hasData says for the services and paths that have an anonymous volume already whether it may hold data.
 	hasData map[[2]string]bool
+	// postponed has the services whose new anonymous volumes are named only if the first replicas write to them.
+	postponed map[string]bool
 	// unknown has the services whose images nobody in the cluster has yet.
 	unknown []swarm.ServiceSpec
 }
@@ -33,6 +35,7 @@ type unnamedVolumes struct {
 // warnOfUnnamedVolumes says what can be known before the first change. Call afterRollout for the rest.
 func warnOfUnnamedVolumes(ctx context.Context, d *deployment, dry bool) *unnamedVolumes {
 	u := &unnamedVolumes{d: d, dry: dry, told: make(map[[2]string]bool), hasData: make(map[[2]string]bool)}
+	u.postponed = make(map[string]bool)
 	specs := slices.DeleteFunc(slices.Clone(d.specs.Services), func(s swarm.ServiceSpec) bool {
 		return s.Mode.ReplicatedJob != nil || s.Mode.GlobalJob != nil || !settings.StayWithVolumes.Bool(s.Labels)
 	})
@@ -83,9 +86,9 @@ func knownImage(d *deployment, spec swarm.ServiceSpec) string {
 	return image
 }
 
-// afterRollout warns of the images that nodes have pulled since.
+// afterRollout warns of the images that nodes have pulled since, and of the volumes that have data now.
 func (u *unnamedVolumes) afterRollout(ctx context.Context) {
-	if len(u.unknown) == 0 || u.d.detach || u.dry {
+	if len(u.unknown)+len(u.postponed) == 0 || u.d.detach || u.dry {
 		return
 	}
 	now, _ := u.d.dc.Client().ServiceList(ctx, swarm.ServiceListOptions{Filters: u.d.filter()}) // as for ask
@@ -97,6 +100,12 @@ func (u *unnamedVolumes) afterRollout(ctx context.Context) {
 	declared, _ := u.ask(ctx, images)
 	for _, spec := range u.unknown {
 		u.warn(spec, declared[imageNow[spec.Name]])
+	}
+	for _, svc := range now {
+		if u.postponed[svc.Spec.Name] {
+			u.findData(ctx, svc, declared[imageOf(svc)])
+			u.warn(svc.Spec, declared[imageOf(svc)])
+		}
 	}
 }
 
@@ -117,7 +126,12 @@ func (u *unnamedVolumes) warn(spec swarm.ServiceSpec, declared []string) {
 			continue
 		}
 		hasData, exists := u.hasData[[2]string{key, target}]
-		if exists && !hasData || !exists && keepsDeclaredVolume(mounts, declared) {
+		if exists && !hasData {
+			continue
+		}
+		isExplicit := slices.Contains(unnamedPaths(mounts, nil), target)
+		if !exists && !isExplicit && keepsDeclaredVolume(mounts, declared) {
+			u.postponed[spec.Name] = true
 			continue
 		}
 		u.told[[2]string{key, target}] = true
