@@ -350,6 +350,12 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 			waited = true
 			continue // the container may have ended in the meantime
 		case container.Healthy:
+			if c.mayBeInSetup(have) {
+				if !retry.Sleep(ctx, setupPoll) {
+					return context.Cause(ctx)
+				}
+				continue
+			}
 			c.forgetFailedCheck()
 			c.Readiness.met(true)
 			c.checkIPv6()

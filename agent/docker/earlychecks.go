@@ -89,6 +89,16 @@ func (f *earlyFailures) observe(have container.InspectResponse) *container.Healt
 	return &container.Health{Status: container.Unhealthy, FailingStreak: f.count, Log: h.Log}
 }
 
+// firstDeclaredCheck returns about how long after its start a container would have been checked without early checks,
+// or 0 if it has none.
+func firstDeclaredCheck(have container.InspectResponse) time.Duration {
+	countsAfter, _ := time.ParseDuration(have.Config.Labels[labelCountsAfter]) // 0 without the label
+	if check := have.Config.Healthcheck; check != nil && countsAfter != cmp.Or(check.Interval, defaultInterval) {
+		return min(countsAfter, defaultStartInterval) // it has a start period of its own
+	}
+	return countsAfter
+}
+
 // lateFirstCheck returns the interval of a container without early checks, 0 if that delays its traffic very little.
 func lateFirstCheck(have container.InspectResponse) time.Duration {
 	check := have.Config.Healthcheck

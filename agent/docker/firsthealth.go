@@ -50,6 +50,19 @@ func (c *Controller) awaitFirstHealth(ctx context.Context, sub *Subscription, ha
 	return nil
 }
 
+// setupPoll is how often a container is inspected while it [Controller.mayBeInSetup].
+const setupPoll = 250 * time.Millisecond
+
+// mayBeInSetup reports whether an early check may have passed too soon. Databases initialize with a temporary server
+// that opens no TCP port, but satisfies pg_isready or mysqladmin. The declared check would have come after it.
+func (c *Controller) mayBeInSetup(have container.InspectResponse) bool {
+	if c.rt.Listeners == nil || len(c.allExposedPorts()) == 0 || time.Since(startedAt(have)) >= firstDeclaredCheck(have) {
+		return false
+	}
+	open, err := c.rt.Listeners(have.State.Pid)
+	return err == nil && len(open) == 0
+}
+
 // showHealth reports a text once, although every check wakes the controller.
 func (c *Controller) showHealth(cause cluster.Cause, text string) {
 	c.Readiness.setCause(cause)

@@ -64,3 +64,35 @@ func TestAContainerThatWasNeverHealthyRunsUntilItsTimeout(t *testing.T) {
 		})
 	}
 }
+
+func TestAnEarlySuccessOfASetupServerDoesNotCount(t *testing.T) {
+	const s = time.Second
+	for name, c := range map[string]struct {
+		exposes       string
+		listens, runs time.Duration
+	}{
+		"ready server":             {"5432/tcp", 0, s},
+		"setup server":             {"5432/tcp", 4 * s, 4 * s},
+		"worker":                   {"", time.Hour, s},
+		"worker in a server image": {"5432/tcp", time.Hour, 30 * s},
+	} {
+		withBench(t, func(b *bench) {
+			b.e.SetImage("db:1", fake.Program{Health: s, Exposes: c.exposes})
+			task, began := b.task("db:1"), time.Now()
+			task.Spec.ContainerSpec.Labels = map[string]string{"miniswarm.health.counts-after": "30s"} // as the Adapter does
+			b.rt.Listeners = func(int) (map[uint16]int, error) {
+				if time.Since(began) < c.listens {
+					return nil, nil
+				}
+				return map[uint16]int{5432: 0}, nil
+			}
+			ctl := b.controller(task)
+			b.must(ctl.Prepare(b.Context()))
+			began = time.Now()
+			b.must(ctl.Start(b.Context()))
+			if d := time.Since(began); d != c.runs {
+				b.Errorf("%s runs after %s, want %s", name, d, c.runs)
+			}
+		})
+	}
+}
