@@ -15,7 +15,7 @@ RACE_PACKAGES = $(shell go list ./... | sed 's|^github.com/miniswarm/miniswarm|.
 ENGINE ?= 28.5
 ON_ENGINE = MINISWARM_LAB=1 MINISWARM_LAB_ENGINE=$(or $(abspath $(wildcard $(ENGINE))),$(ENGINE))
 ON_OLDEST = MINISWARM_LAB=1 MINISWARM_LAB_ENGINE=20.10
-OLDEST_SAMPLE = ^Test(PublishedPorts|Names|ContainerSettings|NetworksForStockTools|EngineGone|EngineRestart)$$
+OLDEST_SAMPLE = ^Test(PublishedPorts|Names|ContainerSettings|NetworksForStockTools|EngineGone|EngineRestart|FirstHealthCheck|ServerSeesItsClientContainer)$$
 ENCRYPTED_SAMPLE = ^Test(PublishedPorts|Names|UnderLoad)$$
 GATE_SAMPLE = ^($(shell awk '/^Test/ { printf "%s%s", bar, $$1; bar = "|" }' test/e2e/gate.txt))$$
 # The known differences are those of one engine.

@@ -82,7 +82,7 @@ type Backend struct {
 	Addr string `json:",omitempty"`
 	// Networks has the task's addresses on other overlay networks.
 	Networks []BackendAddr `json:",omitempty"`
-	// Names belong to this task only, on all its networks: the name of the container and its host name. A reverse
+	// Names belong to this task only, on all its networks: the name of the container and its short id. A reverse
 	// lookup of its addresses returns the first one.
 	Names []string `json:",omitempty"`
 	// Draining is set if the replica gets no new connections. Existing ones continue.
