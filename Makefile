@@ -166,6 +166,7 @@ bench: ## the measurements of docs/explanation/benchmarks.md, then the benchmark
 	for n in 100 500 1000 2000 5000; do bin/fleet -nodes $$n || exit; done
 	go test -run '^$$' -bench LargeTable -benchtime 100x ./ingress ./agent/internal/dataplane
 	go test -run '^$$' -bench Paths -benchtime 5x ./ingress
+	go test -run '^$$' -bench ClientAddress -benchtime 3x ./ingress
 	go test -run '^$$' -bench EndpointChange ./ingress
 	go test -run '^$$' -bench Zones -benchtime 10x ./ingress
 	go test -run '^$$' -bench . -benchmem -timeout 60m ./scheduler ./orchestrator ./raftstore ./ingress/lb
