@@ -50,8 +50,9 @@ func TestTheNightlyBackupAsPrinted(t *testing.T) {
 	monday := strings.TrimSpace(h.run(t, "vm1", snapshots))
 
 	// Three snapshots are of one week long ago. The newest stands for that week, and restic may keep the oldest of all.
-	h.run(t, "vm1", env+`for day in 07 08 09; do
-		echo $day | restic backup -q --stdin --stdin-filename miniswarm.tar --host shop --time "2020-01-$day 03:30:00"
+	// Seven later ones stay as the last daily backups, however far the clock is ahead of them.
+	h.run(t, "vm1", env+`for day in 01-07 01-08 01-09 02-03 02-04 02-05 02-06 02-07 02-08 02-09; do
+		echo $day | restic backup -q --stdin --stdin-filename miniswarm.tar --host shop --time "2020-$day 03:30:00"
 		done`)
 	// From here on, a day passes between any two starts.
 	h.run(t, "vm1", "mkdir "+dropIn+`; { printf '[Service]\nExecStart=\n'
@@ -84,7 +85,8 @@ func TestTheNightlyBackupAsPrinted(t *testing.T) {
 	h.await(t, "vm1", "miniswarm volume export --dry-run data")
 	h.run(t, "vm1", `printf '[Service]\nRestartSec=5s\n' >`+dropIn+"soon.conf; systemctl daemon-reload") // time passes
 	h.await(t, "vm1", state+" | grep dead; miniswarm info | grep 'with 2 volumes,'")
-	if kept := h.run(t, "vm1", env+"restic snapshots", monday[:8], "2020-01-09"); strings.Contains(kept, "2020-01-08") {
+	kept := h.run(t, "vm1", env+"restic snapshots", monday[:8], "2020-01-09", "2020-02-04")
+	if strings.Contains(kept, "2020-01-08") {
 		t.Errorf("nothing was forgotten:\n%s", kept)
 	}
 	h.run(t, "vm1", env+"restic dump "+monday+" miniswarm.tar | tar -xO volumes/data/day", "monday")
