@@ -64,7 +64,7 @@ func (d *oneService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		d.planned = plan.Services[0].Spec
 	case path == "/info":
 		answer = json.RawMessage(`{"Swarm":{"ControlAvailable":true}}`)
-	case path == "/networks", path == "/nodes", path == "/services" && d.service.ID == "":
+	case path == "/networks", path == "/nodes", path == "/miniswarm/images", path == "/services" && d.service.ID == "":
 		answer = []any{}
 	case path == "/services":
 		answer = []swarm.Service{d.service}
