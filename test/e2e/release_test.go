@@ -72,6 +72,7 @@ func (c *testCluster) restartAfter(t *testing.T, host string, command ...string)
 }
 
 func TestUpgradeFromFirstRelease(t *testing.T)  { testUpgradeFrom(t, firstRelease, "0.1") }
+func TestUpgradeFromLevel3Release(t *testing.T) { testUpgradeFrom(t, level3Release, "0.4") }
 func TestUpgradeFromLatestRelease(t *testing.T) { testUpgradeFrom(t, latestRelease, "0.5") }
 
 // testUpgradeFrom upgrades a cluster of a release node by node. No request fails and no container restarts. After each
