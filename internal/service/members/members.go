@@ -1,0 +1,182 @@
+// Package members recognizes the services that form one replicated store, such as etcd1, etcd2 and etcd3.
+//
+// No Compose key says so. Three or more services of a stack are members of a store if
+//
+//   - each has at most one replica, and its own writable volume or directory at the same path,
+//   - their images come from one repository, or each is built for its service, and
+//   - their names begin with the same word, or one names another in its command or environment.
+//
+// The last rule separates redis1 from sentinel1, and leaves out unrelated databases such as users-db and orders-db.
+package members
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+)
+
+// minMembers is the size of the smallest store that keeps a majority without one member.
+const minMembers = 3
+
+// Stores maps the service ID of each member to the IDs of all members of its store, ordered by name.
+type Stores map[string][]string
+
+// Has reports whether a service is a member of a store.
+func (s Stores) Has(serviceID string) bool { return len(s[serviceID]) > 0 }
+
+// Possible reports whether a service can be a member at all. It allocates nothing, so callers use it to avoid [Find].
+func Possible(spec *swarm.ServiceSpec) bool {
+	mode, container := spec.Mode.Replicated, spec.TaskTemplate.ContainerSpec
+	return mode != nil && (mode.Replicas == nil || *mode.Replicas <= 1) &&
+		container != nil && slices.ContainsFunc(container.Mounts, holdsData) && spec.Labels[stacklabel.Key] != ""
+}
+
+func holdsData(m mount.Mount) bool {
+	_, isSent := cluster.SentFiles(m)
+	return (m.Type == mount.TypeVolume || m.Type == mount.TypeBind) && m.Source != "" && !m.ReadOnly && !isSent
+}
+
+// Find returns the stores among services, in one pass over them. The result changes only if the spec of a service
+// changes for which [Possible] holds before or after.
+func Find(services iter.Seq[*cluster.Service]) Stores {
+	alike := make(map[kind][]candidate)
+	for s := range services {
+		if !Possible(&s.Spec) {
+			continue
+		}
+		// A release changes one spec at a time. The previous spec keeps a member with a new image or path in its store.
+		for _, spec := range []*swarm.ServiceSpec{&s.Spec, s.PreviousSpec} {
+			if spec != nil && Possible(spec) {
+				addCandidate(alike, s, spec)
+			}
+		}
+	}
+	var found [][]candidate
+	for _, candidates := range alike {
+		if len(candidates) >= minMembers {
+			found = append(found, related(withOwnData(candidates))...)
+		}
+	}
+	// A service with several volumes is found several times. The largest store wins.
+	slices.SortFunc(found, func(a, b []candidate) int {
+		return cmp.Or(cmp.Compare(len(b), len(a)), slices.CompareFunc(a, b, byName))
+	})
+	stores := make(Stores)
+	for _, store := range found {
+		var ids []string
+		for _, c := range store {
+			ids = append(ids, c.ID)
+		}
+		if !slices.ContainsFunc(ids, stores.Has) {
+			for _, id := range ids {
+				stores[id] = ids
+			}
+		}
+	}
+	return stores
+}
+
+// kind is what the members of a store have in common.
+type kind struct{ stack, repository, path string }
+
+// candidate is a service of one kind.
+type candidate struct {
+	*cluster.Service
+	// key is the service's name in its Compose file, and data is what it mounts at the kind's path.
+	key, data string
+}
+
+func byName(a, b candidate) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) }
+
+func addCandidate(alike map[kind][]candidate, s *cluster.Service, spec *swarm.ServiceSpec) {
+	stack := spec.Labels[stacklabel.Key]
+	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
+		k := kind{stack, repository(spec), m.Target}
+		list := alike[k]
+		if !holdsData(m) || len(list) > 0 && list[len(list)-1].Service == s {
+			continue
+		}
+		data := m.Source
+		if m.VolumeOptions != nil && m.VolumeOptions.Subpath != "" {
+			data += "/" + m.VolumeOptions.Subpath
+		}
+		alike[k] = append(list, candidate{s, strings.TrimPrefix(spec.Name, stack+"_"), data})
+	}
+}
+
+// repository returns the image without its tag and digest, or "" if the image is named after the service.
+func repository(spec *swarm.ServiceSpec) string {
+	name, _, _ := strings.Cut(spec.TaskTemplate.ContainerSpec.Image, "@")
+	if colon := strings.LastIndex(name, ":"); colon > strings.LastIndex(name, "/") {
+		name = name[:colon]
+	}
+	name = strings.TrimPrefix(name, cluster.ImageHost+"/")
+	if strings.EqualFold(name, spec.Name) {
+		return ""
+	}
+	return name
+}
+
+// withOwnData leaves out services that share their data, as a web server and its workers do.
+func withOwnData(candidates []candidate) []candidate {
+	users := make(map[string]int)
+	for _, c := range candidates {
+		users[c.data]++
+	}
+	return slices.DeleteFunc(candidates, func(c candidate) bool { return users[c.data] > 1 })
+}
+
+// related returns the stores among services of one kind.
+func related(candidates []candidate) [][]candidate {
+	slices.SortFunc(candidates, byName)
+	byWord := make(map[string][]candidate)
+	for _, c := range candidates {
+		byWord[firstWord(c.key)] = append(byWord[firstWord(c.key)], c)
+	}
+	maps.DeleteFunc(byWord, func(_ string, store []candidate) bool { return len(store) < minMembers })
+	stores := slices.Collect(maps.Values(byWord))
+	// Separately built programs also name each other, so for them only the names count.
+	rest := slices.DeleteFunc(candidates, func(c candidate) bool {
+		return byWord[firstWord(c.key)] != nil || repository(&c.Spec) == ""
+	})
+	if store := linked(rest); len(store) >= minMembers {
+		stores = append(stores, store)
+	}
+	return stores
+}
+
+func firstWord(name string) string {
+	if end := strings.IndexFunc(name, func(r rune) bool { return !unicode.IsLetter(r) }); end >= 0 {
+		return name[:end]
+	}
+	return name
+}
+
+// linked returns the candidates that name another one in their command or environment, or are named by one.
+func linked(candidates []candidate) []candidate {
+	isLinked := make(map[string]bool) // has an entry for each key
+	for _, c := range candidates {
+		isLinked[c.key] = false
+	}
+	endsName := func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '-' && r != '_' }
+	for _, c := range candidates {
+		container := c.Spec.TaskTemplate.ContainerSpec
+		for _, text := range slices.Concat(container.Command, container.Args, container.Env) {
+			for word := range strings.FieldsFuncSeq(text, endsName) {
+				if _, isKey := isLinked[word]; isKey && word != c.key {
+					isLinked[word], isLinked[c.key] = true, true
+				}
+			}
+		}
+	}
+	return slices.DeleteFunc(candidates, func(c candidate) bool { return !isLinked[c.key] })
+}
