@@ -18,10 +18,12 @@ type Cause string
 // The causes.
 const (
 	CauseEvicted       Cause = "evicted"        // its node no longer suits the task, which may have run there
-	CauseReadyTimeout  Cause = "ready-timeout"  // it did not do in time what the old replicas did
+	CauseReadyTimeout  Cause = "ready-timeout"  // it did not meet the baseline in time
 	CauseAwaitsHealth  Cause = "awaits-health"  // it has not been healthy yet, and its status only says why
 	CauseHealthOverdue Cause = "health-overdue" // it has used up its retries before its first success
-	CauseChecked       Cause = "checked"        // it has passed a health check, or done what the old replicas did
+	CauseChecked       Cause = "checked"        // it has passed a health check, or responded at its domains
+	CauseListening     Cause = "listening"      // it listens on the ports that were expected
+	CauseNotListening  Cause = "not-listening"  // it is the first of its slot, exposes ports, and has opened none yet
 	CauseVolumeMoving  Cause = "volume-moving"  // it waits for the end of a move
 	CauseVolumeLost    Cause = "volume-lost"    // it waits because the node with its data was removed
 	CauseVolumeMissing Cause = "volume-missing" // it waits because its data has gone from the node

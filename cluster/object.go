@@ -27,6 +27,7 @@ const (
 	KindCertificate
 	KindIssuer
 	KindAccess
+	KindBaseline
 
 	kindEnd
 )
@@ -46,6 +47,7 @@ var kindNames = [...]string{
 	KindCertificate: "certificate",
 	KindIssuer:      "issuer",
 	KindAccess:      "access record",
+	KindBaseline:    "baseline",
 }
 
 func (k Kind) String() string {
@@ -59,13 +61,13 @@ func (k Kind) String() string {
 func Kinds() []Kind {
 	return []Kind{
 		KindCluster, KindNode, KindNetwork, KindSecret, KindConfig, KindService, KindTask, KindVolume, KindNotifier,
-		KindImage, KindRelease, KindCertificate, KindIssuer, KindAccess,
+		KindImage, KindRelease, KindCertificate, KindIssuer, KindAccess, KindBaseline,
 	}
 }
 
 // Object is one record of a table. Its dynamic type is one of *Cluster, *Node, *Service, *Task, *Network, *Secret,
-// *Config, *Volume, *Notifier, *Image, *Release, *Certificate, *Issuer and *AccessEntry. Objects in tables are
-// immutable.
+// *Config, *Volume, *Notifier, *Image, *Release, *Certificate, *Issuer, *AccessEntry and *Baseline. Objects in tables
+// are immutable.
 type Object interface {
 	// Kind is the table the object belongs to.
 	Kind() Kind
@@ -110,6 +112,8 @@ func NewObject(k Kind) (Object, error) {
 		return new(Certificate), nil
 	case KindIssuer:
 		return new(Issuer), nil
+	case KindBaseline:
+		return new(Baseline), nil
 	case KindAccess:
 		return new(AccessEntry), nil
 	}

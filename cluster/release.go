@@ -39,14 +39,16 @@ type Release struct {
 	Reason string
 	// Written is set once the deployment has stored all its services.
 	Written bool
-	// Expected has the HTTP statuses that the domains gave before the release, by URL. It is set only if a domain was
-	// seen worse, or if the command was interrupted before it could tell.
+	// Expected has the HTTP statuses of the domains with the last good release, by URL. It is cleared when this release
+	// has been seen to match them. Until then, the next release inherits it.
 	Expected map[string]int `json:",omitempty"`
 	// Changes says for people what differs from the release before. It has no values of variables.
 	Changes []string
 
 	// Services has the specs as the cluster stored them, ordered by name.
 	Services []swarm.ServiceSpec
+	// Deploys names the services in the deployed files. If it is nil, the outcome depends on all services of the stack.
+	Deploys []string `json:",omitempty"`
 	// Once names the services that run to their end at a deployment, as a migration does.
 	Once []string
 	// DependsOn has the order in which the services were deployed. It is empty if a manager was too old for it.

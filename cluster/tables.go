@@ -126,7 +126,8 @@ func (s *State) Apply(txn *Txn, index uint64) ([]Event, error) {
 			events = append(events, ev)
 		}
 	}
-	events = slices.DeleteFunc(events, func(e Event) bool { return e.Kind == KindAccess }) // they must wake nobody
+	// Audit records and baselines must wake nobody.
+	events = slices.DeleteFunc(events, func(e Event) bool { return e.Kind == KindAccess || e.Kind == KindBaseline })
 	for i := range events {
 		s.t.kinds[events[i].Kind].modified = index
 	}

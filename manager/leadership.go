@@ -113,6 +113,7 @@ func (m *Manager) lead(ctx context.Context, former dispatcher.Former) error {
 	g.Go(func() error { return m.watchRotation(ctx, d) })
 	g.Go(func() error { return m.runRoleManager(ctx) })
 	g.Go(func() error { return m.runTimedWork(ctx) })
+	g.Go(func() error { return m.runReleaseOutcomes(ctx, d.Dial) })
 	g.Go(func() error { return m.autoscaler.run(ctx, d.Usage) })
 	g.Go(func() error { return m.transfers.Run(ctx) })
 	g.Go(func() error { m.keepCertificates(ctx, d); return nil })

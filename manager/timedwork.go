@@ -9,14 +9,13 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/internal/service/jobstarter"
-	"github.com/miniswarm/miniswarm/internal/stack/releases"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
 // runTimedWork makes the changes that a user could make by hand at the right time: it starts the runs of jobs with a
 // schedule, and automatic rebalances. They are not part of the orchestrator's pass, so that a dry run comes to an end.
-// It also removes the one-off tasks and the versions of secrets and configs that nothing needs, judges updates by their
-// error rates, and finds the outcomes of releases.
+// It also removes the one-off tasks and the versions of secrets and configs that nothing needs, and judges updates by
+// their error rates.
 func (m *Manager) runTimedWork(ctx context.Context) error {
 	const todo = "the leader tries again if it is still due; if this repeats, run 'miniswarm doctor'"
 	worthWarning := func(err error) bool { return ctx.Err() == nil && !cluster.Retryable(err) }
@@ -63,11 +62,6 @@ func (m *Manager) runTimedWork(ctx context.Context) error {
 				m.cfg.Logger.Info("update judged by requests", "service", svc.Spec.Name, "result", svc.UpdateStatus.Message)
 			} else if worthWarning(err) {
 				m.cfg.Logger.Warn("judgement of update not confirmed", "service", svc.Spec.Name, "err", err, "todo", todo)
-			}
-		}
-		for _, txn := range releases.Due(snap, now) {
-			if _, err := m.cfg.Store.Propose(ctx, txn); err != nil && worthWarning(err) {
-				m.cfg.Logger.Warn("history of stack not updated", "err", err, "todo", todo)
 			}
 		}
 		for moves := range slices.Chunk(rebalancer.Due(snap, now), maxBatch) {

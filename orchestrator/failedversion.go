@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/service/errorrate"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
@@ -16,9 +17,6 @@ import (
 
 // After a rollback no slot is down in which the version that has failed could be tried again. So it is tried beside a
 // running task, whatever the order of the update is. Where two tasks must not overlap, the update is paused.
-
-// startAllowance is the time that a task is taken to need for its start. The store does not have the real one.
-const startAllowance = time.Minute
 
 // lasted reports whether a task has outlived the monitor period for certain. before is the task that it replaces.
 func lasted(t, before *cluster.Task, monitor time.Duration) bool {
@@ -33,7 +31,7 @@ func lasted(t, before *cluster.Task, monitor time.Duration) bool {
 	if before != nil && stoppedFor(before, t) {
 		start = statusTime(before) // t had pulled its image by then
 	}
-	return statusTime(t).Sub(start) > monitor+startAllowance
+	return statusTime(t).Sub(start) > monitor+tasktime.SlowStart // the store does not say when it began to run
 }
 
 // versionFailed reports whether the slot's history shows that the present spec fails soon after its start. A rejected

@@ -80,7 +80,8 @@ func recordUpdate(tx *draft, sl *slot) (busy bool) {
 		if cluster.Before(t.Status.State, swarm.TaskStateRunning) {
 			continue
 		}
-		s.checked = s.checked || statuscode.CauseOf(t) == cluster.CauseChecked
+		cause := statuscode.CauseOf(t)
+		s.checked = s.checked || cause == cluster.CauseChecked || cause == cluster.CauseListening
 		end := statusTime(t)
 		if end.After(s.startEnds[sl.num]) {
 			s.startEnds[sl.num] = end

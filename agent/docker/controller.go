@@ -105,7 +105,7 @@ type Controller struct {
 	// Drain is called before Wait stops an unhealthy container. It returns when the container gets no new connections.
 	// It may be nil.
 	Drain func(context.Context) error
-	// IPv6Changed is called during Wait when the result of IPv6 or ExposedPorts has changed. It may be nil.
+	// IPv6Changed is called during Wait when IPv6, ExposedPorts or the cause in Readiness has changed. It may be nil.
 	IPv6Changed func()
 	// Readiness says when the container counts as working. Problem is called with what it lacks for that, and with ""
 	// in the first seconds of such a wait, and when a container that counts as running lacks nothing any more. Problem
@@ -323,8 +323,7 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if expected, _ := c.expected(); !have.State.Running && !waited && len(expected) > 0 &&
-			health(have) == container.NoHealthcheck {
+		if !have.State.Running && !waited && c.mustMeetBaseline() && health(have) == container.NoHealthcheck {
 			return endedUnready(c.exit(ctx, have), "")
 		}
 		if !have.State.Running {
@@ -347,6 +346,7 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 			if err := c.waitForListeners(ctx, sub, have); err != nil {
 				return err
 			}
+			c.noteIfNotListening()
 			waited = true
 			continue // the container may have ended in the meantime
 		case container.Healthy:
@@ -357,7 +357,7 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 				continue
 			}
 			c.forgetFailedCheck()
-			c.Readiness.met(true)
+			c.Readiness.met(cluster.CauseChecked)
 			c.checkIPv6()
 			return nil
 		}
@@ -418,7 +418,7 @@ func (c *Controller) start(ctx context.Context, id string) error {
 func (c *Controller) Wait(ctx context.Context) error {
 	defer c.watchIPv6()()
 	defer c.repeatAnnouncement(ctx)()
-	defer c.watchDomainPorts(ctx)()
+	defer c.watchPorts(ctx)()
 	err := c.rt.Presence.during(ctx, c.waitForExit)
 	for errors.Is(err, ErrUnavailable) && c.rt.Presence.Gone() {
 		if c.endedUnseen() {

@@ -1,31 +1,24 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/prometheus/procfs"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 )
 
 const (
-	// listenLimit is how long after its start a container may take to listen on its published ports. After that the
-	// task counts as running anyway. Swarm does not wait for listeners at all.
-	listenLimit = 3 * time.Second
-	// slowStartLimit takes its place while none of these ports is open, although the image exposes one. In a rollback it
-	// also does while the container listens on no port at all: nothing else keeps a rollback from stopping all replicas
-	// of a program that starts slowly.
-	slowStartLimit = time.Minute
 	// acceptLimit is how long a container that is being stopped may take to accept waiting connections.
 	acceptLimit = 2 * time.Second
 	// The pause between two checks grows from minCheckPause to maxCheckPause.
@@ -80,22 +73,16 @@ func tcpSockets(
 	return table()
 }
 
-// waitForListeners waits until a container without a health check listens on its TCP ports in the routing mesh. A
-// task gets connections as soon as it is RUNNING. waitForListeners returns early if the container ends, if it has no
-// such ports, and if the kernel does not tell. In a rollback, a backend's exposed ports count, if the other
-// replicas listened: a queue's worker may only have the image of a server. Those of a store always count.
+// waitForListeners gives a container without a health check time to open the ports of the routing mesh and of domains
+// that are in no baseline, as at a first start. That is a moment, or longer while all are closed and there is reason to
+// expect one: the image exposes it, or this version has run before. It returns early if the container exits.
 func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, have container.InspectResponse) error {
 	ports, exposed := c.servedPorts(), c.allExposedPorts()
 	promised := slices.ContainsFunc(ports, func(p uint16) bool { return slices.Contains(exposed, p) })
-	told, _ := c.Readiness.Get()
-	store := len(ports) == 0 && told.Timeout > 0 && isStore(c.task, have)
-	if store || len(ports) == 0 && told.Rollback && len(told.Expected) > 0 {
-		ports = exposed
-	}
 	if c.rt.Listeners == nil || len(ports) == 0 || have.State.Pid == 0 {
 		return nil
 	}
-	started, patience := startedAt(have), listenLimit
+	started, patience := startedAt(have), tasktime.ListenGrace
 	pauses := retry.Pauses{Min: minCheckPause, Max: maxCheckPause}
 	for {
 		open, err := c.rt.Listeners(have.State.Pid)
@@ -104,13 +91,14 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 			return nil
 		}
 		closed := slices.DeleteFunc(slices.Clone(ports), func(p uint16) bool { _, ok := open[p]; return ok })
-		if len(closed) == 0 || store && len(open) > 0 {
+		if len(closed) == 0 {
+			c.Readiness.setCause(cmp.Or(c.Readiness.Cause(), cluster.CauseListening))
 			return nil
 		}
 		now, _ := c.Readiness.Get()
-		age, longest := time.Since(started), max(listenLimit, min(now.Timeout, slowStartLimit))
-		if store || promised && len(closed) == len(ports) || now.Rollback && len(open) == 0 {
-			patience = min(age+listenLimit, longest) // a program does not open all its ports at one moment
+		age, longest := time.Since(started), max(tasktime.ListenGrace, min(now.Timeout, tasktime.SlowStart))
+		if promised && len(closed) == len(ports) || now.Rollback && len(open) == 0 {
+			patience = min(age+tasktime.ListenGrace, longest) // a program does not open all its ports at one moment
 		}
 		switch {
 		case age >= patience:
@@ -119,7 +107,7 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 				"todo", "check the target ports, and that the program listens on 0.0.0.0; "+
 					"give a slow program a health check")
 			return nil
-		case age >= listenLimit:
+		case age >= tasktime.ListenGrace:
 			c.showProblem(fmt.Sprintf("not ready yet: it has %s to listen on port %d of 0.0.0.0", longest, closed[0]))
 		default:
 			c.showProblem("")
@@ -134,19 +122,6 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 			return context.Cause(ctx)
 		}
 	}
-}
-
-// isStore reports whether a container is a server with data, such as a database: it runs its image's own program, at
-// most with flags, and has a named volume where the image declares one.
-func isStore(t *cluster.Task, have container.InspectResponse) bool {
-	spec := t.Spec.ContainerSpec
-	if have.Config == nil || len(spec.Command) > 0 || len(spec.Args) > 0 && !strings.HasPrefix(spec.Args[0], "-") {
-		return false
-	}
-	return slices.ContainsFunc(spec.Mounts, func(m mount.Mount) bool {
-		_, declared := have.Config.Volumes[path.Clean(m.Target)]
-		return declared && m.Type == mount.TypeVolume && m.Source != ""
-	})
 }
 
 // startedAt returns when a running container was started. The agent may have been restarted since.

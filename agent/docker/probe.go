@@ -20,11 +20,10 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 )
 
 const (
-	// oldAnswerLimit is how long a running replica may take for a GET. If it takes longer, it does not answer.
-	oldAnswerLimit = 5 * time.Second
 	// The body of an answer is read, within these limits, because programs log a client that leaves as an error.
 	maxProbeBody     = 1 << 20
 	maxProbeBodyTime = time.Second
@@ -36,7 +35,7 @@ func (c *Controller) Responses(ctx context.Context, targets []protocol.Target) [
 	p := c.newProbe()
 	var wg sync.WaitGroup // one domain that hangs must leave time for the others
 	for i, target := range targets {
-		wg.Go(func() { responses[i], _ = p.try(ctx, target, protocol.Answers, oldAnswerLimit) })
+		wg.Go(func() { responses[i], _ = p.try(ctx, target, protocol.Answers, tasktime.ResponseTimeout) })
 	}
 	wg.Wait()
 	return responses

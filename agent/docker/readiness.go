@@ -15,16 +15,13 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
-const (
-	// newAnswerLimit is how long a new replica may take for one GET. A program's first answer is often its slowest.
-	newAnswerLimit = 30 * time.Second
-	// maxReadyPause is the longest pause between two looks at a container that is not ready.
-	maxReadyPause = time.Second
-)
+// maxReadyPause is the longest pause between two checks of a container that is not ready.
+const maxReadyPause = time.Second
 
 // Readiness has what the leader has said about when a task counts as working; see internal/service/readiness. It is
 // safe for concurrent use. Without a word of the leader, nothing is checked.
@@ -41,7 +38,8 @@ func (r *Readiness) Set(next protocol.Readiness) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.known && !r.now.Pending {
-		next.Pending, next.Expected, next.Rollback = false, r.now.Expected, r.now.Rollback
+		next.Pending, next.Expected = false, r.now.Expected
+		next.Lenient, next.Rollback = r.now.Lenient, r.now.Rollback
 	}
 	r.now, r.known = next, true
 	r.changed.Send()
@@ -68,26 +66,11 @@ func (r *Readiness) awaitLeader(ctx context.Context) error {
 	}
 }
 
-// met forgets what was expected, because the container has done it. checked is false if that was nothing.
-func (r *Readiness) met(checked bool) {
+// met forgets what was expected, and notes which check the container has passed.
+func (r *Readiness) met(cause cluster.Cause) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.now.Rollback { // waitForListeners still needs it
-		r.now.Expected = nil
-	}
-	if r.cause = ""; checked {
-		r.cause = cluster.CauseChecked
-	}
-}
-
-// spare reports whether a container that is not ready keeps running, and notes whether its time is up.
-func (r *Readiness) spare(late bool) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.cause = ""; late {
-		r.cause = cluster.CauseReadyTimeout
-	}
-	return !late || r.now.Spared
+	r.now.Expected, r.cause = nil, cause
 }
 
 func (r *Readiness) setCause(cause cluster.Cause) {
@@ -103,7 +86,7 @@ func (r *Readiness) Cause() cluster.Cause {
 	return r.cause
 }
 
-// Missed returns for each target what the container had to do there, if it never became ready.
+// Missed returns for each target what the container had to do there, if it never became ready. Leaders of 0.5 ask.
 func (r *Readiness) Missed(targets []protocol.Target) []protocol.Response {
 	expected, _ := r.expected()
 	responses := make([]protocol.Response, len(targets))
@@ -134,49 +117,79 @@ func (r *Readiness) expected() (list []protocol.Expectation, timeout time.Durati
 	return list, now.Timeout
 }
 
-// expected is [Readiness.expected] without the ports that only the old image exposes. A rollback expects nothing.
+// expected is [Readiness.expected] without the ports that only the old image exposes.
 func (c *Controller) expected() ([]protocol.Expectation, time.Duration) {
-	now, _ := c.Readiness.Get()
 	list, timeout := c.Readiness.expected()
 	return slices.DeleteFunc(list, func(e protocol.Expectation) bool {
-		return now.Rollback || e.Exposed && !slices.Contains(c.allExposedPorts(), e.Target.Port)
+		return c.rt.Listeners == nil || e.Exposed && !slices.Contains(c.allExposedPorts(), e.Target.Port)
 	}), timeout
 }
 
-// awaitReadiness waits until a container without a health check does what the old replicas did. It returns an error if
-// the container ends, or if the time is up and other replicas serve.
+// mustMeetBaseline reports whether the task fails unless its container does what is expected.
+func (c *Controller) mustMeetBaseline() bool {
+	told, _ := c.Readiness.Get()
+	expected, _ := c.expected()
+	return len(expected) > 0 && !told.Lenient && !told.Rollback
+}
+
+// passedCause returns the cause of a container that has done what was expected.
+func passedCause(expected []protocol.Expectation) cluster.Cause {
+	switch {
+	case slices.ContainsFunc(expected, func(e protocol.Expectation) bool { return e.Response == protocol.Answers }):
+		return cluster.CauseChecked
+	case len(expected) > 0:
+		return cluster.CauseListening
+	}
+	return ""
+}
+
+// awaitReadiness waits until a container without a health check meets its service's baseline. In an update, it returns
+// an error if the container exits, or if the time is up and other replicas serve. Otherwise it only stops waiting.
 func (c *Controller) awaitReadiness(ctx context.Context, sub *Subscription, have container.InspectResponse) error {
 	started, pauses, lack := startedAt(have), retry.Pauses{Min: minCheckPause}, ""
+	strict, lenientTimeout := c.mustMeetBaseline(), tasktime.SlowStart
 	for {
 		expected, timeout := c.expected()
-		limit := min(newAnswerLimit, timeout)
-		if time.Since(started) < listenLimit {
-			limit = listenLimit // the only replica gets no traffic before its status says what it lacks
+		limit := min(tasktime.StallTimeout, timeout) // a program's first response is often its slowest
+		if !strict || time.Since(started) < tasktime.ListenGrace {
+			limit = tasktime.ListenGrace // the only replica gets no traffic before its status says what it lacks
 		}
 		now, listens := c.unmet(ctx, expected, limit)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		if now == "" {
-			c.Readiness.met(len(expected) > 0)
+			c.Readiness.met(passedCause(expected))
 			return nil
 		}
 		have, err := c.inspect(ctx)
 		if err != nil {
 			return err
 		}
+		if !have.State.Running && !strict {
+			return c.exit(ctx, have)
+		}
 		if !have.State.Running {
 			return endedUnready(c.exit(ctx, have), cmp.Or(lack, now))
 		}
 		lack = now
 		age := time.Since(started)
-		switch late := age >= timeout; {
-		case !c.Readiness.spare(late):
+		if listens { // the errors may be another service's, and must not hold up a repair
+			lenientTimeout = min(lenientTimeout, age+tasktime.ErrorGrace)
+		}
+		told, _ := c.Readiness.Get()
+		switch {
+		case !strict && age >= min(timeout, lenientTimeout):
+			c.Readiness.setCause(cluster.CauseReadyTimeout)
+			return nil
+		case age >= timeout && !told.Spared:
 			return readyTimeoutError(statuscode.ReadyTimeout.Text(timeout, lack))
-		case late:
+		case age >= timeout:
+			c.Readiness.setCause(cluster.CauseReadyTimeout)
 			c.showProblem(statuscode.ReadyTimeout.Text(timeout, lack))
-		case age >= listenLimit:
-			c.showWait(lack)
+		case age >= tasktime.ListenGrace:
+			c.Readiness.setCause("") // the timeout may have been raised
+			c.showWait(lack, strict && age >= tasktime.StallTimeout)
 		default:
 			c.showProblem("")
 		}
@@ -209,10 +222,17 @@ func CauseOf(err error) cluster.Cause {
 	return ""
 }
 
-// showWait says what the starting container lacks, and how a person ends the wait.
-func (c *Controller) showWait(lack string) {
-	c.showProblem(fmt.Sprintf("not ready yet: %s; if that is intended, "+
-		"run 'miniswarm service update --update-ready-timeout off %s'", lack, c.task.ServiceAnnotations.Name))
+// showWait says what the starting container lacks and, if it seems stuck, how a person ends the wait.
+func (c *Controller) showWait(lack string, stuck bool) {
+	if stuck {
+		lack = c.withAcceptHint(lack)
+	}
+	c.showProblem("not ready yet: " + lack)
+}
+
+func (c *Controller) withAcceptHint(lack string) string {
+	return fmt.Sprintf("%s; if that is intended, run 'miniswarm service update --update-ready-timeout off %s'",
+		lack, c.task.ServiceAnnotations.Name)
 }
 
 func (c *Controller) showProblem(text string) {
@@ -229,35 +249,4 @@ func endedUnready(err error, lack string) error {
 		return err
 	}
 	return fmt.Errorf("%w; %s", err, strings.TrimSuffix("it ended before it was ready: "+lack, ": "))
-}
-
-// watchDomainPorts shows in the task's status that the running container does not listen on the port of a domain, until
-// it does. It looks again when the domains change. The caller calls the result to end that.
-func (c *Controller) watchDomainPorts(ctx context.Context) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		pauses := retry.Pauses{Min: maxCheckPause, Max: maxReadyPause}
-		for ctx.Err() == nil {
-			var ports []uint16
-			if now, _ := c.Readiness.Get(); now.Timeout > 0 {
-				for _, d := range now.Domains {
-					ports = append(ports, d.Port)
-				}
-			}
-			var again <-chan time.Time
-			if warnings := c.DomainWarnings(ports); len(warnings) > 0 {
-				c.showProblem(warnings[0])
-				again = time.After(pauses.Next())
-			} else {
-				c.showProblem("")
-			}
-			select {
-			case <-again:
-			case <-c.Readiness.changed:
-			case <-ctx.Done():
-			}
-		}
-	})
-	return func() { cancel(); wg.Wait() }
 }

@@ -19,12 +19,13 @@ type Readiness struct {
 	HealthTimeout time.Duration `json:",omitempty"`
 	// Domains are those that the task serves. Its own copy may be outdated, because a new port replaces no task.
 	Domains []cluster.Domain `json:",omitempty"`
-	// Pending is set while the leader finds out what the other replicas do.
+	// Pending is set while the leader observes the old replicas.
 	Pending bool `json:",omitempty"`
-	// Expected is what they did. An agent keeps the first list that is not pending: a later leader may not find them.
+	// Expected is the service's baseline. An agent keeps the first list that is not pending.
 	Expected []Expectation `json:",omitempty"`
-	// Rollback is set if the task brings back an earlier version. It only gets time to listen, and Expected only says
-	// that a backend is worth that time.
+	// Lenient is set outside updates. The task then gets limited time to meet the baseline, and runs anyway.
+	Lenient bool `json:",omitempty"`
+	// Rollback is set if the task brings back an earlier version. It implies Lenient.
 	Rollback bool `json:",omitempty"`
 	// Spared is set if the task gets the traffic because no other runs. At the timeout it then says that it is late,
 	// and keeps running. The leader fails the update for that.

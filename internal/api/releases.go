@@ -35,7 +35,7 @@ type Stack struct {
 // StackService is a service of a stack.
 type StackService struct{ ID, Name string }
 
-// ReleaseUnchecked is shown for a release whose services ran after its command had ended without asking the domains.
+// ReleaseUnchecked is shown for a release whose services ran, but whose domains were not probed.
 const ReleaseUnchecked cluster.ReleaseState = "unchecked"
 
 // Release is a deployment as clients see it; [cluster.Release] explains the fields.
@@ -66,6 +66,8 @@ func (r Release) Origin() string {
 
 // BeginRequest begins a release.
 type BeginRequest struct {
+	// Services names the services in the files.
+	Services []string `json:",omitempty"`
 	// Once names the services whose end others wait for. A rollback does not run them again.
 	Once      []string             `json:",omitempty"`
 	DependsOn []cluster.Dependency `json:",omitempty"`
@@ -80,7 +82,9 @@ type ReleaseReport struct {
 	Reason string `json:",omitempty"`
 	// Written is set once all services are stored.
 	Written bool `json:",omitempty"`
-	// Expected is as in [cluster.Release].
+	// Unchecked is as in [ReleaseOutcome].
+	Unchecked bool `json:",omitempty"`
+	// Expected is sent by commands of 0.5. The leader has probed the domains itself.
 	Expected map[string]int `json:",omitempty"`
 }
 
@@ -89,7 +93,7 @@ type DomainAnswer struct {
 	URL, Service string
 	// Status is 0 if no answer came in time.
 	Status int
-	// Expected is the status before a failed or interrupted release that a deployment would repeat, or 0.
+	// Expected is the status with the last good release, or 0 if the newest release is good.
 	Expected int `json:",omitempty"`
 	// Patience is how long the domain may be unavailable at the end of a deployment.
 	Patience time.Duration

@@ -4,10 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"time"
-)
 
-// defaultReadyTimeout is long enough for programs that copy files or migrate data before they listen.
-const defaultReadyTimeout = 5 * time.Minute
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+)
 
 // parseReadyTimeout returns 0 for a word such as "off".
 func parseReadyTimeout(value string) (time.Duration, error) {
@@ -25,11 +24,11 @@ func parseReadyTimeout(value string) (time.Duration, error) {
 func ReadyTimeoutOf(labels map[string]string) time.Duration {
 	value := labels[UpdateReadyTimeout.Label]
 	if value == "" {
-		return defaultReadyTimeout
+		return tasktime.DefaultReadyTimeout
 	}
 	d, err := parseReadyTimeout(value)
 	if err != nil { // an older version has stored it unchecked
-		return defaultReadyTimeout
+		return tasktime.DefaultReadyTimeout
 	}
 	return d
 }

@@ -76,7 +76,8 @@ const (
 // Dispatcher serves the sessions of all agents while this manager leads. Create one for each term: liveness is counted
 // from the start of the dispatcher.
 type Dispatcher struct {
-	cfg Config
+	baselines *baselines
+	cfg       Config
 	// created is the origin of the monotonic times in sessions. A change of the machine's clock does not affect them.
 	created time.Time
 	// maxMessage bounds one message of a node. Tests lower it.
@@ -133,7 +134,7 @@ func New(cfg Config) *Dispatcher {
 	if cfg.Counters == nil {
 		cfg.Counters = &Counters{}
 	}
-	return &Dispatcher{
+	d := &Dispatcher{
 		cfg:              cfg,
 		created:          time.Now(),
 		maxMessage:       maxMessage,
@@ -154,6 +155,8 @@ func New(cfg Config) *Dispatcher {
 		streams:          map[*nodeStream]bool{},
 		served:           map[*session]bool{},
 	}
+	d.baselines = &baselines{d: d, services: map[string]*observedService{}}
+	return d
 }
 
 // Run serves until ctx ends or events is closed, then ends every session and waits for it. events must continue from
@@ -175,6 +178,7 @@ func (d *Dispatcher) Run(ctx context.Context, start *cluster.Snapshot, events <-
 	g.Go(func() error { return d.watchDrains(ctx) })
 	g.Go(func() error { return d.publishMeshes(ctx) })
 	g.Go(func() error { return d.usage.run(ctx, d.cfg.Store, usagePeriod, d.setUsagePeriod) })
+	g.Go(func() error { return d.baselines.run(ctx) })
 	err := g.Wait()
 	d.mu.Lock()
 	d.closing = true

@@ -2,25 +2,14 @@ package dispatcher
 
 import (
 	"context"
-	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"sync"
-	"time"
-
-	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/service/readiness"
-	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
-	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
-
-// compareTimeout is how long the running replicas may take to show what they do, all together. If they hang, an update
-// that repairs them loses that much for each new task.
-const compareTimeout = 12 * time.Second
 
 // sessionReadiness tells a node when its tasks count as working. Only the session's writer uses it.
 type sessionReadiness struct {
@@ -61,27 +50,27 @@ func (r *sessionReadiness) changes(ctx context.Context, snap *cluster.Snapshot) 
 			open[t.ID] = before
 			continue
 		}
-		now, current := readiness.Of(snap, svc, t)
-		if !current {
+		now, current := readiness.Of(snap, svc, t, r.s.d.baselines.of(snap, svc.ID))
+		if !current && before.about != nil {
 			now = before.Readiness
-			if cluster.Before(t.Status.State, swarm.TaskStateReady) { // a paused update restarts replicas as they were
-				now.HealthTimeout = readiness.HealthTimeout(snap, svc)
-			}
 		}
-		switch now.Spared = spared; {
+		now.Spared = spared
+		switch {
+		case compared:
+			now.Pending, now.Expected = false, expected
 		case before.about != nil:
-			now.Pending, now.Expected = before.Pending && !compared, expected
+			now.Pending = before.Pending
 		case now.Pending:
-			r.comparisons.Go(func() { r.compare(ctx, snap, t, now.Rollback) })
+			r.comparisons.Go(func() { r.compare(ctx, snap, t) })
 		}
+		now.Expected = r.understood(snap, now)
 		open[t.ID] = sentReadiness{now, svc}
 		if now.Timeout == before.Timeout && slices.Equal(now.Domains, before.Domains) && !compared &&
 			spared == before.Spared && now.HealthTimeout == before.HealthTimeout {
 			continue
 		}
-		mayServe := t.NeedsIngress() || len(t.NetworksAttachments) > 0 && volumeplace.First(t.Spec.ContainerSpec) != ""
-		if mayServe || len(now.Domains) > 0 || svc.UpdateStatus != nil || before.about != nil || t.Status.Err != "" ||
-			now.HealthTimeout > 0 {
+		if t.NeedsIngress() || len(now.Domains)+len(now.Expected) > 0 || svc.UpdateStatus != nil || before.about != nil ||
+			t.Status.Err != "" || now.HealthTimeout > 0 {
 			changed[t.ID] = now
 		}
 	}
@@ -104,14 +93,23 @@ func nodesToTellReadiness(snap *cluster.Snapshot, ev cluster.Event) (ids []strin
 	return ids
 }
 
-func (r *sessionReadiness) compare(ctx context.Context, snap *cluster.Snapshot, t *cluster.Task, rollback bool) {
-	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
-	defer cancel()
-	expected, unchecked := readiness.Compare(snap, t, replicaNodes{ctx, r.s.d})
-	if len(expected) > 0 && expected[0].Exposed && !r.s.checksExposed.Load() {
-		expected, unchecked = nil, true // the node would also wait for ports that the new image has given up
+// understood returns the expectations that the node's version handles correctly.
+func (r *sessionReadiness) understood(snap *cluster.Snapshot, now protocol.Readiness) []protocol.Expectation {
+	n := snap.Node(r.s.nodeID)
+	if now.Lenient && !now.Rollback && (n == nil || n.FeatureLevel() < cluster.FeatureBaselines.Level) {
+		return nil // it would stop the container at the timeout
 	}
-	if unchecked && !rollback {
+	return slices.DeleteFunc(slices.Clone(now.Expected), func(e protocol.Expectation) bool {
+		return e.Exposed && !r.s.checksExposed.Load() // it would wait for ports that the new image has given up
+	})
+}
+
+// compare refreshes the baseline for a task of an update, so that the update is not blamed for what is broken already.
+func (r *sessionReadiness) compare(ctx context.Context, snap *cluster.Snapshot, t *cluster.Task) {
+	observed := r.s.d.baselines.observe(ctx, t.ServiceID, t)
+	baseline := r.s.d.baselines.of(snap, t.ServiceID)
+	expected := baseline.Expected(t, snap.Service(t.ServiceID).Spec.Labels)
+	if old := snap.Task(t.Replaces); !observed && baseline == nil && old != nil && old.Running() {
 		r.s.d.unchecked.Store(t.ID, true)
 	}
 	r.mu.Lock()
@@ -133,7 +131,7 @@ func noteUncheckedTasks(d *Dispatcher, snap *cluster.Snapshot, nodeID string) {
 	}
 	for t := range snap.TasksOfNode(nodeID) {
 		if svc := snap.Service(t.ServiceID); svc != nil && t.Replaces != "" && readiness.Open(svc, t) {
-			if r, _ := readiness.Of(snap, svc, t); r.Pending && !r.Rollback {
+			if r, _ := readiness.Of(snap, svc, t, nil); r.Pending {
 				d.unchecked.Store(t.ID, true)
 			}
 		}
@@ -145,37 +143,4 @@ func noteUncheckedTasks(d *Dispatcher, snap *cluster.Snapshot, nodeID string) {
 func (d *Dispatcher) Unchecked(taskID string) bool {
 	_, is := d.unchecked.Load(taskID)
 	return is
-}
-
-// replicaNodes implements [readiness.Replicas] for one comparison, which ends with ctx.
-type replicaNodes struct {
-	ctx context.Context
-	d   *Dispatcher
-}
-
-func (n replicaNodes) Responses(t *cluster.Task, at []protocol.Target) ([]protocol.Response, error) {
-	return askReplica[protocol.Response](n.ctx, n.d, t, http.MethodPost, at)
-}
-
-func (n replicaNodes) Exposed(t *cluster.Task) ([]protocol.Expectation, error) {
-	return askReplica[protocol.Expectation](n.ctx, n.d, t, http.MethodGet, nil)
-}
-
-// askReplica returns what the node of a task says about it. Nodes of earlier releases do not tell.
-func askReplica[T any](
-	ctx context.Context, d *Dispatcher, t *cluster.Task, method string, at []protocol.Target,
-) (responses []T, err error) {
-	defer func() {
-		if err != nil {
-			d.cfg.Logger.Info("cannot ask old replica", "task", t.ID, "err", err)
-		}
-	}()
-	d.awaitFirstSession(ctx, t.NodeID)
-	d.mu.Lock()
-	s := d.sessions[t.NodeID]
-	d.mu.Unlock()
-	if s == nil || !s.checksReadiness.Load() {
-		return nil, fmt.Errorf("node %s is not connected, or runs an earlier version", t.NodeID)
-	}
-	return nodecall.Ask[[]T](ctx, d.Dial, t.NodeID, method, protocol.PathReadiness+t.ID, at)
 }

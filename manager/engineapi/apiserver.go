@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/access/audit"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/stack/siteprobe"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 	"github.com/miniswarm/miniswarm/manager/identity"
@@ -45,6 +46,7 @@ type Server struct {
 	simulations  simulationLimiter
 	explainIndex explainIndex
 	resolvConfs  resolvConfs
+	siteProbes   siteprobe.Log
 }
 
 // NewServer returns a Server. It does not connect to anything yet. manager returns this machine's manager, or the error

@@ -62,7 +62,14 @@ func editStack[A any](c Manager, w http.ResponseWriter, r *http.Request, edit fu
 }
 
 func beginRelease(c Manager, w http.ResponseWriter, r *http.Request, req api.BeginRequest) error {
-	return editStack(c, w, r, func(s *releases.Stack) (api.Release, error) { return s.Begin(req, c.IDs()), nil })
+	before, err := statusesBefore(c, r)
+	if err != nil {
+		return err
+	}
+	return editStack(c, w, r, func(s *releases.Stack) (api.Release, error) {
+		s.Before = before
+		return s.Begin(req, c.IDs()), nil
+	})
 }
 
 func reportRelease(c Manager, w http.ResponseWriter, r *http.Request, report api.ReleaseReport) error {
@@ -79,7 +86,17 @@ func (s *Server) rollBackStack(c Manager, w http.ResponseWriter, r *http.Request
 			})
 		})(c, w, r)
 	}
-	return editStack(c, w, r, func(s *releases.Stack) (api.RollbackAnswer, error) { return s.RollBack(req, c.IDs()) })
+	var before map[string]int
+	if req.Undo == "" && req.Continue == "" { // otherwise the newest release has the statuses
+		var err error
+		if before, err = statusesBefore(c, r); err != nil {
+			return err
+		}
+	}
+	return editStack(c, w, r, func(s *releases.Stack) (api.RollbackAnswer, error) {
+		s.Before = before
+		return s.RollBack(req, c.IDs())
+	})
 }
 
 func dryRunRollback(

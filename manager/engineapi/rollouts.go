@@ -1,27 +1,67 @@
 package engineapi
 
 import (
-	"context"
-	"errors"
-	"math/rand/v2"
 	"net/http"
-	"slices"
 	"time"
 
-	"github.com/docker/docker/api/types/swarm"
-
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
-	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
+	"github.com/miniswarm/miniswarm/internal/stack/siteprobe"
 )
 
-// A page has probeLimit to answer, and slowProbeLimit if the query has slow=true.
-const probeLimit, slowProbeLimit = 5 * time.Second, 15 * time.Second
+// rollouts responds with the state of the rollouts of the services in the query. It leaves out those that do not exist.
+func rollouts(c Manager, w http.ResponseWriter, r *http.Request) error {
+	snap, err := c.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	query := r.URL.Query()
+	options := outcome.Options{Patient: query.Get("patient") == "true", Rollback: query.Get("rollback") == "true"}
+	if since := query.Get("since"); since != "" {
+		options.Since, err = time.Parse(time.RFC3339Nano, since)
+		if err != nil {
+			return apierror.BadRequest("invalid value %.40q for since: use a time in RFC 3339 format", since)
+		}
+	}
+	results := make(map[string]outcome.Result)
+	for _, id := range query["service"] {
+		if svc := snap.Service(id); svc != nil && results[id].State == "" {
+			results[id] = outcome.Evaluate(objects.Rollout(snap, svc, options, time.Now()))
+		}
+	}
+	return reply(w, http.StatusOK, results)
+}
 
-// probeStack answers with what visitors get at the domains of a stack.
+// releaseOutcome responds with the state of a release whose command has stored all services.
+func (s *Server) releaseOutcome(c Manager, w http.ResponseWriter, r *http.Request) error {
+	snap, err := c.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	stack := releases.Of(snap, r.PathValue("id"), time.Now())
+	if stored, decided := stack.StoredOutcome(r.PathValue("release")); decided {
+		return reply(w, http.StatusOK, stored)
+	}
+	s.siteProbes.Advance(r.Context(), c.Dial, snap, stack)
+	return reply(w, http.StatusOK, stack.Outcome(r.URL.Query().Get("patient") == "true"))
+}
+
+// statusesBefore returns [releases.Stack.Before] for the stack that the request names.
+func statusesBefore(c Manager, r *http.Request) (map[string]int, error) {
+	snap, err := c.Read(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	domains, _ := releases.Of(snap, r.PathValue("id"), time.Now()).Domains()
+	return siteprobe.Before(r.Context(), c.Dial, snap, domains), nil
+}
+
+// probeStack responds with what visitors get at the domains of a stack.
 func probeStack(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {
@@ -31,29 +71,13 @@ func probeStack(c Manager, w http.ResponseWriter, r *http.Request) error {
 		return apierror.NoHistory.Mark(apierror.Conflict("%v", err))
 	}
 	domains, answers := releases.Of(snap, r.PathValue("id"), time.Now()).Domains()
-	if len(domains) == 0 {
-		return reply(w, http.StatusOK, answers)
-	}
-	nodes := slices.DeleteFunc(slices.Collect(snap.Nodes()), func(n *cluster.Node) bool {
-		return n.Status.State != swarm.NodeStateReady || n.NoDataPlane ||
-			n.FeatureLevel() < cluster.FeatureDomainCheck.Level
-	})
-	if len(nodes) == 0 {
-		return apierror.Unavailable("no node with a proxy is ready")
-	}
-	probe := domain.Probe{Domains: domains, Limit: probeLimit}
+	probe := domain.Probe{Domains: domains, Limit: tasktime.ResponseTimeout}
 	if r.URL.Query().Get("slow") == "true" {
-		probe.Limit = slowProbeLimit
+		probe.Limit = tasktime.StallTimeout / 2
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), probe.Limit+proxyCheckTimeout)
-	defer cancel()
-	n := nodes[rand.IntN(len(nodes))] // so that the trouble of one node decides nothing
-	statuses, err := nodecall.Ask[[]int](ctx, c.Dial, n.ID, http.MethodPost, domain.ProbePath, probe)
-	if err == nil && len(statuses) != len(answers) {
-		err = errors.New("its answer is incomplete")
-	}
+	statuses, err := siteprobe.Send(r.Context(), c.Dial, snap, probe)
 	if err != nil {
-		return apierror.Unavailable("cannot ask node %s: %v", nodename.Of(n), err)
+		return apierror.Unavailable("%v", err)
 	}
 	for i, status := range statuses {
 		answers[i].Status = status

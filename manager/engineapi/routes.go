@@ -87,6 +87,8 @@ func (s *Server) addRoutes() {
 		api.StackHistory:  stackHistory,
 		api.BeginRelease:  takesJSON(beginRelease),
 		api.ReportRelease: takesJSON(reportRelease),
+		api.Rollouts:      rollouts,
+		api.StackOutcome:  s.releaseOutcome,
 		api.ProbeStack:    probeStack,
 		api.RollBackStack: takesJSON(s.rollBackStack),
 

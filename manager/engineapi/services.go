@@ -48,7 +48,7 @@ func listServices(c Manager, w http.ResponseWriter, r *http.Request) error {
 		}
 		shown := objects.WithIPv6(snap, objects.ClientService(svc))
 		if status {
-			shown.ServiceStatus = serviceStatus(snap, svc)
+			shown.ServiceStatus = objects.ServiceStatus(snap, svc)
 		}
 		out = append(out, shown)
 	}
@@ -61,32 +61,6 @@ func matchesService(args filters.Args, svc *cluster.Service) bool {
 		matchesLabels(args, "label", svc.Spec.Labels) &&
 		(!args.Contains("mode") || args.ExactMatch("mode", specs.ModeName(svc.Spec.Mode))) &&
 		(!args.Contains("runtime") || args.ExactMatch("runtime", string(swarm.RuntimeContainer)))
-}
-
-// serviceStatus returns the counts that "service ls" shows: running and desired tasks. A global service wants a task on
-// every suitable node. The orchestrator has created these tasks, so that they are counted here; tasks on nodes that are
-// down are not.
-func serviceStatus(snap *cluster.Snapshot, svc *cluster.Service) *swarm.ServiceStatus {
-	if jobs.Is(svc.Spec.Mode) {
-		return jobs.Status(snap, svc)
-	}
-	st := &swarm.ServiceStatus{}
-	counted := make(map[string]bool) // a node has two wanted tasks while one replaces the other
-	for t := range snap.TasksOfService(svc.ID) {
-		n := snap.Node(t.NodeID)
-		up := n == nil || n.Status.State != swarm.NodeStateDown
-		if up && t.Wanted() && t.Status.State == swarm.TaskStateRunning {
-			st.RunningTasks++
-		}
-		if svc.Spec.Mode.Global != nil && up && t.Wanted() && !counted[t.NodeID] {
-			counted[t.NodeID] = true
-			st.DesiredTasks++
-		}
-	}
-	if m := svc.Spec.Mode.Replicated; m != nil && m.Replicas != nil {
-		st.DesiredTasks = *m.Replicas
-	}
-	return st
 }
 
 func inspectService(c Manager, w http.ResponseWriter, r *http.Request) error {

@@ -28,6 +28,7 @@ var Table = map[api.Route]Class{
 	api.Images:           Any,
 	api.DomainCA:         Any,
 	api.ServiceSeries:    Any,
+	api.Rollouts:         Any,
 	api.TaskSeries:       Any,
 
 	// Explanations.
@@ -84,6 +85,7 @@ var Table = map[api.Route]Class{
 	api.StackAccess:              Deploy,
 	api.BeginRelease:             Deploy,
 	api.ReportRelease:            Deploy,
+	api.StackOutcome:             Deploy,
 	api.ProbeStack:               Deploy,
 	api.RollBackStack:            Deploy,
 	api.MissingBlobs:             Deploy,

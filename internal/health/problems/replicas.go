@@ -14,15 +14,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-const (
-	// crashWindow is the time within which a replica must end twice to be in a crash loop.
-	crashWindow = 5 * time.Minute
-	// startupTime is how long a task that replaces another may take to start before it is worth a finding.
-	startupTime = 30 * time.Second
-	// listenTime takes its place once the container runs. Its node gives a slow program a minute to listen.
-	listenTime = startupTime + time.Minute
-)
-
 // replica has the tasks of one slot, or of one node in a global service.
 type replica struct {
 	current *cluster.Task   // the wanted task that has come furthest; nil if there is none
@@ -67,9 +58,9 @@ func (r *replica) lastEnd(since, now time.Time) (count int, why string) {
 
 // recovered reports whether the current task has run clearly longer than those that have ended lately.
 func (r *replica) recovered(now time.Time) bool {
-	needed := startupTime
+	needed := tasktime.StallTimeout
 	for _, t := range r.ended {
-		if end := tasktime.Reported(t); wallclock.Age(end, now) < crashWindow {
+		if end := tasktime.Reported(t); wallclock.Age(end, now) < tasktime.CrashWindow {
 			needed = max(needed, 2*end.Sub(t.CreatedAt))
 		}
 	}
@@ -85,16 +76,16 @@ func (r *replica) problem(s *cluster.Service, now time.Time) string {
 	age := wallclock.Age(t.CreatedAt, now)
 	waits := readiness.Unproven(t) || statuscode.CauseOf(t) == cluster.CauseAwaitsHealth
 	onlySlow := t.Status.Err == "" || t.Running() || waits
-	switch ends, why := r.lastEnd(now.Add(-crashWindow), now); {
+	switch ends, why := r.lastEnd(now.Add(-tasktime.CrashWindow), now); {
 	case t.Replaces == "" && ends == 0 && age <= patience && onlySlow:
 		return ""
-	case waits && ends == 0 && age <= listenTime: // it only says what it waits for
+	case waits && ends == 0 && age <= tasktime.StallTimeout+tasktime.SlowStart: // it only says what it waits for
 		return ""
 	case t.Status.State != swarm.TaskStateRunning && t.Status.Err != "":
 		return t.Status.Err
 	case ends > 1 && !r.recovered(now):
 		return "its tasks keep ending: " + why
-	case t.Status.State == swarm.TaskStateRunning && wallclock.Age(tasktime.Reported(t), now) > startupTime:
+	case t.Status.State == swarm.TaskStateRunning && wallclock.Age(tasktime.Reported(t), now) > tasktime.StallTimeout:
 		return t.Status.Err // the port of a domain is closed
 	case t.Status.State == swarm.TaskStateRunning:
 		return ""
@@ -102,7 +93,7 @@ func (r *replica) problem(s *cluster.Service, now time.Time) string {
 		return why
 	case t.StartAfter.After(t.CreatedAt): // the cluster keeps no history
 		return "a task has ended and is being restarted"
-	case age <= startupTime:
+	case age <= tasktime.StallTimeout:
 		return ""
 	case t.Status.State == swarm.TaskStateStarting:
 		return "a container has not become healthy yet"

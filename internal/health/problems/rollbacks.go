@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
@@ -84,6 +85,27 @@ func rolledBackStacks(snap *cluster.Snapshot, now time.Time) (found []Finding) {
 			fmt.Sprintf("Find the reason with 'miniswarm stack history %s', and deploy a corrected version.", stack),
 			"a deployment of stack %s failed and was rolled back to release %d: %s", stack, r.Restores,
 			cmp.Or(why, "no reason is recorded")).About(fmt.Sprint("release/", stack, "/", r.Number)))
+	}
+	return found
+}
+
+// failedReleases finds the stacks that still run a failed release, unless one of their services has a finding already.
+func failedReleases(snap *cluster.Snapshot, known []Finding, now time.Time) (found []Finding) {
+	histories := historiesOf(snap)
+	for _, f := range known {
+		if s := snap.Service(f.Object); s != nil {
+			delete(histories, s.Spec.Labels[stacklabel.Key])
+		}
+	}
+	for _, stack := range slices.Sorted(maps.Keys(histories)) {
+		r := histories[stack][0]
+		if r.State != cluster.ReleaseFailed || !r.Written || wallclock.Age(r.UpdatedAt, now) > rollbackShown {
+			continue
+		}
+		found = append(found, Bad("services",
+			fmt.Sprintf("Fix the cause and deploy again, or run 'miniswarm stack rollback %s'.", stack),
+			"release %d of stack %s failed: %s", r.Number, stack, r.Reason,
+		).About(fmt.Sprint("failed-release/", stack, "/", r.Number)))
 	}
 	return found
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -21,6 +22,7 @@ func Services(snap *cluster.Snapshot, now time.Time) []Finding {
 	updates, incomplete := failingServices(snap, now)
 	total := snap.Len(cluster.KindService)
 	out := slices.Concat(updates, rolledBackStacks(snap, now), incomplete)
+	out = append(out, failedReleases(snap, out, now)...)
 	switch {
 	case len(out) > 0:
 		return out
@@ -162,7 +164,7 @@ func furtherTasks(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f 
 	}
 	if isJob(s) {
 		for _, r := range replicasOf(snap, s) {
-			if ends, why := r.lastEnd(now.Add(-crashWindow), now); ends > 1 && r.current != nil {
+			if ends, why := r.lastEnd(now.Add(-tasktime.CrashWindow), now); ends > 1 && r.current != nil {
 				return Bad("services", findReason(name), "%s: its tasks keep failing: %s", name, why), false
 			}
 		}

@@ -1,97 +1,150 @@
 package outcome
 
 import (
-	"errors"
+	"cmp"
 	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// These limits end the wait for a service that cannot run. A task that a node works on has none: its pull, its health
-// check and its update have their own. See docs/reference/services.md, Waiting for a deployment.
+// maxFailures is how often one replica may fail.
+const maxFailures = 4
+
+// Failure says why a rollout has failed. The values are part of the API.
+type Failure string
+
+// The reasons for which a rollout fails.
 const (
-	// maxFailures is how often one replica may fail.
-	maxFailures = 4
-	// minFailingTime gives replicas with a short restart delay more attempts.
-	minFailingTime = 10 * time.Second
-	// maxBlockedTime is how long replicas may wait for a node or a restart while nothing else happens.
-	maxBlockedTime = 30 * time.Second
-	// volumeGrace lets the services that were created together with a service show where a shared volume is.
-	volumeGrace = 2 * time.Second
-	// RestartTimeout is how long after the end of a task its replacement may appear. The replacement appears at once,
-	// even if the restart policy has a delay; so if there is none after this time, all attempts are used up.
-	RestartTimeout = 5 * time.Second
+	ErrPaused       Failure = "paused"
+	ErrRolledBack   Failure = "rolled-back"
+	ErrKeepsFailing Failure = "crash-loop"
+	ErrNoRestart    Failure = "no-restart"
+	ErrBlocked      Failure = "blocked"
+	ErrNoDomainPort Failure = "no-domain-port"
+	ErrNeedsData    Failure = "needs-data"
+	ErrNotReady     Failure = "not-ready"
 )
 
-// The reasons for which a service fails.
-var (
-	ErrKeepsFailing = errors.New("a replica keeps failing")
-	ErrNoRestart    = errors.New("a replica failed, and its restart policy allows no further attempt")
-	ErrBlocked      = errors.New("its replicas are stuck waiting to start")
-	ErrNoDomainPort = errors.New("its domain leads to no port")
-	ErrPortClosed   = errors.New("the port of its domain does not open")
-	ErrStillHeld    = errors.New("a replica does not do what the old ones did")
-	ErrNeverHealthy = errors.New("a replica did not become healthy")
-	ErrNeedsData    = errors.New("a replica does not start without its data")
-)
-
-// Course is what has happened to the tasks of a service since it was written.
-type Course struct {
-	// Failures is the highest number of failures of a replica that has just failed.
-	Failures int
-	// HasFailed reports whether the replica in a slot has failed at all.
-	HasFailed func(slot string) bool
-	// Failing is the time since the first failure, Quiet the time since a task last changed its state.
-	Failing, Quiet time.Duration
-	// Patient counts only failures that are final. A command with --timeout is.
-	Patient bool
+var failureTexts = map[Failure]string{
+	ErrPaused:       "its update is paused",
+	ErrRolledBack:   "its update failed and was rolled back",
+	ErrKeepsFailing: "a replica keeps failing",
+	ErrNoRestart:    "a replica failed, and its restart policy allows no further attempt",
+	ErrBlocked:      "its replicas are stuck waiting to start",
+	ErrNoDomainPort: "its domain leads to no port",
+	ErrNeedsData:    "a replica does not start without its data",
+	ErrNotReady:     "a replica did not become ready within the ready timeout",
 }
 
-// Failure returns why it makes no sense to wait any longer for a service that is not ready, or nil. None of the tasks
-// is obsolete.
-func Failure(svc swarm.Service, tasks []swarm.Task, c Course) error {
-	current := NewestBySlot(tasks)
+func (f Failure) Error() string { return cmp.Or(failureTexts[f], string(f)) }
+
+// failure returns why it makes no sense to wait any longer for a service that is not ready, or "". A task that a node
+// works on has no limit here: its pull, its health check and its update have their own.
+func (r Rollout) failure() Failure {
+	svc, current := r.Service, NewestBySlot(r.Tasks)
+	changed := r.latest(r.Since, svc.UpdatedAt)
+	for _, t := range r.Tasks {
+		changed = r.latest(changed, t.CreatedAt, t.Status.Timestamp)
+	}
+	quiet := r.Now.Sub(changed)
 	policy := svc.Spec.TaskTemplate.RestartPolicy
 	limited := policy != nil &&
 		(policy.Condition == swarm.RestartPolicyConditionNone || policy.MaxAttempts != nil && *policy.MaxAttempts > 0)
-	// An older failure may be on a node that no longer counts.
-	justFailed := func(t swarm.Task) bool { return HasFailed(t) && c.HasFailed(SlotOf(t)) }
-	timeout, held := settings.ReadyTimeoutOf(svc.Spec.Labels), func(t swarm.Task) bool { return Held(&t) }
-	timedOut := func(t swarm.Task) bool {
-		return justFailed(t) && !t.CreatedAt.Before(svc.UpdatedAt) && t.UpdatedAt.Sub(t.CreatedAt) >= timeout
-	}
 	switch {
-	// An update has its own rules for failures. The managers say when a job has failed for good.
-	case limited && !IsUpdating(svc) && svc.JobStatus == nil && c.Quiet >= RestartTimeout &&
-		slices.ContainsFunc(current, justFailed):
+	// A replacement appears at once, even with a restart delay. Updates and jobs have their own rules for failures.
+	case limited && !IsUpdating(svc) && svc.JobStatus == nil && quiet >= tasktime.ResponseTimeout &&
+		slices.ContainsFunc(current, r.failedHere):
 		return ErrNoRestart
 	case svc.UpdateStatus == nil && slices.ContainsFunc(current, lacksDomainPort) &&
 		domain.CheckPorts(domain.Of(&svc.Spec), nil) != nil: // the task may be older than the domain's port
 		return ErrNoDomainPort
-	case c.Quiet >= volumeGrace && slices.ContainsFunc(current, NeedsDecision):
+	case quiet >= tasktime.ResponseTimeout && slices.ContainsFunc(current, NeedsDecision):
 		return ErrNeedsData
-	case c.Patient:
-		return nil
-	case timeout > 0 && !IsUpdating(svc) && slices.ContainsFunc(tasks, timedOut) &&
-		slices.ContainsFunc(current, lacksHealth): // each further attempt would take as long
-		return ErrNeverHealthy
-	case c.Failures >= maxFailures && c.Failing >= minFailingTime && (!limited || hasWindow(policy)):
+	case r.Patient:
+		return ""
+	case r.missedReadyTimeout(current, quiet):
+		return ErrNotReady
+	case (!limited || hasWindow(policy)) && r.isCrashLooping():
 		return ErrKeepsFailing
-	case c.Quiet >= maxBlockedTime+stopGracePeriod(svc)+finishTime(svc, current) && isBlocked(svc, current):
+	case quiet >= tasktime.StallTimeout+stopGracePeriod(svc)+finishTime(svc, current) && isBlocked(svc, current):
 		return ErrBlocked
-	case c.Quiet >= max(timeout, RestartTimeout) && slices.ContainsFunc(current, Unreachable):
-		return ErrPortClosed
-	case timeout > 0 && c.Quiet >= max(timeout, RestartTimeout) && svc.UpdateStatus == nil &&
-		slices.ContainsFunc(current, held): // it outlives its timeout, and no update is left that could fail
-		return ErrStillHeld
 	}
-	return nil
+	return ""
+}
+
+// failedHere reports whether a task has ended early during the rollout.
+func (r Rollout) failedHere(t swarm.Task) bool {
+	return EndedEarly(t) && !r.latest(t.Status.Timestamp).Before(r.Since)
+}
+
+// missedReadyTimeout reports whether a replica is not ready in time, and no update is left that could fail for it.
+func (r Rollout) missedReadyTimeout(current []swarm.Task, quiet time.Duration) bool {
+	timeout := settings.ReadyTimeoutOf(r.Service.Spec.Labels)
+	checked := timeout > 0 && !IsUpdating(r.Service)
+	stillWaits := func(t swarm.Task) bool { return Unreachable(t) || checked && Held(&t) }
+	if quiet >= max(timeout, tasktime.ResponseTimeout) && slices.ContainsFunc(current, stillWaits) {
+		return true
+	}
+	// A container that never became healthy has been replaced, and each further attempt would take as long.
+	timedOut := func(t swarm.Task) bool {
+		return HasFailed(t) && !r.latest(t.CreatedAt).Before(r.Since) && t.Status.Timestamp.Sub(t.CreatedAt) >= timeout
+	}
+	return checked && slices.ContainsFunc(r.Tasks, timedOut) && slices.ContainsFunc(current, lacksHealth)
+}
+
+// isCrashLooping reports whether a replica has just failed once too often.
+func (r Rollout) isCrashLooping() bool {
+	svc := r.Service
+	bySlot := make(map[string][]swarm.Task)
+	for _, t := range r.Tasks {
+		bySlot[SlotIn(svc, t)] = append(bySlot[SlotIn(svc, t)], t)
+	}
+	written := r.latest(r.Since, svc.UpdatedAt)
+	onlyRestarts := !IsUpdating(svc) // an update creates tasks late too
+	for _, tasks := range bySlot {
+		oldest, newest := tasks[0], tasks[len(tasks)-1]
+		failed := slices.DeleteFunc(tasks, func(t swarm.Task) bool { return !r.failedHere(t) })
+		// With a short task history, the only trace of the failures is that the slot has lost its first tasks.
+		restarts := newest.DesiredState == swarm.TaskStateReady || svc.Spec.Mode.Replicated != nil && InProgress(newest)
+		late := func(start time.Time) bool { return r.latest(oldest.CreatedAt).Sub(start) >= tasktime.StallTimeout }
+		if restarts && onlyRestarts && late(written) && late(r.peersStarted(oldest.CreatedAt)) {
+			return true
+		}
+		if len(failed) < maxFailures {
+			continue
+		}
+		first, last := failed[len(failed)-maxFailures].Status.Timestamp, failed[len(failed)-1].Status.Timestamp
+		if r.Now.Sub(last) <= tasktime.ResponseTimeout && last.Sub(written) >= tasktime.ErrorGrace &&
+			first.After(r.peersStarted(failed[0].Status.Timestamp)) {
+			return true
+		}
+	}
+	return false
+}
+
+// peersStarted returns until when a task of another service was starting that existed at a time. Failures until then do
+// not count: many programs exit until their database is there.
+func (r Rollout) peersStarted(at time.Time) (until time.Time) {
+	if r.Peers == nil {
+		return until
+	}
+	for _, t := range r.Peers() {
+		switch {
+		case t.CreatedAt.After(at):
+		case InProgress(t):
+			return r.Now
+		case t.Status.State == swarm.TaskStateRunning:
+			until = r.latest(until, t.Status.Timestamp)
+		}
+	}
+	return until
 }
 
 // lacksHealth reports whether a starting task shows a problem that does not come from its node's own check.
@@ -120,7 +173,7 @@ func isBlocked(svc swarm.Service, current []swarm.Task) bool {
 }
 
 // stopGracePeriod returns how long a new task may have to wait for the task that it replaces. The default period is
-// well within maxBlockedTime.
+// well within the stall timeout.
 func stopGracePeriod(svc swarm.Service) time.Duration {
 	if c := svc.Spec.TaskTemplate.ContainerSpec; c != nil && c.StopGracePeriod != nil {
 		return *c.StopGracePeriod

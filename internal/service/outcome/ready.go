@@ -1,8 +1,3 @@
-// Package outcome judges a service that was created or updated: it is ready, it has failed, or it is too early to say.
-//
-// A command that waits and the leader that keeps the history of a stack both ask here, so a deployment ends alike with
-// and without --detach. Both pass the service and its up-to-date tasks as clients see them. Only their sources of time
-// differ: a command measures by its own clock, and the leader reads the times of the stored tasks.
 package outcome
 
 import (
@@ -20,9 +15,9 @@ func Monitor(svc swarm.Service) time.Duration {
 	return cmp.Or(cmp.Or(svc.Spec.UpdateConfig, &swarm.UpdateConfig{}).Monitor, tasktime.DefaultMonitor)
 }
 
-// CrashLoop returns how long a task must run to show that the crash loop of its slot is over, 0 if there was none.
-func CrashLoop(t swarm.Task, all []swarm.Task) (proof time.Duration) {
-	const window = 5 * time.Minute
+// crashLoop returns how long a task must run to show that the crash loop of its slot is over, 0 if there was none.
+func crashLoop(t swarm.Task, all []swarm.Task) (proof time.Duration) {
+	const window = tasktime.CrashWindow
 	crashes := 0
 	for _, o := range all {
 		if SlotOf(o) == SlotOf(t) && EndedEarly(o) && t.CreatedAt.Sub(o.CreatedAt).Abs() < window {
@@ -35,23 +30,27 @@ func CrashLoop(t swarm.Task, all []swarm.Task) (proof time.Duration) {
 	return proof
 }
 
-// DomainsChanged reports whether the last change of a service has changed its domains. That replaces no task, so the
+// domainsChanged reports whether the last change of a service has changed its domains. That replaces no task, so the
 // time for which replicas have run before says nothing.
-func DomainsChanged(svc swarm.Service) bool {
+func domainsChanged(svc swarm.Service) bool {
 	return svc.PreviousSpec != nil && svc.PreviousSpec.Labels[cluster.LabelDomain] != svc.Spec.Labels[cluster.LabelDomain]
 }
 
 // Counts are numbers of replicas. The steady ones have run for the monitor period.
 type Counts struct {
 	Needed, Running, Steady, Complete int
-
-	config swarm.UpdateConfig // says how many may fail in an update
 }
 
-// Count counts the [Current] tasks of a service. It calls ranFor for each one that runs and can be reached.
-func Count(svc swarm.Service, current []swarm.Task, ranFor func(swarm.Task) time.Duration) Counts {
+// count counts the [Current] tasks.
+func (r Rollout) count() Counts {
+	svc, current := r.Service, Current(r.Service, r.Tasks)
+	crashes := make(map[string][]swarm.Task) // by slot
+	for _, t := range r.Tasks {
+		if EndedEarly(t) {
+			crashes[SlotOf(t)] = append(crashes[SlotOf(t)], t)
+		}
+	}
 	c := Counts{Needed: Needed(svc, max(len(current), 1))}
-	c.config = *cmp.Or(svc.Spec.UpdateConfig, &c.config)
 	if svc.Spec.Mode.Global != nil && svc.ServiceStatus != nil && IsUpdating(svc) {
 		c.Needed = max(c.Needed, int(svc.ServiceStatus.DesiredTasks)) // some nodes have no up-to-date task yet
 	}
@@ -61,7 +60,7 @@ func Count(svc swarm.Service, current []swarm.Task, ranFor func(swarm.Task) time
 			c.Complete++
 		case t.Status.State == swarm.TaskStateRunning && isWanted(t):
 			c.Running++
-			if !Unreachable(t) && ranFor(t) >= Monitor(svc) && svc.JobStatus == nil {
+			if !Unreachable(t) && svc.JobStatus == nil && r.isSteady(t, crashes[SlotOf(t)]) {
 				c.Steady++
 			}
 		}
@@ -69,14 +68,30 @@ func Count(svc swarm.Service, current []swarm.Task, ranFor func(swarm.Task) time
 	return c
 }
 
-// Ready reports whether the service works. update is the state of the update that the deployment has started, if any.
-func (c Counts) Ready(update swarm.UpdateState) bool {
+// isSteady reports whether a task has run long enough. crashes are the failed tasks of its slot, oldest first.
+func (r Rollout) isSteady(t swarm.Task, crashes []swarm.Task) bool {
+	since, needed := r.latest(t.Status.Timestamp), max(Monitor(r.Service), r.MinUptime)
+	if domainsChanged(r.Service) && t.CreatedAt.Before(r.Since) && !r.Service.UpdatedAt.Before(r.Since) {
+		since = r.latest(since, r.Service.UpdatedAt)
+	}
+	if len(crashes) > 0 && crashes[0].CreatedAt.Before(r.Since) && r.ownUpdate().State == "" {
+		needed = max(needed, crashLoop(t, crashes)) // the rollout has changed nothing that could end the loop
+	}
+	return r.Now.Sub(since) >= needed
+}
+
+// isReady reports whether enough replicas work. update is the state of the rollout's update, if it has one.
+func (r Rollout) isReady(c Counts, update swarm.UpdateState) bool {
 	good := c.Steady + c.Complete
+	if c.Needed <= good && c.Running <= c.Needed {
+		return true
+	}
 	// An update may tolerate failures, but a service without a working replica is not ready. That an update is
 	// complete does not show that it tolerates them: replicas also fail after its monitor period.
-	tolerated := good > 0 && (c.config.FailureAction == swarm.UpdateFailureActionContinue ||
-		float32(c.Needed-good)/float32(c.Needed) <= c.config.MaxFailureRatio)
-	return c.Needed <= good && c.Running <= c.Needed || update == swarm.UpdateStateCompleted && tolerated
+	config := cmp.Or(r.Service.Spec.UpdateConfig, &swarm.UpdateConfig{})
+	return update == swarm.UpdateStateCompleted && good > 0 && r.MinUptime == 0 &&
+		(config.FailureAction == swarm.UpdateFailureActionContinue ||
+			float32(c.Needed-good)/float32(c.Needed) <= config.MaxFailureRatio)
 }
 
 // Needed returns how many tasks a replicated service or job needs, or else the fallback.

@@ -74,8 +74,8 @@ func InProgress(t swarm.Task) bool {
 	return false
 }
 
-// Unreachable reports whether a task runs, but its node says that clients cannot use it: it does not listen on the port
-// of a domain, or is about to be stopped as unhealthy.
+// Unreachable reports whether a task runs, but its node says that clients cannot use it: it does not listen on a port
+// of its domains or its baseline, or is about to be stopped as unhealthy.
 func Unreachable(t swarm.Task) bool {
 	return t.Status.State == swarm.TaskStateRunning && t.Status.Err != "" && isWanted(t)
 }
@@ -98,7 +98,7 @@ func Overdue(t *cluster.Task) bool {
 func Waits(svc swarm.Service, current []swarm.Task) string {
 	allRun := len(current) > 0
 	for _, t := range current {
-		if t.Status.State == swarm.TaskStateStarting && t.Status.Err != "" {
+		if t.Status.State == swarm.TaskStateStarting && t.Status.Err != "" || Unreachable(t) {
 			return t.Status.Err
 		}
 		allRun = allRun && t.Status.State == swarm.TaskStateRunning

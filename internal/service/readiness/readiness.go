@@ -1,20 +1,13 @@
-// Package readiness decides what a new replica must do before an update goes on: what the old ones did.
+// Package readiness decides what a replica without a health check must do before it counts as running: what the last
+// good version did. It does no I/O.
 //
-// Most services have no health check, so a running process is all that is known of them. In their updates:
-//
-//  1. The leader sends the new task with a pending [protocol.Readiness] ([Of], manager/dispatcher/readiness.go).
-//  2. It asks the nodes of up to three running replicas what these do at the task's published ports and domains
-//     ([Compare]), or else at their exposed ports, and sends the result. The task is not ready before that, so no
-//     replica has stopped for it. A rollback is held to nothing.
-//  3. The agent keeps the task STARTING until its container does the same (agent/docker/readiness.go), and fails it
-//     after the timeout. To the orchestrator, that is a health check.
+//  1. The leader records that as the service's baseline ([Observe], manager/dispatcher/baselines.go): after a start, and
+//     again before an update stops a replica.
+//  2. It sends each new task its part of the baseline ([Of]).
+//  3. The agent keeps the task STARTING until its container meets it (agent/docker/readiness.go). In an update, the task
+//     fails at the ready timeout. Otherwise it runs after a minute at most, and its status names a closed port.
 //  4. Meanwhile it gets traffic only if no other replica serves ([Unproven]). Then the timeout fails the update, but
 //     does not stop the task ([Spared]).
-//
-// Outside an update a replica only gets time to listen (agent/docker/listeners.go). If the port of a domain is still
-// closed then, it runs with an error in its status, and a deployment does not count it.
-//
-// Of all this, the log has only the cause of a failure, and the package does no I/O.
 package readiness
 
 import (
@@ -33,9 +26,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// maxAsked is how many replicas are asked for one new task. A single one might be the only one that is broken.
-const maxAsked = 3
-
 // Open reports whether a task's node has to know what is asked of it: it is starting, or it serves a domain, whose port
 // can change at any time.
 func Open(svc *cluster.Service, t *cluster.Task) bool {
@@ -43,26 +33,50 @@ func Open(svc *cluster.Service, t *cluster.Task) bool {
 		(t.Status.State != swarm.TaskStateRunning || t.Status.Err != "" || cluster.HasDomain(svc.Spec.Labels))
 }
 
-// Unproven reports whether the container of a task runs, but has not done what the old replicas did. Its agent says
-// that when the container has had a few seconds.
+// Unproven reports whether the container of a task runs, but has not met the baseline. Its agent says that
+// when the container has had a few seconds.
 func Unproven(t *cluster.Task) bool { return outcome.Held(&t.Task) && t.Status.Err != "" }
 
-// Of returns what the agent of an open task is told. It is pending if the task must be compared with other replicas.
-// About a task of an earlier version, the service says nothing.
-func Of(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) (r protocol.Readiness, current bool) {
-	if isOutdated(t, svc) {
-		return r, false
+// Of returns what the agent of an open task is told. It is pending if the baseline must be observed again first.
+// current is false for a task of an earlier version, which keeps the settings of that version.
+func Of(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, b Baseline) (r protocol.Readiness, current bool) {
+	labels := t.ServiceAnnotations.Labels
+	current = !isOutdated(t, svc)
+	if current {
+		labels = svc.Spec.Labels
+		r.Domains = domain.Of(&svc.Spec)
 	}
-	r.Timeout, r.Domains = settings.ReadyTimeoutOf(svc.Spec.Labels), domain.Of(&svc.Spec)
-	r.HealthTimeout = HealthTimeout(snap, svc)
-	backend := len(targetsOf(t, r.Domains)) == 0
-	if r.Timeout > 0 && (outcome.IsUpdating(svc.Service) || paused(svc)) &&
-		cluster.Before(t.Status.State, swarm.TaskStateRunning) {
-		compared := !outcome.HasHealthCheck(&t.Spec) && (!backend || len(t.NetworksAttachments) > 0)
-		r.Rollback = goesBack(snap, svc, t)
-		r.Pending = compared && (backend || !r.Rollback) && cluster.Before(t.Status.State, swarm.TaskStateReady)
+	r.Timeout, r.HealthTimeout = settings.ReadyTimeoutOf(labels), HealthTimeout(snap, svc)
+	if r.Timeout == 0 || !cluster.Before(t.Status.State, swarm.TaskStateRunning) {
+		return r, current
 	}
-	return r, true
+	r.Domains = domain.InLabels(labels)
+	// A paused update may stay so for weeks. Once it has no old replica to protect, its tasks start like any others.
+	ofUpdate := current && (outcome.IsUpdating(svc.Service) || paused(svc) && len(Observable(snap, svc, t)) > 0)
+	r.Rollback = ofUpdate && goesBack(snap, svc, t)
+	r.Lenient = !ofUpdate || r.Rollback
+	if hasBaseline(t) {
+		r.Expected = b.Expected(t, labels)
+		r.Pending = !r.Lenient && cluster.Before(t.Status.State, swarm.TaskStateReady)
+	}
+	return r, current
+}
+
+// hasBaseline reports whether a task is compared with a baseline: it has no health check, and clients can reach it.
+func hasBaseline(t *cluster.Task) bool {
+	return !outcome.HasHealthCheck(&t.Spec) && t.JobIteration == nil &&
+		(len(t.NetworksAttachments) > 0 || t.NeedsIngress() || t.Endpoint != nil && len(t.Endpoint.Spec.Ports) > 0)
+}
+
+// Settled returns an [Observable] replica of a service that needs a baseline and has no unfinished update, or nil.
+func Settled(snap *cluster.Snapshot, svc *cluster.Service) *cluster.Task {
+	if outcome.IsUpdating(svc.Service) || paused(svc) || svc.JobStatus != nil {
+		return nil
+	}
+	if replicas := Observable(snap, svc, nil); len(replicas) > 0 && hasBaseline(replicas[0]) {
+		return replicas[0]
+	}
+	return nil
 }
 
 // HealthTimeout returns [protocol.Readiness.HealthTimeout] for the tasks of a service. Compose never stops an unhealthy
@@ -127,150 +141,6 @@ func FailedAlone(snap *cluster.Snapshot, svc *cluster.Service) (failed bool) {
 	}
 	return failed
 }
-
-// Replicas asks the nodes of a service's tasks what these do.
-type Replicas interface {
-	// Responses returns a response for each target.
-	Responses(t *cluster.Task, at []protocol.Target) ([]protocol.Response, error)
-	// Exposed returns the exposed ports on which the task listens.
-	Exposed(t *cluster.Task) ([]protocol.Expectation, error)
-}
-
-// Compare returns what a task must do, because a running replica does. unchecked is set if nothing is expected only
-// because the nodes of such replicas do not tell.
-func Compare(snap *cluster.Snapshot, t *cluster.Task, ask Replicas) (expected []protocol.Expectation, unchecked bool) {
-	svc := snap.Service(t.ServiceID)
-	if svc == nil {
-		return nil, false
-	}
-	targets, others, replaced := targetsOf(t, domain.Of(&svc.Spec)), othersOf(snap, svc, t), snap.Task(t.Replaces)
-	best := make([]protocol.Response, len(targets))
-	unchecked = len(others) > 0 || replaced != nil && replaced.Running()
-	for _, other := range slices.Concat(others, earlierAttempts(snap, svc, t)) {
-		if len(targets) == 0 {
-			exposed, err := ask.Exposed(other)
-			if len(exposed) > 0 {
-				return exposed, false
-			}
-			unchecked = unchecked && (err != nil || !other.Running())
-			continue
-		}
-		gone := goneTargets(svc, other, targets)
-		asked := slices.Concat(targets, gone)
-		responses, err := ask.Responses(other, asked)
-		if err != nil || len(responses) != len(asked) {
-			continue
-		}
-		unchecked = unchecked && !other.Running()
-		had, complete := targetsOf(other, domainsOfOld(svc, other)), true
-		for i, target := range targets {
-			best[i] = max(best[i], responses[i])
-			for j, old := range gone { // a target that is new takes the place of those that are gone
-				if sameKind(old, target) && !slices.Contains(had, target) {
-					best[i] = max(best[i], responses[len(targets)+j])
-				}
-			}
-			complete = complete && (best[i] == protocol.Answers || best[i] == protocol.Listens && target.Name == "")
-		}
-		if complete {
-			break
-		}
-	}
-	for i, target := range targets {
-		if best[i] > protocol.Closed {
-			expected = append(expected, protocol.Expectation{Target: target, Response: best[i]})
-		}
-	}
-	return expected, unchecked && len(expected) == 0
-}
-
-// othersOf returns the running replicas that a task is compared with: the one that it replaces, other old ones, and
-// then new ones, which have been compared in their turn. A paused update may stay so for weeks. If it has no old
-// replica left to protect, its tasks start like those of any service.
-func othersOf(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) []*cluster.Task {
-	var old, current []*cluster.Task
-	outdated := map[uint64]bool{} // by spec version
-	add := func(o *cluster.Task) {
-		if o == nil || !o.Running() || slices.Contains(old, o) {
-			return
-		}
-		if n := snap.Node(o.NodeID); n == nil || n.Status.State != swarm.NodeStateReady {
-			return
-		}
-		is, known := outdated[o.SpecVersion.Index]
-		if !known {
-			is = isOutdated(o, svc)
-			outdated[o.SpecVersion.Index] = is
-		}
-		if is {
-			old = append(old, o)
-		} else if len(current) < maxAsked && !paused(svc) {
-			current = append(current, o)
-		}
-	}
-	add(snap.Task(t.Replaces))
-	for o := range snap.TasksOfService(svc.ID) {
-		if add(o); len(old) == maxAsked {
-			break
-		}
-	}
-	all := slices.Concat(old, current)
-	return all[:min(len(all), maxAsked)]
-}
-
-// earlierAttempts returns the last tasks of an update's slot that do not run. One that never became ready answers with
-// what was expected of it, so that the version after a bad one is still held to the last good one.
-func earlierAttempts(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) (found []*cluster.Task) {
-	if !outcome.IsUpdating(svc.Service) {
-		return nil
-	}
-	for o := range snap.TasksOfSlot(svc.ID, t.Slot) {
-		if o.SlotName() == t.SlotName() && o.Status.ContainerStatus != nil && o.Status.State != swarm.TaskStateRunning {
-			found = append(found, o)
-		}
-	}
-	slices.SortFunc(found, func(a, b *cluster.Task) int { return b.CreatedAt.Compare(a.CreatedAt) })
-	return found[:min(len(found), maxAsked)]
-}
-
-// targetsOf returns the published ports of a task, and its domains.
-func targetsOf(t *cluster.Task, domains []cluster.Domain) (targets []protocol.Target) {
-	add := func(target protocol.Target) {
-		if !slices.Contains(targets, target) {
-			targets = append(targets, target)
-		}
-	}
-	if t.Endpoint != nil {
-		for _, p := range t.Endpoint.Spec.Ports {
-			if transport := cluster.Transport(p); transport != swarm.PortConfigProtocolSCTP {
-				add(protocol.Target{
-					Domain: cluster.Domain{Port: uint16(p.TargetPort)}, UDP: transport == swarm.PortConfigProtocolUDP,
-				})
-			}
-		}
-	}
-	for _, d := range domains {
-		add(protocol.Target{Domain: d})
-	}
-	return targets
-}
-
-// domainsOfOld returns the domains that a running task may serve. The previous spec can be newer than the task's copy.
-func domainsOfOld(svc *cluster.Service, old *cluster.Task) []cluster.Domain {
-	domains := domain.InLabels(old.ServiceAnnotations.Labels)
-	if svc.PreviousSpec != nil {
-		domains = append(domains, domain.Of(svc.PreviousSpec)...)
-	}
-	return domains
-}
-
-// goneTargets returns the targets of a running task that the update takes away.
-func goneTargets(svc *cluster.Service, old *cluster.Task, now []protocol.Target) []protocol.Target {
-	stays := func(t protocol.Target) bool { return slices.Contains(now, t) }
-	return slices.DeleteFunc(targetsOf(old, domainsOfOld(svc, old)), stays)
-}
-
-func sameKind(a, b protocol.Target) bool { return a.UDP == b.UDP && (a.Name == "") == (b.Name == "") }
 
 func isOutdated(t *cluster.Task, svc *cluster.Service) (different bool) {
 	if t.SpecVersion != svc.SpecVersion {

@@ -1,6 +1,7 @@
 package releases
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -30,6 +31,9 @@ func (s *Stack) Begin(req api.BeginRequest, ids cluster.IDs) api.Release {
 	if s.snap.CheckFeature(cluster.FeatureReleaseOrder) == nil {
 		r.DependsOn = req.DependsOn
 	}
+	if s.snap.CheckFeature(cluster.FeatureBaselines) == nil {
+		r.Deploys = req.Services
+	}
 	s.capture(r)
 	s.push(r)
 	return viewOf(r)
@@ -54,8 +58,8 @@ func (s *Stack) Report(id string, report api.ReleaseReport) (api.Release, error)
 			r = last
 		} else {
 			r.State, r.Reason, r.Written = report.State, shortened(report.Reason), r.Written || report.Written
-			if r.State != cluster.ReleaseDeploying || report.Expected != nil {
-				r.Expected = s.expectedOf(report)
+			if r.State == cluster.ReleaseSucceeded && !report.Unchecked {
+				r.Expected = nil
 			}
 			s.capture(r)
 		}
@@ -83,8 +87,15 @@ func shortened(reason string) string {
 	return line
 }
 
-// settle finds the outcome of a release that no command waits for.
-func (s *Stack) settle() {
+// AwaitsOutcome reports whether the newest release needs [Stack.Probes] to be settled. A failed one does too, because
+// the cluster keeps trying: a later rollback must not pass over a release that has come to work.
+func (s *Stack) AwaitsOutcome() bool {
+	last := s.newest()
+	return last != nil && (last.State == cluster.ReleaseRollingOut || last.State == cluster.ReleaseFailed && last.Written)
+}
+
+// Settle records the outcome of a release that no command waits for.
+func (s *Stack) Settle() {
 	last := s.newest()
 	switch {
 	case last == nil:
@@ -92,16 +103,17 @@ func (s *Stack) settle() {
 		if wallclock.Age(last.UpdatedAt, s.now) > abandonedAfter {
 			s.abandon()
 		}
-	case last.State == cluster.ReleaseRollingOut:
-		if s.hasDrifted(last) {
-			s.end(cluster.ReleaseSuperseded, "")
-		} else if state, reason := s.judge(last, 0); state != cluster.ReleaseRollingOut {
-			s.end(state, reason)
+	case last.State == cluster.ReleaseRollingOut && s.hasDrifted(last):
+		s.end(api.ReleaseOutcome{State: cluster.ReleaseSuperseded})
+	case s.AwaitsOutcome():
+		result := s.Outcome(false)
+		changes := result.State != cluster.ReleaseRollingOut && result.State != last.State
+		if changes && !(hasOutcome(last) && result.Unchecked) && !s.hasDrifted(last) {
+			s.end(result)
 		}
-	case last.State == cluster.ReleaseFailed && last.Written && last.Expected == nil: // replicas mend no domain
-		// The cluster keeps trying. A later rollback must not pass over a release that has come to work.
-		if state, _ := s.judge(last, recoveredAfter); state == cluster.ReleaseSucceeded && !s.hasDrifted(last) {
-			s.end(state, "")
+	case last.State == cluster.ReleaseSucceeded:
+		if reason := s.failedStep(last); reason != "" && !s.hasDrifted(last) {
+			s.end(api.ReleaseOutcome{State: cluster.ReleaseFailed, Reason: reason})
 		}
 	}
 }
@@ -116,9 +128,12 @@ func (s *Stack) abandon() {
 	s.push(r)
 }
 
-func (s *Stack) end(state cluster.ReleaseState, reason string) {
+func (s *Stack) end(result api.ReleaseOutcome) {
 	r := s.pop()
-	r.State, r.Reason = state, shortened(reason)
+	r.State, r.Reason = result.State, shortened(result.Reason)
+	if r.State == cluster.ReleaseSucceeded && !result.Unchecked {
+		r.Expected = nil
+	}
 	s.push(r)
 }
 
@@ -127,9 +142,9 @@ func (s *Stack) closeNewest() {
 	if last := s.newest(); last != nil && last.State == cluster.ReleaseDeploying {
 		s.abandon()
 	}
-	s.settle()
+	s.Settle()
 	if last := s.newest(); last != nil && last.State == cluster.ReleaseRollingOut {
-		s.end(cluster.ReleaseSuperseded, "")
+		s.end(api.ReleaseOutcome{State: cluster.ReleaseSuperseded})
 	}
 	// A service may have done its work only after the deployment.
 	if last := s.newest(); last != nil {
@@ -157,8 +172,13 @@ func (s *Stack) recordFound(ids cluster.IDs) {
 		})
 	}
 	s.capture(r)
-	if r.State, r.Reason = s.judge(r, 0); r.State == cluster.ReleaseRollingOut {
+	switch result, broken := s.servicesOutcome(r, false), s.stillBroken(); {
+	case result.State == cluster.ReleaseRollingOut:
 		r.State = cluster.ReleaseSuperseded
+	case result.State == cluster.ReleaseFailed, broken != "":
+		r.State, r.Reason = cluster.ReleaseFailed, shortened(cmp.Or(result.Reason, broken))
+	default:
+		r.State, r.Expected = cluster.ReleaseSucceeded, nil
 	}
 	s.push(r)
 }
@@ -166,7 +186,7 @@ func (s *Stack) recordFound(ids cluster.IDs) {
 // next returns the release that follows the newest.
 func (s *Stack) next(ids cluster.IDs) *cluster.Release {
 	r := &cluster.Release{ID: ids.Next(), Meta: swarm.Meta{CreatedAt: s.now}, Stack: s.name, Number: 1}
-	r.Author = s.Author
+	r.Author, r.Expected = s.Author, s.expected()
 	if last := s.newest(); last != nil {
 		r.Number = last.Number + 1
 	}
@@ -216,12 +236,12 @@ func tellsMore(r, last *cluster.Release) bool {
 	case cluster.ReleaseSucceeded:
 		return r.State == cluster.ReleaseFailed && !isUnchecked(last)
 	case cluster.ReleaseFailed:
-		return r.State == cluster.ReleaseSucceeded || r.State == cluster.ReleaseRollingOut && last.Expected == nil
+		return r.State == cluster.ReleaseSucceeded || r.State == cluster.ReleaseRollingOut
 	}
 	return false
 }
 
-// isUnchecked reports whether the leader has found that a release succeeded, and nobody has asked its domains.
+// isUnchecked reports whether the services of a release ran, but its domains could not be probed.
 func isUnchecked(r *cluster.Release) bool {
 	return r.State == cluster.ReleaseSucceeded && r.Expected != nil
 }

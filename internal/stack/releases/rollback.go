@@ -56,8 +56,11 @@ func (s *Stack) RollBack(req api.RollbackRequest, ids cluster.IDs) (api.Rollback
 	r.Restores, r.State, r.Written = to.Number, cluster.ReleaseRollingOut, true
 	r.Once, r.DependsOn = to.Once, to.DependsOn
 	r.OnFailure = req.Undo != "" && s.snap.CheckFeature(cluster.FeatureOnFailure) == nil
+	if req.InOrder { // a command waits, and reports
+		r.State = cluster.ReleaseDeploying
+	}
 	if len(b.answer.Waiting) > 0 {
-		r.State, r.Written = cluster.ReleaseDeploying, false
+		r.Written = false
 		if indexOf(s.history, to.ID) < 0 { // it was the oldest, and the later steps need it
 			s.history = slices.Insert(s.history, 0, to)
 		}

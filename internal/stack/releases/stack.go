@@ -1,9 +1,9 @@
 // Package releases keeps the history of stacks, and brings back an earlier release.
 //
 // A deployment begins a release before it changes anything, and reports until it ends. The leader copies the stored
-// specs into the release, so a rollback needs no Compose file. If no command waits for the outcome, the leader finds
-// it. A rollback is a release of its own, with one transaction for each step of depends_on. Only the newest release of
-// a stack may write.
+// specs into the release, so a rollback needs no Compose file. [Stack.Outcome] decides how it ends, with or without a
+// command that waits. A rollback is a release of its own, with one transaction for each step of depends_on. Only the
+// newest release of a stack may write.
 //
 // All functions turn a snapshot and a time into changes; the API and the leader's timer commit them.
 package releases
@@ -18,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
 )
 
 const (
@@ -33,6 +34,10 @@ type Stack struct {
 	Author string
 	// ByKey is set if a key asks for a rollback.
 	ByKey bool
+	// Before has the statuses of the domains by URL, for a release that begins.
+	Before map[string]int
+	// Probes has the probes of the newest release's domains by URL, from when its services were ready.
+	Probes map[string][]outcome.Probe
 
 	name string
 	snap *cluster.Snapshot
@@ -58,20 +63,6 @@ func Of(snap *cluster.Snapshot, name string, now time.Time) *Stack {
 // All returns the stacks that have services or stored releases, ordered by name.
 func All(snap *cluster.Snapshot, now time.Time) []*Stack {
 	return read(snap, now, func(stack string) bool { return stack != "" })
-}
-
-// Due returns what the leader has to store without a request: outcomes, and the end of the histories of removed stacks.
-func Due(snap *cluster.Snapshot, now time.Time) (txns []*cluster.Txn) {
-	if snap.Len(cluster.KindRelease) == 0 {
-		return nil
-	}
-	for _, s := range All(snap, now) {
-		s.settle()
-		if txn := s.Txn(); len(txn.Changes) > 0 {
-			txns = append(txns, txn)
-		}
-	}
-	return txns
 }
 
 func read(snap *cluster.Snapshot, now time.Time, wanted func(stack string) bool) []*Stack {
@@ -172,6 +163,9 @@ func (s *Stack) Txn() *cluster.Txn {
 func indexOf(history []*cluster.Release, id string) int {
 	return slices.IndexFunc(history, func(r *cluster.Release) bool { return r.ID == id })
 }
+
+// NewestID returns the ID of the newest release, "" if there is none.
+func (s *Stack) NewestID() string { return cmp.Or(s.newest(), &cluster.Release{}).ID }
 
 // newest returns the last release of the history, nil if there is none.
 func (s *Stack) newest() *cluster.Release {

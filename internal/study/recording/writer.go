@@ -57,7 +57,7 @@ func (w *Writer) write(f *simulate.Frame) error {
 	if f.Full {
 		changes = nil
 		for _, k := range cluster.Kinds() {
-			if k == cluster.KindAccess { // it names people, and no decision depends on it
+			if k == cluster.KindAccess || k == cluster.KindBaseline { // no recorded decision depends on them
 				continue
 			}
 			for o := range f.Snapshot.Objects(k) {

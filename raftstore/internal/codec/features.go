@@ -51,6 +51,8 @@ var laterFields = map[string]cluster.Feature{
 
 	"cluster.OutdatedVolume.Unrestored": cluster.FeatureUnrestored,
 
+	"cluster.Release.Deploys": cluster.FeatureBaselines,
+
 	"cluster.Task.OneOff":      cluster.FeatureOneOff,
 	"cluster.OneOff.ServiceID": cluster.FeatureOneOff,
 	"cluster.OneOff.Detached":  cluster.FeatureOneOff,
@@ -78,5 +80,6 @@ var laterKinds = map[cluster.Kind]cluster.Feature{
 	cluster.KindRelease:     cluster.FeatureReleases,
 	cluster.KindCertificate: cluster.FeatureDomains,
 	cluster.KindIssuer:      cluster.FeatureDomains,
+	cluster.KindBaseline:    cluster.FeatureBaselines,
 	cluster.KindAccess:      cluster.FeatureAccess,
 }

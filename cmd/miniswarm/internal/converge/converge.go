@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/docker/cli/cli/command/service/progress"
@@ -19,7 +20,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/explain"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/service/errorrate"
 	"github.com/miniswarm/miniswarm/internal/service/outcome"
 )
 
@@ -68,33 +68,30 @@ func (w Waiter) waitUntilConverged(ctx context.Context, id string, quiet bool) e
 	}
 	var watchers sync.WaitGroup
 	watchers.Go(func() { out.copy(reader) })
-	monitor := newServiceMonitor(ctx)
-	watchers.Go(func() { stop(w.watchTasks(ctx, id, out, monitor)) })
-	err := explainPausedUpdate(ctx, cl, progress.ServiceProgress(ctx, cl, id, writer))
-	if err == nil && ctx.Err() == nil && monitor.judged.Load() {
-		err = w.awaitJudgement(ctx, id)
+	monitor := &serviceMonitor{}
+	var displayed atomic.Bool
+	watchers.Go(func() { stop(w.watchTasks(ctx, id, out, monitor, &displayed)) })
+	// Docker's display ends by its own rules, so the wait goes on until the leader has a result.
+	if err := progress.ServiceProgress(ctx, cl, id, writer); err != nil {
+		stop(err)
 	}
-	if err == nil && ctx.Err() == nil {
-		err = w.awaitReachable(ctx, id, out)
-	}
-	if err != nil && ctx.Err() != nil {
-		err = context.Cause(ctx)
-	}
-	if errors.Is(context.Cause(ctx), errAllComplete) {
-		err = nil
-		name := w.ServiceName(id)
-		out.message(message{ID: "verify", Status: "Service " + name + ": all tasks are complete"})
-	}
-	stop(nil)
+	displayed.Store(true)
 	watchers.Wait()
+	err := context.Cause(ctx)
+	if errors.Is(err, errSucceeded) {
+		return nil
+	}
 	return monitor.outcome(ctx, w, id, err)
 }
 
-// errAllComplete ends the wait for tasks that are complete and do not restart. Docker's display would wait forever.
-var errAllComplete = errors.New("all tasks are complete")
+// errSucceeded is the cause with which a successful wait ends.
+var errSucceeded = errors.New("the rollout has succeeded")
 
-// watchTasks shows why tasks fail and why tasks have no node. It returns why the wait is over.
-func (w Waiter) watchTasks(ctx context.Context, id string, out *progressPrinter, monitor *serviceMonitor) error {
+// watchTasks shows why tasks fail and why tasks have no node. It returns why the wait is over. displayed is set when
+// Docker's display has ended.
+func (w Waiter) watchTasks(
+	ctx context.Context, id string, out *progressPrinter, monitor *serviceMonitor, displayed *atomic.Bool,
+) error {
 	cl := w.Client
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
@@ -110,23 +107,31 @@ func (w Waiter) watchTasks(ctx context.Context, id string, out *progressPrinter,
 			return ctx.Err()
 		case <-tick.C:
 		}
-		svc, tasks, err := readService(requests, cl, id)
+		svc, tasks, result, err := w.readResult(requests, id)
+		if err != nil && displayed.Load() {
+			return err
+		}
 		if err != nil || ctx.Err() != nil {
 			continue // Docker's display reports it
-		}
-		if errorrate.Judging(&svc) {
-			monitor.judged.Store(true)
 		}
 		if failures == nil {
 			failures = &taskFailures{service: svc.Spec.Name, since: svc.UpdatedAt}
 		}
 		failures.print(tasks, out)
-		if err := monitor.check(ctx, w, svc, tasks); err != nil {
-			return err
-		}
+		monitor.noteFailures(svc, tasks)
 		current := outcome.NewestBySlot(tasks)
-		if len(current) > 0 && !slices.ContainsFunc(current, mayStillRun) {
-			return errAllComplete
+		switch {
+		case result.State == outcome.Failed:
+			return result.Err()
+		case result.State != outcome.Succeeded:
+		case len(current) > 0 && !slices.ContainsFunc(current, mayStillRun): // Docker's display would wait forever
+			out.message(message{ID: "verify", Status: "Service " + w.ServiceName(id) + ": all tasks are complete"})
+			return errSucceeded
+		case displayed.Load():
+			if warning := errorRateWarning(svc); warning != "" {
+				fmt.Fprintln(w.Err, warning)
+			}
+			return errSucceeded
 		}
 		if text := outcome.Waits(svc, current); text != "" { // Docker's display cuts that short, or leaves it out
 			out.message(message{ID: svc.Spec.Name, Status: text})

@@ -61,7 +61,7 @@ func restarts(t swarm.Task) bool {
 	case p.Condition == swarm.RestartPolicyConditionOnFailure && t.Status.State == swarm.TaskStateComplete:
 		return false
 	case p.MaxAttempts != nil && *p.MaxAttempts > 0:
-		return time.Since(t.Status.Timestamp) <= outcome.RestartTimeout
+		return time.Since(t.Status.Timestamp) <= tasktime.ResponseTimeout
 	}
 	return true
 }

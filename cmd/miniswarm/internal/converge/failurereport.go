@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -39,6 +37,22 @@ const (
 	reportBytes   = 4 << 20
 )
 
+// serviceMonitor collects what explains the failure of one service.
+type serviceMonitor struct {
+	// lastFailed is kept here because the task history may be too short to have it later.
+	lastFailed *swarm.Task
+}
+
+// noteFailures takes the service's up-to-date tasks.
+func (m *serviceMonitor) noteFailures(svc swarm.Service, tasks []swarm.Task) {
+	for _, t := range tasks {
+		if outcome.EndedEarly(t) && !outcome.IsObsolete(svc, t) && t.Version.Index >= svc.Version.Index &&
+			(m.lastFailed == nil || t.Version.Index >= m.lastFailed.Version.Index) {
+			m.lastFailed = &t
+		}
+	}
+}
+
 // outcome returns the result of a deployment whose wait has ended with err.
 func (m *serviceMonitor) outcome(ctx context.Context, w Waiter, id string, err error) error {
 	if errors.Is(err, context.Canceled) {
@@ -46,8 +60,7 @@ func (m *serviceMonitor) outcome(ctx context.Context, w Waiter, id string, err e
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTimeout)
 	defer cancel()
-	cl := w.Client
-	svc, tasks, readErr := readService(ctx, cl, id)
+	svc, _, result, readErr := w.readResult(ctx, id)
 	if readErr != nil {
 		if errors.Is(err, timeout.ErrExpired) {
 			err = timeout.Explained{Err: err}
@@ -60,18 +73,11 @@ func (m *serviceMonitor) outcome(ctx context.Context, w Waiter, id string, err e
 			"The cluster accepted the change, so you need not repeat it; 'miniswarm service ps %s' shows the result.",
 			w.ServiceName(id))
 	}
-	if errors.Is(err, timeout.ErrExpired) && isStable(svc, tasks) {
-		err = nil // the time went by while the command waited for other services
+	if errors.Is(err, timeout.ErrExpired) && result.State == outcome.Succeeded {
+		return nil // the time went by while the command waited for other services
 	}
-	update := cmp.Or(svc.UpdateStatus, &swarm.UpdateStatus{})
-	switch {
-	case err == nil && !w.Rollback &&
-		(update.State == swarm.UpdateStateRollbackStarted || update.State == swarm.UpdateStateRollbackCompleted):
-		err = rolledBack(svc.Spec.Name, update)
-	case err == nil:
-		return nil
-	case svc.JobStatus != nil && update.State == swarm.UpdateStatePaused:
-		err = errors.New(update.Message) // Docker's display speaks of an update
+	if result.Failure == outcome.ErrPaused { // Docker's display may have seen that first
+		err = explainPausedUpdate(ctx, w.Client, result.Err())
 	}
 	return m.report(ctx, w, svc, err)
 }
@@ -90,41 +96,6 @@ func (m *serviceMonitor) explain(ctx context.Context, w Waiter, id string, err e
 	}
 	return m.report(ctx, w, svc, err)
 }
-
-// readService returns a service and the tasks that have its present spec.
-func readService(ctx context.Context, cl client.APIClient, id string) (swarm.Service, []swarm.Task, error) {
-	svc, _, err := cl.ServiceInspectWithRaw(ctx, id, swarm.ServiceInspectOptions{})
-	if err != nil {
-		return svc, nil, err
-	}
-	tasks, err := tasklist.Get(ctx, cl, "service", id, "_up-to-date", "true")
-	return svc, tasks, err
-}
-
-// isStable reports whether all replicas have run for the monitor period, or have done their work.
-func isStable(svc swarm.Service, tasks []swarm.Task) bool {
-	if u := svc.UpdateStatus; u != nil && u.State != swarm.UpdateStateCompleted &&
-		u.State != swarm.UpdateStateRollbackCompleted {
-		return false
-	}
-	monitor := outcome.Monitor(svc)
-	current := outcome.NewestBySlot(slices.DeleteFunc(slices.Clone(tasks), func(t swarm.Task) bool {
-		return outcome.IsObsolete(svc, t) || t.Status.State == swarm.TaskStateShutdown
-	}))
-	needed, stable := outcome.Needed(svc, max(len(current), 1)), 0
-	for _, t := range current {
-		runs := t.Status.State == swarm.TaskStateRunning && t.DesiredState == swarm.TaskStateRunning &&
-			!outcome.Unreachable(t)
-		if runs && time.Since(t.Status.Timestamp) >= monitor ||
-			t.Status.State == swarm.TaskStateComplete && !outcome.EndedEarly(t) {
-			stable++
-		}
-	}
-	return stable >= needed
-}
-
-// pausedTwice matches the error of Docker's display, which repeats the beginning of the daemon's message.
-var pausedTwice = regexp.MustCompile(`(?s)^service \w+ paused: (.*)`)
 
 // report adds to err which task failed or waits and why, the end of its output, and what to do.
 func (m *serviceMonitor) report(ctx context.Context, w Waiter, svc swarm.Service, err error) error {
@@ -149,13 +120,11 @@ func (m *serviceMonitor) report(ctx context.Context, w Waiter, svc swarm.Service
 	}
 	continues := errors.Is(err, outcome.ErrKeepsFailing) || errors.Is(err, outcome.ErrBlocked) ||
 		errors.Is(err, timeout.ErrExpired)
-	if continues || errors.Is(err, outcome.ErrNoRestart) || errors.Is(err, outcome.ErrNeedsData) ||
-		errors.Is(err, outcome.ErrNoDomainPort) || errors.Is(err, outcome.ErrPortClosed) ||
-		errors.Is(err, outcome.ErrStillHeld) || errors.Is(err, outcome.ErrNeverHealthy) {
+	switch failure, _ := errors.AsType[outcome.Failure](err); {
+	case failure == outcome.ErrPaused, failure == outcome.ErrRolledBack:
+		err = fmt.Errorf("service %s: %w", name, err)
+	case failure != "", continues:
 		err = fmt.Errorf("service %s is not ready: %w", name, err)
-	}
-	if found := pausedTwice.FindStringSubmatch(err.Error()); found != nil && statuscode.Paused.In(found[1]) {
-		err = fmt.Errorf("service %s: %s", name, found[1])
 	}
 	isPaused := svc.JobStatus == nil && svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStatePaused
 	switch {
@@ -165,7 +134,7 @@ func (m *serviceMonitor) report(ctx context.Context, w Waiter, svc swarm.Service
 		lines = append(lines, "The cluster keeps trying. Next time, use a longer --timeout.")
 	case continues:
 		lines = append(lines, "The cluster keeps trying. To wait longer next time, set --timeout.")
-	case errors.Is(err, outcome.ErrPortClosed):
+	case errors.Is(err, outcome.ErrNotReady) && t != nil && outcome.Unreachable(*t):
 		lines = append(lines, "The replicas keep running. Correct the port or the program; if it only needs more time, "+
 			"raise --update-ready-timeout, or the label miniswarm.update.ready-timeout.")
 	case errorrate.Failed(&cluster.Service{Service: svc}) && !w.OfRelease:

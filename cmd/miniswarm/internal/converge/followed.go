@@ -1,7 +1,6 @@
 package converge
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -21,8 +20,6 @@ type followed struct {
 	monitor *serviceMonitor
 	added   time.Time
 
-	// runningSince says by this machine's clock since when each task runs. It is nil before the first look.
-	runningSince map[string]time.Time
 	status       string // the end of the service's line
 	phase        string // the part of status whose change is worth no line in a log
 	warning      string // is printed when it is ready
@@ -35,10 +32,11 @@ var conditionText = map[compose.Condition]string{
 	compose.Started: "has started", compose.Healthy: "is healthy", compose.Completed: "has completed",
 }
 
-// observe takes the service and its up-to-date tasks. It reports whether the service is ready, or why it never will be.
-func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, now time.Time) (ready bool, err error) {
+// observe takes the service, its up-to-date tasks and the leader's result. It reports whether the wait for the service
+// is over, or why a condition of depends_on cannot be met.
+func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, result outcome.Result) (ready bool, err error) {
 	if schedule, _ := jobschedule.Parse(svc.Spec.Labels); schedule != nil && len(f.Awaited) == 0 {
-		f.status = strings.TrimPrefix(NextRun(svc, schedule, now), f.Name+" ")
+		f.status = strings.TrimPrefix(NextRun(svc, schedule, time.Now()), f.Name+" ")
 		return true, nil
 	}
 	var update swarm.UpdateStatus
@@ -46,35 +44,28 @@ func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, now time.Time)
 		update = *svc.UpdateStatus
 	}
 	current := outcome.Current(svc, tasks)
-	c := f.count(svc, tasks, now)
+	c := result.Counts
 	counted := "running"
 	if update.State == swarm.UpdateStateUpdating && c.Running < c.Needed { // old replicas run too
 		counted = "updated"
 	}
 	text, phase := statusText(c, svc, current, counted)
 	f.status, f.phase, f.updateWaits = text+phase, phase, false
-	switch update.State {
-	case swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackCompleted:
+	goesBack := update.State == swarm.UpdateStateRollbackStarted || update.State == swarm.UpdateStateRollbackCompleted
+	if goesBack && result.State != outcome.Succeeded { // its old tasks must not meet a condition
 		f.status = "rolling back, " + f.status
-		if update.State == swarm.UpdateStateRollbackCompleted {
-			err = rolledBack(f.Name, &update)
-		}
-		return false, err
+		return false, nil
 	}
 	if err := f.checkAwaited(svc, current, c.Needed); err != nil {
 		return false, err
 	}
 	switch {
-	case update.State == swarm.UpdateStatePaused:
-		return false, fmt.Errorf("service update paused: %s", update.Message)
-	case update.State == swarm.UpdateStateRollbackPaused:
-		return false, fmt.Errorf("service rollback paused: %s", update.Message)
 	case len(f.Awaited) > 0:
 		f.status += "; other services wait until it " + conditionText[f.Awaited[0].Condition]
 		return false, nil
 	case errorrate.Judging(&svc):
 		f.status += "; watching the error rate"
-	case c.Ready(update.State):
+	case result.State == outcome.Succeeded:
 		if f.Unchanged {
 			f.status = ""
 		} else {
@@ -101,28 +92,6 @@ func (f *followed) checkAwaited(svc swarm.Service, current []swarm.Task, needed 
 		return failure == "" && met >= needed
 	})
 	return err
-}
-
-// count counts the replicas, and notes since when they run.
-func (f *followed) count(svc swarm.Service, tasks []swarm.Task, now time.Time) outcome.Counts {
-	running := make(map[string]time.Time)
-	ended := slices.DeleteFunc(slices.Clone(tasks), func(t swarm.Task) bool { return !outcome.EndedEarly(t) })
-	c := outcome.Count(svc, outcome.Current(svc, tasks), func(t swarm.Task) time.Duration {
-		since := cmp.Or(f.runningSince[t.ID], now)
-		// Only for a task that ran before the command is it worth trusting another machine's clock.
-		ranBefore := f.runningSince == nil &&
-			(f.Unchanged || t.Status.Timestamp.Before(svc.UpdatedAt) && !outcome.DomainsChanged(svc))
-		if ranBefore && t.Status.Timestamp.Before(now) {
-			since = t.Status.Timestamp
-		}
-		running[t.ID] = since
-		if f.Unchanged && now.Sub(since) < outcome.CrashLoop(t, ended) { // nothing new can have ended the loop
-			return 0
-		}
-		return now.Sub(since)
-	})
-	f.runningSince = running
-	return c
 }
 
 // statusText says how far a service is, and what keeps the first replica that is behind. phase continues the text if

@@ -20,7 +20,8 @@ var ErrStranded = errors.New("a replica is stranded")
 // Replacements waits until some slots of a service run on other nodes, or are not to run any more. It returns
 // [ErrStranded] if that is so for all but those that wait for their volumes.
 func (w Waiter) Replacements(ctx context.Context, node, service string, slots []int) error {
-	monitor := newServiceMonitor(ctx)
+	monitor := &serviceMonitor{}
+	w.Since = w.ClusterTime(ctx)
 	var stranded error
 	err := Poll(ctx, func() (bool, error) {
 		svc, _, err := w.Client.ServiceInspectWithRaw(ctx, service, swarm.ServiceInspectOptions{})
@@ -46,7 +47,9 @@ func (w Waiter) Replacements(ctx context.Context, node, service string, slots []
 		if !slices.ContainsFunc(outcome.NewestBySlot(tasks), moving) {
 			return true, nil
 		}
-		return false, monitor.check(ctx, w, svc, tasks)
+		monitor.noteFailures(svc, tasks)
+		svc.UpdateStatus = nil // a drain also moves the replicas of a paused update
+		return false, w.evaluate(ctx, svc, tasks).Err()
 	})
 	if err == nil {
 		return stranded

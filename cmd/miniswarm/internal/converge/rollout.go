@@ -16,13 +16,14 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
 // rolloutInterval is the time between two looks at a rollout. Each link in a chain of depends_on may cost that much.
 const rolloutInterval = 100 * time.Millisecond
 
-// Rollout waits for many services at once, and prints a line for each. However many they are, one look takes two
+// Rollout waits for many services at once, and prints a line for each. However many they are, one look takes three
 // requests, one after the other, so that a command over ssh needs no further login. One goroutine uses a Rollout.
 type Rollout struct {
 	w        Waiter
@@ -52,11 +53,11 @@ func (w Waiter) Rollout(quiet bool, parallel int) *Rollout {
 }
 
 // Add includes a service in the waits that follow.
-func (r *Rollout) Add(ctx context.Context, s Written) {
+func (r *Rollout) Add(s Written) {
 	r.w.Written = append(slices.Clip(r.w.Written), s.ID)
 	r.w.RememberName(s.ID, s.Name)
 	s.Awaited = slices.Clone(s.Awaited)
-	f := &followed{Written: s, monitor: newServiceMonitor(ctx), added: time.Now()}
+	f := &followed{Written: s, monitor: &serviceMonitor{}, added: time.Now()}
 	r.services = append(r.services, f)
 	r.board.add(f)
 }
@@ -110,6 +111,11 @@ func (r *Rollout) Wait(ctx context.Context) error {
 	return errors.Join(append(errs, err)...)
 }
 
+// Explain adds to the failure of a service which task failed, and its output.
+func (r *Rollout) Explain(ctx context.Context, id string, err error) error {
+	return (&serviceMonitor{}).explain(ctx, r.w, id, err)
+}
+
 // Close prints the lines of the services whose wait has not ended.
 func (r *Rollout) Close() {
 	for _, f := range r.open() {
@@ -147,6 +153,10 @@ func (r *Rollout) look(ctx context.Context, mayGiveUp func(*followed) bool) erro
 		return nil
 	}
 	services, tasks, err := r.read(ctx, open)
+	var results map[string]outcome.Result
+	if err == nil {
+		results, err = r.w.results(ctx, services, tasks)
+	}
 	if err != nil {
 		return fmt.Errorf("cannot tell whether the services are ready: %w", err)
 	}
@@ -159,17 +169,19 @@ func (r *Rollout) look(ctx context.Context, mayGiveUp func(*followed) bool) erro
 			r.board.finish(f)
 			continue
 		}
-		if tasks == nil {
+		result, evaluated := results[f.ID]
+		if tasks == nil || !evaluated {
 			continue
 		}
 		r.board.showFailures(ctx, f, svc, tasks[f.ID])
 		r.adviseInitStep(f, tasks[f.ID])
-		isReady, err := f.observe(svc, tasks[f.ID], time.Now())
+		f.monitor.noteFailures(svc, tasks[f.ID])
+		isReady, err := f.observe(svc, tasks[f.ID], result)
 		if !isReady && err == nil && mayGiveUp(f) {
-			err = f.monitor.check(ctx, r.w, svc, tasks[f.ID])
+			err = result.Err()
 		}
 		if err != nil {
-			r.fail(ctx, f, explainPausedUpdate(ctx, r.w.Client, err))
+			r.fail(ctx, f, err)
 		} else if isReady {
 			ready = append(ready, f)
 		}

@@ -16,7 +16,7 @@ import (
 // a replica that does not listen, an image that could not be pulled.
 func (w Waiter) nodeWarnings(ctx context.Context, id string) api.WarningsAnswer {
 	var query url.Values
-	if w.AsksDomains {
+	if w.OfRelease { // its outcome covers the domains
 		query = url.Values{"requests": {"false"}}
 	}
 	answer, err := daemonclient.Read[api.WarningsAnswer](ctx, w.Client, api.ServiceWarnings, query, id)

@@ -1,10 +1,11 @@
 // Package converge waits until services run as a command has written them.
 //
-// It shows the progress, decides when it makes no sense to wait any longer, and then reports which task failed and why.
+// It shows the progress until the leader has a result, and then reports which task failed and why.
 package converge
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/docker/cli/cli/streams"
 	"github.com/docker/docker/client"
@@ -19,11 +20,13 @@ type Waiter struct {
 	Terminal *streams.Out
 	// OfRelease is set if the services belong to a release of a stack, which is taken back as a whole.
 	OfRelease bool
-	// AsksDomains is set if the command judges the domains itself, and so needs no warning about failing requests.
-	AsksDomains bool
+	// Since is as in [outcome.Options].
+	Since time.Time
 
 	// printed has the lines that a rollout has shown already.
 	printed map[string]bool
+	// clockOffset is how far the cluster's clock is ahead, nil until that is needed.
+	clockOffset *time.Duration
 }
 
 // Changes is what a command has done to services.

@@ -18,7 +18,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/image"
 	"github.com/miniswarm/miniswarm/internal/api"
@@ -224,21 +223,8 @@ func (d *deployment) run(ctx context.Context, dry bool) (err error) {
 		if err := d.listDeployed(ctx); err != nil {
 			return err
 		}
-		if !d.detach && d.hasDomains() {
-			d.release.domains = &domainCheck{dc: d.dc, stack: d.name, doubts: d.release.reportDoubt}
-			d.release.domains.begin(ctx)
-		}
 		return adviseBuild(d.apply(ctx, d.steps(d.waves), false), d.reused)
 	})
-}
-
-// hasDomains reports whether a service of the stack has a domain, now or in the files.
-func (d *deployment) hasDomains() bool {
-	specs := slices.Clone(d.specs.Services)
-	for _, svc := range d.deployed {
-		specs = append(specs, svc.Spec)
-	}
-	return slices.ContainsFunc(specs, func(spec swarm.ServiceSpec) bool { return cluster.HasDomain(spec.Labels) })
 }
 
 // apply makes the changes of a stack that has been checked.

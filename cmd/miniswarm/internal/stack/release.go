@@ -39,8 +39,9 @@ type release struct {
 	number    int
 	written   bool
 	began     time.Time
-	// domains is nil if the command does not ask them.
-	domains *domainCheck
+	// since is when it began by the leader's clock, and outcome is what the leader has last said about it.
+	since   time.Time
+	outcome api.ReleaseOutcome
 	// overtakenBy is the number of a newer release, once a report has told of one.
 	overtakenBy int
 }
@@ -76,7 +77,7 @@ func (r *release) record(ctx context.Context, d *deployment, deploy func(context
 	case report.State != cluster.ReleaseFailed, errors.Is(ctx.Err(), context.Canceled):
 	case r.rollsBack:
 		return r.undo(ctx, err, d.quiet)
-	case (len(kept.Changes) > 0 || errors.Is(err, errDomainWorse)) && r.followsSuccess(ctx):
+	case (len(kept.Changes) > 0 || len(r.outcome.Broken) > 0) && r.followsSuccess(ctx):
 		return r.withSummary(ctx, err, r.failure(err),
 			"To take back the whole deployment, run 'miniswarm stack rollback "+r.stack+"'.")
 	default:
@@ -101,9 +102,7 @@ func (r *release) run(
 	reporter.Wait()
 	r.written = r.written || err == nil
 	report = outcomeOf(ctx, err, detached)
-	if r.domains != nil && (report.State == cluster.ReleaseInterrupted || err != nil && r.domains.seemsWorse(ctx)) {
-		report.Expected = r.domains.expected
-	}
+	report.Unchecked = r.outcome.Unchecked
 	// Also without an error: the replicas that it has seen running may be those of the newer release.
 	if kept = r.end(ctx, report); r.overtakenBy != 0 {
 		err = fmt.Errorf("overtaken by release %d of stack %s, which another command has begun", r.overtakenBy, r.stack)
@@ -116,8 +115,11 @@ func (r *release) run(
 	return report, kept, err
 }
 
-// beginRequest returns what a rollback has to know of depends_on.
+// beginRequest returns the names of the services, and what a rollback has to know of depends_on.
 func beginRequest(d *deployment) (req api.BeginRequest) {
+	for _, spec := range d.specs.Services {
+		req.Services = append(req.Services, spec.Name)
+	}
 	for _, key := range slices.Sorted(maps.Keys(d.stack.Depends)) {
 		for _, dep := range d.stack.Depends[key] {
 			on := compose.ServiceName(d.name, dep.Service)
@@ -143,7 +145,7 @@ func (r *release) begin(ctx context.Context, req api.BeginRequest) error {
 	case err != nil:
 		return fmt.Errorf("cannot record the deployment in the history of stack %s: %w", r.stack, err)
 	}
-	r.id, r.number = begun.ID, begun.Number
+	r.id, r.number, r.since = begun.ID, begun.Number, begun.Time
 	return nil
 }
 
@@ -170,13 +172,6 @@ func (r *release) allWritten(ctx context.Context) {
 	}
 }
 
-// reportDoubt says what the domains must show again, for a deployment that overtakes this one or follows its death.
-func (r *release) reportDoubt(ctx context.Context) {
-	if r.id != "" { // end repeats it
-		_, _ = r.send(ctx, api.ReleaseReport{State: cluster.ReleaseDeploying, Expected: r.domains.expected})
-	}
-}
-
 func (r *release) send(ctx context.Context, report api.ReleaseReport) (api.Release, error) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
@@ -188,8 +183,8 @@ func outcomeOf(ctx context.Context, err error, detached bool) api.ReleaseReport 
 	switch {
 	case err == nil && !detached:
 		return api.ReleaseReport{State: cluster.ReleaseSucceeded}
-	case errors.Is(err, errDomainWorse): // also after Ctrl-C
-	case err == nil, errors.Is(err, context.Canceled), errors.Is(ctx.Err(), context.Canceled):
+	case err == nil, errors.Is(err, errOutcomeUnknown),
+		errors.Is(err, context.Canceled), errors.Is(ctx.Err(), context.Canceled):
 		return api.ReleaseReport{State: cluster.ReleaseInterrupted}
 	case ctx.Err() != nil && !errors.Is(err, timeout.ErrExpired):
 		err = context.Cause(ctx)

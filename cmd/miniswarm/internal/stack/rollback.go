@@ -97,7 +97,7 @@ func (b *rollback) run(ctx context.Context) (err error) {
 	if b.answer.Release == nil {
 		return b.wait(ctx, r)
 	}
-	r.id, r.number = b.answer.Release.ID, b.answer.Release.Number
+	r.id, r.number, r.since = b.answer.Release.ID, b.answer.Release.Number, b.answer.Release.Time
 	_, _, err = r.run(ctx, false, func(ctx context.Context) error { return b.wait(ctx, r) })
 	if err == nil && !b.quiet && b.request.Undo == "" {
 		r.printSuccess(ctx)
@@ -115,7 +115,7 @@ func (b *rollback) exceptions() string {
 
 // wait has each service changed as soon as what it depends on is ready, and waits until all run.
 func (b *rollback) wait(ctx context.Context, r *release) error {
-	w := b.dc.Waiter()
+	w := r.waiter(ctx)
 	w.OfRelease = true
 	// If nothing was changed, a service may have gone back by itself. That is what was asked for.
 	w.Changes = converge.Changes{Rollback: b.answer.Release == nil}
@@ -134,7 +134,7 @@ func (b *rollback) wait(ctx context.Context, r *release) error {
 		if written.Headline = "Service " + svc.Name + " is unchanged"; !unchanged {
 			written.Headline, written.Done = "Rolling back service "+svc.Name, "Rolled back"
 		}
-		rollout.Add(ctx, written)
+		rollout.Add(written)
 	}
 	for _, svc := range b.answer.Kept {
 		follow(svc, true)
@@ -158,7 +158,16 @@ func (b *rollback) wait(ctx context.Context, r *release) error {
 	if !r.written {
 		r.allWritten(ctx)
 	}
-	return rollout.Wait(ctx)
+	if err := rollout.Wait(ctx); err != nil {
+		return err
+	}
+	if r.id == "" { // nothing has changed, so there is no release to evaluate
+		if sites := r.visitorsGet(ctx); sites != "" {
+			fmt.Fprintln(b.dc.Out(), sites)
+		}
+		return nil
+	}
+	return r.awaitOutcome(ctx, rollout)
 }
 
 // nextStep waits until some of the waiting services may go back, and has the leader change them.

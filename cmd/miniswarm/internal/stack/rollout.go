@@ -26,9 +26,7 @@ func (d *deployment) writeAll(ctx context.Context, steps []deployStep, dry bool)
 
 // rollOut writes each service as soon as what it depends on is ready, and waits until all run.
 func (d *deployment) rollOut(ctx context.Context, steps []deployStep) error {
-	w := d.dc.Waiter()
-	w.OfRelease = d.release.id != ""
-	w.AsksDomains = d.release.domains != nil && d.release.domains.unchecked == nil
+	w := d.release.waiter(ctx)
 	rollout := w.Rollout(d.quiet, daemonclient.ParallelRequests(d.dc.DockerEndpoint().Host))
 	defer rollout.Close()
 	awaited := make(map[string][]compose.Dependency) // by the name of the service that others wait for
@@ -41,7 +39,6 @@ func (d *deployment) rollOut(ctx context.Context, steps []deployStep) error {
 	isMet := func(dep compose.Dependency) bool {
 		return rollout.Met(compose.ServiceName(d.name, dep.Service), dep.Condition)
 	}
-	var changed []string
 	for steps = slices.Clone(steps); len(steps) > 0; {
 		i := nextStep(steps, isMet)
 		if i < 0 {
@@ -59,18 +56,15 @@ func (d *deployment) rollOut(ctx context.Context, steps []deployStep) error {
 		} else {
 			written.Awaited = awaited[written.Name]
 			written.InitStepAdvice = compose.InitStepAdvice(d.stack, d.key(written.Name))
-			rollout.Add(ctx, written)
-			if !written.Unchanged {
-				changed = append(changed, written.Name)
-			}
+			rollout.Add(written)
 		}
 		steps = slices.Delete(steps, i, i+1)
 	}
 	d.release.allWritten(ctx)
-	if err := rollout.Wait(ctx); err != nil || d.release.domains == nil {
+	if err := rollout.Wait(ctx); err != nil {
 		return err
 	}
-	return d.release.domains.finish(ctx, changed)
+	return d.release.awaitOutcome(ctx, rollout)
 }
 
 // adviseNotDeployed says what has become of the stack after the wait for a condition of depends_on has failed.

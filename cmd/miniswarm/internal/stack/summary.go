@@ -2,7 +2,6 @@ package stack
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -33,8 +32,11 @@ func (r *release) summary(outcome string) string {
 	return fmt.Sprintf("%s of stack %s %s %.1fs", name, r.stack, outcome, time.Since(r.began).Seconds())
 }
 
-// printSuccess prints the last line of a release that has succeeded.
+// printSuccess prints what was not checked, and the last line of a release that has succeeded.
 func (r *release) printSuccess(ctx context.Context) {
+	for _, note := range r.outcome.Notes {
+		fmt.Fprintln(r.dc.Out(), note)
+	}
 	var addresses, ports []string
 	// After an error, the line only lacks its addresses.
 	services, _ := r.dc.Client().ServiceList(ctx, swarm.ServiceListOptions{Filters: filterOf(r.stack)})
@@ -63,7 +65,7 @@ func (r *release) printSuccess(ctx context.Context) {
 // failure says how a release has failed. It repeats the error's first line, which other output may have pushed away.
 func (r *release) failure(err error) string {
 	cause, _, _ := strings.Cut(apierror.WithoutRPCCode(err.Error()), "\n")
-	if errors.Is(err, errDomainWorse) && !r.rollsBack { // the cause is just above
+	if len(r.outcome.Broken) > 0 && !r.rollsBack { // the cause is just above
 		return r.summary("failed after") + "."
 	}
 	return r.summary("failed after") + ": " + cause
@@ -81,14 +83,8 @@ func (r *release) followsSuccess(ctx context.Context) bool {
 
 // withSummary ends the error of a failed deployment with the failure, what visitors get now, and the next step.
 func (r *release) withSummary(ctx context.Context, err error, failure, next string) error {
-	if answers := r.domains.lastLook(ctx); len(answers) > 0 {
-		when, changed := " now.", func(a api.DomainAnswer) bool {
-			return isDown(a.Status) || a.Status != r.domains.before[a.URL]
-		}
-		if answers = answers[:min(len(answers), maxAddresses)]; !slices.ContainsFunc(answers, changed) {
-			when = ", as before." // an API's 404 is no damage
-		}
-		failure += "\nFor visitors, " + describeAnswers(answers...) + when
+	if sites := r.visitorsGet(ctx); sites != "" {
+		failure += "\n" + sites
 	}
 	return advice.Add(err, "%s\n%s", failure, next)
 }

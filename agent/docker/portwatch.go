@@ -1,0 +1,90 @@
+package docker
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+)
+
+// watchPorts shows in the task's status that the running container has not opened a port, until it has. It checks again
+// when the domains change. The caller calls the result to end that.
+func (c *Controller) watchPorts(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() { c.reportFirstListener(ctx) })
+	wg.Go(func() {
+		pauses := retry.Pauses{Min: maxCheckPause, Max: maxReadyPause}
+		for ctx.Err() == nil {
+			var again <-chan time.Time
+			problem := c.closedPort(ctx)
+			c.showProblem(problem)
+			if problem != "" {
+				again = time.After(pauses.Next())
+			}
+			select {
+			case <-again:
+			case <-c.Readiness.changed:
+			case <-ctx.Done():
+			}
+		}
+	})
+	return func() { cancel(); wg.Wait() }
+}
+
+// closedPort describes a port of a domain or of the baseline on which the container does not listen, or returns "".
+func (c *Controller) closedPort(ctx context.Context) string {
+	told, _ := c.Readiness.Get()
+	if told.Timeout == 0 {
+		if len(told.Expected) > 0 { // the user has accepted the container as it is
+			c.Readiness.met("")
+		}
+		return ""
+	}
+	var ports []uint16
+	for _, d := range told.Domains {
+		ports = append(ports, d.Port)
+	}
+	if warnings := c.DomainWarnings(ports); len(warnings) > 0 {
+		return warnings[0]
+	}
+	expected, _ := c.expected()
+	onlyPorts := passedCause(expected) == cluster.CauseListening
+	for i := range expected {
+		expected[i].Response = protocol.Listens
+	}
+	if lack, _ := c.unmet(ctx, expected, 0); lack != "" {
+		return c.withAcceptHint(lack)
+	}
+	if onlyPorts {
+		c.Readiness.met(cluster.CauseListening)
+	}
+	return ""
+}
+
+// noteIfNotListening marks a stack's new replica that may be a database in its first initialization. The leader excuses
+// the crashes of its clients meanwhile. Waiting instead would hold up every worker that has the image of a server.
+func (c *Controller) noteIfNotListening() {
+	told, _ := c.Readiness.Get()
+	if told.HealthTimeout > 0 && c.task.Replaces == "" && c.Readiness.Cause() == "" && c.rt.Listeners != nil &&
+		len(c.allExposedPorts()) > 0 && len(c.newProbe().tcp()) == 0 {
+		c.Readiness.setCause(cluster.CauseNotListening)
+	}
+}
+
+// reportFirstListener takes back that mark.
+func (c *Controller) reportFirstListener(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, tasktime.SlowStart)
+	defer cancel()
+	pauses := retry.Pauses{Min: maxCheckPause, Max: maxReadyPause}
+	for c.Readiness.Cause() == cluster.CauseNotListening && retry.Sleep(ctx, pauses.Next()) {
+		if len(c.newProbe().tcp()) > 0 && c.IPv6Changed != nil {
+			c.Readiness.setCause(cluster.CauseListening)
+			c.IPv6Changed()
+		}
+	}
+}

@@ -1,0 +1,55 @@
+package api
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// The routes by which a command that waits learns what the leader has decided.
+const (
+	// Rollouts takes service (an ID, repeated), and since, patient and rollback as in outcome.Options.
+	Rollouts Route = "GET /miniswarm/rollouts" // map[string]outcome.Result
+	// StackOutcome takes patient.
+	StackOutcome Route = "GET /miniswarm/stacks/{id}/releases/{release}" // ReleaseOutcome
+)
+
+// ReleaseOutcome is the state of a release whose services are all stored.
+type ReleaseOutcome struct {
+	// State is rolling out, succeeded, failed or superseded.
+	State cluster.ReleaseState
+	// Reason says why it has failed, or what it waits for.
+	Reason string `json:",omitempty"`
+	// ServiceID is set if the reason is a service, and Broken if it is domains that have become worse.
+	ServiceID string         `json:",omitempty"`
+	Broken    []DomainAnswer `json:",omitempty"`
+	// Open has the domains that need more probes.
+	Open []cluster.Domain `json:"-"`
+	// Unchecked is set if a domain could not be probed.
+	Unchecked bool `json:",omitempty"`
+	// Warnings are about domains that are broken without failing the release. Notes say what was not checked.
+	Warnings, Notes []string `json:",omitempty"`
+}
+
+// String says what visitors get.
+func (a DomainAnswer) String() string {
+	site := a.URL
+	if a.Guarded {
+		site += ", behind its access restriction,"
+	}
+	return site + " gives " + statusText(a.Status)
+}
+
+// Comparison says what visitors get, and what they got with the last good release.
+func (a DomainAnswer) Comparison() string {
+	return a.String() + ", and gave " + statusText(a.Expected) + " before"
+}
+
+func statusText(status int) string {
+	if status <= 0 {
+		return "no response"
+	}
+	return strings.TrimSpace(fmt.Sprint(status, " ", http.StatusText(status)))
+}

@@ -1,0 +1,133 @@
+// Package outcome decides whether a rollout is progressing, has succeeded or has failed, and why.
+//
+// [Evaluate] does that for a service, and [EvaluateSite] for a domain. The leader calls them for a command that waits,
+// and for the history of a stack if none does. Package readiness decides when a single replica is running.
+package outcome
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
+	"github.com/miniswarm/miniswarm/internal/service/errorrate"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+)
+
+// State is the state of a rollout. The values are part of the API.
+type State string
+
+// The states of a rollout.
+const (
+	Progressing State = "progressing"
+	Succeeded   State = "succeeded"
+	Failed      State = "failed"
+)
+
+// Options describe the command that has started a rollout.
+type Options struct {
+	// Since is when the rollout began, by the leader's clock. Zero stands for the service's last change.
+	Since time.Time
+	// Patient counts only failures that are final. A command with --timeout sets it.
+	Patient bool
+	// Rollback is set if the service was asked to roll back, so that this is no failure.
+	Rollback bool
+	// MinUptime is how long replicas must run, if that is longer than the monitor period.
+	MinUptime time.Duration
+}
+
+// Rollout is a service at one moment. All times are the leader's.
+type Rollout struct {
+	Options
+	Now     time.Time
+	Service swarm.Service
+	// Tasks are those with the service's present spec.
+	Tasks []swarm.Task
+	// Peers returns the tasks of the stack's other services. It may be nil.
+	Peers func() []swarm.Task
+}
+
+// Result is the state of a service's rollout.
+type Result struct {
+	State State
+	// Failure is the code of a failure, and Reason explains it.
+	Failure Failure `json:",omitempty"`
+	Reason  string  `json:",omitempty"`
+	Counts  Counts
+}
+
+// Err returns nil, or the reason of a failure. The error matches its [Failure].
+func (r Result) Err() error {
+	if r.State != Failed {
+		return nil
+	}
+	return resultError{r.Failure, r.Reason}
+}
+
+type resultError struct {
+	failure Failure
+	reason  string
+}
+
+func (e resultError) Error() string { return e.reason }
+func (e resultError) Unwrap() error { return e.failure }
+
+// Evaluate returns the state of a service's rollout.
+func Evaluate(r Rollout) Result {
+	svc := r.Service
+	r.Tasks = slices.DeleteFunc(slices.Clone(r.Tasks), func(t swarm.Task) bool { return IsObsolete(svc, t) })
+	slices.SortStableFunc(r.Tasks, func(a, b swarm.Task) int { return a.CreatedAt.Compare(b.CreatedAt) })
+	update := r.ownUpdate()
+	r.Since = r.latest(cmp.Or(r.Since, *cmp.Or(update.StartedAt, &svc.UpdatedAt)))
+
+	result := Result{State: Progressing, Counts: r.count()}
+	switch {
+	case update.State == swarm.UpdateStatePaused, update.State == swarm.UpdateStateRollbackPaused:
+		return result.failed(ErrPaused, update.Message)
+	case update.State == swarm.UpdateStateRollbackCompleted && !r.Rollback:
+		return result.failed(ErrRolledBack, rollbackReason(&update))
+	case !r.isReady(result.Counts, update.State):
+		if failure := r.failure(); failure != "" {
+			return result.failed(failure, "")
+		}
+	case update.State == swarm.UpdateStateRollbackStarted && !r.Rollback: // the next command must not interrupt it
+	case !errorrate.Judging(&svc):
+		result.State = Succeeded
+	}
+	return result
+}
+
+func (r Result) failed(failure Failure, reason string) Result {
+	r.State, r.Failure, r.Reason = Failed, failure, cmp.Or(reason, failure.Error())
+	return r
+}
+
+// ownUpdate returns the service's update status, unless that update had ended before the rollout began.
+func (r Rollout) ownUpdate() swarm.UpdateStatus {
+	u := r.Service.UpdateStatus
+	if u == nil || u.CompletedAt != nil && r.latest(*u.CompletedAt).Before(r.latest(r.Since)) {
+		return swarm.UpdateStatus{}
+	}
+	return *u
+}
+
+// rollbackReason adds the error rate, because no failed task shows that cause.
+func rollbackReason(u *swarm.UpdateStatus) string {
+	if details := statuscode.UpdateIn(u); details.ErrorRate == cluster.ErrorRateWorse {
+		return ErrRolledBack.Error() + " " + details.Why
+	}
+	return ErrRolledBack.Error()
+}
+
+// latest returns the last of the times that are not in the future.
+func (r Rollout) latest(times ...time.Time) (last time.Time) {
+	for _, at := range times {
+		if wallclock.Past(at, r.Now).After(last) {
+			last = at
+		}
+	}
+	return last
+}

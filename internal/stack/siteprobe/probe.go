@@ -1,0 +1,71 @@
+// Package siteprobe finds out what visitors get at the domains of a stack. Package releases evaluates the results.
+package siteprobe
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
+)
+
+// Send has a node's proxy request each domain once. After an error, all statuses are [outcome.NotProbed].
+func Send(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, probe domain.Probe) ([]int, error) {
+	if len(probe.Domains) == 0 {
+		return nil, nil
+	}
+	notProbed := slices.Repeat([]int{outcome.NotProbed}, len(probe.Domains))
+	nodes := slices.DeleteFunc(slices.Collect(snap.Nodes()), func(n *cluster.Node) bool {
+		return n.Status.State != swarm.NodeStateReady || n.NoDataPlane ||
+			n.FeatureLevel() < cluster.FeatureDomainCheck.Level
+	})
+	if len(nodes) == 0 {
+		return notProbed, errors.New("no node with a proxy is ready")
+	}
+	ctx, cancel := context.WithTimeout(ctx, probe.Limit+tasktime.ResponseTimeout)
+	defer cancel()
+	n := nodes[rand.IntN(len(nodes))] // so that the trouble of one node decides nothing
+	statuses, err := nodecall.Ask[[]int](ctx, dial, n.ID, http.MethodPost, domain.ProbePath, probe)
+	if err == nil && len(statuses) != len(probe.Domains) {
+		err = errors.New("its response is incomplete")
+	}
+	if err != nil {
+		return notProbed, fmt.Errorf("cannot ask node %s: %w", nodename.Of(n), err)
+	}
+	return statuses, nil
+}
+
+// Before returns the status of each domain by URL, for a release that is about to begin. A domain that is down gets
+// further tries, unless it is slow: the release may be its repair.
+func Before(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, domains []cluster.Domain) map[string]int {
+	const tries = 3
+	before, began := make(map[string]int), time.Now()
+	for range tries {
+		statuses, err := Send(ctx, dial, snap, domain.Probe{Domains: domains, Limit: tasktime.ResponseTimeout})
+		var down []cluster.Domain
+		for i, d := range domains {
+			if _, known := before[d.URL()]; !known || err == nil {
+				before[d.URL()] = statuses[i]
+			}
+			if outcome.IsDown(statuses[i]) {
+				down = append(down, d)
+			}
+		}
+		if err == nil && time.Since(began) >= tasktime.ResponseTimeout {
+			break
+		}
+		domains = down
+	}
+	return before
+}

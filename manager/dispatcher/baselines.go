@@ -1,0 +1,209 @@
+package dispatcher
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/beat"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
+	"github.com/miniswarm/miniswarm/internal/service/readiness"
+	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
+)
+
+// maxObservations is how many services are observed at a time in the background.
+const maxObservations = 16
+
+// baselines observes what the replicas of each service do, and stores that once the cluster's feature level allows it.
+type baselines struct {
+	d *Dispatcher
+
+	mu       sync.Mutex
+	services map[string]*observedService // by ID
+}
+
+// observedService is what this leader has seen of a service.
+type observedService struct {
+	// observing is held during an observation, and guards refreshedFor: the spec whose update has had its observation.
+	observing    sync.Mutex
+	refreshedFor swarm.Version
+
+	// The other fields are guarded by baselines.mu.
+	baseline readiness.Baseline
+	known    bool
+	// reported identifies the replica's status to which next belongs. next is zero if no observation is to come.
+	reported, next time.Time
+}
+
+// of returns the baseline of a service, nil if it has none.
+func (b *baselines) of(snap *cluster.Snapshot, serviceID string) readiness.Baseline {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if o := b.services[serviceID]; o != nil && o.known {
+		return o.baseline
+	}
+	if stored := snap.Baseline(serviceID); stored != nil {
+		return stored.Ports
+	}
+	return nil
+}
+
+func (b *baselines) service(id string) *observedService {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.services[id] == nil {
+		b.services[id] = &observedService{}
+	}
+	return b.services[id]
+}
+
+// observe replaces the baseline of a service, and reports whether it could. next is nil, or a task of an update, for
+// which one observation is enough.
+func (b *baselines) observe(ctx context.Context, serviceID string, next *cluster.Task) bool {
+	ctx, cancel := context.WithTimeout(ctx, tasktime.ErrorGrace)
+	defer cancel()
+	o := b.service(serviceID)
+	o.observing.Lock()
+	defer o.observing.Unlock()
+	if next != nil && o.refreshedFor == next.SpecVersion {
+		return true
+	}
+	snap := b.d.cfg.Store.Snapshot()
+	svc := snap.Service(serviceID)
+	if svc == nil {
+		return false
+	}
+	baseline, ok := readiness.Observe(snap, svc, next, replicaNodes{ctx, b.d})
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !ok {
+		o.next = time.Now().Add(tasktime.StallTimeout)
+		return false
+	}
+	o.baseline, o.known = baseline, true
+	if next != nil {
+		o.refreshedFor = next.SpecVersion
+	}
+	return true
+}
+
+// run observes services in the background and stores the results, until ctx ends.
+func (b *baselines) run(ctx context.Context) error {
+	var observations errgroup.Group
+	observations.SetLimit(maxObservations)
+	for beat.Wait(ctx, time.Second) {
+		snap := b.d.cfg.Store.Snapshot()
+		if changes := b.unstored(snap); len(changes) > 0 {
+			if _, err := b.d.cfg.Store.Propose(ctx, &cluster.Txn{Time: time.Now(), Changes: changes}); err != nil {
+				b.d.cfg.Logger.Debug("baselines not stored; retrying", "err", err)
+			}
+		}
+		for svc := range snap.Services() {
+			if b.takeDue(snap, svc, time.Now()) {
+				observations.Go(func() error {
+					b.observe(ctx, svc.ID, nil)
+					return nil
+				})
+			}
+		}
+	}
+	_ = observations.Wait() // no function returns an error
+	return context.Cause(ctx)
+}
+
+// takeDue reports whether a service is to be observed now, and plans the next time. A program may open a port long
+// after its start, so it is observed whenever its age has doubled, until the ready timeout is over.
+func (b *baselines) takeDue(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) bool {
+	t := readiness.Settled(snap, svc)
+	if t == nil {
+		return false
+	}
+	reported := tasktime.Reported(t)
+	age := wallclock.Age(reported, now)
+	o := b.service(svc.ID)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if age < tasktime.ListenGrace || o.reported.Equal(reported) && (o.next.IsZero() || now.Before(o.next)) {
+		return false
+	}
+	o.reported, o.next = reported, time.Time{}
+	if age < tasktime.DefaultReadyTimeout {
+		o.next = now.Add(age)
+	}
+	return true
+}
+
+// unstored forgets removed services, and returns the changes that bring the store up to date. Nobody has asked for an
+// observation, so it does not raise the feature level.
+func (b *baselines) unstored(snap *cluster.Snapshot) (changes []cluster.Change) {
+	const maxChanges = 200
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	maps.DeleteFunc(b.services, func(id string, _ *observedService) bool { return snap.Service(id) == nil })
+	if snap.FeatureLevel() < cluster.FeatureBaselines.Level {
+		return nil
+	}
+	for stored := range snap.Objects(cluster.KindBaseline) {
+		if snap.Service(stored.ObjectID()) == nil {
+			changes = append(changes, cluster.RemoveSeen(stored))
+		}
+	}
+	for svc := range snap.Services() {
+		switch o, stored := b.services[svc.ID], snap.Baseline(svc.ID); {
+		case o == nil || !o.known:
+		case stored == nil && len(o.baseline) > 0:
+			changes = append(changes, cluster.CreateOf(&cluster.Baseline{ID: svc.ID, Ports: o.baseline}))
+		case stored != nil && !slices.Equal(stored.Ports, o.baseline):
+			changes = append(changes, cluster.UpdateOf(&cluster.Baseline{ID: svc.ID, Meta: stored.Meta, Ports: o.baseline}))
+		}
+	}
+	return changes[:min(len(changes), maxChanges)]
+}
+
+// replicaNodes implements [readiness.Replicas] for one observation, which ends with ctx.
+type replicaNodes struct {
+	ctx context.Context
+	d   *Dispatcher
+}
+
+func (n replicaNodes) Responses(t *cluster.Task, at []protocol.Target) ([]protocol.Response, error) {
+	return askReplica[protocol.Response](n.ctx, n.d, t, http.MethodPost, at)
+}
+
+func (n replicaNodes) Exposed(t *cluster.Task) ([]protocol.Expectation, error) {
+	return askReplica[protocol.Expectation](n.ctx, n.d, t, http.MethodGet, nil)
+}
+
+// askReplica returns what the node of a task says about it. Nodes of earlier releases do not tell.
+func askReplica[T any](
+	ctx context.Context, d *Dispatcher, t *cluster.Task, method string, at []protocol.Target,
+) ([]T, error) {
+	ctx, cancel := context.WithTimeout(ctx, tasktime.ResponseTimeout+time.Second) // leave time for another replica
+	defer cancel()
+	d.awaitFirstSession(ctx, t.NodeID)
+	d.mu.Lock()
+	s := d.sessions[t.NodeID]
+	d.mu.Unlock()
+	if s == nil || !s.checksReadiness.Load() {
+		return nil, fmt.Errorf("node %s is not connected, or runs an earlier version", t.NodeID)
+	}
+	responses, err := nodecall.Ask[[]T](ctx, d.Dial, t.NodeID, method, protocol.PathReadiness+t.ID, at)
+	if err != nil {
+		d.cfg.Logger.Debug("cannot observe replica", "task", t.ID, "err", err)
+		return nil, err
+	}
+	if now := d.cfg.Store.Snapshot().Task(t.ID); now == nil || !now.Running() {
+		return nil, fmt.Errorf("task %s may have closed its ports, because it is stopping", t.ID)
+	}
+	return responses, nil
+}
