@@ -138,7 +138,7 @@ func (m *Mesh) convergeIPv6(ctx context.Context, in plan.Input, four plan.State,
 		return false
 	}
 	var err error
-	in.Ports, err = v.listen(in.Ports)
+	in.Ports, err = v.listen(in)
 	if reread || !v.known && v.unusable == nil {
 		v.known, v.unusable = false, v.Prepare(ctx)
 		v.firewalld = v.table.BesideFirewalld() && firewalldChecksSources()
@@ -171,11 +171,11 @@ func (m *Mesh) convergeIPv6(ctx context.Context, in plan.Input, four plan.State,
 	return changed
 }
 
-// listen opens a proxy for each port with replicas, and closes the others. It returns the ports that have one.
-// A port on which another process answers IPv6 clients is left to that process.
-func (v *IPv6) listen(published []plan.PublishedPort) (open []plan.PublishedPort, err error) {
-	published = slices.DeleteFunc(slices.Clone(published), func(p plan.PublishedPort) bool {
-		return len(p.Backends) == 0 || p.Published == 0 || p.Addr.Is4()
+// listen opens a proxy for each port that has replicas or is held, and closes the others. It returns the ports that
+// have one. A port on which another process answers IPv6 clients is left to that process.
+func (v *IPv6) listen(in plan.Input) (open []plan.PublishedPort, err error) {
+	published := slices.DeleteFunc(slices.Clone(in.Ports), func(p plan.PublishedPort) bool {
+		return len(p.Backends) == 0 && !in.Holds(p.ServiceID) || p.Published == 0 || p.Addr.Is4()
 	})
 	// Closing comes first, because a port may move from all addresses to one.
 	wanted, released := portKeys(published), releasedPorts{}
@@ -282,7 +282,7 @@ func (v *IPv6) clearKernel(ctx context.Context) error {
 // remove also ends the proxies, and restores the machine's settings.
 func (v *IPv6) remove(ctx context.Context) error {
 	v.ingress.Store(nil)
-	_, err := v.listen(nil)
+	_, err := v.listen(plan.Input{})
 	if v.installed.Load() {
 		err = errors.Join(err, v.clearKernel(ctx), v.tracked.ForgetOurs(ctx))
 	}
@@ -297,6 +297,6 @@ func (v *IPv6) remove(ctx context.Context) error {
 }
 
 func (v *IPv6) close() error {
-	_, err := v.listen(nil)
+	_, err := v.listen(plan.Input{})
 	return errors.Join(err, v.table.Close(), v.tracked.Close(), v.stale.close())
 }

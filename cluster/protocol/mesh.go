@@ -3,6 +3,7 @@ package protocol
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -43,6 +44,9 @@ type BackendChanges struct {
 	Remove []string  `json:",omitempty"`
 }
 
+// HandoverLimit is how long requests and connections wait for the successor of a service's only replica.
+const HandoverLimit = 30 * time.Second
+
 // MeshService has the published ports of a service, its names on overlay networks, and the replicas behind both.
 // Ports, networks and aliases are those of the spec, followed by those that only older replicas still have.
 type MeshService struct {
@@ -61,6 +65,9 @@ type MeshService struct {
 	// Handover is set if the service has domains, and the cluster has chosen to replace or move its only replica. It
 	// stays set while the successor runs, because only a proxy finds out when that begins to listen.
 	Handover bool `json:",omitempty"`
+	// Hold is set for the part of a handover in which no replica runs, with or without domains. New TCP connections then
+	// wait instead of being refused. It is never set for a member of a replicated store.
+	Hold bool `json:",omitempty"`
 	// Backends are sorted by task id.
 	Backends []Backend
 }

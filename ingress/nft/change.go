@@ -55,6 +55,13 @@ func (t *Table) change(conn *nftables.Conn, d plan.TableDiff) error {
 		collect(&b, setExemptBridged, d.Exempt, one(loopElement))
 		collect(&b, setReachableBridged, d.Reachable, one(addressElement))
 	}
+	collect(&b, setNotHeld, d.NotHeld, one(loopElement))
+	for _, k := range d.Held.Del {
+		b.del(heldSet(k), keyElement(k))
+	}
+	for _, k := range d.Held.Add {
+		b.add(heldSet(k), keyElement(k))
+	}
 	collect(&b, setVNIs, d.VNIs, one(vniElement))
 	for _, p := range slices.Concat(d.Ports, d.Virtuals) {
 		if err := t.changePort(conn, &b, p); err != nil {

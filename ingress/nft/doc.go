@@ -23,6 +23,8 @@
 // ARP packets for virtual addresses on VXLAN devices. If the kernel does not support that family, another node may
 // answer a container. This works too, with a detour.
 //
+// While the only replica of a service is replaced, new TCP connections wait instead of being refused (hold.go).
+//
 // The tables for IPv6 are made by the same code (family.go). ipv6.go has the rules that IPv4 does not need.
 //
 // All changes of one call are one transaction, also when the table is made anew: the kernel applies all of them or

@@ -135,6 +135,11 @@ func (f *Fake) Walk(p Packet) Fate {
 	// prerouting or output, nat: enter
 	if p.ToSelf {
 		port, mark, found := frontend(t, p)
+		held := p.Protocol == plan.TCP && !p.Established && slices.Contains(t.Held, port.PortKey)
+		if held && len(port.Backends) == 0 {
+			fate.Verdict = Dropped // input: refuse
+			return fate
+		}
 		if found && (len(port.Backends) == 0 || p.Established) {
 			fate.Verdict = Refused // input: refuse
 			return fate

@@ -17,8 +17,12 @@ const (
 	setBound         = "bound"          // address . protocol . port
 )
 
+func (f *family) boundType() nftables.SetDatatype {
+	return nftables.MustConcatSetType(f.addrType, nftables.TypeInetProto, nftables.TypeInetService)
+}
+
 func (f *family) boundSets() []*nftables.Set {
-	key := nftables.MustConcatSetType(f.addrType, nftables.TypeInetProto, nftables.TypeInetService)
+	key := f.boundType()
 	return []*nftables.Set{
 		{
 			Table: f.table, Name: setBoundDispatch, IsMap: true, Concatenation: true, KeyType: key,

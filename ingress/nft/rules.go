@@ -86,7 +86,7 @@ func (f *family) sharedSets() []*nftables.Set {
 		{Table: f.bridgeTable, Name: setKept, KeyType: f.addrType},
 		f.selfSet(),
 	}
-	sets = slices.Concat(sets, f.boundSets(), f.memberSets(), f.reachableSets())
+	sets = slices.Concat(sets, f.boundSets(), f.memberSets(), f.reachableSets(), f.heldSets())
 	if f == ipv6 {
 		sets = append(sets, &nftables.Set{
 			Table: f.table, Name: setEntries, IsMap: true,
@@ -162,8 +162,7 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 		{chain("refuse", nftables.ChainTypeFilter, nftables.ChainHookInput, -10), slices.Concat(members, f.only(ipv4,
 			protectNames(unix.IPPROTO_UDP),
 			protectNames(unix.IPPROTO_TCP),
-		), f.refuseBound(), f.only(ipv4,
-			keepNames(),
+		), f.holdAddresses(), f.refuseBound(), f.only(ipv4, keepNames()), f.holdPorts(), f.only(ipv4,
 			rule{"no backend: reset", match(protocol(unix.IPPROTO_TCP), newConnection(), loadPort(),
 				[]expr.Any{inSet(setPublished), &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}})},
 			rule{"no backend: unreachable", match(protocol(unix.IPPROTO_UDP), newConnection(), loadPort(),
@@ -198,8 +197,10 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 		}, slices.Concat(
 			f.masqueradedClients(base), f.keepOwnSource(base), f.engineClients(base), f.leaveOverlays(),
 		)...)},
+		f.holdOwnChain(),
 		f.keepChain(),
 	}
+	chains = append(chains, f.holdChains()...)
 	if base.BridgesFiltered {
 		chains = append(chains, f.clientAddressChain())
 	}

@@ -42,6 +42,8 @@ type TableDiff struct {
 	Entries   Change[Entry]
 	Reachable Change[netip.Addr]
 	Exempt    Change[Loop]
+	Held      Change[PortKey]
+	NotHeld   Change[Loop]
 	Ports     []PortChange
 	Virtuals  []PortChange
 }
@@ -71,7 +73,7 @@ type Slot struct {
 func (d TableDiff) Empty() bool {
 	return !d.Rebuild && d.Guarded.Empty() && d.Inside.Empty() && d.Loops.Empty() && d.Peers.Empty() &&
 		d.Bridges.Empty() && d.Entries.Empty() && d.Members.Empty() && d.VNIs.Empty() && d.Reachable.Empty() &&
-		d.Exempt.Empty() && len(d.Ports) == 0 && len(d.Virtuals) == 0
+		d.Exempt.Empty() && d.Held.Empty() && d.NotHeld.Empty() && len(d.Ports) == 0 && len(d.Virtuals) == 0
 }
 
 // Empty reports whether there are no changes.
@@ -112,6 +114,8 @@ func CompareTables(from, to Table) TableDiff {
 
 		Exempt:    change(from.Exempt, to.Exempt, compareLoop),
 		Reachable: change(from.Reachable, to.Reachable, compareAddr),
+		Held:      change(from.Held, to.Held, comparePortKey),
+		NotHeld:   change(from.NotHeld, to.NotHeld, compareLoop),
 		Ports:     changePorts(from.Ports, to.Ports),
 		Virtuals:  changePorts(from.Virtuals, to.Virtuals),
 	}
@@ -223,6 +227,8 @@ func (t *Table) Normalize() {
 	t.Reachable = sorted(t.Reachable, compareAddr)
 	t.VNIs = sorted(t.VNIs, cmp.Compare[uint32])
 	t.Entries = sorted(t.Entries, compareEntry)
+	t.Held = sorted(t.Held, comparePortKey)
+	t.NotHeld = sorted(t.NotHeld, compareLoop)
 	slices.SortFunc(t.Ports, ComparePorts)
 	slices.SortFunc(t.Virtuals, ComparePorts)
 }
@@ -286,7 +292,9 @@ func comparePeer(a, b PeerMark) int {
 }
 
 // ComparePorts orders the ports, or the virtual addresses, of a Table.
-func ComparePorts(a, b Port) int {
+func ComparePorts(a, b Port) int { return comparePortKey(a.PortKey, b.PortKey) }
+
+func comparePortKey(a, b PortKey) int {
 	return cmp.Or(compareAddr(a.Virtual, b.Virtual), cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Port, b.Port),
 		compareAddr(a.Addr, b.Addr))
 }

@@ -97,6 +97,7 @@ func replacePart(s, before, after State) State {
 	s.Routes = replace(s.Routes, before.Routes, after.Routes, compareRoute)
 	s.Backends = replace(s.Backends, before.Backends, after.Backends, compareAddr)
 	s.Table.Loops = replace(s.Table.Loops, before.Table.Loops, after.Table.Loops, compareLoop)
+	s.Table.NotHeld = replace(s.Table.NotHeld, before.Table.NotHeld, after.Table.NotHeld, compareLoop)
 	s.Table.Ports = replaceSlots(s.Table.Ports, before.Table.Ports, after.Table.Ports)
 	s.Table.Virtuals = replaceSlots(s.Table.Virtuals, before.Table.Virtuals, after.Table.Virtuals)
 	s.Table.Entries = replace(s.Table.Entries, before.Table.Entries, after.Table.Entries, compareEntry)
@@ -278,6 +279,7 @@ func cloneInput(in Input) Input {
 	in.Self, in.Networks = cloneNode(in.Self), slices.Clone(in.Networks)
 	in.Peers, in.Ports, in.Virtuals = slices.Clone(in.Peers), slices.Clone(in.Ports), slices.Clone(in.Virtuals)
 	in.Proxied, in.Exempt = slices.Clone(in.Proxied), slices.Clone(in.Exempt)
+	in.Held = slices.Clone(in.Held)
 	for i, p := range in.Peers {
 		in.Peers[i] = cloneNode(p)
 	}

@@ -51,6 +51,7 @@ func TestIncrementalAgreesWithBuild(t *testing.T) {
 		var c Incremental
 		var prev *State
 		for step := range 100 {
+			in.Held = []string{"s"}[:step/30%2]
 			for range 1 + r.IntN(3) {
 				k := r.IntN(3)
 				list, peer := backendLists(in)[k], &in.Peers[r.IntN(len(in.Peers))]

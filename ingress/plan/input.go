@@ -31,6 +31,8 @@ type Input struct {
 	Exempt []Loop
 	// Virtuals are the virtual addresses of services. Those on other networks than this node's are ignored.
 	Virtuals []Virtual
+	// Held are the sorted ids of the services whose new TCP connections wait instead of being refused.
+	Held []string
 	// ProbeKey authenticates probes between nodes. It is the same on all nodes of a cluster. Without a key no direct
 	// route is probed, and all traffic between nodes uses VXLAN. The plan itself does not depend on it.
 	ProbeKey []byte

@@ -159,7 +159,7 @@ func (b *builder6) published(in Input, o Overlay, four State) {
 			done[key] = true
 			six := b.port(four.Table.Ports[i], p.Backends, s, byNode)
 			six.PortKey = key
-			b.out.Table.Ports = append(b.out.Table.Ports, six)
+			b.out.Table.addPort(six, in.Holds(p.ServiceID))
 		}
 	}
 	b.out.Routes = slices.Grow(b.out.Routes, len(b.used))
@@ -180,7 +180,7 @@ func (b *builder6) virtuals(in Input, four State) {
 		}
 		if i, ok := slices.BinarySearchFunc(four.Table.Virtuals, Port{PortKey: key}, ComparePorts); ok {
 			done[key] = true
-			b.out.Table.Virtuals = append(b.out.Table.Virtuals, b.port(four.Table.Virtuals[i], v.Backends, s, nil))
+			b.out.Table.addVirtual(b.port(four.Table.Virtuals[i], v.Backends, s, nil), in.Holds(v.ServiceID))
 			b.out.Addresses = append(b.out.Addresses, Address{BridgeName(v.NetworkID), s.To6(v.Addr)})
 		}
 	}

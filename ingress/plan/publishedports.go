@@ -47,7 +47,7 @@ func (b *builder) published(prev *State) {
 		}
 		owner[key] = cmp.Or(p.Name, p.ServiceID)
 		serving := b.reach(p.Name, p.Backends, peers, far)
-		b.out.Table.Ports = append(b.out.Table.Ports, b.port4(key, p.BySource, serving, p.Target, before[key]))
+		b.out.Table.addPort(b.port4(key, p.BySource, serving, p.Target, before[key]), b.in.Holds(p.ServiceID))
 	}
 	for _, p := range b.in.Proxied {
 		if b.ingress == nil {

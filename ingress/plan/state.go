@@ -161,6 +161,10 @@ type Table struct {
 	Ports []Port
 	// Virtuals are the virtual addresses of services. The port in their keys and backends is 0.
 	Virtuals []Port
+	// Held are the TCP ports and virtual IPs at which new TCP connections wait instead of being refused.
+	Held []PortKey
+	// NotHeld pairs each held virtual IP with its own replicas, which would wait for themselves.
+	NotHeld []Loop
 }
 
 // Base has the values in the rules themselves. They hardly ever change.

@@ -57,7 +57,7 @@ func (b *builder) virtuals(prev *State) {
 			}
 		}
 		b.out.Addresses = append(b.out.Addresses, Address{Device: o.Bridge, Addr: v.Addr})
-		b.out.Table.Virtuals = append(b.out.Table.Virtuals,
-			b.port4(PortKey{Virtual: v.Addr}, v.BySource, serving, 0, before[v.Addr]))
+		port := b.port4(PortKey{Virtual: v.Addr}, v.BySource, serving, 0, before[v.Addr])
+		b.out.Table.addVirtual(port, b.in.Holds(v.ServiceID))
 	}
 }

@@ -24,8 +24,7 @@ func domainsOf(s *cluster.Service) serviceDomains {
 }
 
 // addDomains completes the entry of the service.
-func (d *serviceDomains) addDomains(s *protocol.MeshService, snap *cluster.Snapshot) {
-	s.Handover = len(d.list) > 0 && inHandover(snap, d.obj.ID)
+func (d *serviceDomains) addDomains(s *protocol.MeshService) {
 	if s.Domains, s.Guarded = d.list, d.guarded; d.guarded {
 		s.Domains = nil
 		for _, listed := range d.list {

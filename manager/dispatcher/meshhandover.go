@@ -1,16 +1,41 @@
 package dispatcher
 
 import (
+	"cmp"
+
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
+	"github.com/miniswarm/miniswarm/internal/service/members"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
-// inHandover returns [protocol.MeshService.Handover] for a service with domains.
-func inHandover(snap *cluster.Snapshot, serviceID string) (found bool) {
+// followsHandover reports whether the service's entry depends on inHandover.
+func (s *meshService) followsHandover() bool { return len(s.domains.list) > 0 || s.lastResort }
+
+// addHandover tells the nodes whether requests and connections wait.
+func (s *meshService) addHandover(entry *protocol.MeshService, snap *cluster.Snapshot) {
+	if !s.followsHandover() || !inHandover(snap, s.obj) {
+		return
+	}
+	entry.Handover = len(s.domains.list) > 0
+	// The snapshot may be ahead of the replicas. The hold must not end before the successor is in the table.
+	for _, r := range s.replicas {
+		if r.task.Running() {
+			return
+		}
+	}
+	// A refusal sends the clients of a replicated store to its other members.
+	isMember := members.Possible(&s.obj.Spec) && members.Find(snap.Services()).Has(s.obj.ID)
+	entry.Hold = !isMember
+}
+
+// inHandover reports whether the cluster has chosen to replace or move the only replica of a service.
+func inHandover(snap *cluster.Snapshot, svc *cluster.Service) (found bool) {
 	slot := ""
-	for t := range snap.TasksOfService(serviceID) {
+	for t := range snap.TasksOfService(svc.ID) {
 		if !t.Wanted() || t.OneOff != nil {
 			continue
 		}
@@ -19,7 +44,45 @@ func inHandover(snap *cluster.Snapshot, serviceID string) (found bool) {
 		}
 		slot, found = t.SlotName(), found || plannedSuccessor(snap, t)
 	}
-	return found
+	return found || mayRollBack(snap, svc)
+}
+
+// mayRollBack reports whether an update of a service's only replica is so recent that a rollback may still follow a
+// crash. It compares stored times only, so that every leader computes the same table. If no task changes any more, the
+// nodes end the wait by their own clocks.
+func mayRollBack(snap *cluster.Snapshot, svc *cluster.Service) bool {
+	if mode := svc.Spec.Mode.Replicated; mode == nil || mode.Replicas != nil && *mode.Replicas != 1 {
+		return false
+	}
+	status := cmp.Or(svc.UpdateStatus, &swarm.UpdateStatus{})
+	began := *cmp.Or(status.StartedAt, &svc.UpdatedAt)
+	lastChange := svc.UpdatedAt
+	var newest *cluster.Task
+	for t := range snap.TasksOfService(svc.ID) {
+		if t.OneOff != nil {
+			continue
+		}
+		if newest == nil || t.SpecVersion.Index > newest.SpecVersion.Index {
+			newest = t
+		}
+		if t.UpdatedAt.After(lastChange) {
+			lastChange = t.UpdatedAt
+		}
+		if t.SpecVersion != svc.SpecVersion && t.Status.State == swarm.TaskStateShutdown && t.UpdatedAt.After(began) {
+			began = t.UpdatedAt // the old replica has served during the image's pull
+		}
+	}
+	if newest == nil || wallclock.Age(began, lastChange) >= protocol.HandoverLimit {
+		return false
+	}
+	switch status.State {
+	case swarm.UpdateStateUpdating, swarm.UpdateStatePaused, swarm.UpdateStateRollbackStarted:
+		return true
+	case "": // a stack's rollback stores a spec, which has no status until the orchestrator has seen it
+		outdated, _ := newest.Differs(svc)
+		return outdated
+	}
+	return false
 }
 
 // plannedSuccessor reports whether a task takes over from one that has not failed, and nothing is in its way.

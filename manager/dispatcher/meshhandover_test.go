@@ -2,15 +2,18 @@ package dispatcher
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -94,6 +97,7 @@ func TestWhatVisitorsOfOneReplicaGet(t *testing.T) {
 			s := *w.Snapshot().Service(webService)
 			s.PreviousSpec, s.PreviousSpecVersion = new(s.Spec), s.SpecVersion
 			s.SpecVersion.Index++
+			s.UpdateStatus = nil
 			s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: image}
 			s.Spec.UpdateConfig = &swarm.UpdateConfig{Parallelism: 1, FailureAction: onFailure}
 			return w.Commit(cluster.UpdateOf(&s))
@@ -107,6 +111,23 @@ func TestWhatVisitorsOfOneReplicaGet(t *testing.T) {
 		"an update":             {update("next", "pause"), "answer wait answer"},
 		"a failed update":       {update("sick", "pause"), "answer wait 503"},
 		"an automatic rollback": {update("sick", "rollback"), "answer wait answer"},
+		"a stack's rollback after several attempts": {func(w *simulate.World, n *cluster.Node) error {
+			if err := update("sick", "pause")(w, n); err != nil {
+				return err
+			}
+			for range w.Until(w.Now().Add(20 * time.Second)) {
+				if !inHandover(w.Snapshot(), w.Snapshot().Service(webService)) {
+					return errors.New("visitors do not wait for the rollback")
+				}
+			}
+			if err := update("first", "pause")(w, n); err != nil {
+				return err
+			}
+			if !inHandover(w.Snapshot(), w.Snapshot().Service(webService)) {
+				return errors.New("visitors do not wait for the orchestrator")
+			}
+			return nil
+		}, "answer wait answer"},
 		"a drain": {
 			func(w *simulate.World, n *cluster.Node) error { return w.UpdateNodes(drain, n) }, "answer wait answer",
 		},
@@ -137,7 +158,7 @@ func TestWhatVisitorsOfOneReplicaGet(t *testing.T) {
 				switch since = w.Now(); {
 				case slices.ContainsFunc(tasks(), (*cluster.Task).Running):
 					state = "answer"
-				case inHandover(w.Snapshot(), webService):
+				case inHandover(w.Snapshot(), w.Snapshot().Service(webService)):
 					state = "wait"
 				default:
 					state = "503"
@@ -145,6 +166,57 @@ func TestWhatVisitorsOfOneReplicaGet(t *testing.T) {
 			}
 			if got := strings.Join(slices.Compact(append(seen, state)), " "); got != c.want {
 				t.Errorf("visitors get %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+func TestConnectionsAreHeldUntilTheSuccessorRuns(t *testing.T) {
+	asMember := func(s *cluster.Service) {
+		s.Spec.Labels = map[string]string{stacklabel.Key: "shop"}
+		s.Spec.Mode.Replicated = &swarm.ReplicatedService{}
+		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
+			Image: "etcd", Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: s.ID, Target: "/data"}},
+		}
+	}
+	for peers, held := range map[int]bool{0: true, 2: false} {
+		inWorld(t, func(w *world) {
+			w.editWeb(asMember)
+			for i := range peers {
+				peer := &cluster.Service{}
+				peer.ID, peer.Spec.Name = fmt.Sprint("peer", i), fmt.Sprint("web", i)
+				asMember(peer)
+				w.commit(cluster.CreateOf(peer))
+			}
+			w.run("old", "n1")
+			next := *w.task("old")
+			next.ID, next.Replaces = "next", "old"
+			next.DesiredState, next.Status.State = swarm.TaskStateReady, swarm.TaskStateAssigned
+			w.commit(cluster.CreateOf(&next))
+			agent := w.connect("n1")
+			defer agent.close()
+			for _, step := range []struct {
+				task           string
+				desired, state swarm.TaskState
+				want           bool
+			}{
+				{"next", swarm.TaskStateReady, swarm.TaskStateReady, false},
+				{"old", swarm.TaskStateShutdown, swarm.TaskStateRunning, held},
+				{"old", swarm.TaskStateShutdown, swarm.TaskStateShutdown, held},
+				{"next", swarm.TaskStateRunning, swarm.TaskStateStarting, held},
+				{"next", swarm.TaskStateRunning, swarm.TaskStateRunning, false},
+				{"next", swarm.TaskStateRunning, swarm.TaskStateFailed, false},
+			} {
+				task := *w.task(step.task)
+				task.DesiredState, task.Status.State = step.desired, step.state
+				w.commit(cluster.UpdateOf(&task))
+				synctest.Wait()
+				var sent bool
+				agent.locked(func() { sent = agent.mesh[webService].Hold })
+				anew := newMeshTable(w.store.Snapshot()).current.Service(webService).Hold
+				if sent != step.want || anew != step.want {
+					w.t.Errorf("%d peers, %+v: the node has %v and the next leader %v", peers, step, sent, anew)
+				}
 			}
 		})
 	}

@@ -109,7 +109,8 @@ func (s *meshService) addChanges(u *meshUpdate, snap *cluster.Snapshot, all prot
 		}
 	}
 	entry := &protocol.MeshService{ServiceID: id, Name: s.obj.Spec.Name, Ports: all.Ports, BySource: s.bySource}
-	s.domains.addDomains(entry, snap)
+	s.domains.addDomains(entry)
+	s.addHandover(entry, snap)
 	for _, n := range withAlias(all.Networks, s.alias) {
 		n.VIP = virtualIP(s.obj, n.NetworkID)
 		entry.Networks = append(entry.Networks, n)

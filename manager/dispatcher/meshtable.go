@@ -87,7 +87,7 @@ func (m *meshTable) observe(ev cluster.Event) {
 		if preparing(before) && preparing(after) {
 			return // the steps of a preparation change no route
 		}
-		if s := m.services[cmp.Or(after, before).ServiceID]; s != nil && len(s.domains.list) > 0 {
+		if s := m.services[cmp.Or(after, before).ServiceID]; s != nil && s.followsHandover() {
 			m.changedServices[s.obj.ID] = true // inHandover also reads tasks that are no replicas
 		}
 		m.countReplacement(ev.ID(), before, after)

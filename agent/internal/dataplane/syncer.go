@@ -97,6 +97,7 @@ type Syncer struct {
 	mu    sync.Mutex     // guards all fields below
 	table *protocol.Mesh // complete, from a leader or from disk; nil if there is none
 	peers parsedPeers
+	holds holds
 	// withdrawn has this node's replicas that get no new connections, whatever the table says: service id by task id.
 	withdrawn map[string]string
 	// leaderless is set while no leader reports the state of the peers. Every peer is suspect then, so that a machine
@@ -189,6 +190,14 @@ func (s *Syncer) Digest() uint64 {
 	return s.table.Digest
 }
 
+// HasDomains reports whether the table, which may be the one from disk, has a service with domains.
+func (s *Syncer) HasDomains() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	hasDomains := func(service protocol.MeshService) bool { return len(service.Domains) > 0 }
+	return s.table != nil && slices.ContainsFunc(s.table.Services, hasDomains)
+}
+
 // Update merges an update of the leader. It calls ack when this update, or a later one, is applied.
 func (s *Syncer) Update(m *protocol.Mesh, ack func(protocol.MeshAck)) {
 	s.mu.Lock()
@@ -226,6 +235,7 @@ func (s *Syncer) Run(ctx context.Context) error {
 				continue
 			}
 		case <-s.cfg.Triggers.Routes:
+		case <-s.holdEnds():
 		case <-again:
 		}
 		err := s.Sync(ctx)
@@ -293,6 +303,7 @@ func (s *Syncer) Sync(ctx context.Context) (err error) {
 			peers[i].Suspect = true
 		}
 	}
+	awaited := s.holds.update(services, time.Now())
 	early, held := holdMovingServices(s.named, services)
 	s.mu.Unlock()
 	s.nameServices(early) // containers that start do not wait for the kernel
@@ -306,6 +317,7 @@ func (s *Syncer) Sync(ctx context.Context) (err error) {
 	if s.cfg.Mesh != nil && node != nil {
 		in, inErr := planInput(s.cfg.NodeID, s.cfg.DataAddr, node, networks, services, peers, table.Peer(s.cfg.NodeID))
 		in.VXLANPort, in.ProbeKey = table.DataPathPort, table.Key
+		in.Held = awaited
 		guarded := onlyGuarded(&in)
 		if s.guarding.Store(len(guarded) > 0); len(guarded) > 0 && s.cfg.Tasks != nil {
 			in.Exempt = exempt(guarded, s.cfg.Tasks())

@@ -41,7 +41,8 @@ func standIn(client netip.Addr) netip.Addr {
 const (
 	// maxClients limits the TCP connections or UDP flows of a port, so that clients cannot use up the daemon's files.
 	maxClients = 4096
-	dialLimit  = 30 * time.Second
+	// dialLimit outlasts a held port: the first SYN after 30 s is sent at 31 s, or at 35 s since Linux 6.5.
+	dialLimit = 40 * time.Second
 	// errorPause follows an error that may pass, such as a lack of files.
 	errorPause = 50 * time.Millisecond
 )

@@ -20,6 +20,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/https/htpasswd"
 	"github.com/miniswarm/miniswarm/internal/https/requestlog"
 )
@@ -58,7 +59,7 @@ var defaultLimits = limits{
 	hold:         250 * time.Millisecond,
 	lastResort:   3 * time.Second,
 	patience:     5 * time.Second,
-	handover:     30 * time.Second,
+	handover:     protocol.HandoverLimit,
 	dial:         500 * time.Millisecond,
 	redial:       3 * time.Second,
 }

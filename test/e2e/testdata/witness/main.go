@@ -7,6 +7,7 @@
 //	witness lookup NAME      print the addresses of a name
 //	witness names ADDR       print the names of an address
 //	witness load URL         ask without pause, each time over a new connection, and show on 8000 how that goes
+//	witness relay URL        pass each request on 8000 on over a new connection; status 502 means a refusal
 //	witness say WORD...      print the words and end
 //	witness file PATH...     describe files and print what is in them
 //	witness journal FILE     append a numbered record for each request on 8000, and answer with its number
@@ -76,6 +77,8 @@ func run(args []string) error {
 		return printLines(net.LookupAddr(args[1]))
 	case args[0] == "load" && len(args) == 2:
 		return load(args[1])
+	case args[0] == "relay" && len(args) == 2:
+		return relay(args[1])
 	case args[0] == "say":
 		fmt.Println(strings.Join(args[1:], " "))
 		return nil

@@ -1,0 +1,131 @@
+package ingress
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"strings"
+	"syscall"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
+)
+
+// heldConnection connects in the background. retransmitted also reports true if the attempt has ended. result gets the
+// name of the server that responds, or the error.
+func (s *space) heldConnection(to string) (retransmitted func() bool, result <-chan string) {
+	ended := make(chan string, 1)
+	s.t.Cleanup(s.background(func(ctx context.Context) error {
+		dialer := net.Dialer{Timeout: patience}
+		conn, err := dialer.DialContext(ctx, "tcp", to)
+		server := ""
+		if err == nil {
+			defer conn.Close()
+			server, _, err = ask(conn)
+		}
+		if err != nil {
+			server = err.Error()
+		}
+		ended <- server
+		return nil
+	}))
+	return func() bool {
+		return len(ended) > 0 || strings.Contains(s.run("ss", "-Htni", "state", "syn-sent", "dst", to), "retrans:")
+	}, ended
+}
+
+func TestHeldConnectionsReachTheSuccessor(t *testing.T) {
+	for _, meanwhile := range []string{"no replica", "a closed port", "no container"} {
+		t.Run(meanwhile, func(t *testing.T) {
+			c := newDualCluster(t, 2)
+			held := []string{"db"}
+			c.adjust = func(in *plan.Input) {
+				in.Networks[0].Subnet6, in.Held = netip.MustParsePrefix("fd00::/64"), held
+			}
+			route := func(replicas ...*container) {
+				port := plan.PublishedPort{ServiceID: "db", Protocol: plan.TCP, Published: 80, Target: 9000}
+				vip := plan.Virtual{ServiceID: "db", NetworkID: backID, Addr: virtual}
+				for _, ct := range replicas {
+					port.Backends = append(port.Backends, ct.task)
+					vip.Backends = append(vip.Backends, plan.Backend{TaskID: ct.name, NodeID: ct.host.name, Addr: ct.back})
+				}
+				bound := port
+				bound.Published, bound.Addr = 81, addr("127.0.0.1")
+				c.ports = []plan.PublishedPort{port, bound}
+				c.virtuals = []plan.Virtual{vip, {ServiceID: "other", NetworkID: backID, Addr: virtual.Next()}}
+				c.apply()
+			}
+			refused := func(from *space, to string) {
+				t.Helper()
+				if _, err := from.dial("tcp", to); !errors.Is(err, syscall.ECONNREFUSED) {
+					t.Errorf("from %s to %s: %v, want a refusal", from.name, to, err)
+				}
+			}
+			route()
+			h := c.hosts[0]
+			near, far := c.container(1, backID), c.container(2, backID)
+			starting, successor := c.container(1, backID), c.container(2, backID)
+			for _, ct := range []*container{starting, successor} {
+				ports := []plan.PortKey{{Protocol: plan.TCP, Port: 9000}}
+				ct.must(func() error { return ct.host.mesh.IPv6().Attach(unix.Gettid(), ct.addr, ports) })
+				ct.task.IPv6 = true
+			}
+			successor.serve(9000)
+			successor.serveOn("6", ":9000")
+			switch meanwhile {
+			case "a closed port":
+				route(starting)
+				refused(starting.space, at(virtual, 9000))
+			case "no container":
+				h.run("sysctl", "-w", "net.ipv4.neigh."+plan.BridgeName(backID)+".retrans_time_ms=50")
+				starting.run("ip", "addr", "del", starting.back.String()+"/24", "dev", "eth1")
+				starting.run("ip", "route", "replace", "default", "via", h.gateway(ingressSubnet).String())
+				route(starting)
+			}
+			refused(near.space, at(virtual.Next(), 80))
+
+			results := map[string]<-chan string{}
+			var waiting []func() bool
+			for from, addrs := range map[*space][]string{
+				c.client:   {"192.0.2.1:80", "192.0.2.2:80", "[2001:db8::1]:80", "[2001:db8::2]:80"},
+				h.space:    {"127.0.0.1:80", "127.0.0.1:81", "192.0.2.2:80", "[::1]:80", at(virtual, 9000)},
+				near.space: {at(virtual, 9000), "192.0.2.1:80"},
+				far.space:  {at(virtual, 9000)},
+			} {
+				for _, to := range addrs {
+					retransmitted, result := from.heldConnection(to)
+					waiting = append(waiting, retransmitted)
+					results[from.name+" to "+to] = result
+				}
+			}
+			for _, retransmitted := range waiting {
+				wait.For(t, "the client retransmits its SYN", retransmitted)
+			}
+			h.run("nft", "add", "table", "ip", "other") // the tables must be read again
+			h.must(func() error {
+				if repaired, err := h.mesh.Verify(t.Context()); err != nil || repaired {
+					return fmt.Errorf("an intact table: repaired %t (%v)", repaired, err)
+				}
+				return nil
+			})
+
+			held = nil
+			route(successor)
+			for path, result := range results {
+				if got := <-result; got != successor.name {
+					t.Errorf("from %s: %s", path, got)
+				}
+			}
+			route()
+			refused(c.client, "192.0.2.1:80")
+			refused(c.client, "[2001:db8::1]:80")
+			refused(h.space, "127.0.0.1:81")
+			refused(near.space, at(virtual, 9000))
+		})
+	}
+}
