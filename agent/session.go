@@ -104,6 +104,11 @@ func (a *Agent) serve(ctx context.Context, conn net.Conn, leader string, seeks u
 	changes := a.descriptionChanges.Load()
 	unblock := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer unblock()
+	if a.cfg.Proxy != nil && a.dataPlane.HasDomains() {
+		// The hello makes the node Ready, and the proxy's table follows only then.
+		cancel := a.cfg.Proxy.ExpectTable()
+		defer cancel()
+	}
 	welcome, err := s.greet(a.survivors.list(ctx, a.worker, a.cfg.Engine, a.cfg.NodeID))
 	if err != nil {
 		return err

@@ -8,6 +8,6 @@
 // refused. The predecessor stops accepting, gets tables like the successor, and ends with its last connection.
 //
 // A [Host] is the daemon's side. The keys of certificates exist only in the memory of these processes, and in the
-// managers' stores. So after a boot the ports stay closed until the certificates have come from the leader or from
-// the node's own manager, and clients turn to another node.
+// managers' stores. So after a boot the ports stay closed until the node reaches the leader or has the certificates
+// of its own manager, and clients turn to another node.
 package proxyhost

@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// countLimit is how long TakeCounts waits for the proxies.
-	countLimit = 500 * time.Millisecond
+	// roundLimit is how long a caller waits for a round, which a proxy that hangs would delay.
+	roundLimit = 500 * time.Millisecond
 	// leaderFirst is the time after the start in which only a leader's certificates are used. They may be newer than
 	// the stored ones.
 	leaderFirst = 5 * time.Second
@@ -63,7 +63,7 @@ type Status struct {
 }
 
 // Host runs the proxy of one node while there are domains. Its methods may be called from any goroutine. All but
-// TakeCounts, ServeLog, ServeProbe and Remove return at once.
+// ExpectTable, TakeCounts, ServeLog, ServeProbe and Remove return at once.
 type Host struct {
 	cfg  Config
 	wake wakeup.Signal
@@ -90,6 +90,7 @@ type round struct {
 	services []protocol.MeshService
 	count    bool // take the counts
 	takeLogs bool
+	expected bool                       // see ExpectTable
 	check    uint64                     // see protocol.Sites
 	answer   func(protocol.ProxyStatus) // of the check
 	done     []func()                   // called at the end, in this order
@@ -217,6 +218,26 @@ func (h *Host) change(f func()) {
 	h.wake.Send()
 }
 
+// changeAndWait returns when Run has acted on the change, or after roundLimit.
+func (h *Host) changeAndWait(f func()) {
+	done := make(chan struct{})
+	h.change(func() {
+		f()
+		h.next.done = append(h.next.done, func() { close(done) })
+	})
+	select {
+	case <-done:
+	case <-time.After(roundLimit):
+	}
+}
+
+// ExpectTable opens the ports ahead of a leader's table, so that clients wait for the proxy and are not refused. cancel
+// closes them again if the table has not come.
+func (h *Host) ExpectTable() (cancel func()) {
+	h.changeAndWait(func() { h.next.expected = true })
+	return func() { h.change(func() { h.next.expected = false }) }
+}
+
 // SetServices replaces the routes. done is called when no proxy has older ones: also if none can run.
 func (h *Host) SetServices(services []protocol.MeshService, done func()) {
 	h.change(func() {
@@ -251,12 +272,7 @@ func (h *Host) TakeCounts() []proxy.Counts {
 	if h == nil || h.Status().PID == 0 {
 		return nil
 	}
-	counted := make(chan struct{})
-	h.change(func() { h.next.count, h.next.done = true, append(h.next.done, func() { close(counted) }) })
-	select {
-	case <-counted:
-	case <-time.After(countLimit):
-	}
+	h.changeAndWait(func() { h.next.count = true })
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	defer clear(h.counts)

@@ -422,3 +422,27 @@ func TestTheLogIsRelayed(t *testing.T) {
 		t.Errorf("the log is:\n%s", got)
 	}
 }
+
+func TestClientsWaitWhileATableIsExpected(t *testing.T) {
+	m := newMachine(t)
+	m.startDaemon("1")
+	cancel := m.ExpectTable()
+	m.route(m.service("a"))
+	cancel()
+	m.expectNothing()
+
+	cancel = m.ExpectTable()
+	m.route(m.service("a"))
+	early, err := net.Dial("tcp", m.cfg.secure[0].String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer early.Close()
+	m.serve("a")
+	if err := tls.Client(early, &tls.Config{RootCAs: m.roots, ServerName: "example.com"}).Handshake(); err != nil {
+		t.Errorf("the client that has waited: %v", err)
+	}
+	cancel()
+	m.route(m.service("b"))
+	m.expect("b")
+}

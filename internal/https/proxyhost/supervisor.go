@@ -92,6 +92,7 @@ func (s *supervisor) converge(ctx context.Context, r *round) reply {
 	s.forgetEnded()
 	switch {
 	case !t.known():
+		s.awaitTable(r.expected)
 	case t.empty():
 		s.stop(ctx)
 	case !s.upToDate() && !time.Now().Before(s.nextStart):
@@ -99,6 +100,17 @@ func (s *supervisor) converge(ctx context.Context, r *round) reply {
 	}
 	s.retireOthers(ctx)
 	return taken
+}
+
+// awaitTable keeps the ports open only while a table is expected. Otherwise clients should turn to another node.
+func (s *supervisor) awaitTable(expected bool) {
+	switch {
+	case s.current != nil:
+	case !expected:
+		s.sockets.close()
+	case len(s.sockets.all()) == 0:
+		s.sockets, _ = openSockets(s.cfg.plain, s.cfg.secure, nil) // start tries again, and reports the error
+	}
 }
 
 func (s *supervisor) upToDate() bool { return s.current != nil && s.current.Binary == s.cfg.binary }
