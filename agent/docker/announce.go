@@ -28,7 +28,7 @@ func (c *Controller) announce() {
 	}
 	if err := c.rt.Announce(st.ContainerID, st.PID, addrs); err != nil {
 		c.log.Debug("cannot announce container's addresses", "err", err,
-			"effect", "peers find the container when their ARP entries expire; no action is needed")
+			"effect", "peers find the container when their neighbor entries expire; no action is needed")
 	}
 }
 
