@@ -10,6 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress/names"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/service/members"
 )
 
 // dnsClients returns the containers of this node by their addresses on overlay networks. Containers that do not run yet
@@ -90,6 +91,7 @@ func addClient(all map[netip.Addr]names.Client, t *cluster.Task) {
 			}
 		}
 	}
+	c.Repository = members.Repository(t.Spec.ContainerSpec)
 	c.Upstreams = nameservers(t.Spec.ContainerSpec)
 	for _, addr := range addrs {
 		all[addr] = c

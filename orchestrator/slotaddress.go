@@ -128,3 +128,29 @@ func (tx *draft) bookTaskAddress(net *network, t, source *cluster.Task) string {
 	}
 	return tx.bookAddress(net)
 }
+
+// AddressKeeper returns the task that has the addresses of a service's only replica, or had them last. It returns nil
+// if there is none, or if an update would not pass the addresses on.
+func AddressKeeper(snap *cluster.Snapshot, svc *cluster.Service) *cluster.Task {
+	for _, c := range []*swarm.UpdateConfig{svc.Spec.UpdateConfig, svc.Spec.RollbackConfig} {
+		if c != nil && c.Order == swarm.UpdateOrderStartFirst {
+			return nil
+		}
+	}
+	tasks := slices.DeleteFunc(slices.Collect(snap.TasksOfService(svc.ID)), func(t *cluster.Task) bool {
+		return len(t.NetworksAttachments) == 0 || t.DesiredState == swarm.TaskStateRemove
+	})
+	if len(tasks) == 0 || snap.CheckFeature(featureSlotAddress) != nil {
+		return nil
+	}
+	newestFirst(tasks)
+	keeper := tasks[0]
+	released := func(t *cluster.Task) bool { return t.DesiredState == swarm.TaskStateRunning }
+	if i := slices.IndexFunc(tasks, released); i > 0 {
+		keeper = tasks[i] // its replacement is held back
+	}
+	if n := snap.Node(keeper.NodeID); n == nil || n.FeatureLevel() < featureSlotAddress.Level {
+		return nil
+	}
+	return keeper
+}

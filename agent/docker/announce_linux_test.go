@@ -8,7 +8,6 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -34,7 +33,7 @@ func TestAnnouncementUpdatesNeighborsInBothFamilies(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = wait.Within(t.Context(), 20*time.Second, func() error {
+	wait.Until(t, func() error {
 		if err := announceOn(*device, []netip.Addr{netip.MustParseAddr("10.0.1.5")}); err != nil {
 			return err
 		}
@@ -44,7 +43,4 @@ func TestAnnouncementUpdatesNeighborsInBothFamilies(t *testing.T) {
 		}
 		return nil
 	})
-	if err != nil {
-		t.Error(err)
-	}
 }

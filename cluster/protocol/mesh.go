@@ -79,6 +79,16 @@ type MeshNetwork struct {
 	VIP string `json:",omitempty"`
 	// Aliases are further names of the service on this network.
 	Aliases []string `json:",omitempty"`
+	// Member is set for a member of a replicated store whose address outlasts its tasks.
+	Member StoreMember `json:",omitzero"`
+}
+
+// StoreMember says which clients resolve a service to the address of its only replica instead of its virtual IP.
+type StoreMember struct {
+	// Addr has no prefix length. It stays set while the replica is down.
+	Addr string
+	// Repository is the image of those clients, without tag and digest.
+	Repository string
 }
 
 // Backend is one replica that may receive traffic.
@@ -178,7 +188,7 @@ func (b Backend) Equal(o Backend) bool {
 
 // Equal reports whether all fields are equal.
 func (n MeshNetwork) Equal(o MeshNetwork) bool {
-	return n.NetworkID == o.NetworkID && n.VIP == o.VIP && slices.Equal(n.Aliases, o.Aliases)
+	return n.NetworkID == o.NetworkID && n.VIP == o.VIP && n.Member == o.Member && slices.Equal(n.Aliases, o.Aliases)
 }
 
 // Peer has what the data plane needs to know about another node.

@@ -41,6 +41,8 @@ type Service struct {
 	// PartialRank is 0 if all replicas are on this network. Otherwise it is the network's place among those of the
 	// service, from 1. Networks that the service is leaving come last.
 	PartialRank int
+	// Member is zero unless the service is a member of a replicated store.
+	Member Member
 }
 
 // Task is one replica that may get connections.
@@ -66,6 +68,8 @@ type Client struct {
 	Confined bool
 	// Stack is the stack of the container's service, if it has one. Its services come first, on whichever network.
 	Stack string
+	// Repository is the container's image without tag and digest. See [Member].
+	Repository string
 }
 
 // index is a Table in a form for lookups.
@@ -82,10 +86,11 @@ type zone struct {
 	suffix   string // "." and the network's name
 	subnets  dualstack.Subnets
 	internal bool
-	// fill makes hosts and reverse for the first question, so that changes of routes do not wait for them.
+	// fill makes the maps for the first question, so that changes of routes do not wait for them.
 	fill    func()
 	hosts   map[string][]netip.Addr
 	reverse map[netip.Addr]string
+	members map[netip.Addr]Member // by virtual IP
 }
 
 func newIndex(t Table) *index {
@@ -112,6 +117,7 @@ func (z *zone) addServices(services []Service) {
 	for _, s := range services {
 		z.addService(s, served)
 	}
+	z.addMembers(services)
 	for name, addrs := range z.hosts {
 		if len(addrs) > 1 {
 			seen := make(map[netip.Addr]bool, len(addrs))
@@ -210,11 +216,11 @@ func (x *index) lookup(c Client, name string) (addrs []netip.Addr, known bool) {
 		}
 		z.fill()
 		if addrs, known = z.hosts[name]; known {
-			return addrs, true
+			return z.seenBy(c, addrs), true
 		}
 		if short, ok := strings.CutSuffix(name, z.suffix); ok {
 			if addrs, known = z.hosts[short]; known {
-				return addrs, true
+				return z.seenBy(c, addrs), true
 			}
 		}
 	}

@@ -17,6 +17,7 @@ type meshService struct {
 	obj      *cluster.Service
 	bySource bool   // see protocol.MeshService
 	alias    string // see withAlias
+	member   bool   // of a replicated store
 	domains  serviceDomains
 	replicas map[string]*replica // by task id
 	groups   []*replicaGroup
@@ -114,6 +115,9 @@ func (s *meshService) addChanges(u *meshUpdate, snap *cluster.Snapshot, all prot
 	for _, n := range withAlias(all.Networks, s.alias) {
 		n.VIP = virtualIP(s.obj, n.NetworkID)
 		entry.Networks = append(entry.Networks, n)
+	}
+	if s.member {
+		addMemberAddresses(entry, snap, s.obj)
 	}
 	if old := u.from.Service(id); old != nil && sameEndpoints(old, entry) {
 		for _, taskID := range changed {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/service/members"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
@@ -22,6 +23,7 @@ type meshTable struct {
 	suspects map[string]bool         // ids of suspect nodes
 	stranded strandedTasks
 	ports    portClaims
+	stores   members.Stores
 	// keyRotation is the value of the cluster's label for new WireGuard keys.
 	keyRotation string
 
@@ -77,6 +79,7 @@ func (m *meshTable) marked() int {
 
 // observe marks the object of an event.
 func (m *meshTable) observe(ev cluster.Event) {
+	m.observeMembers(ev)
 	for _, t := range m.stranded.affectedBy(ev) {
 		m.urgent = m.markTask(t) || m.urgent
 	}
@@ -201,6 +204,7 @@ func (m *meshTable) advance(snap *cluster.Snapshot) *protocol.Mesh {
 			m.changedServices[serviceID] = true
 		}
 	}
+	m.readStores(snap)
 	for _, id := range slices.Collect(maps.Keys(m.changedServices)) {
 		m.readService(id, snap)
 	}
@@ -244,6 +248,7 @@ func (m *meshTable) readService(id string, snap *cluster.Snapshot) {
 	s.obj, m.services[id] = obj, s
 	s.bySource = settings.Balance.Text(obj.Spec.Labels) == "source"
 	s.alias = settings.Alias.Text(obj.Spec.Labels)
+	s.member = m.stores.Has(id)
 	m.ports.count(obj, 1)
 	for _, p := range claimedPorts(obj) {
 		if other := m.ports.kept[publishedPortOf(p)]; other != "" {

@@ -88,12 +88,16 @@ func (w *week) nodeByNode(t *testing.T, restart func(host string)) {
 	}
 }
 
-// A new deployment fails over, and takes its former master back. "data off" repeats the failover after releases.
+// A new deployment fails over twice, and takes each former master back. "data off" fails over after releases.
 func (w *week) failover(t *testing.T) {
 	w.firstDeployment(t)
-	w.dataNodeFails(t)
-	if err := wait.Within(t.Context(), stepTimeout, func() error { return w.app.rejoined(t, w) }); err != nil {
-		t.Errorf("the failover has worked, but the next one may not: %v", err)
+	for range 2 {
+		w.dataNodeFails(t)
+		if err := wait.Within(t.Context(), stepTimeout, func() error { return w.app.rejoined(t, w) }); err != nil {
+			t.Errorf("the failover has worked, but the next one may not: %v", err)
+		}
+		w.waitForRecords(t)
+		w.expectRecords(t)
 	}
 }
 

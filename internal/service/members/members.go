@@ -115,11 +115,7 @@ func addCandidate(alike map[kind][]candidate, s *cluster.Service, spec *swarm.Se
 
 // repository returns the image without its tag and digest, or "" if the image is named after the service.
 func repository(spec *swarm.ServiceSpec) string {
-	name, _, _ := strings.Cut(spec.TaskTemplate.ContainerSpec.Image, "@")
-	if colon := strings.LastIndex(name, ":"); colon > strings.LastIndex(name, "/") {
-		name = name[:colon]
-	}
-	name = strings.TrimPrefix(name, cluster.ImageHost+"/")
+	name := Repository(spec.TaskTemplate.ContainerSpec)
 	if strings.EqualFold(name, spec.Name) {
 		return ""
 	}

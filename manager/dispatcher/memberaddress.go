@@ -1,0 +1,78 @@
+package dispatcher
+
+import (
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/service/members"
+	"github.com/miniswarm/miniswarm/orchestrator"
+)
+
+// observeMembers marks the store members whose address in the table an event may change.
+func (m *meshTable) observeMembers(ev cluster.Event) {
+	for _, o := range [2]cluster.Object{ev.Old, ev.New} {
+		switch o := o.(type) {
+		case *cluster.Task:
+			if m.stores.Has(o.ServiceID) { // also a task that does not run has the address
+				m.changedServices[o.ServiceID], m.urgent = true, true
+			}
+		case *cluster.Node:
+			if o.FeatureLevel() < cluster.CurrentFeatureLevel {
+				m.markMembers()
+			}
+		case *cluster.Release:
+			m.markMembers()
+		}
+	}
+}
+
+func (m *meshTable) markMembers() {
+	for id := range m.stores {
+		m.changedServices[id] = true
+	}
+}
+
+// readStores finds the stores again if a marked service may have changed them.
+func (m *meshTable) readStores(snap *cluster.Snapshot) {
+	possible := func(s *cluster.Service) bool { return s != nil && members.Possible(&s.Spec) }
+	for id := range m.changedServices {
+		var before *cluster.Service
+		if s := m.services[id]; s != nil {
+			before = s.obj
+		}
+		if after := snap.Service(id); before != after && (possible(before) || possible(after)) {
+			m.markMembers()
+			m.stores = members.Find(snap.Services())
+			m.markMembers()
+			return
+		}
+	}
+}
+
+// addMemberAddresses gives the entry of a store member the addresses by which its peers know it.
+func addMemberAddresses(entry *protocol.MeshService, snap *cluster.Snapshot, svc *cluster.Service) {
+	t := orchestrator.AddressKeeper(snap, svc)
+	if t == nil || !hasRelease(snap, svc.Spec.Labels[stacklabel.Key]) {
+		return
+	}
+	_, addrs := taskAddresses(t)
+	for i, n := range entry.Networks {
+		for _, a := range addrs {
+			if a.NetworkID == n.NetworkID {
+				entry.Networks[i].Member = protocol.StoreMember{
+					Addr: a.Addr, Repository: members.Repository(svc.Spec.TaskTemplate.ContainerSpec),
+				}
+			}
+		}
+	}
+}
+
+// hasRelease reports whether 'miniswarm stack deploy' has deployed a stack. Other stacks keep Swarm's behavior.
+func hasRelease(snap *cluster.Snapshot, stack string) bool {
+	for r := range snap.Releases() {
+		if r.Stack == stack {
+			return true
+		}
+	}
+	return false
+}
