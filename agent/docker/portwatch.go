@@ -21,8 +21,12 @@ func (c *Controller) watchPorts(ctx context.Context) (stop func()) {
 		pauses := retry.Pauses{Min: maxCheckPause, Max: maxReadyPause}
 		for ctx.Err() == nil {
 			var again <-chan time.Time
+			cause := c.Readiness.Cause()
 			problem := c.closedPort(ctx)
 			c.showProblem(problem)
+			if c.Readiness.Cause() != cause && c.IPv6Changed != nil {
+				c.IPv6Changed()
+			}
 			if problem != "" {
 				again = time.After(pauses.Next())
 			}

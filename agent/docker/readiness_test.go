@@ -13,7 +13,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
@@ -246,7 +245,7 @@ func TestABackendListensWhereTheOldOnesDid(t *testing.T) {
 		takes         time.Duration
 		cause         cluster.Cause
 	}{
-		{"the same image", "9000/tcp 9001/tcp", time.Minute, cluster.CauseChecked},
+		{"the same image", "9000/tcp 9001/tcp", time.Minute, cluster.CauseListening},
 		{"an image with another port", "8000/tcp", 0, ""},
 	} {
 		withBench(t, func(b *bench) {
@@ -268,7 +267,7 @@ func TestABackendListensWhereTheOldOnesDid(t *testing.T) {
 	}
 }
 
-func TestARollbackOnlyGivesTimeToListen(t *testing.T) {
+func TestARollbackWithoutABaselineOnlyGivesTimeToListen(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		kind  string
@@ -278,8 +277,6 @@ func TestARollbackOnlyGivesTimeToListen(t *testing.T) {
 		{"a port that only the bad version used", "published", always(8080, 200), 3 * time.Second},
 		{"a slow start", "published", listensAfter(20*time.Second, 8080), 22900 * time.Millisecond}, // 9090 gets 3 s more
 		{"no port at all", "published", always(0, 0), time.Minute},
-		{"a slow backend", "backend", listensAfter(20*time.Second, 8080), 20 * time.Second},
-		{"a backend with another port", "backend", always(80, 200), 3 * time.Second},
 		{"a worker with the same image", "", always(0, 0), 0},
 	} {
 		withBench(t, func(b *bench) {
@@ -289,12 +286,7 @@ func TestARollbackOnlyGivesTimeToListen(t *testing.T) {
 				task.Endpoint = &swarm.Endpoint{Ports: []swarm.PortConfig{{TargetPort: 8080}, {TargetPort: 9090}}}
 			}
 			ctl := b.controller(task)
-			told := protocol.Readiness{Timeout: time.Hour, Rollback: true}
-			if c.kind == "backend" {
-				told.Expected = []protocol.Expectation{{Response: protocol.Listens, Exposed: true}}
-				told.Expected[0].Target.Port = 8080
-			}
-			ctl.Readiness.Set(told)
+			ctl.Readiness.Set(protocol.Readiness{Timeout: time.Hour, Rollback: true})
 			if b.up(ctl); time.Since(began) < c.takes || time.Since(began) > c.takes+time.Second/10 {
 				b.Errorf("%s: it runs after %s, want %s", c.name, time.Since(began), c.takes)
 			}
@@ -333,29 +325,75 @@ func TestASlowProgramRunsOnlyWhenItListens(t *testing.T) {
 	}
 }
 
-func TestADatabaseRunsOnlyWhenItListens(t *testing.T) {
+func TestRestartsAndRollbacksWaitForTheBaselineButDoNotFail(t *testing.T) {
+	const s = time.Second
+	backend := protocol.Expectation{Response: protocol.Listens, Exposed: true}
+	backend.Target.Port = 8000
+	page := protocol.Expectation{Target: protocol.Target{Domain: shopDomain}, Response: protocol.Answers}
 	for _, c := range []struct {
-		name, args, target string
-		takes              time.Duration
+		name     string
+		expected protocol.Expectation
+		does     site
+		takes    time.Duration
+		cause    cluster.Cause // an hour later
+		problem  string
 	}{
-		{"the image's program", "", "/data", 20 * time.Second},
-		{"with flags", "--max-connections 500", "/data/", 20 * time.Second},
-		{"another program", "sh dump-every-night", "/data", 0},
-		{"another volume", "", "/dumps", 0},
+		{"a slow database", backend, listensAfter(20*s, 8000), 20 * s, cluster.CauseListening, ""},
+		{"a very slow one", backend, listensAfter(90*s, 8000), 60 * s, cluster.CauseListening, ""},
+		{"another port", backend, always(80, 0), 60 * s, cluster.CauseReadyTimeout, "nothing listens on port 8000"},
+		{"a site", page, listensAfter(20*s, 8000), 20 * s, cluster.CauseChecked, ""},
+		{"a site whose database is down", page, always(8000, 500), 10 * s, cluster.CauseReadyTimeout, ""},
 	} {
-		withBench(t, func(b *bench) {
-			newReadyBench(b, fake.Program{Exposes: "3306/tcp 33060/tcp", Volume: "/data"},
-				listensAfter(20*time.Second, 3306))
-			task, began := b.task("web:1"), time.Now()
-			task.Spec.ContainerSpec.Args = strings.Fields(c.args)
-			task.Spec.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "db", Target: c.target}}
-			ctl := b.controller(task)
-			ctl.Readiness.Set(protocol.Readiness{Timeout: time.Hour})
-			if b.up(ctl); time.Since(began) < c.takes || time.Since(began) > c.takes+time.Second/10 {
-				b.Errorf("%s: it runs after %s, want %s", c.name, time.Since(began), c.takes)
-			}
-		})
+		for _, told := range []protocol.Readiness{{Lenient: true}, {Rollback: true}} {
+			withBench(t, func(b *bench) {
+				r, began := newReadyBench(b, fake.Program{Exposes: "8000/tcp"}, c.does), time.Now()
+				ctl := b.controller(b.task("web:1"))
+				ctl.Problem = r.c.Problem
+				told.Timeout, told.Expected = time.Hour, []protocol.Expectation{c.expected}
+				if c.expected == page {
+					told.Domains = []cluster.Domain{shopDomain}
+				}
+				ctl.Readiness.Set(told)
+				b.up(ctl)
+				if took := time.Since(began); took < c.takes || took > c.takes+s {
+					b.Errorf("%s: it runs after %s, want %s", c.name, took, c.takes)
+				}
+				ended := make(chan error, 1)
+				go func() { ended <- ctl.Wait(b.Context()) }()
+				time.Sleep(time.Hour)
+				r.mu.Lock()
+				problem, _, _ := strings.Cut(r.problem, ",")
+				r.mu.Unlock()
+				if cause := ctl.Readiness.Cause(); cause != c.cause || problem != c.problem || len(ended) > 0 {
+					b.Errorf("%s: cause %q, problem %q, ended: %t", c.name, cause, problem, len(ended) > 0)
+				}
+				ctl.Readiness.Set(protocol.Readiness{}) // the ready timeout is off
+				r.wantProblem("")
+				if ctl.Readiness.Cause() == cluster.CauseReadyTimeout {
+					b.Errorf("%s: the accepted replica cannot set the baseline", c.name)
+				}
+			})
+		}
 	}
+}
+
+func TestAFirstStartRunsAtOnceAndReportsWhenItListens(t *testing.T) {
+	withBench(t, func(b *bench) {
+		newReadyBench(b, fake.Program{Exposes: "3306/tcp"}, listensAfter(20*time.Second, 3306))
+		ctl, began := b.controller(b.task("web:1")), time.Now()
+		reported := make(chan cluster.Cause, 2)
+		ctl.IPv6Changed = func() { reported <- ctl.Readiness.Cause() }
+		ctl.Readiness.Set(protocol.Readiness{Timeout: time.Hour, HealthTimeout: time.Hour, Lenient: true})
+		b.up(ctl)
+		if cause := ctl.Readiness.Cause(); cause != cluster.CauseNotListening || time.Since(began) > 0 {
+			b.Errorf("it runs after %s with the cause %q", time.Since(began), cause)
+		}
+		go func() { _ = ctl.Wait(b.Context()) }()
+		cause := <-reported
+		if cause != cluster.CauseListening || time.Since(began).Truncate(2*time.Second) != 20*time.Second {
+			b.Errorf("it reports %q after %s", cause, time.Since(began))
+		}
+	})
 }
 
 func TestASparedReplicaOutlivesItsTimeout(t *testing.T) {

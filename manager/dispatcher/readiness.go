@@ -109,7 +109,9 @@ func (r *sessionReadiness) compare(ctx context.Context, snap *cluster.Snapshot, 
 	observed := r.s.d.baselines.observe(ctx, t.ServiceID, t)
 	baseline := r.s.d.baselines.of(snap, t.ServiceID)
 	expected := baseline.Expected(t, snap.Service(t.ServiceID).Spec.Labels)
-	if old := snap.Task(t.Replaces); !observed && baseline == nil && old != nil && old.Running() {
+	old := snap.Task(t.Replaces)
+	unknown := !observed && baseline == nil && old != nil && old.Running()
+	if unknown || len(expected) > 0 && len(r.understood(snap, protocol.Readiness{Expected: expected})) == 0 {
 		r.s.d.unchecked.Store(t.ID, true)
 	}
 	r.mu.Lock()

@@ -36,18 +36,11 @@ func TestAnUpdateBesideAnEarlierVersionIsNotedAsUnchecked(t *testing.T) {
 			svc.SpecVersion.Index, svc.UpdateStatus = 9, &swarm.UpdateStatus{State: swarm.UpdateStateUpdating}
 			next.ID, next.NodeID, next.Replaces, next.SpecVersion = "new", "n2", "old", svc.SpecVersion
 			next.Status.State = swarm.TaskStateAssigned
+			svc.Spec.TaskTemplate.ForceUpdate++
+			next.Spec = svc.Spec.TaskTemplate
 			w.commit(cluster.UpdateOf(&svc), cluster.CreateOf(&next))
 			time.Sleep(time.Second)
-			if id := a.requested(); id != "" {
-				conn, in, _ := w.open("n1", id)
-				defer conn.Close()
-				if req, err := http.ReadRequest(in); err == nil {
-					_, _ = io.Copy(io.Discard, req.Body)
-					fmt.Fprint(conn, "HTTP/1.1 200 OK\r\n\r\n",
-						`[{"Target": {"Port": 9000}, "Response": 1, "Exposed": true}]`)
-				}
-				time.Sleep(time.Second)
-			}
+			serveObservation(w, a.requested, 9000)
 			if w.d.Unchecked("new") != c.unchecked || w.d.Unchecked("old") {
 				t.Errorf("row %d: the new task: %t, the old one: %t", i, w.d.Unchecked("new"), w.d.Unchecked("old"))
 			}
@@ -57,4 +50,59 @@ func TestAnUpdateBesideAnEarlierVersionIsNotedAsUnchecked(t *testing.T) {
 			}
 		})
 	}
+}
+
+// serveObservation responds for a replica on n1 that listens on an exposed port, if the leader asks.
+func serveObservation(w *world, requested func() string, port int) {
+	served := ""
+	for id := requested(); id != "" && id != served; id = requested() {
+		conn, in, _ := w.open("n1", id)
+		if req, err := http.ReadRequest(in); err == nil {
+			_, _ = io.Copy(io.Discard, req.Body)
+			body := "[]"
+			if req.Method == http.MethodGet {
+				body = fmt.Sprintf(`[{"Target": {"Port": %d}, "Response": 1, "Exposed": true}]`, port)
+			}
+			fmt.Fprint(conn, "HTTP/1.1 200 OK\r\n\r\n", body)
+		}
+		time.Sleep(100 * time.Millisecond)
+		conn.Close()
+		served = id
+	}
+}
+
+func TestBaselineFollowsItsService(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.back(swarm.ResolutionModeVIP)
+		a := w.connectWithHello("n1", protocol.Hello{DataPlane: true, Readiness: true, ExposedReadiness: true})
+		defer a.close()
+		w.assignBack("t1", "n1", "10.0.1.5")
+		a.report("t1", swarm.TaskStateRunning)
+		version := w.store.Snapshot().Service(backService).Version
+		time.Sleep(5 * time.Second)
+		serveObservation(w, a.requested, 9000)
+		time.Sleep(time.Second)
+		snap := w.store.Snapshot()
+		if got := w.d.baselines.of(snap, backService); len(got) != 1 || snap.Baseline(backService) != nil {
+			t.Fatalf("below its feature level, the baseline is %v, and the store has %v", got, snap.Baseline(backService))
+		}
+
+		w.commitCluster(func(c *cluster.Cluster) { c.FeatureLevel = cluster.FeatureBaselines.Level })
+		time.Sleep(3 * time.Second)
+		serveObservation(w, a.requested, 9001)
+		time.Sleep(time.Second)
+		snap = w.store.Snapshot()
+		if got := (&baselines{}).of(snap, backService); len(got) != 1 || got[0].Port != 9001 {
+			t.Errorf("the next leader finds %v, want the port that opened later", got)
+		}
+		if snap.Service(backService).Version != version {
+			t.Error("the service's version has changed")
+		}
+
+		w.commit(cluster.RemoveOf(w.task("t1")), cluster.RemoveOf(snap.Service(backService)))
+		time.Sleep(2 * time.Second)
+		if w.store.Snapshot().Baseline(backService) != nil {
+			t.Error("the baseline has outlived its service")
+		}
+	})
 }

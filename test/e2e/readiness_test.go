@@ -29,7 +29,7 @@ func (c *domainLab) onlyReplica(t *testing.T) {
 	defer c.miniswarm(t, "vm1", "service", "rm", "blog")
 	c.failure(t, []string{"service", "create", "--name", "blog", "--domain", "blog.test:9", "--update-ready-timeout", "5s",
 		"--update-monitor", "2s", "--constraint", "node.hostname==vm2", c.witness + ":1"},
-		"the port of its domain does not open", "not listening on port 9", "The replicas keep running")
+		"did not become ready", "not listening on port 9", "The replicas keep running")
 	first := c.waitRunning(t, "blog", 1)
 	c.miniswarm(t, "vm1", "service", "update", "--domain-rm", "blog.test", "--domain-add", "blog.test:8000",
 		"--update-ready-timeout", "5m", "blog")
@@ -54,7 +54,7 @@ func (c *domainLab) onlyReplica(t *testing.T) {
 		return nil
 	})
 
-	// The old replica is gone, so only the node knows what it did.
+	// The old replica is gone, so the node must remember the baseline.
 	c.restartAfter(t, "vm2", "true")
 	c.waitAllReady(t)
 	c.miniswarm(t, "vm1", "service", "update", "-d", "--update-ready-timeout", "1s", "blog")
@@ -89,5 +89,5 @@ func (c *domainLab) onlyReplica(t *testing.T) {
 
 	// A new port replaces no task.
 	c.failure(t, []string{"service", "update", "--domain", "blog.test:9", "--update-ready-timeout", "5s", "blog"},
-		"the port of its domain does not open")
+		"not listening on port 9")
 }

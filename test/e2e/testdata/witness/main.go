@@ -23,7 +23,7 @@
 // VERSION in its environment is repeated in each answer, DRAIN is how long it serves on after SIGTERM, and ALSO is a
 // second address for HTTP. ONLY4 is one without IPv6. After a request for /sick/, its health check fails. One
 // for /slow/ takes a second, or as long as its query says. With BROKEN, it is healthy but answers / with the status
-// 500; with BROKEN=later, not the first time. HANGS is a path that it never answers. LATE is how long it waits
+// 500; see brokenStatus for other ways. HANGS is a path that it never answers. LATE is how long it waits
 // before it listens. The response to /large/ has 200 KB.
 package main
 
@@ -141,6 +141,17 @@ func work(args []string) error {
 	return nil
 }
 
+// brokenStatus returns the status of the nth request, for a value of BROKEN.
+func brokenStatus(broken string, n int64) int {
+	switch {
+	case broken == "404":
+		return http.StatusNotFound
+	case broken == "later" && n == 1, broken == "mostly" && n%5 == 1:
+		return http.StatusOK
+	}
+	return http.StatusInternalServerError
+}
+
 func serve() error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
@@ -190,7 +201,8 @@ func serve() error {
 		}
 	}()
 
-	var sick, asked atomic.Bool
+	var sick atomic.Bool
+	var requests atomic.Int64
 	broken := os.Getenv("BROKEN")
 	server := &http.Server{Addr: ":8000", Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Upgrade") != "" {
@@ -208,8 +220,8 @@ func serve() error {
 			<-r.Context().Done()
 		} else if r.URL.Path == "/healthz" && sick.Load() {
 			w.WriteHeader(http.StatusServiceUnavailable)
-		} else if r.URL.Path == "/" && broken != "" && (asked.Swap(true) || broken != "later") {
-			w.WriteHeader(http.StatusInternalServerError)
+		} else if r.URL.Path == "/" && broken != "" {
+			w.WriteHeader(brokenStatus(broken, requests.Add(1)))
 		}
 		client, _ := net.ResolveTCPAddr("tcp", r.RemoteAddr)
 		fmt.Println(r.Method, r.URL, "from", r.RemoteAddr)

@@ -1,0 +1,73 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/miniswarm/miniswarm/lab"
+)
+
+// None of these services has a health check.
+func TestReleasesAreComparedWithTheLastGoodOne(t *testing.T) {
+	c := ownCluster(t, "baseline", lab.Options{Nodes: 2})
+	c.managers, c.workers = []string{"vm1"}, []string{"vm2"}
+	c.createCluster(t)
+	deploy := func(t *testing.T, stack, service string, flags ...string) []string {
+		file := writeFile(t, "compose.yml", fmt.Sprintf("services: {app: {image: '%s:1', %s}}", c.witness, service))
+		return append([]string{"stack", "deploy", "-c", file, stack}, flags...)
+	}
+	history := func(t *testing.T, stack, want string) {
+		t.Helper()
+		c.untilPrinted(t, "stack history "+stack+" --format {{.Outcome}}", "^"+strings.ReplaceAll(want, " ", `\n`)+`\n<nil>$`)
+	}
+	restartLeader := func(t *testing.T) {
+		c.restartAfter(t, "vm1", "true")
+		c.waitAllReady(t)
+	}
+
+	t.Run("a site", func(t *testing.T) {
+		site := func(env string) string {
+			return "environment: [" + env + "], deploy: {labels: {miniswarm.domain: 'site.test:8000'}}"
+		}
+		c.miniswarm(t, "vm1", deploy(t, "site", site(""))...)
+		c.miniswarm(t, "vm1", deploy(t, "site", site("BROKEN=404"), "--detach")...)
+		restartLeader(t)
+		history(t, "site", "succeeded failed")
+		c.untilPrinted(t, "doctor", "release 2 of stack site failed: .*404")
+
+		c.failure(t, deploy(t, "site", site("BROKEN=mostly"), "--rollback-on-failure"),
+			"probes failed", "runs release 1 again")
+		c.failure(t, []string{"stack", "rollback", "site", "2"}, "gives 404 Not Found, and gave 200 OK before")
+		history(t, "site", "succeeded failed failed succeeded failed")
+	})
+
+	t.Run("a backend", func(t *testing.T) {
+		backend := func(late, timeout string) string {
+			return fmt.Sprintf("expose: [8001], environment: [LATE=%s], "+
+				"deploy: {labels: {miniswarm.update.ready-timeout: '%s'}}", late, timeout)
+		}
+		c.miniswarm(t, "vm1", deploy(t, "back", backend("0s", "5m"))...)
+		c.failure(t, deploy(t, "back", backend("1h", "4s")), "nothing listens on port 800")
+		restartLeader(t) // no replica is left to observe
+		c.failure(t, deploy(t, "back", backend("2h", "4s")), "nothing listens on port 800")
+
+		c.miniswarm(t, "vm1", deploy(t, "back", backend("2h", "off"))...)
+		out := c.miniswarm(t, "vm1", deploy(t, "back", backend("3h", "4s"))...)
+		if !strings.Contains(out, "Checked only for crashes (no health check): back_app") {
+			t.Errorf("the output does not say what was checked:\n%s", out)
+		}
+	})
+
+	t.Run("a step that fails later", func(t *testing.T) {
+		out := c.miniswarm(t, "vm1", deploy(t, "step", "restart: 'no', command: [work, 1h]")...)
+		if !strings.Contains(out, "Still running: step_app") {
+			t.Errorf("the output does not name the step:\n%s", out)
+		}
+		step := c.waitRunning(t, "step_app", 1)[0]
+		if _, err := c.Output(t.Context(), step.host, "docker", "kill", "--signal", "QUIT", step.id); err != nil {
+			t.Fatal(err)
+		}
+		history(t, "step", "failed")
+	})
+}
