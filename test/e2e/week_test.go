@@ -191,6 +191,9 @@ func (w *week) takeStock(t *testing.T, step weekStep, told int) string {
 	})
 	if step.name != "upgrade" { // under 0.5, the members have learned wrong addresses of each other
 		w.writingService(t)
+		if w.app.rejoined != nil {
+			eventually(t, "the members are ready for a failover", stepTimeout, func() error { return w.app.rejoined(t, w) })
+		}
 	}
 	w.waitForRecords(t)
 	w.expectRecords(t)
