@@ -314,3 +314,14 @@ func TestDryRunsTellOfVolumes(t *testing.T) {
 		})
 	}
 }
+
+func TestAConstraintOnTheNodeThatAVolumeHasLeft(t *testing.T) {
+	w := newDataWorld(t)
+	moved := cluster.OutdatedVolume{Node: w.node("node1").ID, MovedTo: w.node("node2").ID}
+	w.must(w.Commit(cluster.CreateOf(&cluster.Volume{Name: "data", Outdated: []cluster.OutdatedVolume{moved}})))
+	text := w.deploy(constrain("node.hostname==node1"))
+	if !strings.Contains(text, "will not start") || !strings.Contains(text, "volume move data") ||
+		strings.Contains(text, "empty volume") || strings.Contains(text, "no node can run more") {
+		t.Error(text)
+	}
+}

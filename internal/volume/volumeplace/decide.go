@@ -70,10 +70,17 @@ func (ix *Index) Decide(snap *cluster.Snapshot, s *cluster.Service, t *cluster.T
 	if v.Node != "" {
 		return v
 	}
+	var barred []string
 	for _, vol := range d.volumes {
 		for _, id := range BarredNodes(snap.Volume(vol.name)) {
 			v.Avoid = append(v.Avoid, "node.id!="+id)
+			barred = append(barred, id)
 		}
+	}
+	// After a move, a constraint may still name the former node. The task cannot start there, not even without its data.
+	suits := func(n *cluster.Node) bool { return meets(n, d.constraints) && !slices.Contains(barred, n.ID) }
+	if len(barred) > 0 && len(d.left) > 0 && d.excludedByName(d.left[0].Node) && !d.anyNode(suits) {
+		return Destination{Wait: d.excluded(d.left[0])}
 	}
 	return v
 }
