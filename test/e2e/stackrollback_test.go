@@ -72,3 +72,26 @@ secrets:
 	c.docker(t, "vm1", "stack", "rm", "back")
 	c.untilPrinted(t, history, "stack back not found")
 }
+
+func TestNoAdviceToRepeatARolledBackMigration(t *testing.T) {
+	c := sharedCluster(t)
+	deploy := func(command string) []string {
+		return []string{"stack", "deploy", "-c", writeFile(t, "compose.yml", fmt.Sprintf(`name: undone
+services:
+  migrate: {image: "%[1]s:1", command: %[2]s, restart: "no"}
+  web:
+    image: %[1]s:1
+    depends_on: {migrate: {condition: service_completed_successfully}}
+    deploy: {update_config: {monitor: 1ms}}
+`, c.witness, command))}
+	}
+	const advice = "miniswarm service update undone_migrate"
+	c.printed(t, deploy("say done")...)
+	c.failure(t, deploy("typo"), "undone_migrate")
+	expectParts(t, c.printed(t, "service", "ls"), advice)
+	c.typed(t, "stack rollback undone")
+	if out := c.printed(t, "service", "ls"); strings.Contains(out, advice) || !strings.Contains(out, "was rolled back") {
+		t.Error(out)
+	}
+	c.docker(t, "vm1", "stack", "rm", "undone")
+}

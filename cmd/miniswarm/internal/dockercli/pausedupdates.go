@@ -13,8 +13,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/service/errorrate"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
 // listPausedUpdates makes a command that lists services, "service ls" or "stack services", print paused updates below
@@ -52,10 +55,33 @@ func printPausedUpdates(ctx context.Context, dc command.Cli, list *cobra.Command
 	if err != nil {
 		return err
 	}
+	var others []swarm.Service
 	for _, svc := range services {
+		if leftByRollback(ctx, dc, svc) {
+			fmt.Fprintf(dc.Err(), "%s failed in a release that was rolled back; it runs again with the next deployment\n",
+				svc.Spec.Name)
+			continue
+		}
 		printPausedUpdate(dc.Err(), svc)
+		others = append(others, svc)
 	}
-	return printGivenUp(ctx, dc, services)
+	return printGivenUp(ctx, dc, others)
+}
+
+// leftByRollback reports whether a service is a migration that failed before its stack was rolled back. A rollback
+// ends all other paused updates. Any update of the service would run the migration of the failed release again.
+func leftByRollback(ctx context.Context, dc command.Cli, svc swarm.Service) bool {
+	name, update := svc.Spec.Labels[convert.LabelNamespace], svc.UpdateStatus
+	if name == "" || update == nil || update.State != swarm.UpdateStatePaused || update.StartedAt == nil ||
+		!orchestrator.MayEnd(svc.Spec.TaskTemplate.RestartPolicy) {
+		return false
+	}
+	stack, err := daemonclient.Read[api.Stack](ctx, dc.Client(), api.StackHistory, nil, name)
+	if err != nil || len(stack.Releases) == 0 {
+		return false // an older leader keeps no history
+	}
+	newest := stack.Releases[len(stack.Releases)-1]
+	return newest.Restores != 0 && newest.State != cluster.ReleaseInterrupted && update.StartedAt.Before(newest.Time)
 }
 
 func printPausedUpdate(w io.Writer, svc swarm.Service) {
