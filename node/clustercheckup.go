@@ -92,6 +92,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		checkup.NodesWithoutProxy(snap),
 		checkup.Labels(snap),
 		checkup.Balancing(snap),
+		checkup.ReplicatedStores(snap),
 		checkup.SpareCapacity(snap, now),
 		c.Findings)
 	doctor.Sort(c.Findings)

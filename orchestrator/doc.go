@@ -74,6 +74,7 @@
 //   - An update tries the slots that have failed first, and stops no other replica until these have run for Monitor.
 //     So must the first new replica of a service that nothing else can judge.
 //   - A version that has failed in a slot is tried beside its running task, or not at all (failedversion.go).
+//   - The members of a replicated store are updated one at a time, and first placed apart (members.go).
 //   - While an update is paused, no further slot gets its spec (pausedupdate.go).
 //   - A task that completes is no failure of an update if its restart policy leaves it at that.
 //   - Only a task's own end uses up a restart attempt: a drain, a lost node or an eviction does not.

@@ -22,6 +22,8 @@ type draft struct {
 	snap     *cluster.Snapshot
 	accounts *scheduler.Accounts
 	volumes  *volumeplace.Index
+	members  memberIndex
+	services map[string]*service
 
 	ids     cluster.IDs
 	idBatch []string // ids for new tasks, see nextID
@@ -67,6 +69,8 @@ func newDraft(p *Planner, snap *cluster.Snapshot, ids cluster.IDs) *draft {
 		snap:          snap,
 		accounts:      p.accounts,
 		volumes:       p.volumes,
+		members:       p.members,
+		services:      p.services,
 		ids:           ids,
 		serviceCopies: make(map[*service]*cluster.Service),
 		patches:       make(map[string]*patch),

@@ -70,6 +70,7 @@ func (p *Planner) observeNetwork(old, new *cluster.Network) {
 func (p *Planner) observeService(old, new *cluster.Service) {
 	p.allocator.holdEndpoint(old, new)
 	p.volumes.SetService(old, new)
+	p.members.setService(old, new)
 	if new == nil {
 		s := p.service(old.ID)
 		s.obj = nil

@@ -111,9 +111,12 @@ func (x *pass) reconcileService(s *service) {
 		case replicatedJob:
 			scaleJob(x.tx, s)
 		}
-		if s.mode.job() {
+		switch {
+		case s.mode.job():
 			reportJobEnd(x.tx, s)
-		} else {
+		case yieldsToMembers(x.tx, s, &x.placer):
+			x.dirty[s] = struct{}{} // changes of the other members do not mark this service
+		default:
 			advanceUpdate(x.tx, s, &x.placer)
 			x.mover.advanceMoves(s)
 		}

@@ -28,6 +28,7 @@ type Planner struct {
 	clock     clock
 	accounts  *scheduler.Accounts
 	volumes   *volumeplace.Index
+	members   memberIndex
 	allocator *allocator
 	services  map[string]*service
 	// historyLimit is a setting of the cluster object.
@@ -56,6 +57,7 @@ func New(opts Options) *Planner {
 		clock:           clock{timers: newTimers(), stopTimeout: cmp.Or(opts.StopTimeout, defaultStopTimeout)},
 		accounts:        scheduler.New(),
 		volumes:         volumeplace.NewIndex(),
+		members:         make(memberIndex),
 		allocator:       newAllocator(),
 		services:        make(map[string]*service),
 		dirty:           make(map[*service]struct{}),

@@ -66,7 +66,7 @@ func (pc *placer) scheduleReplacements(s *service, tasks []*cluster.Task) (other
 		}
 		// The first task of a job decides for the others, which need the same volume.
 		byVolumes := v.Node != "" || v.Wait != "" || v.Prefer != "" || len(v.Avoid)+len(v.Suit) > 0 ||
-			s.mode == replicatedJob && volumeplace.Stays(s.obj)
+			s.mode == replicatedJob && volumeplace.Stays(s.obj) || len(nodesOfMembers(pc.tx, s)) > 0
 		switch node, old := requiredNode(pc.tx, s, t), predecessor(pc.tx, s, t); {
 		case byVolumes || avoids(t) || old != nil && node != "":
 			schedule(t, v, v.Prefer, nil)
@@ -159,6 +159,9 @@ func (pc *placer) bookNode(
 			return res.Placements[0], nil, "" // the decision would show those nodes as unavailable
 		}
 	}
+	if pl, ok := pc.placeApart(constrained(t, v.Suit), nodesOfMembers(pc.tx, s)); ok {
+		return pl, nil, ""
+	}
 	res := pc.tx.accounts.Place(scheduler.Group{Task: constrained(t, v.Suit), N: 1}, pc.tx.now)
 	if len(res.Placements) == 0 && len(v.Suit) > 0 {
 		res = pc.tx.accounts.Place(scheduler.Group{Task: t, N: 1}, pc.tx.now)
@@ -201,6 +204,8 @@ func (pc *placer) scheduleOne(
 		reason += ", which has its volume " + v.Volume
 	case pl.NodeID != preferred && len(rejectingNodes(pc.tx, t)) > 0:
 		reason += ", the best node that has not just rejected this replica"
+	case pl.NodeID != preferred && len(nodesOfMembers(pc.tx, s)) > 0:
+		reason += ", the best node with the fewest other members of its replicated store"
 	}
 	if err := pc.assign(s, t, pl, pc.allocator.networksOf(pc.tx.snap, s, t), message); err != "" {
 		pc.tx.accounts.Unbook([]scheduler.Placement{pl})

@@ -147,14 +147,14 @@ func advanceUpdate(tx *draft, s *service, pc *placer) {
 		settled := s.settledAt(tx.clock)
 		if end := settled.Add(config.Delay + monitor); !settled.IsZero() && tx.now.Before(end) {
 			tx.timers.set(timerKey{s.id, wholeService}, end)
-			writeUpdateStatus(tx, s, pc, retries)
+			writeUpdateStatus(tx, s, pc, retries, "")
 			return
 		}
 		completeUpdate(tx, s)
 		return
 	}
 	tx.timers.set(timerKey{s.id, wholeService}, next)
-	if !writeUpdateStatus(tx, s, pc, retries) {
+	if !writeUpdateStatus(tx, s, pc, retries, "") {
 		return
 	}
 	workers := int(min(config.Parallelism, math.MaxInt32))
@@ -186,7 +186,8 @@ func hasOutdatedHandover(tx *draft, s *service) bool {
 
 // writeUpdateStatus writes to the service's UpdateStatus that the update is in progress, or what is in its way. It
 // returns false if no further slot may be updated. Swarm stops old tasks even if new ones get no ports or addresses.
-func writeUpdateStatus(tx *draft, s *service, pc *placer, retries openRetries) bool {
+// awaited says which other service the update waits for, if any.
+func writeUpdateStatus(tx *draft, s *service, pc *placer, retries openRetries, awaited string) bool {
 	state, pause, word := swarm.UpdateStateUpdating, swarm.UpdateStatePaused, "update"
 	if s.rollingBack() {
 		state, pause, word = swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackPaused, "rollback"
@@ -199,7 +200,7 @@ func writeUpdateStatus(tx *draft, s *service, pc *placer, retries openRetries) b
 	// The message of a rollback says why there is one. That reason stays, as do the details.
 	base, _, _ := statuscode.UpdateWaits.Cut(status.Message)
 	base, _, _ = statuscode.InProgress.Cut(base)
-	obstacle, final := s.unallocated, false
+	obstacle, final := cmp.Or(s.unallocated, awaited), false
 	if obstacle == "" {
 		obstacle, final = blockedBy(tx, s, pc)
 	}

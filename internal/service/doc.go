@@ -20,5 +20,7 @@
 // says which runs are due. contentversions gives a secret or config new content, and finds the versions that nothing
 // needs. manager/timedwork.go asks jobstarter, contentversions and errorrate at each tick, and commits their changes.
 //
+// members recognizes the services of a replicated store, which orchestrator/members.go updates one at a time.
+//
 // oneoff has the tasks of "service run", which are no replicas.
 package service

@@ -32,6 +32,10 @@ func (a *Answer) text() string {
 	for i := range a.Services {
 		a.Services[i].writeText(&b)
 	}
+	for _, names := range a.MemberOrders {
+		fmt.Fprintf(&b, "\nThe members of a replicated store would be updated one at a time: %s.\n",
+			strings.Join(names, ", then "))
+	}
 	if !a.Settled {
 		b.WriteString(notSettled)
 	}

@@ -77,6 +77,8 @@ type Answer struct {
 	// NewContent has the secrets and configs that would get new content, each as its kind, a space and its name.
 	NewContent []string `json:",omitempty"`
 	Services   []ServicePlan
+	// MemberOrders has, for each replicated store, the services that would be updated one at a time.
+	MemberOrders [][]string `json:",omitempty"`
 	// Settled is set if the simulation came to its end, and not to its limit.
 	Settled bool
 	// Text says all of this in words.
@@ -406,6 +408,7 @@ func (s *Simulation) Run(more func() bool) Answer {
 	for i := range s.answer.Services {
 		s.addTasks(&s.answer.Services[i], &result, why)
 	}
+	s.answer.MemberOrders = memberOrders(result.Snapshot, s.answer.Services)
 	s.answer.Settled = result.Settled
 	s.answer.Text = s.answer.text()
 	return s.answer

@@ -47,7 +47,12 @@ func holdsData(m mount.Mount) bool {
 
 // Find returns the stores among services, in one pass over them. The result changes only if the spec of a service
 // changes for which [Possible] holds before or after.
-func Find(services iter.Seq[*cluster.Service]) Stores {
+func Find(services iter.Seq[*cluster.Service]) Stores { return find(services, minMembers) }
+
+// Forming is like [Find], but includes pairs: a first deployment places the second member before it creates the third.
+func Forming(services iter.Seq[*cluster.Service]) Stores { return find(services, 2) }
+
+func find(services iter.Seq[*cluster.Service], minSize int) Stores {
 	alike := make(map[kind][]candidate)
 	for s := range services {
 		if !Possible(&s.Spec) {
@@ -62,8 +67,8 @@ func Find(services iter.Seq[*cluster.Service]) Stores {
 	}
 	var found [][]candidate
 	for _, candidates := range alike {
-		if len(candidates) >= minMembers {
-			found = append(found, related(withOwnData(candidates))...)
+		if len(candidates) >= minSize {
+			found = append(found, related(withOwnData(candidates), minSize)...)
 		}
 	}
 	// A service with several volumes is found several times. The largest store wins.
@@ -132,19 +137,19 @@ func withOwnData(candidates []candidate) []candidate {
 }
 
 // related returns the stores among services of one kind.
-func related(candidates []candidate) [][]candidate {
+func related(candidates []candidate, minSize int) [][]candidate {
 	slices.SortFunc(candidates, byName)
 	byWord := make(map[string][]candidate)
 	for _, c := range candidates {
 		byWord[firstWord(c.key)] = append(byWord[firstWord(c.key)], c)
 	}
-	maps.DeleteFunc(byWord, func(_ string, store []candidate) bool { return len(store) < minMembers })
+	maps.DeleteFunc(byWord, func(_ string, store []candidate) bool { return len(store) < minSize })
 	stores := slices.Collect(maps.Values(byWord))
 	// Separately built programs also name each other, so for them only the names count.
 	rest := slices.DeleteFunc(candidates, func(c candidate) bool {
 		return byWord[firstWord(c.key)] != nil || repository(&c.Spec) == ""
 	})
-	if store := linked(rest); len(store) >= minMembers {
+	if store := linked(rest); len(store) >= minSize {
 		stores = append(stores, store)
 	}
 	return stores

@@ -79,3 +79,7 @@ func SetUpdate(snap *cluster.Snapshot, s *cluster.Service, status swarm.UpdateSt
 		s.UpdateDetails = &d
 	}
 }
+
+// AwaitsTurn reports whether an update waits for another member of its replicated store. Such an update has no task
+// yet, but is not stuck: the leader continues or pauses it. u may be nil.
+func AwaitsTurn(u *swarm.UpdateStatus) bool { return u != nil && AwaitsMember.In(u.Message) }

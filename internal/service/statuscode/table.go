@@ -79,10 +79,15 @@ var (
 var (
 	InProgress  = code("%s in progress", `(?:update|rollback) in progress$`)
 	UpdateWaits = code("%s waits: %s", `(?:; )?(?:update|rollback) waits: `)
-	Paused      = code("%s paused", `^(?:update|rollback) paused`)
-	Completed   = code("%s completed", `^(?:update|rollback) completed`)
-	RolledBack  = code("update rolled back", `^update rolled back`)
-	TaskFailed  = code("due to failure or early termination of task %s", `failure or early termination of task (\w+)`)
+	// AwaitsMember follows UpdateWaits, and MemberFailed follows Paused or RolledBack.
+	AwaitsMember = code("members of a replicated store take turns, and %s is first",
+		`members of a replicated store take turns, and (\S+) is first`)
+	MemberFailed = code("because the update of %s failed; this member of the same store keeps running unchanged",
+		`because the update of (\S+) failed; this member`)
+	Paused     = code("%s paused", `^(?:update|rollback) paused`)
+	Completed  = code("%s completed", `^(?:update|rollback) completed`)
+	RolledBack = code("update rolled back", `^update rolled back`)
+	TaskFailed = code("due to failure or early termination of task %s", `failure or early termination of task (\w+)`)
 )
 
 // Parts of the messages of updates with a greatest error rate. AnswersWorse is why one has failed. The others are notes

@@ -6,6 +6,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/service/members"
 	"github.com/miniswarm/miniswarm/internal/service/outcome"
 )
 
@@ -15,6 +16,11 @@ func (b *rollback) holdBack() {
 	for _, svc := range b.answer.Changed {
 		waiting = append(waiting, b.awaitedBy(svc.Name)...)
 	}
+	stores := members.Find(slices.Values(b.services))
+	waiting = slices.DeleteFunc(waiting, func(dep cluster.Dependency) bool {
+		svc, on := b.snap.ServiceNamed(dep.Service), b.snap.ServiceNamed(dep.On)
+		return svc != nil && on != nil && stores.SkipsDependency(svc, on.ID)
+	})
 	if len(waiting) == 0 {
 		return
 	}

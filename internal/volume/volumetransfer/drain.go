@@ -68,6 +68,7 @@ func (p *preflight) moveAll(from string) error {
 			return err
 		}
 	}
+	p.noteMembers(all)
 	var unused []string
 	for _, v := range p.snap.Node(from).Volumes() {
 		if !slices.Contains(handled, v.Name) && !p.snap.Volume(v.Name).OutdatedOn(from) {
@@ -113,6 +114,7 @@ func (p *preflight) moveAway(volumes []string, from string) error {
 }
 
 // candidates returns the other nodes in the scheduler's order. Nodes with a spare copy come last, to keep that copy.
+// Keeping the members of a replicated store apart matters more than both.
 func (p *preflight) candidates(c volumeSet) []string {
 	accounts := scheduler.FromSnapshot(p.snap)
 	for _, t := range p.planned {
@@ -129,5 +131,8 @@ func (p *preflight) candidates(c volumeSet) []string {
 			nodes = append(nodes, row.NodeID)
 		}
 	}
-	return append(nodes, spares...)
+	nodes = append(nodes, spares...)
+	members := p.membersByNode(c.users)
+	slices.SortStableFunc(nodes, func(a, b string) int { return members[a] - members[b] })
+	return nodes
 }

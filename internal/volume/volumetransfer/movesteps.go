@@ -181,6 +181,12 @@ func hold(snap *cluster.Snapshot, g group, now time.Time) []cluster.Change {
 		return nil
 	}
 	users := usersOf(snap, g.From, g.names())
+	switch m := memberAhead(snap, g, users, now); {
+	case m != nil && m.Changing:
+		return nil
+	case m != nil:
+		return abandon(g, m.Spec.Name+", a member of the same replicated store, crashed after its move", now)
+	}
 	if why := obstacle(snap, g, users, now); why != "" {
 		return abandon(g, why, now)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
 const (
@@ -57,16 +58,21 @@ func (c *Carrier) Status(ctx context.Context, id string) (api.Transfer, error) {
 	}
 	c.mu.Unlock()
 	status.Pass, status.Done, status.Total = a.progress.Pass, a.progress.Done, a.progress.Total
-	status.Waiting = waitingFor(snap, groupOf(snap, first), a)
+	status.Waiting = waitingFor(snap, groupOf(snap, first), a, c.cfg.Now())
 	return status, nil
 }
 
-func waitingFor(snap *cluster.Snapshot, g group, a attempt) string {
+func waitingFor(snap *cluster.Snapshot, g group, a attempt, now time.Time) string {
 	if job := runningJob(snap, g); g.Step == cluster.StepWait && job != nil {
 		if job.OneOff != nil {
 			return "the one-off task " + job.FullName() + " uses the volume"
 		}
 		return "the job " + job.ServiceAnnotations.Name + " uses the volume"
+	}
+	if g.Step == cluster.StepWait {
+		if m := memberAhead(snap, g, usersOf(snap, g.From, g.names()), now); m != nil {
+			return statuscode.AwaitsMember.Text(m.Spec.Name)
+		}
 	}
 	if a.err != nil {
 		return a.err.Error()

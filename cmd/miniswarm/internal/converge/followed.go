@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/errorrate"
 	"github.com/miniswarm/miniswarm/internal/service/jobschedule"
 	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
@@ -75,7 +76,7 @@ func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, result outcome
 	case svc.JobStatus == nil && c.Running+c.Complete == c.Needed &&
 		!slices.ContainsFunc(current, outcome.Unreachable):
 		f.status += "; watching for early failures"
-	case update.Message != "" && outcome.Waits(svc, current) == update.Message:
+	case update.Message != "" && outcome.Waits(svc, current) == update.Message, statuscode.AwaitsTurn(&update):
 		f.status, f.updateWaits = f.status+"; "+update.Message, true
 	}
 	return false, nil

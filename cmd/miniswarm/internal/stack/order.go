@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/service/members"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
@@ -37,6 +38,7 @@ func (d *deployment) steps(waves [][]string) (steps []deployStep) {
 		}
 	}
 	ready := make(map[string]bool) // the services of the wave that are not yet begun
+	stores := d.deployedStores()
 	var add func(key string)
 	add = func(key string) {
 		if !ready[key] {
@@ -44,7 +46,7 @@ func (d *deployment) steps(waves [][]string) (steps []deployStep) {
 		}
 		delete(ready, key)
 		wanted := claimsOf(specs[key])
-		step := deployStep{spec: specs[key], after: d.stack.Depends[key]}
+		step := deployStep{spec: specs[key], after: d.dependencies(key, stores)}
 		_, rivals := wanted.keys()
 		for _, claim := range rivals {
 			for _, other := range holders[claim] {
@@ -70,6 +72,22 @@ func (d *deployment) steps(waves [][]string) (steps []deployStep) {
 		}
 	}
 	return steps
+}
+
+func (d *deployment) deployedStores() members.Stores {
+	var services []*cluster.Service
+	for _, svc := range d.deployed {
+		services = append(services, &cluster.Service{Service: svc})
+	}
+	return members.Find(slices.Values(services))
+}
+
+// dependencies returns the conditions of depends_on that a service waits for.
+func (d *deployment) dependencies(key string, stores members.Stores) []compose.Dependency {
+	svc := &cluster.Service{Service: d.deployed[compose.ServiceName(d.name, key)]}
+	return slices.DeleteFunc(slices.Clone(d.stack.Depends[key]), func(dep compose.Dependency) bool {
+		return stores.SkipsDependency(svc, d.deployed[compose.ServiceName(d.name, dep.Service)].ID)
+	})
 }
 
 // nextStep returns the index of the first of the remaining steps that need not wait, or -1.

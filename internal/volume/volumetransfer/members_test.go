@@ -1,0 +1,64 @@
+package volumetransfer
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+)
+
+// createStore creates the members m1, m2 and m3 on these nodes.
+func (w *world) createStore(nodes ...string) {
+	for i, name := range []string{"m1", "m2", "m3"} {
+		w.do(func() { w.machines[nodes[i]].volumes[name] = 0 })
+		time.Sleep(time.Second)
+		w.create(name, []string{name}, func(s *cluster.Service) {
+			c := s.Spec.TaskTemplate.ContainerSpec
+			s.Spec.Labels, c.Image, c.Mounts[0].Target = map[string]string{stacklabel.Key: "app"}, "store", "/data"
+		})
+		w.expectOn(name, nodes[i])
+	}
+	time.Sleep(10 * time.Second)
+}
+
+func TestMembersMoveOneAtATime(t *testing.T) {
+	for _, crashes := range []bool{false, true} {
+		inWorld(t, []string{"data"}, func(w *world) {
+			w.createStore("b", "b", "c")
+			answer, err := w.leader().MoveAll(w.t.Context(), "b", false)
+			if err != nil || !strings.Contains(strings.Join(answer.Notes, ""), "one at a time: m1, m2") {
+				w.t.Fatal(answer, err)
+			}
+			w.await("the end of the moves", time.Minute, func() bool {
+				if w.runsOn("m1")+w.runsOn("m2") == "" {
+					w.t.Fatal("two members are down")
+				}
+				for task := range w.Snapshot().Tasks() {
+					if crashes && task.Replaces != "" && task.Status.State == swarm.TaskStateRunning {
+						w.do(func() { delete(w.machines[task.NodeID].containers, task.ID) })
+					}
+				}
+				return len(groups(w.Snapshot())) == 0
+			})
+			if stays := strings.Contains(w.runsOn("m1")+w.runsOn("m2"), "b"); stays != crashes {
+				w.t.Errorf("the first member crashes: %t; the second stays: %t", crashes, stays)
+			}
+		})
+	}
+}
+
+func TestMembersAreDrainedApart(t *testing.T) {
+	inWorld(t, []string{"data"}, func(w *world) {
+		w.createStore("b", "c", "c")
+		for _, name := range []string{"x", "y", "z"} {
+			w.create(name, []string{name}, on("node.id==a"))
+			w.expectOn(name, "a")
+		}
+		w.succeed(w.leader().MoveAll(w.t.Context(), "b", false))
+		w.expectOn("m1", "a")
+	})
+}

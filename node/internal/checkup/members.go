@@ -1,0 +1,77 @@
+package checkup
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
+	"github.com/miniswarm/miniswarm/internal/service/members"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+	"github.com/miniswarm/miniswarm/node/doctor"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// ReplicatedStores finds the stores that have a majority of their members on one node, although one could move.
+func ReplicatedStores(snap *cluster.Snapshot) (found []doctor.Finding) {
+	available := slices.DeleteFunc(slices.Collect(snap.Nodes()), func(n *cluster.Node) bool {
+		return n.Status.State != swarm.NodeStateReady || n.Spec.Availability != swarm.NodeAvailabilityActive
+	})
+	if len(available) < 3 {
+		return nil // one of two nodes always has at least half of the members
+	}
+	for id, store := range members.Find(snap.Services()) {
+		if id != store[0] {
+			continue
+		}
+		byNode := make(map[string][]*cluster.Service)
+		for _, member := range store {
+			node := members.NodeOf(snap, member)
+			byNode[node] = append(byNode[node], snap.Service(member))
+		}
+		for node, together := range byNode {
+			if node == "" || len(together) <= len(store)/2 {
+				continue
+			}
+			var names []string
+			for _, s := range together {
+				names = append(names, s.Spec.Name)
+			}
+			if advice := howToSeparate(snap, together, available, byNode); advice != "" {
+				found = append(found, doctor.Bad("replicated stores", advice,
+					"%d of the %d members of a replicated store run on %s (%s); if that node fails, the store loses "+
+						"its majority", len(together), len(store), nodename.In(snap, node), strings.Join(names, ", ")))
+			}
+		}
+	}
+	slices.SortFunc(found, func(a, b doctor.Finding) int { return strings.Compare(a.Says, b.Says) })
+	return found
+}
+
+// howToSeparate says how to move one of the members that are together, or returns "" if their constraints allow none to.
+func howToSeparate(
+	snap *cluster.Snapshot, together []*cluster.Service, nodes []*cluster.Node, byNode map[string][]*cluster.Service,
+) string {
+	for _, s := range together {
+		var constraints []scheduler.Constraint
+		if p := s.Spec.TaskTemplate.Placement; p != nil {
+			constraints, _ = scheduler.ParseConstraints(p.Constraints) // the scheduler also ignores an invalid list
+		}
+		for _, n := range nodes {
+			excludes := func(c scheduler.Constraint) bool { return !c.Matches(n) }
+			if len(byNode[n.ID])+1 >= len(together) || slices.ContainsFunc(constraints, excludes) {
+				continue
+			}
+			if volumes := volumeplace.Names(volumeplace.Sample(s, 1), nil); len(volumes) > 0 {
+				return fmt.Sprintf("Move a member: 'miniswarm volume move %s %s'.", volumes[0], problems.Reference(snap, n))
+			}
+			return fmt.Sprintf("Make the data of %s available on %s, and add a constraint for that node.",
+				s.Spec.Name, nodename.Of(n))
+		}
+	}
+	return ""
+}

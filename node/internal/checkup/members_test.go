@@ -1,0 +1,53 @@
+package checkup
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+func TestReplicatedStores(t *testing.T) {
+	for name, tc := range map[string]struct {
+		nodes, joinLater int
+		constraints      []string
+		warns            bool
+	}{
+		"apart":       {nodes: 3},
+		"a free node": {nodes: 2, joinLater: 1, warns: true},
+		"two nodes":   {nodes: 1, joinLater: 1},
+		"pinned":      {nodes: 3, constraints: []string{"node.hostname==node1"}},
+	} {
+		w := simulate.New(simulate.Options{})
+		must := func(err error) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			for more := true; more; {
+				_, more = w.Step()
+			}
+		}
+		must(w.Join(make([]simulate.Machine, tc.nodes)...))
+		for _, id := range []string{"db1", "db2", "db3"} {
+			s := &cluster.Service{}
+			s.ID, s.Spec.Name, s.Spec.Labels = id, id, map[string]string{stacklabel.Key: "app"}
+			s.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(1))}
+			s.Spec.TaskTemplate = swarm.TaskSpec{
+				Placement:     &swarm.Placement{Constraints: tc.constraints},
+				ContainerSpec: &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: id}}},
+			}
+			must(w.Commit(cluster.CreateOf(s)))
+		}
+		must(w.Join(make([]simulate.Machine, tc.joinLater)...))
+		got := ReplicatedStores(w.Snapshot())
+		if (len(got) > 0) != tc.warns || tc.warns && !strings.Contains(fmt.Sprint(got), "volume move db1 node3") {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}

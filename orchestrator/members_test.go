@@ -1,0 +1,203 @@
+package orchestrator
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/service/members"
+)
+
+var memberNames = []string{"db1", "db2", "db3"}
+
+// storeSim is a cluster with a store of three members. It records how few of them have run at a time.
+type storeSim struct {
+	*sim
+	fewest int
+}
+
+func newStoreSim(t *testing.T, settings ...string) *storeSim {
+	s := &storeSim{sim: newSim(t), fewest: 3}
+	// The scheduler alone would put all members on the empty node.
+	s.runScript("node add n1\n\nnode add n2\n\nservice web replicas=10\n\nrun 1s\n\nnode add n3")
+	for _, name := range memberNames {
+		s.setService(name, func(c *cluster.Service) {
+			if err := editService(c, settings); err != nil {
+				t.Fatal(err)
+			}
+			c.Spec.Labels = map[string]string{stacklabel.Key: "app"}
+			c.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: "volume", Source: name, Target: "/data"}}
+		})
+		s.settle()
+	}
+	s.expect("1 1 1") // a first deployment does not take turns
+	s.run(time.Minute)
+	s.check = func() { s.fewest = min(s.fewest, 3-strings.Count(s.versions(), "-")) }
+	s.crashing["app:typo"] = true
+	return s
+}
+
+// versions returns the tag that each member runs, "-" for none.
+func (s *storeSim) versions() string {
+	tags := []string{"-", "-", "-"}
+	for t := range s.state.Snapshot().Tasks() {
+		if i := slices.Index(memberNames, t.ServiceID); i >= 0 && t.Running() {
+			tags[i] = strings.TrimPrefix(t.Spec.ContainerSpec.Image, "app:")
+		}
+	}
+	return strings.Join(tags, " ")
+}
+
+func (s *storeSim) expect(want string) {
+	s.t.Helper()
+	if got := s.versions(); got != want {
+		s.t.Fatalf("the members run %q, want %q\n%s", got, want, s.table())
+	}
+}
+
+func (s *storeSim) expectUpdates(want swarm.UpdateState) {
+	s.t.Helper()
+	for _, name := range memberNames {
+		if svc := s.state.Snapshot().Service(name); updateState(svc) != want {
+			s.t.Fatalf("the update of %s is %+v, want %s", name, svc.UpdateStatus, want)
+		}
+	}
+}
+
+func (s *storeSim) expectMajorityKept() {
+	s.t.Helper()
+	if s.fewest < 2 {
+		s.t.Errorf("only %d members ran at some time", s.fewest)
+	}
+}
+
+func (s *storeSim) deploy(tag string, names ...string) {
+	for _, name := range names {
+		s.setService(name, func(c *cluster.Service) { c.Spec.TaskTemplate.ContainerSpec.Image = "app:" + tag })
+	}
+	s.run(time.Second)
+}
+
+func TestMembersArePlacedApart(t *testing.T) {
+	s, nodes := newStoreSim(t), make(map[string]bool)
+	for _, name := range memberNames {
+		nodes[members.NodeOf(s.state.Snapshot(), name)] = true
+	}
+	if len(nodes) != 3 {
+		t.Error(s.table())
+	}
+}
+
+func TestMembersTakeTurns(t *testing.T) {
+	s := newStoreSim(t)
+	s.deploy("2", memberNames...)
+	for _, want := range []string{"2 1 1", "2 2 1", "2 2 2"} {
+		s.expect(want)
+		s.runScript("leader\n\nrun 5s")
+	}
+	s.expectUpdates(swarm.UpdateStateCompleted)
+	for _, name := range memberNames {
+		s.rollBack(name)
+	}
+	s.run(time.Minute)
+	s.expect("1 1 1")
+	s.expectMajorityKept()
+}
+
+func TestMembersStopAtTheFirstCrash(t *testing.T) {
+	s := newStoreSim(t)
+	for range 2 {
+		s.deploy("typo", memberNames...)
+		s.run(time.Hour)
+		s.expect("- 1 1")
+		s.expectUpdates(swarm.UpdateStatePaused)
+	}
+	s.expectMajorityKept()
+	s.runScript("fail db2.1\n\nrun 1m")
+	s.expect("- 1 1") // a restart keeps the version that works
+}
+
+func TestMembersRollBackTogether(t *testing.T) {
+	s := newStoreSim(t, "failure=rollback")
+	s.deploy("typo", memberNames...)
+	s.run(time.Minute)
+	s.expect("1 1 1")
+	s.expectUpdates(swarm.UpdateStateRollbackCompleted)
+	s.expectMajorityKept()
+}
+
+func TestMembersThatAReleaseWritesLateStopToo(t *testing.T) {
+	s := newStoreSim(t)
+	s.commit(cluster.CreateOf(&cluster.Release{ID: "r", Stack: "app", State: cluster.ReleaseDeploying}))
+	s.deploy("typo", "db1")
+	s.deploy("typo", "db2", "db3")
+	s.run(time.Minute)
+	s.expect("- 1 1")
+}
+
+func TestMembersThatAreDownGoFirst(t *testing.T) {
+	s := newStoreSim(t)
+	s.deploy("typo", "db3")
+	for _, name := range memberNames {
+		s.deploy("2", name)
+	}
+	s.expect("1 1 2")
+	s.run(time.Minute)
+	s.expect("2 2 2")
+	s.expectMajorityKept()
+}
+
+func TestMembersThatStayDownDelayNoRepair(t *testing.T) {
+	s := newStoreSim(t)
+	s.deploy("typo", "db1")
+	s.deploy("typo", "db2")
+	s.run(time.Minute)
+	s.expect("- - 1")
+	s.deploy("2", memberNames...)
+	s.expect("2 2 2")
+}
+
+func TestMembersThatNeedEachOtherGetThrough(t *testing.T) {
+	for _, want := range []swarm.UpdateState{swarm.UpdateStateCompleted, swarm.UpdateStatePaused} {
+		s := newStoreSim(t)
+		s.frozen["app:2"] = true
+		s.deploy("2", memberNames...)
+		failChecks := func() {
+			for task := range s.state.Snapshot().Tasks() {
+				if task.Status.State == swarm.TaskStateStarting {
+					s.report(task, swarm.TaskStateStarting, cluster.CauseHealthOverdue)
+				}
+			}
+		}
+		for _, versions := range []string{"- 1 1", "- - 1"} {
+			s.run(members.HealthWait / 2)
+			s.expect(versions)
+			failChecks()
+			s.run(members.HealthWait / 2)
+		}
+		s.expect("- - -")
+		failChecks()
+		s.frozen["app:2"] = want == swarm.UpdateStatePaused
+		s.run(2 * time.Minute)
+		s.expectUpdates(want)
+	}
+}
+
+func TestMembersStopAtALateCrash(t *testing.T) {
+	for _, crashes := range []string{"db1", "db2"} { // after and within its monitor period
+		s := newStoreSim(t)
+		s.deploy("2", memberNames...)
+		s.run(6 * time.Second)
+		s.expect("2 2 1")
+		s.runScript("fail " + crashes + ".1\n\nrun 1m")
+		if got := s.versions(); got != "2 2 1" || s.fewest < 2 {
+			t.Errorf("after a crash of %s, the members run %q", crashes, got)
+		}
+	}
+}
