@@ -8,7 +8,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
-	"github.com/miniswarm/miniswarm/internal/service/members"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
@@ -28,8 +27,7 @@ func (s *meshService) addHandover(entry *protocol.MeshService, snap *cluster.Sna
 		}
 	}
 	// A refusal sends the clients of a replicated store to its other members.
-	isMember := members.Possible(&s.obj.Spec) && members.Find(snap.Services()).Has(s.obj.ID)
-	entry.Hold = !isMember
+	entry.Hold = !s.member
 }
 
 // inHandover reports whether the cluster has chosen to replace or move the only replica of a service.
