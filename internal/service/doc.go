@@ -7,10 +7,10 @@
 //  1. The command sends the spec to manager/engineapi/services.go. internal/admission/specs checks it, and
 //     updatespec.go there decides whether an earlier update goes on. The leader stores the service in raft.
 //  2. orchestrator/update.go replaces the tasks, and orchestrator/updatefailure.go pauses or rolls back.
-//  3. readiness says what a new replica must do before the next one is replaced. manager/dispatcher/readiness.go sends
-//     that to the node, and agent/docker/readiness.go checks it.
+//  3. readiness says what a new replica must do: meet the baseline that manager/dispatcher/baselines.go has observed.
+//     The dispatcher sends that to the node, and agent/docker/readiness.go checks it.
 //  4. errorrate compares the answers of new and old replicas. manager/updatejudge.go stores the result.
-//  5. outcome says whether the service is ready or has failed, both to the waiting command
+//  5. On the leader, outcome says whether the rollout has succeeded or failed, both to the waiting command
 //     (cmd/miniswarm/internal/converge) and to the history of a stack (internal/stack/releases).
 //
 // Each step leaves a sentence for people in the status of a task or an update, and details for programs beside it

@@ -14,6 +14,6 @@
 //	projectmounts/store.go, volumes.go      unpack the archives on the node, and fill new volumes with them
 //	projectmounts/edits.go                  brings a folder's later edits to a volume that no task has changed
 //
-// releases/outcome.go finds the outcome of a release for which no command waits. releases/rollback.go brings back the
-// specs of an earlier release, and needs no Compose file.
+// releases/outcome.go decides how a release ends, with the probes that siteprobe sends. releases/rollback.go brings
+// back the specs of an earlier release, and needs no Compose file.
 package stack
