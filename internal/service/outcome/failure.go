@@ -107,7 +107,7 @@ func (r Rollout) isCrashLooping() bool {
 		bySlot[SlotIn(svc, t)] = append(bySlot[SlotIn(svc, t)], t)
 	}
 	written := r.latest(r.Since, svc.UpdatedAt)
-	onlyRestarts := !IsUpdating(svc) // an update creates tasks late too
+	onlyRestarts := !IsUpdating(svc) && svc.JobStatus == nil // updates and jobs create tasks late too
 	for _, tasks := range bySlot {
 		oldest, newest := tasks[0], tasks[len(tasks)-1]
 		failed := slices.DeleteFunc(tasks, func(t swarm.Task) bool { return !r.failedHere(t) })

@@ -15,8 +15,7 @@ const (
 )
 
 const (
-	// passingProbes is how many probes in a row show that a site works. One that fails four of five requests rarely
-	// gets that far.
+	// passingProbes is how many probes in a row show that a site works. It needs more after each relapse.
 	passingProbes = 6
 	// minProbes is how many probes any other decision needs.
 	minProbes = 3
@@ -50,30 +49,38 @@ type SiteResult struct {
 // EvaluateSite returns the state of a site. Further probes do not change a decision.
 func EvaluateSite(s Site) SiteResult {
 	result := SiteResult{State: Progressing, Status: NotProbed}
-	var passed []Probe // in a row
-	for _, p := range s.Probes {
-		if p.Status != NotProbed {
+	var passed []Probe  // in a row
+	var heard time.Time // when a probe was last sent, or first tried
+	needed := passingProbes
+	for i, p := range s.Probes {
+		if i == 0 || p.Status != NotProbed {
+			heard = p.Time
+		}
+		var decided bool
+		switch {
+		case p.Status == NotProbed:
+			decided = p.Time.Sub(heard) >= min(s.Timeout, tasktime.StallTimeout)
+		case Worse(s.Baseline, p.Status), s.New && IsDown(p.Status):
+			result.Status = p.Status
+			result.Total++
+			result.Bad++
+			needed += len(passed) // otherwise a site that fails most requests has a lucky run in the end
+			passed = nil
+			decided = result.Total >= minProbes && p.Time.Sub(s.Probes[0].Time) >= s.grace(p.Status)
+		default:
 			result.Status = p.Status
 			result.Total++
 			passed = append(passed, p)
-			if Worse(s.Baseline, p.Status) || s.New && IsDown(p.Status) {
-				result.Bad++
-				passed = nil
-			}
+			// A slow page needs fewer probes, because the deployment waits for them.
+			slow := len(passed) >= minProbes && p.Time.Sub(passed[0].Time) >= tasktime.DefaultMonitor
+			decided = len(passed) >= needed || slow || IsDown(s.Baseline)
 		}
-		// A slow page needs fewer probes, because the deployment waits for them.
-		works := len(passed) >= passingProbes ||
-			len(passed) >= minProbes && p.Time.Sub(passed[0].Time) >= tasktime.DefaultMonitor ||
-			len(passed) > 0 && IsDown(s.Baseline)
-		expired := p.Time.Sub(s.Probes[0].Time) >= s.grace(p.Status) &&
-			(p.Status == NotProbed || len(passed) == 0 && result.Total >= minProbes)
-		switch {
-		case !works && expired && !s.New && 2*result.Bad > result.Total:
-			result.State = Failed
-			return result
-		case works, expired:
+		if decided {
 			result.State = Succeeded
-			return result
+			if len(passed) == 0 && !s.New && 2*result.Bad > result.Total {
+				result.State = Failed
+			}
+			break
 		}
 	}
 	return result
@@ -82,7 +89,7 @@ func EvaluateSite(s Site) SiteResult {
 // grace returns how long a site may have a status that is worse than its baseline.
 func (s Site) grace(status int) time.Duration {
 	switch {
-	case s.New, status == NotProbed: // a new site often listens before its database is initialized
+	case s.New: // a new site often listens before its database is initialized
 		return min(s.Timeout, tasktime.StallTimeout)
 	case status == NoResponse, status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout:
 		return s.Timeout // a proxy says that while the program behind it starts

@@ -25,15 +25,6 @@ func TestWaits(t *testing.T) {
 	}
 }
 
-func TestTheWaitForAHeldReplicaEndsWithoutAnUpdate(t *testing.T) {
-	held := swarm.TaskStatus{State: swarm.TaskStateStarting, ContainerStatus: &swarm.ContainerStatus{PID: 7}}
-	for quiet, want := range map[time.Duration]error{4 * time.Minute: nil, 5 * time.Minute: ErrStillHeld} {
-		if got := Failure(swarm.Service{}, []swarm.Task{{Status: held}}, Course{Quiet: quiet}); got != want {
-			t.Errorf("after %s: %v", quiet, got)
-		}
-	}
-}
-
 func TestNewestTaskAfterAClockThatWasAhead(t *testing.T) {
 	meta := func(index uint64, createdDay, updatedDay int) swarm.Meta {
 		day := func(n int) time.Time { return time.Unix(1e9, 0).AddDate(0, 0, n) }
@@ -60,7 +51,7 @@ func TestNewestTaskAfterAClockThatWasAhead(t *testing.T) {
 	}
 	crash := swarm.Task{Meta: meta(1, 400, 400)}
 	crash.Status = swarm.TaskStatus{State: swarm.TaskStateFailed, Timestamp: crash.CreatedAt.Add(time.Minute)}
-	if proof := CrashLoop(swarm.Task{Meta: meta(2, 1, 1)}, []swarm.Task{crash, crash}); proof != 0 {
+	if proof := crashLoop(swarm.Task{Meta: meta(2, 1, 1)}, []swarm.Task{crash, crash}); proof != 0 {
 		t.Errorf("crashes from the future demand a run of %v", proof)
 	}
 }

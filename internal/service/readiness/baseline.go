@@ -27,7 +27,8 @@ func (b Baseline) Expected(t *cluster.Task, labels map[string]string) (expected 
 		isNew := !slices.ContainsFunc(b, func(p cluster.BaselinePort) bool { return targetOf(p) == target })
 		for _, p := range b {
 			old := targetOf(p)
-			replaces := isNew && !p.Exposed && sameKind(old, target) && !slices.Contains(served, old)
+			sameSite := target.Name != "" && target.SameRoute(old.Domain)
+			replaces := (isNew || sameSite) && !p.Exposed && sameKind(old, target) && !slices.Contains(served, old)
 			if old == target || replaces {
 				response = max(response, responseOf(p))
 			}

@@ -36,7 +36,7 @@ func TestOnlyReplicasOnReadyNodesAreAsked(t *testing.T) {
 			t.Fatal(err)
 		}
 		ask := &replicas{does: map[string]string{"a": "80", "d": "80"}}
-		expected, _ := readiness.Compare(store.Snapshot(), next, ask)
+		expected, _ := readiness.Observe(store.Snapshot(), svc, next, ask)
 		if asked := ask.asked; asked != want || len(expected) != 1 {
 			t.Errorf("the node of a, b and c is %s: %q was asked, want %q; expected is %v", state, asked, want, expected)
 		}

@@ -24,12 +24,14 @@ type Replicas interface {
 	Exposed(t *cluster.Task) ([]protocol.Expectation, error)
 }
 
-// Observable returns a few replicas that may set the baseline, because they met it when they started. If next is a task
-// of an update, they are of earlier versions.
+// Observable returns a few replicas that may set the baseline, because they met it when they started, or the checks are
+// off. If next is a task of an update, they are of earlier versions.
 func Observable(snap *cluster.Snapshot, svc *cluster.Service, next *cluster.Task) (found []*cluster.Task) {
 	for t := range snap.TasksOfService(svc.ID) {
-		if !t.Running() || t.Status.Err != "" || statuscode.CauseOf(t) == cluster.CauseReadyTimeout ||
-			next != nil && !isOutdated(t, svc) {
+		if !t.Running() || t.Status.Err != "" || next != nil && !isOutdated(t, svc) {
+			continue
+		}
+		if statuscode.CauseOf(t) == cluster.CauseReadyTimeout && settings.ReadyTimeoutOf(svc.Spec.Labels) > 0 {
 			continue
 		}
 		if n := snap.Node(t.NodeID); n != nil && n.Status.State == swarm.NodeStateReady && !n.NoDataPlane {
@@ -48,7 +50,7 @@ func Observe(snap *cluster.Snapshot, svc *cluster.Service, next *cluster.Task, a
 	if len(replicas) == 0 {
 		return nil, false
 	}
-	exposed := commonExposed(snap, svc, replicas, ask) // first, because a site that hangs uses up the time
+	exposed, told := commonExposed(snap, svc, replicas, ask) // first, because a site that hangs uses up the time
 	for _, t := range replicas {
 		own := servedTargets(t, observedDomains(svc, t))
 		targets := own
@@ -71,6 +73,13 @@ func Observe(snap *cluster.Snapshot, svc *cluster.Service, next *cluster.Task, a
 	}
 	for _, port := range exposed {
 		b = append(b, cluster.BaselinePort{Port: port, Exposed: true, Listens: true})
+	}
+	if stored := snap.Baseline(svc.ID); stored != nil && !told { // a lost response must not lower the baseline
+		for _, p := range stored.Ports {
+			if p.Exposed {
+				b = append(b, p)
+			}
+		}
 	}
 	return b, ok
 }
@@ -107,8 +116,16 @@ func observedDomains(svc *cluster.Service, t *cluster.Task) []cluster.Domain {
 
 // commonExposed returns the exposed ports on which the replicas listen. It leaves out a port that another replica or
 // store member does without, because it may depend on a role: only ZooKeeper's leader listens on 2888.
-func commonExposed(snap *cluster.Snapshot, svc *cluster.Service, replicas []*cluster.Task, ask Replicas) []uint16 {
+// told is false if no replica could be asked.
+func commonExposed(
+	snap *cluster.Snapshot, svc *cluster.Service, replicas []*cluster.Task, ask Replicas,
+) (common []uint16, told bool) {
 	peers := slices.Clone(replicas)
+	for _, t := range Observable(snap, svc, nil) { // the last old replica of an update may be the one with the role
+		if len(peers) < maxObserved && !slices.Contains(peers, t) {
+			peers = append(peers, t)
+		}
+	}
 	if members.Possible(&svc.Spec) {
 		for _, id := range members.Find(snap.Services())[svc.ID] {
 			if id != svc.ID && len(peers) < maxObserved {
@@ -116,23 +133,22 @@ func commonExposed(snap *cluster.Snapshot, svc *cluster.Service, replicas []*clu
 			}
 		}
 	}
-	var common []uint16
 	for _, t := range peers {
-		open := openExposed(t, exposeTargets(svc.Spec.Labels), ask)
-		if common == nil && t.ServiceID == svc.ID {
-			common = open
+		open, ok := openExposed(t, exposeTargets(svc.Spec.Labels), ask)
+		if ok && common == nil && t.ServiceID == svc.ID {
+			common, told = open, true
 		} else if len(open) > 0 {
 			common = slices.DeleteFunc(common, func(port uint16) bool { return !slices.Contains(open, port) })
 		}
 	}
-	return common
+	return common, told
 }
 
-// openExposed returns the ports of EXPOSE and of declared on which a task listens, nil if its node does not tell.
-func openExposed(t *cluster.Task, declared []protocol.Target, ask Replicas) (open []uint16) {
+// openExposed returns the ports of EXPOSE and of declared on which a task listens, and false if its node does not tell.
+func openExposed(t *cluster.Task, declared []protocol.Target, ask Replicas) (open []uint16, ok bool) {
 	ofImage, err := ask.Exposed(t)
 	if err != nil {
-		return nil
+		return nil, false
 	}
 	for _, e := range ofImage {
 		open = append(open, e.Target.Port)
@@ -140,7 +156,7 @@ func openExposed(t *cluster.Task, declared []protocol.Target, ask Replicas) (ope
 	if len(declared) > 0 {
 		responses, err := ask.Responses(t, declared)
 		if err != nil || len(responses) != len(declared) {
-			return nil
+			return nil, false
 		}
 		for i, response := range responses {
 			if response > protocol.Closed {
@@ -149,5 +165,5 @@ func openExposed(t *cluster.Task, declared []protocol.Target, ask Replicas) (ope
 		}
 	}
 	slices.Sort(open)
-	return slices.Compact(open)
+	return slices.Compact(open), true
 }
