@@ -84,7 +84,7 @@ type ReleaseReport struct {
 	Written bool `json:",omitempty"`
 	// Unchecked is as in [ReleaseOutcome].
 	Unchecked bool `json:",omitempty"`
-	// Expected is sent by commands of 0.5. The leader has probed the domains itself.
+	// Expected is sent by commands of 0.5. It counts only if the leader has no statuses of its own.
 	Expected map[string]int `json:",omitempty"`
 }
 

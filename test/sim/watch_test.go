@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -19,7 +20,7 @@ func (c *invariants) checkWatch(p *managerProcess) {
 			}
 			last = watch.Start.Index()
 			have := map[string]uint64{}
-			for _, k := range cluster.Kinds() {
+			for _, k := range watchedKinds() {
 				for o := range watch.Start.Objects(k) {
 					have[k.String()+o.ObjectID()] = o.ObjectMeta().Version.Index
 					c.rememberTask(o)
@@ -94,7 +95,7 @@ func (c *invariants) compareWithTables(p *managerProcess, have map[string]uint64
 		return
 	}
 	n := 0
-	for _, k := range cluster.Kinds() {
+	for _, k := range watchedKinds() {
 		for o := range snap.Objects(k) {
 			n++
 			if have[k.String()+o.ObjectID()] != o.ObjectMeta().Version.Index {
@@ -105,4 +106,11 @@ func (c *invariants) compareWithTables(p *managerProcess, have map[string]uint64
 	if n != len(have) {
 		c.w.violation("watch: %s: the events lead to %d objects, the tables have %d", p.h, len(have), n)
 	}
+}
+
+// watchedKinds returns the kinds whose changes are events.
+func watchedKinds() []cluster.Kind {
+	return slices.DeleteFunc(cluster.Kinds(), func(k cluster.Kind) bool {
+		return k == cluster.KindAccess || k == cluster.KindBaseline
+	})
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/internal/stack/releases"
 )
 
 // rollbackShown is how long a rollback is a problem if nobody deploys again. The old version works, so it must not keep
@@ -62,8 +62,9 @@ func leftByRollback(snap *cluster.Snapshot, s *cluster.Service, history []*clust
 	return true
 }
 
-// rolledBackStacks finds the stacks whose newest release is a rollback by --rollback-on-failure, or half written.
-func rolledBackStacks(snap *cluster.Snapshot, now time.Time) (found []Finding) {
+// failedReleases finds the stacks whose newest release is half written, has broken a domain, or is a rollback by
+// --rollback-on-failure. Any other failure is the finding of a service, and would cause a second alert here.
+func failedReleases(snap *cluster.Snapshot, now time.Time) (found []Finding) {
 	histories := historiesOf(snap)
 	for _, stack := range slices.Sorted(maps.Keys(histories)) {
 		history := histories[stack]
@@ -72,6 +73,14 @@ func rolledBackStacks(snap *cluster.Snapshot, now time.Time) (found []Finding) {
 			found = append(found, Bad("services",
 				fmt.Sprintf("Repeat the command, or run 'miniswarm stack rollback %s'.", stack),
 				"release %d of stack %s was interrupted, so only some services have it", r.Number, stack,
+			).About(fmt.Sprint("release/", stack, "/", r.Number)))
+			continue
+		}
+		if releases.BrokeDomain(r) && wallclock.Age(r.UpdatedAt, now) <= rollbackShown &&
+			releases.Of(snap, stack, now).RunsNewest() {
+			found = append(found, Bad("services",
+				fmt.Sprintf("Fix the cause and deploy again, or run 'miniswarm stack rollback %s'.", stack),
+				"release %d of stack %s failed: %s", r.Number, stack, r.Reason,
 			).About(fmt.Sprint("release/", stack, "/", r.Number)))
 			continue
 		}
@@ -85,27 +94,6 @@ func rolledBackStacks(snap *cluster.Snapshot, now time.Time) (found []Finding) {
 			fmt.Sprintf("Find the reason with 'miniswarm stack history %s', and deploy a corrected version.", stack),
 			"a deployment of stack %s failed and was rolled back to release %d: %s", stack, r.Restores,
 			cmp.Or(why, "no reason is recorded")).About(fmt.Sprint("release/", stack, "/", r.Number)))
-	}
-	return found
-}
-
-// failedReleases finds the stacks that still run a failed release, unless one of their services has a finding already.
-func failedReleases(snap *cluster.Snapshot, known []Finding, now time.Time) (found []Finding) {
-	histories := historiesOf(snap)
-	for _, f := range known {
-		if s := snap.Service(f.Object); s != nil {
-			delete(histories, s.Spec.Labels[stacklabel.Key])
-		}
-	}
-	for _, stack := range slices.Sorted(maps.Keys(histories)) {
-		r := histories[stack][0]
-		if r.State != cluster.ReleaseFailed || !r.Written || wallclock.Age(r.UpdatedAt, now) > rollbackShown {
-			continue
-		}
-		found = append(found, Bad("services",
-			fmt.Sprintf("Fix the cause and deploy again, or run 'miniswarm stack rollback %s'.", stack),
-			"release %d of stack %s failed: %s", r.Number, stack, r.Reason,
-		).About(fmt.Sprint("failed-release/", stack, "/", r.Number)))
 	}
 	return found
 }

@@ -131,3 +131,35 @@ func TestAFailedMigrationIsNoProblemAfterTheRollback(t *testing.T) {
 		}
 	}
 }
+
+func TestAFailedReleaseIsOneFindingUntilItIsRepaired(t *testing.T) {
+	const domain = "the release has broken a domain: https://shop.test gives 404 Not Found"
+	spec := func(image string) (s swarm.ServiceSpec) {
+		s.Name, s.Labels = "web", map[string]string{stacklabel.Key: "shop"}
+		s.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: image}
+		s.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(0))}
+		return s
+	}
+	for name, c := range map[string]struct {
+		reason, runs string
+		onFailure    bool
+		age          time.Duration
+		want         int
+	}{
+		"a broken domain":                   {reason: domain, runs: "bad", want: 1},
+		"an automatic rollback has failed":  {reason: domain, runs: "bad", onFailure: true, want: 1},
+		"repaired by service update":        {reason: domain, runs: "good"},
+		"long ago":                          {reason: domain, runs: "bad", age: rollbackShown + time.Second},
+		"the service's own alert has ended": {reason: "service web: a replica keeps failing", runs: "bad"},
+	} {
+		s := &cluster.Service{Service: swarm.Service{ID: "web", Spec: spec(c.runs)}}
+		r := &cluster.Release{
+			ID: "r", Stack: "shop", Number: 2, State: cluster.ReleaseFailed, Reason: c.reason, Written: true,
+			OnFailure: c.onFailure, Services: []swarm.ServiceSpec{spec("bad")},
+		}
+		found := Stored(snapshot(t, now.Add(-c.age), cluster.CreateOf(s), cluster.CreateOf(r)), nil, now)
+		if len(found) != c.want || c.want > 0 && found[0].Says != "release 2 of stack shop failed: "+domain {
+			t.Errorf("%s: %+v", name, found)
+		}
+	}
+}

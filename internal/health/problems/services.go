@@ -21,8 +21,7 @@ func Services(snap *cluster.Snapshot, now time.Time) []Finding {
 	const check = "services"
 	updates, incomplete := failingServices(snap, now)
 	total := snap.Len(cluster.KindService)
-	out := slices.Concat(updates, rolledBackStacks(snap, now), incomplete)
-	out = append(out, failedReleases(snap, out, now)...)
+	out := slices.Concat(updates, failedReleases(snap, now), incomplete)
 	switch {
 	case len(out) > 0:
 		return out

@@ -13,6 +13,14 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// brokenDomain begins the stored reason of a release, also from a command of 0.5. It serves as a code and must stay.
+const brokenDomain = "the release has broken a domain: "
+
+// BrokeDomain reports whether a release has failed because of a domain, although its services were ready.
+func BrokeDomain(r *cluster.Release) bool {
+	return r.State == cluster.ReleaseFailed && strings.HasPrefix(r.Reason, brokenDomain)
+}
+
 // Domains returns the domains by which a release is evaluated, and their responses without a status. A service has none
 // if its checks are off, or if it is to have no replica.
 func (s *Stack) Domains() (domains []cluster.Domain, answers []api.DomainAnswer) {
@@ -49,10 +57,10 @@ func (s *Stack) inherited() map[string]int {
 
 // expected returns [cluster.Release.Expected] for a release that begins. If the newest release is good, a broken domain
 // has another cause, and nothing is expected of it.
-func (s *Stack) expected() map[string]int {
+func (s *Stack) expected(before map[string]int) map[string]int {
 	expected := make(map[string]int)
 	maps.Copy(expected, s.inherited())
-	for url, status := range s.Before {
+	for url, status := range before {
 		if !outcome.Worse(expected[url], status) {
 			expected[url] = status
 		}
@@ -63,16 +71,33 @@ func (s *Stack) expected() map[string]int {
 	return expected
 }
 
-// stillBroken describes a domain that has not recovered from a failed release by [Stack.Before], or returns "".
-func (s *Stack) stillBroken() string {
+// ofOwnDomains returns those of a client's statuses that are about the stack's domains.
+func (s *Stack) ofOwnDomains(statuses map[string]int) map[string]int {
+	own := make(map[string]int)
 	_, answers := s.Domains()
 	for _, a := range answers {
-		a.Status = s.Before[a.URL]
-		if outcome.Worse(a.Expected, a.Status) {
-			return a.Comparison()
+		if status, ok := statuses[a.URL]; ok {
+			own[a.URL] = status
 		}
 	}
-	return ""
+	return own
+}
+
+// stillBroken describes a domain that has not recovered from a failed release by [Stack.Before]. unchecked is set if
+// such a domain was not probed.
+func (s *Stack) stillBroken() (description string, unchecked bool) {
+	_, answers := s.Domains()
+	for _, a := range answers {
+		switch status, tried := s.Before[a.URL]; {
+		case !outcome.Worse(a.Expected, status):
+		case !tried, status == outcome.NotProbed:
+			unchecked = true
+		default:
+			a.Status = status
+			return a.Comparison(), false
+		}
+	}
+	return "", unchecked
 }
 
 // sitesOutcome returns the state of the newest release, whose services are ready.
@@ -113,7 +138,7 @@ func (s *Stack) sitesOutcome(r *cluster.Release) api.ReleaseOutcome {
 	}
 	if len(failures) > 0 {
 		total.State, total.Open = cluster.ReleaseFailed, nil
-		total.Reason = "the release has broken a domain: " + strings.Join(failures, "; ")
+		total.Reason = brokenDomain + strings.Join(failures, "; ")
 	} else if len(total.Open) > 0 {
 		total.State, total.Reason = cluster.ReleaseRollingOut, strings.Join(waits, ", ")
 	}

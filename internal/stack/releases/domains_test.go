@@ -1,7 +1,9 @@
 package releases
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,72 +12,200 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/simulate"
 )
 
 const shopURL = "https://shop.test"
 
 func withDomain(s *swarm.ServiceSpec) { s.Labels[cluster.LabelDomain] = "shop.test:80" }
 
-// endsOwing makes a second release, whose command ends in a state and reports that the domain showed a page before.
-func endsOwing(t *testing.T, state cluster.ReleaseState) *shop {
+// newSite returns a shop whose first release serves a page.
+func newSite(t *testing.T) *shop {
 	s := newShop(t)
-	s.deploy(service("web", "app:1", withDomain), service("php", "app:1"))
-	id := s.begin()
-	s.write(service("php", "app:2"))
-	s.reportOwing(id, state)
-	s.pass(120)
+	s.deploy(service("web", "app:1", withDomain), php("app:1"))
 	return s
 }
 
-func (s *shop) reportOwing(id string, state cluster.ReleaseState) {
+func php(image string) swarm.ServiceSpec { return service("php", image) }
+
+// start begins a deployment whose command has stored all services and waits.
+func (s *shop) start(specs ...swarm.ServiceSpec) (id string) {
+	id = s.begin()
+	s.write(specs...)
+	s.report(id, cluster.ReleaseDeploying, true)
+	return id
+}
+
+// poll asks for the outcome as a command does, for a limited time, and reports it if there is one.
+func (s *shop) poll(id string, seconds int) (result api.ReleaseOutcome) {
+	for range seconds {
+		s.pass(1)
+		result = s.probe(s.stack())
+		if result.State != cluster.ReleaseRollingOut {
+			s.send(id, api.ReleaseReport{State: result.State, Reason: result.Reason, Unchecked: result.Unchecked})
+			break
+		}
+		s.report(id, cluster.ReleaseDeploying, true)
+	}
+	return result
+}
+
+func (s *shop) await(specs ...swarm.ServiceSpec) api.ReleaseOutcome {
+	return s.poll(s.start(specs...), 120)
+}
+
+func (s *shop) send(id string, report api.ReleaseReport) {
 	stack := s.stack()
-	_, err := stack.Report(id, api.ReleaseReport{State: state, Written: true, Expected: map[string]int{shopURL: 200}})
+	_, err := stack.Report(id, report)
 	s.must(err)
 	s.commit(stack.Txn())
 }
 
-func (s *shop) expectOwed(want int) {
-	s.t.Helper()
-	if _, answers := s.stack().Domains(); len(answers) != 1 || answers[0].Expected != want {
-		s.t.Errorf("got %+v, want the expected status %d", answers, want)
+func TestReleasesAreComparedWithTheLastGoodOne(t *testing.T) {
+	const broken = "2 failed () php: image gives404 | " +
+		"the release has broken a domain: https://shop.test gives 404 Not Found, and gave 200 OK before"
+	commands := map[string]func(s *shop, id string){
+		"waits":     func(s *shop, id string) { s.poll(id, 120) },
+		"detaches":  func(s *shop, id string) { s.report(id, cluster.ReleaseInterrupted, true) },
+		"is killed": func(*shop, string) {},
+		"is interrupted": func(s *shop, id string) {
+			if s.poll(id, 10).State == cluster.ReleaseRollingOut {
+				s.report(id, cluster.ReleaseInterrupted, true)
+			}
+		},
+		"loses the leader": func(s *shop, id string) {
+			if s.poll(id, 10).State == cluster.ReleaseRollingOut {
+				clear(s.probes)
+				s.poll(id, 120)
+			}
+		},
+	}
+	type deployFunc = func(swarm.ServiceSpec)
+	for name, c := range map[string]struct {
+		steps func(s *shop, deploy deployFunc)
+		want  []string // after the first release
+	}{
+		"a good release": {func(_ *shop, deploy deployFunc) { deploy(php("app:2")) }, []string{"2 succeeded"}},
+		"a repeated broken release": {func(_ *shop, deploy deployFunc) {
+			deploy(php("gives404"))
+			deploy(php("gives404"))
+		}, []string{broken}},
+		"a repetition that works": {func(s *shop, deploy deployFunc) {
+			deploy(php("gives404"))
+			s.outage = 200
+			deploy(php("gives404"))
+		}, []string{broken, "3 succeeded"}},
+		"two broken releases and a rollback": {func(s *shop, deploy deployFunc) {
+			deploy(php("gives404"))
+			deploy(php("gives404:2"))
+			s.rollBack(0)
+			s.expectRunning("php app:1", "web app:1")
+		}, []string{broken, "3 failed", "4 succeeded"}},
+		"a rollback to a broken release": {func(s *shop, deploy deployFunc) {
+			deploy(php("gives404"))
+			s.rollBack(0)
+			s.rollBack(2)
+			s.expectRunning("php gives404", "web app:1")
+		}, []string{broken, "3 succeeded", "4 failed"}},
+		"a broken release is overtaken": {func(s *shop, deploy deployFunc) {
+			s.poll(s.start(php("gives404")), 10)
+			deploy(php("gives404:2"))
+		}, []string{"2 superseded", "3 failed"}},
+		"something else has broken the site": {func(s *shop, deploy deployFunc) {
+			s.outage = 500
+			deploy(php("app:2"))
+		}, []string{"2 succeeded"}},
+		"off is needed once": {func(_ *shop, deploy deployFunc) {
+			off := func(s *swarm.ServiceSpec) { s.Labels[settings.UpdateReadyTimeout.Label] = "off" }
+			deploy(php("gives404"))
+			deploy(service("web", "app:1", withDomain, off))
+			deploy(service("web", "app:1", withDomain))
+			deploy(php("gives404:2"))
+			deploy(php("gives500"))
+		}, []string{broken, "3 succeeded", "4 succeeded", "5 succeeded", "6 failed"}},
+		"no node can probe": {func(s *shop, deploy deployFunc) {
+			s.outage = outcome.NotProbed
+			deploy(php("gives404"))
+		}, []string{"2 unchecked"}},
+		"the replicas recover, but the site does not": {func(s *shop, deploy deployFunc) {
+			s.must(s.SetBehavior(simulate.Behavior{Image: "gives404", Do: simulate.Crash}))
+			deploy(service("x", "gives404"))
+			s.must(s.SetBehavior(simulate.Behavior{Image: "gives404", Do: simulate.Obey}))
+			s.pass(120)
+		}, []string{"2 failed () x: added | the release has broken a domain"}},
+	} {
+		for how, command := range commands {
+			t.Run(name+"/the command "+how, func(t *testing.T) {
+				s := newSite(t)
+				c.steps(s, func(spec swarm.ServiceSpec) {
+					command(s, s.start(spec))
+					s.pass(120)
+				})
+				s.expectHistory(append([]string{"1 succeeded"}, c.want...)...)
+			})
+		}
 	}
 }
 
-func TestOnlyItsDomainMendsAReleaseThatBrokeOne(t *testing.T) {
-	s := endsOwing(t, cluster.ReleaseFailed)
-	s.expectHistory("1 succeeded", "2 failed")
-	s.deploy(service("php", "app:2")) // with --detach
-	s.expectHistory("1 succeeded", "2 failed")
-
-	id := s.begin()
-	s.expectOwed(200)
-	s.report(id, cluster.ReleaseSucceeded, true)
-	s.expectHistory("1 succeeded", "2 failed", "3 succeeded")
-	s.expectOwed(0)
+func TestASiteThatFailsNoReleaseGetsAWarning(t *testing.T) {
+	for status, want := range map[int]string{500: "showed no page before either", outcome.NotProbed: "went unchecked"} {
+		s := newSite(t)
+		s.outage = status
+		if got := s.await(php("app:2")); !strings.Contains(fmt.Sprint(got.Warnings), want) {
+			t.Errorf("with the status %d: %+v", status, got)
+		}
+	}
 }
 
-func TestAnotherVersionOwesNothing(t *testing.T) {
-	s := endsOwing(t, cluster.ReleaseFailed)
-	s.begin()
-	s.write(service("php", "app:3"))
-	s.expectOwed(0)
+func TestAChangeByOtherCommandsIsComparedToo(t *testing.T) {
+	for status, want := range map[int]string{200: "3 succeeded", 404: "3 failed", outcome.NotProbed: "3 unchecked"} {
+		s := newSite(t)
+		s.deploy(php("gives404"))
+		s.write(php("app:3"))
+		s.pass(60)
+		s.outage = status
+		s.begin()
+		s.expectHistory("1 succeeded", "2 failed", want, "4 deploying")
+	}
 }
 
-func TestRepetitionJudgesAnInterruptedRelease(t *testing.T) {
-	s := endsOwing(t, cluster.ReleaseInterrupted)
-	id := s.begin()
-	s.expectOwed(200)
-	s.reportOwing(id, cluster.ReleaseFailed)
-	s.pass(120)
-	s.expectHistory("1 succeeded", "2 failed")
-	s.rollBack(0)
-	s.expectRunning("php app:1", "web app:1")
+// In 0.5 the command probes the domains, and the leader does not.
+func TestAReleaseOfAnOlderCommandOrLeader(t *testing.T) {
+	for _, olderLeader := range []bool{false, true} {
+		for _, state := range []cluster.ReleaseState{cluster.ReleaseFailed, cluster.ReleaseInterrupted} {
+			s := newSite(t)
+			stack := s.stack()
+			if olderLeader {
+				stack.Before = nil
+			}
+			id := stack.Begin(api.BeginRequest{}, s.IDs()).ID
+			s.commit(stack.Txn())
+			s.write(php("gives404"))
+			s.send(id, api.ReleaseReport{State: state, Written: true, Expected: map[string]int{shopURL: 200}})
+			s.pass(120)
+			s.expectHistory("1 succeeded", "2 failed")
+			if _, answers := s.stack().Domains(); answers[0].Expected != 200 {
+				t.Errorf("the next command is told %+v", answers)
+			}
+		}
+	}
+}
 
-	s = endsOwing(t, cluster.ReleaseInterrupted)
-	s.report(s.begin(), cluster.ReleaseSucceeded, true)
-	s.expectHistory("1 succeeded", "2 succeeded")
-	s.expectOwed(0)
+func TestRollbackPrefersAReleaseWhoseDomainsWereProbed(t *testing.T) {
+	for _, failures := range []int{1, Kept} {
+		s := newSite(t)
+		s.outage = outcome.NotProbed
+		s.deploy(php("app:2"))
+		s.expectHistory("1 succeeded", "2 unchecked")
+		for n := range failures {
+			s.report(s.start(php(fmt.Sprint("other:", n))), cluster.ReleaseFailed, true)
+		}
+		if to := s.rollBack(0).To.Number; to != 1 {
+			t.Errorf("after %d failures, it went back to release %d", failures, to)
+		}
+	}
 }
 
 func TestWhichDomainsAreAsked(t *testing.T) {
@@ -112,38 +242,6 @@ func TestEditedFilesAreNoChangeOfTheMount(t *testing.T) {
 	for name, want := range map[string]string{"src": "php: files of src", "other": "php: mount /app"} {
 		if got := describeChanges("shop", sent("src", "sha256:1"), sent(name, "sha256:2")); got[0] != want {
 			t.Errorf("got %q, want %q", got, want)
-		}
-	}
-}
-
-func TestInterruptedReleaseOwesNothingLater(t *testing.T) {
-	s := endsOwing(t, cluster.ReleaseInterrupted)
-	s.pass(15 * 60)
-	s.expectOwed(0)
-}
-
-func TestOvertakingDeploymentInheritsTheDoubt(t *testing.T) {
-	s := newShop(t)
-	s.deploy(service("web", "app:1", withDomain), service("php", "app:1"))
-	id := s.begin()
-	s.write(service("php", "app:2"))
-	s.reportOwing(id, cluster.ReleaseDeploying)
-	s.report(id, cluster.ReleaseDeploying, true)
-	s.begin()
-	s.expectOwed(200)
-}
-
-func TestRollbackPrefersAReleaseWhoseDomainsWereAsked(t *testing.T) {
-	for _, failures := range []int{1, Kept} {
-		s := endsOwing(t, cluster.ReleaseInterrupted)
-		s.expectHistory("1 succeeded", "2 unchecked")
-		for n := range failures {
-			id := s.begin()
-			s.write(service("php", "app:3", replicas(uint64(n+1))))
-			s.report(id, cluster.ReleaseFailed, true)
-		}
-		if to := s.rollBack(0).To.Number; to != 1 {
-			t.Errorf("after %d failures, it went back to release %d", failures, to)
 		}
 	}
 }

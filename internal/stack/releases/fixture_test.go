@@ -1,6 +1,7 @@
 package releases
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -20,10 +22,15 @@ import (
 type shop struct {
 	t *testing.T
 	*simulate.World
+	// outage replaces the status of the domains, unless it is 0.
+	outage int
+	// probes are those in the leader's memory, of the release with the ID probed.
+	probes map[string][]outcome.Probe
+	probed string
 }
 
 func newShop(t *testing.T) *shop {
-	s := &shop{t, simulate.New(simulate.Options{})}
+	s := &shop{t: t, World: simulate.New(simulate.Options{}), probes: make(map[string][]outcome.Probe)}
 	s.must(s.Join(simulate.Machine{Spec: swarm.NodeSpec{Role: swarm.NodeRoleManager}}, simulate.Machine{}))
 	s.must(s.SetBehavior(simulate.Behavior{Image: "bad", Do: simulate.Crash}))
 	return s
@@ -70,7 +77,15 @@ func goesBack(s *swarm.ServiceSpec) {
 	s.UpdateConfig = &swarm.UpdateConfig{FailureAction: swarm.UpdateFailureActionRollback, Monitor: 5 * time.Second}
 }
 
-func (s *shop) stack() *Stack { return Of(s.Snapshot(), "shop", s.Now()) }
+func (s *shop) stack() *Stack {
+	stack := Of(s.Snapshot(), "shop", s.Now())
+	stack.Before = make(map[string]int)
+	domains, _ := stack.Domains()
+	for _, d := range domains {
+		stack.Before[d.URL()] = s.status()
+	}
+	return stack
+}
 
 func (s *shop) commit(txn *cluster.Txn) {
 	s.t.Helper()
@@ -91,10 +106,42 @@ func (s *shop) pass(seconds int) {
 				s.must(s.Commit(cluster.PatchTask(t.ID, cluster.TaskPatch{Status: done})))
 			}
 		}
-		for _, txn := range Due(s.Snapshot(), s.Now()) {
-			s.commit(txn)
+		s.settle(s.Now())
+	}
+}
+
+// settle does what the leader's timer does, with one probe for each open domain.
+func (s *shop) settle(now time.Time) {
+	for _, stack := range All(s.Snapshot(), now) {
+		if stack.AwaitsOutcome() {
+			s.probe(stack)
+		}
+		stack.Settle()
+		s.commit(stack.Txn())
+	}
+}
+
+func (s *shop) probe(stack *Stack) api.ReleaseOutcome {
+	stack.Probes = s.probes
+	if s.probed != stack.NewestID() || stack.Outcome(false).ServiceID != "" {
+		s.probed = stack.NewestID()
+		clear(s.probes)
+	}
+	for _, d := range stack.Outcome(false).Open {
+		s.probes[d.URL()] = append(s.probes[d.URL()], outcome.Probe{Time: s.Now(), Status: s.status()})
+	}
+	return stack.Outcome(false)
+}
+
+// status returns what every domain gives: 200, or 404 while a task with the image "gives404" runs, and so on.
+func (s *shop) status() int {
+	status := 200
+	for t := range s.Snapshot().Tasks() {
+		if t.Running() {
+			_, _ = fmt.Sscanf(t.Spec.ContainerSpec.Image, "gives%d", &status)
 		}
 	}
+	return cmp.Or(s.outage, status)
 }
 
 // write creates or updates services, as the API does.

@@ -58,6 +58,9 @@ func (s *Stack) Report(id string, report api.ReleaseReport) (api.Release, error)
 			r = last
 		} else {
 			r.State, r.Reason, r.Written = report.State, shortened(report.Reason), r.Written || report.Written
+			if r.Expected == nil { // a leader of 0.5 has begun the release, and only its command knows the statuses
+				r.Expected = s.expected(s.ofOwnDomains(report.Expected))
+			}
 			if r.State == cluster.ReleaseSucceeded && !report.Unchecked {
 				r.Expected = nil
 			}
@@ -91,7 +94,11 @@ func shortened(reason string) string {
 // the cluster keeps trying: a later rollback must not pass over a release that has come to work.
 func (s *Stack) AwaitsOutcome() bool {
 	last := s.newest()
-	return last != nil && (last.State == cluster.ReleaseRollingOut || last.State == cluster.ReleaseFailed && last.Written)
+	if last == nil {
+		return false
+	}
+	open := last.State == cluster.ReleaseRollingOut || last.State == cluster.ReleaseFailed && last.Written
+	return open && !s.hasDrifted(last)
 }
 
 // Settle records the outcome of a release that no command waits for.
@@ -103,14 +110,15 @@ func (s *Stack) Settle() {
 		if wallclock.Age(last.UpdatedAt, s.now) > abandonedAfter {
 			s.abandon()
 		}
-	case last.State == cluster.ReleaseRollingOut && s.hasDrifted(last):
-		s.end(api.ReleaseOutcome{State: cluster.ReleaseSuperseded})
 	case s.AwaitsOutcome():
 		result := s.Outcome(false)
 		changes := result.State != cluster.ReleaseRollingOut && result.State != last.State
-		if changes && !(hasOutcome(last) && result.Unchecked) && !s.hasDrifted(last) {
+		newCause := len(result.Broken) > 0 && !BrokeDomain(last) // the services have recovered, but a site has not
+		if newCause || changes && !(hasOutcome(last) && result.Unchecked) {
 			s.end(result)
 		}
+	case last.State == cluster.ReleaseRollingOut:
+		s.end(api.ReleaseOutcome{State: cluster.ReleaseSuperseded})
 	case last.State == cluster.ReleaseSucceeded:
 		if reason := s.failedStep(last); reason != "" && !s.hasDrifted(last) {
 			s.end(api.ReleaseOutcome{State: cluster.ReleaseFailed, Reason: reason})
@@ -172,11 +180,14 @@ func (s *Stack) recordFound(ids cluster.IDs) {
 		})
 	}
 	s.capture(r)
-	switch result, broken := s.servicesOutcome(r, false), s.stillBroken(); {
+	broken, unchecked := s.stillBroken()
+	switch result := s.servicesOutcome(r, false); {
 	case result.State == cluster.ReleaseRollingOut:
 		r.State = cluster.ReleaseSuperseded
 	case result.State == cluster.ReleaseFailed, broken != "":
 		r.State, r.Reason = cluster.ReleaseFailed, shortened(cmp.Or(result.Reason, broken))
+	case unchecked:
+		r.State = cluster.ReleaseSucceeded
 	default:
 		r.State, r.Expected = cluster.ReleaseSucceeded, nil
 	}
@@ -186,7 +197,7 @@ func (s *Stack) recordFound(ids cluster.IDs) {
 // next returns the release that follows the newest.
 func (s *Stack) next(ids cluster.IDs) *cluster.Release {
 	r := &cluster.Release{ID: ids.Next(), Meta: swarm.Meta{CreatedAt: s.now}, Stack: s.name, Number: 1}
-	r.Author, r.Expected = s.Author, s.expected()
+	r.Author, r.Expected = s.Author, s.expected(s.Before)
 	if last := s.newest(); last != nil {
 		r.Number = last.Number + 1
 	}
@@ -211,6 +222,7 @@ func (s *Stack) push(r *cluster.Release) {
 				merged.Expected = r.Expected
 			}
 			merged.State, merged.Reason, merged.Written = r.State, r.Reason, last.Written || r.Written
+			merged.Deploys = r.Deploys
 			merged.ID, merged.Meta, merged.Author = r.ID, r.Meta, r.Author // the earlier command stays overtaken
 		}
 		if r.Written && r.State != cluster.ReleaseFailed { // the files have gone back too, so nothing is wrong any more
@@ -351,6 +363,9 @@ func (s *Stack) isDone(svc *cluster.Service) bool {
 func isScheduled(spec *swarm.ServiceSpec) bool {
 	return jobs.Is(spec.Mode) && spec.Labels[cluster.LabelSchedule] != ""
 }
+
+// RunsNewest reports whether the services still have the specs of the newest release.
+func (s *Stack) RunsNewest() bool { return s.newest() != nil && !s.hasDrifted(s.newest()) }
 
 // hasDrifted reports whether other commands have changed the services since a release.
 func (s *Stack) hasDrifted(r *cluster.Release) bool {

@@ -190,9 +190,7 @@ func TestReleasesFromTheFutureEnd(t *testing.T) {
 		s.report(id, cluster.ReleaseDeploying, written)
 		s.pass(10)
 		for range 2 { // one look frees the stack, and the next finds the outcome
-			for _, txn := range Due(s.Snapshot(), s.Now().AddDate(0, 0, -100)) {
-				s.commit(txn)
-			}
+			s.settle(s.Now().AddDate(0, 0, -100))
 		}
 		s.expectHistory(want)
 	}

@@ -18,16 +18,19 @@ import (
 // Log keeps the probes of releases in memory. The zero value is ready, and it is safe for concurrent use.
 type Log struct {
 	mu       sync.Mutex
-	releases map[string]map[string][]outcome.Probe // by release ID and URL; the inner maps are immutable
+	releases map[string]entry // by release ID
+}
+
+type entry struct {
+	probes map[string][]outcome.Probe // by URL; immutable
+	used   time.Time
 }
 
 // Advance sets the stack's probes, and sends those that its outcome needs now. It returns as soon as one finds a site
 // broken, so the caller's polling sets the pace of requests that fail.
 func (l *Log) Advance(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, stack *releases.Stack) {
 	id := stack.NewestID()
-	l.mu.Lock()
-	stack.Probes = l.releases[id]
-	l.mu.Unlock()
+	stack.Probes = l.load(id)
 	for passing := true; passing; {
 		result := stack.Outcome(false)
 		if result.ServiceID != "" {
@@ -48,17 +51,23 @@ func (l *Log) Advance(ctx context.Context, dial nodecall.Dial, snap *cluster.Sna
 		}
 		stack.Probes = probes
 	}
-	l.keep(snap, id, stack.Probes)
+	l.store(id, stack.Probes)
 }
 
-func (l *Log) keep(snap *cluster.Snapshot, id string, probes map[string][]outcome.Probe) {
+// load returns the probes of a release, and forgets those that nobody polls. They would be out of date if this manager
+// became the leader again.
+func (l *Log) load(id string) map[string][]outcome.Probe {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(l.releases, func(_ string, e entry) bool { return time.Since(e.used) > tasktime.SlowStart })
+	return l.releases[id].probes
+}
+
+func (l *Log) store(id string, probes map[string][]outcome.Probe) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.releases == nil {
-		l.releases = make(map[string]map[string][]outcome.Probe)
+		l.releases = make(map[string]entry)
 	}
-	l.releases[id] = probes
-	maps.DeleteFunc(l.releases, func(id string, _ map[string][]outcome.Probe) bool {
-		return snap.Object(cluster.KindRelease, id) == nil
-	})
+	l.releases[id] = entry{probes, time.Now()}
 }

@@ -46,26 +46,33 @@ func Send(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, probe
 	return statuses, nil
 }
 
-// Before returns the status of each domain by URL, for a release that is about to begin. A domain that is down gets
-// further tries, unless it is slow: the release may be its repair.
+// Before returns the status of each domain by URL, for a release that is about to begin. Two of three probes decide, so
+// that one lost or lucky response does not. A slow site gets fewer: the release may be its repair.
 func Before(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, domains []cluster.Domain) map[string]int {
 	const tries = 3
 	before, began := make(map[string]int), time.Now()
-	for range tries {
+	for _, d := range domains {
+		before[d.URL()] = outcome.NotProbed
+	}
+	for try := 1; try <= tries; try++ {
 		statuses, err := Send(ctx, dial, snap, domain.Probe{Domains: domains, Limit: tasktime.ResponseTimeout})
-		var down []cluster.Domain
+		if err != nil {
+			continue
+		}
+		var open []cluster.Domain
 		for i, d := range domains {
-			if _, known := before[d.URL()]; !known || err == nil {
+			last := before[d.URL()]
+			if statuses[i] != last {
+				open = append(open, d)
+			}
+			if try == tries || !outcome.Worse(last, statuses[i]) {
 				before[d.URL()] = statuses[i]
 			}
-			if outcome.IsDown(statuses[i]) {
-				down = append(down, d)
-			}
 		}
-		if err == nil && time.Since(began) >= tasktime.ResponseTimeout {
+		if time.Since(began) >= tasktime.ResponseTimeout {
 			break
 		}
-		domains = down
+		domains = open
 	}
 	return before
 }

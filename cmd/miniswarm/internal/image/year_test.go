@@ -239,8 +239,11 @@ func (y *year) pass(d time.Duration) {
 	for frame := range y.world.Until(y.world.Now().Add(d)) {
 		y.must(frame.Err)
 	}
-	for _, txn := range releases.Due(y.world.Snapshot(), y.world.Now()) {
-		y.commit(txn)
+	for _, stack := range releases.All(y.world.Snapshot(), y.world.Now()) {
+		stack.Settle()
+		if txn := stack.Txn(); len(txn.Changes) > 0 {
+			y.commit(txn)
+		}
 	}
 	for _, img := range keptimages.Expired(y.world.Snapshot(), y.world.Now()) {
 		y.must(y.world.Commit(cluster.RemoveSeen(img)))
