@@ -46,7 +46,7 @@ type Server struct {
 	simulations  simulationLimiter
 	explainIndex explainIndex
 	resolvConfs  resolvConfs
-	siteProbes   siteprobe.Log
+	siteProbes   *siteprobe.Log
 }
 
 // NewServer returns a Server. It does not connect to anything yet. manager returns this machine's manager, or the error
@@ -67,6 +67,7 @@ func NewServer(cfg Config, manager func() (Manager, error)) (*Server, error) {
 		socket:      http.NewServeMux(),
 		forwarder:   &forwarder{local: cfg.Local, manager: manager, engine: e, logger: cfg.Logger},
 		simulations: make(simulationLimiter, 1),
+		siteProbes:  &siteprobe.Log{},
 		resolvConfs: resolvConfs{dir: cfg.ResolvConfDir, engine: e},
 	}
 	s.accessLog = newAccessLog(s.forwarder)

@@ -1,7 +1,6 @@
 package outcome
 
 import (
-	"net/http"
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
@@ -14,8 +13,18 @@ const (
 	NotProbed = -1
 )
 
+// A pure package does not import net/http.
 const (
-	// passingProbes is how many probes in a row show that a site works. It needs more after each relapse.
+	statusBadRequest          = 400
+	statusUnauthorized        = 401
+	statusTooManyRequests     = 429
+	statusInternalServerError = 500
+	statusBadGateway          = 502
+	statusGatewayTimeout      = 504
+)
+
+const (
+	// passingProbes is how many probes in a row show that a site works. Relapses raise it up to twice that.
 	passingProbes = 6
 	// minProbes is how many probes any other decision needs.
 	minProbes = 3
@@ -64,7 +73,8 @@ func EvaluateSite(s Site) SiteResult {
 			result.Status = p.Status
 			result.Total++
 			result.Bad++
-			needed += len(passed) // otherwise a site that fails most requests has a lucky run in the end
+			// Otherwise a site that fails most requests would have a lucky run in the end.
+			needed = min(needed+len(passed), 2*passingProbes)
 			passed = nil
 			decided = result.Total >= minProbes && p.Time.Sub(s.Probes[0].Time) >= s.grace(p.Status)
 		default:
@@ -91,7 +101,7 @@ func (s Site) grace(status int) time.Duration {
 	switch {
 	case s.New: // a new site often listens before its database is initialized
 		return min(s.Timeout, tasktime.StallTimeout)
-	case status == NoResponse, status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout:
+	case status == NoResponse, status >= statusBadGateway && status <= statusGatewayTimeout:
 		return s.Timeout // a proxy says that while the program behind it starts
 	}
 	return min(s.Timeout, tasktime.ErrorGrace)
@@ -99,14 +109,14 @@ func (s Site) grace(status int) time.Duration {
 
 // Worse reports whether visitors lose something if a domain's status changes. A login or an API has no page to lose.
 func Worse(before, now int) bool {
-	return !IsDown(before) && (IsDown(now) || before < http.StatusBadRequest && IsBroken(now))
+	return !IsDown(before) && (IsDown(now) || before < statusBadRequest && IsBroken(now))
 }
 
 // IsBroken reports whether a visitor would call a response broken. A login prompt or a rate limit is not.
 func IsBroken(status int) bool {
 	return IsDown(status) ||
-		status >= http.StatusBadRequest && status != http.StatusUnauthorized && status != http.StatusTooManyRequests
+		status >= statusBadRequest && status != statusUnauthorized && status != statusTooManyRequests
 }
 
 // IsDown reports whether a response is missing or blames the server.
-func IsDown(status int) bool { return status <= NoResponse || status >= http.StatusInternalServerError }
+func IsDown(status int) bool { return status <= NoResponse || status >= statusInternalServerError }

@@ -77,7 +77,7 @@ type scene struct {
 	stored  readiness.Baseline
 }
 
-// expected observes the replicas as the leader does, and returns what the next task must do, in the words of [replicas].
+// expected observes the replicas as the leader does, and returns what the next task must do, as for [replicas].
 func (s *scene) expected(ask *replicas) string {
 	objects := append(s.others, readyNode(), s.svc, &cluster.Baseline{ID: s.svc.ID, Ports: s.stored})
 	for _, t := range s.running {

@@ -11,7 +11,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/service/outcome"
-	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
 // Outcome returns the state of the stack's newest release, given [Stack.Probes]. patient is as in [outcome.Options].
@@ -91,7 +90,8 @@ func (s *Stack) failedStep(r *cluster.Release) string {
 			continue
 		}
 		for t := range s.snap.TasksOfService(svc.ID) {
-			if t.Status.State == swarm.TaskStateFailed && statuscode.NonZeroExit.In(t.Status.Err) && !t.EndedWithEngine() &&
+			container := t.Status.ContainerStatus
+			if t.Status.State == swarm.TaskStateFailed && container != nil && container.ExitCode > 0 && !t.EndedWithEngine() &&
 				t.Version.Index > r.Version.Index && objects.IsUpToDate(s.snap, svc, t) {
 				return "service " + svc.Spec.Name + " failed after the deployment: " + t.Status.Err
 			}

@@ -56,6 +56,7 @@ func TestALeftoverServiceFailsNoRelease(t *testing.T) {
 
 func TestAStepThatEndsAfterTheDeployment(t *testing.T) {
 	failure := swarm.TaskStatus{State: swarm.TaskStateFailed, Err: statuscode.NonZeroExit.Text(1)}
+	failure.ContainerStatus = &swarm.ContainerStatus{ExitCode: 1}
 	for name, c := range map[string]struct {
 		spec swarm.ServiceSpec
 		end  swarm.TaskStatus
