@@ -22,6 +22,8 @@ type CheckRequest struct {
 type CheckAnswer struct {
 	FeatureLevel cluster.FeatureLevel // the leader's
 	Problems     []Problem
+	// Baselines is set if all managers have [cluster.FeatureBaselines].
+	Baselines bool `json:",omitempty"`
 }
 
 // Problem says why an object would be refused, or could not run.

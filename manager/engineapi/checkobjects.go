@@ -58,6 +58,7 @@ func (s *Server) checkObjects(c Manager, w http.ResponseWriter, r *http.Request,
 	}
 	httpapi.WriteJSON(w, http.StatusOK, api.CheckAnswer{
 		Problems: check.problems, FeatureLevel: cluster.CurrentFeatureLevel,
+		Baselines: snap.CheckFeature(cluster.FeatureBaselines) == nil,
 	})
 	return nil
 }

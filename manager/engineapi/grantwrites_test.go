@@ -291,6 +291,7 @@ func TestKeysDeployOrdinaryServices(t *testing.T) {
 		inTask(`"Networks": [{"Target": "shop_default", "Aliases": ["web"]}]`), inTask(`"Networks": [{"Target": "none"}]`),
 		inTask(`"Placement": {"Constraints": ["node.role==worker"]}, "Resources": {"Limits": {"MemoryBytes": 9000000}}`),
 		`"Labels": {"io.miniswarm.constraints-of-sharers": "[[\"node.role==worker\"]]"}`, inContainer(`"Hostname": "db"`),
+		`"Labels": {"io.miniswarm.expose": "9000"}`,
 		`"Labels": {"miniswarm.domain": "shop.test:80", "miniswarm.domain.certificate": "cert"},` +
 			inContainer(`"Hostname": "shop-web"`),
 		inContainer(`"CapabilityDrop": ["ALL"], "CapabilityAdd": ["CAP_NET_BIND_SERVICE", "chown"]`),

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/service/readiness"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
@@ -115,7 +116,7 @@ func onlyOptions(field string, options map[string]string, allowed ...string) *fa
 
 // serviceLabels are the labels of a service that programs act on, and that a key may set.
 var serviceLabels = []string{
-	"com.docker.stack.image", volumeplace.LabelLinked, volumeplace.LabelSharers,
+	"com.docker.stack.image", volumeplace.LabelLinked, volumeplace.LabelSharers, readiness.LabelExpose,
 	settings.Alias.Label, settings.Autoscale.Label, settings.BackupExclude.Label, settings.Balance.Label,
 	settings.Domain.Label, settings.DomainAllow.Label, settings.DomainCertificate.Label, settings.DomainCompress.Label,
 	settings.DomainLog.Label, settings.DomainPassword.Label, settings.DomainRedirect.Label,

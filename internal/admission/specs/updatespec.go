@@ -161,11 +161,16 @@ func sameButLabels(a, b swarm.ServiceSpec) bool {
 	return SameMeaning(a, b)
 }
 
-// SameMeaning reports whether two specifications differ at most in what clients add by themselves: defaults, and the
-// platforms of the image, which they send only if they have asked the registry.
+// SameMeaning reports whether two specifications differ at most in what clients add by themselves: defaults, the
+// platforms of the image, which they send only if they have asked the registry, and the ports of expose, which only
+// newer ones send.
 func SameMeaning(a, b swarm.ServiceSpec) bool {
 	plain := func(spec swarm.ServiceSpec) swarm.ServiceSpec {
 		spec = WithDefaults(spec)
+		labels := make(map[string]string)
+		maps.Copy(labels, spec.Labels)
+		delete(labels, readiness.LabelExpose)
+		spec.Labels = labels
 		placement := *spec.TaskTemplate.Placement
 		placement.Platforms, spec.TaskTemplate.Placement = nil, &placement
 		return spec

@@ -143,8 +143,8 @@ func TestHarmlessNotesShareALine(t *testing.T) {
 	s := mustLoad(t, fileWith(web+"    restart: always\n    pid: host\n    expose: [80]\n"+
 		"  db: {image: a, restart: unless-stopped, ports: [{target: 1, name: a}]}\n"))
 	want := []string{
-		"f:4: services.web.restart: no action is needed for this and similar keys (4 in all): " +
-			"restart is read as the restart condition any; expose is not needed; descriptions of ports are ignored",
+		"f:4: services.web.restart: no action is needed for this and similar keys (3 in all): " +
+			"restart is read as the restart condition any; descriptions of ports are ignored",
 		"f:5: services.web.pid: ignored: not supported in stacks",
 	}
 	got := each(s.Notes, Note.String)

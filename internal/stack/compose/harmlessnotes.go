@@ -7,7 +7,6 @@ import (
 )
 
 const (
-	reachAllPorts   = "services on the same network can reach all of each other's ports"
 	describesPort   = "it only describes the port"
 	dotsAreReplaced = "has - for each dot in the cluster, whose names have no dots; containers find services under both"
 	restartsAnyTime = readAsPolicy + "any"
@@ -20,7 +19,6 @@ const (
 var harmless = map[string]string{
 	restartsAnyTime:             "restart is read as the restart condition any",
 	dotsAreReplaced:             "dots in names become - in the cluster",
-	"ignored: " + reachAllPorts: "expose is not needed",
 	"ignored: " + describesPort: "descriptions of ports are ignored",
 }
 

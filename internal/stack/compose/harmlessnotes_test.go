@@ -7,7 +7,7 @@ import (
 
 func TestNotesWithoutActionAreOnlyForNewServices(t *testing.T) {
 	s := mustLoad(t, fileWith(web+`    restart: always
-    expose: [80]
+    ports: [{target: 1, name: a}]
     oom_score_adj: 1
     ipc: host
   web2:

@@ -133,8 +133,9 @@ var Keys = []Key{
 	newKey("services.*.privileged", Added, ifNodeAllows),
 	newKey("services.*.devices", Added, ifNodeAllows),
 	newKey("services.*.gpus", Added, ifNodeAllows),
+	newKey(exposePath, Added, "opens nothing; a new replica [must listen](updates.md) on those of the TCP ports "+
+		"(at most 64) on which the last good version did"),
 
-	newKey("services.*.expose", Ignored, reachAllPorts),
 	newKey("services.*.external_links", Ignored, "connect both services to the same external network"),
 	newKey("services.*.domainname", Ignored, notForServices),
 	newKey("services.*.mac_address", Ignored, ownMACAddress),
@@ -222,6 +223,6 @@ func isUnused(path string) bool {
 		return true
 	}
 	key := keysByPath[path]
-	return path == buildPath || path == pullPolicyPath ||
+	return path == buildPath || path == pullPolicyPath || path == exposePath ||
 		key != nil && (key.Support == Ignored || key.Support == Refused)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
+	"github.com/miniswarm/miniswarm/internal/service/readiness"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
@@ -24,12 +25,13 @@ import (
 // labelImage repeats the image as the Compose file has it.
 const labelImage = "com.docker.stack.image"
 
-// declared returns a spec without what no release decides: restarts by hand, the autoscaler's count, and the hint for
-// the first placement.
+// declared returns a spec without what no release decides: restarts by hand, the autoscaler's count, and the hints for
+// the first placement and for the baseline.
 func declared(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	spec = autoscale.Declared(specs.WithDefaults(spec))
 	spec.TaskTemplate.ForceUpdate = 0
 	spec.Labels = without(spec.Labels, volumeplace.LabelSharers)
+	delete(spec.Labels, readiness.LabelExpose)
 	return spec
 }
 

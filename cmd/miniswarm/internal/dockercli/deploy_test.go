@@ -18,6 +18,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/service/readiness"
 )
 
 var pinnedImage = "app:1@sha256:" + strings.Repeat("a", 64)
@@ -31,6 +33,7 @@ type oneService struct {
 	service    swarm.Service
 	planned    swarm.ServiceSpec // of the last dry run
 	updates    int
+	checked    api.CheckAnswer
 	imageCheck int // the status of the answer; 0 drops the connection
 }
 
@@ -58,6 +61,8 @@ func (d *oneService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case path == "/miniswarm/images/check":
 		w.WriteHeader(d.imageCheck)
 		answer = map[string]string{"message": "no such image"}
+	case path == api.Check.Path():
+		answer = d.checked
 	case path == "/miniswarm/plan":
 		var plan dryrun.Request
 		_ = json.NewDecoder(r.Body).Decode(&plan)
@@ -175,6 +180,23 @@ func TestPullPolicyDecidesWhetherToResolve(t *testing.T) {
 			!strings.Contains(out, c.note) || c.note == "" && strings.Contains(out, "pull_policy") {
 			t.Errorf("%+v:\n%s", c, out)
 		}
+	}
+}
+
+func TestExposeIsSentOnlyIfAllManagersKnowIt(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "compose.yml")
+	if err := os.WriteFile(file, []byte("services: {web: {image: 'app:1', expose: [9000, 80]}}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for known, want := range map[bool]string{true: "80,9000", false: ""} {
+		d := startOneService(t)
+		d.edit(func() { d.checked = api.CheckAnswer{FeatureLevel: cluster.CurrentFeatureLevel, Baselines: known} })
+		out := d.run("stack deploy -d -c " + file + " s")
+		d.edit(func() {
+			if got := d.service.Spec.Labels[readiness.LabelExpose]; got != want || d.updates != 1 {
+				t.Errorf("got the label %q, want %q:\n%s", got, want, out)
+			}
+		})
 	}
 }
 

@@ -129,6 +129,7 @@ func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]api.
 			return nil, fmt.Errorf("cannot check the stack: %w", err)
 		}
 		problems, leader = append(problems, answer.Problems...), answer.FeatureLevel
+		d.hasBaselines = answer.Baselines
 	}
 	if leader <= cluster.BaseFeatureLevel && versions.LessThan(d.dc.Client().ClientVersion(), "1.44") {
 		problems = append(problems, lostSecurityOptions(d.specs.Services)...)

@@ -109,6 +109,8 @@ type deployment struct {
 	reused []string
 	// newContent is what the check has found.
 	newContent newContent
+	// hasBaselines is [api.CheckAnswer.Baselines].
+	hasBaselines bool
 	// deployed has the services that the stack had before, by their names in the cluster.
 	deployed map[string]swarm.Service
 	// variables has the variables of those services, as NAME=VALUE.

@@ -156,6 +156,7 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (done co
 		done.Headline = "Updating service " + spec.Name + " first, to free " + what
 		return done, d.updateService(ctx, old.ID, spec, swarm.ServiceUpdateOptions{})
 	}
+	spec = d.withExposedPorts(spec)
 	d.setIDs(c)
 	var auth string
 	if d.sendAuth {

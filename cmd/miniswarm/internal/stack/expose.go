@@ -1,0 +1,29 @@
+package stack
+
+import (
+	"maps"
+	"strconv"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/service/readiness"
+	"github.com/miniswarm/miniswarm/internal/stack/compose"
+)
+
+// withExposedPorts passes the ports of a service's expose key on to the leader. It waits until all managers know the
+// label: as the leader, an older one would refuse a deploy key's changes of the service.
+func (d *deployment) withExposedPorts(spec swarm.ServiceSpec) swarm.ServiceSpec {
+	if !d.hasBaselines {
+		return spec
+	}
+	var ports []string
+	for _, port := range compose.ExposedPorts(d.stack, d.key(spec.Name)) {
+		ports = append(ports, strconv.Itoa(port))
+	}
+	if len(ports) > 0 {
+		spec.Labels = maps.Clone(spec.Labels) // has the label of the stack
+		spec.Labels[readiness.LabelExpose] = strings.Join(ports, ",")
+	}
+	return spec
+}

@@ -1,0 +1,38 @@
+package compose
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/docker/go-connections/nat"
+)
+
+const (
+	exposePath = "services.*.expose"
+	// maxExposed bounds the ports of a service that are checked, because a range may have thousands.
+	maxExposed = 64
+)
+
+// ExposedPorts returns the TCP ports in the expose key of the service with that key, sorted. Of too many, it drops the
+// ends of the longest ranges. It skips invalid items, because earlier releases accept any.
+func ExposedPorts(s *Stack, key string) (ports []int) {
+	var ranges [][2]int
+	items, _ := s.services[key].raw["expose"].([]any)
+	for _, item := range items {
+		protocol, numbers := nat.SplitProtoPort(fmt.Sprint(item))
+		first, last, err := nat.ParsePortRangeToInt(numbers)
+		if err == nil && first > 0 && strings.EqualFold(protocol, "tcp") {
+			ranges = append(ranges, [2]int{first, last})
+		}
+	}
+	for offset := range maxExposed {
+		for _, r := range ranges {
+			if port := r[0] + offset; port <= r[1] && len(ports) < maxExposed && !slices.Contains(ports, port) {
+				ports = append(ports, port)
+			}
+		}
+	}
+	slices.Sort(ports)
+	return ports
+}

@@ -1,0 +1,27 @@
+package releases
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/service/readiness"
+)
+
+// After an upgrade, the deployment of an unchanged file adds the label.
+func TestExposeLabelIsNoNewVersion(t *testing.T) {
+	s := newShop(t)
+	tasks := func() []string { return slices.Concat(s.taskIDs("web"), s.taskIDs("init")) }
+	s.deploy(service("web", "app:1"), service("init", "once:1", noRestart))
+	before := tasks()
+	expose := func(spec *swarm.ServiceSpec) { spec.Labels[readiness.LabelExpose] = "9000" }
+	s.deploy(service("web", "app:1", expose), service("init", "once:1", noRestart, expose))
+	if !slices.Equal(tasks(), before) || len(slices.Collect(s.Snapshot().Tasks())) != 2 {
+		t.Errorf("the tasks were %v, and are %v", before, tasks())
+	}
+	if web := s.service("web"); web.PreviousSpec != nil || web.Spec.Labels[readiness.LabelExpose] != "9000" {
+		t.Errorf("labels %v, previous spec %v", web.Spec.Labels, web.PreviousSpec)
+	}
+	s.expectHistory("1 succeeded")
+}
