@@ -5,6 +5,7 @@ import (
 	"context"
 	"net/http"
 	"net/netip"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -16,6 +17,9 @@ import (
 
 // maxRedirects is how many redirects a probe follows.
 const maxRedirects = 10
+
+// probeAgent is the User-Agent of probes.
+const probeAgent = "miniswarm-readiness"
 
 // Probe returns for each domain the status that a proxy with this table gives a visitor whom the rules let in, or 0 if
 // ctx ends first. The requests have a proxy of their own, so they are in no count and in no log.
@@ -48,7 +52,7 @@ func (s *host) probe(ctx context.Context, d cluster.Domain) (status int) {
 	if err != nil || first == nil || first.path != d.Path { // a shorter path may be another service's
 		return http.StatusNotFound
 	}
-	r.Header = http.Header{"User-Agent": {"miniswarm-readiness"}, "Accept": {"text/html,*/*"}}
+	r.Header = http.Header{"User-Agent": {probeAgent}, "Accept": {"text/html,*/*"}}
 	for range 1 + maxRedirects {
 		route := s.route(cleanPath(r.URL.Path))
 		if route == nil || route.service != first.service {
@@ -79,13 +83,44 @@ func (r *route) probe(in *http.Request) (status int, location string) {
 		if to == nil || r.rules != nil && r.rules.Closed {
 			return http.StatusServiceUnavailable, ""
 		}
-		if tried[to] = true; req.Send(in.Context(), to.backend) == nil {
+		tried[to] = true
+		err := req.Send(in.Context(), to.backend)
+		if err == nil {
 			defer req.Drop()
 			status, h := req.Head()
 			return status, h.Get("Location")
 		}
+		if !upstream.Unsent(err) && servesGRPC(in.Context(), to.backend, origin) {
+			return http.StatusOK, ""
+		}
 	}
 	return 0, ""
+}
+
+// servesGRPC reports whether a replica responds to a gRPC call. Most gRPC servers close an HTTP/1.1 connection. The
+// health service is optional and may need credentials, so every gRPC status but UNAVAILABLE counts.
+func servesGRPC(ctx context.Context, to *upstream.Backend, origin upstream.Origin) bool {
+	const emptyMessage, unavailable = "\x00\x00\x00\x00\x00", "14"
+	url := "https://" + origin.Host + "/grpc.health.v1.Health/Check"
+	call, err := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader(emptyMessage))
+	if err != nil {
+		return false
+	}
+	call.ProtoMajor, call.ProtoMinor = 2, 0
+	call.RequestURI = call.URL.RequestURI()
+	call.Header = http.Header{"User-Agent": {probeAgent}, "Content-Type": {"application/grpc"}, "Te": {"trailers"}}
+	req, ok := upstream.Begin(noClient{}, call, upstream.Options{Origin: origin})
+	if !ok {
+		return false
+	}
+	defer req.End()
+	if req.Send(ctx, to) != nil {
+		return false
+	}
+	defer req.Drop()
+	status, h := req.Head()
+	return status == http.StatusOK && strings.HasPrefix(h.Get("Content-Type"), "application/grpc") &&
+		h.Get("Grpc-Status") != unavailable
 }
 
 // noClient takes what would go to the client of a probe.

@@ -11,6 +11,11 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
@@ -84,5 +89,29 @@ func TestProbeGetsWhatAVisitorWould(t *testing.T) {
 	hangs := r.replica("hangs", func(_ http.ResponseWriter, req *http.Request) { giveUp(); <-req.Context().Done() })
 	if got := Probe(ctx, r.table(hangs), []cluster.Domain{{Name: shop}}); got[0] != 0 {
 		t.Errorf("a replica that hangs has the status %d", got[0])
+	}
+}
+
+func TestProbeOfAServerThatSpeaksOnlyGRPC(t *testing.T) {
+	r := onLoopback(t)
+	probe := func(to Replica) int { return Probe(t.Context(), r.table(to), []cluster.Domain{{Name: shop}})[0] }
+	for code, want := range map[codes.Code]int{
+		codes.OK: 200, codes.Unimplemented: 200, codes.Unauthenticated: 200, codes.Unavailable: 503,
+	} {
+		replica, ln := r.listen(code.String())
+		server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+			if err := stream.RecvMsg(new(wrapperspb.StringValue)); err != nil {
+				t.Errorf("the call has no valid message: %v", err)
+			}
+			return status.Error(code, "")
+		}))
+		go func() { _ = server.Serve(ln) }()
+		if got := probe(replica); got != want {
+			t.Errorf("%s: got %d, want %d", code, got, want)
+		}
+		server.Stop()
+	}
+	if got := probe(r.raw("mute", "")); got != 503 {
+		t.Errorf("a replica that closes all connections: got %d", got)
 	}
 }
