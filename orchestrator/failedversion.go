@@ -34,34 +34,94 @@ func lasted(t, before *cluster.Task, monitor time.Duration) bool {
 	return statusTime(t).Sub(start) > monitor+tasktime.SlowStart // the store does not say when it began to run
 }
 
-// versionFailed reports whether the slot's history shows that the present spec fails soon after its start. A rejected
+// slotHistory has the tasks of a slot, newest first.
+type slotHistory struct {
+	tasks   []*cluster.Task
+	task    func(id string) *cluster.Task
+	diffOf  func(*cluster.Task) specDiff
+	monitor time.Duration
+}
+
+func historyOf(tx *draft, sl *slot) slotHistory {
+	return slotHistory{sl.tasks, tx.task, sl.diffOf, updateConfig(sl.service).Monitor}
+}
+
+// versionFailed reports whether the history shows that the present spec fails soon after its start. A rejected
 // task shows nothing: no replica stops for one that cannot be created.
-func versionFailed(tx *draft, sl *slot) bool {
-	for _, t := range sl.tasks {
+func (h slotHistory) versionFailed() bool {
+	for _, t := range h.tasks {
 		switch {
-		case sl.diffOf(t).different, t.Status.State == swarm.TaskStateRejected:
-		case lasted(t, tx.task(t.Replaces), updateConfig(sl.service).Monitor):
+		case h.diffOf(t).different, t.Status.State == swarm.TaskStateRejected:
+		case lasted(t, h.task(t.Replaces), h.monitor), h.recovered(t):
 			return false
 		case hasFailed(t) && statuscode.CauseOf(t) == cluster.CauseHealthOverdue: // it ended when it was replaced
 			return true
-		case usedAttempt(t, sl.tasks) && (!Done(t) || endedServing(tx, sl, t)):
+		case usedAttempt(t, h.tasks) && (!Done(t) || h.endedServing(t)):
 			return true
 		}
 	}
 	return false
 }
 
+// recovered reports whether t followed the crash of a ready replica, and had been running for the monitor period when
+// an update replaced it. Otherwise the update would have marked its task as a retry.
+func (h slotHistory) recovered(t *cluster.Task) bool {
+	crashed := h.task(t.Replaces)
+	if crashed == nil || !followsFailure(t, crashed) || !statuscode.Started.In(crashed.Status.Message) {
+		return false
+	}
+	return t.Status.State == swarm.TaskStateShutdown && slices.ContainsFunc(h.tasks, func(next *cluster.Task) bool {
+		return next.Replaces == t.ID && h.diffOf(next).different && !restarted(next) && !isRetry(next) &&
+			next.CreatedAt.Sub(t.StartAfter) >= h.monitor
+	})
+}
+
 // endedServing reports whether a task that is done has taken the place of a running one, in a slot that has never
 // completed with another spec. Then it is a server that has quit.
-func endedServing(tx *draft, sl *slot, t *cluster.Task) bool {
-	old := tx.task(t.Replaces)
+func (h slotHistory) endedServing(t *cluster.Task) bool {
+	old := h.task(t.Replaces)
 	if old == nil || old.SpecVersion == t.SpecVersion {
 		return false
 	}
 	stopped := old.Status.State == swarm.TaskStateShutdown && stoppedFor(old, t)
-	return (old.Running() || stopped) && !slices.ContainsFunc(sl.tasks, func(o *cluster.Task) bool {
-		return Done(o) && sl.diffOf(o).different
+	return (old.Running() || stopped) && !slices.ContainsFunc(h.tasks, func(o *cluster.Task) bool {
+		return Done(o) && h.diffOf(o).different
 	})
+}
+
+// NeedsForce reports whether an update of a service to spec would be held up unless it is forced, because that version
+// has failed before. No task of that version runs then, so forcing restarts no further replica.
+func NeedsForce(snap *cluster.Snapshot, old *cluster.Service, spec swarm.ServiceSpec) bool {
+	next := *old
+	next.Spec, next.UpdateStatus = spec, nil
+	diffOf := func(t *cluster.Task) specDiff {
+		different, _ := t.Differs(&next)
+		return specDiff{different: different}
+	}
+	type slotKey struct {
+		num  int
+		node string
+	}
+	slots := make(map[slotKey][]*cluster.Task)
+	for t := range snap.TasksOfService(old.ID) {
+		if t.JobIteration != nil || t.Running() && !diffOf(t).different {
+			return false
+		}
+		key := slotKey{num: t.Slot}
+		if modeOf(old).perNode() {
+			key.node = t.NodeID
+		}
+		slots[key] = append(slots[key], t)
+	}
+	mayServe := func(t *cluster.Task) bool { return t.Wanted() && diffOf(t).different }
+	for _, tasks := range slots {
+		newestFirst(tasks)
+		h := slotHistory{tasks, snap.Task, diffOf, updateConfig(&service{obj: &next}).Monitor}
+		if slices.ContainsFunc(tasks, mayServe) && h.versionFailed() {
+			return true
+		}
+	}
+	return false
 }
 
 // servesOutdated reports whether a task of an earlier spec still runs and has to be replaced.

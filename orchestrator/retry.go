@@ -93,7 +93,7 @@ func recordRetry(tx *draft, sl *slot) {
 	switch {
 	case ended:
 		return // the update has counted the failure, and its settings decide
-	case outdated && !created && t.Running() && versionFailed(tx, sl):
+	case outdated && !created && t.Running() && historyOf(tx, sl).versionFailed():
 		r = retry{due: true, serves: true}
 	case !created && outcome.Overdue(t):
 		r.due = true
@@ -108,7 +108,7 @@ func recordRetry(tx *draft, sl *slot) {
 	default:
 		return
 	}
-	r.versionFailed = r.serves && versionFailed(tx, sl)
+	r.versionFailed = r.serves && historyOf(tx, sl).versionFailed()
 	sl.retries[sl.num] = r
 }
 
