@@ -101,6 +101,8 @@ type Config struct {
 	// without a health check counts as running when it listens on its published ports, and is stopped only after it has
 	// accepted all connections. Nil: such a container counts as running at once, and is stopped at once.
 	Listeners func(pid int) (map[uint16]int, error)
+	// ListenAddresses is normally [docker.ListenAddresses]. With it, a program on the wrong address is reported.
+	ListenAddresses func(pid int) (map[uint16][]netip.Addr, error)
 	// Announce is normally the function [docker.Announce]. It may be nil.
 	Announce func(containerID string, pid int, addrs []netip.Addr) error
 	// ForgetClosed is called with the addresses of a drained container before it is stopped, see
@@ -339,10 +341,12 @@ func (a *Agent) newRuntime(secrets *secretStore) *docker.Runtime {
 		Offline:       a.cfg.Offline,
 		Listeners:     a.cfg.Listeners,
 		Dial:          dialInside,
-		Announce:      a.cfg.Announce,
-		ForgetClosed:  a.cfg.ForgetClosed,
-		Slots:         make(chan struct{}, max(minSlots, slotsPerCPU*runtime.NumCPU())),
-		Logger:        a.log,
+
+		ListenAddresses: a.cfg.ListenAddresses,
+		Announce:        a.cfg.Announce,
+		ForgetClosed:    a.cfg.ForgetClosed,
+		Slots:           make(chan struct{}, max(minSlots, slotsPerCPU*runtime.NumCPU())),
+		Logger:          a.log,
 	}
 }
 

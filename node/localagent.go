@@ -111,6 +111,7 @@ func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks)
 		return fmt.Errorf("cannot set up the routing mesh: %w", err)
 	}
 	m.mesh, cfg.Mesh, cfg.Listeners = mesh, m.node.metrics.Mesh(mesh), docker.Listeners
+	cfg.ListenAddresses = docker.ListenAddresses
 	mesh.OnUnreachable(proxy.SetUnreachable)
 	m.names = names.New(names.Config{Logger: m.logger})
 	cfg.Names, cfg.WireGuard, cfg.Proxy = m.names, m.wireGuard, proxy

@@ -75,6 +75,8 @@ type Runtime struct {
 	// accepted; normally the function [Listeners]. It is nil on a node without a data plane, where published ports
 	// do not lead to containers.
 	Listeners func(pid int) (map[uint16]int, error)
+	// ListenAddresses is normally the function [ListenAddresses]. If it is nil, no wrong address is reported.
+	ListenAddresses func(pid int) (map[uint16][]netip.Addr, error)
 	// Dial connects to a port of a running container. It is needed with Listeners, to check readiness.
 	Dial func(ctx context.Context, containerID string, pid int, port uint16) (net.Conn, error)
 	// Announce is normally the function [Announce]. It may be nil.

@@ -83,8 +83,13 @@ func (c *Controller) DomainWarnings(ports []uint16) (warnings []string) {
 	if err != nil {
 		return nil // the container has just ended, or the kernel does not tell
 	}
+	misbound := c.misboundPorts()
 	for _, port := range ports {
 		port = cmp.Or(port, c.ExposedPorts().Only())
+		if problem := misbound[port]; problem != "" {
+			warnings = append(warnings, "a replica gets no requests for its domain: "+problem)
+			continue
+		}
 		if _, ok := open[port]; ok {
 			continue
 		}

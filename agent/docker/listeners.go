@@ -33,6 +33,21 @@ const (
 // namespace. A test connection would be no alternative: the program would see it, and some programs serve only one
 // connection.
 func Listeners(pid int) (map[uint16]int, error) {
+	sockets, err := listeningSockets(pid)
+	if err != nil {
+		return nil, err
+	}
+	open := map[uint16]int{}
+	for _, s := range sockets {
+		if !s.LocalAddr.IsLoopback() {
+			open[uint16(s.LocalPort)] += int(s.RxQueue) // for a listener: connections that it has not accepted
+		}
+	}
+	return open, nil
+}
+
+// listeningSockets returns the listening TCP sockets in the network namespace of a process.
+func listeningSockets(pid int) (listening procfs.NetTCP, err error) {
 	fs, err := procfs.NewFS(path.Join(procfs.DefaultMountPoint, strconv.Itoa(pid)))
 	if err != nil {
 		return nil, fmt.Errorf("find the listening ports of process %d: %w", pid, err)
@@ -47,15 +62,12 @@ func Listeners(pid int) (map[uint16]int, error) {
 	if err != nil {
 		six = nil // a kernel without IPv6 has no such table
 	}
-	open := map[uint16]int{}
-	for _, table := range []procfs.NetTCP{four, six} {
-		for _, s := range table {
-			if s.St == tcpListen && !s.LocalAddr.IsLoopback() {
-				open[uint16(s.LocalPort)] += int(s.RxQueue) // for a listener: connections that it has not accepted
-			}
+	for _, s := range slices.Concat(four, six) {
+		if s.St == tcpListen {
+			listening = append(listening, s)
 		}
 	}
-	return open, nil
+	return listening, nil
 }
 
 // tcpSockets reads a table of TCP sockets, unless the namespace's counters say that it is empty. Even then the kernel

@@ -79,6 +79,7 @@ func (c *Controller) unmet(
 // probe is one look at a running container.
 type probe struct {
 	tcp, udp func() map[uint16]int
+	misbound func() map[uint16]string
 	exposed  protocol.ExposedPorts
 	dial     func(ctx context.Context, port uint16) (net.Conn, error)
 }
@@ -95,6 +96,7 @@ func (c *Controller) newProbe() probe {
 	}
 	return probe{
 		tcp: read(c.rt.Listeners), udp: read(udpListeners), exposed: c.ExposedPorts(),
+		misbound: sync.OnceValue(c.misboundPorts),
 		dial: func(ctx context.Context, port uint16) (net.Conn, error) {
 			return c.rt.Dial(ctx, st.ContainerID, st.PID, port)
 		},
@@ -111,6 +113,9 @@ func (p probe) try(
 		listeners, name = p.udp, name+"/udp"
 	}
 	if _, ok := listeners()[port]; !ok {
+		if !target.UDP && p.misbound()[port] != "" {
+			return protocol.Closed, p.misbound()[port]
+		}
 		why := "nothing listens on port " + name
 		if others := slices.Sorted(maps.Keys(listeners())); len(others) > 0 {
 			return protocol.Closed, fmt.Sprintf("%s, only on %s", why, protocol.ExposedPorts(others))

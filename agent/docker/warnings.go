@@ -25,7 +25,11 @@ func (c *Controller) Warnings() (warnings []string) {
 	if err != nil {
 		return warnings // the container has just ended, or the kernel does not tell
 	}
+	misbound := c.misboundPorts()
 	for _, port := range ports {
+		if problem := misbound[port]; problem != "" {
+			return append(warnings, "a replica refuses connections to its published port: "+problem)
+		}
 		if _, ok := open[port]; !ok {
 			return append(warnings, fmt.Sprintf("a replica is not listening on port %d/tcp yet, and refuses "+
 				"connections; give a slow program a health check, or check that it listens on 0.0.0.0:%[1]d", port))

@@ -1,0 +1,67 @@
+package docker
+
+import (
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
+)
+
+func TestListenAddressesIncludeLoopback(t *testing.T) {
+	ln, err := net.Listen("tcp4", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	want := netip.MustParseAddrPort(ln.Addr().String())
+	wait.For(t, "the listener is listed", func() bool { // the kernel's table can skip a line
+		bound, _ := ListenAddresses(os.Getpid())
+		return slices.Contains(bound[want.Port()], want.Addr())
+	})
+}
+
+func TestMessagesNameAWrongListenAddress(t *testing.T) {
+	task := &cluster.Task{Endpoint: &swarm.Endpoint{Ports: []swarm.PortConfig{{TargetPort: 81, PublishedPort: 80}}}}
+	task.NetworksAttachments = []swarm.NetworkAttachment{
+		{Network: swarm.Network{Spec: swarm.NetworkSpec{Ingress: true}}, Addresses: []string{"10.0.0.5/24"}},
+	}
+	for addresses, want := range map[string]string{
+		"0.0.0.0":            "",
+		"::":                 "",
+		"127.0.0.1 10.0.0.5": "",
+		"127.0.0.1 ::1":      "only at 127.0.0.1; make it listen on 0.0.0.0:81",
+		"127.0.0.1 10.0.1.5": "one of its networks; make it listen on 0.0.0.0:81",
+	} {
+		open, bound := map[uint16]int{}, map[uint16][]netip.Addr{}
+		for text := range strings.FieldsSeq(addresses) {
+			addr := netip.MustParseAddr(text)
+			bound[81] = append(bound[81], addr)
+			if !addr.IsLoopback() {
+				open[81] = 0
+			}
+		}
+		c := &Controller{task: task, rt: &Runtime{
+			Listeners:       func(int) (map[uint16]int, error) { return open, nil },
+			ListenAddresses: func(int) (map[uint16][]netip.Addr, error) { return bound, nil },
+		}}
+		c.status.PID = 1
+		messages := []string{strings.Join(c.Warnings(), ""), strings.Join(c.DomainWarnings([]uint16{81}), "")}
+		if len(open) == 0 {
+			_, why := c.newProbe().try(t.Context(), protocol.Target{Domain: cluster.Domain{Port: 81}}, protocol.Listens, 0)
+			messages = append(messages, why)
+		}
+		for _, got := range messages {
+			if !strings.HasSuffix(got, want) || want == "" && got != "" {
+				t.Errorf("%s: got %q, want %q", addresses, got, want)
+			}
+		}
+	}
+}
