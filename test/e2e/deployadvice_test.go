@@ -47,7 +47,9 @@ func TestMovedTag(t *testing.T) {
 	if strings.Count(dry+out, note) != 2 {
 		t.Errorf("only moved_cache should have the note:\n%s%s", dry, out)
 	}
-	expectParts(t, c.printed(t, "stack", "deploy", "--resolve-image=always", "-c", file, "moved"), "moved_db: "+note)
+	out = c.printed(t, "stack", "deploy", "--resolve-image=always", "-c", file, "moved")
+	expectParts(t, out, "moved_db: "+note)
+	expectNone(t, out, "pull_policy")
 
 	dir := filepath.Dir(writeFile(t, "Dockerfile", "FROM "+c.witness+":1"))
 	pushed, err := c.BuildImage(t.Context(), "vm1", dir, "moving:1")

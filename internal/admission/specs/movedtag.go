@@ -11,6 +11,9 @@ import (
 // labelStackImage repeats the image as the Compose file has it.
 const labelStackImage = "com.docker.stack.image"
 
+// PullPolicyHint ends the note of [MovedTagNotes]. The leader knows neither the file nor the flags of a dry run.
+const PullPolicyHint = `; "pull_policy: missing" in the Compose file prevents that, unless --resolve-image overrides it`
+
 // MovedTagNotes returns a note if the replicas of a stack's service are replaced only because a registry has another
 // image under the same tag. Both specifications are as the cluster stores them.
 func MovedTagNotes(old, spec swarm.ServiceSpec) []string {
@@ -21,8 +24,8 @@ func MovedTagNotes(old, spec swarm.ServiceSpec) []string {
 		imagepin.SameDigest(spec.TaskTemplate, old.TaskTemplate) || !SameMeaning(otherCauses(old), otherCauses(spec)) {
 		return nil
 	}
-	return []string{fmt.Sprintf("its replicas are replaced only because the tag %s now points to another image; "+
-		`with "pull_policy: missing" in the Compose file, an unchanged tag keeps its image`, tag)}
+	return []string{fmt.Sprintf("its replicas are replaced only because the tag %s now points to another image%s",
+		tag, PullPolicyHint)}
 }
 
 // otherCauses returns the parts of a specification, except the image, whose change replaces tasks.

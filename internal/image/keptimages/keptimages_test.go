@@ -262,6 +262,9 @@ func TestNameGoesBackToItsRegistry(t *testing.T) {
 			t.Errorf("%s: got the notes %q", image, notes)
 		}
 	}
+	if notes := Notes(w.Snapshot(), &service(kept).Spec, nil); notes != nil {
+		t.Errorf("an image that was just built has the notes %q", notes)
+	}
 	for _, name := range []string{"app:1", name} {
 		txn, _, err := Remove(w.Snapshot(), name, w.now)
 		if err != nil {

@@ -53,7 +53,7 @@ func Pin(snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service) 
 // registry would otherwise believe that the service gets that image.
 func Notes(snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service) []string {
 	c := spec.TaskTemplate.ContainerSpec
-	if c == nil || c.Image == runningImage(old) {
+	if c == nil || c.Image == runningImage(old) || Internal(c.Image) { // a build asks for the cluster's image
 		return nil
 	}
 	img, name := Find(snap, c.Image)

@@ -47,6 +47,7 @@ func (c *service) readPullPolicy() {
 		c.stack.note(at, "read as always: "+noPullTimes+"; to keep the deployed image, use missing")
 	case c.stack.opts.SkipInterpolation: // the value may be a variable
 	default:
-		c.stack.note(at, fmt.Sprintf("ignored: unknown value %q; use always, missing, never or build", value))
+		c.pullPolicy = PullMissing // a typo must not restart a database
+		c.stack.note(at, fmt.Sprintf("read as missing: unknown value %q; use always, missing, never or build", value))
 	}
 }

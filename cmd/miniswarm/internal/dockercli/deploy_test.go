@@ -160,7 +160,7 @@ func TestPullPolicyDecidesWhetherToResolve(t *testing.T) {
 		{"always", "", pinnedImage, true, ""},
 		{"daily", "", pinnedImage, true, "read as always"},
 		{"every_12h", "", pinnedImage, true, "read as always"},
-		{"mising", "", pinnedImage, true, "unknown value"},
+		{"mising", "", pinnedImage, false, "read as missing: unknown value"},
 		{"missing", "--resolve-image=always", pinnedImage, true, ""},
 		{"always", "--resolve-image=changed", pinnedImage, false, ""},
 		{"missing", "", "app:set-by-hand", true, ""},

@@ -193,6 +193,9 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (done co
 	} else {
 		done.Headline, done.Done = fmt.Sprintf("Updating service %s (id: %s)", spec.Name, old.ID), "Updated"
 		for _, note := range specs.MovedTagNotes(old.Spec, now.Spec) {
+			if d.overridesPullPolicy {
+				note = strings.TrimSuffix(note, specs.PullPolicyHint)
+			}
 			fmt.Fprintf(d.dc.Err(), "Service %s: %s\n", spec.Name, note)
 		}
 	}
