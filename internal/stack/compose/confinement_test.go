@@ -15,7 +15,7 @@ func TestNoIgnoredKeyConfines(t *testing.T) {
 	var classified []string
 	for _, keys := range map[string]string{
 		"grants more than the default": "pid uts oom_kill_disable device_cgroup_rules use_api_socket " +
-			"volumes[].bind.selinux external_links expose",
+			"volumes[].bind.selinux external_links",
 		"names or describes": "domainname annotations ports[].name ports[].app_protocol " +
 			"volumes[].volume.labels networks.*.interface_name networks.*.use_service_name_alias",
 		"chooses addresses or routes": "mac_address networks.*.mac_address networks.*.ipv4_address " +
