@@ -97,6 +97,27 @@ func TestConvergedButUnreachable(t *testing.T) {
 		"not listening on port 8099/tcp yet")
 }
 
+func TestDeploymentNamesWrongListenAddresses(t *testing.T) {
+	c := sharedCluster(t)
+	deploy := func(backend string) string {
+		file := writeFile(t, "compose.yml", fmt.Sprintf(`services:
+  all: &base {image: "%s:1", command: "hold :81", ports: ["8081:81"], stop_grace_period: 1s}
+  own: {<<: *base, hostname: self, command: "hold self:81", ports: ["8082:81"]}
+  backend:
+    <<: *base
+    command: hold %s:9000
+    ports: []
+    expose: [9000]
+    deploy: {labels: {miniswarm.update.ready-timeout: 5s}}
+`, c.witness, backend))
+		return fmt.Sprintf("%+v", c.run(t.Context(), t, "vm1", nil, "stack", "deploy", "-c", file, "bound"))
+	}
+	out := deploy("0.0.0.0")
+	expectParts(t, out, "Warning: service bound_own", "one of its networks; make it listen on 0.0.0.0:81")
+	expectNone(t, out, "Warning: service bound_all")
+	expectParts(t, deploy("127.0.0.1"), "not ready after 5s: it listens on port 9000 only at 127.0.0.1")
+}
+
 // A job's name leads to its running task, and its files can be copied after its end although it had a secret.
 func TestReachAJob(t *testing.T) {
 	c := sharedCluster(t)

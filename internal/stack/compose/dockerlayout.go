@@ -32,6 +32,7 @@ func (s *Stack) dockerLayout() *types.Config {
 				svc.Extras[key] = list
 			}
 		}
+		svc.Expose = c.expose()
 		svc.DependsOn = each(s.Depends[name], func(d Dependency) string { return d.Service })
 		cfg.Services = append(cfg.Services, svc)
 	}

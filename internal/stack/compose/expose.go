@@ -18,9 +18,8 @@ const (
 // ends of the longest ranges. It skips invalid items, because earlier releases accept any.
 func ExposedPorts(s *Stack, key string) (ports []int) {
 	var ranges [][2]int
-	items, _ := s.services[key].raw["expose"].([]any)
-	for _, item := range items {
-		protocol, numbers := nat.SplitProtoPort(fmt.Sprint(item))
+	for _, item := range s.services[key].expose() {
+		protocol, numbers := nat.SplitProtoPort(item)
 		first, last, err := nat.ParsePortRangeToInt(numbers)
 		if err == nil && first > 0 && strings.EqualFold(protocol, "tcp") {
 			ranges = append(ranges, [2]int{first, last})
@@ -35,4 +34,10 @@ func ExposedPorts(s *Stack, key string) (ports []int) {
 	}
 	slices.Sort(ports)
 	return ports
+}
+
+// expose returns the items of that key as they are written.
+func (c *service) expose() []string {
+	items, _ := c.raw["expose"].([]any)
+	return each(items, func(item any) string { return fmt.Sprint(item) })
 }
