@@ -392,7 +392,7 @@ func TestOnAnEngine(t *testing.T) {
 		if err := os.Remove(filepath.Join(dir, "ok")); err != nil {
 			t.Fatal(err)
 		}
-		const unhealthy = `task: non-zero exit (0): dockerexec: unhealthy container; its health check printed "`
+		const unhealthy = `task: exit (0): dockerexec: unhealthy container; its health check printed "`
 		st := n.reaches("h1", swarm.TaskStateFailed)
 		if !strings.HasPrefix(st.Err, unhealthy) || !strings.Contains(st.Err, "/bind/ok: no such file") {
 			t.Errorf("unhealthy: %q", st.Err)

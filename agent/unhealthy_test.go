@@ -33,7 +33,7 @@ func (w *world) runPublished() {
 }
 
 func TestUnhealthyContainerIsDrainedBeforeItStops(t *testing.T) {
-	const failed = "t1 failed started (task: non-zero exit (0): dockerexec: unhealthy container)"
+	const failed = "t1 failed started (task: exit (0): dockerexec: unhealthy container)"
 	// withdrawn checks that the node sends nothing new to the container, and the container's state.
 	withdrawn := func(w *world, state string) {
 		w.Helper()

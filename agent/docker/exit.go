@@ -34,13 +34,14 @@ type ExitError struct {
 }
 
 func (e *ExitError) Error() string {
-	switch e.Cause {
-	case nil:
-		return statuscode.NonZeroExit.Text(e.Code)
-	case errUnseen:
-		return fmt.Sprintf("task: exit (%d): %v", e.Code, e.Cause)
+	text := statuscode.NonZeroExit.Text(e.Code)
+	if e.Code == 0 || e.Cause == errUnseen {
+		text = fmt.Sprintf("task: exit (%d)", e.Code)
 	}
-	return fmt.Sprintf("%s: %v", statuscode.NonZeroExit.Text(e.Code), e.Cause) // Swarm's text, even for code 0
+	if e.Cause == nil {
+		return text
+	}
+	return fmt.Sprintf("%s: %v", text, e.Cause)
 }
 
 func (e *ExitError) Unwrap() error { return e.Cause }

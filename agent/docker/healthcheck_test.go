@@ -29,7 +29,7 @@ func TestAPauseIsNoFailedHealthCheck(t *testing.T) {
 		// The status is "unhealthy" already, so no event tells of the checks that fail now.
 		b.e.Sicken(st.ContainerID)
 		began := time.Now()
-		b.wantErr(<-ended, "task: non-zero exit (0): dockerexec: unhealthy container")
+		b.wantErr(<-ended, "task: exit (0): dockerexec: unhealthy container")
 		if d := time.Since(began); d > 2*time.Second {
 			b.Errorf("noticed the failure after %s", d)
 		}

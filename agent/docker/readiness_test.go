@@ -127,7 +127,7 @@ func TestStartWaitsUntilAReplicaDoesWhatTheOldOnesDid(t *testing.T) {
 			fails: "task: non-zero exit (1); it ended before it was ready: nothing listens on port 8000 of 0.0.0.0"},
 		{name: "also with 0", program: fake.Program{Exits: time.Second}, does: always(8000, 500),
 			min: time.Second, max: time.Second,
-			fails: "task: non-zero exit (0); it ended before it was ready: " + get + "the status 500"},
+			fails: "task: exit (0); it ended before it was ready: " + get + "the status 500"},
 		{name: "the image's health check decides", program: fake.Program{Health: 7 * time.Second}, does: always(0, 0),
 			min: 7 * time.Second, max: 7 * time.Second},
 	} {

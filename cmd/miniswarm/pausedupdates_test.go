@@ -60,8 +60,8 @@ func TestServiceListNamesPausedUpdates(t *testing.T) {
 // The error of a paused update has the error of the task that made it pause.
 func TestPausedUpdateNamesTheTaskError(t *testing.T) {
 	for image, why := range map[string]string{
-		"fails:1":     ": task: non-zero exit (1)",
-		"completes:1": ", which exited with code 0; its command must keep running",
+		"fails:1":     "failed: task: non-zero exit (1)",
+		"completes:1": "exited with code 0",
 	} {
 		f := startFake(t, t.TempDir())
 		f.member = true
@@ -72,9 +72,9 @@ func TestPausedUpdateNamesTheTaskError(t *testing.T) {
 		svc := &f.services[len(f.services)-1]
 		svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
 		svc.UpdateStatus.Message = "update paused due to failure or early termination of task " + taskID(1, f.version+1)
-		code, _, errs := callAt(t, host, "service", "update", "--image", image, image[:4])
-		if code != exitFailed ||
-			!strings.Contains(errs, "early termination of task "+taskID(1, f.version)[:12]+why+"\n") {
+		code, out, errs := callAt(t, host, "service", "update", "--image", image, image[:4])
+		if code != exitFailed || strings.Contains(out, "exit") ||
+			!strings.Contains(errs, "update paused; "+image[:4]+".1 on vm1 "+why+"\n") {
 			t.Errorf("%s: code %d, %s", image, code, errs)
 		}
 	}

@@ -46,9 +46,9 @@ services:
 		worse   = "https://site.test, behind its access restriction, gives 500 Internal Server Error, and gave 200 OK before"
 	)
 	deploy("", "5m", "", true, `Release 1 of stack site succeeded in \S+: https://site.test\n<nil>$`)
-	deploy("1", "5m", "", false, worse, "service logs --since 10m site_web", "miniswarm.update.ready-timeout=off",
+	deploy("1", "5m", "", false, worse, "stack logs --since 10m site", "miniswarm.update.ready-timeout=off",
 		"Release 2 of stack site failed", "miniswarm stack rollback site")
-	deploy("1", "5m", "--rollback-on-failure", false, worse, "runs release 1 again", "gives 200 OK now")
+	deploy("1", "5m", "--rollback-on-failure", false, worse, "runs release 1 again", "gives 200 OK")
 	c.untilPrinted(t, history, `^1:succeeded\n2:failed\n3:succeeded\n<nil>$`)
 	deploy("1", "off", "", true, "Updated service site_web: 1/1 running", "Release 4 of stack site succeeded",
 		`https://site.test \(unchecked\)`)

@@ -1,17 +1,13 @@
 package converge
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/docker/docker/api/types/swarm"
-
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
 )
 
 // slowAfter is how long a service may take before a log, which cannot show progress in place, is told why.
@@ -25,14 +21,12 @@ type board struct {
 	// size returns the rows and columns of the terminal. It is nil for other output.
 	size func() (rows, columns uint)
 
-	inPlace  []string           // the rows that the next output replaces
-	logged   map[[2]string]bool // the id and the news of slow services
-	failures *progressPrinter
+	inPlace []string           // the rows that the next output replaces
+	logged  map[[2]string]bool // the id and the news of slow services
 }
 
 func newBoard(w Waiter, quiet bool) *board {
 	b := &board{w: w, quiet: quiet, logged: make(map[[2]string]bool)}
-	b.failures = &progressPrinter{write: b, printed: make(map[string]string)}
 	if w.Out.IsTerminal() {
 		b.size = w.Terminal.GetTtySize
 	}
@@ -42,7 +36,6 @@ func newBoard(w Waiter, quiet bool) *board {
 // Write prints lines that stay.
 func (b *board) Write(p []byte) (int, error) {
 	b.erase()
-	b.w.printed[strings.TrimSpace(string(p))] = true
 	return b.w.Out.Write(p)
 }
 
@@ -61,19 +54,16 @@ func (b *board) finish(f *followed) {
 		line = "Service " + f.Name
 	}
 	if !b.quiet {
-		fmt.Fprintln(b, strings.TrimSuffix(line+": "+screen.Plain(f.status), ": "))
+		fmt.Fprintln(b, strings.TrimSuffix(line+": "+screen.Plain(f.fullStatus()), ": "))
 	}
 }
 
-// showFailures prints why tasks of a service fail, each reason once.
-func (b *board) showFailures(ctx context.Context, f *followed, svc swarm.Service, tasks []swarm.Task) {
-	if b.quiet || !slices.ContainsFunc(tasks, outcome.HasFailed) {
-		return
+// notice prints a text that stays to standard error.
+func (b *board) notice(text string) {
+	if text != "" {
+		b.erase()
+		fmt.Fprintln(b.w.Err, text)
 	}
-	if b.failures.nodes == nil {
-		b.failures.nodes = uniqueHostnames(ctx, b.w.Client)
-	}
-	(&taskFailures{service: f.Name, since: svc.UpdatedAt}).print(tasks, b.failures)
 }
 
 // show says how far the services are that the command still waits for.
@@ -85,7 +75,7 @@ func (b *board) show(open []*followed) {
 	default:
 		for _, f := range open {
 			news := [2]string{f.ID, strings.Replace(f.status, f.phase, "", 1)}
-			if (time.Since(f.added) >= slowAfter || f.updateWaits) && !b.logged[news] {
+			if (time.Since(f.monitor.began) >= slowAfter || f.updateWaits) && !b.logged[news] {
 				b.logged[news] = true
 				fmt.Fprintf(b, "Waiting for service %s: %s\n", f.Name, screen.Plain(f.status))
 			}
@@ -105,7 +95,7 @@ func (b *board) draw(open []*followed) {
 			rows = append(rows, screen.Cut(fmt.Sprintf("  and %d more", len(open)-i), int(width)-1))
 			break
 		}
-		rows = append(rows, screen.Cut("  "+f.Name+": "+f.status, int(width)-1))
+		rows = append(rows, screen.Cut("  "+f.Name+": "+f.fullStatus(), int(width)-1))
 	}
 	if !slices.Equal(rows, b.inPlace) {
 		b.replace(rows)

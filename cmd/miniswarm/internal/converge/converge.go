@@ -10,15 +10,17 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/docker/cli/cli/command/service/progress"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/admission/explain"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/service/outcome"
 )
@@ -39,104 +41,116 @@ func (w Waiter) Service(ctx context.Context, id string, quiet bool) error {
 	if w.printIfScheduled(ctx, id, quiet) {
 		return nil
 	}
-	err := w.waitUntilConverged(ctx, id, quiet)
-	if err == nil {
-		w.printWarnings(id, w.nodeWarnings(ctx, id), quiet)
-	}
-	return err
+	monitor := &serviceMonitor{began: time.Now()}
+	svc, err := w.waitUntilConverged(ctx, id, quiet, monitor)
+	return w.conclude(ctx, id, quiet, monitor, svc, err)
 }
 
-func (w Waiter) waitUntilConverged(ctx context.Context, id string, quiet bool) error {
-	ctx, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	cl := w.Client
-	reader, writer := io.Pipe()
+// conclude explains the error of a wait, or prints the warnings for a service that has converged.
+func (w Waiter) conclude(
+	ctx context.Context, id string, quiet bool, monitor *serviceMonitor, svc swarm.Service, err error,
+) error {
+	switch {
+	case errors.Is(err, ErrRemoved):
+		return err
+	case errors.Is(err, ErrUnknown):
+		return advice.Add(err, "The cluster accepted the change, so you need not repeat it; "+
+			"'miniswarm service ps %s' shows the result.", w.ServiceName(id))
+	case errors.Is(err, timeout.ErrExpired) && w.hasSucceeded(ctx, id): // the time went by for other services
+	case err != nil:
+		return monitor.explain(ctx, w, id, err)
+	}
+	if cause := monitor.lastFailure(); cause != "" && !quiet {
+		fmt.Fprintln(w.Out, "last failure:", screen.Plain(cause))
+	}
+	if warning := errorRateWarning(svc); warning != "" {
+		fmt.Fprintln(w.Err, warning)
+	}
+	w.printWarnings(id, w.nodeWarnings(ctx, id), quiet)
+	return nil
+}
+
+// hasSucceeded takes a last look at a service after the time is up.
+func (w Waiter) hasSucceeded(ctx context.Context, id string) bool {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTimeout)
+	defer cancel()
+	states, err := w.states(ctx, []string{id})
+	return err == nil && states[id].result.State == outcome.Succeeded
+}
+
+// waitUntilConverged runs Docker's display while it waits for the leader's result.
+func (w Waiter) waitUntilConverged(
+	ctx context.Context, id string, quiet bool, monitor *serviceMonitor,
+) (swarm.Service, error) {
 	out := &progressPrinter{
-		write: w.Out, printed: make(map[string]string), quiet: quiet, nodes: uniqueHostnames(ctx, cl),
-		complete: func(text string) string { return withTaskError(ctx, cl, text) },
+		write: w.Out, errs: w.Err, printed: make(map[string]string), quiet: quiet, nodes: uniqueHostnames(ctx, w.Client),
 	}
 	var display sync.WaitGroup
 	if !quiet && w.Out.IsTerminal() {
-		screen, frames := io.Pipe()
+		messages, frames := io.Pipe()
 		out.frames = frames
 		display.Go(func() {
-			DisplayProgress(screen, w.Terminal) // ends with the pipe
-			_ = screen.Close()
+			DisplayProgress(messages, w.Terminal) // ends with the pipe
+			_ = messages.Close()
 		})
 		defer display.Wait()
 		defer frames.Close()
 	}
 	var watchers sync.WaitGroup
+	defer watchers.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	reader, writer := io.Pipe()
+	displaying := make(chan struct{})
 	watchers.Go(func() { out.copy(reader) })
-	monitor := &serviceMonitor{}
-	var displayed atomic.Bool
-	watchers.Go(func() { stop(w.watchTasks(ctx, id, out, monitor, &displayed)) })
-	// Docker's display ends by its own rules, so the wait goes on until the leader has a result.
-	if err := progress.ServiceProgress(ctx, cl, id, writer); err != nil {
-		stop(err)
-	}
-	displayed.Store(true)
-	watchers.Wait()
-	err := context.Cause(ctx)
-	if errors.Is(err, errSucceeded) {
-		return nil
-	}
-	return monitor.outcome(ctx, w, id, err)
+	watchers.Go(func() {
+		defer close(displaying)
+		_ = progress.ServiceProgress(ctx, w.Client, id, writer) // it ends by its own rules, and at any failed request
+	})
+	return w.watchTasks(ctx, id, out, monitor, displaying)
 }
 
-// errSucceeded is the cause with which a successful wait ends.
-var errSucceeded = errors.New("the rollout has succeeded")
-
-// watchTasks shows why tasks fail and why tasks have no node. It returns why the wait is over. displayed is set when
-// Docker's display has ended.
+// watchTasks shows what a service waits for, until it has failed, or has succeeded and displaying is closed.
 func (w Waiter) watchTasks(
-	ctx context.Context, id string, out *progressPrinter, monitor *serviceMonitor, displayed *atomic.Bool,
-) error {
+	ctx context.Context, id string, out *progressPrinter, monitor *serviceMonitor, displaying <-chan struct{},
+) (swarm.Service, error) {
 	cl := w.Client
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	began := time.Now()
-	// A canceled request closes its connection, and over ssh the next service's wait would need a new login.
-	requests, cancel := WithGrace(ctx)
-	defer cancel()
-	var failures *taskFailures
 	var shown map[string]bool // the nodes whose reasons are on the screen
 	for {
 		select {
 		case <-ctx.Done():
-			return ctx.Err()
+			return swarm.Service{}, context.Cause(ctx)
+		case <-displaying:
+			displaying = nil
 		case <-tick.C:
 		}
-		svc, tasks, result, err := w.readResult(requests, id)
-		if err != nil && displayed.Load() {
-			return err
-		}
-		if err != nil || ctx.Err() != nil {
-			continue // Docker's display reports it
-		}
-		if failures == nil {
-			failures = &taskFailures{service: svc.Spec.Name, since: svc.UpdatedAt}
-		}
-		failures.print(tasks, out)
-		monitor.noteFailures(svc, tasks)
-		current := outcome.NewestBySlot(tasks)
+		states, err := AskLeader(ctx, out.notice, func() (map[string]state, error) { return w.states(ctx, []string{id}) })
+		s, exists := states[id]
+		svc, current := s.service, outcome.NewestBySlot(s.tasks)
+		monitor.noteFailures(svc, s.tasks)
 		switch {
-		case result.State == outcome.Failed:
-			return result.Err()
-		case result.State != outcome.Succeeded:
+		case err != nil:
+			return svc, err
+		case !exists:
+			return svc, errRemoved(w.ServiceName(id))
+		case s.result.State == outcome.Failed:
+			return svc, s.result.Err()
+		case s.result.State != outcome.Succeeded:
+			if !out.quiet {
+				out.notice(monitor.explainLongWait(ctx, &w, svc, s.tasks))
+			}
 		case len(current) > 0 && !slices.ContainsFunc(current, mayStillRun): // Docker's display would wait forever
 			out.message(message{ID: "verify", Status: "Service " + w.ServiceName(id) + ": all tasks are complete"})
-			return errSucceeded
-		case displayed.Load():
-			if warning := errorRateWarning(svc); warning != "" {
-				fmt.Fprintln(w.Err, warning)
-			}
-			return errSucceeded
+			return svc, nil
+		case displaying == nil:
+			return svc, nil
 		}
 		if text := outcome.Waits(svc, current); text != "" { // Docker's display cuts that short, or leaves it out
 			out.message(message{ID: svc.Spec.Name, Status: text})
 		}
-		if len(current) == 0 && time.Since(began) > pendingGrace {
+		if len(current) == 0 && time.Since(monitor.began) > pendingGrace {
 			for _, r := range globalServiceReasons(ctx, cl, svc) {
 				out.message(r)
 			}
@@ -147,6 +161,9 @@ func (w Waiter) watchTasks(
 			status = "checking again whether a task fits there"
 		}
 		if i := slices.IndexFunc(current, lacksNode); i >= 0 {
+			if out.frames == nil { // a terminal has it in the task's row
+				out.line(message{ID: "pending", Status: current[i].Status.Err})
+			}
 			for _, r := range pendingReasons(ctx, cl, current[i].ID) {
 				now[r.ID] = true
 				out.message(r)

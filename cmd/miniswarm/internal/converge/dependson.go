@@ -1,7 +1,6 @@
 package converge
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -17,12 +16,12 @@ import (
 // ErrRemoved replaces the daemon's error for a service that is gone, which names only its id.
 var ErrRemoved = errors.New("it was removed during the deployment")
 
+func errRemoved(name string) error {
+	return fmt.Errorf("cannot wait for service %s: %w", name, ErrRemoved)
+}
+
 // checkCondition returns how many tasks meet a condition. If the condition cannot be met any more, failure says why.
 func checkCondition(c compose.Condition, svc swarm.Service, current []swarm.Task) (met int, failure string) {
-	if u := svc.UpdateStatus; u != nil &&
-		(u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused) {
-		return 0, cmp.Or(u.Message, "its update is paused")
-	}
 	for _, t := range current {
 		switch state := t.Status.State; {
 		case state == swarm.TaskStateComplete && c != compose.Healthy,
@@ -36,7 +35,7 @@ func checkCondition(c compose.Condition, svc swarm.Service, current []swarm.Task
 			}
 			failure = fmt.Sprintf("task %.12s %s and will not be restarted", t.ID, ended)
 			if t.Status.Err != "" {
-				failure += ": " + t.Status.Err
+				failure += ": " + taskError(t)
 			}
 			return met, failure
 		}

@@ -31,18 +31,10 @@ func TestCommandsAwaitTheErrorRate(t *testing.T) {
 			}
 			return runsAfter(0)(svc, age)
 		}
-		for command, wait := range map[string]func(*testing.T, *Rollout) error{
-			"stack deploy": func(t *testing.T, r *Rollout) error {
-				r.Add(t.Context(), written("web"))
-				return r.Wait(t.Context())
-			},
-			"service update": func(t *testing.T, r *Rollout) error {
-				return newServiceMonitor(t.Context()).outcome(t.Context(), r.w, "web", r.w.awaitJudgement(t.Context(), "web"))
-			},
-		} {
+		for command, wait := range commands {
 			synctest.Test(t, func(t *testing.T) {
 				r, _, out := startRollout(t, map[string]story{"web": judged})
-				err := wait(t, r)
+				err := wait(t.Context(), r)
 				if (err == nil) != (end.State == swarm.UpdateStateCompleted) || !strings.Contains(fmt.Sprint(out, err), want) {
 					t.Errorf("%s: no %q in %s%v", command, want, out, err)
 				}

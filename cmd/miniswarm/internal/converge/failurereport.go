@@ -1,46 +1,43 @@
 package converge
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"strconv"
+	"slices"
 	"strings"
 	"time"
 
-	cerrdefs "github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
-	"github.com/docker/docker/pkg/stdcopy"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
-	"github.com/miniswarm/miniswarm/internal/api/advice"
-	"github.com/miniswarm/miniswarm/internal/service/errorrate"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/service/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
-	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
 const (
 	// reportTimeout limits the requests that explain a failure. They follow the command's own time limit.
 	reportTimeout = 10 * time.Second
-	// A report has the last reportLines of a container's output, each of at most reportColumns.
-	reportLines   = 10
-	reportColumns = 500
-	reportBytes   = 4 << 20
+	// longWait is when a command shows the output of a replica that it still waits for.
+	longWait = tasktime.StallTimeout
 )
 
 // serviceMonitor collects what explains the failure of one service.
 type serviceMonitor struct {
+	began          time.Time
+	initStepAdvice string
+	// awaitsExit is set if other services wait until this one has completed.
+	awaitsExit bool
 	// lastFailed is kept here because the task history may be too short to have it later.
 	lastFailed *swarm.Task
+	// explained is set once a long wait has been explained, and quoted is the output that was shown then.
+	explained bool
+	quoted    string
 }
 
 // noteFailures takes the service's up-to-date tasks.
@@ -53,114 +50,119 @@ func (m *serviceMonitor) noteFailures(svc swarm.Service, tasks []swarm.Task) {
 	}
 }
 
-// outcome returns the result of a deployment whose wait has ended with err.
-func (m *serviceMonitor) outcome(ctx context.Context, w Waiter, id string, err error) error {
-	if errors.Is(err, context.Canceled) {
-		return err
+// lastFailure returns the error of the task that failed last, or "" if there is none or a long wait has shown one.
+func (m *serviceMonitor) lastFailure() string {
+	if m.lastFailed == nil || m.explained {
+		return ""
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTimeout)
-	defer cancel()
-	svc, _, result, readErr := w.readResult(ctx, id)
-	if readErr != nil {
-		if errors.Is(err, timeout.ErrExpired) {
-			err = timeout.Explained{Err: err}
-		}
-		if cerrdefs.IsNotFound(readErr) {
-			return fmt.Errorf("service %s was removed during the wait: %w",
-				w.ServiceName(id), cmp.Or(err, readErr))
-		}
-		return advice.Add(advice.FailedRead(cmp.Or(err, readErr)),
-			"The cluster accepted the change, so you need not repeat it; 'miniswarm service ps %s' shows the result.",
-			w.ServiceName(id))
-	}
-	if errors.Is(err, timeout.ErrExpired) && result.State == outcome.Succeeded {
-		return nil // the time went by while the command waited for other services
-	}
-	if result.Failure == outcome.ErrPaused { // Docker's display may have seen that first
-		err = explainPausedUpdate(ctx, w.Client, result.Err())
-	}
-	return m.report(ctx, w, svc, err)
+	return taskError(*m.lastFailed)
 }
 
-// explain returns the error of a wait for a service together with the reasons.
-func (m *serviceMonitor) explain(ctx context.Context, w Waiter, id string, err error) error {
-	if err == nil || errors.Is(err, context.Canceled) {
-		return err
+// explainLongWait returns, once, which replica a long wait is for and what it has written. Otherwise it returns "".
+func (m *serviceMonitor) explainLongWait(ctx context.Context, w *Waiter, svc swarm.Service, tasks []swarm.Task) string {
+	if m.explained || time.Since(m.began) < longWait {
+		return ""
 	}
-	err = cmp.Or(context.Cause(ctx), err)
+	t := m.taskToShow(svc, tasks)
+	hasStarted := !cluster.Before(t.Status.State, swarm.TaskStateStarting)
+	// In a long update that goes well, some replica has always just started.
+	if t.ID == "" || !hasStarted || !outcome.EndedEarly(t) && w.ClusterTime(ctx).Sub(t.CreatedAt) < slowAfter {
+		return ""
+	}
+	m.explained = true
+	headline := describeTask(ctx, w.Client, svc, t)
+	if outcome.HasFailed(t) { // the progress has the other errors
+		headline += ": " + taskError(t)
+	}
+	return joinLines("Still waiting: "+headline, m.newOutput(ctx, w.Client, t))
+}
+
+// newOutput quotes a task, unless that would repeat an earlier quote.
+func (m *serviceMonitor) newOutput(ctx context.Context, cl client.APIClient, t swarm.Task) string {
+	output := joinLines(taskOutput(ctx, cl, t)...)
+	switch withoutNumbers(output) {
+	case "":
+		return ""
+	case withoutNumbers(m.quoted):
+		return "Its output is shown above."
+	}
+	m.quoted = output
+	return "Its output:\n" + output
+}
+
+// explain adds to the error of a wait which task failed or waits and why, its output, and what to do. The first line
+// has the cause, because the history of a stack keeps only that line.
+func (m *serviceMonitor) explain(ctx context.Context, w Waiter, id string, err error) error {
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return ctx.Err()
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = cmp.Or(context.Cause(ctx), err)
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTimeout)
 	defer cancel()
 	svc, _, inspectErr := w.Client.ServiceInspectWithRaw(ctx, id, swarm.ServiceInspectOptions{})
 	if inspectErr != nil {
-		return err
+		return timeout.Explained{Err: fmt.Errorf("service %s: %w", w.ServiceName(id), err)}
 	}
-	return m.report(ctx, w, svc, err)
-}
+	tasks, _ := tasklist.Get(ctx, w.Client, "service", id) // err matters more
+	name, t := svc.Spec.Name, m.taskToShow(svc, tasks)
 
-// report adds to err which task failed or waits and why, the end of its output, and what to do.
-func (m *serviceMonitor) report(ctx context.Context, w Waiter, svc swarm.Service, err error) error {
-	cl, name := w.Client, svc.Spec.Name
-	var lines []string
-	if outcome.IsUpdating(svc) {
-		lines = append(lines, "Update: "+svc.UpdateStatus.Message)
-	}
-	tasks, _ := tasklist.Get(ctx, cl, "service", svc.ID) // err matters more
-	t := m.taskToShow(svc, tasks)
-	if t != nil {
-		described := describeTask(ctx, cl, name, *t)
-		if w.printed[described[0]] {
-			described = described[1:]
-			if cause := strings.TrimSpace(t.Status.Err); !strings.Contains(err.Error(), cause) {
-				err = fmt.Errorf("%w; last error: %s", err, cause) // for those who read only the errors
-			}
-		}
-		lines = append(lines, described...)
-	} else if svc.Spec.Mode.Global != nil {
-		lines = append(lines, reasonLines(globalServiceReasons(ctx, cl, svc))...)
-	}
-	continues := errors.Is(err, outcome.ErrKeepsFailing) || errors.Is(err, outcome.ErrBlocked) ||
-		errors.Is(err, timeout.ErrExpired)
+	headline := err.Error()
 	switch failure, _ := errors.AsType[outcome.Failure](err); {
 	case failure == outcome.ErrPaused, failure == outcome.ErrRolledBack:
-		err = fmt.Errorf("service %s: %w", name, err)
-	case failure != "", continues:
-		err = fmt.Errorf("service %s is not ready: %w", name, err)
+		headline = "service " + name + ": " + headline
+	case failure != "", errors.Is(err, timeout.ErrExpired):
+		headline = "service " + name + " is not ready: " + headline
 	}
-	isPaused := svc.JobStatus == nil && svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStatePaused
+	if cause := taskError(t); t.ID != "" && (cause == "" || !strings.Contains(headline, cause)) {
+		headline = strings.Replace(headline, " "+statuscode.TaskFailed.Text(t.ID), "", 1)
+		headline += strings.TrimSuffix("; "+describeTask(ctx, w.Client, svc, t)+": "+cause, ": ")
+	}
+
+	lines := []string{headline}
+	if outcome.IsUpdating(svc) && !statuscode.InProgress.In(svc.UpdateStatus.Message) {
+		lines = append(lines, "Update: "+svc.UpdateStatus.Message)
+	}
 	switch {
-	case errors.Is(err, timeout.ErrExpired) && t != nil && statuscode.WaitsForVolume.In(t.Status.Err):
-		lines = append(lines, "The replica starts as soon as that node can take it.")
-	case errors.Is(err, timeout.ErrExpired):
-		lines = append(lines, "The cluster keeps trying. Next time, use a longer --timeout.")
-	case continues:
-		lines = append(lines, "The cluster keeps trying. To wait longer next time, set --timeout.")
-	case errors.Is(err, outcome.ErrNotReady) && t != nil && outcome.Unreachable(*t):
-		lines = append(lines, "The replicas keep running. Correct the port or the program; if it only needs more time, "+
-			"raise --update-ready-timeout, or the label miniswarm.update.ready-timeout.")
-	case errorrate.Failed(&cluster.Service{Service: svc}) && !w.OfRelease:
-		lines = append(lines, fmt.Sprintf("The new replicas still get requests. Go back with 'miniswarm service rollback "+
-			"%s', or fix the cause and update again; --update-max-error-rate off accepts them.", name))
-	case errorrate.Failed(&cluster.Service{Service: svc}):
-		lines = append(lines, "The new replicas still get requests. Roll back, or fix the cause and deploy again.")
-	case errors.Is(err, outcome.ErrNoDomainPort) && !w.OfRelease:
-		lines = append(lines, fmt.Sprintf("Name the port with 'miniswarm service update --domain-add NAME:PORT %s'.", name))
-	case isPaused && t != nil && statuscode.ReadyTimeout.In(t.Status.Err):
-		lines = append(lines, fmt.Sprintf("Fix the cause and deploy again, or roll back. If the cause was outside the "+
-			"service, 'miniswarm service update --force %s' tries this version anew. If the version is meant to "+
-			"behave so, 'miniswarm service update --update-ready-timeout off %[1]s' accepts it.", name))
-	case isPaused && !w.OfRelease: // a release ends with its own advice
-		lines = append(lines,
-			fmt.Sprintf("Fix the cause and update again, or go back with 'miniswarm service rollback %s'.", name))
-	case errors.Is(err, outcome.ErrNoRestart):
-		lines = append(lines,
-			fmt.Sprintf("Fix the cause; 'miniswarm service update --force %s' then restarts all replicas.", name))
+	case t.ID == "" && svc.Spec.Mode.Global != nil:
+		lines = append(lines, reasonLines(globalServiceReasons(ctx, w.Client, svc))...)
+	case t.ID == "", outcome.NeedsDecision(t):
+	case t.Status.State == swarm.TaskStatePending:
+		lines = append(lines, reasonLines(pendingReasons(ctx, w.Client, t.ID))...)
+	default:
+		lines = append(lines, m.newOutput(ctx, w.Client, t))
 	}
-	lines = append(lines, fmt.Sprintf("To see all tasks, run 'miniswarm service ps --no-trunc %s'.", name))
-	return timeout.Explained{Err: fmt.Errorf("%w\n%s", err, strings.Join(lines, "\n"))}
+	if m.quoted != "" {
+		lines = append(lines, "To see all output, run 'miniswarm service logs "+name+"'.")
+	} else {
+		lines = append(lines, "To see all tasks, run 'miniswarm service ps --no-trunc "+name+"'.")
+	}
+	if t.Status.Err != "" {
+		lines = append(lines, w.downtimeHint(svc, tasks))
+	}
+	lines = append(lines, m.taskHint(t), w.nextStep(svc, t, err))
+	return timeout.Explained{Err: report{text: joinLines(lines...), cause: err}}
 }
 
-// taskToShow returns the task that failed last during this deployment, or else one that is not running yet, or nil.
-func (m *serviceMonitor) taskToShow(svc swarm.Service, tasks []swarm.Task) *swarm.Task {
+// report is an error whose text replaces that of its cause.
+type report struct {
+	text  string
+	cause error
+}
+
+func (r report) Error() string { return r.text }
+func (r report) Unwrap() error { return r.cause }
+
+// joinLines joins the lines that are not empty.
+func joinLines(lines ...string) string {
+	return strings.Join(slices.DeleteFunc(lines, func(line string) bool { return line == "" }), "\n")
+}
+
+// taskToShow returns the task that has failed the update, or else the one that failed last during this deployment, or
+// else one that is not running yet, or else the zero task.
+func (m *serviceMonitor) taskToShow(svc swarm.Service, tasks []swarm.Task) swarm.Task {
+	culprit := statuscode.UpdateIn(cmp.Or(svc.UpdateStatus, &swarm.UpdateStatus{})).FailedTask
 	since := svc.UpdatedAt
 	if u := svc.UpdateStatus; u != nil && u.StartedAt != nil {
 		since = *u.StartedAt
@@ -170,81 +172,50 @@ func (m *serviceMonitor) taskToShow(svc swarm.Service, tasks []swarm.Task) *swar
 	for _, t := range tasks {
 		switch {
 		case outcome.IsObsolete(svc, t):
-		case outcome.NeedsDecision(t):
-			return &t
+		case outcome.NeedsDecision(t), t.ID == culprit && (t.Status.Err != "" || outcome.EndedEarly(t)):
+			return t
 		case outcome.EndedEarly(t):
 			recent := svc.JobStatus != nil || !t.UpdatedAt.Before(since)
 			if recent && (failed == nil || t.CreatedAt.After(failed.CreatedAt)) {
 				failed = &t
 			}
 		case !tasklist.HasEnded(t.Status.State) && (t.Status.State != swarm.TaskStateRunning || outcome.InProgress(t)),
-			outcome.Unreachable(t):
+			outcome.Unreachable(t), isRunning(t) && m.awaitsExit:
 			waiting = cmp.Or(waiting, &t)
 		}
 	}
-	return cmp.Or(failed, waiting)
+	return *cmp.Or(failed, waiting, &swarm.Task{})
 }
 
-// describeTask returns lines that say what became of a task.
-func describeTask(ctx context.Context, cl client.APIClient, service string, t swarm.Task) []string {
-	name := service
+// describeTask names a task and its state.
+func describeTask(ctx context.Context, cl client.APIClient, svc swarm.Service, t swarm.Task) string {
+	name := svc.Spec.Name
 	if t.Slot != 0 {
-		name = tasklist.Name(service, t)
+		name = tasklist.Name(name, t)
 	}
 	if t.NodeID != "" {
 		name += " on " + tasklist.Hostnames(ctx, cl)(t.NodeID)
 	}
-	var line string
 	switch {
 	case outcome.HasFailed(t):
-		line = name + " failed: " + withTaskAdvice(service, t.Status.Err)
-	case outcome.EndedEarly(t) && t.Spec.ContainerSpec != nil && t.Spec.ContainerSpec.Labels[compose.LabelStack] != "":
-		line = name + " exited with code 0, and its restart policy starts it again" // see adviseInitStep
-	case outcome.EndedEarly(t):
-		line = name + " exited with code 0 " +
-			"(if the program is meant to end, use the mode replicated-job or the restart condition on-failure)"
-	case outcome.NeedsDecision(t):
-		return []string{name + " is pending: " + t.Status.Err}
-	case t.Status.State == swarm.TaskStatePending:
-		line = name + " is pending: " + cmp.Or(t.Status.Err, t.Status.Message)
-		return append([]string{line}, reasonLines(pendingReasons(ctx, cl, t.ID))...)
-	default:
-		line = strings.TrimSuffix(fmt.Sprintf("%s is still %s: %s", name, t.Status.State, t.Status.Err), ": ")
+		return name + " failed"
+	case exitedCleanly(t):
+		return name + " exited with code 0"
 	}
-	return append([]string{line}, lastOutput(ctx, cl, t)...)
+	return name + " is " + string(t.Status.State)
 }
+
+// taskError returns the error of a task. Nodes before 0.6 call exit code 0 non-zero if the task fails all the same.
+func taskError(t swarm.Task) string {
+	return strings.Replace(strings.TrimSpace(t.Status.Err), statuscode.NonZeroExit.Text(0), "task: exit (0)", 1)
+}
+
+// exitedCleanly reports whether a task has exited with 0, and its restart policy starts it again.
+func exitedCleanly(t swarm.Task) bool { return outcome.EndedEarly(t) && !outcome.HasFailed(t) }
 
 func reasonLines(reasons []message) (lines []string) {
 	for _, r := range reasons {
 		lines = append(lines, "  "+r.ID+": "+r.Status)
-	}
-	return lines
-}
-
-// OutputPrefix begins the lines of an error that quote a container.
-const OutputPrefix = "  | "
-
-// lastOutput returns the last lines that a task's container wrote, with a heading. It returns nil if there are none.
-func lastOutput(ctx context.Context, cl client.APIClient, t swarm.Task) []string {
-	opts := container.LogsOptions{ShowStdout: true, ShowStderr: true, Tail: strconv.Itoa(reportLines)}
-	logs, err := cl.TaskLogs(ctx, t.ID, opts)
-	if err != nil {
-		return nil
-	}
-	defer logs.Close()
-	// After an error, the lines that arrived are still worth showing.
-	var text bytes.Buffer
-	if in := io.LimitReader(logs, reportBytes); t.Spec.ContainerSpec != nil && t.Spec.ContainerSpec.TTY {
-		_, _ = io.Copy(&text, in)
-	} else {
-		_, _ = stdcopy.StdCopy(&text, &text, in)
-	}
-	if text.Len() == 0 {
-		return nil
-	}
-	lines := []string{"Its last output:"}
-	for line := range strings.Lines(text.String()) {
-		lines = append(lines, fmt.Sprintf("%s%.*s", OutputPrefix, reportColumns, screen.WithoutControls(line)))
 	}
 	return lines
 }

@@ -19,12 +19,12 @@ import (
 type followed struct {
 	Written
 	monitor *serviceMonitor
-	added   time.Time
 
 	status       string // the end of the service's line
 	phase        string // the part of status whose change is worth no line in a log
 	warning      string // is printed when it is ready
 	updateWaits  bool   // status says what the update waits for
+	isJob        bool
 	ended, ready bool
 	err          error
 }
@@ -34,11 +34,15 @@ var conditionText = map[compose.Condition]string{
 }
 
 // observe takes the service, its up-to-date tasks and the leader's result. It reports whether the wait for the service
-// is over, or why a condition of depends_on cannot be met.
+// is over, or why it has failed for good.
 func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, result outcome.Result) (ready bool, err error) {
 	if schedule, _ := jobschedule.Parse(svc.Spec.Labels); schedule != nil && len(f.Awaited) == 0 {
 		f.status = strings.TrimPrefix(NextRun(svc, schedule, time.Now()), f.Name+" ")
 		return true, nil
+	}
+	f.isJob = svc.JobStatus != nil
+	if result.Failure == outcome.ErrPaused || result.Failure == outcome.ErrRolledBack {
+		return false, result.Err()
 	}
 	var update swarm.UpdateStatus
 	if svc.UpdateStatus != nil && (!f.Unchanged || svc.UpdateStatus.CompletedAt == nil) { // else an earlier command's
@@ -80,6 +84,14 @@ func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, result outcome
 		f.status, f.updateWaits = f.status+"; "+update.Message, true
 	}
 	return false, nil
+}
+
+// fullStatus adds to the status why a replica has failed, unless the service's error says so.
+func (f *followed) fullStatus() string {
+	if cause := f.monitor.lastFailure(); cause != "" && f.err == nil && f.status != "" {
+		return f.status + "; last failure: " + cause
+	}
+	return f.status
 }
 
 // checkAwaited strikes out the conditions that are met. It returns an error if one cannot be met any more.

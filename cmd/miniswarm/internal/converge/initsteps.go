@@ -2,13 +2,10 @@ package converge
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
-
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
 )
 
 // adviseInitStep prints the service's advice, once, if its up-to-date tasks call for it.
@@ -16,20 +13,17 @@ func (r *Rollout) adviseInitStep(f *followed, tasks []swarm.Task) {
 	if f.InitStepAdvice == "" || !repeatsInitStep(tasks, time.Now()) {
 		return
 	}
-	r.board.erase()
-	fmt.Fprintln(r.w.Err, f.InitStepAdvice)
+	r.board.notice(f.InitStepAdvice)
 	f.InitStepAdvice = ""
 }
 
 // adviseLateInitSteps covers the services that counted as running, and exited while the command waited for others.
 func (r *Rollout) adviseLateInitSteps(ctx context.Context) {
-	candidates := slices.DeleteFunc(slices.Clone(r.services), func(f *followed) bool {
-		return !f.ready || f.Unchanged || f.InitStepAdvice == ""
-	})
+	candidates := r.filter(func(f *followed) bool { return f.ready && !f.Unchanged && f.InitStepAdvice != "" })
 	if len(candidates) == 0 {
 		return
 	}
-	_, tasks, _ := r.read(ctx, candidates) // the outcome does not depend on the advice
+	_, tasks, _ := r.w.read(ctx, idsOf(candidates)) // the outcome does not depend on the advice
 	for _, f := range candidates {
 		r.adviseInitStep(f, tasks[f.ID])
 	}
@@ -40,6 +34,6 @@ func (r *Rollout) adviseLateInitSteps(ctx context.Context) {
 func repeatsInitStep(tasks []swarm.Task, now time.Time) bool {
 	const recent = 10 * time.Minute
 	return slices.ContainsFunc(tasks, func(t swarm.Task) bool {
-		return t.Status.State == swarm.TaskStateComplete && outcome.EndedEarly(t) && now.Sub(t.CreatedAt) < recent
+		return exitedCleanly(t) && now.Sub(t.CreatedAt) < recent
 	})
 }

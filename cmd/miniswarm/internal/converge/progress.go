@@ -30,12 +30,11 @@ type progressPrinter struct {
 	quiet  bool
 	frames io.WriteCloser    // input of Docker's display; nil if the output is not a terminal
 	nodes  map[string]string // host names by node id
-	// complete adds the reason to a message about a rollback; nil leaves the message.
-	complete func(text string) string
 
 	mu      sync.Mutex        // guards the fields below
 	write   io.Writer         // standard output
-	printed map[string]string // the last status by message id, and task errors
+	errs    io.Writer         // standard error
+	printed map[string]string // the last status by message id
 }
 
 // copy passes on the messages of Docker's progress until r ends.
@@ -50,14 +49,11 @@ func (p *progressPrinter) copy(r io.Reader) {
 		if json.Unmarshal(raw, &m) != nil || m.ID == "" && isInterruptNotice(m.Status) {
 			continue
 		}
-		if m.ID == "rollback" && p.complete != nil {
-			m.Status = p.complete(m.Status)
-			p.message(m)
-			continue
-		}
 		if p.frames == nil {
-			m.ID = p.nodeName(m.ID)
-			p.line(m)
+			// The row of a task has its state or a part of its error. A log gets the whole error, once, at the end.
+			if !strings.Contains(m.ID, "/") && p.nodeName(m.ID) == m.ID {
+				p.line(m)
+			}
 			continue
 		}
 		if name := p.nodeName(m.ID); name != m.ID {
@@ -123,40 +119,20 @@ func (p *progressPrinter) message(m message) {
 	_, _ = p.frames.Write(append(text, '\n'))
 }
 
-// failure shows why a task failed: on a terminal the latest failure on one line, elsewhere each reason once.
-func (p *progressPrinter) failure(task, reason string) {
-	reason = strings.TrimSpace(reason)
+// notice prints a text that stays. On a terminal it goes through Docker's display, which would overwrite it otherwise.
+func (p *progressPrinter) notice(text string) {
 	if p.frames != nil {
-		if text := task + ": " + reason; p.printed[taskError] != text { // no other goroutine uses this key
-			p.printed[taskError] = text
-			p.message(message{ID: "last failure", Status: text})
+		for line := range strings.Lines(text) {
+			p.message(message{Status: strings.TrimSuffix(line, "\n")})
 		}
-		return
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if key := taskError + reason; !p.quiet && p.printed[key] == "" {
-		p.printed[key] = reason
-		fmt.Fprintf(p.write, "%s failed: %s\n", task, reason)
+	} else if text != "" {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		fmt.Fprintln(p.errs, text)
 	}
 }
 
-// printedInFull reports whether a task's error, which Docker's progress shortens, was printed already. The caller
-// holds p.mu.
-func (p *progressPrinter) printedInFull(status string) bool {
-	beginning, shortened := strings.CutSuffix(status, "…")
-	for key := range p.printed {
-		if shortened && strings.HasPrefix(key, taskError+beginning) {
-			return true
-		}
-	}
-	return false
-}
-
-// taskError is the prefix of the keys for task errors in progressPrinter.printed.
-const taskError = "task: "
-
-// line prints a message if it is new: a count, the error of a task, or the end.
+// line prints a message if it is new: a count, a reason to wait, or the end.
 func (p *progressPrinter) line(m message) {
 	status := strings.TrimSpace(m.Status)
 	if p.quiet || status == "" || isTaskState(status) {
@@ -164,17 +140,14 @@ func (p *progressPrinter) line(m message) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	key, text := m.ID, status
-	switch {
-	case m.ID == "verify" && strings.HasPrefix(status, "Waiting "):
+	text := status
+	if m.ID == "verify" && strings.HasPrefix(status, "Waiting ") {
 		text = "Waiting" // print the countdown once
-	case strings.Contains(m.ID, "/"):
-		key, m.ID = taskError+status, "task "+m.ID
 	}
-	if p.printed[key] == text || p.printedInFull(status) {
+	if p.printed[m.ID] == text {
 		return
 	}
-	p.printed[key] = text
+	p.printed[m.ID] = text
 	if m.ID == "" {
 		fmt.Fprintln(p.write, status)
 		return

@@ -2,19 +2,26 @@ package converge
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"net/url"
 	"slices"
 	"strconv"
 	"time"
 
+	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/service/outcome"
 )
 
@@ -24,41 +31,99 @@ func LeaderIsOld(err error) bool {
 	return apierror.NoSuchRoute.Caused(err) || apierror.KeyMayNot.Caused(err)
 }
 
-// results returns the leader's results for services, by ID. For a leader before 0.6, it computes them from the services
-// and their up-to-date tasks.
-func (w *Waiter) results(
-	ctx context.Context, services map[string]swarm.Service, tasks map[string][]swarm.Task,
-) (map[string]outcome.Result, error) {
-	query := url.Values{
-		"service":  slices.Sorted(maps.Keys(services)),
-		"patient":  {strconv.FormatBool(timeout.IsSet(ctx))},
-		"rollback": {strconv.FormatBool(w.Rollback)},
-		"since":    {w.Since.Format(time.RFC3339Nano)},
+// ErrUnknown ends a wait that has lost the leader. That is no failure of the rollout.
+var ErrUnknown = errors.New("cannot tell whether the change works")
+
+// AskLeader repeats a read for long enough to outlast an election or the restart of a manager, and tells notice that it
+// does. It returns the cause of ctx, or [ErrUnknown] with the last error.
+func AskLeader[T any](ctx context.Context, notice func(string), read func() (T, error)) (T, error) {
+	began := time.Now()
+	for attempt := 0; ; attempt++ {
+		answer, err := read()
+		switch {
+		case err == nil:
+			return answer, nil
+		case ctx.Err() != nil:
+			return answer, context.Cause(ctx)
+		case LeaderIsOld(err), time.Since(began) >= tasktime.SlowStart:
+			return answer, fmt.Errorf("%w: %w", ErrUnknown, advice.FailedRead(err))
+		case attempt == 0:
+			notice("Waiting for the managers to respond.")
+		}
+		if !retry.Sleep(ctx, time.Second) {
+			return answer, context.Cause(ctx)
+		}
 	}
-	results, err := daemonclient.Read[map[string]outcome.Result](ctx, w.Client, api.Rollouts, query)
-	if !LeaderIsOld(err) {
-		return results, err
-	}
-	results = make(map[string]outcome.Result)
-	for id, svc := range services {
-		results[id] = w.evaluate(ctx, svc, tasks[id])
-	}
-	return results, nil
 }
 
-// readResult returns a service, the tasks that have its present spec, and the state of its rollout.
-func (w *Waiter) readResult(ctx context.Context, id string) (swarm.Service, []swarm.Task, outcome.Result, error) {
+// state is a service, the tasks that have its present spec, and the leader's result. The result is zero if the removal
+// of a service has interrupted the reading.
+type state struct {
+	service swarm.Service
+	tasks   []swarm.Task
+	result  outcome.Result
+}
+
+// states returns the services that exist, by ID. For a leader before 0.6, it computes the results itself.
+func (w *Waiter) states(ctx context.Context, ids []string) (map[string]state, error) {
+	services, tasks, err := w.read(ctx, ids)
+	if err != nil || len(services) == 0 {
+		return nil, err
+	}
+	var results map[string]outcome.Result
+	if tasks != nil && !w.oldLeader {
+		results, err = daemonclient.Read[map[string]outcome.Result](ctx, w.Client, api.Rollouts, url.Values{
+			"service":  slices.Sorted(maps.Keys(services)),
+			"patient":  {strconv.FormatBool(timeout.IsSet(ctx))},
+			"rollback": {strconv.FormatBool(w.Rollback)},
+			"since":    {w.Since.Format(time.RFC3339Nano)},
+		})
+		w.oldLeader = LeaderIsOld(err)
+		if err != nil && !w.oldLeader {
+			return nil, err
+		}
+	}
+	states := make(map[string]state)
+	for id, svc := range services {
+		result := results[id]
+		if tasks != nil && w.oldLeader {
+			result = w.evaluate(ctx, svc, tasks[id])
+		}
+		states[id] = state{svc, tasks[id], result}
+	}
+	return states, nil
+}
+
+// read returns services and their up-to-date tasks, both by the service's id. tasks is nil if a service has gone.
+func (w *Waiter) read(
+	ctx context.Context, open []string,
+) (services map[string]swarm.Service, tasks map[string][]swarm.Task, err error) {
+	ofServices, ids := []string{"_up-to-date", "true"}, filters.NewArgs()
+	for _, id := range open {
+		ofServices = append(ofServices, "service", id)
+		ids.Add("id", id)
+	}
 	// The tasks come first. After a rollback the old tasks are up to date, and the service must then show why.
-	tasks, err := tasklist.Get(ctx, w.Client, "service", id, "_up-to-date", "true")
-	if err != nil {
-		return swarm.Service{}, nil, outcome.Result{}, err
+	all, tasksErr := tasklist.Get(ctx, w.Client, ofServices...)
+	if tasksErr != nil && !cerrdefs.IsNotFound(tasksErr) {
+		return nil, nil, tasksErr
 	}
-	svc, _, err := w.Client.ServiceInspectWithRaw(ctx, id, swarm.ServiceInspectOptions{})
+	list, err := w.Client.ServiceList(ctx, swarm.ServiceListOptions{Filters: ids, Status: true})
 	if err != nil {
-		return svc, nil, outcome.Result{}, err
+		return nil, nil, err
 	}
-	results, err := w.results(ctx, map[string]swarm.Service{svc.ID: svc}, map[string][]swarm.Task{svc.ID: tasks})
-	return svc, tasks, results[svc.ID], err
+	services = make(map[string]swarm.Service)
+	for _, svc := range list {
+		services[svc.ID] = svc
+	}
+	if tasksErr != nil && len(services) < len(open) {
+		return services, nil, nil
+	}
+	tasks = make(map[string][]swarm.Task)
+	for _, t := range all {
+		tasks[t.ServiceID] = append(tasks[t.ServiceID], t)
+	}
+	return services, tasks, tasksErr
 }
 
 // evaluate applies the leader's function to what a client sees.

@@ -3,20 +3,13 @@ package converge
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/filters"
-	"github.com/docker/docker/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/advice"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
@@ -48,7 +41,6 @@ type Written struct {
 
 // Rollout returns a rollout without services, which may send that many requests at a time. The caller closes it.
 func (w Waiter) Rollout(quiet bool, parallel int) *Rollout {
-	w.printed = make(map[string]bool)
 	return &Rollout{w: w, parallel: parallel, board: newBoard(w, quiet)}
 }
 
@@ -57,7 +49,10 @@ func (r *Rollout) Add(s Written) {
 	r.w.Written = append(slices.Clip(r.w.Written), s.ID)
 	r.w.RememberName(s.ID, s.Name)
 	s.Awaited = slices.Clone(s.Awaited)
-	f := &followed{Written: s, monitor: &serviceMonitor{}, added: time.Now()}
+	f := &followed{Written: s, monitor: &serviceMonitor{began: time.Now(), initStepAdvice: s.InitStepAdvice}}
+	f.monitor.awaitsExit = slices.ContainsFunc(s.Awaited, func(dep compose.Dependency) bool {
+		return dep.Condition == compose.Completed
+	})
 	r.services = append(r.services, f)
 	r.board.add(f)
 }
@@ -74,46 +69,57 @@ func (r *Rollout) Met(name string, c compose.Condition) bool {
 // time is up, it returns the name of the service that others wait for and the reasons.
 func (r *Rollout) Until(ctx context.Context, ready func() bool) (culprit string, err error) {
 	isAwaited := func(f *followed) bool { return len(f.Awaited) > 0 }
-	hasFailed := func(f *followed) bool { return isAwaited(f) && f.err != nil }
+	hasFailed := func(f *followed) bool { return f.err != nil && (isAwaited(f) || r.mayFailFast()) }
 	err = r.poll(ctx, isAwaited, func() bool { return slices.ContainsFunc(r.services, hasFailed) || ready() })
 	if i := slices.IndexFunc(r.services, hasFailed); i >= 0 {
-		return r.services[i].Name, r.services[i].err
+		return r.services[i].Name, r.failures()
 	}
 	i := slices.IndexFunc(r.services, isAwaited)
 	if err == nil || i < 0 {
 		return "", err
 	}
 	f := r.services[i]
-	if ctx.Err() != nil {
-		err = f.monitor.explain(ctx, r.w, f.ID, err)
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		r.fail(ctx, f, context.Cause(ctx))
+		err = nil
 	}
-	return f.Name, err
+	return f.Name, errors.Join(r.failures(), err)
 }
 
 // Wait waits until every service runs steadily, has done its work or has failed. It returns the failures.
 func (r *Rollout) Wait(ctx context.Context) error {
-	err := r.poll(ctx, func(*followed) bool { return true }, func() bool { return len(r.open()) == 0 })
-	switch {
-	case errors.Is(ctx.Err(), context.DeadlineExceeded):
+	done := func() bool { return len(r.open()) == 0 || r.mayFailFast() && r.failures() != nil }
+	err := r.poll(ctx, func(*followed) bool { return true }, done)
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		for _, f := range r.open() {
 			r.fail(ctx, f, context.Cause(ctx))
 		}
 		err = nil
-	case ctx.Err() == nil:
-		err = advice.Add(advice.FailedRead(err),
-			"The cluster accepted the changes, so you need not repeat them; 'miniswarm service ls' shows the result.")
 	}
 	r.adviseLateInitSteps(ctx)
+	return errors.Join(r.failures(), err)
+}
+
+// mayFailFast reports whether any failure ends the wait. A migration finishes first, because a rollback may remove it.
+func (r *Rollout) mayFailFast() bool {
+	return r.w.FailFast && !slices.ContainsFunc(r.open(), func(f *followed) bool { return f.isJob || f.monitor.awaitsExit })
+}
+
+func (r *Rollout) failures() error {
 	var errs []error
 	for _, f := range r.services {
 		errs = append(errs, f.err)
 	}
-	return errors.Join(append(errs, err)...)
+	return errors.Join(errs...)
 }
 
 // Explain adds to the failure of a service which task failed, and its output.
 func (r *Rollout) Explain(ctx context.Context, id string, err error) error {
-	return (&serviceMonitor{}).explain(ctx, r.w, id, err)
+	monitor := &serviceMonitor{}
+	if i := slices.Index(idsOf(r.services), id); i >= 0 {
+		monitor = r.services[i].monitor
+	}
+	return monitor.explain(ctx, r.w, id, err)
 }
 
 // Close prints the lines of the services whose wait has not ended.
@@ -124,8 +130,17 @@ func (r *Rollout) Close() {
 	}
 }
 
-func (r *Rollout) open() []*followed {
-	return slices.DeleteFunc(slices.Clone(r.services), func(f *followed) bool { return f.ended })
+func (r *Rollout) open() []*followed { return r.filter(func(f *followed) bool { return !f.ended }) }
+
+func (r *Rollout) filter(keep func(*followed) bool) []*followed {
+	return slices.DeleteFunc(slices.Clone(r.services), func(f *followed) bool { return !keep(f) })
+}
+
+func idsOf(services []*followed) (ids []string) {
+	for _, f := range services {
+		ids = append(ids, f.ID)
+	}
+	return ids
 }
 
 // poll looks at the open services until done returns true. It gives up only on those for which mayGiveUp returns true:
@@ -152,74 +167,37 @@ func (r *Rollout) look(ctx context.Context, mayGiveUp func(*followed) bool) erro
 	if len(open) == 0 {
 		return nil
 	}
-	services, tasks, err := r.read(ctx, open)
-	var results map[string]outcome.Result
-	if err == nil {
-		results, err = r.w.results(ctx, services, tasks)
-	}
+	states, err := AskLeader(ctx, r.board.notice, func() (map[string]state, error) { return r.w.states(ctx, idsOf(open)) })
 	if err != nil {
-		return fmt.Errorf("cannot tell whether the services are ready: %w", err)
+		return err
 	}
 	var ready []*followed
 	for _, f := range open {
-		svc, exists := services[f.ID]
+		s, exists := states[f.ID]
 		if !exists {
-			f.ended, f.status = true, "removed"
-			f.err = fmt.Errorf("cannot wait for service %s: %w", f.Name, ErrRemoved)
+			f.ended, f.status, f.err = true, "removed", errRemoved(f.Name)
 			r.board.finish(f)
+		}
+		if s.result.State == "" {
 			continue
 		}
-		result, evaluated := results[f.ID]
-		if tasks == nil || !evaluated {
-			continue
-		}
-		r.board.showFailures(ctx, f, svc, tasks[f.ID])
-		r.adviseInitStep(f, tasks[f.ID])
-		f.monitor.noteFailures(svc, tasks[f.ID])
-		isReady, err := f.observe(svc, tasks[f.ID], result)
+		f.monitor.noteFailures(s.service, s.tasks)
+		isReady, err := f.observe(s.service, s.tasks, s.result)
 		if !isReady && err == nil && mayGiveUp(f) {
-			err = result.Err()
+			err = s.result.Err()
 		}
-		if err != nil {
+		switch {
+		case err != nil:
 			r.fail(ctx, f, err)
-		} else if isReady {
+		case isReady:
+			r.adviseInitStep(f, s.tasks)
 			ready = append(ready, f)
+		case !r.board.quiet:
+			r.board.notice(f.monitor.explainLongWait(ctx, &r.w, s.service, s.tasks))
 		}
 	}
 	r.succeed(ctx, ready)
 	return nil
-}
-
-// read returns services and their up-to-date tasks, both by the service's id. tasks is nil if a service has gone.
-func (r *Rollout) read(
-	ctx context.Context, open []*followed,
-) (services map[string]swarm.Service, tasks map[string][]swarm.Task, err error) {
-	ofServices, ids := []string{"_up-to-date", "true"}, filters.NewArgs()
-	for _, f := range open {
-		ofServices = append(ofServices, "service", f.ID)
-		ids.Add("id", f.ID)
-	}
-	// The tasks come first. After a rollback the old tasks are up to date, and the service must then show why.
-	all, tasksErr := tasklist.Get(ctx, r.w.Client, ofServices...)
-	if tasksErr != nil && !errdefs.IsNotFound(tasksErr) {
-		return nil, nil, tasksErr
-	}
-	list, err := r.w.Client.ServiceList(ctx, swarm.ServiceListOptions{Filters: ids, Status: true})
-	if err != nil {
-		return nil, nil, err
-	}
-	services = make(map[string]swarm.Service)
-	for _, svc := range list {
-		services[svc.ID] = svc
-	}
-	if tasksErr != nil && len(services) < len(open) {
-		return services, nil, nil
-	}
-	tasks = make(map[string][]swarm.Task)
-	for _, t := range all {
-		tasks[t.ServiceID] = append(tasks[t.ServiceID], t)
-	}
-	return services, tasks, tasksErr
 }
 
 // succeed ends the wait for services, and prints what nodes know to be wrong with them.
@@ -239,23 +217,16 @@ func (r *Rollout) succeed(ctx context.Context, ready []*followed) {
 		r.board.finish(f)
 		warnings[i].URLs = nil // the command's last line has them
 		r.w.printWarnings(f.ID, warnings[i], r.board.quiet)
-		if f.warning != "" {
-			fmt.Fprintln(r.w.Err, f.warning)
-		}
+		r.board.notice(f.warning)
 	}
 }
 
-// fail ends the wait for a service, and keeps the reasons. If the time is up, the service may be ready all the same.
+// fail ends the wait for a service, and keeps the reasons.
 func (r *Rollout) fail(ctx context.Context, f *followed, cause error) {
-	f.ended = true
-	if f.err = f.monitor.outcome(ctx, r.w, f.ID, cause); f.err != nil {
-		if f.status, _, _ = strings.Cut(f.status, ";"); ctx.Err() == nil { // the error has the rest
-			f.status = "failed"
-		}
-		headline, _, _ := strings.Cut(f.err.Error(), "\n")
-		if !strings.Contains(headline, "service "+f.Name+" ") && !strings.Contains(headline, "service "+f.Name+":") {
-			f.err = fmt.Errorf("%s: %w", f.Name, f.err)
-		}
+	f.status, _, _ = strings.Cut(f.status, ";") // the error has the rest
+	if ctx.Err() == nil {
+		f.status = "failed"
 	}
+	f.ended, f.err = true, f.monitor.explain(ctx, r.w, f.ID, cause)
 	r.board.finish(f)
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -15,10 +15,15 @@ import (
 	"github.com/docker/cli/cli/streams"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
+	"github.com/docker/docker/pkg/stdcopy"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
+	"github.com/miniswarm/miniswarm/internal/testkit/pipenet"
 )
 
 // story tells what a service and its up-to-date tasks are like some time after the beginning.
@@ -26,10 +31,12 @@ type story func(svc *swarm.Service, age time.Duration) []swarm.Task
 
 // storyDaemon answers for services whose ids are their names. A service without a story does not exist.
 type storyDaemon struct {
-	client.APIClient // fails every request
+	client.APIClient // leads to ServeHTTP
 	began            time.Time
 	stories          map[string]story
 	lists            int
+	// rollouts serves the results. Without it, the daemon is a leader before 0.6.
+	rollouts http.HandlerFunc
 }
 
 func (d *storyDaemon) read(id string) (svc swarm.Service, tasks []swarm.Task, err error) {
@@ -75,22 +82,37 @@ func (d *storyDaemon) TaskList(_ context.Context, o swarm.TaskListOptions) (all 
 	return all, nil
 }
 
+func (d *storyDaemon) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	switch {
+	case strings.HasSuffix(r.URL.Path, "/logs"):
+		fmt.Fprintln(stdcopy.NewStdWriter(w, stdcopy.Stdout), "hello")
+	case r.URL.Path == api.Rollouts.Path() && d.rollouts != nil:
+		d.rollouts(w, r)
+	default:
+		apierror.Write(w, apierror.New(http.StatusNotFound, "page not found"))
+	}
+}
+
 func startRollout(t *testing.T, stories map[string]story) (*Rollout, *storyDaemon, *strings.Builder) {
-	refuse := func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("no such route") }
-	cl, err := client.NewClientWithOpts(client.WithHost("unix://"+t.TempDir()+"/s"), client.WithDialContext(refuse))
+	ln := pipenet.Listen()
+	cl, err := client.NewClientWithOpts(client.WithHost("tcp://daemon.invalid:1"), client.WithDialContext(ln.Dial))
 	if err != nil {
 		t.Fatal(err)
 	}
 	d, out := &storyDaemon{APIClient: cl, began: time.Now(), stories: stories}, &strings.Builder{}
+	server := &http.Server{Handler: d}
+	go func() { _ = server.Serve(ln) }()
+	t.Cleanup(func() { cl.Close(); server.Close() })
 	stream := streams.NewOut(out)
-	return Waiter{Client: d, Out: stream, Err: stream, Terminal: stream}.Rollout(false, 2), d, out
+	return Waiter{Client: d, Out: stream, Err: stream, Terminal: stream, Since: d.began}.Rollout(false, 2), d, out
 }
 
 func written(name string) Written { return Written{ID: name, Name: name, Headline: name} }
 
 // task returns the nth task of slot 1. It has had its state since an offset from the service's last change.
 func task(svc *swarm.Service, n int, state swarm.TaskState, since time.Duration) swarm.Task {
-	t := attempt(n, state)
+	t := swarm.Task{ID: fmt.Sprint(n), Slot: 1, DesiredState: swarm.TaskStateRunning}
+	t.CreatedAt, t.Status.State = time.Unix(int64(n), 0), state
 	t.Status.Timestamp, t.UpdatedAt = svc.UpdatedAt.Add(since), svc.UpdatedAt.Add(since)
 	if state == swarm.TaskStateFailed {
 		t.DesiredState, t.Status.Err = swarm.TaskStateShutdown, "boom"
@@ -157,20 +179,7 @@ func TestWhenARolloutEnds(t *testing.T) {
 		"removed":              {line: "web: removed", err: "removed during the deployment"},
 		"keeps failing":        {story: keepsFailing, took: 11 * s, line: "web: failed", err: "keeps failing"},
 		"rolled back":          {story: rollsBack, took: 20 * s, line: "web: failed", err: "was rolled back"},
-		"unchanged in a crash loop": {unchanged: true, took: 4*18*s - 12*s, line: "Service web: failed",
-			err: "keeps failing", story: func(svc *swarm.Service, age time.Duration) (tasks []swarm.Task) {
-				for n := -3; time.Duration(n)*18*s <= age+12*s; n++ { // each runs for 18 s, the present one since 12 s
-					start := time.Duration(n)*18*s - 12*s
-					t := task(svc, n+3, running, start)
-					if age >= start+18*s {
-						t = task(svc, n+3, swarm.TaskStateFailed, start+18*s)
-					}
-					t.CreatedAt = svc.UpdatedAt.Add(start)
-					tasks = append(tasks, t)
-				}
-				return tasks
-			}},
-		"the port of a domain never opens": {took: 5 * time.Minute, line: "web: failed", err: "does not open",
+		"the port of a domain never opens": {took: 5 * time.Minute, line: "web: failed", err: "not listening",
 			story: func(svc *swarm.Service, _ time.Duration) []swarm.Task {
 				t := task(svc, 0, running, 0)
 				t.Status.Err = "a replica is not listening"
@@ -183,43 +192,18 @@ func TestWhenARolloutEnds(t *testing.T) {
 			}},
 		"rolled back earlier": {unchanged: true, line: "web",
 			story: func(svc *swarm.Service, _ time.Duration) []swarm.Task {
+				svc.UpdatedAt = svc.UpdatedAt.Add(-time.Minute)
 				return rollsBack(svc, time.Hour)
 			}},
-		"the cluster's clock is behind": {took: 5 * s, line: "web: 1/1 running",
-			story: func(svc *swarm.Service, _ time.Duration) []swarm.Task {
-				svc.UpdatedAt = svc.UpdatedAt.Add(-time.Hour)
-				return []swarm.Task{task(svc, 0, running, s)}
-			}},
-		"replaced between two looks": {took: 9 * s, line: "web: 1/1 running",
-			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
-				return []swarm.Task{task(svc, min(int(age/(4*s)), 1), running, 0)}
-			}},
-		"paused": {line: "web: failed", err: "update paused",
+		"paused": {line: "web: failed", err: "is paused",
 			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
 				svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
 				return runsAfter(-time.Hour)(svc, age)
-			}},
-		"an update has tolerated the failure of every replica": {took: 11 * s, line: "web: failed", err: "keeps failing",
-			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
-				svc.Spec.UpdateConfig = &swarm.UpdateConfig{MaxFailureRatio: 1}
-				svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateCompleted}
-				return keepsFailing(svc, age)
 			}},
 		"an update has tolerated the failure of one replica": {line: "web: 1/2 running",
 			story: func(svc *swarm.Service, _ time.Duration) []swarm.Task {
 				svc.Spec.UpdateConfig = &swarm.UpdateConfig{MaxFailureRatio: 0.5}
 				return oneOfTwoFails(svc, 0)
-			}},
-		"an update goes on after failures": {line: "web: 1/2 running",
-			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
-				svc.Spec.UpdateConfig = &swarm.UpdateConfig{FailureAction: swarm.UpdateFailureActionContinue}
-				return oneOfTwoFails(svc, age)
-			}},
-		"a failure after the update": {story: oneOfTwoFails, took: 11 * s, line: "web: failed", err: "keeps failing"},
-		"more replicas fail than the update tolerates": {took: 11 * s, line: "web: failed", err: "keeps failing",
-			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
-				svc.Spec.UpdateConfig = &swarm.UpdateConfig{MaxFailureRatio: 0.4}
-				return oneOfTwoFails(svc, age)
 			}},
 		"scaled to 0": {took: s, line: "web: 0/0 running",
 			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
@@ -259,7 +243,7 @@ func TestWhenARolloutEnds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r, d, out := startRollout(t, map[string]story{"web": c.story})
-				r.Add(t.Context(), Written{ID: "web", Name: "web", Headline: "web", Unchanged: c.unchanged})
+				r.Add(Written{ID: "web", Name: "web", Headline: "web", Unchanged: c.unchanged})
 				err := r.Wait(t.Context())
 				r.Close()
 				if (err != nil) != (c.err != "") || !strings.Contains(fmt.Sprint(err), c.err) {
@@ -279,7 +263,7 @@ func TestServicesAreAwaitedSideBySide(t *testing.T) {
 		r, d, out := startRollout(t, map[string]story{})
 		for i := range 8 {
 			d.stories[fmt.Sprint(i)] = runsAfter(time.Duration(8-i) * rolloutInterval)
-			r.Add(t.Context(), written(fmt.Sprint(i)))
+			r.Add(written(fmt.Sprint(i)))
 		}
 		err := r.Wait(t.Context())
 		r.Close()
@@ -309,14 +293,14 @@ func TestWaitingForADependency(t *testing.T) {
 				r, _, out := startRollout(t, map[string]story{"db": c.db, "proxy": keepsFailing})
 				db := written("db")
 				db.Awaited = []compose.Dependency{{Service: "db", Condition: compose.Healthy}}
-				r.Add(ctx, written("proxy"))
-				r.Add(ctx, db)
+				r.Add(written("proxy"))
+				r.Add(db)
 				culprit, err := r.Until(ctx, func() bool { return r.Met("db", compose.Healthy) })
 				if (culprit == "db") != (c.err != "") || !strings.Contains(fmt.Sprint(err), c.err) {
 					t.Errorf("%q: %v, want %q", culprit, err, c.err)
 				}
 				r.Close()
-				if !strings.Contains(out.String(), "\nproxy: 0/1 running\n") ||
+				if !strings.Contains(out.String(), "\nproxy: 0/1 running") ||
 					strings.Count(out.String(), "boom") != 1 {
 					t.Errorf("it printed:\n%s", out)
 				}
@@ -331,9 +315,9 @@ func TestTimeoutNamesEveryServiceThatIsNotReady(t *testing.T) {
 		defer cancel()
 		r, _, out := startRollout(t, map[string]story{"a": runsAfter(time.Hour), "b": runsAfter(0), "c": keepsFailing})
 		for _, name := range []string{"a", "b", "c"} {
-			r.Add(timeout.MarkSet(ctx), written(name))
+			r.Add(written(name))
 		}
-		got := fmt.Sprint(r.Wait(ctx))
+		got := fmt.Sprint(r.Wait(timeout.MarkSet(ctx)))
 		if strings.Count(got, "is not ready: timed out") != 2 || strings.Contains(got, "service b") ||
 			strings.Count(out.String(), "Waiting for service a: 0/1 running; preparing\n") != 1 ||
 			strings.Count(out.String(), "preparing") != 1 {
@@ -350,7 +334,7 @@ func TestTerminalKeepsOneLineForEachService(t *testing.T) {
 		for i := range 6 {
 			name := fmt.Sprint("s", i)
 			d.stories[name] = runsAfter(time.Duration(i) * 3 * time.Second)
-			r.Add(t.Context(), written(name))
+			r.Add(written(name))
 			want = append(want, name+": 1/1 running")
 		}
 		if err := r.Wait(t.Context()); err != nil {
@@ -371,15 +355,11 @@ func TestTerminalKeepsOneLineForEachService(t *testing.T) {
 }
 
 func TestReportOfAFailedRelease(t *testing.T) {
-	paused := func(svc *swarm.Service, _ time.Duration) []swarm.Task {
-		svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
-		return []swarm.Task{task(svc, 0, swarm.TaskStateFailed, 0)}
-	}
 	for _, ofRelease := range []bool{false, true} {
 		for _, quiet := range []bool{false, true} {
 			r, _, out := startRollout(t, map[string]story{"web": paused})
 			r.w.OfRelease, r.board.quiet = ofRelease, quiet
-			r.Add(t.Context(), written("web"))
+			r.Add(written("web"))
 			report := fmt.Sprint(r.Wait(t.Context()))
 			if strings.Count(out.String()+report, "web.1 failed: boom") != 1 || !strings.Contains(report, "boom") ||
 				strings.Contains(report, "miniswarm service rollback") == ofRelease ||
@@ -401,7 +381,7 @@ func TestLogHasALineForEachChangeThatMatters(t *testing.T) {
 			}
 			return runsAfter(20*time.Second)(svc, age)
 		}})
-		r.Add(t.Context(), Written{ID: "web", Name: "web", Headline: "Updating service web (id: web)", Done: "Updated"})
+		r.Add(Written{ID: "web", Name: "web", Headline: "Updating service web (id: web)", Done: "Updated"})
 		const want = `Updating service web (id: web)
 Waiting for service web: 0/1 updated; preparing
 Waiting for service web: 1/1 running; watching for early failures
@@ -423,9 +403,63 @@ func TestLogTellsOfTheFirstReplicasTrial(t *testing.T) {
 			}
 			return runsAfter(0)(svc, age)
 		}})
-		r.Add(t.Context(), written("web"))
+		r.Add(written("web"))
 		if err := r.Wait(t.Context()); err != nil || strings.Count(out.String(), trial) != 1 {
 			t.Errorf("%v; it printed:\n%s", err, out)
 		}
 	})
+}
+
+func TestRollbackWaitsOnlyForMigrations(t *testing.T) {
+	for _, isJob := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			slow := edited(runsAfter(20*time.Second), func(svc *swarm.Service, t *swarm.Task) {
+				if isJob {
+					svc.JobStatus, t.JobIteration = &swarm.JobStatus{}, &swarm.Version{}
+				}
+				if isJob && isRunning(*t) {
+					t.Status.State = swarm.TaskStateComplete
+				}
+			})
+			r, d, _ := startRollout(t, map[string]story{"web": paused, "slow": slow})
+			r.w.FailFast = true
+			r.Add(written("web"))
+			r.Add(written("slow"))
+			if err := r.Wait(t.Context()); !errors.Is(err, outcome.ErrPaused) || (time.Since(d.began) > 0) != isJob {
+				t.Errorf("job %t: %v after %s", isJob, err, time.Since(d.began))
+			}
+		})
+	}
+}
+
+// The tasks look good in all cases, so only the leader's responses can fail the wait.
+func TestLeaderDecides(t *testing.T) {
+	for name, c := range map[string]struct {
+		election time.Duration
+		result   string
+		want     error
+	}{
+		"failure":   {0, `{"State":"failed","Failure":"blocked"}`, outcome.ErrBlocked},
+		"election":  {20 * time.Second, `{"State":"succeeded"}`, nil},
+		"no quorum": {time.Hour, "", ErrUnknown},
+		"Ctrl-C":    {0, `{"State":"progressing"}`, context.Canceled},
+	} {
+		for command, wait := range commands {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithCancel(t.Context())
+				defer time.AfterFunc(70*time.Second, cancel).Stop()
+				r, d, _ := startRollout(t, map[string]story{"web": runsAfter(-time.Hour)})
+				d.rollouts = func(w http.ResponseWriter, _ *http.Request) {
+					if time.Since(d.began) < c.election {
+						apierror.Write(w, apierror.Unavailable("no leader"))
+						return
+					}
+					fmt.Fprintf(w, `{"web":%s}`, c.result)
+				}
+				if err := wait(ctx, r); !errors.Is(err, c.want) {
+					t.Errorf("%s, %s: got %v, want %v", command, name, err, c.want)
+				}
+			})
+		}
+	}
 }

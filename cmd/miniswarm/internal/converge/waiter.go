@@ -22,9 +22,11 @@ type Waiter struct {
 	OfRelease bool
 	// Since is as in [outcome.Options].
 	Since time.Time
+	// FailFast is set if a rollback follows the first failure. It must begin while connections are still held.
+	FailFast bool
 
-	// printed has the lines that a rollout has shown already.
-	printed map[string]bool
+	// oldLeader is set once a leader has not known the route for results.
+	oldLeader bool
 	// clockOffset is how far the cluster's clock is ahead, nil until that is needed.
 	clockOffset *time.Duration
 }

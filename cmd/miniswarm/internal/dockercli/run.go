@@ -85,7 +85,7 @@ func (n Noun) Run(ctx context.Context, e Env, args []string) error {
 	if waits && interrupted.Err() != nil {
 		_, notBegun := errors.AsType[stack.NotBegun](err)
 		if dryRun, _ := ran.Flags().GetBool(flagDryRun); !dryRun { // not every command has the flag
-			n.printInterrupted(e.Stderr, ran, notBegun)
+			n.printInterrupted(e.Stderr, ran, err)
 		}
 		// After Ctrl-C, Docker's progress display returns no error, and a build fails because it gets the signal too.
 		if err == nil || notBegun {
@@ -102,14 +102,17 @@ func (n Noun) Run(ctx context.Context, e Env, args []string) error {
 }
 
 // printInterrupted says what becomes of a change after Ctrl-C.
-func (n Noun) printInterrupted(w io.Writer, cmd *cobra.Command, notBegun bool) {
-	if notBegun {
+func (n Noun) printInterrupted(w io.Writer, cmd *cobra.Command, err error) {
+	if continues, ok := errors.AsType[stack.Interrupted](err); ok {
+		fmt.Fprintln(w, "Stopped waiting.", continues)
+		return
+	}
+	if _, notBegun := errors.AsType[stack.NotBegun](err); notBegun {
 		fmt.Fprintln(w, "Stopped before the deployment began: nothing in the stack was changed.")
 		return
 	}
 	if cmd.Name() == "deploy" {
-		fmt.Fprintln(w, "Stopped waiting. Any changes already sent continue; to follow and finish them, deploy again.\n"+
-			"Until then, the stack's domains, if it has any, go unchecked.")
+		fmt.Fprintln(w, "Stopped waiting. Any changes already sent continue; to follow and finish them, deploy again.")
 		return
 	}
 	names := objectNames(cmd)

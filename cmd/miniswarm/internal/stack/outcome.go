@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,13 +28,10 @@ import (
 // outcomeInterval is the time between two requests for the outcome, and so between two probes of a broken site.
 const outcomeInterval = 500 * time.Millisecond
 
-// errOutcomeUnknown ends a command that has lost the leader. The leader then records the outcome by itself.
-var errOutcomeUnknown = errors.New("cannot tell whether the release works")
-
 // waiter returns the waiter for the release's services. It is called before a deployment writes them.
 func (r *release) waiter(ctx context.Context) converge.Waiter {
 	w := r.dc.Waiter()
-	w.OfRelease, w.Since = r.id != "", r.since
+	w.OfRelease, w.Since, w.FailFast = r.id != "", r.since, r.rollsBack
 	if w.Since.IsZero() {
 		w.Since = w.ClusterTime(ctx)
 	}
@@ -47,42 +45,46 @@ func (r *release) awaitOutcome(ctx context.Context, rollout *converge.Rollout) e
 		return nil
 	}
 	query := url.Values{"patient": {strconv.FormatBool(timeout.IsSet(ctx))}}
-	shown, heard := map[string]bool{"": true}, time.Now()
+	read := func() (api.ReleaseOutcome, error) {
+		return daemonclient.Read[api.ReleaseOutcome](ctx, r.dc.Client(), api.StackOutcome, query, r.stack, r.id)
+	}
+	began, announced := time.Now(), false
 	for {
-		result, err := daemonclient.Read[api.ReleaseOutcome](ctx, r.dc.Client(), api.StackOutcome, query, r.stack, r.id)
+		result, err := converge.AskLeader(ctx, func(text string) { fmt.Fprintln(r.dc.Err(), text) }, read)
 		switch {
-		case converge.LeaderIsOld(err):
+		case converge.LeaderIsOld(err) && r.outcome.State == "": // otherwise the previous leader had doubts
 			r.warnOfOldLeader(ctx)
 			return nil
-		case err == nil:
-			r.outcome, heard = result, time.Now()
-			if result.State != cluster.ReleaseRollingOut {
-				return r.conclude(ctx, rollout)
+		case errors.Is(err, timeout.ErrExpired):
+			if r.outcome.ServiceID == "" {
+				err = fmt.Errorf("%w: %s", err, cmp.Or(r.outcome.Reason, "the release is not yet checked"))
 			}
-		case ctx.Err() == nil && time.Since(heard) > tasktime.SlowStart: // enough for an election
-			return advice.Add(fmt.Errorf("%w: %w", errOutcomeUnknown, err),
-				"'miniswarm stack history %s' will show the outcome.", r.stack)
+			return r.explain(ctx, rollout, err)
+		case err != nil:
+			return err
 		}
-		if !shown[result.Reason] {
-			shown[result.Reason] = true
+		r.outcome = result
+		if result.State != cluster.ReleaseRollingOut {
+			break
+		}
+		// A site that responds with errors has failed by then, and its failure says the same.
+		if !announced && result.Reason != "" && time.Since(began) > tasktime.ErrorGrace+tasktime.ResponseTimeout {
+			announced = true
 			fmt.Fprintln(r.dc.Out(), "Waiting:", result.Reason)
 		}
-		if !retry.Sleep(ctx, outcomeInterval) {
-			return ctx.Err()
-		}
+		retry.Sleep(ctx, outcomeInterval) // the next read reports the end of ctx
 	}
-}
-
-// conclude prints the warnings of the release's outcome, and returns its failure. The last report tells a release that
-// was superseded.
-func (r *release) conclude(ctx context.Context, rollout *converge.Rollout) error {
 	for _, warning := range r.outcome.Warnings {
 		fmt.Fprintf(r.dc.Err(), "Warning: %s.\n", warning)
 	}
-	if r.outcome.State != cluster.ReleaseFailed {
-		return nil
+	if r.outcome.State == cluster.ReleaseFailed {
+		return r.explain(ctx, rollout, errors.New(r.outcome.Reason))
 	}
-	err := errors.New(r.outcome.Reason)
+	return nil // the last report tells what has superseded a release
+}
+
+// explain adds to err the output of the services that may have caused the release's outcome.
+func (r *release) explain(ctx context.Context, rollout *converge.Rollout, err error) error {
 	if r.outcome.ServiceID != "" {
 		return rollout.Explain(ctx, r.outcome.ServiceID, err)
 	}
@@ -90,10 +92,11 @@ func (r *release) conclude(ctx context.Context, rollout *converge.Rollout) error
 	for _, a := range r.outcome.Broken {
 		services = append(services, a.Service)
 	}
+	err = advice.Add(rollout.WithOutput(ctx, err, services),
+		"To see all output, run 'miniswarm stack logs --since 10m %s'.", r.stack)
 	if len(services) > 0 {
-		err = advice.Add(err, "'miniswarm stack logs --since 10m %s' may show why.\n"+
-			"If the page is closed on purpose, set the label %s=off under deploy of %s.",
-			r.stack, settings.UpdateReadyTimeout.Label, strings.Join(slices.Compact(services), ", "))
+		err = advice.Add(err, "If the page is closed on purpose, set the label %s=off under deploy of %s.",
+			settings.UpdateReadyTimeout.Label, strings.Join(slices.Compact(services), ", "))
 	}
 	return timeout.Explained{Err: err}
 }

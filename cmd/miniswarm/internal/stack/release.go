@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
@@ -74,14 +75,18 @@ func (r *release) record(ctx context.Context, d *deployment, deploy func(context
 	report, kept, err := r.run(ctx, d.detach, deploy)
 	switch {
 	case r.overtakenBy != 0, apierror.Overtaken.Caused(err): // the stack is another command's now
-	case report.State != cluster.ReleaseFailed, errors.Is(ctx.Err(), context.Canceled):
+	case err != nil && errors.Is(ctx.Err(), context.Canceled):
+		return Interrupted(r.whatContinues())
+	case errors.Is(err, converge.ErrUnknown):
+		return timeout.Explained{Err: advice.Add(err, "%s", r.whatContinues())}
+	case report.State != cluster.ReleaseFailed:
 	case r.rollsBack:
 		return r.undo(ctx, err, d.quiet)
 	case (len(kept.Changes) > 0 || len(r.outcome.Broken) > 0) && r.followsSuccess(ctx):
-		return r.withSummary(ctx, err, r.failure(err),
+		return r.withSummary(ctx, err,
 			"To take back the whole deployment, run 'miniswarm stack rollback "+r.stack+"'.")
 	default:
-		return r.withSummary(ctx, err, r.failure(err), deployAgain)
+		return r.withSummary(ctx, err, deployAgain)
 	}
 	return err
 }
@@ -100,6 +105,10 @@ func (r *release) run(
 	err = work(daemonclient.ForRelease(working, r.id))
 	stop()
 	reporter.Wait()
+	_, explained := errors.AsType[timeout.Explained](err)
+	if err != nil && !explained && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		err = context.Cause(ctx) // err names only the request that was interrupted
+	}
 	r.written = r.written || err == nil
 	report = outcomeOf(ctx, err, detached)
 	report.Unchecked = r.outcome.Unchecked
@@ -108,6 +117,10 @@ func (r *release) run(
 		err = fmt.Errorf("overtaken by release %d of stack %s, which another command has begun", r.overtakenBy, r.stack)
 		err = advice.Add(timeout.Explained{Err: err},
 			"This command has changed nothing since. 'miniswarm stack history %s' shows how that release ends.", r.stack)
+	}
+	if err == nil && r.outcome.State == cluster.ReleaseSuperseded && kept.OvertakenBy == 0 {
+		err = fmt.Errorf("another command has changed or removed stack %s before this release was checked; "+
+			"'miniswarm stack history %[1]s' shows its state", r.stack)
 	}
 	if kept.ID != "" { // one that has changed nothing is part of the release before it
 		r.number = cmp.Or(kept.Number, r.number-1)
@@ -183,11 +196,9 @@ func outcomeOf(ctx context.Context, err error, detached bool) api.ReleaseReport 
 	switch {
 	case err == nil && !detached:
 		return api.ReleaseReport{State: cluster.ReleaseSucceeded}
-	case err == nil, errors.Is(err, errOutcomeUnknown),
+	case err == nil, errors.Is(err, converge.ErrUnknown),
 		errors.Is(err, context.Canceled), errors.Is(ctx.Err(), context.Canceled):
 		return api.ReleaseReport{State: cluster.ReleaseInterrupted}
-	case ctx.Err() != nil && !errors.Is(err, timeout.ErrExpired):
-		err = context.Cause(ctx)
 	}
 	return api.ReleaseReport{State: cluster.ReleaseFailed, Reason: apierror.WithoutRPCCode(err.Error())}
 }
@@ -210,32 +221,28 @@ func (r *release) end(ctx context.Context, report api.ReleaseReport) api.Release
 	return kept
 }
 
-// undo rolls back after a failure, and returns the failure with what has become of the stack.
+// undo prints a failure, rolls back, and returns what has become of the stack.
 func (r *release) undo(ctx context.Context, failure error, quiet bool) error {
-	if ctx.Err() != nil { // the time is up, but Ctrl-C must still end the wait
-		if !errors.Is(failure, timeout.ErrExpired) {
-			failure = context.Cause(ctx)
-		}
+	// The deployment's time limit does not apply, but Ctrl-C must still end the wait.
+	if r.limit != 0 {
 		var stop context.CancelFunc
 		ctx, stop = signal.NotifyContext(context.WithoutCancel(ctx), os.Interrupt, syscall.SIGTERM)
 		defer stop()
 	}
-	// The user reads the cause while the rollback goes on.
-	fmt.Fprintln(r.dc.Err(), r.dc.Describe(failure))
-	failed := r.failure(failure)
+	fmt.Fprintf(r.dc.Err(), "%s\n%s.\n", r.dc.Describe(failure), r.summary("failed after"))
 	b := rollback{dc: r.dc, stack: r.stack, request: api.RollbackRequest{Undo: r.id}, quiet: quiet}
 	err := r.limit.Run(ctx, b.run)
-	switch {
+	switch to := b.answer.To.Number; {
 	case err == nil:
-		err = fmt.Errorf("the deployment failed; stack %s runs release %d again%s",
-			r.stack, b.answer.To.Number, b.exceptions())
-	case b.answer.To.Number == 0:
+		r.outcome.Broken = nil
+		err = fmt.Errorf("the deployment failed; stack %s runs release %d again%s", r.stack, to, b.exceptions())
+	case to == 0:
 		err = fmt.Errorf("the deployment failed, and was not rolled back: %w", err)
+	case ctx.Err() != nil:
+		return timeout.Explained{Err: Interrupted(fmt.Sprintf("Any changes that the rollback has sent continue; "+
+			"to finish it, run 'miniswarm stack rollback %s %d'.", r.stack, to))}
 	default:
-		err = fmt.Errorf("the deployment failed, and so did the rollback to release %d: %w", b.answer.To.Number, err)
+		return timeout.Explained{Err: fmt.Errorf("the rollback to release %d did not succeed either: %w", to, err)}
 	}
-	if !errors.Is(ctx.Err(), context.Canceled) {
-		err = r.withSummary(ctx, err, failed, deployAgain)
-	}
-	return timeout.Explained{Err: err}
+	return r.withNextStep(ctx, err, deployAgain)
 }

@@ -3,7 +3,6 @@ package stack
 import (
 	"context"
 	"errors"
-	"fmt"
 	"reflect"
 	"testing"
 
@@ -30,7 +29,7 @@ func TestOnlyAWaitThatHasEndedKnowsTheOutcome(t *testing.T) {
 		"refused":  {t.Context(), broken, true, api.ReleaseReport{State: cluster.ReleaseFailed, Reason: "broken"}},
 		"Ctrl-C":   {canceled, broken, false, unknown},
 		"timeout": {
-			expired, fmt.Errorf("request: %w", expired.Err()), false,
+			expired, timeout.ErrExpired, false,
 			api.ReleaseReport{State: cluster.ReleaseFailed, Reason: "timed out"},
 		},
 	} {

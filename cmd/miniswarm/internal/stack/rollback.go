@@ -2,6 +2,7 @@ package stack
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
@@ -98,8 +100,14 @@ func (b *rollback) run(ctx context.Context) (err error) {
 		return b.wait(ctx, r)
 	}
 	r.id, r.number, r.since = b.answer.Release.ID, b.answer.Release.Number, b.answer.Release.Time
-	_, _, err = r.run(ctx, false, func(ctx context.Context) error { return b.wait(ctx, r) })
-	if err == nil && !b.quiet && b.request.Undo == "" {
+	report, _, err := r.run(ctx, false, func(ctx context.Context) error { return b.wait(ctx, r) })
+	switch {
+	case report.State == cluster.ReleaseFailed && r.overtakenBy == 0:
+		return r.withSummary(ctx, err, fmt.Sprintf("Deploy a fix, or choose a release from 'miniswarm stack history %s' "+
+			"and run 'miniswarm stack rollback %[1]s RELEASE'.", b.stack))
+	case errors.Is(err, converge.ErrUnknown):
+		return advice.Add(err, "'miniswarm stack history %s' will show the outcome.", b.stack)
+	case err == nil && !b.quiet && b.request.Undo == "":
 		r.printSuccess(ctx)
 	}
 	return err

@@ -42,7 +42,12 @@ func (d *deployment) rollOut(ctx context.Context, steps []deployStep) error {
 	for steps = slices.Clone(steps); len(steps) > 0; {
 		i := nextStep(steps, isMet)
 		if i < 0 {
-			if name, err := rollout.Until(ctx, func() bool { return nextStep(steps, isMet) >= 0 }); err != nil {
+			name, err := rollout.Until(ctx, func() bool { return nextStep(steps, isMet) >= 0 })
+			switch {
+			case err == nil:
+			case d.release.rollsBack, errors.Is(err, converge.ErrUnknown): // the release says what follows
+				return err
+			default:
 				return adviseNotDeployed(ctx, err, name)
 			}
 			continue

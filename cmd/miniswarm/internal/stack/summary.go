@@ -10,9 +10,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
-	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -62,15 +62,6 @@ func (r *release) printSuccess(ctx context.Context) {
 	fmt.Fprintln(r.dc.Out(), strings.TrimSuffix(r.summary("succeeded in")+": "+strings.Join(addresses, ", "), ": "))
 }
 
-// failure says how a release has failed. It repeats the error's first line, which other output may have pushed away.
-func (r *release) failure(err error) string {
-	cause, _, _ := strings.Cut(apierror.WithoutRPCCode(err.Error()), "\n")
-	if len(r.outcome.Broken) > 0 && !r.rollsBack { // the cause is just above
-		return r.summary("failed after") + "."
-	}
-	return r.summary("failed after") + ": " + cause
-}
-
 // followsSuccess reports whether a rollback has a release to go back to. If the history cannot be read, it says no.
 func (r *release) followsSuccess(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTimeout)
@@ -81,10 +72,34 @@ func (r *release) followsSuccess(ctx context.Context) bool {
 	})
 }
 
-// withSummary ends the error of a failed deployment with the failure, what visitors get now, and the next step.
-func (r *release) withSummary(ctx context.Context, err error, failure, next string) error {
-	if sites := r.visitorsGet(ctx); sites != "" {
-		failure += "\n" + sites
+// withSummary ends the error of a failed release with its number, what visitors get now, and the next step.
+func (r *release) withSummary(ctx context.Context, err error, next string) error {
+	return r.withNextStep(ctx, advice.Add(err, "%s.", r.summary("failed after")), next)
+}
+
+// withNextStep ends an error with what visitors get now, unless that is the failure, and the next step.
+func (r *release) withNextStep(ctx context.Context, err error, next string) error {
+	if len(r.outcome.Broken) == 0 {
+		next = strings.TrimSpace(r.visitorsGet(ctx) + "\n" + next)
 	}
-	return advice.Add(err, "%s\n%s", failure, next)
+	return timeout.Explained{Err: advice.Add(err, "%s", next)}
+}
+
+// Interrupted is the error of a release after Ctrl-C. Its text says what continues.
+type Interrupted string
+
+func (e Interrupted) Error() string { return string(e) }
+func (e Interrupted) Unwrap() error { return context.Canceled }
+
+// whatContinues says what becomes of a deployment whose command ends without an outcome.
+func (r *release) whatContinues() string {
+	text := "Any changes already sent continue, but some services were not deployed; to finish, deploy again."
+	if r.written {
+		text = fmt.Sprintf("The deployment continues; 'miniswarm stack history %s' will show its outcome.", r.stack)
+	}
+	if r.rollsBack {
+		text += fmt.Sprintf("\nIt will not be rolled back automatically; for that, run 'miniswarm stack rollback %s'.",
+			r.stack)
+	}
+	return text
 }

@@ -2,13 +2,13 @@ package stack
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
 	"testing"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
 func TestNextStepAfterAFailureCanBeTaken(t *testing.T) {
@@ -20,17 +20,17 @@ func TestNextStepAfterAFailureCanBeTaken(t *testing.T) {
 		dc := newServedCLI(t, func(w http.ResponseWriter, _ *http.Request) { // as a release and as the history
 			fmt.Fprintf(w, `{"ID":"r","Number":2,"Changes":["web"],"Releases":[{"Number":1,"State":%q}]}`, earlier)
 		})
-		d := &deployment{dc: dc, name: "shop", stack: &compose.Stack{}}
-		got := fmt.Sprint(new(release).record(t.Context(), d, func(context.Context) error { return errDomainWorse }))
-		if !strings.HasSuffix(got, want) || strings.Count(got, errDomainWorse.Error()) != 1 {
+		d, broken := emptyDeployment(dc), errors.New("broken")
+		got := fmt.Sprint(new(release).record(t.Context(), d, func(context.Context) error { return broken }))
+		if !strings.HasSuffix(got, want) || strings.Count(got, broken.Error()) != 1 {
 			t.Errorf("after a release that is %s:\n%s", earlier, got)
 		}
 	}
 }
 
 func TestAGuardedSiteIsNotDescribedAsOpen(t *testing.T) {
-	got := describeAnswers(api.DomainAnswer{URL: "https://shop.test", Status: http.StatusOK, Guarded: true})
-	if want := "https://shop.test, behind its guard, gives 200 OK"; got != want {
+	got := fmt.Sprint(api.DomainAnswer{URL: "https://shop.test", Status: http.StatusOK, Guarded: true})
+	if want := "https://shop.test, behind its access restriction, gives 200 OK"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

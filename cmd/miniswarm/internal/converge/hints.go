@@ -1,0 +1,112 @@
+package converge
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
+	"github.com/miniswarm/miniswarm/internal/service/errorrate"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+)
+
+const readyTimeoutHint = "If it only needs more time, raise --update-ready-timeout, or the label " +
+	"miniswarm.update.ready-timeout. If this is intended, set it to off."
+
+// taskHints say what to do about frequent errors of tasks. The first row that fits counts.
+var taskHints = []struct {
+	code *statuscode.Code
+	hint string
+}{
+	// It comes first, because the error has the check's output, which may be any text.
+	{statuscode.Unhealthy, "If it only starts slowly, raise healthcheck.start_period or --health-start-period."},
+	{statuscode.ReadyTimeout, readyTimeoutHint},
+	{statuscode.PullRefused, "Check the image's name. For a private image, run 'docker login', then add " +
+		"--with-registry-auth."},
+	{statuscode.NoBindSource, "The path must exist on every node; a named volume needs no path."},
+	{statuscode.OverMemoryLimit, "Raise --limit-memory, or deploy.resources.limits.memory in a Compose file."},
+	{statuscode.NodeOutOfMemory, "To keep memory free for it, set --reserve-memory."},
+	{statuscode.WaitsForVolume, "The replica starts as soon as that node can take it."},
+}
+
+// taskHint returns what to do about the state of a task, or "".
+func (m *serviceMonitor) taskHint(t swarm.Task) string {
+	if exitedCleanly(t) {
+		return cmp.Or(m.initStepAdvice,
+			"If the program is meant to exit, use the mode replicated-job or the restart condition on-failure.")
+	}
+	for _, row := range taskHints {
+		if row.code.In(t.Status.Err) {
+			return row.hint
+		}
+	}
+	return ""
+}
+
+// nextStep says what becomes of a service whose wait has ended with err because of t, and what to do. It may return "".
+func (w Waiter) nextStep(svc swarm.Service, t swarm.Task, err error) string {
+	name, failsRequests := svc.Spec.Name, errorrate.Failed(&cluster.Service{Service: svc})
+	isPaused := svc.JobStatus == nil && svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStatePaused
+	switch {
+	case errors.Is(err, outcome.ErrNotReady) && !statuscode.ReadyTimeout.In(t.Status.Err):
+		return readyTimeoutHint
+	case w.FailFast:
+	case isPaused && statuscode.ReadyTimeout.In(t.Status.Err):
+		return "If the cause was outside the service, 'miniswarm service update --force " + name + "' tries again."
+	case failsRequests && w.OfRelease: // a release ends with its own advice
+		return "The new replicas still get requests."
+	case failsRequests:
+		return "The new replicas still get requests. Go back with 'miniswarm service rollback " + name +
+			"', or fix the cause and update again; --update-max-error-rate off accepts them."
+	case isPaused && !w.OfRelease:
+		return "Fix the cause and update again, or go back with 'miniswarm service rollback " + name + "'."
+	case exitedCleanly(t), statuscode.WaitsForVolume.In(t.Status.Err): // more time would not help
+	case errors.Is(err, timeout.ErrExpired):
+		return "The cluster keeps trying. If the service only needs more time, use a longer --timeout."
+	case errors.Is(err, outcome.ErrKeepsFailing), errors.Is(err, outcome.ErrBlocked):
+		return "The cluster keeps trying. To wait longer next time, set --timeout."
+	case errors.Is(err, outcome.ErrNoDomainPort) && !w.OfRelease:
+		return "Name the port with 'miniswarm service update --domain-add NAME:PORT " + name + "'."
+	case errors.Is(err, outcome.ErrNoRestart):
+		return "Fix the cause; 'miniswarm service update --force " + name + "' then restarts all replicas."
+	}
+	return ""
+}
+
+// downtimeHint returns the setting that would have kept a service up, if its update has stopped all old replicas.
+func (w Waiter) downtimeHint(svc swarm.Service, tasks []swarm.Task) string {
+	if svc.UpdateStatus == nil || svc.UpdateStatus.StartedAt == nil || !couldStartFirst(svc) {
+		return ""
+	}
+	since := cmp.Or(w.Since, *svc.UpdateStatus.StartedAt)
+	stopped, serving := false, false
+	for _, t := range tasks {
+		stopped = stopped || t.Status.State == swarm.TaskStateShutdown && t.UpdatedAt.After(since)
+		serving = serving || isRunning(t) && t.CreatedAt.Before(since)
+	}
+	const hint = "The service went down. To keep an old replica until the new one is ready, add"
+	switch {
+	case !stopped || serving:
+		return ""
+	case w.OfRelease:
+		return hint + ":\n    deploy:\n      update_config:\n        order: start-first"
+	}
+	return hint + " --update-order start-first."
+}
+
+// couldStartFirst reports whether a service stops its old replicas first, although they could run beside new ones.
+func couldStartFirst(svc swarm.Service) bool {
+	task := svc.Spec.TaskTemplate
+	holdsData := func(m mount.Mount) bool { return !m.ReadOnly && m.Type != mount.TypeTmpfs }
+	holdsPort := func(p swarm.PortConfig) bool { return p.PublishMode == swarm.PortConfigPublishModeHost }
+	return svc.Spec.Mode.Replicated != nil &&
+		(svc.Spec.UpdateConfig == nil || svc.Spec.UpdateConfig.Order != swarm.UpdateOrderStartFirst) &&
+		(task.ContainerSpec == nil || !slices.ContainsFunc(task.ContainerSpec.Mounts, holdsData)) &&
+		(task.Placement == nil || task.Placement.MaxReplicas == 0) &&
+		!slices.ContainsFunc(svc.Endpoint.Ports, holdsPort)
+}
