@@ -25,6 +25,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
 	"github.com/miniswarm/miniswarm/internal/study/recording"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
 )
@@ -180,6 +181,7 @@ func (f *fakeDaemon) routes() http.Handler {
 		"GET /configs/{id}":                    f.config,
 		"POST /configs/create":                 f.createConfig,
 		"POST /configs/{id}/update":            func(*http.Request) (any, error) { return struct{}{}, nil },
+		"GET /miniswarm/rollouts":              f.rollouts,
 		"POST /miniswarm/check":                f.check,
 		"POST /miniswarm/plan":                 f.plan,
 		"GET /miniswarm/services/{id}/explain": f.explainService,
@@ -438,6 +440,16 @@ func (f *fakeDaemon) updateService(r *http.Request) (any, error) {
 	f.version++
 	s.Version.Index, s.Spec = f.version, swarm.ServiceSpec{}
 	return swarm.ServiceUpdateResponse{}, json.NewDecoder(r.Body).Decode(&s.Spec)
+}
+
+// rollouts evaluates all services as if their monitor period were over.
+func (f *fakeDaemon) rollouts(*http.Request) (any, error) {
+	results := make(map[string]outcome.Result)
+	for _, s := range f.services {
+		tasks := f.tasksOf(&s)
+		results[s.ID] = outcome.Evaluate(outcome.Rollout{Service: s, Tasks: tasks, Now: time.Now().Add(outcome.Monitor(s))})
+	}
+	return results, nil
 }
 
 func taskID(slot int, version uint64) string { return fmt.Sprintf("task%d%020d", slot, version) }

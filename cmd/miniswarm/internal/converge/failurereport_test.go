@@ -38,7 +38,8 @@ var commands = map[string]func(context.Context, *Rollout) error{
 // paused has stopped its only replica for one that fails.
 func paused(svc *swarm.Service, _ time.Duration) []swarm.Task {
 	svc.UpdateStatus = &swarm.UpdateStatus{
-		State: swarm.UpdateStatePaused, StartedAt: &svc.UpdatedAt, Message: "update paused " + statuscode.TaskFailed.Text("1"),
+		State: swarm.UpdateStatePaused, StartedAt: &svc.UpdatedAt,
+		Message: "update paused " + statuscode.TaskFailed.Text("1"),
 	}
 	return []swarm.Task{task(svc, 0, swarm.TaskStateShutdown, 1), task(svc, 1, swarm.TaskStateFailed, 2)}
 }

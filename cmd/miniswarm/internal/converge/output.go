@@ -4,19 +4,20 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"io"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/stdcopy"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 )
 
@@ -27,7 +28,6 @@ const (
 	// An excerpt is chosen from the last tailLines of a container's output, each cut to tailColumns.
 	tailLines   = 300
 	tailColumns = 500
-	tailBytes   = 8 << 20
 	// maxOutputs limits how many services are quoted for a failure that none of them is known to have caused.
 	maxOutputs = 4
 )
@@ -36,19 +36,14 @@ const (
 func taskOutput(ctx context.Context, cl client.APIClient, t swarm.Task) (quoted []string) {
 	ctx, cancel := context.WithTimeout(ctx, tasktime.ResponseTimeout) // a rollback may be waiting
 	defer cancel()
-	opts := container.LogsOptions{ShowStdout: true, ShowStderr: true, Tail: strconv.Itoa(tailLines)}
-	logs, err := cl.TaskLogs(ctx, t.ID, opts)
+	// Docker's route leaves out a task that is still starting.
+	query := url.Values{"stdout": {"1"}, "stderr": {"1"}, "tail": {strconv.Itoa(tailLines)}}
+	logs, err := daemonclient.Get(ctx, cl, api.TaskLogs.URL(query, t.ID))
 	if err != nil {
 		return nil
 	}
-	defer logs.Close()
-	// After an error, the lines that arrived are still worth showing.
 	var text bytes.Buffer
-	if in := io.LimitReader(logs, tailBytes); t.Spec.ContainerSpec != nil && t.Spec.ContainerSpec.TTY {
-		_, _ = io.Copy(&text, in)
-	} else {
-		_, _ = stdcopy.StdCopy(&text, &text, in)
-	}
+	_, _ = stdcopy.StdCopy(&text, &text, bytes.NewReader(logs)) // the lines before an error are still worth showing
 	var lines []string
 	for line := range strings.Lines(text.String()) {
 		if strings.TrimSpace(line) != "" {

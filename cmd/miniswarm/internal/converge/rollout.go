@@ -102,7 +102,8 @@ func (r *Rollout) Wait(ctx context.Context) error {
 
 // mayFailFast reports whether any failure ends the wait. A migration finishes first, because a rollback may remove it.
 func (r *Rollout) mayFailFast() bool {
-	return r.w.FailFast && !slices.ContainsFunc(r.open(), func(f *followed) bool { return f.isJob || f.monitor.awaitsExit })
+	isStep := func(f *followed) bool { return f.isJob || f.monitor.awaitsExit }
+	return r.w.FailFast && !slices.ContainsFunc(r.open(), isStep)
 }
 
 func (r *Rollout) failures() error {

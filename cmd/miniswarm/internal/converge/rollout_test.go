@@ -84,7 +84,7 @@ func (d *storyDaemon) TaskList(_ context.Context, o swarm.TaskListOptions) (all 
 
 func (d *storyDaemon) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
-	case strings.HasSuffix(r.URL.Path, "/logs"):
+	case strings.HasPrefix(r.URL.Path, api.Prefix) && strings.HasSuffix(r.URL.Path, "/logs"):
 		fmt.Fprintln(stdcopy.NewStdWriter(w, stdcopy.Stdout), "hello")
 	case r.URL.Path == api.Rollouts.Path() && d.rollouts != nil:
 		d.rollouts(w, r)

@@ -13,6 +13,7 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/stack"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
@@ -105,10 +106,10 @@ func TestAdviceSurvivesTheTimeout(t *testing.T) {
 	}
 }
 
-func TestInterruptedDeploymentSaysThatDomainsWentUnchecked(t *testing.T) {
+func TestInterruptedDeploymentSaysWhatContinues(t *testing.T) {
 	var out strings.Builder
-	Noun{Name: "stack"}.printInterrupted(&out, &cobra.Command{Use: "deploy"}, false)
-	if !strings.Contains(out.String(), "unchecked") {
+	Noun{Name: "stack"}.printInterrupted(&out, &cobra.Command{Use: "deploy"}, stack.Interrupted("It continues."))
+	if out.String() != "Stopped waiting. It continues.\n" {
 		t.Error(out.String())
 	}
 }

@@ -103,7 +103,8 @@ func (r *release) explain(ctx context.Context, rollout *converge.Rollout, err er
 
 func (r *release) warnOfOldLeader(ctx context.Context) {
 	services, err := r.dc.Client().ServiceList(ctx, swarm.ServiceListOptions{Filters: filterOf(r.stack)})
-	if err != nil || slices.ContainsFunc(services, func(s swarm.Service) bool { return cluster.HasDomain(s.Spec.Labels) }) {
+	hasDomain := func(s swarm.Service) bool { return cluster.HasDomain(s.Spec.Labels) }
+	if err != nil || slices.ContainsFunc(services, hasDomain) {
 		fmt.Fprintf(r.dc.Err(), "Warning: the domains of stack %s went unchecked: "+
 			"a manager runs an older miniswarm; upgrade miniswarm on the managers\n", r.stack)
 	}

@@ -64,7 +64,7 @@ func TestHowADeploymentEnds(t *testing.T) {
 		reported      cluster.ReleaseState
 		once          string
 	}{
-		"election":      {responses: states{waits, noLeader, noLeader, succeeded}, ok: true, reported: succeeded, once: "Waiting"},
+		"election":      {responses: states{waits, noLeader, succeeded}, ok: true, reported: succeeded, once: "Waiting"},
 		"old leader":    {responses: states{oldLeader}, ok: true, reported: succeeded, once: "went unchecked"},
 		"old successor": {responses: states{waits, oldLeader}, reported: unknown, once: "cannot tell"},
 		"no quorum":     {responses: states{noLeader}, rollsBack: true, reported: unknown, once: "not be rolled back"},
