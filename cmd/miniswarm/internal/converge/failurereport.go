@@ -121,7 +121,7 @@ func (m *serviceMonitor) explain(ctx context.Context, w Waiter, id string, err e
 	}
 
 	lines := []string{headline}
-	if outcome.IsUpdating(svc) && !statuscode.InProgress.In(svc.UpdateStatus.Message) {
+	if outcome.IsUpdating(svc) && t.Status.Err == "" { // the update may say what it waits for
 		lines = append(lines, "Update: "+svc.UpdateStatus.Message)
 	}
 	switch {

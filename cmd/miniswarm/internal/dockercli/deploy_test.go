@@ -67,6 +67,8 @@ func (d *oneService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		var plan dryrun.Request
 		_ = json.NewDecoder(r.Body).Decode(&plan)
 		d.planned = plan.Services[0].Spec
+	case path == "/miniswarm/rollouts":
+		answer = json.RawMessage(`{"id":{"State":"succeeded"}}`)
 	case path == "/info":
 		answer = json.RawMessage(`{"Swarm":{"ControlAvailable":true}}`)
 	case path == "/networks", path == "/nodes", path == "/miniswarm/images", path == "/services" && d.service.ID == "":
