@@ -2,13 +2,12 @@ package e2e
 
 import (
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
-	"time"
 
 	"github.com/gorilla/websocket"
 )
@@ -18,16 +17,22 @@ func init() {
 		data:         "redis",
 		scales:       "web",
 		good:         edit{"app/index.html", "<title>Chat", "<title>Our chat"},
-		broken:       edit{"app/server.js", `"index.html"`, `"Index.html"`}, // it works on a Mac, and crashes on Linux
+		crash:        edit{"app/server.js", `"index.html"`, `"Index.html"`}, // it works on a Mac, and crashes on Linux
+		crashPrints:  "no such file or directory, open 'Index.html'",
+		broken:       mistakes("app/server.js", `"index.html"`, `"index.htm"`, `"public/index.html"`),
+		interrupted:  connectionClosed + "|Redis has not taken the message",
+		exceptions:   []exception{{"Redis does not keep a message for a subscriber that is reconnecting", notDelivered}},
 		oneOff:       []string{"chat_redis", "redis-cli", "-h", "redis", "info", "keyspace"},
 		oneOffPrints: "db0:keys=1",
-		unsaved:      2 * time.Second, // the worst case of "appendfsync everysec"
+		unsynced:     true, // "appendfsync everysec"
 		connect: func(ctx context.Context, a *appAccess) (recordClient, error) {
 			c := &chatClient{access: a}
 			return c, c.connect(ctx)
 		},
 	}
 }
+
+const notDelivered = "the message was stored, but not delivered"
 
 // chatClient keeps one WebSocket open. A record is a message, which comes back through Redis once it is stored.
 type chatClient struct {
@@ -39,7 +44,7 @@ func (c *chatClient) connect(ctx context.Context) error {
 	if c.socket != nil {
 		return nil
 	}
-	dialer := websocket.Dialer{NetDialContext: c.access.dialContext, TLSClientConfig: &tls.Config{RootCAs: c.access.roots}}
+	dialer := websocket.Dialer{NetDialTLSContext: c.access.dialDomain}
 	socket, resp, err := dialer.DialContext(ctx, "wss://chat.internal/", nil)
 	if err != nil && resp != nil {
 		return fmt.Errorf("%w: %s", err, resp.Status)
@@ -52,7 +57,17 @@ func (c *chatClient) write(ctx context.Context, n int) error {
 	if err := c.connect(ctx); err != nil {
 		return err
 	}
-	// Redis passes a message on at most once, so none comes back while the server subscribes anew.
+	err := c.echo(ctx, n)
+	if errors.Is(err, context.DeadlineExceeded) {
+		if stored, _ := c.list(ctx); slices.Contains(stored, n) {
+			return errors.New(notDelivered)
+		}
+	}
+	return err
+}
+
+// echo sends a message, and waits for it to come back.
+func (c *chatClient) echo(ctx context.Context, n int) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*askLimit)
 	defer cancel()
 	socket, text := c.socket, strconv.Itoa(n)

@@ -17,10 +17,16 @@ func init() {
 		scales: "web",
 		good:   djangoMigration("0002_index", "0001_initial", "CREATE INDEX ON notes_note (words)"),
 		// This one works on a developer's empty database.
-		broken:       djangoMigration("0003_unique", "0002_index", "CREATE UNIQUE INDEX ON notes_note (text)"),
-		oneOff:       []string{"django_web", "python", "manage.py", "showmigrations"},
-		oneOffPrints: "[X] 0002_index",
-		quiet:        []string{"release", "broken"},
+		crash:       djangoMigration("0003_unique", "0002_index", "CREATE UNIQUE INDEX ON notes_note (text)"),
+		crashPrints: "could not create unique index",
+		broken: [2]edit{
+			djangoMigration("0003_unique", "0002_index", "ALTER TABLE notes_note ADD UNIQUE (text)"),
+			djangoMigration("0003_author", "0002_index", "ALTER TABLE notes_note ADD author text NOT NULL"),
+		},
+		interrupted:    "500 Internal Server Error", // Django's connection to Postgres or Redis
+		survivesBroken: true,
+		oneOff:         []string{"django_web", "python", "manage.py", "showmigrations"},
+		oneOffPrints:   "[X] 0002_index",
 		connect: func(_ context.Context, a *appAccess) (recordClient, error) {
 			return djangoClient{a.httpClient()}, nil
 		},

@@ -11,12 +11,16 @@ import (
 
 func init() {
 	applications["etcd"] = application{
-		data:         "etcd1",
-		good:         edit{"compose.yml", "RETENTION: 24h", "RETENTION: 48h"},
-		broken:       edit{"compose.yml", "STATE: new", "STATE: exists"},
-		oneOff:       []string{"etcd_etcd1", "etcdctl", "--endpoints", "etcd2:2379", "member", "list"},
-		oneOffPrints: "http://etcd3:2380",
-		replicated:   true,
+		data:           "etcd1",
+		good:           edit{"compose.yml", "RETENTION: 24h", "RETENTION: 48h"},
+		crash:          edit{"compose.yml", "STATE: new", "STATE: exists"},
+		crashPrints:    `invalid value \"exists\"`,
+		broken:         mistakes("compose.yml", "STATE: new", "STATE: exist", "STATE: old"),
+		interrupted:    connectionClosed,
+		survivesBroken: true,
+		oneOff:         []string{"etcd_etcd1", "etcdctl", "--endpoints", "etcd2:2379", "member", "list"},
+		oneOffPrints:   "http://etcd3:2380",
+		replicated:     true,
 		connect: func(_ context.Context, a *appAccess) (recordClient, error) {
 			return &etcdClient{http: a.httpClient()}, nil
 		},
@@ -26,15 +30,19 @@ func init() {
 // etcdClient uses etcd's JSON API. It stays with one member until that fails.
 type etcdClient struct {
 	http   *http.Client
-	member int
+	member storeMember
 }
 
 // call returns the values of the answer.
 func (c *etcdClient) call(ctx context.Context, method string, request map[string][]byte) (values []int, err error) {
-	body, _ := json.Marshal(request) // bytes always have a form in JSON
-	url := fmt.Sprintf("http://etcd:%d/v3/kv/%s", 23791+c.member%3, method)
-	if body, err = fetchBody(ctx, c.http, http.MethodPost, url, bytes.NewReader(body)); err != nil {
-		c.member++
+	encoded, _ := json.Marshal(request) // bytes always have a form in JSON
+	var body []byte
+	err = c.member.use(func(member int) (err error) {
+		url := fmt.Sprintf("http://etcd:%d/v3/kv/%s", 23791+member, method)
+		body, err = fetchBody(ctx, c.http, http.MethodPost, url, bytes.NewReader(encoded))
+		return err
+	})
+	if err != nil {
 		return nil, err
 	}
 	var answer struct{ Kvs []struct{ Value []byte } }

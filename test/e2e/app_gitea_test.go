@@ -11,16 +11,20 @@ import (
 
 func init() {
 	applications["gitea"] = application{
-		data: "server",
-		good: edit{"compose.yml", "REGISTRATION=false", "REGISTRATION=true"},
-		// Gitea then tries for half a minute to open its database, while OpenSSH listens on the published port.
-		broken:       edit{"compose.yml", "DB_TYPE=sqlite3", "DB_TYPE=sqlite"},
+		data:        "server",
+		good:        edit{"compose.yml", "REGISTRATION=false", "REGISTRATION=true"},
+		crash:       edit{"compose.yml", "git.internal/", "git.internal:https/"},
+		crashPrints: "Invalid ROOT_URL",
+		broken: [2]edit{
+			{"compose.yml", "git.internal/", "git.internal:port/"},
+			// Gitea then tries for half a minute to open its database, while OpenSSH listens on the published port.
+			{"compose.yml", "DB_TYPE=sqlite3", "DB_TYPE=sqlite"},
+		},
 		oneOff:       []string{"-u", "git", "gitea_server", "gitea", "admin", "user", "list"},
 		oneOffPrints: "owner@example.com",
-		quiet:        []string{"release", "drain"},
 		// SQLite commits by removing its journal, and leaves it to the file system to sync that.
-		unsaved: 5 * time.Second,
-		connect: installGitea,
+		unsynced: true,
+		connect:  installGitea,
 	}
 }
 

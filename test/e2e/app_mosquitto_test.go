@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/url"
 	"strconv"
-	"time"
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 )
@@ -16,14 +15,17 @@ func init() {
 	applications["mosquitto"] = application{
 		files: map[string]string{"config/passwords": "sensor:$7$101$dHdlbHZlIGJ5dGVz$" + // the password is "secret"
 			"v/lj6L3NtZzRH+EyeyPkX06ZV2hBBVZqta7rtt0tD+UEtFehuQLthWWy1s9ZSdmRV5IZqoUymx/Udzry8Wtupw==\n"},
-		data:   "broker",
-		good:   edit{config, "max_queued_messages 1000", "max_queued_messages 50000"},
-		broken: edit{config, "persistence true", "persistance true"},
+		data:        "broker",
+		good:        edit{config, "max_queued_messages 1000", "max_queued_messages 50000"},
+		crash:       edit{config, "persistence true", "persistance true"},
+		crashPrints: `Unknown configuration variable "persistance"`,
+		broken:      mistakes(config, "persistence true", "persistent true", "persist true"),
+		interrupted: connectionClosed + "|not Connected|connection lost before",
 		oneOff: []string{"mosquitto_broker", "mosquitto_sub", "-h", "broker", "-u", "sensor", "-P", "secret",
 			"-t", "records/1", "-v", "-C", "1"},
 		oneOffPrints: "records/1 1",
-		unsaved:      24 * time.Second, // two saves, 11 s apart: a power failure can undo the renaming of the last
-		inMemory:     true,
+		unsynced:     true,
+		snapshot:     "/mosquitto/data/mosquitto.db",
 		connect: func(ctx context.Context, a *appAccess) (recordClient, error) {
 			c := &mqttClient{access: a}
 			return c, c.connect(ctx)

@@ -13,7 +13,10 @@ func init() {
 	applications["nginx"] = application{
 		data:         "app",
 		good:         edit{"app/notes.py", "MAX_BYTES = 4096", "MAX_BYTES = 8192"},
-		broken:       edit{"app/notes.py", "import json", "import ujson as json"},
+		crash:        edit{"app/notes.py", "import json", "import ujson as json"},
+		crashPrints:  "No module named 'ujson'",
+		broken:       mistakes("app/notes.py", "import json", "import orjson as json", "import rapidjson as json"),
+		interrupted:  connectionClosed + "|502 Bad Gateway", // the latter for nginx's connection to the backend
 		oneOff:       []string{"nginx_nginx", "nginx", "-t"},
 		oneOffPrints: "test is successful",
 		connect: func(_ context.Context, a *appAccess) (recordClient, error) {

@@ -18,13 +18,19 @@ import (
 
 func init() {
 	applications["prometheus"] = application{
-		data:   "prometheus",
-		good:   edit{"prometheus.yml", "scrape_interval: 15s", "scrape_interval: 30s"},
-		broken: edit{"rules/alerts.yml", "up == 0", "up = 0"},
+		data:        "prometheus",
+		good:        edit{"prometheus.yml", "scrape_interval: 15s", "scrape_interval: 30s"},
+		crash:       edit{"rules/alerts.yml", "up == 0", "up = 0"},
+		crashPrints: "could not parse expression",
+		broken:      mistakes("rules/alerts.yml", "up == 0", "up === 0", "up is 0"),
+		interrupted: connectionClosed,
+		exceptions: []exception{
+			{"Prometheus listens before it has replayed its log", "503 Service Unavailable: Service Unavailable$"},
+		},
 		oneOff: []string{"--entrypoint", "promtool", "prometheus_prometheus",
 			"query", "instant", "http://prometheus:9090", "record"},
 		oneOffPrints: "record =>",
-		unsaved:      35 * time.Second, // it syncs only whole segments of its log, and Linux writes within this time
+		unsynced:     true, // it syncs only whole segments of its log
 		connect: func(_ context.Context, a *appAccess) (recordClient, error) {
 			return prometheusClient{a.httpClient()}, nil
 		},

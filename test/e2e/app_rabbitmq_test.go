@@ -16,7 +16,10 @@ func init() {
 		files:        map[string]string{".env": "RABBITMQ_PASSWORD=secret\n"},
 		data:         "rabbitmq",
 		good:         edit{"rabbitmq.conf", "1800000", "3600000"},
-		broken:       edit{"rabbitmq.conf", "consumer_timeout", "consumer.timeout"}, // it ends after some seconds
+		crash:        edit{"rabbitmq.conf", "consumer_timeout", "consumer.timeout"}, // it ends after some seconds
+		crashPrints:  "consumer.timeout",
+		broken:       mistakes("rabbitmq.conf", "consumer_timeout", "consumers_timeout", "consumer_time_out"),
+		interrupted:  connectionClosed + "|CONNECTION_FORCED|connection is not open|has not confirmed",
 		oneOff:       []string{"rabbitmq_rabbitmq", "rabbitmqctl", "-n", "rabbit@broker1", "list_queues", "name", "type"},
 		oneOffPrints: "records\tquorum",
 		connect: func(ctx context.Context, a *appAccess) (recordClient, error) {

@@ -16,10 +16,11 @@ func init() {
 		files:        map[string]string{"auth/htpasswd": "ci:" + hash + "\n", ".env": "HTTP_SECRET=for-uploads\n"},
 		data:         "registry",
 		good:         edit{"auth/htpasswd", "ci:", "staging:" + hash + "\nci:"},
-		broken:       edit{"compose.yml", "AUTH: htpasswd", "AUTH: htpassword"},
+		crash:        edit{"compose.yml", "AUTH: htpasswd", "AUTH: htpassword"},
+		crashPrints:  "unable to configure authorization (htpassword)",
+		broken:       mistakes("compose.yml", "AUTH: htpasswd", "AUTH: password", "AUTH: basic"),
 		oneOff:       []string{"registry_registry", "garbage-collect", "--dry-run", "/etc/docker/registry/config.yml"},
 		oneOffPrints: "blobs marked",
-		quiet:        []string{"release", "drain"},
 		connect: func(ctx context.Context, a *appAccess) (recordClient, error) {
 			c := imagePusher{a.httpClient()}
 			return c, c.write(ctx, 0)

@@ -7,21 +7,23 @@ import (
 	"maps"
 	"slices"
 	"testing"
-	"time"
 )
 
 func init() {
 	applications["sentinel"] = application{
-		data:   "redis1",
-		scales: "web",
-		good:   edit{"compose.yml", "--maxmemory 100mb", "--maxmemory 200mb"},
-		broken: edit{"compose.yml", "SENTINELS:", "SENTINEL:"},
+		data:        "redis1",
+		scales:      "web",
+		good:        edit{"compose.yml", "--maxmemory 100mb", "--maxmemory 200mb"},
+		crash:       edit{"compose.yml", "SENTINELS:", "SENTINEL:"},
+		crashPrints: "KeyError: 'SENTINELS'",
+		broken:      mistakes("compose.yml", "SENTINELS:", "REDIS_SENTINELS:", "SENTINEL_HOSTS:"),
+		interrupted: connectionClosed + "|Connection closed by server|Connection reset by peer",
 		oneOff: []string{
 			"sentinel_redis1", "redis-cli", "-h", "sentinel1", "-p", "26379", "sentinel", "ckquorum", "notes",
 		},
 		oneOffPrints: "OK 3 usable Sentinels",
 		replicated:   true,
-		unsaved:      2 * time.Second, // replication is asynchronous
+		unsynced:     true, // replication is asynchronous
 		master:       redisMaster,
 		rejoined:     checkReplicaAddresses,
 		connect: func(_ context.Context, a *appAccess) (recordClient, error) {

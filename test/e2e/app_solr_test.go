@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
@@ -16,13 +15,21 @@ func init() {
 	applications["solr"] = application{
 		data:         "solr",
 		good:         edit{"compose.yml", "HEAP: 256m", "HEAP: 300m"},
-		broken:       edit{"compose.yml", "m\n    volumes:", "mb\n    volumes:"}, // Java does not know that unit for its heap
+		crash:        edit{"compose.yml", "m\n    volumes:", "mb\n    volumes:"}, // Java does not know that unit for its heap
+		crashPrints:  "Invalid initial heap size",
+		broken:       mistakes("compose.yml", "m\n    volumes:", "MB\n    volumes:", "Mi\n    volumes:"),
+		exceptions:   []exception{{"Solr listens before it has loaded its core", solrLoading}},
 		oneOff:       []string{"solr_solr", "solr", "status", "--solr-url", "http://solr:8983"},
 		oneOffPrints: "/var/solr/data",
-		unsaved:      17 * time.Second, // autoCommit begins after 15 s, and has to end
+		unsynced:     true, // until the next autoCommit
 		connect: func(ctx context.Context, a *appAccess) (recordClient, error) {
 			c := solrClient{a.httpClient()}
-			return c, c.write(ctx, 0)
+			for {
+				err := c.write(ctx, 0)
+				if err == nil || !strings.Contains(err.Error(), solrLoading) || !retry.Sleep(ctx, recordPause) {
+					return c, err
+				}
+			}
 		},
 	}
 }
@@ -32,16 +39,13 @@ type solrClient struct{ http *http.Client }
 
 const solrCore = "https://solr.internal/solr/records/"
 
-// update waits while Solr itself says that it is loading its core. That counts as time away. No orchestrator can know
-// of it without a health check, because Solr's first page answers already.
+// No orchestrator can know of this error without a health check, because Solr's first page responds already.
+const solrLoading = "SolrCore is loading"
+
 func (c solrClient) update(ctx context.Context, body string) error {
-	for {
-		_, err := fetchBody(ctx, c.http, http.MethodPost, solrCore+"update", strings.NewReader(body),
-			"Content-Type", "application/json")
-		if err == nil || !strings.Contains(err.Error(), "SolrCore is loading") || !retry.Sleep(ctx, recordPause) {
-			return err
-		}
-	}
+	_, err := fetchBody(ctx, c.http, http.MethodPost, solrCore+"update", strings.NewReader(body),
+		"Content-Type", "application/json")
+	return err
 }
 
 func (c solrClient) find(ctx context.Context, query string) (numbers []int, err error) {

@@ -8,22 +8,24 @@ import (
 	"net/http/cookiejar"
 	"strconv"
 	"strings"
-	"time"
 )
 
 func init() {
 	applications["wordpress"] = application{
-		files:  map[string]string{".env": "DB_PASSWORD=secret\n"},
-		data:   "db",
-		scales: "wordpress",
-		good:   edit{"uploads.ini", "32M", "64M"},
-		broken: edit{".env", "secret", "better"}, // MariaDB keeps its first password, so every page is an error
+		files:       map[string]string{".env": "DB_PASSWORD=secret\n"},
+		data:        "db",
+		scales:      "wordpress",
+		good:        edit{"uploads.ini", "32M", "64M"},
+		crash:       edit{"compose.yml", "  db:\n    image:", "  db:\n    command: --max-conections=200\n    image:"},
+		crashPrints: "unknown variable 'max-conections=200'",
+		// MariaDB keeps its first password, so every page is an error.
+		broken:      mistakes(".env", "secret", "better", "Secret"),
+		interrupted: "500 Internal Server Error", // PHP's connection to MariaDB
 		oneOff: []string{"wordpress_db", "mariadb", "-h", "db", "-u", "wordpress", "-psecret", "wordpress",
 			"-e", "SELECT user_email FROM wp_users"},
 		oneOffPrints: "admin@blog.internal",
-		unsaved:      35 * time.Second, // nothing syncs an upload before Linux writes it by itself
+		unsynced:     true, // nothing syncs an upload
 		sharesVolume: true,
-		quiet:        []string{"release"},
 		connect:      installWordPress,
 	}
 }
@@ -35,8 +37,9 @@ const (
 
 // wordPressClient stays logged in all week. A record is an upload: a row in the database, and a file in the volume.
 type wordPressClient struct {
-	http  *http.Client
-	nonce string
+	access *appAccess
+	http   *http.Client
+	nonce  string
 }
 
 type wordPressUpload struct {
@@ -44,7 +47,7 @@ type wordPressUpload struct {
 }
 
 func installWordPress(ctx context.Context, a *appAccess) (recordClient, error) {
-	c := &wordPressClient{http: a.httpClient()}
+	c := &wordPressClient{access: a, http: a.httpClient()}
 	c.http.Jar, _ = cookiejar.New(nil) // it cannot fail
 	for _, form := range []struct{ page, fields string }{
 		{"/wp-admin/install.php?step=2",
@@ -83,8 +86,7 @@ func (c *wordPressClient) write(ctx context.Context, n int) error {
 
 // list leaves out a record whose file cannot be read.
 func (c *wordPressClient) list(ctx context.Context) (records []int, err error) {
-	transport := c.http.Transport.(*http.Transport).Clone()
-	transport.DisableKeepAlives = false // there are hundreds of files
+	transport := c.access.transport() // with keep-alives, because there are hundreds of files
 	defer transport.CloseIdleConnections()
 	visitor := &http.Client{Transport: transport}
 	for offset := 0; ; offset += 100 {

@@ -14,12 +14,16 @@ import (
 
 func init() {
 	applications["zookeeper"] = application{
-		data:         "zoo1",
-		good:         edit{"compose.yml", "PURGEINTERVAL: 24", "PURGEINTERVAL: 12"},
-		broken:       edit{"compose.yml", "TICK_TIME: 2000", "TICK_TIME: 2s"},
-		oneOff:       []string{"zookeeper_zoo1", "zkCli.sh", "-server", "zoo2:2181", "ls", "/zookeeper"},
-		oneOffPrints: "[config, quota]",
-		replicated:   true,
+		data:           "zoo1",
+		good:           edit{"compose.yml", "PURGEINTERVAL: 24", "PURGEINTERVAL: 12"},
+		crash:          edit{"compose.yml", "TICK_TIME: 2000", "TICK_TIME: 2s"},
+		crashPrints:    `For input string: "2s"`,
+		broken:         mistakes("compose.yml", "TIME: 2000", "TIME: 2000ms", "TIME: 2_000"),
+		interrupted:    connectionClosed,
+		survivesBroken: true,
+		oneOff:         []string{"zookeeper_zoo1", "zkCli.sh", "-server", "zoo2:2181", "ls", "/zookeeper"},
+		oneOffPrints:   "[config, quota]",
+		replicated:     true,
 		// Under 0.5, a member's own name leads to its ingress address at random, and it listens there.
 		brokenBeforeUpgrade: []string{"zoo1", "zoo2", "zoo3"},
 		connect: func(_ context.Context, a *appAccess) (recordClient, error) {
@@ -40,19 +44,18 @@ const (
 // zooClient opens a session for each call. It stays with one member until that fails. A record is a child of the root.
 type zooClient struct {
 	access *appAccess
-	member int
+	member storeMember
 }
 
 func (c *zooClient) write(ctx context.Context, n int) error {
 	const acls, allPermissions, persistent = 1, 31, 0
 	path := fmt.Sprint("/", n)
-	_, err := c.session(ctx, c.member%3,
-		zooEncode(zooCreate, path, "", acls, allPermissions, "world", "anyone", persistent),
-		zooEncode(zooExists, path, zooNoWatch))
-	if err != nil {
-		c.member++
-	}
-	return err
+	return c.member.use(func(member int) error {
+		_, err := c.session(ctx, member,
+			zooEncode(zooCreate, path, "", acls, allPermissions, "world", "anyone", persistent),
+			zooEncode(zooExists, path, zooNoWatch))
+		return err
+	})
 }
 
 // list returns the records that all members have, because writes also work while one is outside the quorum.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -11,6 +12,7 @@ import (
 	"net/netip"
 	"strconv"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -25,17 +27,24 @@ type application struct {
 	data   string            // the service that keeps the records
 	scales string            // a service that may have more replicas, if there is one
 
-	good   edit // a release that works
-	broken edit // a mistake that the deployment must report
+	good        edit    // a release that works
+	crash       edit    // a mistake that makes a program exit
+	crashPrints string  // the cause, in the program's words
+	broken      [2]edit // two other mistakes, because a version that has failed before does not replace a working one
+
+	// interrupted matches the error of a request whose connection leads to a program that stops. If it is empty, the
+	// requests in flight must complete.
+	interrupted string
+	exceptions  []exception
 
 	oneOff       []string // the arguments of 'service run', with the service's whole name
 	oneOffPrints string
 
-	quiet        []string      // the further steps in which no request may fail
-	replicated   bool          // it serves while the node of any member is off
-	unsaved      time.Duration // by its own documents, the program loses this much in a power failure
-	inMemory     bool          // that much is in no file yet, so a backup lacks it too
-	sharesVolume bool          // the replicas of scales need one volume
+	survivesBroken bool   // it serves during its broken releases
+	replicated     bool   // it serves while the node of any member is off
+	unsynced       bool   // it acknowledges records before it syncs them, so a power failure may lose the last ones
+	snapshot       string // the file that it saves now and then, if it keeps newer records only in memory
+	sharesVolume   bool   // the replicas of scales need one volume
 
 	// brokenBeforeUpgrade has the services that do not work under the latest release, and need a restart after it.
 	brokenBeforeUpgrade []string
@@ -52,8 +61,13 @@ type application struct {
 // edit replaces a text in a file of the owner's copy. Without old, it writes the whole file.
 type edit struct{ file, old, new string }
 
-// recordClient is an application's own client. One goroutine at a time uses it. It repeats nothing that has failed,
-// and connects again at the next call. Every call ends with its context.
+// mistakes returns two wrong replacements for one text.
+func mistakes(file, old, first, second string) [2]edit {
+	return [2]edit{{file, old, first}, {file, old, second}}
+}
+
+// recordClient is an application's own client. One goroutine at a time uses it. It sends no request twice,
+// and connects again after a failure. Every call ends with its context.
 type recordClient interface {
 	// write stores a record and reads it back. Without an error, the application has acknowledged it.
 	write(ctx context.Context, n int) error
@@ -68,10 +82,13 @@ type appAccess struct {
 	miniswarm func(ctx context.Context, args ...string) (string, error)
 	// roots has the cluster's own CA for domains.
 	roots *x509.CertPool
+	// domainPort is set under Compose, which has no reverse proxy. Requests for the domain go to this published port.
+	domainPort int
 
-	mu    sync.Mutex
-	nodes []netip.Addr
-	next  int
+	mu        sync.Mutex
+	nodes     []netip.Addr
+	next      int
+	connected time.Time // when the last dial succeeded; zero if it failed
 }
 
 func (a *appAccess) setNodes(nodes []netip.Addr) {
@@ -84,9 +101,23 @@ func (a *appAccess) setNodes(nodes []netip.Addr) {
 func (a *appAccess) dial(ctx context.Context, port int) (net.Conn, error) {
 	a.mu.Lock()
 	a.next++
+	a.connected = time.Time{}
 	node := a.nodes[a.next%len(a.nodes)]
 	a.mu.Unlock()
-	return new(net.Dialer).DialContext(ctx, "tcp", netip.AddrPortFrom(node, uint16(port)).String())
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", netip.AddrPortFrom(node, uint16(port)).String())
+	if err != nil {
+		return nil, err
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.connected = time.Now()
+	return conn, nil
+}
+
+func (a *appAccess) lastConnected() time.Time {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.connected
 }
 
 // dialContext is dial for libraries. Of the address, only the port counts.
@@ -99,11 +130,59 @@ func (a *appAccess) dialContext(ctx context.Context, _, addr string) (net.Conn, 
 	return a.dial(ctx, port)
 }
 
+// dialDomain connects to the reverse proxy with TLS, or to domainPort without.
+func (a *appAccess) dialDomain(ctx context.Context, network, addr string) (net.Conn, error) {
+	if a.domainPort != 0 {
+		return a.dial(ctx, a.domainPort)
+	}
+	conn, err := a.dialContext(ctx, network, addr)
+	if err != nil {
+		return nil, err
+	}
+	domain, _, _ := net.SplitHostPort(addr)
+	return tls.Client(conn, &tls.Config{RootCAs: a.roots, ServerName: domain}), nil
+}
+
 // httpClient sends each request over a new connection, so that all nodes have their turn.
 func (a *appAccess) httpClient() *http.Client {
-	return &http.Client{Transport: &http.Transport{
-		DialContext: a.dialContext, TLSClientConfig: &tls.Config{RootCAs: a.roots}, DisableKeepAlives: true,
-	}}
+	transport := a.transport()
+	transport.DisableKeepAlives = true
+	return &http.Client{Transport: transport}
+}
+
+func (a *appAccess) transport() appTransport {
+	return appTransport{&http.Transport{DialContext: a.dialContext, DialTLSContext: a.dialDomain}, a.domainPort != 0}
+}
+
+// appTransport adds the reverse proxy's header where there is no proxy, so that a site does not redirect to HTTPS.
+type appTransport struct {
+	*http.Transport
+	noProxy bool
+}
+
+func (t appTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	if t.noProxy {
+		req = req.Clone(req.Context())
+		req.Header.Set("X-Forwarded-Proto", "https")
+	}
+	return t.Transport.RoundTrip(req)
+}
+
+// storeMember is the member of a store of three that a client uses, until that member fails.
+type storeMember int
+
+// use turns to the next member if one refuses the connection, as the stores' own clients do. It does not try the
+// third, because only one may be down.
+func (m *storeMember) use(request func(member int) error) (err error) {
+	for range 2 {
+		if err = request(int(*m)); err != nil {
+			*m = (*m + 1) % 3
+		}
+		if !errors.Is(err, syscall.ECONNREFUSED) {
+			break
+		}
+	}
+	return err
 }
 
 // fetchBody sends a request and returns the answer's body. A status above 299 is an error. header has names and values

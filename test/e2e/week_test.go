@@ -61,7 +61,9 @@ func chosenApplications(t *testing.T) []string {
 func printDowntimes(columns, names []string, rows [][]string) {
 	fmt.Printf("| application | %s |\n|%s\n", strings.Join(columns, " | "), strings.Repeat(" --- |", len(columns)+1))
 	for i, row := range rows {
-		fmt.Printf("| %s | %s |\n", names[i], strings.Join(row, " | "))
+		if len(row) > 0 { // go test -run may have left it out
+			fmt.Printf("| %s | %s |\n", names[i], strings.Join(row, " | "))
+		}
 	}
 }
 
@@ -155,8 +157,16 @@ func (w *week) live(t *testing.T, row *[]string) {
 				}
 			}()
 			told := len(w.alertsSince(0))
+			var stops func() []time.Time
+			if step.planned || step.name == "broken" && w.app.survivesBroken {
+				stops = w.watchStops(t)
+			}
 			step.play(w, t)
-			cell = w.takeStock(t, step, told)
+			seen := w.takeStock(t, step, told)
+			cell = seen.cell()
+			if stops != nil {
+				cell = w.expectExplained(t, seen, stops())
+			}
 			if step.name == "upgrade" && len(w.app.brokenBeforeUpgrade) > 0 {
 				cell = "restart" // no client has run meanwhile
 			}
@@ -172,11 +182,14 @@ func (w *week) live(t *testing.T, row *[]string) {
 }
 
 // takeStock ends a step. The application works again and has its records, the client has seen no more than the step
-// allows, and doctor and the alerts say the same. It returns the seconds away, with the number of failed requests.
-func (w *week) takeStock(t *testing.T, step weekStep, told int) string {
+// allows, and doctor and the alerts say the same. It returns what the client has seen.
+func (w *week) takeStock(t *testing.T, step weekStep, told int) clientView {
 	w.records.impatient.Store(false)
-	w.waitForRecords(t)
-	eventually(t, "doctor finds no problem", appLimit, func() error {
+	limit := appLimit
+	if step.quiet || step.planned { // the step's commands have waited for the application
+		limit = stepTimeout
+	}
+	eventually(t, "doctor finds no problem", limit, func() error {
 		problems, err := w.findings(t, isProblem)
 		if len(problems) > 0 {
 			return errors.New(strings.Join(problems, "\n"))
@@ -205,7 +218,7 @@ func (w *week) takeStock(t *testing.T, step weekStep, told int) string {
 			t.Log(err)
 		}
 	}
-	if (step.quiet || slices.Contains(w.app.quiet, step.name)) && len(seen.failed) > 0 {
+	if step.quiet && len(seen.failed) > 0 {
 		t.Errorf("%d requests have failed", len(seen.failed))
 	}
 	for _, alert := range w.alertsSince(told) {
@@ -213,7 +226,24 @@ func (w *week) takeStock(t *testing.T, step weekStep, told int) string {
 			t.Errorf("the client has seen nothing, but the cluster has posted: %s", alert.Text)
 		}
 	}
-	return seen.cell()
+	return seen
+}
+
+// expectExplained checks that a planned change has failed no request on a new connection. It returns the table's cell.
+func (w *week) expectExplained(t *testing.T, seen clientView, stops []time.Time) string {
+	causes := w.app.explain(seen.failed, stops)
+	for _, f := range causes.unexplained {
+		t.Errorf("neither in flight nor the program's own error: %v", f)
+	}
+	own := 0
+	for reason, n := range causes.exceptions {
+		t.Logf("%d failed because %s", n, reason)
+		own += n
+	}
+	if len(seen.failed) == 0 {
+		return seen.cell()
+	}
+	return fmt.Sprintf("%.0f (%d+%d)", seen.away.Seconds(), causes.inFlight, own)
 }
 
 // waitForRecords waits until a record has gone through every node, and one more.
@@ -308,7 +338,7 @@ func (w *week) must(t *testing.T, args ...string) string {
 }
 
 // change edits the owner's copy.
-func (w *week) change(t *testing.T, e edit) {
+func (w *week) change(t *testing.T, e edit) (undo func() error) {
 	t.Helper()
 	path, text := filepath.Join(w.dir, e.file), e.new
 	before, _ := os.ReadFile(path) // a new file has no text
@@ -320,6 +350,12 @@ func (w *week) change(t *testing.T, e edit) {
 	}
 	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
+	}
+	return func() error {
+		if before == nil {
+			return os.Remove(path)
+		}
+		return os.WriteFile(path, before, 0o644)
 	}
 }
 
@@ -371,7 +407,7 @@ func (w *week) startClient(t *testing.T, retries bool) {
 	if err != nil {
 		t.Fatalf("the deployment has succeeded, but the client cannot begin: %v", err)
 	}
-	w.records = startRecords(w.whole.Context(), client)
+	w.records = startRecords(w.whole.Context(), w.access, client)
 }
 
 // onAll does the same to all managers at once.

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -9,14 +10,9 @@ import (
 )
 
 // The files, the good release and the client of TestWeek run under Docker Compose on one host. The test prints the
-// downtimes that docs/applications.md compares with. It leaves out applications behind a domain, which Compose lacks.
+// downtimes that docs/applications.md compares with.
 func TestReleaseUnderCompose(t *testing.T) {
-	var names []string
-	for _, name := range chosenApplications(t) {
-		if !strings.Contains(readFile(t, "../../examples/apps/"+name+"/compose.yml"), "miniswarm.domain") {
-			names = append(names, name)
-		}
-	}
+	names := chosenApplications(t)
 	rows := make([][]string, len(names))
 	t.Cleanup(func() { printDowntimes([]string{"release under Compose"}, names, rows) })
 	for i, name := range names {
@@ -32,24 +28,47 @@ func TestReleaseUnderCompose(t *testing.T) {
 	}
 }
 
+// domainServices has the service behind each application's domain. Under Compose, it publishes its port instead.
+var domainServices = map[string]struct {
+	service string
+	port    int
+}{
+	"chat":      {"web", 3000},
+	"django":    {"web", 8000},
+	"gitea":     {"server", 3000},
+	"registry":  {"registry", 5000},
+	"solr":      {"solr", 8983},
+	"wordpress": {"wordpress", 80},
+}
+
 func (w *week) releaseUnderCompose(t *testing.T) clientView {
 	defer func() {
 		if t.Failed() {
 			t.Log(w.compose(t, "logs", "--tail", "30"))
 		}
 	}()
+	restart := []string{"restart"}
+	if site, ok := domainServices[w.name]; ok {
+		w.access.domainPort = 8080
+		w.change(t, edit{file: "compose.override.yml",
+			new: fmt.Sprintf(`services: {%s: {ports: ["%d:%d"]}}`, site.service, w.access.domainPort, site.port)})
+		restart = append(restart, site.service)
+	}
 	w.compose(t, "up", "--detach", "--build")
 	w.startClient(t, true)
 	defer w.records.stop()
-	// Peers have found each other by then, as they have before the release in TestWeek.
-	eventually(t, "the client works", appLimit, w.records.works(30))
+	records := 4
+	if w.app.replicated {
+		records = 30 // peers have found each other by then, as they have before the release in TestWeek
+	}
+	eventually(t, "the client works", appLimit, w.records.works(records))
 	w.records.take()
 
 	before := w.compose(t, "ps", "--quiet")
 	w.change(t, w.app.good)
 	w.compose(t, "up", "--detach", "--build")
 	if w.compose(t, "ps", "--quiet") == before { // Compose does not notice changes to mounted files
-		w.compose(t, "restart")
+		w.compose(t, restart...)
 	}
 	t.Log(w.compose(t, "ps"))
 	eventually(t, "the client works again", appLimit, w.records.works(10))

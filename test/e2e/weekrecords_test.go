@@ -17,6 +17,7 @@ type recordWriter struct {
 	// impatient is set while a machine is off. A request that nobody answers then ends after askLimit.
 	impatient atomic.Bool
 	stop      func()
+	access    *appAccess
 
 	using  sync.Mutex // of client and number
 	client recordClient
@@ -33,7 +34,7 @@ type recordWriter struct {
 // clientView is what a client has seen during one step.
 type clientView struct {
 	written int
-	failed  []error
+	failed  []failedRequest
 	away    time.Duration // the longest wait for an acknowledgement
 }
 
@@ -45,9 +46,9 @@ func (v clientView) cell() string {
 	return fmt.Sprintf("%.0f", v.away.Seconds())
 }
 
-func startRecords(ctx context.Context, client recordClient) *recordWriter {
+func startRecords(ctx context.Context, access *appAccess, client recordClient) *recordWriter {
 	ctx, cancel := context.WithCancel(ctx)
-	r := &recordWriter{client: client, acknowledged: map[int]time.Time{}, last: time.Now()}
+	r := &recordWriter{access: access, client: client, acknowledged: map[int]time.Time{}, last: time.Now()}
 	var running sync.WaitGroup
 	r.stop = sync.OnceFunc(func() {
 		cancel()
@@ -85,7 +86,8 @@ func (r *recordWriter) write(ctx context.Context) error {
 	defer r.mu.Unlock()
 	if r.result = err; err != nil {
 		r.inARow = 0
-		r.seen.failed = append(r.seen.failed, fmt.Errorf("%s record %d: %w", now.Format(time.TimeOnly), n, err))
+		r.seen.failed = append(r.seen.failed,
+			failedRequest{err: fmt.Errorf("record %d: %w", n, err), connected: r.access.lastConnected(), ended: now})
 		return err
 	}
 	r.seen.written++
@@ -101,7 +103,7 @@ func (r *recordWriter) lastResult() error {
 	return r.result
 }
 
-// expectFaults makes the client impatient, and returns when the last patient request has ended.
+// expectFaults makes the client impatient, and returns when the current request has ended.
 func (r *recordWriter) expectFaults() {
 	r.using.Lock()
 	defer r.using.Unlock()

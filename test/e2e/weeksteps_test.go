@@ -2,10 +2,13 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -20,6 +23,8 @@ type weekStep struct {
 	play func(*week, *testing.T)
 	// In a quiet step, no request of any application may fail.
 	quiet bool
+	// A planned step stops containers. A request may fail only if it is in flight to one, or by an exception.
+	planned bool
 	// harmless steps break nothing, so they cause no alert unless the client sees a failure.
 	harmless bool
 }
@@ -31,11 +36,12 @@ var weekSteps = []weekStep{
 	{name: "failover", play: (*week).failover},
 	{name: "first", play: (*week).firstDeployment, quiet: true, harmless: true},
 	{name: "again", play: (*week).sameAgain, quiet: true, harmless: true},
-	{name: "release", play: (*week).goodRelease, harmless: true},
-	{name: "broken", play: (*week).brokenRelease},
+	{name: "release", play: (*week).goodRelease, planned: true, harmless: true},
+	{name: "crash", play: (*week).crashingRelease, planned: true},
+	{name: "broken", play: (*week).brokenReleases},
 	{name: "one-off", play: (*week).oneOff, quiet: true, harmless: true},
-	{name: "scale", play: (*week).scale, quiet: true, harmless: true},
-	{name: "drain", play: (*week).drain, harmless: true},
+	{name: "scale", play: (*week).scale, planned: true, harmless: true},
+	{name: "drain", play: (*week).drain, planned: true, harmless: true},
 	{name: "other off", play: (*week).otherNodeFails},
 	{name: "data off", play: (*week).dataNodeFails},
 	{name: "reboot", play: (*week).reboot},
@@ -128,21 +134,44 @@ func (w *week) goodRelease(t *testing.T) {
 	}
 }
 
-func (w *week) brokenRelease(t *testing.T) {
-	w.change(t, w.app.broken)
-	if _, err := w.try(t, "stack", "deploy"); err == nil {
-		t.Error("the deployment of a broken release has succeeded")
+func (w *week) crashingRelease(t *testing.T) {
+	if out := w.deployMistake(t, w.app.crash, "--rollback-on-failure"); !strings.Contains(out, w.app.crashPrints) {
+		t.Errorf("the output does not show the cause, %q", w.app.crashPrints)
+	}
+	w.expectServing(t)
+	w.sameAgain(t) // the rollback has restored the good files, and doctor warns until a deployment succeeds
+}
+
+// The second release is no worse than the first. It must fail too, and the rollback must skip both.
+func (w *week) brokenReleases(t *testing.T) {
+	for _, mistake := range w.app.broken {
+		w.deployMistake(t, mistake)
 	}
 	eventually(t, "doctor agrees with the client", appLimit, func() error {
 		seen := w.records.lastResult()
 		failures, err := w.findings(t, isFailure)
-		if (seen != nil) != (len(failures) > 0) {
+		down := seen != nil || w.app.replicated // a store serves without its broken member
+		if down != (len(failures) > 0) {
 			return fmt.Errorf("the client's error is %v, and doctor's failures are %q", seen, failures)
 		}
 		return err
 	})
 	w.must(t, "stack", "rollback", w.name)
 	w.expectServing(t)
+}
+
+// deployMistake deploys a broken release, and restores the files. The command must exit with 1, which it does not if
+// the test's timeout kills it.
+func (w *week) deployMistake(t *testing.T, mistake edit, flags ...string) string {
+	undo := w.change(t, mistake)
+	out, err := w.try(t, append([]string{"stack", "deploy"}, flags...)...)
+	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 1 {
+		t.Errorf("the deployment of a broken release: got %v, want exit code 1", err)
+	}
+	if err := undo(); err != nil {
+		t.Fatal(err)
+	}
+	return out
 }
 
 func (w *week) oneOff(t *testing.T) {
@@ -220,8 +249,10 @@ func (w *week) dataNodeFails(t *testing.T) {
 	}
 	service := w.writingService(t)
 	host := w.waitRunning(t, service, 1)[0].host
-	if cut := w.cutPower(t, host); w.app.unsaved > 0 {
-		w.unsavedFrom, w.unsavedUntil = cut.Add(-w.app.unsaved), time.Now()
+	saved := w.savedUntil(t)
+	cut := w.cutPower(t, host)
+	if w.app.unsynced {
+		w.unsavedFrom, w.unsavedUntil = saved, cut
 	}
 	if w.app.replicated {
 		w.waitForRecords(t)
@@ -268,9 +299,7 @@ func (w *week) reboot(t *testing.T) {
 // The client goes on during the backup. Then the three machines are lost, and the fourth gets the backup and its key.
 func (w *week) recovery(t *testing.T) {
 	w.change(t, edit{file: "../backup.key", new: "a key that is as long as the manual's: 44 B\n"})
-	if w.unsavedFrom = time.Now(); w.app.inMemory {
-		w.unsavedFrom = w.unsavedFrom.Add(-w.app.unsaved)
-	}
+	w.unsavedFrom = w.savedUntil(t)
 	w.must(t, "backup", "--all", "--key-file", "../backup.key", "../monday")
 	w.must(t, "backup", "--check", "--key-file", "../backup.key", "../monday")
 	if failed := w.records.take().failed; len(failed) > 0 {
@@ -283,11 +312,29 @@ func (w *week) recovery(t *testing.T) {
 	w.must(t, "recover", "--all", "--from", "../monday", "--key-file", "../backup.key")
 }
 
-// expectServing checks a command's report of success: no request that begins after it fails.
+// savedUntil returns a time before which all acknowledged records are in files, where a sync or a backup finds them.
+func (w *week) savedUntil(t *testing.T) time.Time {
+	if w.app.snapshot == "" {
+		return time.Now()
+	}
+	r := w.waitRunning(t, w.name+"_"+w.app.data, 1)[0]
+	out, err := w.Output(t.Context(), r.host, "docker", "exec", r.id, "stat", "-c", "%Y", w.app.snapshot)
+	if err != nil {
+		t.Fatal(err)
+	}
+	modified, err := strconv.ParseInt(strings.TrimSpace(out), 10, 64)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return time.Unix(modified, 0)
+}
+
+// expectServing checks a command's report that the application runs: the next request fails only by an exception.
 func (w *week) expectServing(t *testing.T) {
 	t.Helper()
-	if err := w.records.write(t.Context()); err != nil {
-		t.Errorf("the command has reported success, but the application does not answer: %v", err)
+	err := w.records.write(t.Context())
+	if err != nil && len(w.app.explain([]failedRequest{{err: err}}, nil).unexplained) > 0 {
+		t.Errorf("the command has returned, but the application does not respond: %v", err)
 	}
 }
 
@@ -304,8 +351,9 @@ func (w *week) cutPower(t *testing.T, host string) (cut time.Time) {
 	t.Logf("%s: %s loses power", time.Now().Format(time.TimeOnly), host)
 	w.records.expectFaults()
 	w.useNodes(w.others(host)...)
-	cut = time.Now()
 	inject(t, w.Fail, host)
+	w.records.expectFaults() // the host's last acknowledgement has arrived
+	cut = time.Now()
 	eventually(t, host+" is Down", stepTimeout, func() error {
 		node, _, err := w.swarm(w.leader()).NodeInspectWithRaw(t.Context(), host)
 		if err != nil || node.Status.State != swarm.NodeStateDown {
