@@ -12,7 +12,13 @@ import (
 )
 
 // followsHandover reports whether the service's entry depends on inHandover.
-func (s *meshService) followsHandover() bool { return len(s.domains.list) > 0 || s.lastResort }
+func (s *meshService) followsHandover() bool {
+	return len(s.domains.list) > 0 || s.lastResort || s.serving == 1 && isUpdating(s.obj)
+}
+
+func isUpdating(svc *cluster.Service) bool {
+	return svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStateUpdating
+}
 
 // addHandover tells the nodes whether requests and connections wait.
 func (s *meshService) addHandover(entry *protocol.MeshService, snap *cluster.Snapshot) {
@@ -22,12 +28,18 @@ func (s *meshService) addHandover(entry *protocol.MeshService, snap *cluster.Sna
 	entry.Handover = len(s.domains.list) > 0
 	// The snapshot may be ahead of the replicas. The hold must not end before the successor is in the table.
 	for _, r := range s.replicas {
-		if r.task.Running() {
+		if r.task.Running() && !monitored(s.obj, r.task) {
 			return
 		}
 	}
 	// A refusal sends the clients of a replicated store to its other members.
 	entry.Hold = !s.member
+}
+
+// monitored reports whether an update still watches its new replica. If that listens and then crashes, it stays in the
+// table until its node has reported the exit, so the hold must be in place already.
+func monitored(svc *cluster.Service, t *cluster.Task) bool {
+	return isUpdating(svc) && t.SpecVersion == svc.SpecVersion
 }
 
 // inHandover reports whether the cluster has chosen to replace or move the only replica of a service.

@@ -221,3 +221,35 @@ func TestConnectionsAreHeldUntilTheSuccessorRuns(t *testing.T) {
 		})
 	}
 }
+
+// Prometheus listens before it reads its rules, and exits if one is wrong.
+func TestConnectionsAreHeldWhileAnUpdateMonitorsTheSuccessor(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.editWeb(func(s *cluster.Service) { s.Spec.Mode.Replicated = &swarm.ReplicatedService{} })
+		w.run("only", "n1")
+		agent := w.connect("n1")
+		defer agent.close()
+		for _, step := range []struct {
+			update         swarm.UpdateState
+			outdated, want bool
+		}{
+			{swarm.UpdateStateUpdating, true, false},
+			{swarm.UpdateStateUpdating, false, true},
+			{swarm.UpdateStateCompleted, false, false},
+		} {
+			w.editWeb(func(s *cluster.Service) {
+				s.UpdateStatus = &swarm.UpdateStatus{State: step.update}
+				s.SpecVersion = w.task("only").SpecVersion
+				if step.outdated {
+					s.SpecVersion.Index++
+				}
+			})
+			synctest.Wait()
+			var held bool
+			agent.locked(func() { held = agent.mesh[webService].Hold })
+			if held != step.want {
+				w.t.Errorf("%+v: the node has %v", step, held)
+			}
+		}
+	})
+}
