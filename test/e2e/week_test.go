@@ -86,7 +86,6 @@ type week struct {
 	access    *appAccess
 	alerts    *receiver
 	records   *recordWriter
-	moveBack  [][]string // the commands that were advised after the drain
 	// A step sets these if it may lose the records that were acknowledged between them.
 	unsavedFrom, unsavedUntil time.Time
 }

@@ -14,7 +14,7 @@ const recordPause = 500 * time.Millisecond
 
 // recordWriter writes numbered records all the time, and remembers what the application has acknowledged.
 type recordWriter struct {
-	// impatient is set while a machine is off. A request that nobody answers then ends after askLimit.
+	// impatient is set while a machine or the application is down. An unanswered request then ends after askLimit.
 	impatient atomic.Bool
 	stop      func()
 	access    *appAccess

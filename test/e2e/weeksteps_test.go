@@ -144,6 +144,9 @@ func (w *week) crashingRelease(t *testing.T) {
 
 // The second release is no worse than the first. It must fail too, and the rollback must skip both.
 func (w *week) brokenReleases(t *testing.T) {
+	if !w.app.survivesBroken {
+		w.records.expectFaults() // a held request would delay the comparison with doctor
+	}
 	for _, mistake := range w.app.broken {
 		w.deployMistake(t, mistake)
 	}
@@ -156,6 +159,7 @@ func (w *week) brokenReleases(t *testing.T) {
 		}
 		return err
 	})
+	w.records.impatient.Store(false)
 	w.must(t, "stack", "rollback", w.name)
 	w.expectServing(t)
 }
@@ -213,16 +217,21 @@ func (w *week) drain(t *testing.T) {
 	}
 	out := w.must(t, "node", "update", "--availability", "active", host)
 	expectParts(t, out, "run 'miniswarm volume move ")
-	for _, advice := range strings.Split(out, "run 'miniswarm ")[1:] {
-		command, _, _ := strings.Cut(advice, "'")
-		w.moveBack = append(w.moveBack, strings.Fields(command))
+	if w.app.replicated { // two members share a node
+		for _, advice := range strings.Split(out, "run 'miniswarm ")[1:] {
+			command, _, _ := strings.Cut(advice, "'")
+			w.must(t, strings.Fields(command)...)
+		}
 	}
 	w.must(t, "rebalance")
 }
 
-// The application works while a node without data is off.
+// The application works while a node without data is off, or in a store another member's than in the next step.
 func (w *week) otherNodeFails(t *testing.T) {
 	withData := strings.Fields(w.must(t, "volume", "ls", "--format", `{{if eq .State "current"}}{{.Hostname}}{{end}}`))
+	if w.app.replicated {
+		withData = []string{w.waitRunning(t, w.writingService(t), 1)[0].host}
+	}
 	others := slices.DeleteFunc(slices.Clone(w.managers), func(h string) bool { return slices.Contains(withData, h) })
 	if len(others) == 0 {
 		t.Fatalf("every node has data, although one was drained: %v", withData)
@@ -242,11 +251,6 @@ func (w *week) otherNodeFails(t *testing.T) {
 
 // The service waits for its data, and the owner is told. If it is a master, another member takes over.
 func (w *week) dataNodeFails(t *testing.T) {
-	if w.app.replicated { // since the drain, two members have shared a node
-		for _, command := range w.moveBack {
-			w.must(t, command...)
-		}
-	}
 	service := w.writingService(t)
 	host := w.waitRunning(t, service, 1)[0].host
 	saved := w.savedUntil(t)
