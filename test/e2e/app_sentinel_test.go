@@ -11,13 +11,14 @@ import (
 
 func init() {
 	applications["sentinel"] = application{
-		data:        "redis1",
-		scales:      "web",
-		good:        edit{"compose.yml", "--maxmemory 100mb", "--maxmemory 200mb"},
-		crash:       edit{"compose.yml", "SENTINELS:", "SENTINEL:"},
-		crashPrints: "KeyError: 'SENTINELS'",
-		broken:      mistakes("compose.yml", "SENTINELS:", "REDIS_SENTINELS:", "SENTINEL_HOSTS:"),
-		interrupted: connectionClosed + "|Connection closed by server|Connection reset by peer",
+		data:            "redis1",
+		scales:          "web",
+		good:            edit{"compose.yml", "--maxmemory 100mb", "--maxmemory 200mb"},
+		crash:           edit{"compose.yml", "SENTINELS:", "SENTINEL:"},
+		crashPrints:     "KeyError: 'SENTINELS'",
+		broken:          mistakes("compose.yml", "SENTINELS:", "REDIS_SENTINELS:", "SENTINEL_HOSTS:"),
+		interrupted:     connectionClosed,
+		poolInterrupted: "Connection closed by server|Error while reading from .*Connection reset by peer",
 		oneOff: []string{
 			"sentinel_redis1", "redis-cli", "-h", "sentinel1", "-p", "26379", "sentinel", "ckquorum", "notes",
 		},

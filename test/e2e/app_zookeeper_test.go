@@ -18,7 +18,7 @@ func init() {
 		good:           edit{"compose.yml", "PURGEINTERVAL: 24", "PURGEINTERVAL: 12"},
 		crash:          edit{"compose.yml", "TICK_TIME: 2000", "TICK_TIME: 2s"},
 		crashPrints:    `For input string: "2s"`,
-		broken:         mistakes("compose.yml", "TIME: 2000", "TIME: 2000ms", "TIME: 2_000"),
+		broken:         mistakes("compose.yml", "TIME: 2000", "TIME: 2000ms", "TIME: 2sec"),
 		interrupted:    connectionClosed,
 		survivesBroken: true,
 		oneOff:         []string{"zookeeper_zoo1", "zkCli.sh", "-server", "zoo2:2181", "ls", "/zookeeper"},

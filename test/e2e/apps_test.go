@@ -35,7 +35,9 @@ type application struct {
 	// interrupted matches the error of a request whose connection leads to a program that stops. If it is empty, the
 	// requests in flight must complete.
 	interrupted string
-	exceptions  []exception
+	// poolInterrupted is the same for a connection that the application keeps open, which is older than the client's.
+	poolInterrupted string
+	exceptions      []exception
 
 	oneOff       []string // the arguments of 'service run', with the service's whole name
 	oneOffPrints string

@@ -51,12 +51,14 @@ type failureCauses struct {
 func (app application) explain(failed []failedRequest, stops []time.Time) failureCauses {
 	causes := failureCauses{exceptions: map[string]int{}}
 	for _, f := range failed {
+		pooled := f.matches(app.poolInterrupted)
 		stop := slices.IndexFunc(stops, func(at time.Time) bool {
-			return !f.connected.IsZero() && f.connected.Before(at) && at.Before(f.ended.Add(eventLag))
+			wasOpen := pooled || !f.connected.IsZero() && f.connected.Before(at)
+			return wasOpen && at.Before(f.ended.Add(eventLag))
 		})
 		own := slices.IndexFunc(app.exceptions, func(e exception) bool { return f.matches(e.pattern) })
 		switch {
-		case stop >= 0 && f.matches(app.interrupted):
+		case stop >= 0 && (pooled || f.matches(app.interrupted)):
 			causes.inFlight++
 			stops = stops[stop+1:]
 		case own >= 0:
@@ -107,10 +109,12 @@ func (w *week) watchStops(t *testing.T) func() []time.Time {
 }
 
 func TestFailureCauses(t *testing.T) {
-	app := application{interrupted: connectionClosed, exceptions: []exception{{"loading", "503: loading"}}}
+	app := application{
+		interrupted: connectionClosed, poolInterrupted: "pool", exceptions: []exception{{"loading", "503: loading"}},
+	}
 	at := func(second int64) time.Time { return time.Unix(second, 0) }
 	stops := []time.Time{at(10)}
-	eof := errors.New("EOF")
+	eof, pool := errors.New("EOF"), errors.New("pool")
 	for _, c := range []struct {
 		name                       string
 		failed                     []failedRequest
@@ -121,6 +125,7 @@ func TestFailureCauses(t *testing.T) {
 		{"never connected", []failedRequest{{eof, time.Time{}, at(11)}}, 0, 0, 1},
 		{"closed long before the stop", []failedRequest{{eof, at(1), at(2)}}, 0, 0, 1},
 		{"two for one stop", []failedRequest{{eof, at(8), at(9)}, {eof, at(9), at(11)}}, 1, 0, 1},
+		{"two on a pooled connection", []failedRequest{{pool, at(11), at(12)}, {pool, at(13), at(14)}}, 1, 0, 1},
 		{"held in vain", []failedRequest{{errors.New("503: no replica"), at(9), at(40)}}, 0, 0, 1},
 		{"the program's own", []failedRequest{{errors.New("503: loading"), at(9), at(20)}}, 0, 1, 0},
 	} {

@@ -139,7 +139,7 @@ func (w *week) crashingRelease(t *testing.T) {
 		t.Errorf("the output does not show the cause, %q", w.app.crashPrints)
 	}
 	w.expectServing(t)
-	w.sameAgain(t) // the rollback has restored the good files, and doctor warns until a deployment succeeds
+	w.must(t, "stack", "deploy") // doctor warns of the rollback until a deployment succeeds
 }
 
 // The second release is no worse than the first. It must fail too, and the rollback must skip both.
