@@ -19,6 +19,10 @@ func init() {
 		broken:          mistakes("compose.yml", "SENTINELS:", "REDIS_SENTINELS:", "SENTINEL_HOSTS:"),
 		interrupted:     connectionClosed,
 		poolInterrupted: "Connection closed by server|Error while reading from .*Connection reset by peer",
+		exceptions: []exception{{
+			"Sentinel gives out the address of a stopped master for 5 s, and the client waits for only 2 s",
+			`Unavailable: (Timeout connecting to server|Error 111 connecting to [\d.]+:6379\. Connection refused\.)$`,
+		}},
 		oneOff: []string{
 			"sentinel_redis1", "redis-cli", "-h", "sentinel1", "-p", "26379", "sentinel", "ckquorum", "notes",
 		},
