@@ -16,9 +16,9 @@ func init() {
 		files:        map[string]string{"auth/htpasswd": "ci:" + hash + "\n", ".env": "HTTP_SECRET=for-uploads\n"},
 		data:         "registry",
 		good:         edit{"auth/htpasswd", "ci:", "staging:" + hash + "\nci:"},
-		crash:        edit{"compose.yml", "AUTH: htpasswd", "AUTH: htpassword"},
-		crashPrints:  "unable to configure authorization (htpassword)",
-		broken:       mistakes("compose.yml", "AUTH: htpasswd", "AUTH: password", "AUTH: basic"),
+		crash:        edit{"compose.yml", "_REALM:", "_RELM:"},
+		crashPrints:  `"realm" must be set`,
+		broken:       mistakes("compose.yml", "_PATH:", "_FILE:", "_FILENAME:"),
 		oneOff:       []string{"registry_registry", "garbage-collect", "--dry-run", "/etc/docker/registry/config.yml"},
 		oneOffPrints: "blobs marked",
 		connect: func(ctx context.Context, a *appAccess) (recordClient, error) {

@@ -11,14 +11,15 @@ import (
 
 func init() {
 	applications["sentinel"] = application{
-		data:            "redis1",
-		scales:          "web",
-		good:            edit{"compose.yml", "--maxmemory 100mb", "--maxmemory 200mb"},
-		crash:           edit{"compose.yml", "SENTINELS:", "SENTINEL:"},
-		crashPrints:     "KeyError: 'SENTINELS'",
-		broken:          mistakes("compose.yml", "SENTINELS:", "REDIS_SENTINELS:", "SENTINEL_HOSTS:"),
-		interrupted:     connectionClosed,
-		poolInterrupted: "Connection closed by server|Error while reading from .*Connection reset by peer",
+		data:        "redis1",
+		scales:      "web",
+		good:        edit{"compose.yml", "--maxmemory 100mb", "--maxmemory 200mb"},
+		crash:       edit{"compose.yml", "SENTINELS:", "SENTINEL:"},
+		crashPrints: "KeyError: 'SENTINELS'",
+		broken:      mistakes("compose.yml", "SENTINELS:", "REDIS_SENTINELS:", "SENTINEL_HOSTS:"),
+		interrupted: connectionClosed,
+		// A master that shuts down holds writes until its replicas have caught up.
+		poolInterrupted: "Connection closed by server|Connection reset by peer|Timeout reading from socket",
 		exceptions: []exception{{
 			"Sentinel gives out the address of a stopped master for 5 s, and the client waits for only 2 s",
 			`Unavailable: (Timeout connecting to server|Error 111 connecting to [\d.]+:6379\. Connection refused\.)$`,
