@@ -7,7 +7,15 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
+	"testing"
 )
+
+// etcdFirstPort is the published port of the first member. The others follow it.
+const etcdFirstPort = 23791
+
+// etcdLeaderStopped matches the errors of a read and a write that another member has forwarded to a stopping leader.
+const etcdLeaderStopped = `etcdserver: (leader changed|request timed out)`
 
 func init() {
 	applications["etcd"] = application{
@@ -16,15 +24,31 @@ func init() {
 		crash:          edit{"compose.yml", "STATE: new", "STATE: exists"},
 		crashPrints:    `invalid value \"exists\"`,
 		broken:         mistakes("compose.yml", "STATE: new", "STATE: exist", "STATE: old"),
-		interrupted:    connectionClosed,
+		interrupted:    connectionClosed + "|" + etcdLeaderStopped,
 		survivesBroken: true,
 		oneOff:         []string{"etcd_etcd1", "etcdctl", "--endpoints", "etcd2:2379", "member", "list"},
 		oneOffPrints:   "http://etcd3:2380",
 		replicated:     true,
+		rejoined:       etcdMembersServe,
 		connect: func(_ context.Context, a *appAccess) (recordClient, error) {
 			return &etcdClient{http: a.httpClient()}, nil
 		},
 	}
+}
+
+// etcdMembersServe reads through every member, because the client would not notice that one is missing. A member
+// responds to a read only when it has caught up with the leader.
+func etcdMembersServe(t *testing.T, w *week) error {
+	ctx, cancel := context.WithTimeout(t.Context(), askLimit)
+	defer cancel()
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	for member := range 3 {
+		url := fmt.Sprintf("http://%s/v3/kv/range", w.addr(w.managers[0], etcdFirstPort+member))
+		if _, err := fetchBody(ctx, client, http.MethodPost, url, strings.NewReader(`{"key":"AA=="}`)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // etcdClient uses etcd's JSON API. It stays with one member until that fails.
@@ -38,7 +62,7 @@ func (c *etcdClient) call(ctx context.Context, method string, request map[string
 	encoded, _ := json.Marshal(request) // bytes always have a form in JSON
 	var body []byte
 	err = c.member.use(func(member int) (err error) {
-		url := fmt.Sprintf("http://etcd:%d/v3/kv/%s", 23791+member, method)
+		url := fmt.Sprintf("http://etcd:%d/v3/kv/%s", etcdFirstPort+member, method)
 		body, err = fetchBody(ctx, c.http, http.MethodPost, url, bytes.NewReader(encoded))
 		return err
 	})

@@ -53,7 +53,7 @@ type application struct {
 	// master is set if the application fails over. It returns the service that takes the writes, once all running
 	// members agree.
 	master func(*testing.T, *week) (string, error)
-	// rejoined goes with master. It checks that a former master is an ordinary member again.
+	// rejoined checks that every member, including a former master, is part of the store again.
 	rejoined func(*testing.T, *week) error
 
 	// connect does what the owner does after the first deployment, such as filling in an installer's form.

@@ -32,7 +32,11 @@ type failedRequest struct {
 }
 
 func (f failedRequest) String() string {
-	return fmt.Sprintf("%s %v", f.ended.Format("15:04:05.000"), f.err)
+	connection := "not connected"
+	if !f.connected.IsZero() {
+		connection = "connected at " + f.connected.Format("15:04:05.000")
+	}
+	return fmt.Sprintf("%s (%s) %v", f.ended.Format("15:04:05.000"), connection, f.err)
 }
 
 func (f failedRequest) matches(pattern string) bool {
