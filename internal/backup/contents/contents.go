@@ -18,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/image/keptimages"
+	"github.com/miniswarm/miniswarm/internal/service/members"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
@@ -27,7 +28,7 @@ import (
 // Plan is what a backup should have.
 type Plan struct {
 	Blobs []archive.Blob
-	// Groups have the volumes, without labels and sizes. Those of a group are on one node, and must be of one moment.
+	// Groups have the volumes, without labels and sizes. Those of a group must be from the same point in time.
 	Groups [][]archive.Volume
 	// LeftOut is not meant to be in the backup. Missing is, but cannot be found.
 	LeftOut, Missing []archive.Omission
@@ -57,6 +58,8 @@ func Deleted(v archive.Volume) archive.Omission {
 type use struct {
 	service *cluster.Service
 	mount   mount.Mount
+	// owner is the service's ID, or that of the first member of its replicated store.
+	owner string
 }
 
 // Of returns the plan for a state, without the volumes of the excluded names.
@@ -73,10 +76,11 @@ func Of(snap *cluster.Snapshot, excluded ...string) Plan {
 		}
 	}
 	uses := map[string][]use{}
+	stores := members.Find(snap.Services())
 	byName := func(a, b *cluster.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) }
 	for _, s := range slices.SortedFunc(snap.Services(), byName) {
 		if s.Spec.TaskTemplate.ContainerSpec != nil {
-			p.addService(snap, s, uses)
+			p.addService(snap, s, stores, uses)
 		}
 	}
 	all := places(snap)
@@ -128,7 +132,11 @@ func reportedEmpty(n *cluster.Node, name string) bool {
 }
 
 // addService notes which volumes the service uses, and names its other data.
-func (p *Plan) addService(snap *cluster.Snapshot, s *cluster.Service, uses map[string][]use) {
+func (p *Plan) addService(snap *cluster.Snapshot, s *cluster.Service, stores members.Stores, uses map[string][]use) {
+	owner := s.ID
+	if stores.Has(s.ID) {
+		owner = stores[s.ID][0]
+	}
 	c := s.Spec.TaskTemplate.ContainerSpec
 	if _, kept := cluster.KeptImage(c.Image); !kept {
 		name, _, _ := strings.Cut(c.Image, "@")
@@ -136,7 +144,7 @@ func (p *Plan) addService(snap *cluster.Snapshot, s *cluster.Service, uses map[s
 	}
 	unmatched := exclusions(s)
 	for _, m := range c.Mounts {
-		u := use{s, m}
+		u := use{s, m, owner}
 		unmatched = slices.DeleteFunc(unmatched, u.matches)
 		for _, name := range u.names(snap) {
 			if uses[name] = append(uses[name], u); device(m) != "" {
@@ -168,11 +176,12 @@ func (p *Plan) leaveOut(what, why string) {
 	}
 }
 
-// join puts a volume into one group with those on its node with which it shares a service.
+// join puts a volume into one group with those that share a service or a replicated store with it, on any node. A
+// member that is saved later than the majority has commits that they lack, and may be unable to rejoin them.
 func (p *Plan) join(v archive.Volume, uses map[string][]use) {
 	shares := func(other archive.Volume) bool {
-		return other.NodeID == v.NodeID && slices.ContainsFunc(uses[v.Name], func(a use) bool {
-			return slices.ContainsFunc(uses[other.Name], func(b use) bool { return a.service == b.service })
+		return slices.ContainsFunc(uses[v.Name], func(a use) bool {
+			return slices.ContainsFunc(uses[other.Name], func(b use) bool { return a.owner == b.owner })
 		})
 	}
 	var joined []archive.Volume

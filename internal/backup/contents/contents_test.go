@@ -94,3 +94,35 @@ func TestAPlanFindsAllDataAndNamesTheRest(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+func TestReplicasAndStoreMembersFormOneGroup(t *testing.T) {
+	objects := []cluster.Object{
+		node("a", "etcd1", "minio", "users"), node("b", "etcd2", "minio"), node("c", "etcd3", "orders"),
+		service("shop_minio", "", volume("minio")),
+	}
+	for _, name := range []string{"etcd1", "etcd2", "etcd3", "orders", "users"} {
+		s := service("shop_"+name, "", mount.Mount{Type: mount.TypeVolume, Source: name, Target: "/data"})
+		s.Spec.Mode.Replicated = &swarm.ReplicatedService{}
+		objects = append(objects, s)
+	}
+	txn := &cluster.Txn{Time: time.Now()}
+	for _, o := range objects {
+		txn.Changes = append(txn.Changes, cluster.CreateOf(o))
+	}
+	state := cluster.NewState()
+	if _, err := state.Apply(txn, 1); err != nil {
+		t.Fatal(err)
+	}
+	var got [][]string
+	for _, group := range Of(state.Snapshot()).Groups {
+		var volumes []string
+		for _, v := range group {
+			volumes = append(volumes, v.Name+"@"+v.Node)
+		}
+		got = append(got, volumes)
+	}
+	want := [][]string{{"etcd1@a", "etcd2@b", "etcd3@c"}, {"minio@a", "minio@b"}, {"orders@c"}, {"users@a"}}
+	if diff := cmp.Diff(got, want); diff != "" {
+		t.Error(diff)
+	}
+}

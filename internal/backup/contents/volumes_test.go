@@ -119,8 +119,8 @@ func TestNoVolumeIsDroppedUnnamed(t *testing.T) {
 		}
 		p := Of(state.Snapshot(), c.excluded...)
 		var got []string
-		for _, g := range p.Groups {
-			got = append(got, map[bool]string{false: "save ", true: "lost "}[p.Removed[g[0].NodeID]]+g[0].Name)
+		for _, v := range slices.Concat(p.Groups...) {
+			got = append(got, map[bool]string{false: "save ", true: "lost "}[p.Removed[v.NodeID]]+v.Name)
 		}
 		for _, o := range p.LeftOut {
 			if !strings.HasPrefix(o.What, "image ") {

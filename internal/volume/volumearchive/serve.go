@@ -152,6 +152,9 @@ func Export(l Leader, w http.ResponseWriter, r *http.Request) (err error) {
 		return err
 	}
 	return j.run(w, r, func(link *volumecopy.Link) (volumecopy.Result, error) {
+		if httpapi.Flag(r, "synchronized") {
+			e.Barrier = link.Barrier
+		}
 		result, err := volumecopy.Client{Dial: l.Dial}.Export(link.Context(), j.node, e, link, link.Report)
 		return result, j.failed(err)
 	})

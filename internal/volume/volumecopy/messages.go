@@ -40,6 +40,8 @@ type Info struct {
 	Elsewhere bool `json:",omitempty"`
 	// ExportsTogether says that the node's version knows [Export.With].
 	ExportsTogether bool `json:",omitempty"`
+	// Synchronizes says that it knows [Export.Barrier]. So does the leader, because an older one drops this field.
+	Synchronizes bool `json:",omitempty"`
 }
 
 // User is a container that mounts a volume.

@@ -8,8 +8,8 @@ import (
 const (
 	// DefaultMaxPause is how long the writers of a volume are paused at most.
 	DefaultMaxPause = 10 * time.Second
-	// pauseAttempts is how often they are paused for one copy.
-	pauseAttempts = 3
+	// PauseAttempts is how often they are paused for one copy.
+	PauseAttempts = 3
 	maxLivePasses = 5
 	// shortPass is the length of a pass during which too little changes to be worth another.
 	shortPass = time.Second
@@ -42,20 +42,25 @@ func converge(pass func() (sent int64, err error)) error {
 
 // Consistent brings the target to the state that the source had at one moment.
 func Consistent(p Passes) (err error) {
-	for range pauseAttempts {
-		if err := p.Begin(); err != nil {
-			return err
-		}
-		if err := converge(p.Pass); err != nil {
-			return err
-		}
-		if err = p.Capture(); err == nil {
-			_, err = p.Pass()
-			return err
-		}
-		if CodeOf(err) != TooBusy {
+	for range PauseAttempts {
+		if err = ConsistentOnce(p); CodeOf(err) != TooBusy {
 			return err
 		}
 	}
-	return fmt.Errorf("no consistent copy in %d attempts: %w", pauseAttempts, err)
+	return fmt.Errorf("no consistent copy in %d attempts: %w", PauseAttempts, err)
+}
+
+// ConsistentOnce is one attempt of [Consistent].
+func ConsistentOnce(p Passes) error {
+	if err := p.Begin(); err != nil {
+		return err
+	}
+	if err := converge(p.Pass); err != nil {
+		return err
+	}
+	if err := p.Capture(); err != nil {
+		return err
+	}
+	_, err := p.Pass()
+	return err
 }

@@ -19,7 +19,6 @@ const (
 	OpDiscard    Op = "discard"
 	OpRemove     Op = "remove"
 	OpRemoveCopy Op = "remove-copy"
-	OpExport     Op = "export" // sends data
 )
 
 // Requests that begin a conversation, each followed by its steps. An error ends the conversation, except in OpCapture.
@@ -37,6 +36,9 @@ const (
 	OpCommit   Op = "commit"   // the copy is whole
 
 	OpImport Op = "import" // OpReceive and OpActivate follow
+
+	OpExport   Op = "export"   // sends data
+	OpContinue Op = "continue" // passes a barrier of a synchronized export
 )
 
 // Request has the arguments of an [Op].
@@ -47,6 +49,8 @@ type Request struct {
 	Volumes []string `json:",omitempty"`
 	// Spare says that the target or the export is the spare copy.
 	Spare bool `json:",omitempty"`
+	// Synchronized makes an export wait at [ExportBarriers] barriers.
+	Synchronized bool `json:",omitempty"`
 	// Unused says that no container may use the source.
 	Unused bool `json:",omitempty"`
 	// Source describes the source to the target.
@@ -66,6 +70,8 @@ type Answer struct {
 	Info      Info   `json:",omitzero"`
 	Result    Result `json:",omitzero"`
 	Activated bool   `json:",omitempty"`
+	// AtBarrier says that a synchronized export waits for [OpContinue].
+	AtBarrier bool `json:",omitempty"`
 }
 
 // Reply ends a request with an answer or an error.

@@ -105,13 +105,16 @@ func (c *conversation) captureTogether(req volumecopy.Request) (volumecopy.Resul
 	return c.capture(volumes, sources, req.MaxPause, volumecopy.Progress{})
 }
 
-// capture reads the last changes while the writers are paused. It sends nothing in that time, so that a slow link
+// capture reads the last changes while the writers are paused. It sends no data in that time, so that a slow link
 // cannot make the pause longer.
 func (c *conversation) capture(
 	volumes []volume, sources []*treecopy.Source, limit time.Duration, p volumecopy.Progress,
 ) (r volumecopy.Result, err error) {
 	p.Paused = true
 	c.link.Report(p)
+	if err := c.readyToPause(volumes); err != nil {
+		return r, err
+	}
 	r.Paused, err = c.whilePaused(c.ctx, volumes, limit, func(watch *writeWatch) error {
 		r.Taken = time.Now()
 		var all treecopy.Stats
@@ -122,7 +125,13 @@ func (c *conversation) capture(
 			}
 			all.Unsteady += s.Unsteady
 		}
-		return watch.confirm(all)
+		if err := watch.confirm(all); err != nil || !c.req.Synchronized {
+			return err
+		}
+		if err := c.barrier(); err != nil {
+			return err
+		}
+		return watch.confirm(all) // the pause may have expired before the last node's began
 	})
 	return r, err
 }

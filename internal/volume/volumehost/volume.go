@@ -185,7 +185,8 @@ func (c *conversation) inspect() (info volumecopy.Info, err error) {
 		return info, err
 	}
 	info = volumecopy.Info{Exists: v.exists, Empty: !v.exists, Labels: v.labels, Remap: c.disk.remap(),
-		Unsupported: cmp.Or(c.disk.unsupported, v.unsupported), Elsewhere: v.elsewhere, ExportsTogether: true}
+		Unsupported: cmp.Or(c.disk.unsupported, v.unsupported), Elsewhere: v.elsewhere,
+		ExportsTogether: true, Synchronizes: true}
 	users, err := c.users(c.ctx, v)
 	if err != nil {
 		return info, err

@@ -1,13 +1,9 @@
 package wholebackup
 
 import (
-	"bufio"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -27,7 +23,7 @@ import (
 func (r *run) inspect(ctx context.Context, plan contents.Plan) (volumes []archive.Volume, batches []int, err error) {
 	for _, group := range plan.Groups {
 		var found []archive.Volume
-		together := true
+		nodes := map[string]volumecopy.Info{}
 		for _, v := range group {
 			if plan.Removed[v.NodeID] {
 				r.result.Missing = append(r.result.Missing, contents.Omit(v, "its node was removed; import the volume "+
@@ -54,21 +50,52 @@ func (r *run) inspect(ctx context.Context, plan contents.Plan) (volumes []archiv
 			case info.Unsupported != "":
 				r.result.Missing = append(r.result.Missing, contents.Omit(v, info.Unsupported))
 			default:
-				v.Labels, v.Size, together = info.Labels, info.Bytes, info.ExportsTogether
+				v.Labels, v.Size, nodes[v.NodeID] = info.Labels, info.Bytes, info
 				found = append(found, v)
 			}
 		}
-		if volumes = append(volumes, found...); len(found) > 1 && together {
-			batches = append(batches, len(found))
-			continue
+		parts := splitForVersions(found, nodes)
+		for _, part := range parts {
+			volumes, batches = append(volumes, part...), append(batches, len(part))
 		}
-		if batches = append(batches, slices.Repeat([]int{1}, len(found))...); len(found) > 1 {
-			r.warn(fmt.Sprintf("The volumes %s are not from the same point in time, because %s runs an older "+
-				"miniswarm; upgrade it.",
-				strings.Join(names(found), ", "), found[0].Node))
+		if len(parts) > 1 {
+			r.warn(fmt.Sprintf("The volumes %s are not from the same point in time, because the leader or one of their "+
+				"nodes runs an older miniswarm; upgrade it.", strings.Join(locations(found), ", ")))
 		}
 	}
 	return volumes, batches, ctx.Err()
+}
+
+// splitForVersions divides a group into the largest parts that its nodes can export together. The volumes of a node
+// follow each other.
+func splitForVersions(group []archive.Volume, nodes map[string]volumecopy.Info) (parts [][]archive.Volume) {
+	synchronized := len(group) > 0
+	for _, onNode := range byNode(group) {
+		node := nodes[onNode[0].NodeID]
+		synchronized = synchronized && node.Synchronizes
+		if node.ExportsTogether {
+			parts = append(parts, onNode)
+		} else {
+			parts = slices.AppendSeq(parts, slices.Chunk(onNode, 1))
+		}
+	}
+	if synchronized {
+		return [][]archive.Volume{slices.Concat(parts...)}
+	}
+	return parts
+}
+
+// byNode returns the volumes of each node, in the order in which the nodes first appear.
+func byNode(volumes []archive.Volume) (nodes [][]archive.Volume) {
+	for _, v := range volumes {
+		i := slices.IndexFunc(nodes, func(onNode []archive.Volume) bool { return onNode[0].NodeID == v.NodeID })
+		if i < 0 {
+			nodes = append(nodes, []archive.Volume{v})
+		} else {
+			nodes[i] = append(nodes[i], v)
+		}
+	}
+	return nodes
 }
 
 func (r *run) saveBatches(ctx context.Context, batches []int) error {
@@ -82,9 +109,21 @@ func (r *run) saveBatches(ctx context.Context, batches []int) error {
 	return nil
 }
 
-// saveVolumes saves volumes of one node, at one moment.
+// saveVolumes saves volumes as they were at one point in time.
 func (r *run) saveVolumes(ctx context.Context, volumes []archive.Volume) error {
-	saved, paused, err := r.export(ctx, volumes)
+	all := r.startExports(ctx, volumes)
+	defer all.close()
+	for _, e := range all {
+		if err := r.saveExport(ctx, e); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *run) saveExport(ctx context.Context, e *export) error {
+	volumes := e.volumes
+	saved, paused, err := r.readExport(e)
 	for _, v := range volumes[:saved] {
 		text := fmt.Sprintf("Read volume %s on %s (%s)", v.Name, v.Node, bytesize.Text(v.Size))
 		if paused > 0 {
@@ -100,42 +139,11 @@ func (r *run) saveVolumes(ctx context.Context, volumes []archive.Volume) error {
 	return r.goOn(ctx, err, lost...)
 }
 
-// export returns how many of the volumes it has written, and an error unless that is all.
-func (r *run) export(ctx context.Context, volumes []archive.Volume) (saved int, paused time.Duration, err error) {
-	plan, link, err := daemonclient.OpenArchive(ctx, r.cl, api.ExportVolume, url.Values{
-		"node": {volumes[0].NodeID}, "with": names(volumes[1:]),
-		"max-pause": {cmp.Or(r.MaxPause, volumecopy.DefaultMaxPause).String()},
-	}, volumes[0].Name)
-	if err != nil {
-		return 0, 0, err
+func locations(volumes []archive.Volume) (all []string) {
+	for _, v := range volumes {
+		all = append(all, v.Name+" on "+v.Node)
 	}
-	defer link.Close()
-	if plan.Outdated {
-		return 0, 0, errors.New("the volume has moved during the backup; run the command again")
-	}
-	for _, text := range plan.Warnings {
-		r.warn(text)
-	}
-	pipe, data := io.Pipe()
-	answered := make(chan struct{})
-	var answer volumecopy.Answer
-	var failure error
-	go func() {
-		defer close(answered)
-		answer, failure = link.Await(data, nil)
-		data.CloseWithError(failure)
-	}()
-	for in := bufio.NewReaderSize(pipe, 32<<10); saved < len(volumes); saved++ {
-		if err = r.out.Volume(volumes[saved], in); err != nil {
-			link.Abort(err)
-			break
-		}
-	}
-	pipe.Close()
-	if <-answered; err == nil && failure != nil { // the data is whole, but its containers may still be paused
-		r.warn(failure.Error())
-	}
-	return saved, answer.Result.Paused, err
+	return all
 }
 
 func names(volumes []archive.Volume) (all []string) {

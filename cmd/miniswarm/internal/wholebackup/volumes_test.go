@@ -3,11 +3,13 @@ package wholebackup
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/miniswarm/miniswarm/internal/api"
@@ -22,12 +24,14 @@ import (
 
 // manager answers for volumes whose names say what is the matter with them.
 func manager() http.Handler {
+	var attempts atomic.Int32 // to export the volume "busy-twice"
 	mux := http.NewServeMux()
 	mux.HandleFunc(string(api.VolumeContents), func(w http.ResponseWriter, r *http.Request) {
 		name := r.PathValue("name")
 		name = strings.TrimPrefix(name, "declared-")
 		info := volumecopy.Info{
 			Exists: name != "gone", Elsewhere: name == "nfs", ExportsTogether: !strings.HasPrefix(name, "old"),
+			Synchronizes: !strings.HasPrefix(name, "old") && r.PathValue("id") != "v0.5",
 		}
 		if name == "nfs" || name == "old-nfs" || name == "hidden" {
 			info.Unsupported = "it cannot be read"
@@ -45,6 +49,15 @@ func manager() http.Handler {
 		}
 		defer link.Close()
 		_ = link.Send(api.ArchivePlan{Outdated: r.PathValue("name") == "moved"})
+		if name := r.PathValue("name"); httpapi.Flag(r, "synchronized") {
+			_ = link.Barrier()
+			if name == "busy" || name == "busy-twice" && attempts.Add(1) <= 2 {
+				_ = link.Reply(volumecopy.Answer{}, volumecopy.Refuse(volumecopy.TooBusy, "the pause has expired"))
+				link.Finish()
+				return
+			}
+			_ = link.Barrier()
+		}
 		for _, name := range append([]string{r.PathValue("name")}, r.URL.Query()["with"]...) {
 			out := tar.NewWriter(link)
 			if name != "busy" {
@@ -74,8 +87,10 @@ func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
 		plan := contents.Plan{Devices: map[string]bool{}, Removed: map[string]bool{"lost": true}}
 		for group := range strings.FieldsSeq(groups) {
 			var volumes []archive.Volume
-			for name := range strings.SplitSeq(group, "+") {
-				volumes = append(volumes, archive.Volume{Name: name, Node: "a", NodeID: name})
+			for volume := range strings.SplitSeq(group, "+") {
+				name, node, _ := strings.Cut(volume, "@")
+				node = cmp.Or(node, "a")
+				volumes = append(volumes, archive.Volume{Name: name, Node: node, NodeID: node})
 				plan.Devices[name] = strings.HasPrefix(name, "declared-")
 			}
 			plan.Groups = append(plan.Groups, volumes)
@@ -109,9 +124,13 @@ func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
 		{"db+old", Options{}, "[1 1] [db old] [] <nil> true"},
 		{"down gone+db hidden busy+log moved web", Options{},
 			"[1 2 1 1] [db web] [down gone hidden busy log moved] <nil> false"},
-		{"lost old-nfs", Options{}, "[] [] [lost old-nfs (upgrade)] <nil> false"},
+		{"lost@lost old-nfs", Options{}, "[] [] [lost old-nfs (upgrade)] <nil> false"},
 		{"declared-db declared-nfs declared-old-nfs declared-gone declared-hidden", Options{},
 			"[1] [declared-db] [declared-hidden] <nil> false"},
+		{"db1+db2@b+log1 web", Options{}, "[3 1] [db1 log1 db2 web] [] <nil> false"},
+		{"db1+db2@v0.5+log1", Options{}, "[2 1] [db1 log1 db2] [] <nil> true"},
+		{"db1+busy-twice@b", Options{}, "[2] [db1 busy-twice] [] <nil> false"},
+		{"db1+busy@b+moved@c+down@d+db2@e", Options{}, "[4] [db1 db2] [down busy moved] <nil> false"},
 		{"cut web", Options{}, "no backup"},
 		{"busy web", Options{Command: "restic"}, "no backup"},
 		{"busy web", Options{Command: "restic", KeepIncomplete: true}, "[1 1] [web] [busy] <nil> false"},
