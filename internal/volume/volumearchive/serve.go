@@ -153,7 +153,7 @@ func Export(l Leader, w http.ResponseWriter, r *http.Request) (err error) {
 	}
 	return j.run(w, r, func(link *volumecopy.Link) (volumecopy.Result, error) {
 		if httpapi.Flag(r, "synchronized") {
-			e.Barrier = link.Barrier
+			e.WaitAt = link.WaitAt
 		}
 		result, err := volumecopy.Client{Dial: l.Dial}.Export(link.Context(), j.node, e, link, link.Report)
 		return result, j.failed(err)
@@ -218,7 +218,7 @@ func (j *job) planExport(snap *cluster.Snapshot, info volumecopy.Info, spare boo
 	}
 	const bytesPerSecond = 200 << 20 // beyond this, the pause would be in vain
 	switch {
-	case len(j.plan.Pauses) == 0 || info.Bytes+volumecopy.Headroom <= info.Free:
+	case !info.PausesForTransfer():
 	case float64(info.Data) > pause.Seconds()*bytesPerSecond:
 		return j.refuse("it is in use, the node has no space for a copy of %s (%s free), and a pause of %s is too "+
 			"short to send it; free some space there, raise --max-pause, or scale its services to 0",

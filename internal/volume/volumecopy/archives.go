@@ -15,9 +15,8 @@ type Export struct {
 	Spare bool
 	// MaxPause is 0 for [DefaultMaxPause].
 	MaxPause time.Duration
-	// Barrier, if set, synchronizes the export with others: see [ExportBarriers]. The node then pauses only once, and
-	// leaves retries to the caller.
-	Barrier func() error
+	// WaitAt, if set, synchronizes the export with others: see [Stage] and [Link.WaitAt].
+	WaitAt func(Barrier) (retry bool, err error)
 }
 
 // Export writes a tar archive of the volume as it was at one moment. If the volume has writers, the node makes a copy
@@ -30,17 +29,18 @@ func (c Client) Export(
 		return Result{}, err
 	}
 	defer p.Close()
-	req := Request{Op: OpExport, Volumes: e.With, Spare: e.Spare, MaxPause: e.MaxPause, Synchronized: e.Barrier != nil}
+	req := Request{Op: OpExport, Volumes: e.With, Spare: e.Spare, MaxPause: e.MaxPause, Synchronized: e.WaitAt != nil}
 	req.ID, req.Volume = e.ID, e.Volume
 	a, err := p.ask(req, w, progress)
-	for err == nil && a.AtBarrier {
-		if e.Barrier == nil {
+	for err == nil && a.Barrier != nil {
+		if e.WaitAt == nil {
 			return Result{}, errOutOfOrder
 		}
-		if err := e.Barrier(); err != nil {
+		next := Request{Op: OpContinue}
+		if next.Retry, err = e.WaitAt(*a.Barrier); err != nil {
 			return Result{}, err
 		}
-		a, err = p.ask(Request{Op: OpContinue}, w, progress)
+		a, err = p.ask(next, w, progress)
 	}
 	return a.Result, err
 }

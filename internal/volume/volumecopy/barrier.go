@@ -1,33 +1,50 @@
 package volumecopy
 
-// ExportBarriers is how often a synchronized export waits for those on other nodes: when it is ready to pause the
-// writers, and while they are paused. The first barrier keeps the pauses short. The second makes them overlap, so that
-// the archives are what a power failure of all the nodes would leave. No data is sent before the last one.
-const ExportBarriers = 2
+// Stage is a point at which a synchronized export waits until those on other nodes have reached or passed it. This
+// makes their pauses overlap, so that the archives are what a power failure of all the nodes would leave.
+type Stage int
 
-// Barrier reports that an export has reached a barrier, and waits for [Link.Continue] on the other side.
-func (l *Link) Barrier() error {
-	if err := l.Send(Answer{AtBarrier: true}); err != nil {
-		return err
+// The stages of one attempt, in order. An export that has no writers, or cannot pause them, skips to the last.
+const (
+	StageCopied   Stage = iota + 1 // the bulk of the data is copied; it catches up next, which keeps the pause short
+	StageReady                     // it pauses the writers next
+	StagePaused                    // it reads the last changes next
+	StageCaptured                  // the writers run again; it sends its archives next, or retries
+)
+
+// Barrier is where a synchronized export waits for [OpContinue].
+type Barrier struct {
+	Stage Stage
+	// TooBusy says that the attempt has failed. Without a retry, the export ends with that refusal.
+	TooBusy bool `json:",omitempty"`
+}
+
+// WaitAt reports a barrier, and returns the argument of the other side's [Link.Continue].
+func (l *Link) WaitAt(b Barrier) (retry bool, err error) {
+	if err := l.Send(Answer{Barrier: &b}); err != nil {
+		return false, err
 	}
 	var req Request
 	if err := l.Receive(&req, nil); err != nil {
-		return err
+		return false, err
 	}
 	if req.Op != OpContinue {
-		return errOutOfOrder
+		return false, errOutOfOrder
 	}
-	return nil
+	return req.Retry, nil
 }
 
-// AwaitBarrier returns when the other side has called [Link.Barrier], or has failed.
-func (l *Link) AwaitBarrier() error {
+// NextBarrier returns when the other side has called [Link.WaitAt], or has failed.
+func (l *Link) NextBarrier() (Barrier, error) {
 	a, err := l.Await(nil, nil)
-	if err == nil && !a.AtBarrier {
-		return errOutOfOrder
+	if err != nil {
+		return Barrier{}, err
 	}
-	return err
+	if a.Barrier == nil {
+		return Barrier{}, errOutOfOrder
+	}
+	return *a.Barrier, nil
 }
 
-// Continue lets the other side pass its barrier.
-func (l *Link) Continue() error { return l.Send(Request{Op: OpContinue}) }
+// Continue lets the other side pass its barrier. At [StageCaptured], retry starts another attempt.
+func (l *Link) Continue(retry bool) error { return l.Send(Request{Op: OpContinue, Retry: retry}) }

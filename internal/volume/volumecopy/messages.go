@@ -1,6 +1,9 @@
 package volumecopy
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Transfer names a move or copy.
 type Transfer struct {
@@ -40,7 +43,7 @@ type Info struct {
 	Elsewhere bool `json:",omitempty"`
 	// ExportsTogether says that the node's version knows [Export.With].
 	ExportsTogether bool `json:",omitempty"`
-	// Synchronizes says that it knows [Export.Barrier]. So does the leader, because an older one drops this field.
+	// Synchronizes says that it knows [Export.WaitAt]. So does the leader, because an older one drops this field.
 	Synchronizes bool `json:",omitempty"`
 }
 
@@ -61,6 +64,12 @@ func (i Info) Running() (users []User) {
 		}
 	}
 	return users
+}
+
+// PausesForTransfer reports whether an export must pause the writers until it has sent all data, for lack of space for
+// a local copy.
+func (i Info) PausesForTransfer() bool {
+	return i.Bytes+Headroom > i.Free && slices.ContainsFunc(i.Running(), func(u User) bool { return u.Writes })
 }
 
 // Copy is a whole copy of a volume.

@@ -49,8 +49,9 @@ type Request struct {
 	Volumes []string `json:",omitempty"`
 	// Spare says that the target or the export is the spare copy.
 	Spare bool `json:",omitempty"`
-	// Synchronized makes an export wait at [ExportBarriers] barriers.
+	// Synchronized makes an export wait at each [Stage]. For Retry, see [Link.Continue].
 	Synchronized bool `json:",omitempty"`
+	Retry        bool `json:",omitempty"`
 	// Unused says that no container may use the source.
 	Unused bool `json:",omitempty"`
 	// Source describes the source to the target.
@@ -66,12 +67,11 @@ type Answer struct {
 	Progress *Progress `json:",omitempty"`
 	Refusal  *Refusal  `json:",omitempty"`
 	// Error is a failure that may pass.
-	Error     string `json:",omitempty"`
-	Info      Info   `json:",omitzero"`
-	Result    Result `json:",omitzero"`
-	Activated bool   `json:",omitempty"`
-	// AtBarrier says that a synchronized export waits for [OpContinue].
-	AtBarrier bool `json:",omitempty"`
+	Error     string   `json:",omitempty"`
+	Info      Info     `json:",omitzero"`
+	Result    Result   `json:",omitzero"`
+	Activated bool     `json:",omitempty"`
+	Barrier   *Barrier `json:",omitempty"`
 }
 
 // Reply ends a request with an answer or an error.

@@ -74,8 +74,8 @@ func (c *conversation) export() (r volumecopy.Result, err error) {
 		}
 		cure += ", or make room for a copy on its node's disk"
 	}
-	for range volumecopy.ExportBarriers { // there is nothing to pause, and the watch notices a start
-		if err := c.barrier(); err != nil {
+	if c.req.Synchronized { // there is nothing to pause, and the watch notices a start
+		if err := c.withOtherNodes(func() error { return nil }); err != nil {
 			return r, err
 		}
 	}
@@ -87,22 +87,6 @@ func (c *conversation) export() (r volumecopy.Result, err error) {
 	}
 	r.Taken = time.Now()
 	return r, nil
-}
-
-// barrier waits for the other nodes of a synchronized export.
-func (c *conversation) barrier() error {
-	if !c.req.Synchronized {
-		return nil
-	}
-	return c.link.Barrier()
-}
-
-// readyToPause is the first barrier. It lets starting writers become healthy while no other node is paused yet.
-func (c *conversation) readyToPause(volumes []volume) error {
-	if err := c.awaitStarted(c.ctx, volumes); err != nil {
-		return err
-	}
-	return c.barrier()
 }
 
 func (c *conversation) hasRoomToCopy(dirs []string) (bool, error) {
@@ -134,11 +118,12 @@ func (c *conversation) exportInUse(volumes []volume, dirs []string) (r volumecop
 		defer local.add(dir, staged).close()
 		copies = append(copies, staged)
 	}
-	copyVolumes := volumecopy.Consistent
-	if c.req.Synchronized { // a retry must include the other nodes
-		copyVolumes = volumecopy.ConsistentOnce
+	if c.req.Synchronized {
+		err = c.withOtherNodes(func() error { return volumecopy.ConsistentOnce(synchronizedCopy{local}) })
+	} else {
+		err = volumecopy.Consistent(local)
 	}
-	if err := copyVolumes(local); err != nil {
+	if err != nil {
 		return r, err
 	}
 	r, err = c.sendArchives(c.ctx, copies, nil)
@@ -148,14 +133,11 @@ func (c *conversation) exportInUse(volumes []volume, dirs []string) (r volumecop
 
 // exportPaused is for a disk without room for a copy. The whole archive must be sent within the limit of a pause.
 func (c *conversation) exportPaused(volumes []volume, dirs []string) (r volumecopy.Result, err error) {
-	if err := c.readyToPause(volumes); err != nil {
-		return r, err
+	if c.req.Synchronized { // the pause would also have to cover the other nodes' transfers
+		return r, volumecopy.Refuse(volumecopy.NoSpace, "the node no longer has space for a copy; free some space there")
 	}
 	paused, err := c.whilePaused(c.ctx, volumes, c.req.MaxPause, func(watch *writeWatch) (err error) {
 		taken := time.Now()
-		if err := c.barrier(); err != nil {
-			return err
-		}
 		r, err = c.sendArchives(watch.ctx, dirs, watch.confirm)
 		r.Taken = taken
 		return err

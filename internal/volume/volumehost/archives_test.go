@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -161,51 +160,4 @@ func TestVolumesAreExportedAtOneMoment(t *testing.T) {
 			t.Errorf("%d pauses", pauses)
 		}
 	})
-}
-
-func TestSynchronizedExport(t *testing.T) {
-	lost := errors.New("the command has ended")
-	for _, c := range []struct {
-		name   string
-		writer bool
-		atLast func(*world) error // runs at the last barrier
-		want   func(error) bool
-	}{
-		{"in use", true, func(*world) error { return nil }, func(err error) bool { return err == nil }},
-		{"unused", false, func(*world) error { return nil }, func(err error) bool { return err == nil }},
-		{"interrupted", true, func(*world) error { return lost }, func(err error) bool { return errors.Is(err, lost) }},
-		{"resumed early", true, func(w *world) error {
-			w.a.with(func() { w.a.containers["db.1"].state.Paused = false })
-			return nil
-		}, func(err error) bool { return volumecopy.CodeOf(err) == volumecopy.TooBusy }},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			w := newWorld(t)
-			if c.writer {
-				w.a.run("db.1")
-			}
-			isPaused := func() bool { return c.writer && w.a.paused("db.1") }
-			var archive bytes.Buffer
-			var paused []bool
-			e := exportOfDB
-			e.Barrier = func() error {
-				if archive.Len() > 0 {
-					t.Error("data came before a barrier")
-				}
-				if paused = append(paused, isPaused()); len(paused) == volumecopy.ExportBarriers {
-					return c.atLast(w)
-				}
-				return nil
-			}
-			_, err := w.Export(t.Context(), "a", e, &archive, nil)
-			if !c.want(err) || !slices.Equal(paused, []bool{false, c.writer}) {
-				t.Fatalf("paused at the barriers: %v; error: %v", paused, err)
-			}
-			wait.For(t, "the writer runs", func() bool { return !isPaused() })
-			if err == nil {
-				must(t, w.importOnB(&archive, volumecopy.Import{}))
-				w.expect(w.b.dir("db"), first)
-			}
-		})
-	}
 }

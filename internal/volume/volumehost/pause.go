@@ -40,6 +40,9 @@ func (h *Host) whilePaused(
 	ctx context.Context, volumes []volume, limit time.Duration, read func(*writeWatch) error,
 ) (paused time.Duration, err error) {
 	limit = cmp.Or(limit, volumecopy.DefaultMaxPause)
+	if err := h.awaitStarted(ctx, volumes); err != nil {
+		return 0, err
+	}
 	// Two volumes may share a writer, and the second pause would take the first for a user's.
 	endTurn := sync.OnceFunc(func() { <-h.pauser.turn })
 	select {

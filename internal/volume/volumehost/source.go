@@ -112,10 +112,10 @@ func (c *conversation) capture(
 ) (r volumecopy.Result, err error) {
 	p.Paused = true
 	c.link.Report(p)
-	if err := c.readyToPause(volumes); err != nil {
-		return r, err
-	}
 	r.Paused, err = c.whilePaused(c.ctx, volumes, limit, func(watch *writeWatch) error {
+		if err := c.waitAt(volumecopy.StagePaused); err != nil {
+			return err
+		}
 		r.Taken = time.Now()
 		var all treecopy.Stats
 		for _, source := range sources {
@@ -125,13 +125,7 @@ func (c *conversation) capture(
 			}
 			all.Unsteady += s.Unsteady
 		}
-		if err := watch.confirm(all); err != nil || !c.req.Synchronized {
-			return err
-		}
-		if err := c.barrier(); err != nil {
-			return err
-		}
-		return watch.confirm(all) // the pause may have expired before the last node's began
+		return watch.confirm(all)
 	})
 	return r, err
 }

@@ -22,7 +22,8 @@ import (
 type export struct {
 	volumes  []archive.Volume
 	warnings []string
-	link     *volumecopy.Link // nil if the request has failed
+	link     *volumecopy.Link   // nil if the request has failed
+	barrier  volumecopy.Barrier // where it waits; zero unless it is synchronized
 	err      error
 }
 
@@ -35,20 +36,12 @@ func (r *run) startExports(ctx context.Context, volumes []archive.Volume) export
 	if len(nodes) == 1 {
 		return exports{r.startExport(ctx, volumes, false)}
 	}
-	for attempt := 1; ; attempt++ {
-		var all exports
-		for _, onNode := range nodes {
-			all = append(all, r.startExport(ctx, onNode, true))
-		}
-		for range volumecopy.ExportBarriers {
-			all.each((*volumecopy.Link).AwaitBarrier)
-			all.each((*volumecopy.Link).Continue)
-		}
-		if attempt == volumecopy.PauseAttempts || !slices.ContainsFunc(all, (*export).tooBusy) {
-			return all
-		}
-		all.close()
+	var all exports
+	for _, onNode := range nodes {
+		all = append(all, r.startExport(ctx, onNode, true))
 	}
+	all.synchronize()
+	return all
 }
 
 func (r *run) startExport(ctx context.Context, volumes []archive.Volume, synchronized bool) *export {
@@ -65,17 +58,42 @@ func (r *run) startExport(ctx context.Context, volumes []archive.Volume, synchro
 	return &export{volumes: volumes, warnings: plan.Warnings, link: link, err: err}
 }
 
-func (e *export) tooBusy() bool { return volumecopy.CodeOf(e.err) == volumecopy.TooBusy }
-
-// each runs a step of all exports that have not failed, concurrently.
-func (all exports) each(step func(*volumecopy.Link) error) {
-	var steps sync.WaitGroup
-	for _, e := range all {
-		if e.err == nil {
-			steps.Go(func() { e.err = step(e.link) })
+// synchronize returns when each export has failed, or waits to send its archives.
+func (all exports) synchronize() {
+	all.advance(0, false)
+	for attempt := 1; ; attempt++ {
+		for stage := volumecopy.StageCopied; stage < volumecopy.StageCaptured; stage++ {
+			all.advance(stage, false)
 		}
+		busy := slices.ContainsFunc(all, func(e *export) bool { return e.barrier.TooBusy })
+		if !busy || attempt == volumecopy.PauseAttempts {
+			return
+		}
+		all.advance(volumecopy.StageCaptured, true)
 	}
-	steps.Wait()
+}
+
+// advance brings the exports that wait at a stage to their next barrier.
+func (all exports) advance(from volumecopy.Stage, retry bool) {
+	var running sync.WaitGroup
+	for _, e := range all {
+		if e.barrier.Stage != from {
+			continue
+		}
+		running.Go(func() {
+			if e.release(retry); e.err == nil {
+				e.barrier, e.err = e.link.NextBarrier()
+			}
+		})
+	}
+	running.Wait()
+}
+
+// release lets an export continue if it waits at a barrier.
+func (e *export) release(retry bool) {
+	if e.barrier.Stage != 0 {
+		e.barrier, e.err = volumecopy.Barrier{}, e.link.Continue(retry)
+	}
 }
 
 func (all exports) close() {
@@ -91,7 +109,7 @@ func (r *run) readExport(e *export) (saved int, paused time.Duration, err error)
 	for _, text := range e.warnings {
 		r.warn(text)
 	}
-	if e.err != nil {
+	if e.release(false); e.err != nil {
 		return 0, 0, e.err
 	}
 	pipe, data := io.Pipe()

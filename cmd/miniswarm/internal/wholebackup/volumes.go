@@ -23,7 +23,7 @@ import (
 func (r *run) inspect(ctx context.Context, plan contents.Plan) (volumes []archive.Volume, batches []int, err error) {
 	for _, group := range plan.Groups {
 		var found []archive.Volume
-		nodes := map[string]volumecopy.Info{}
+		nodes := map[string]volumecopy.Info{} // the sum of each node's volumes
 		for _, v := range group {
 			if plan.Removed[v.NodeID] {
 				r.result.Missing = append(r.result.Missing, contents.Omit(v, "its node was removed; import the volume "+
@@ -50,39 +50,46 @@ func (r *run) inspect(ctx context.Context, plan contents.Plan) (volumes []archiv
 			case info.Unsupported != "":
 				r.result.Missing = append(r.result.Missing, contents.Omit(v, info.Unsupported))
 			default:
-				v.Labels, v.Size, nodes[v.NodeID] = info.Labels, info.Bytes, info
+				v.Labels, v.Size = info.Labels, info.Bytes
 				found = append(found, v)
+				info.Bytes += nodes[v.NodeID].Bytes
+				info.Users = append(info.Users, nodes[v.NodeID].Users...)
+				nodes[v.NodeID] = info
 			}
 		}
-		parts := splitForVersions(found, nodes)
+		parts, why := split(found, nodes)
 		for _, part := range parts {
 			volumes, batches = append(volumes, part...), append(batches, len(part))
 		}
 		if len(parts) > 1 {
-			r.warn(fmt.Sprintf("The volumes %s are not from the same point in time, because the leader or one of their "+
-				"nodes runs an older miniswarm; upgrade it.", strings.Join(locations(found), ", ")))
+			r.warn(fmt.Sprintf("The volumes %s are not from the same point in time, because %s.",
+				strings.Join(locations(found), ", "), why))
 		}
 	}
 	return volumes, batches, ctx.Err()
 }
 
-// splitForVersions divides a group into the largest parts that its nodes can export together. The volumes of a node
-// follow each other.
-func splitForVersions(group []archive.Volume, nodes map[string]volumecopy.Info) (parts [][]archive.Volume) {
-	synchronized := len(group) > 0
+// split divides a group into the parts that its nodes can export together. The volumes of a node follow each other. If
+// there are several parts, why has the cause and the remedy.
+func split(group []archive.Volume, nodes map[string]volumecopy.Info) (parts [][]archive.Volume, why string) {
 	for _, onNode := range byNode(group) {
-		node := nodes[onNode[0].NodeID]
-		synchronized = synchronized && node.Synchronizes
+		name, node := onNode[0].Node, nodes[onNode[0].NodeID]
+		switch {
+		case !node.Synchronizes:
+			why = name + " or the leader runs an older miniswarm; upgrade it"
+		case node.PausesForTransfer():
+			why = name + " has no space for a copy; free some space there"
+		}
 		if node.ExportsTogether {
 			parts = append(parts, onNode)
 		} else {
 			parts = slices.AppendSeq(parts, slices.Chunk(onNode, 1))
 		}
 	}
-	if synchronized {
-		return [][]archive.Volume{slices.Concat(parts...)}
+	if why == "" && len(parts) > 1 {
+		parts = [][]archive.Volume{slices.Concat(parts...)}
 	}
-	return parts
+	return parts, why
 }
 
 // byNode returns the volumes of each node, in the order in which the nodes first appear.

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/miniswarm/miniswarm/internal/api"
@@ -24,7 +23,6 @@ import (
 
 // manager answers for volumes whose names say what is the matter with them.
 func manager() http.Handler {
-	var attempts atomic.Int32 // to export the volume "busy-twice"
 	mux := http.NewServeMux()
 	mux.HandleFunc(string(api.VolumeContents), func(w http.ResponseWriter, r *http.Request) {
 		name := r.PathValue("name")
@@ -33,6 +31,8 @@ func manager() http.Handler {
 			Exists: name != "gone", Elsewhere: name == "nfs", ExportsTogether: !strings.HasPrefix(name, "old"),
 			Synchronizes: !strings.HasPrefix(name, "old") && r.PathValue("id") != "v0.5",
 		}
+		info.Bytes, info.Free = 1, volumecopy.Headroom+2 // space for copies of two volumes
+		info.Users = []volumecopy.User{{Running: true, Writes: true}}
 		if name == "nfs" || name == "old-nfs" || name == "hidden" {
 			info.Unsupported = "it cannot be read"
 		}
@@ -49,14 +49,8 @@ func manager() http.Handler {
 		}
 		defer link.Close()
 		_ = link.Send(api.ArchivePlan{Outdated: r.PathValue("name") == "moved"})
-		if name := r.PathValue("name"); httpapi.Flag(r, "synchronized") {
-			_ = link.Barrier()
-			if name == "busy" || name == "busy-twice" && attempts.Add(1) <= 2 {
-				_ = link.Reply(volumecopy.Answer{}, volumecopy.Refuse(volumecopy.TooBusy, "the pause has expired"))
-				link.Finish()
-				return
-			}
-			_ = link.Barrier()
+		for retry := httpapi.Flag(r, "synchronized"); retry; {
+			retry, _ = link.WaitAt(volumecopy.Barrier{Stage: volumecopy.StageCaptured, TooBusy: r.PathValue("name") == "busy"})
 		}
 		for _, name := range append([]string{r.PathValue("name")}, r.URL.Query()["with"]...) {
 			out := tar.NewWriter(link)
@@ -129,7 +123,7 @@ func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
 			"[1] [declared-db] [declared-hidden] <nil> false"},
 		{"db1+db2@b+log1 web", Options{}, "[3 1] [db1 log1 db2 web] [] <nil> false"},
 		{"db1+db2@v0.5+log1", Options{}, "[2 1] [db1 log1 db2] [] <nil> true"},
-		{"db1+busy-twice@b", Options{}, "[2] [db1 busy-twice] [] <nil> false"},
+		{"db1+log1+wal1+db2@b", Options{}, "[3 1] [db1 log1 wal1 db2] [] <nil> true"},
 		{"db1+busy@b+moved@c+down@d+db2@e", Options{}, "[4] [db1 db2] [down busy moved] <nil> false"},
 		{"cut web", Options{}, "no backup"},
 		{"busy web", Options{Command: "restic"}, "no backup"},
