@@ -145,7 +145,7 @@ func (l *Lab) Fail(ctx context.Context, host string) error {
 		}
 		thawed := endFaults(ctx, l.dir, h, 0)
 		kept := l.loseUnsynced(h)
-		if err := errors.Join(thawed, h.Init.kill(ctx)); err != nil {
+		if err := errors.Join(thawed, thawContainers(l.dir, h), h.Init.kill(ctx)); err != nil {
 			return withStep(fmt.Errorf("host %s is disconnected, but may still be running: %w", host, err),
 				"Repeat the command.")
 		}

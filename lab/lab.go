@@ -350,7 +350,7 @@ func removeAll(ctx context.Context, dir string) error {
 		recorded = append(recorded, r.Registry)
 		for _, h := range r.Hosts {
 			// Processes that are frozen or wait for a blocked disk cannot end.
-			errs = append(errs, endFaults(ctx, dir, h, 0))
+			errs = append(errs, endFaults(ctx, dir, h, 0), thawContainers(dir, h))
 			recorded = append(recorded, h.Init)
 		}
 	}

@@ -167,6 +167,27 @@ func endFaults(ctx context.Context, dir string, h hostRecord, cpus float64) erro
 	return errors.Join(errs...)
 }
 
+// thawContainers resumes the paused containers of a host. With cgroup v1, a frozen process survives SIGKILL, and a
+// group stays frozen when its parent is thawed.
+func thawContainers(dir string, h hostRecord) error {
+	root, unified := hierarchy("freezer")
+	if unified {
+		return nil
+	}
+	return filepath.WalkDir(filepath.Join(root, hostGroup(dir, h.Name)), func(at string, d fs.DirEntry, err error) error {
+		if err == nil && d.Name() == "freezer.state" {
+			var state []byte
+			if state, err = os.ReadFile(at); err == nil && string(state) != "THAWED\n" {
+				err = os.WriteFile(at, []byte("THAWED"), 0)
+			}
+		}
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENODEV) { // the container has exited
+			return nil
+		}
+		return err
+	})
+}
+
 // innerPath returns the machine's path to a file in the mount namespace of a host.
 func innerPath(h hostRecord, path string) string {
 	return filepath.Join("/proc", strconv.Itoa(h.Init.PID), "root", path)

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -37,5 +38,18 @@ func TestBackupPausesReplicasTogether(t *testing.T) {
 	}
 	if slices.Max(paused) > slices.Min(resumed) {
 		t.Errorf("the pauses do not overlap: they began at %v, and ended at %v", paused, resumed)
+	}
+}
+
+// A power failure may come during a backup's pause.
+func TestHostWithPausedContainerLosesPower(t *testing.T) {
+	c := ownCluster(t, "frozen", lab.Options{Nodes: 1, Managers: 1, Cluster: true})
+	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
+	defer cancel()
+	if out, err := c.Output(ctx, "vm1", "sh", "-ec", "docker pause $(docker run -d "+c.witness+":1)"); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	if err := c.Fail(ctx, "vm1"); err != nil {
+		t.Fatal(err)
 	}
 }
