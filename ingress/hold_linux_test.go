@@ -82,7 +82,6 @@ func TestHeldConnectionsReachTheSuccessor(t *testing.T) {
 				route(starting)
 				refused(starting.space, at(virtual, 9000))
 			case "no container":
-				h.run("sysctl", "-w", "net.ipv4.neigh."+plan.BridgeName(backID)+".retrans_time_ms=50")
 				starting.run("ip", "addr", "del", starting.back.String()+"/24", "dev", "eth1")
 				starting.run("ip", "route", "replace", "default", "via", h.gateway(ingressSubnet).String())
 				route(starting)
@@ -114,6 +113,14 @@ func TestHeldConnectionsReachTheSuccessor(t *testing.T) {
 				return nil
 			})
 
+			if meanwhile == "no container" {
+				// An exited replica leaves the routes before its successor runs. SYNs that wait for its address
+				// fail when ARP gives up, which only a hold that is still in place can hide.
+				route()
+				wait.For(t, "ARP gives up", func() bool {
+					return !strings.Contains(h.run("ip", "neigh", "show", starting.back.String()), "INCOMPLETE")
+				})
+			}
 			held = nil
 			route(successor)
 			for path, result := range results {
