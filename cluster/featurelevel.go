@@ -24,9 +24,9 @@ const (
 	CurrentFeatureLevel FeatureLevel = 5
 )
 
-// Version returns the number of the release that brought the level. Two releases share the base level.
+// Version returns the numbers of the releases that have the level.
 func (l FeatureLevel) Version() string {
-	known := map[FeatureLevel]string{1: "0.1 or 0.2", 2: "0.3", 3: "0.4", 4: "0.5", 5: "0.6"}
+	known := map[FeatureLevel]string{1: "0.1 or 0.2", 2: "0.3", 3: "0.4", 4: "0.5", 5: "0.6 or 0.7"}
 	return cmp.Or(known[l], fmt.Sprintf("feature level %d", l))
 }
 
@@ -145,8 +145,9 @@ type FeatureLevelError struct {
 }
 
 func (e *FeatureLevelError) Error() string {
+	first, _, _ := strings.Cut(e.Feature.Level.Version(), " or ")
 	return fmt.Sprintf("%s needs a newer miniswarm (%s or later) on every manager; upgrade miniswarm on %s first",
-		e.Feature.Name, e.Feature.Level.Version(), strings.Join(e.Nodes, ", "))
+		e.Feature.Name, first, strings.Join(e.Nodes, ", "))
 }
 
 // CheckFeature returns a [*FeatureLevelError] if the cluster has not used the feature's level yet, and a manager does

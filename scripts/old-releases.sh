@@ -7,9 +7,9 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 root=/var/lib/miniswarm-releases
-commits=(16071de ab99e912 ad0ced6d 0a9e312a)
+commits=(16071de ab99e912 ad0ced6d 0a9e312a 9276f4d1)
 # From 0.5 on, a release reports its number with its commit.
-declare -A numbers=([0a9e312a]=0.5)
+declare -A numbers=([0a9e312a]=0.5 [9276f4d1]=0.6)
 
 die() {
 	echo "setup: $*" >&2

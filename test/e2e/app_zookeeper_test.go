@@ -24,8 +24,6 @@ func init() {
 		oneOff:         []string{"zookeeper_zoo1", "zkCli.sh", "-server", "zoo2:2181", "ls", "/zookeeper"},
 		oneOffPrints:   "[config, quota]",
 		replicated:     true,
-		// Under 0.5, a member's own name leads to its ingress address at random, and it listens there.
-		brokenBeforeUpgrade: []string{"zoo1", "zoo2", "zoo3"},
 		connect: func(_ context.Context, a *appAccess) (recordClient, error) {
 			return &zooClient{access: a}, nil
 		},

@@ -48,8 +48,6 @@ type application struct {
 	snapshot       string // the file that it saves now and then, if it keeps newer records only in memory
 	sharesVolume   bool   // the replicas of scales need one volume
 
-	// brokenBeforeUpgrade has the services that do not work under the latest release, and need a restart after it.
-	brokenBeforeUpgrade []string
 	// master is set if the application fails over. It returns the service that takes the writes, once all running
 	// members agree.
 	master func(*testing.T, *week) (string, error)

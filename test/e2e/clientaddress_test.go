@@ -9,12 +9,17 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// Through a virtual IP, a server sees its client's address and can call it back: first on a node of the latest release,
-// then after that node's upgrade.
-func TestServerSeesItsClientContainer(t *testing.T) {
+func TestServerSeesItsClientContainer(t *testing.T) { testClientAddress(t, latestRelease, true) }
+
+// 0.5 replaces the address of a client with that of its node.
+func TestClientAddressBesideLevel4Release(t *testing.T) { testClientAddress(t, level4Release, false) }
+
+// Through a virtual IP, a server sees its client's address and can call it back: first on a node of a release, then
+// after that node's upgrade.
+func testClientAddress(t *testing.T, commit string, releaseKeepsAddress bool) {
 	c := ownCluster(t, "client", lab.Options{Nodes: 2})
 	c.managers, c.workers = []string{"vm1"}, []string{"vm2"}
-	c.downgrade(t, "vm2", releasedBinary(t, latestRelease), latestRelease)
+	c.downgrade(t, "vm2", releasedBinary(t, commit), commit)
 	c.createCluster(t)
 	c.typed(t, "network create --driver overlay --ipv6 --subnet fd00:1::/64 plain")
 	c.typed(t, "network create --driver overlay --ipv6 --subnet fd00:2::/64 --opt encrypted --internal secret")
@@ -50,10 +55,10 @@ func TestServerSeesItsClientContainer(t *testing.T) {
 		}
 	}
 	for _, client := range clients {
-		check(client, client.host == "vm1")
+		check(client, client.host == "vm1" || releaseKeepsAddress)
 	}
 	c.allowSilence(t)
-	c.upgrade(t, "vm2", latestRelease)
+	c.upgrade(t, "vm2", commit)
 	c.waitAllReady(t)
 	for _, client := range clients {
 		check(client, true)

@@ -12,7 +12,7 @@ import (
 
 // A daemon with 512 open files outlives specs that would need more, whether 0.5 has stored them or they are new.
 func TestSpecsCannotUseUpOpenFiles(t *testing.T) {
-	const release = "0a9e312a" // the last one that accepts any number of ports
+	const release = level4Release // the last one that accepts any number of ports
 	c := ownCluster(t, "files", lab.Options{Nodes: 1, Cluster: true})
 	c.managers, c.workers = []string{"vm1"}, nil
 	deploy := func(stack, ports string) commandResult {

@@ -10,11 +10,12 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// Doctor names a path that silently drops large packets, and its hint ends the hang. One end runs the latest release.
+// Doctor names a path that silently drops large packets, and its hint ends the hang. One end runs 0.5, which
+// lacks the check.
 func TestDoctorFindsThePathMTU(t *testing.T) {
 	c := ownCluster(t, "mtu", lab.Options{Nodes: 2, Cluster: true})
 	c.managers, c.workers = []string{"vm1"}, []string{"vm2"}
-	c.downgrade(t, "vm2", releasedBinary(t, latestRelease), latestRelease)
+	c.downgrade(t, "vm2", releasedBinary(t, level4Release), level4Release)
 	c.waitAllReady(t)
 	c.miniswarm(t, "vm1", "stack", "deploy", "app", "-c", writeFile(t, "compose.yml", fmt.Sprintf(`services:
   client: {image: %[1]q, deploy: {placement: {constraints: [node.hostname==vm1]}}}

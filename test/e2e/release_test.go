@@ -21,8 +21,11 @@ const baseLevelRelease = "ab99e912"
 // level3Release is 0.4.
 const level3Release = "ad0ced6d"
 
+// level4Release is 0.5.
+const level4Release = "0a9e312a"
+
 // latestRelease is the commit from which most users upgrade.
-const latestRelease = "0a9e312a"
+const latestRelease = "9276f4d1"
 
 // releasedBinary returns the command of an earlier commit. A script builds it beforehand, because a compiler beside the
 // labs would starve their daemons.
@@ -73,7 +76,8 @@ func (c *testCluster) restartAfter(t *testing.T, host string, command ...string)
 
 func TestUpgradeFromFirstRelease(t *testing.T)  { testUpgradeFrom(t, firstRelease, "0.1") }
 func TestUpgradeFromLevel3Release(t *testing.T) { testUpgradeFrom(t, level3Release, "0.4") }
-func TestUpgradeFromLatestRelease(t *testing.T) { testUpgradeFrom(t, latestRelease, "0.5") }
+func TestUpgradeFromLevel4Release(t *testing.T) { testUpgradeFrom(t, level4Release, "0.5") }
+func TestUpgradeFromLatestRelease(t *testing.T) { testUpgradeFrom(t, latestRelease, "0.6") }
 
 // testUpgradeFrom upgrades a cluster of a release node by node. No request fails and no container restarts. After each
 // step, all nodes take part in an update, whichever version leads.

@@ -166,9 +166,6 @@ func (w *week) live(t *testing.T, row *[]string) {
 			if stops != nil {
 				cell = w.expectExplained(t, seen, stops())
 			}
-			if step.name == "upgrade" && len(w.app.brokenBeforeUpgrade) > 0 {
-				cell = "restart" // no client has run meanwhile
-			}
 			alive = true
 		})
 		if !passed {
@@ -201,11 +198,9 @@ func (w *week) takeStock(t *testing.T, step weekStep, told int) clientView {
 		}
 		return nil
 	})
-	if step.name != "upgrade" { // under 0.5, the members have learned wrong addresses of each other
-		w.writingService(t)
-		if w.app.rejoined != nil {
-			eventually(t, "the members are ready for a failover", stepTimeout, func() error { return w.app.rejoined(t, w) })
-		}
+	w.writingService(t)
+	if w.app.rejoined != nil {
+		eventually(t, "the members are ready for a failover", stepTimeout, func() error { return w.app.rejoined(t, w) })
 	}
 	w.waitForRecords(t)
 	w.expectRecords(t)

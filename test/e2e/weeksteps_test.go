@@ -55,27 +55,9 @@ func (w *week) upgradeCluster(t *testing.T) {
 		w.downgrade(t, host, old, latestRelease)
 	}
 	w.startCluster(t)
-	if len(w.app.brokenBeforeUpgrade) > 0 {
-		w.upgradeBrokenApplication(t)
-		return
-	}
 	w.open(t, true)
 	eventually(t, "the client works", appLimit, w.records.works(10))
 	w.records.take() // what it has seen so far tells of the latest release
-	w.upgradeNodes(t)
-}
-
-// The upgrade restarts nothing, so it cannot repair an application. A restart afterwards must.
-func (w *week) upgradeBrokenApplication(t *testing.T) {
-	w.must(t, "stack", "deploy")
-	w.upgradeNodes(t)
-	for _, service := range w.app.brokenBeforeUpgrade {
-		w.must(t, "service", "update", "--force", w.name+"_"+service)
-	}
-	w.startClient(t, false)
-}
-
-func (w *week) upgradeNodes(t *testing.T) {
 	before := w.containers(t)
 	w.must(t, "backup", filepath.Join(t.TempDir(), "before-upgrade.backup"))
 	w.nodeByNode(t, func(host string) { w.upgrade(t, host, latestRelease) })
