@@ -188,42 +188,10 @@ func (r Replica) configure() error {
 	everything := netip.PrefixFrom(netip.IPv6Unspecified(), 0)
 	err = errors.Join(err, k.nl.AddrReplace(link, &netlink.Addr{IPNet: own, Flags: unix.IFA_F_NODAD}),
 		k.addRoute(plan.Route{Table: replyTable, Dst: everything, Via: r.Via, Device: device}))
-	for _, rule := range replyRules(own, r.Ports) {
-		if failed := k.nl.RuleAdd(rule); !errors.Is(failed, fs.ErrExist) {
+	for _, rule := range replyRules(r.Addr6, r.Ports) {
+		if _, failed := rule.request().Execute(unix.NETLINK_ROUTE, 0); !errors.Is(failed, fs.ErrExist) {
 			err = errors.Join(err, failed)
 		}
 	}
 	return err
-}
-
-// replyTable is the routing table for replies inside a container.
-const replyTable = routeProtocol
-
-// replyRules selects replyTable for replies to clients of the ports.
-func replyRules(own *net.IPNet, ports []plan.PortKey) (rules []*netlink.Rule) {
-	add := func(priority, table int, k plan.PortKey) *netlink.Rule {
-		r := netlink.NewRule()
-		r.Family, r.Priority, r.Table, r.IPProto = unix.AF_INET6, priority, table, int(k.Protocol)
-		if k.Port != 0 {
-			r.Sport = netlink.NewRulePortRange(k.Port, k.Port)
-		}
-		rules = append(rules, r)
-		return r
-	}
-	const beforeMain, afterMain = 4200, 42000
-	for _, k := range ports {
-		if k.Protocol == plan.TCP {
-			add(beforeMain, replyTable, k).Src = own
-			continue
-		}
-		// A UDP server replies without choosing its address, also to clients on its other networks.
-		add(beforeMain, unix.RT_TABLE_MAIN, k).SuppressPrefixlen = 0
-		add(beforeMain+1, replyTable, k)
-	}
-	// ICMP and path MTU discovery need a route without a port. The container's own connections must not find it.
-	for _, p := range []plan.Protocol{plan.TCP, plan.UDP} {
-		add(afterMain, 0, plan.PortKey{Protocol: p}).Type = unix.FR_ACT_UNREACHABLE
-	}
-	add(afterMain+1, replyTable, plan.PortKey{}).Src = own
-	return rules
 }
