@@ -23,6 +23,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/taskdb"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/ingress/nft"
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
@@ -105,6 +106,8 @@ type Config struct {
 	ListenAddresses func(pid int) (map[uint16][]netip.Addr, error)
 	// Announce is normally the function [docker.Announce]. It may be nil.
 	Announce func(containerID string, pid int, addrs []netip.Addr) error
+	// Redirect is normally the function [docker.Redirect]. It may be nil.
+	Redirect func(containerID string, pid int, r nft.Redirect) error
 	// ForgetClosed is called with the addresses of a drained container before it is stopped, see
 	// ingress.Mesh.ForgetClosed. It may be nil.
 	ForgetClosed func(ctx context.Context, addrs []netip.Addr) error
@@ -344,6 +347,7 @@ func (a *Agent) newRuntime(secrets *secretStore) *docker.Runtime {
 
 		ListenAddresses: a.cfg.ListenAddresses,
 		Announce:        a.cfg.Announce,
+		Redirect:        a.cfg.Redirect,
 		ForgetClosed:    a.cfg.ForgetClosed,
 		Slots:           make(chan struct{}, max(minSlots, slotsPerCPU*runtime.NumCPU())),
 		Logger:          a.log,

@@ -116,7 +116,7 @@ func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks)
 	m.names = names.New(names.Config{Logger: m.logger})
 	cfg.Names, cfg.WireGuard, cfg.Proxy = m.names, m.wireGuard, proxy
 	cfg.HostRanges, networks.Check = m.node.hostRanges, ingress.CheckNewBridge
-	cfg.Announce = docker.Announce
+	cfg.Announce, cfg.Redirect = docker.Announce, docker.Redirect
 	networks.HasDevice = docker.HasDevice
 	networks.IPv6, cfg.ForgetClosed = mesh.IPv6(), mesh.ForgetClosed
 	return nil

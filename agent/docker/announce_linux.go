@@ -14,15 +14,7 @@ import (
 // Announce tells a running container's neighbors the addresses of each device that has one of these IPv4 addresses.
 // Neighbors learn its MAC address from that, and bridges and VXLAN devices learn where it is.
 func Announce(containerID string, pid int, addrs []netip.Addr) error {
-	namespace, err := openNamespace(containerID, pid, "net")
-	if err != nil {
-		return fmt.Errorf("find the container's network: %w", err)
-	}
-	defer unix.Close(namespace)
-	return onOwnThread(func() error {
-		if err := unix.Setns(namespace, unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("enter the container's network: %w", err)
-		}
+	return inNetworkNamespace(containerID, pid, func() error {
 		devices, err := net.Interfaces()
 		if err != nil {
 			return fmt.Errorf("list the container's devices: %w", err)

@@ -401,7 +401,7 @@ func (c *Container) connect(t *cluster.Task, n Node, networks map[string]string)
 			return fmt.Errorf("network %s of task %s is not on this node; "+
 				"if this repeats, run 'miniswarm doctor' on the node", a.Network.Spec.Name, t.ID)
 		}
-		e := network.EndpointSettings{GwPriority: gatewayPriority(t, a)}
+		var e network.EndpointSettings
 		for _, cfg := range t.Spec.Networks {
 			if cfg.Target == a.Network.ID || cfg.Target == a.Network.Spec.Name {
 				// With a DNS server for the network, the engine's answer would have the local replica only.
@@ -430,33 +430,9 @@ func (c *Container) connect(t *cluster.Task, n Node, networks map[string]string)
 	}
 	if len(c.Networks) > 1 {
 		c.relaxSourceCheck()
-		for i, a := range t.NetworksAttachments {
-			if a.Network.Spec.Ingress {
-				c.nameInterfaceLast(i) // programs advertise the address of eth0 to their peers
-			}
-		}
 	}
+	c.orderInterfaces(t.NetworksAttachments)
 	return nil
-}
-
-// gatewayPriority ranks a network of a task for the default route, and for the engine's resolver, which answers with a
-// local peer's address on the first shared network. That should not be ingress, where a peer that binds its own name
-// does not listen. But a simple UDP server replies from the address of its default route, so a published UDP port needs
-// ingress first. Replies never leave through a local network. Engines before 28 ignore the priority.
-func gatewayPriority(t *cluster.Task, a swarm.NetworkAttachment) int {
-	notTCP := func(p swarm.PortConfig) bool { return cluster.Transport(p) != swarm.PortConfigProtocolTCP }
-	ingress := slices.IndexFunc(t.NetworksAttachments, isIngress)
-	switch {
-	case isIngress(a):
-		return 1
-	case isLocal(a.Network), ingress < 0:
-		return 0
-	case NetworkMTU(a.Network) > NetworkMTU(t.NetworksAttachments[ingress].Network):
-		return 0 // the container would ask its clients for segments that do not fit through ingress
-	case t.Endpoint != nil && slices.ContainsFunc(t.Endpoint.Ports, notTCP):
-		return 0
-	}
-	return 2
 }
 
 // relaxSourceCheck lets a container with several networks receive connections from the routing mesh, which keeps the

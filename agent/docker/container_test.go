@@ -181,7 +181,8 @@ func TestTranslateNetworks(t *testing.T) {
 			{"ingress", network.EndpointSettings{GwPriority: 1,
 				DriverOpts: map[string]string{"com.docker.network.endpoint.ifname": "eth1"},
 				IPAMConfig: &network.EndpointIPAMConfig{IPv4Address: "10.0.0.7"}}},
-			{"app_default-net2", network.EndpointSettings{Aliases: []string{"api"}, GwPriority: 2,
+			{"app_default-net2", network.EndpointSettings{Aliases: []string{"api"}, GwPriority: 4,
+				DriverOpts: map[string]string{"com.docker.network.endpoint.ifname": "eth0"},
 				IPAMConfig: &network.EndpointIPAMConfig{IPv4Address: "10.0.1.7"}}}}},
 		{name: "without the data plane", node: noAddresses, attachments: both[1:], mode: "app_default-net2",
 			want: []Connection{
@@ -354,16 +355,5 @@ func TestOverlappingPoolHasAdvice(t *testing.T) {
 	if err := createNetworkError("back", refusal); !errors.Is(err, refusal) ||
 		!strings.Contains(err.Error(), "another --subnet") {
 		t.Error(err)
-	}
-}
-
-func TestAPublishedUDPPortKeepsIngressFirst(t *testing.T) {
-	for protocol, want := range map[swarm.PortConfigProtocol]bool{"tcp": false, "udp": true} {
-		task := publishedTask(swarm.ContainerSpec{})
-		task.Endpoint = &swarm.Endpoint{Ports: []swarm.PortConfig{{Protocol: protocol, TargetPort: 53}}}
-		ingress, front := task.NetworksAttachments[0], task.NetworksAttachments[1]
-		if got := gatewayPriority(task, ingress) > gatewayPriority(task, front); got != want {
-			t.Errorf("with a %s port, ingress comes first: %t, want %t", protocol, got, want)
-		}
 	}
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/ingress/nft"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
@@ -81,6 +82,8 @@ type Runtime struct {
 	Dial func(ctx context.Context, containerID string, pid int, port uint16) (net.Conn, error)
 	// Announce is normally the function [Announce]. It may be nil.
 	Announce func(containerID string, pid int, addrs []netip.Addr) error
+	// Redirect is normally the function [Redirect]. It may be nil.
+	Redirect func(containerID string, pid int, r nft.Redirect) error
 	// ForgetClosed is called with the addresses of a drained container before it is stopped, see
 	// ingress.Mesh.ForgetClosed. It may be nil.
 	ForgetClosed func(ctx context.Context, addrs []netip.Addr) error
@@ -137,6 +140,7 @@ type Controller struct {
 
 	hasIPv6Addresses bool   // guarded by mu
 	failedCheck      string // the output of the health check that made the container unhealthy; guarded by mu
+	redirectErr      error  // guarded by mu
 	pullErr          error  // why the container has the node's own image; guarded by mu
 }
 
@@ -155,7 +159,7 @@ func NewController(rt *Runtime, t *cluster.Task) (*Controller, error) {
 	}
 	c.process = mainProcess{pid: c.status.PID, mayRun: !cluster.Before(t.Status.State, swarm.TaskStateStarting)}
 	c.ports = t.Status.PortStatus
-	c.Readiness = &Readiness{changed: wakeup.New()}
+	c.Readiness = &Readiness{changed: wakeup.New(), domainsChanged: wakeup.New()}
 	_, c.ipv6 = protocol.CutIPv6(t.Status.Message)
 	c.exposed = protocol.ExposedPortsOf(t)
 	return c, nil
@@ -316,7 +320,12 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 	}
 	c.setShownHealth("") // the error of an earlier attempt has replaced it
 
-	announce := sync.OnceFunc(c.announce) // to become healthy, the container may need its peers
+	stopRedirect := func() {}
+	defer func() { stopRedirect() }()
+	setUpNetwork := sync.OnceFunc(func() {
+		c.announce() // to become healthy, the container may need its peers
+		stopRedirect = c.keepRedirect(ctx)
+	})
 
 	waited := false // for the container's listeners
 	for {
@@ -332,7 +341,7 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 			return c.exit(ctx, have)
 		}
 		c.runningEpoch = epoch
-		announce()
+		setUpNetwork()
 		switch health(have) {
 		case container.NoHealthcheck:
 			if waited {
@@ -418,6 +427,7 @@ func (c *Controller) start(ctx context.Context, id string) error {
 // Wait waits until the container has ended. It returns nil for exit code 0, and an [ExitError] otherwise. It stops a
 // container that becomes unhealthy. While the engine is gone, it watches the container's process.
 func (c *Controller) Wait(ctx context.Context) error {
+	defer c.keepRedirect(ctx)()
 	defer c.watchIPv6()()
 	defer c.repeatAnnouncement(ctx)()
 	defer c.watchPorts(ctx)()

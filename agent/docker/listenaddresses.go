@@ -20,26 +20,30 @@ func ListenAddresses(pid int) (map[uint16][]netip.Addr, error) {
 }
 
 // misboundPorts describes, with the fix, each TCP port on which the container listens only where the routing mesh and
-// the proxy do not deliver. They use its ingress address. The texts are equal for all replicas.
+// the proxy do not deliver. The texts are equal for all replicas.
 func (c *Controller) misboundPorts() map[uint16]string {
 	st, _ := c.Status()
 	if c.rt.ListenAddresses == nil || st.PID == 0 {
 		return nil
 	}
-	var ingress netip.Addr
-	if i := slices.IndexFunc(c.task.NetworksAttachments, isIngress); i >= 0 {
-		ingress = addressOf(c.task.NetworksAttachments[i])
-	}
+	redirect, _ := redirectOf(c.task)
+	isDirect := func(a netip.Addr) bool { return a == redirect.Ingress || a.IsUnspecified() }
 	isExternal := func(a netip.Addr) bool { return !a.IsLoopback() }
 	bound, _ := c.rt.ListenAddresses(st.PID) // a process that has ended listens on nothing
 	problems := make(map[uint16]string)
 	for port, addrs := range bound {
-		where := "the address of one of its networks"
+		where := "a secondary address"
 		switch {
 		case !slices.ContainsFunc(addrs, isExternal):
 			where = addrs[0].String()
-		case !ingress.IsValid(), slices.Contains(addrs, ingress), slices.ContainsFunc(addrs, netip.Addr.IsUnspecified):
+		case !redirect.Ingress.IsValid(), slices.ContainsFunc(addrs, isDirect):
 			continue
+		case slices.Contains(addrs, redirect.Own):
+			err := c.redirectError()
+			if err == nil {
+				continue
+			}
+			where = fmt.Sprintf("the address of its host name, to which connections cannot be redirected (%v)", err)
 		}
 		problems[port] = fmt.Sprintf("it listens on port %d only at %s; make it listen on 0.0.0.0:%[1]d", port, where)
 	}

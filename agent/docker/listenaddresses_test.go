@@ -32,13 +32,15 @@ func TestMessagesNameAWrongListenAddress(t *testing.T) {
 	task := &cluster.Task{Endpoint: &swarm.Endpoint{Ports: []swarm.PortConfig{{TargetPort: 81, PublishedPort: 80}}}}
 	task.NetworksAttachments = []swarm.NetworkAttachment{
 		{Network: swarm.Network{Spec: swarm.NetworkSpec{Ingress: true}}, Addresses: []string{"10.0.0.5/24"}},
+		{Addresses: []string{"10.0.1.5/24"}}, {Addresses: []string{"10.0.2.5/24"}},
 	}
 	for addresses, want := range map[string]string{
 		"0.0.0.0":            "",
 		"::":                 "",
 		"127.0.0.1 10.0.0.5": "",
 		"127.0.0.1 ::1":      "only at 127.0.0.1; make it listen on 0.0.0.0:81",
-		"127.0.0.1 10.0.1.5": "one of its networks; make it listen on 0.0.0.0:81",
+		"127.0.0.1 10.0.1.5": "",
+		"127.0.0.1 10.0.2.5": "a secondary address; make it listen on 0.0.0.0:81",
 	} {
 		open, bound := map[uint16]int{}, map[uint16][]netip.Addr{}
 		for text := range strings.FieldsSeq(addresses) {

@@ -31,6 +31,8 @@ type Readiness struct {
 	known   bool
 	cause   cluster.Cause
 	changed wakeup.Signal
+	// domainsChanged wakes keepRedirect.
+	domainsChanged wakeup.Signal
 }
 
 // Set takes a message of the leader.
@@ -40,6 +42,9 @@ func (r *Readiness) Set(next protocol.Readiness) {
 	if r.known && !r.now.Pending {
 		next.Pending, next.Expected = false, r.now.Expected
 		next.Lenient, next.Rollback = r.now.Lenient, r.now.Rollback
+	}
+	if !slices.Equal(r.now.Domains, next.Domains) {
+		r.domainsChanged.Send()
 	}
 	r.now, r.known = next, true
 	r.changed.Send()

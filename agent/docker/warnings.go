@@ -7,6 +7,7 @@ import (
 
 	cerrdefs "github.com/containerd/errdefs"
 
+	"github.com/miniswarm/miniswarm/ingress/plan"
 	"github.com/miniswarm/miniswarm/internal/service/readiness"
 )
 
@@ -28,6 +29,11 @@ func (c *Controller) Warnings() (warnings []string) {
 	open, err := c.rt.Listeners(pid)
 	if err != nil {
 		return warnings // the container has just ended, or the kernel does not tell
+	}
+	isUDP := func(p plan.PortKey) bool { return p.Protocol == plan.UDP }
+	if err := c.redirectError(); err != nil && slices.ContainsFunc(c.redirectedPorts(), isUDP) {
+		warnings = append(warnings, fmt.Sprintf("a replica may not respond at its published UDP ports: %v; "+
+			"if it does not, publish them with mode=host", err))
 	}
 	misbound := c.misboundPorts()
 	for _, port := range slices.Sorted(maps.Keys(misbound)) {

@@ -114,9 +114,8 @@ func TestDeploymentNamesWrongListenAddresses(t *testing.T) {
 		return fmt.Sprintf("%+v", c.run(t.Context(), t, "vm1", nil, "stack", "deploy", "-c", file, "bound"))
 	}
 	out := deploy("0.0.0.0")
-	expectParts(t, out, "Warning: service bound_own", "one of its networks; make it listen on 0.0.0.0:81")
 	expectParts(t, out, "from other services: it listens on port 83 only at 127.0.0.1")
-	expectNone(t, out, "Warning: service bound_all", "Warning: service bound_backend")
+	expectNone(t, out, "Warning: service bound_all", "Warning: service bound_own", "Warning: service bound_backend")
 	expectParts(t, deploy("127.0.0.1"), "not ready after 5s: it listens on port 9000 only at 127.0.0.1")
 	expectParts(t, deploy("127.0.0.1"), "miniswarm stack rollback bound")
 }

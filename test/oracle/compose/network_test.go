@@ -2,10 +2,14 @@ package compose
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
+	"net"
 	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -58,6 +62,9 @@ func observeInterfaces(_ context.Context, s *system, f *facts) error {
 				f.add("prefix length", s.current.network(i.Addr.Addr()), i.Addr.Bits())
 				if i.Name == "eth0" {
 					f.add("eth0", service, s.current.describe(i.Addr.Addr()))
+					if service != "both" { // on two declared networks, the engine chooses eth0 at random
+						f.add("eth0 has the default route", service, i.Addr.Contains(p.Gateway))
+					}
 				}
 			}
 		}
@@ -179,15 +186,35 @@ func observeBroadcast(ctx context.Context, s *system, f *facts) error {
 }
 
 func observePublishedPorts(ctx context.Context, s *system, f *facts) error {
-	for service, port := range publishedPorts {
-		for _, h := range s.hosts {
-			var reply report.Reply
-			if err := request(ctx, "tcp", netip.AddrPortFrom(h.Addr, port).String(), "/", &reply); err != nil {
-				return err
+	for protocol, ports := range publishedPorts {
+		for _, port := range ports {
+			subject := fmt.Sprint(port, "/", protocol)
+			for _, h := range s.hosts {
+				reply, err := contactPort(ctx, protocol, netip.AddrPortFrom(h.Addr, port).String())
+				if err != nil {
+					return fmt.Errorf("%s: published port %s: %w", s.name, subject, err)
+				}
+				f.add("published port", subject, reply.Service)
+				f.add("outside client's address is kept", subject, reply.Source == s.lab.MachineAddr())
 			}
-			f.add("published port", service, reply.Service)
-			f.add("outside client's address is kept", service, reply.Source == s.lab.MachineAddr())
 		}
 	}
 	return nil
+}
+
+func contactPort(ctx context.Context, protocol, addr string) (reply report.Reply, err error) {
+	if protocol == "tcp" {
+		err = request(ctx, protocol, addr, "/", &reply)
+		return reply, err
+	}
+	conn, err := net.Dial(protocol, addr)
+	if err != nil {
+		return reply, err
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(5 * time.Second)) // the stage is observed again
+	if _, err = conn.Write([]byte{0}); err == nil {
+		err = json.NewDecoder(conn).Decode(&reply)
+	}
+	return reply, err
 }

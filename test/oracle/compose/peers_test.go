@@ -19,7 +19,8 @@ var (
 		"far":  {"far-host", "far-container", "far-alias"},
 		"both": {"both.shop_front", "shop-both-1"},
 	}
-	publishedPorts = map[string]uint16{"app": 8001, "far": 8002}
+	// publishedPorts has the ports by protocol. Behind 3001 and 3002, the probe listens only on its host name.
+	publishedPorts = map[string][]uint16{"tcp": {8001, 8002, 3001, 3002}, "udp": {8002, 3002}}
 )
 
 var peerStages = []stage{

@@ -24,7 +24,8 @@
 // second address for HTTP. ONLY4 is one without IPv6. After a request for /sick/, its health check fails. One
 // for /slow/ takes a second, or as long as its query says. With BROKEN, it is healthy but answers / with the status
 // 500; see brokenStatus for other ways. HANGS is a path that it never answers. LATE is how long it waits
-// before it listens. The response to /large/ has 200 KB.
+// before it listens. The response to /large/ has 200 KB. BIND is the only host to listen on; it may name variables,
+// or be a subnet that has one of its addresses.
 package main
 
 import (
@@ -152,6 +153,17 @@ func brokenStatus(broken string, n int64) int {
 	return http.StatusInternalServerError
 }
 
+func listenHost() string {
+	host := os.ExpandEnv(os.Getenv("BIND"))
+	addrs, _ := net.InterfaceAddrs() // listening on a subnet fails
+	for _, a := range addrs {
+		if ip, subnet, _ := net.ParseCIDR(a.String()); subnet.String() == host {
+			return ip.String()
+		}
+	}
+	return host
+}
+
 func serve() error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
@@ -166,7 +178,8 @@ func serve() error {
 
 	late, _ := time.ParseDuration(os.Getenv("LATE"))
 	time.Sleep(late)
-	lines, err := net.Listen("tcp", ":8001")
+	bind := listenHost()
+	lines, err := net.Listen("tcp", bind+":8001")
 	if err != nil {
 		return err
 	}
@@ -186,7 +199,7 @@ func serve() error {
 			}()
 		}
 	}()
-	datagrams, err := net.ListenPacket("udp", ":8002")
+	datagrams, err := net.ListenPacket("udp", bind+":8002")
 	if err != nil {
 		return err
 	}
@@ -204,7 +217,7 @@ func serve() error {
 	var sick atomic.Bool
 	var requests atomic.Int64
 	broken := os.Getenv("BROKEN")
-	server := &http.Server{Addr: ":8000", Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := &http.Server{Addr: bind + ":8000", Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Upgrade") != "" {
 			echoAfterUpgrade(w, r)
 			return
@@ -232,7 +245,7 @@ func serve() error {
 		if addr == "" {
 			continue
 		}
-		also, err := net.Listen(network, addr)
+		also, err := net.Listen(network, os.ExpandEnv(addr))
 		if err != nil {
 			return err
 		}

@@ -65,7 +65,8 @@ func (p *probe) serve() {
 	if dependency := os.Getenv("DEPENDENCY"); dependency != "" {
 		p.record("reached " + get(dependency, "/").Service)
 	}
-	p.listenForPeers()
+	p.listenForPeers(port)
+	p.listenForPeers(os.Getenv("HOSTNAME") + ":3000") // like standalone Next.js
 	if delay := os.Getenv("READY_AFTER"); delay != "" {
 		time.Sleep(must(time.ParseDuration(delay)))
 	}

@@ -23,7 +23,7 @@ const (
 	timeout = 2 * time.Second
 )
 
-func (p *probe) listenForPeers() {
+func (p *probe) listenForPeers(addr string) {
 	reply := func(remote string) report.Reply {
 		return report.Reply{Service: p.service, Source: netip.MustParseAddrPort(remote).Addr()}
 	}
@@ -42,10 +42,10 @@ func (p *probe) listenForPeers() {
 		}
 		return result
 	})
-	tcp := must(net.Listen("tcp4", port))
+	tcp := must(net.Listen("tcp4", addr))
 	go func() { log.Fatal(http.Serve(tcp, mux)) }()
 
-	udp := must(net.ListenPacket("udp4", port))
+	udp := must(net.ListenPacket("udp4", addr))
 	go func() {
 		for {
 			_, from, err := udp.ReadFrom(make([]byte, 1))

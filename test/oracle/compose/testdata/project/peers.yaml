@@ -28,7 +28,7 @@ services:
     <<: *probe
     command: serve app
     hostname: app
-    ports: ["8001:8000"]
+    ports: ["8001:8000", "3001:3000"]
 
   # On another node, with published TCP and UDP ports.
   far:
@@ -37,7 +37,7 @@ services:
     hostname: far-host
     container_name: far-container
     networks: {front: {aliases: [far-alias]}}
-    ports: ["8002:8000", "8002:8000/udp"]
+    ports: ["8002:8000", "8002:8000/udp", "3002:3000", "3002:3000/udp"]
     deploy: {placement: {constraints: [node.hostname == vm2]}}
 
   pool:

@@ -1,0 +1,121 @@
+package ingress
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"os/exec"
+	"runtime"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netns"
+
+	"github.com/miniswarm/miniswarm/ingress/nft"
+	"github.com/miniswarm/miniswarm/ingress/plan"
+)
+
+var testRedirect = nft.Redirect{
+	Ingress: netip.MustParseAddr("10.0.0.2"), Own: netip.MustParseAddr("10.0.1.2"),
+	Ports: []plan.PortKey{{Protocol: plan.UDP, Port: 53}},
+}
+
+// redirectTest runs in the namespace of a container. Its client keeps one port, like that of a VPN.
+type redirectTest struct {
+	*testing.T
+	client net.Conn
+}
+
+// newRedirectTest never unlocks the thread, so that the namespaces end with the test.
+func newRedirectTest(t *testing.T, gateway string) redirectTest {
+	if os.Geteuid() != 0 {
+		t.Skip("network namespaces need root")
+	}
+	r := redirectTest{T: t}
+	runtime.LockOSThread()
+	container, err := netns.New()
+	r.check(err)
+	defer container.Close()
+	r.check(syscall.Unshare(syscall.CLONE_NEWNET))
+	const configure = `for i in 0 1 2; do ip addr add 10.0.$i.$host/24 dev net$i; ip link set net$i up; done
+		ip link set lo up; echo 2 >/proc/sys/net/ipv4/conf/all/rp_filter; `
+	r.shell(fmt.Sprintf("for i in 0 1 2; do ip link add net$i type veth peer net$i netns /proc/%d/fd/%d; done",
+		os.Getpid(), container))
+	r.shell("host=1; " + configure + "ip addr add 192.0.2.1/32 dev lo")
+	r.client, err = net.DialUDP("udp4", &net.UDPAddr{IP: net.IPv4(192, 0, 2, 1)},
+		&net.UDPAddr{IP: testRedirect.Ingress.AsSlice(), Port: 53})
+	r.check(err)
+	t.Cleanup(func() { r.client.Close() })
+	r.check(r.client.SetDeadline(time.Now().Add(time.Minute)))
+	r.check(netns.Set(container))
+	r.shell("host=2; " + configure + "ip route add default via " + gateway)
+	// The engine's resolver has such a rule, which turns on conntrack.
+	r.shell("iptables -t nat -A OUTPUT -d 127.0.0.11 -j DNAT --to 127.0.0.1")
+	return r
+}
+
+func (r redirectTest) check(err error) {
+	r.Helper()
+	if err != nil {
+		r.Fatal(err)
+	}
+}
+
+func (r redirectTest) shell(script string) {
+	r.Helper()
+	if out, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
+		r.Fatalf("%s: %v\n%s", script, err, out)
+	}
+}
+
+func (r redirectTest) exchange() error {
+	_, err := r.client.Write([]byte{0})
+	if err == nil {
+		_, err = r.client.Read(make([]byte, 1))
+	}
+	return err
+}
+
+func (r redirectTest) expectRefusal() {
+	r.Helper()
+	if err := r.exchange(); !errors.Is(err, syscall.ECONNREFUSED) {
+		r.Fatalf("without a server: %v", err)
+	}
+}
+
+func (r redirectTest) expectReplyOfServerAt(addr string) {
+	r.Helper()
+	server, err := net.ListenPacket("udp4", addr)
+	r.check(err)
+	defer server.Close()
+	go func() {
+		if _, from, err := server.ReadFrom(make([]byte, 1)); err == nil {
+			_, _ = server.WriteTo([]byte{0}, from) // the client notices a failure
+		}
+	}()
+	r.check(r.exchange())
+}
+
+func TestRedirectServesAClientThatCameBeforeRulesAndServer(t *testing.T) {
+	for _, gateway := range []string{"10.0.0.1", "10.0.1.1", "10.0.2.1"} {
+		for _, server := range []string{"0.0.0.0", "10.0.0.2", "10.0.1.2"} {
+			t.Run(server+" via "+gateway, func(t *testing.T) {
+				r := newRedirectTest(t, gateway)
+				r.expectRefusal()
+				r.check(ApplyRedirect(testRedirect))
+				r.expectRefusal()
+				r.expectReplyOfServerAt(server + ":53")
+			})
+		}
+	}
+}
+
+func TestRedirectYieldsToTheContainersOwnRules(t *testing.T) {
+	r := newRedirectTest(t, "10.0.1.1")
+	r.check(ApplyRedirect(testRedirect))
+	r.shell("iptables -t nat -A PREROUTING -p udp --dport 53 -j DNAT --to 10.0.1.2:5353")
+	r.expectReplyOfServerAt(":5353")
+}
