@@ -33,7 +33,7 @@ func TestVirtualIPKeepsClientAddress(t *testing.T) {
 			iptables -w -A INPUT -p udp --dport 4789 -j ACCEPT
 			for t in iptables ip6tables; do
 				$t -w -P INPUT DROP
-				for p in tcp udp; do $t -w -I DOCKER-USER 2 -p $p -j DROP; $t -w -I FORWARD 3 -p $p -j DROP; done
+				for p in tcp udp; do $t -w -I DOCKER-USER -p $p -j DROP; $t -w -I FORWARD 3 -p $p -j DROP; done
 			done`)
 		h.run("ip", "addr", "add", subnets.To6(h.gateway(backSubnet)).String()+"/64", "dev", plan.BridgeName(backID))
 	}
@@ -64,13 +64,20 @@ func TestVirtualIPKeepsClientAddress(t *testing.T) {
 	}
 }
 
-func TestFirewallAppliesWithinANetworkIfTheSysctlSaysSo(t *testing.T) {
+func TestFirewallAppliesOnceAConnectionLeavesItsNetwork(t *testing.T) {
 	c := newCluster(t, options{hosts: 1, bridgeFilter: true})
 	c.apply()
-	server, client := c.container(1, backID), c.container(1, backID)
-	client.survey("tcp", at(server.back, 8000), client.back.String(), 1)
-	server.host.run("iptables", "-w", "-I", "DOCKER-USER", "2", "-j", "DROP")
-	client.cannotReach(at(server.back, 8000))
+	router, client, h := c.container(1, backID), c.container(1, backID), c.hosts[0]
+	outside := &container{space: c.plug("outside", addr("192.0.2.100"))}
+	outside.serve(8000)
+	outside.run("ip", "route", "add", backSubnet.String(), "via", h.underlay.String())
+	router.run("sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv4.conf.all.send_redirects=0",
+		"net.ipv4.conf.eth1.send_redirects=0")
+	client.run("ip", "route", "replace", "default", "via", router.back.String())
+	client.openConnection("tcp", "192.0.2.100:8000")
+	h.run("iptables", "-w", "-I", "DOCKER-USER", "-j", "DROP")
+	client.survey("tcp", at(router.back, 8000), client.back.String(), 1)
+	client.cannotReach("192.0.2.100:8000")
 }
 
 // openConnection returns a connection that has had one answer.

@@ -177,13 +177,13 @@ func TestRunRepairsRulesAtOnce(t *testing.T) {
 	client := c.plug("client", addr("192.0.2.100"))
 	all := c.replicas(ingressID, 1)
 	h := c.hosts[0]
-	for _, command := range []string{"nft flush ruleset", "nft delete table ip miniswarm", "iptables -F DOCKER-USER"} {
+	for _, command := range []string{
+		"nft flush ruleset", "nft delete table ip miniswarm", "iptables -F DOCKER-USER", "iptables -F MINISWARM",
+	} {
 		h.run("sh", "-c", command)
 		wait.For(t, "repair after "+command, func() bool {
-			_, missing := h.output("iptables", "-w", "-C", "DOCKER-USER", "-m", "connmark", "--mark",
-				"0x6d000000/0xff000000", "-m", "comment", "--comment", "miniswarm", "-j", "ACCEPT")
 			_, _, err := client.get("tcp", h.at(80))
-			return missing == nil && err == nil
+			return h.hasIptablesRules() && err == nil
 		})
 		even(t, client.survey("tcp", h.at(80), "192.0.2.100", 1), all, 1)
 	}

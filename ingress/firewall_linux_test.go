@@ -7,6 +7,12 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+func (h *host) hasIptablesRules() bool {
+	all := h.run("iptables", "-w", "-S")
+	return strings.Contains(all, meshJump) && len(meshChain.rules(all)) == len(meshRules) &&
+		strings.Count(all, "-A DOCKER-USER -m connmark") == len(clusterTraffic)
+}
+
 // Whenever Docker makes a network, it removes the jump to DOCKER-USER from FORWARD and adds it again. In between no
 // first packet of a connection may be lost.
 func TestRuleWorksWhileDockerReplacesItsJump(t *testing.T) {
@@ -38,14 +44,14 @@ func TestRuleWorksWhileDockerReplacesItsJump(t *testing.T) {
 	in()
 	out()
 	in()
-	// Docker 28 drops packets in a chain of its own, to which it jumps first.
+	// When Docker 28 starts, it puts its own chain first. That drops packets to a network of an older engine.
 	for _, command := range []string{
 		"-N DOCKER-FORWARD", "-A DOCKER-FORWARD -j DROP", "-I FORWARD 2 -j DOCKER-FORWARD",
 	} {
 		h.run("sh", "-c", "iptables -w "+command)
 	}
-	passes()
 	verify()
+	passes()
 	out()
 	in()
 	h.run("sh", "-c", "iptables -w -I FORWARD -d 198.51.100.0/24 -j DROP") // a rule of another program
@@ -59,7 +65,7 @@ func TestRuleWorksWhileDockerReplacesItsJump(t *testing.T) {
 		t.Errorf("another program's first rule is not first, or the mesh's rule is not there once:\n%s", rules)
 	}
 	h.must(func() error { return h.mesh.Remove(t.Context()) })
-	if rules, err := h.output("iptables", "-w", "-S"); err != nil || strings.Contains(rules, "miniswarm") {
-		t.Errorf("left (%v):\n%s", err, rules)
+	if rules := h.run("iptables", "-w", "-S"); strings.Contains(strings.ToLower(rules), "miniswarm") {
+		t.Errorf("left:\n%s", rules)
 	}
 }

@@ -5,41 +5,37 @@ import (
 	"testing"
 )
 
-func TestRuleIsBeforeDockersRules(t *testing.T) {
+const acceptRuleOf06 = "-m connmark --mark 0x6d000000/0xff000000 -m comment --comment miniswarm -j ACCEPT"
+
+func TestJumpIsBeforeDockersRules(t *testing.T) {
 	const (
-		ours     = "-m connmark --mark 0x6d000000/0xff000000 -m comment --comment miniswarm -j ACCEPT"
-		user     = "-j DOCKER-USER"
-		stage    = "-j DOCKER-ISOLATION-STAGE-1"
-		toDocker = "-o docker0 -j DOCKER"
-		another  = "-s 192.0.2.0/24 -j DROP"
+		user    = "-j DOCKER-USER"
+		stage   = "-j DOCKER-ISOLATION-STAGE-1"
+		another = "-s 192.0.2.0/24 -j DROP"
+		advised = "-m connmark --mark 0x6d000000/0xff000000 -j ACCEPT"
 	)
+	short := strings.NewReplacer(" FORWARD", "", meshJump, "jump", acceptRuleOf06, "old", advised, "advised", "\n", ";")
 	for _, tc := range []struct {
 		name  string
+		ipv6  bool
 		rules []string
-		at    int
-		found bool
+		want  string
 	}{
-		{"an empty chain", nil, 0, false},
-		{"no Docker yet", []string{another}, 0, false},
-		{"Docker alone", []string{user, stage, toDocker}, 1, false},
-		{"what others have put first stays first", []string{another, user, stage}, 2, false},
-		{"as it should be", []string{ours, user, stage}, 0, true},
-		{"as it should be, behind another's", []string{another, ours, user, stage}, 0, true},
-		{"a jump that was put in again may stand before it", []string{user, ours, stage}, 0, true},
-		{"others may not", []string{user, stage, ours, toDocker}, 1, true},
-		{"Docker 28", []string{user, "-j DOCKER-FORWARD", ours}, 1, true},
+		{"an empty chain", false, nil, "-I 1 jump;"},
+		{"no rules of Docker", false, []string{another}, "-I 2 jump;"},
+		{"no rules of Docker for IPv6", true, []string{another}, "-I 1 jump;"},
+		{"Docker alone", false, []string{user, stage, "-o docker0 -j DOCKER"}, "-I 1 jump;"},
+		{"what others have put first stays first", false, []string{another, user, stage}, "-I 2 jump;"},
+		{"in place", false, []string{another, meshJump, user, stage}, ""},
+		{"Docker has moved its jump", false, []string{user, meshJump, stage}, "-D jump;-I 1 jump;"},
+		{"Docker 28", false, []string{"-j DOCKER-FORWARD", meshJump}, "-D jump;-I 1 jump;"},
+		{"upgrade", false, []string{another, acceptRuleOf06, another, user}, "-D old;-I 2 jump;"},
+		{"second upgrade", false, []string{meshJump, acceptRuleOf06, user}, "-D jump;-D old;-I 1 jump;"},
+		{"the advice of 0.6", false, []string{advised, another, meshJump, user}, "-D advised;-D jump;-I 1 jump;"},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
-			list := "-P FORWARD DROP\n"
-			for _, r := range tc.rules {
-				list += "-A FORWARD " + r + "\n"
-			}
-			if at, found := positionInForward(list); at != tc.at || found != tc.found {
-				t.Errorf("at %d, found %v; want %d, %v", at, found, tc.at, tc.found)
-			}
-		})
-	}
-	if rule := strings.Join(acceptRule(), " "); rule != ours {
-		t.Errorf("the rule is %s", rule)
+		f := firewall{ipv6: tc.ipv6}
+		if got := short.Replace(f.jumpChanges(tc.rules)); got != tc.want {
+			t.Errorf("%s: changes %q, want %q", tc.name, got, tc.want)
+		}
 	}
 }

@@ -7,26 +7,26 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/miniswarm/miniswarm/ingress/internal/command"
 	"github.com/miniswarm/miniswarm/ingress/nft"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// iptablesChain is a chain of iptables, which belongs to the machine's administrator and to Docker.
-type iptablesChain struct{ table, name string }
-
-var (
-	inputChain   = iptablesChain{"filter", "INPUT"}
-	forwardChain = iptablesChain{"filter", forward}
-	outputChain  = iptablesChain{"filter", "OUTPUT"}
-	rawChain     = iptablesChain{"raw", "PREROUTING"}
-)
-
-// exception is a rule at the top of a chain that accepts packets which later rules may drop.
+// exception is a rule at the top of a chain that accepts packets which later rules may drop. Once added, it is never
+// moved: that would change the numbers by which administrators insert and delete their rules.
 type exception struct {
 	chain iptablesChain
 	// key is how the rule begins when iptables prints it. Versions of iptables print the rest differently.
 	key, rest string
+	target    string
+}
+
+const accept = "ACCEPT"
+
+// clusterTraffic exempts the cluster's own traffic from DOCKER-USER after the engine has moved its jump to the top of
+// FORWARD, until the daemon moves the mesh's jump in front again.
+var clusterTraffic = []exception{
+	{dockerUserChain, "-m connmark " + anyMeshMark, "-m connmark ! " + enteredHereMark, accept},
+	{dockerUserChain, "-m connmark " + enteredHereMark, "-m conntrack --ctdir REPLY", accept},
 }
 
 // exceptions returns the exceptions for a node with that ingress subnet, which may be invalid. They open no port to
@@ -36,8 +36,8 @@ func exceptions(ingress netip.Prefix) []exception {
 	const toNameServer = "--dport 53 -m addrtype --dst-type LOCAL --limit-iface-in"
 	fromContainers := "-i " + plan.BridgeName("") + "+"
 	all := []exception{
-		{inputChain, fromContainers + " -p udp", toNameServer},
-		{inputChain, fromContainers + " -p tcp", toNameServer},
+		{inputChain, fromContainers + " -p udp", toNameServer, accept},
+		{inputChain, fromContainers + " -p tcp", toNameServer, accept},
 	}
 	if !ingress.IsValid() {
 		return all
@@ -45,10 +45,10 @@ func exceptions(ingress netip.Prefix) []exception {
 	toIngress := "-d " + ingress.String()
 	return append(all,
 		// 'miniswarm doctor' pings the other nodes on the ingress network.
-		exception{inputChain, toIngress + " -p icmp", ""},
+		exception{inputChain, toIngress + " -p icmp", "", accept},
 		// Engines from 28.2 on drop packets from other nodes to replicas here, if an older engine has made the network.
 		// The mesh's own table still admits only connections of published ports.
-		exception{rawChain, toIngress, ""})
+		exception{rawChain, toIngress, "", accept})
 }
 
 // setExceptions adds the exceptions that are missing, and removes all others.
@@ -59,18 +59,13 @@ func (f *firewall) setExceptions(ctx context.Context, want []exception) error {
 		if err != nil {
 			continue // the kernel lacks the table, or nft has written rules into it that iptables cannot handle
 		}
-		if changes := c.changes(list, want); changes != "" {
-			_, err := command.Output(ctx, "*"+c.table+"\n"+changes+"COMMIT\n",
-				f.command()+"-restore", "--noflush", "-w", "5")
-			errs = append(errs, err)
-		}
+		errs = append(errs, f.restore(ctx, c.table, c.changes(list, want)))
 	}
 	return errors.Join(errs...)
 }
 
-// removeExceptions removes all exceptions, and the chains that existed only for them.
-func (f *firewall) removeExceptions(ctx context.Context) error {
-	err := f.setExceptions(ctx, nil)
+// removeEmptyChains removes the built-in chains that existed only for the mesh's rules.
+func (f *firewall) removeEmptyChains(ctx context.Context) (err error) {
 	deleteIfEmpty := nft.DeleteIfEmpty
 	if f.ipv6 {
 		deleteIfEmpty = nft.DeleteIfEmpty6
@@ -83,25 +78,21 @@ func (f *firewall) removeExceptions(ctx context.Context) error {
 	return err
 }
 
-func (f *firewall) list(ctx context.Context, c iptablesChain) (string, error) {
-	return command.Output(ctx, "", f.command(), "-w", "5", "-t", c.table, "-S", c.name)
-}
-
 // changes returns the lines for iptables-restore that give the chain its wanted exceptions. list is the output of
 // iptables -S.
 func (c iptablesChain) changes(list string, want []exception) string {
-	const end = " -m comment --comment miniswarm-managed -j ACCEPT\n"
+	const comment = " -m comment --comment miniswarm-managed -j "
 	missing := slices.DeleteFunc(slices.Clone(want), func(e exception) bool { return e.chain != c })
 	var out strings.Builder
-	for line := range strings.Lines(list) {
-		rule, ok := strings.CutPrefix(line, "-A "+c.name+" ")
-		if !ok || !strings.HasSuffix(strings.ReplaceAll(rule, `"`, ""), end) {
-			continue
-		}
-		if i := slices.IndexFunc(missing, func(e exception) bool { return strings.HasPrefix(rule, e.key+" ") }); i >= 0 {
+	for _, rule := range c.rules(list) {
+		i := slices.IndexFunc(missing, func(e exception) bool {
+			return strings.HasPrefix(rule, e.key+" ") && strings.HasSuffix(rule, comment+e.target)
+		})
+		switch {
+		case i >= 0:
 			missing = slices.Delete(missing, i, i+1)
-		} else {
-			out.WriteString("-D " + c.name + " " + rule)
+		case strings.Contains(rule, comment), c == dockerUserChain && acceptsWholeMesh(rule):
+			out.WriteString("-D " + c.name + " " + rule + "\n")
 		}
 	}
 	action := "-I "
@@ -109,7 +100,7 @@ func (c iptablesChain) changes(list string, want []exception) string {
 		action = "-A " // the rules of the administrator and of the engine decide first
 	}
 	for _, e := range missing {
-		out.WriteString(action + c.name + " " + e.key + " " + e.rest + end)
+		out.WriteString(action + c.name + " " + e.key + " " + e.rest + comment + e.target + "\n")
 	}
 	return out.String()
 }

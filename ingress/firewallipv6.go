@@ -12,19 +12,12 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-func (f *firewall) command() string {
-	if f.ipv6 {
-		return "ip6tables"
-	}
-	return "iptables"
-}
-
-// chains returns the chains that have exceptions.
+// chains returns the chains of others in which the mesh has rules.
 func (f *firewall) chains() []iptablesChain {
 	if f.ipv6 {
-		return []iptablesChain{inputChain, forwardChain, outputChain}
+		return []iptablesChain{dockerUserChain, inputChain, forwardChain, outputChain}
 	}
-	return []iptablesChain{inputChain, rawChain}
+	return []iptablesChain{dockerUserChain, inputChain, forwardChain, rawChain}
 }
 
 // exceptions returns the exceptions of the firewall's address family.
@@ -34,15 +27,15 @@ func (f *firewall) exceptions(ingress netip.Prefix) []exception {
 	}
 	bridges := plan.BridgeName("") + "+"
 	return []exception{
-		{inputChain, "-i " + bridges, "-p 58"}, // ICMPv6, which has the job of ARP
-		{outputChain, "-o " + bridges, "-p 58"},
+		{inputChain, "-i " + bridges, "-p 58", accept}, // ICMPv6, which has the job of ARP
+		{outputChain, "-o " + bridges, "-p 58", accept},
 		// Clients of localhost try ::1 first, also where the firewall allows IPv6 on the loopback device only.
-		{inputChain, fmt.Sprintf("-m connmark --mark %#x", plan.MarkEntry), "-m conntrack --ctdir REPLY"},
-		// A published port is open whether the kernel or the proxy serves it.
-		{inputChain, fmt.Sprintf("-m connmark --mark %#x", plan.MarkProxied), ""},
+		{inputChain, fmt.Sprintf("-m connmark --mark %#x", plan.MarkEntry), "-m conntrack --ctdir REPLY", accept},
+		// DOCKER-USER decides whether a published port is open, also if the proxy serves it.
+		{inputChain, fmt.Sprintf("-m connmark --mark %#x", plan.MarkProxied), "", meshChain.name},
 		// Engines before 27 have no rules for IPv6. The mesh's own table keeps the networks apart.
-		{forwardChain, "-i " + bridges, ""},
-		{forwardChain, "-o " + bridges, ""},
+		{forwardChain, "-i " + bridges, "", accept},
+		{forwardChain, "-o " + bridges, "", accept},
 	}
 }
 
@@ -55,7 +48,8 @@ func (f *firewall) engineExceptions(ctx context.Context) (all []exception, err e
 	bridges, err := nft.EngineBridges6()
 	for _, name := range bridges {
 		if !strings.HasPrefix(name, plan.BridgeName("")) {
-			all = append(all, exception{forwardChain, "-i " + name, ""}, exception{forwardChain, "-o " + name, ""})
+			all = append(all,
+				exception{forwardChain, "-i " + name, "", accept}, exception{forwardChain, "-o " + name, "", accept})
 		}
 	}
 	return all, err

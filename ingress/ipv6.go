@@ -153,7 +153,6 @@ func (m *Mesh) convergeIPv6(ctx context.Context, in plan.Input, four plan.State,
 		var applyErr error
 		six := m.planner.IPv6(in)
 		six.Table.BridgesFiltered = four.Table.BridgesFiltered
-		six.Table.BridgesExempt = m.bridgeModule.Off("ip6tables")
 		changed, applyErr = v.apply(ctx, six)
 		if v.firewalld {
 			applyErr = errors.Join(applyErr, errFirewalld)
@@ -163,6 +162,9 @@ func (m *Mesh) convergeIPv6(ctx context.Context, in plan.Input, four plan.State,
 			usable = &ingress6{s, plan.NextHop(s.To4(base.Source))}
 		}
 		err = errors.Join(err, applyErr)
+	}
+	for _, p := range v.proxies {
+		p.Admit()
 	}
 	v.ingress.Store(usable)
 	smallMTU := v.known && four.Table.Ingress.IsValid() && !v.want.Table.Ingress.IsValid()
@@ -291,7 +293,7 @@ func (v *IPv6) remove(ctx context.Context) error {
 	v.prepared.Store(false)
 	wasOff := v.forwarding.WasOff()
 	if err = errors.Join(err, v.forwarding.Restore()); wasOff && !v.forwarding.On() {
-		err = errors.Join(err, v.firewall.restorePolicy(ctx), v.firewall.removeExceptions(ctx))
+		err = errors.Join(err, v.firewall.restorePolicy(ctx), v.firewall.remove(ctx))
 	}
 	return err
 }

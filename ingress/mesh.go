@@ -346,7 +346,6 @@ func (m *Mesh) converge(ctx context.Context, in plan.Input) (changed, tableAppli
 	if verify || devicesMade {
 		want.Table.BridgesFiltered = m.filterBridges(ctx, want.Overlays)
 	}
-	want.Table.BridgesExempt = m.bridgeModule.Off("iptables")
 	m.stale.keep(want.Backends)
 	var tableErr error
 	tableChanged := false

@@ -70,7 +70,8 @@ func TestMeshWorksBesideOtherSettings(t *testing.T) {
 		}
 	}
 	ct.cannotReach(h.at(53))
-	if rules := h.run("iptables-save"); strings.Count(rules, "miniswarm-managed") != len(exceptions(ingressSubnet)) {
+	want := len(exceptions(ingressSubnet)) + len(clusterTraffic)
+	if rules := h.run("iptables-save"); strings.Count(rules, "miniswarm-managed") != want {
 		t.Errorf("not every exception is there once:\n%s", rules)
 	}
 }

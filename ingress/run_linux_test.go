@@ -86,7 +86,7 @@ func TestRunRepairsRulesOfIptablesLegacy(t *testing.T) {
 	c.replicas(ingressID, 1)
 	h := c.hosts[0]
 	h.stop = h.background(h.mesh.Run)
-	for _, chain := range []string{dockerUser, dockerUser, inputChain.name} {
+	for _, chain := range []string{dockerUser, dockerUser, forward, inputChain.name} {
 		began := time.Now()
 		h.run(legacy, "iptables", "-w", "-F", chain)
 		wait.For(t, "the rules in "+chain, func() bool {
@@ -116,7 +116,9 @@ func TestIptablesRulesAreRepairedWhenTheTableWasRepairedFirst(t *testing.T) {
 	h.run("nft", "list", "table", "ip", "miniswarm")
 
 	verifyRules()
-	h.run("iptables", append([]string{"-w"}, inChain("-C", dockerUser)...)...)
+	if !h.hasIptablesRules() {
+		t.Error("the iptables rules were not repaired")
+	}
 	verifyRules() // iptables has changed rules for the repair
 	if verifyRules() {
 		t.Error("the rules are checked again although no program has changed them")
@@ -129,8 +131,5 @@ func TestRunRepairsRulesThatChangedBeforeItStarted(t *testing.T) {
 	h := c.hosts[0]
 	h.run("iptables", "-w", "-F", dockerUser)
 	h.stop = h.background(h.mesh.Run)
-	wait.For(t, "the rule is back", func() bool {
-		_, err := h.output("iptables", append([]string{"-w"}, inChain("-C", dockerUser)...)...)
-		return err == nil
-	})
+	wait.For(t, "the rules are back", h.hasIptablesRules)
 }

@@ -44,13 +44,3 @@ func (f *family) clientAddressChain() baseChain {
 		)}},
 	}
 }
-
-// exemptBridged returns the rule for [plan.Base.BridgesExempt].
-func exemptBridged(base plan.Base) []rule {
-	if !base.BridgesExempt {
-		return nil
-	}
-	return []rule{{"the firewall does not apply within one network", match(
-		withinNetwork(), notFrom(base.Bridge), []expr.Any{value(host32(plan.MarkWithinNetwork)), markConnection()},
-	)}}
-}

@@ -16,11 +16,19 @@ func (f *family) protectContainers(base plan.Base) []rule {
 	const destinationTranslated = 1 << 5 // IPS_DST_NAT
 	accept, drop := verdict(expr.VerdictAccept), verdict(expr.VerdictDrop)
 	return slices.Concat([]rule{
+		// A container that acts as a router may send the same connection on to another network.
+		{"within one network is decided for each packet", match(connectionMark(^uint32(0), plan.MarkWithinNetwork),
+			loadDevices(), []expr.Any{
+				&expr.Lookup{SourceRegister: reg, SetName: setBridges, Invert: true}, value(host32(0)), markConnection(),
+			})},
 		{"connections of the mesh", match(connectionMark(plan.MarkMask, plan.MarkOurs), accept)},
 		{"replies", match(connection(reply), accept)},
 		{"ports that the engine publishes", match([]expr.Any{&expr.Ct{Key: expr.CtKeySTATUS, Register: reg}},
 			masked(host32(destinationTranslated), host32(destinationTranslated)), accept)},
-	}, f.confineRules(base), exemptBridged(base), []rule{
+	}, f.confineRules(base), []rule{
+		// On a replica's node, a connection to its virtual IP looks like any other between two containers.
+		{"the firewall does not apply within one network", match(
+			withinNetwork(), notFrom(base.Bridge), []expr.Any{value(host32(plan.MarkWithinNetwork)), markConnection()})},
 		{"within one network", match(withinNetwork(), accept)},
 		{"containers are reached by published ports only", match(bridge(expr.MetaKeyOIFNAME, expr.CmpOpEq), drop)},
 		{"so are replicas on other nodes", match(f.destinationIn(base.Ingress), notFrom(base.Bridge), drop)},
@@ -29,11 +37,13 @@ func (f *family) protectContainers(base plan.Base) []rule {
 }
 
 // withinNetwork matches packets that enter and leave through the bridge of one overlay network.
-func withinNetwork() []expr.Any {
+func withinNetwork() []expr.Any { return append(loadDevices(), inSet(setBridges)) }
+
+// loadDevices loads "input device . output device".
+func loadDevices() []expr.Any {
 	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: reg},
 		&expr.Meta{Key: expr.MetaKeyOIFNAME, Register: fifth},
-		inSet(setBridges),
 	}
 }
 

@@ -42,7 +42,7 @@
 //
 // # Marks
 //
-// The mesh's connection marks are 0x6d...... (see [MarkOurs]). A rule in Docker's chain DOCKER-USER accepts them all.
+// The mesh's connection marks are 0x6d...... (see [MarkOurs]). Package ingress accepts them in iptables.
 //
 //   - Bit 23 is set on a node that serves a connection which another node has translated.
 //   - Bit 22 is set if the connection arrived without VXLAN.

@@ -182,8 +182,7 @@ type Base struct {
 	// BridgesFiltered is set if br_netfilter is enabled on all bridges with virtual IPs, so that their clients need no
 	// masquerading. Build leaves it to the caller, who knows the kernel.
 	BridgesFiltered bool
-	// BridgesExempt is set if the machine's firewall sees bridged packets only because of BridgesFiltered. Its rules
-	// were not written for them, so their connections get MarkWithinNetwork. The caller of Build sets this too.
+	// Deprecated: BridgesExempt has no effect. Connections within a network always get MarkWithinNetwork.
 	BridgesExempt bool
 }
 

@@ -36,12 +36,6 @@ func (m *Module) Loaded() bool {
 	return err == nil
 }
 
-// Off reports whether the module is loaded but leaves bridges alone by default. tables is "iptables" or "ip6tables".
-func (m *Module) Off(tables string) bool {
-	value, _ := os.ReadFile(filepath.Join(m.Dir, "bridge-nf-call-"+tables))
-	return string(value) == "0\n"
-}
-
 // Load loads the module unless it is in the kernel. After a failure, it only checks whether someone else has loaded it.
 func (m *Module) Load(ctx context.Context) error {
 	if m.Loaded() {

@@ -47,11 +47,13 @@ func readFirewalls(ctx context.Context) ([]firewall, error) {
 	return append(all, f), err
 }
 
-// mayBlock reports whether a line of iptables-save may block traffic of the cluster. The lines of Docker do not.
+// mayBlock reports whether a line of iptables-save may block traffic of the cluster. The lines of Docker and of the
+// mesh do not.
 func mayBlock(line string) bool {
-	if strings.HasSuffix(line, "-j ACCEPT") || strings.HasSuffix(line, "-j RETURN") ||
-		strings.Contains(line, "-j DOCKER") {
-		return false
+	for _, harmless := range []string{"-j ACCEPT", "-j RETURN", "-j DOCKER", "-j MINISWARM"} {
+		if strings.Contains(line, harmless) {
+			return false
+		}
 	}
 	return slices.ContainsFunc([]string{":INPUT DROP", "-A INPUT ", "-A FORWARD ", "-A DOCKER-USER "},
 		func(prefix string) bool { return strings.HasPrefix(line, prefix) })
@@ -113,7 +115,7 @@ func allowInIptables(f flow) string {
 	case nameServer:
 		return fmt.Sprintf("iptables -I INPUT -i %s+ -p %v --dport 53 -j ACCEPT", plan.BridgeName(""), f.protocol)
 	case toReplica:
-		return fmt.Sprintf("iptables -I FORWARD -m connmark --mark %#x/%#x -j ACCEPT", plan.MarkOurs, plan.MarkMask)
+		return fmt.Sprintf("iptables -I FORWARD -m connmark --mark %#x/%#x -j MINISWARM", plan.MarkOurs, plan.MarkMask)
 	}
 	return fmt.Sprintf("iptables -I INPUT -p %v --dport %d -j ACCEPT", f.protocol, f.to.Port())
 }

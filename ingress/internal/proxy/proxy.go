@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -53,16 +54,22 @@ type Proxy struct {
 	connect  func(client netip.Addr) (net.Conn, error)
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
+	admits   atomic.Bool
 }
 
 // Listen serves an IPv6 address, which may be :: or one that the machine does not have yet. protocol is tcp or udp.
+// It turns clients away until [Proxy.Admit] is called.
 func Listen(protocol string, at, to netip.AddrPort, dial Dial) (*Proxy, error) {
 	ctx, cancel := context.WithCancel(context.Background())
-	p := &Proxy{cancel: cancel, connect: func(client netip.Addr) (net.Conn, error) {
+	p := &Proxy{cancel: cancel}
+	p.connect = func(client netip.Addr) (net.Conn, error) {
+		if !p.admits.Load() {
+			return nil, syscall.ECONNREFUSED
+		}
 		ctx, cancel := context.WithTimeout(ctx, dialLimit)
 		defer cancel()
 		return dial(ctx, protocol+"4", standIn(client), to)
-	}}
+	}
 	listen := p.listenTCP
 	if protocol == "udp" {
 		listen = p.listenUDP
@@ -73,6 +80,9 @@ func Listen(protocol string, at, to netip.AddrPort, dial Dial) (*Proxy, error) {
 	}
 	return p, nil
 }
+
+// Admit begins to pass clients on. Call it once the firewall filters the port.
+func (p *Proxy) Admit() { p.admits.Store(true) }
 
 // Close releases the port, ends all connections and waits.
 func (p *Proxy) Close() {
