@@ -15,7 +15,7 @@
 // Steps 3 to 5 are then repeated for IPv6, see [IPv6].
 //
 // The package names answers DNS questions of containers. [Mesh.Overlaps] and [Mesh.CheckFirewalls] find the machine's
-// own routes and firewall rules that are in the way.
+// own routes and firewall rules that are in the way, and [Mesh.PortRestrictions] the rules that close published ports.
 //
 // # Concurrency
 //

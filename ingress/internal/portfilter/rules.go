@@ -1,0 +1,74 @@
+package portfilter
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/google/shlex"
+)
+
+// Rules has the chains of one address family. The zero value has none, and accepts everything.
+type Rules map[chain][]rule
+
+type chain struct{ table, name string }
+
+type rule struct {
+	conditions []condition
+	target     string
+	// isGoto is set for -g: the target's chain does not return to this one.
+	isGoto bool
+}
+
+// condition is an option of a rule, such as "! -s 192.0.2.0/24".
+type condition struct {
+	negated bool
+	option  string
+	value   string
+}
+
+// Parse reads the output of iptables-save or ip6tables-save.
+func Parse(saved string) (Rules, error) {
+	all, table := Rules{}, ""
+	for line := range strings.Lines(saved) {
+		if name, ok := strings.CutPrefix(line, "*"); ok {
+			table = strings.TrimSpace(name)
+		}
+		// The mesh's own rules match no first packet of a client.
+		if !strings.HasPrefix(line, "-A ") || strings.Contains(line, "miniswarm-managed") {
+			continue
+		}
+		words, err := shlex.Split(line)
+		if err != nil || len(words) < 2 {
+			return nil, fmt.Errorf("cannot parse the rule %q", strings.TrimSpace(line))
+		}
+		c := chain{table, words[1]}
+		all[c] = append(all[c], parseRule(words[2:]))
+	}
+	return all, nil
+}
+
+func parseRule(words []string) (r rule) {
+	beginsCondition := func(word string) bool { return word == "!" || strings.HasPrefix(word, "-") }
+	negated := false
+	for len(words) > 0 {
+		option, rest := words[0], words[1:]
+		n := slices.IndexFunc(rest, beginsCondition)
+		if n < 0 {
+			n = len(rest)
+		}
+		if option == "--comment" {
+			n = min(1, len(rest)) // the text may look like an option
+		}
+		switch value := strings.Join(rest[:n], " "); option {
+		case "-j", "-g":
+			r.target, r.isGoto = value, option == "-g"
+			return r
+		case "!", "--comment":
+		default:
+			r.conditions = append(r.conditions, condition{negated, option, value})
+		}
+		negated, words = option == "!", rest[n:]
+	}
+	return r
+}

@@ -1,0 +1,40 @@
+package checkup
+
+import (
+	"context"
+
+	"github.com/miniswarm/miniswarm/ingress"
+	"github.com/miniswarm/miniswarm/node/doctor"
+)
+
+// restrictedPorts reports the published ports that this machine's iptables rules close, or leave open by mistake.
+func restrictedPorts(ctx context.Context, mesh *ingress.Mesh) (found []doctor.Finding) {
+	const check = "firewall"
+	restrictions, err := mesh.PortRestrictions(ctx)
+	if err != nil {
+		return []doctor.Finding{doctor.Bad(check, "Run 'miniswarm doctor' again.",
+			"could not check which published ports DOCKER-USER restricts: %v", err)}
+	}
+	for _, r := range restrictions {
+		closeIt := "To block all of these clients, run '" + r.Command + "', and save the rule. " +
+			"docs/host-network.md shows how to allow some."
+		switch r.Kind {
+		case ingress.PortMissedByRules:
+			found = append(found, doctor.Bad(check, closeIt,
+				"open to all IPv4 clients on %s, although closed for 'docker run -p': %s; "+
+					"DOCKER-USER tests the destination address or output interface, which differ for a service",
+				r.Interface, r.Ports))
+		case ingress.PortOpenOverIPv6:
+			found = append(found, doctor.Bad(check, closeIt,
+				"restricted for IPv4, but open to IPv6 clients on %s: %s", r.Interface, r.Ports))
+		case ingress.PortClosed:
+			found = append(found, doctor.Bad(check,
+				"If clients should connect through this node, allow them: see 'iptables -S DOCKER-USER' and "+
+					"'iptables -t raw -S'. To keep a port private on all nodes, publish it on 127.0.0.1.",
+				"published, but iptables blocks all IPv4 clients on other machines: %s", r.Ports))
+		case ingress.PortRestricted:
+			found = append(found, doctor.Note(check, "published, and iptables allows only certain IPv4 clients: %s", r.Ports))
+		}
+	}
+	return found
+}
