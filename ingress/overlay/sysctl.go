@@ -37,18 +37,30 @@ func settingsIn(stateDir, file string) *settings {
 	return s
 }
 
-func path(key string) string { return filepath.Join("/proc/sys", filepath.FromSlash(key)) }
+// sysctlDir is a variable for tests of settings that no network namespace has.
+var sysctlDir = "/proc/sys"
+
+func path(key string) string { return filepath.Join(sysctlDir, filepath.FromSlash(key)) }
 
 func current(key string) (string, error) {
 	b, err := os.ReadFile(path(key))
 	return strings.TrimSpace(string(b)), err
 }
 
+// isNeighborLimit reports whether key is a threshold of a neighbor table. These tables serve all network namespaces.
+func isNeighborLimit(key string) bool { return strings.Contains(key, "/neigh/default/gc_thresh") }
+
+// notApplicable reports whether reading a setting has failed only because it does not apply here. Neighbor limits exist
+// only in the initial network namespace, and those of IPv6 only if the kernel has IPv6.
+func notApplicable(key string, err error) bool {
+	return isNeighborLimit(key) && errors.Is(err, fs.ErrNotExist)
+}
+
 // value returns the value to set, given the present one. For reverse path filtering the kernel uses the larger value
-// of the device and of "all": 0 is off, 1 is strict, 2 is loose. Strict filtering must be avoided. A time limit is
+// of the device and of "all": 0 is off, 1 is strict, 2 is loose. Strict filtering must be avoided. A limit is
 // never lowered.
 func value(want plan.Sysctl, have string) string {
-	if strings.Contains(want.Key, "_timeout_") {
+	if strings.Contains(want.Key, "_timeout_") || isNeighborLimit(want.Key) {
 		present, _ := strconv.Atoi(have)
 		least, _ := strconv.Atoi(want.Value)
 		return strconv.Itoa(max(present, least))
@@ -70,11 +82,14 @@ func value(want plan.Sysctl, have string) string {
 
 func (s *settings) fits(want plan.Sysctl) bool {
 	have, err := current(want.Key)
-	return err == nil && have == value(want, have)
+	return notApplicable(want.Key, err) || err == nil && have == value(want, have)
 }
 
 func (s *settings) set(want plan.Sysctl) error {
 	have, err := current(want.Key)
+	if notApplicable(want.Key, err) {
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("read kernel setting %s: %w", want.Key, err)
 	}
@@ -96,9 +111,10 @@ func (s *settings) set(want plan.Sysctl) error {
 }
 
 // restorable reports whether a setting must be restored later. Settings of the mesh's bridges disappear with the
-// bridge. Forwarding stays enabled, because Docker needs it too.
+// bridge. Forwarding stays enabled, because Docker needs it too. Neighbor limits stay raised, because other containers
+// may have come to need them.
 func restorable(key string) bool {
-	return !strings.Contains(key, "/"+bridgePrefix) && key != forwarding
+	return !strings.Contains(key, "/"+bridgePrefix) && key != forwarding && !isNeighborLimit(key)
 }
 
 func (s *settings) restore(key string) error {

@@ -3,6 +3,7 @@ package overlay
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"runtime"
 	"testing"
 
@@ -102,5 +103,36 @@ func TestAnotherProcessRestoresSettings(t *testing.T) {
 	}
 	if err := newSettings(dir).set(plan.Sysctl{Key: "net/ipv4/conf/nosuch/rp_filter", Value: "0"}); err == nil {
 		t.Error("a setting of a device that does not exist was set")
+	}
+}
+
+var neighborLimit = plan.Sysctl{Key: "net/ipv4/neigh/default/gc_thresh3", Value: "65536"}
+
+func TestNeighborLimitIsNeverLowered(t *testing.T) {
+	defer func(dir string) { sysctlDir = dir }(sysctlDir)
+	sysctlDir = t.TempDir()
+	if err := os.MkdirAll(filepath.Dir(path(neighborLimit.Key)), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for before, want := range map[string]string{"1024": "65536", "262144": "262144"} {
+		write(t, neighborLimit.Key, before)
+		s := newSettings(t.TempDir())
+		if err := s.set(neighborLimit); err != nil {
+			t.Fatal(err)
+		}
+		if err := s.restoreAll(); err != nil {
+			t.Fatal(err)
+		}
+		if got, _ := current(neighborLimit.Key); got != want || !s.fits(neighborLimit) {
+			t.Errorf("%s became %s, want %s", before, got, want)
+		}
+	}
+}
+
+func TestNamespaceNeedsNoNeighborLimit(t *testing.T) {
+	namespace(t)
+	s := newSettings("")
+	if err := s.set(neighborLimit); err != nil || !s.fits(neighborLimit) {
+		t.Errorf("error %v, fits %v", err, s.fits(neighborLimit))
 	}
 }

@@ -16,6 +16,13 @@ func (b *builder) sysctls() {
 		// such a connection after a minute or two.
 		set("net/netfilter/nf_conntrack_tcp_timeout_close_wait", halfClosedSeconds)
 		set("net/netfilter/nf_conntrack_tcp_timeout_fin_wait", halfClosedSeconds)
+		// All containers of a machine share one neighbor table, and each replica has an entry for each of its clients.
+		// The kernel's default limit is 1,024. These are the values of Docker's overlay driver.
+		for _, family := range []string{"ipv4", "ipv6"} {
+			set("net/"+family+"/neigh/default/gc_thresh1", "8192")
+			set("net/"+family+"/neigh/default/gc_thresh2", "49152")
+			set("net/"+family+"/neigh/default/gc_thresh3", "65536")
+		}
 	}
 	for _, o := range b.out.Overlays {
 		// A container replies with its address on the ingress network, even if its default route uses another
