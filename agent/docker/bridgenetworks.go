@@ -223,12 +223,30 @@ func HasDevice(name string) bool {
 	return !errors.Is(err, fs.ErrNotExist) || allErr != nil
 }
 
-// Ensure implements ingress.Networks.
+// Ensure implements ingress.Networks. It waits for networkLimit at most, but the work goes on and keeps the lock, until
+// ctx ends or for callLimit. The engine would finish an abandoned request anyway, and a second one would collide with it.
 func (ns *Networks) Ensure(ctx context.Context, b ingress.BridgeNetwork) error {
-	ctx, cancel := context.WithTimeout(ctx, networkLimit)
+	expired := time.After(networkLimit)
+	locking, cancel := context.WithTimeout(ctx, networkLimit)
 	defer cancel()
-	_, err := ns.Make(ctx, b)
-	return err
+	unlock, err := ns.lock(locking)
+	if err != nil {
+		return err
+	}
+	done := make(chan error, 1)
+	go func() {
+		defer unlock()
+		ctx, cancel := context.WithTimeout(ctx, callLimit)
+		defer cancel()
+		_, err := ns.makeLocked(ctx, b)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return err
+	case <-expired:
+		return &engineError{text: "the Docker Engine is still creating the network", err: context.DeadlineExceeded}
+	}
 }
 
 // Make makes the engine's network, if there is none, and returns its name. The name is that of the cluster's
@@ -241,6 +259,10 @@ func (ns *Networks) Make(ctx context.Context, b ingress.BridgeNetwork) (name str
 		return "", err
 	}
 	defer unlock()
+	return ns.makeLocked(ctx, b)
+}
+
+func (ns *Networks) makeLocked(ctx context.Context, b ingress.BridgeNetwork) (name string, err error) {
 	list, err := ns.engine.Networks(ctx, LabelNetworkNode, "")
 	if err != nil {
 		return "", fmt.Errorf("cannot look up network %s in this node's Docker Engine: %w", b.Name, err)
@@ -266,21 +288,37 @@ func (ns *Networks) Make(ctx context.Context, b ingress.BridgeNetwork) (name str
 		b.Subnet6 = netip.Prefix{} // on this machine, the network's containers work with IPv4 alone
 	}
 	ns.noteIPv6(b.ID, b.Subnet6.IsValid())
-	want := networkOptions(b, ns.nodeID, info.ServerVersion)
-	name = b.Name
+	return ns.create(ctx, b, networkOptions(b, ns.nodeID, info.ServerVersion))
+}
+
+// create creates a network under the first free name, and returns that name. If the engine refuses because it has just
+// finished an earlier request for the same network, such as one from before the daemon's restart, that network is used.
+func (ns *Networks) create(ctx context.Context, b ingress.BridgeNetwork, want network.CreateOptions) (string, error) {
+	name := b.Name
 	switch name {
 	case network.NetworkDefault, network.NetworkHost, network.NetworkNone, network.NetworkBridge:
 		name = distinctName(b)
 	}
-	_, err = ns.engine.CreateNetwork(ctx, name, want)
-	if cerrdefs.IsConflict(err) && name == b.Name {
+	for {
+		_, err := ns.engine.CreateNetwork(ctx, name, want)
+		if err == nil {
+			return name, nil
+		}
+		list, listErr := ns.engine.Networks(ctx, LabelNetworkID, b.ID)
+		if listErr != nil {
+			return "", fmt.Errorf("%w; looking it up failed too: %w", createNetworkError(name, err), listErr)
+		}
+		for _, have := range list {
+			sameAddresses := b.Bridge == "" || bridgeOf(have).Same(b)
+			if sameAddresses && maps.Equal(have.Labels, want.Labels) {
+				return have.Name, nil
+			}
+		}
+		if !cerrdefs.IsConflict(err) || name != b.Name {
+			return "", createNetworkError(name, err)
+		}
 		name = distinctName(b)
-		_, err = ns.engine.CreateNetwork(ctx, name, want)
 	}
-	if err != nil {
-		return "", createNetworkError(name, err)
-	}
-	return name, nil
 }
 
 // createNetworkError explains the engine's refusal to create a network.

@@ -128,6 +128,8 @@ type Controller struct {
 	extraFiles []File
 	unhealthy  bool // see wasUnhealthy; only steps use it
 	process    mainProcess
+	// createTimedOut means that the engine may still be working on a request for the container. Only steps use it.
+	createTimedOut bool
 
 	mu      sync.Mutex
 	status  swarm.ContainerStatus // guarded by mu
@@ -254,11 +256,15 @@ func (c *Controller) create(ctx context.Context, want *Container) error {
 	defer cancel()
 	id, err := c.rt.Engine.Create(ctx, want)
 	if !cerrdefs.IsConflict(err) {
+		c.createTimedOut = errors.Is(err, context.DeadlineExceeded)
 		c.created(id)
 		return err
 	}
 	// The name is in use. Normally an earlier attempt has created this task's container.
 	have, inspectErr := c.rt.Engine.Inspect(ctx, want.Name)
+	if c.createTimedOut && cerrdefs.IsNotFound(inspectErr) { // the engine reserves the name first
+		return &engineError{text: "the Docker Engine is still creating the container", err: context.DeadlineExceeded}
+	}
 	if inspectErr != nil || have.Config.Labels[LabelTaskID] != c.task.ID {
 		return errors.Join(err, inspectErr)
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
@@ -51,15 +50,7 @@ func (ns *Networks) makeLocal(ctx context.Context, n swarm.Network) (name string
 				network.IPAMConfig{Subnet: c.Subnet, IPRange: c.Range, Gateway: c.Gateway})
 		}
 	}
-	name = n.Spec.Name
-	if _, err = ns.engine.CreateNetwork(ctx, name, want); cerrdefs.IsConflict(err) {
-		name = distinctName(ingress.BridgeNetwork{ID: n.ID, Name: name})
-		_, err = ns.engine.CreateNetwork(ctx, name, want)
-	}
-	if err != nil {
-		return "", createNetworkError(name, err)
-	}
-	return name, nil
+	return ns.create(ctx, ingress.BridgeNetwork{ID: n.ID, Name: n.Spec.Name}, want)
 }
 
 // PruneLocal removes this node's copies of bridge networks with the scope swarm that are not needed (see
