@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"os"
 	"slices"
@@ -16,12 +17,14 @@ import (
 	"github.com/miniswarm/miniswarm/agent"
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/checkup"
 )
 
-// managerTimeout is how long a manager has to answer a check.
-const managerTimeout = 3 * time.Second
+// connectTimeout is how long a check waits for a TCP connection to a manager. The kernel accepts one even if the daemon
+// is slow.
+const connectTimeout = 5 * time.Second
 
 // Machine returns what package doctor can check with a configuration and no daemon.
 func Machine(cfg Config) doctor.Machine {
@@ -48,19 +51,30 @@ func (n *Node) checkup(ctx context.Context) doctor.Report {
 	state, failed := n.localState()
 	m := n.current()
 	machine := Machine(n.cfg)
-	machine.Leftovers = nil
-	r.Findings = append(machine.Examine(ctx), checkState(state, failed, m))
-	if state == swarm.LocalNodeStateInactive {
-		r.Findings = append(r.Findings, checkUnjoined(ctx, n.cfg, cureByLeaving)...)
+	switch {
+	case state == swarm.LocalNodeStateInactive:
+		machine.Leftovers = func(ctx context.Context) []doctor.Finding { return checkUnjoined(ctx, n.cfg, cureByLeaving) }
+	case m != nil && failed == nil && state != swarm.LocalNodeStateLocked:
+		machine.Leftovers = m.checkLeftovers
+	default:
+		machine.Leftovers = nil
 	}
-	r.Findings = append(r.Findings, n.holders.Check(ctx)...)
+	// The checks run concurrently, so that one that hangs does not use up the time of the others.
+	ofMachine := make(chan []doctor.Finding, 1)
+	go func() { ofMachine <- machine.Examine(ctx) }()
+	socket := timedcheck.Start(ctx, timedcheck.ResponseLimit, timedcheck.Check{Name: "socket", Run: n.holders.Check})
+	r.Findings = []doctor.Finding{checkState(state, failed, m)}
 	if m != nil {
 		r.NodeID, r.Role = m.nodeID, string(swarm.NodeRoleWorker)
 		if m.manager() != nil || m.lostLog.Load() || state == swarm.LocalNodeStateLocked {
 			r.Role = string(swarm.NodeRoleManager)
 		}
-		r.Findings = slices.Concat(r.Findings, m.checkup(ctx, state, failed), checkup.Boot(ctx, n.cfg.Engine))
+		boot := timedcheck.Start(ctx, timedcheck.NodeLimit, timedcheck.Check{
+			Name: "boot", Run: func(ctx context.Context) []doctor.Finding { return checkup.Boot(ctx, n.cfg.Engine) },
+		})
+		r.Findings = slices.Concat(r.Findings, m.checkup(ctx, state, failed), boot())
 	}
+	r.Findings = slices.Concat(<-ofMachine, r.Findings, socket())
 	doctor.Sort(r.Findings)
 	return r
 }
@@ -109,13 +123,15 @@ func (m *membership) checkup(ctx context.Context, state swarm.LocalNodeState, fa
 	if state == swarm.LocalNodeStateLocked {
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, timedcheck.NodeLimit)
+	defer cancel()
 	var out []doctor.Finding
 	if _, isRemoved := errors.AsType[*agent.RemovedError](failed); !isRemoved {
 		out = slices.Concat(checkup.Certificates(m.node.credentials.Current(), time.Now()), m.checkAddress(),
 			checkup.Managers(m.askManagers(ctx), cureUntrusted))
 	}
 	if failed == nil {
-		out = slices.Concat(out, m.checkSession(), m.checkDataPlane(ctx), m.checkLeftovers(ctx))
+		out = slices.Concat(out, m.checkSession(), m.checkDataPlane(ctx))
 	}
 	if lm := m.manager(); lm != nil {
 		checkup.NamePeers(lm.store.Snapshot(), out)
@@ -162,8 +178,13 @@ func (m *membership) checkDataPlane(ctx context.Context) []doctor.Finding {
 	if m.mesh == nil {
 		return checkup.NoDataPlane(!m.node.cfg.DataPlane)
 	}
-	return slices.Concat(
-		checkup.DataPlane(ctx, m.mesh, m.agent), checkup.Proxy(m.agent.Proxy()), m.checkHostNetwork(ctx))
+	// The firewall comes last, because the first check may repair its rules.
+	wait := timedcheck.Start(ctx, timedcheck.NodeLimit,
+		timedcheck.Check{Name: "data plane", Run: func(ctx context.Context) []doctor.Finding {
+			return checkup.DataPlane(ctx, m.mesh, m.agent)
+		}},
+		timedcheck.Check{Name: checkFirewall, Run: m.checkHostNetwork})
+	return append(wait(), checkup.Proxy(m.agent.Proxy())...)
 }
 
 // askManagers asks the cluster ports of all other managers, at the same time.
@@ -190,14 +211,19 @@ func (m *membership) askManagers(ctx context.Context) []checkup.ManagerAnswer {
 
 // askClock asks a manager for its time. It returns how far this machine's clock is ahead.
 func (m *membership) askClock(ctx context.Context, a protocol.ManagerAddr) (ahead time.Duration, err error) {
-	ctx, cancel := withTimeout(ctx, managerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timedcheck.ResponseLimit)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+a.Addr+"/healthz", nil)
 	if err != nil {
 		return 0, err
 	}
+	// Only a new connection tells a machine that is gone from a daemon that is slow.
+	transport := newManagerTransport(m.node.credentials, a.NodeID)
+	transport.DialContext = (&net.Dialer{Timeout: connectTimeout}).DialContext
+	transport.TLSHandshakeTimeout, transport.DisableKeepAlives = timedcheck.ResponseLimit, true
+	defer transport.CloseIdleConnections()
 	began := time.Now()
-	resp, err := m.transports.to(a.NodeID).RoundTrip(req)
+	resp, err := transport.RoundTrip(req)
 	if err != nil {
 		return 0, err
 	}
@@ -206,6 +232,5 @@ func (m *membership) askClock(ctx context.Context, a protocol.ManagerAddr) (ahea
 	if err != nil {
 		return 0, fmt.Errorf("its response has no valid Date header: %w", err)
 	}
-	middle := began.Add(time.Since(began) / 2)
-	return middle.Sub(date.Add(500 * time.Millisecond)), nil // the header is cut to whole seconds
+	return checkup.ClockOffset(began, time.Now(), date.Add(500*time.Millisecond)), nil // the header has whole seconds
 }

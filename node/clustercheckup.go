@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -12,7 +13,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/release"
+	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
@@ -20,11 +23,8 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/checkup"
 )
 
-const (
-	// reportTimeout is how long a node has for its own checks, concurrentReports how many nodes run them at a time.
-	reportTimeout     = 15 * time.Second
-	concurrentReports = 32
-)
+// concurrentReports is how many nodes run their own checks at a time.
+const concurrentReports = 32
 
 // clusterCheckup checks the cluster on its leader, and lets all nodes check themselves.
 func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
@@ -35,7 +35,9 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 	}
 	var mu sync.Mutex // guards c until all nodes have answered
 	var c doctor.Cluster
-	g, gctx := errgroup.WithContext(ctx)
+	gctx, cancel := context.WithTimeout(ctx, timedcheck.ClusterLimit)
+	defer cancel()
+	var g errgroup.Group
 	g.SetLimit(concurrentReports)
 	g.Go(func() error {
 		found := checkup.ExternalCAs(lm.manager.ProbeExternalCAs(gctx), snap, lm.store.Members())
@@ -46,19 +48,27 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 	})
 	var wrongPorts []doctor.Finding
 	g.Go(func() error {
-		wrongPorts = lm.wrongPorts(gctx)
+		ctx, cancel := context.WithTimeout(gctx, timedcheck.ResponseLimit)
+		defer cancel()
+		if wrongPorts = lm.wrongPorts(ctx); ctx.Err() != nil {
+			wrongPorts = append(wrongPorts, timedcheck.TimedOut("domains", "a node's check of the domains' ports timed out"))
+		}
 		return nil
 	})
 	var unnamed []volumereport.Unnamed
+	var slowVolumes []string // names of nodes
 	for n := range snap.Nodes() {
 		if n.Status.State != swarm.NodeStateReady {
 			continue
 		}
 		g.Go(func() error {
-			found := checkup.AskForUnnamed(gctx, lm.manager.Dial, n.ID)
+			found, timedOut := checkup.AskForUnnamed(gctx, lm.manager.Dial, n.ID)
 			mu.Lock()
 			defer mu.Unlock()
 			unnamed = append(unnamed, found...)
+			if timedOut {
+				slowVolumes = append(slowVolumes, nodename.Of(n))
+			}
 			return nil
 		})
 		g.Go(func() error {
@@ -89,6 +99,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		checkup.Autoscaling(snap, lm.manager.Autoscaling),
 		wrongPorts,
 		checkup.UnnamedVolumes(snap, unnamed),
+		checkup.UncheckedVolumes(volumes, slowVolumes),
 		checkup.NodesWithoutProxy(snap),
 		checkup.Labels(snap),
 		checkup.Balancing(snap),
@@ -110,7 +121,11 @@ func (lm *localManager) mixedVersions() map[string][]string {
 
 // nodeReport lets a node check itself.
 func (lm *localManager) nodeReport(ctx context.Context, nodeID string) (doctor.Report, error) {
-	ctx, cancel := withTimeout(ctx, reportTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timedcheck.ReportLimit)
 	defer cancel()
-	return nodecall.Ask[doctor.Report](ctx, lm.manager.Dial, nodeID, http.MethodGet, protocol.PathNode+"/doctor", nil)
+	r, err := nodecall.Ask[doctor.Report](ctx, lm.manager.Dial, nodeID, http.MethodGet, protocol.PathNode+"/doctor", nil)
+	if err != nil {
+		return r, cmp.Or(ctx.Err(), err) // a timeout may show as a closed stream
+	}
+	return r, nil
 }

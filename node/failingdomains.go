@@ -23,8 +23,6 @@ const portsTimeout = 2 * time.Second
 
 // wrongPorts asks the nodes whether replicas listen on the ports of their domains.
 func (lm *localManager) wrongPorts(ctx context.Context) (found []doctor.Finding) {
-	ctx, cancel := context.WithTimeout(ctx, portsTimeout)
-	defer cancel()
 	snap := lm.store.Snapshot()
 	var mu sync.Mutex
 	ofPorts := map[string][]string{} // by service; guarded by mu
@@ -55,6 +53,8 @@ func (lm *localManager) wrongPorts(ctx context.Context) (found []doctor.Finding)
 
 // FailingDomains implements engineapi.ProxyChecker.
 func (c control) FailingDomains(ctx context.Context) (texts []string) {
+	ctx, cancel := context.WithTimeout(ctx, portsTimeout)
+	defer cancel()
 	found := c.lm.wrongPorts(ctx)
 	c.Usage(func(h *usage.History) {
 		failing, _ := checkup.FailingDomains(h, c.lm.store.Snapshot(), time.Now())

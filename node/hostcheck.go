@@ -2,12 +2,15 @@ package node
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"time"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/internal/network/hostrange"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/checkup"
@@ -54,23 +57,44 @@ func (n *Node) checkEngine(ctx context.Context) error {
 	return nil
 }
 
-// checkNewNode makes the checks that init and join print. They need the node's first routes, and wait briefly for them.
+const checkFirewall = "firewall"
+
+// checkNewNode makes the checks that init and join print.
 func (n *Node) checkNewNode(ctx context.Context) []doctor.Finding {
 	m := n.current()
 	if m == nil {
 		return []doctor.Finding{}
 	}
-	found := append([]doctor.Finding{}, m.checkLeftovers(ctx)...)
-	if m.mesh == nil {
-		return found
+	leftovers := timedcheck.Start(ctx, timedcheck.ResponseLimit,
+		timedcheck.Check{Name: checkLeftovers, Run: m.checkLeftovers})
+	found := []doctor.Finding{}
+	if m.mesh != nil {
+		found = timedcheck.Start(ctx, timedcheck.NodeLimit, timedcheck.Check{Name: checkFirewall, Run: m.checkNewNetwork})()
 	}
-	for end := time.Now().Add(5 * time.Second); ctx.Err() == nil && time.Now().Before(end); {
-		if m.mesh.Stats().Networks > 0 || m.agent.Status().Routing.Err != nil {
-			break
+	return append(found, leftovers()...)
+}
+
+// checkNewNetwork is checkHostNetwork on a new node. The check needs the node's first network, and waits for it.
+func (m *membership) checkNewNetwork(ctx context.Context) []doctor.Finding {
+	for began := time.Now(); m.mesh.Stats().Networks == 0; {
+		routing := m.agent.Status().Routing
+		if !expectsNetwork(routing.Applied, routing.Err, time.Since(began)) || !retry.Sleep(ctx, 20*time.Millisecond) {
+			return append(m.checkHostNetwork(ctx), doctor.Bad(checkFirewall, "Run 'miniswarm doctor' in a minute.",
+				"the firewall was not checked for container traffic, because this node has no overlay network yet"))
 		}
-		time.Sleep(20 * time.Millisecond)
 	}
-	return append(found, m.checkHostNetwork(ctx)...)
+	return m.checkHostNetwork(ctx)
+}
+
+// expectsNetwork reports whether it is worth waiting longer for a node's first network, given the state of its routes.
+func expectsNetwork(applied bool, err error, waited time.Duration) bool {
+	switch {
+	case err != nil && !errors.Is(err, context.DeadlineExceeded):
+		return false
+	case err == nil && applied: // the leader is about to allocate the ingress network, or the cluster has none
+		return waited < 10*time.Second
+	}
+	return waited < timedcheck.NodeLimit/2
 }
 
 // checkHostNetwork checks whether the machine's own routes and firewalls are in the cluster's way.

@@ -10,13 +10,13 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/docker/docker/api/types/container"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
@@ -26,8 +26,6 @@ import (
 
 const (
 	checkLeftovers = "leftovers"
-	// leftoversTimeout is how long the engine has to list them.
-	leftoversTimeout = 5 * time.Second
 
 	cureByLeaving = "Run 'miniswarm leave --force' on that machine. It removes these leftovers, and keeps named volumes."
 	// A daemon that does not run may have another state directory, and leaving would then erase a real membership.
@@ -81,8 +79,6 @@ func stillRunning(left []container.Summary) string {
 
 // findLeftovers returns [docker.Leftovers], and the ids of the nodes that have such containers or any network.
 func findLeftovers(ctx context.Context, host, nodeID string) (left []container.Summary, nodes []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, leftoversTimeout)
-	defer cancel()
 	engine, err := docker.Open(host)
 	if err != nil {
 		return nil, nil, err
@@ -114,7 +110,9 @@ func (n *Node) removeLeftovers() error {
 	}
 	ctx, cancel := context.WithTimeout(n.runContext(), leaveTimeout)
 	defer cancel()
-	_, nodes, err := findLeftovers(ctx, n.cfg.Engine, "")
+	listing, stop := context.WithTimeout(ctx, timedcheck.ResponseLimit)
+	defer stop()
+	_, nodes, err := findLeftovers(listing, n.cfg.Engine, "")
 	switch {
 	case len(nodes) == 0 && !ingress.HasRules():
 		return notInSwarm

@@ -14,6 +14,8 @@ func newReporter(lm *localManager) *notify.Reporter {
 		Leads:      func() bool { return lm.manager.Dispatcher() != nil },
 		Leaderless: func() []notify.Problem { return leaderless(lm) },
 		Survey: func(ctx context.Context) notify.Survey {
+			ctx, cancel := context.WithTimeout(ctx, alertTimeout)
+			defer cancel()
 			_, survey := lm.surveyor.survey(ctx)
 			return survey
 		},

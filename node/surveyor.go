@@ -26,6 +26,8 @@ const (
 	changingLifetime = 4 * time.Second
 	// listTimeout is how long top and the page wait for new reports. After that they get the earlier ones.
 	listTimeout = 2 * time.Second
+	// alertTimeout is the same for notifications, so that a slow node does not delay the alerts about others.
+	alertTimeout = 15 * time.Second
 )
 
 // surveyor makes the leader's list of what is wrong. It does nothing while nobody asks.
@@ -151,9 +153,10 @@ func (s *surveyor) ask(ctx context.Context, snap *cluster.Snapshot, id string) (
 		return r, err
 	}
 	checkup.NamePeers(snap, r.Findings)
+	timedOut := slices.DeleteFunc(slices.Clone(r.Findings), func(f doctor.Finding) bool { return !f.TimedOut })
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.reports[id], s.asked[id] = doctor.Report{Findings: problems.List(r.Findings)}, time.Now()
+	s.reports[id], s.asked[id] = doctor.Report{Findings: append(problems.List(r.Findings), timedOut...)}, time.Now()
 	if err != nil {
 		delete(s.reports, id)
 	}

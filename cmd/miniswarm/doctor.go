@@ -19,14 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
-)
-
-const (
-	// doctorTimeout is for all checks of a whole cluster.
-	doctorTimeout = time.Minute
-	// defaultPingTimeout is how long a daemon may take to answer before it counts as hanging. The daemon waits less
-	// than that for its engine.
-	defaultPingTimeout = 5 * time.Second
+	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 )
 
 // Defaults of the daemon, which doctor also checks without it.
@@ -68,9 +61,7 @@ The exit code is 0 if all checks pass, 1 for warnings and 2 for failures.`,
 }
 
 func runDoctor(e *env, c *cli.Context) error {
-	ctx, cancel := context.WithTimeout(c.Context, doctorTimeout)
-	defer cancel()
-	result, err := diagnose(ctx, c, cmp.Or(e.pingTimeout, defaultPingTimeout))
+	result, err := diagnose(c.Context, c, cmp.Or(e.pingTimeout, timedcheck.ResponseLimit))
 	if err != nil && c.Context.Err() == nil {
 		return cli.Exit(err.Error(), exitFailures)
 	}
@@ -104,36 +95,38 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 	defer cl.Close()
 	host := c.String(flagHost)
 	result := &diagnosis{}
-	hangs := false
+	hangs, waited := false, pingTimeout
 	if !strings.HasPrefix(host, "ssh://") { // ssh may take long, for example to ask for a password
 		hangs, err = isHanging(ctx, cl, pingTimeout)
 	}
 	if !hangs {
-		result.Node, err = daemonclient.Read[problems.Report](ctx, cl, api.Doctor, nil)
+		result.Node, err = readWithin[problems.Report](ctx, cl, api.Doctor, timedcheck.CommandLimit)
+		hangs, waited = errors.Is(err, context.DeadlineExceeded), timedcheck.CommandLimit
 	}
 	_, unreachable := errors.AsType[*net.OpError](err)
 	switch {
 	case hangs && isOtherMachine(c):
 		where := "at " + host + ", on another machine,"
-		cure := "If the address is right, run 'systemctl restart miniswarm' on that machine; " +
-			"its containers keep running."
+		cure := "If the address is right and the machine is not just overloaded, " +
+			"run 'systemctl restart miniswarm' on that machine; its containers keep running."
 		if name := labHostOf(host); name != "" {
 			where = "of the lab host " + name
 			cure = "If the host is paused or slowed down, run 'miniswarm lab resume " + name + labNameFlag(host) + "'."
 		}
 		result.unreached = true
 		result.Node = newReport(problems.Broken(
-			"daemon", cure, "the daemon %s is not responding (waited %s); nothing was checked", where, pingTimeout,
+			"daemon", cure, "the daemon %s is not responding (waited %s); nothing was checked", where, waited,
 		))
 		return result, nil
 	case hangs:
 		result.Node = checkWithoutDaemon(ctx, c, problems.Broken(
 			"daemon",
-			"Run 'systemctl restart miniswarm' (without systemd: kill the process 'miniswarm daemon', "+
+			"1. "+timedcheck.Hint+" 2. If the machine is idle, "+
+				"run 'systemctl restart miniswarm' (without systemd: kill the process 'miniswarm daemon', "+
 				"then run 'miniswarm start'). Containers keep running.",
 			"the daemon at %s accepts connections but is not responding (waited %s); the checks "+
-				"that need it were skipped",
-			host, pingTimeout,
+				"that need it were skipped%s",
+			host, waited, timedcheck.Load(),
 		))
 		return result, nil
 	case unreachable && errors.Is(err, fs.ErrPermission):
@@ -171,9 +164,21 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 		result.Unasked = &f
 		return result, nil
 	}
-	if result.Cluster, err = daemonclient.Read[*problems.Cluster](ctx, cl, api.DoctorCluster, nil); err != nil {
+	result.Cluster, err = readWithin[*problems.Cluster](ctx, cl, api.DoctorCluster, timedcheck.CommandLimit)
+	if err != nil {
 		f := clusterUnavailable(result.Node, err)
 		result.Cluster, result.Unasked = nil, &f
+	}
+	return result, nil
+}
+
+// readWithin gives each request its own time limit, so that a slow one does not cost the findings of the next.
+func readWithin[T any](ctx context.Context, cl *client.Client, route api.Route, limit time.Duration) (T, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	result, err := daemonclient.Read[T](ctx, cl, route, nil)
+	if err != nil {
+		return result, cmp.Or(ctx.Err(), err)
 	}
 	return result, nil
 }
@@ -188,6 +193,9 @@ func isHanging(ctx context.Context, cl *client.Client, timeout time.Duration) (b
 
 // clusterUnavailable returns the finding of a manager that cannot ask for the cluster's report.
 func clusterUnavailable(own problems.Report, err error) problems.Finding {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return timedcheck.TimedOut("cluster", "the cluster was not checked: the request to its leader timed out")
+	}
 	cure := "Check again in a moment. If this persists, start managers until more than half of them run and reach " +
 		"each other. If they are permanently lost, see 'miniswarm recover --help'."
 	failed := func(f problems.Finding) bool { return f.Check == "swarm" && f.Level == problems.Failure }
@@ -212,17 +220,23 @@ func isOtherMachine(c *cli.Context) bool {
 }
 
 // printHostWarnings prints the firewall rules and routes of a new node that are in the cluster's way. The node is a
-// member in any case, so a check that fails is left to 'miniswarm doctor'.
+// member in any case, so a check that fails is only announced.
 func printHostWarnings(ctx context.Context, e *env, cl *client.Client) {
-	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
-	defer cancel()
-	findings, err := daemonclient.Read[[]problems.Finding](ctx, cl, api.DoctorNetwork, nil)
+	findings, err := readWithin[[]problems.Finding](ctx, cl, api.DoctorNetwork, timedcheck.ReportLimit)
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = errors.New("the check timed out")
+	}
 	if err != nil {
-		return
+		findings = []problems.Finding{
+			problems.Bad("firewall", "Run 'miniswarm doctor'.", "the firewall was not checked: %v", err),
+		}
 	}
 	for _, f := range findings {
-		if f.Level != problems.Ok {
+		switch {
+		case f.Level != problems.Ok:
 			fmt.Fprintf(e.stderr, "\nWarning: %s.\n%s\n", f.Says, f.Cure)
+		case f.Notable:
+			fmt.Fprintf(e.stderr, "\nNote: %s: %s.\n", f.Check, f.Says)
 		}
 	}
 }

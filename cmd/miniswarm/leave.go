@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/filters"
@@ -15,6 +16,9 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 )
+
+// queryTimeout limits the optional requests of leave and stop. The daemon waits less than that for its engine.
+const queryTimeout = 5 * time.Second
 
 func leaveCommand(e *env) *cli.Command {
 	return &cli.Command{
@@ -53,7 +57,7 @@ leftovers from an earlier membership, such as after a reinstallation.`,
 
 // infoBeforeLeaving returns what the node knows of itself, or nothing. Its engine may hang.
 func infoBeforeLeaving(ctx context.Context, cl *client.Client) swarm.Info {
-	ctx, cancel := context.WithTimeout(ctx, defaultPingTimeout)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	info, _ := cl.Info(ctx)
 	return info.Swarm
@@ -81,7 +85,7 @@ var anonymousVolume = regexp.MustCompile(`^[0-9a-f]{64}$`)
 // containersOfServices returns the node's containers of services, or nothing. A worker cannot ask the managers which
 // volumes are in use.
 func containersOfServices(ctx context.Context, cl *client.Client) []container.Summary {
-	ctx, cancel := context.WithTimeout(ctx, defaultPingTimeout)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	opts := container.ListOptions{Filters: filters.NewArgs(filters.Arg("label", labelServiceName))}
 	list, _ := cl.ContainerList(ctx, opts)

@@ -41,7 +41,7 @@ type env struct {
 	stderr io.Writer
 	// executable is the path of this binary, for starting the daemon.
 	executable string
-	// pingTimeout is how long doctor waits for the daemon's answer; 0 means defaultPingTimeout.
+	// pingTimeout is how long doctor waits for the daemon's answer; 0 means timedcheck.ResponseLimit.
 	pingTimeout time.Duration
 }
 

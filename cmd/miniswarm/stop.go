@@ -54,7 +54,7 @@ func stopDaemon(c *cli.Context) (stopped bool, err error) {
 		return false, err
 	}
 	defer cl.Close()
-	if _, err := isHanging(c.Context, cl, defaultPingTimeout); !client.IsErrConnectionFailed(err) {
+	if _, err := isHanging(c.Context, cl, queryTimeout); !client.IsErrConnectionFailed(err) {
 		return false, errors.New("it was not started with 'miniswarm start'; " +
 			"to stop it, send SIGTERM to the process 'miniswarm daemon'")
 	}

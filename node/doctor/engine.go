@@ -19,10 +19,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 )
 
 const (
-	engineTimeout = 5 * time.Second
+	// engineTimeout is longer than the time after which the cluster gives up on an engine, so it marks a failure.
+	engineTimeout = timedcheck.ResponseLimit
 	// oldestEngine is the first supported version of Docker Engine.
 	oldestEngine = "20.10"
 )
@@ -37,6 +39,12 @@ func (m Machine) engine(ctx context.Context) []Finding {
 		return []Finding{Broken(check,
 			"Set --engine (MINISWARM_ENGINE in /etc/default/miniswarm) to unix:///PATH or tcp://HOST:PORT.",
 			"%q is not a valid Docker Engine address", m.EngineHost)}
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return []Finding{Broken(check, "1. "+timedcheck.Hint+" 2. If the machine is idle, read the engine's log "+
+			"('journalctl -u docker'), and restart the engine.",
+			"the Docker Engine at %s is overloaded or hangs: a request timed out after %s%s",
+			m.EngineHost, engineTimeout, timedcheck.Load())}
 	}
 	if err != nil {
 		reason := strings.TrimPrefix(err.Error(), docker.ErrUnavailable.Error()+": ") // which repeats the message
@@ -101,6 +109,9 @@ func (m Machine) mounts() []Finding {
 			"the engine at %s may be on another machine, where containers cannot get their secrets", m.EngineHost)}
 	}
 	pid, err := socketServer(path)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return []Finding{timedcheck.TimedOut(check, "the mounts check timed out%s", timedcheck.Load())}
+	}
 	if err != nil || pid == 0 {
 		return nil // not running, or in another PID namespace
 	}

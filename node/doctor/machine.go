@@ -2,11 +2,14 @@ package doctor
 
 import (
 	"context"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/docker/docker/api/types/system"
+
+	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 )
 
 // Machine is a machine to check, with or without a running daemon.
@@ -23,14 +26,27 @@ type Machine struct {
 	Leftovers func(ctx context.Context) []Finding
 }
 
-// Examine makes all checks.
+// Examine makes all checks. Those that run out of time are reported as warnings.
 func (m Machine) Examine(ctx context.Context) []Finding {
-	out := slices.Concat(m.disk(ctx), m.engine(ctx), m.damagedFiles())
+	start := func(name string, run func(context.Context) []Finding) func() []Finding {
+		return timedcheck.Start(ctx, timedcheck.NodeLimit, timedcheck.Check{Name: name, Run: run})
+	}
+	running := []func() []Finding{
+		start("disk", func(ctx context.Context) []Finding { return append(m.disk(ctx), m.damagedFiles()...) }),
+		start("engine", m.engine),
+	}
 	if m.DataPlane {
-		out = slices.Concat(out, kernel(), settings("/proc/sys"))
+		running = append(running, start("kernel", func(context.Context) []Finding {
+			return slices.Concat(kernel(), settings("/proc/sys"), neighbors(os.DirFS("/proc")))
+		}))
 	}
 	if m.Leftovers != nil {
-		out = append(out, m.Leftovers(ctx)...)
+		leftovers := timedcheck.Check{Name: "leftovers", Run: m.Leftovers}
+		running = append(running, timedcheck.Start(ctx, timedcheck.ResponseLimit, leftovers))
+	}
+	var out []Finding
+	for _, wait := range running {
+		out = append(out, wait()...)
 	}
 	return out
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+	"testing/synctest"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/system"
@@ -166,4 +168,27 @@ func TestWorstFindingsComeFirst(t *testing.T) {
 	if Worst(nil, fs[3:]) != Ok || Worst(fs[1:2], fs[3:]) != Warning || Worst(fs[3:], fs) != Failure {
 		t.Error("worst")
 	}
+}
+
+func TestSlowEngineIsNotStopped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		examine := func(takes time.Duration) []Finding {
+			info := func(ctx context.Context) (system.Info, error) {
+				select {
+				case <-time.After(takes):
+				case <-ctx.Done():
+				}
+				return system.Info{ServerVersion: "28.5.2"}, ctx.Err()
+			}
+			dir := t.TempDir()
+			return Machine{StateDir: dir + "/none", EngineHost: "unix://" + dir + "/none", Engine: info}.Examine(t.Context())
+		}
+		if fs := examine(12 * time.Second); Worst(fs) != Ok {
+			t.Errorf("a slow engine: %+v", fs)
+		}
+		if fs := examine(time.Hour); !has(fs, "engine", Failure, "timed out after 20s (load average") ||
+			strings.Contains(fmt.Sprint(fs), "systemctl start") {
+			t.Errorf("an engine that hangs: %+v", fs)
+		}
+	})
 }

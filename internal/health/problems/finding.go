@@ -30,6 +30,8 @@ type Finding struct {
 	Subject string `json:",omitempty"`
 	// Object is the id of the node or service to look at, if there is one.
 	Object string `json:",omitempty"`
+	// TimedOut is set if the check ran out of time, so that its result is unknown.
+	TimedOut bool `json:",omitempty"`
 }
 
 // About returns the finding with a subject.

@@ -1,10 +1,12 @@
 package checkup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/netip"
 	"os"
 	"slices"
@@ -22,6 +24,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
@@ -61,12 +64,18 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 			"Stop the program that is using the port, or publish another port. "+
 				"This node then opens the port automatically.",
 			"%v; this node's other ports and its networks work", err)
+	case errors.Is(cmp.Or(err, routing.Err), context.DeadlineExceeded):
+		f = timedcheck.TimedOut(checkDataPlane, "the data plane check timed out%s: %v",
+			timedcheck.Load(), cmp.Or(err, routing.Err))
 	case err != nil && !ingress.Waiting(err):
 		f = doctor.Broken(checkDataPlane, dataPlaneCure(err),
 			"cannot check or repair this node's published ports and overlay networks: %v", err)
 	case routing.Err != nil:
 		f = doctor.Broken(checkDataPlane, dataPlaneCure(routing.Err),
 			"cannot set up container networking on this node: %v", routing.Err)
+	case !routing.Applied && routing.Known && routing.Working > 0:
+		f = timedcheck.TimedOut(checkDataPlane, "this node has been setting up its networks for %s%s",
+			routing.Working.Round(time.Second), timedcheck.Load())
 	case !routing.Applied:
 		f = doctor.Broken(checkDataPlane,
 			"Wait until this node reaches the leader, then run 'miniswarm doctor' again.",
@@ -142,7 +151,7 @@ func peers(ctx context.Context, stats ingress.Stats) []doctor.Finding {
 	for _, a := range stats.Gateways {
 		addrs = append(addrs, a)
 	}
-	answered, err := ping.Answering(ctx, addrs)
+	answered, err := pingWithRetries(ctx, addrs)
 	if err != nil {
 		return []doctor.Finding{doctor.Bad(checkPeers,
 			"If permission was denied, run the daemon as root. Otherwise run 'miniswarm doctor' again.",
@@ -169,6 +178,21 @@ func peers(ctx context.Context, stats ingress.Stats) []doctor.Finding {
 		vxlan = stats.Peers[ingress.WayVXLAN]
 	}
 	return []doctor.Finding{doctor.Good(checkPeers, "%s", allAnswer(len(addrs), direct, vxlan, tunneled))}
+}
+
+// pingWithRetries returns the addresses that respond. An overloaded machine may miss an attempt, which lasts 0.3 s.
+func pingWithRetries(ctx context.Context, addrs []netip.Addr) (map[netip.Addr]bool, error) {
+	const attempts = 6
+	answered, silent := map[netip.Addr]bool{}, slices.Clone(addrs)
+	for i := 0; i < attempts && len(silent) > 0; i++ {
+		more, err := ping.Answering(ctx, silent)
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(answered, more)
+		silent = slices.DeleteFunc(silent, func(a netip.Addr) bool { return answered[a] })
+	}
+	return answered, nil
 }
 
 // allAnswer says that all other nodes answer, and how many of them on each way that is in use.

@@ -10,12 +10,14 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
+	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
@@ -117,6 +119,21 @@ func Clock(whose string, ahead time.Duration) doctor.Finding {
 	return doctor.Good(check, "within %s of the leader's", clockWarning)
 }
 
+// ClockOffset returns how far this machine's clock is certainly ahead of one that showed theirs at some time between
+// sent and received. A slow response is thus not mistaken for a wrong clock.
+func ClockOffset(sent, received, theirs time.Time) time.Duration {
+	return max(sent.Sub(theirs), min(received.Sub(theirs), 0))
+}
+
+// isSlowResponse reports whether err is a timeout after the connection was established.
+func isSlowResponse(err error) bool {
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
+		return false
+	}
+	netErr, ok := errors.AsType[net.Error](err)
+	return ok && netErr.Timeout()
+}
+
 // invalidCertificate reports a manager whose certificate is not valid by this machine's clock. The manager's own clock
 // is unknown, because the connection failed.
 func invalidCertificate(addr string, e *identity.ClockError) doctor.Finding {
@@ -156,6 +173,9 @@ func Managers(answers []ManagerAnswer, untrustedAdvice string) (out []doctor.Fin
 		case noTime:
 			out = append(out, doctor.Broken(check, "This is a bug in miniswarm, please report it.",
 				"cannot read the clock of manager %s: %v", a.Addr, a.Err))
+		case isSlowResponse(a.Err):
+			out = append(out, timedcheck.TimedOut(check,
+				"manager %s accepts connections, but a request to it timed out", a.Addr))
 		case a.Err != nil:
 			out = append(out, doctor.Broken(check,
 				fmt.Sprintf("1. "+problems.StartMachine+" 2. Open %s (TCP) between the machines. "+

@@ -1,6 +1,8 @@
 package checkup
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
+	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
@@ -72,6 +75,9 @@ func Unreported(n *cluster.Node, clockAhead time.Duration, err error) doctor.Fin
 		f.Says = fmt.Sprintf("%s, and doctor could not check anything else on that node: %v", f.Says, err)
 		f.Cure += " Then run " + checkThere
 		return f
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return timedcheck.TimedOut("nodes", "%s is ready, but the request for its report timed out", nodename.Of(n))
 	}
 	return doctor.Bad("nodes", "Run "+checkThere, "%s is ready but sent no report: %v", nodename.Of(n), err)
 }

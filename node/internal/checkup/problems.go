@@ -47,7 +47,7 @@ func hasSubject(list []doctor.Finding, subject string) bool {
 }
 
 // Survey returns the list of [Problems] for the notifications. A note neither begins nor ends an alert, nor does a
-// subject in unknown, or one of a node that has not answered.
+// subject in unknown, or one of a node that has not answered or not finished its checks.
 func Survey(
 	snap *cluster.Snapshot, list []doctor.Finding, unknown []string, reports map[string]doctor.Report,
 ) (s notify.Survey) {
@@ -58,8 +58,9 @@ func Survey(
 	}
 	s.Unknown = func(key string) bool {
 		if id, ok := ReportingNode(key); ok {
-			_, answered := reports[id]
-			return snap.Node(id) != nil && (!answered || hasSubject(list, problems.NodeSubject(id)))
+			report, answered := reports[id]
+			complete := answered && !slices.ContainsFunc(report.Findings, func(f doctor.Finding) bool { return f.TimedOut })
+			return snap.Node(id) != nil && (!complete || hasSubject(list, problems.NodeSubject(id)))
 		}
 		return slices.Contains(unknown, key) || hasSubject(list, key)
 	}

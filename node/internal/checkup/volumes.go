@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
+	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -177,14 +178,32 @@ func intended(snap *cluster.Snapshot, entries []volumelist.Entry) bool {
 	return placed
 }
 
-// AskForUnnamed returns a node's volumes without a name that hold data. A silent node has its own finding.
-func AskForUnnamed(ctx context.Context, dial volumereport.Dial, nodeID string) []volumereport.Unnamed {
-	ctx, cancel := context.WithTimeout(ctx, volumereport.AskLimit)
+// AskForUnnamed returns a node's volumes without a name that hold data. An unreachable node has its own finding.
+func AskForUnnamed(ctx context.Context, dial volumereport.Dial, id string) (_ []volumereport.Unnamed, timedOut bool) {
+	ctx, cancel := context.WithTimeout(ctx, timedcheck.ResponseLimit)
 	defer cancel()
-	if a, err := volumereport.Ask(ctx, dial, nodeID, volumereport.Question{Unnamed: true}); err == nil {
-		return a.Unnamed
+	if a, err := volumereport.Ask(ctx, dial, id, volumereport.Question{Unnamed: true}); err == nil {
+		return a.Unnamed, a.Incomplete
 	}
-	return nil
+	return nil, ctx.Err() != nil
+}
+
+// UncheckedVolumes names the nodes that did not describe all their volumes in time: slow, and those that the list shows.
+// It is only a note, because a healthy node with many files can exceed these short limits.
+func UncheckedVolumes(list *volumelist.List, slow []string) []doctor.Finding {
+	nodes := slices.Clone(slow)
+	for _, e := range list.Volumes {
+		if e.Doubt == volumelist.NoAnswer {
+			nodes = append(nodes, e.Node)
+		}
+	}
+	if len(nodes) == 0 {
+		return nil
+	}
+	slices.Sort(nodes)
+	f := doctor.Note("volumes", "some volumes on %s were not checked: no response in time", listSome(slices.Compact(nodes)))
+	f.TimedOut = true
+	return []doctor.Finding{f}
 }
 
 // UnnamedVolumes has a warning for each path of a service whose data ends with the replica. Nothing has failed yet, so

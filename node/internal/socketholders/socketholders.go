@@ -20,8 +20,6 @@ import (
 const (
 	// retryPause is the time between questions to an engine that does not answer.
 	retryPause = time.Second
-	// checkTimeout limits doctor's wait for the engine.
-	checkTimeout = 5 * time.Second
 )
 
 // Holders are the containers of one engine that mount a socket.
@@ -101,8 +99,6 @@ func (h Holders) start(ctx context.Context, c container.InspectResponse, log *sl
 // Check names the containers that should reach the daemon, and do not.
 func (h Holders) Check(ctx context.Context) []doctor.Finding {
 	const check = "socket"
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
-	defer cancel()
 	all, _ := h.list(ctx) // another check reports an engine that does not answer
 	var out []doctor.Finding
 	var served []string

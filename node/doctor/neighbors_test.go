@@ -1,0 +1,34 @@
+package doctor
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+func TestNeighborTables(t *testing.T) {
+	for _, c := range []struct {
+		entries, limit, overflowsPerCPU int
+		level                           Level
+		note                            bool
+		says, cure                      string
+	}{
+		{600, 1024, 0, Ok, false, "600 of at most 1024", ""},
+		{20, 1024, 755, Warning, false, "overflowed 1510 times", "gc_thresh3=65536"},
+		{20, 65536, 755, Ok, true, "overflowed 1510 times", "still grows"},
+		{65000, 65536, 0, Warning, false, "65000 of", "gc_thresh3=131072"},
+	} {
+		row := fmt.Sprintf("%08x 00000007 %08x\n", c.entries, c.overflowsPerCPU)
+		for family, file := range map[string]string{"ipv4": "arp_cache", "ipv6": "ndisc_cache"} {
+			got := neighbors(fstest.MapFS{
+				"net/stat/" + file: {Data: []byte("entries  allocs table_fulls\n" + row + row)},
+				"sys/net/" + family + "/neigh/default/gc_thresh3": {Data: fmt.Appendln(nil, c.limit)},
+			})
+			if len(got) != 1 || got[0].Level != c.level || got[0].Notable != c.note ||
+				!strings.Contains(got[0].Says, c.says) || !strings.Contains(got[0].Cure, c.cure) {
+				t.Errorf("%s, %+v: %+v", family, c, got)
+			}
+		}
+	}
+}
