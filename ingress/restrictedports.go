@@ -22,21 +22,21 @@ type PortRestriction = portfilter.Finding
 
 // The kinds of a PortRestriction.
 const (
-	PortRestricted    = portfilter.Restricted
-	PortClosed        = portfilter.Closed
-	PortOpenOverIPv6  = portfilter.OpenOverIPv6
-	PortMissedByRules = portfilter.Missed
+	PortRestricted      = portfilter.Restricted
+	PortClosed          = portfilter.Closed
+	PortOpenOverIPv6    = portfilter.OpenOverIPv6
+	PortMissedByRules   = portfilter.Missed
+	PortMayBeRestricted = portfilter.Uncertain
 )
 
-// PortRestrictions checks the published ports against DOCKER-USER and the raw table of the calling thread's network
+// PortRestrictions checks the published ports against the iptables rules of the calling thread's network
 // namespace. It leaves out ports without a replica.
 func (m *Mesh) PortRestrictions(ctx context.Context) ([]PortRestriction, error) {
 	m.mu.Lock()
 	four, six := portPaths(m.want), portPaths(m.ipv6.want)
-	proxyOnly := len(six) == 0
-	if proxyOnly {
+	if len(six) == 0 || !m.ipv6.known {
 		for key := range m.ipv6.proxies {
-			six = append(six, portfilter.Port{PortKey: key})
+			six = append(six, portfilter.Port{PortKey: key, Unmarked: true})
 		}
 	}
 	m.mu.Unlock()
@@ -47,7 +47,6 @@ func (m *Mesh) PortRestrictions(ctx context.Context) ([]PortRestriction, error) 
 	if err != nil {
 		return nil, err
 	}
-	host.ProxyOnly = proxyOnly
 	if host.IPv4, err = m.firewall.savedRules(ctx); err != nil {
 		return nil, err
 	}

@@ -109,7 +109,7 @@ func TestDockerUser(t *testing.T) {
 
 	setRules("rule -p tcp -m conntrack --ctorigdstport 8083 -j DROP")
 	d, err = c.doctor(t, "vm1")
-	closed := wantFinding{"vm1", "firewall", "warning", "blocks all IPv4 clients on other machines: 8083/tcp"}
+	closed := wantFinding{"vm1", "firewall", "ok", "blocks all IPv4 clients on other machines: 8083/tcp"}
 	if err := errors.Join(err, d.check(closed)); err != nil {
 		t.Error(err)
 	}

@@ -1,4 +1,4 @@
-// Package portfilter finds out how the administrator's rules in DOCKER-USER and in the raw table restrict published
+// Package portfilter finds out how the administrator's iptables rules, usually in DOCKER-USER, restrict published
 // ports, and where they leave a port open by mistake. It does no I/O.
 //
 // Unlike package firewallcheck, it interprets the rules, because no test packet can show that a port is closed to
@@ -20,9 +20,6 @@ type Host struct {
 	Interfaces []Interface
 	// DefaultBridge is the IPv4 address of docker0, if there is one.
 	DefaultBridge netip.Addr
-	// ProxyOnly is set if the mesh has no IPv6 rules for its ports, as with a small MTU. Like docker-proxy, the daemon's
-	// proxy is then an ordinary server, to which DOCKER-USER does not apply.
-	ProxyOnly bool
 }
 
 // Interface is a network interface with its addresses.
@@ -35,6 +32,9 @@ type Interface struct {
 type Port struct {
 	plan.PortKey
 	Paths []Path
+	// Unmarked is set if the mesh has no IPv6 rules for the port, as with a small MTU. Like docker-proxy, the daemon's
+	// proxy is then an ordinary server, to which DOCKER-USER does not apply.
+	Unmarked bool
 }
 
 // Path leads to a replica.
@@ -47,21 +47,20 @@ type Path struct {
 
 // Check returns the findings for the published ports of IPv4 and IPv6. Unrestricted ports have none.
 func (h Host) Check(four, six []Port) []Finding {
-	if h.ProxyOnly {
-		h.IPv6 = maps.Clone(h.IPv6)
-		delete(h.IPv6, dockerUser)
-	}
 	affected := map[group][]uint16{}
 	for _, port := range four {
 		for _, g := range h.checkPort(port, six) {
 			affected[g] = append(affected[g], port.Port)
 		}
 	}
-	return h.findings(affected)
+	return findings(affected)
 }
 
 func (h Host) checkPort(port Port, six []Port) (found []group) {
-	report := func(k Kind, in string) { found = append(found, group{k, in, port.Protocol}) }
+	report := func(k Kind) { found = append(found, group{kind: k, protocol: port.Protocol}) }
+	reportOpen := func(k Kind, rules Rules, packets []packet) {
+		found = append(found, group{k, packets[0].in, port.Protocol, rules.closingTable(packets)})
+	}
 	dropsStrangers := map[string]answer{} // by interface
 	strictest, dropsEveryone := no, yes
 	for _, in := range h.Interfaces {
@@ -73,38 +72,48 @@ func (h Host) checkPort(port Port, six []Port) (found []group) {
 		strictest = max(strictest, dropsStrangers[in.Name])
 		dropsEveryone = min(dropsEveryone, h.IPv4.dropsAll(packets, maybe))
 		if slices.ContainsFunc(packets, h.missed) {
-			report(Missed, in.Name)
+			reportOpen(Missed, h.IPv4, packets)
 		}
 	}
 	switch {
 	case strictest == no:
 		return found
+	case strictest == maybe:
+		report(Uncertain)
 	case dropsEveryone == yes:
-		report(Closed, "")
+		report(Closed)
 	default:
-		report(Restricted, "")
+		report(Restricted)
 	}
 	for _, in := range h.Interfaces {
 		intended := dropsStrangers[in.Name]
 		if !slices.ContainsFunc(in.Addrs, netip.Addr.Is4) {
 			intended = strictest // as for a tunnel that brings IPv6 to the machine
 		}
-		if h.IPv6.dropsAll(packets6(port.PortKey, six, in), no) < intended {
-			report(OpenOverIPv6, in.Name)
+		if packets := packets6(port.PortKey, six, in); intended == yes && h.IPv6.dropsAll(packets, no) != yes {
+			reportOpen(OpenOverIPv6, h.IPv6, packets)
 		}
 	}
 	return found
 }
 
-// missed reports whether a stranger's packet passes although it would not reach a container on the default bridge.
+// missed reports whether a stranger's packet passes, although DOCKER-USER would drop it on its way to the default bridge.
 func (h Host) missed(p packet) bool {
-	if !h.DefaultBridge.IsValid() {
-		return false
-	}
 	// With the bridge's own address, rules for one particular container do not count.
 	standalone := p
-	standalone.Path = Path{netip.AddrPortFrom(h.DefaultBridge, p.To.Port()), "docker0"}
-	return h.IPv4.drops(standalone) == yes && h.IPv4.drops(p) == no
+	standalone.Path, standalone.mark = Path{netip.AddrPortFrom(h.DefaultBridge, p.To.Port()), "docker0"}, 0
+	return h.IPv4.evaluate(dockerUser, standalone, nil) == dropped && h.IPv4.drops(p) == no
+}
+
+// closingTable returns the table in which a new rule would stop the packets: filter if they reach DOCKER-USER, or raw.
+func (r Rules) closingTable(packets []packet) string {
+	closed := Rules{}
+	maps.Copy(closed, r)
+	closed[dockerUser] = []rule{{target: "DROP"}}
+	if closed.dropsAll(packets, no) == yes {
+		return "filter"
+	}
+	return "raw"
 }
 
 func (r Rules) dropsAll(packets []packet, listed answer) answer {
@@ -123,12 +132,15 @@ func (p Port) packets(in Interface, family func(netip.Addr) bool) (all []packet)
 		if listens := onAllAddresses || p.Addr == a; !listens || !family(a) {
 			continue
 		}
-		published, paths := netip.AddrPortFrom(a, p.Port), p.Paths
+		published, paths, mark := netip.AddrPortFrom(a, p.Port), p.Paths, plan.MarkEntry
 		if proxied := a.Is6() && (len(paths) == 0 || a.IsLinkLocalUnicast()); proxied {
-			paths = []Path{{To: published}}
+			paths, mark = []Path{{To: published}}, plan.MarkProxied
+		}
+		if p.Unmarked {
+			mark = 0
 		}
 		for _, path := range paths {
-			all = append(all, packet{protocol: p.Protocol, in: in.Name, published: published, Path: path})
+			all = append(all, packet{protocol: p.Protocol, in: in.Name, mark: mark, published: published, Path: path})
 		}
 	}
 	return all

@@ -28,8 +28,8 @@ func published(numbers ...uint16) (four, six []Port) {
 	to := netip.MustParseAddrPort
 	for _, n := range numbers {
 		key := plan.PortKey{Protocol: plan.TCP, Port: n}
-		four = append(four, Port{key, []Path{{to("10.0.0.5:80"), "msb-a"}, {to("10.0.0.6:80"), "eth0"}}})
-		six = append(six, Port{key, []Path{{to("[fd00::5]:80"), "msb-a"}}})
+		four = append(four, Port{PortKey: key, Paths: []Path{{to("10.0.0.5:80"), "msb-a"}, {to("10.0.0.6:80"), "eth0"}}})
+		six = append(six, Port{PortKey: key, Paths: []Path{{to("[fd00::5]:80"), "msb-a"}}})
 	}
 	return four, six
 }
@@ -38,12 +38,16 @@ func published(numbers ...uint16) (four, six []Port) {
 func parse(t *testing.T, rules string) Rules {
 	saved := "*filter\n"
 	for line := range strings.SplitSeq(rules, "; ") {
-		if !strings.HasPrefix(line, "-A ") && !strings.HasPrefix(line, "*") {
+		if !strings.HasPrefix(line, "-A ") && strings.HasPrefix(line, "-") {
 			saved += "-A DOCKER-USER "
 		}
 		saved += line + "\n"
 	}
-	parsed, err := Parse(saved)
+	parsed, err := Parse(saved + `*filter
+-A FORWARD -m connmark --mark 0x6d000000/0xff000000 -j MINISWARM
+-A INPUT -m connmark --mark 0x6d800000 -j MINISWARM
+-A MINISWARM -j DOCKER-USER
+-A MINISWARM -j ACCEPT`)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,13 +80,13 @@ func TestCheck(t *testing.T) {
 		{"a chain that returns", "-j own; -j DROP; -A own -j RETURN", drop, nil, closed},
 		{"goto", "-g own; -j DROP; -A own -j RETURN", "", nil, nil},
 		{"an allowlist in an ipset", "-m set ! --match-set good src -j DROP", drop, nil, restricted},
-		{"an unknown match", "-m geoip --source-country NL -j RETURN; -j DROP", "", nil, []Kind{OpenOverIPv6, Restricted}},
+		{"an unknown match", "-m geoip --source-country NL -j RETURN; -j DROP", "", nil, []Kind{Uncertain}},
 		{"a private interface", "-i eth0 -j DROP", "-i eth0 -j DROP", add("wg0", "10.9.0.1 fd09::1"), restricted},
 		{"an IPv6 tunnel", drop, "-i eth0 -j DROP", add("sit1", "2001:db8:1::1"), []Kind{OpenOverIPv6, Closed}},
 		{"no IPv6", drop, "", func(h *Host) { h.Interfaces[0].Addrs = addrs("192.0.2.1") }, closed},
 		{"the proxy has no target port", drop, "-p tcp --dport 80 -j DROP", nil, []Kind{OpenOverIPv6, Closed}},
-		{"the proxy alone", drop, drop, func(h *Host) { h.ProxyOnly = true }, []Kind{OpenOverIPv6, Closed}},
-		{"the raw table", raw, raw, func(h *Host) { h.ProxyOnly = true }, closed},
+		{"the raw table", raw, raw, nil, closed},
+		{"accepted earlier", "-A FORWARD -j ACCEPT; -j DROP", "", nil, []Kind{Missed}},
 		{"the default bridge", "-o docker0 -j DROP", "", nil, []Kind{Missed}},
 		{"a direct route", "-o eth0 -j RETURN; -j DROP", "", nil, []Kind{Missed}},
 	} {
@@ -103,7 +107,7 @@ func TestCheck(t *testing.T) {
 
 func TestPortsShareAFinding(t *testing.T) {
 	h := testHost()
-	h.IPv4 = parse(t, "-j DROP")
+	h.IPv4, h.IPv6 = parse(t, "-j DROP"), parse(t, "")
 	four, six := published(5432, 443, 8000, 8001, 8002)
 	four[0].Addr = netip.MustParseAddr("127.0.0.1")
 	want := Finding{OpenOverIPv6, "443/tcp, 8000-8002/tcp", "eth0", "for port in 443 8000:8002; do " +
@@ -113,8 +117,23 @@ func TestPortsShareAFinding(t *testing.T) {
 	}
 }
 
+func TestAnUnmarkedPortFollowsInput(t *testing.T) {
+	h := testHost()
+	h.IPv4, h.IPv6 = parse(t, "-j DROP"), parse(t, "-j DROP")
+	four, _ := published(8080)
+	six := []Port{{PortKey: four[0].PortKey, Unmarked: true}}
+	const want = "ip6tables -t raw -I PREROUTING -i eth0 -p tcp -m addrtype --dst-type LOCAL --dport 8080 -j DROP"
+	if got := h.Check(four, six); got[0].Command != want {
+		t.Errorf("got %+v, want the command %s", got, want)
+	}
+	h.IPv6 = parse(t, ":INPUT DROP [0:0]")
+	if got := h.Check(four, six); got[0].Kind != Closed {
+		t.Errorf("with the policy DROP: %+v", got)
+	}
+}
+
 func FuzzParse(f *testing.F) {
-	f.Add("*filter\n-A DOCKER-USER ! -s 192.0.2.0/24 -m comment --comment \"a b\" -j own\n-A own --dport 1:90 -g own\n")
+	f.Add("*filter\n-A FORWARD ! -s 192.0.2.0/24 -m comment --comment \"a b\" -j own\n-A own --dport 1:90 -g own\n")
 	f.Fuzz(func(t *testing.T, saved string) {
 		rules, err := Parse(saved)
 		if err != nil {

@@ -1,6 +1,7 @@
 package portfilter
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -33,20 +34,25 @@ type packet struct {
 	listed   answer
 	protocol plan.Protocol
 	in       string
+	// mark is the connection mark.
+	mark uint32
 	// published is the destination before NAT.
 	published netip.AddrPort
 	Path
 }
 
-var prerouting, dockerUser = chain{"raw", "PREROUTING"}, chain{"filter", "DOCKER-USER"}
+var dockerUser = chain{"filter", "DOCKER-USER"}
 
-// drops reports whether the raw table or DOCKER-USER drops a packet.
+// drops reports whether the raw table or the filter table drops a packet.
 func (r Rules) drops(p packet) answer {
-	beforeNAT := p
+	beforeNAT, hook := p, "FORWARD"
 	beforeNAT.Path = Path{To: p.published}
+	if p.Out == "" {
+		hook = "INPUT"
+	}
 	return max(
-		r.evaluate(prerouting, beforeNAT, nil).drops(),
-		r.evaluate(dockerUser, p, nil).drops())
+		r.evaluate(chain{"raw", "PREROUTING"}, beforeNAT, nil).drops(),
+		r.evaluate(chain{"filter", hook}, p, nil).drops())
 }
 
 // outcomes is a set of the things that a chain may do with a packet.
@@ -114,7 +120,7 @@ func (r rule) matches(p packet) answer {
 
 // knownModules are the match extensions that test nothing but their options.
 var knownModules = []string{
-	"tcp", "udp", "multiport", "conntrack", "state", "comment", "set", "iprange", "addrtype",
+	"tcp", "udp", "multiport", "conntrack", "state", "comment", "set", "iprange", "addrtype", "connmark",
 }
 
 // holds evaluates a condition without its negation. An unknown one, such as a rate limit, may hold.
@@ -150,6 +156,8 @@ func (c condition) holds(p packet) answer {
 		return hasPort(c.value, p.published.Port())
 	case "--ctstate", "--state":
 		return known(hasWord(c.value, "NEW") || hasWord(c.value, "DNAT") && translated)
+	case "--mark":
+		return hasMark(c.value, p.mark)
 	case "--ctdir":
 		return known(c.value == "ORIGINAL")
 	case "--tcp-flags":
@@ -169,6 +177,15 @@ func isInterface(pattern, name string) answer {
 		return known(strings.HasPrefix(name, prefix))
 	}
 	return known(name == pattern)
+}
+
+// hasMark compares a mark with "value" or "value/mask".
+func hasMark(text string, mark uint32) answer {
+	value, mask := uint32(0), ^uint32(0)
+	if n, _ := fmt.Sscanf(text, "%v/%v", &value, &mask); n == 0 {
+		return maybe
+	}
+	return known(mark&mask == value)
 }
 
 func hasAddress(subnet string, a netip.Addr) answer {

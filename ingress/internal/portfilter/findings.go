@@ -24,6 +24,8 @@ const (
 	Closed
 	// Restricted means that only certain IPv4 clients can connect.
 	Restricted
+	// Uncertain means that the result depends on a condition such as a rate limit or the client's country.
+	Uncertain
 )
 
 // Finding is a result that some ports have in common.
@@ -40,16 +42,18 @@ type group struct {
 	kind     Kind
 	in       string
 	protocol plan.Protocol
+	table    string // for the rule that closes the ports
 }
 
-func (h Host) findings(affected map[group][]uint16) (all []Finding) {
+func findings(affected map[group][]uint16) (all []Finding) {
 	for _, g := range slices.SortedFunc(maps.Keys(affected), func(a, b group) int {
-		return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.in, b.in), cmp.Compare(a.protocol, b.protocol))
+		return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.in, b.in), cmp.Compare(a.protocol, b.protocol),
+			cmp.Compare(a.table, b.table))
 	}) {
 		ports, suffix := ranges(affected[g]), "/"+g.protocol.String()
 		f := Finding{Kind: g.kind, Ports: strings.ReplaceAll(strings.Join(ports, suffix+", "), ":", "-") + suffix}
 		if g.in != "" {
-			f.Interface, f.Command = g.in, h.closeCommand(g, ports)
+			f.Interface, f.Command = g.in, g.closeCommand(ports)
 		}
 		all = append(all, f)
 	}
@@ -73,17 +77,17 @@ func ranges(ports []uint16) (all []string) {
 	return all
 }
 
-func (h Host) closeCommand(g group, ports []string) string {
+func (g group) closeCommand(ports []string) string {
 	// Without the direction, the rule would drop replies to containers that connect to the same port elsewhere.
-	insert, match := "iptables -I DOCKER-USER", "-m conntrack --ctdir ORIGINAL --ctorigdstport"
-	switch {
-	case g.kind == OpenOverIPv6 && h.ProxyOnly:
-		insert, match = "ip6tables -t raw -I PREROUTING", "--dport"
-	case g.kind == OpenOverIPv6:
-		insert = "ip6tables -I DOCKER-USER"
+	program, insert, match := "iptables", "-I DOCKER-USER", "-m conntrack --ctdir ORIGINAL --ctorigdstport"
+	if g.kind == OpenOverIPv6 {
+		program = "ip6tables"
+	}
+	if g.table == "raw" {
+		insert, match = "-t raw -I PREROUTING", "-m addrtype --dst-type LOCAL --dport"
 	}
 	rule := func(port string) string {
-		return fmt.Sprintf("%s -i %s -p %v %s %s -j DROP", insert, g.in, g.protocol, match, port)
+		return fmt.Sprintf("%s %s -i %s -p %v %s %s -j DROP", program, insert, g.in, g.protocol, match, port)
 	}
 	if len(ports) == 1 {
 		return rule(ports[0])

@@ -30,12 +30,15 @@ type condition struct {
 // Parse reads the output of iptables-save or ip6tables-save.
 func Parse(saved string) (Rules, error) {
 	all, table := Rules{}, ""
+	var dropByPolicy []chain
 	for line := range strings.Lines(saved) {
 		if name, ok := strings.CutPrefix(line, "*"); ok {
 			table = strings.TrimSpace(name)
 		}
-		// The mesh's own rules match no first packet of a client.
-		if !strings.HasPrefix(line, "-A ") || strings.Contains(line, "miniswarm-managed") {
+		if name, _, ok := strings.Cut(line, " DROP "); ok && strings.HasPrefix(name, ":") {
+			dropByPolicy = append(dropByPolicy, chain{table, name[1:]})
+		}
+		if !strings.HasPrefix(line, "-A ") {
 			continue
 		}
 		words, err := shlex.Split(line)
@@ -44,6 +47,9 @@ func Parse(saved string) (Rules, error) {
 		}
 		c := chain{table, words[1]}
 		all[c] = append(all[c], parseRule(words[2:]))
+	}
+	for _, c := range dropByPolicy {
+		all[c] = append(all[c], rule{target: "DROP"})
 	}
 	return all, nil
 }

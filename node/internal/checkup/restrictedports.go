@@ -21,17 +21,20 @@ func restrictedPorts(ctx context.Context, mesh *ingress.Mesh) (found []doctor.Fi
 		switch r.Kind {
 		case ingress.PortMissedByRules:
 			found = append(found, doctor.Bad(check, closeIt,
-				"open to all IPv4 clients on %s, although closed for 'docker run -p': %s; "+
-					"DOCKER-USER tests the destination address or output interface, which differ for a service",
+				"open to all IPv4 clients on %s despite DOCKER-USER: %s; its rules depend on the destination address or "+
+					"output interface, which differ for a service, or an earlier rule in FORWARD accepts the clients",
 				r.Interface, r.Ports))
 		case ingress.PortOpenOverIPv6:
 			found = append(found, doctor.Bad(check, closeIt,
 				"restricted for IPv4, but open to IPv6 clients on %s: %s", r.Interface, r.Ports))
-		case ingress.PortClosed:
-			found = append(found, doctor.Bad(check,
-				"If clients should connect through this node, allow them: see 'iptables -S DOCKER-USER' and "+
-					"'iptables -t raw -S'. To keep a port private on all nodes, publish it on 127.0.0.1.",
-				"published, but iptables blocks all IPv4 clients on other machines: %s", r.Ports))
+		case ingress.PortClosed: // no warning, because a port may be meant to be open only on other nodes
+			f := doctor.Note(check, "published, but iptables blocks all IPv4 clients on other machines: %s", r.Ports)
+			f.Cure = "If clients should connect through this node, find the rule with 'iptables -S DOCKER-USER' or " +
+				"'iptables-save', and allow them."
+			found = append(found, f)
+		case ingress.PortMayBeRestricted:
+			found = append(found, doctor.Note(check, "published, and subject to iptables rules that were not evaluated, "+
+				"such as rate limits; IPv6 needs its own rules: %s", r.Ports))
 		case ingress.PortRestricted:
 			found = append(found, doctor.Note(check, "published, and iptables allows only certain IPv4 clients: %s", r.Ports))
 		}
