@@ -88,8 +88,18 @@ func TestDockerUserDecidesOnTheEntryNode(t *testing.T) {
 func TestDockerUserHoldsWhileTheEngineMovesItsJump(t *testing.T) {
 	c := newCluster(t, options{hosts: 2})
 	client, h := c.plug("client", addr("192.0.2.100")), c.hosts[0]
-	h.run("iptables", "-w", "-I", dockerUser, "-j", "DROP")
 	all := c.replicas(ingressID, 1, 2)
+	h.run("iptables", "-w", "-I", dockerUser, "-j", "DROP")
+	expectNumber := func(n string) {
+		t.Helper()
+		h.must(func() error { _, err := h.mesh.verify(t.Context(), h.mesh.list(t.Context())); return err })
+		if rule := h.run("iptables", "-w", "-S", dockerUser, n); rule != "-A DOCKER-USER -j DROP\n" {
+			t.Fatalf("rule %s is %s", n, rule)
+		}
+	}
+	expectNumber("1")
+	h.mesh.firewall.order.since = time.Now().Add(-editingPause)
+	expectNumber("3")
 	h.expectRestrictions(PortClosed)
 	for _, action := range []string{"-D", "-I"} {
 		h.run("iptables", "-w", action, forward, "-j", dockerUser)
@@ -144,4 +154,23 @@ func TestThePrintedRuleClosesIPv6(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The kernel refuses a jump from INPUT to a chain that clamps the MSS.
+func TestProxyStaysClosedWithoutItsFirewallRule(t *testing.T) {
+	c := newDualCluster(t, 1)
+	h := c.hosts[0]
+	h.run("ip6tables", "-w", "-N", dockerUser)
+	clamp := " DOCKER-USER -p tcp --syn -j TCPMSS --clamp-mss-to-pmtu"
+	if _, err := h.output("sh", "-c", "ip6tables -w -A"+clamp); err != nil {
+		t.Skipf("this kernel cannot clamp the MSS: %v", err)
+	}
+	c.publish6()
+	c.publish6(c.container(1, ingressID).task)
+	if _, _, err := c.client.get("tcp", "[2001:db8::1]:80"); err == nil {
+		t.Error("the proxy has bypassed DOCKER-USER")
+	}
+	h.run("sh", "-c", "ip6tables -w -D"+clamp)
+	h.verifyNow()
+	c.client.openConnection("tcp", "[2001:db8::1]:80")
 }

@@ -26,6 +26,7 @@ type firewall struct {
 	present atomic.Bool  // the rules existed at the last check
 	quiet   atomic.Int64 // rounds of verify since the kernel last reported a change of nftables rules
 	ingress atomic.Value // netip.Prefix: the subnet of the ingress network
+	order   dockerUserOrder
 }
 
 // quietRounds is after how many rounds of verify the rules are checked without a report: one may have been lost, or a
@@ -71,5 +72,6 @@ func (f *firewall) remove(ctx context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.present.Store(false)
+	f.order.reset()
 	return errors.Join(f.setExceptions(ctx, nil), f.removeChain(ctx), f.removeEmptyChains(ctx))
 }

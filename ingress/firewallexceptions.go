@@ -6,13 +6,13 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/miniswarm/miniswarm/ingress/nft"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// exception is a rule at the top of a chain that accepts packets which later rules may drop. Once added, it is never
-// moved: that would change the numbers by which administrators insert and delete their rules.
+// exception is a rule at the top of a chain that accepts packets which later rules may drop.
 type exception struct {
 	chain iptablesChain
 	// key is how the rule begins when iptables prints it. Versions of iptables print the rest differently.
@@ -20,14 +20,11 @@ type exception struct {
 	target    string
 }
 
-const accept = "ACCEPT"
-
-// clusterTraffic exempts the cluster's own traffic from DOCKER-USER after the engine has moved its jump to the top of
-// FORWARD, until the daemon moves the mesh's jump in front again.
-var clusterTraffic = []exception{
-	{dockerUserChain, "-m connmark " + anyMeshMark, "-m connmark ! " + enteredHereMark, accept},
-	{dockerUserChain, "-m connmark " + enteredHereMark, "-m conntrack --ctdir REPLY", accept},
-}
+const (
+	accept = "ACCEPT"
+	// exceptionComment precedes the target of every exception.
+	exceptionComment = " -m comment --comment miniswarm-managed -j "
+)
 
 // exceptions returns the exceptions for a node with that ingress subnet, which may be invalid. They open no port to
 // other machines: that is the administrator's decision.
@@ -59,7 +56,11 @@ func (f *firewall) setExceptions(ctx context.Context, want []exception) error {
 		if err != nil {
 			continue // the kernel lacks the table, or nft has written rules into it that iptables cannot handle
 		}
-		errs = append(errs, f.restore(ctx, c.table, c.changes(list, want)))
+		changes := c.changes(list, want)
+		if c == dockerUserChain && changes == "" {
+			changes = f.order.changes(c.rules(list), time.Now())
+		}
+		errs = append(errs, f.restore(ctx, c.table, changes))
 	}
 	return errors.Join(errs...)
 }
@@ -81,17 +82,16 @@ func (f *firewall) removeEmptyChains(ctx context.Context) (err error) {
 // changes returns the lines for iptables-restore that give the chain its wanted exceptions. list is the output of
 // iptables -S.
 func (c iptablesChain) changes(list string, want []exception) string {
-	const comment = " -m comment --comment miniswarm-managed -j "
 	missing := slices.DeleteFunc(slices.Clone(want), func(e exception) bool { return e.chain != c })
 	var out strings.Builder
 	for _, rule := range c.rules(list) {
 		i := slices.IndexFunc(missing, func(e exception) bool {
-			return strings.HasPrefix(rule, e.key+" ") && strings.HasSuffix(rule, comment+e.target)
+			return strings.HasPrefix(rule, e.key+" ") && strings.HasSuffix(rule, exceptionComment+e.target)
 		})
 		switch {
 		case i >= 0:
 			missing = slices.Delete(missing, i, i+1)
-		case strings.Contains(rule, comment), c == dockerUserChain && acceptsWholeMesh(rule):
+		case strings.Contains(rule, exceptionComment), c == dockerUserChain && acceptsWholeMesh(rule):
 			out.WriteString("-D " + c.name + " " + rule + "\n")
 		}
 	}
@@ -100,7 +100,7 @@ func (c iptablesChain) changes(list string, want []exception) string {
 		action = "-A " // the rules of the administrator and of the engine decide first
 	}
 	for _, e := range missing {
-		out.WriteString(action + c.name + " " + e.key + " " + e.rest + comment + e.target + "\n")
+		out.WriteString(action + c.name + " " + e.key + " " + e.rest + exceptionComment + e.target + "\n")
 	}
 	return out.String()
 }

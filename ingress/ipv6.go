@@ -163,8 +163,11 @@ func (m *Mesh) convergeIPv6(ctx context.Context, in plan.Input, four plan.State,
 		}
 		err = errors.Join(err, applyErr)
 	}
-	for _, p := range v.proxies {
-		p.Admit()
+	// Without the mesh's rules for IPv6, the proxies are ordinary servers behind the machine's firewall.
+	if !v.installed.Load() || v.firewall.present.Load() {
+		for _, p := range v.proxies {
+			p.Admit()
+		}
 	}
 	v.ingress.Store(usable)
 	smallMTU := v.known && four.Table.Ingress.IsValid() && !v.want.Table.Ingress.IsValid()

@@ -226,7 +226,8 @@ func (m *Mesh) verify(ctx context.Context, l listed) (repaired bool, err error) 
 		return false, nil
 	}
 	var firewallErr error
-	if m.firewall.checkDue() || hasLegacyTables() {
+	reorder := m.firewall.order.due(time.Now()) || m.ipv6.firewall.order.due(time.Now())
+	if m.firewall.checkDue() || reorder || hasLegacyTables() {
 		firewallErr = m.repairFirewalls(ctx)
 	}
 	m.mu.Lock()
