@@ -119,3 +119,10 @@ func TestRedirectYieldsToTheContainersOwnRules(t *testing.T) {
 	r.shell("iptables -t nat -A PREROUTING -p udp --dport 53 -j DNAT --to 10.0.1.2:5353")
 	r.expectReplyOfServerAt(":5353")
 }
+
+func TestRedirectSurvivesSavingAndRestoring(t *testing.T) {
+	r := newRedirectTest(t, "10.0.1.1")
+	r.check(ApplyRedirect(testRedirect))
+	r.shell(`saved=$(nft list table miniswarm-redirect); nft flush ruleset; echo "$saved" | nft -f -`)
+	r.expectReplyOfServerAt("10.0.1.2:53")
+}

@@ -57,9 +57,11 @@ func (r Redirect) apply(chains, fallback []baseChain) (changed bool, err error) 
 // chains returns NAT chains only, so that the rules see just the first packet of a connection.
 func (r Redirect) chains(outbound netip.Addr) []baseChain {
 	const destinationTranslated = 1 << 5 // IPS_DST_NAT
-	// The lookup ends the rule if there is no socket.
-	socket := []expr.Any{&expr.Socket{Key: expr.SocketKeyWildcard, Register: reg}}
-	wildcard := match(socket, []expr.Any{equals([]byte{1})})
+	// The lookup ends the rule if there is no socket. Without the comparison, which is always true, nft would omit it
+	// when a container saves and restores its rules.
+	lookup := &expr.Socket{Key: expr.SocketKeyWildcard, Register: reg}
+	socket := []expr.Any{lookup, &expr.Cmp{Op: expr.CmpOpLte, Register: reg, Data: []byte{1}}}
+	wildcard := []expr.Any{lookup, equals([]byte{1})}
 	translatedUDP := match(protocol(unix.IPPROTO_UDP), []expr.Any{&expr.Ct{Key: expr.CtKeySTATUS, Register: reg}},
 		masked(host32(destinationTranslated), host32(destinationTranslated)), toServedPort())
 	accept := verdict(expr.VerdictAccept)
@@ -86,7 +88,7 @@ func (r Redirect) fallbackChains(outbound netip.Addr) []baseChain {
 
 // redirectChain yields to the container's own NAT rules, which have priority -100.
 func redirectChain() *nftables.Chain {
-	return hooked(redirectTable, "redirect", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, -90)
+	return hooked(redirectTable, "deliver", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, -90)
 }
 
 // replyRule delivers UDP to the address from which a server on 0.0.0.0 replies. Conntrack then gives the reply the
