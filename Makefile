@@ -30,7 +30,7 @@ lint test test-gate test-all test-short: export GOGC ?= 400
 lint test test-gate test-all test-short: export GOMEMLIMIT ?= 2GiB
 
 .DEFAULT_GOAL := build
-.PHONY: build install uninstall packages site test test-gate test-all test-short apps oracle sim fuzz soak stress demo lint vuln bench clean help
+.PHONY: build install uninstall packages site test test-gate test-all test-short test-vms apps oracle sim fuzz soak stress demo lint vuln bench clean help
 
 build: ## Build the static binary, bin/miniswarm
 	$(BUILD) -o bin/miniswarm ./cmd/miniswarm
@@ -89,6 +89,24 @@ test-all: ## Run all end-to-end tests, browser tests, the race detector, more se
 test-short: ## Run the tests that need neither root nor Docker
 	$(TESTRUN) "go test -short ./..."
 
+# The release from which the virtual machines upgrade, packaged by its own Makefile.
+OLD_PACKAGE = /var/lib/miniswarm-releases/9276f4d1.deb
+/var/lib/miniswarm-releases/%.deb:
+	work=$$(mktemp -d) && trap 'rm -rf "$$work"' EXIT && git archive $* | tar -x -C "$$work" && \
+		$(MAKE) -C "$$work" packages ARCHS=amd64 CLIENTS= COMMIT=+$* SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct $*) && \
+		install -D -m 644 "$$work"/out/packages/*.deb $@
+
+# The namespaces keep the test's traffic off the machine's network, and end the virtual machines with the test.
+test-vms: ## Test the .deb on three virtual machines with firewalls, a power cut and an upgrade (needs root; installs dependencies)
+	scripts/setup.sh vms
+	@$(MAKE) --no-print-directory $(OLD_PACKAGE) packages ARCHS=amd64 CLIENTS=
+	rm -rf out/vms
+	go build -ldflags '-s -w' -o out/vms/ ./examples/prime ./test/e2e/testdata/witness
+	cp $(OLD_PACKAGE) out/vms/old.deb
+	cp out/packages/*.deb out/vms/new.deb
+	MINISWARM_VM_IMAGE=$$(scripts/vm-image.sh --path) $(LAB_TEST) -timeout 120m -v \
+		-exec 'unshare --net --pid --kill-child --mount-proc' ./test/vms
+
 apps: SHELL = /bin/bash -o pipefail
 apps: ## Run the lifecycle tests of examples/apps, or of APP=name; PUBLIC_IMAGES=1 uses the public images (needs root and micromamba)
 	scripts/setup.sh test-gate
@@ -139,7 +157,8 @@ lint: ## Run gofmt, vet (also for macOS and Windows), staticcheck, shellcheck, t
 	go -C packaging run ./site -vet
 	go run ./internal/testkit/crossvet darwin/arm64 windows/amd64
 	go tool staticcheck -tags browser ./...
-	shellcheck packaging/*.sh node/testdata/*.sh scripts/*.sh test/images/*.sh test/images/*.entrypoint lab/*.sh .ci/run
+	shellcheck packaging/*.sh node/testdata/*.sh scripts/*.sh test/images/*.sh test/images/*.entrypoint lab/*.sh .ci/run \
+		test/vms/testdata/*.sh
 	tsc -p ui
 	@$(MAKE) --no-print-directory vuln
 

@@ -1,11 +1,12 @@
 #!/bin/bash
 # Installs what this project needs on a Debian machine and is missing, and nothing else:
-#   scripts/setup.sh [demo|test|test-gate|test-all|engines|lint|bench|site]
+#   scripts/setup.sh [demo|test|test-gate|test-all|engines|lint|bench|site|vms]
 # demo and test are what the lab runs on. test-gate adds the C compiler of Go's race detector, Chromium, MkDocs, ssh,
 # several versions of Docker Engine, Docker Compose, the binaries of old releases, and the stand-ins for public images,
 # which curl uploads to a lab. test-all adds restic, Locust, Prometheus, CFSSL (an external CA) and the base of the
 # hosts that systemd-nspawn boots. bench adds restic, wrk, h2load and HAProxy to what the lab needs, and engines Docker
-# Engine and Compose. lint is shellcheck, TypeScript and the C compiler. site is MkDocs.
+# Engine and Compose. lint is shellcheck, TypeScript and the C compiler. site is MkDocs. vms is QEMU and the image of
+# the virtual machines.
 # It removes no package, and disables only the services that it has just installed.
 # Where no lab can run, it says so before it installs anything.
 # It is silent when nothing is missing, and needs root only when something is.
@@ -38,7 +39,13 @@ test-all) need+=("${gate[@]}" restic:restic locust:python3-locust prometheus:pro
 bench) need+=(wrk:wrk restic:restic h2load:nghttp2-client haproxy:haproxy rsync:rsync ssh:openssh-client sshd:openssh-server) ;;
 lint) need=(gcc:gcc shellcheck:shellcheck tsc:node-typescript) ;;
 site) need=(mkdocs:mkdocs) ;;
-*) die "unknown set \"$what\"; use demo, test, test-gate, test-all, engines, lint, bench or site" ;;
+vms)
+	need=(
+		qemu-system-x86_64:qemu-system-x86 qemu-img:qemu-utils mmdebstrap:mmdebstrap mke2fs:e2fsprogs ip:iproute2
+		ssh:openssh-client git:git
+	)
+	;;
+*) die "unknown set \"$what\"; use demo, test, test-gate, test-all, engines, lint, bench, site or vms" ;;
 esac
 PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
 
@@ -73,7 +80,12 @@ check_lab() {
 	check_cgroups
 }
 
-if [ "$what" != lint ] && [ "$what" != site ]; then check_lab; fi
+needs_lab() { [[ $what != lint && $what != site && $what != vms ]]; }
+
+if needs_lab; then check_lab; fi
+if [ "$what" = vms ] && ! unshare --mount --net --pid --fork true 2>/dev/null; then
+	die "the virtual machines need their own namespaces; run the command as root, or in a container with --privileged"
+fi
 if ! command -v go >/dev/null; then
 	die "the go command is missing, and Debian's is too old: install the release that go.mod names ($(sed -n 's/^go //p' "$(dirname "$0")/../go.mod")) from https://go.dev/dl/ and put it on PATH"
 fi
@@ -99,7 +111,7 @@ if [[ " ${need[*]} " == *" gcc:gcc "* ]] && ! [ -e /usr/include/stdlib.h ]; then
 	missing+=(libc6-dev)
 fi
 # Engines and test images come from Debian's archive, whose keys Ubuntu does not install.
-if [[ $what == engines || $what == test-* ]] && ! [ -e /usr/share/keyrings/debian-archive-keyring.gpg ]; then
+if [[ $what == engines || $what == vms || $what == test-* ]] && ! [ -e /usr/share/keyrings/debian-archive-keyring.gpg ]; then
 	missing+=(debian-archive-keyring)
 fi
 
@@ -167,11 +179,12 @@ install_packages() {
 
 if [ ${#missing[@]} -gt 0 ]; then install_packages "${missing[@]}"; fi
 # Since Debian 13, the docker command is a package of its own.
-if [ "$what" != lint ] && [ "$what" != site ] && ! command -v docker >/dev/null; then install_packages docker-cli; fi
+if needs_lab && ! command -v docker >/dev/null; then install_packages docker-cli; fi
 
 scripts=$(dirname "$0")
 if [[ $what == engines || $what == test-* ]]; then "$scripts/engines.sh"; fi
 if [[ $what == test-* ]]; then "$scripts/stand-ins.sh"; fi
+if [ "$what" = vms ]; then "$scripts/vm-image.sh"; fi
 if [ "$what" = test-gate ]; then "$scripts/old-releases.sh" latest; fi
 if [ "$what" = test-all ]; then
 	"$scripts/old-releases.sh"

@@ -1,0 +1,115 @@
+package vms
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// upgrade installs the new package on vm3, while its client keeps opening connections.
+func upgrade(t *testing.T) {
+	const oldRule = "--comment miniswarm -j ACCEPT"
+	const version = `miniswarm version --format '{{range .Server.Components}}{{.Name}} {{println .Version}}{{end}}' |
+		grep ^miniswarm`
+	if rules := vm3.run(t, "iptables -S DOCKER-USER"); !strings.Contains(rules, oldRule) {
+		t.Errorf("the old version has no rule in DOCKER-USER for the upgrade to remove:\n%s", rules)
+	}
+	withoutDisruption(t, func() {
+		installPackage(t, vm3, "new.deb")
+		vm3.run(t, "dmesg --clear") // the old version causes warnings
+		if got, want := vm3.run(t, version), vm1.run(t, version); got != want {
+			t.Errorf("vm3's daemon is %s, want %s", got, want)
+		}
+		eventually(t, func() error {
+			rules := vm3.run(t, "iptables -S DOCKER-USER; ip6tables-save | sed -n '/^-A DOCKER-USER/p'")
+			if strings.Contains(rules, oldRule) {
+				return fmt.Errorf("the old rules remain:\n%s", rules)
+			}
+			return nil
+		})
+	})
+	route{stranger, vm3.ipv4()}.assertDropped(t, primePort)
+	checkJournal(t)
+}
+
+func restartDaemons(t *testing.T) {
+	withoutDisruption(t, func() {
+		for _, m := range machines {
+			awaitManagers(t)
+			m.run(t, "systemctl restart miniswarm")
+		}
+	})
+	onAll(t, checkDockerUser)
+}
+
+// withoutDisruption checks that a restart of daemons fails no request through vm3, and restarts no container.
+func withoutDisruption(t *testing.T, restart func()) {
+	before := runningContainers(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	var client errgroup.Group
+	client.Go(func() error {
+		for ; ctx.Err() == nil; time.Sleep(250 * time.Millisecond) {
+			if _, err := through(vm3).get(primeURL); err != nil {
+				return fmt.Errorf("a request failed at %s: %w", time.Now().UTC().Format(time.TimeOnly), err)
+			}
+		}
+		return nil
+	})
+	defer func() {
+		cancel()
+		if err := client.Wait(); err != nil {
+			t.Error(err)
+		}
+	}()
+	restart()
+	awaitManagers(t)
+	if after := runningContainers(t); after != before {
+		t.Errorf("the containers changed from\n%sto\n%s", before, after)
+	}
+}
+
+func runningContainers(t *testing.T) (list string) {
+	for _, m := range machines {
+		list += m.run(t, "docker inspect --format '"+m.String()+" {{.Name}} {{.State.StartedAt}}' $(docker ps -q)") + "\n"
+	}
+	return list
+}
+
+func restartEngines(t *testing.T) {
+	for _, m := range machines {
+		m.run(t, "systemctl restart docker")
+	}
+	onAll(t, checkDockerUser)
+	checkJournal(t)
+}
+
+// cutLeadersPower checks that the other machines replace the leader and its replicas, and that it returns unattended.
+func cutLeadersPower(t *testing.T) {
+	checkPrime(t, 4)
+	leader := awaitManagers(t)
+	t.Log("the leader is", leader)
+	survivors := slices.DeleteFunc(slices.Clone(machines), func(m *machine) bool { return m == leader })
+	leader.run(t, "journalctl --sync")
+	checkJournal(t)
+	leader.cutPower()
+	t.Run("Failover", func(t *testing.T) {
+		for _, m := range survivors {
+			eventually(t, func() error { return through(m).reaches(primeURL, 4) })
+		}
+		survivors[0].run(t, "miniswarm service scale "+primeService+"=5")
+	})
+	leader.boot(t)
+	awaitManagers(t)
+	t.Run("Prime", func(t *testing.T) { checkPrime(t, 5) })
+	checkJournal(t)
+	if rule, unsaved := dockerUserRules[leader]; unsaved {
+		leader.run(t, rule)
+	}
+	checkDockerUser(t, leader)
+	checkKernelLog(t)
+}

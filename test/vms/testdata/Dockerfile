@@ -1,0 +1,3 @@
+FROM scratch
+COPY witness /witness
+ENTRYPOINT ["/witness"]

@@ -1,0 +1,12 @@
+services:
+  web:
+    build: .
+    environment:
+      BIND: $$HOSTNAME
+    ports:
+      - 8080:8000
+      - 8082:8002/udp
+    deploy:
+      mode: global # every node has a local replica and two remote ones
+      labels:
+        miniswarm.domain: web.test:8000
