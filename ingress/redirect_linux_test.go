@@ -3,6 +3,7 @@ package ingress
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"os"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/ingress/nft"
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 var testRedirect = nft.Redirect{
@@ -125,4 +127,40 @@ func TestRedirectSurvivesSavingAndRestoring(t *testing.T) {
 	r.check(ApplyRedirect(testRedirect))
 	r.shell(`saved=$(nft list table miniswarm-redirect); nft flush ruleset; echo "$saved" | nft -f -`)
 	r.expectReplyOfServerAt("10.0.1.2:53")
+}
+
+// Clients behind NAT reuse ports while the server's previous connection is in TIME_WAIT.
+func TestRedirectServesAClientThatReusesItsPort(t *testing.T) {
+	c := newCluster(t, options{})
+	client, server := c.plug("client", addr("10.0.0.1")), c.plug("server", testRedirect.Ingress)
+	server.run("ip", "addr", "add", testRedirect.Own.String(), "dev", "lo")
+	for i, bound := range []netip.Addr{testRedirect.Ingress, testRedirect.Own} {
+		r, port := testRedirect, 80+i
+		r.Ports = []plan.PortKey{{Protocol: plan.TCP, Port: uint16(port)}}
+		var l net.Listener
+		server.must(func() (err error) {
+			l, err = net.Listen("tcp4", at(bound, port))
+			return errors.Join(err, ApplyRedirect(r))
+		})
+		defer l.Close()
+		dialer := net.Dialer{LocalAddr: &net.TCPAddr{Port: 20000 + i}, Timeout: patience}
+		for range 3 {
+			var conn net.Conn
+			var err error
+			wait.For(t, "the client's port is free", func() bool {
+				err = client.do(func() (err error) { conn, err = dialer.Dial("tcp4", at(r.Ingress, port)); return err })
+				return !errors.Is(err, syscall.EADDRINUSE)
+			})
+			if err != nil {
+				t.Fatalf("server at %v: %v", bound, err)
+			}
+			accepted, err := l.Accept()
+			if err != nil {
+				t.Fatal(err)
+			}
+			accepted.Close()
+			io.Copy(io.Discard, conn)
+			conn.Close()
+		}
+	}
 }

@@ -25,6 +25,8 @@
 //
 // While the only replica of a service is replaced, new TCP connections wait instead of being refused (hold.go).
 //
+// A container on ingress and another overlay network has a table of its own (redirect.go).
+//
 // The tables for IPv6 are made by the same code (family.go). ipv6.go has the rules that IPv4 does not need.
 //
 // All changes of one call are one transaction, also when the table is made anew: the kernel applies all of them or

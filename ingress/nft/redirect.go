@@ -59,16 +59,18 @@ func (r Redirect) chains(outbound netip.Addr) []baseChain {
 	const destinationTranslated = 1 << 5 // IPS_DST_NAT
 	// The lookup ends the rule if there is no socket. Without the comparison, which is always true, nft would omit it
 	// when a container saves and restores its rules.
-	lookup := &expr.Socket{Key: expr.SocketKeyWildcard, Register: reg}
-	socket := []expr.Any{lookup, &expr.Cmp{Op: expr.CmpOpLte, Register: reg, Data: []byte{1}}}
-	wildcard := []expr.Any{lookup, equals([]byte{1})}
+	socket := []expr.Any{
+		&expr.Socket{Key: expr.SocketKeyTransparent, Register: reg}, // the only key that a socket in TIME_WAIT has
+		&expr.Cmp{Op: expr.CmpOpLte, Register: reg, Data: []byte{1}},
+	}
+	wildcard := []expr.Any{&expr.Socket{Key: expr.SocketKeyWildcard, Register: reg}, equals([]byte{1})}
 	translatedUDP := match(protocol(unix.IPPROTO_UDP), []expr.Any{&expr.Ct{Key: expr.CtKeySTATUS, Register: reg}},
 		masked(host32(destinationTranslated), host32(destinationTranslated)), toServedPort())
 	accept := verdict(expr.VerdictAccept)
 	return []baseChain{
 		{redirectChain(), []rule{
 			r.replyRule(outbound, wildcard),
-			{"a server listens on the ingress address", match(socket, accept)},
+			{"a server listens on the ingress address", match(r.toIngress(), socket, accept)},
 			{"the address of the host name", match(r.toIngress(), destinationIs(r.Own))},
 		}},
 		// A rejected packet leaves no conntrack entry. One would tie a client that comes before the server to an address
