@@ -40,12 +40,13 @@ type surveyor struct {
 	reports  map[string]doctor.Report // by node id; without the good findings
 	asked    map[string]time.Time
 	changing map[string]bool
+	pending  map[string]bool // nodes that run is asking
 	ofCAs    []doctor.Finding
 }
 
 func newSurveyor(lm *localManager) *surveyor {
 	return &surveyor{
-		lm: lm, rounds: make(chan chan struct{}),
+		lm: lm, rounds: make(chan chan struct{}), pending: map[string]bool{},
 		reports: map[string]doctor.Report{}, asked: map[string]time.Time{}, changing: map[string]bool{},
 	}
 }
@@ -102,6 +103,8 @@ func (s *surveyor) survey(ctx context.Context) ([]doctor.Finding, notify.Survey)
 // run asks nodes and external CAs for the surveys, until ctx ends.
 func (s *surveyor) run(ctx context.Context) {
 	var probed time.Time
+	var rounds sync.WaitGroup
+	defer rounds.Wait()
 	for {
 		select {
 		case <-ctx.Done():
@@ -110,7 +113,12 @@ func (s *surveyor) run(ctx context.Context) {
 			snap := s.lm.store.Snapshot()
 			var asking sync.WaitGroup
 			for _, id := range s.due(snap) {
-				asking.Go(func() { _, _ = s.ask(ctx, snap, id) }) // what fails on a silent node stays unknown
+				asking.Go(func() {
+					_, _ = s.ask(ctx, snap, id) // what fails on an unreachable node stays unknown
+					s.mu.Lock()
+					defer s.mu.Unlock()
+					delete(s.pending, id)
+				})
 			}
 			if time.Since(probed) > reportLifetime {
 				found := checkup.ExternalCAs(s.lm.manager.ProbeExternalCAs(ctx), snap, s.lm.store.Members())
@@ -118,13 +126,20 @@ func (s *surveyor) run(ctx context.Context) {
 				s.ofCAs, probed = found, time.Now()
 				s.mu.Unlock()
 			}
-			asking.Wait()
-			close(done)
+			rounds.Go(func() {
+				asking.Wait()
+				close(done)
+			})
+			select {
+			case <-done:
+			case <-time.After(alertTimeout): // the next round begins without the slow nodes
+			}
 		}
 	}
 }
 
-// due returns the nodes whose reports are oldest. It returns only so many, so a large cluster takes longer.
+// due returns the nodes whose reports are oldest, and marks them as pending. Only so many may be pending, so a large
+// cluster takes longer.
 func (s *surveyor) due(snap *cluster.Snapshot) (ids []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -138,12 +153,16 @@ func (s *surveyor) due(snap *cluster.Snapshot) (ids []string) {
 		return s.asked[id].Add(reportLifetime)
 	}
 	for n := range snap.Nodes() {
-		if ready(n.ID) && time.Now().After(end(n.ID)) {
+		if ready(n.ID) && !s.pending[n.ID] && time.Now().After(end(n.ID)) {
 			ids = append(ids, n.ID)
 		}
 	}
 	slices.SortFunc(ids, func(a, b string) int { return end(a).Compare(end(b)) })
-	return ids[:min(len(ids), concurrentReports)]
+	ids = ids[:min(len(ids), concurrentReports-len(s.pending))]
+	for _, id := range ids {
+		s.pending[id] = true
+	}
+	return ids
 }
 
 // ask returns a new report of a node, and keeps it for the list.
