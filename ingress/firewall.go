@@ -33,7 +33,7 @@ type firewall struct {
 // check may have failed unnoticed.
 const quietRounds = 30
 
-// checkDue reports whether this round of verify checks the rules. A check starts about ten processes, which cost more
+// checkDue reports whether this round of verify checks the rules. A check starts several processes, which cost more
 // than everything else on an idle node.
 func (f *firewall) checkDue() bool { return f.quiet.Add(1)%quietRounds == 1 || !f.present.Load() }
 
@@ -49,12 +49,13 @@ func (f *firewall) ensure(ctx context.Context, ingress netip.Prefix) error {
 func (f *firewall) check(ctx context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	err := f.ensureChain(ctx)
+	read := f.listOnce(ctx)
+	err := f.ensureChain(ctx, read)
 	if err == nil {
 		ingress, _ := f.ingress.Load().(netip.Prefix)
 		var engine []exception
-		if engine, err = f.engineExceptions(ctx); err == nil {
-			err = f.setExceptions(ctx, slices.Concat(clusterTraffic, f.exceptions(ingress), engine))
+		if engine, err = f.engineExceptions(read); err == nil {
+			err = f.setExceptions(ctx, read, slices.Concat(clusterTraffic, f.exceptions(ingress), engine))
 		}
 	}
 	if errors.Is(err, exec.ErrNotFound) {
@@ -73,5 +74,5 @@ func (f *firewall) remove(ctx context.Context) error {
 	defer f.mu.Unlock()
 	f.present.Store(false)
 	f.order.reset()
-	return errors.Join(f.setExceptions(ctx, nil), f.removeChain(ctx), f.removeEmptyChains(ctx))
+	return errors.Join(f.setExceptions(ctx, f.listOnce(ctx), nil), f.removeChain(ctx), f.removeEmptyChains(ctx))
 }

@@ -42,13 +42,13 @@ func jumpsToMesh(rule string) bool { return target(rule) == meshChain.name }
 
 // ensureChain creates the mesh's chain and the jump to it. One transaction does both and removes the former rules, so
 // no packet finds them missing.
-func (f *firewall) ensureChain(ctx context.Context) error {
-	list, err := f.list(ctx, forwardChain)
+func (f *firewall) ensureChain(ctx context.Context, read listing) error {
+	list, err := read(forwardChain)
 	if err != nil {
 		return err
 	}
 	var changes strings.Builder
-	own, _ := f.list(ctx, meshChain) // a chain that cannot be listed is rewritten
+	own, _ := read(meshChain) // a chain that cannot be listed is rewritten
 	// Versions of iptables print matches differently.
 	sameTarget := func(a, b string) bool { return target(a) == target(b) }
 	if !slices.EqualFunc(meshChain.rules(own), meshRules, sameTarget) {

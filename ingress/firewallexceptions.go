@@ -49,10 +49,10 @@ func exceptions(ingress netip.Prefix) []exception {
 }
 
 // setExceptions adds the exceptions that are missing, and removes all others.
-func (f *firewall) setExceptions(ctx context.Context, want []exception) error {
+func (f *firewall) setExceptions(ctx context.Context, read listing, want []exception) error {
 	var errs []error
 	for _, c := range f.chains() {
-		list, err := f.list(ctx, c)
+		list, err := read(c)
 		if err != nil {
 			continue // the kernel lacks the table, or nft has written rules into it that iptables cannot handle
 		}

@@ -41,8 +41,8 @@ func (f *firewall) exceptions(ingress netip.Prefix) []exception {
 
 // engineExceptions exempts the bridges of an engine with the nftables backend from the policy that closeForwarding has
 // set. Such an engine accepts and drops their packets in its own table, and accepting there overrules no other table.
-func (f *firewall) engineExceptions(ctx context.Context) (all []exception, err error) {
-	if !f.ipv6 || f.policyRule(ctx) == nil {
+func (f *firewall) engineExceptions(read listing) (all []exception, err error) {
+	if list, _ := read(forwardChain); !f.ipv6 || !strings.Contains(list, policyComment) {
 		return nil, nil
 	}
 	bridges, err := nft.EngineBridges6()

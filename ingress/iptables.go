@@ -60,6 +60,21 @@ func (f *firewall) list(ctx context.Context, c iptablesChain) (string, error) {
 	return command.Output(ctx, "", f.command(), "-w", "5", "-t", c.table, "-S", c.name)
 }
 
+// listing returns output of iptables -S that includes a chain.
+type listing func(iptablesChain) (string, error)
+
+// listOnce reads the whole filter table with one command, because each takes seconds on an overloaded machine. If nft
+// has written a rule that iptables cannot print, the other chains can still be read one by one.
+func (f *firewall) listOnce(ctx context.Context) listing {
+	filter, err := command.Output(ctx, "", f.command(), "-w", "5", "-S")
+	return func(c iptablesChain) (string, error) {
+		if err == nil && c.table == "filter" {
+			return filter, nil
+		}
+		return f.list(ctx, c)
+	}
+}
+
 // restore applies lines of iptables-restore to a table, in one transaction.
 func (f *firewall) restore(ctx context.Context, table, changes string) error {
 	if changes == "" {

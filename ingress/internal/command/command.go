@@ -20,6 +20,9 @@ func Output(ctx context.Context, input, name string, args ...string) (string, er
 	var problem bytes.Buffer
 	cmd.Stderr = &problem
 	out, err := cmd.Output()
+	if err != nil && strings.Contains(problem.String(), "holding the xtables lock") { // its exit code is ambiguous
+		err = context.DeadlineExceeded
+	}
 	if err != nil {
 		return "", fmt.Errorf("%s %s: %w: %s", name, strings.Join(args, " "), err, strings.TrimSpace(problem.String()))
 	}
