@@ -132,6 +132,12 @@ func TestAnUnmarkedPortFollowsInput(t *testing.T) {
 	}
 }
 
+func TestAnUnreadableTableIsNotEmpty(t *testing.T) {
+	if _, err := Parse("# Table `filter' is incompatible, use 'nft' tool.\n"); err == nil {
+		t.Error("no error")
+	}
+}
+
 func FuzzParse(f *testing.F) {
 	f.Add("*filter\n-A FORWARD ! -s 192.0.2.0/24 -m comment --comment \"a b\" -j own\n-A own --dport 1:90 -g own\n")
 	f.Fuzz(func(t *testing.T, saved string) {

@@ -1,6 +1,7 @@
 package portfilter
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -29,6 +30,9 @@ type condition struct {
 
 // Parse reads the output of iptables-save or ip6tables-save.
 func Parse(saved string) (Rules, error) {
+	if strings.Contains(saved, "# Table `filter' is incompatible") { // the command succeeds all the same
+		return nil, errors.New("nft has added rules to the filter table that iptables cannot read")
+	}
 	all, table := Rules{}, ""
 	var dropByPolicy []chain
 	for line := range strings.Lines(saved) {

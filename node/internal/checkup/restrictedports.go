@@ -12,8 +12,8 @@ func restrictedPorts(ctx context.Context, mesh *ingress.Mesh) (found []doctor.Fi
 	const check = "firewall"
 	restrictions, err := mesh.PortRestrictions(ctx)
 	if err != nil {
-		return []doctor.Finding{doctor.Bad(check, "Run 'miniswarm doctor' again.",
-			"could not check which published ports DOCKER-USER restricts: %v", err)}
+		return []doctor.Finding{doctor.Note(check,
+			"restrictions of published ports were not checked (%v); test them from another machine, also over IPv6", err)}
 	}
 	for _, r := range restrictions {
 		closeIt := "To block all of these clients, run '" + r.Command + "', and save the rule. " +
