@@ -17,7 +17,7 @@ func (h *host) verifyNow() {
 
 func (h *host) expectRestrictions(want ...portfilter.Kind) (found []PortRestriction) {
 	h.t.Helper()
-	h.must(func() (err error) { found, err = h.mesh.PortRestrictions(h.t.Context()); return err })
+	h.must(func() (err error) { found, err = h.mesh.PortRestrictions(h.t.Context(), nil); return err })
 	var got []portfilter.Kind
 	for _, r := range found {
 		got = append(got, r.Kind)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/ingress/internal/command"
 	"github.com/miniswarm/miniswarm/ingress/internal/portfilter"
+	"github.com/miniswarm/miniswarm/ingress/overlay"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
@@ -30,8 +31,9 @@ const (
 )
 
 // PortRestrictions checks the published ports against the iptables rules of the calling thread's network
-// namespace. It leaves out ports without a replica.
-func (m *Mesh) PortRestrictions(ctx context.Context) ([]PortRestriction, error) {
+// namespace. It leaves out ports without a replica. hostMode has the ports that the engine publishes for tasks, each
+// with an address.
+func (m *Mesh) PortRestrictions(ctx context.Context, hostMode []plan.PortKey) ([]PortRestriction, error) {
 	m.mu.Lock()
 	four, six := portPaths(m.want), portPaths(m.ipv6.want)
 	if len(six) == 0 || !m.ipv6.known {
@@ -40,7 +42,7 @@ func (m *Mesh) PortRestrictions(ctx context.Context) ([]PortRestriction, error) 
 		}
 	}
 	m.mu.Unlock()
-	if len(four) == 0 {
+	if len(four)+len(hostMode) == 0 {
 		return nil, nil
 	}
 	host, err := readInterfaces()
@@ -50,9 +52,16 @@ func (m *Mesh) PortRestrictions(ctx context.Context) ([]PortRestriction, error) 
 	if host.IPv4, err = m.firewall.savedRules(ctx); err != nil {
 		return nil, err
 	}
-	if len(six) > 0 {
+	if len(six)+len(hostMode) > 0 && overlay.HasIPv6() {
 		if host.IPv6, err = m.ipv6.firewall.savedRules(ctx); err != nil {
 			return nil, err
+		}
+	}
+	for _, key := range hostMode {
+		if key.Addr.Is4() {
+			four = append(four, host.IPv4.HostModePort(key))
+		} else {
+			six = append(six, host.IPv6.HostModePort(key))
 		}
 	}
 	return host.Check(four, six), nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
@@ -103,5 +104,6 @@ func (m *membership) checkHostNetwork(ctx context.Context) []doctor.Finding {
 	if listen, err := netip.ParseAddrPort(m.state.ListenAddr); err == nil && m.manager() != nil {
 		manager = netip.AddrPortFrom(m.state.Host(), listen.Port())
 	}
-	return append(checkup.LocalSubnets(m.mesh), checkup.Firewalls(ctx, m.mesh, manager)...)
+	return slices.Concat(checkup.LocalSubnets(m.mesh), checkup.Firewalls(ctx, m.mesh, manager),
+		checkup.RestrictedPorts(ctx, m.mesh, m.node.cfg.Engine, m.nodeID))
 }

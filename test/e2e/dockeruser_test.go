@@ -15,7 +15,8 @@ import (
 const bypassingRelease = "9276f4d1"
 
 // vm1 has rules that allow only the machine of the test. vm2 has none, and vm3 is a stranger. A service publishes 8080,
-// 8082 and 8083, the last of which it serves only over IPv4. A standalone container on vm1 publishes 8081.
+// 8082 and 8083, the last of which it serves only over IPv4. 8084 is in host mode. A standalone container on vm1
+// publishes 8081.
 func TestDockerUser(t *testing.T) {
 	c := ownCluster(t, "firewall", lab.Options{Nodes: 3})
 	ctx := t.Context()
@@ -30,7 +31,8 @@ func TestDockerUser(t *testing.T) {
 	c.allowSilence(t)
 	c.typed(t, "network create --driver overlay back")
 	c.typed(t, "service create --detach --name web --mode global --network back --env ONLY4=:8003 "+
-		"-p 8080:8000 -p 8082:8001 -p 8083:8003 --domain shop.test:8000", c.witness+":1")
+		"-p 8080:8000 -p 8082:8001 -p 8083:8003 -p mode=host,published=8084,target=8000 "+
+		"--domain shop.test:8000", c.witness+":1")
 	c.runScript(t, "vm1", "docker run -d --restart always -p 8081:8000 "+c.witness+":1")
 	c.untilPrinted(t, "domain ca", "BEGIN CERTIFICATE")
 	roots := x509.NewCertPool()
@@ -79,7 +81,7 @@ func TestDockerUser(t *testing.T) {
 	requests := startProbe(t, c.addr("vm1", 8080), c.addr("vm2", 8080))
 	open := dialOpenAll(t, 4, c.addr("vm1", 8082), c.addr("vm2", 8082))
 	c.upgrade(t, "vm1", bypassingRelease)
-	c.waitForOutput(t, "vm1", "doctor --local --format json", "allows only certain IPv4 clients")
+	c.waitForOutput(t, "vm1", "doctor --local --format json", "allows only certain IPv4 clients: 8080/tcp")
 	check("after the upgrade")
 	requests.expectNoFailures(t, "the upgrade")
 	if err := open.checkAlive(); err != nil {
@@ -95,7 +97,7 @@ func TestDockerUser(t *testing.T) {
 	}
 	check("by destination, after a restart of the engine")
 
-	six := []string{c.addr6("vm1", 8080), c.addr6("vm1", 8083)}
+	six := []string{c.addr6("vm1", 8080), c.addr6("vm1", 8083), c.addr6("vm1", 8084)}
 	for _, addr := range six {
 		eventually(t, addr+" is open", stepTimeout, func() error { _, err := stranger(addr); return err })
 	}
@@ -104,7 +106,10 @@ func TestDockerUser(t *testing.T) {
 	if err := errors.Join(err, d.check(openOverIPv6)); err != nil {
 		t.Fatal(err)
 	}
-	c.runScript(t, "vm1", regexp.MustCompile(`for port in .*?; done`).FindString(fmt.Sprint(d.findings("vm1"))))
+	for _, advice := range regexp.MustCompile(`run '([^']*ip6tables[^']*)'`).FindAllStringSubmatch(
+		fmt.Sprint(d.findings("vm1")), -1) {
+		c.runScript(t, "vm1", advice[1])
+	}
 	expectClosed("with the rule that doctor printed", six...)
 
 	setRules("rule -p tcp -m conntrack --ctorigdstport 8083 -j DROP")

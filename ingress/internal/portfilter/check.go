@@ -32,8 +32,8 @@ type Interface struct {
 type Port struct {
 	plan.PortKey
 	Paths []Path
-	// Unmarked is set if the mesh has no IPv6 rules for the port, as with a small MTU. Like docker-proxy, the daemon's
-	// proxy is then an ordinary server, to which DOCKER-USER does not apply.
+	// Unmarked is set if the mesh has no rules for the port: in host mode, or for IPv6 with a small MTU. A proxy is then
+	// an ordinary server, to which DOCKER-USER does not apply.
 	Unmarked bool
 }
 

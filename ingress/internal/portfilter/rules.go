@@ -3,6 +3,7 @@ package portfilter
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -19,6 +20,8 @@ type rule struct {
 	target     string
 	// isGoto is set for -g: the target's chain does not return to this one.
 	isGoto bool
+	// destination is that of the target DNAT.
+	destination netip.AddrPort
 }
 
 // condition is an option of a rule, such as "! -s 192.0.2.0/24".
@@ -73,6 +76,9 @@ func parseRule(words []string) (r rule) {
 		switch value := strings.Join(rest[:n], " "); option {
 		case "-j", "-g":
 			r.target, r.isGoto = value, option == "-g"
+			if r.target == "DNAT" {
+				r.destination, _ = netip.ParseAddrPort(rest[len(rest)-1]) // the engine writes no other form
+			}
 			return r
 		case "!", "--comment":
 		default:

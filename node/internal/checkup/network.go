@@ -226,7 +226,7 @@ func NamePeers(snap *cluster.Snapshot, findings []doctor.Finding) {
 
 // Firewalls checks whether this machine's firewalls allow the cluster's traffic. manager is invalid on a worker.
 func Firewalls(ctx context.Context, mesh *ingress.Mesh, manager netip.AddrPort) []doctor.Finding {
-	return append(restrictedPorts(ctx, mesh), firewalls(mesh.CheckFirewalls(ctx, manager))...)
+	return firewalls(mesh.CheckFirewalls(ctx, manager))
 }
 
 func firewalls(blocked []ingress.Blocked, err error) (out []doctor.Finding) {

@@ -2,18 +2,27 @@ package checkup
 
 import (
 	"context"
+	"errors"
+	"net/netip"
 
+	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/ingress"
+	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
-// restrictedPorts reports the published ports that this machine's iptables rules close, or leave open by mistake.
-func restrictedPorts(ctx context.Context, mesh *ingress.Mesh) (found []doctor.Finding) {
+// RestrictedPorts reports the published ports that this machine's iptables rules close, or leave open by mistake.
+func RestrictedPorts(ctx context.Context, mesh *ingress.Mesh, engineHost, nodeID string) (found []doctor.Finding) {
 	const check = "firewall"
-	restrictions, err := mesh.PortRestrictions(ctx)
+	hostMode, err := hostModePorts(ctx, engineHost, nodeID)
+	if errors.Is(err, context.DeadlineExceeded) { // the engine's own check reports other errors
+		found = append(found, timedcheck.TimedOut(check, "the check of host-mode ports timed out%s", timedcheck.Load()))
+	}
+	restrictions, err := mesh.PortRestrictions(ctx, hostMode)
 	if err != nil {
-		return []doctor.Finding{doctor.Note(check,
-			"restrictions of published ports were not checked (%v); test them from another machine, also over IPv6", err)}
+		return append(found, doctor.Note(check,
+			"restrictions of published ports were not checked (%v); test them from another machine, also over IPv6", err))
 	}
 	for _, r := range restrictions {
 		closeIt := "To block all of these clients, run '" + r.Command + "', and save the rule. " +
@@ -40,4 +49,26 @@ func restrictedPorts(ctx context.Context, mesh *ingress.Mesh) (found []doctor.Fi
 		}
 	}
 	return found
+}
+
+// hostModePorts returns the ports that the engine publishes for this node's tasks.
+func hostModePorts(ctx context.Context, engineHost, nodeID string) (ports []plan.PortKey, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timedcheck.ResponseLimit)
+	defer cancel()
+	engine, err := docker.Open(engineHost)
+	if err != nil {
+		return nil, err
+	}
+	defer engine.Close()
+	containers, err := engine.List(ctx, docker.LabelNodeID, nodeID)
+	protocols := map[string]plan.Protocol{"tcp": plan.TCP, "udp": plan.UDP}
+	for _, c := range containers {
+		for _, p := range c.Ports {
+			addr, _ := netip.ParseAddr(p.IP) // a port that is only exposed has none
+			if protocol, ok := protocols[p.Type]; ok && addr.IsValid() {
+				ports = append(ports, plan.PortKey{Protocol: protocol, Port: p.PublicPort, Addr: addr})
+			}
+		}
+	}
+	return ports, err
 }
