@@ -22,10 +22,14 @@ func restrictPorts(t *testing.T) {
 	must(t, route{stranger, vm2.ipv4()}.reaches(webURL, len(machines)))
 	vm2.run(t, dockerUserRules[vm2])
 	onAll(t, func(t *testing.T, m *machine) {
-		m.run(t, "docker run -d --restart always -p 0.0.0.0:"+plainPort+":8000 "+
-			"$(docker inspect --format '{{.Image}}' $(docker ps -q --filter name=web_web))")
+		runPlainContainer(t, m)
 		checkDockerUser(t, m)
 	})
+}
+
+func runPlainContainer(t *testing.T, m *machine) {
+	m.run(t, "docker run -d --name plain --restart always -p 0.0.0.0:"+plainPort+":8000 "+
+		"$(docker image ls -q miniswarm.internal/web_web)")
 }
 
 // checkDockerUser checks that the rules close published ports to a stranger, and nothing else. The machine's own client
@@ -53,7 +57,7 @@ func restrictIPv6(t *testing.T) {
 	onAll(t, func(t *testing.T, m *machine) {
 		outside := route{strangerIPv6, m.ipv6()}
 		must(t, outside.reaches(webURL, len(machines)))
-		must(t, outside.reaches(primeURL, 4))
+		eventually(t, func() error { return outside.reaches(primeURL, 4) })
 		report, _ := m.try("miniswarm doctor --local --format json", nil)
 		commands := ip6tablesCommand.FindAllString(report, -1)
 		if commands == nil {

@@ -91,7 +91,7 @@ func (m *machine) boot(t *testing.T) {
 	qemu := exec.Command("qemu-system-x86_64", "-accel", accelerator, "-cpu", cpu, "-m", "2048",
 		"-nodefaults", "-display", "none", "-device", "virtio-rng-pci",
 		"-kernel", imageDir+"/kernel", "-initrd", imageDir+"/initrd", "-append", kernelArgs,
-		"-drive", "if=virtio,file="+m.file(".qcow2"),
+		"-drive", "if=virtio,cache=unsafe,file="+m.file(".qcow2"),
 		"-netdev", "tap,id=lan,script=no,downscript=no,ifname="+m.String(),
 		"-device", fmt.Sprint("virtio-net-pci,netdev=lan,mac=52:54:00:00:00:1", m.number),
 		"-chardev", "file,id=console,append=on,path="+m.file(".console"), "-serial", "chardev:console")

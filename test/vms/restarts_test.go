@@ -32,9 +32,9 @@ func upgrade(t *testing.T) {
 			}
 			return nil
 		})
+		route{stranger, vm3.ipv4()}.assertDropped(t, primePort)
+		checkJournal(t)
 	})
-	route{stranger, vm3.ipv4()}.assertDropped(t, primePort)
-	checkJournal(t)
 }
 
 func restartDaemons(t *testing.T) {
@@ -43,8 +43,8 @@ func restartDaemons(t *testing.T) {
 			awaitManagers(t)
 			m.run(t, "systemctl restart miniswarm")
 		}
+		onAll(t, checkDockerUser)
 	})
-	onAll(t, checkDockerUser)
 }
 
 // withoutDisruption checks that a restart of daemons fails no request through vm3, and restarts no container.
@@ -81,9 +81,12 @@ func runningContainers(t *testing.T) (list string) {
 }
 
 func restartEngines(t *testing.T) {
-	for _, m := range machines {
-		m.run(t, "systemctl restart docker")
-	}
+	onAll(t, func(t *testing.T, m *machine) {
+		// A slow engine abandons its shutdown, and may then be unable to start the same container again.
+		m.run(t, "docker rm -f plain; systemctl restart docker")
+		runPlainContainer(t, m)
+	})
+	checkPrime(t, 4)
 	onAll(t, checkDockerUser)
 	checkJournal(t)
 }
@@ -94,6 +97,10 @@ func cutLeadersPower(t *testing.T) {
 	leader := awaitManagers(t)
 	t.Log("the leader is", leader)
 	survivors := slices.DeleteFunc(slices.Clone(machines), func(m *machine) bool { return m == leader })
+	t.Run("KernelLog", checkKernelLog) // the power cut erases it
+	if !strings.Contains(leader.run(t, "docker ps"), primeService) {
+		t.Error("the leader has no replica for the others to replace")
+	}
 	leader.run(t, "journalctl --sync")
 	checkJournal(t)
 	leader.cutPower()
@@ -101,15 +108,14 @@ func cutLeadersPower(t *testing.T) {
 		for _, m := range survivors {
 			eventually(t, func() error { return through(m).reaches(primeURL, 4) })
 		}
-		survivors[0].run(t, "miniswarm service scale "+primeService+"=5")
+		survivors[0].run(t, "miniswarm node update --label-add power=off "+leader.String()) // needs a new leader
 	})
 	leader.boot(t)
 	awaitManagers(t)
-	t.Run("Prime", func(t *testing.T) { checkPrime(t, 5) })
-	checkJournal(t)
 	if rule, unsaved := dockerUserRules[leader]; unsaved {
 		leader.run(t, rule)
 	}
+	checkPrime(t, 4)
+	checkJournal(t)
 	checkDockerUser(t, leader)
-	checkKernelLog(t)
 }

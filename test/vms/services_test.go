@@ -40,13 +40,13 @@ func scalePrime(t *testing.T) {
 }
 
 func checkPrime(t *testing.T, replicas int) {
-	onAll(t, func(t *testing.T, m *machine) {
+	for _, m := range machines {
 		eventually(t, func() error { return through(m).reaches(primeURL, replicas) })
 		primes, err := through(m).get("http://node:" + primePort + "/primes?start=1&end=10")
 		if err != nil || strings.TrimSpace(primes) != "[2,3,5,7]" {
 			t.Errorf("got the primes %q, error %v", primes, err)
 		}
-	})
+	}
 }
 
 // deployProject builds and deploys a Compose file of testdata, as the README does.

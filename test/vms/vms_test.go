@@ -31,10 +31,10 @@ var steps = []struct {
 	{"DockerUser", restrictPorts, false},
 	{"ReloadFirewalls", reloadFirewalls, false},
 	{"RestartDaemons", restartDaemons, false},
-	{"RestartEngines", restartEngines, false},
-	{"KernelLog", checkKernelLog, false},
 	{"PowerCut", cutLeadersPower, false},
+	{"RestartEngines", restartEngines, false},
 	{"IPv6", restrictIPv6, false},
+	{"KernelLog", checkKernelLog, false},
 	{"Doctor", checkDoctor, false},
 }
 
