@@ -14,8 +14,8 @@ var clusterTraffic = []exception{
 	{dockerUserChain, "-m connmark " + enteredHereMark, "-m conntrack --ctdir REPLY", accept},
 }
 
-// editingPause is how long DOCKER-USER must stay unchanged before the mesh reorders it. Administrators insert and delete
-// rules by number, so the numbers must not change between their commands.
+// editingPause is how long DOCKER-USER must stay unchanged before the mesh reorders it. Administrators insert and
+// delete rules by number, so the numbers must not change between their commands.
 const editingPause = time.Minute
 
 // dockerUserOrder returns clusterTraffic to the top of DOCKER-USER after other rules were inserted above it.

@@ -11,9 +11,9 @@ import (
 // interfaceNameOption names the interface of an endpoint.
 const interfaceNameOption = "com.docker.network.endpoint.ifname"
 
-// orderInterfaces makes the first of a task's own networks eth0, with the default route, and puts ingress last. Programs
-// advertise the address of eth0, and VPN servers masquerade what leaves through it. The priority also makes the engine's
-// resolver prefer a local peer's own address. c.Networks is in the order of the attachments.
+// orderInterfaces makes the first of a task's own networks eth0, with the default route, and puts ingress last.
+// Programs advertise the address of eth0, and VPN servers masquerade what leaves through it. The priority also makes
+// the engine's resolver prefer a local peer's own address. c.Networks is in the order of the attachments.
 //
 // Engines before 28 ignore names and priorities. They order both by the names of the networks.
 func (c *Container) orderInterfaces(attachments []swarm.NetworkAttachment) {

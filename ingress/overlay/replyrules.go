@@ -42,8 +42,8 @@ func replyRules(own netip.Addr, ports []plan.PortKey) (rules []replyRule) {
 		replyRule{priority: afterMain + 1, source: own, table: replyTable})
 }
 
-// request returns the request that adds the rule. The library's RuleAdd sends the protocol in four bytes instead of one,
-// for which the kernel logs a warning.
+// request returns the request that adds the rule. The library's RuleAdd sends the protocol in four bytes instead of
+// one, for which the kernel logs a warning.
 func (r replyRule) request() *nl.NetlinkRequest {
 	header := &nl.RtMsg{RtMsg: unix.RtMsg{
 		Family: unix.AF_INET6, Src_len: uint8(r.source.BitLen()), Table: r.table, Type: unix.FR_ACT_TO_TBL,

@@ -97,7 +97,8 @@ func (h Host) checkPort(port Port, six []Port) (found []group) {
 	return found
 }
 
-// missed reports whether a stranger's packet passes, although DOCKER-USER would drop it on its way to the default bridge.
+// missed reports whether a stranger's packet passes, although DOCKER-USER would drop it on its way to the default
+// bridge.
 func (h Host) missed(p packet) bool {
 	// With the bridge's own address, rules for one particular container do not count.
 	standalone := p

@@ -30,7 +30,8 @@ const (
 const Hint = "Look for high CPU, memory or disk load on that machine ('top', 'dmesg'), " +
 	"then run 'miniswarm doctor' again."
 
-// TimedOut returns the finding of a check without a result. It is a warning: nothing is known to have failed, or to work.
+// TimedOut returns the finding of a check without a result. It is a warning: nothing is known to have failed, or to
+// work.
 func TimedOut(check, says string, args ...any) problems.Finding {
 	f := problems.Bad(check, Hint, says, args...)
 	f.TimedOut = true
@@ -53,9 +54,9 @@ type Check struct {
 	Run  func(context.Context) []problems.Finding
 }
 
-// Start runs checks in order, in the background. wait must be called once. It returns their findings, at the latest when
-// ctx or the limit ends, with a [TimedOut] finding for each unfinished check. A check that is stuck in a system call is
-// left to end by itself.
+// Start runs checks in order, in the background. wait must be called once. It returns their findings, at the latest
+// when ctx or the limit ends, with a [TimedOut] finding for each unfinished check. A check that is stuck in a system
+// call is left to end by itself.
 func Start(ctx context.Context, limit time.Duration, checks ...Check) (wait func() []problems.Finding) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	results := make(chan []problems.Finding, len(checks))

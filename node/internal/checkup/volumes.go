@@ -188,8 +188,8 @@ func AskForUnnamed(ctx context.Context, dial volumereport.Dial, id string) (_ []
 	return nil, ctx.Err() != nil
 }
 
-// UncheckedVolumes names the nodes that did not describe all their volumes in time: slow, and those that the list shows.
-// It is only a note, because a healthy node with many files can exceed these short limits.
+// UncheckedVolumes names the nodes that did not describe all their volumes in time: slow, and those that the list
+// shows. It is only a note, because a healthy node with many files can exceed these short limits.
 func UncheckedVolumes(list *volumelist.List, slow []string) []doctor.Finding {
 	nodes := slices.Clone(slow)
 	for _, e := range list.Volumes {
@@ -201,7 +201,8 @@ func UncheckedVolumes(list *volumelist.List, slow []string) []doctor.Finding {
 		return nil
 	}
 	slices.Sort(nodes)
-	f := doctor.Note("volumes", "some volumes on %s were not checked: no response in time", listSome(slices.Compact(nodes)))
+	f := doctor.Note("volumes", "some volumes on %s were not checked: no response in time",
+		listSome(slices.Compact(nodes)))
 	f.TimedOut = true
 	return []doctor.Finding{f}
 }
