@@ -60,8 +60,7 @@ func (n *Node) checkup(ctx context.Context) doctor.Report {
 		machine.Leftovers = nil
 	}
 	// The checks run concurrently, so that one that hangs does not use up the time of the others.
-	ofMachine := make(chan []doctor.Finding, 1)
-	go func() { ofMachine <- machine.Examine(ctx) }()
+	ofMachine := machine.Start(ctx)
 	socket := timedcheck.Start(ctx, timedcheck.ResponseLimit, timedcheck.Check{Name: "socket", Run: n.holders.Check})
 	r.Findings = []doctor.Finding{checkState(state, failed, m)}
 	if m != nil {
@@ -74,7 +73,7 @@ func (n *Node) checkup(ctx context.Context) doctor.Report {
 		})
 		r.Findings = slices.Concat(r.Findings, m.checkup(ctx, state, failed), boot())
 	}
-	r.Findings = slices.Concat(<-ofMachine, r.Findings, socket())
+	r.Findings = slices.Concat(ofMachine(), r.Findings, socket())
 	doctor.Sort(r.Findings)
 	return r
 }

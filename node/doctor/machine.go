@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/docker/docker/api/types/system"
 
@@ -27,14 +28,27 @@ type Machine struct {
 }
 
 // Examine makes all checks. Those that run out of time are reported as warnings.
-func (m Machine) Examine(ctx context.Context) []Finding {
+func (m Machine) Examine(ctx context.Context) []Finding { return m.Start(ctx)() }
+
+// diskHeadStart is the longest time for which the disk's check runs alone.
+const diskHeadStart = 5 * time.Second
+
+// Start begins the checks of Examine. It returns once it has measured the disk's latency, which other checks would
+// inflate on a machine with one CPU. wait must be called once.
+func (m Machine) Start(ctx context.Context) (wait func() []Finding) {
 	start := func(name string, run func(context.Context) []Finding) func() []Finding {
 		return timedcheck.Start(ctx, timedcheck.NodeLimit, timedcheck.Check{Name: name, Run: run})
 	}
-	running := []func() []Finding{
-		start("disk", func(ctx context.Context) []Finding { return append(m.disk(ctx), m.damagedFiles()...) }),
-		start("engine", m.engine),
+	measured := make(chan struct{})
+	disk := start("disk", func(ctx context.Context) []Finding {
+		defer close(measured)
+		return append(m.disk(ctx), m.damagedFiles()...)
+	})
+	select {
+	case <-measured:
+	case <-time.After(diskHeadStart):
 	}
+	running := []func() []Finding{disk, start("engine", m.engine)}
 	if m.DataPlane {
 		running = append(running, start("kernel", func(context.Context) []Finding {
 			return slices.Concat(kernel(), settings("/proc/sys"), neighbors(os.DirFS("/proc")))
@@ -44,11 +58,12 @@ func (m Machine) Examine(ctx context.Context) []Finding {
 		leftovers := timedcheck.Check{Name: "leftovers", Run: m.Leftovers}
 		running = append(running, timedcheck.Start(ctx, timedcheck.ResponseLimit, leftovers))
 	}
-	var out []Finding
-	for _, wait := range running {
-		out = append(out, wait()...)
+	return func() (out []Finding) {
+		for _, wait := range running {
+			out = append(out, wait()...)
+		}
+		return out
 	}
-	return out
 }
 
 // damagedFiles looks for files that a daemon could not read and has put aside.
