@@ -123,6 +123,10 @@ func TestNothingLeaks(t *testing.T) {
 			if len(overlays) != 1 || direct != 2 {
 				return fmt.Errorf("%d overlay networks, %d direct routes to other nodes", len(overlays), direct)
 			}
+			// The kernel flags the routes some time after the bridge has lost its last port.
+			if !regexp.MustCompile(`dev msb-.* linkdown`).MatchString(routes) {
+				return fmt.Errorf("the ingress bridge still has a carrier:\n%s", routes)
+			}
 			return sameState(was, kernel[host])
 		})
 	}
