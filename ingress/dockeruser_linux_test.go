@@ -174,3 +174,15 @@ func TestProxyStaysClosedWithoutItsFirewallRule(t *testing.T) {
 	h.verifyNow()
 	c.client.openConnection("tcp", "[2001:db8::1]:80")
 }
+
+func TestRuleOf06IsRemovedFromAChainThatIptablesCannotList(t *testing.T) {
+	c := newCluster(t, options{hosts: 1})
+	client, h := c.plug("client", addr("192.0.2.100")), c.hosts[0]
+	if !strings.Contains(h.run("iptables", "--version"), "nf_tables") {
+		t.Skip("nft cannot write to the chains of iptables-legacy")
+	}
+	h.run("sh", "-ec", `nft insert rule ip filter DOCKER-USER ct state new drop
+		iptables -w -I DOCKER-USER $0`, acceptRuleOf06)
+	c.replicas(ingressID, 1)
+	client.isBlocked(h.at(80))
+}

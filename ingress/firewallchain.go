@@ -38,6 +38,14 @@ func acceptsWholeMesh(rule string) bool {
 	return strings.Replace(rule, " -m comment --comment miniswarm", "", 1) == "-m connmark "+anyMeshMark+" -j ACCEPT"
 }
 
+// deleteBypass deletes every copy of such a rule from DOCKER-USER, which works even if iptables cannot list the chain.
+func (f *firewall) deleteBypass(ctx context.Context) {
+	rule := "-m connmark " + anyMeshMark + " -m comment --comment miniswarm -j ACCEPT"
+	args := strings.Fields("-D " + dockerUser + " " + rule)
+	for f.iptables(ctx, args...) == nil {
+	}
+}
+
 func jumpsToMesh(rule string) bool { return target(rule) == meshChain.name }
 
 // ensureChain creates the mesh's chain and the jump to it. One transaction does both and removes the former rules, so

@@ -53,6 +53,9 @@ func (f *firewall) setExceptions(ctx context.Context, read listing, want []excep
 	var errs []error
 	for _, c := range f.chains() {
 		list, err := read(c)
+		if err != nil && c == dockerUserChain {
+			f.deleteBypass(ctx)
+		}
 		if err != nil {
 			continue // the kernel lacks the table, or nft has written rules into it that iptables cannot handle
 		}
