@@ -21,12 +21,12 @@ const (
 	// BaseFeatureLevel is the level of a node that reports none, and of a cluster that has used nothing newer.
 	BaseFeatureLevel FeatureLevel = 1
 	// CurrentFeatureLevel is the level of this version. It rises once in a release that adds a [Feature].
-	CurrentFeatureLevel FeatureLevel = 5
+	CurrentFeatureLevel FeatureLevel = 6
 )
 
 // Version returns the numbers of the releases that have the level.
 func (l FeatureLevel) Version() string {
-	known := map[FeatureLevel]string{1: "0.1 or 0.2", 2: "0.3", 3: "0.4", 4: "0.5", 5: "0.6 or 0.7"}
+	known := map[FeatureLevel]string{1: "0.1 or 0.2", 2: "0.3", 3: "0.4", 4: "0.5", 5: "0.6", 6: "0.7"}
 	return cmp.Or(known[l], fmt.Sprintf("feature level %d", l))
 }
 
@@ -85,6 +85,9 @@ func FeatureOf(spec *swarm.ServiceSpec) Feature {
 	f := specParts{spec.Labels, &spec.TaskTemplate, spec.EndpointSpec}.feature()
 	if HasDomainRules(spec.Labels) { // the replicas can run on older nodes
 		f = f.Or(FeatureDomainRules)
+	}
+	if spec.Labels[LabelPlacementGroup] != "" {
+		f = f.Or(FeaturePlacementGroups)
 	}
 	if asksForAutoscaling(spec.Labels) {
 		return f.Or(FeatureAutoscale)

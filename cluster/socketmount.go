@@ -33,6 +33,9 @@ func MountsDaemonSocket(c *swarm.ContainerSpec, m mount.Mount) bool {
 	return isInRun(m, "miniswarm.sock") || isInRun(m, "docker.sock") && served
 }
 
+// MountsDockerSocket reports whether a mount is that of /var/run/docker.sock, whichever server the container gets.
+func MountsDockerSocket(m mount.Mount) bool { return isInRun(m, "docker.sock") }
+
 // isInRun reports whether the source of a bind mount is a file in /run or /var/run, which is a link to it.
 func isInRun(m mount.Mount, name string) bool {
 	if m.Type != mount.TypeBind || !strings.HasPrefix(m.Source, "/") {

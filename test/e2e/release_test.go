@@ -170,8 +170,7 @@ func (c *testCluster) checkVersions(t *testing.T, number string, older []string)
 	number += `(\+[0-9a-f]{8})?` // from 0.5 on, a node also reports its commit
 	// An older leader words doctor's finding, and leaves node ls with the feature levels.
 	wanted := []string{
-		"of miniswarm: " + number + "( or 0.2)? on " + strings.Join(older, ", ") +
-			" (0.6 or )?" + release.Number + `\S* on .*vm2`,
+		"of miniswarm: " + number + "( or 0.2)? on " + strings.Join(older, ", ") + " " + release.Number + `\S* on .*vm2`,
 		"the nodes run different versions: ",
 	}
 	if slices.Equal(older, c.workers) {
