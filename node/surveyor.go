@@ -67,6 +67,7 @@ func (s *surveyor) findings(
 		problems.Services(snap, now),
 		failing,
 		checkup.Volumes(snap, volumes),
+		checkup.PlacementGroups(snap),
 		problems.Backup(snap, len(volumes.Volumes) > 0, now),
 		checkup.Images(snap, now),
 		checkup.Domains(snap, now),

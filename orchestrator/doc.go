@@ -79,6 +79,7 @@
 //   - A task that completes is no failure of an update if its restart policy leaves it at that.
 //   - Only a task's own end uses up a restart attempt: a drain, a lost node or an eviction does not.
 //   - A replica or job with a local volume runs on the node that has the volume (package volumeplace).
+//   - The services of a placement group run on one node (placementgroups.go).
 //   - Changes of nodes do not update global services faster than their update settings allow.
 //   - Jobs react to nodes: the work of a node that is down or drained is done on another one, and a new node gets its
 //     task of a global job. The task of a global job on a node that is down stays as it is, because no other node can

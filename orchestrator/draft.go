@@ -37,6 +37,10 @@ type draft struct {
 	created        []*cluster.Task
 	// groups has the tasks that need a node, by service.
 	groups map[*service]*taskGroup
+	// groupNodes has the nodes that the pass has found for placement groups, "" if one fits nowhere.
+	groupNodes map[volumeplace.GroupID]string
+	// separated says, by task id, why tasks must follow their placement groups to other nodes.
+	separated map[string]string
 
 	// changes counts the changes, so that a step can tell whether another step made any.
 	changes   int

@@ -84,7 +84,7 @@ func (m *mover) advanceMoves(s *service) {
 	if s.toMove.Len() == 0 {
 		return
 	}
-	if m.tx.serviceCopies[s] != nil || s.updating() || paused(s.obj) || s.volume != "" {
+	if m.tx.serviceCopies[s] != nil || s.updating() || paused(s.obj) || s.volume != "" || s.inGroup() {
 		m.cancelMoves(s, "the service was updated")
 		return
 	}

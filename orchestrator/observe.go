@@ -16,6 +16,7 @@ func (p *Planner) Observe(ev cluster.Event) {
 		p.observeCluster(c)
 	case cluster.KindNode:
 		p.observeNode(cast[*cluster.Node](ev.Old), cast[*cluster.Node](ev.New))
+		p.markGroups()
 	case cluster.KindNetwork:
 		p.observeNetwork(cast[*cluster.Network](ev.Old), cast[*cluster.Network](ev.New))
 	case cluster.KindService:
@@ -71,6 +72,8 @@ func (p *Planner) observeService(old, new *cluster.Service) {
 	p.allocator.holdEndpoint(old, new)
 	p.volumes.SetService(old, new)
 	p.members.setService(old, new)
+	p.markGroupOf(old)
+	p.markGroupOf(new)
 	if new == nil {
 		s := p.service(old.ID)
 		s.obj = nil
@@ -143,6 +146,9 @@ func (p *Planner) observeTask(old, new *cluster.Task) {
 		s.addTask(old, -1)
 	}
 	s.observeRunning(old, new)
+	if s.inGroup() {
+		p.changedGroups[s.group.GroupID] = struct{}{}
+	}
 	if unassigned(new) {
 		s.pending[t.ID] = struct{}{}
 		p.pendingServices[s] = struct{}{}

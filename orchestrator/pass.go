@@ -41,6 +41,7 @@ func (p *Planner) Next(snap *cluster.Snapshot, now time.Time, ids cluster.IDs) P
 	x.markDue()
 	p.allocator.allocateNetworks(tx)
 	x.processNodeChanges()
+	x.gatherGroups()
 	for _, s := range x.takeDirty() {
 		x.reconcileService(s)
 	}

@@ -37,8 +37,9 @@ type Planner struct {
 	// firstPass is set from Reset to the end of the next pass, which checks everything.
 	firstPass bool
 	// What the next pass has to check.
-	dirty        map[*service]struct{}
-	changedNodes map[string]nodeEvent
+	dirty         map[*service]struct{}
+	changedNodes  map[string]nodeEvent
+	changedGroups map[volumeplace.GroupID]struct{}
 	// retryScheduling is set when pending tasks may find a node now.
 	retryScheduling bool
 	// pendingServices has the services with tasks that have no node.
@@ -62,6 +63,7 @@ func New(opts Options) *Planner {
 		services:        make(map[string]*service),
 		dirty:           make(map[*service]struct{}),
 		changedNodes:    make(map[string]nodeEvent),
+		changedGroups:   make(map[volumeplace.GroupID]struct{}),
 		pendingServices: make(map[*service]struct{}),
 		attachmentTasks: make(map[string]struct{}),
 		oneOffs:         make(map[string]struct{}),

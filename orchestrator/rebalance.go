@@ -156,6 +156,8 @@ func (r *rebalancer) skipReason(s *cluster.Service) (reason string, busy bool) {
 		return "it runs on every node", false
 	case BindingVolume(s) != "":
 		return "its replicas stay with their volume " + BindingVolume(s), false
+	case volumeplace.InGroup(s):
+		return "it stays with its " + volumeplace.ParseGroup(s.Spec.Labels).String(), false
 	case slices.ContainsFunc(volumeplace.Names(volumeplace.Sample(s, 1), nil), func(name string) bool {
 		return len(volumeplace.BarredNodes(r.snap.Volume(name))) > 0
 	}):

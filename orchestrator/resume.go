@@ -49,7 +49,7 @@ func Kept(snap *cluster.Snapshot, t *cluster.Task) bool {
 	// The next pass finds out whether the task can start elsewhere. Most tasks obviously can.
 	s := snap.Service(t.ServiceID)
 	return s != nil && isDown(snap.Node(t.NodeID)) && !modeOf(s).job() &&
-		(modeOf(s) == global || BindingVolume(s) != "" || len(constraints(s)) > 0)
+		(modeOf(s) == global || BindingVolume(s) != "" || volumeplace.InGroup(s) || len(constraints(s)) > 0)
 }
 
 func isDown(n *cluster.Node) bool { return n != nil && n.Status.State == swarm.NodeStateDown }

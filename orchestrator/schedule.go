@@ -33,7 +33,7 @@ type placer struct {
 
 // schedule schedules the groups of the draft, that of the oldest service first.
 func (pc *placer) schedule() {
-	for _, s := range slices.SortedFunc(maps.Keys(pc.tx.groups), byAge) {
+	for _, s := range membersTogether(slices.SortedFunc(maps.Keys(pc.tx.groups), byAge)) {
 		if g := pc.tx.groups[s]; s.obj != nil && (len(g.tasks) > 0 || g.retry) {
 			pc.scheduleService(s, g)
 		}

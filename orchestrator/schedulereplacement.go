@@ -33,10 +33,11 @@ func requiredNode(tx *draft, s *service, t *cluster.Task) string {
 }
 
 // scheduleReplacements schedules the tasks of one spec version that are not interchangeable, because they have a
-// predecessor, a required node, a local volume or nodes to avoid. It returns the other tasks.
+// predecessor, a required node, a local volume, a placement group or nodes to avoid. It returns the other tasks.
 func (pc *placer) scheduleReplacements(s *service, tasks []*cluster.Task) (others []*cluster.Task) {
 	avoids := func(t *cluster.Task) bool { return !s.mode.perNode() && len(rejectingNodes(pc.tx, t)) > 0 }
-	if len(s.handovers) == 0 && localVolume(tasks[0].Spec.ContainerSpec) == "" && !slices.ContainsFunc(tasks, avoids) {
+	isBound := s.inGroup() || localVolume(tasks[0].Spec.ContainerSpec) != ""
+	if len(s.handovers) == 0 && !isBound && !slices.ContainsFunc(tasks, avoids) {
 		return tasks
 	}
 	pc.fillEndpoints(s, tasks)
@@ -200,6 +201,8 @@ func (pc *placer) scheduleOne(
 		message = messagePreassigned
 	case moved(t):
 		reason += " by a rebalance"
+	case v.Group != "":
+		reason += " with its placement group " + v.Group
 	case v.Node != "":
 		reason += ", which has its volume " + v.Volume
 	case pl.NodeID != preferred && len(rejectingNodes(pc.tx, t)) > 0:

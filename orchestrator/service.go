@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator/internal/intset"
 )
 
@@ -18,6 +19,8 @@ type service struct {
 	// obj is the service as stored. It is nil if the service was removed, or if only its tasks have been observed.
 	obj  *cluster.Service
 	mode mode
+	// group is the placement group. Its name is empty if there is none.
+	group volumeplace.Group
 	// volume is the result of BindingVolume.
 	volume string
 	// tasks is the number of stored tasks.
@@ -255,6 +258,7 @@ func (s *service) rollingBack() bool { return updateState(s.obj) == swarm.Update
 func (s *service) setObject(obj *cluster.Service) (recheck bool) {
 	was, volume := s.obj, s.volume
 	s.obj, s.mode, s.volume = obj, modeOf(obj), BindingVolume(obj)
+	s.group, _ = volumeplace.GroupOf(&obj.Spec)
 	if was == nil {
 		s.diffs = make(map[uint64]specDiff)
 		return true

@@ -9,6 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
 // failures counts the tasks of one slot that an update created and that failed early; last is the latest of them.
@@ -123,6 +124,7 @@ func failUpdate(snap *cluster.Snapshot, c *cluster.Service, rollBack bool, why, 
 		failed := *c
 		c.Spec = settings.KeepScaled(*c.PreviousSpec, &failed.Spec)
 		c.Spec.Labels, _ = settings.GuardsAfterRollback(c.Spec.Labels, failed.Spec.Labels)
+		c.Spec.Labels = volumeplace.GroupAfterRollback(c.Spec.Labels, failed.Spec.Labels)
 		note = dropTakenDomains(snap, c)
 		note += dropRestrictedPaths(snap, &failed, c)
 		note += proxyPortsNote(snap, c)

@@ -1,6 +1,7 @@
 package orchestrator
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -32,6 +33,7 @@ func (p *Planner) observeVolume(old, new *cluster.Volume) {
 		}
 	}
 	p.retryScheduling = true
+	p.markGroups()
 }
 
 // dataRecord returns the one of a slot's stored tasks that knows where the slot's data is, nil if none does.
@@ -61,13 +63,13 @@ func (tx *draft) assumeVolumes(t *cluster.Task, node string, assigned bool) {
 	}
 }
 
-// barred returns why a task must give up a volume on its node, "" if it need not.
+// barred returns why a task must give up a volume on its node or follow its placement group, "" if it need not.
 func (tx *draft) barred(t *cluster.Task) string {
 	if !t.Live() {
 		return ""
 	}
 	why, _ := volumeplace.Barred(tx.snap, t, t.NodeID)
-	return why
+	return cmp.Or(why, tx.separated[t.ID])
 }
 
 // vacateNode stops the task of a global service or job whose volume is being moved or has moved away, and reports
@@ -94,12 +96,16 @@ func vacateNode(tx *draft, sl *slot) bool {
 	return true
 }
 
-// destination returns where the volumes of a task allow it to run.
+// destination returns where the volumes and the placement group of a task allow it to run.
 func destination(tx *draft, s *service, t *cluster.Task) volumeplace.Destination {
 	if s.mode.perNode() {
 		return volumeplace.Destination{}
 	}
-	return tx.volumes.Decide(tx.snap, s.obj, t)
+	v := tx.volumes.Decide(tx.snap, s.obj, t)
+	if s.inGroup() && v.Node == "" && v.Wait == "" {
+		return joinGroup(tx, s, t, v)
+	}
+	return v
 }
 
 // bookVolumeNode books the node that has the task's data, or returns why the task waits.
@@ -126,6 +132,9 @@ func (pc *placer) bookVolumeNode(
 		if pl, lack = pc.check(t, n.id); lack == "" {
 			return pl, ""
 		}
+	}
+	if v.Group != "" {
+		return pl, statuscode.WaitsForGroup.Text(hostname(n), volumeplace.ParseGroup(s.obj.Spec.Labels), lack)
 	}
 	return pl, statuscode.WaitsForVolume.Text(hostname(n), v.Volume, lack)
 }

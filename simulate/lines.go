@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -208,6 +209,8 @@ func nodeChange(old, n *cluster.Node) string {
 
 func serviceChange(old, s *cluster.Service) string {
 	switch {
+	case old == nil && volumeplace.InGroup(s):
+		return "service created in " + volumeplace.ParseGroup(s.Spec.Labels).String()
 	case old == nil:
 		return "service created"
 	case s == nil:

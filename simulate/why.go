@@ -228,6 +228,7 @@ func (e *Explanation) atPresent(f *Frame, t *cluster.Task) {
 	node, winners := NodeName(f.Snapshot, t.NodeID), e.Decision.Winners
 	s := f.Snapshot.Service(t.ServiceID)
 	bound := s != nil && volumeplace.Stays(s) && (t.NodeID != "" || volumeplace.Waits(t.Status.Err))
+	inGroup := s != nil && volumeplace.InGroup(s)
 	switch {
 	case Waiting(t):
 		e.Summary = fmt.Sprintf("%s waits: %s.", e.Task, cmp.Or(t.Status.Err, e.Decision.Why))
@@ -235,6 +236,8 @@ func (e *Explanation) atPresent(f *Frame, t *cluster.Task) {
 		e.Summary = e.Task + " never ran: it was removed or replaced while it waited for a node."
 	case perNode(t):
 		e.Summary = fmt.Sprintf("%s is on %s because %s.", e.Task, node, globalReason)
+	case inGroup:
+		e.Summary = fmt.Sprintf("%s is on %s with its %s.", e.Task, node, volumeplace.ParseGroup(s.Spec.Labels))
 	case bound:
 		e.Summary = fmt.Sprintf("%s is on %s, and stays there with its volume %s.", e.Task, node,
 			strings.Join(volumeplace.Names(t, f.Snapshot.Node(t.NodeID)), ", "))
@@ -247,7 +250,7 @@ func (e *Explanation) atPresent(f *Frame, t *cluster.Task) {
 	}
 	// A task that waits although a node fits lacks something else, such as an address. Nor can the scheduler
 	// move a task away from its volume.
-	if !perNode(t) && !bound && (!Waiting(t) || len(winners) == 0) {
+	if !perNode(t) && !bound && !inGroup && (!Waiting(t) || len(winners) == 0) {
 		a.SetTask(t, nil)
 		e.Alternatives = a.Alternatives(scheduler.Group{Task: t, N: 1}, 0, f.Time)
 	}

@@ -21,6 +21,8 @@ type SourcesAnswer struct {
 	LostImages []string `json:",omitempty"`
 	// Unsupported says why the cluster can neither keep files nor create folders yet.
 	Unsupported string `json:",omitempty"`
+	// PlacementGroups is set if all managers have that feature.
+	PlacementGroups bool `json:",omitempty"`
 }
 
 // NodeSources says which parts of a [SourcesRequest] apply to a node.
@@ -34,6 +36,8 @@ type NodeSources struct {
 	// Silent is set if the node has not answered. Otherwise it has all paths but the Missing ones.
 	Silent  bool     `json:",omitempty"`
 	Missing []string `json:",omitempty"`
+	// Kinds describes the paths that it has. A version before 0.7 gives none.
+	Kinds map[string]PathKind `json:",omitempty"`
 	// Volumes are from its last report.
 	Volumes []string `json:",omitempty"`
 	// Obstacles says for each of its Volumes why it cannot get its seed, "" if it can. An earlier release gives none.

@@ -16,6 +16,8 @@ type CheckRequest struct {
 	Services []swarm.ServiceSpec
 	// Remove has the services that are removed first.
 	Remove []string
+	// Placement asks for the placement groups of the Services, which are checked with them.
+	Placement *StackPlacement `json:",omitempty"`
 }
 
 // CheckAnswer has the problems of all objects of a [CheckRequest].
@@ -24,6 +26,8 @@ type CheckAnswer struct {
 	Problems     []Problem
 	// Baselines is set if all managers have [cluster.FeatureBaselines].
 	Baselines bool `json:",omitempty"`
+	// Groups has the values of [cluster.LabelPlacementGroup], by the names of the services.
+	Groups map[string]string `json:",omitempty"`
 }
 
 // Problem says why an object would be refused, or could not run.

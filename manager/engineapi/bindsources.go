@@ -17,6 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -128,6 +129,9 @@ func possibleNodes(snap *cluster.Snapshot, spec swarm.ServiceSpec) (nodes []*clu
 	var constraints []string
 	if p := spec.TaskTemplate.Placement; p != nil {
 		constraints = p.Constraints
+	}
+	if g, _ := volumeplace.GroupOf(&spec); g.IsPinned() {
+		constraints = append(slices.Clone(constraints), "node.id=="+g.Node)
 	}
 	for n := range snap.Nodes() {
 		if n.Spec.Availability != swarm.NodeAvailabilityDrain && meetsConstraints(n, constraints) {

@@ -17,6 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/stack/grouping"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
@@ -46,10 +47,16 @@ func (s *Server) checkObjects(c Manager, w http.ResponseWriter, r *http.Request,
 		}
 	}
 	if len(req.Networks)+len(req.Services) > 0 {
+		check.formGroups(r, &req)
 		valid, err := check.apply(r, &req)
 		if err != nil {
 			return err
 		}
+		// A key learns nothing of the services and volumes that it may not deploy.
+		if restricted(r) && len(valid) < len(req.Services) {
+			check.groups, check.groupProblems = nil, nil
+		}
+		check.problems = append(check.problems, check.groupProblems...)
 		check.problems = append(check.problems, s.checkBindSources(r.Context(), c, snap, valid)...)
 		check.problems = append(check.problems, checkSocketMounts(snap, valid)...)
 		if i := slices.IndexFunc(valid, func(s swarm.ServiceSpec) bool { return cluster.HasDomain(s.Labels) }); i >= 0 {
@@ -58,7 +65,7 @@ func (s *Server) checkObjects(c Manager, w http.ResponseWriter, r *http.Request,
 	}
 	httpapi.WriteJSON(w, http.StatusOK, api.CheckAnswer{
 		Problems: check.problems, FeatureLevel: cluster.CurrentFeatureLevel,
-		Baselines: snap.CheckFeature(cluster.FeatureBaselines) == nil,
+		Baselines: snap.CheckFeature(cluster.FeatureBaselines) == nil, Groups: check.groups,
 	})
 	return nil
 }
@@ -67,6 +74,22 @@ func (s *Server) checkObjects(c Manager, w http.ResponseWriter, r *http.Request,
 type objectCheck struct {
 	snap     *cluster.Snapshot
 	problems []api.Problem
+	// groups and groupProblems are the result of formGroups.
+	groups        map[string]string
+	groupProblems []api.Problem
+}
+
+// formGroups gives the services of the request their placement groups, if it asks for them.
+func (c *objectCheck) formGroups(r *http.Request, req *api.CheckRequest) {
+	if req.Placement == nil {
+		return
+	}
+	d := grouping.Deployment{Services: req.Services, StackPlacement: *req.Placement, Restricted: restricted(r)}
+	result := grouping.Assign(c.snap, d, time.Now())
+	for i, spec := range req.Services {
+		req.Services[i] = grouping.WithLabel(spec, result.Labels[spec.Name])
+	}
+	c.groups, c.groupProblems = result.Labels, result.Problems
 }
 
 func (c *objectCheck) add(kind, name string, err error) {

@@ -34,6 +34,7 @@ func (s *Server) nodeSources(c Manager, w http.ResponseWriter, r *http.Request, 
 	if err := snap.CheckFeature(cluster.FeatureProjectMounts); err != nil {
 		answer.Unsupported = err.Error()
 	}
+	answer.PlacementGroups = snap.CheckFeature(cluster.FeaturePlacementGroups) == nil
 	answer.LostImages = slices.DeleteFunc(req.Images, func(id string) bool {
 		return snap.Image(id) != nil && len(snap.Image(id).Holders) > 0
 	})
@@ -56,6 +57,10 @@ func (s *Server) nodeSources(c Manager, w http.ResponseWriter, r *http.Request, 
 		g.Go(func() error {
 			if out.Missing, out.Silent = req.Paths, false; !restricted(r) { // a grant has no paths of the hosts
 				missing, err := s.missingPaths(ctx, c, n.ID, req.Paths)
+				if err == nil && len(missing) < len(req.Paths) && n.FeatureLevel() >= cluster.FeaturePlacementGroups.Level {
+					out.Kinds, err = nodecall.Ask[map[string]api.PathKind](
+						ctx, c.Dial, n.ID, http.MethodPost, "/path-kinds", req.Paths)
+				}
 				out.Missing, out.Silent = missing, err != nil
 			}
 			if len(req.Seeds) > 0 && len(out.Volumes) > 0 {

@@ -120,6 +120,16 @@ func (j *judge) sharers(stack string, spec *swarm.ServiceSpec) *fault {
 	return nil
 }
 
+// placementGroup checks the node that the label of a group names like a constraint.
+func (j *judge) placementGroup(stack string, spec *swarm.ServiceSpec) *fault {
+	node := volumeplace.ParseGroup(spec.Labels).Node
+	namesNode := func(s *swarm.ServiceSpec) bool { return volumeplace.ParseGroup(s.Labels).Node == node }
+	if node == "" || j.had(stack, namesNode) {
+		return nil
+	}
+	return j.placement(stack, &swarm.Placement{Constraints: []string{"node.id==" + node}})
+}
+
 // placement refuses new constraints that choose managers although there are workers.
 func (j *judge) placement(stack string, p *swarm.Placement) *fault {
 	if p == nil || j.had(stack, func(spec *swarm.ServiceSpec) bool {

@@ -99,6 +99,7 @@ func (j *judge) checkAlone(stack string, spec *swarm.ServiceSpec) *fault {
 		j.domains(stack, spec),
 		j.placement(stack, task.Placement),
 		j.sharers(stack, spec),
+		j.placementGroup(stack, spec),
 	)
 }
 

@@ -26,6 +26,9 @@ func (a *Answer) text() string {
 	for _, what := range a.NewContent {
 		fmt.Fprintf(&b, "%s would get new content\n", what)
 	}
+	for _, line := range a.PlacementGroups {
+		fmt.Fprintln(&b, line)
+	}
 	if len(a.Services) == 0 {
 		b.WriteString("no service would change\n")
 	}

@@ -79,6 +79,8 @@ type Answer struct {
 	Services   []ServicePlan
 	// MemberOrders has, for each replicated store, the services that would be updated one at a time.
 	MemberOrders [][]string `json:",omitempty"`
+	// PlacementGroups describes the groups of the services.
+	PlacementGroups []string `json:",omitempty"`
 	// Settled is set if the simulation came to its end, and not to its limit.
 	Settled bool
 	// Text says all of this in words.
@@ -409,6 +411,7 @@ func (s *Simulation) Run(more func() bool) Answer {
 		s.addTasks(&s.answer.Services[i], &result, why)
 	}
 	s.answer.MemberOrders = memberOrders(result.Snapshot, s.answer.Services)
+	s.answer.PlacementGroups = placementGroups(result.Snapshot, s.answer.Services)
 	s.answer.Settled = result.Settled
 	s.answer.Text = s.answer.text()
 	return s.answer
@@ -452,7 +455,7 @@ func (s *Simulation) addTasks(plan *ServicePlan, result *history, why map[string
 	}
 	slices.SortFunc(plan.Stop, inOrder)
 	slices.SortFunc(plan.Start, inOrder)
-	if waiting != nil && volumeplace.Waits(waiting.Status.Err) {
+	if waiting != nil && (volumeplace.Waits(waiting.Status.Err) || inGroup(after, plan.ID)) {
 		plan.WaitsFor = waiting.Status.Err
 	} else if waiting != nil {
 		d := scheduler.FromSnapshot(after).Explain(waiting, s.now)
@@ -462,7 +465,7 @@ func (s *Simulation) addTasks(plan *ServicePlan, result *history, why map[string
 
 func staysWithVolumes(snap *cluster.Snapshot, service string) bool {
 	s := snap.Service(service)
-	return s != nil && volumeplace.Stays(s)
+	return s != nil && (volumeplace.Stays(s) || volumeplace.InGroup(s))
 }
 
 // isLive reports whether a task runs or is to run.

@@ -297,9 +297,8 @@ func TestDryRunsTellOfVolumes(t *testing.T) {
 		"a service of a stack comes before one that shares its volume": {
 			func(w dataWorld) string {
 				files := func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Mounts[0].Source = "files" }
-				stack := []swarm.ServiceSpec{withData(files), withData(files, constrain("node.hostname==node3"))}
 				return w.deploy(named("app"), files, func(s *swarm.ServiceSpec) {
-					s.Labels = map[string]string{volumeplace.LabelSharers: volumeplace.Sharers(stack[0], stack)}
+					s.Labels = map[string]string{volumeplace.LabelSharers: `[["node.hostname==node3"]]`}
 				})
 			},
 			"start  app.1 on node3|!note:",

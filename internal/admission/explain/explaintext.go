@@ -37,7 +37,9 @@ func (e *Explainer) compactText(svc *cluster.Service, s *Service) string {
 	writeOmitted(&b, s)
 	b.WriteString(s.Unevenness)
 	writeWithout(&b, s)
-	writeNext(&b, s, volumeplace.Stays(svc))
+	if !writeGroup(&b, svc) {
+		writeNext(&b, s, volumeplace.Stays(svc))
+	}
 	return b.String()
 }
 
@@ -66,7 +68,7 @@ func (e *Explainer) fullText(svc *cluster.Service, s *Service) string {
 	}
 	b.WriteString(s.Unevenness)
 	writeWithout(&b, s)
-	if s.Next != nil {
+	if !writeGroup(&b, svc) && s.Next != nil {
 		if volumeplace.Stays(svc) {
 			b.WriteString(staysText + "For an additional replica with a new, empty volume:\n")
 		} else {
@@ -75,6 +77,18 @@ func (e *Explainer) fullText(svc *cluster.Service, s *Service) string {
 		b.WriteString(indent(s.Next.Text()))
 	}
 	return b.String()
+}
+
+// writeGroup names the placement group of a service, which may be nil, and reports whether there is one.
+func writeGroup(b *strings.Builder, svc *cluster.Service) bool {
+	if svc == nil {
+		return false
+	}
+	g, isMember := volumeplace.GroupOf(&svc.Spec)
+	if isMember {
+		fmt.Fprintf(b, "Replicas run on the node of their %s, however the nodes rank.\n", g)
+	}
+	return isMember
 }
 
 const staysText = "A replica that has a volume runs only on that volume's node.\n"
@@ -176,11 +190,12 @@ func (e *Explainer) writeTaskLine(b *strings.Builder, shown *Task, width int) {
 
 // whyThere says why the task is on its node, as far as the leader remembers.
 func (e *Explainer) whyThere(t *cluster.Task, recorded []orchestrator.Decision) (why string) {
+	inGroup := t.ServiceAnnotations.Labels[cluster.LabelPlacementGroup] != ""
 	for i := range recorded {
 		if d := &recorded[i]; d.Kind == orchestrator.Place && d.Placement != nil {
 			why = besideOldTask(e.snap, t, Choice(d.Placement, t.NodeID, t.Spec.Placement))
-		} else if d.Kind == orchestrator.Place && (len(t.Labels) > 0 || e.boundVolume(t) != "") {
-			why = d.Reason // a volume or a rebalance left no choice
+		} else if d.Kind == orchestrator.Place && (len(t.Labels) > 0 || inGroup || e.boundVolume(t) != "") {
+			why = d.Reason // a volume, a group or a rebalance left no choice
 		}
 	}
 	return why
@@ -210,7 +225,7 @@ func (e *Explainer) taskText(t *cluster.Task, shown *Task) string {
 	} else {
 		e.writeRecorded(&b, t, shown.Recorded)
 	}
-	if name := e.boundVolume(t); name != "" {
+	if name := e.boundVolume(t); !writeGroup(&b, e.snap.Service(t.Owner())) && name != "" {
 		fmt.Fprintf(&b, "It runs on the node that has its volume %s, however the nodes rank.\n", name)
 	}
 	b.WriteByte('\n')

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -103,7 +104,7 @@ func (e *Explainer) unevenness(svc *cluster.Service, recorded []orchestrator.Dec
 			continue
 		}
 		text := fmt.Sprintf("Swarm's rule placed %d new tasks of %s unevenly: %s.\n", p.Placed, svc.Spec.Name, p.Uneven)
-		if svc.Spec.Mode.Replicated != nil && orchestrator.BindingVolume(svc) == "" {
+		if svc.Spec.Mode.Replicated != nil && orchestrator.BindingVolume(svc) == "" && !volumeplace.InGroup(svc) {
 			text += fmt.Sprintf("To even them out, run 'miniswarm rebalance %s'.\n", svc.Spec.Name)
 		}
 		if scheduler.StrategyOf(e.snap.Cluster()) == scheduler.Spread {

@@ -16,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
 	"github.com/miniswarm/miniswarm/internal/service/readiness"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
@@ -170,6 +171,9 @@ func SameMeaning(a, b swarm.ServiceSpec) bool {
 		labels := make(map[string]string)
 		maps.Copy(labels, spec.Labels)
 		delete(labels, readiness.LabelExpose)
+		delete(labels, cluster.LabelPlacementGroup)
+		delete(labels, volumeplace.LabelLinked)
+		delete(labels, volumeplace.LabelSharers)
 		spec.Labels = labels
 		placement := *spec.TaskTemplate.Placement
 		placement.Platforms, spec.TaskTemplate.Placement = nil, &placement
@@ -198,6 +202,7 @@ func RollBack(svc *cluster.Service) error {
 	current := svc.Spec
 	svc.Spec, svc.PreviousSpec = settings.KeepScaled(*svc.PreviousSpec, &current), &current
 	svc.Spec.Labels, _ = settings.GuardsAfterRollback(svc.Spec.Labels, current.Labels)
+	svc.Spec.Labels = volumeplace.GroupAfterRollback(svc.Spec.Labels, current.Labels)
 	svc.SpecVersion, svc.PreviousSpecVersion = svc.PreviousSpecVersion, svc.SpecVersion
 	svc.RegistryAuth, svc.PreviousRegistryAuth = svc.PreviousRegistryAuth, svc.RegistryAuth
 	if jobs.Is(svc.Spec.Mode) {

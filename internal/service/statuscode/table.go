@@ -20,6 +20,7 @@ var (
 	NoAddress      = code("could not find an available IP", `^could not find an available IP`)
 	NetworkFull    = code(NoAddress.format+" on network %s", `^could not find an available IP on network ([^,]+)`)
 	WaitsForVolume = code("waits for node %s, which has its volume %s: %s", `^waits for node `)
+	WaitsForGroup  = code("waits for node %s, which has its %s: %s", `^waits for node \S+, which has its placement group`)
 	NoSuitableNode = code("no suitable node", `^no suitable node`)
 )
 

@@ -25,6 +25,8 @@ const (
 	created
 	// seeded makes it a volume that begins with the content of the project's folder.
 	seeded
+	// skipped removes the mount.
+	skipped
 	// refused ends the deployment.
 	refused
 )
@@ -81,6 +83,8 @@ func (x *decider) decide(b *bind) decision {
 	_, wasBound := findMount(x.deployed(b.service), isBindOf(b.Source))
 	_, wasSent := cluster.SentFiles(x.deployedMount(b))
 	switch {
+	case b.Source == timezoneFile && len(at.lack) > 0 && (!wasBound || len(at.have)+len(at.silent) == 0):
+		return decision{fate: skipped}
 	case isContent && x.SendAlways && x.Unsupported == "", isContent && wasSent && !wasBound:
 		return send(b)
 	case wasBound && (!isContent || len(at.have)+len(at.silent) > 0):

@@ -12,7 +12,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
 // world is a project in /p, and a cluster of vm1, vm2 and vm3.
@@ -280,17 +279,6 @@ func TestDataIsNotLeftSilently(t *testing.T) {
 		c.change(w)
 		if got := w.deploy(c.second); got != c.want || !strings.Contains(w.lines, c.says) {
 			t.Errorf("%s, then %s: got %q, %s; want %q, %q", c.first, c.second, got, w.lines, c.want, c.says)
-		}
-	}
-}
-
-func TestServicesLearnOfLinkedVolumes(t *testing.T) {
-	w := newWorld()
-	w.deploy("/a", "/b", "/a /b", "/b/in", "/alone", "volume=x", "volume=x volume=y")
-	for i, want := range []int{3, 3, 3, 3, 0, 0, 0} {
-		label := w.deployed[fmt.Sprint("s_", i)].Spec.Labels[volumeplace.LabelLinked]
-		if got := strings.Count(label, "s_"); got != want || want == 0 && label != "" {
-			t.Errorf("service %d has the links %q, want %d", i, label, want)
 		}
 	}
 }

@@ -81,6 +81,22 @@ var fileExtensions = strings.Fields(".cfg .cnf .conf .crt .db .env .htpasswd .ht
 var systemPaths = strings.Fields("/dev /proc /sys /run /var/run /lib/modules /etc/localtime /etc/timezone " +
 	"/etc/machine-id /var/lib/docker")
 
+// timezoneFile is mounted by many Compose files, but current distributions have only /etc/localtime.
+const timezoneFile = "/etc/timezone"
+
+// systemDirectories belong to the machine, but unlike systemPaths they may contain an application's directories.
+var systemDirectories = strings.Fields("/ /boot /etc /etc/ssl /etc/ssl/certs /lib /tmp /tmp/.X11-unix /usr /usr/bin " +
+	"/usr/lib/modules /usr/share/ca-certificates /usr/share/zoneinfo /usr/src /var /var/lib /var/log /var/log/journal " +
+	"/var/tmp")
+
+func isSystemDirectory(source string) bool {
+	return slices.Contains(systemDirectories, source) ||
+		slices.ContainsFunc(systemPaths, func(dir string) bool { return isWithin(source, dir) })
+}
+
+// LooksLikeData guesses from its path alone whether a writable source is a data directory.
+func LooksLikeData(source string) bool { return mayBeFolder(source) && !isSystemDirectory(source) }
+
 // mayBeFolder reports whether a source that exists nowhere may be created as a folder.
 func mayBeFolder(source string) bool {
 	return !slices.Contains(fileExtensions, strings.ToLower(path.Ext(source))) &&

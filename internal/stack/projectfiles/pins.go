@@ -46,19 +46,20 @@ func (p *Plan) keepPin(d *decision) {
 	if _, wasBound := findMount(p.deployed(d.service), isBindOf(d.Source)); id == "" || !wasBound {
 		return
 	}
-	at := p.holdersOf(d.bind)
-	switch n := p.node(id); {
-	case n != nil && meets(d.service.Name)(n):
+	if n := p.node(id); n != nil && meets(d.service.Name)(n) {
 		d.node = n
 		return
-	case n != nil:
-		d.why = "the constraints now exclude " + n.Name + ", where the service's data stays behind"
-	default:
-		d.why = "the node that had the service's data has been removed"
 	}
-	if len(at.have) == 1 && len(at.lack)+len(at.silent) > 0 {
-		d.node = at.have[0]
+	at := p.holdersOf(d.bind)
+	switch copies := filled(at.have, d.Source); {
+	case len(copies) == 0:
+		d.refuse("is on a node that was removed or does not meet the constraints; copy it to one that does; "+
+			"to start without the data, run 'miniswarm service rm %s' first", d.service.Name)
+		return
+	case len(copies) == 1 && len(at.have)+len(at.lack)+len(at.silent) > 1:
+		d.node = copies[0]
 	}
+	d.why = "the node with the service's data was removed or does not meet the constraints, so that data stays behind"
 }
 
 // node returns the node with an id, or nil.

@@ -1,7 +1,6 @@
 package projectfiles
 
 import (
-	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
-	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
 // emptyName is the name of the files that are sent for a missing folder. No other source has it: see plainName.
@@ -115,7 +113,7 @@ func (p *Plan) IsDeployed(id string) bool {
 
 // Apply changes the project's services. ids has the id of each of the [Plan.Archives].
 func (p *Plan) Apply(ids map[string]string) {
-	var ours []string
+	generated := p.Placement().Generated
 	for _, d := range p.decisions {
 		m := &d.service.TaskTemplate.ContainerSpec.Mounts[d.index]
 		source, hasArchive := p.archiveOf(d)
@@ -139,18 +137,21 @@ func (p *Plan) Apply(ids map[string]string) {
 			continue
 		}
 		m.Type, m.Source, m.BindOptions = mount.TypeVolume, p.volumeOf(d), nil
-		ours = append(ours, m.Source)
 	}
 	for i := range p.Services {
 		s := &p.Services[i]
-		if n := p.pins[s.Name]; n != nil {
+		if constraint := generated[s.Name]; constraint != "" {
 			if s.TaskTemplate.Placement == nil {
 				s.TaskTemplate.Placement = &swarm.Placement{}
 			}
-			s.TaskTemplate.Placement.Constraints = append(slices.Clone(constraintsOf(s)), pinPrefix+n.ID)
+			s.TaskTemplate.Placement.Constraints = append(slices.Clone(constraintsOf(s)), constraint)
 		}
 	}
-	p.linkVolumes(ours)
+	for _, d := range slices.Backward(p.decisions) { // so that the other indexes stay valid
+		if c := d.service.TaskTemplate.ContainerSpec; d.fate == skipped {
+			c.Mounts = slices.Delete(c.Mounts, d.index, d.index+1)
+		}
+	}
 }
 
 // folderOptions describes a volume that only mounts a folder. Unlike a bind mount, it is reported by its node, and so
@@ -171,37 +172,4 @@ func (p *Plan) seedOptions(d decision, seed string) *mount.VolumeOptions {
 		o.NoCopy, o.Labels[cluster.LabelSeed] = true, seed
 	}
 	return o
-}
-
-// linkVolumes tells each service of the volumes that must be on its node for the sake of other services. Otherwise two
-// services could start on different nodes, and a third one that has the folders of both could start nowhere.
-func (p *Plan) linkVolumes(ours []string) {
-	var links [][]string
-	for i := range p.Services {
-		links = append(links, localVolumes(&p.Services[i]))
-	}
-	for _, a := range p.decisions {
-		for _, b := range p.decisions {
-			if a.fate == created && b.fate == created && isBelow(a.Source, b.Source) {
-				links = append(links, []string{p.volumeOf(a), p.volumeOf(b)})
-			}
-		}
-	}
-	for i := range p.Services {
-		group := make(map[string]bool)
-		inGroup := func(name string) bool { return group[name] }
-		for size := -1; size < len(group); {
-			size = len(group)
-			for j, link := range links {
-				if j == i || slices.ContainsFunc(link, inGroup) {
-					for _, name := range link {
-						group[name] = true
-					}
-				}
-			}
-		}
-		if slices.ContainsFunc(ours, inGroup) && len(group) > len(links[i]) {
-			p.Services[i].Labels[volumeplace.LabelLinked] = strings.Join(slices.Sorted(maps.Keys(group)), ",")
-		}
-	}
 }

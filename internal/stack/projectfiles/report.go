@@ -8,6 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/stack/grouping"
 )
 
 // Level says how much a [Line] matters.
@@ -61,6 +62,8 @@ func (p *Plan) levelOfOutcome(d decision) Level {
 		isSame = id == p.ids[source] && old.ReadOnly == d.ReadOnly
 	case created, seeded:
 		isSame = isVolume(p.volumeOf(d))(old) && p.where(d) != "" && !p.isEdited(d) && d.local.Err == nil
+	case skipped:
+		isSame = p.deployed(d.service).Name != "" && old.Source == ""
 	case stays:
 		isSame = isBindOf(d.Source)(old) && (d.node == nil && p.isData(d.bind) ||
 			d.node != nil && !d.node.Drained && pinOf(p.deployed(d.service), d.service) == d.node.ID)
@@ -80,6 +83,9 @@ func (p *Plan) shown(b *bind) string {
 
 func (p *Plan) outcome(d decision) string {
 	switch size := bytesize.Text(d.local.Bytes); {
+	case d.fate == skipped:
+		return "is not mounted, because it does not exist on " + names(p.holdersOf(d.bind).lack) +
+			"; to set the time zone, mount /etc/localtime or set TZ"
 	case d.fate == sent && d.local.Kind == Missing:
 		return "does not exist, so the service gets an empty directory"
 	case d.fate == sent && !d.ReadOnly:
@@ -164,7 +170,7 @@ func (p *Plan) warnings(d decision) (texts []string) {
 	if len(at.excluded) > 0 {
 		texts = append(texts, "is also on "+names(at.excluded)+", which the constraints exclude; that data is not used")
 	}
-	if (replicas(d.service) > 1 || isGlobal(d.service)) && p.pins[d.service.Name] == nil && len(at.lack) > 1 {
+	if p.isSpread(d) && len(at.lack) > 1 {
 		texts = append(texts, "is not shared between nodes: each node with a replica has its own")
 	}
 	if i := slices.IndexFunc(p.decisions, func(o decision) bool {
@@ -173,4 +179,13 @@ func (p *Plan) warnings(d decision) (texts []string) {
 		texts = append(texts, "does not show what is written to "+p.shown(p.decisions[i].bind))
 	}
 	return texts
+}
+
+// isSpread reports whether a service has several replicas that nothing keeps on one node.
+func (p *Plan) isSpread(d decision) bool {
+	isShared := slices.ContainsFunc(p.binds, func(b *bind) bool {
+		return b.service != d.service && p.overlap(b.Source, d.Source)
+	})
+	formsGroup := p.PlacementGroups && grouping.MayJoin(d.service) && (isShared || cluster.HasDomain(d.service.Labels))
+	return (replicas(d.service) > 1 || isGlobal(d.service)) && p.pins[d.service.Name] == nil && !formsGroup
 }

@@ -31,6 +31,8 @@ func declared(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	spec = autoscale.Declared(specs.WithDefaults(spec))
 	spec.TaskTemplate.ForceUpdate = 0
 	spec.Labels = without(spec.Labels, volumeplace.LabelSharers)
+	delete(spec.Labels, volumeplace.LabelLinked)
+	delete(spec.Labels, cluster.LabelPlacementGroup)
 	delete(spec.Labels, readiness.LabelExpose)
 	return spec
 }

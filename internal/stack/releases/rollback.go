@@ -296,6 +296,7 @@ func (b *rollback) write(spec swarm.ServiceSpec) error {
 func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
 	state := cmp.Or(old.UpdateStatus, &swarm.UpdateStatus{}).State
 	paused := state == swarm.UpdateStatePaused || state == swarm.UpdateStateRollbackPaused
+	spec.Labels = volumeplace.GroupAfterRollback(spec.Labels, old.Spec.Labels)
 	isRight := sameSpec(old.Spec, spec)
 	if isRight {
 		spec = old.Spec

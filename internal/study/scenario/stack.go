@@ -18,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	_ "github.com/miniswarm/miniswarm/internal/base/protoconflict" // compose and engineapi each link a raft
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
+	"github.com/miniswarm/miniswarm/internal/stack/grouping"
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -142,8 +143,12 @@ func (s *Stack) deploy(w *simulate.World) error {
 	if s == nil {
 		return nil
 	}
+	groups, err := formGroups(w, s.specs.Services)
+	if err != nil {
+		return err
+	}
 	for _, spec := range s.specs.Services {
-		spec, err := asSent(w.Masked(spec))
+		spec, err := asSent(w.Masked(grouping.WithLabel(spec, groups[spec.Name])))
 		if err != nil {
 			return err
 		}

@@ -15,8 +15,8 @@ import (
 
 // Destination says where a task may run. The zero value leaves that to the scheduler.
 type Destination struct {
-	// Node is the only node for the task, because it has Volume.
-	Node, Volume string
+	// Node is the only node for the task, because it has Volume or the placement group named Group.
+	Node, Volume, Group string
 	// Wait is why the task must not start, whatever the nodes have free.
 	Wait string
 	// Cause is set for the kinds of Wait on which later decisions depend.
@@ -50,6 +50,15 @@ type decision struct {
 
 // Decide returns where a task of a replicated service or job may run.
 func (ix *Index) Decide(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task) Destination {
+	v := ix.byVolumes(snap, s, t)
+	if g, isMember := GroupOf(&s.Spec); isMember {
+		return ix.withGroup(snap, g, t, v)
+	}
+	return v
+}
+
+// byVolumes returns where the task's own volumes let it run.
+func (ix *Index) byVolumes(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task) Destination {
 	if First(t.Spec.ContainerSpec) == "" {
 		return Destination{}
 	}
@@ -103,8 +112,8 @@ func takesTasks(n *cluster.Node) bool {
 // severalReplicas reports whether the service has a volume of a name on each of its nodes.
 func severalReplicas(s *cluster.Service) bool {
 	m := s.Spec.Mode
-	return m.Global != nil || m.GlobalJob != nil ||
-		m.Replicated != nil && m.Replicated.Replicas != nil && *m.Replicated.Replicas > 1
+	isScaled := m.Replicated != nil && Concurrency(&s.Spec) > 1
+	return m.Global != nil || m.GlobalJob != nil || isScaled && !InGroup(s)
 }
 
 func whileMoving(volume string) Destination {
@@ -219,6 +228,10 @@ func (d *decision) nodesFor(name string, sole bool) (nodes []string, moving bool
 // inUse returns those of the nodes on which a service with one replica uses the volume and the task may run, or all if
 // there are none. What earlier tasks have left under the name elsewhere is not that service's data.
 func (d *decision) inUse(name string, nodes []string) []string {
+	hasReplica := func(id string) bool { return slices.Contains(d.claimants(d.snap, name, id), d.service.ID) }
+	if i := slices.IndexFunc(nodes, hasReplica); i >= 0 && !d.job && InGroup(d.service) {
+		return nodes[i : i+1]
+	}
 	used := slices.DeleteFunc(slices.Clone(nodes), func(id string) bool {
 		n := d.snap.Node(id)
 		return n != nil && !meets(n, d.constraints) ||

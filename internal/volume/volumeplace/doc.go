@@ -11,6 +11,8 @@
 //     the node on to the next one, see [Labels].
 //   - A job or a replica that has not run yet goes to the node that has its volumes. Replicas of one service that
 //     mount the same name have a volume each: a new one takes a volume that the others do not use, if there is one.
+//   - The members of a placement [Group] share their volumes, with all replicas. One without data of its own goes to
+//     the group's data.
 //   - A task leaves its data behind only for a change of its own service, because only the answer to such a request
 //     can warn. So a constraint that names nodes sends it away, and one on labels, which change silently, does not.
 //   - A task waits if its volume has gone from its node and a copy can bring it back, see [WayBack].

@@ -16,6 +16,8 @@ type Index struct {
 	uses map[string]map[string]*use
 	// services has the ids of the services that mount a name in their first slot.
 	services map[string]map[string]bool
+	// groups has the ids of the members of each placement group.
+	groups map[GroupID]map[string]bool
 	// tasks has what was counted for each task, by id.
 	tasks map[string]evidence
 }
@@ -41,7 +43,7 @@ type evidence struct {
 func NewIndex() *Index {
 	return &Index{
 		uses: make(map[string]map[string]*use), services: make(map[string]map[string]bool),
-		tasks: make(map[string]evidence),
+		groups: make(map[GroupID]map[string]bool), tasks: make(map[string]evidence),
 	}
 }
 
@@ -61,7 +63,7 @@ func IndexOf(snap *cluster.Snapshot) *Index {
 }
 
 // Len returns the number of entries, for tests that look for leaks.
-func (ix *Index) Len() int { return len(ix.uses) + len(ix.services) + len(ix.tasks) }
+func (ix *Index) Len() int { return len(ix.uses) + len(ix.services) + len(ix.groups) + len(ix.tasks) }
 
 // edit changes the entry of a volume on a node, and drops the entry if nothing is left of it.
 func (ix *Index) edit(name, node string, change func(*use)) {
@@ -94,21 +96,36 @@ func (ix *Index) SetNode(old, new *cluster.Node) {
 
 // SetService observes a change of a service. old or new is nil if the service was created or removed.
 func (ix *Index) SetService(old, new *cluster.Service) {
-	if old != nil && Stays(old) {
-		for _, name := range Names(Sample(old, 1), nil) {
-			if delete(ix.services[name], old.ID); len(ix.services[name]) == 0 {
-				delete(ix.services, name)
-			}
+	ix.listService(old, false)
+	ix.listService(new, true)
+}
+
+func (ix *Index) listService(s *cluster.Service, isListed bool) {
+	if s == nil {
+		return
+	}
+	if g, isMember := GroupOf(&s.Spec); isMember {
+		setListed(ix.groups, g.GroupID, s.ID, isListed)
+	}
+	if Stays(s) {
+		for _, name := range Names(Sample(s, 1), nil) {
+			setListed(ix.services, name, s.ID, isListed)
 		}
 	}
-	if new != nil && Stays(new) {
-		for _, name := range Names(Sample(new, 1), nil) {
-			if ix.services[name] == nil {
-				ix.services[name] = make(map[string]bool)
-			}
-			ix.services[name][new.ID] = true
+}
+
+// setListed adds an id to the set of a key, or removes it. It keeps no empty set.
+func setListed[K comparable](sets map[K]map[string]bool, key K, id string, isListed bool) {
+	if !isListed {
+		if delete(sets[key], id); len(sets[key]) == 0 {
+			delete(sets, key)
 		}
+		return
 	}
+	if sets[key] == nil {
+		sets[key] = make(map[string]bool)
+	}
+	sets[key][id] = true
 }
 
 // SetTask observes a change of a task, and reports whether decisions may depend on it. t is nil if it was removed.

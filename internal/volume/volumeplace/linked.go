@@ -2,8 +2,8 @@ package volumeplace
 
 import "strings"
 
-// LabelLinked is a label of a service in a stack. It has, with commas, the names of the volumes that should be on one
-// node, because services of the stack mount them together. These services may be created later.
+// LabelLinked has, with commas, the names of volumes that should be on a service's node. Commands before 0.7 write it
+// in place of a placement group.
 const LabelLinked = "io.miniswarm.linked-volumes"
 
 // linkedNode returns a node that has one of the volumes in [LabelLinked], "" if none has.

@@ -27,6 +27,9 @@ func IsLocal(m mount.Mount) bool {
 	return m.Type == mount.TypeVolume && !ofOneTask(m) && onLocalDisk(m.VolumeOptions)
 }
 
+// HasNameTemplate reports whether a mount is a local volume whose name may differ between replicas.
+func HasNameTemplate(m mount.Mount) bool { return IsLocal(m) && strings.Contains(m.Source, "{{") }
+
 // ofOneTask reports whether each task gets a new volume.
 func ofOneTask(m mount.Mount) bool {
 	return m.Source == "" || strings.Contains(m.Source, ".Task.ID") || strings.Contains(m.Source, ".Task.Name")

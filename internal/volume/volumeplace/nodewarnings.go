@@ -40,7 +40,7 @@ func dependents(snap *cluster.Snapshot, n *cluster.Node) (all []dependent) {
 				if ix == nil {
 					ix = IndexOf(snap)
 				}
-				if ix.Decide(snap, s, t).Node != n.ID {
+				if ix.byVolumes(snap, s, t).Node != n.ID {
 					continue
 				}
 			}
@@ -112,7 +112,10 @@ func howToKeep(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
 // nil. For a node that is drained, it names the stranded replicas also if the node was drained before.
 func NodeWarnings(snap *cluster.Snapshot, n *cluster.Node, spec *swarm.NodeSpec) (warnings []string) {
 	if spec == nil {
-		return removalWarnings(snap, n)
+		return append(removalWarnings(snap, n), fewOf(PinnedTo(snap, n.ID))...)
+	}
+	if spec.Availability == swarm.NodeAvailabilityDrain {
+		warnings = PinnedTo(snap, n.ID)
 	}
 	next := *n
 	next.Spec, next.Role = *spec, spec.Role

@@ -21,6 +21,7 @@ const maxSlots = 1000
 // before the change, and old is nil for a new service.
 func Warnings(snap *cluster.Snapshot, old, s *cluster.Service) []string {
 	warnings := changedOptions(snap, old, s)
+	warnings = append(warnings, unpinned(snap, old, s)...)
 	if First(s.Spec.TaskTemplate.ContainerSpec) == "" {
 		return warnings
 	}
@@ -68,9 +69,8 @@ func predict(snap *cluster.Snapshot, s *cluster.Service) (warnings []string) {
 	replicas := make(map[string][]string) // by text
 	var told []Place
 	for _, num := range slots(snap, s) {
-		t, slot := Sample(s, num), slices.Collect(snap.TasksOfSlot(s.ID, num))
-		t.Labels = Labels(snap, s, t, slot)
-		v := ix.Decide(snap, s, t)
+		t, slot := nextTask(snap, s, num), slices.Collect(snap.TasksOfSlot(s.ID, num))
+		v := ix.byVolumes(snap, s, t)
 		vanished := ix.vanished(snap, t, slot, v)
 		if v.Node != "" && s.Spec.Mode.Replicated != nil {
 			ix.Assume(t, v.Node, false)

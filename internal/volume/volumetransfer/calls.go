@@ -141,7 +141,7 @@ func (c *Carrier) copySpare(ctx context.Context, w *work, g group) error {
 // pullImages brings the images of the replicas to the target, so that they do not stop for a node that lacks them.
 func (c *Carrier) pullImages(ctx context.Context, snap *cluster.Snapshot, g group) error {
 	pulled := map[volumecopy.Image]bool{}
-	for _, u := range usersOf(snap, g.From, g.names()) {
+	for _, u := range usersOfTransfer(snap, g) {
 		image := volumecopy.Image{Name: u.task.Spec.ContainerSpec.Image, Auth: u.service.RegistryAuth}
 		if u.active && !pulled[image] {
 			if err := c.cfg.Nodes.PullImage(ctx, g.To, image); err != nil {

@@ -53,7 +53,7 @@ func (p *preflight) moveAll(from string) error {
 			handled = append(handled, g.names()...)
 		}
 	}
-	all := usersOn(p.snap, from)
+	all := moversOn(p.snap, from)
 	for _, u := range all {
 		if overlap(u.volumes, handled) {
 			continue

@@ -61,7 +61,7 @@ func (p *preflight) arrived(volume, to string) error {
 		return apierror.Conflict("%s", missingText(p.snap, volume, to))
 	}
 	if !slices.Contains(p.snap.VolumeNodes(volume), to) && len(usersOf(p.snap, to, []string{volume})) == 0 {
-		_, err := p.measure(volume, to)
+		_, err := p.measure(volume, to, usersOn(p.snap, to))
 		if err != nil {
 			return err
 		}
@@ -83,7 +83,7 @@ func (p *preflight) arrived(volume, to string) error {
 
 // movable returns a volume with all that is tied to it, unless something keeps them on their node.
 func (p *preflight) movable(volume, from string) (volumeSet, error) {
-	c, err := p.measure(volume, from)
+	c, err := p.measure(volume, from, moversOn(p.snap, from))
 	if err != nil {
 		return c, err
 	}

@@ -180,7 +180,7 @@ func hold(snap *cluster.Snapshot, g group, now time.Time) []cluster.Change {
 	if runningJob(snap, g) != nil || snap.Node(g.To).Status.State != swarm.NodeStateReady {
 		return nil
 	}
-	users := usersOf(snap, g.From, g.names())
+	users := usersOfTransfer(snap, g)
 	switch m := memberAhead(snap, g, users, now); {
 	case m != nil && m.Changing:
 		return nil

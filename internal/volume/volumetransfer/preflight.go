@@ -280,12 +280,12 @@ type volumeSet struct {
 	infos   map[string]volumecopy.Info // by volume, on the source
 }
 
-// measure returns a volume with all that is tied to it, if its source can be reached.
-func (p *preflight) measure(volume, from string) (c volumeSet, err error) {
+// measure returns a volume with all that the users tie to it, if its source can be reached.
+func (p *preflight) measure(volume, from string, all []user) (c volumeSet, err error) {
 	if err := p.reachableSource(volume, from); err != nil {
 		return c, err
 	}
-	names, users := tied(usersOn(p.snap, from), volume)
+	names, users := tied(all, volume)
 	c = volumeSet{from: from, users: users, infos: map[string]volumecopy.Info{}}
 	for _, name := range names {
 		info, err := p.inspect(from, name)
@@ -353,8 +353,11 @@ func (p *preflight) begin(c volumeSet, kind cluster.TransferKind, to string, fre
 		}
 	}
 	if i := slices.IndexFunc(c.users, func(u user) bool { return len(u.volumes) > 1 }); i >= 0 && len(c.volumes) > 1 {
-		p.notef("The %s are transferred together, because %s uses several of them.",
-			volumesText(c.volumes), c.users[i].service.Spec.Name)
+		who := c.users[i].service.Spec.Name
+		if len(c.users[i].ofGroup) > 0 {
+			who = "the placement group of " + who
+		}
+		p.notef("The %s are transferred together, because %s uses several of them.", volumesText(c.volumes), who)
 	}
 	p.planned = append(p.planned, plannedTransfer{to, plan.Bytes, c.users})
 	p.answer.Plans = append(p.answer.Plans, plan)

@@ -63,7 +63,7 @@ func (p *preflight) spareCopy(volume, to string, req api.TransferRequest) ([]str
 	if from == to {
 		return nil, apierror.Conflict("volume %s is on %s itself; choose another node for the copy", volume, p.name(to))
 	}
-	c, err := p.measure(volume, from)
+	c, err := p.measure(volume, from, usersOn(p.snap, from))
 	if err != nil {
 		return nil, err
 	}

@@ -19,6 +19,10 @@ type user struct {
 	// task is the task that the service would create in the slot now.
 	task    *cluster.Task
 	volumes []string
+	// ofGroup has those of the volumes that only other members of its placement group mount.
+	ofGroup []string
+	// pinnedBy is a directory of the node that keeps its group there, or empty.
+	pinnedBy string
 	// active is set for a replica that is to run. It is not for a job, or a service without replicas.
 	active bool
 }
@@ -149,7 +153,10 @@ func misfit(
 		if !u.active {
 			t.Spec.Resources = nil // the node may have room when the task is due
 		}
-		there := volumesOf(snap, &t, node)
+		if u.pinnedBy != "" {
+			return u.name(), "its placement group stays with the directory " + u.pinnedBy + ", which miniswarm cannot move"
+		}
+		there := append(volumesOf(snap, &t, node), u.ofGroup...)
 		if slices.ContainsFunc(u.volumes, func(name string) bool { return !slices.Contains(there, name) }) {
 			return u.name(), "the name of its volume depends on the node"
 		}

@@ -80,7 +80,7 @@ func (d *deployment) checkRequests(steps []deployStep) (requests []api.CheckRequ
 		}
 		return message == ""
 	}
-	all := api.CheckRequest{Networks: d.specs.Networks}
+	all := api.CheckRequest{Networks: d.specs.Networks, Placement: &d.placement}
 	for _, step := range steps {
 		if step.releasesPorts { // the old bind sources no longer matter
 			c := *step.spec.TaskTemplate.ContainerSpec
@@ -130,6 +130,9 @@ func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]api.
 		}
 		problems, leader = append(problems, answer.Problems...), answer.FeatureLevel
 		d.hasBaselines = answer.Baselines
+		if req.Placement != nil {
+			d.setGroups(answer.Groups)
+		}
 	}
 	if leader <= cluster.BaseFeatureLevel && versions.LessThan(d.dc.Client().ClientVersion(), "1.44") {
 		problems = append(problems, lostSecurityOptions(d.specs.Services)...)

@@ -109,6 +109,8 @@ type deployment struct {
 	reused []string
 	// newContent is what the check has found.
 	newContent newContent
+	// placement has the directories that pin services.
+	placement api.StackPlacement
 	// hasBaselines is [api.CheckAnswer.Baselines].
 	hasBaselines bool
 	// deployed has the services that the stack had before, by their names in the cluster.
@@ -185,11 +187,10 @@ func (d *deployment) prepare(ctx context.Context, dry bool) ([]deployStep, error
 	if err := d.findPushed(ctx); err != nil {
 		return nil, advice.Add(err, "%s", d.leftBehind())
 	}
-	steps := d.steps(d.waves)
-	if err := d.check(ctx, steps); err != nil {
+	if err := d.check(ctx, d.steps(d.waves)); err != nil {
 		return nil, err
 	}
-	return steps, nil
+	return d.steps(d.waves), nil // now with their placement groups
 }
 
 // leftBehind says what has become of the cluster if the deployment ends before it has begun to write.
@@ -222,9 +223,14 @@ func (d *deployment) run(ctx context.Context, dry bool) (err error) {
 	}
 	return d.release.record(ctx, d, func(ctx context.Context) error {
 		// Another deployment may have written since the files were read. From now on it cannot.
+		checked := d.deployed
 		if err := d.listDeployed(ctx); err != nil {
 			return err
 		}
+		if err := d.regroup(ctx, checked); err != nil {
+			return err
+		}
+		d.printNewGroups()
 		return adviseBuild(d.apply(ctx, d.steps(d.waves), false), d.reused)
 	})
 }

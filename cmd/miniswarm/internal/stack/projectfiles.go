@@ -73,6 +73,7 @@ func (d *deployment) placeFiles(ctx context.Context, dry bool) error {
 			return fmt.Errorf("cannot send %s to the cluster: %w", source, err)
 		}
 	}
+	d.placement = plan.Placement()
 	plan.Apply(ids)
 	return nil
 }

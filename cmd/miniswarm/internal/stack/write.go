@@ -145,7 +145,7 @@ func (d *deployment) printWarnings(warnings []string) {
 
 // writeService creates or updates a service, and returns what it has done.
 func (d *deployment) writeService(ctx context.Context, step deployStep) (done converge.Written, err error) {
-	spec, c := d.withSharers(step.spec), step.spec.TaskTemplate.ContainerSpec
+	spec, c := step.spec, step.spec.TaskTemplate.ContainerSpec
 	old, exists := d.deployed[spec.Name]
 	done = converge.Written{ID: old.ID, Name: spec.Name}
 	if step.releasesPorts {

@@ -1,0 +1,228 @@
+package grouping
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/service/members"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// Deployment is a stack that is about to be deployed.
+type Deployment struct {
+	// Services may have several specs of one name. The last one counts.
+	Services []swarm.ServiceSpec
+	api.StackPlacement
+	// Restricted is set for a deploy key, whose labels must not choose a manager.
+	Restricted bool
+}
+
+// Result has the groups of a deployment.
+type Result struct {
+	// Labels has the values of [cluster.LabelPlacementGroup], by the names of the services.
+	Labels   map[string]string
+	Problems []api.Problem
+}
+
+// WithLabel returns a spec that has a value of [Result.Labels], or no such label if that is empty.
+func WithLabel(spec swarm.ServiceSpec, value string) swarm.ServiceSpec {
+	if spec.Labels[cluster.LabelPlacementGroup] == value {
+		return spec
+	}
+	labels := map[string]string{}
+	maps.Copy(labels, spec.Labels)
+	if labels[cluster.LabelPlacementGroup] = value; value == "" {
+		delete(labels, cluster.LabelPlacementGroup)
+	}
+	spec.Labels = labels
+	return spec
+}
+
+// assigner is one call of [Assign].
+type assigner struct {
+	Result
+	snap       *cluster.Snapshot
+	now        time.Time
+	restricted bool
+	volumes    *volumeplace.Index
+	accounts   *scheduler.Accounts
+	stores     members.Stores
+	// placed has the nodes of the services in the groups that were formed, by service id.
+	placed map[string]string
+	// taken has the names of those groups.
+	taken map[string]bool
+}
+
+// Assign forms the groups of a deployment, and refuses constraints that would start a deployed service empty.
+func Assign(snap *cluster.Snapshot, d Deployment, now time.Time) Result {
+	services := servicesOf(snap, d.Services)
+	if !slices.ContainsFunc(services, hasMounts) {
+		return Result{}
+	}
+	a := &assigner{
+		Result: Result{Labels: make(map[string]string)}, snap: snap, now: now, restricted: d.Restricted,
+		volumes: volumeplace.IndexOf(snap), accounts: scheduler.FromSnapshot(snap),
+		stores: members.Find(slices.Values(services)), placed: make(map[string]string), taken: make(map[string]bool),
+	}
+	var all []*member
+	for _, s := range services {
+		if old := snap.Service(s.ID); old != nil {
+			if why := a.volumes.StartsEmpty(snap, old, s); why != "" {
+				a.refuse(s.Spec.Name, "%s", why)
+			}
+		}
+		if MayJoin(&s.Spec) {
+			m := newMember(snap, s, d.Directories[s.Spec.Name])
+			for _, dir := range m.directories {
+				m.locations = append(m.locations, a.locate(m, dir))
+			}
+			all = append(all, m)
+		}
+	}
+	if slices.ContainsFunc(a.Problems, func(p api.Problem) bool { return !p.Warning }) {
+		return a.Result
+	}
+	for _, c := range withSocket(byData(all), socketUser(services, d.Generated), a.stores) {
+		a.form(c)
+	}
+	return a.Result
+}
+
+func hasMounts(s *cluster.Service) bool { return len(s.Spec.TaskTemplate.ContainerSpec.Mounts) > 0 }
+
+// servicesOf returns the services of specs, ordered by name. Those that are deployed have their ids and present groups.
+func servicesOf(snap *cluster.Snapshot, specs []swarm.ServiceSpec) []*cluster.Service {
+	byName := make(map[string]*cluster.Service)
+	for _, spec := range specs {
+		if spec.TaskTemplate.ContainerSpec == nil {
+			continue
+		}
+		if spec.Mode == (swarm.ServiceMode{}) {
+			spec.Mode.Replicated = &swarm.ReplicatedService{}
+		}
+		s := &cluster.Service{}
+		s.ID, s.Spec = "new "+spec.Name, WithLabel(spec, "")
+		if old := snap.ServiceNamed(spec.Name); old != nil && stackOf(old) == stackOf(s) {
+			s.ID, s.Spec = old.ID, WithLabel(spec, old.Spec.Labels[cluster.LabelPlacementGroup])
+			s.Spec.TaskTemplate.ForceUpdate = old.Spec.TaskTemplate.ForceUpdate
+		}
+		byName[spec.Name] = s
+	}
+	return slices.SortedFunc(maps.Values(byName), compareNames)
+}
+
+func compareNames(a, b *cluster.Service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) }
+
+func stackOf(s *cluster.Service) string { return s.Spec.Labels[stacklabel.Key] }
+
+// form gives the members of a candidate their label, or else forms what it can of its parts.
+func (a *assigner) form(c candidate) {
+	if c.reason == "" {
+		return
+	}
+	if err := a.snap.CheckFeature(cluster.FeaturePlacementGroups); err != nil {
+		if len(c.members) > 1 && a.snap.Len(cluster.KindNode) > 1 {
+			a.warn(c.members[0], "%s may run on different nodes: %v", c, err)
+		}
+		return
+	}
+	node, obstacle := a.place(c)
+	if obstacle != "" {
+		a.warn(c.members[0], "%s should run on one node, but %s", c, obstacle)
+		for _, part := range c.fallback() {
+			a.form(part)
+		}
+		return
+	}
+	g := a.groupOf(c, node)
+	a.taken[g.Name] = true
+	for _, m := range c.members {
+		a.Labels[m.name()], a.placed[m.ID] = g.Label(), node
+		if why := apart(a.snap, m.ID, node); why != "" && len(m.volumes)+len(m.paths) == 0 {
+			a.warn(m, "%s; it joins its %s at its next update or restart, without its anonymous volumes; "+
+				"to move it now, run 'miniswarm service update --force %s'", why, g, m.name())
+		}
+		for _, s := range m.locations {
+			others := slices.DeleteFunc(slices.Clone(s.others), func(id string) bool { return id == node })
+			if len(others) > 0 {
+				a.warn(m, "is pinned to %s on %s, and does not use the files that %s may have there; to choose "+
+					"another node, add the constraint node.hostname==NODE", s.path, a.names([]string{node}), a.names(others))
+			}
+		}
+	}
+}
+
+// groupOf returns the label for a candidate on a node. It keeps what it can of a deployed label, because the members
+// of a group get a new one at different times.
+func (a *assigner) groupOf(c candidate, node string) volumeplace.Group {
+	g := volumeplace.Group{Reason: c.reason, Node: node}
+	for _, m := range c.members {
+		for _, s := range m.locations {
+			g.Directories = append(g.Directories, s.path)
+		}
+		if g.Name == "" && !a.taken[m.was.Name] {
+			g.Name = m.was.Name
+		}
+	}
+	slices.Sort(g.Directories)
+	g.Directories = slices.Compact(g.Directories)
+	for g.Name = cmp.Or(g.Name, c.members[0].name()); a.taken[g.Name]; {
+		g.Name += "-2"
+	}
+	switch {
+	case g.IsPinned():
+	case c.isDeployed():
+		g.Node = c.members[0].was.Node
+	case a.isForbidden(node):
+		g.Node = ""
+	}
+	return g
+}
+
+// apart says that a service runs on another node than the given one, "" if it does not.
+func apart(snap *cluster.Snapshot, serviceID, node string) string {
+	for t := range snap.TasksOfService(serviceID) {
+		if t.Running() && node != "" && t.NodeID != node {
+			return fmt.Sprintf("runs on %s instead of %s", nodename.In(snap, t.NodeID), nodename.In(snap, node))
+		}
+	}
+	return ""
+}
+
+func (a *assigner) warn(m *member, format string, args ...any) {
+	a.Problems = append(a.Problems,
+		api.Problem{Kind: "service", Name: m.name(), Message: fmt.Sprintf(format, args...), Warning: true})
+}
+
+func (a *assigner) refuse(service, format string, args ...any) {
+	a.Problems = append(a.Problems, api.Problem{Kind: "service", Name: service, Message: fmt.Sprintf(format, args...)})
+}
+
+func (a *assigner) names(nodes []string) string {
+	var names []string
+	for _, id := range nodes {
+		names = append(names, nodename.In(a.snap, id))
+	}
+	return list(names)
+}
+
+// list joins the first few of the distinct items, sorted.
+func list(items []string) string {
+	const maxNamed = 6
+	items = slices.Compact(slices.SortedFunc(slices.Values(items), scheduler.CompareNames))
+	if more := len(items) - maxNamed; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(items[:maxNamed], ", "), more)
+	}
+	return strings.Join(items, ", ")
+}

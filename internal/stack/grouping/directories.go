@@ -1,0 +1,67 @@
+package grouping
+
+import (
+	"slices"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+)
+
+// location says where a member may take one of its host directories from.
+type location struct {
+	path string
+	// used has the nodes on which the service has its data. If it has none yet, it may have any of the choices.
+	used, choices []string
+	// isFixed is set if all replicas of the service need the same node.
+	isFixed bool
+	// others have files in the directory, or do not respond.
+	others []string
+}
+
+// locate finds a member's data in a directory. It refuses to leave that data behind for an empty directory.
+func (a *assigner) locate(m *member, dir api.HostDirectory) location {
+	s := location{path: dir.Path, isFixed: dir.Only}
+	switch {
+	case m.old == nil || !volumeplace.Binds(&m.old.Spec.TaskTemplate, dir.Path):
+	case slices.Contains(m.was.Directories, dir.Path):
+		s.used, s.isFixed = []string{m.was.Node}, true
+	default:
+		s.used = lastNodes(a.snap, m.old)
+	}
+	hasLeft := len(s.used) == 1 && !slices.Contains(m.eligible, s.used[0])
+	switch {
+	case len(s.used) == 0 && len(dir.Filled) > 0:
+		s.choices, s.others = dir.Filled, slices.Concat(dir.Filled, dir.Silent)
+	case len(s.used) == 0:
+		s.choices, s.others = dir.Nodes, dir.Silent
+	case hasLeft && len(dir.Filled) == 1:
+		a.warn(m, "continues with the files in %s on %s; its data on %s stays behind",
+			dir.Path, a.names(dir.Filled), a.names(s.used))
+		s.used = dir.Filled
+	case hasLeft:
+		a.refuse(m.name(), "its data is in %s on %s, which was removed or does not meet the constraints; copy the "+
+			"directory to one node that does; to start without the data, run 'miniswarm service rm %s' first",
+			dir.Path, a.names(s.used), m.name())
+	}
+	return s
+}
+
+// lastNodes returns the nodes on which the replicas of a service have started last.
+func lastNodes(snap *cluster.Snapshot, s *cluster.Service) (nodes []string) {
+	last := make(map[int]*cluster.Task)
+	for t := range snap.TasksOfService(s.ID) {
+		hasStarted := t.Running() || t.Status.ContainerStatus != nil && t.Status.ContainerStatus.ContainerID != ""
+		known := last[t.Slot]
+		isNewer := known == nil || t.Running() || !known.Running() && tasktime.Compare(&t.Task, &known.Task) > 0
+		if hasStarted && isNewer {
+			last[t.Slot] = t
+		}
+	}
+	for _, t := range last {
+		nodes = append(nodes, t.NodeID)
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}

@@ -1,0 +1,189 @@
+package grouping
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/service/members"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// member is a service of the deployment that may join a group.
+type member struct {
+	*cluster.Service
+	// old is the deployed service, or nil, and was its group.
+	old *cluster.Service
+	was volumeplace.Group
+	// volumes has the names of its local volumes, and paths its data directories, whether volumes or bind mounts.
+	volumes, paths []string
+	directories    []api.HostDirectory
+	// eligible has the nodes that meet its constraints.
+	eligible []string
+	// locations has, for each directory, the nodes from which the member may take it.
+	locations []location
+}
+
+func (m *member) name() string { return m.Spec.Name }
+
+func newMember(snap *cluster.Snapshot, s *cluster.Service, directories []api.HostDirectory) *member {
+	m := &member{Service: s, old: snap.Service(s.ID), directories: directories}
+	if m.old != nil {
+		m.was, _ = volumeplace.GroupOf(&m.old.Spec)
+	}
+	for _, mnt := range s.Spec.TaskTemplate.ContainerSpec.Mounts {
+		if dir := cluster.CreatedFolder(mnt); dir != "" {
+			m.paths = append(m.paths, dir)
+		} else if volumeplace.IsLocal(mnt) && !volumeplace.HasNameTemplate(mnt) {
+			m.volumes = append(m.volumes, mnt.Source)
+		}
+	}
+	for _, dir := range directories {
+		m.paths = append(m.paths, dir.Path)
+	}
+	constraints, _ := scheduler.ParseConstraints(placementOf(&s.Spec).Constraints) // validation reports an error
+	for n := range snap.Nodes() {
+		if !slices.ContainsFunc(constraints, func(c scheduler.Constraint) bool { return !c.Matches(n) }) {
+			m.eligible = append(m.eligible, n.ID)
+		}
+	}
+	return m
+}
+
+func placementOf(spec *swarm.ServiceSpec) swarm.Placement {
+	if p := spec.TaskTemplate.Placement; p != nil {
+		return *p
+	}
+	return swarm.Placement{}
+}
+
+// MayJoin reports whether a service of a deployment can be a member of a group.
+func MayJoin(spec *swarm.ServiceSpec) bool {
+	isHost := func(n swarm.NetworkAttachmentConfig) bool { return n.Target == network.NetworkHost }
+	portsCollide := volumeplace.Concurrency(spec) > 1 && slices.ContainsFunc(spec.TaskTemplate.Networks, isHost)
+	return !volumeplace.OptsOut(spec) && !portsCollide
+}
+
+// isIndivisible reports whether the member's replicas are on one node with or without a group.
+func (m *member) isIndivisible() bool {
+	return volumeplace.Concurrency(&m.Spec) <= 1 || slices.ContainsFunc(m.locations, func(s location) bool { return s.isFixed })
+}
+
+// sharedData names a volume or a directory that both members mount, "" if there is none.
+func sharedData(a, b *member) string {
+	for _, name := range a.volumes {
+		if slices.Contains(b.volumes, name) {
+			return "volume " + name
+		}
+	}
+	for _, x := range a.paths {
+		for _, y := range b.paths {
+			if outer, inner := min(x, y), max(x, y); strings.HasPrefix(inner+"/", outer+"/") {
+				return "directory " + outer
+			}
+		}
+	}
+	return ""
+}
+
+// byData divides members into the sets that share data, transitively, and whose constraints have a node in common.
+func byData(members []*member) (candidates []candidate) {
+	for rest := slices.Clone(members); len(rest) > 0; {
+		c, eligible := candidate{members: []*member{rest[0]}}, rest[0].eligible
+		rest = rest[1:]
+		for i := 0; i < len(c.members); i++ {
+			rest = slices.DeleteFunc(rest, func(other *member) bool {
+				data := sharedData(c.members[i], other)
+				if data == "" || len(intersect(eligible, other.eligible)) == 0 {
+					return false
+				}
+				if c.reason == "" {
+					c.reason = "shared " + data
+				}
+				c.members, eligible = append(c.members, other), intersect(eligible, other.eligible)
+				return true
+			})
+		}
+		if len(c.members) == 1 {
+			c = alone(c.members[0])
+		}
+		candidates = append(candidates, c)
+	}
+	return candidates
+}
+
+// alone returns the candidate that has only the replicas of one service.
+func alone(m *member) candidate {
+	c := candidate{members: []*member{m}}
+	if len(m.locations) > 0 && m.isIndivisible() {
+		c.reason = "data in directory " + m.locations[0].path
+	} else if data := sharedData(m, m); data != "" && cluster.HasDomain(m.Spec.Labels) {
+		c.reason = "a domain and " + data
+	}
+	return c
+}
+
+// withSocket merges candidates for the sake of the service that mounts the Docker socket, if there is one. The members
+// of a replicated store stay apart.
+func withSocket(candidates []candidate, user string, stores members.Stores) (merged []candidate) {
+	whole := candidate{reason: user + " mounts the Docker socket", bySocket: true}
+	for _, c := range candidates {
+		if slices.ContainsFunc(c.members, func(m *member) bool { return stores.Has(m.ID) }) {
+			merged = append(merged, c)
+		} else {
+			whole.members = append(whole.members, c.members...)
+		}
+	}
+	i := slices.IndexFunc(whole.members, func(m *member) bool { return m.name() == user })
+	if i < 0 || len(whole.members) == 1 {
+		return candidates
+	}
+	whole.members[0], whole.members[i] = whole.members[i], whole.members[0] // the first one names the group
+	return append(merged, whole)
+}
+
+// socketUser returns the service that mounts the Docker socket in a stack that was written for one machine, or "".
+func socketUser(services []*cluster.Service, generated map[string]string) (user string) {
+	for _, s := range services {
+		if isForCluster(&s.Spec, generated[s.Spec.Name]) {
+			return ""
+		}
+		mountsSocket := slices.ContainsFunc(s.Spec.TaskTemplate.ContainerSpec.Mounts, cluster.MountsDockerSocket)
+		if user == "" && mountsSocket && MayJoin(&s.Spec) {
+			user = s.Spec.Name
+		}
+	}
+	return user
+}
+
+// isForCluster reports whether a spec shows that its author expected several nodes. generated is a constraint that the
+// author did not write.
+func isForCluster(spec *swarm.ServiceSpec, generated string) bool {
+	p := placementOf(spec)
+	isWritten := func(constraint string) bool { return constraint != generated }
+	hasPlacement := slices.ContainsFunc(p.Constraints, isWritten) || len(p.Preferences) > 0 || p.MaxReplicas > 0
+	isGlobal := spec.Mode.Global != nil || spec.Mode.GlobalJob != nil
+	isScaled := volumeplace.Concurrency(spec) > 1 || spec.Labels[cluster.LabelAutoscale] != ""
+	usesDiscovery := cluster.OnlyDiscovers(spec.TaskTemplate.ContainerSpec) ||
+		slices.ContainsFunc(slices.Collect(maps.Keys(spec.Labels)), isProxyLabel)
+	return hasPlacement || isGlobal || isScaled || usesDiscovery
+}
+
+func isProxyLabel(key string) bool {
+	key = strings.ToLower(key)
+	return strings.HasPrefix(key, "traefik.") || strings.HasPrefix(key, "caddy")
+}
+
+func intersect(a, b []string) []string {
+	inB := make(map[string]bool, len(b))
+	for _, item := range b {
+		inB[item] = true
+	}
+	return slices.DeleteFunc(slices.Clone(a), func(item string) bool { return !inB[item] })
+}

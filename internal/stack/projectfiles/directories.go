@@ -1,0 +1,65 @@
+package projectfiles
+
+import (
+	"slices"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/stack/grouping"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+)
+
+// Placement returns the directories that pin services. Call it before [Plan.Apply].
+func (p *Plan) Placement() api.StackPlacement {
+	placement := api.StackPlacement{
+		Directories: make(map[string][]api.HostDirectory), Generated: make(map[string]string),
+	}
+	for _, d := range p.decisions {
+		name := d.service.Name
+		isData := p.isHostData(d)
+		if isData {
+			placement.Directories[name] = append(placement.Directories[name], p.hostDirectory(d))
+		}
+		// A constraint serves where a group does not, as for a device or under an old leader. A deployed one stays.
+		if d.node != nil && (!isData || pinOf(p.deployed(d.service), d.service) == d.node.ID) {
+			placement.Generated[name] = pinPrefix + d.node.ID
+		}
+	}
+	return placement
+}
+
+// isHostData reports whether a mount is a directory of the nodes, with data that a placement group must stay with.
+func (p *Plan) isHostData(d decision) bool {
+	canJoin := p.PlacementGroups && grouping.MayJoin(d.service)
+	if !canJoin || d.fate != stays || !p.isData(d.bind) || isSystemDirectory(d.Source) {
+		return false
+	}
+	var kinds []api.PathKind
+	for _, n := range p.holdersOf(d.bind).have {
+		kinds = append(kinds, n.Kinds[d.Source])
+	}
+	was, _ := volumeplace.GroupOf(p.deployed(d.service))
+	isKnown := len(kinds) > 0 && !slices.Contains(kinds, "") // an old node may have it by NFS
+	return !slices.Contains(kinds, api.PathOther) && (isKnown || slices.Contains(was.Directories, d.Source))
+}
+
+func (p *Plan) hostDirectory(d decision) api.HostDirectory {
+	ids := func(nodes []*api.NodeSources) (ids []string) {
+		for _, n := range nodes {
+			ids = append(ids, n.ID)
+		}
+		return ids
+	}
+	at := p.holdersOf(d.bind)
+	dir := api.HostDirectory{Path: d.Source, Nodes: ids(at.have), Filled: ids(filled(at.have, d.Source))}
+	if dir.Only = d.node != nil; !dir.Only { // otherwise the plan's own warning names the silent nodes
+		dir.Silent = ids(at.silent)
+	}
+	return dir
+}
+
+// filled returns those of the nodes on which a directory is not known to be empty.
+func filled(nodes []*api.NodeSources, source string) []*api.NodeSources {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n *api.NodeSources) bool {
+		return n.Kinds[source] == api.PathEmpty
+	})
+}

@@ -1,0 +1,93 @@
+package volumeplace
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// forecast returns the destinations that the volumes give to the replicas of a service, with at least one replica.
+func (ix *Index) forecast(snap *cluster.Snapshot, s *cluster.Service) (all []Destination) {
+	if !Stays(s) {
+		return nil
+	}
+	nums := slots(snap, s)
+	if len(nums) == 0 {
+		nums = []int{1}
+	}
+	for _, num := range nums {
+		t := nextTask(snap, s, num)
+		v := ix.byVolumes(snap, s, t)
+		if v.Node != "" {
+			defer ix.Assume(t, v.Node, false)()
+		}
+		all = append(all, v)
+	}
+	return all
+}
+
+// DataOf returns the volumes to which the replicas of a service would go, one for each node. If that is undecided, it
+// returns all candidates.
+func (ix *Index) DataOf(snap *cluster.Snapshot, s *cluster.Service) (places []Place) {
+	for _, v := range ix.forecast(snap, s) {
+		if v.Node != "" {
+			places = append(places, Place{v.Volume, v.Node})
+		} else if v.Wait != "" {
+			for _, name := range Names(Sample(s, 1), nil) {
+				for _, id := range ix.holders(snap, name) {
+					places = append(places, Place{name, id})
+				}
+			}
+		}
+	}
+	return slices.Compact(places)
+}
+
+// StartsEmpty says which data the new constraints of a service would leave behind for an empty volume, and what to do.
+// It returns "" if there is none.
+func (ix *Index) StartsEmpty(snap *cluster.Snapshot, old, s *cluster.Service) string {
+	if !Stays(old) || slices.Equal(constraintsOf(&old.Spec.TaskTemplate), constraintsOf(&s.Spec.TaskTemplate)) {
+		return ""
+	}
+	for _, v := range ix.forecast(snap, s) {
+		for _, left := range v.Left {
+			isOwn := slices.Contains(Names(Sample(old, 1), nil), left.Volume) ||
+				slices.ContainsFunc(old.Spec.TaskTemplate.ContainerSpec.Mounts, HasNameTemplate)
+			if !isOwn || ix.hasCopy(snap, Place{left.Volume, v.Node}) {
+				continue
+			}
+			return fmt.Sprintf("the new constraints would start %[1]s with an empty volume, because its data is in "+
+				"volume %[2]s; to move the data first, %[3]s; to start without it, run 'miniswarm service rm %[1]s' first",
+				s.Spec.Name, placesText(snap, []Place{left}), howToMove(old, left.Volume))
+		}
+	}
+	return ""
+}
+
+// howToMove includes the removal of constraints, because a move refuses a target that they exclude.
+func howToMove(s *cluster.Service, volume string) string {
+	move := "'miniswarm volume move " + volume + " NODE'"
+	flags := ""
+	for _, c := range constraintsOf(&s.Spec.TaskTemplate) {
+		flags += fmt.Sprintf("--constraint-rm %q ", c)
+	}
+	if flags == "" {
+		return "run " + move
+	}
+	return "run 'miniswarm service update " + flags + s.Spec.Name + "' and " + move
+}
+
+func (ix *Index) hasCopy(snap *cluster.Snapshot, p Place) bool {
+	return slices.Contains(ix.holders(snap, p.Volume), p.Node) && mayHaveFiles(snap, p)
+}
+
+// mayHaveFiles is false only if the node reports the volume as empty.
+func mayHaveFiles(snap *cluster.Snapshot, p Place) bool {
+	n := snap.Node(p.Node)
+	if n == nil || n.FeatureLevel() < 3 {
+		return true
+	}
+	v, has := n.Volume(p.Volume)
+	return !has || v.Size != 0
+}

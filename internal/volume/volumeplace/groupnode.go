@@ -1,0 +1,157 @@
+package volumeplace
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// A group's node is the one with its data, or else the one with its tasks, or else one where all of it fits.
+
+// Groups yields the groups that have members, in no order.
+func (ix *Index) Groups() iter.Seq[GroupID] { return maps.Keys(ix.groups) }
+
+// Members returns the services of a group, ordered by name.
+func (ix *Index) Members(snap *cluster.Snapshot, id GroupID) (members []*cluster.Service) {
+	for service := range ix.groups[id] {
+		members = append(members, snap.Service(service))
+	}
+	slices.SortFunc(members, func(a, b *cluster.Service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) })
+	return members
+}
+
+// GroupData returns the node that has a group's data, or that the data is being moved. Volumes of a removed node do
+// not count: their own replicas wait for them.
+func (ix *Index) GroupData(snap *cluster.Snapshot, g Group) Destination {
+	if g.IsPinned() {
+		return Destination{Node: g.Node, Group: g.Name}
+	}
+	var down Destination // a failover from a standby copy may have saved only some of the volumes
+	for _, s := range ix.Members(snap, g.GroupID) {
+		if !Stays(s) {
+			continue
+		}
+		v := ix.byVolumes(snap, s, nextTask(snap, s, firstSlot(snap, s)))
+		switch n := snap.Node(v.Node); {
+		case v.Cause == cluster.CauseVolumeMoving:
+			return Destination{Wait: v.Wait, Cause: v.Cause}
+		case n == nil:
+		case n.Status.State != swarm.NodeStateDown:
+			return Destination{Node: n.ID, Group: g.Name}
+		case down.Node == "":
+			down = Destination{Node: n.ID, Group: g.Name}
+		}
+	}
+	return down
+}
+
+func firstSlot(snap *cluster.Snapshot, s *cluster.Service) int {
+	if s.Spec.Mode.Replicated == nil {
+		return 0
+	}
+	for t := range snap.TasksOfService(s.ID) {
+		if t.Wanted() {
+			return t.Slot
+		}
+	}
+	return 1
+}
+
+// nextTask returns the task that a service would create in a slot now.
+func nextTask(snap *cluster.Snapshot, s *cluster.Service, slot int) *cluster.Task {
+	t := Sample(s, slot)
+	t.Labels = Labels(snap, s, t, slices.Collect(snap.TasksOfSlot(s.ID, slot)))
+	return t
+}
+
+// withGroup completes the destination that a member's own volumes give. Those come first, so that data which is on
+// several nodes is never abandoned.
+func (ix *Index) withGroup(snap *cluster.Snapshot, g Group, t *cluster.Task, v Destination) Destination {
+	if v.Wait != "" {
+		return v
+	}
+	if i := slices.IndexFunc(g.Directories, func(dir string) bool { return Binds(&t.Spec, dir) }); i >= 0 {
+		return withDirectory(snap, g, g.Directories[i], t, v)
+	}
+	if v.Node != "" {
+		return v
+	}
+	data := ix.GroupData(snap, g)
+	if data.Wait != "" {
+		return data
+	}
+	return v.Joining(snap, t, g, data.Node)
+}
+
+// Joining returns the destination with the node of the task's group, unless the task cannot ever run there: its
+// constraints separate it from the group, or its volume is outdated there.
+func (v Destination) Joining(snap *cluster.Snapshot, t *cluster.Task, g Group, node string) Destination {
+	n := snap.Node(node)
+	if barred, _ := Barred(snap, t, node); n != nil && barred == "" && meets(n, parsed(&t.Spec)) {
+		v.Node, v.Group = node, g.Name
+	}
+	return v
+}
+
+func withDirectory(snap *cluster.Snapshot, g Group, dir string, t *cluster.Task, v Destination) Destination {
+	n, name := snap.Node(g.Node), nodeName(snap, g.Node)
+	var why string
+	switch {
+	case n == nil:
+		why = "was removed"
+	case !meets(n, parsed(&t.Spec)):
+		why = "does not meet the constraints"
+	case v.Node != "" && v.Node != g.Node:
+		why = "does not have its volume " + v.Volume
+	default:
+		return v.Joining(snap, t, g, g.Node)
+	}
+	return Destination{Wait: statuscode.VolumeUndecided.Text(fmt.Sprintf("node %s, with its directory %s, %s; "+
+		"copy the directory to a suitable node and deploy the stack again; to start on any node that has the path, run "+
+		"'miniswarm service update --stay-with-volumes=false %s'", name, dir, why, t.ServiceAnnotations.Name))}
+}
+
+// TaskNode returns the working node that has the most of these tasks, "" if none has one. They are on several nodes if
+// they are older than their group. A task with constraints may be apart on purpose, and does not count.
+func TaskNode(snap *cluster.Snapshot, tasks []*cluster.Task) (best string) {
+	counts := make(map[string]int)
+	for _, t := range tasks {
+		if t.Wanted() && t.Live() && len(constraintsOf(&t.Spec)) == 0 && keepsTasks(snap.Node(t.NodeID)) {
+			counts[t.NodeID]++
+		}
+	}
+	for _, node := range slices.Sorted(maps.Keys(counts)) {
+		if counts[node] > counts[best] {
+			best = node
+		}
+	}
+	return best
+}
+
+func keepsTasks(n *cluster.Node) bool {
+	return n != nil && n.Status.State != swarm.NodeStateDown && !n.EngineGone() &&
+		n.Spec.Availability != swarm.NodeAvailabilityDrain
+}
+
+// Demand returns the tasks for which the node of a group needs room.
+func Demand(members []*cluster.Service) (demand []scheduler.Group) {
+	for _, s := range members {
+		t, n := Sample(s, 1), Concurrency(&s.Spec)
+		if e := s.Spec.EndpointSpec; e != nil {
+			t.Endpoint = &swarm.Endpoint{Spec: *e, Ports: e.Ports}
+		}
+		if s.Spec.Mode.ReplicatedJob != nil || n == 0 {
+			t.Spec.Resources, n = nil, 0 // the node may have room when the task is due
+		}
+		demand = append(demand, scheduler.Group{Task: t, N: n})
+	}
+	return demand
+}

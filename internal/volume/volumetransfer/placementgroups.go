@@ -1,0 +1,58 @@
+package volumetransfer
+
+import (
+	"slices"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+)
+
+// moversOn is [usersOn] for a move, which takes a placement group as a whole: each member counts as a user of all the
+// group's volumes on the node.
+func moversOn(snap *cluster.Snapshot, node string) []user {
+	users := usersOn(snap, node)
+	volumes := make(map[volumeplace.GroupID][]string)
+	for _, u := range users {
+		if g, isMember := volumeplace.GroupOf(&u.service.Spec); isMember {
+			volumes[g.GroupID] = append(volumes[g.GroupID], u.volumes...)
+		}
+	}
+	for s := range snap.Services() {
+		if g, _ := volumeplace.GroupOf(&s.Spec); len(volumes[g.GroupID]) > 0 && !volumeplace.Stays(s) {
+			users = append(users, followers(snap, s, node)...)
+		}
+	}
+	for i := range users {
+		u := &users[i]
+		g, _ := volumeplace.GroupOf(&u.service.Spec)
+		for _, name := range volumes[g.GroupID] {
+			if !slices.Contains(u.volumes, name) {
+				u.volumes, u.ofGroup = append(u.volumes, name), append(u.ofGroup, name)
+			}
+		}
+		if g.IsPinned() && g.Node == node {
+			u.pinnedBy = g.Directories[0]
+		}
+	}
+	return users
+}
+
+// followers returns the replicas of a member without volumes that are on the node, or wait for it.
+func followers(snap *cluster.Snapshot, s *cluster.Service, node string) (users []user) {
+	for t := range snap.TasksOfService(s.ID) {
+		isReplica := t.Wanted() && !cluster.Terminal(t.Status.State) && s.Spec.Mode.Replicated != nil
+		isListed := len(users) > 0 && users[len(users)-1].task.Slot == t.Slot
+		if isReplica && !isListed && (t.NodeID == node || t.NodeID == "") {
+			users = append(users, user{service: s, task: newTask(s, t.Slot), active: true})
+		}
+	}
+	return users
+}
+
+// usersOfTransfer returns the users that a transfer takes from its source.
+func usersOfTransfer(snap *cluster.Snapshot, g group) []user {
+	if g.Kind != cluster.TransferMove {
+		return usersOf(snap, g.From, g.names())
+	}
+	return slices.DeleteFunc(moversOn(snap, g.From), func(u user) bool { return !overlap(u.volumes, g.names()) })
+}

@@ -1,0 +1,168 @@
+package orchestrator
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// Package volumeplace sends the members of a placement group to its data. This file places the groups that have none,
+// and makes running members follow their group.
+
+func (s *service) inGroup() bool { return s.group.Name != "" }
+
+// markGroupOf makes the next pass check the group of a service, which may be nil.
+func (p *Planner) markGroupOf(s *cluster.Service) {
+	if s == nil {
+		return
+	}
+	if g, isMember := volumeplace.GroupOf(&s.Spec); isMember {
+		p.changedGroups[g.GroupID] = struct{}{}
+	}
+}
+
+func (p *Planner) markGroups() {
+	for id := range p.volumes.Groups() {
+		p.changedGroups[id] = struct{}{}
+	}
+}
+
+// gatherGroups marks the replicas that their group has left behind, as after a move of its volumes.
+func (x *pass) gatherGroups() {
+	for id := range x.changedGroups {
+		members := x.volumes.Members(x.tx.snap, id)
+		for _, member := range members {
+			if len(x.services[member.ID].pending) > 0 {
+				x.retryScheduling = true
+			}
+		}
+		if !x.markSeparated(members) { // otherwise the plan may be dropped
+			delete(x.changedGroups, id)
+		}
+	}
+}
+
+func (x *pass) markSeparated(members []*cluster.Service) (found bool) {
+	followers := slices.DeleteFunc(slices.Clone(members), func(s *cluster.Service) bool {
+		return volumeplace.Stays(s) || modeOf(s).job()
+	})
+	if len(followers) == 0 {
+		return false
+	}
+	tx, g := x.tx, x.services[members[0].ID].group
+	// While a deployment or a rollback changes the group, its members disagree about it.
+	if slices.ContainsFunc(members, func(s *cluster.Service) bool { return x.services[s.ID].group.Node != g.Node }) {
+		return false
+	}
+	data := tx.volumes.GroupData(tx.snap, g)
+	if data.Wait != "" {
+		return false
+	}
+	node := cmp.Or(data.Node, volumeplace.TaskNode(tx.snap, plannedTasks(tx, members)))
+	for _, t := range plannedTasks(tx, followers) {
+		if !t.Wanted() || !t.Live() || t.NodeID == node {
+			continue
+		}
+		// A task that is older than its group stays until it is replaced, so that forming a group restarts nothing.
+		startedInGroup := volumeplace.ParseGroup(t.ServiceAnnotations.Labels).GroupID == g.GroupID
+		canJoin := volumeplace.Destination{}.Joining(tx.snap, t, g, node).Node != ""
+		if startedInGroup && canJoin {
+			if tx.separated == nil {
+				tx.separated = make(map[string]string)
+			}
+			tx.separated[t.ID] = "its placement group " + g.Name + " is now on node " + hostname(tx.nodes[node])
+			x.markSlot(x.services[t.ServiceID], t.Slot)
+			found = true
+		}
+	}
+	return found
+}
+
+// plannedTasks returns the stored tasks of services, as the pass has changed them.
+func plannedTasks(tx *draft, services []*cluster.Service) (tasks []*cluster.Task) {
+	for _, s := range services {
+		for t := range tx.snap.TasksOfService(s.ID) {
+			if t = tx.planned(t); t != nil {
+				tasks = append(tasks, t)
+			}
+		}
+	}
+	return tasks
+}
+
+// joinGroup completes the destination of a member that no data has given a node.
+func joinGroup(tx *draft, s *service, t *cluster.Task, v volumeplace.Destination) volumeplace.Destination {
+	node, isKnown := tx.groupNodes[s.group.GroupID]
+	if !isKnown {
+		if tx.groupNodes == nil {
+			tx.groupNodes = make(map[volumeplace.GroupID]string)
+		}
+		node = groupNode(tx, s, constrained(t, v.Avoid), v.Prefer)
+		tx.groupNodes[s.group.GroupID] = node
+	}
+	if node != "" {
+		return v.Joining(tx.snap, t, s.group, node)
+	}
+	// If the task alone fits nowhere, the scheduler's explanation says more.
+	alone := tx.accounts.Place(scheduler.Group{Task: t, N: 1}, tx.now)
+	tx.accounts.Unbook(alone.Placements)
+	return volumeplace.Destination{
+		Wait: cmp.Or(alone.Explanation, statuscode.NoSuitableNode.Text()+" for all of its "+s.group.String()),
+	}
+}
+
+// groupNode returns the node of the group of s, or chooses one for it. It returns "" if the group fits nowhere.
+func groupNode(tx *draft, s *service, t *cluster.Task, preferred string) string {
+	if data := tx.volumes.GroupData(tx.snap, s.group); tx.snap.Node(data.Node) != nil {
+		return data.Node
+	}
+	members := tx.volumes.Members(tx.snap, s.group.GroupID)
+	if node := volumeplace.TaskNode(tx.snap, plannedTasks(tx, members)); node != "" {
+		return node
+	}
+	candidates := []string{preferred, s.group.Node}
+	if old := tx.snap.Task(t.Replaces); old != nil {
+		candidates[1] = old.NodeID // if all members have crashed at once, their implicit data is still there
+	}
+	suitable := make(map[string]bool)
+	for _, row := range tx.accounts.Explain(t, tx.now).Table {
+		candidates, suitable[row.NodeID] = append(candidates, row.NodeID), row.Fits
+	}
+	penalty := make(map[string]int)
+	for _, member := range members {
+		for node, n := range nodesOfMembers(tx, tx.services[member.ID]) {
+			penalty[node] += n
+		}
+	}
+	for _, node := range rejectingNodes(tx, t) {
+		penalty[node]++
+	}
+	slices.SortStableFunc(candidates, func(a, b string) int { return penalty[a] - penalty[b] })
+	demand := volumeplace.Demand(members)
+	for _, node := range candidates {
+		if suitable[node] && tx.accounts.FitTogether(demand, node) {
+			return node
+		}
+	}
+	return ""
+}
+
+// membersTogether moves the members of each group up to its first one, so that no other service takes their room.
+func membersTogether(services []*service) []*service {
+	if !slices.ContainsFunc(services, (*service).inGroup) {
+		return services
+	}
+	first, position := make(map[volumeplace.GroupID]int), make(map[*service]int)
+	for i, s := range services {
+		if _, seen := first[s.group.GroupID]; !seen || !s.inGroup() {
+			first[s.group.GroupID] = i
+		}
+		position[s] = first[s.group.GroupID]
+	}
+	slices.SortStableFunc(services, func(a, b *service) int { return position[a] - position[b] })
+	return services
+}
