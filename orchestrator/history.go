@@ -27,6 +27,8 @@ func trimHistory(tx *draft, sl *slot, limit int) {
 	history = slices.DeleteFunc(history, sl.neededByUpdate)
 	limit += all - len(history)
 	history = slices.DeleteFunc(history, sl.guardsAddress)
+	record := implicitDataRecord(tx, sl)
+	history = slices.DeleteFunc(history, func(t *cluster.Task) bool { return t == record })
 	for _, t := range history {
 		if len(sl.tasks) <= limit {
 			return

@@ -37,7 +37,8 @@ func requiredNode(tx *draft, s *service, t *cluster.Task) string {
 func (pc *placer) scheduleReplacements(s *service, tasks []*cluster.Task) (others []*cluster.Task) {
 	avoids := func(t *cluster.Task) bool { return !s.mode.perNode() && len(rejectingNodes(pc.tx, t)) > 0 }
 	isBound := s.inGroup() || localVolume(tasks[0].Spec.ContainerSpec) != ""
-	if len(s.handovers) == 0 && !isBound && !slices.ContainsFunc(tasks, avoids) {
+	hasPast := func(t *cluster.Task) bool { return avoids(t) || implicitDataSource(pc.tx, s, t) != nil }
+	if len(s.handovers) == 0 && !isBound && !slices.ContainsFunc(tasks, hasPast) {
 		return tasks
 	}
 	pc.fillEndpoints(s, tasks)
@@ -65,6 +66,7 @@ func (pc *placer) scheduleReplacements(s *service, tasks []*cluster.Task) (other
 			v = destination(pc.tx, s, t)
 			alike = alike || v.Alike && len(v.Avoid) == 0
 		}
+		v = pc.withImplicitData(s, t, v)
 		// The first task of a job decides for the others, which need the same volume.
 		byVolumes := v.Node != "" || v.Wait != "" || v.Prefer != "" || len(v.Avoid)+len(v.Suit) > 0 ||
 			s.mode == replicatedJob && volumeplace.Stays(s.obj) || len(nodesOfMembers(pc.tx, s)) > 0
@@ -205,6 +207,8 @@ func (pc *placer) scheduleOne(
 		reason += " with its placement group " + v.Group
 	case v.Node != "":
 		reason += ", which has its volume " + v.Volume
+	case pl.NodeID == v.Prefer && implicitDataSource(pc.tx, s, t) != nil:
+		reason += ", which has its anonymous volumes or writable files"
 	case pl.NodeID != preferred && len(rejectingNodes(pc.tx, t)) > 0:
 		reason += ", the best node that has not just rejected this replica"
 	case pl.NodeID != preferred && len(nodesOfMembers(pc.tx, s)) > 0:

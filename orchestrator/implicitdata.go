@@ -1,0 +1,147 @@
+package orchestrator
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+)
+
+// A replica prefers the node that has its implicit data (see package implicitdata), but does not depend on it.
+
+// implicitDataGrace is how long a replica waits for a node that is up, but whose engine is restarting or still stopping
+// the previous task. It never waits for a node that is down or drained.
+const implicitDataGrace = 30 * time.Second
+
+// implicitDataHolder returns the task of a slot whose node has the slot's implicit data, nil if there is none.
+func implicitDataHolder(tx *draft, s *service, tasks []*cluster.Task) (holder *cluster.Task) {
+	for _, t := range tasks {
+		if implicitdata.Holds(t) && (holder == nil || holdsBetter(tx, t, holder)) {
+			holder = t
+		}
+	}
+	if holder == nil || !implicitdata.Kept(tx.snap, s.obj) {
+		return nil
+	}
+	return holder
+}
+
+// holdsBetter orders two tasks with data. On one node, the newer has inherited it. Two nodes have data only while the
+// replica has never become ready on the second, so the first counts as long as it is available.
+func holdsBetter(tx *draft, t, other *cluster.Task) bool {
+	newer := tasktime.Compare(&t.Task, &other.Task) > 0
+	if t.NodeID == other.NodeID {
+		return newer
+	}
+	if available := tx.nodes[t.NodeID].keepsTasks(); available != tx.nodes[other.NodeID].keepsTasks() {
+		return available
+	}
+	return !newer
+}
+
+// implicitDataSource returns the task whose implicit data t should take over, nil if there is none or t has no choice.
+func implicitDataSource(tx *draft, s *service, t *cluster.Task) *cluster.Task {
+	if s.mode != replicated || t.Replaces == "" {
+		return nil
+	}
+	return implicitDataHolder(tx, s, tx.tasksOf(s, t.Slot, nil))
+}
+
+// withImplicitData makes a destination that leaves a choice prefer the node with the task's implicit data.
+func (pc *placer) withImplicitData(s *service, t *cluster.Task, v volumeplace.Destination) volumeplace.Destination {
+	holder := implicitDataSource(pc.tx, s, t)
+	if holder == nil || v.Node != "" || v.Wait != "" {
+		return v
+	}
+	n := pc.tx.nodes[holder.NodeID]
+	// If other nodes reject the replica too, the cause is not on this one.
+	onlyNodeThatRejects := slices.Equal(rejectingNodes(pc.tx, t), []string{holder.NodeID})
+	if !n.keepsTasks() || onlyNodeThatRejects {
+		return v
+	}
+	v.Prefer = n.id
+	if why := pc.briefObstacle(s, t, n); why != "" && pc.tx.now.Before(graceEnd(pc.tx, t, holder)) {
+		v.Wait = fmt.Sprintf("waiting up to %s for node %s, which has the data in %s: %s",
+			implicitDataGrace, hostname(n), holder.Labels[implicitdata.LabelPaths], why)
+	}
+	return v
+}
+
+// briefObstacle returns why a node cannot take the task now but probably soon, "" in all other cases.
+func (pc *placer) briefObstacle(s *service, t *cluster.Task, n *node) string {
+	if n.obj.EngineGone() {
+		return "its Docker Engine is unavailable"
+	}
+	stopping := func(old *cluster.Task) bool {
+		old = pc.tx.planned(old)
+		return old != nil && old.NodeID == n.id && old.Live() && !old.Wanted() &&
+			(sharedHostPort(t, old) != 0 || reserves(t) && reserves(old))
+	}
+	if slices.ContainsFunc(pc.tx.tasksOf(s, t.Slot, nil), stopping) {
+		return "the previous task is still stopping"
+	}
+	return ""
+}
+
+// graceEnd returns when t stops waiting for the node of holder.
+func graceEnd(tx *draft, t, holder *cluster.Task) time.Time {
+	since := t.CreatedAt
+	if since.IsZero() {
+		since = tx.now
+	} else if reported := statusTime(holder); reported.After(since) {
+		since = reported
+	}
+	return tx.clampTime(since).Add(implicitDataGrace)
+}
+
+// reconcileImplicitData ends the wait for a node in time, and marks the data that a replica has left behind as stale.
+func reconcileImplicitData(tx *draft, sl *slot) {
+	holder := implicitDataHolder(tx, sl.service, sl.tasks)
+	if holder == nil {
+		return
+	}
+	if i := slices.IndexFunc(sl.tasks, unassigned); i >= 0 {
+		if end := graceEnd(tx, sl.tasks[i], holder); tx.now.Before(end) {
+			sl.wakeAt(end)
+		}
+		tx.retryPending(sl.service)
+	}
+	if !slices.ContainsFunc(sl.tasks, (*cluster.Task).Running) {
+		return
+	}
+	for i, t := range sl.tasks {
+		staysThere := func(o *cluster.Task) bool { return o.Wanted() && o.NodeID == t.NodeID }
+		if implicitdata.Holds(t) && !slices.ContainsFunc(sl.tasks, staysThere) {
+			p := tx.patchOf(t)
+			p.task.Labels, p.whole = relabeled(t.Labels, implicitdata.LabelPaths, implicitdata.LabelStale, "true"), true
+			sl.tasks[i] = p.task
+			tx.recordFor(Forget, sl.service, t.ID,
+				"the replica runs on another node, so its data in "+t.Labels[implicitdata.LabelPaths]+" is deleted")
+		}
+	}
+}
+
+// implicitDataRecord returns the task that must stay in the history until the replica runs again, or nil. A node
+// deletes the data with the last task of the slot.
+func implicitDataRecord(tx *draft, sl *slot) *cluster.Task {
+	if slices.ContainsFunc(sl.tasks, (*cluster.Task).Running) {
+		return nil
+	}
+	return implicitDataHolder(tx, sl.service, sl.tasks)
+}
+
+// implicitDataPaths returns where the running replicas of a service keep implicit data, "" if they keep none.
+func implicitDataPaths(snap *cluster.Snapshot, s *cluster.Service) string {
+	if implicitdata.Kept(snap, s) {
+		for t := range snap.TasksOfService(s.ID) {
+			if t.Running() && implicitdata.Holds(t) {
+				return t.Labels[implicitdata.LabelPaths]
+			}
+		}
+	}
+	return ""
+}
