@@ -9,6 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -28,7 +29,7 @@ func SpareCapacity(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 		return nil
 	}
 	var warnings, notes []doctor.Finding
-	for n, shortages := range scheduler.NodeLosses(snap, now, orchestrator.BindingVolume) {
+	for n, shortages := range scheduler.NodeLosses(snap, now, pinOf(snap)) {
 		switch text := lossText(n, shortages, true); {
 		case text == "":
 		case len(notes) < maxLosses-1:
@@ -53,6 +54,20 @@ func SpareCapacity(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 	return append(warnings, notes...)
 }
 
+// pinOf returns a function that names what keeps the replicas of a service with their data, or returns "".
+func pinOf(snap *cluster.Snapshot) func(*cluster.Service) string {
+	ix := volumeplace.IndexOf(snap)
+	return func(s *cluster.Service) string {
+		if volume := orchestrator.BindingVolume(s); volume != "" {
+			return "volume " + volume
+		}
+		if g, isMember := volumeplace.GroupOf(&s.Spec); isMember && ix.GroupData(snap, g).Node != "" {
+			return "placement group " + g.Name
+		}
+		return ""
+	}
+}
+
 // lossText names either the pinned replicas among the shortages or the others. It returns "" if there are none.
 func lossText(n *cluster.Node, shortages []scheduler.Shortage, pinned bool) string {
 	var parts []string
@@ -62,7 +77,7 @@ func lossText(n *cluster.Node, shortages []scheduler.Shortage, pinned bool) stri
 		}
 		part := fmt.Sprintf("%d of %s", s.Replicas, s.Service)
 		if s.Volume != "" {
-			part += " (pinned by its volume " + s.Volume + ")"
+			part += " (pinned by its " + s.Volume + ")"
 		} else if s.Pinned {
 			part += " (pinned by a constraint)"
 		}
