@@ -7,6 +7,7 @@
 //	compose/load.go, specs.go               check and merge the Compose files, and convert them into specs
 //	projectfiles/decide.go, pack.go         decide what becomes of each bind mount, and pack the files to send
 //	internal/image/imagestore               keeps those archives on the managers, as it keeps images
+//	grouping/assign.go                      forms the placement groups, when the leader checks the stack
 //	manager/engineapi/releases.go           begins a release on the leader
 //	releases/record.go, deploylock.go       record its specs in raft, and refuse the writes of an overtaken one
 //	cmd/miniswarm/internal/stack/write.go   creates and updates the stack's objects through the Engine API

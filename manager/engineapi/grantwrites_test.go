@@ -228,6 +228,7 @@ var forbiddenAtFirst = []forbidden{
 	{"Hostname", inPort(`"PublishedPort": 8080`) + "," + inContainer(`"Hostname": "shop_db_main"`)},
 	{"Hostname", `"Labels": {"miniswarm.domain": "shop.test:80"},` + inContainer(`"Hostname": "shop-api.prod.test"`)},
 	{"Constraints", `"Labels": {"io.miniswarm.constraints-of-sharers": "[[\"node.role==manager\"]]"}`},
+	{"Constraints", `"Labels": {"io.miniswarm.placement-group": "{\"Name\":\"g\",\"Node\":\"node1\"}"}`},
 	{"[miniswarm.alias]", inTask(`"Networks": [{"Target": "shopnet"}]`) + `, "Labels": {"miniswarm.alias": "a.com"}`},
 	{"Constraints", inTask(`"Placement": {"Constraints": ["node.role==manager"]}`)},
 	{"Source", inMount(`"Type": "volume", "Source": "shop_old", "VolumeOptions": {` + ownLabels + `}`)},

@@ -174,18 +174,11 @@ func (w *week) oneOff(t *testing.T) {
 func (w *week) scale(t *testing.T) {
 	service := w.name + "_" + w.app.scales
 	before := len(w.replicas(t, service))
-	if w.app.sharesVolume { // that is refused, with the command that cures it
-		constraint := "node.hostname==" + w.replicas(t, service)[0].host
-		out, err := w.try(t, "service", "scale", service+"=3")
-		if expectParts(t, out, "service update --constraint-add "+constraint+" "+service); err == nil {
-			t.Fatal("replicas have started without the volume")
-		}
-		w.must(t, "service", "update", "--constraint-add", constraint, service)
-		defer w.must(t, "service", "update", "--constraint-rm", constraint, service)
-	}
 	for _, n := range []int{before + 2, before} {
 		w.must(t, "service", "scale", fmt.Sprintf("%s=%d", service, n))
-		w.waitRunning(t, service, n)
+		if all := w.waitRunning(t, service, n); w.app.sharesVolume && len(replicasPerHost(all)) > 1 {
+			t.Fatalf("replicas have started without the volume: %v", all)
+		}
 		w.waitForRecords(t)
 	}
 }

@@ -43,7 +43,7 @@ var deciders = []string{
 
 var pureImports = []string{
 	"bytes", "cmp", "container/heap", "crypto/sha256", "encoding/base32", "encoding/base64", "encoding/binary",
-	"crypto/subtle", "encoding/csv",
+	"crypto/subtle", "encoding/csv", "path",
 	"encoding/hex", "encoding/json", "errors", "fmt", "hash/fnv", "hash/maphash", "io", "iter", "maps", "math",
 	"math/big", "math/bits", "math/rand/v2", "net", "net/netip", "reflect", "regexp", "slices", "sort", "strconv",
 	"strings", "text/tabwriter", "text/template", "text/template/parse", "time", "unicode", "unicode/utf8", "unsafe",

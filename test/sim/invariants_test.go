@@ -339,6 +339,7 @@ func (c *invariants) checkStates() {
 	if newest != nil {
 		c.checkAddresses(newest)
 		c.checkDeterminism(newest)
+		c.checkGroup(newest)
 	}
 }
 

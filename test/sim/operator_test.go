@@ -94,7 +94,7 @@ func (o *operator) create(ctx context.Context, h *host, i int) {
 	n := uint64(1 + o.rand.IntN(4))
 	want := serviceState{exists: true, replicas: n, image: fmt.Sprint("app:", 1+o.rand.IntN(3))}
 	delay := time.Second
-	s := swarm.ServiceSpec{Annotations: swarm.Annotations{Name: serviceName(i)}}
+	s := swarm.ServiceSpec{Annotations: swarm.Annotations{Name: serviceName(i), Labels: o.w.groupLabels(i)}}
 	s.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: want.image}
 	s.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionAny, Delay: &delay}
 	s.UpdateConfig = &swarm.UpdateConfig{Parallelism: uint64(o.rand.IntN(3)), Monitor: 2 * time.Second,

@@ -52,7 +52,8 @@ func (p *process) Join(ctx context.Context) (*protocol.JoinResponse, error) {
 	h := p.h
 	client := &http.Client{Transport: &http.Transport{DialContext: h.dial,
 		TLSClientConfig: identity.ClientTLS(h.creds, identity.Manager, "", "http/1.1"), DisableKeepAlives: true}}
-	answer, err := role.Join(ctx, client, h.otherManagers, protocol.JoinRequest{Addr: address(h.i), Fresh: true})
+	req := protocol.JoinRequest{Addr: address(h.i), Fresh: true, FeatureLevel: cluster.CurrentFeatureLevel}
+	answer, err := role.Join(ctx, client, h.otherManagers, req)
 	if err != nil {
 		if ctx.Err() == nil {
 			h.w.trace("%s cannot become a manager yet: %v", h, err)

@@ -31,6 +31,9 @@ type world struct {
 	news     []Line
 	sent     []string
 	changed  string // the nodes on which tasks have changed the volumes
+	// kinds has the kind of all paths for each node. Without it, the cluster has no placement groups.
+	kinds     []api.PathKind
+	placement api.StackPlacement
 }
 
 func newWorld() *world {
@@ -80,6 +83,7 @@ func (w *world) deploy(services ...string) string {
 	if slices.ContainsFunc(plan.Lines(), func(l Line) bool { return l.Level == Refusal }) {
 		return "refused"
 	}
+	w.placement = plan.Placement()
 	plan.Apply(ids)
 	w.deployed = make(map[string]swarm.Service)
 	var results []string
@@ -110,7 +114,7 @@ func describe(s *swarm.ServiceSpec) string {
 }
 
 func (w *world) answer(q api.SourcesRequest) (a api.SourcesAnswer) {
-	a.LostImages = w.lost
+	a.LostImages, a.PlacementGroups = w.lost, w.kinds != nil
 	if w.oldLead {
 		a.Unsupported = "upgrade the managers"
 	}
@@ -128,6 +132,12 @@ func (w *world) answer(q api.SourcesRequest) (a api.SourcesAnswer) {
 			n.Obstacles = make(map[string]string)
 			for volume := range q.Seeds {
 				n.Obstacles[volume] = map[bool]string{true: "a task has changed it"}[in(w.changed)]
+			}
+		}
+		if w.kinds != nil {
+			n.Kinds = make(map[string]api.PathKind)
+			for _, p := range q.Paths {
+				n.Kinds[p] = w.kinds[len(a.Nodes)]
 			}
 		}
 		a.Nodes = append(a.Nodes, n)

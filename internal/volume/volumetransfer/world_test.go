@@ -266,7 +266,7 @@ func (w *world) runTask(m *machine, t *cluster.Task) swarm.TaskState {
 	case t.DesiredState == swarm.TaskStateReady:
 		return state
 	}
-	m.containers[t.ID] = names
+	m.containers[t.ID] = append([]string{}, names...) // nil stands for no container
 	return swarm.TaskStateRunning
 }
 
