@@ -255,6 +255,7 @@ func New(cfg Config) (*Agent, error) {
 		triggers: triggers,
 		cleanup:  cleanup,
 	})
+	a.openImplicitStore()
 	a.keeper.worker = a.worker
 	a.networks.ProtectNeeded(a.worker.needsNetwork)
 	planeConfig := dataplane.Config{
@@ -278,15 +279,16 @@ func New(cfg Config) (*Agent, error) {
 		a.worker.routes = a.dataPlane
 	}
 	a.cleaner = &cleaner{
-		nodeID:  cfg.NodeID,
-		engine:  a.keeper,
-		files:   cfg.Files,
-		hosts:   runtime.Hosts,
-		project: a.project,
-		local:   a.networks,
-		known:   a.worker.known,
-		wake:    cleanup,
-		log:     a.log,
+		nodeID:   cfg.NodeID,
+		engine:   a.keeper,
+		files:    cfg.Files,
+		hosts:    runtime.Hosts,
+		project:  a.project,
+		implicit: a.worker.implicit,
+		local:    a.networks,
+		known:    a.worker.known,
+		wake:     cleanup,
+		log:      a.log,
 	}
 	if cfg.Mesh == nil {
 		a.cleaner.networks = a.networks

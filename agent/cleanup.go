@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/agent/internal/implicitstore"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/stack/projectmounts"
@@ -32,9 +33,10 @@ type cleaner struct {
 	// local has the networks that no data plane removes.
 	local *docker.Networks
 	// files is nil if tasks have no files.
-	files   *docker.Files
-	hosts   *docker.Files
-	project *projectmounts.Store
+	files    *docker.Files
+	hosts    *docker.Files
+	project  *projectmounts.Store
+	implicit *implicitstore.Store
 	// known returns the ids of the node's tasks and networks. ok is false until they are completely known.
 	known func() (tasks, networks map[string]bool, ok bool)
 	log   *slog.Logger
@@ -83,7 +85,7 @@ func (c *cleaner) cleanUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	withProject := c.project.Tasks()
+	withProject, withData := c.project.Tasks(), c.implicit.Tasks()
 	// The known tasks must be read after the lists: an object that was made in between then belongs to a known task.
 	tasks, networks, _ := c.known()
 	var unknown []container.Summary
@@ -100,6 +102,10 @@ func (c *cleaner) cleanUp(ctx context.Context) error {
 	}
 	if err == nil {
 		err = c.hosts.Remove(slices.DeleteFunc(withHosts, func(id string) bool { return tasks[id] })...)
+	}
+	if err == nil {
+		err = errors.Join(c.implicit.Remove(slices.DeleteFunc(withData, func(id string) bool { return tasks[id] })...),
+			c.implicit.Collect())
 	}
 	if c.networks != nil {
 		err = errors.Join(err, c.networks.Keep(ctx, func(id string) bool { return networks[id] }))

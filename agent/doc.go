@@ -21,6 +21,7 @@
 //     docker run. attachedcontainers.go and attachmenttask.go remove the attachment when the container is gone.
 //   - leaderstreams.go opens streams on which the leader sends HTTP requests. engineaccess.go answers them: commands in
 //     a task's container, and copying files.
+//   - implicitdata.go passes anonymous volumes and writable files to a replica's next task, with package implicitstore.
 //   - cleanup.go removes containers, files and networks that are no longer needed.
 //
 // # Independence from the managers

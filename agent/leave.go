@@ -57,6 +57,9 @@ func (a *Agent) removeAll(ctx context.Context) error {
 	if err := a.project.Remove(a.project.Tasks()...); err != nil {
 		return fmt.Errorf("remove the projects' files: %w", err)
 	}
+	if err := a.worker.implicit.RemoveAll(); err != nil {
+		return fmt.Errorf("remove the records of anonymous volumes: %w", err)
+	}
 	if err := os.RemoveAll(a.cleaner.hosts.Dir()); err != nil {
 		return fmt.Errorf("remove the hosts files of containers: %w", err)
 	}

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/agent/internal/implicitstore"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
@@ -51,6 +53,10 @@ type runner struct {
 	stopFirst bool
 	// confirmed is closed when the container may be started. It is nil if the container may be started at once.
 	confirmed <-chan struct{}
+	// beforeRemove returns when the container of an ended task may be removed. It may be nil.
+	beforeRemove func(context.Context)
+	// staleData is set when the leader says that no task may inherit this one's implicit data.
+	staleData atomic.Bool
 	// cannotStop limits the log lines about a container that does not stop.
 	cannotStop logthrottle.Failure
 
@@ -233,7 +239,8 @@ func (r *runner) take(ctx context.Context, s step) bool {
 func retryable(err error) bool {
 	return errors.Is(err, docker.ErrUnavailable) || errors.Is(err, docker.ErrOccupied) ||
 		errors.Is(err, docker.ErrVolumeInUse) || errors.Is(err, blobfetch.ErrUnreachable) ||
-		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) ||
+		errors.Is(err, implicitstore.ErrInUse)
 }
 
 // ensureStopped stops the container of a task whose step has failed with err, because the task will be replaced: an
@@ -390,8 +397,10 @@ func (r *runner) removeContainer(ctx context.Context) bool {
 			r.log.Warn("cannot stop container, removing it", "err", err,
 				"todo", "if this repeats, read the engine's log: 'journalctl -u docker'")
 		}
+	} else if r.beforeRemove != nil {
+		r.beforeRemove(ctx)
 	}
-	return r.retry(ctx, "remove", r.ctl.Remove)
+	return ctx.Err() == nil && r.retry(ctx, "remove", r.ctl.Remove)
 }
 
 // retry repeats op until it succeeds, and returns true. It returns false if ctx ended first.

@@ -47,6 +47,17 @@ func (r *statusReporter) put(st protocol.TaskStatus) {
 	r.wake.Send()
 }
 
+// putImplicitData adds the paths of a task's implicit data to its latest status.
+func (r *statusReporter) putImplicitData(id string, paths []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if st, ok := r.latest[id]; ok {
+		st.ImplicitData = paths
+		r.latest[id], r.unsent[id] = st, true
+		r.wake.Send()
+	}
+}
+
 // putKnown records a status that the leader of the present session knows.
 func (r *statusReporter) putKnown(id string, st swarm.TaskStatus) {
 	r.mu.Lock()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/internal/dataplane"
+	"github.com/miniswarm/miniswarm/agent/internal/implicitstore"
 	"github.com/miniswarm/miniswarm/agent/taskdb"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
@@ -43,6 +44,8 @@ type worker struct {
 	runners sync.WaitGroup
 	// routes is nil on a node without a data plane.
 	routes *dataplane.Syncer
+	// implicit has the data that tasks pass on to the next one of their replica.
+	implicit *implicitstore.Store
 	// drainLimit is the DrainLimit of the last leader's welcome.
 	drainLimit atomic.Int64
 	// informed is closed when the first complete list has been applied.
@@ -115,6 +118,12 @@ func (w *worker) apply(a *protocol.Assignments) {
 			r.drained.Send()
 		}
 	}
+	for _, id := range a.StaleData {
+		if r := w.tasks[id]; r != nil {
+			r.staleData.Store(true)
+			w.cleanup.Send()
+		}
+	}
 	for _, id := range a.RemoveTasks {
 		w.removeLocked(id)
 	}
@@ -164,6 +173,9 @@ func (w *worker) runLocked(saved taskdb.Task) {
 	report := func(t *cluster.Task, st protocol.TaskStatus) {
 		w.withdrawIfFailed(t, st.Status)
 		takeBackEdits(w, t, st.Status)
+		if st.ImplicitData = w.implicitDataOf(t, st.Status); st.ImplicitData != nil {
+			w.cleanup.Send() // another version of the data may be obsolete now
+		}
 		w.reporter.put(st)
 		w.save(r)
 	}
@@ -188,6 +200,7 @@ func (w *worker) runLocked(saved taskdb.Task) {
 			if saved.Readiness != nil {
 				ctl.Readiness.Set(*saved.Readiness)
 			}
+			w.passOnImplicitData(r, ctl, t)
 			r.ctl = ctl
 		}
 		r.stopFirst = cluster.Terminal(st.State)

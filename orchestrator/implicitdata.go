@@ -113,14 +113,23 @@ func reconcileImplicitData(tx *draft, sl *slot) {
 	if !slices.ContainsFunc(sl.tasks, (*cluster.Task).Running) {
 		return
 	}
-	for i, t := range sl.tasks {
+	for _, t := range sl.tasks {
 		staysThere := func(o *cluster.Task) bool { return o.Wanted() && o.NodeID == t.NodeID }
 		if implicitdata.Holds(t) && !slices.ContainsFunc(sl.tasks, staysThere) {
+			markStale(tx, sl, t.NodeID)
+			tx.recordFor(Forget, sl.service, t.ID,
+				"the replica runs on another node, so its data in "+t.Labels[implicitdata.LabelPaths]+" is deleted")
+		}
+	}
+}
+
+// markStale marks all tasks of a slot on a node, because any of them would make the node keep the data.
+func markStale(tx *draft, sl *slot, nodeID string) {
+	for i, t := range sl.tasks {
+		if t.NodeID == nodeID && !implicitdata.Stale(t) {
 			p := tx.patchOf(t)
 			p.task.Labels, p.whole = relabeled(t.Labels, implicitdata.LabelPaths, implicitdata.LabelStale, "true"), true
 			sl.tasks[i] = p.task
-			tx.recordFor(Forget, sl.service, t.ID,
-				"the replica runs on another node, so its data in "+t.Labels[implicitdata.LabelPaths]+" is deleted")
 		}
 	}
 }

@@ -117,6 +117,10 @@ type Controller struct {
 	// may be nil.
 	Readiness *Readiness
 	Problem   func(text string)
+	// BeforeStart is called with a container that is about to start, and SeenStarted once with one that has started,
+	// perhaps before the agent did. Both may be nil.
+	BeforeStart func(context.Context, container.InspectResponse) error
+	SeenStarted func(container.InspectResponse)
 
 	rt   *Runtime
 	task *cluster.Task
@@ -130,6 +134,7 @@ type Controller struct {
 	process    mainProcess
 	// createTimedOut means that the engine may still be working on a request for the container. Only steps use it.
 	createTimedOut bool
+	seenStarted    sync.Once
 
 	mu      sync.Mutex
 	status  swarm.ContainerStatus // guarded by mu
@@ -399,6 +404,11 @@ func (c *Controller) startIfCreated(ctx context.Context) error {
 	if err := c.fillHosts(ctx, have); err != nil {
 		return err
 	}
+	if c.BeforeStart != nil {
+		if err := c.BeforeStart(ctx, have); err != nil {
+			return err
+		}
+	}
 	BringEdits(ctx, c.rt, c.task) // not in Prepare: the task before this one may write until it has stopped
 	return c.start(ctx, have.ID)
 }
@@ -555,6 +565,9 @@ func (c *Controller) inspect(ctx context.Context) (have container.InspectRespons
 	}
 	if have.State.Running {
 		c.noteProcess(have)
+	}
+	if c.SeenStarted != nil && have.State.Status != container.StateCreated {
+		c.seenStarted.Do(func() { c.SeenStarted(have) })
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

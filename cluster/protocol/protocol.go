@@ -176,6 +176,9 @@ type TaskStatus struct {
 	Status swarm.TaskStatus
 	// Details may be nil. Older agents send none, and older leaders ignore them.
 	Details *cluster.StatusDetails `json:",omitempty"`
+	// ImplicitData has the paths of the anonymous volumes and writable files that the next task could take over. Nil
+	// says nothing, while an empty list withdraws an earlier one.
+	ImplicitData []string `json:",omitzero"`
 }
 
 // UnhealthyText is the error of a task whose container has failed its health check. The text is Swarm's.
@@ -243,6 +246,8 @@ type Assignments struct {
 	RemoveNetworks []string           `json:",omitempty"`
 	// Drained has the ids of unhealthy tasks to which no node opens connections any more.
 	Drained []string `json:",omitempty"`
+	// StaleData has the ids of tasks whose implicit data must be deleted, because their replica has moved or is gone.
+	StaleData []string `json:",omitempty"`
 	// Readiness says when tasks count as working, by id. It has those for which that is new or has changed.
 	Readiness map[string]Readiness `json:",omitempty"`
 }

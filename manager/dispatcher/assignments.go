@@ -17,6 +17,7 @@ type sentAssignments struct {
 	node     uint64                     // version index of the node object; 0 before the first message
 	tasks    map[string]swarm.TaskState // desired state by task id
 	drained  map[string]bool            // ids of unhealthy tasks that may stop
+	stale    map[string]bool            // ids of tasks whose implicit data is stale
 	secrets  map[string]uint64          // version index by id
 	configs  map[string]uint64          // version index by id
 	networks map[string]uint64          // version index by id
@@ -26,6 +27,7 @@ func newSentAssignments() *sentAssignments {
 	return &sentAssignments{
 		tasks:    map[string]swarm.TaskState{},
 		drained:  map[string]bool{},
+		stale:    map[string]bool{},
 		secrets:  map[string]uint64{},
 		configs:  map[string]uint64{},
 		networks: map[string]uint64{},
@@ -64,11 +66,15 @@ func (a *sentAssignments) difference(
 			a.drained[t.ID] = true
 			msg.Drained = append(msg.Drained, t.ID)
 		}
+		if !a.stale[t.ID] && hasStaleData(t, snap) {
+			a.stale[t.ID] = true
+			msg.StaleData = append(msg.StaleData, t.ID)
+		}
 		if known && desired == t.DesiredState {
 			continue
 		}
 		send := withoutUnknownSocket(withLogDriver(t, snap.Cluster()), node)
-		send = withOwnVolumes(send, snap.Cluster())
+		send = withImplicitData(withOwnVolumes(send, snap.Cluster()), snap)
 		if shouldStop(t) && isReplica(t) && !drained(t) {
 			if known {
 				continue
@@ -85,6 +91,7 @@ func (a *sentAssignments) difference(
 		if !present[id] {
 			delete(a.tasks, id)
 			delete(a.drained, id)
+			delete(a.stale, id)
 			msg.RemoveTasks = append(msg.RemoveTasks, id)
 		}
 	}
@@ -94,7 +101,7 @@ func (a *sentAssignments) difference(
 	msg.Configs, msg.RemoveConfigs = diffObjects(a.configs, configs, snap.Config)
 	if a.seq > 0 && msg.Node == nil && len(msg.Tasks)+len(msg.RemoveTasks)+len(msg.Networks)+len(msg.RemoveNetworks)+
 		len(msg.Secrets)+len(msg.RemoveSecrets)+len(msg.Configs)+len(msg.RemoveConfigs)+len(msg.Drained)+
-		len(msg.Readiness) == 0 {
+		len(msg.Readiness)+len(msg.StaleData) == 0 {
 		return nil
 	}
 	a.seq++

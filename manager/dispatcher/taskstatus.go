@@ -44,6 +44,9 @@ func (s *session) storeReports(ctx context.Context) error {
 				more = false
 			}
 		}
+		if err := s.storeImplicitData(ctx, batch); err != nil {
+			return err
+		}
 		if err := s.commitReports(ctx, batch); err != nil {
 			return err
 		}

@@ -51,6 +51,10 @@ type Engine interface {
 
 // Tracker keeps a node's report up to date while Run runs. A nil Tracker reports no volumes.
 type Tracker struct {
+	// Written reports whether a mount has implicit data, which earlier tasks may have written. It may be nil, and is
+	// set before the tracker is used.
+	Written func(ctx context.Context, taskID, target string) (written, known bool)
+
 	engine  Engine
 	changed func()
 	// listing is full during a listing and the call of changed. Who waits for it knows that the leader was told.

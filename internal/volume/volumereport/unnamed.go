@@ -7,10 +7,14 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/mount"
 )
 
-// Unnamed is a volume without a name to which a running task has written. It is removed with the task's container.
+// Unnamed is an anonymous volume or a writable uploaded file in which a running task has data.
 type Unnamed struct{ TaskID, Target string }
+
+// IsAnonymousName reports whether the engine has chosen a volume's name.
+func IsAnonymousName(name string) bool { return anonymousName.MatchString(name) }
 
 // unnamed returns those that it finds within the measureLimit, and whether that has ended the search.
 func (t *Tracker) unnamed(ctx context.Context) (found []Unnamed, incomplete bool, err error) {
@@ -29,8 +33,16 @@ func (t *Tracker) unnamed(ctx context.Context) (found []Unnamed, incomplete bool
 	defer cancel()
 	for _, c := range containers {
 		for _, m := range c.Mounts {
-			hasData := func() bool { return hasFileSince(ctx, dirs[m.Name], time.Unix(c.Created, 0)) }
-			if c.Labels[taskLabel] != "" && c.State == container.StateRunning && dirs[m.Name] != "" &&
+			hasData := func() bool {
+				if t.Written != nil {
+					if written, known := t.Written(ctx, c.Labels[taskLabel], m.Destination); known {
+						return written
+					}
+				}
+				return dirs[m.Name] != "" && hasFileSince(ctx, dirs[m.Name], time.Unix(c.Created, 0))
+			}
+			mayBeImplicit := dirs[m.Name] != "" || m.Type == mount.TypeBind && m.RW
+			if c.Labels[taskLabel] != "" && c.State == container.StateRunning && mayBeImplicit &&
 				within(ctx, t.onCall, false, hasData) {
 				found = append(found, Unnamed{c.Labels[taskLabel], m.Destination})
 			}
