@@ -61,7 +61,7 @@ func dependents(snap *cluster.Snapshot, n *cluster.Node) (all []dependent) {
 	return all
 }
 
-// folderOf returns the folder that a service's volume only mounts, "" for other volumes. Such a volume cannot be moved.
+// folderOf returns the host directory behind a service's volume, "" for other volumes. It has no backup or standby copy.
 func folderOf(s *cluster.Service, volume string) string {
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
 		if i := slices.IndexFunc(c.Mounts, func(m mount.Mount) bool { return m.Source == volume }); i >= 0 {
@@ -69,10 +69,6 @@ func folderOf(s *cluster.Service, volume string) string {
 		}
 	}
 	return ""
-}
-
-func staysInFolder(folder string) string {
-	return "the data is in that machine's directory " + folder + ", which miniswarm cannot move"
 }
 
 // howToStart says how a replica comes to run whose volume is on a node that takes no tasks.
@@ -94,15 +90,14 @@ func howToKeep(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
 	if how := HowToGoOn(snap, s, p); how != "" {
 		return how
 	}
-	if folder := folderOf(s, p.Volume); folder != "" {
-		return staysInFolder(folder)
-	}
 	move := "'miniswarm volume move " + p.Volume + " NODE'"
 	switch n, restore := snap.Node(p.Node), fromCopy(snap, p); {
 	case n != nil && n.Status.State == swarm.NodeStateReady:
 		return "to move the data to another node, run " + move
 	case restore != "":
 		return "if the machine is lost, recover from the standby copy with " + restore
+	case folderOf(s, p.Volume) != "":
+		return "to keep the data in " + folderOf(s, p.Volume) + ", start that machine and run " + move
 	}
 	return "there is no standby copy, so to keep the data, start that machine and run " + move +
 		"; if the machine is lost, recover from a backup with " + FromBackup(p.Volume)
@@ -125,7 +120,7 @@ func NodeWarnings(snap *cluster.Snapshot, n *cluster.Node, spec *swarm.NodeSpec)
 		switch constraints := parsed(&d.service.Spec.TaskTemplate); {
 		case spec.Availability == swarm.NodeAvailabilityDrain:
 			text := head + "is drained; " + howToKeep(snap, d.service, d.Place)
-			if n.Status.State == swarm.NodeStateReady && folderOf(d.service, d.Volume) == "" {
+			if n.Status.State == swarm.NodeStateReady {
 				text += ", or drain with --move-volumes"
 			}
 			warnings = append(warnings, text)
@@ -171,12 +166,11 @@ func removalWarnings(snap *cluster.Snapshot, n *cluster.Node) (warnings []string
 			continue
 		}
 		keep := "the data stays on that machine's disk, and 'miniswarm volume move " + d.Volume +
-			" NODE' can move it only while the machine runs in the cluster; to recover from a backup, first run " +
-			FromBackup(d.Volume)
+			" NODE' can move it only while the machine runs in the cluster"
 		if restore := fromCopy(snap, d.Place); restore != "" {
 			keep = "to recover from the standby copy, run " + restore
-		} else if folder := folderOf(d.service, d.Volume); folder != "" {
-			keep = staysInFolder(folder)
+		} else if folderOf(d.service, d.Volume) == "" {
+			keep += "; to recover from a backup, first run " + FromBackup(d.Volume)
 		}
 		warnings = append(warnings, fmt.Sprintf("%s waits for the data of its volume %s; %s; "+
 			"%s, run 'miniswarm service update --force %s' after the removal; "+

@@ -45,8 +45,8 @@ func TestAMoveIsAdvisedOnlyIfItHelps(t *testing.T) {
 		nodes, err := simulate.FindNodes(w.Frame(), "node1")
 		step(err)
 		n, drained := w.Snapshot().Node(nodes[0].ID), &swarm.NodeSpec{Availability: swarm.NodeAvailabilityDrain}
-		expect(volumeplace.NodeWarnings(w.Snapshot(), n, drained), "is drained", options == nil)
-		expect(volumeplace.NodeWarnings(w.Snapshot(), n, nil), "waits for the data", options == nil)
+		expect(volumeplace.NodeWarnings(w.Snapshot(), n, drained), "is drained", true)
+		expect(volumeplace.NodeWarnings(w.Snapshot(), n, nil), "waits for the data", true)
 		w.Fail(nodes[0])
 		step(nil)
 		s = w.Snapshot().Service("db")

@@ -104,12 +104,8 @@ func (d *decision) apart(all []Place) string {
 
 // excluded says that the node with the data does not meet the task's constraints.
 func (d *decision) excluded(p Place) string {
-	advice := d.howToMeet(d.snap.Node(p.Node))
-	if folder := folderOf(d.service, p.Volume); folder != "" {
-		advice = staysInFolder(folder) + "; " + advice
-	} else {
-		advice += fmt.Sprintf(", or move the data to another node with 'miniswarm volume move %s NODE'", p.Volume)
-	}
+	advice := d.howToMeet(d.snap.Node(p.Node)) +
+		fmt.Sprintf(", or move the data to another node with 'miniswarm volume move %s NODE'", p.Volume)
 	// A person may have copied the data by hand, and a move refuses such a target.
 	others := slices.DeleteFunc(d.holders(d.snap, p.Volume), func(id string) bool {
 		n := d.snap.Node(id)

@@ -95,9 +95,6 @@ func predict(snap *cluster.Snapshot, s *cluster.Service) (warnings []string) {
 		case len(left) > 0:
 			along := "to move the data too, " +
 				"run 'miniswarm volume move " + left[0].Volume + " NODE' before such a change; "
-			if folderOf(s, left[0].Volume) != "" {
-				along = ""
-			}
 			text = fmt.Sprintf("leaves the data of volume %s behind, and starts %s; the data stays where it is; %s"+
 				"to return to it, use the constraint node.hostname==%s",
 				placesText(snap, left), with(snap, v), along, nodeName(snap, left[0].Node))
