@@ -51,6 +51,9 @@ func placeOneOff(tx *draft, pc *placer, svc *cluster.Service, t *cluster.Task) {
 	replica := *t
 	replica.Labels = volumeplace.Labels(tx.snap, svc, t, slot)
 	v := tx.volumes.Decide(tx.snap, svc, &replica)
+	if g, isMember := volumeplace.GroupOf(&svc.Spec); isMember && v.Prefer == "" {
+		v.Prefer = volumeplace.TaskNode(tx.snap, plannedTasks(tx, tx.volumes.Members(tx.snap, g.GroupID)))
+	}
 	asJob := &service{id: svc.ID, obj: svc, mode: replicatedJob} // whatever the service's mode, any node may do
 	pc.scheduleOne(asJob, t, v, cmp.Or(v.Prefer, last.NodeID), nil)
 }

@@ -84,7 +84,9 @@ func (c *objectCheck) formGroups(r *http.Request, req *api.CheckRequest) {
 	if req.Placement == nil {
 		return
 	}
-	d := grouping.Deployment{Services: req.Services, StackPlacement: *req.Placement, Restricted: restricted(r)}
+	d := grouping.Deployment{
+		Services: req.Services, StackPlacement: *req.Placement, Removed: req.Remove, Restricted: restricted(r),
+	}
 	result := grouping.Assign(c.snap, d, time.Now())
 	for i, spec := range req.Services {
 		req.Services[i] = grouping.WithLabel(spec, result.Labels[spec.Name])

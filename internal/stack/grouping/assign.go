@@ -24,6 +24,8 @@ type Deployment struct {
 	// Services may have several specs of one name. The last one counts.
 	Services []swarm.ServiceSpec
 	api.StackPlacement
+	// Removed has the ids of the services that the deployment removes.
+	Removed []string
 	// Restricted is set for a deploy key, whose labels must not choose a manager.
 	Restricted bool
 }
@@ -56,50 +58,99 @@ type assigner struct {
 	now        time.Time
 	restricted bool
 	volumes    *volumeplace.Index
-	accounts   *scheduler.Accounts
-	stores     members.Stores
+	// accounts has the groups that were formed, and crowded also the new services that need no group.
+	accounts, crowded *scheduler.Accounts
+	stores            members.Stores
 	// placed has the nodes of the services in the groups that were formed, by service id.
 	placed map[string]string
 	// taken has the names of those groups.
 	taken map[string]bool
 }
 
-// Assign forms the groups of a deployment, and refuses constraints that would start a deployed service empty.
+// maxMounts bounds the comparison of mounts, which comes before any validation of the request.
+const maxMounts = 10_000
+
+// Assign forms the groups of a deployment, and refuses changes that would start a deployed service empty.
 func Assign(snap *cluster.Snapshot, d Deployment, now time.Time) Result {
-	services := servicesOf(snap, d.Services)
-	if !slices.ContainsFunc(services, hasMounts) {
-		return Result{}
-	}
 	a := &assigner{
 		Result: Result{Labels: make(map[string]string)}, snap: snap, now: now, restricted: d.Restricted,
-		volumes: volumeplace.IndexOf(snap), accounts: scheduler.FromSnapshot(snap),
-		stores: members.Find(slices.Values(services)), placed: make(map[string]string), taken: make(map[string]bool),
+		placed: make(map[string]string), taken: make(map[string]bool),
 	}
-	var all []*member
+	services, mounts := servicesOf(snap, d.Services), 0
 	for _, s := range services {
-		if old := snap.Service(s.ID); old != nil {
-			if why := a.volumes.StartsEmpty(snap, old, s); why != "" {
-				a.refuse(s.Spec.Name, "%s", why)
-			}
-		}
-		if MayJoin(&s.Spec) {
-			m := newMember(snap, s, d.Directories[s.Spec.Name])
-			for _, dir := range m.directories {
-				m.locations = append(m.locations, a.locate(m, dir))
-			}
-			all = append(all, m)
-		}
+		mounts += max(len(s.Spec.TaskTemplate.ContainerSpec.Mounts), len(d.Directories[s.Spec.Name]))
 	}
+	if mounts > maxMounts {
+		a.refuse(services[0].Spec.Name, "the stack has more than %d mounts; split it", maxMounts)
+		return a.Result
+	}
+	omitted := omittedMembers(snap, services, d.Removed)
+	if mounts+len(omitted) == 0 {
+		return a.Result
+	}
+	a.volumes = volumeplace.IndexOf(snap)
+	all := a.membersOf(services, d.Directories)
 	if slices.ContainsFunc(a.Problems, func(p api.Problem) bool { return !p.Warning }) {
 		return a.Result
 	}
-	for _, c := range withSocket(byData(all), socketUser(services, d.Generated), a.stores) {
+	for _, m := range omitted {
+		services = append(services, m.Service)
+	}
+	a.stores = members.Find(slices.Values(services))
+	user := socketUser(services, d.Generated)
+	if old := snap.ServiceNamed(user); d.Restricted && old != nil && !volumeplace.InGroup(old) {
+		user = "" // a key cannot change that service, so it would not join
+	}
+	candidates := withSocket(byData(slices.Concat(all, omitted)), user, a.stores)
+	a.openAccounts(services, candidates)
+	for _, c := range candidates {
 		a.form(c)
+	}
+	for _, m := range all {
+		if m.was.Name != "" && a.Labels[m.name()] == "" {
+			a.warn(m, "leaves its %s, and may run apart from the others", m.was)
+		}
 	}
 	return a.Result
 }
 
-func hasMounts(s *cluster.Service) bool { return len(s.Spec.TaskTemplate.ContainerSpec.Mounts) > 0 }
+// membersOf returns the services that may join a group, and checks that none leaves its data behind.
+func (a *assigner) membersOf(services []*cluster.Service, directories map[string][]api.HostDirectory) (all []*member) {
+	for _, s := range services {
+		if old := a.snap.Service(s.ID); old != nil {
+			if why := a.volumes.StartsEmpty(a.snap, old, s); why != "" {
+				a.refuse(s.Spec.Name, "%s", why)
+			}
+		}
+		if MayJoin(&s.Spec) {
+			all = append(all, newMember(a.snap, s, directories[s.Spec.Name]))
+		}
+	}
+	for _, c := range byData(all) {
+		eligible := c.eligible() // a constraint of one service moves all that share its directory
+		for _, m := range c.members {
+			for _, dir := range m.directories {
+				m.locations = append(m.locations, a.locate(m, dir, eligible))
+			}
+		}
+	}
+	return all
+}
+
+// omittedMembers returns the members of the stack's groups that stay deployed although the deployment lacks them, as
+// for an inactive profile.
+func omittedMembers(snap *cluster.Snapshot, services []*cluster.Service, removed []string) (omitted []*member) {
+	if len(services) == 0 {
+		return nil
+	}
+	for s := range snap.Services() {
+		_, isDeployed := slices.BinarySearchFunc(services, s, compareNames)
+		if !isDeployed && stackOf(s) == stackOf(services[0]) && volumeplace.InGroup(s) && !slices.Contains(removed, s.ID) {
+			omitted = append(omitted, deployedMember(snap, s))
+		}
+	}
+	return omitted
+}
 
 // servicesOf returns the services of specs, ordered by name. Those that are deployed have their ids and present groups.
 func servicesOf(snap *cluster.Snapshot, specs []swarm.ServiceSpec) []*cluster.Service {
@@ -138,6 +189,10 @@ func (a *assigner) form(c candidate) {
 		return
 	}
 	node, obstacle := a.place(c)
+	if m := c.members[0]; obstacle != "" && len(c.members) == 1 && m.isPinned() {
+		a.refuse(m.name(), "would start without some of its data: %s", obstacle)
+		return
+	}
 	if obstacle != "" {
 		a.warn(c.members[0], "%s should run on one node, but %s", c, obstacle)
 		for _, part := range c.fallback() {
@@ -157,7 +212,8 @@ func (a *assigner) form(c candidate) {
 			others := slices.DeleteFunc(slices.Clone(s.others), func(id string) bool { return id == node })
 			if len(others) > 0 {
 				a.warn(m, "is pinned to %s on %s, and does not use the files that %s may have there; to choose "+
-					"another node, add the constraint node.hostname==NODE", s.path, a.names([]string{node}), a.names(others))
+					"another node, add node.hostname==NODE to the constraints of the services in its group",
+					s.path, a.names([]string{node}), a.names(others))
 			}
 		}
 	}

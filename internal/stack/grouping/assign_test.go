@@ -21,6 +21,8 @@ func TestFirstDeployment(t *testing.T) {
 		{"a volume=v gib=3 | b volume=v gib=3", "a+b", "a:3 b:3", ""},
 		{"a volume=v | c volume=w | b volume=v gib=4 | d volume=w gib=4", "a+b c+d", "a:1 b:1 c:2 d:2", ""},
 		{"a volume=v | b volume=v gib=4 replicas=3", "", "a:1 b:123", "do not fit on node1, node2, node3"},
+		{"a volume=v gib=1 | x gib=3 replicas=3 | b volume=v gib=3", "a+b", "a:3 b:3 x:123", ""},
+		{"a volume=v gib=1 | b volume=v gib=2 | x gib=3 on=node1", "a+b", "a:2 b:2 x:1", ""},
 		{"a volume=v on=node1 | b volume=v on=node2", "", "a:1 b:2", ""},
 		{"a volume=v | b volume=v replicas=3 max=1", "", "a:1 b:123", ""},
 		{"a volume=v | b volume=v global", "", "a:1 b:123", ""},
@@ -209,4 +211,43 @@ func TestManagersAndKeys(t *testing.T) {
 	w.must(w.Commit(cluster.UpdateOf(&old)))
 	w.says(w.deploy("a volume=v | b volume=v"), "upgrade miniswarm on node1")
 	w.says(w.groups(), "")
+}
+
+// Directories have files on node1 at the first deployment, and also on node2 at the second.
+func TestSecondDeployment(t *testing.T) {
+	for _, c := range []struct{ first, second, says, layout string }{
+		{"db dir=/srv | x volume=w", "db dir=/srv volume=w | x volume=w", "refused", "db:1 x:2"},
+		{"a dir=/srv | b dir=/srv", "a dir=/srv on=node2 | b dir=/srv", "continues with the files", "a:2 b:2"},
+		{"a dir=/srv | proxy socket", "a dir=/srv on=node2 | proxy socket", "proxy: leaves its", "a:2 proxy:1"},
+		{"a volume=v replicas=2 | b volume=v", "a volume=v replicas=3", "", "a:111 b:1"}, // b has a profile
+		{"a gib=2 | proxy socket", "a gib=5 | proxy socket", "no longer fit on node1", "a:-1 proxy:1"},
+		{"a gib=3 order=start-first | p socket", "a gib=3 order=start-first env=2 | p socket", "", "a:3 p:3"},
+	} {
+		t.Run(c.second, func(t *testing.T) {
+			w := newWorld(t)
+			w.filled = "node1"
+			w.deploy(c.first)
+			w.filled = "node1 node2"
+			w.says(w.deploy(c.second), c.says)
+			w.expect(c.layout)
+		})
+	}
+}
+
+func TestUnusedDirectoryPinsNothing(t *testing.T) {
+	w := newWorld(t)
+	w.deploy("a dir=/srv gib=60")
+	w.deploy("a dir=/srv gib=6")
+	w.expect("a:3")
+}
+
+func TestNewGroupMustFitOnANodeThatIsDown(t *testing.T) {
+	for gib, groups := range map[string]string{"1": "a+db+proxy", "6": ""} {
+		w := newWorld(t)
+		w.deploy("db volume=v")
+		w.Fail(w.node("node1"))
+		w.expect("db:-")
+		w.deploy("db volume=v | proxy socket | a gib=" + gib)
+		w.says(w.groups(), groups)
+	}
 }

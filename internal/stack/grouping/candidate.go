@@ -3,6 +3,12 @@ package grouping
 import (
 	"fmt"
 	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+	"github.com/miniswarm/miniswarm/scheduler"
 )
 
 // candidate is a group that may yet fail to be formed.
@@ -23,6 +29,47 @@ func (c candidate) String() string {
 		names = append(names, m.name())
 	}
 	return fmt.Sprintf("%s (%s)", list(names), c.reason)
+}
+
+// eligible returns the nodes that meet the constraints of all members.
+func (c candidate) eligible() []string {
+	nodes := c.members[0].eligible
+	for _, m := range c.members[1:] {
+		nodes = intersect(nodes, m.eligible)
+	}
+	return nodes
+}
+
+func (c candidate) hasDirectories() bool {
+	return slices.ContainsFunc(c.members, func(m *member) bool { return len(m.locations) > 0 })
+}
+
+// howToUnite is the advice for data that is on several nodes.
+func (c candidate) howToUnite() string {
+	const move = "to bring different volumes together, run 'miniswarm volume move VOLUME NODE'; "
+	if c.hasDirectories() {
+		return move + "to unite directories, scale the services to 0, copy the files to one node, and give each " +
+			"service the constraint node.hostname==NODE; then deploy again"
+	}
+	return move + "to keep only one volume of a name, scale its services to 0, save the others with " +
+		"'miniswarm volume export', and run 'miniswarm volume rm --node NODE VOLUME'; then deploy again"
+}
+
+// demand returns the tasks for which the candidate needs room.
+func (c candidate) demand() []scheduler.Group {
+	var services []*cluster.Service
+	for _, m := range c.members {
+		services = append(services, m.Service)
+	}
+	demand := volumeplace.Demand(services)
+	for i, m := range c.members {
+		// Without the group, a start-first update of such a member could use another node.
+		startsFirst := m.Spec.UpdateConfig != nil && m.Spec.UpdateConfig.Order == swarm.UpdateOrderStartFirst
+		if startsFirst && len(m.volumes)+len(m.paths) == 0 {
+			demand[i].N++
+		}
+	}
+	return demand
 }
 
 // isDeployed reports whether all members are in one group already.

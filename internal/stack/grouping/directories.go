@@ -20,17 +20,24 @@ type location struct {
 	others []string
 }
 
-// locate finds a member's data in a directory. It refuses to leave that data behind for an empty directory.
-func (a *assigner) locate(m *member, dir api.HostDirectory) location {
+// locate finds a member's data in a directory. It refuses to leave that data behind for an empty directory. shared
+// has the nodes that suit all services with which it shares data.
+func (a *assigner) locate(m *member, dir api.HostDirectory, shared []string) location {
 	s := location{path: dir.Path, isFixed: dir.Only}
+	eligible := m.eligible
+	isEmpty := slices.Contains(dir.Nodes, m.was.Node) && !slices.Contains(dir.Filled, m.was.Node)
 	switch {
 	case m.old == nil || !volumeplace.Binds(&m.old.Spec.TaskTemplate, dir.Path):
+	case isEmpty && len(lastNodes(a.snap, m.old)) == 0: // it has never started, perhaps because it does not fit there
 	case slices.Contains(m.was.Directories, dir.Path):
 		s.used, s.isFixed = []string{m.was.Node}, true
+		if len(a.volumes.Members(a.snap, m.was.GroupID)) > 1 {
+			eligible, dir.Filled = shared, intersect(dir.Filled, shared)
+		}
 	default:
 		s.used = lastNodes(a.snap, m.old)
 	}
-	hasLeft := len(s.used) == 1 && !slices.Contains(m.eligible, s.used[0])
+	hasLeft := len(s.used) == 1 && !slices.Contains(eligible, s.used[0])
 	switch {
 	case len(s.used) == 0 && len(dir.Filled) > 0:
 		s.choices, s.others = dir.Filled, slices.Concat(dir.Filled, dir.Silent)
@@ -40,6 +47,9 @@ func (a *assigner) locate(m *member, dir api.HostDirectory) location {
 		a.warn(m, "continues with the files in %s on %s; its data on %s stays behind",
 			dir.Path, a.names(dir.Filled), a.names(s.used))
 		s.used = dir.Filled
+	case hasLeft && len(dir.Filled) > 1:
+		a.refuse(m.name(), "cannot use its data in %s on %s any more, and each of %s has files there; choose one with "+
+			"the constraint node.hostname==NODE", dir.Path, a.names(s.used), a.names(dir.Filled))
 	case hasLeft:
 		a.refuse(m.name(), "its data is in %s on %s, which was removed or does not meet the constraints; copy the "+
 			"directory to one node that does; to start without the data, run 'miniswarm service rm %s' first",

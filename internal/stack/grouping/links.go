@@ -5,75 +5,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/service/members"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
-	"github.com/miniswarm/miniswarm/scheduler"
 )
-
-// member is a service of the deployment that may join a group.
-type member struct {
-	*cluster.Service
-	// old is the deployed service, or nil, and was its group.
-	old *cluster.Service
-	was volumeplace.Group
-	// volumes has the names of its local volumes, and paths its data directories, whether volumes or bind mounts.
-	volumes, paths []string
-	directories    []api.HostDirectory
-	// eligible has the nodes that meet its constraints.
-	eligible []string
-	// locations has, for each directory, the nodes from which the member may take it.
-	locations []location
-}
-
-func (m *member) name() string { return m.Spec.Name }
-
-func newMember(snap *cluster.Snapshot, s *cluster.Service, directories []api.HostDirectory) *member {
-	m := &member{Service: s, old: snap.Service(s.ID), directories: directories}
-	if m.old != nil {
-		m.was, _ = volumeplace.GroupOf(&m.old.Spec)
-	}
-	for _, mnt := range s.Spec.TaskTemplate.ContainerSpec.Mounts {
-		if dir := cluster.CreatedFolder(mnt); dir != "" {
-			m.paths = append(m.paths, dir)
-		} else if volumeplace.IsLocal(mnt) && !volumeplace.HasNameTemplate(mnt) {
-			m.volumes = append(m.volumes, mnt.Source)
-		}
-	}
-	for _, dir := range directories {
-		m.paths = append(m.paths, dir.Path)
-	}
-	constraints, _ := scheduler.ParseConstraints(placementOf(&s.Spec).Constraints) // validation reports an error
-	for n := range snap.Nodes() {
-		if !slices.ContainsFunc(constraints, func(c scheduler.Constraint) bool { return !c.Matches(n) }) {
-			m.eligible = append(m.eligible, n.ID)
-		}
-	}
-	return m
-}
-
-func placementOf(spec *swarm.ServiceSpec) swarm.Placement {
-	if p := spec.TaskTemplate.Placement; p != nil {
-		return *p
-	}
-	return swarm.Placement{}
-}
-
-// MayJoin reports whether a service of a deployment can be a member of a group.
-func MayJoin(spec *swarm.ServiceSpec) bool {
-	isHost := func(n swarm.NetworkAttachmentConfig) bool { return n.Target == network.NetworkHost }
-	portsCollide := volumeplace.Concurrency(spec) > 1 && slices.ContainsFunc(spec.TaskTemplate.Networks, isHost)
-	return !volumeplace.OptsOut(spec) && !portsCollide
-}
-
-// isIndivisible reports whether the member's replicas are on one node with or without a group.
-func (m *member) isIndivisible() bool {
-	return volumeplace.Concurrency(&m.Spec) <= 1 || slices.ContainsFunc(m.locations, func(s location) bool { return s.isFixed })
-}
 
 // sharedData names a volume or a directory that both members mount, "" if there is none.
 func sharedData(a, b *member) string {
@@ -84,7 +21,8 @@ func sharedData(a, b *member) string {
 	}
 	for _, x := range a.paths {
 		for _, y := range b.paths {
-			if outer, inner := min(x, y), max(x, y); strings.HasPrefix(inner+"/", outer+"/") {
+			outer, inner := min(x, y), max(x, y)
+			if rest, ok := strings.CutPrefix(inner, outer); ok && (rest == "" || rest[0] == '/') {
 				return "directory " + outer
 			}
 		}
@@ -97,7 +35,8 @@ func byData(members []*member) (candidates []candidate) {
 	for rest := slices.Clone(members); len(rest) > 0; {
 		c, eligible := candidate{members: []*member{rest[0]}}, rest[0].eligible
 		rest = rest[1:]
-		for i := 0; i < len(c.members); i++ {
+		hasData := len(c.members[0].volumes)+len(c.members[0].paths) > 0
+		for i := 0; hasData && i < len(c.members); i++ {
 			rest = slices.DeleteFunc(rest, func(other *member) bool {
 				data := sharedData(c.members[i], other)
 				if data == "" || len(intersect(eligible, other.eligible)) == 0 {

@@ -10,26 +10,43 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/service/members"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// howToUnite is the advice for a group whose data is on several nodes.
-const howToUnite = "each replica keeps its own data; to bring different volumes together, run 'miniswarm volume move " +
-	"VOLUME NODE'; to keep only one volume of a name, save the others with 'miniswarm volume export', scale their " +
-	"services to 0 and run 'miniswarm volume rm --node NODE VOLUME'; then deploy again"
+// openAccounts prepares the booking of groups. The services in no group are placed in between, as depends_on has it.
+func (a *assigner) openAccounts(services []*cluster.Service, candidates []candidate) {
+	grouped := make(map[string]bool)
+	for _, c := range candidates {
+		for _, m := range c.members {
+			grouped[m.ID] = c.reason != ""
+		}
+	}
+	a.accounts, a.crowded = scheduler.FromSnapshot(a.snap), scheduler.FromSnapshot(a.snap)
+	budget := maxForecastTasks
+	for _, g := range volumeplace.Demand(services) {
+		if id := g.Task.ServiceID; !grouped[id] && a.snap.Service(id) == nil && g.N <= budget {
+			a.crowded.Place(g, a.now)
+			budget -= g.N
+		}
+	}
+}
+
+// maxForecastTasks bounds the work for replica counts that have not been validated.
+const maxForecastTasks = 100_000
 
 // place returns the node for a candidate, or why it cannot be formed. The node is "" if the planner is to choose.
 func (a *assigner) place(c candidate) (node, obstacle string) {
 	nodes, where := dataOf(a.snap, a.volumes, c)
-	hasDirectories := slices.ContainsFunc(c.members, func(m *member) bool { return len(m.locations) > 0 })
 	if len(nodes) > 1 {
-		if c.isDeployed() && !hasDirectories {
+		if c.isDeployed() && !c.hasDirectories() {
 			return "", ""
 		}
-		return "", "the data is on several nodes (" + where + "), so " + howToUnite
+		return "", "the data is on several nodes (" + where + "), and stays there; " + c.howToUnite()
 	}
 	tasks := tasksOf(a.snap, c)
 	switch running := volumeplace.TaskNode(a.snap, tasks); {
 	case len(nodes) == 1:
+		defer a.assumeAvailable(nodes[0])() // the replicas wait for their data
 	case running != "" && len(c.withDirectories([]string{running})) > 0:
 		nodes = []string{running}
 	default:
@@ -41,10 +58,14 @@ func (a *assigner) place(c candidate) (node, obstacle string) {
 	if node := a.book(c, tasks, nodes); node != "" {
 		return node, ""
 	}
-	// Such replicas wait for the node, because elsewhere they would start without their data.
-	isUnavailable := len(nodes) == 1 && !acceptsTasks(a.snap.Node(nodes[0]))
-	isIndivisible := len(c.members) == 1 && c.members[0].isIndivisible()
-	if c.isDeployed() || isUnavailable || isIndivisible {
+	n := a.snap.Node(nodes[0])
+	isUnknown := len(nodes) == 1 && (n == nil || n.EngineGone())
+	switch {
+	case isUnknown, len(c.members) == 1 && c.members[0].isIndivisible():
+		return nodes[0], ""
+	case c.isDeployed():
+		a.warn(c.members[0], "%s no longer fit on %s, so replicas may wait; make room, move the group by draining its "+
+			"node, or take a service out with the label %s=false", c, a.names(nodes), cluster.LabelStayWithVolumes)
 		return nodes[0], ""
 	}
 	return "", "together they do not fit on " + a.names(nodes) + ", so they are placed separately, and may not see each " +
@@ -78,9 +99,16 @@ func tasksOf(snap *cluster.Snapshot, c candidate) (tasks []*cluster.Task) {
 	return tasks
 }
 
-func acceptsTasks(n *cluster.Node) bool {
-	return n != nil && n.Status.State == swarm.NodeStateReady && !n.EngineGone() &&
-		n.Spec.Availability == swarm.NodeAvailabilityActive
+// assumeAvailable lets a node accept tasks until undo is called.
+func (a *assigner) assumeAvailable(id string) (undo func()) {
+	n := a.snap.Node(id)
+	if n == nil {
+		return func() {}
+	}
+	available := *n
+	available.Status.State, available.Spec.Availability = swarm.NodeStateReady, swarm.NodeAvailabilityActive
+	a.accounts.SetNode(&available)
+	return func() { a.accounts.SetNode(n) }
 }
 
 // book reserves the first of the nodes on which the candidate fits in place of its present tasks, and returns it.
@@ -88,13 +116,12 @@ func (a *assigner) book(c candidate, tasks []*cluster.Task, nodes []string) stri
 	for _, t := range tasks {
 		a.accounts.SetTask(t, nil)
 	}
-	var services []*cluster.Service
-	for _, m := range c.members {
-		services = append(services, m.Service)
-	}
-	demand := volumeplace.Demand(services)
+	demand := c.demand()
 	for _, node := range nodes {
 		if a.accounts.BookTogether(demand, node) {
+			if len(tasks) == 0 {
+				a.crowded.BookTogether(demand, node)
+			}
 			return node
 		}
 	}
@@ -104,13 +131,17 @@ func (a *assigner) book(c candidate, tasks []*cluster.Task, nodes []string) stri
 	return ""
 }
 
-// ranking returns all nodes in the scheduler's order, but those with other members of a replicated store last.
+// ranking returns the nodes in the scheduler's order. Those whose room other services need come later, and those with
+// other members of a replicated store last.
 func (a *assigner) ranking(c candidate) (nodes []string) {
-	penalty := make(map[string]int)
-	for _, row := range a.accounts.Explain(volumeplace.Sample(c.members[0].Service, 1), a.now).Table {
-		if nodes = append(nodes, row.NodeID); a.isForbidden(row.NodeID) {
+	penalty, demand := make(map[string]int), c.demand()
+	for _, row := range a.accounts.Explain(demand[0].Task, a.now).Table {
+		if nodes = append(nodes, row.NodeID); !a.crowded.FitTogether(demand, row.NodeID) {
 			penalty[row.NodeID]++
 		}
+	}
+	if allowed := slices.DeleteFunc(intersect(nodes, c.eligible()), a.isForbidden); len(allowed) > 0 {
+		nodes = allowed
 	}
 	for _, m := range c.members {
 		for _, other := range a.stores[m.ID] {

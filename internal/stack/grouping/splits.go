@@ -39,16 +39,9 @@ func deployedCandidates(snap *cluster.Snapshot, services []*cluster.Service) []c
 	slices.SortFunc(services, compareNames)
 	var all []*member
 	for _, s := range services {
-		if !MayJoin(&s.Spec) {
-			continue
+		if MayJoin(&s.Spec) {
+			all = append(all, deployedMember(snap, s))
 		}
-		m := newMember(snap, s, nil)
-		for _, dir := range m.was.Directories {
-			if volumeplace.Binds(&s.Spec.TaskTemplate, dir) {
-				m.paths, m.locations = append(m.paths, dir), append(m.locations, location{path: dir, used: []string{m.was.Node}})
-			}
-		}
-		all = append(all, m)
 	}
 	return withSocket(byData(all), socketUser(services, nil), members.Find(slices.Values(services)))
 }
@@ -62,7 +55,7 @@ func check(snap *cluster.Snapshot, ix *volumeplace.Index, c candidate) (_ Split,
 	if len(nodes) > 1 {
 		return Split{
 			fmt.Sprintf("%s should run on one node, but the data is on several: %s", c, where),
-			"For now, " + howToUnite + optOut,
+			"Each replica has its own data; " + c.howToUnite() + optOut,
 		}, true
 	}
 	nodes = append(nodes, volumeplace.TaskNode(snap, tasksOf(snap, c)))

@@ -109,8 +109,9 @@ func Binds(spec *swarm.TaskSpec, source string) bool {
 // not take the data back to where it was. Only a spec with other directories returns to its own group.
 func GroupAfterRollback(earlier, present map[string]string) map[string]string {
 	then, now := ParseGroup(earlier), ParseGroup(present)
-	isElsewhere := func(dir string) bool { return !slices.Contains(now.Directories, dir) }
-	if now.Name == "" || slices.ContainsFunc(then.Directories, isElsewhere) {
+	isInUse := func(dir string) bool { return slices.Contains(now.Directories, dir) }
+	hadOtherData := then.IsPinned() && !slices.ContainsFunc(then.Directories, isInUse)
+	if now.Name == "" || hadOtherData {
 		return earlier
 	}
 	labels := map[string]string{}

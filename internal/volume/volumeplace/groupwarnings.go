@@ -19,8 +19,8 @@ func PinnedTo(snap *cluster.Snapshot, node string) (sentences []string) {
 	}
 	for _, directories := range slices.Sorted(maps.Keys(members)) {
 		sentences = append(sentences, fmt.Sprintf("%s can run only on %s, because of the data in %s, which miniswarm "+
-			"did not create and cannot move; stop the writers, copy it to another node, and deploy with the "+
-			"constraint node.hostname==NODE", list(members[directories]), nodeName(snap, node), directories))
+			"did not create and cannot move; scale to 0, copy it to another node, and deploy with the constraint "+
+			"node.hostname==NODE on each service", list(members[directories]), nodeName(snap, node), directories))
 	}
 	return sentences
 }

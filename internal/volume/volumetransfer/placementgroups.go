@@ -30,7 +30,7 @@ func moversOn(snap *cluster.Snapshot, node string) []user {
 				u.volumes, u.ofGroup = append(u.volumes, name), append(u.ofGroup, name)
 			}
 		}
-		if g.IsPinned() && g.Node == node {
+		if g.IsPinned() && g.Node == node && u.active { // at 0 replicas, a person can copy the directory
 			u.pinnedBy = g.Directories[0]
 		}
 	}

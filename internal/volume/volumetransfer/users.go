@@ -154,7 +154,8 @@ func misfit(
 			t.Spec.Resources = nil // the node may have room when the task is due
 		}
 		if u.pinnedBy != "" {
-			return u.name(), "its placement group stays with the directory " + u.pinnedBy + ", which miniswarm cannot move"
+			return u.name(), "its placement group stays with the directory " + u.pinnedBy +
+				", which miniswarm cannot move (to copy it yourself, first scale the group's services to 0)"
 		}
 		there := append(volumesOf(snap, &t, node), u.ofGroup...)
 		if slices.ContainsFunc(u.volumes, func(name string) bool { return !slices.Contains(there, name) }) {
