@@ -2,10 +2,12 @@ package orchestrator
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -96,6 +98,10 @@ func plannedTasks(tx *draft, services []*cluster.Service) (tasks []*cluster.Task
 
 // joinGroup completes the destination of a member that no data has given a node.
 func joinGroup(tx *draft, s *service, t *cluster.Task, v volumeplace.Destination) volumeplace.Destination {
+	if holder := holderWithoutEngine(tx, s); holder != nil && tx.now.Before(graceEnd(tx, t, holder)) {
+		return volumeplace.Destination{Wait: fmt.Sprintf("waiting up to %s for the Docker Engine of node %s, which has "+
+			"data of its placement group", implicitDataGrace, hostname(tx.nodes[holder.NodeID]))}
+	}
 	node, isKnown := tx.groupNodes[s.group.GroupID]
 	if !isKnown {
 		if tx.groupNodes == nil {
@@ -112,6 +118,36 @@ func joinGroup(tx *draft, s *service, t *cluster.Task, v volumeplace.Destination
 	tx.accounts.Unbook(alone.Placements)
 	return volumeplace.Destination{
 		Wait: cmp.Or(alone.Explanation, statuscode.NoSuitableNode.Text()+" for all of its "+s.group.String()),
+	}
+}
+
+// holderWithoutEngine returns a task of the group of s that has implicit data on a node whose engine may only be
+// restarting. It returns nil if there is none, or if the group has already failed over.
+func holderWithoutEngine(tx *draft, s *service) *cluster.Task {
+	if tx.groupNodes[s.group.GroupID] != "" {
+		return nil
+	}
+	tasks := plannedTasks(tx, tx.volumes.Members(tx.snap, s.group.GroupID))
+	i := slices.IndexFunc(tasks, func(t *cluster.Task) bool {
+		return implicitdata.Holds(t) && tx.nodes[t.NodeID].keepsTasks() && tx.nodes[t.NodeID].obj.EngineGone()
+	})
+	if i < 0 || volumeplace.TaskNode(tx.snap, tasks) != "" {
+		return nil
+	}
+	return tasks[i]
+}
+
+// endWaitForEngine makes a member stop waiting for the node of holderWithoutEngine in time.
+func endWaitForEngine(tx *draft, sl *slot) {
+	i := slices.IndexFunc(sl.tasks, unassigned)
+	if i < 0 || !sl.inGroup() {
+		return
+	}
+	if holder := holderWithoutEngine(tx, sl.service); holder != nil {
+		if end := graceEnd(tx, sl.tasks[i], holder); tx.now.Before(end) {
+			sl.wakeAt(end)
+		}
+		tx.retryPending(sl.service)
 	}
 }
 

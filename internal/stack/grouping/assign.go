@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/service/members"
+	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -203,18 +204,28 @@ func (a *assigner) form(c candidate) {
 	g := a.groupOf(c, node)
 	a.taken[g.Name] = true
 	for _, m := range c.members {
-		a.Labels[m.name()], a.placed[m.ID] = g.Label(), node
-		if why := apart(a.snap, m.ID, node); why != "" && len(m.volumes)+len(m.paths) == 0 {
-			a.warn(m, "%s; it joins its %s at its next update or restart, without its anonymous volumes; "+
-				"to move it now, run 'miniswarm service update --force %s'", why, g, m.name())
+		a.join(m, g, node)
+	}
+}
+
+// join makes a service a member of a group on a node, unless that would cost it implicit data.
+func (a *assigner) join(m *member, g volumeplace.Group, node string) {
+	if why := apart(a.snap, m.ID, node); why != "" && len(m.volumes)+len(m.paths) == 0 {
+		if m.was.Name == "" && slices.ContainsFunc(slices.Collect(a.snap.TasksOfService(m.ID)), implicitdata.Holds) {
+			a.warn(m, "%s, and stays there with its anonymous volumes and writable files; to join its %s without "+
+				"them, run 'miniswarm service rm %s' and deploy again", why, g, m.name())
+			return
 		}
-		for _, s := range m.locations {
-			others := slices.DeleteFunc(slices.Clone(s.others), func(id string) bool { return id == node })
-			if len(others) > 0 {
-				a.warn(m, "is pinned to %s on %s, and does not use the files that %s may have there; to choose "+
-					"another node, add node.hostname==NODE to the constraints of the services in its group",
-					s.path, a.names([]string{node}), a.names(others))
-			}
+		a.warn(m, "%s; it joins its %s at its next update or restart; "+
+			"to move it now, run 'miniswarm service update --force %s'", why, g, m.name())
+	}
+	a.Labels[m.name()], a.placed[m.ID] = g.Label(), node
+	for _, l := range m.locations {
+		others := slices.DeleteFunc(slices.Clone(l.others), func(id string) bool { return id == node })
+		if len(others) > 0 {
+			a.warn(m, "is pinned to %s on %s, and does not use the files that %s may have there; to choose "+
+				"another node, add node.hostname==NODE to the constraints of the services in its group",
+				l.path, a.names([]string{node}), a.names(others))
 		}
 	}
 }

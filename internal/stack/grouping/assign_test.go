@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
+	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -249,5 +251,43 @@ func TestNewGroupMustFitOnANodeThatIsDown(t *testing.T) {
 		w.expect("db:-")
 		w.deploy("db volume=v | proxy socket | a gib=" + gib)
 		w.says(w.groups(), groups)
+	}
+}
+
+func (w *world) giveImplicitData(service string) {
+	for t := range w.Snapshot().TasksOfService(w.Snapshot().ServiceNamed(service).ID) {
+		holder := *t
+		holder.Labels = map[string]string{implicitdata.LabelPaths: "/data"}
+		w.must(w.Commit(cluster.UpdateOf(&holder)))
+	}
+}
+
+func TestJoiningAbandonsNoImplicitData(t *testing.T) {
+	w := newWorld(t)
+	w.deploy("a | cache")
+	w.giveImplicitData("cache")
+	w.says(w.deploy("a | cache env=2 | proxy socket"), "miniswarm service rm cache")
+	w.expect("a:1 cache:2 proxy:1")
+}
+
+func TestGroupWithImplicitDataAwaitsAnEngineRestart(t *testing.T) {
+	for returns, layout := range map[bool]string{true: "a:1 cache:1 proxy:1", false: "a:2 cache:2 proxy:2"} {
+		w := newWorld(t)
+		setMessage := func(message string) {
+			n := *w.node("node1")
+			n.Status.Message = message
+			w.must(w.Commit(cluster.UpdateOf(&n)))
+		}
+		w.deploy("a | cache | proxy socket")
+		w.giveImplicitData("cache")
+		setMessage(cluster.EngineGoneMessage)
+		ended := swarm.TaskStatus{State: swarm.TaskStateFailed, Err: cluster.EndedWithEngineText, Timestamp: w.Now()}
+		for task := range w.Snapshot().Tasks() {
+			w.must(w.Commit(cluster.PatchTask(task.ID, cluster.TaskPatch{Status: &ended, AppliedAt: w.Now()})))
+		}
+		if w.run(10 * time.Second); returns {
+			setMessage("")
+		}
+		w.expect(layout)
 	}
 }
