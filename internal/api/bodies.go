@@ -97,4 +97,8 @@ type Verdicts struct {
 }
 
 // NodeWarningsAnswer says which replicas a change of a node parts from their volumes, and how to keep the data.
-type NodeWarningsAnswer struct{ Warnings []string }
+type NodeWarningsAnswer struct {
+	Warnings []string
+	// Losses name the implicit data that a drain loses. The query "losses" asks for them instead.
+	Losses []string `json:",omitempty"`
+}

@@ -2,17 +2,21 @@ package engineapi
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
+	"strings"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 )
 
-// anonymousData answers with the paths at which a service has data in anonymous volumes.
+// anonymousData answers with the paths at which a service has data in anonymous volumes or writable files.
 func anonymousData(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, svc, err := readObject[*cluster.Service](r.Context(), c, cluster.KindService, r.PathValue("id"))
 	if err != nil {
@@ -44,6 +48,11 @@ func anonymousData(c Manager, w http.ResponseWriter, r *http.Request) error {
 			}
 		}
 	}
+	if len(nodes) == 0 && implicitdata.Kept(snap, svc) { // as in a crash loop
+		for t := range snap.TasksOfService(svc.ID) {
+			paths = append(paths, implicitdata.Paths(t)...)
+		}
+	}
 	slices.Sort(paths)
 	return reply(w, http.StatusOK, slices.Compact(paths))
 }
@@ -57,4 +66,36 @@ func nodesRunning(snap *cluster.Snapshot, svc *cluster.Service) (ids []string) {
 	}
 	slices.Sort(ids)
 	return slices.Compact(ids)
+}
+
+// drainLosses names the implicit data that the replicas of a node lose by moving. If the node cannot say which mounts
+// have been written to, it names them all.
+func drainLosses(ctx context.Context, c Manager, snap *cluster.Snapshot, n *cluster.Node) (losses []string) {
+	ctx, cancel := context.WithTimeout(ctx, volumereport.AskLimit)
+	defer cancel()
+	ask := sync.OnceValues(func() (*volumereport.Answer, error) {
+		return volumereport.Ask(ctx, c.Dial, n.ID, volumereport.Question{Unnamed: true})
+	})
+	for t := range snap.TasksOfNode(n.ID) {
+		svc := snap.Service(t.ServiceID)
+		if !implicitdata.Kept(snap, svc) || svc.Spec.Mode.Global != nil {
+			continue
+		}
+		paths := implicitdata.Paths(t)
+		switch {
+		case t.Running():
+			if answer, err := ask(); err == nil && !answer.Incomplete {
+				paths = answer.TargetsOf(t.ID)
+			}
+		case slices.ContainsFunc(slices.Collect(snap.TasksOfSlot(svc.ID, t.Slot)), (*cluster.Task).Running):
+			continue
+		}
+		if len(paths) > 0 {
+			losses = append(losses, fmt.Sprintf("%s.%d loses its data in %s when it runs on another node, because "+
+				"anonymous volumes and writable files do not move; save it first with 'miniswarm service cp', and use "+
+				"a named volume", svc.Spec.Name, t.Slot, strings.Join(paths, ", ")))
+		}
+	}
+	slices.Sort(losses)
+	return slices.Compact(losses)
 }

@@ -14,6 +14,10 @@ func nodeWarnings(c Manager, w http.ResponseWriter, r *http.Request, req api.Pla
 	if err != nil {
 		return err
 	}
+	if r.URL.Query().Has("losses") {
+		losses := drainLosses(r.Context(), c, snap, n)
+		return reply(w, http.StatusOK, api.NodeWarningsAnswer{Warnings: []string{}, Losses: losses})
+	}
 	warnings := append([]string{}, volumeplace.NodeWarnings(snap, n, req.Spec)...) // a list in JSON
 	return reply(w, http.StatusOK, api.NodeWarningsAnswer{Warnings: warnings})
 }

@@ -2,8 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -53,8 +51,7 @@ func TestProjectFilesTravel(t *testing.T) {
 		return c.miniswarm(t, "vm1", append(strings.Fields("service exec project_web.1 /witness file"), paths...)...)
 	}
 
-	expect(deploy(), "./html is uploaded", "./data becomes volume project_data-", "-made is created", "is on vm3",
-		"/data/cache is an anonymous volume")
+	expect(deploy(), "./html is uploaded", "./data becomes volume project_data-", "-made is created", "is on vm3")
 	web := c.waitRunning(t, "project_web", 1)
 	expect(c.waitRunning(t, "project_keeper", 1)[0].host, "vm3")
 	sh(web[0].host, "echo written >"+dir+"-made/note")
@@ -119,54 +116,4 @@ func TestFailedEditIsTakenBack(t *testing.T) {
 		t.Fatalf("the update succeeds:\n%s", out)
 	}
 	c.untilPrinted(t, "service exec edit_web.1 /witness file /app/page", "good")
-}
-
-// A path whose data ends with the replica is named for images from a registry, and for those that the cluster keeps.
-func TestVolumesWithoutANameAreNamed(t *testing.T) {
-	c := sharedCluster(t)
-	dir := filepath.Dir(writeFile(t, "Dockerfile", "FROM "+c.witness+":1\nVOLUME /var/lib/db /empty /kept\n"))
-	image, err := c.BuildImage(t.Context(), "vm1", dir, "volumes:1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	onEngine := func(args ...string) {
-		t.Helper()
-		if out, err := c.Output(t.Context(), "vm1", append([]string{"docker"}, args...)...); err != nil {
-			t.Fatal(out, err)
-		}
-	}
-	onEngine("tag", image, "volumes:pushed")
-	c.miniswarm(t, "vm1", "image", "push", "volumes:pushed")
-	defer c.miniswarm(t, "vm1", "image", "rm", "volumes:pushed")
-	onEngine("rmi", image, "volumes:pushed")
-	deploy := func(image string, flags ...string) string {
-		file := writeFile(t, "compose.yml", `services:
-  db: {image: "`+image+`", volumes: [{type: tmpfs, target: /kept}], deploy: {update_config: {monitor: 1ms}}}
-`)
-		out := c.printed(t, append([]string{"stack", "deploy", "-c", file, "unnamed"}, flags...)...)
-		if strings.Contains(out, "/kept is") {
-			t.Errorf("a path with a mount is named:\n%s", out)
-		}
-		return out
-	}
-	const advice = `write "- db-var-lib-db:/var/lib/db" in the service's volumes`
-	expectParts(t, deploy("volumes:pushed", "--dry-run"), advice)
-	expectParts(t, deploy(image, "--dry-run"), "No node has "+image)
-	expectParts(t, deploy(image), advice)
-	expectNone(t, deploy(image, "--dry-run"), "anonymous volume")
-	oneMounted := writeFile(t, "compose.yml", `{services: {db: {image: "`+image+`", volumes: ["db:/var/lib/db"]}},
-  volumes: {db: {}}}`)
-	expectNone(t, c.printed(t, "stack", "deploy", "--dry-run", "-c", oneMounted, "mounted"), "anonymous volume")
-
-	c.miniswarm(t, "vm1", "service", "cp", writeFile(t, "rows", "1"), "unnamed_db.1:/var/lib/db/rows")
-	out := deploy(image, "--dry-run")
-	expectParts(t, out, advice, "save the data first")
-	expectNone(t, out, "/empty is")
-	d, err := c.doctor(t, "vm1")
-	found := slices.DeleteFunc(d.findings("cluster"), func(f finding) bool {
-		return !strings.Contains(f.Says, "anonymous volume")
-	})
-	if err != nil || len(found) != 1 || !strings.Contains(found[0].Says, "unnamed_db has data at /var/lib/db") {
-		t.Errorf("doctor finds %+v, %v", found, err)
-	}
 }

@@ -73,6 +73,13 @@ func SetContent(
 	return call[api.ContentAnswer](ctx, cl, route.Method(), route.Path(name), req, "new content")
 }
 
+// DrainLosses says which replicas lose anonymous volumes or writable files if a node is drained.
+func DrainLosses(ctx context.Context, cl client.APIClient, node string) ([]string, error) {
+	answer, err := call[api.NodeWarningsAnswer](ctx, cl, api.NodeWarnings.Method(), api.NodeWarnings.Path()+"?losses=1",
+		api.PlannedNode{ID: node}, "")
+	return answer.Losses, err
+}
+
 // NodeWarnings says which replicas a change of a node parts from their volumes.
 func NodeWarnings(ctx context.Context, cl client.APIClient, node api.PlannedNode) ([]string, error) {
 	answer, err := call[api.NodeWarningsAnswer](ctx, cl, api.NodeWarnings.Method(), api.NodeWarnings.Path(), node, "")

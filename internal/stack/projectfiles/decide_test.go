@@ -154,7 +154,7 @@ func TestFirstDeployment(t *testing.T) {
 		{"./html:ro", "/p/html=all", "always", "sent:v1", ""},
 		{"./html:ro /p/a.conf:ro ../shared:ro", "", "", "sent:v1 sent:v1 sent:v1", "../shared is uploaded"},
 		{"./html:ro", "/p/html=vm1", "silent", "sent:v1", ""},
-		{"./a.conf", "", "", "sent:v1", "are lost when the task"},
+		{"./a.conf", "", "", "sent:v1", "keeps its own writes"},
 		{"./none:ro", "", "", "sent:v1", "empty directory"},
 		{"./empty:ro", "/p/empty=vm1", "", "bind", ""},
 		{"/shared:ro /home/.gitconfig ./none.yml /dev/dri", "", "", "bind bind bind bind", ""},

@@ -89,7 +89,7 @@ func (p *Plan) outcome(d decision) string {
 	case d.fate == sent && d.local.Kind == Missing:
 		return "does not exist, so the service gets an empty directory"
 	case d.fate == sent && !d.ReadOnly:
-		return "is uploaded (" + size + "); a task's writes to it are lost when the task exits"
+		return "is uploaded (" + size + "); each replica keeps its own writes to it, except in a failover"
 	case d.fate == sent:
 		return "is uploaded (" + size + ")"
 	case d.fate == created && d.exists:

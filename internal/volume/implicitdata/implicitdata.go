@@ -7,6 +7,8 @@
 package implicitdata
 
 import (
+	"strings"
+
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -14,9 +16,12 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// Feature is needed of the leader and of the replica's node. Otherwise a new task starts without the data.
+var Feature = cluster.Feature{Level: 6, Name: "keeping anonymous volumes"}
+
 // Labels of a task.
 const (
-	// LabelPaths lists, for people, the paths at which the task may have implicit data.
+	// LabelPaths lists, separated by ", ", the paths at which the task may have implicit data.
 	LabelPaths = "miniswarm.implicit-data"
 	// LabelStale replaces LabelPaths when the replica has run on another node.
 	LabelStale = "miniswarm.implicit-data-stale"
@@ -55,4 +60,12 @@ func Holds(t *cluster.Task) bool { return t.Labels[LabelPaths] != "" && t.NodeID
 // Stale reports whether the task's replica has moved or was removed, so that no task may inherit its data.
 func Stale(t *cluster.Task) bool {
 	return t.Labels[LabelStale] != "" || t.DesiredState == swarm.TaskStateRemove
+}
+
+// Paths returns where the task may have data that the replica still needs.
+func Paths(t *cluster.Task) []string {
+	if !Holds(t) {
+		return nil
+	}
+	return strings.Split(t.Labels[LabelPaths], ", ")
 }

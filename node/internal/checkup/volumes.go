@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
@@ -221,10 +222,18 @@ func UnnamedVolumes(snap *cluster.Snapshot, unnamed []volumereport.Unnamed) (fou
 			!settings.StayWithVolumes.Bool(s.Spec.Labels) {
 			continue
 		}
-		cure := fmt.Sprintf("Save it with 'miniswarm service cp %s:%s DIR', mount a named volume at that path, "+
+		cure := fmt.Sprintf("Save it with 'miniswarm service cp %s:%s DIR', mount a named volume for it, "+
 			"and copy it back. If the data is disposable, mount a tmpfs there.", s.Spec.Name, v.Target)
+		when := "is replaced"
+		n := snap.Node(t.NodeID)
+		if n != nil && n.FeatureLevel() >= implicitdata.Feature.Level && implicitdata.Kept(snap, s) {
+			when = "moves to another node"
+			if s.Spec.Mode.Global != nil {
+				when = "is removed"
+			}
+		}
 		byName[s.Spec.Name+" "+v.Target] = doctor.Bad(volumesCheck, cure, "service %s has data at %s in an anonymous "+
-			"volume; the data is lost when the replica is replaced", s.Spec.Name, v.Target)
+			"volume or a writable file; it has no backup, and is lost when the replica %s", s.Spec.Name, v.Target, when)
 	}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		found = append(found, byName[name])

@@ -208,9 +208,9 @@ func (d *deployment) run(ctx context.Context, dry bool) (err error) {
 		return NotBegun{err}
 	}
 	noteTraefikLabels(ctx, d)
-	unnamed := warnOfUnnamedVolumes(ctx, d, dry)
+	warnOfImplicitData(ctx, d)
 	defer func() {
-		if unnamed.afterRollout(ctx); err == nil && !dry && !d.detach && !d.quiet {
+		if err == nil && !dry && !d.detach && !d.quiet {
 			d.release.printSuccess(ctx)
 		}
 	}()

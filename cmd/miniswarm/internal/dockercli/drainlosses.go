@@ -1,0 +1,30 @@
+package dockercli
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+)
+
+// addDrainLosses makes a drain name the implicit data that it loses. That comes first, as --move-volumes already moves
+// replicas.
+func addDrainLosses(rc *recordingCLI, update *cobra.Command) {
+	run := update.RunE
+	update.RunE = func(cmd *cobra.Command, args []string) error {
+		availability := cmd.Flags().Lookup("availability").Value.String()
+		if strings.EqualFold(availability, string(swarm.NodeAvailabilityDrain)) {
+			ctx, cancel := context.WithTimeout(cmd.Context(), nodeWarningsTimeout)
+			losses, _ := daemonclient.DrainLosses(ctx, rc.recorder(), args[0]) // such data never blocks a drain
+			cancel()
+			for _, loss := range losses {
+				fmt.Fprintln(rc.Err(), "Warning:", loss)
+			}
+		}
+		return run(cmd, args)
+	}
+}

@@ -1,0 +1,115 @@
+package stack
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"reflect"
+	"slices"
+	"sync"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
+)
+
+// warnOfImplicitData names the anonymous volumes and writable files whose data a deployment cannot simply pass on.
+func warnOfImplicitData(ctx context.Context, d *deployment) {
+	hasOldNode := sync.OnceValue(func() bool {
+		nodes, _ := d.dc.Client().NodeList(ctx, swarm.NodeListOptions{}) // a deploy key may not see them
+		return slices.ContainsFunc(nodes, func(n swarm.Node) bool {
+			return (&cluster.Node{Node: n}).FeatureLevel() < implicitdata.Feature.Level
+		})
+	})
+	for _, spec := range d.specs.Services {
+		old := d.deployed[spec.Name]
+		isJob := spec.Mode.ReplicatedJob != nil || spec.Mode.GlobalJob != nil
+		if old.Spec.TaskTemplate.ContainerSpec == nil || isJob || !settings.StayWithVolumes.Bool(spec.Labels) {
+			continue
+		}
+		sameMounts := reflect.DeepEqual(old.Spec.TaskTemplate.ContainerSpec.Mounts, spec.TaskTemplate.ContainerSpec.Mounts)
+		if sameMounts && replacementRisk(old.Spec, spec, hasOldNode()) == "" {
+			continue // spare the nodes the search
+		}
+		written, err := daemonclient.Read[[]string](ctx, d.dc.Client(), api.AnonymousData, nil, old.ID)
+		has := "has"
+		if err != nil {
+			written, has = implicitTargets(old.Spec), "may have"
+		}
+		for _, target := range written {
+			if risk := implicitDataRisk(old.Spec, spec, target, hasOldNode()); risk != "" {
+				text := fmt.Sprintf("%s %s data that tasks wrote, %s", target, has, risk)
+				fmt.Fprintln(d.dc.Err(), d.stack.VolumeError(d.key(spec.Name), target, text))
+			}
+		}
+	}
+}
+
+// isImplicit reports whether a mount is an anonymous volume or a writable uploaded file.
+func isImplicit(m mount.Mount) bool {
+	_, isUploaded := cluster.SentFiles(m)
+	return !m.ReadOnly && (isUploaded || m.Type == mount.TypeVolume && m.Source == "")
+}
+
+// implicitTargets returns the paths with implicit data that a spec shows. Its image may add others.
+func implicitTargets(spec swarm.ServiceSpec) (targets []string) {
+	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
+		if isImplicit(m) {
+			targets = append(targets, path.Clean(m.Target))
+		}
+	}
+	return targets
+}
+
+// mountAt returns the mount at a path, which is taken for a VOLUME of the image if the spec has none.
+func mountAt(spec swarm.ServiceSpec, target string) mount.Mount {
+	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
+		if path.Clean(m.Target) == target {
+			return m
+		}
+	}
+	return mount.Mount{Type: mount.TypeVolume}
+}
+
+// implicitDataRisk says what an update means for the data at a path, "" if the data is simply passed on.
+func implicitDataRisk(old, next swarm.ServiceSpec, target string, hasOldNode bool) string {
+	was, is := mountAt(old, target), mountAt(next, target)
+	wasFile, _ := cluster.SentFiles(was)
+	isFile, _ := cluster.SentFiles(is)
+	switch {
+	case !isImplicit(is) || is.Type != was.Type:
+		return "which the changed mount does not get; to keep it, save it first with 'miniswarm service cp'"
+	case isFile != wasFile && !hasOldNode:
+		return "so the project's changed file is NOT deployed; to replace the data, mount the file with :ro, or " +
+			"scale the service to 0 and back, which also empties its anonymous volumes"
+	}
+	return replacementRisk(old, next, hasOldNode)
+}
+
+// replacementRisk says why a new task may not get all implicit data of the old one, "" if it does.
+func replacementRisk(old, next swarm.ServiceSpec, hasOldNode bool) string {
+	constraints := func(s swarm.ServiceSpec) []string {
+		if p := s.TaskTemplate.Placement; p != nil {
+			return p.Constraints
+		}
+		return nil
+	}
+	isNew := func(c string) bool { return !slices.Contains(constraints(old), c) }
+	switch {
+	case hasOldNode:
+		return "which a replaced replica may lose until all nodes run miniswarm " + implicitdata.Feature.Level.Version() +
+			"; upgrade them first"
+	case next.Mode.Global == nil && slices.ContainsFunc(constraints(next), isNew):
+		return "which is lost if the new constraints move the replica; to keep it, save it first with " +
+			"'miniswarm service cp'"
+	case next.UpdateConfig != nil && next.UpdateConfig.Order == swarm.UpdateOrderStartFirst:
+		return "but with start-first a new replica gets only a copy, without later writes, and only if both fit on " +
+			"the node; to keep all of it, use the order stop-first"
+	}
+	return ""
+}

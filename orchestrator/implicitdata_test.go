@@ -1,0 +1,69 @@
+package orchestrator
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
+)
+
+// simWithImplicitData returns a cluster in which db has data on n2, although the scheduler prefers n1.
+func simWithImplicitData(t *testing.T, stack, stays string) (s *sim, holder string) {
+	s = newSim(t)
+	s.runScript("node add n2\n\nservice other replicas=2\n\nservice db\n\nrun 1m\n\nnode add n1\n")
+	s.commit(cluster.CreateOf(&cluster.Release{ID: "r", Stack: "deployed"}))
+	s.setService("db", func(c *cluster.Service) {
+		c.Spec.Labels = map[string]string{stacklabel.Key: stack, cluster.LabelStayWithVolumes: stays}
+	})
+	for task := range s.state.Snapshot().TasksOfService("db") {
+		c := *task
+		c.Labels, holder = map[string]string{implicitdata.LabelPaths: "/data"}, c.ID
+		s.commit(cluster.UpdateOf(&c))
+	}
+	return s, holder
+}
+
+func TestAReplicaPrefersItsImplicitData(t *testing.T) {
+	for _, tc := range []struct{ stack, stays, script, want string }{
+		{"deployed", "true", "fail db.1", "n2"},
+		{"deployed", "false", "fail db.1", "n1"},
+		{"dockers", "true", "fail db.1", "n1"},
+		{"deployed", "true", "service db image=app:2", "n2"},
+		{"deployed", "true", "history 0;miss app:1;fail db.1;run 5m;heal app:1", "n2"},
+		{"deployed", "true", "miss app:2;service db image=app:2;run 1m;service db image=app:3", "n2"},
+		{"deployed", "true", "rebalance", "n2"},
+		{"deployed", "false", "rebalance", "n1"},
+		{"deployed", "true", "node drain n2", "n1"},
+		{"deployed", "true", "node down n2", "n1"},
+	} {
+		s, _ := simWithImplicitData(t, tc.stack, tc.stays)
+		if tc.script == "rebalance" {
+			snap := s.state.Snapshot()
+			for _, m := range Rebalance(snap, s.now, []*cluster.Service{snap.Service("db")}).Moves {
+				s.commit(m.Change())
+			}
+		} else {
+			s.runScript(strings.ReplaceAll(tc.script, ";", "\n\n"))
+		}
+		if s.run(implicitDataGrace / 2); s.runsOn("db") != tc.want {
+			t.Errorf("%+v:\n%s", tc, s.table("db"))
+		}
+	}
+}
+
+func TestAReplicaWaitsBrieflyForTheEngineWithItsImplicitData(t *testing.T) {
+	for away, want := range map[time.Duration]string{implicitDataGrace / 2: "n2", 2 * implicitDataGrace: "n1"} {
+		s, holder := simWithImplicitData(t, "deployed", "true")
+		s.setEngine("n2", true)
+		s.runScript("fail db.1")
+		s.run(away)
+		s.setEngine("n2", false)
+		s.run(time.Second)
+		if stale := implicitdata.Stale(s.state.Snapshot().Task(holder)); s.runsOn("db") != want || stale != (want == "n1") {
+			t.Errorf("after %s, stale is %t:\n%s", away, stale, s.table("db"))
+		}
+	}
+}
