@@ -75,7 +75,11 @@ func (w *worker) passOnImplicitData(r *runner, ctl *docker.Controller, t *cluste
 	}
 	if start := t.Labels[implicitdata.LabelStart]; start != "" {
 		ctl.BeforeStart = func(ctx context.Context, have container.InspectResponse) error {
-			for _, m := range implicitMounts(t, have) {
+			mounts := implicitMounts(t, have)
+			if len(mounts) > 0 && w.hasStoppingTask(replicaOf(t)) {
+				return implicitstore.ErrInUse // the store may not have adopted that task's data yet
+			}
+			for _, m := range mounts {
 				if err := w.implicit.TakeOver(ctx, m, start == implicitdata.Fresh); err != nil {
 					return err
 				}
@@ -105,6 +109,13 @@ func (w *worker) passOnImplicitData(r *runner, ctl *docker.Controller, t *cluste
 			}
 		}
 	}
+}
+
+func (w *worker) hasStoppingTask(replica string) bool {
+	return slices.ContainsFunc(w.allRunners(), func(r *runner) bool {
+		t, _ := r.current()
+		return replicaOf(t) == replica && w.implicitState(t.ID).Stopping
+	})
 }
 
 // holdsAwaitedData reports whether a task has data for a replica that is still on this node, but does not run.

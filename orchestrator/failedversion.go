@@ -140,7 +140,7 @@ func mayOverlap(snap *cluster.Snapshot, s *service) bool {
 	writable := func(m mount.Mount) bool { return !m.ReadOnly && m.Type != mount.TypeTmpfs && m.Source != "" }
 	local := func(a swarm.NetworkAttachmentConfig) bool { n := snap.Network(a.Target); return n != nil && n.Local() }
 	return spec.ContainerSpec != nil && !slices.ContainsFunc(spec.ContainerSpec.Mounts, writable) &&
-		!slices.ContainsFunc(networks(spec, s.obj), local)
+		!slices.ContainsFunc(networks(spec, s.obj), local) && implicitDataPaths(snap, s.obj) == ""
 }
 
 // triedBeside reports whether next is a retry while old keeps running.

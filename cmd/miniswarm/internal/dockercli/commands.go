@@ -77,6 +77,7 @@ func adaptNode(rc *recordingCLI, cmd *cobra.Command) {
 		}
 		if sub.Name() == "update" {
 			addMoveVolumes(rc, sub) // after the dry run, which mutes the output
+			addDrainLosses(rc, sub)
 		}
 	}
 }
