@@ -26,6 +26,8 @@ type CheckAnswer struct {
 	Problems     []Problem
 	// Baselines is set if all managers have [cluster.FeatureBaselines].
 	Baselines bool `json:",omitempty"`
+	// ImplicitData is set if all nodes pass anonymous volumes and writable files on to the next task.
+	ImplicitData bool `json:",omitempty"`
 	// Groups has the values of [cluster.LabelPlacementGroup], by the names of the services.
 	Groups map[string]string `json:",omitempty"`
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/stack/grouping"
+	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
@@ -64,7 +65,7 @@ func (s *Server) checkObjects(c Manager, w http.ResponseWriter, r *http.Request,
 		}
 	}
 	httpapi.WriteJSON(w, http.StatusOK, api.CheckAnswer{
-		Problems: check.problems, FeatureLevel: cluster.CurrentFeatureLevel,
+		Problems: check.problems, FeatureLevel: cluster.CurrentFeatureLevel, ImplicitData: implicitdata.Supported(snap),
 		Baselines: snap.CheckFeature(cluster.FeatureBaselines) == nil, Groups: check.groups,
 	})
 	return nil

@@ -34,15 +34,15 @@ func TestImplicitData(t *testing.T) {
 		check(err)
 		images[version] = image
 	}
-	deploy := func(version int, command, order string, wantCode int) string {
+	deploy := func(version int, entrypoint, order string, wantCode int) string {
 		t.Helper()
 		file := writeFile(t, "compose.yml", fmt.Sprintf(`services:
   db:
     image: %s
-    command: %s
+    entrypoint: %s
     volumes: ["./app.conf:/app.conf", "./app.db:/app.db"]
     deploy: {update_config: {order: %s, monitor: 1s, failure_action: rollback}, restart_policy: {delay: 100ms}}
-`, images[version], command, order))
+`, images[version], entrypoint, order))
 		c.runScript(t, "vm1", fmt.Sprintf("mkdir -p /etc/app; cd /etc/app; cp %s compose.yml; "+
 			"echo conf-%d >app.conf; echo laptop-%[2]d >app.db", file, version))
 		s := c.run(t.Context(), t, "vm1", nil, "stack", "deploy", "--send-files", "-c", "/etc/app/compose.yml", "app")
@@ -97,14 +97,14 @@ func TestImplicitData(t *testing.T) {
 	expectNext("rows-a", "db-a", "image-1", "conf-1")
 	expectParts(t, c.typed(t, "service run app_db file /app.db"), "laptop-1")
 
-	expectParts(t, deploy(1, "[no-such-command]", "start-first", 1), "gets only a copy")
-	db = c.waitRunning(t, "app_db", 1)[0]
+	expectParts(t, deploy(1, "[/missing]", "start-first", 1), "gets only a copy")
+	expectSameContainers(t, []replica{db}, c.waitRunning(t, "app_db", 1))
 	write("b")
 	c.runScript(t, db.host, "docker kill "+db.id)
 	expectNext("rows-b", "db-b")
 	deploy(2, "null", "start-first", 0)
 	expectNext("rows-b", "db-b", "image-2")
-	deploy(2, "[no-such-command]", "stop-first", 1)
+	deploy(2, "[/witness, no-such-command]", "stop-first", 1)
 	expectNext("rows-b", "db-b")
 
 	check(c.StopEngine(t.Context(), db.host))

@@ -69,3 +69,13 @@ func Paths(t *cluster.Task) []string {
 	}
 	return strings.Split(t.Labels[LabelPaths], ", ")
 }
+
+// Supported reports whether all nodes have [Feature].
+func Supported(snap *cluster.Snapshot) bool {
+	for n := range snap.Nodes() {
+		if n.FeatureLevel() < Feature.Level {
+			return false
+		}
+	}
+	return true
+}

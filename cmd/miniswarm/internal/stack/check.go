@@ -129,7 +129,7 @@ func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]api.
 			return nil, fmt.Errorf("cannot check the stack: %w", err)
 		}
 		problems, leader = append(problems, answer.Problems...), answer.FeatureLevel
-		d.hasBaselines = answer.Baselines
+		d.hasBaselines, d.keepsImplicitData = answer.Baselines, answer.ImplicitData
 		if req.Placement != nil {
 			d.setGroups(answer.Groups)
 		}

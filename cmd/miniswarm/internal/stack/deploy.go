@@ -113,6 +113,8 @@ type deployment struct {
 	placement api.StackPlacement
 	// hasBaselines is [api.CheckAnswer.Baselines].
 	hasBaselines bool
+	// keepsImplicitData is [api.CheckAnswer.ImplicitData].
+	keepsImplicitData bool
 	// deployed has the services that the stack had before, by their names in the cluster.
 	deployed map[string]swarm.Service
 	// variables has the variables of those services, as NAME=VALUE.

@@ -6,7 +6,6 @@ import (
 	"path"
 	"reflect"
 	"slices"
-	"sync"
 
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
@@ -20,12 +19,7 @@ import (
 
 // warnOfImplicitData names the anonymous volumes and writable files whose data a deployment cannot simply pass on.
 func warnOfImplicitData(ctx context.Context, d *deployment) {
-	hasOldNode := sync.OnceValue(func() bool {
-		nodes, _ := d.dc.Client().NodeList(ctx, swarm.NodeListOptions{}) // a deploy key may not see them
-		return slices.ContainsFunc(nodes, func(n swarm.Node) bool {
-			return (&cluster.Node{Node: n}).FeatureLevel() < implicitdata.Feature.Level
-		})
-	})
+	hasOldNode := !d.keepsImplicitData
 	for _, spec := range d.specs.Services {
 		old := d.deployed[spec.Name]
 		isJob := spec.Mode.ReplicatedJob != nil || spec.Mode.GlobalJob != nil
@@ -33,7 +27,7 @@ func warnOfImplicitData(ctx context.Context, d *deployment) {
 			continue
 		}
 		sameMounts := reflect.DeepEqual(old.Spec.TaskTemplate.ContainerSpec.Mounts, spec.TaskTemplate.ContainerSpec.Mounts)
-		if sameMounts && replacementRisk(old.Spec, spec, hasOldNode()) == "" {
+		if sameMounts && replacementRisk(old.Spec, spec, hasOldNode) == "" {
 			continue // spare the nodes the search
 		}
 		written, err := daemonclient.Read[[]string](ctx, d.dc.Client(), api.AnonymousData, nil, old.ID)
@@ -42,7 +36,7 @@ func warnOfImplicitData(ctx context.Context, d *deployment) {
 			written, has = implicitTargets(old.Spec), "may have"
 		}
 		for _, target := range written {
-			if risk := implicitDataRisk(old.Spec, spec, target, hasOldNode()); risk != "" {
+			if risk := implicitDataRisk(old.Spec, spec, target, hasOldNode); risk != "" {
 				text := fmt.Sprintf("%s %s data that tasks wrote, %s", target, has, risk)
 				fmt.Fprintln(d.dc.Err(), d.stack.VolumeError(d.key(spec.Name), target, text))
 			}
@@ -84,7 +78,10 @@ func implicitDataRisk(old, next swarm.ServiceSpec, target string, hasOldNode boo
 	switch {
 	case !isImplicit(is) || is.Type != was.Type:
 		return "which the changed mount does not get; to keep it, save it first with 'miniswarm service cp'"
-	case isFile != wasFile && !hasOldNode:
+	case isFile != wasFile && hasOldNode:
+		return "so the project's changed file is NOT deployed, except on nodes older than " +
+			implicitdata.Feature.Level.Version() + ", where it replaces the data; upgrade them first"
+	case isFile != wasFile:
 		return "so the project's changed file is NOT deployed; to replace the data, mount the file with :ro, or " +
 			"scale the service to 0 and back, which also empties its anonymous volumes"
 	}
