@@ -30,6 +30,15 @@ func (e CopyEngine) CreateVolume(ctx context.Context, name string, labels map[st
 	})
 }
 
+// CreateVolumeWithOptions is CreateVolume with options for the local driver.
+func (e CopyEngine) CreateVolumeWithOptions(ctx context.Context, name string, labels, options map[string]string) error {
+	return e.do(ctx, func(cli *client.Client) error {
+		_, err := cli.VolumeCreate(ctx,
+			volume.CreateOptions{Name: name, Driver: "local", Labels: labels, DriverOpts: options})
+		return err
+	})
+}
+
 // DeleteVolume removes a volume, if it exists. It returns ErrConflict if a container has it.
 func (e CopyEngine) DeleteVolume(ctx context.Context, name string) error {
 	err := e.do(ctx, func(cli *client.Client) error { return cli.VolumeRemove(ctx, name, false) })

@@ -100,6 +100,8 @@ func removeVolumeEntry(ctx context.Context, c Manager, e volumelist.Entry) (err 
 	case e.Unreachable():
 	case e.State == volumelist.Spare:
 		err = nodes.RemoveCopy(ctx, e.NodeID, e.Name)
+	case e.State == volumelist.Outdated:
+		err = nodes.RemoveOutdated(ctx, e.NodeID, e.Name)
 	default:
 		err = nodes.Remove(ctx, e.NodeID, e.Name)
 	}

@@ -60,6 +60,8 @@ func Compatible(from, to Info) error {
 		return Refuse(Unsupported, "on the source, %s", from.Unsupported)
 	case to.Unsupported != "":
 		return Refuse(Unsupported, "on the target, %s", to.Unsupported)
+	case to.Directory.CannotArrive != "":
+		return Refuse(Unsupported, "on the target, %s", to.Directory.CannotArrive)
 	case from.Remap != to.Remap:
 		return Refuse(Unsupported, "the engines of the two nodes differ in --userns-remap (%q and %q), so the files "+
 			"would have the wrong owners; give both engines the same range of ids", from.Remap, to.Remap)

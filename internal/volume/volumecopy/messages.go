@@ -15,6 +15,8 @@ type Transfer struct {
 	MaxPause time.Duration
 	// Replace allows to overwrite a spare copy of another origin.
 	Replace bool
+	// Directory is the path on both nodes, for the move of a host directory that miniswarm created.
+	Directory string
 }
 
 // Info is what a node has under a volume's name.
@@ -41,6 +43,8 @@ type Info struct {
 	Unsupported string `json:",omitempty"`
 	// Elsewhere says that the volume only stands for a folder, NFS or the storage of another driver.
 	Elsewhere bool `json:",omitempty"`
+	// Directory answers a request that names one. The sizes and the free space are then those of that path.
+	Directory DirectoryInfo `json:",omitzero"`
 	// ExportsTogether says that the node's version knows [Export.With].
 	ExportsTogether bool `json:",omitempty"`
 	// Synchronizes says that it knows [Export.WaitAt]. So does the leader, because an older one drops this field.

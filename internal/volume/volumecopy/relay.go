@@ -154,10 +154,14 @@ func (c Client) openRelay(ctx context.Context, t Transfer, req Request, progress
 	context.AfterFunc(target.ctx, func() { source.cancel(context.Cause(target.ctx)) })
 	r := &relay{source: source, target: target, progress: progress}
 	r.result.ID, req.ID, req.Volume, req.Replace, req.Op = t.ID, t.ID, t.Volume, t.Replace, OpSource
+	req.Directory = t.Directory
 	a, err := source.ask(req, nil, nil)
 	if err == nil {
 		req.Op, req.Source, r.total = OpTarget, a.Info, a.Info.Data
-		_, err = target.ask(req, nil, nil)
+		a, err = target.ask(req, nil, nil)
+	}
+	if err == nil && t.Directory != "" && !a.Info.Directory.Known { // it would make an ordinary volume of the files
+		err = &Refusal{t.To, TooOld, tooOldFor(t.Directory)}
 	}
 	if err != nil {
 		r.close()

@@ -54,6 +54,8 @@ type Request struct {
 	Retry        bool `json:",omitempty"`
 	// Unused says that no container may use the source.
 	Unused bool `json:",omitempty"`
+	// Directory is [Transfer.Directory].
+	Directory string `json:",omitempty"`
 	// Source describes the source to the target.
 	Source Info `json:",omitzero"`
 	// Copy describes the copy that is committed.

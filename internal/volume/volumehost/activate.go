@@ -29,6 +29,8 @@ type activation struct {
 	Inode uint64
 	// Origin is what the volume inherits.
 	Origin string `json:",omitempty"`
+	// Directory is that of the record.
+	Directory string `json:",omitempty"`
 	// Created says that the engine had no such volume before.
 	Created bool
 	Done    bool
@@ -50,10 +52,13 @@ func inode(path string) (uint64, error) {
 
 // checkTarget refuses a volume that must not be replaced now.
 func (c *conversation) checkTarget(ctx context.Context, v volume) error {
-	if err := v.replaceable(c.disk); err != nil || !v.exists {
+	if err := c.checkReplaceable(ctx, v); err != nil || !v.exists {
 		return err
 	}
 	if err := c.checkUnused(ctx, v); err != nil {
+		return err
+	}
+	if err := v.checkUnmounted(); err != nil {
 		return err
 	}
 	return c.checkEmpty(v.dir)
@@ -88,6 +93,7 @@ func (c *conversation) activate() error {
 	// From here on, the end of the request must not leave the engine in the middle of a call.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), engineLimit)
 	defer cancel()
+	c.req.Directory = r.Directory
 	v, err := c.volume(ctx, c.req.Volume)
 	if err != nil {
 		return err
@@ -95,7 +101,10 @@ func (c *conversation) activate() error {
 	if err := c.checkTarget(ctx, v); err != nil {
 		return err
 	}
-	a := activation{ID: c.req.ID, Slot: s, Origin: r.Origin, Created: !v.exists}
+	if r.Directory != "" && !c.place.ownsDirectory(v) {
+		c.req.Replace = false
+	}
+	a := activation{ID: c.req.ID, Slot: s, Origin: r.Origin, Directory: r.Directory, Created: !v.exists}
 	if r.Import && v.exists {
 		a.Origin, _ = c.place.origin(v.dir) // without it, spare copies are renewed only with --force
 	}
@@ -118,7 +127,7 @@ func (c *conversation) activate() error {
 }
 
 func (c *conversation) swapIn(ctx context.Context, s stagingDir, labels map[string]string) error {
-	if _, err := c.engine.CreateVolume(ctx, c.req.Volume, labels); err != nil {
+	if err := c.createVolume(ctx, labels); err != nil {
 		return err
 	}
 	v, err := c.volume(ctx, c.req.Volume)
@@ -127,6 +136,9 @@ func (c *conversation) swapIn(ctx context.Context, s stagingDir, labels map[stri
 	}
 	if err := c.checkTarget(ctx, v); err != nil {
 		return err
+	}
+	if v.directory != "" && !c.req.Replace {
+		return installDirectory(c.place.dir(s), v.dir)
 	}
 	if err := c.place.exchange(s, v.dir); err != nil {
 		return err
@@ -180,10 +192,18 @@ func (h *Host) settle(ctx context.Context, p place) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if now != a.Inode {
+	v = v.inDirectory(a.Directory)
+	swapped := now != a.Inode
+	if arrived, _ := inode(a.Directory); swapped && a.Directory != "" && arrived != a.Inode {
+		// The copy is in neither place, as when its disk is not mounted after a reboot.
+		swapped = false
+		if err := p.remove(a.Slot.file()); err != nil {
+			return err
+		}
+	}
+	if swapped {
 		if v.exists {
-			own := filepath.Dir(v.dir) // the engine has made it, and does not sync
-			if err := errors.Join(safefile.SyncDir(own), safefile.SyncDir(filepath.Dir(own))); err != nil {
+			if err := v.sync(); err != nil {
 				return err
 			}
 			if err := p.inherit(v.dir, a.Origin); err != nil {
@@ -205,12 +225,28 @@ func (h *Host) settle(ctx context.Context, p place) error {
 		}
 	}
 	// The cluster would take an empty volume for data.
-	if empty, _ := isEmpty(v.dir); a.Created && v.exists && v.unsupported == "" && empty {
+	empty, _ := isEmpty(v.dir)
+	losesNothing := empty || a.Directory != "" // the engine leaves a host directory's files
+	if a.Created && v.exists && v.unsupported == "" && losesNothing {
 		if err := h.engine.DeleteVolume(ctx, v.name); err != nil && !cerrdefs.IsConflict(err) {
 			return err
 		}
 	}
 	return p.remove(activationFile)
+}
+
+// sync makes a volume that has arrived durable, which the engine does not.
+func (v volume) sync() error {
+	own := filepath.Dir(v.mountpoint)
+	err := errors.Join(safefile.SyncDir(own), safefile.SyncDir(filepath.Dir(own)))
+	if err != nil || v.directory == "" {
+		return err
+	}
+	// Without the file with its options, the volume would be an ordinary, empty one.
+	if options, failed := os.Open(filepath.Join(own, "opts.json")); failed == nil {
+		err = errors.Join(options.Sync(), options.Close())
+	}
+	return errors.Join(err, safefile.SyncDir(filepath.Dir(v.dir)))
 }
 
 // recoverSpare finishes or drops a renewal of the spare copy that was interrupted. The record may then give the copy

@@ -30,6 +30,8 @@ const (
 // disk is where the engine keeps its volumes.
 type disk struct {
 	volumes string
+	// staging is a directory on the file system where data arrives: volumes, or one above a host directory.
+	staging string
 	// home has the places of all volumes, and temporary files. It is made when it is first needed.
 	home     string
 	uid, gid int // of root in containers
@@ -59,7 +61,7 @@ func findDisk(ctx context.Context, engine docker.CopyEngine) (d disk, err error)
 			"as root on the engine's machine, and if it runs in a container, mount that directory at the same path",
 			root)
 	default:
-		d.volumes, d.home = volumes, filepath.Join(root, homeName)
+		d.volumes, d.staging, d.home = volumes, volumes, filepath.Join(root, homeName)
 		d.uid, d.gid = docker.RemappedRoot(info)
 		// The engine takes every directory among its volumes for one, so that is only the second choice.
 		if !sameMount(root, volumes) {
@@ -138,10 +140,10 @@ func (d disk) makeRoot(dir string) error {
 
 // checkSpace refuses if so many more bytes do not fit.
 func (d disk) checkSpace(bytes int64, purpose string) error {
-	free, err := treecopy.Free(d.volumes)
+	free, err := treecopy.Free(d.staging)
 	if err != nil || bytes <= 0 || bytes+volumecopy.Headroom <= free {
 		return err
 	}
 	return volumecopy.Refuse(volumecopy.NoSpace, "%s needs %s, but the node has %s free in %s; free some space there",
-		purpose, units.BytesSize(float64(bytes+volumecopy.Headroom)), units.BytesSize(float64(free)), d.volumes)
+		purpose, units.BytesSize(float64(bytes+volumecopy.Headroom)), units.BytesSize(float64(free)), d.staging)
 }

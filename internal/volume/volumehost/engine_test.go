@@ -63,6 +63,9 @@ func newFakeEngine(t *testing.T) *fakeEngine {
 		})
 	}
 	handle("GET /info", func(*http.Request, string) (int, any) { return 200, e.info })
+	handle("GET /volumes", func(*http.Request, string) (int, any) {
+		return 200, map[string]any{"Volumes": slices.Collect(maps.Values(e.volumes))}
+	})
 	handle("GET /volumes/{id}", func(_ *http.Request, name string) (int, any) {
 		if v, ok := e.volumes[name]; ok {
 			return 200, v
@@ -72,7 +75,12 @@ func newFakeEngine(t *testing.T) *fakeEngine {
 	handle("POST /volumes/create", func(r *http.Request, _ string) (int, any) {
 		var o volumes.CreateOptions
 		_ = json.NewDecoder(r.Body).Decode(&o)
+		_, existed := e.volumes[o.Name]
 		v := e.create(o.Name, o.Labels)
+		if !existed {
+			v.Options = o.DriverOpts
+			e.volumes[o.Name] = v
+		}
 		if e.onCreate != nil {
 			e.onCreate()
 		}

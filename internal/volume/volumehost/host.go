@@ -15,6 +15,7 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
+	"path/filepath"
 	"regexp"
 	"syscall"
 
@@ -91,6 +92,9 @@ func (c *conversation) serve() (a volumecopy.Answer, err error) {
 		return a, err
 	}
 	c.place = c.disk.place(c.req.Volume)
+	if c.req.Directory != "" {
+		c.disk.staging = existingParent(filepath.Clean(c.req.Directory))
+	}
 	switch op {
 	case volumecopy.OpInspect:
 		a.Info, err = c.inspect()

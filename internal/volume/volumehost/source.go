@@ -4,6 +4,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/base/safefile"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
@@ -26,6 +27,15 @@ func (c *conversation) serveSource() error {
 	info := volumecopy.Info{Exists: true, Labels: v.labels, Remap: c.disk.remap()}
 	if info.Origin, err = c.place.origin(dir); err != nil {
 		return err
+	}
+	if c.req.Directory != "" {
+		if err := c.checkUnshared(c.ctx, v); err != nil {
+			return err
+		}
+		// This tells the outdated data from a later directory at its path. A full disk must not prevent the move.
+		if safefile.MkdirAll(string(c.place), 0o700) == nil {
+			_ = c.place.inherit(dir, info.Origin)
+		}
 	}
 	var watch *writeWatch
 	if c.req.Unused { // the service waits, so nothing is measured

@@ -1,11 +1,14 @@
 package volumehost
 
 import (
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
@@ -14,6 +17,7 @@ import (
 // place is the directory with all that a node keeps for one volume's name, beside the volume:
 //
 //	incoming/, incoming.json   what a transfer or import has brought
+//	external                   a link to where incoming/ is instead, on the file system of a host directory
 //	spare/, spare.json         the spare copy
 //	journal/                   changes of the spare copy that are not applied yet
 //	activation.json            the last activation
@@ -32,6 +36,7 @@ const (
 	spare    stagingDir = "spare"
 
 	journalDir     = "journal"
+	externalLink   = "external"
 	asideDir       = "aside"
 	exportPrefix   = "export-"
 	activationFile = "activation.json"
@@ -43,6 +48,8 @@ const (
 type record struct {
 	volumecopy.Copy
 	Labels map[string]string `json:",omitempty"`
+	// Directory is the host directory that the files are for, or empty.
+	Directory string `json:",omitempty"`
 	// Whole says that the files are verified and durable.
 	Whole bool
 	// Import says that the staging directory is of no use after its conversation.
@@ -51,7 +58,15 @@ type record struct {
 
 func (s stagingDir) file() string { return string(s) + ".json" }
 
-func (p place) path(name string) string { return filepath.Join(string(p), name) }
+func (p place) path(name string) string {
+	if name == string(incoming) || name == asideDir { // these are renamed to and from the volume's directory
+		if external := p.external(); external != "" {
+			return filepath.Join(external, name)
+		}
+	}
+	return filepath.Join(string(p), name)
+}
+
 func (p place) dir(s stagingDir) string { return p.path(string(s)) }
 
 // read decodes a file. It is no error if there is none.
@@ -109,5 +124,37 @@ func (p place) clear(s stagingDir) error {
 			return err
 		}
 	}
-	return os.RemoveAll(p.dir(s))
+	if err := os.RemoveAll(p.dir(s)); err != nil || s != incoming || p.external() == "" {
+		return err
+	}
+	if err := os.Remove(p.external()); err != nil && !missing(p.external()) {
+		return err
+	}
+	return p.remove(externalLink)
+}
+
+// external returns the directory that stageIn has made, or "".
+func (p place) external() (dir string) {
+	if p != "" {
+		dir, _ = os.Readlink(filepath.Join(string(p), externalLink))
+	}
+	return dir
+}
+
+// stageIn puts incoming into a new directory in parent, until it is cleared. The link comes first, so that a crash
+// leaves nothing that cannot be found.
+func (p place) stageIn(parent string) error {
+	dir := filepath.Join(parent, ".miniswarm-move-"+rand.Text())
+	if err := safefile.MkdirAll(string(p), 0o700); err != nil {
+		return err
+	}
+	if err := errors.Join(os.Symlink(dir, p.path(externalLink)), safefile.SyncDir(string(p))); err != nil {
+		return err
+	}
+	if err := safefile.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	// The files must not inherit the parent's group or default ACL, which it usually lacks.
+	_ = unix.Lremovexattr(dir, "system.posix_acl_default")
+	return os.Chmod(dir, 0o700)
 }

@@ -50,7 +50,9 @@ func (c *conversation) serveTarget() (err error) {
 		}
 	})
 	defer func() { done(!c.req.Spare && !c.req.Unused && !isFull(err)) }()
-	return c.steps(volumecopy.Answer{}, func(req volumecopy.Request) (a volumecopy.Answer, err error) {
+	var ready volumecopy.Answer
+	ready.Info.Directory.Known = c.req.Directory != ""
+	return c.steps(ready, func(req volumecopy.Request) (a volumecopy.Answer, err error) {
 		switch req.Op {
 		case volumecopy.OpDescribe:
 			return a, c.writeData(func(w io.Writer) error { return e.target.Describe(c.ctx, w) })
@@ -64,7 +66,8 @@ func (c *conversation) serveTarget() (err error) {
 				return a, err
 			}
 			req.Copy.Origin = c.req.Source.Origin
-			return a, c.commit(record{Copy: req.Copy, Labels: c.req.Source.Labels, Whole: true}, renews)
+			r := record{Copy: req.Copy, Labels: c.req.Source.Labels, Directory: c.req.Directory, Whole: true}
+			return a, c.commit(r, renews)
 		}
 		return a, errUnknownRequest
 	})
@@ -91,10 +94,11 @@ func (c *conversation) prepareIncoming() error {
 	if err != nil {
 		return err
 	}
-	if err := v.replaceable(c.disk); err != nil && !c.req.Spare {
+	if err := c.checkReplaceable(c.ctx, v); err != nil && !c.req.Spare {
 		return err
 	}
 	r, found := c.place.record(incoming)
+	found = found && r.Directory == c.req.Directory
 	if found && r.ID == c.req.ID && c.req.Unused && !r.Whole {
 		return nil // the service waits, and the space was checked before
 	}
@@ -111,7 +115,8 @@ func (c *conversation) prepareIncoming() error {
 	if err := c.disk.checkSpace(c.req.Source.Bytes-have.Disk, "the copy of volume "+v.name); err != nil {
 		return err
 	}
-	if err := c.place.write(incoming.file(), record{Copy: volumecopy.Copy{ID: c.req.ID}}); err != nil {
+	r = record{Copy: volumecopy.Copy{ID: c.req.ID}, Directory: c.req.Directory}
+	if err := c.place.write(incoming.file(), r); err != nil {
 		return err
 	}
 	if found || c.req.Unused {
@@ -127,6 +132,11 @@ func (c *conversation) prepareIncoming() error {
 func (c *conversation) newIncoming() error {
 	if err := c.place.clear(incoming); err != nil {
 		return err
+	}
+	if c.req.Directory != "" {
+		if err := c.place.stageIn(c.disk.staging); err != nil {
+			return err
+		}
 	}
 	return c.disk.makeRoot(c.place.dir(incoming))
 }

@@ -29,8 +29,10 @@ const maxUsers = 200
 type volume struct {
 	name   string
 	exists bool
-	// dir is the engine's Mountpoint.
-	dir         string
+	// dir has the files. It is the engine's mountpoint, except after [volume.inDirectory].
+	dir, mountpoint string
+	// directory is the host directory that miniswarm created for the volume, or empty.
+	directory   string
 	labels      map[string]string
 	unsupported string
 	elsewhere   bool
@@ -43,8 +45,12 @@ func (h *Host) volume(ctx context.Context, name string) (volume, error) {
 	}
 	v := volume{name: name, exists: err == nil, dir: have.Mountpoint, labels: have.Labels}
 	v.elsewhere = v.exists && (have.Driver != "local" || have.Options["device"] != "")
+	v.mountpoint, v.directory = have.Mountpoint, createdDirectory(have)
 	switch {
 	case err != nil:
+	case v.directory != "":
+		v.unsupported = fmt.Sprintf("volume %s is the host directory %s, which miniswarm can only move, and only "+
+			"while a service mounts it; copy its files with tar or rsync", name, v.directory)
 	case have.Driver != "local":
 		v.unsupported = fmt.Sprintf("volume %s belongs to the driver %s; copy it with that driver's tools",
 			name, have.Driver)
@@ -194,13 +200,19 @@ func (c *conversation) inspect() (info volumecopy.Info, err error) {
 	for _, u := range users[:min(len(users), maxUsers)] {
 		info.Users = append(info.Users, u.User)
 	}
+	if c.req.Directory != "" {
+		if info.Directory, err = c.inspectDirectory(v); err != nil {
+			return info, err
+		}
+		info.Empty = info.Empty || missing(v.dir)
+	}
 	if c.disk.unsupported != "" {
 		return info, nil
 	}
 	if r, ok := c.place.record(spare); ok && r.Whole {
 		info.Copy = &r.Copy
 	}
-	if info.Free, err = treecopy.Free(c.disk.volumes); err != nil || !v.exists || v.unsupported != "" {
+	if info.Free, err = treecopy.Free(c.disk.staging); err != nil || info.Empty || v.unsupported != "" {
 		return info, err
 	}
 	dir, err := v.readable()
@@ -243,6 +255,11 @@ func (c *conversation) remove() error {
 	}
 	for _, u := range users {
 		if err := c.RemoveContainer(c.ctx, u.ID); err != nil {
+			return err
+		}
+	}
+	if c.req.Replace && v.directory != "" && c.disk.unsupported == "" {
+		if err := c.removeDirectory(v); err != nil {
 			return err
 		}
 	}

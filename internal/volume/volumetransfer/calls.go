@@ -15,12 +15,13 @@ import (
 // Nodes are the calls to the nodes. [volumecopy.Client] implements and describes them.
 type Nodes interface {
 	Inspect(ctx context.Context, node, volume string) (volumecopy.Info, error)
+	InspectDirectory(ctx context.Context, node, volume, directory string) (volumecopy.Info, error)
 	Precopy(context.Context, volumecopy.Transfer, func(volumecopy.Progress)) (volumecopy.Result, error)
 	Finish(context.Context, volumecopy.Transfer, func(volumecopy.Progress)) (volumecopy.Result, error)
 	CopyTogether(context.Context, []volumecopy.Transfer, func(volumecopy.Progress)) ([]volumecopy.Result, error)
 	Activate(ctx context.Context, node string, a volumecopy.Activation) error
 	Discard(ctx context.Context, node, volume, id string) (activated bool, err error)
-	Remove(ctx context.Context, node, volume string) error
+	RemoveOutdated(ctx context.Context, node, volume string) error
 	RemoveCopy(ctx context.Context, node, volume string) error
 	PullImage(ctx context.Context, node string, image volumecopy.Image) error
 }
@@ -82,7 +83,9 @@ func (c *Carrier) copyEach(
 	}
 	for _, v := range g.volumes {
 		after -= v.Transfer.Size
-		_, err := call(ctx, g.transferOf(v), func(p volumecopy.Progress) {
+		t := g.transferOf(v)
+		t.Directory = directoryOf(c.cfg.Store.Snapshot(), v.Name)
+		_, err := call(ctx, t, func(p volumecopy.Progress) {
 			p.Done, p.Total = before+p.Done, before+p.Total+after
 			c.advanced(w, p)
 		})
@@ -183,5 +186,5 @@ func (c *Carrier) clean(ctx context.Context, w *work, volume string, left cluste
 	if err != nil || !removesVolume(snap.Volume(volume), left) {
 		return err
 	}
-	return c.cfg.Nodes.Remove(ctx, left.Node, volume)
+	return c.cfg.Nodes.RemoveOutdated(ctx, left.Node, volume)
 }

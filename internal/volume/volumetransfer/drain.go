@@ -8,25 +8,31 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
 // maxReasons is how many nodes a refusal names.
 const maxReasons = 5
 
-// MoveAll begins to move the volumes that services use on a node, and chooses the targets. It begins all moves or none.
-// The answer includes the moves from the node that are going on already.
+// MoveAll begins to move the volumes that services use on a node, and chooses the targets.
+// The answer includes the moves from the node that are going on already. Clients of every version repeat the request
+// until it has no moves, so it fails only when all that is left cannot move.
 func (c *Carrier) MoveAll(ctx context.Context, node string, dry bool) (api.TransferPlans, error) {
 	return c.request(ctx, dry, func(p *preflight) error {
 		from, err := p.findNode(node)
 		if err != nil {
 			return err
 		}
-		return p.moveAll(from)
+		if err := p.moveAll(from); len(p.answer.Plans) == 0 {
+			return err
+		}
+		return nil
 	})
 }
 
-// PreviewAll returns the changes that take snap to the end of the moves that MoveAll would begin.
+// PreviewAll returns the changes that take snap to the end of the moves that MoveAll would begin. It fails if
+// something would stay.
 func (c *Carrier) PreviewAll(ctx context.Context, snap *cluster.Snapshot, node string) ([]cluster.Change, error) {
 	p := c.preflights(ctx, true)(snap)
 	if err := p.moveAll(node); err != nil {
@@ -45,7 +51,9 @@ func (c *Carrier) PreviewAll(ctx context.Context, snap *cluster.Snapshot, node s
 	return p.txn().Changes, nil
 }
 
+// moveAll plans the moves that are possible. Its error names what stays.
 func (p *preflight) moveAll(from string) error {
+	stays := volumeplace.PinnedTo(p.snap, from)
 	var handled []string
 	for _, g := range groups(p.snap) {
 		if g.From == from && g.Kind != cluster.TransferCopy {
@@ -64,11 +72,17 @@ func (p *preflight) moveAll(from string) error {
 			p.notef("The %s of the global service %s will stay on %s.", volumesText(volumes), u.name(), p.name(from))
 			continue
 		}
-		if err := p.moveAway(volumes, from); err != nil {
-			return err
+		before := len(p.changed)
+		if err := p.moveAway(volumes, users, from); err != nil {
+			p.changed = p.changed[:before] // a standby copy that the move would have replaced goes on
+			what := p.dataText(volumes...) + " of " + servicesText(users)
+			p.notef("The %s cannot move, and will stay on %s.", what, p.name(from))
+			stays = append(stays, what+": "+err.Error())
 		}
 	}
-	p.noteMembers(all)
+	p.noteMembers(slices.DeleteFunc(all, func(u user) bool {
+		return !slices.ContainsFunc(p.answer.Plans, func(t api.TransferPlan) bool { return overlap(t.Volumes, u.volumes) })
+	}))
 	var unused []string
 	for _, v := range p.snap.Node(from).Volumes() {
 		if !slices.Contains(handled, v.Name) && !p.snap.Volume(v.Name).OutdatedOn(from) {
@@ -79,11 +93,26 @@ func (p *preflight) moveAll(from string) error {
 		p.notef("The %s, which no service uses, will stay on %s. To move one, run 'miniswarm volume move VOLUME NODE'.",
 			volumesText(unused), p.name(from))
 	}
+	if len(stays) > 0 {
+		return apierror.Conflict("some data cannot move, and stays on %s:\n  %s", p.name(from), strings.Join(stays, "\n  "))
+	}
 	return nil
 }
 
+func servicesText(users []user) string {
+	var names []string
+	for _, u := range users {
+		names = append(names, u.service.Spec.Name)
+	}
+	slices.Sort(names)
+	return strings.Join(slices.Compact(names), ", ")
+}
+
 // moveAway plans the move of volumes that are tied together, to the best node that takes them.
-func (p *preflight) moveAway(volumes []string, from string) error {
+func (p *preflight) moveAway(volumes []string, users []user, from string) error {
+	if i := slices.IndexFunc(users, func(u user) bool { return u.pinnedBy != "" }); i >= 0 {
+		return apierror.Conflict("the placement group stays with the directory %s", users[i].pinnedBy)
+	}
 	if err := p.reachableSource(volumes[0], from); err != nil {
 		return err
 	}
@@ -105,10 +134,10 @@ func (p *preflight) moveAway(volumes []string, from string) error {
 				p.beginMove(c, cluster.TransferMove, to, free)
 				return nil
 			}
-			reasons = append(reasons, "\n  "+err.Error())
+			reasons = append(reasons, "\n    "+err.Error())
 		}
-		return apierror.Conflict("no other node can take the %s, so nothing was moved%s",
-			volumesText(c.volumes), strings.Join(reasons[:min(len(reasons), maxReasons)], ""))
+		return apierror.Conflict("no other node can take the data%s",
+			strings.Join(reasons[:min(len(reasons), maxReasons)], ""))
 	}
 	return nil
 }

@@ -22,6 +22,8 @@ type machine struct {
 	report        []cluster.NodeVolume
 	containers    map[string][]string // the volumes of each running task
 	stranger      string              // the volume that a container of no service uses
+	directory     volumecopy.DirectoryInfo
+	directoryFree int64
 	images        []string
 	staged        map[staging]*staged
 	spares        map[string]spare
@@ -96,6 +98,12 @@ func (w *world) Inspect(ctx context.Context, node, volume string) (info volumeco
 		}
 		return nil
 	})
+	return info, err
+}
+
+func (w *world) InspectDirectory(ctx context.Context, node, volume, _ string) (volumecopy.Info, error) {
+	info, err := w.Inspect(ctx, node, volume)
+	w.do(func() { info.Directory, info.Free = w.machines[node].directory, w.machines[node].directoryFree })
 	return info, err
 }
 
@@ -183,7 +191,7 @@ func (w *world) Discard(ctx context.Context, node, volume, id string) (activated
 	return activated, err
 }
 
-func (w *world) Remove(ctx context.Context, node, volume string) error {
+func (w *world) RemoveOutdated(ctx context.Context, node, volume string) error {
 	return w.call(ctx, "", []string{node}, func() error { delete(w.machines[node].volumes, volume); return nil })
 }
 

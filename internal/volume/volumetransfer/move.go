@@ -1,6 +1,7 @@
 package volumetransfer
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -91,6 +92,9 @@ func (p *preflight) movable(volume, from string) (volumeSet, error) {
 		return c, err
 	}
 	for _, name := range c.volumes {
+		if why := cmp.Or(c.infos[name].Unsupported, c.infos[name].Directory.CannotLeave); why != "" {
+			return c, apierror.Conflict("on %s, %s", p.name(from), why)
+		}
 		for _, u := range c.infos[name].Running() {
 			if u.Task == "" {
 				return c, apierror.Conflict("container %[1]s on %[2]s uses volume %[3]s and belongs to no service, "+
@@ -177,7 +181,13 @@ func (p *preflight) beginMove(c volumeSet, kind cluster.TransferKind, to string,
 				"run 'miniswarm volume copy %[1]s NODE'.",
 				name, p.name(to), schedule)
 		}
-		if kind == cluster.TransferMove && p.snap.Volume(name).OutdatedOn(to) {
+		replaces := kind == cluster.TransferMove && p.snap.Volume(name).OutdatedOn(to)
+		switch dir := directoryOf(p.snap, name); {
+		case dir != "" && replaces:
+			p.notef("Volume %s is the directory %s. The move replaces its outdated files on %s.", name, dir, p.name(to))
+		case dir != "":
+			p.notef("Volume %s is the directory %s, which has the same path on %s.", name, dir, p.name(to))
+		case replaces:
 			p.notef("The move replaces the outdated data of %s on %s. To keep that, first run "+
 				"'miniswarm volume export %[1]s --node %[2]s -o FILE'.", name, p.name(to))
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -42,7 +43,7 @@ type preflight struct {
 
 type plannedTransfer struct {
 	to    string
-	bytes int64
+	infos map[string]volumecopy.Info
 	users []user
 }
 
@@ -58,7 +59,7 @@ func (c *Carrier) preflights(ctx context.Context, dry bool) func(*cluster.Snapsh
 		inspect := func(node, volume string) (volumecopy.Info, error) {
 			r, asked := replies[place{node, volume}]
 			if !asked {
-				if r.info, r.err = c.cfg.Nodes.Inspect(ctx, node, volume); r.err != nil {
+				if r.info, r.err = c.inspect(ctx, snap, node, volume); r.err != nil {
 					name := nodename.In(snap, node)
 					why := strings.ReplaceAll(r.err.Error(), "node "+node, "node "+name)
 					if volumecopy.CodeOf(r.err) == "" {
@@ -306,32 +307,50 @@ func (p *preflight) measure(volume, from string, all []user) (c volumeSet, err e
 
 // room refuses a target that cannot take the files. It returns the free space there.
 func (p *preflight) room(c volumeSet, to string, kind cluster.TransferKind) (free int64, err error) {
-	var needed int64
+	needed, left := map[uint64]int64{}, map[uint64]int64{} // by file system
 	for _, name := range c.volumes {
+		if kind == cluster.TransferCopy && directoryOf(p.snap, name) != "" {
+			return 0, apierror.Conflict("the %s can move, but cannot have a standby copy; "+
+				"keep the data in a named volume instead", p.dataText(name))
+		}
 		there, err := p.inspect(to, name)
 		if err != nil {
 			return 0, err
 		}
 		if err := volumecopy.Compatible(c.infos[name], there); err != nil {
-			return 0, apierror.Conflict("cannot transfer volume %s to %s: %v", name, p.name(to), err)
+			return 0, apierror.Conflict("cannot transfer %s to %s: %v", p.dataText(name), p.name(to), err)
 		}
 		size := c.infos[name].Bytes
 		if kind == cluster.TransferCopy && there.Copy != nil {
 			size = max(0, size-there.Copy.Bytes)
 		}
-		free, needed = there.Free, needed+size
+		disk := there.Directory.FileSystem
+		needed[disk], left[disk] = needed[disk]+size, there.Free-p.plannedBytes(to, disk)
 	}
-	for _, t := range p.planned {
-		if t.to == to {
-			free -= t.bytes
+	for _, disk := range slices.Sorted(maps.Keys(needed)) {
+		if needed[disk] > left[disk] {
+			return 0, apierror.Conflict("%s has too little space for %s: %s needed, %s free; free some space there, "+
+				"or choose another node", p.name(to), p.dataText(c.volumes...),
+				bytesize.Text(needed[disk]), bytesize.Text(max(0, left[disk])))
 		}
-	}
-	if needed > free {
-		return 0, apierror.Conflict("%s has too little space for %s: %s needed, %s free; free some space there, "+
-			"or choose another node", p.name(to), volumesText(c.volumes),
-			bytesize.Text(needed), bytesize.Text(max(0, free)))
+		free += left[disk]
 	}
 	return free, nil
+}
+
+// plannedBytes returns the space that the request's transfers need on one file system of a node.
+func (p *preflight) plannedBytes(node string, fileSystem uint64) (bytes int64) {
+	for _, t := range p.planned {
+		if t.to != node {
+			continue
+		}
+		for name, info := range t.infos {
+			if there, _ := p.inspect(node, name); there.Directory.FileSystem == fileSystem { // it has answered before
+				bytes += info.Bytes
+			}
+		}
+	}
+	return bytes
 }
 
 // begin adds a transfer of the set of volumes to the changes and the answer.
@@ -359,7 +378,7 @@ func (p *preflight) begin(c volumeSet, kind cluster.TransferKind, to string, fre
 		}
 		p.notef("The %s are transferred together, because %s uses several of them.", volumesText(c.volumes), who)
 	}
-	p.planned = append(p.planned, plannedTransfer{to, plan.Bytes, c.users})
+	p.planned = append(p.planned, plannedTransfer{to, c.infos, c.users})
 	p.answer.Plans = append(p.answer.Plans, plan)
 	return &p.answer.Plans[len(p.answer.Plans)-1]
 }

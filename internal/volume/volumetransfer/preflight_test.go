@@ -200,7 +200,9 @@ func TestMoveAllChoosesTargetsWithRoom(t *testing.T) {
 		time.Sleep(time.Second)
 		w.create("broker", []string{"queue"}, nil)
 		w.expectOn("broker", "a")
-		w.expectRefusal("nothing was moved")(w.leader().MoveAll(w.t.Context(), "a", false))
+		if answer, err := w.leader().MoveAll(w.t.Context(), "a", true); err != nil || len(answer.Plans) != 1 {
+			t.Errorf("with space for one: %+v, %v", answer, err)
+		}
 		w.do(func() { w.machines["c"].free = volumeSize })
 		if changes, err := w.leader().PreviewAll(w.t.Context(), w.Snapshot(), "a"); err != nil || len(changes) != 2 ||
 			!changes[0].Object.(*cluster.Volume).OutdatedOn("a") {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -99,7 +100,7 @@ func waitForDrain(ctx context.Context, rc *recordingCLI, node string, tasks []sw
 const flagMoveVolumes = "move-volumes"
 
 // addMoveVolumes adds --move-volumes to "node update". The node is drained after the moves, so its replicas run
-// during the first pass, and run on if a move fails.
+// during the first pass, and run on if a move fails or is impossible.
 func addMoveVolumes(rc *recordingCLI, update *cobra.Command) {
 	const usage = "With --availability drain: first move the volumes that services use, and their replicas, to other nodes"
 	moves := update.Flags().Bool(flagMoveVolumes, false, usage)
@@ -118,16 +119,31 @@ func addMoveVolumes(rc *recordingCLI, update *cobra.Command) {
 			return err
 		}
 		dryRun, _ := cmd.Flags().GetBool(flagDryRun)
-		if err := volume.MoveAll(ctx, rc, args[0], dryRun); err != nil {
-			if dryRun || node.Spec.Availability == swarm.NodeAvailabilityDrain {
+		err = volume.MoveAll(ctx, rc, args[0], dryRun)
+		if err == nil {
+			// A dry run moves nothing, so only its plan of the drain finds what would stay.
+			if err = run(cmd, args); err == nil || !dryRun {
 				return err
 			}
-			const again = "Node %s was not drained. It is safe to repeat the command."
-			if errors.Is(context.Cause(ctx), context.Canceled) { // the error will not be printed
-				fmt.Fprintf(rc.Err(), again+"\n", args[0])
-			}
-			return timeout.Advise(ctx, err, again, args[0])
 		}
-		return run(cmd, args)
+		if node.Spec.Availability == swarm.NodeAvailabilityDrain {
+			return err
+		}
+		refusal, refused := errors.AsType[*daemonclient.RefusalError](err)
+		const anyway = "Fix the cause and repeat the command. To drain it anyway, leave out --move-volumes: replicas " +
+			"whose data stays then stop until the node is active again."
+		switch dataStays := refused && refusal.Status == http.StatusConflict; {
+		case dataStays && dryRun:
+			return advice.Add(err, "Dry run: nothing was changed. Node %s would not be drained.\n"+anyway, args[0])
+		case dataStays:
+			return advice.Add(err, "Node %s was not drained, so its other replicas were not stopped.\n"+anyway, args[0])
+		case dryRun:
+			return err
+		}
+		const again = "Node %s was not drained. It is safe to repeat the command."
+		if errors.Is(context.Cause(ctx), context.Canceled) { // the error will not be printed
+			fmt.Fprintf(rc.Err(), again+"\n", args[0])
+		}
+		return timeout.Advise(ctx, err, again, args[0])
 	}
 }
