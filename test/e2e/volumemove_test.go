@@ -24,6 +24,8 @@ import (
 // the time, and fails the test if a number comes twice: then a write was lost, or there are two writers.
 type carryCluster struct {
 	*testCluster
+	// service and volume are the names that serves and moveWithFault use.
+	service, volume string
 
 	mu      sync.Mutex
 	highest int    // guarded by mu
@@ -34,6 +36,7 @@ type carryCluster struct {
 func TestCarryingVolumes(t *testing.T) {
 	c := &carryCluster{testCluster: ownCluster(t, "carry", lab.Options{Nodes: 3, Managers: 3, Cluster: true})}
 	c.managers = []string{"vm1", "vm2", "vm3"}
+	c.service, c.volume = "db", "data"
 	c.waitAllReady(t)
 	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "db", "--publish", "8080:8000", "--user", "0",
 		"--restart-delay", "1s", "--mount", "src=data,dst=/data", "--mount", "src=wal,dst=/wal",
@@ -88,7 +91,7 @@ func (c *carryCluster) serves(t *testing.T, through string) (host string) {
 	t.Helper()
 	before := c.writeThrough(through)
 	eventually(t, "db takes writes", stepTimeout, func() error {
-		all, err := c.tryReplicas(t.Context(), "db")
+		all, err := c.tryReplicas(t.Context(), c.service)
 		if err != nil || len(all) != 1 || c.writeThrough(through) <= before {
 			return fmt.Errorf("replicas %v, last write %d: %v", all, before, err)
 		}
@@ -213,7 +216,7 @@ func (c *carryCluster) moveWithFault(t *testing.T, victim, step string) {
 	leader, from := c.raftLeader(t), c.serves(t, "vm1")
 	if from == leader {
 		from = c.other(leader)
-		c.miniswarm(t, leader, "volume", "move", "data", from)
+		c.miniswarm(t, leader, "volume", "move", c.volume, from)
 	}
 	to := c.other(leader, from)
 	dies, asked := map[string]string{"source": from, "target": to, "leader": leader}[victim], leader
@@ -229,12 +232,12 @@ func (c *carryCluster) moveWithFault(t *testing.T, victim, step string) {
 		Since:   strconv.FormatFloat(float64(time.Now().UnixMicro())/1e6, 'f', 6, 64),
 		Filters: filters.NewArgs(filters.Arg("type", "volume"), filters.Arg("event", "move")),
 	})
-	c.miniswarm(t, asked, "volume", "move", "--detach", "data", to)
+	c.miniswarm(t, asked, "volume", "move", "--detach", c.volume, to)
 	await := func(wanted ...string) map[string]string {
 		for limit := time.After(stepTimeout); ; {
 			select {
 			case e := <-steps:
-				if e.Actor.ID == "data" && slices.Contains(wanted, e.Actor.Attributes["step"]) {
+				if e.Actor.ID == c.volume && slices.Contains(wanted, e.Actor.Attributes["step"]) {
 					return e.Actor.Attributes
 				}
 			case err := <-failed:

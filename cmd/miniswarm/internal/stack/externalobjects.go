@@ -26,7 +26,7 @@ func (d *deployment) checkExternal(ctx context.Context) error {
 	for _, c := range d.specs.Configs {
 		known[[2]string{"config", c.Name}] = true
 	}
-	errs := []error{d.checkExistingNetworks(ctx)}
+	errs := []error{d.checkExistingNetworks(ctx), d.checkExternalVolumes(ctx)}
 	check := func(kind, name string) {
 		if known[[2]string{kind, name}] {
 			return
