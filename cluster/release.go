@@ -18,6 +18,9 @@ var FeatureOnFailure = Feature{Level: 3, Name: "reporting the rollback of a depl
 // FeatureDomainCheck is needed of managers that remember what a release's domains must show, and of nodes that ask.
 var FeatureDomainCheck = Feature{Level: 4, Name: "judging a release by its domains"}
 
+// FeatureWithheldEdits is needed of managers that record withheld edits, and of nodes that check edits file by file.
+var FeatureWithheldEdits = Feature{Level: 6, Name: "recording the edits that a release withheld"}
+
 // Release is one deployment of a stack, with all that is needed to bring it back.
 type Release struct {
 	ID string
@@ -44,6 +47,8 @@ type Release struct {
 	Expected map[string]int `json:",omitempty"`
 	// Changes says for people what differs from the release before. It has no values of variables.
 	Changes []string
+	// Withheld has the edits of writable project directories that did not reach their volumes.
+	Withheld []WithheldEdit `json:",omitempty"`
 
 	// Services has the specs as the cluster stored them, ordered by name.
 	Services []swarm.ServiceSpec
@@ -58,6 +63,18 @@ type Release struct {
 	// Networks has the specs of the networks that the services use, by id.
 	Networks map[string]swarm.NetworkSpec
 }
+
+// WithheldEdit is an edit of a project's directory that was not deployed, or only in part.
+type WithheldEdit struct {
+	Volume string
+	// Directory is the path in the project. A rollback does not know it.
+	Directory string `json:",omitempty"`
+	// Files has the first [MaxWithheldFiles] paths in the directory, if they are known.
+	Files []string `json:",omitempty"`
+}
+
+// MaxWithheldFiles limits [WithheldEdit.Files].
+const MaxWithheldFiles = 10
 
 // Dependency says that a service is written only when another has met a condition. The names are the cluster's.
 type Dependency struct {

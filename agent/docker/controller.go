@@ -409,6 +409,9 @@ func (c *Controller) startIfCreated(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := c.grantRootAccess(ctx, have); err != nil {
+		return err
+	}
 	BringEdits(ctx, c.rt, c.task) // not in Prepare: the task before this one may write until it has stopped
 	return c.start(ctx, have.ID)
 }

@@ -12,6 +12,10 @@ type SourcesRequest struct {
 	Constraints map[string][]string
 	// Seeds has, for some of the Volumes, the id of the files that they should get.
 	Seeds map[string]string `json:",omitempty"`
+	// Listings describes the Seeds, by volume.
+	Listings map[string]Listing `json:",omitempty"`
+	// SeedsOf names deployed services. Their volumes and seeds replace Volumes and Seeds.
+	SeedsOf []string `json:",omitempty"`
 }
 
 // SourcesAnswer has all nodes, ordered by name.
@@ -42,4 +46,6 @@ type NodeSources struct {
 	Volumes []string `json:",omitempty"`
 	// Obstacles says for each of its Volumes why it cannot get its seed, "" if it can. An earlier release gives none.
 	Obstacles map[string]string `json:",omitempty"`
+	// Edits has the details, from feature level 6.
+	Edits map[string]EditCheck `json:",omitempty"`
 }

@@ -49,6 +49,8 @@ type Release struct {
 	State    cluster.ReleaseState
 	Reason   string   `json:",omitempty"`
 	Changes  []string `json:",omitempty"`
+	// Withheld has the edits that were not deployed.
+	Withheld []cluster.WithheldEdit `json:",omitempty"`
 	// OvertakenBy is set in the answer to a report, if the stack's newest release is another one. It is its number.
 	OvertakenBy int `json:",omitempty"`
 }
@@ -84,6 +86,8 @@ type ReleaseReport struct {
 	Written bool `json:",omitempty"`
 	// Unchecked is as in [ReleaseOutcome].
 	Unchecked bool `json:",omitempty"`
+	// Withheld has the edits that were not deployed.
+	Withheld []cluster.WithheldEdit `json:",omitempty"`
 	// Expected is sent by commands of 0.5. It counts only if the leader has no statuses of its own.
 	Expected map[string]int `json:",omitempty"`
 }

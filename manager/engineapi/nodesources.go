@@ -38,8 +38,14 @@ func (s *Server) nodeSources(c Manager, w http.ResponseWriter, r *http.Request, 
 	answer.LostImages = slices.DeleteFunc(req.Images, func(id string) bool {
 		return snap.Image(id) != nil && len(snap.Image(id).Holders) > 0
 	})
+	if len(req.SeedsOf) > 0 {
+		req.Seeds = deployedSeeds(snap, req.SeedsOf)
+	}
 	if g := caller.Of(r.Context()).Grant; g != nil { // obstacles name the files in a volume
 		maps.DeleteFunc(req.Seeds, func(name, _ string) bool { return !admit.HasVolume(snap, g, name) })
+	}
+	if len(req.SeedsOf) > 0 {
+		req.Volumes = slices.Sorted(maps.Keys(req.Seeds))
 	}
 	limit := bindCheckTimeout
 	if len(req.Seeds) > 0 {
@@ -51,7 +57,9 @@ func (s *Server) nodeSources(c Manager, w http.ResponseWriter, r *http.Request, 
 	g.SetLimit(bindQueries)
 	for i, n := range nodes {
 		out := &answer.Nodes[i]
-		if *out = storedSources(snap, n, req); n.Status.State != swarm.NodeStateReady {
+		*out = storedSources(snap, n, req)
+		if isUnaffected := len(req.SeedsOf) > 0 && len(out.Volumes) == 0; isUnaffected ||
+			n.Status.State != swarm.NodeStateReady {
 			continue
 		}
 		g.Go(func() error {
@@ -64,8 +72,7 @@ func (s *Server) nodeSources(c Manager, w http.ResponseWriter, r *http.Request, 
 				out.Missing, out.Silent = missing, err != nil
 			}
 			if len(req.Seeds) > 0 && len(out.Volumes) > 0 {
-				out.Obstacles, _ = nodecall.Ask[map[string]string](ctx, c.Dial, n.ID, http.MethodPost, "/seed-obstacles",
-					req.Seeds) // or none
+				checkEdits(ctx, c, n, req, out)
 			}
 			return nil
 		})

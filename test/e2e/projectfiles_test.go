@@ -71,6 +71,7 @@ func TestProjectFilesTravel(t *testing.T) {
 	expect(read("/html/index", "/data/db"), "page-1", "seed-1")
 
 	c.miniswarm(t, "vm1", "service", "cp", writeFile(t, "own", "of-the-task"), "project_web.1:/data/own")
+	sh("vm1", "echo of-the-project >"+dir+"/data/own")
 	expect(deploy(), "the edit is NOT deployed", `a task has changed "own"`)
 	c.miniswarm(t, "vm1", "stack", "rm", "--wait", "project")
 	expect(deploy(), "the edit is NOT deployed", "Warning: service project_web")

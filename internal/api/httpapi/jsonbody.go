@@ -58,7 +58,7 @@ func writeList(w io.Writer, list reflect.Value) {
 // MaxBody is the largest request body that is read. A service with the largest allowed configs is well below it.
 const MaxBody = 4 << 20
 
-// maxStackBody replaces MaxBody for the requests that have all services of a stack.
+// maxStackBody replaces MaxBody for the requests that have all services or file names of a stack.
 const maxStackBody = 64 << 20
 
 // ReadJSON decodes the request's body into v, with Docker's checks and texts. Unknown fields are ignored, and a request
@@ -109,8 +109,10 @@ func ReadBody(r *http.Request) ([]byte, error) {
 }
 
 func bodyLimit(r *http.Request) int64 {
-	if strings.HasSuffix(r.URL.Path, api.Check.Path()) || strings.HasSuffix(r.URL.Path, api.Plan.Path()) {
-		return maxStackBody
+	for _, route := range []api.Route{api.Check, api.Plan, api.BindSources} {
+		if strings.HasSuffix(r.URL.Path, route.Path()) {
+			return maxStackBody
+		}
 	}
 	return MaxBody
 }

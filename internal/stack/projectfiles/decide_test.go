@@ -43,8 +43,8 @@ func newWorld() *world {
 	}}
 }
 
-// deploy takes services as "SOURCE[:ro]... [@NODE] [global] [volume=NAME]". It returns their mounts and constraints, or
-// "refused". The target of a mount is its position.
+// deploy takes services as "SOURCE[:ro]... [@NODE] [global] [cap_drop] [volume=NAME]". It returns their mounts and
+// constraints, or "refused". The target of a mount is its position.
 func (w *world) deploy(services ...string) string {
 	p := &Project{Stack: "s", Dir: w.dir, Deployed: w.deployed, SendAlways: w.always}
 	relative := make(map[string]bool)
@@ -56,6 +56,9 @@ func (w *world) deploy(services ...string) string {
 			m := mount.Mount{Type: mount.TypeBind, Target: fmt.Sprint("/", j)}
 			if node, ok := strings.CutPrefix(word, "@"); ok {
 				s.TaskTemplate.Placement.Constraints = []string{"node.hostname==" + node}
+				continue
+			} else if word == "cap_drop" {
+				c.CapabilityDrop = []string{"ALL"}
 				continue
 			} else if word == "global" {
 				s.Mode.Global = &swarm.GlobalService{}

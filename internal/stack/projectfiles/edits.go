@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
@@ -19,9 +21,9 @@ const (
 
 // WaysOut says how a folder gets to a service whose volume cannot take it.
 func WaysOut(volume string) string {
-	return "If the service only reads the directory, add :ro; if its image has the files, remove the mount. " +
-		"Otherwise copy them with 'miniswarm service cp', " +
-		"or remove the stack and run 'miniswarm volume rm " + volume + "', which deletes what tasks have written"
+	return "Mount data separately from source files, " +
+		"or copy files with 'miniswarm service cp'. If the service only reads the directory, add :ro. " +
+		"To delete what tasks have written, remove the stack and run 'miniswarm volume rm " + volume + "'"
 }
 
 // DoWithout takes a source that could not be packed out of the [Plan.Archives], if its volume exists. A program on this
@@ -48,6 +50,23 @@ func (p *Plan) Identify(ids map[string]string) api.SourcesRequest {
 	return api.SourcesRequest{Volumes: slices.Sorted(maps.Keys(seeds)), Seeds: seeds}
 }
 
+// Listings describes the edited directories, by volume. Nodes withhold an edit without one if any task has written.
+func (p *Plan) Listings() map[string]api.Listing {
+	if !p.PlacementGroups { // a manager below feature level 6 may refuse a request of this size
+		return nil
+	}
+	listings := make(map[string]api.Listing)
+	for _, d := range p.decisions {
+		if !p.isEdited(d) || listings[p.volumeOf(d)] != nil {
+			continue
+		}
+		if listing, err := List(d.root, p.Covered(d.root)...); err == nil {
+			listings[p.volumeOf(d)] = listing
+		}
+	}
+	return listings
+}
+
 // isEdited reports whether a node has the volume of a folder, and the service does not have the folder as it is now.
 func (p *Plan) isEdited(d decision) bool {
 	source, ok := p.archiveOf(d)
@@ -61,16 +80,49 @@ func (p *Plan) isEdited(d decision) bool {
 // HoldBackEdits finds the volumes that cannot take the edits of their folders. Their services keep their seeds, so that
 // no task is replaced in vain.
 func (p *Plan) HoldBackEdits(answer api.SourcesAnswer) {
-	p.heldBack = make(map[string]string)
+	p.heldBack, p.checks = make(map[string]string), make(map[string]api.EditCheck)
 	for _, d := range p.decisions {
 		if !p.isEdited(d) {
 			continue
 		}
 		name := p.volumeOf(d)
+		if p.checks[name] = combinedCheck(name, answer.Nodes); p.changesNothing(d) {
+			continue
+		}
 		if why := cmp.Or(obstacle(name, answer.Nodes), p.leftOutUser(name)); why != "" {
 			p.heldBack[name] = why
 		}
 	}
+}
+
+// combinedCheck sums up what the nodes with a volume say about its edit.
+func combinedCheck(volume string, nodes []api.NodeSources) (sum api.EditCheck) {
+	isFirst := true
+	for _, n := range nodes {
+		if !slices.Contains(n.Volumes, volume) {
+			continue
+		}
+		check := n.Edits[volume]
+		if isFirst {
+			sum.SameAs, isFirst = check.SameAs, false
+		}
+		if check.SameAs != sum.SameAs || check.Obstacle != "" {
+			sum.SameAs = ""
+		}
+		sum.Written = sum.Written || check.Written
+		for _, file := range check.Withheld {
+			if !slices.Contains(sum.Withheld, file) {
+				sum.Withheld = append(sum.Withheld, file)
+			}
+		}
+	}
+	return sum
+}
+
+// changesNothing reports whether an edit would replace tasks without changing a file, as when only caches differ.
+func (p *Plan) changesNothing(d decision) bool {
+	seed, _ := p.deployedSeed(d)
+	return seed != "" && p.checks[p.volumeOf(d)].SameAs == seed
 }
 
 // obstacle returns why a volume cannot take an edit, or "". A silent node decides by itself when it is back, provided
@@ -81,6 +133,9 @@ func obstacle(volume string, nodes []api.NodeSources) (why string) {
 		switch text, answered := n.Obstacles[volume]; {
 		case !slices.Contains(n.Volumes, volume):
 		case text != "":
+			if n.Edits == nil {
+				text += " (before 0.7, any write blocks edits; upgrade miniswarm there and on the managers)"
+			}
 			return fmt.Sprintf(wasEdited+"volume %s on %s keeps its files, because %s. %s",
 				volume, n.Name, text, WaysOut(volume))
 		case answered:
@@ -126,5 +181,53 @@ func (p *Plan) notDeployed(d decision) string {
 	if seed, _ := p.deployedSeed(d); seed != "" && d.local.Err != nil {
 		return mayBeEdited + "it cannot be sent: " + d.local.Err.Error()
 	}
-	return p.heldBack[p.volumeOf(d)]
+	name := p.volumeOf(d)
+	if files := p.checks[name].Withheld; len(files) > 0 && p.heldBack[name] == "" {
+		return fmt.Sprintf("has changes that are NOT deployed (%s): tasks have written to volume %s, so no file is "+
+			"deleted and no data is copied; use 'miniswarm service exec' or 'miniswarm service cp'",
+			FileList(files), name)
+	}
+	return p.heldBack[name]
+}
+
+// FileList names the first few files.
+func FileList(files []string) string {
+	const maxNames = 3
+	if len(files) > maxNames {
+		return strings.Join(files[:maxNames], ", ") + " and more"
+	}
+	return strings.Join(files, ", ")
+}
+
+// Withheld returns the edits that the deployment leaves out.
+func (p *Plan) Withheld() (edits []cluster.WithheldEdit) {
+	for _, d := range p.decisions {
+		name := p.volumeOf(d)
+		isListed := slices.ContainsFunc(edits, func(w cluster.WithheldEdit) bool { return w.Volume == name })
+		if !isListed && p.notDeployed(d) != "" {
+			edits = append(edits,
+				cluster.WithheldEdit{Volume: name, Directory: p.shown(d.bind), Files: p.checks[name].Withheld})
+		}
+	}
+	return edits
+}
+
+// Seeded returns the services that bring a directory to an existing volume, and those directories by volume.
+func (p *Plan) Seeded() (services []string, directories map[string]string) {
+	directories = make(map[string]string)
+	for _, d := range p.decisions {
+		if d.fate == seeded && d.exists {
+			services, directories[p.volumeOf(d)] = append(services, d.service.Name), p.relative(d.root)
+		}
+	}
+	return slices.Compact(services), directories
+}
+
+// ownCopyNote continues a sentence about a writable directory of the project that a node has too.
+func (p *Plan) ownCopyNote(d decision) string {
+	hasFiles := d.local.Kind == Folder && !d.local.Placeholders
+	if d.fate != stays || !hasFiles || !p.isData(d.bind) {
+		return ""
+	}
+	return "; edits made on another machine are not deployed"
 }

@@ -48,6 +48,15 @@ func TestEditOfAFolder(t *testing.T) {
 	}
 }
 
+func TestOnlyANewMountAsksForRootAccess(t *testing.T) {
+	for first, want := range map[string]string{"./none": "volume", "./none cap_drop": "seeded:"} {
+		w := newWorld()
+		if got, again := w.deploy(first), w.deploy("./none cap_drop"); got != want || again != want {
+			t.Errorf("%s: got %q, then %q; want %q", first, got, again, want)
+		}
+	}
+}
+
 func TestOutcomeIsToldOnce(t *testing.T) {
 	w := newWorld()
 	w.has["/kept"] = "vm2"

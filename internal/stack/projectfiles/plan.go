@@ -26,6 +26,8 @@ type Plan struct {
 	ids map[string]string
 	// heldBack says why volumes do not get the edits of their folders, by their names.
 	heldBack map[string]string
+	// checks has what the nodes say about those edits, by volume.
+	checks map[string]api.EditCheck
 }
 
 // nestVolumes makes a new volume a part of the volume of a folder above it, so that services share what they would
@@ -83,7 +85,7 @@ func (p *Plan) archiveOf(d decision) (source string, ok bool) {
 	case seeded:
 		_, isDeployed := p.deployedSeed(d)
 		isFilled := len(p.nodesWithVolume(p.volumeOf(d))) > 0
-		if isDeployed && p.heldBack[p.volumeOf(d)] != "" {
+		if isDeployed && (p.heldBack[p.volumeOf(d)] != "" || p.changesNothing(d)) {
 			return "", false
 		}
 		// An empty folder is no edit: Compose and Git leave one wherever the project's data is not.
@@ -165,11 +167,22 @@ func (p *Plan) folderOptions(d decision) *mount.VolumeOptions {
 	}
 }
 
+// mayLackAccess reports whether the node must check that root can use a volume with the image's owner. A deployed mount
+// stays as it is, because a change would replace its tasks.
+func (p *Plan) mayLackAccess(d decision) bool {
+	if old := p.deployedMount(d.bind); isVolume(p.volumeOf(d))(old) {
+		return cluster.IsProjectMount(old)
+	}
+	return len(d.service.TaskTemplate.ContainerSpec.CapabilityDrop) > 0 && !d.ReadOnly
+}
+
 // seedOptions describes a volume. Without a seed it is an ordinary one, which gets its owner from the image.
 func (p *Plan) seedOptions(d decision, seed string) *mount.VolumeOptions {
 	o := &mount.VolumeOptions{Labels: map[string]string{stacklabel.Key: p.Stack}}
 	if o.Subpath = strings.TrimPrefix(d.Source[len(d.root):], "/"); seed != "" || o.Subpath != "" {
 		o.NoCopy, o.Labels[cluster.LabelSeed] = true, seed
+	} else if p.mayLackAccess(d) {
+		o.Labels[cluster.LabelSeed] = ""
 	}
 	return o
 }

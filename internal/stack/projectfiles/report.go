@@ -101,13 +101,13 @@ func (p *Plan) outcome(d decision) string {
 	case d.node != nil && d.node.Drained:
 		return "is on " + d.node.Name + ", so the service waits while that node is drained"
 	case d.node != nil:
-		return "is on " + d.node.Name + ", so the service runs there"
+		return "is on " + d.node.Name + ", so the service runs there" + p.ownCopyNote(d)
 	case d.relative && d.why == "" && len(p.holdersOf(d.bind).have) > 0:
 		text := "stays a bind mount of " + d.Source + " on the nodes"
 		if !p.isData(d.bind) && p.Unsupported == "" && (d.local.Kind == File || d.local.Kind == Folder) {
 			text += ": their own copies are used, and changes do not roll out; to send yours, add --send-files"
 		}
-		return text
+		return text + p.ownCopyNote(d)
 	}
 	return ""
 }
@@ -117,6 +117,8 @@ func (p *Plan) volumeOutcome(d decision) string {
 	switch {
 	case d.root != d.Source:
 		return "is a part of volume " + name + p.where(d)
+	case p.isEdited(d) && p.heldBack[name] == "" && p.checks[name].Written:
+		return "is volume " + name + p.where(d) + ", which gets your edits and keeps what tasks have written"
 	case p.isEdited(d) && p.heldBack[name] == "":
 		return "is volume " + name + p.where(d) +
 			", which is updated to match your directory (other files in the volume are deleted)"
@@ -127,8 +129,8 @@ func (p *Plan) volumeOutcome(d decision) string {
 	case d.exists:
 		return "is volume " + name + ", which no node has now"
 	case d.local.Kind == Folder:
-		return fmt.Sprintf("becomes volume %s, with a copy of the directory (%s); "+
-			"edits are deployed until a task writes to it; if none should, add :ro", name, bytesize.Text(d.local.Bytes))
+		return fmt.Sprintf("becomes volume %s, with a copy of the directory (%s); if no task writes to it, add :ro",
+			name, bytesize.Text(d.local.Bytes))
 	}
 	return "becomes the new volume " + name
 }

@@ -1,6 +1,6 @@
 // Package projectmounts prepares the mounts that "stack deploy" makes of a project's files and folders; see
 // cluster.IsProjectMount. It unpacks the files that the managers keep, fills new volumes with them, brings their
-// edits to volumes that no task has changed, and creates folders.
+// edits to those volumes (see planMerge), and creates folders.
 //
 // The files of one archive are in the directory of its digest:
 //

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 )
@@ -23,7 +24,7 @@ import (
 // asidePrefix begins the name of a directory beside a volume's data, with the files that an edit has taken out.
 const asidePrefix = "miniswarm-replaced-"
 
-// BringEdits gives each volume the seed that its mount names, unless a task has changed the volume.
+// BringEdits gives each volume the seed that its mount names. If tasks have written to it, planMerge decides.
 func (s *Store) BringEdits(ctx context.Context, mounts []mount.Mount, adapt Adapt) error {
 	var errs []error
 	for _, m := range mounts {
@@ -31,7 +32,10 @@ func (s *Store) BringEdits(ctx context.Context, mounts []mount.Mount, adapt Adap
 		if id == "" {
 			continue
 		}
-		err := s.withOtherSeed(ctx, m.Source, id, func(v volume.Volume) error { return s.bringEdit(ctx, v, id, adapt) })
+		err := s.withOtherSeed(ctx, m.Source, id, func(v volume.Volume) error {
+			merged, err := s.bringEdit(ctx, v, id, adapt)
+			return errors.Join(err, saveResult(v, id, resultOf(merged, err)))
+		})
 		if err != nil {
 			errs = append(errs, fmt.Errorf("volume %s: %w", m.Source, err))
 		}
@@ -47,13 +51,14 @@ func (s *Store) Warnings(ctx context.Context, service string, mounts []mount.Mou
 			continue
 		}
 		_ = s.withOtherSeed(ctx, m.Source, id, func(v volume.Volume) error { // the user does without the warning
-			if len(v.Labels) == 0 && seedsOf(v)[0] == "" {
-				return nil // a person has made it, to take the place of the folder
+			if isUserMade(v) {
+				return nil
 			}
 			why := fmt.Sprintf("it has a different version; run 'miniswarm service update --force %s', "+
 				"and if this persists, read the node's log", service)
-			if _, err := s.unchanged(ctx, v); err != nil {
-				why = fmt.Sprintf("%v. %s", err, projectfiles.WaysOut(m.Source))
+			next, _ := s.listingOf(ctx, v.Mountpoint, id) // without it, any write by a task is the reason
+			if check := s.checkEdit(ctx, v, api.EditRequest{Seed: id, Listing: next}); check.Obstacle != "" {
+				why = check.Obstacle + ". " + projectfiles.WaysOut(m.Source)
 			}
 			for _, dir := range beside(v.Mountpoint, asidePrefix) {
 				why += ". What a task wrote during an edit may be in " + dir
@@ -76,25 +81,41 @@ func beside(data, prefix string) []string {
 	return paths
 }
 
-func (s *Store) bringEdit(ctx context.Context, v volume.Volume, id string, adapt Adapt) error {
-	old, err := s.unchanged(ctx, v)
+func (s *Store) bringEdit(ctx context.Context, v volume.Volume, id string, adapt Adapt) (m merge, err error) {
+	e, err := s.openEdit(ctx, v)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return s.unpack(ctx, id, v.Mountpoint, func(content string) (err error) {
-		e := edit{old: old, content: content}
+	defer e.data.Close()
+	if _, wasWithheld := lastResult(v, id); wasWithheld && e.written != nil { // saves a download at each restart
+		if e.next, err = s.listingOf(ctx, v.Mountpoint, id); err != nil {
+			return nil, err
+		}
+		if m, err = e.planMerge(ctx); err != nil {
+			return m, err
+		}
+	}
+	err = s.unpack(ctx, id, v.Mountpoint, func(content string) (err error) {
+		e.content = content
 		if e.next, err = saveListing(v.Mountpoint, id, content); err != nil {
 			return err
 		}
 		if err := finish(content, adapt); err != nil {
 			return err
 		}
-		if e.data, err = os.OpenRoot(v.Mountpoint); err != nil {
+		if e.written == nil {
+			return e.apply(e.paths(), seedsOf(v), id)
+		}
+		if m, err = e.planMerge(ctx); err != nil {
 			return err
 		}
-		defer e.data.Close()
-		return e.apply(seedsOf(v), id)
+		paths, err := e.stage(m)
+		if err != nil {
+			return err
+		}
+		return e.apply(paths, seedsOf(v), id)
 	})
+	return m, err
 }
 
 // edit changes a volume from one seed to another, file by file, while other tasks may use it. A task's new files stay
@@ -106,6 +127,15 @@ type edit struct {
 	content string // has the files of next
 	data    *os.Root
 	aside   *os.Root
+	// written says how tasks have changed the volume. It is nil if they have not.
+	written error
+}
+
+func (e *edit) setSeeds(ids ...string) error {
+	if e.written != nil {
+		ids = append(ids, writtenMark)
+	}
+	return setSeeds(e.data.Name(), ids...)
 }
 
 // paths returns those that differ between the seeds, each folder before its content.
@@ -114,7 +144,8 @@ func (e *edit) paths() []string {
 	for _, old := range e.old {
 		for _, l := range []listing{old, e.next} {
 			for path := range l {
-				if old[path] != e.next[path] {
+				was, next := old[path], e.next[path]
+				if was.Text = next.Text; was != next { // listings of 0.6 lack that field
 					differs[path] = true
 				}
 			}
@@ -124,15 +155,15 @@ func (e *edit) paths() []string {
 }
 
 // apply names both seeds in the volume until it is done. So after a power cut, the next task completes the edit.
-func (e *edit) apply(seeds []string, id string) error {
-	data, paths := e.data.Name(), e.paths()
+func (e *edit) apply(paths, seeds []string, id string) error {
+	data := e.data.Name()
 	for _, path := range paths {
 		if err := checkNoWriter(e.data, path); err != nil {
 			return err
 		}
 	}
 	if !slices.Contains(seeds, id) {
-		if err := setSeeds(data, append(seeds, id)...); err != nil {
+		if err := e.setSeeds(append(seeds, id)...); err != nil {
 			return err
 		}
 	}
@@ -155,7 +186,7 @@ func (e *edit) apply(seeds []string, id string) error {
 	if err := errors.Join(err, treecopy.SyncFileSystem(data), e.sweep()); err != nil {
 		return err
 	}
-	if err := setSeeds(data, id); err != nil {
+	if err := e.setSeeds(id); err != nil {
 		return err
 	}
 	for _, file := range beside(data, listingPrefix) {

@@ -49,8 +49,13 @@ func filesIn(dir string) string {
 
 // send gives the managers a folder.
 func (n *node) send(files string) (id string) {
-	dir, archive := n.t.TempDir(), new(bytes.Buffer)
+	dir := n.t.TempDir()
 	n.write(dir, files)
+	return n.sendDirectory(dir)
+}
+
+func (n *node) sendDirectory(dir string) (id string) {
+	archive := new(bytes.Buffer)
 	n.must(projectfiles.Pack(archive, dir))
 	id = digest.FromBytes(archive.Bytes()).String()
 	n.archives[id] = archive.Bytes()
@@ -62,13 +67,13 @@ func seeded(id string) []mount.Mount {
 	return []mount.Mount{{Type: mount.TypeVolume, Source: "v", Target: "/app", VolumeOptions: o}}
 }
 
-func keep(string, fs.FileInfo) error { return nil }
+func unadapted(string, fs.FileInfo) error { return nil }
 
 func (n *node) data() string { return filepath.Join(n.volumes, "v", "_data") }
 
 // start does what a task with that seed does before its container starts.
 func (n *node) start(id string, adapt Adapt) error {
-	n.must(n.Provide(n.t.Context(), "t", seeded(id), keep))
+	n.must(n.Provide(n.t.Context(), "t", seeded(id), unadapted))
 	return n.BringEdits(n.t.Context(), seeded(id), adapt)
 }
 
@@ -89,7 +94,7 @@ func TestEditsArriveAndAreRolledBack(t *testing.T) {
 		"a=1 d/x=1 same=1", "a=2 d/y=2 new/in/z=2 same=1", "a/b=3 d=3 same=1", "a>same d/x=1 same=1",
 		"d>e e/x=1 same=1", "a=1 d/x=1 same=1",
 	}
-	n.must(n.start(n.send(versions[0]), keep))
+	n.must(n.start(n.send(versions[0]), unadapted))
 	dir, _ := os.Stat(n.data())
 	same, _ := os.Stat(filepath.Join(n.data(), "same"))
 	for _, files := range versions[1:] {
@@ -98,7 +103,7 @@ func TestEditsArriveAndAreRolledBack(t *testing.T) {
 		if !strings.Contains(n.warning(id), "NOT deployed") {
 			t.Errorf("%s counts as deployed too early", files)
 		}
-		n.must(n.Obstacle(t.Context(), "v", id), n.start(id, keep))
+		n.must(n.Obstacle(t.Context(), "v", id), n.start(id, unadapted))
 		if n.expect(files); n.warning(id) != "" {
 			t.Error(n.warning(id))
 		}
@@ -115,7 +120,6 @@ func TestChangedVolumeKeepsItsFiles(t *testing.T) {
 		`changed "a"`:     func(n *node) { n.write(n.data(), "a=9") },
 		`changed "d/new"`: func(n *node) { n.write(n.data(), "d/new=9") },
 		`changed "lock"`:  func(n *node) { n.write(n.data(), "lock=") },
-		`changed "link"`:  func(n *node) { n.write(n.data(), "link>/etc") },
 		`removed "d/x"`:   func(n *node) { n.must(os.Remove(filepath.Join(n.data(), "d/x"))) },
 		"is unknown": func(n *node) {
 			clear(n.archives)
@@ -124,24 +128,24 @@ func TestChangedVolumeKeepsItsFiles(t *testing.T) {
 	} {
 		n := newNode(t)
 		first := n.send("a=1 d/x=1")
-		n.must(n.start(first, keep))
+		n.must(n.start(first, unadapted))
 		change(n)
-		before, second := filesIn(n.data()), n.send("a=2 d/x=2")
-		for _, err := range []error{n.Obstacle(t.Context(), "v", second), n.start(second, keep)} {
+		before, second := filesIn(n.data()), n.send("a=2 d/new=2 d/x=2 lock=2")
+		for _, err := range []error{n.Obstacle(t.Context(), "v", second), n.start(second, unadapted)} {
 			if err == nil || !strings.Contains(err.Error(), says) || !strings.Contains(n.warning(second), says) {
 				t.Errorf("got %v and %q, want %s", err, n.warning(second), says)
 			}
 		}
-		n.must(n.Obstacle(t.Context(), "v", first), n.start(first, keep))
+		n.must(n.Obstacle(t.Context(), "v", first), n.start(first, unadapted))
 		n.expect(before)
 	}
 }
 
 func TestMountPointsAreNoChange(t *testing.T) {
 	n := newNode(t)
-	n.must(n.start(n.send("a=1"), keep), os.MkdirAll(filepath.Join(n.data(), "node_modules"), 0o755))
+	n.must(n.start(n.send("a=1"), unadapted), os.MkdirAll(filepath.Join(n.data(), "node_modules"), 0o755))
 	n.write(n.data(), "conf=")
-	n.must(os.Chmod(filepath.Join(n.data(), "conf"), 0o755), n.start(n.send("a=2"), keep))
+	n.must(os.Chmod(filepath.Join(n.data(), "conf"), 0o755), n.start(n.send("a=2"), unadapted))
 	n.expect("a=2 conf=")
 	if _, err := os.Stat(filepath.Join(n.data(), "node_modules")); err != nil {
 		t.Errorf("a running container has lost its mount: %v", err)
@@ -157,7 +161,7 @@ func TestWritesAfterTheCheckStay(t *testing.T) {
 		"new=task":  "a=2 new=task",
 	} {
 		n := newNode(t)
-		n.must(n.start(n.send("a=1 gone=1"), keep))
+		n.must(n.start(n.send("a=1 gone=1"), unadapted))
 		second := n.send("a=2 new=2")
 		err := n.start(second, func(string, fs.FileInfo) error {
 			n.write(n.data(), written)
@@ -172,10 +176,10 @@ func TestWritesAfterTheCheckStay(t *testing.T) {
 
 func TestFileThatIsOpenForWritingStays(t *testing.T) {
 	n := newNode(t)
-	n.must(n.start(n.send("a=1 db=1"), keep))
+	n.must(n.start(n.send("a=1 db=1"), unadapted))
 	db, err := os.OpenFile(filepath.Join(n.data(), "db"), os.O_WRONLY|os.O_APPEND, 0)
 	n.must(err)
-	if err := n.start(n.send("a=2 db=2"), keep); err == nil {
+	if err := n.start(n.send("a=2 db=2"), unadapted); err == nil {
 		t.Error("the file was replaced")
 	}
 	_, err = db.WriteString("task")
@@ -187,11 +191,11 @@ func TestEditIsCompletedAfterAPowerCut(t *testing.T) {
 	for _, want := range []string{"a=1 b=1 gone=1", "a=2 b=2 new=2", "a=3"} {
 		n := newNode(t)
 		first, second := n.send("a=1 b=1 gone=1"), n.send("a=2 b=2 new=2")
-		n.must(n.start(first, keep), setSeeds(n.data(), first, second), os.Remove(filepath.Join(n.data(), "gone")))
+		n.must(n.start(first, unadapted), setSeeds(n.data(), first, second), os.Remove(filepath.Join(n.data(), "gone")))
 		n.write(n.data(), "a=2")
 		aside := filepath.Join(filepath.Dir(n.data()), asidePrefix+"cut")
 		n.write(aside, "0=1 1=task")
-		n.must(n.start(n.send(want), keep))
+		n.must(n.start(n.send(want), unadapted))
 		if n.expect(want); filesIn(aside) != "1=task" {
 			t.Errorf("aside is %q", filesIn(aside))
 		}
@@ -201,17 +205,17 @@ func TestEditIsCompletedAfterAPowerCut(t *testing.T) {
 // An earlier release leaves only the label and the mark. A move brings the attribute, and no listing.
 func TestEditReachesVolumeWithoutListing(t *testing.T) {
 	n := newNode(t)
-	n.must(n.start(n.send("a=1"), keep), unix.Removexattr(n.data(), seedAttribute))
+	n.must(n.start(n.send("a=1"), unadapted), unix.Removexattr(n.data(), seedAttribute))
 	for _, files := range []string{"a=2", "a=3"} {
-		n.must(os.Remove(beside(n.data(), listingPrefix)[0]), n.start(n.send(files), keep))
+		n.must(os.Remove(beside(n.data(), listingPrefix)[0]), n.start(n.send(files), unadapted))
 		n.expect(files)
 	}
 }
 
 func TestEmptyVolumeWithoutSeedKeepsItsDirectory(t *testing.T) {
 	n := newNode(t)
-	n.must(n.start("", keep))
+	n.must(n.start("", unadapted))
 	mounted, err := os.OpenRoot(n.data())
-	n.must(err, n.start(n.send("a=1"), keep), mounted.WriteFile("dump", []byte("task"), 0o644), mounted.Close())
+	n.must(err, n.start(n.send("a=1"), unadapted), mounted.WriteFile("dump", []byte("task"), 0o644), mounted.Close())
 	n.expect("a=1 dump=task")
 }

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
 	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
 )
@@ -27,13 +28,24 @@ import (
 // the id of the seed, or several ids while each file may be from any of them. Without it, the volume's label counts.
 const seedAttribute = "user.miniswarm.seed"
 
+// writtenMark follows the ids in seedAttribute after a merge. The volume then stays protected even if it equals its
+// seed, as when production's files were copied into the project. Nodes of 0.6 take the mark for an unknown seed, and
+// leave the volume alone.
+const writtenMark = "written"
+
 // seedsOf returns the ids of the seeds that a volume has got. The id "" stands for no files.
 func seedsOf(v volume.Volume) []string {
+	return strings.Split(strings.TrimSuffix(seedValue(v), ","+writtenMark), ",")
+}
+
+func hasSeed(v volume.Volume, id string) bool { return slices.Equal(seedsOf(v), []string{id}) }
+
+func seedValue(v volume.Volume) string {
 	value := make([]byte, 4096)
 	if n, err := unix.Getxattr(v.Mountpoint, seedAttribute, value); err == nil {
-		return strings.Split(string(value[:n]), ",")
+		return string(value[:n])
 	}
-	return []string{v.Labels[cluster.LabelSeed]}
+	return v.Labels[cluster.LabelSeed]
 }
 
 func setSeeds(data string, ids ...string) error {
@@ -43,17 +55,12 @@ func setSeeds(data string, ids ...string) error {
 	return safefile.SyncDir(data)
 }
 
-// listing has the entries of a seed, by path.
-type listing map[string]entry
+type (
+	listing = api.Listing
+	entry   = api.ListedFile
+)
 
-type entry struct {
-	// Content is isFolder, the target of a link or the digest of a file. It is empty for anything else.
-	Content  string
-	Mode     fs.FileMode
-	UID, GID uint32
-}
-
-const isFolder = "folder"
+const isFolder = api.ListedDirectory
 
 // entryAt describes a path, which may not exist. isData is false for what the engine creates as a mount point: a
 // folder, or an empty file with its mode.
@@ -71,7 +78,7 @@ func entryAt(root *os.Root, path string) (e entry, isData bool, err error) {
 		e.Content = isFolder
 	case fs.ModeSymlink:
 		target, err := root.Readlink(path)
-		e.Content = "link to " + target
+		e.Content = api.ListedLink + target
 		return e, true, err
 	case 0:
 		f, err := root.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a task may have put a fifo there since
@@ -79,8 +86,7 @@ func entryAt(root *os.Root, path string) (e entry, isData bool, err error) {
 			return e, true, err
 		}
 		defer f.Close()
-		sum, err := digest.FromReader(io.LimitReader(f, projectfiles.MaxBytes+1))
-		e.Content = sum.String()
+		e.Content, e.Text, err = projectfiles.Digest(io.LimitReader(f, projectfiles.MaxBytes+1))
 		return e, info.Size() > 0 || info.Mode() != 0o755, err
 	}
 	return e, false, nil
@@ -132,6 +138,11 @@ func (s *Store) listingOf(ctx context.Context, data, id string) (l listing, err 
 // sent has the listings of the seeds that a volume has got.
 type sent []listing
 
+// has reports whether any seed has that content at a path.
+func (all sent) has(path, content string) bool {
+	return slices.ContainsFunc(all, func(l listing) bool { return l[path].Content == content })
+}
+
 // check returns an error unless a file has what was sent for a path. Owners and modes do not count, because many images
 // set them at each start.
 func (all sent) check(root *os.Root, file, path string) error {
@@ -144,8 +155,9 @@ func (all sent) check(root *os.Root, file, path string) error {
 	return err
 }
 
-// unchanged returns what a volume has got, or an error if it may have anything else.
-func (s *Store) unchanged(ctx context.Context, v volume.Volume) (all sent, err error) {
+// openEdit begins an edit of a volume. The caller closes its data.
+func (s *Store) openEdit(ctx context.Context, v volume.Volume) (*edit, error) {
+	var all sent
 	for _, id := range seedsOf(v) {
 		l, err := s.listingOf(ctx, v.Mountpoint, id)
 		if err != nil {
@@ -157,9 +169,17 @@ func (s *Store) unchanged(ctx context.Context, v volume.Volume) (all sent, err e
 	if err != nil {
 		return nil, err
 	}
-	defer root.Close()
+	e := &edit{old: all, data: root, written: errors.New("tasks have written to it")}
+	if !strings.HasSuffix(seedValue(v), ","+writtenMark) {
+		e.written = all.checkAll(ctx, root)
+	}
+	return e, nil
+}
+
+// checkAll returns an error if a volume may have anything but what was sent.
+func (all sent) checkAll(ctx context.Context, root *os.Root) error {
 	seen := make(map[string]bool)
-	err = fs.WalkDir(root.FS(), ".", func(path string, _ fs.DirEntry, err error) error {
+	err := fs.WalkDir(root.FS(), ".", func(path string, _ fs.DirEntry, err error) error {
 		if seen[path] = true; err != nil {
 			return err
 		}
@@ -170,11 +190,28 @@ func (s *Store) unchanged(ctx context.Context, v volume.Volume) (all sent, err e
 			err = fmt.Errorf("a task has removed %q from it", path)
 		}
 	}
-	return all, err
+	return err
 }
 
 // withOtherSeed calls use with the volume of that name, unless it has that seed and no other one.
 func (s *Store) withOtherSeed(ctx context.Context, name, id string, use func(volume.Volume) error) error {
+	return s.withVolume(ctx, name, func(v volume.Volume) error {
+		switch {
+		case hasSeed(v, id):
+			return nil
+		case !isPlain(v):
+			return errNotPlain
+		}
+		return use(v)
+	})
+}
+
+var errNotPlain = errors.New("it has a driver or options of its own")
+
+func isPlain(v volume.Volume) bool { return v.Driver == "local" && len(v.Options) == 0 }
+
+// withVolume calls use with the volume of that name, while no other task prepares it.
+func (s *Store) withVolume(ctx context.Context, name string, use func(volume.Volume) error) error {
 	if s.volumes == nil {
 		return errNoVolumes
 	}
@@ -184,21 +221,8 @@ func (s *Store) withOtherSeed(ctx context.Context, name, id string, use func(vol
 	}
 	defer unlock()
 	v, err := s.volumes.InspectVolume(ctx, name)
-	switch {
-	case err != nil || slices.Equal(seedsOf(v), []string{id}):
+	if err != nil {
 		return err
-	case v.Driver != "local" || len(v.Options) > 0:
-		return errors.New("it has a driver or options of its own")
 	}
 	return use(v)
-}
-
-// Obstacle returns why a task with that seed would not find its files in a volume, or nil.
-func (s *Store) Obstacle(ctx context.Context, name, id string) error {
-	return s.withOtherSeed(ctx, name, id, func(v volume.Volume) (err error) {
-		if awaits, _ := awaitsSeed(v); !awaits { // unchanged meets the same error
-			_, err = s.unchanged(ctx, v)
-		}
-		return err
-	})
 }

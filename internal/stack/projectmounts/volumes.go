@@ -43,12 +43,16 @@ func (s *Store) provideVolume(ctx context.Context, m mount.Mount, adapt Adapt) e
 		return s.createFolder(ctx, m.Source, folder, adapt)
 	}
 	v, err := s.volumes.CreateVolume(ctx, m.Source, m.VolumeOptions.Labels)
-	if err != nil || v.Driver != "local" || len(v.Options) > 0 { // then a person has made it, with data elsewhere
+	if err != nil || !isPlain(v) { // then a person has made it, with data elsewhere
 		return err
 	}
 	if id, _ := cluster.Seed(m); id != "" {
 		if err := s.seed(ctx, id, v, adapt); err != nil {
 			return fmt.Errorf("fill volume %s: %w", m.Source, err)
+		}
+	} else if !m.VolumeOptions.NoCopy {
+		if err := markIfUnused(v); err != nil {
+			return err
 		}
 	}
 	if m.VolumeOptions.Subpath == "" {
@@ -118,7 +122,11 @@ func awaitsSeed(v volume.Volume) (bool, error) {
 	if isMarked(v) || v.Labels[cluster.LabelSeed] == "" {
 		return false, nil
 	}
-	dir, err := os.Open(v.Mountpoint)
+	return isEmpty(v.Mountpoint)
+}
+
+func isEmpty(data string) (bool, error) {
+	dir, err := os.Open(data)
 	if err != nil {
 		return false, fmt.Errorf("the daemon cannot see the files of its Docker Engine: %w", err)
 	}

@@ -58,6 +58,7 @@ func (s *Stack) Report(id string, report api.ReleaseReport) (api.Release, error)
 			r = last
 		} else {
 			r.State, r.Reason, r.Written = report.State, shortened(report.Reason), r.Written || report.Written
+			r.Withheld = s.addWithheld(r.Withheld, report.Withheld)
 			if r.Expected == nil { // a leader of 0.5 has begun the release, and only its command knows the statuses
 				r.Expected = s.expected(s.ofOwnDomains(report.Expected))
 			}
@@ -213,7 +214,8 @@ func (s *Stack) push(r *cluster.Release) {
 	}
 	if last != nil && r.Restores == 0 && sameServices(last.Services, r.Services) && !tellsMore(r, last) {
 		merged := *last
-		if r.Written { // the specs do not show a change of depends_on
+		merged.Withheld = s.addWithheld(last.Withheld, r.Withheld) // a withheld edit changes no spec
+		if r.Written {                                             // the specs do not show a change of depends_on
 			merged.DependsOn = r.DependsOn
 		}
 		// It is the same deployment again, and it got further.
@@ -228,7 +230,9 @@ func (s *Stack) push(r *cluster.Release) {
 		if r.Written && r.State != cluster.ReleaseFailed { // the files have gone back too, so nothing is wrong any more
 			merged.OnFailure = false
 		}
-		if merged.ID != last.ID || merged.OnFailure != last.OnFailure || !slices.Equal(merged.DependsOn, last.DependsOn) {
+		differs := merged.ID != last.ID || merged.OnFailure != last.OnFailure || len(r.Withheld) > 0 ||
+			!slices.Equal(merged.DependsOn, last.DependsOn)
+		if differs {
 			s.history[len(s.history)-1] = &merged
 		}
 		return

@@ -131,7 +131,7 @@ func viewOf(r *cluster.Release) api.Release {
 	}
 	return api.Release{
 		ID: r.ID, Number: r.Number, Time: r.CreatedAt, Found: r.Found, Restores: r.Restores,
-		State: state, Reason: r.Reason, Changes: r.Changes, Author: r.Author,
+		State: state, Reason: r.Reason, Changes: r.Changes, Author: r.Author, Withheld: r.Withheld,
 	}
 }
 

@@ -53,6 +53,11 @@ var laterFields = map[string]cluster.Feature{
 
 	"cluster.Release.Deploys": cluster.FeatureBaselines,
 
+	"cluster.Release.Withheld":       cluster.FeatureWithheldEdits,
+	"cluster.WithheldEdit.Volume":    cluster.FeatureWithheldEdits,
+	"cluster.WithheldEdit.Directory": cluster.FeatureWithheldEdits,
+	"cluster.WithheldEdit.Files":     cluster.FeatureWithheldEdits,
+
 	"cluster.Task.OneOff":      cluster.FeatureOneOff,
 	"cluster.OneOff.ServiceID": cluster.FeatureOneOff,
 	"cluster.OneOff.Detached":  cluster.FeatureOneOff,

@@ -214,6 +214,8 @@ func (d *deployment) run(ctx context.Context, dry bool) (err error) {
 	defer func() {
 		if err == nil && !dry && !d.detach && !d.quiet {
 			d.release.printSuccess(ctx)
+		} else if err == nil && !dry {
+			d.release.edits.print(d.dc)
 		}
 	}()
 	if d.detach && len(d.stack.Depends) > 0 && !dry {

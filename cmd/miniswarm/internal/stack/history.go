@@ -63,7 +63,7 @@ func printHistory(dc CLI, all []api.Release, format string, noTrunc bool) error 
 	header := &releaseRow{}
 	header.Header = formatter.SubHeaderContext{
 		"Release": "RELEASE", "When": "WHEN", "Time": "TIME", "Outcome": "OUTCOME", "Reason": "REASON",
-		"Changes": "CHANGES", "Author": "AUTHOR",
+		"Changes": "CHANGES", "Author": "AUTHOR", "Withheld": "WITHHELD",
 	}
 	err := screen.PrintRows(dc.Out(), format, header, all, func(r api.Release) *releaseRow {
 		return &releaseRow{r: r, cuts: plain && !noTrunc}
@@ -72,6 +72,11 @@ func printHistory(dc CLI, all []api.Release, format string, noTrunc bool) error 
 	for _, r := range all {
 		if err == nil && plain && r.Reason != "" {
 			_, err = fmt.Fprintf(dc.Out(), "%sRelease %d failed: %s\n", gap, r.Number, r.Reason)
+			gap = ""
+		}
+		if err == nil && plain && len(r.Withheld) > 0 {
+			_, err = fmt.Fprintf(dc.Out(), "%sRelease %d withheld edits: %s\n",
+				gap, r.Number, describeWithheld(r.Withheld))
 			gap = ""
 		}
 	}
@@ -93,6 +98,8 @@ func (r *releaseRow) Time() string    { return r.r.Time.Local().Format(time.RFC3
 func (r *releaseRow) Author() string  { return r.r.Author }
 func (r *releaseRow) Outcome() string { return string(r.r.State) }
 func (r *releaseRow) Reason() string  { return r.r.Reason }
+
+func (r *releaseRow) Withheld() string { return describeWithheld(r.r.Withheld) }
 
 func (r *releaseRow) Changes() string {
 	text := cmp.Or(strings.Join(r.r.Changes, "; "), "none")

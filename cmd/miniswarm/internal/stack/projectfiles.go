@@ -57,6 +57,7 @@ func (d *deployment) placeFiles(ctx context.Context, dry bool) error {
 		ids[source] = archives[source].ID()
 	}
 	if question := plan.Identify(ids); len(question.Seeds) > 0 {
+		question.Listings = plan.Listings()
 		if nodes, err = daemonclient.BindSources(ctx, d.dc.Client(), question); err != nil {
 			return fmt.Errorf("cannot ask the nodes whether their volumes have changed: %w", advice.FailedRead(err))
 		}
@@ -74,6 +75,8 @@ func (d *deployment) placeFiles(ctx context.Context, dry bool) error {
 		}
 	}
 	d.placement = plan.Placement()
+	d.release.edits.withheld = plan.Withheld()
+	d.release.edits.services, d.release.edits.directories = plan.Seeded()
 	plan.Apply(ids)
 	return nil
 }

@@ -45,6 +45,7 @@ type release struct {
 	outcome api.ReleaseOutcome
 	// overtakenBy is the number of a newer release, once a report has told of one.
 	overtakenBy int
+	edits       edits
 }
 
 func (r *release) addFlags(cmd *cobra.Command) {
@@ -103,6 +104,9 @@ func (r *release) run(
 		stop()
 	})
 	err = work(daemonclient.ForRelease(working, r.id))
+	if err == nil {
+		r.edits.check(working, r.dc)
+	}
 	stop()
 	reporter.Wait()
 	_, explained := errors.AsType[timeout.Explained](err)
@@ -189,6 +193,9 @@ func (r *release) allWritten(ctx context.Context) {
 func (r *release) send(ctx context.Context, report api.ReleaseReport) (api.Release, error) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
+	if report.Written { // not in the periodic reports, which run concurrently with the check
+		report.Withheld = r.edits.withheld
+	}
 	return daemonclient.ReportRelease(ctx, r.dc.Client(), r.stack, r.id, report)
 }
 

@@ -89,17 +89,29 @@ func (b *rollback) run(ctx context.Context) (err error) {
 	for _, name := range b.answer.Removed {
 		fmt.Fprintln(out, "Removing service", name)
 	}
+	r := &release{dc: b.dc, stack: b.stack, written: len(b.answer.Waiting) == 0, began: began}
+	if b.answer.Release == nil && b.detach {
+		return nil
+	} else if b.answer.Release == nil {
+		return b.wait(ctx, r)
+	}
+	r.id, r.number, r.since = b.answer.Release.ID, b.answer.Release.Number, b.answer.Release.Time
+	for _, svc := range b.answer.Changed {
+		r.edits.services = append(r.edits.services, svc.Name)
+	}
+	for _, dep := range b.answer.Waiting {
+		r.edits.services = append(r.edits.services, dep.Service)
+	}
 	if b.detach {
 		for _, svc := range b.answer.Changed {
 			fmt.Fprintln(out, "Rolling back service", svc.Name)
 		}
+		if r.edits.check(ctx, b.dc); len(r.edits.withheld) > 0 {
+			r.end(ctx, outcomeOf(ctx, nil, true))
+		}
+		r.edits.print(b.dc)
 		return nil
 	}
-	r := &release{dc: b.dc, stack: b.stack, written: len(b.answer.Waiting) == 0, began: began}
-	if b.answer.Release == nil {
-		return b.wait(ctx, r)
-	}
-	r.id, r.number, r.since = b.answer.Release.ID, b.answer.Release.Number, b.answer.Release.Time
 	report, err := r.run(ctx, false, func(ctx context.Context) error { return b.wait(ctx, r) })
 	switch {
 	case report.State == cluster.ReleaseFailed && r.overtakenBy == 0:
@@ -109,6 +121,8 @@ func (b *rollback) run(ctx context.Context) (err error) {
 		return advice.Add(err, "'miniswarm stack history %s' will show the outcome.", b.stack)
 	case err == nil && !b.quiet && b.request.Undo == "":
 		r.printSuccess(ctx)
+	case err == nil:
+		r.edits.print(b.dc)
 	}
 	return err
 }

@@ -59,7 +59,11 @@ func (r *release) printSuccess(ctx context.Context) {
 	if addresses = append(addresses, ports...); len(addresses) > maxAddresses {
 		addresses = append(addresses[:maxAddresses], fmt.Sprint("and ", len(addresses)-maxAddresses, " more"))
 	}
-	fmt.Fprintln(r.dc.Out(), strings.TrimSuffix(r.summary("succeeded in")+": "+strings.Join(addresses, ", "), ": "))
+	line := strings.TrimSuffix(r.summary("succeeded in")+": "+strings.Join(addresses, ", "), ": ")
+	if withheld := r.edits.sentence(); withheld != "" {
+		line += " - " + withheld // a period would become a part of the last URL
+	}
+	fmt.Fprintln(r.dc.Out(), line)
 }
 
 // rollbackMayHelp reports whether something has changed since the last good release. If the history cannot be read, it
@@ -81,7 +85,8 @@ func (r *release) rollbackMayHelp(ctx context.Context) bool {
 
 // withSummary ends the error of a failed release with its number, what visitors get now, and the next step.
 func (r *release) withSummary(ctx context.Context, err error, next string) error {
-	return r.withNextStep(ctx, advice.Add(err, "%s.", r.summary("failed after")), next)
+	line := strings.TrimSpace(r.summary("failed after") + ". " + r.edits.sentence())
+	return r.withNextStep(ctx, advice.Add(err, "%s", line), next)
 }
 
 // withNextStep ends an error with what visitors get now, unless that is the failure, and the next step.

@@ -1,0 +1,54 @@
+package docker
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/container"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// newDirectories is an optional part of [ProjectMounts].
+type newDirectories interface {
+	FirstUse(ctx context.Context, volume string, limitedRoot bool, rootUID, rootGID int) error
+}
+
+// grantRootAccess prepares the volumes that replace missing directories of a project. Only the created container shows
+// the image's user.
+func (c *Controller) grantRootAccess(ctx context.Context, have container.InspectResponse) error {
+	project, ok := c.rt.Project.(newDirectories)
+	if !ok || c.task.Spec.ContainerSpec == nil {
+		return nil
+	}
+	for _, m := range c.task.Spec.ContainerSpec.Mounts {
+		if id, ok := cluster.Seed(m); !ok || id != "" || m.VolumeOptions.NoCopy {
+			continue
+		}
+		info, err := c.rt.info.get(ctx, c.rt.Engine, c.rt.Watcher.Epoch())
+		if err != nil {
+			return err
+		}
+		uid, gid := remapped(info)
+		limited := isLimitedRoot(have.Config.User, have.HostConfig)
+		if err := project.FirstUse(ctx, m.Source, limited, uid, gid); err != nil {
+			return fmt.Errorf("cannot prepare the mount at %s: %w", m.Target, err)
+		}
+	}
+	return nil
+}
+
+// isLimitedRoot reports whether a container runs as root without the capability to bypass file permissions.
+func isLimitedRoot(user string, host *container.HostConfig) bool {
+	has := func(list []string, name string) bool {
+		return slices.ContainsFunc(list, func(c string) bool {
+			return strings.TrimPrefix(strings.ToUpper(c), "CAP_") == name
+		})
+	}
+	name, _, _ := strings.Cut(user, ":")
+	isRoot := name == "" || name == "root" || name == "0"
+	drops := has(host.CapDrop, "DAC_OVERRIDE") || has(host.CapDrop, "ALL") && !has(host.CapAdd, "ALL")
+	return isRoot && drops && !has(host.CapAdd, "DAC_OVERRIDE") && !host.Privileged
+}

@@ -1,0 +1,74 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
+)
+
+// edits has what a release knows about the edits of the project's writable directories.
+type edits struct {
+	// services are those whose volumes are checked at the end, because a task may write until it has stopped.
+	services []string
+	// directories has the project's names for the volumes. It is nil in a rollback.
+	directories map[string]string
+	withheld    []cluster.WithheldEdit
+}
+
+// check adds the edits that the nodes have withheld, or will withhold.
+func (e *edits) check(ctx context.Context, dc CLI) {
+	if len(e.services) == 0 {
+		return
+	}
+	answer, err := daemonclient.BindSources(ctx, dc.Client(), api.SourcesRequest{SeedsOf: e.services})
+	if err != nil {
+		fmt.Fprintf(dc.Err(), "Warning: cannot check whether mounted directories were updated: %s\n", dc.Describe(err))
+	}
+	for _, n := range answer.Nodes {
+		for _, volume := range n.Volumes {
+			files := n.Edits[volume].Withheld
+			// A deployment knows beforehand which single files it leaves out. These may be an earlier release's.
+			isWithheld := n.Obstacles[volume] != "" || len(files) > 0 && e.directories == nil
+			if !isWithheld {
+				continue
+			}
+			e.withheld = slices.DeleteFunc(e.withheld, func(w cluster.WithheldEdit) bool { return w.Volume == volume })
+			e.withheld = append(e.withheld,
+				cluster.WithheldEdit{Volume: volume, Directory: e.directories[volume], Files: files})
+		}
+	}
+}
+
+// sentence names the withheld edits, or is empty.
+func (e *edits) sentence() string {
+	if len(e.withheld) == 0 {
+		return ""
+	}
+	return "Edits NOT deployed: " + describeWithheld(e.withheld)
+}
+
+// print is the last line of a command that prints no summary.
+func (e *edits) print(dc CLI) {
+	if text := e.sentence(); text != "" {
+		fmt.Fprintln(dc.Err(), text)
+	}
+}
+
+func describeWithheld(withheld []cluster.WithheldEdit) string {
+	var names []string
+	for _, w := range withheld {
+		name := cmp.Or(w.Directory, "volume "+w.Volume)
+		if len(w.Files) > 0 {
+			name += " (" + projectfiles.FileList(w.Files) + ")"
+		}
+		names = append(names, name)
+	}
+	return strings.Join(names, ", ")
+}

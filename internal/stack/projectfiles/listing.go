@@ -1,0 +1,45 @@
+package projectfiles
+
+import (
+	"archive/tar"
+	"bufio"
+	"io"
+	"path"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/opencontainers/go-digest"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+)
+
+// List describes what [Pack] would write, so that nodes can check an edit before anything is uploaded.
+func List(source string, covered ...string) (api.Listing, error) {
+	listing := api.Listing{}
+	err := walk(runtime.GOOS, source, covered, func(h *tar.Header, content io.Reader) (err error) {
+		file := api.ListedFile{Content: api.ListedDirectory, Mode: h.FileInfo().Mode()}
+		switch h.Typeflag {
+		case tar.TypeSymlink:
+			file.Content = api.ListedLink + h.Linkname
+		case tar.TypeReg:
+			file.Content, file.Text, err = Digest(io.LimitReader(content, h.Size))
+		}
+		listing[path.Clean("."+strings.TrimPrefix(h.Name, Root))] = file
+		return err
+	})
+	return listing, err
+}
+
+// Digest returns the digest of a file, and whether it begins like text in an encoding that extends ASCII.
+func Digest(file io.Reader) (sum string, isText bool, err error) {
+	r := bufio.NewReaderSize(file, 8<<10)
+	start, err := r.Peek(r.Size())
+	if err != nil && err != io.EOF {
+		return "", false, err
+	}
+	isControl := func(b byte) bool { return b < ' ' && !strings.ContainsRune("\t\n\v\f\r\x1b", rune(b)) }
+	isText = !slices.ContainsFunc(start, isControl)
+	d, err := digest.FromReader(r)
+	return d.String(), isText, err
+}

@@ -1,0 +1,104 @@
+package projectmounts
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+
+	"github.com/docker/docker/api/types/volume"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/safefile"
+)
+
+// CheckEdit says what becomes, or has become, of an edit of a volume. It does not change the volume.
+func (s *Store) CheckEdit(ctx context.Context, name string, req api.EditRequest) (check api.EditCheck) {
+	err := s.withVolume(ctx, name, func(v volume.Volume) error {
+		check = s.checkEdit(ctx, v, req)
+		return nil
+	})
+	if err != nil {
+		check.Obstacle = err.Error()
+	}
+	return check
+}
+
+// Obstacle is CheckEdit for leaders of 0.6. They do not describe the edit, so any write by a task is an obstacle.
+func (s *Store) Obstacle(ctx context.Context, name, id string) error {
+	if why := s.CheckEdit(ctx, name, api.EditRequest{Seed: id}).Obstacle; why != "" {
+		return errors.New(why)
+	}
+	return nil
+}
+
+func (s *Store) checkEdit(ctx context.Context, v volume.Volume, req api.EditRequest) api.EditCheck {
+	if last, ok := lastResult(v, req.Seed); ok && req.Deployed {
+		return last
+	}
+	if hasSeed(v, req.Seed) || req.Deployed && isUserMade(v) {
+		return api.EditCheck{}
+	}
+	if !isPlain(v) {
+		return resultOf(nil, errNotPlain)
+	}
+	if awaits, _ := awaitsSeed(v); awaits { // openEdit meets the same error
+		return api.EditCheck{}
+	}
+	e, err := s.openEdit(ctx, v)
+	if err != nil {
+		return resultOf(nil, err)
+	}
+	defer e.data.Close()
+	if e.next = req.Listing; e.written != nil && req.Deployed {
+		e.next, err = s.listingOf(ctx, v.Mountpoint, req.Seed)
+	}
+	if e.written == nil || e.next == nil || err != nil {
+		return resultOf(nil, e.written)
+	}
+	m, err := e.planMerge(ctx)
+	check := resultOf(m, err)
+	if seeds := seedsOf(v); len(m[apply]) == 0 && len(seeds) == 1 {
+		check.SameAs = seeds[0]
+	}
+	return check
+}
+
+// resultOf describes an edit. m is nil if it is no merge.
+func resultOf(m merge, err error) api.EditCheck {
+	check := api.EditCheck{Written: m != nil, Withheld: m.files(conflict, skipData, keep)}
+	if err != nil {
+		check.Obstacle, check.Withheld = err.Error(), m.files(apply, conflict, skipData, keep)
+	}
+	check.Withheld = check.Withheld[:min(len(check.Withheld), cluster.MaxWithheldFiles)]
+	return check
+}
+
+// resultFile has the result of a volume's last edit, by its seed, if anything was withheld.
+func resultFile(v volume.Volume) string {
+	return filepath.Join(filepath.Dir(v.Mountpoint), "miniswarm-withheld")
+}
+
+func saveResult(v volume.Volume, id string, result api.EditCheck) error {
+	if result.Obstacle == "" && len(result.Withheld) == 0 {
+		return os.RemoveAll(resultFile(v))
+	}
+	text, err := json.Marshal(map[string]api.EditCheck{id: result})
+	if err != nil {
+		return err
+	}
+	return safefile.Write(resultFile(v), text, 0o600)
+}
+
+func lastResult(v volume.Volume, id string) (result api.EditCheck, ok bool) {
+	var results map[string]api.EditCheck
+	if text, err := os.ReadFile(resultFile(v)); err == nil && json.Unmarshal(text, &results) == nil {
+		result, ok = results[id]
+	}
+	return result, ok && !isUserMade(v)
+}
+
+// isUserMade reports whether a person has created a volume to take the place of the project's directory.
+func isUserMade(v volume.Volume) bool { return len(v.Labels) == 0 && seedsOf(v)[0] == "" }

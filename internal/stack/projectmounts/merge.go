@@ -1,0 +1,109 @@
+package projectmounts
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// difference is a path that differs between two seeds, with its state in a volume to which tasks have written.
+type difference struct {
+	path string
+	// have is in the volume, and next in the new seed. Either may be zero.
+	have, next entry
+	// changed is set if a task has created, changed or removed the file.
+	changed bool
+	// added is set if an earlier merge has created the file.
+	added bool
+	// amongUploads is set if tasks have created files of the same type in its directory.
+	amongUploads bool
+}
+
+// action is what a merge does with a difference.
+type action int
+
+const (
+	ignore action = iota
+	// apply gives the volume the seed's version of the path, which may be none.
+	apply
+	// keep leaves a file that the seed no longer has.
+	keep
+	// adopt notes that a task has written what the seed now has too, so that a rollback does not undo the write.
+	adopt
+	// conflict and skipData leave the file, and show that the project's directory may be a copy of a data directory.
+	conflict
+	skipData
+)
+
+// action decides about one path. hasSource is set if the seed has any source or config file.
+func (d difference) action(hasSource bool) action {
+	kind, exists, isDeleted := kindOf(d.path), d.have.Content != "", d.next.Content == ""
+	both := func(is func(entry) bool) bool { return (!exists || is(d.have)) && (isDeleted || is(d.next)) }
+	isText := kind != stateFile && both(func(e entry) bool { return e.Text })
+	isAsset := kind == assetFile && both(func(e entry) bool { return e.Mode.IsRegular() })
+	isDirectory := both(func(e entry) bool { return e.Content == isFolder })
+	isSame := d.have.Content == d.next.Content
+	switch {
+	case isDirectory && !exists && !isDeleted && !d.changed:
+		return apply
+	case isDirectory, kind == logFile && isText, isSame && !isText && !isAsset:
+		return ignore
+	case !isText && !isAsset:
+		return skipData
+	case isDeleted && d.added && !d.changed && isSource(d.path):
+		return apply
+	case isDeleted:
+		return keep
+	case isSame && d.changed && kind == codeFile: // a person has copied it there, which resolves the conflict
+		return apply
+	case isSame && d.changed:
+		return adopt
+	case d.changed:
+		return conflict
+	case isAsset && (d.amongUploads || !hasSource), !exists && d.amongUploads && !isSource(d.path):
+		return skipData
+	}
+	return apply
+}
+
+// merge is the plan for an edit of a volume to which tasks have written.
+type merge map[action][]difference
+
+// planMerge decides about an edit. The text files of a data directory, such as a database's manifest, are valid only
+// with its other files. So an edit that includes data is withheld as a whole, unless the rest of it is program code.
+func planMerge(differences []difference, next listing) (merge, error) {
+	m, hasSource := merge{}, slices.ContainsFunc(slices.Collect(maps.Keys(next)), isSource)
+	for _, d := range differences {
+		a := d.action(hasSource)
+		m[a] = append(m[a], d)
+	}
+	files := m.files(apply)
+	mayBeData := func(file string) bool { return !isCode(file) && kindOf(file) != assetFile }
+	isCodeEdit := slices.ContainsFunc(files, isCode) && !slices.ContainsFunc(files, mayBeData)
+	for _, d := range m[conflict] {
+		switch {
+		case isCodeEdit && !isCode(d.path):
+		case d.have.Content == "":
+			return m, fmt.Errorf("a task has removed %q from it", d.path)
+		default:
+			return m, fmt.Errorf("a task has changed %q in it", d.path)
+		}
+	}
+	if len(m[skipData]) > 0 && !isCodeEdit {
+		return m, fmt.Errorf("tasks have written to it, and the edit includes %q, which may be data",
+			m[skipData][0].path)
+	}
+	return m, nil
+}
+
+// files returns the paths with these actions, except those of new directories.
+func (m merge) files(actions ...action) (paths []string) {
+	for _, a := range actions {
+		for _, d := range m[a] {
+			if a != apply || d.next.Content != isFolder {
+				paths = append(paths, d.path)
+			}
+		}
+	}
+	return paths
+}

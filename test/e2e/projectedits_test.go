@@ -1,0 +1,97 @@
+package e2e
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// Edits reach a directory to which tasks have written, also after it has moved, and local data does not.
+func TestEditsArriveBesideWrittenFiles(t *testing.T) {
+	c := sharedCluster(t)
+	const dir = "/etc/e2e-merge" // each host has its own /etc
+	sh := func(script string) {
+		t.Helper()
+		if out, err := c.Output(t.Context(), "vm1", "sh", "-ec", "mkdir -p "+dir+"; cd "+dir+"; "+script); err != nil {
+			t.Fatalf("%s: %s: %v", script, out, err)
+		}
+	}
+	defer sh("rm -rf " + dir)
+	sh("mkdir -p app/__pycache__; echo code-1 >app/a.py; echo conf-1 >app/a.conf")
+	sh("printf '\\1' >app/__pycache__/a; cp " +
+		writeFile(t, "compose.yml", `services:
+  web:
+    image: `+c.witness+`:1
+    volumes: ["./app:/app"]
+    deploy: {placement: {constraints: [node.hostname!=vm1]}, update_config: {monitor: 1ms}}
+`) + " .")
+	const deploy = "stack deploy -c " + dir + "/compose.yml merge"
+	run := func(command string) string { return c.printed(t, strings.Fields(command)...) }
+	write := func(path, text string) { run("service cp " + writeFile(t, "f", text) + " merge_web.1:/app/" + path) }
+	read := func() string { return run("service exec merge_web.1 /witness file /app/a.py /app/a.conf /app/db") }
+	expectEnd := func(out, want string) {
+		t.Helper()
+		if !strings.HasSuffix(strings.TrimSpace(out), want) {
+			t.Errorf("the output does not end with %q:\n%s", want, out)
+		}
+	}
+	volume := "merge_app-" + between(run(deploy), "volume merge_app-", ",")
+	write("__pycache__/a", "\x03")
+	write("db", "\x03production")
+
+	first := c.waitRunning(t, "merge_web", 1)
+	sh("printf '\\2' >app/__pycache__/a")
+	expectNone(t, run(deploy), "NOT deployed")
+	expectSameContainers(t, first, c.waitRunning(t, "merge_web", 1))
+
+	sh("echo code-2 >app/a.py; echo conf-2 >app/a.conf; echo new >app/b.py")
+	expectNone(t, run(deploy), "NOT deployed")
+	expectParts(t, read(), "code-2", "conf-2", "production")
+	run("volume move " + volume + " " + map[string]string{"vm2": "vm3", "vm3": "vm2"}[first[0].host])
+	expectNone(t, run("stack rollback merge 1"), "NOT deployed")
+	expectParts(t, read(), "code-1", "conf-1", "production")
+
+	sh("printf '\\2laptop' >app/db")
+	const withheld = "Edits NOT deployed: ./app (a.conf, a.py, b.py and more)"
+	expectEnd(c.miniswarm(t, "vm1", strings.Fields(deploy)...), withheld)
+	expectEnd(run(deploy+" --quiet"), withheld)
+	expectEnd(run(deploy+" --detach"), withheld)
+	expectParts(t, run("stack history merge"), "withheld edits: ./app (a.conf")
+	expectParts(t, read(), "code-1", "conf-1", "production")
+
+	sh("echo conf-1 >app/a.conf; rm app/b.py")
+	expectEnd(run(deploy+" --quiet"), "Edits NOT deployed: ./app (db)")
+	expectParts(t, read(), "code-2", "production")
+
+	write("a.py", "hotfix")
+	expectEnd(run("stack rollback --detach merge 1"), "Edits NOT deployed: volume "+volume+" (a.py, db)")
+	expectParts(t, run("stack history merge"), "withheld edits: volume "+volume)
+}
+
+// Both root without capabilities and the image's user can write to a directory that the project lacks.
+func TestMissingDirectoryIsWritableWithoutCapabilities(t *testing.T) {
+	c := sharedCluster(t)
+	dir := filepath.Dir(writeFile(t, "Dockerfile", "FROM "+c.witness+":1\nCOPY --chown=2999:2999 root /\n"))
+	if out, err := c.Output(t.Context(), "vm1", "mkdir", "-p", "-m", "770", dir+"/root/data"); err != nil {
+		t.Fatal(out, err)
+	}
+	image, err := c.BuildImage(t.Context(), "vm1", dir, "private-data:1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := writeFile(t, "compose.yml", fmt.Sprintf(`services:
+  root: &service
+    image: %s
+    command: [journal, /data/journal]
+    cap_drop: [ALL]
+    volumes: ["./root:/data"]
+    deploy: {update_config: {monitor: 1ms}}
+  user: {<<: *service, user: "2999", volumes: ["./user:/data"]}
+`, image))
+	c.printed(t, "stack", "deploy", "-c", file, "missing")
+	for _, service := range []string{"missing_root", "missing_user"} {
+		c.untilPrinted(t, "service exec "+service+".1 /witness file /data/journal", "/data/journal")
+	}
+	expectParts(t, c.printed(t, "stack", "deploy", "-c", file, "missing"), "missing_root is unchanged")
+}
