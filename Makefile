@@ -75,7 +75,7 @@ test-gate: ## Run the rest of CI: test/e2e/gate.txt, a sample of the Docker Comp
 		"go test -tags browser ./ui -run TestPage" "go -C packaging test ./..." wait \
 		"$(RACE_TEST)"
 
-test-all: ## Run all end-to-end tests, browser tests, the race detector, more seeds and a Docker Swarm comparison (needs root; installs dependencies)
+test-all: ## Run all end-to-end tests, browser tests, the race detector, more seeds and a Docker Swarm comparison (needs root and micromamba; installs dependencies)
 	scripts/setup.sh test-all
 	$(TESTRUN) -steps 2 "$(ON_ENGINE) MINISWARM_TEST_ALL=1 $(LAB_TEST) -timeout 120m -parallel 3 ./test/e2e" wait \
 		"$(ON_OLDEST) $(LAB_TEST) -timeout 20m ./test/e2e -run $(OLDEST_SAMPLE)" \

@@ -18,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
 const (
@@ -67,7 +68,7 @@ type runner struct {
 	mu        sync.Mutex              // guards all fields below
 	task      *cluster.Task           // replaced when its desired state changes
 	status    swarm.TaskStatus        // as reported
-	cause     cluster.Cause           // of the failure
+	cause     cluster.Cause           // of the task's end
 	removed   bool                    // the task is no longer assigned: stop and remove its container, then end
 	interrupt context.CancelCauseFunc // cancels the step in progress; nil if that must not be interrupted
 	moved     chan struct{}           // closed and replaced when status or removed changes
@@ -213,6 +214,10 @@ func (r *runner) take(ctx context.Context, s step) bool {
 	switch {
 	case err == nil && s == stepStop && r.container() != nil && r.container().Overdue() != nil:
 		r.fail(r.container().Overdue()) // later deployments must know that this version has failed
+	case err == nil && s == stepWait && r.container() != nil && r.container().FinishedInit(ctx):
+		r.update(func(st *swarm.TaskStatus) {
+			st.State, st.Message, st.Err, r.cause = state, statuscode.InitFinished.Text(), "", cluster.CauseInitFinished
+		})
 	case err == nil:
 		r.advance(state, message)
 	case errors.Is(err, errDesiredChanged):

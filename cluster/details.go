@@ -28,6 +28,7 @@ const (
 	CauseVolumeLost    Cause = "volume-lost"    // it waits because the node with its data was removed
 	CauseVolumeMissing Cause = "volume-missing" // it waits because its data has gone from the node
 	CauseExited        Cause = "exited"         // the command of a one-off task has run, and its exit code is not 0
+	CauseInitFinished  Cause = "init-finished"  // it has done its work and stays stopped, see [LabelMaybeInit]
 )
 
 // StatusDetails belong to one status of a task, and are replaced with it. They are immutable.

@@ -23,7 +23,16 @@ const (
 	// LabelGPUs asks for GPUs: "all", a number, or ids separated by commas. A single id that is a number needs
 	// "device=" before it.
 	LabelGPUs = "miniswarm.gpus"
+	// LabelPID with the value "host" asks for the node's PID namespace. The container can then signal the node's
+	// processes, so the node must allow privileged containers.
+	LabelPID = "io.miniswarm.pid"
 )
+
+// FeatureHostPID is needed of nodes that run a container with [LabelPID]. Older ones would ignore it.
+var FeatureHostPID = Feature{Level: 6, Name: "pid: host"}
+
+// HasHostPID reports whether a container shares its node's PID namespace. c may be nil.
+func HasHostPID(c *swarm.ContainerSpec) bool { return c != nil && c.Labels[LabelPID] == "host" }
 
 // Allowance says which of these a node allows or a container needs.
 type Allowance struct{ Privileged, Devices, GPUs bool }
@@ -85,8 +94,8 @@ func Needs(c *swarm.ContainerSpec) Allowance {
 	if c == nil || len(c.Labels) == 0 {
 		return Allowance{}
 	}
-	privileged := false
-	if text := c.Labels[LabelPrivileged]; text != "" {
+	privileged := HasHostPID(c)
+	if text := c.Labels[LabelPrivileged]; text != "" && !privileged {
 		privileged, _ = strconv.ParseBool(text) // ParseExtras refuses a malformed value
 	}
 	return Allowance{Privileged: privileged, Devices: c.Labels[LabelDevices] != "", GPUs: c.Labels[LabelGPUs] != ""}

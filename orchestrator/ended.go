@@ -6,14 +6,19 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
 )
 
 // Done reports whether a task has done its work, as a migration does: it has exited with 0, and its restart policy
 // leaves it at that. A task with published ports or domains is meant to serve them, so it is never done.
 func Done(t *cluster.Task) bool {
 	p := t.Spec.RestartPolicy
-	if !hasCompleted(t) || p == nil || t.NeedsIngress() || t.Endpoint != nil && len(t.Endpoint.Spec.Ports) > 0 {
+	if !hasCompleted(t) || t.NeedsIngress() || t.Endpoint != nil && len(t.Endpoint.Spec.Ports) > 0 {
 		return false
+	}
+	if p == nil {
+		return outcome.FinishedInit(t)
 	}
 	return p.Condition == swarm.RestartPolicyConditionNone || p.Condition == swarm.RestartPolicyConditionOnFailure
 }
@@ -28,7 +33,9 @@ type Ended struct {
 
 // EndedReplicas returns the replicas of a service that have ended for good. It returns none for a job.
 func EndedReplicas(snap *cluster.Snapshot, s *cluster.Service) (ended Ended) {
-	if modeOf(s).job() || !MayEnd(s.Spec.TaskTemplate.RestartPolicy) {
+	policy := s.Spec.TaskTemplate.RestartPolicy
+	mayBeInit := policy == nil && s.Spec.Labels[stacklabel.Key] != "" // a finished task outlasts the service's label
+	if modeOf(s).job() || !MayEnd(policy) && !mayBeInit {
 		return ended
 	}
 	slots := make(map[string][]*cluster.Task)

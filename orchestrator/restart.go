@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
@@ -82,7 +83,7 @@ func mayRestart(t *cluster.Task, slot []*cluster.Task) bool {
 	}
 	policy := t.Spec.RestartPolicy
 	if policy == nil {
-		return true
+		return !outcome.FinishedInit(t)
 	}
 	switch {
 	case policy.Condition == swarm.RestartPolicyConditionNone:
@@ -226,6 +227,8 @@ func continues(t, old *cluster.Task) bool {
 func whyNoRestart(t *cluster.Task) string {
 	policy := t.Spec.RestartPolicy
 	switch {
+	case outcome.FinishedInit(t):
+		return "it is an init service"
 	case policy != nil && policy.Condition == swarm.RestartPolicyConditionNone:
 		return "restart condition is none"
 	case policy != nil && policy.Condition == swarm.RestartPolicyConditionOnFailure &&

@@ -29,6 +29,6 @@ jobs:
           fetch-depth: 0 # tests build the released commits
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - if: matrix.command == 'make apps'
+      - if: matrix.command == 'make apps' || matrix.command == 'make test-all'
         uses: mamba-org/setup-micromamba@v3
       - run: ${{ matrix.command }}

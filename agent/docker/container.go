@@ -127,6 +127,9 @@ func Translate(t *cluster.Task, n Node, networks map[string]string) (*Container,
 			SecurityOpt:    securityOptions(spec.Privileges),
 		},
 	}
+	if cluster.HasHostPID(spec) { // specialRights has checked that the node allows it
+		c.Host.PidMode = "host"
+	}
 	if o := t.OneOff; o != nil {
 		c.Config.StdinOnce = spec.OpenStdin && !o.Detached // the end of the client's input ends the container's
 		c.Host.ConsoleSize = [2]uint{uint(o.Height), uint(o.Width)}

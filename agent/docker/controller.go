@@ -135,6 +135,7 @@ type Controller struct {
 	// createTimedOut means that the engine may still be working on a request for the container. Only steps use it.
 	createTimedOut bool
 	seenStarted    sync.Once
+	hasListened    bool // see watchForServer
 
 	mu      sync.Mutex
 	status  swarm.ContainerStatus // guarded by mu
@@ -309,6 +310,7 @@ func (c *Controller) created(id string) {
 // an update, only when it does what the old replicas did. A container that was started before is not started again. If
 // it has ended with exit code 0 and nothing was expected of it, Start succeeds.
 func (c *Controller) Start(ctx context.Context) error {
+	defer c.watchForServer(ctx)()
 	err := c.rt.Presence.during(ctx, c.startAndAwaitHealth)
 	if errors.Is(err, ErrUnavailable) && c.rt.Presence.Gone() && c.endedUnseen() {
 		return errEndedUnseen
@@ -450,6 +452,7 @@ func (c *Controller) Wait(ctx context.Context) error {
 	defer c.watchIPv6()()
 	defer c.repeatAnnouncement(ctx)()
 	defer c.watchPorts(ctx)()
+	defer c.watchForServer(ctx)()
 	err := c.rt.Presence.during(ctx, c.waitForExit)
 	for errors.Is(err, ErrUnavailable) && c.rt.Presence.Gone() {
 		if c.endedUnseen() {

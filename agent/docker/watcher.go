@@ -36,13 +36,17 @@ type Watcher struct {
 
 	mu    sync.Mutex
 	subs  map[string]map[*Subscription]struct{} // guarded by mu; by task id
+	runs  map[string]*containerRun              // guarded by mu; by task id; of the present epoch
 	epoch uint64                                // guarded by mu; 0 while the stream is interrupted
 	last  uint64                                // guarded by mu; the latest epoch
 }
 
 // NewWatcher returns a watcher. It works while Run runs.
 func NewWatcher(e Engine, nodeID string, log *slog.Logger) *Watcher {
-	return &Watcher{engine: e, nodeID: nodeID, log: log, subs: map[string]map[*Subscription]struct{}{}}
+	return &Watcher{
+		engine: e, nodeID: nodeID, log: log,
+		subs: map[string]map[*Subscription]struct{}{}, runs: map[string]*containerRun{},
+	}
 }
 
 // Subscription wakes a controller that waits for events of its container.
@@ -145,6 +149,7 @@ func (w *Watcher) closed() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.epoch = 0
+	clear(w.runs)
 }
 
 func (w *Watcher) wakeAllLocked() {
@@ -158,6 +163,7 @@ func (w *Watcher) wakeAllLocked() {
 func (w *Watcher) event(m events.Message) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.recordRunLocked(m)
 	for s := range w.subs[m.Actor.Attributes[LabelTaskID]] {
 		wakeup.Send(s.c)
 	}

@@ -28,8 +28,20 @@ type CheckAnswer struct {
 	Baselines bool `json:",omitempty"`
 	// ImplicitData is set if all nodes pass anonymous volumes and writable files on to the next task.
 	ImplicitData bool `json:",omitempty"`
+	// InitServices is set if all managers have [cluster.FeatureInitServices].
+	InitServices bool `json:",omitempty"`
+	// HostPID is nil if a manager lacks [cluster.FeatureHostPID].
+	HostPID *HostPID `json:",omitempty"`
 	// Groups has the values of [cluster.LabelPlacementGroup], by the names of the services.
 	Groups map[string]string `json:",omitempty"`
+}
+
+// HostPID says where the caller's services can have [cluster.LabelPID].
+type HostPID struct {
+	// Denied is set for a deploy key.
+	Denied bool `json:",omitempty"`
+	// Nodes has the ids of the nodes that support and allow it.
+	Nodes []string `json:",omitempty"`
 }
 
 // Problem says why an object would be refused, or could not run.

@@ -67,6 +67,7 @@ func (s *Server) checkObjects(c Manager, w http.ResponseWriter, r *http.Request,
 	httpapi.WriteJSON(w, http.StatusOK, api.CheckAnswer{
 		Problems: check.problems, FeatureLevel: cluster.CurrentFeatureLevel, ImplicitData: implicitdata.Supported(snap),
 		Baselines: snap.CheckFeature(cluster.FeatureBaselines) == nil, Groups: check.groups,
+		InitServices: snap.CheckFeature(cluster.FeatureInitServices) == nil, HostPID: hostPIDSupport(snap, r),
 	})
 	return nil
 }

@@ -176,6 +176,7 @@ var forbiddenAlways = []forbidden{
 	{"Target", inTask(`"Networks": [{"Target": "prodn"}]`)},
 	{"DriverOpts", inTask(`"Networks": [{"Target": "shopnet", "DriverOpts": {"a": "b"}}]`)},
 	{"PublishMode", inPort(`"PublishedPort": 8080, "PublishMode": "host"`)},
+	{"[io.miniswarm.pid]", inContainer(`"Labels": {"io.miniswarm.pid": "host"}`)},
 	{"[miniswarm.privileged]", inContainer(`"Labels": {"miniswarm.privileged": "true"}`)},
 	{"[miniswarm.devices]", inContainer(`"Labels": {"miniswarm.devices": "/dev/sda"}`)},
 	{"[miniswarm.gpus]", inContainer(`"Labels": {"miniswarm.gpus": "all"}`)},

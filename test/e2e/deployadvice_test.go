@@ -61,13 +61,14 @@ func TestMovedTag(t *testing.T) {
 	expectNone(t, c.printed(t, "stack", "deploy", "--dry-run", "-c", file, "moved"), "moved_db would not change")
 }
 
-// An init step gets its advice also if it exits after it has counted as running, and following the advice works.
+// An init step with replicas is restarted. It gets its advice also if it exits after it has counted as running, and
+// following the advice works.
 func TestInitStepAdvice(t *testing.T) {
 	c := sharedCluster(t)
 	deploy := func(restart string) string {
 		return c.printed(t, "stack", "deploy", "steps", "-c", writeFile(t, "compose.yml", fmt.Sprintf(`services:
   app: {image: "%[1]s:1", command: "hold :80", stop_grace_period: 1s}
-  init: {image: "%[1]s:1", command: work 7s, %[2]s}
+  init: {image: "%[1]s:1", command: work 7s, scale: 2, %[2]s}
   slow: {image: "%[1]s:1", command: work 18s, depends_on: [app, init], deploy: {mode: replicated-job}}
 `, c.witness, restart)))
 	}

@@ -242,6 +242,7 @@ func (e *Engine) Stop(ctx context.Context, id string, grace *time.Duration) erro
 		e.mu.Unlock()
 		return err
 	}
+	e.emitLocked(c, events.ActionKill)
 	if !c.program.Deaf {
 		e.endLocked(c, c.program.Term, true)
 		e.mu.Unlock()

@@ -171,6 +171,7 @@ func SameMeaning(a, b swarm.ServiceSpec) bool {
 		labels := make(map[string]string)
 		maps.Copy(labels, spec.Labels)
 		delete(labels, readiness.LabelExpose)
+		delete(labels, cluster.LabelMaybeInit)
 		delete(labels, cluster.LabelPlacementGroup)
 		delete(labels, volumeplace.LabelLinked)
 		delete(labels, volumeplace.LabelSharers)

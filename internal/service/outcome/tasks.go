@@ -55,12 +55,17 @@ func IsObsolete(svc swarm.Service, t swarm.Task) bool {
 		svc.JobStatus != nil && t.JobIteration != nil && *t.JobIteration != svc.JobStatus.JobIteration
 }
 
+// FinishedInit reports whether a task without a restart policy has done its work, see [cluster.LabelMaybeInit].
+func FinishedInit(t *cluster.Task) bool {
+	return t.Status.State == swarm.TaskStateComplete && statuscode.CauseOf(t) == cluster.CauseInitFinished
+}
+
 // EndedEarly reports whether a task failed, or exited with 0 although it was to keep running.
 func EndedEarly(t swarm.Task) bool {
 	p := t.Spec.RestartPolicy
 	permanent := t.JobIteration == nil &&
 		(p == nil || p.Condition == "" || p.Condition == swarm.RestartPolicyConditionAny)
-	return HasFailed(t) || permanent && t.Status.State == swarm.TaskStateComplete
+	return HasFailed(t) || permanent && t.Status.State == swarm.TaskStateComplete && !FinishedInit(&cluster.Task{Task: t})
 }
 
 // InProgress reports whether a node works on a task: it pulls the image, waits for the health check, or runs a job.

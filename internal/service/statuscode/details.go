@@ -19,6 +19,8 @@ func CauseOf(t *cluster.Task) cluster.Cause {
 		return cluster.CauseHealthOverdue
 	case Evicted.In(st.Message):
 		return cluster.CauseEvicted
+	case InitFinished.In(st.Message):
+		return cluster.CauseInitFinished
 	case VolumeMissing.In(st.Err):
 		return cluster.CauseVolumeMissing
 	case VolumeLost.In(st.Err):

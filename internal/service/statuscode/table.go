@@ -13,6 +13,8 @@ package statuscode
 var (
 	Started = code("started", `^started$`)
 	Evicted = code("task rejected by constraint enforcer", `^task rejected by constraint enforcer$`)
+	// InitFinished is the message of a complete task that stays stopped, see [cluster.LabelMaybeInit].
+	InitFinished = code("finished as an init service", `^finished as an init service$`)
 )
 
 // Errors of tasks that wait. NoSuitableNode is followed by the codes of the scheduler's filters.

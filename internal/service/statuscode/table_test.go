@@ -11,6 +11,8 @@ import (
 
 // all has every code with arguments for its text.
 var all = map[*Code][]any{
+	InitFinished: nil,
+
 	Started: nil, Evicted: nil, NoAddress: nil, NetworkFull: {"front"}, WaitsForVolume: {"vm1", "data", "it is down"},
 	NoSuitableNode: nil, NotReady: {"1 node"}, NoResources: {"1 node"}, NoPlugin: {"1 node"}, Constraints: {"1 node"},
 	Platform: {"1 node"}, NoDataPlane: {"1 node"}, NoPrivileged: {"1 node"}, NoDevices: {"1 node"}, NoGPUs: {"1 node"},

@@ -83,7 +83,8 @@ func (c *service) applyNetworkMode() {
 		c.stack.note(at(), mode+" is ignored: the service is on the networks of the stack")
 	case strings.HasPrefix(mode, "service:"), strings.HasPrefix(mode, "container:"):
 		c.fail(at(), "%s is %s: a task cannot share the network of another container, which may be on another node "+
-			"and is replaced on its own; run both programs in one container, or connect them with a network",
+			"and is replaced on its own; run both programs in one container, or run the pair with Docker Compose. "+
+			"A common network lets them reach each other, but routes no traffic through a VPN sidecar",
 			mode, notForServices)
 	case mode != network.NetworkHost && mode != network.NetworkNone:
 		c.fail(at(), "%q is neither host nor none: list other networks under the key networks", mode)

@@ -14,7 +14,7 @@ import (
 func TestNoIgnoredKeyConfines(t *testing.T) {
 	var classified []string
 	for _, keys := range map[string]string{
-		"grants more than the default": "pid uts oom_kill_disable device_cgroup_rules use_api_socket " +
+		"grants more than the default": "uts oom_kill_disable device_cgroup_rules use_api_socket " +
 			"volumes[].bind.selinux external_links",
 		"names or describes": "domainname annotations ports[].name ports[].app_protocol " +
 			"volumes[].volume.labels networks.*.interface_name networks.*.use_service_name_alias",
@@ -140,12 +140,12 @@ func TestEmptyCommandsArePrinted(t *testing.T) {
 }
 
 func TestHarmlessNotesShareALine(t *testing.T) {
-	s := mustLoad(t, fileWith(web+"    restart: always\n    pid: host\n    expose: [80]\n"+
+	s := mustLoad(t, fileWith(web+"    restart: always\n    uts: host\n    expose: [80]\n"+
 		"  db: {image: a, restart: unless-stopped, ports: [{target: 1, name: a}]}\n"))
 	want := []string{
 		"f:4: services.web.restart: no action is needed for this and similar keys (3 in all): " +
 			"restart is read as the restart condition any; descriptions of ports are ignored",
-		"f:5: services.web.pid: ignored: not supported in stacks",
+		"f:5: services.web.uts: ignored: not supported in stacks",
 	}
 	got := each(s.Notes, Note.String)
 	if !slices.Equal(got, want) {

@@ -133,13 +133,13 @@ var Keys = []Key{
 	newKey("services.*.privileged", Added, ifNodeAllows),
 	newKey("services.*.devices", Added, ifNodeAllows),
 	newKey("services.*.gpus", Added, ifNodeAllows),
+	newKey(pidPath, Added, "only [`host`](#host-pid-namespace); other values are ignored"),
 	newKey(exposePath, Added, "opens nothing; a new replica [must listen](../updates.md) on those of the TCP ports "+
 		"(at most 64) on which the last good version did"),
 
 	newKey("services.*.external_links", Ignored, "connect both services to the same external network"),
 	newKey("services.*.domainname", Ignored, notForServices),
 	newKey("services.*.mac_address", Ignored, ownMACAddress),
-	newKey("services.*.pid", Ignored, notForServices),
 	newKey("services.*.uts", Ignored, notForServices),
 	newKey("services.*.oom_kill_disable", Ignored, notForServices),
 	newKey("services.*.device_cgroup_rules", Ignored, notForServices+"; use devices"),
@@ -223,6 +223,6 @@ func isUnused(path string) bool {
 		return true
 	}
 	key := keysByPath[path]
-	return path == buildPath || path == pullPolicyPath || path == exposePath ||
+	return path == buildPath || path == pullPolicyPath || path == exposePath || path == pidPath ||
 		key != nil && (key.Support == Ignored || key.Support == Refused)
 }

@@ -114,6 +114,10 @@ func (c *service) checkVolumeOptions(m model.ServiceVolumeConfig) {
 	_, rest, _ := strings.Cut(at.value, ":")
 	_, options, _ := strings.Cut(rest, ":")
 	for option := range strings.SplitSeq(options, ",") {
+		if (option == "z" || option == "Z") && m.Type == model.VolumeTypeBind { // the engine labels volumes itself
+			c.stack.noteOnce(at, "the options z and Z are ignored; if Docker Engine uses SELinux, "+
+				"label a directory of the node with 'chcon -R -t container_file_t DIRECTORY'")
+		}
 		if option != "ro" && slices.Contains(lostVolumeOptions, strings.ToLower(strings.TrimSpace(option))) {
 			c.fail(at, "the option %q is unknown, and %s: write ro for read-only, or remove it",
 				option, wouldBeMoreOpen)

@@ -23,6 +23,8 @@ func (s *Stack) normalize() error {
 	}
 	first = cmp.Or(first, s.replaceDots())
 	s.addOtherNames()
+	s.noteLongNames()
+	s.noteAssumptions()
 	for _, key := range sortedKeys(s.services) { // the conversion has errors and notes too
 		c := converter{*s.services[key], s.Name}
 		c.spec()

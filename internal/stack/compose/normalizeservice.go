@@ -360,8 +360,18 @@ func either[T comparable](c *service, short string, a T, long string, b T) T {
 	return b
 }
 
-// addHostAccess adds the labels that ask for privileges, devices and GPUs.
+// pidPath is the key pid. An invalid value gets only a note, because earlier releases accept any.
+const pidPath = "services.*.pid"
+
+// addHostAccess adds the labels that ask for the host's PID namespace, privileges, devices and GPUs.
 func (c *service) addHostAccess() {
+	switch c.raw["pid"] {
+	case nil, "":
+	case "host":
+		c.Pid, c.Labels[cluster.LabelPID] = "host", "host"
+	default:
+		c.stack.note(c.at("pid"), "ignored: only host is supported in stacks")
+	}
 	if c.Privileged {
 		c.Labels[cluster.LabelPrivileged] = "true"
 	}

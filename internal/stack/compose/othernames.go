@@ -14,10 +14,17 @@ import (
 func withoutDots(name string) string { return strings.ReplaceAll(name, ".", "-") }
 
 // ServiceName returns the name in the cluster of the service that has a key in the files.
-func ServiceName(stack, key string) string { return stack + "_" + withoutDots(key) }
+func ServiceName(stack, key string) string { return shortened(stack, stack+"_"+withoutDots(key)) }
 
 // ServiceKey is the reverse of [ServiceName].
 func (s *Stack) ServiceKey(stack, name string) string {
+	if len(name) == maxName { // it may be shortened
+		for key := range s.services {
+			if ServiceName(stack, key) == name {
+				return key
+			}
+		}
+	}
 	name = strings.TrimPrefix(name, stack+"_")
 	if key, ok := s.dotted[name]; ok {
 		return key
@@ -46,7 +53,7 @@ func (s *Stack) replaceDots() error {
 		if other, ok := written[name]; ok && other != asWritten { // their services would reach each other
 			return s.errorAt(fmt.Sprintf(isTaken, name, "another network"), "networks", key)
 		}
-		if written[name] = asWritten; name != asWritten {
+		if written[name] = asWritten; strings.Contains(asWritten, ".") {
 			s.note(s.find("networks", key), dotsAreReplaced)
 		}
 	}

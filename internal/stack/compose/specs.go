@@ -110,10 +110,14 @@ func stackLabels(stack string, labels model.Labels) map[string]string {
 
 // nameOf returns the name that an object has in the cluster.
 func (s *Stack) nameOf(stack, section, key string) string {
-	if section == "networks" {
-		return withoutDots(s.writtenName(stack, section, key))
+	name := s.writtenName(stack, section, key)
+	switch {
+	case section == "networks":
+		return shortened(stack, withoutDots(name))
+	case section != "volumes" && len(name) > maxContentName:
+		return shortened(stack, name)
 	}
-	return s.writtenName(stack, section, key)
+	return name
 }
 
 // writtenName returns the name that Compose gives an object.

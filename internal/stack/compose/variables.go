@@ -258,7 +258,10 @@ func (s *Stack) readEnvFile(path, format string, vars map[string]string, lookup 
 		}
 		return lines, envFileError(file, lines, cause)
 	}
-	for _, line := range lines {
+	for i, line := range lines {
+		if i > 0 { // from here on, the variable of the previous line is set
+			delete(unset, strings.TrimSpace(strings.TrimPrefix(lines[i-1].path, "export ")))
+		}
 		if isLiteral[line.line] {
 			continue
 		}

@@ -34,6 +34,7 @@ func declared(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	delete(spec.Labels, volumeplace.LabelLinked)
 	delete(spec.Labels, cluster.LabelPlacementGroup)
 	delete(spec.Labels, readiness.LabelExpose)
+	delete(spec.Labels, cluster.LabelMaybeInit)
 	return spec
 }
 

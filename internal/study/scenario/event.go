@@ -254,7 +254,7 @@ func FindService(snap *cluster.Snapshot, ref string) (*cluster.Service, error) {
 	var found []*cluster.Service
 	var names []string
 	for s := range snap.Services() {
-		if names = append(names, s.Spec.Name); s.Spec.Name == s.Spec.Labels[compose.LabelStack]+"_"+ref {
+		if names = append(names, s.Spec.Name); s.Spec.Name == compose.ServiceName(s.Spec.Labels[compose.LabelStack], ref) {
 			found = append(found, s)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/service/outcome"
@@ -53,6 +54,8 @@ func awaitsRetry(svc swarm.Service, t swarm.Task) bool {
 func restarts(t swarm.Task) bool {
 	p := t.Spec.RestartPolicy
 	switch {
+	case outcome.FinishedInit(&cluster.Task{Task: t}):
+		return false
 	case p == nil:
 		return true
 	case p.Condition == swarm.RestartPolicyConditionNone:

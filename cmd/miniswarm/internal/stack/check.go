@@ -130,6 +130,7 @@ func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]api.
 		}
 		problems, leader = append(problems, answer.Problems...), answer.FeatureLevel
 		d.hasBaselines, d.keepsImplicitData = answer.Baselines, answer.ImplicitData
+		d.hasInitServices = answer.InitServices
 		if req.Placement != nil {
 			d.setGroups(answer.Groups)
 		}

@@ -115,6 +115,8 @@ type deployment struct {
 	hasBaselines bool
 	// keepsImplicitData is [api.CheckAnswer.ImplicitData].
 	keepsImplicitData bool
+	// hasInitServices is [api.CheckAnswer.InitServices].
+	hasInitServices bool
 	// deployed has the services that the stack had before, by their names in the cluster.
 	deployed map[string]swarm.Service
 	// variables has the variables of those services, as NAME=VALUE.
@@ -180,6 +182,9 @@ func (d *deployment) prepare(ctx context.Context, dry bool) ([]deployStep, error
 	if err := d.checkProject(dry); err != nil {
 		return nil, advice.Add(err, "Nothing was created or changed.")
 	}
+	if err := d.withholdHostPID(ctx); err != nil {
+		return nil, advice.Add(err, "Nothing was created or changed.")
+	}
 	if err := d.placeFiles(ctx, dry); err != nil {
 		return nil, advice.Add(err, "Nothing was created or changed.")
 	}
@@ -209,8 +214,8 @@ func (d *deployment) run(ctx context.Context, dry bool) (err error) {
 	if err != nil {
 		return NotBegun{err}
 	}
-	noteTraefikLabels(ctx, d)
 	warnOfImplicitData(ctx, d)
+	adviseOnProxies(ctx, d)
 	defer func() {
 		if err == nil && !dry && !d.detach && !d.quiet {
 			d.release.printSuccess(ctx)

@@ -3,9 +3,7 @@ package stack
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -30,22 +28,8 @@ func hasHistory(ctx context.Context, d *deployment) bool {
 	return err == nil && len(stack.Releases) > 0
 }
 
-// noteTraefikLabels says once that Traefik would miss the containers on other nodes.
-func noteTraefikLabels(ctx context.Context, d *deployment) {
-	for _, spec := range d.specs.Services {
-		labels := spec.TaskTemplate.ContainerSpec.Labels
-		isTraefiks := func(label string) bool { return strings.HasPrefix(label, "traefik.") }
-		if !slices.ContainsFunc(slices.Collect(maps.Keys(labels)), isTraefiks) || labels["traefik.enable"] == "false" ||
-			slices.ContainsFunc(slices.Collect(maps.Keys(spec.Labels)), isTraefiks) {
-			continue
-		}
-		if nodes, _ := d.dc.Client().NodeList(ctx, swarm.NodeListOptions{}); len(nodes) > 1 { // or the check fails
-			key := d.key(spec.Name)
-			fmt.Fprintf(d.dc.Err(), "%s: services.%s.labels: Traefik sees the labels of containers only on its own "+
-				"node; move the traefik.* labels of all services to deploy.labels and use its swarm provider, "+
-				"or use the label miniswarm.domain instead of Traefik\n",
-				d.stack.Position("services", key, "labels"), key)
-		}
-		return
-	}
+// note prints a note about a key of a service, with its position in the files.
+func (d *deployment) note(spec swarm.ServiceSpec, key, text string) {
+	service := d.key(spec.Name)
+	fmt.Fprintf(d.dc.Err(), "%s: services.%s.%s: %s\n", d.stack.Position("services", service, key), service, key, text)
 }

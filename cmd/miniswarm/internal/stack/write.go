@@ -156,7 +156,7 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (done co
 		done.Headline = "Updating service " + spec.Name + " first, to free " + what
 		return done, d.updateService(ctx, old.ID, spec, swarm.ServiceUpdateOptions{})
 	}
-	spec = d.withExposedPorts(spec)
+	spec = d.withInitLabel(d.withExposedPorts(spec))
 	d.setIDs(c)
 	var auth string
 	if d.sendAuth {
@@ -207,6 +207,7 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (done co
 func isUnchanged(old, now swarm.Service) bool {
 	u := cmp.Or(old.UpdateStatus, &swarm.UpdateStatus{})
 	none := &swarm.JobStatus{}
+	old.Spec, now.Spec = withoutInitLabel(old.Spec), withoutInitLabel(now.Spec) // an upgrade adds it
 	return reflect.DeepEqual(autoscale.Declared(old.Spec), autoscale.Declared(now.Spec)) && !outcome.IsUpdating(now) &&
 		u.State != swarm.UpdateStatePaused && u.State != swarm.UpdateStateRollbackPaused &&
 		cmp.Or(old.JobStatus, none).JobIteration == cmp.Or(now.JobStatus, none).JobIteration

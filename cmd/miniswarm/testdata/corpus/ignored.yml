@@ -12,7 +12,7 @@ services:
     domainname: example.com
     ipc: host
     mac_address: "02:42:ac:11:65:43"
-    pid: host
+    pid: "container:other"
     userns_mode: host
     depends_on: [cache]
   db:

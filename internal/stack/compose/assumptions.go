@@ -1,0 +1,114 @@
+package compose
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode"
+
+	model "github.com/compose-spec/compose-go/v2/types"
+	"github.com/docker/docker/api/types/mount"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// maxScannedFile bounds a mounted file that is searched for container names. Configuration files are smaller.
+const maxScannedFile = 256 << 10
+
+// noteAssumptions names the services that rely on something that only Docker Compose provides, and would run without
+// working. The evidence is a guess, so it refuses nothing.
+func (s *Stack) noteAssumptions() {
+	keys, owners := sortedKeys(s.services), make(map[string]string) // by static address
+	for _, key := range keys {
+		for _, n := range mapping(s.services[key].raw["networks"]) {
+			for _, field := range []string{"ipv4_address", "ipv6_address"} {
+				if address, _ := mapping(n)[field].(string); address != "" {
+					owners[address] = key
+				}
+			}
+		}
+	}
+	isSocket := func(v model.ServiceVolumeConfig) bool {
+		return cluster.MountsDockerSocket(mount.Mount{Type: mount.Type(v.Type), Source: v.Source})
+	}
+	for _, key := range keys {
+		c := s.services[key]
+		if len(owners) > 0 {
+			c.noteStaticAddresses(owners)
+		}
+		if slices.ContainsFunc(c.Volumes, isSocket) {
+			c.noteUnattachableNetworks()
+			c.noteContainerNames(keys)
+		}
+	}
+}
+
+// wordsOf returns the names and IPv4 addresses in texts.
+func wordsOf(texts ...string) []string {
+	return strings.FieldsFunc(strings.Join(texts, " "), func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("._-", r)
+	})
+}
+
+func (c *service) noteStaticAddresses(owners map[string]string) {
+	const text = "nothing will answer at %s, because the static address of %s is ignored; %s"
+	for _, server := range c.DNS {
+		if owner := owners[server]; owner != "" {
+			c.stack.noteOnce(c.at("dns"), fmt.Sprintf(text, server, owner, "external names will not resolve through "+
+				"it, so remove it from the dns of every service, or name a DNS server outside the stack"))
+		}
+	}
+	values := each(sortedKeys(c.Environment), func(name string) string { return orZero(c.Environment[name]) })
+	texts := slices.Concat(values, c.Command, c.Entrypoint, c.extraHosts())
+	for _, word := range append(wordsOf(texts...), texts...) {
+		if owner := owners[word]; owner != "" {
+			c.stack.note(c.at(), fmt.Sprintf(text, word, owner, "use the name "+owner+" instead"))
+		}
+	}
+}
+
+// noteUnattachableNetworks finds the networks on which a service is told to start containers.
+func (c *service) noteUnattachableNetworks() {
+	s := c.stack
+	for _, variable := range sortedKeys(c.Environment) {
+		isProxys := strings.HasPrefix(variable, "TRAEFIK_") || strings.HasPrefix(variable, "CADDY_")
+		if isProxys || !strings.Contains(variable, "NETWORK") {
+			continue
+		}
+		names := wordsOf(orZero(c.Environment[variable]))
+		for _, key := range sortedKeys(c.networksOrDefault()) {
+			n := s.networks[key]
+			if !n.Attachable && !bool(n.External) && slices.Contains(names, s.writtenName(s.Name, "networks", key)) {
+				s.noteOnce(c.at("environment"), "containers that are started through the Docker socket cannot join the "+
+					"network "+key+": set networks."+key+".attachable: true; if the network exists, remove the stack first")
+			}
+		}
+	}
+}
+
+// noteContainerNames finds a container_name in the project's files that the service mounts, such as rules for logs.
+func (c *service) noteContainerNames(keys []string) {
+	for _, v := range c.Volumes {
+		file, err := filepath.Rel(c.stack.opts.Dir, v.Source)
+		if err != nil || v.Type != model.VolumeTypeBind || !filepath.IsLocal(file) {
+			continue
+		}
+		if info, err := os.Stat(v.Source); err != nil || !info.Mode().IsRegular() || info.Size() > maxScannedFile {
+			continue
+		}
+		text, _ := readWhole(v.Source) // the deployment reports a file that it cannot read
+		// A name in a URL is a host name, which works.
+		words := wordsOf(strings.ReplaceAll(string(text), "://", "_"))
+		for _, key := range keys {
+			if name := c.stack.services[key].ContainerName; name != key && key != c.Name && slices.Contains(words, name) {
+				c.stack.note(c.item("volumes", v.Target), fmt.Sprintf("%s mentions %s, but container_name is only a "+
+					"host name here: the Docker socket lists that container as %s.SLOT.ID; to select containers, "+
+					"match such a prefix or the label com.docker.swarm.service.name",
+					file, name, ServiceName(c.stack.Name, key)))
+				break
+			}
+		}
+	}
+}
