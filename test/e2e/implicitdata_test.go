@@ -34,6 +34,7 @@ func TestImplicitData(t *testing.T) {
 		check(err)
 		images[version] = image
 	}
+	mode := "replicated"
 	deploy := func(version int, entrypoint, order string, wantCode int) string {
 		t.Helper()
 		file := writeFile(t, "compose.yml", fmt.Sprintf(`services:
@@ -41,8 +42,11 @@ func TestImplicitData(t *testing.T) {
     image: %s
     entrypoint: %s
     volumes: ["./app.conf:/app.conf", "./app.db:/app.db"]
-    deploy: {update_config: {order: %s, monitor: 1s, failure_action: rollback}, restart_policy: {delay: 100ms}}
-`, images[version], entrypoint, order))
+    deploy:
+      mode: %s
+      update_config: {order: %s, monitor: 1s, failure_action: rollback}
+      restart_policy: {delay: 100ms}
+`, images[version], entrypoint, mode, order))
 		c.runScript(t, "vm1", fmt.Sprintf("mkdir -p /etc/app; cd /etc/app; cp %s compose.yml; "+
 			"echo conf-%d >app.conf; echo laptop-%[2]d >app.db", file, version))
 		s := c.run(t.Context(), t, "vm1", nil, "stack", "deploy", "--send-files", "-c", "/etc/app/compose.yml", "app")
@@ -125,10 +129,21 @@ func TestImplicitData(t *testing.T) {
 	expectNone(t, expectNext("laptop-2"), "rows")
 
 	write("c")
+	check(c.Fail(t.Context(), home))
+	check(c.Start(t.Context(), home))
+	expectNext("rows-c", "db-c")
 	c.typed(t, "service scale --detach app_db=0")
 	expectNoVolumes(home)
 	c.typed(t, "service scale --detach app_db=1")
 	expectNone(t, expectNext("laptop-2"), "rows")
+	c.typed(t, "stack rm --wait app")
+
+	mode = "global" // the other node is still drained
+	deploy(1, "null", "stop-first", 0)
+	expectNext("image-1")
+	write("d")
+	deploy(2, "null", "stop-first", 0)
+	expectNext("rows-d", "db-d", "image-2")
 	c.typed(t, "stack rm --wait app")
 	for _, h := range c.hosts {
 		expectNoVolumes(h.Name)
