@@ -94,7 +94,9 @@ func TestImplicitData(t *testing.T) {
 	expectParts(t, deploy(1, "null", "stop-first", 0), "app_db is unchanged")
 
 	out := deploy(2, "null", "stop-first", 0)
-	expectParts(t, out, "/app.db has data that tasks wrote, so the project's changed file is NOT deployed")
+	expectParts(t, out, "/app.db has data that tasks wrote, so the project's changed file is NOT deployed",
+		"Edits NOT deployed: app_db:/app.db")
+	expectParts(t, c.typed(t, "stack history app"), "withheld edits: app_db:/app.db")
 	expectNone(t, out, "/app.conf has", "/data has")
 	expectNext("rows-a", "db-a", "image-2", "conf-2")
 	c.typed(t, "stack rollback app")

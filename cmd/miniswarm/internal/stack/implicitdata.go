@@ -40,6 +40,11 @@ func warnOfImplicitData(ctx context.Context, d *deployment) {
 				text := fmt.Sprintf("%s %s data that tasks wrote, %s", target, has, risk)
 				fmt.Fprintln(d.dc.Err(), d.stack.VolumeError(d.key(spec.Name), target, text))
 			}
+			if err == nil && !hasOldNode && isEditedFile(mountAt(old.Spec, target), mountAt(spec, target)) {
+				file := spec.Name + ":" + target // as 'service cp' names it
+				d.release.edits.withheld = append(d.release.edits.withheld,
+					cluster.WithheldEdit{Volume: file, Directory: file})
+			}
 		}
 	}
 }
@@ -48,6 +53,13 @@ func warnOfImplicitData(ctx context.Context, d *deployment) {
 func isImplicit(m mount.Mount) bool {
 	_, isUploaded := cluster.SentFiles(m)
 	return !m.ReadOnly && (isUploaded || m.Type == mount.TypeVolume && m.Source == "")
+}
+
+// isEditedFile reports whether a writable uploaded file has changed in the project.
+func isEditedFile(was, is mount.Mount) bool {
+	before, wasUploaded := cluster.SentFiles(was)
+	after, isUploaded := cluster.SentFiles(is)
+	return wasUploaded && isUploaded && !is.ReadOnly && before != after
 }
 
 // implicitTargets returns the paths with implicit data that a spec shows. Its image may add others.
@@ -73,15 +85,13 @@ func mountAt(spec swarm.ServiceSpec, target string) mount.Mount {
 // implicitDataRisk says what an update means for the data at a path, "" if the data is simply passed on.
 func implicitDataRisk(old, next swarm.ServiceSpec, target string, hasOldNode bool) string {
 	was, is := mountAt(old, target), mountAt(next, target)
-	wasFile, _ := cluster.SentFiles(was)
-	isFile, _ := cluster.SentFiles(is)
 	switch {
 	case !isImplicit(is) || is.Type != was.Type:
 		return "which the changed mount does not get; to keep it, save it first with 'miniswarm service cp'"
-	case isFile != wasFile && hasOldNode:
+	case isEditedFile(was, is) && hasOldNode:
 		return "so the project's changed file is NOT deployed, except on nodes older than " +
 			implicitdata.Feature.Level.Version() + ", where it replaces the data; upgrade them first"
-	case isFile != wasFile:
+	case isEditedFile(was, is):
 		return "so the project's changed file is NOT deployed; to replace the data, mount the file with :ro, or " +
 			"scale the service to 0 and back, which also empties its anonymous volumes"
 	}
