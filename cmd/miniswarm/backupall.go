@@ -125,7 +125,10 @@ func checkWholeBackup(e *env, c *cli.Context, in io.Reader) (err error) {
 		return err
 	case r.Manifest == nil:
 		fmt.Fprint(e.stdout, "All checksums are correct. To check the content as well, add --key-file.\n")
-	case r.Complete():
+	case r.Err() == nil && len(r.LeftOut) > 0:
+		fmt.Fprint(e.stdout, "The backup can be restored. It omits what is listed as \"Left out\".\n",
+			describeState(r.Manifest))
+	case r.Err() == nil:
 		fmt.Fprint(e.stdout, "The backup is complete and can be restored.\n", describeState(r.Manifest))
 	default:
 		fmt.Fprint(e.stdout, "The data in the backup can be restored.\n", describeState(r.Manifest))

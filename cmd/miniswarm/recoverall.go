@@ -32,16 +32,23 @@ func printRestored(r *backup.Restored, line func(label, format string, args ...a
 	if len(r.Missing) > 0 {
 		list("Missing", append([]string{"the backup is incomplete, and lacks:"}, r.Missing...))
 	}
+	if len(r.Inconsistent) > 0 {
+		list("Unsynced", append([]string{"the backup is inconsistent; check the services that use:"}, r.Inconsistent...))
+	}
 	list("Not saved", r.LeftOut)
 	list("Waiting", r.Waiting)
 }
 
-// incomplete lets a script notice that the backup lacks data. r is nil without --all.
+// incomplete lets a script notice that the backup lacks data or is inconsistent. r is nil without --all.
 func incomplete(r *backup.Restored) error {
-	if r == nil || len(r.Missing) == 0 {
-		return nil
+	switch {
+	case r == nil:
+	case len(r.Missing) > 0:
+		return errors.New("the backup is incomplete: see the Missing line of the report")
+	case len(r.Inconsistent) > 0:
+		return errors.New("the backup is inconsistent: see the Unsynced line of the report")
 	}
-	return errors.New("the backup is incomplete: see the Missing line of the report")
+	return nil
 }
 
 // restoredSteps returns what to do after 'recover --all' on the manager at addr.

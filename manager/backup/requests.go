@@ -100,6 +100,8 @@ type Restored struct {
 	Volumes, Namesakes []RestoredVolume
 	// Missing has texts about what an incomplete backup lacks, and LeftOut about what it was not meant to have.
 	Missing, LeftOut []string
+	// Inconsistent has a text for each group of volumes that should be from the same point in time, but is not.
+	Inconsistent []string `json:",omitempty"`
 	// Waiting has a text for each reason that keeps a service from starting.
 	Waiting []string
 	// Resume has the services whose replicas wait only for Namesakes, and need a forced update after the imports.

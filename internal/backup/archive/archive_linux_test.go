@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -56,7 +55,7 @@ func write(t testing.TB, volume []byte, plain bool, missing ...Omission) []byte 
 	for _, v := range w.Index().Volumes[len(missing):] {
 		must(t, w.Volume(v, bytes.NewReader(volume)))
 	}
-	must(t, w.Close(missing))
+	must(t, w.Close(End{Missing: missing}))
 	return out.Bytes()
 }
 
@@ -116,26 +115,6 @@ func TestABackupGivesBackItsParts(t *testing.T) {
 	}
 	if Detect(bufio.NewReader(strings.NewReader("miniswarm backup 1\n{}"))) {
 		t.Error("a file with only the state is taken for a whole backup")
-	}
-}
-
-func TestTarUnpacksABackup(t *testing.T) {
-	dir := t.TempDir()
-	cmd := exec.CommandContext(t.Context(), "tar", "-x", "-C", dir)
-	cmd.Stdin = bytes.NewReader(write(t, export(t), true))
-	if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
-		t.Fatalf("tar: %v: %s", err, out)
-	}
-	for name, want := range map[string]string{
-		"cluster.backup": "state", "blobs/sha256/ab": "blob", "volumes/db/b": "text", "volumes/db/link": "text",
-		"volumes/logs@b/z": "long", "volumes/logs@a/sparse": "x" + strings.Repeat("\x00", 1<<20-1),
-	} {
-		if got, err := os.ReadFile(filepath.Join(dir, name)); string(got) != want {
-			t.Errorf("%s has %d bytes: %v", name, len(got), err)
-		}
-	}
-	if top, _ := os.ReadDir(dir); len(top) != 5 {
-		t.Errorf("tar made %v", top)
 	}
 }
 

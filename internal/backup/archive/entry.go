@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -19,6 +20,8 @@ const (
 	maxRecords = 1 << 20
 	// fixedTime is the time of the backup's own files, in 2001. The real time would make equal data differ.
 	fixedTime = 1_000_000_000
+	// binarySize begins a size field whose other eight bytes are a binary number, as GNU tar writes it.
+	binarySize = "\x80\x00\x00\x00"
 )
 
 var zeros [2 * blockSize]byte
@@ -39,12 +42,17 @@ func newBlock(name string, kind byte, size int64) (b [blockSize]byte) {
 	const fields = "%07o\x00%07o\x00%07o\x00%011o\x00%011o\x00%8s%c" // mode, owner, group, size, time, checksum, kind
 	copy(b[100:], fmt.Sprintf(fields, 0o600, 0, 0, size, fixedTime, "", kind))
 	copy(b[257:], "ustar\x0000")
+	setChecksum(&b)
+	return b
+}
+
+func setChecksum(b *[blockSize]byte) {
+	copy(b[148:], "        ")
 	sum := 0
 	for _, c := range b {
 		sum += int(c)
 	}
 	copy(b[148:], fmt.Sprintf("%06o\x00", sum))
-	return b
 }
 
 // newFile returns the header of one of the backup's own files.
@@ -72,8 +80,10 @@ func readEntry(r io.Reader) (*entry, error) {
 	size, err := strconv.ParseUint(e.field(124, 12), 8, 62)
 	if text, ok := e.records["size"]; ok {
 		size, err = strconv.ParseUint(text, 10, 62)
+	} else if number, ok := bytes.CutPrefix(e.block[124:], []byte(binarySize)); ok {
+		size, err = binary.BigEndian.Uint64(number), nil
 	}
-	if err != nil {
+	if err != nil || size >= 1<<62 {
 		return nil, errHeader
 	}
 	e.size = int64(size)
@@ -105,6 +115,19 @@ func (e *entry) readRecords(r io.Reader) error {
 func (e *entry) kind() byte   { return e.block[156] }
 func (e *entry) isSeal() bool { return e.kind() == tar.TypeXGlobalHeader }
 
+func (e *entry) isSparse() bool { return e.records["GNU.sparse.name"] != "" }
+
+func (e *entry) linkTarget() string { return cmp.Or(e.records["linkpath"], e.field(157, 100)) }
+
+// inlineSize moves a size of 8 GiB or more into the block. Python's tarfile misreads a sparse file with that record.
+func (e *entry) inlineSize() {
+	if _, ok := e.records["size"]; ok {
+		delete(e.records, "size")
+		copy(e.block[124:], binary.BigEndian.AppendUint64([]byte(binarySize), uint64(e.size)))
+		setChecksum(&e.block)
+	}
+}
+
 func (e *entry) field(at, length int) string {
 	text, _, _ := bytes.Cut(e.block[at:at+length], []byte{0})
 	return string(text)
@@ -122,7 +145,7 @@ func (e *entry) name() string {
 func (e *entry) move(from, to string) error {
 	names := map[string]string{"path": e.name()}
 	if e.kind() == tar.TypeLink {
-		names["linkpath"] = cmp.Or(e.records["linkpath"], e.field(157, 100))
+		names["linkpath"] = e.linkTarget()
 	}
 	if name, ok := e.records["GNU.sparse.name"]; ok {
 		names["GNU.sparse.name"] = name
@@ -146,7 +169,12 @@ func (e *entry) encode() []byte {
 
 func encodeRecords(kind byte, records map[string]string) []byte {
 	var data []byte
-	for _, key := range slices.Sorted(maps.Keys(records)) {
+	keys := slices.Sorted(maps.Keys(records))
+	// Python's tarfile uses the last name, and the path of a sparse file is only a placeholder.
+	if i := slices.Index(keys, "path"); i > 0 && records["GNU.sparse.name"] != "" {
+		keys = slices.Insert(slices.Delete(keys, i, i+1), 0, "path")
+	}
+	for _, key := range keys {
 		line := " " + key + "=" + records[key] + "\n"
 		length := len(line)
 		for length != len(line)+len(strconv.Itoa(length)) { // the length counts its own digits

@@ -6,13 +6,21 @@ import (
 )
 
 // format is the version that is written, and the highest that is read.
-const format = 1
+const format = 2
 
 const (
 	indexName = "index.json"
 	stateName = "cluster.backup"
 	endName   = "end.json"
 )
+
+// trailer returns the bytes after the last seal. Python's tarfile fails on a pax header that no entry follows.
+func trailer(format int) []byte {
+	if format < 2 {
+		return zeros[:]
+	}
+	return append(newFile("EOF", 0).encode(), zeros[:]...)
+}
 
 // Index says what a backup is going to have. What could not be read after all is in [End.Missing].
 type Index struct {
@@ -46,6 +54,8 @@ type Volume struct {
 	Size int64
 	// Dir is the volume's directory in the archive. It is set by [NewWriter].
 	Dir string
+	// Batch is the same for volumes that are captured, and retried, together. It is 0 in format 1.
+	Batch int `json:",omitempty"`
 }
 
 // Omission is something that a backup does not have.
@@ -63,9 +73,15 @@ func (o Omission) String() string { return o.What + ": " + o.Why }
 
 // End is the last part of a backup.
 type End struct {
-	// Complete is false if something is Missing.
+	// Complete is false if something is Missing or Inconsistent. It and Checksums are set by [Writer.Close].
 	Complete bool
 	Missing  []Omission `json:",omitempty"`
+	// Inconsistent has the groups of volumes that should be from the same point in time, but are not.
+	Inconsistent []Omission `json:",omitempty"`
+	// LeftOut adds to [Index.LeftOut] what only the data shows: the targets of links that leave a volume.
+	LeftOut []Omission `json:",omitempty"`
+	// Taken has the time of each volume's data, by its node's clock. The key is [Volume.Dir].
+	Taken map[string]time.Time `json:",omitempty"`
 	// Checksums has the SHA-256 of each part, as in its seal.
 	Checksums map[string]string
 }

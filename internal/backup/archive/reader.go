@@ -13,6 +13,7 @@ import (
 	"hash"
 	"io"
 	"maps"
+	"slices"
 	"strings"
 
 	"filippo.io/age"
@@ -52,10 +53,14 @@ type Reader struct {
 	index Index
 	end   End
 	err   error // io.EOF after the end
+
+	volumes []Volume // see Volumes
+	peeked  bool     // Next returns part again
 }
 
 // Part is the state, a blob or a volume. Reading it gives the sealed file, the blob's bytes, or a tar archive for
 // 'volume import'. io.EOF, and the end mark of that tar archive, come only when the part's seal is found right.
+// A volume may come again: see [ErrDiscarded] and [Reader.Volumes].
 type Part struct {
 	// One of the three is set.
 	State  bool
@@ -68,6 +73,7 @@ type Part struct {
 	data    int64  // bytes to pass on from the backup
 	skip    int64  // padding after them
 	sealed  bool
+	final   bool // see Final
 }
 
 // NewReader reads the index. With an empty key it opens only a plain backup, and finds damage but no forgery.
@@ -145,6 +151,10 @@ func (r *Reader) End() End { return r.end }
 // Next reads what is left of the current part, and returns the next. The state is the first. The error is io.EOF when
 // the whole backup is read and found right, also if it is incomplete: see [Reader.End].
 func (r *Reader) Next() (*Part, error) {
+	if r.peeked {
+		r.peeked = false
+		return r.part, nil
+	}
 	if r.part != nil && r.err == nil {
 		_, _ = io.Copy(io.Discard, r.part) // sets r.err
 	}
@@ -165,12 +175,21 @@ func (r *Reader) next() (*Part, error) {
 	if e.name() == endName {
 		return nil, cmp.Or(r.readEnd(e), io.EOF)
 	}
+	if i := slices.IndexFunc(r.volumes, func(v Volume) bool { return v.discardMark() == e.name() }); i >= 0 {
+		if err := r.discard(r.volumes[i], e.name()); err != nil {
+			return nil, err
+		}
+		return r.next()
+	}
 	p, ok := r.parts[e.name()] // a volume begins with its directory
 	if !ok {
 		return nil, fmt.Errorf("the index does not list %q", e.name())
 	}
 	delete(r.parts, e.name())
 	p.r, p.name = r, e.name()
+	if p.Volume != nil {
+		r.volumes = append(r.volumes, *p.Volume)
+	}
 	return &p, p.begin(e)
 }
 
@@ -182,9 +201,10 @@ func (r *Reader) readEnd(e *entry) error {
 	if !maps.Equal(sums, r.end.Checksums) {
 		return errors.New("parts were removed or exchanged")
 	}
+	want := trailer(r.index.Format)
 	// Only at the end of its input does age know that nothing is cut off.
-	rest, err := io.ReadAll(io.LimitReader(r.in, int64(len(zeros))+1))
-	if err == nil && !bytes.Equal(rest, zeros[:]) {
+	rest, err := io.ReadAll(io.LimitReader(r.in, int64(len(want))+1))
+	if err == nil && !bytes.Equal(rest, want) {
 		err = errors.New("the last bytes are wrong")
 	}
 	return err
@@ -247,6 +267,9 @@ func (p *Part) Read(b []byte) (int, error) {
 		return 0, p.r.err
 	}
 	n, err := p.read(b)
+	if err == io.EOF && p.Volume != nil && p.r.Discarded(*p.Volume) {
+		return n, ErrDiscarded
+	}
 	if err != nil && err != io.EOF {
 		err = damaged(p.name, err)
 		p.r.err = err
@@ -283,12 +306,19 @@ func (p *Part) advance() error {
 	case err != nil:
 		return err
 	case e.isSeal():
-		if p.sealed = true; p.Volume != nil {
+		if p.sealed = true; p.final {
+			p.r.skipBatch(*p.Volume)
+		}
+		if p.Volume != nil && !p.r.Discarded(*p.Volume) {
 			p.pending = zeros[:]
 		}
 		return nil
 	case p.Volume == nil:
 		return errHeader
+	case e.name() == p.Volume.discardMark():
+		err := p.r.discard(*p.Volume, p.name)
+		p.sealed = err == nil
+		return err
 	}
 	return p.begin(e)
 }

@@ -14,7 +14,11 @@ import (
 	"filippo.io/age"
 )
 
-const bufferSize = 1 << 20
+const (
+	bufferSize = 1 << 20
+	// maxSparseMap is the most that archive/tar reads.
+	maxSparseMap = 1 << 20
+)
 
 // Writer writes a backup: the state, the blobs, the volumes, and the end. It must not be used concurrently.
 type Writer struct {
@@ -31,6 +35,9 @@ type Writer struct {
 	open bool      // some of that part is written
 	sums map[string]string
 	err  error // of the destination
+
+	owed  int64         // bytes that the current entry still lacks
+	begun []*volumeCopy // in order, without those that were discarded
 }
 
 // NewWriter writes the index. key is the text of the recovery key or passphrase. plain leaves out the encryption.
@@ -70,6 +77,7 @@ func (w *Writer) Blob(b Blob, content io.Reader) error { return w.file(b.path(),
 // Volume writes one of the volumes of [Writer.Index]. It reads export, the archive of 'volume export', up to its
 // end mark, which the node sends only if the data is of one moment. Another archive may follow.
 func (w *Writer) Volume(v Volume, export io.Reader) error {
+	current := &volumeCopy{Volume: v}
 	for {
 		e, err := readEntry(export)
 		if err != nil {
@@ -78,11 +86,8 @@ func (w *Writer) Volume(v Volume, export io.Reader) error {
 		if e == nil {
 			break
 		}
-		if err := e.move("./", v.Dir); err != nil {
-			return err
-		}
-		w.write(e.encode())
-		if err := w.copy(export, e.size+padding(e.size)); err != nil {
+		current.noteLink(e)
+		if err := w.entry(current, e, export); err != nil {
 			return err
 		}
 	}
@@ -92,15 +97,39 @@ func (w *Writer) Volume(v Volume, export io.Reader) error {
 	return w.seal(v.Dir)
 }
 
+func (w *Writer) entry(v *volumeCopy, e *entry, export io.Reader) error {
+	if err := e.move("./", v.Dir); err != nil {
+		return err
+	}
+	var start []byte
+	if e.isSparse() { // its data begins with a map, and tar would fail on one that Discard has filled with zeros
+		e.inlineSize()
+		start = make([]byte, min(e.size, maxSparseMap))
+		if err := readFull(export, start); err != nil {
+			return err
+		}
+	}
+	if !w.open {
+		w.begun = append(w.begun, v)
+	}
+	w.write(e.encode())
+	w.write(start)
+	return w.copy(export, e.size+padding(e.size)-int64(len(start)))
+}
+
+// Err returns the error of the destination, which no retry can fix.
+func (w *Writer) Err() error { return w.err }
+
 // Broken reports whether the backup cannot go on after an error. If a part fails before its first byte, it can.
 func (w *Writer) Broken() bool { return w.open || w.err != nil }
 
-// Close writes the end. The backup is complete if nothing is missing. It does not close the destination.
-func (w *Writer) Close(missing []Omission) error {
-	if err := w.json(endName, End{Complete: len(missing) == 0, Missing: missing, Checksums: w.sums}); err != nil {
+// Close writes the end. It does not close the destination.
+func (w *Writer) Close(end End) error {
+	end.Complete, end.Checksums = len(end.Missing)+len(end.Inconsistent) == 0, w.sums
+	if err := w.json(endName, end); err != nil {
 		return err
 	}
-	w.write(zeros[:])
+	w.write(trailer(format))
 	if w.flush(); w.encrypted != nil && w.err == nil {
 		w.note(w.encrypted.Close())
 	}
@@ -125,11 +154,11 @@ func (w *Writer) file(name string, size int64, content io.Reader) error {
 }
 
 func (w *Writer) copy(r io.Reader, size int64) error {
-	for size > 0 && w.err == nil {
+	for w.owed = size; w.owed > 0 && w.err == nil; {
 		room := w.room()
-		n, err := r.Read(room[:min(size, int64(len(room)))])
+		n, err := r.Read(room[:min(w.owed, int64(len(room)))])
 		w.buffer = w.buffer[:len(w.buffer)+n]
-		if size -= int64(n); err != nil && (size > 0 || err != io.EOF) {
+		if w.owed -= int64(n); err != nil && (w.owed > 0 || err != io.EOF) {
 			return unexpected(err)
 		}
 	}

@@ -40,6 +40,8 @@ type Plan struct {
 	Removed map[string]bool
 	// Excludes says that an excluded name has left a volume out.
 	Excludes bool
+
+	services []*cluster.Service // those with containers, by name
 }
 
 // Omit returns the omission of a volume.
@@ -80,6 +82,7 @@ func Of(snap *cluster.Snapshot, excluded ...string) Plan {
 	byName := func(a, b *cluster.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) }
 	for _, s := range slices.SortedFunc(snap.Services(), byName) {
 		if s.Spec.TaskTemplate.ContainerSpec != nil {
+			p.services = append(p.services, s)
 			p.addService(snap, s, stores, uses)
 		}
 	}
@@ -153,13 +156,15 @@ func (p *Plan) addService(snap *cluster.Snapshot, s *cluster.Service, stores mem
 		}
 		what := fmt.Sprintf("%s in service %s", m.Target, s.Spec.Name)
 		switch _, sent := cluster.SentFiles(m); {
-		case sent, m.Type == mount.TypeTmpfs, u.excluded():
+		case sent && m.ReadOnly, m.Type == mount.TypeTmpfs, u.excluded():
+		case sent:
+			p.leaveOut("changes to "+what, "only the deployed version of a mounted file is saved")
 		case m.Type == mount.TypeBind:
 			p.leaveOut(what, "it is "+m.Source+" of the host")
 		case device(m) != "":
 			p.leaveOut(what, "its volume only mounts "+device(m))
 		case m.Source == "":
-			p.leaveOut(what, "its volume is anonymous and is removed with the replica")
+			p.leaveOut(what, whyAnonymous)
 		case m.Type != mount.TypeVolume || !volumeplace.OnDisk(driver(m).Name, driver(m).Options):
 			p.leaveOut(what, "its data is not on the disk of a node")
 		}

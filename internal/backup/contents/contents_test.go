@@ -126,3 +126,22 @@ func TestReplicasAndStoreMembersFormOneGroup(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+func TestImplicitDataIsNamed(t *testing.T) {
+	file := mount.Mount{Type: mount.TypeBind, Source: cluster.SentSource("f", fmt.Sprintf("sha256:%064d", 0))}
+	writable, readOnly := file, file
+	writable.Target, readOnly.Target, readOnly.ReadOnly = "/app.db", "/app.conf", true
+	state := cluster.NewState()
+	state.Restore(node("a", "data"))
+	state.Restore(service("web", "", writable, readOnly, volume("data")))
+	p := Of(state.Snapshot())
+	p.LeaveOutImageVolumes(map[string][]string{p.Images()[0]: {"/data/", "/data/sub"}})
+	var got []string
+	for _, o := range p.LeftOut {
+		got = append(got, o.What)
+	}
+	want := []string{"image app:1", "changes to /app.db in service web", "/data/sub in service web"}
+	if diff := cmp.Diff(got, want); diff != "" {
+		t.Error(diff)
+	}
+}

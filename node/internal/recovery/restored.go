@@ -40,7 +40,10 @@ func (w *wholeBackup) describe(before, after *cluster.Snapshot, self string) *ba
 	for _, o := range w.end.Missing {
 		r.Missing = append(r.Missing, o.String())
 	}
-	for _, o := range w.index.LeftOut {
+	for _, o := range w.end.Inconsistent {
+		r.Inconsistent = append(r.Inconsistent, o.String())
+	}
+	for _, o := range slices.Concat(w.index.LeftOut, w.end.LeftOut) {
 		r.LeftOut = append(r.LeftOut, o.String())
 	}
 	ix := volumeplace.IndexOf(after)

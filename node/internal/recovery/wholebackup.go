@@ -140,7 +140,7 @@ func (s *Source) Unpack(ctx context.Context, to Volumes, dryRun bool) error {
 		part, err := w.in.Next()
 		switch {
 		case err == io.EOF:
-			w.volumes, w.end = read, w.in.End()
+			w.volumes, w.end = slices.DeleteFunc(read, w.in.Discarded), w.in.End()
 			return nil
 		case err != nil:
 			return err
@@ -151,6 +151,9 @@ func (s *Source) Unpack(ctx context.Context, to Volumes, dryRun bool) error {
 		case part.Volume != nil && hasVolume(w.volumes, part.Volume.Name, part.Volume.NodeID):
 			if read = append(read, *part.Volume); !dryRun {
 				err = to.Stage(ctx, part.Volume.Name, part.Volume.Labels, part)
+			}
+			if w.in.Discarded(*part.Volume) { // the next copy replaces what is staged
+				continue
 			}
 		}
 		if err != nil {

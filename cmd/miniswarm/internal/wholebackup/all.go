@@ -7,15 +7,12 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
-	"strconv"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
-	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
@@ -47,6 +44,12 @@ type run struct {
 	cl     client.APIClient
 	out    *archive.Writer
 	result Result
+	// unreachable has the IDs of the nodes that are not waited for, and anyManager if that holds for the leader.
+	unreachable map[string]bool
+}
+
+func newRun(cl client.APIClient, o Options) *run {
+	return &run{Options: o, cl: cl, unreachable: map[string]bool{}, result: Result{VolumeTimes: map[string]time.Time{}}}
 }
 
 // All makes a backup, and returns when its destination has kept it. The backup may be incomplete: see [Result.Err].
@@ -57,7 +60,7 @@ func All(ctx context.Context, cl client.APIClient, o Options) (Result, error) {
 		return Result{}, err
 	}
 	defer dest.discard()
-	r := &run{Options: o, cl: cl}
+	r := newRun(cl, o)
 	counted := &counter{w: dest}
 	if err = r.write(ctx, counted); err == nil {
 		r.result.Where, err = dest.keep(r.result.Complete())
@@ -80,12 +83,17 @@ func (r *run) write(ctx context.Context, dest io.Writer) error {
 	if err != nil {
 		return err
 	}
-	plan := contents.Of(salvaged.State.Snapshot(), r.Excluded...)
+	snap := salvaged.State.Snapshot()
+	for n := range snap.Nodes() {
+		r.unreachable[n.ID] = n.Status.State == swarm.NodeStateDown
+	}
+	plan := contents.Of(snap, r.Excluded...)
+	r.findImageVolumes(ctx, &plan)
 	for _, text := range plan.Warnings {
 		r.warn(text)
 	}
-	r.result = Result{Manifest: manifest, Taken: manifest.Taken, LeftOut: plan.LeftOut, Missing: plan.Missing}
-	r.result.Excludes = plan.Excludes
+	r.result.Manifest, r.result.Taken = manifest, manifest.Taken
+	r.result.LeftOut, r.result.Missing, r.result.Excludes = plan.LeftOut, plan.Missing, plan.Excludes
 	volumes, batches, err := r.inspect(ctx, plan)
 	if err != nil {
 		return err
@@ -112,7 +120,25 @@ func (r *run) write(ctx context.Context, dest io.Writer) error {
 	if err := r.saveBatches(ctx, batches); err != nil {
 		return err
 	}
-	return r.out.Close(r.result.Missing)
+	return r.writeEnd()
+}
+
+func (r *run) findImageVolumes(ctx context.Context, plan *contents.Plan) {
+	declared, err := daemonclient.ImageVolumes(ctx, r.cl, plan.Images())
+	if err != nil {
+		plan.LeftOut = append(plan.LeftOut, archive.Omission{
+			What: "any anonymous volumes that images declare", Why: "cannot list them: " + reason(err),
+		})
+	}
+	plan.LeaveOutImageVolumes(declared)
+}
+
+func (r *run) writeEnd() error {
+	links := r.out.OutsideLinks()
+	r.result.LeftOut = append(r.result.LeftOut, links...)
+	return r.out.Close(archive.End{
+		Missing: r.result.Missing, Inconsistent: r.result.Inconsistent, LeftOut: links, Taken: r.result.VolumeTimes,
+	})
 }
 
 // goOn notes what a failure has cost. It returns an error if the backup cannot go on without that.
@@ -133,25 +159,11 @@ func (r *run) goOn(ctx context.Context, err error, lost ...archive.Omission) err
 // checkWanted refuses to give a program an incomplete backup. It would list it like any other, and its retention would
 // remove the last backups that have the missing data.
 func (r *run) checkWanted() error {
-	if r.Command == "" || r.KeepIncomplete {
+	if r.Command == "" || r.KeepIncomplete || r.result.Complete() {
 		return nil
 	}
-	return advice.Add(r.result.Err(),
+	return advice.Add(r.result.missingErr(),
 		"To pass the rest to the program, add --keep-incomplete. It cannot tell such a backup from a complete one.")
-}
-
-func (r *run) saveBlob(ctx context.Context, b archive.Blob) error {
-	path := api.ReadBlob.URL(url.Values{"size": {strconv.FormatInt(b.Size, 10)}}, b.Digest)
-	content, err := daemonclient.Open(ctx, r.cl, api.ReadBlob.Method(), path, http.Header{}, nil)
-	if err != nil {
-		return err
-	}
-	defer content.Close()
-	if err := r.out.Blob(b, content); err != nil {
-		return err
-	}
-	r.result.ImageBytes += b.Size
-	return nil
 }
 
 func (r *run) warn(text string) { fmt.Fprintln(r.Stderr, "Warning:", screen.Plain(text)) }

@@ -32,15 +32,15 @@ func Check(in io.Reader, secret backup.Secret) (Result, error) {
 		part, err := reader.Next()
 		switch {
 		case err == io.EOF:
-			r.Missing = reader.End().Missing
+			end := reader.End()
+			r.Volumes, r.VolumeTimes = reader.Volumes(), end.Taken
+			r.Missing, r.Inconsistent, r.LeftOut = end.Missing, end.Inconsistent, append(r.LeftOut, end.LeftOut...)
 			return r, nil
 		case err != nil:
 			return Result{}, err
 		case part.Blob != nil:
 			r.ImageBytes += part.Blob.Size
-		case part.Volume != nil:
-			r.Volumes = append(r.Volumes, *part.Volume)
-		case secret.Text() != "":
+		case part.State && secret.Text() != "":
 			if r.Manifest, _, err = backup.Read(part, secret); err != nil {
 				return Result{}, err
 			}

@@ -4,13 +4,11 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"errors"
 	"io"
 	"net/url"
 	"slices"
 	"strconv"
 	"sync"
-	"time"
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
@@ -25,6 +23,8 @@ type export struct {
 	link     *volumecopy.Link   // nil if the request has failed
 	barrier  volumecopy.Barrier // where it waits; zero unless it is synchronized
 	err      error
+	saved    int // how many of the volumes are written
+	result   volumecopy.Result
 }
 
 // exports capture the same point in time. If one fails, the others continue.
@@ -53,7 +53,8 @@ func (r *run) startExport(ctx context.Context, volumes []archive.Volume, synchro
 	}, volumes[0].Name)
 	if err == nil && plan.Outdated {
 		link.Close()
-		return &export{volumes: volumes, err: errors.New("the volume has moved during the backup; run the command again")}
+		err = volumecopy.Refuse(volumecopy.Failed, "the volume has moved during the backup; run the command again")
+		return &export{volumes: volumes, err: err}
 	}
 	return &export{volumes: volumes, warnings: plan.Warnings, link: link, err: err}
 }
@@ -104,13 +105,13 @@ func (all exports) close() {
 	}
 }
 
-// readExport returns how many of the volumes it has written, and an error unless that is all.
-func (r *run) readExport(e *export) (saved int, paused time.Duration, err error) {
+// readExport writes the volumes, or sets e.err.
+func (r *run) readExport(e *export) {
 	for _, text := range e.warnings {
 		r.warn(text)
 	}
 	if e.release(false); e.err != nil {
-		return 0, 0, e.err
+		return
 	}
 	pipe, data := io.Pipe()
 	answered := make(chan struct{})
@@ -121,15 +122,15 @@ func (r *run) readExport(e *export) (saved int, paused time.Duration, err error)
 		answer, failure = e.link.Await(data, nil)
 		data.CloseWithError(failure)
 	}()
-	for in := bufio.NewReaderSize(pipe, 32<<10); saved < len(e.volumes); saved++ {
-		if err = r.out.Volume(e.volumes[saved], in); err != nil {
-			e.link.Abort(err)
+	for in := bufio.NewReaderSize(pipe, 32<<10); e.saved < len(e.volumes); e.saved++ {
+		if e.err = r.out.Volume(e.volumes[e.saved], in); e.err != nil {
+			e.link.Abort(e.err)
 			break
 		}
 	}
 	pipe.Close()
-	if <-answered; err == nil && failure != nil { // the data is whole, but its containers may still be paused
+	if <-answered; e.err == nil && failure != nil { // the data is whole, but its containers may still be paused
 		r.warn(failure.Error())
 	}
-	return saved, answer.Result.Paused, err
+	e.result = answer.Result
 }

@@ -25,19 +25,29 @@ type Result struct {
 	// Volumes are those that the backup has.
 	Volumes          []archive.Volume
 	LeftOut, Missing []archive.Omission
+	// Inconsistent and VolumeTimes are [archive.End.Inconsistent] and [archive.End.Taken].
+	Inconsistent []archive.Omission
+	VolumeTimes  map[string]time.Time
 	// Excludes says that [Options.Excluded] has left a volume out of a new backup.
 	Excludes bool
 }
 
-// Complete reports whether the backup has all that it should have.
+// Complete reports whether the backup has all the data that it should have. It may still be inconsistent.
 func (r Result) Complete() bool { return len(r.Missing) == 0 }
 
-// Err names what an incomplete backup lacks. It is nil for a complete one.
+// Err says why a backup is incomplete or inconsistent, and is nil otherwise.
 func (r Result) Err() error {
-	if r.Complete() {
+	return errors.Join(r.missingErr(),
+		listError("the backup is saved, but inconsistent; a database may not start from these volumes", r.Inconsistent))
+}
+
+func (r Result) missingErr() error { return listError("the backup is incomplete; it lacks", r.Missing) }
+
+func listError(heading string, all []archive.Omission) error {
+	if len(all) == 0 {
 		return nil
 	}
-	return errors.New("the backup is incomplete; it lacks:\n" + strings.TrimSuffix(lines("  ", r.Missing), "\n"))
+	return errors.New(heading + ":\n" + strings.TrimSuffix(lines("  ", all), "\n"))
 }
 
 // Describe returns lines about the backup's data.
@@ -47,7 +57,11 @@ func (r Result) Describe() string {
 		fmt.Fprintf(&text, "  Images    %s of stored images and files\n", bytesize.Text(r.ImageBytes))
 	}
 	for _, v := range r.Volumes {
-		fmt.Fprintf(&text, "  Volume    %s (%s)\n", screen.Plain(v.Name+" on "+v.Node), bytesize.Text(v.Size))
+		fmt.Fprintf(&text, "  Volume    %s (%s)", screen.Plain(v.Name+" on "+v.Node), bytesize.Text(v.Size))
+		if taken, ok := r.VolumeTimes[v.Dir]; ok {
+			text.WriteString(", as of " + taken.Local().Format(time.RFC3339))
+		}
+		text.WriteString("\n")
 	}
 	return text.String() + lines("  Left out  ", r.LeftOut)
 }

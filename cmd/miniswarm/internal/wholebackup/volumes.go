@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
-	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
@@ -23,6 +22,7 @@ import (
 func (r *run) inspect(ctx context.Context, plan contents.Plan) (volumes []archive.Volume, batches []int, err error) {
 	for _, group := range plan.Groups {
 		var found []archive.Volume
+		hasWriters := false
 		nodes := map[string]volumecopy.Info{} // the sum of each node's volumes
 		for _, v := range group {
 			if plan.Removed[v.NodeID] {
@@ -30,7 +30,7 @@ func (r *run) inspect(ctx context.Context, plan contents.Plan) (volumes []archiv
 					"from a backup, start its service without it by 'miniswarm service update --force', or exclude it"))
 				continue
 			}
-			info, err := daemonclient.Read[volumecopy.Info](ctx, r.cl, api.VolumeContents, nil, v.NodeID, v.Name)
+			info, err := r.inspectVolume(ctx, v)
 			// An older node does not say whether a volume that it cannot read is elsewhere.
 			unclear := info.Unsupported != "" && !info.ExportsTogether
 			switch {
@@ -52,6 +52,7 @@ func (r *run) inspect(ctx context.Context, plan contents.Plan) (volumes []archiv
 			default:
 				v.Labels, v.Size = info.Labels, info.Bytes
 				found = append(found, v)
+				hasWriters = hasWriters || slices.ContainsFunc(info.Users, func(u volumecopy.User) bool { return u.Writes })
 				info.Bytes += nodes[v.NodeID].Bytes
 				info.Users = append(info.Users, nodes[v.NodeID].Users...)
 				nodes[v.NodeID] = info
@@ -59,11 +60,15 @@ func (r *run) inspect(ctx context.Context, plan contents.Plan) (volumes []archiv
 		}
 		parts, why := split(found, nodes)
 		for _, part := range parts {
+			for i := range part {
+				part[i].Batch = len(batches) + 1
+			}
 			volumes, batches = append(volumes, part...), append(batches, len(part))
 		}
-		if len(parts) > 1 {
-			r.warn(fmt.Sprintf("The volumes %s are not from the same point in time, because %s.",
-				strings.Join(locations(found), ", "), why))
+		if len(parts) > 1 && hasWriters {
+			r.result.Inconsistent = append(r.result.Inconsistent, archive.Omission{
+				What: "volumes " + strings.Join(locations(found), ", "), Why: "saved at different times, because " + why,
+			})
 		}
 	}
 	return volumes, batches, ctx.Err()
@@ -116,22 +121,58 @@ func (r *run) saveBatches(ctx context.Context, batches []int) error {
 	return nil
 }
 
-// saveVolumes saves volumes as they were at one point in time.
+// saveVolumes saves volumes as they were at one point in time. A retry therefore repeats all of them.
 func (r *run) saveVolumes(ctx context.Context, volumes []archive.Volume) error {
-	all := r.startExports(ctx, volumes)
-	defer all.close()
+	for attempt := 1; ; attempt++ {
+		all := r.startExports(ctx, volumes)
+		interrupted := r.readExports(ctx, all, attempt < maxAttempts)
+		all.close()
+		if interrupted == nil {
+			return r.recordExports(ctx, all)
+		}
+		r.warn(fmt.Sprintf("Retrying %s after an interruption: %s", strings.Join(locations(volumes), ", "),
+			reason(interrupted)))
+		var err error
+		if volumes, err = r.out.Discard(volumes); err != nil {
+			return err
+		}
+	}
+}
+
+// readExports returns an error only if the batch should be retried. Other errors stay in their exports.
+func (r *run) readExports(ctx context.Context, all exports, mayRetry bool) error {
+	for _, e := range all { // before anything is written that a retry would discard
+		if mayRetry && r.awaitRetry(ctx, e, all) {
+			return e.err
+		}
+	}
 	for _, e := range all {
-		if err := r.saveExport(ctx, e); err != nil {
+		r.readExport(e)
+		if mayRetry && r.awaitRetry(ctx, e, all) {
+			return e.err
+		}
+		if r.out.Broken() {
+			break
+		}
+	}
+	return nil
+}
+
+func (r *run) recordExports(ctx context.Context, all exports) error {
+	for _, e := range all {
+		if err := r.recordExport(ctx, e); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (r *run) saveExport(ctx context.Context, e *export) error {
-	volumes := e.volumes
-	saved, paused, err := r.readExport(e)
+func (r *run) recordExport(ctx context.Context, e *export) error {
+	volumes, saved, paused := e.volumes, e.saved, e.result.Paused
 	for _, v := range volumes[:saved] {
+		if !e.result.Taken.IsZero() {
+			r.result.VolumeTimes[v.Dir] = e.result.Taken
+		}
 		text := fmt.Sprintf("Read volume %s on %s (%s)", v.Name, v.Node, bytesize.Text(v.Size))
 		if paused > 0 {
 			text += fmt.Sprintf(", with a pause of %s", paused.Round(time.Millisecond))
@@ -143,7 +184,7 @@ func (r *run) saveExport(ctx context.Context, e *export) error {
 	for _, v := range volumes[saved:] {
 		lost = append(lost, contents.Omit(v, ""))
 	}
-	return r.goOn(ctx, err, lost...)
+	return r.goOn(ctx, e.err, lost...)
 }
 
 func locations(volumes []archive.Volume) (all []string) {

@@ -1,0 +1,54 @@
+package archive
+
+import (
+	"archive/tar"
+	"fmt"
+	"path"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/internal/base/plural"
+)
+
+// maxLinkExamples bounds the report of a volume, which may have thousands of links.
+const maxLinkExamples = 10
+
+// volumeCopy is a volume in the archive, with its symbolic links that lead outside. The writer finds these itself,
+// because a node only counts them, and only for the last volume of an export.
+type volumeCopy struct {
+	Volume
+	links    int
+	examples []string
+}
+
+// noteLink takes an entry whose name is relative to the volume.
+func (v *volumeCopy) noteLink(e *entry) {
+	if e.kind() != tar.TypeSymlink {
+		return
+	}
+	name, target := path.Clean(e.name()), e.linkTarget()
+	aboveRoot := strings.HasPrefix(path.Join(path.Dir(name), target)+"/", "../")
+	if !aboveRoot && !path.IsAbs(target) {
+		return
+	}
+	if v.links++; v.links <= maxLinkExamples {
+		v.examples = append(v.examples, fmt.Sprintf("%.200s -> %.200s", name, target))
+	}
+}
+
+// OutsideLinks returns an omission for each written volume with links that are absolute or lead above its root.
+func (w *Writer) OutsideLinks() (all []Omission) {
+	for _, v := range w.begun {
+		if v.links == 0 {
+			continue
+		}
+		list := strings.Join(v.examples, ", ")
+		if v.links > len(v.examples) {
+			list += ", ..."
+		}
+		all = append(all, Omission{
+			What: fmt.Sprintf("data behind %s in volume %s on %s", plural.Count(v.links, "symbolic link"), v.Name, v.Node),
+			Why:  "links that are absolute or leave the volume are not followed (" + list + ")",
+		})
+	}
+	return all
+}
