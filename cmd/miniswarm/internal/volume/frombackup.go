@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
@@ -24,7 +25,10 @@ type backupOptions struct{ file, keyFile, volume, node string }
 type backupVolume struct {
 	archive.Volume
 	backup *archive.Reader
-	part   *archive.Part // nil until the first read has passed the parts before it
+	part   io.Reader // nil until a read has passed the parts before it
+	// discarded is set when a copy has ended without its end mark, because the backup has retried it. The node then
+	// refuses the archive, and further reads return the next copy.
+	discarded atomic.Bool
 }
 
 func openBackupVolume(in io.Reader, name string, o backupOptions, warnings io.Writer) (*backupVolume, error) {
@@ -85,11 +89,26 @@ func (v *backupVolume) Read(p []byte) (int, error) {
 				whyOmitted(v.backup.End().Missing, v.Name))
 		case err != nil:
 			return 0, err
-		case part.Volume != nil && part.Volume.Dir == v.Dir:
-			v.part = part
+		case part.Volume != nil && part.Volume.Name == v.Name && part.Volume.NodeID == v.NodeID:
+			v.part = part.Final()
 		}
 	}
-	return v.part.Read(p)
+	n, err := v.part.Read(p)
+	if errors.Is(err, archive.ErrDiscarded) {
+		v.part = nil
+		v.discarded.Store(true)
+		return n, io.EOF
+	}
+	return n, err
+}
+
+// untilFinal calls read for each copy of the volume, and returns its result for the one that is not discarded.
+func (v *backupVolume) untilFinal(read func() error) error {
+	for {
+		if err := read(); !v.discarded.Swap(false) {
+			return err
+		}
+	}
 }
 
 // origin says whose data the volume has, and of when.

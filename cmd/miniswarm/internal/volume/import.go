@@ -93,25 +93,36 @@ func importArchive(ctx context.Context, dc CLI, name, node string, o importOptio
 		return err
 	}
 	defer file.Close()
-	var in io.Reader = file
-	var from string
-	if o.backup.file != "" {
-		v, err := openBackupVolume(file, name, o.backup, dc.Err())
-		if err != nil {
+	if o.backup.file == "" {
+		return sendArchive(ctx, dc, name, node, importSource{Reader: file, size: size}, o)
+	}
+	v, err := openBackupVolume(file, name, o.backup, dc.Err())
+	if err != nil {
+		return err
+	}
+	if o.dryRun { // only its end shows whether the backup has all of it
+		if err := v.untilFinal(func() error { return volumecopy.CopyData(io.Discard, v) }); err != nil {
 			return err
 		}
-		if o.dryRun { // only its end shows whether the backup has all of it
-			if _, err := io.Copy(io.Discard, v); err != nil {
-				return err
-			}
-		}
-		if in, size = v, v.Size; v.Name == name {
-			from = v.NodeID
-		}
-		fmt.Fprintln(dc.Out(), v.origin())
 	}
-	query := url.Values{"node": {node}, "force": {strconv.FormatBool(o.force)}, "size": {fmt.Sprint(size)},
-		"keep-outside-links": {strconv.FormatBool(o.outsideLinks)}, "from": {from}}
+	in := importSource{Reader: v, size: v.Size}
+	if v.Name == name {
+		in.nodeID = v.NodeID
+	}
+	fmt.Fprintln(dc.Out(), v.origin())
+	return v.untilFinal(func() error { return sendArchive(ctx, dc, name, node, in, o) })
+}
+
+// importSource is a tar archive.
+type importSource struct {
+	io.Reader
+	size   int64  // 0 if it is not known
+	nodeID string // the node that had the volume, if it comes from a backup
+}
+
+func sendArchive(ctx context.Context, dc CLI, name, node string, in importSource, o importOptions) error {
+	query := url.Values{"node": {node}, "force": {strconv.FormatBool(o.force)}, "size": {fmt.Sprint(in.size)},
+		"keep-outside-links": {strconv.FormatBool(o.outsideLinks)}, "from": {in.nodeID}}
 	plan, link, err := openArchive(ctx, dc, api.ImportVolume, name, query, o.dryRun)
 	if err != nil {
 		return err
@@ -128,7 +139,7 @@ func importArchive(ctx context.Context, dc CLI, name, node string, o importOptio
 	defer link.Close()
 	status, sent := statusLine{out: dc.Terminal()}, false
 	a, err := link.Feed(func(w io.Writer) error {
-		err := sendInput(link.Context(), w, in, func(done int64) { status.show("Importing", done, size) })
+		err := sendInput(link.Context(), w, in, func(done int64) { status.show("Importing", done, in.size) })
 		sent = err == nil
 		return err
 	}, nil)
