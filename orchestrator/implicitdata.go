@@ -1,9 +1,12 @@
 package orchestrator
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/docker/docker/api/types/mount"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
@@ -54,7 +57,11 @@ func implicitDataSource(tx *draft, s *service, t *cluster.Task) *cluster.Task {
 // withImplicitData makes a destination that leaves a choice prefer the node with the task's implicit data.
 func (pc *placer) withImplicitData(s *service, t *cluster.Task, v volumeplace.Destination) volumeplace.Destination {
 	holder := implicitDataSource(pc.tx, s, t)
-	if holder == nil || v.Node != "" || v.Wait != "" {
+	if v.Node != "" || v.Wait != "" {
+		return v
+	}
+	if holder == nil {
+		v.Prefer = cmp.Or(v.Prefer, nodeOfBindMounts(pc.tx, s, t))
 		return v
 	}
 	n := pc.tx.nodes[holder.NodeID]
@@ -69,6 +76,33 @@ func (pc *placer) withImplicitData(s *service, t *cluster.Task, v volumeplace.De
 			implicitDataGrace, hostname(n), holder.Labels[implicitdata.LabelPaths], why)
 	}
 	return v
+}
+
+// nodeOfBindMounts returns the node on which the task before t may have written to a bind mount, "" if there is none.
+// That matters for replicas that no placement group pins.
+func nodeOfBindMounts(tx *draft, s *service, t *cluster.Task) string {
+	isWritable := func(m mount.Mount) bool {
+		return m.Type == mount.TypeBind && !m.ReadOnly && !cluster.IsProjectMount(m) && !cluster.MountsDockerSocket(m)
+	}
+	c := t.Spec.ContainerSpec
+	if s.mode != replicated || c == nil || !slices.ContainsFunc(c.Mounts, isWritable) {
+		return ""
+	}
+	old := tx.snap.Task(t.Replaces)
+	if old == nil || len(rejectingNodes(tx, t)) > 0 || !implicitdata.Kept(tx.snap, s.obj) {
+		return ""
+	}
+	return old.NodeID
+}
+
+// returnsToImplicitData reports whether the node has implicit data that the task should take over.
+func returnsToImplicitData(tx *draft, t *cluster.Task, node string) bool {
+	s := tx.services[t.ServiceID]
+	if s == nil {
+		return false
+	}
+	holder := implicitDataSource(tx, s, t)
+	return holder != nil && holder.NodeID == node
 }
 
 // briefObstacle returns why a node cannot take the task now but probably soon, "" in all other cases.

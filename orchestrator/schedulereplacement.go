@@ -37,7 +37,9 @@ func requiredNode(tx *draft, s *service, t *cluster.Task) string {
 func (pc *placer) scheduleReplacements(s *service, tasks []*cluster.Task) (others []*cluster.Task) {
 	avoids := func(t *cluster.Task) bool { return !s.mode.perNode() && len(rejectingNodes(pc.tx, t)) > 0 }
 	isBound := s.inGroup() || localVolume(tasks[0].Spec.ContainerSpec) != ""
-	hasPast := func(t *cluster.Task) bool { return avoids(t) || implicitDataSource(pc.tx, s, t) != nil }
+	hasPast := func(t *cluster.Task) bool {
+		return avoids(t) || implicitDataSource(pc.tx, s, t) != nil || nodeOfBindMounts(pc.tx, s, t) != ""
+	}
 	if len(s.handovers) == 0 && !isBound && !slices.ContainsFunc(tasks, hasPast) {
 		return tasks
 	}

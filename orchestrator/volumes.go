@@ -139,9 +139,12 @@ func (pc *placer) bookVolumeNode(
 	return pl, statuscode.WaitsForVolume.Text(hostname(n), v.Volume, lack)
 }
 
-// check is [scheduler.Accounts.Check], but a paused node takes back a task that was stopped for a move that has failed.
+// check is [scheduler.Accounts.Check], but a paused node takes back a task that was stopped for a move that has failed,
+// or that would lose its implicit data elsewhere.
 func (pc *placer) check(t *cluster.Task, node string) (scheduler.Placement, string) {
-	if n := pc.tx.nodes[node]; !n.lost() && n.paused() && volumeplace.Interrupted(pc.tx.snap, t, node) {
+	n := pc.tx.nodes[node]
+	isPaused := !n.lost() && n.paused()
+	if isPaused && (volumeplace.Interrupted(pc.tx.snap, t, node) || returnsToImplicitData(pc.tx, t, node)) {
 		active := *n.obj
 		active.Spec.Availability = swarm.NodeAvailabilityActive
 		pc.tx.accounts.SetNode(&active)

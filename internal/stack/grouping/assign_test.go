@@ -291,3 +291,17 @@ func TestGroupWithImplicitDataAwaitsAnEngineRestart(t *testing.T) {
 		w.expect(layout)
 	}
 }
+
+func TestReplicasOutsideAGroupPreferTheirData(t *testing.T) {
+	w := newWorld(t)
+	w.deploy("a dir=/srv replicas=2 | x on=node1 replicas=2")
+	w.deploy("a dir=/srv replicas=2 env=2")
+	w.expect("a:12 x:11")
+
+	w = newWorld(t)
+	w.deploy("cache")
+	w.giveImplicitData("cache")
+	w.setAvailability("node1", swarm.NodeAvailabilityPause)
+	w.deploy("cache env=2")
+	w.expect("cache:1")
+}
