@@ -7,6 +7,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 	"github.com/miniswarm/miniswarm/lab"
 )
@@ -40,7 +42,13 @@ func TestInitServicesHostPIDAndLongNames(t *testing.T) {
 	deploy()
 	before := []replica{one("monitor"), one("worker")}
 	c.upgrade(t, "vm1", ignoresPID)
-	c.waitAllReady(t)
+	eventually(t, "the node has reported its new version", stepTimeout, func() error {
+		answer, err := daemonclient.Check(t.Context(), c.swarm("vm1"), api.CheckRequest{})
+		if err == nil && answer.HostPID == nil {
+			return errors.New("it counts as an old manager")
+		}
+		return err
+	})
 	expectParts(t, deploy(), "services.monitor.pid: ignored", "--allow privileged", "app_worker is unchanged")
 	expectSameContainers(t, before, []replica{one("monitor"), one("worker")})
 

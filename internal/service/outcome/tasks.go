@@ -65,7 +65,8 @@ func EndedEarly(t swarm.Task) bool {
 	p := t.Spec.RestartPolicy
 	permanent := t.JobIteration == nil &&
 		(p == nil || p.Condition == "" || p.Condition == swarm.RestartPolicyConditionAny)
-	return HasFailed(t) || permanent && t.Status.State == swarm.TaskStateComplete && !FinishedInit(&cluster.Task{Task: t})
+	return HasFailed(t) ||
+		permanent && t.Status.State == swarm.TaskStateComplete && !FinishedInit(&cluster.Task{Task: t})
 }
 
 // InProgress reports whether a node works on a task: it pulls the image, waits for the health check, or runs a job.

@@ -82,7 +82,8 @@ func (c *service) noteUnattachableNetworks() {
 			n := s.networks[key]
 			if !n.Attachable && !bool(n.External) && slices.Contains(names, s.writtenName(s.Name, "networks", key)) {
 				s.noteOnce(c.at("environment"), "containers that are started through the Docker socket cannot join the "+
-					"network "+key+": set networks."+key+".attachable: true; if the network exists, remove the stack first")
+					"network "+key+": set networks."+key+".attachable: true; "+
+					"if the network exists, remove the stack first")
 			}
 		}
 	}
@@ -102,7 +103,8 @@ func (c *service) noteContainerNames(keys []string) {
 		// A name in a URL is a host name, which works.
 		words := wordsOf(strings.ReplaceAll(string(text), "://", "_"))
 		for _, key := range keys {
-			if name := c.stack.services[key].ContainerName; name != key && key != c.Name && slices.Contains(words, name) {
+			name := c.stack.services[key].ContainerName
+			if name != key && key != c.Name && slices.Contains(words, name) {
 				c.stack.note(c.item("volumes", v.Target), fmt.Sprintf("%s mentions %s, but container_name is only a "+
 					"host name here: the Docker socket lists that container as %s.SLOT.ID; to select containers, "+
 					"match such a prefix or the label com.docker.swarm.service.name",

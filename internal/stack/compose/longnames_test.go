@@ -24,7 +24,8 @@ func TestLongNamesAreShortened(t *testing.T) {
 		t.Errorf("a name that fits has become %s", name)
 	}
 	for i, spec := range specs.Services {
-		if len(spec.Name) > maxName || !strings.HasPrefix(spec.Name, stack+"_") || s.ServiceKey(stack, spec.Name) != keys[i] {
+		if len(spec.Name) > maxName || !strings.HasPrefix(spec.Name, stack+"_") ||
+			s.ServiceKey(stack, spec.Name) != keys[i] {
 			t.Errorf("%s is named %s", keys[i], spec.Name)
 		}
 		n := spec.TaskTemplate.Networks[0]

@@ -254,7 +254,8 @@ func FindService(snap *cluster.Snapshot, ref string) (*cluster.Service, error) {
 	var found []*cluster.Service
 	var names []string
 	for s := range snap.Services() {
-		if names = append(names, s.Spec.Name); s.Spec.Name == compose.ServiceName(s.Spec.Labels[compose.LabelStack], ref) {
+		names = append(names, s.Spec.Name)
+		if s.Spec.Name == compose.ServiceName(s.Spec.Labels[compose.LabelStack], ref) {
 			found = append(found, s)
 		}
 	}

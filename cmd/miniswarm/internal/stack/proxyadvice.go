@@ -15,7 +15,7 @@ import (
 // In the advice, SERVICE stands for the name of the service.
 const (
 	traefikPortLabel = "traefik.http.services.SERVICE.loadbalancer.server.port=PORT"
-	sharedNetwork    = `Run 'miniswarm network create --driver overlay proxy', and declare that network with external: true.
+	sharedNetwork    = `Run 'miniswarm network create --driver overlay proxy', and declare it with external: true.
      Add it to the networks of the proxy and of each backend; a service that lists none also needs default.`
 	builtInProxy = "\n  Or use the label miniswarm.domain instead of that proxy."
 
