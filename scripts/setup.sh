@@ -33,7 +33,7 @@ gate=(
 )
 case $what in
 demo | engines) ;;
-test) need+=(rsync:rsync bsdtar:libarchive-tools) ;;
+test) need+=(rsync:rsync bsdtar:libarchive-tools sqlite3:sqlite3 pg_ctlcluster:postgresql) ;;
 test-gate) need+=("${gate[@]}") ;;
 test-all) need+=("${gate[@]}" restic:restic locust:python3-locust prometheus:prometheus cfssl:golang-cfssl mmdebstrap:mmdebstrap systemd-nspawn:systemd-container) ;;
 bench) need+=(wrk:wrk restic:restic h2load:nghttp2-client haproxy:haproxy rsync:rsync ssh:openssh-client sshd:openssh-server) ;;
