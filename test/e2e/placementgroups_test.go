@@ -104,7 +104,7 @@ func TestGroupsAfterAnUpgrade(t *testing.T) {
 	c.waitAllReady(t)
 	c.untilPrinted(t, "doctor", `split_site,\s+split_worker\s+\(shared\s+volume\s+split_files\)`)
 	out, after := deploy()
-	t.Log(out)
+	expectNone(t, out, "Updating")
 	expectParts(t, out, "the data is on several nodes", "data in directory /etc/everywhere")
 	expectSameContainers(t, before, after)
 

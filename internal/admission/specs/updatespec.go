@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"maps"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -163,24 +164,33 @@ func sameButLabels(a, b swarm.ServiceSpec) bool {
 }
 
 // SameMeaning reports whether two specifications differ at most in what clients add by themselves: defaults, the
-// platforms of the image, which they send only if they have asked the registry, and the ports of expose, which only
-// newer ones send.
+// platforms of the image, which they send only if they have asked the registry, and derived labels.
 func SameMeaning(a, b swarm.ServiceSpec) bool {
 	plain := func(spec swarm.ServiceSpec) swarm.ServiceSpec {
-		spec = WithDefaults(spec)
-		labels := make(map[string]string)
-		maps.Copy(labels, spec.Labels)
-		delete(labels, readiness.LabelExpose)
-		delete(labels, cluster.LabelMaybeInit)
-		delete(labels, cluster.LabelPlacementGroup)
-		delete(labels, volumeplace.LabelLinked)
-		delete(labels, volumeplace.LabelSharers)
-		spec.Labels = labels
+		spec = WithoutDerivedLabels(WithDefaults(spec))
 		placement := *spec.TaskTemplate.Placement
 		placement.Platforms, spec.TaskTemplate.Placement = nil, &placement
 		return spec
 	}
 	return sameJSON(plain(a), plain(b))
+}
+
+// derivedLabels are those that a deployment computes from the Compose files. They differ between versions.
+var derivedLabels = []string{
+	readiness.LabelExpose, cluster.LabelMaybeInit, cluster.LabelPlacementGroup, volumeplace.LabelLinked,
+	volumeplace.LabelSharers,
+}
+
+// WithoutDerivedLabels returns a spec for comparisons in which an upgrade must not count as a change.
+func WithoutDerivedLabels(spec swarm.ServiceSpec) swarm.ServiceSpec {
+	labels := make(map[string]string)
+	for key, value := range spec.Labels {
+		if !slices.Contains(derivedLabels, key) {
+			labels[key] = value
+		}
+	}
+	spec.Labels = labels
+	return spec
 }
 
 // sameJSON compares specifications in the form that clients read and send back.

@@ -17,25 +17,18 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
-	"github.com/miniswarm/miniswarm/internal/service/readiness"
 	"github.com/miniswarm/miniswarm/internal/settings"
-	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
 // labelImage repeats the image as the Compose file has it.
 const labelImage = "com.docker.stack.image"
 
-// declared returns a spec without what no release decides: restarts by hand, the autoscaler's count, and the hints for
-// the first placement and for the baseline.
+// declared returns a spec without what no release decides: restarts by hand, the autoscaler's count, and derived
+// labels.
 func declared(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	spec = autoscale.Declared(specs.WithDefaults(spec))
 	spec.TaskTemplate.ForceUpdate = 0
-	spec.Labels = without(spec.Labels, volumeplace.LabelSharers)
-	delete(spec.Labels, volumeplace.LabelLinked)
-	delete(spec.Labels, cluster.LabelPlacementGroup)
-	delete(spec.Labels, readiness.LabelExpose)
-	delete(spec.Labels, cluster.LabelMaybeInit)
-	return spec
+	return specs.WithoutDerivedLabels(spec)
 }
 
 func without(labels map[string]string, key string) map[string]string {

@@ -18,9 +18,3 @@ func (d *deployment) withInitLabel(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	}
 	return spec
 }
-
-func withoutInitLabel(spec swarm.ServiceSpec) swarm.ServiceSpec {
-	spec.Labels = maps.Clone(spec.Labels)
-	delete(spec.Labels, cluster.LabelMaybeInit)
-	return spec
-}

@@ -207,7 +207,7 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (done co
 func isUnchanged(old, now swarm.Service) bool {
 	u := cmp.Or(old.UpdateStatus, &swarm.UpdateStatus{})
 	none := &swarm.JobStatus{}
-	old.Spec, now.Spec = withoutInitLabel(old.Spec), withoutInitLabel(now.Spec) // an upgrade adds it
+	old.Spec, now.Spec = specs.WithoutDerivedLabels(old.Spec), specs.WithoutDerivedLabels(now.Spec)
 	return reflect.DeepEqual(autoscale.Declared(old.Spec), autoscale.Declared(now.Spec)) && !outcome.IsUpdating(now) &&
 		u.State != swarm.UpdateStatePaused && u.State != swarm.UpdateStateRollbackPaused &&
 		cmp.Or(old.JobStatus, none).JobIteration == cmp.Or(now.JobStatus, none).JobIteration
