@@ -17,9 +17,10 @@ import (
 )
 
 var (
-	allStages = flag.Bool("all", false, "compare all files and stages, not only the sample")
-	factsFile = flag.String("facts", "", "write all facts to this file, including the equal ones")
-	settle    = flag.Duration("settle", 45*time.Second, "how long names and routes may take to reach all nodes")
+	allStages  = flag.Bool("all", false, "compare all files and stages, not only the sample")
+	factsFile  = flag.String("facts", "", "write all facts to this file, including the equal ones")
+	cellFilter = flag.String("cells", "", "run only the cells of the mount matrix that match this regular expression")
+	settle     = flag.Duration("settle", 45*time.Second, "how long names and routes may take to reach all nodes")
 )
 
 // stage is something that happens to a stack, and what is compared afterwards.
@@ -36,12 +37,12 @@ func TestAgainstCompose(t *testing.T) {
 	if os.Getenv(lab.TestVariable) != "1" {
 		t.Skipf("set %s=1 to run tests on real hosts", lab.TestVariable)
 	}
-	known := readKnown(t)
+	known, bin := readKnown(t), buildPrograms(t)
 	var results []result
 	completed := 0
 	run := func(name string, stages []stage) {
 		t.Run(name, func(t *testing.T) {
-			pair := startSystems(t, name+".yaml")
+			pair := startSystems(t, bin, name+".yaml")
 			for _, st := range stages {
 				results = append(results, pair.run(t, st, known)...)
 			}
@@ -54,7 +55,20 @@ func TestAgainstCompose(t *testing.T) {
 	} else {
 		run("peers", peerStages[:2])
 	}
-	for _, p := range known.stale(results, completed == len(peerStages)+len(restartStages)) {
+	t.Run("mounts", func(t *testing.T) {
+		m := startMatrix(t, bin)
+		for _, st := range mountStages {
+			if *allStages || st.inSample {
+				results = append(results, m.run(t, st, known)...)
+				completed++
+			}
+		}
+		if *allStages {
+			m.cluster.checkFailures(t)
+		}
+	})
+	complete := completed == len(peerStages)+len(restartStages)+len(mountStages) && *cellFilter == ""
+	for _, p := range known.stale(results, complete) {
 		t.Errorf("no difference matches %s; remove it from %s, and update the row %q in %s",
 			p.text, knownFile, p.row, manualPage)
 	}
@@ -90,11 +104,7 @@ func (pair systems) run(t *testing.T, st stage, known patterns) []result {
 			return err
 		}
 		results = compare(st.name, observed[pair.compose], observed[pair.miniswarm])
-		if unknown := known.unexplained(results); len(unknown) > 0 {
-			return fmt.Errorf("fix these differences (fact | Compose | miniswarm), or add them to %s and %s:\n%s",
-				manualPage, knownFile, format(unknown))
-		}
-		return nil
+		return known.check(results)
 	})
 	if err != nil {
 		t.Errorf("%s: %v", st.name, err)

@@ -12,5 +12,11 @@
 //
 //	MINISWARM_LAB=1 MINISWARM_LAB_ENGINE=28.5 go test ./test/oracle/compose -all -facts /tmp/facts.txt
 //
-// Without -all, only the first start and the crash of peers.yaml are compared.
+// The mount matrix is a generated stack with a cell for each kind of mount and each way to use it (cells_test.go).
+// After the comparison, its cluster goes through drains, power losses and a recovery, which Compose does not have. To
+// run some of its cells, add:
+//
+//	-run TestAgainstCompose/mounts -cells 'tmpfs|named-volume-pair'
+//
+// Without -all, only the first start and the crash of peers.yaml and a sample of the matrix are compared.
 package compose

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"slices"
@@ -63,6 +64,14 @@ func (known patterns) unexplained(results []result) []result {
 	return slices.DeleteFunc(slices.Clone(results), func(r result) bool {
 		return !r.differs() || slices.ContainsFunc(known, func(p pattern) bool { return p.explains(r) })
 	})
+}
+
+func (known patterns) check(results []result) error {
+	if unknown := known.unexplained(results); len(unknown) > 0 {
+		return fmt.Errorf("fix these differences (fact | Compose | miniswarm), or add them to %s and %s:\n%s",
+			manualPage, knownFile, format(unknown))
+	}
+	return nil
 }
 
 // stale returns the patterns that explain nothing. A partial run judges only those whose facts it has observed.

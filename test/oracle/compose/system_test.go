@@ -39,7 +39,10 @@ type system struct {
 // systems is the pair under comparison.
 type systems struct{ compose, miniswarm *system }
 
-func startSystems(t *testing.T, file string) systems {
+// programs has the paths of the binaries under test.
+type programs struct{ probe, miniswarm string }
+
+func buildPrograms(t *testing.T) programs {
 	t.Helper()
 	if _, err := os.Stat(composeProgram); err != nil {
 		t.Fatalf("%v; run scripts/setup.sh engines", err)
@@ -50,17 +53,28 @@ func startSystems(t *testing.T, file string) systems {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the probe: %v\n%s", err, out)
 	}
-	binary := lab.Miniswarm(t)
-	pair := systems{
+	return programs{probe, lab.Miniswarm(t)}
+}
+
+func newSystems(t *testing.T, bin programs, managers int) systems {
+	t.Helper()
+	cluster := lab.Options{Nodes: 3, Managers: managers, Cluster: true, MiniswarmBinary: bin.miniswarm}
+	return systems{
 		compose:   newSystem(t, "Compose", lab.Options{Nodes: 1, NoDaemon: true}),
-		miniswarm: newSystem(t, "miniswarm", lab.Options{Nodes: 3, Cluster: true, MiniswarmBinary: binary}),
+		miniswarm: newSystem(t, "miniswarm", cluster),
 	}
+}
+
+// startSystems returns systems that are ready to deploy a file of testdata/project.
+func startSystems(t *testing.T, bin programs, file string) systems {
+	t.Helper()
+	pair := newSystems(t, bin, 1)
 	pair.compose.reassignsAddresses = true
 	pair.compose.deployCommand = []string{composeProgram, "-p", "shop", "-f", file, "up", "-d"}
 	// A lab's hosts see the machine's files. Real nodes do not have the project, so they get its files sent.
-	pair.miniswarm.deployCommand = []string{binary, "stack", "deploy", "--send-files", "-c", file, "shop"}
+	pair.miniswarm.deployCommand = []string{bin.miniswarm, "stack", "deploy", "--send-files", "-c", file, "shop"}
 	pair.each(t, func(s *system) error {
-		if err := os.Link(probe, filepath.Join(s.project, "probe")); err != nil {
+		if err := os.Link(bin.probe, filepath.Join(s.project, "probe")); err != nil {
 			return err
 		}
 		_, err := s.lab.BuildImage(t.Context(), "vm1", s.project, "probe:1")

@@ -6,6 +6,8 @@
 //	probe serve SERVICE   runs until it is told to exit; it is healthy after the duration in READY_AFTER
 //	probe once SERVICE    works for a moment and exits with 0
 //	probe check SERVICE   is the health check
+//	probe read SERVICE    reports what is in the file or directory /mount
+//	probe write SERVICE   adds a mark there first
 package main
 
 import (
@@ -37,7 +39,7 @@ type probe struct {
 
 func main() {
 	if len(os.Args) != 3 {
-		log.Fatal("usage: probe serve|once|check SERVICE")
+		log.Fatal("usage: probe serve|once|check|read|write SERVICE")
 	}
 	p := &probe{service: os.Args[2], id: rand.Text()[:8]}
 	switch os.Args[1] {
@@ -47,6 +49,8 @@ func main() {
 		p.record("started")
 		time.Sleep(time.Second) // a service that does not wait would start meanwhile
 		p.record("completed")
+	case "read", "write":
+		p.serveMount(os.Args[1] == "write")
 	case "check":
 		if get("127.0.0.1", "/health").Service == "" {
 			log.Fatal("not healthy")
