@@ -71,6 +71,11 @@ func (c *cleaner) cleanUp(ctx context.Context) error {
 	if _, _, ok := c.known(); !ok {
 		return nil
 	}
+	// No other failure may keep the original of a start-first copy: the replica's next task would go back to it.
+	return errors.Join(c.removeUnknown(ctx), c.implicit.Collect())
+}
+
+func (c *cleaner) removeUnknown(ctx context.Context) error {
 	list, err := c.engine.List(ctx, docker.LabelNodeID, c.nodeID)
 	if err != nil {
 		return fmt.Errorf("list containers of this node: %w", err)
@@ -104,8 +109,7 @@ func (c *cleaner) cleanUp(ctx context.Context) error {
 		err = c.hosts.Remove(slices.DeleteFunc(withHosts, func(id string) bool { return tasks[id] })...)
 	}
 	if err == nil {
-		err = errors.Join(c.implicit.Remove(slices.DeleteFunc(withData, func(id string) bool { return tasks[id] })...),
-			c.implicit.Collect())
+		err = c.implicit.Remove(slices.DeleteFunc(withData, func(id string) bool { return tasks[id] })...)
 	}
 	if c.networks != nil {
 		err = errors.Join(err, c.networks.Keep(ctx, func(id string) bool { return networks[id] }))
