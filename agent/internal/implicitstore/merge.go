@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -69,7 +68,8 @@ func (m *merger) isShippedDatabase(name string, _ fs.FileInfo) bool {
 	database := strings.TrimSuffix(name, "-wal")
 	_, wasShipped := m.from.shipped[database]
 	_, isShipped := m.to.shipped[database]
-	return (wasShipped || isShipped) && filepath.Ext(name) != ".pyc" && m.from.isBinary(name)
+	isCache := filepath.Ext(name) == ".pyc" || strings.Contains("/"+name, "/.cache/")
+	return (wasShipped || isShipped) && !isCache && m.from.isBinary(name)
 }
 
 // mergeEntry merges a name whose parent is a directory in the new mount.
@@ -93,8 +93,10 @@ func (m *merger) mergeEntry(ctx context.Context, name string) error {
 		return err
 	case info.IsDir():
 		return m.mergeDirectory(ctx, name, info)
+	case name != top && !wasShipped && !isDatabaseFile && m.isLeftover(name, info):
+		return nil
 	case isDatabaseFile, mayBeData, m.from.written(name, info):
-		return m.carry(name, info)
+		return m.carry(ctx, name, info)
 	}
 	now := stampOf(info).Access
 	accessChanged := wasShipped && now != was.Access
@@ -102,6 +104,13 @@ func (m *merger) mergeEntry(ctx context.Context, name string) error {
 		return m.to.setAccess(name, now)
 	}
 	return nil
+}
+
+// isLeftover reports whether a file only made sense in the old container. A stale socket or PID file keeps many servers
+// from starting, and the empty file that the engine creates as a mount point would hide the new image's for good.
+func (m *merger) isLeftover(name string, info fs.FileInfo) bool {
+	mayBeMountPoint := info.Mode().IsRegular() && info.Size() == 0 && m.to.shipped[name].Size > 0
+	return mayBeMountPoint || info.Mode().Type() == fs.ModeSocket || m.from.isPIDFile(name)
 }
 
 func (m *merger) mergeDirectory(ctx context.Context, name string, info fs.FileInfo) error {
@@ -137,12 +146,12 @@ func (m *merger) mergeDirectory(ctx context.Context, name string, info fs.FileIn
 }
 
 // carry puts the old version of a file in place of the new one.
-func (m *merger) carry(name string, info fs.FileInfo) error {
+func (m *merger) carry(ctx context.Context, name string, info fs.FileInfo) error {
 	if have, err := m.to.lstat(name); err == nil && m.copied[name] > 0 && stampOf(have) == stampOf(info) {
 		return nil
 	}
 	if name == top {
-		return m.copyFile(name, info) // in place: it is the source of a mount, and has its SELinux label
+		return m.copyFile(ctx, name, info) // in place: it is the source of a mount, and has its SELinux label
 	}
 	if err := m.to.remove(name); err != nil {
 		return err
@@ -154,7 +163,7 @@ func (m *merger) carry(name string, info fs.FileInfo) error {
 	var err error
 	switch info.Mode().Type() {
 	case 0:
-		return m.copyFile(name, info)
+		return m.copyFile(ctx, name, info)
 	case fs.ModeSymlink:
 		var target string
 		if target, err = m.from.root.Readlink(m.from.inRoot(name)); err == nil {
@@ -171,7 +180,7 @@ func (m *merger) carry(name string, info fs.FileInfo) error {
 	return m.to.setAccess(name, stampOf(info).Access)
 }
 
-func (m *merger) copyFile(name string, info fs.FileInfo) error {
+func (m *merger) copyFile(ctx context.Context, name string, info fs.FileInfo) error {
 	m.copied[name]++
 	m.changed = true
 	from, err := m.from.open(name)
@@ -183,7 +192,7 @@ func (m *merger) copyFile(name string, info fs.FileInfo) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(to, io.LimitReader(from, info.Size()))
+	err = copySparse(ctx, to, from, info.Size())
 	if err := errors.Join(err, to.Close()); err != nil {
 		return err
 	}

@@ -82,9 +82,10 @@ func (s *Store) find(matches func(record) bool) (found []record) {
 	return slices.DeleteFunc(found, func(r record) bool { return isMissing(r.Source) })
 }
 
+// isMissing is also true for a path that is hidden from a daemon that does not run as root.
 func isMissing(path string) bool {
 	_, err := os.Lstat(path)
-	return errors.Is(err, fs.ErrNotExist)
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission)
 }
 
 // versions returns the records of the same replica and target, and whether m is among them.

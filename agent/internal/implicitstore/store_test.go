@@ -6,9 +6,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 var running = State{Live: true, Running: true, Inherits: true}
@@ -49,7 +52,7 @@ func (r *replica) writeAt(task, files string, at time.Time) {
 		switch {
 		case file[0] == '-':
 			r.must(os.RemoveAll(path))
-		case content[0] == '@':
+		case strings.HasPrefix(content, "@"):
 			r.must(os.Symlink(content[1:], path))
 		default:
 			r.must(errors.Join(os.WriteFile(path, []byte(content), 0o644), os.Chtimes(path, at, at)))
@@ -102,6 +105,9 @@ func TestChangesOfTasksAreLaidOverTheNewImage(t *testing.T) {
 		"bytecode":            {"a.pyc=\x001 so=\x001", "a.pyc=\x00x", "so=\x002", "a.pyc=\x00x so=\x002"},
 		"config file":         {".=1", ".=1", ".=2", ".=2"},
 		"written file":        {".=1", ".=x", ".=22", ".=x"},
+		"PID file":            {"", "pids/server.pid=1 motor.pid=gain", "", "motor.pid=gain"},
+		"former mount point":  {"emptied=1", "conf= emptied= flag=", "conf=2 emptied=2", "conf=2 emptied= flag="},
+		"build cache":         {".cache/a=\x001 so=\x001", ".cache/a=\x00x", "so=\x002", ".cache/a=\x00x so=\x002"},
 		"file for volume":     {"", "a=x", ".=2", ".=2"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -215,4 +221,44 @@ func TestABusyDatabaseIsNotCopied(t *testing.T) {
 			t.Errorf("%q: %v", file, err)
 		}
 	}
+}
+
+func TestASocketIsNotPassedOn(t *testing.T) {
+	r := newReplica(t)
+	r.start("a", "")
+	r.must(unix.Mknod(filepath.Join(r.mount("a").Source, "socket"), unix.S_IFSOCK|0o600, 0))
+	r.start("b", "")
+	r.expect("b", "")
+}
+
+func TestACopyStaysSparse(t *testing.T) {
+	const size = 8 << 20
+	r := newReplica(t)
+	r.start("a", "")
+	r.states["a"] = running
+	f, err := os.Create(filepath.Join(r.mount("a").Source, "db"))
+	r.must(err)
+	_, err = f.WriteAt([]byte("row"), size/2)
+	r.must(errors.Join(err, f.Truncate(size), f.Close()))
+	r.start("b", "")
+	path := filepath.Join(r.mount("b").Source, "db")
+	var st unix.Stat_t
+	got, err := os.ReadFile(path)
+	r.must(errors.Join(err, unix.Stat(path, &st)))
+	if len(got) != size || string(got[size/2:][:3]) != "row" || st.Blocks*512 > size/2 {
+		t.Errorf("the copy has %d bytes in %d blocks, or lacks the row", len(got), st.Blocks)
+	}
+}
+
+func TestADaemonWithoutAccessToVolumesStartsTasks(t *testing.T) {
+	r := newReplica(t)
+	s, m := r.store(), r.create("a", "")
+	r.must(os.Chmod(filepath.Dir(m.Source), 0))
+	result := make(chan error)
+	go func() {
+		runtime.LockOSThread()   // the thread ends with the goroutine
+		_ = unix.Setfsuid(65534) // only root needs that
+		result <- s.TakeOver(t.Context(), m, false)
+	}()
+	r.must(errors.Join(<-result, os.Chmod(filepath.Dir(m.Source), 0o700)))
 }

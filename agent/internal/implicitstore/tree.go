@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"syscall"
 	"time"
 )
@@ -186,17 +187,27 @@ func (t *tree) checksum(name string) string {
 }
 
 // isBinary applies Git's test to a regular file: a zero byte near the start. It is false for all other files.
-func (t *tree) isBinary(name string) bool {
+func (t *tree) isBinary(name string) bool { return bytes.IndexByte(t.head(name), 0) >= 0 }
+
+var pidLine = regexp.MustCompile(`^\s*\d{1,7}(\n|$)`)
+
+// isPIDFile reports whether a regular file has the usual name and first line of a PID file.
+func (t *tree) isPIDFile(name string) bool {
+	return filepath.Ext(name) == ".pid" && pidLine.Match(t.head(name))
+}
+
+// head returns the start of a regular file, and nothing for other files.
+func (t *tree) head(name string) []byte {
 	if info, err := t.lstat(name); err != nil || !info.Mode().IsRegular() {
-		return false
+		return nil
 	}
 	f, err := t.open(name)
 	if err != nil {
-		return false
+		return nil
 	}
 	defer f.Close()
 	start, _ := io.ReadAll(io.LimitReader(f, 8000)) // judge what can be read
-	return bytes.IndexByte(start, 0) >= 0
+	return start
 }
 
 // setAccess gives a file its owner and permissions.
