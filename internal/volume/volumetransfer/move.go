@@ -193,6 +193,7 @@ func (p *preflight) beginMove(c volumeSet, kind cluster.TransferKind, to string,
 		}
 	}
 	for _, u := range c.users {
+		p.noteImplicitData(u, c.from)
 		if note := slowCheckNote(u, p.snap.Node(to)); note != "" && !slices.Contains(p.answer.Notes, note) {
 			p.notef("%s", note)
 		}
