@@ -2,9 +2,12 @@ package e2e
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -101,7 +104,14 @@ func TestGroupsAfterAnUpgrade(t *testing.T) {
 	for _, h := range c.hosts {
 		c.upgrade(t, h.Name, latestRelease)
 	}
-	c.waitAllReady(t)
+	eventually(t, "all nodes have reconnected with the new version", stepTimeout, func() error {
+		answer, err := daemonclient.BindSources(t.Context(), c.swarm("vm1"), api.SourcesRequest{Paths: []string{"/etc"}})
+		isOld := func(n api.NodeSources) bool { return len(n.Kinds) == 0 }
+		if err == nil && slices.ContainsFunc(answer.Nodes, isOld) {
+			return fmt.Errorf("they report %+v", answer.Nodes)
+		}
+		return err
+	})
 	c.untilPrinted(t, "doctor", `split_site,\s+split_worker\s+\(shared\s+volume\s+split_files\)`)
 	out, after := deploy()
 	expectNone(t, out, "Updating")
