@@ -67,7 +67,7 @@ func (pc *placer) withImplicitData(s *service, t *cluster.Task, v volumeplace.De
 	n := pc.tx.nodes[holder.NodeID]
 	// If other nodes reject the replica too, the cause is not on this one.
 	onlyNodeThatRejects := slices.Equal(rejectingNodes(pc.tx, t), []string{holder.NodeID})
-	if !n.keepsTasks() || onlyNodeThatRejects {
+	if !n.keepsTasks() || onlyNodeThatRejects && !holder.Running() { // an update alone is no reason to lose the data
 		return v
 	}
 	v.Prefer = n.id

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 )
 
@@ -42,6 +43,11 @@ func (s *Store) merge(ctx context.Context, from, to Mount, copies bool) (err err
 	defer m.to.root.Close()
 	if info, err := m.from.lstat(top); err != nil || info.IsDir() != m.to.shipped[top].Access.Mode.IsDir() {
 		return err // a file and a volume at the same path have nothing in common
+	}
+	// An adopted file has no checksum, and the release that started its task would have replaced it too.
+	isEdited := m.from.shipped[top].Sum != m.to.shipped[top].Sum
+	if isEdited && implicitdata.IsConfigFile(to.Target) {
+		return nil
 	}
 	if shipsFiles := len(m.from.shipped) > 1 || len(m.to.shipped) > 1; shipsFiles {
 		if m.keepsBinaries, err = m.from.hasWritten(ctx, top, m.isShippedDatabase); err != nil {

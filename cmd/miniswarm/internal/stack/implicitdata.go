@@ -40,7 +40,8 @@ func warnOfImplicitData(ctx context.Context, d *deployment) {
 				text := fmt.Sprintf("%s %s data that tasks wrote, %s", target, has, risk)
 				fmt.Fprintln(d.dc.Err(), d.stack.VolumeError(d.key(spec.Name), target, text))
 			}
-			if err == nil && !hasOldNode && isEditedFile(mountAt(old.Spec, target), mountAt(spec, target)) {
+			keepsWrites := err == nil && !hasOldNode && !implicitdata.IsConfigFile(target)
+			if keepsWrites && isEditedFile(mountAt(old.Spec, target), mountAt(spec, target)) {
 				file := spec.Name + ":" + target // as 'service cp' names it
 				d.release.edits.withheld = append(d.release.edits.withheld,
 					cluster.WithheldEdit{Volume: file, Directory: file})
@@ -88,6 +89,8 @@ func implicitDataRisk(old, next swarm.ServiceSpec, target string, hasOldNode boo
 	switch {
 	case !isImplicit(is) || is.Type != was.Type:
 		return "which the changed mount does not get; to keep it, save it first with 'miniswarm service cp'"
+	case isEditedFile(was, is) && implicitdata.IsConfigFile(target):
+		return "which your edit of this config file replaces"
 	case isEditedFile(was, is) && hasOldNode:
 		return "so the project's changed file is NOT deployed, except on nodes older than " +
 			implicitdata.Feature.Level.Version() + ", where it replaces the data; upgrade them first"
@@ -111,12 +114,24 @@ func replacementRisk(old, next swarm.ServiceSpec, hasOldNode bool) string {
 	case hasOldNode:
 		return "which a replaced replica may lose until all nodes run miniswarm " + implicitdata.Feature.Level.Version() +
 			"; upgrade them first"
-	case next.Mode.Global == nil && slices.ContainsFunc(constraints(next), isNew):
-		return "which is lost if the new constraints move the replica; to keep it, save it first with " +
+	case next.Mode.Global == nil && (slices.ContainsFunc(constraints(next), isNew) || reservesMore(old, next)):
+		return "which is lost if the new constraints or reservations move the replica; to keep it, save it first with " +
 			"'miniswarm service cp'"
 	case next.UpdateConfig != nil && next.UpdateConfig.Order == swarm.UpdateOrderStartFirst:
 		return "but with start-first a new replica gets only a copy, without later writes, and only if both fit on " +
 			"the node; to keep all of it, use the order stop-first"
 	}
 	return ""
+}
+
+func reservesMore(old, next swarm.ServiceSpec) bool {
+	reserved := func(s swarm.ServiceSpec) swarm.Resources {
+		if r := s.TaskTemplate.Resources; r != nil && r.Reservations != nil {
+			return *r.Reservations
+		}
+		return swarm.Resources{}
+	}
+	was, is := reserved(old), reserved(next)
+	return is.NanoCPUs > was.NanoCPUs || is.MemoryBytes > was.MemoryBytes ||
+		len(is.GenericResources) > len(was.GenericResources)
 }

@@ -19,7 +19,8 @@ func TestImplicitDataRisk(t *testing.T) {
 		source := cluster.SentSource("db", "sha256:"+strings.Repeat(digit, 64))
 		return with(mount.Mount{Type: mount.TypeBind, Source: source, Target: "/data"})
 	}
-	startFirst, pinned := with(), with()
+	startFirst, pinned, larger := with(), with(), with()
+	larger.TaskTemplate.Resources = &swarm.ResourceRequirements{Reservations: &swarm.Resources{MemoryBytes: 1 << 30}}
 	startFirst.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}
 	pinned.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==b"}}
 	for i, tc := range []struct {
@@ -34,6 +35,8 @@ func TestImplicitDataRisk(t *testing.T) {
 		{file("1"), file("2"), true, "upgrade them"},
 		{with(), startFirst, false, "only a copy"},
 		{with(), pinned, false, "new constraints"},
+		{with(), larger, false, "reservations"},
+		{larger, with(), false, ""},
 		{pinned, with(), false, ""},
 	} {
 		got := implicitDataRisk(tc.old, tc.next, "/data", tc.hasOldNode)
