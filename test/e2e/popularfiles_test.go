@@ -54,7 +54,8 @@ func TestInitServicesHostPIDAndLongNames(t *testing.T) {
 
 	c.miniswarm(t, "vm1", "node", "update", "--allow", "privileged", "vm1")
 	long := strings.Repeat("consumer-", 6) + "metrics"
-	text = strings.Replace(text, "[BIND", "[VERSION=2, BIND", 1) + `  base: {image: IMAGE, command: exit 0}
+	c.miniswarm(t, "vm1", "service", "rm", "app_worker") // only a new service may be an init service
+	text += `  base: {image: IMAGE, command: exit 0}
   migrate: {image: IMAGE, command: work 7s, depends_on: [` + long + `]}
   ` + long + ": {image: IMAGE}\n"
 	expectNone(t, deploy(), "ignored", "started again")
@@ -96,4 +97,12 @@ func TestInitServicesHostPIDAndLongNames(t *testing.T) {
 	deploy("--detach")
 	c.untilPrinted(t, "service ps -q app_migrate", `^(\w+\n){3}`) // it is repeated now
 	c.waitEnded(t, "app_base", 2, swarm.TaskStateComplete)
+
+	broken := writeFile(t, "compose.yml", "services:\n  worker: {image: "+c.witness+":1, command: exit 0}\n"+
+		"  monitor: {image: "+c.witness+":1, pid: host, restart: always}\n")
+	for range 2 {
+		if out, err := c.tryMiniswarm(t, "vm1", "stack", "deploy", "--prune", "-c", broken, "app"); err == nil {
+			t.Fatalf("a release in which the worker exits at once succeeds:\n%s", out)
+		}
+	}
 }

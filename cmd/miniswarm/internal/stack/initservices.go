@@ -1,20 +1,47 @@
 package stack
 
 import (
+	"context"
+	"fmt"
 	"maps"
+	"strconv"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
 // withInitLabel lets a service stay stopped if it turns out to be an init service. It waits until all managers know the
 // label: an older leader would restart a task that the command counts as finished.
-func (d *deployment) withInitLabel(spec swarm.ServiceSpec) swarm.ServiceSpec {
-	if d.hasInitServices && compose.MayBeInit(d.stack, d.key(spec.Name)) {
-		spec.Labels = maps.Clone(spec.Labels) // has the label of the stack
-		spec.Labels[cluster.LabelMaybeInit] = "true"
+func (d *deployment) withInitLabel(ctx context.Context, spec swarm.ServiceSpec) (_ swarm.ServiceSpec, err error) {
+	if !d.hasInitServices || !compose.MayBeInit(d.stack, d.key(spec.Name)) {
+		return spec, nil
 	}
-	return spec
+	var tasks []swarm.Task
+	old, isDeployed := d.deployed[spec.Name]
+	if isDeployed {
+		if tasks, err = tasklist.Get(ctx, d.dc.Client(), "service", old.ID); err != nil {
+			return spec, fmt.Errorf("cannot list the tasks of service %s: %w", spec.Name, err)
+		}
+	}
+	spec.Labels = maps.Clone(spec.Labels) // has the label of the stack
+	spec.Labels[cluster.LabelMaybeInit] = strconv.FormatBool(!isWorker(old.Spec.Labels[cluster.LabelMaybeInit], tasks))
+	return spec, nil
+}
+
+// isWorker reports whether a service with this label and these tasks is known to keep running. A release that makes it
+// exit is broken.
+func isWorker(label string, tasks []swarm.Task) bool {
+	runs := false
+	for _, t := range tasks {
+		repeatsInit := label == "" && t.Status.State == swarm.TaskStateComplete // as an earlier version has it do
+		if repeatsInit || outcome.FinishedInit(&cluster.Task{Task: t}) {
+			return false
+		}
+		runs = runs || t.Status.State == swarm.TaskStateRunning
+	}
+	return runs || label == "false"
 }

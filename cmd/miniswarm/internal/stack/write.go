@@ -156,7 +156,9 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (done co
 		done.Headline = "Updating service " + spec.Name + " first, to free " + what
 		return done, d.updateService(ctx, old.ID, spec, swarm.ServiceUpdateOptions{})
 	}
-	spec = d.withInitLabel(d.withExposedPorts(spec))
+	if spec, err = d.withInitLabel(ctx, d.withExposedPorts(spec)); err != nil {
+		return done, err
+	}
 	d.setIDs(c)
 	var auth string
 	if d.sendAuth {
