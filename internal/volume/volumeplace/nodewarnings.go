@@ -61,8 +61,8 @@ func dependents(snap *cluster.Snapshot, n *cluster.Node) (all []dependent) {
 	return all
 }
 
-// folderOf returns the host directory behind a service's volume, "" for other volumes. It has no backup or standby copy.
-func folderOf(s *cluster.Service, volume string) string {
+// DirectoryOf returns the host directory behind a service's volume, "" for other volumes. It has no backup or standby copy.
+func DirectoryOf(s *cluster.Service, volume string) string {
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
 		if i := slices.IndexFunc(c.Mounts, func(m mount.Mount) bool { return m.Source == volume }); i >= 0 {
 			return cluster.CreatedFolder(c.Mounts[i])
@@ -96,8 +96,8 @@ func howToKeep(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
 		return "to move the data to another node, run " + move
 	case restore != "":
 		return "if the machine is lost, recover from the standby copy with " + restore
-	case folderOf(s, p.Volume) != "":
-		return "to keep the data in " + folderOf(s, p.Volume) + ", start that machine and run " + move
+	case DirectoryOf(s, p.Volume) != "":
+		return "to keep the data in " + DirectoryOf(s, p.Volume) + ", start that machine and run " + move
 	}
 	return "there is no standby copy, so to keep the data, start that machine and run " + move +
 		"; if the machine is lost, recover from a backup with " + FromBackup(p.Volume)
@@ -169,7 +169,7 @@ func removalWarnings(snap *cluster.Snapshot, n *cluster.Node) (warnings []string
 			" NODE' can move it only while the machine runs in the cluster"
 		if restore := fromCopy(snap, d.Place); restore != "" {
 			keep = "to recover from the standby copy, run " + restore
-		} else if folderOf(d.service, d.Volume) == "" {
+		} else if DirectoryOf(d.service, d.Volume) == "" {
 			keep += "; to recover from a backup, first run " + FromBackup(d.Volume)
 		}
 		warnings = append(warnings, fmt.Sprintf("%s waits for the data of its volume %s; %s; "+

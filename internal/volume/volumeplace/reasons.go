@@ -166,7 +166,7 @@ func FromBackup(volume string) string {
 // backupFirst precedes the offer to start without the data. It returns "" if there is other data to go on with, or if
 // no backup can have the volume.
 func (ix *Index) backupFirst(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
-	if len(ix.alternatives(snap, s, p)) > 0 || folderOf(s, p.Volume) != "" {
+	if len(ix.alternatives(snap, s, p)) > 0 || DirectoryOf(s, p.Volume) != "" {
 		return ""
 	}
 	return "to recover from a backup, first run " + FromBackup(p.Volume) + "; "

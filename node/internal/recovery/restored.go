@@ -95,6 +95,9 @@ func awaitedData(
 			same := func(v backup.RestoredVolume) bool { return v.Name == p.Volume && v.Node == old }
 			if slices.ContainsFunc(r.Namesakes, same) {
 				skipped = append(skipped, text+"; the steps below bring it back")
+			} else if dir := volumeplace.DirectoryOf(s, p.Volume); dir != "" && p.Node != self {
+				whys = append(whys, fmt.Sprintf("%s, which is the directory %s and is in no backup; restore it on this "+
+					"node, and before others join, run 'miniswarm service update --force %s'", text, dir, s.Spec.Name))
 			} else if p.Node != self {
 				whys = append(whys, fmt.Sprintf("%s, which this backup lacks; take it from another with %s, and "+
 					"then run 'miniswarm service update --force %s'", text, volumeplace.FromBackup(p.Volume), s.Spec.Name))
