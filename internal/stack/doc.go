@@ -13,7 +13,7 @@
 //	cmd/miniswarm/internal/stack/write.go   creates and updates the stack's objects through the Engine API
 //	agent/docker/projectmounts.go           asks for a task's mounts before its container is created
 //	projectmounts/store.go, volumes.go      unpack the archives on the node, and fill new volumes with them
-//	projectmounts/edits.go                  brings a folder's later edits to a volume that no task has changed
+//	projectmounts/edits.go                  brings a folder's later edits to its volume
 //
 // releases/outcome.go decides how a release ends, with the probes that siteprobe sends. releases/rollback.go brings
 // back the specs of an earlier release, and needs no Compose file.

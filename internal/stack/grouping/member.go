@@ -81,7 +81,8 @@ func MayJoin(spec *swarm.ServiceSpec) bool {
 
 // isIndivisible reports whether the member's replicas are on one node with or without a group.
 func (m *member) isIndivisible() bool {
-	return volumeplace.Concurrency(&m.Spec) <= 1 || slices.ContainsFunc(m.locations, func(s location) bool { return s.isFixed })
+	isFixed := func(l location) bool { return l.isFixed }
+	return volumeplace.Concurrency(&m.Spec) <= 1 || slices.ContainsFunc(m.locations, isFixed)
 }
 
 // isPinned reports whether the member has data in a directory of one node.

@@ -174,7 +174,8 @@ func (w *world) moveVolumes(from, to string) {
 	var changes []cluster.Change
 	for _, v := range w.node(from).Volumes() {
 		moved := cluster.OutdatedVolume{Node: w.node(from).ID, MovedTo: w.node(to).ID}
-		changes = append(changes, cluster.CreateOf(&cluster.Volume{Name: v.Name, Outdated: []cluster.OutdatedVolume{moved}}))
+		record := &cluster.Volume{Name: v.Name, Outdated: []cluster.OutdatedVolume{moved}}
+		changes = append(changes, cluster.CreateOf(record))
 	}
 	w.must(w.Commit(changes...))
 }

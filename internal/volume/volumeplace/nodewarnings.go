@@ -61,7 +61,8 @@ func dependents(snap *cluster.Snapshot, n *cluster.Node) (all []dependent) {
 	return all
 }
 
-// DirectoryOf returns the host directory behind a service's volume, "" for other volumes. It has no backup or standby copy.
+// DirectoryOf returns the host directory behind a service's volume, "" for other volumes.
+// It has no backup or standby copy.
 func DirectoryOf(s *cluster.Service, volume string) string {
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
 		if i := slices.IndexFunc(c.Mounts, func(m mount.Mount) bool { return m.Source == volume }); i >= 0 {
