@@ -37,11 +37,12 @@ func (d *deployment) withInitLabel(ctx context.Context, spec swarm.ServiceSpec) 
 func isWorker(label string, tasks []swarm.Task) bool {
 	runs := false
 	for _, t := range tasks {
-		repeatsInit := label == "" && t.Status.State == swarm.TaskStateComplete // as an earlier version has it do
-		if repeatsInit || outcome.FinishedInit(&cluster.Task{Task: t}) {
+		if outcome.FinishedInit(&cluster.Task{Task: t}) {
 			return false
 		}
-		runs = runs || t.Status.State == swarm.TaskStateRunning
+		// Without the label, as in 0.6, every exit is followed by a restart, and a worker may rely on that.
+		isRestarted := label == "" && t.Status.State == swarm.TaskStateComplete && outcome.EndedEarly(t)
+		runs = runs || isRestarted || t.Status.State == swarm.TaskStateRunning
 	}
 	return runs || label == "false"
 }
