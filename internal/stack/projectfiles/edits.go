@@ -212,6 +212,16 @@ func (p *Plan) Withheld() (edits []cluster.WithheldEdit) {
 	return edits
 }
 
+// Edited returns the existing volumes to which the deployment brings another version of their directory.
+func (p *Plan) Edited() (volumes []string) {
+	for _, d := range p.decisions {
+		if p.isEdited(d) {
+			volumes = append(volumes, p.volumeOf(d))
+		}
+	}
+	return volumes
+}
+
 // Seeded returns the services that bring a directory to an existing volume, and those directories by volume.
 func (p *Plan) Seeded() (services []string, directories map[string]string) {
 	directories = make(map[string]string)

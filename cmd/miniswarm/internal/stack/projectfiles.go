@@ -75,7 +75,7 @@ func (d *deployment) placeFiles(ctx context.Context, dry bool) error {
 		}
 	}
 	d.placement = plan.Placement()
-	d.release.edits.withheld = plan.Withheld()
+	d.release.edits.edited, d.release.edits.withheld = plan.Edited(), plan.Withheld()
 	d.release.edits.services, d.release.edits.directories = plan.Seeded()
 	plan.Apply(ids)
 	return nil

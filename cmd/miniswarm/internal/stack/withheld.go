@@ -19,7 +19,9 @@ type edits struct {
 	services []string
 	// directories has the project's names for the volumes. It is nil in a rollback.
 	directories map[string]string
-	withheld    []cluster.WithheldEdit
+	// edited has the volumes to which a deployment brings another version.
+	edited   []string
+	withheld []cluster.WithheldEdit
 }
 
 // check adds the edits that the nodes have withheld, or will withhold.
@@ -31,11 +33,15 @@ func (e *edits) check(ctx context.Context, dc CLI) {
 	if err != nil {
 		fmt.Fprintf(dc.Err(), "Warning: cannot check whether mounted directories were updated: %s\n", dc.Describe(err))
 	}
-	for _, n := range answer.Nodes {
+	e.add(answer.Nodes)
+}
+
+func (e *edits) add(nodes []api.NodeSources) {
+	for _, n := range nodes {
 		for _, volume := range n.Volumes {
 			files := n.Edits[volume].Withheld
-			// A deployment knows beforehand which single files it leaves out. These may be an earlier release's.
-			isWithheld := n.Obstacles[volume] != "" || len(files) > 0 && e.directories == nil
+			isOfThisRelease := e.directories == nil || slices.Contains(e.edited, volume)
+			isWithheld := n.Obstacles[volume] != "" || len(files) > 0 && isOfThisRelease
 			if !isWithheld {
 				continue
 			}
