@@ -115,6 +115,17 @@ func TestHotfixInTheProjectResolvesAConflict(t *testing.T) {
 	n.expect("a.py=3")
 }
 
+func TestManualCopyOfABinaryFileUnblocksTheEdit(t *testing.T) {
+	n := writtenVolume(t, "a.conf=1 a.jar=\x01", "own=t")
+	const next = "a.conf=2 a.jar=\x02 b.jar=\x02"
+	n.write(n.data(), "a.jar=\x02")
+	n.deploy(next)
+	n.expect("a.conf=1 a.jar=\x02 own=t")
+	n.write(n.data(), "b.jar=\x02")
+	n.deploy(next)
+	n.expect(next + " own=t")
+}
+
 func TestOtherCacheIsNoEdit(t *testing.T) {
 	n := writtenVolume(t, "a.py=1", "__pycache__/a=\x03")
 	if check := n.deploy("__pycache__/b=\x02 a.py=1"); check.SameAs != n.send("a.py=1") || len(check.Withheld) > 0 {

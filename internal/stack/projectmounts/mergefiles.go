@@ -10,6 +10,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
 )
 
 // originAttribute is an extended attribute of a file whose history the volume's seed does not show. If it is lost, a
@@ -55,6 +57,7 @@ func setOrigin(root *os.Root, path, origin string) error {
 func (e *edit) planMerge(ctx context.Context) (merge, error) {
 	var differences []difference
 	uploads := make(map[string]map[string]bool) // by directory
+	budget := int64(projectfiles.MaxBytes)
 	for _, path := range e.paths() {
 		next, dir := e.next[path], filepath.Dir(path)
 		differs := func(l listing) bool {
@@ -63,7 +66,7 @@ func (e *edit) planMerge(ctx context.Context) (merge, error) {
 		if isCache(path) || !slices.ContainsFunc(e.old, differs) {
 			continue
 		}
-		d, err := e.differenceAt(path)
+		d, err := e.differenceAt(path, &budget)
 		if err := errors.Join(err, context.Cause(ctx)); err != nil {
 			return nil, fmt.Errorf("it cannot be compared with the edit (%w)", err)
 		}
@@ -76,11 +79,19 @@ func (e *edit) planMerge(ctx context.Context) (merge, error) {
 	return planMerge(differences, e.next)
 }
 
-func (e *edit) differenceAt(path string) (d difference, err error) {
+func isBinaryData(path string, e entry) bool {
+	return e.Content != "" && e.Mode.IsRegular() && !e.Text && kindOf(path) != assetFile
+}
+
+// differenceAt compares one path. budget is the number of bytes of binary data that may still be read.
+func (e *edit) differenceAt(path string, budget *int64) (d difference, err error) {
 	d = difference{path: path, next: e.next[path]}
-	isBinary := d.next.Content != "" && d.next.Mode.IsRegular() && !d.next.Text
-	if isBinary && kindOf(path) != assetFile {
-		return d, nil // it is data in any case, and a database may be too large to read
+	if info, err := e.data.Lstat(path); err == nil && isBinaryData(path, d.next) {
+		// It is data unless a person has copied it there. A database may be too large to read, but no seed is.
+		if info.Size() > *budget {
+			return d, nil
+		}
+		*budget -= info.Size()
 	}
 	for dir := filepath.Dir(path); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		info, err := e.data.Lstat(dir)
