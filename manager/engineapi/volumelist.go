@@ -96,12 +96,15 @@ func planVolumeRemoval(
 
 // removeVolumeEntry deletes the data of an entry if its node can be reached, and then what the cluster knows of it.
 func removeVolumeEntry(ctx context.Context, c Manager, e volumelist.Entry) (err error) {
+	directoryStays := false
 	switch nodes := (volumecopy.Client{Dial: c.Dial}); {
 	case e.Unreachable():
 	case e.State == volumelist.Spare:
 		err = nodes.RemoveCopy(ctx, e.NodeID, e.Name)
 	case e.State == volumelist.Outdated:
-		err = nodes.RemoveOutdated(ctx, e.NodeID, e.Name)
+		var gone bool
+		gone, err = nodes.RemoveOutdated(ctx, e.NodeID, e.Name)
+		directoryStays = e.HostDirectory() != "" && !gone
 	default:
 		err = nodes.Remove(ctx, e.NodeID, e.Name)
 	}
@@ -126,6 +129,11 @@ func removeVolumeEntry(ctx context.Context, c Manager, e volumelist.Entry) (err 
 	if err != nil && !e.Unreachable() {
 		return apierror.Unavailable(
 			"%s was deleted, but the cluster may still list it: %v; if it does, run the command again", e, err)
+	}
+	if err == nil && directoryStays {
+		return apierror.Conflict("volume %s was removed from %s, but its directory %s was not deleted, because it may "+
+			"have other data or users; check it there, and delete it yourself unless it is shared, as over NFS",
+			e.Name, e.Node, e.HostDirectory())
 	}
 	return err
 }

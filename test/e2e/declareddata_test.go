@@ -97,7 +97,7 @@ func TestMovingCreatedDirectories(t *testing.T) {
 	c.runScript(t, third, removeOwn)
 	c.exits(t, 0, "volume move -q "+c.volume+" "+from, "replaces its outdated files", "app_db.1 runs on "+from)
 	c.serves(t, "vm1")
-	c.exits(t, 0, "volume rm --outdated "+c.volume)
+	c.exits(t, 0, "volume rm --outdated "+c.volume, "That includes the directory")
 	c.runScript(t, to, "cd "+root+`; rmdir app; test -z "$(ls -A)"`)
 	redeploy() // one node has it
 

@@ -26,8 +26,8 @@ func (c Client) InspectDirectory(ctx context.Context, node, volume, directory st
 }
 
 // RemoveOutdated is Remove for data that a move has left. It also deletes the host directory behind the volume, unless
-// that has got another use.
-func (c Client) RemoveOutdated(ctx context.Context, node, volume string) error {
-	_, err := c.call(ctx, node, Request{Op: OpRemove, Activation: Activation{Volume: volume, Replace: true}})
-	return err
+// that may have another use, and reports whether it is gone. A node before 0.7 always keeps it.
+func (c Client) RemoveOutdated(ctx context.Context, node, volume string) (directoryGone bool, err error) {
+	a, err := c.call(ctx, node, Request{Op: OpRemove, Activation: Activation{Volume: volume, Replace: true}})
+	return a.DirectoryGone, err
 }

@@ -74,6 +74,8 @@ type Answer struct {
 	Result    Result   `json:",omitzero"`
 	Activated bool     `json:",omitempty"`
 	Barrier   *Barrier `json:",omitempty"`
+	// DirectoryGone is the result of [Client.RemoveOutdated].
+	DirectoryGone bool `json:",omitempty"`
 }
 
 // Reply ends a request with an answer or an error.

@@ -119,13 +119,13 @@ func (h *Host) checkUnshared(ctx context.Context, v volume) error {
 	return err
 }
 
-// ownsDirectory reports whether the files at the volume's path are its own. They are not if the directory was recreated
-// after the last move.
+// ownsDirectory reports whether a move has copied the directory at the volume's path, to or from this node. Any other
+// may predate the volume, have been recreated, or be the current data on a shared file system.
 func (p place) ownsDirectory(v volume) bool {
 	var last inheritance
 	moved, err := p.read(originFile, &last)
 	now, _ := identity(v.dir)
-	return v.exists && err == nil && now != "" && (!moved || last.Identity == now)
+	return v.exists && err == nil && moved && last.Identity == now
 }
 
 // checkReplaceable refuses a volume whose files must not or cannot be replaced, even if they are outdated.
@@ -209,7 +209,7 @@ func installDirectory(from, to string) error {
 
 // removeDirectory deletes the host directory of an outdated volume, if a move could replace it.
 func (c *conversation) removeDirectory(v volume) error {
-	if v = v.inDirectory(v.directory); missing(v.dir) {
+	if v = v.inDirectory(v.directory); !c.place.ownsDirectory(v) {
 		return nil
 	}
 	if err := c.checkReplaceable(c.ctx, v); volumecopy.CodeOf(err) != "" {

@@ -55,6 +55,26 @@ func (w directoryWorld) arrive(id string, replace bool) error {
 	return w.activate(id, replace)
 }
 
+func (w directoryWorld) removeOutdated(wantGone bool) {
+	w.Helper()
+	if gone, err := w.RemoveOutdated(w.Context(), "b", "db"); err != nil || gone != wantGone {
+		w.Errorf("the directory is gone: %t, %v", gone, err)
+	}
+}
+
+// A recovery with --from-copy outdates a directory without copying it. On NFS, it has the current data.
+func TestDirectoryIsDeletedOnlyAfterAMove(t *testing.T) {
+	w := newDirectoryWorld(t)
+	w.fill(w.dir, "current")
+	w.bind("db", w.dir)
+	w.removeOutdated(false)
+	w.expect(w.root, files{"srv/app/f": "current"})
+
+	w.bind("db", w.dir)
+	w.refused(w.arrive("1", true), volumecopy.HasData)
+	w.expect(w.dir, files{"f": "current"})
+}
+
 func TestDirectoryReplacesOutdatedData(t *testing.T) {
 	w := newDirectoryWorld(t)
 	must(t, w.arrive("1", false))
@@ -63,7 +83,7 @@ func TestDirectoryReplacesOutdatedData(t *testing.T) {
 	w.refused(w.arrive("3", false), volumecopy.HasData)
 	must(t, errOf(w.Discard(t.Context(), "b", "db", "3")))
 	w.expect(w.root, files{"srv/app/f": "2"})
-	must(t, w.RemoveOutdated(t.Context(), "b", "db"))
+	w.removeOutdated(true)
 	must(t, os.Remove(filepath.Dir(w.dir))) // nothing is left in it
 	must(t, w.arrive("4", true))
 	must(t, w.Remove(t.Context(), "b", "db"))
@@ -98,7 +118,7 @@ func TestDirectoryKeepsOtherFiles(t *testing.T) {
 			if err := w.arrive("2", true); volumecopy.CodeOf(err) == "" {
 				t.Errorf("the activation gives %v", err)
 			}
-			must(t, w.RemoveOutdated(t.Context(), "b", "db"))
+			w.removeOutdated(name == "other path") // where nothing exists
 			w.expect(w.dir, files{"f": "other"})
 		})
 	}

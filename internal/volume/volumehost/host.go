@@ -100,7 +100,8 @@ func (c *conversation) serve() (a volumecopy.Answer, err error) {
 		a.Info, err = c.inspect()
 		return a, err
 	case volumecopy.OpRemove:
-		return a, c.alone(c.remove)
+		err = c.alone(func() error { return c.remove(&a) })
+		return a, err
 	case volumecopy.OpRemoveCopy:
 		return a, c.alone(func() error { return c.place.clear(spare) })
 	case volumecopy.OpDiscard:

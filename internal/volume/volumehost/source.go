@@ -32,7 +32,7 @@ func (c *conversation) serveSource() error {
 		if err := c.checkUnshared(c.ctx, v); err != nil {
 			return err
 		}
-		// This tells the outdated data from a later directory at its path. A full disk must not prevent the move.
+		// Only this record allows deleting the outdated directory later. A full disk must not prevent the move.
 		if safefile.MkdirAll(string(c.place), 0o700) == nil {
 			_ = c.place.inherit(dir, info.Origin)
 		}

@@ -232,7 +232,7 @@ func (c *conversation) inspect() (info volumecopy.Info, err error) {
 }
 
 // remove deletes the volume. The ended containers of tasks are only kept for their logs.
-func (c *conversation) remove() error {
+func (c *conversation) remove(a *volumecopy.Answer) error {
 	v, err := c.volume(c.ctx, c.req.Volume)
 	if err != nil || !v.exists {
 		return err
@@ -262,6 +262,7 @@ func (c *conversation) remove() error {
 		if err := c.removeDirectory(v); err != nil {
 			return err
 		}
+		a.DirectoryGone = missing(v.directory)
 	}
 	if err := c.engine.DeleteVolume(c.ctx, v.name); cerrdefs.IsConflict(err) {
 		return volumecopy.Refuse(volumecopy.InUse, "%v", err)

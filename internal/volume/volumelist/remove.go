@@ -42,6 +42,14 @@ var ErrStopping = errors.New("is still stopping")
 // Unreachable reports whether the entry's data cannot be deleted. The cluster can only forget it.
 func (e Entry) Unreachable() bool { return e.Doubt == NodeDown || e.Doubt == NodeRemoved }
 
+// HostDirectory returns the directory that miniswarm created for the volume, or "". It needs [List.Complete].
+func (e Entry) HostDirectory() string {
+	if e.Labels[cluster.LabelCreateFolder] != "true" {
+		return ""
+	}
+	return e.Options["device"]
+}
+
 // Choose returns the entries of the list that a request means. It refuses the whole request if one must stay. The list
 // has the entries of one name.
 func Choose(snap *cluster.Snapshot, l *List, name string, req RemoveRequest) (a RemoveAnswer, err error) {
@@ -264,6 +272,11 @@ func consequences(e Entry, stays []Entry) (notes []string) {
 		notes = append(notes, fmt.Sprintf("If %s returns, it deletes the copy.", e.Node))
 	case e.Doubt == NodeDown:
 		notes = append(notes, fmt.Sprintf("If %s returns, it reports the volume again.", e.Node))
+	case e.HostDirectory() != "" && e.State == Outdated:
+		notes = append(notes,
+			fmt.Sprintf("That includes the directory %s on %s, with all its files.", e.HostDirectory(), e.Node))
+	case e.HostDirectory() != "":
+		notes = append(notes, fmt.Sprintf("The directory %s stays on %s, with all its files.", e.HostDirectory(), e.Node))
 	}
 	for _, s := range e.Services {
 		notes = append(notes, fmt.Sprintf("Service %s starts without that data from then on.", s.Name))

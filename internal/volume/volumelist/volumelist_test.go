@@ -280,3 +280,16 @@ func TestSpareCopyOutlivesItsSourceWithoutRenewals(t *testing.T) {
 		t.Errorf("the node must delete the copy when it returns, but the state is %+v", v)
 	}
 }
+
+func TestRemovalNamesTheHostDirectory(t *testing.T) {
+	for state, want := range map[State]string{
+		Outdated: "That includes the directory /srv/app on a, with all its files.",
+		Current:  "The directory /srv/app stays on a, with all its files.",
+	} {
+		e := Entry{State: state, Node: "a", Options: map[string]string{"device": "/srv/app"},
+			Labels: map[string]string{cluster.LabelCreateFolder: "true"}}
+		if got := consequences(e, nil); !slices.Equal(got, []string{want}) {
+			t.Errorf("%s: got %q", state, got)
+		}
+	}
+}

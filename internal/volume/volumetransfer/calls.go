@@ -21,7 +21,7 @@ type Nodes interface {
 	CopyTogether(context.Context, []volumecopy.Transfer, func(volumecopy.Progress)) ([]volumecopy.Result, error)
 	Activate(ctx context.Context, node string, a volumecopy.Activation) error
 	Discard(ctx context.Context, node, volume, id string) (activated bool, err error)
-	RemoveOutdated(ctx context.Context, node, volume string) error
+	RemoveOutdated(ctx context.Context, node, volume string) (directoryGone bool, err error)
 	RemoveCopy(ctx context.Context, node, volume string) error
 	PullImage(ctx context.Context, node string, image volumecopy.Image) error
 }
@@ -186,5 +186,6 @@ func (c *Carrier) clean(ctx context.Context, w *work, volume string, left cluste
 	if err != nil || !removesVolume(snap.Volume(volume), left) {
 		return err
 	}
-	return c.cfg.Nodes.RemoveOutdated(ctx, left.Node, volume)
+	_, err = c.cfg.Nodes.RemoveOutdated(ctx, left.Node, volume)
+	return err
 }

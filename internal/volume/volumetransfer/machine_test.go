@@ -191,8 +191,8 @@ func (w *world) Discard(ctx context.Context, node, volume, id string) (activated
 	return activated, err
 }
 
-func (w *world) RemoveOutdated(ctx context.Context, node, volume string) error {
-	return w.call(ctx, "", []string{node}, func() error { delete(w.machines[node].volumes, volume); return nil })
+func (w *world) RemoveOutdated(ctx context.Context, node, volume string) (bool, error) {
+	return false, w.call(ctx, "", []string{node}, func() error { delete(w.machines[node].volumes, volume); return nil })
 }
 
 func (w *world) RemoveCopy(ctx context.Context, node, volume string) error {
