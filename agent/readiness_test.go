@@ -9,7 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
 // The leader puts a task into tasks.NAME when its status is held.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/beat"
+	"github.com/miniswarm/miniswarm/internal/rollout/siteprobe"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
-	"github.com/miniswarm/miniswarm/internal/stack/siteprobe"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
-	"github.com/miniswarm/miniswarm/internal/service/errorrate"
+	"github.com/miniswarm/miniswarm/internal/rollout/errorrate"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )

@@ -8,7 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
 // An update begins with the slots that have failed, and stops no running task of another slot until these have run for

@@ -23,7 +23,7 @@ import (
 // maxReadyPause is the longest pause between two checks of a container that is not ready.
 const maxReadyPause = time.Second
 
-// Readiness has what the leader has said about when a task counts as working; see internal/service/readiness. It is
+// Readiness has what the leader has said about when a task counts as working; see internal/rollout/readiness. It is
 // safe for concurrent use. Without a word of the leader, nothing is checked.
 type Readiness struct {
 	mu      sync.Mutex

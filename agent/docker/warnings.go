@@ -8,7 +8,7 @@ import (
 	cerrdefs "github.com/containerd/errdefs"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
-	"github.com/miniswarm/miniswarm/internal/service/readiness"
+	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 )
 
 // Warnings returns what is wrong with a running container although its task counts as running. The texts do not name

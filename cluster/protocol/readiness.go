@@ -10,7 +10,7 @@ import (
 // task, and gets a [Response] for each. A GET returns an [Expectation] for each exposed port on which the task listens.
 const PathReadiness = "/readiness/"
 
-// Readiness tells an agent when a task counts as working; see package internal/service/readiness. It is not in the log.
+// Readiness tells an agent when a task counts as working; see package internal/rollout/readiness. It is not in the log.
 type Readiness struct {
 	// Timeout is how long the container may take. With 0, nothing is checked.
 	Timeout time.Duration `json:",omitempty"`

@@ -25,7 +25,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/study/recording"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
 )

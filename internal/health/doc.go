@@ -18,5 +18,5 @@
 //     when the receiver has accepted it. So a new leader neither repeats nor forgets one.
 //
 // The health of a single container is not here: agent/docker follows its health check, and
-// internal/service/readiness stands in for a missing one during an update.
+// internal/rollout/readiness stands in for a missing one during an update.
 package health

@@ -17,7 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
-	"github.com/miniswarm/miniswarm/internal/service/readiness"
+	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 )
 

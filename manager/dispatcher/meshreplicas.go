@@ -5,8 +5,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
-	"github.com/miniswarm/miniswarm/internal/service/readiness"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 

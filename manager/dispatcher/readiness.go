@@ -8,7 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/service/readiness"
+	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 )
 
 // sessionReadiness tells a node when its tasks count as working. Only the session's writer uses it.

@@ -9,9 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/siteprobe"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
-	"github.com/miniswarm/miniswarm/internal/stack/siteprobe"
 )
 
 // rollouts responds with the state of the rollouts of the services in the query. It leaves out those that do not exist.

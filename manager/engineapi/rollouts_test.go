@@ -6,7 +6,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
 func TestAKeyReadsOnlyTheRolloutsOfItsStacks(t *testing.T) {

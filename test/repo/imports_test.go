@@ -37,8 +37,8 @@ var forbidden = [][2]string{
 // deciders, and all that they import, compute values from values: no I/O, no clock, no goroutines. Of other modules
 // and the standard library they may import only pureImports.
 var deciders = []string{
-	"cluster", "scheduler", "orchestrator", "simulate", "ingress/plan", "internal/service/outcome",
-	"internal/service/readiness",
+	"cluster", "scheduler", "orchestrator", "simulate", "ingress/plan", "internal/rollout/outcome",
+	"internal/rollout/readiness",
 }
 
 var pureImports = []string{

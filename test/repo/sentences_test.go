@@ -17,8 +17,8 @@ var sentenceReaders = map[string]string{
 	"internal/admission/explain":       "EngineLost InProgress NodeDown NodeDrained",
 	"internal/health/problems":         "NoSuitableNode Paused",
 	"internal/load/verdict":            "OverMemoryLimit",
-	"internal/service/errorrate":       "UpdateWaits",
-	"internal/service/outcome":         "NoDomainPort VolumeExcluded VolumeLost VolumeUndecided",
+	"internal/rollout/errorrate":       "UpdateWaits",
+	"internal/rollout/outcome":         "NoDomainPort VolumeExcluded VolumeLost VolumeUndecided",
 	"internal/study/recording":         "Completed Paused RolledBack",
 	"internal/volume/volumeplace":      "VolumeLost VolumeMoving VolumeUndecided WaitsForVolume",
 	"orchestrator": "HostPort InProgress MaxReplicas NetworkFull NoAddress NoDataPlane NoDevices NoGPUs NoPrivileged " +

@@ -9,7 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
-	"github.com/miniswarm/miniswarm/internal/service/readiness"
+	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 

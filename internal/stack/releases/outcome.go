@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
 // Outcome returns the state of the stack's newest release, given [Stack.Probes]. patient is as in [outcome.Options].

@@ -6,8 +6,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/members"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
 )
 
 // holdBack takes the services that have to wait for others out of a rollback that has been planned as a whole.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )

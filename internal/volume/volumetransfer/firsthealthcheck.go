@@ -8,7 +8,7 @@ import (
 	"github.com/docker/docker/api/types/versions"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
 const (

@@ -22,7 +22,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
 const (

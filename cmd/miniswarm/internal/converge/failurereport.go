@@ -16,7 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 

@@ -8,9 +8,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/internal/service/errorrate"
+	"github.com/miniswarm/miniswarm/internal/rollout/errorrate"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/jobschedule"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )

@@ -10,8 +10,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
-	"github.com/miniswarm/miniswarm/internal/service/errorrate"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/errorrate"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 

@@ -22,7 +22,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
 // LeaderIsOld reports whether a request has failed because the leader does not evaluate rollouts. It refuses a key's

@@ -19,7 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/service/readiness"
+	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 )
 
 var pinnedImage = "app:1@sha256:" + strings.Repeat("a", 64)

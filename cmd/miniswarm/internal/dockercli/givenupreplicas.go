@@ -11,7 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 

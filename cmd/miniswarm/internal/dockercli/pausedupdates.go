@@ -15,7 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/service/errorrate"
+	"github.com/miniswarm/miniswarm/internal/rollout/errorrate"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )

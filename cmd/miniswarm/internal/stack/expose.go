@@ -7,7 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/internal/service/readiness"
+	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 

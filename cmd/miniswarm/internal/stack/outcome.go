@@ -21,7 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 

@@ -20,7 +20,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/image/imagepin"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
 // createNetworks creates the networks that the stack does not have yet.

@@ -16,7 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 )
 

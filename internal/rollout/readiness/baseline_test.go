@@ -13,7 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
-	"github.com/miniswarm/miniswarm/internal/service/readiness"
+	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 

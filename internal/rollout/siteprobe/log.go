@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 )

@@ -13,7 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
-	"github.com/miniswarm/miniswarm/internal/service/errorrate"
+	"github.com/miniswarm/miniswarm/internal/rollout/errorrate"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 

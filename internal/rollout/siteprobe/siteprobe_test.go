@@ -13,7 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 	"github.com/miniswarm/miniswarm/internal/testkit/pipenet"
