@@ -5,12 +5,26 @@ import "github.com/docker/docker/api/types/swarm"
 // FeatureBaselines is needed of managers that store baselines, and the services that a release deploys.
 var FeatureBaselines = Feature{Level: 5, Name: "the baseline of a service"}
 
-// Baseline is what the ready replicas of a service were last seen to do. It has the ID of its service, but is a
-// separate object, so that an observation does not change the service's version.
+// FeatureDomainStatus is needed of managers that store the status of domains in baselines and a [DomainCheck], and of
+// nodes that compare it.
+var FeatureDomainStatus = Feature{Level: 6, Name: "comparing an update's domains with the last good version"}
+
+// Baseline is what the last good version of a service did. It has the ID of its service, but is a separate object, so
+// that an observation does not change the service's version.
 type Baseline struct {
 	ID string
 	swarm.Meta
 	Ports []BaselinePort
+	// Digest identifies the container spec of that version.
+	Digest string `json:",omitempty"`
+}
+
+// DomainCheck marks a changed service until the domains of its stack have been seen to work. It is immutable.
+type DomainCheck struct {
+	// Expected has the HTTP status that each URL must match. The baselines have those of other URLs.
+	Expected map[string]int `json:",omitempty"`
+	// Failed is set once the service's failure action has been taken.
+	Failed bool `json:",omitempty"`
 }
 
 // BaselinePort is a container port that is published, serves a domain, or is exposed.
@@ -23,6 +37,8 @@ type BaselinePort struct {
 	Exposed bool
 	// Responds is set if a request for the domain got a status below 500.
 	Listens, Responds bool
+	// Status is that status, or 0 if it is unknown.
+	Status int `json:",omitempty"`
 }
 
 // Baseline returns the stored baseline of a service, or nil.

@@ -19,6 +19,7 @@ type Cause string
 const (
 	CauseEvicted       Cause = "evicted"        // its node no longer suits the task, which may have run there
 	CauseReadyTimeout  Cause = "ready-timeout"  // it did not meet the baseline in time
+	CauseBadResponse   Cause = "bad-response"   // it is starting and listens, but returns errors or hangs
 	CauseAwaitsHealth  Cause = "awaits-health"  // it has not been healthy yet, and its status only says why
 	CauseHealthOverdue Cause = "health-overdue" // it has used up its retries before its first success
 	CauseChecked       Cause = "checked"        // it has passed a health check, or responded at its domains

@@ -208,6 +208,8 @@ type Service struct {
 	Scalings []Scaling `json:",omitempty"`
 	// UpdateDetails may be nil, or left from an earlier update.
 	UpdateDetails *UpdateDetails `json:",omitempty"`
+	// DomainCheck is nil unless the check of an update is open or has failed.
+	DomainCheck *DomainCheck `json:",omitempty"`
 	// GuardAuthors outlasts a guard that is removed, because a rollback may bring the guard back.
 	GuardAuthors GuardAuthors `json:",omitempty"`
 }

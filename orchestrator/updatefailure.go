@@ -8,8 +8,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
-	"github.com/miniswarm/miniswarm/internal/settings"
-	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
 // failures counts the tasks of one slot that an update created and that failed early; last is the latest of them.
@@ -97,44 +95,4 @@ func stopForFailures(tx *draft, s *service, config swarm.UpdateConfig) bool {
 		statuscode.TaskFailed.Text(last.ID), last.ID)
 	tx.record(Decision{Kind: Update, ServiceID: s.id, Tasks: []string{last.ID}, Reason: c.UpdateStatus.Message})
 	return true
-}
-
-// FailUpdate returns a service whose update is under way with that update paused or rolled back, as its settings say.
-// It is for failures that tasks do not show. why continues the words "update paused".
-func FailUpdate(snap *cluster.Snapshot, s *cluster.Service, why string) *cluster.Service {
-	failed := *s
-	failUpdate(snap, &failed, updateConfig(&service{obj: s}).FailureAction == swarm.UpdateFailureActionRollback, why, "")
-	return &failed
-}
-
-func failUpdate(snap *cluster.Snapshot, c *cluster.Service, rollBack bool, why, failedTask string) {
-	status, details := *c.UpdateStatus, cluster.UpdateDetails{FailedTask: failedTask}
-	did, note := statuscode.Paused.Text("update"), ""
-	switch {
-	case status.State == swarm.UpdateStateRollbackStarted:
-		did = statuscode.Paused.Text("rollback")
-		status.State = swarm.UpdateStateRollbackPaused
-	case rollBack && c.PreviousSpec != nil && abandonsRestriction(snap, c):
-		status.State = swarm.UpdateStatePaused
-		note = "; a rollback would give up a restricted domain, so an administrator has to run " +
-			"'miniswarm service rollback " + c.Spec.Name + "'"
-	case rollBack && c.PreviousSpec != nil:
-		did = statuscode.RolledBack.Text()
-		status.State = swarm.UpdateStateRollbackStarted
-		failed := *c
-		c.Spec = settings.KeepScaled(*c.PreviousSpec, &failed.Spec)
-		c.Spec.Labels, _ = settings.GuardsAfterRollback(c.Spec.Labels, failed.Spec.Labels)
-		c.Spec.Labels = volumeplace.GroupAfterRollback(c.Spec.Labels, failed.Spec.Labels)
-		note = dropTakenDomains(snap, c)
-		note += dropRestrictedPaths(snap, &failed, c)
-		note += proxyPortsNote(snap, c)
-		details.RolledBack, details.Why = true, why+note
-		c.SpecVersion, c.RegistryAuth = c.PreviousSpecVersion, c.PreviousRegistryAuth
-		c.PreviousSpec, c.PreviousSpecVersion, c.PreviousRegistryAuth = nil, swarm.Version{}, ""
-	default:
-		// Without a previous spec there is nothing to roll back to. Swarm leaves such an update "updating" for ever.
-		status.State = swarm.UpdateStatePaused
-	}
-	status.Message = did + " " + why + note
-	statuscode.SetUpdate(snap, c, status, details)
 }

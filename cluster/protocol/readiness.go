@@ -10,6 +10,9 @@ import (
 // task, and gets a [Response] for each. A GET returns an [Expectation] for each exposed port on which the task listens.
 const PathReadiness = "/readiness/"
 
+// PathProbe is like [PathReadiness], but takes a list of [Expectation], and returns it with what the task does.
+const PathProbe = "/probe/"
+
 // Readiness tells an agent when a task counts as working; see package internal/rollout/readiness. It is not in the log.
 type Readiness struct {
 	// Timeout is how long the container may take. With 0, nothing is checked.
@@ -21,7 +24,7 @@ type Readiness struct {
 	Domains []cluster.Domain `json:",omitempty"`
 	// Pending is set while the leader observes the old replicas.
 	Pending bool `json:",omitempty"`
-	// Expected is the service's baseline. An agent keeps the first list that is not pending.
+	// Expected is the service's baseline. An agent keeps the first list of a revision that is not pending.
 	Expected []Expectation `json:",omitempty"`
 	// Lenient is set outside updates. The task then gets limited time to meet the baseline, and runs anyway.
 	Lenient bool `json:",omitempty"`
@@ -30,6 +33,10 @@ type Readiness struct {
 	// Spared is set if the task gets the traffic because no other runs. At the timeout it then says that it is late,
 	// and keeps running. The leader fails the update for that.
 	Spared bool `json:",omitempty"`
+	// Rejected ends the timeout early, because the container keeps returning errors and nothing else explains them.
+	Rejected bool `json:",omitempty"`
+	// Revision increases when the leader lowers Expected, because the last good version fails in the same way.
+	Revision int `json:",omitempty"`
 }
 
 // Target is where clients reach a replica: a published port, or a domain.
@@ -57,4 +64,8 @@ type Expectation struct {
 	Response Response
 	// Exposed is set if only the old image names the port. It counts if the new one exposes it too.
 	Exposed bool `json:",omitempty"`
+	// Status is the HTTP status of a domain, or 0 if any below 500 will do.
+	Status int `json:",omitempty"`
+	// Shared is set if other paths of the hostname lead elsewhere, so that a redirect may leave the container.
+	Shared bool `json:",omitempty"`
 }

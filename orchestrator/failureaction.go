@@ -1,0 +1,68 @@
+package orchestrator
+
+import (
+	"cmp"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+)
+
+// FailUpdate returns a service whose last update is paused or rolled back, as its settings say. It is for failures that
+// tasks do not show, or show only after the update has completed. why continues the words "update paused".
+func FailUpdate(snap *cluster.Snapshot, s *cluster.Service, why string) *cluster.Service {
+	failed := reopened(s)
+	rollBack := updateConfig(&service{obj: failed}).FailureAction == swarm.UpdateFailureActionRollback
+	failUpdate(snap, failed, rollBack, why, "")
+	return failed
+}
+
+// reopened returns a copy of a service whose last update or rollback is under way again.
+func reopened(s *cluster.Service) *cluster.Service {
+	status := *cmp.Or(s.UpdateStatus, &swarm.UpdateStatus{}) // an update that replaces no task has none
+	status.StartedAt, status.CompletedAt = cmp.Or(status.StartedAt, new(s.UpdatedAt)), nil
+	switch status.State {
+	case swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackPaused, swarm.UpdateStateRollbackCompleted:
+		status.State = swarm.UpdateStateRollbackStarted
+	default:
+		status.State = swarm.UpdateStateUpdating
+	}
+	next := *s
+	next.UpdateStatus = &status
+	return &next
+}
+
+func failUpdate(snap *cluster.Snapshot, c *cluster.Service, rollBack bool, why, failedTask string) {
+	status, details := *c.UpdateStatus, cluster.UpdateDetails{FailedTask: failedTask}
+	did, note := statuscode.Paused.Text("update"), ""
+	switch {
+	case status.State == swarm.UpdateStateRollbackStarted:
+		did = statuscode.Paused.Text("rollback")
+		status.State = swarm.UpdateStateRollbackPaused
+	case rollBack && c.PreviousSpec != nil && abandonsRestriction(snap, c):
+		status.State = swarm.UpdateStatePaused
+		note = "; a rollback would give up a restricted domain, so an administrator has to run " +
+			"'miniswarm service rollback " + c.Spec.Name + "'"
+	case rollBack && c.PreviousSpec != nil:
+		did = statuscode.RolledBack.Text()
+		status.State = swarm.UpdateStateRollbackStarted
+		failed := *c
+		c.Spec = settings.KeepScaled(*c.PreviousSpec, &failed.Spec)
+		c.Spec.Labels, _ = settings.GuardsAfterRollback(c.Spec.Labels, failed.Spec.Labels)
+		c.Spec.Labels = volumeplace.GroupAfterRollback(c.Spec.Labels, failed.Spec.Labels)
+		note = dropTakenDomains(snap, c)
+		note += dropRestrictedPaths(snap, &failed, c)
+		note += proxyPortsNote(snap, c)
+		details.RolledBack, details.Why = true, why+note
+		c.SpecVersion, c.RegistryAuth = c.PreviousSpecVersion, c.PreviousRegistryAuth
+		c.PreviousSpec, c.PreviousSpecVersion, c.PreviousRegistryAuth = nil, swarm.Version{}, ""
+	default:
+		// Without a previous spec there is nothing to roll back to. Swarm leaves such an update "updating" for ever.
+		status.State = swarm.UpdateStatePaused
+	}
+	status.Message = did + " " + why + note
+	statuscode.SetUpdate(snap, c, status, details)
+}
