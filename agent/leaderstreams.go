@@ -95,6 +95,7 @@ func (a *Agent) streamHandler() http.Handler {
 	mux.Handle("POST /seed-obstacles", serveSeedObstacles(a.project))
 	mux.HandleFunc("POST /service-warnings/{id}", a.serveServiceWarnings)
 	mux.Handle("POST "+protocol.PathReadiness+"{task}", serveResponses(a.worker.runnerOf))
+	mux.Handle("POST "+protocol.PathProbe+"{task}", serveProbe(a.worker.runnerOf))
 	mux.Handle("GET "+protocol.PathReadiness+"{task}", serveExposed(a.worker.runnerOf))
 	if a.cfg.Proxy != nil {
 		mux.HandleFunc("POST "+requestlog.Path, a.cfg.Proxy.ServeLog)

@@ -15,7 +15,20 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
-// serveResponses tells the leader what a replica does, or has failed to do, so that a new one can be held to it.
+// serveProbe tells the leader what a replica does, so that a new one can be compared with it.
+func serveProbe(runnerOf func(taskID string) *runner) http.HandlerFunc {
+	return func(w http.ResponseWriter, req *http.Request) {
+		var list []protocol.Expectation
+		c := runnerOf(req.PathValue("task")).container()
+		if err := json.NewDecoder(req.Body).Decode(&list); err != nil || c == nil {
+			http.Error(w, "the request is invalid, or the task has no container", http.StatusBadRequest)
+			return
+		}
+		_ = json.NewEncoder(w).Encode(c.Probe(req.Context(), list)) // the leader asks another replica
+	}
+}
+
+// serveResponses is serveProbe for leaders before 0.7. It also tells what a replica has failed to do.
 func serveResponses(runnerOf func(taskID string) *runner) http.HandlerFunc {
 	return func(w http.ResponseWriter, req *http.Request) {
 		var targets []protocol.Target

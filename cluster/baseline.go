@@ -23,7 +23,7 @@ type Baseline struct {
 type DomainCheck struct {
 	// Expected has the HTTP status that each URL must match. The baselines have those of other URLs.
 	Expected map[string]int `json:",omitempty"`
-	// Failed is set once the service's failure action has been taken.
+	// Failed is set once the change has failed, and the check only watches for a recovery.
 	Failed bool `json:",omitempty"`
 }
 

@@ -19,7 +19,7 @@ type Cause string
 const (
 	CauseEvicted       Cause = "evicted"        // its node no longer suits the task, which may have run there
 	CauseReadyTimeout  Cause = "ready-timeout"  // it did not meet the baseline in time
-	CauseBadResponse   Cause = "bad-response"   // it is starting and listens, but returns errors or hangs
+	CauseBadResponse   Cause = "bad-response"   // it is starting and listens, but keeps returning errors or hanging
 	CauseAwaitsHealth  Cause = "awaits-health"  // it has not been healthy yet, and its status only says why
 	CauseHealthOverdue Cause = "health-overdue" // it has used up its retries before its first success
 	CauseChecked       Cause = "checked"        // it has passed a health check, or responded at its domains
@@ -58,6 +58,8 @@ type UpdateDetails struct {
 	ErrorRate ErrorRate `json:",omitempty"`
 	// FailedTask is the id of the task whose failure has ended the update.
 	FailedTask string `json:",omitempty"`
+	// BrokeDomain is set if a [DomainCheck] has ended it.
+	BrokeDomain bool `json:",omitempty"`
 	// RolledBack is set if the cluster takes the update back by itself. Why then continues the words "rolled back".
 	RolledBack bool   `json:",omitempty"`
 	Why        string `json:",omitempty"`

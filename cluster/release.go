@@ -38,12 +38,12 @@ type Release struct {
 	Author string `json:",omitempty"`
 
 	State ReleaseState
-	// Reason says for people why it failed.
+	// Reason says for people why it failed, also after it has recovered.
 	Reason string
 	// Written is set once the deployment has stored all its services.
 	Written bool
 	// Expected has the HTTP statuses of the domains with the last good release, by URL. It is cleared when this release
-	// has been seen to match them. Until then, the next release inherits it.
+	// has been seen to match them. Until then, the next release may inherit it.
 	Expected map[string]int `json:",omitempty"`
 	// Changes says for people what differs from the release before. It has no values of variables.
 	Changes []string

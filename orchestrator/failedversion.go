@@ -160,7 +160,7 @@ func NeverWorked(snap *cluster.Snapshot, s *cluster.Service, now time.Time) bool
 	if updateState(s) != swarm.UpdateStatePaused || modeOf(s).job() {
 		return false
 	}
-	if errorrate.Failed(s) {
+	if errorrate.Failed(s) || statuscode.UpdateOf(s).BrokeDomain {
 		return true
 	}
 	monitor, worked := updateConfig(&service{obj: s}).Monitor, false

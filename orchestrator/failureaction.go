@@ -2,6 +2,7 @@ package orchestrator
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -18,6 +19,20 @@ func FailUpdate(snap *cluster.Snapshot, s *cluster.Service, why string) *cluster
 	rollBack := updateConfig(&service{obj: failed}).FailureAction == swarm.UpdateFailureActionRollback
 	failUpdate(snap, failed, rollBack, why, "")
 	return failed
+}
+
+// RecoverUpdate returns a service whose paused update has reached all replicas and come to work after all.
+func RecoverUpdate(snap *cluster.Snapshot, s *cluster.Service, now time.Time) *cluster.Service {
+	next := reopened(s)
+	status := *next.UpdateStatus
+	state, word := swarm.UpdateStateCompleted, "update"
+	if status.State == swarm.UpdateStateRollbackStarted {
+		state, word = swarm.UpdateStateRollbackCompleted, "rollback"
+	}
+	status.State, status.CompletedAt = state, &now
+	status.Message = statuscode.Completed.Text(word) + "; it recovered after a pause"
+	statuscode.SetUpdate(snap, next, status, cluster.UpdateDetails{})
+	return next
 }
 
 // reopened returns a copy of a service whose last update or rollback is under way again.

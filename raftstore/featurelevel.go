@@ -3,6 +3,8 @@ package raftstore
 import (
 	"slices"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/raftstore/internal/codec"
@@ -33,12 +35,24 @@ func isEven(c *cluster.Cluster) bool {
 	return c != nil && settings.Strategy.Text(c.Spec.Labels) == "even"
 }
 
+func deploysDomain(r *cluster.Release) bool {
+	if r == nil || r.State != cluster.ReleaseDeploying && r.State != cluster.ReleaseRollingOut {
+		return false
+	}
+	return slices.ContainsFunc(r.Services, func(s swarm.ServiceSpec) bool { return cluster.HasDomain(s.Labels) })
+}
+
 // featureOfSpecs returns the newest feature that txn brings into the spec of the cluster or a service. A feature that
 // the spec had before does not count: an older leader may have stored it, and refusing now would stop the orchestrator.
 func featureOfSpecs(snap *cluster.Snapshot, txn *cluster.Txn) (newest cluster.Feature) {
 	for i := range txn.Changes {
 		if c, _ := txn.Changes[i].Object.(*cluster.Cluster); isEven(c) && !isEven(snap.Cluster()) {
 			newest = newest.Or(featureEven)
+		}
+		// The leader never raises the level by itself, so a deployment does that for the baselines of its domains.
+		r, _ := txn.Changes[i].Object.(*cluster.Release)
+		if deploysDomain(r) && snap.CheckFeature(cluster.FeatureDomainStatus) == nil {
+			newest = newest.Or(cluster.FeatureDomainStatus)
 		}
 		svc, ok := txn.Changes[i].Object.(*cluster.Service)
 		if !ok {

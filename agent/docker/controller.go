@@ -306,8 +306,8 @@ func (c *Controller) created(id string) {
 }
 
 // Start starts the container. It returns when the container runs and, if it has a health check, is healthy. Without
-// a health check it returns when the container listens on its ports in the routing mesh, or after a few seconds; in
-// an update, only when it does what the old replicas did. A container that was started before is not started again. If
+// a health check it returns when the container listens on its ports in the routing mesh, or after a few seconds. In
+// an update, it must also meet the baseline. A container that was started before is not started again. If
 // it has ended with exit code 0 and nothing was expected of it, Start succeeds.
 func (c *Controller) Start(ctx context.Context) error {
 	defer c.watchForServer(ctx)()
@@ -381,7 +381,9 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 				continue
 			}
 			c.forgetFailedCheck()
-			c.Readiness.met(cluster.CauseChecked)
+			if err := c.awaitReadiness(ctx, sub, have); err != nil {
+				return err
+			}
 			c.checkIPv6()
 			return nil
 		}

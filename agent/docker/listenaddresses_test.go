@@ -56,7 +56,7 @@ func TestMessagesNameAWrongListenAddress(t *testing.T) {
 		}}
 		c.status.PID = 1
 		messages := []string{strings.Join(c.Warnings(), ""), strings.Join(c.DomainWarnings([]uint16{81}), "")}
-		_, why := c.newProbe().try(t.Context(), protocol.Target{Domain: cluster.Domain{Port: 81}}, protocol.Listens, 0)
+		why := c.newProbe().whyClosed(protocol.Target{Domain: cluster.Domain{Port: 81}})
 		messages = append(messages, why)
 		for _, got := range messages {
 			if !strings.HasSuffix(got, want) || want == "" && got != "" {

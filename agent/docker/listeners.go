@@ -108,7 +108,7 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 			return nil
 		}
 		now, _ := c.Readiness.Get()
-		age, longest := time.Since(started), max(tasktime.ListenGrace, min(now.Timeout, tasktime.SlowStart))
+		age, longest := time.Since(started), max(tasktime.ListenGrace, min(now.Timeout, lenientTimeout))
 		if promised && len(closed) == len(ports) || now.Rollback && len(open) == 0 {
 			patience = min(age+tasktime.ListenGrace, longest) // a program does not open all its ports at one moment
 		}

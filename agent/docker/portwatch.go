@@ -7,8 +7,10 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 )
+
+// lateRecheckInterval is the time between two probes of a running container that has not met its baseline.
+const lateRecheckInterval = 10 * time.Second
 
 // watchPorts shows in the task's status that the running container has not opened a port, until it has. It checks again
 // when the domains change. The caller calls the result to end that.
@@ -29,7 +31,7 @@ func (c *Controller) watchPorts(ctx context.Context) (stop func()) {
 			if problem != "" {
 				again = time.After(pauses.Next())
 			} else if c.Readiness.Cause() == cluster.CauseReadyTimeout { // the site responds with errors
-				again = time.After(tasktime.ErrorGrace)
+				again = time.After(lateRecheckInterval)
 			}
 			select {
 			case <-again:
@@ -59,11 +61,11 @@ func (c *Controller) closedPort(ctx context.Context) string {
 		return warnings[0]
 	}
 	expected, _ := c.expected()
-	lack, listens := c.unmet(ctx, expected, tasktime.ResponseTimeout)
-	if !listens {
-		return c.withAcceptHint(lack)
+	lack := c.unmet(ctx, expected, runningProbeTimeout)
+	if !lack.listens {
+		return c.withAcceptHint(lack.text)
 	}
-	if lack == "" && len(expected) > 0 {
+	if lack.text == "" && len(expected) > 0 {
 		c.Readiness.met(passedCause(expected))
 	}
 	return ""
@@ -81,7 +83,7 @@ func (c *Controller) noteIfNotListening() {
 
 // reportFirstListener takes back that mark.
 func (c *Controller) reportFirstListener(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, tasktime.SlowStart)
+	ctx, cancel := context.WithTimeout(ctx, lenientTimeout)
 	defer cancel()
 	pauses := retry.Pauses{Min: maxCheckPause, Max: maxReadyPause}
 	for c.Readiness.Cause() == cluster.CauseNotListening && retry.Sleep(ctx, pauses.Next()) {

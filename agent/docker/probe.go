@@ -3,16 +3,13 @@ package docker
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net"
-	"net/http"
-	"net/url"
 	"path"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -20,24 +17,48 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	httpprobe "github.com/miniswarm/miniswarm/internal/rollout/probe"
+	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 )
 
-const (
-	// The body of an answer is read, within these limits, because programs log a client that leaves as an error.
-	maxProbeBody     = 1 << 20
-	maxProbeBodyTime = time.Second
-)
+// runningProbeTimeout limits a request to a container that has started up.
+const runningProbeTimeout = 5 * time.Second
 
-// Responses returns what the running container does at each target.
-func (c *Controller) Responses(ctx context.Context, targets []protocol.Target) []protocol.Response {
-	responses := make([]protocol.Response, len(targets))
+// Probe returns the list with what the running container does at each target.
+func (c *Controller) Probe(ctx context.Context, list []protocol.Expectation) []protocol.Expectation {
+	list = slices.Clone(list)
 	p := c.newProbe()
 	var wg sync.WaitGroup // one domain that hangs must leave time for the others
-	for i, target := range targets {
-		wg.Go(func() { responses[i], _ = p.try(ctx, target, protocol.Answers, tasktime.ResponseTimeout) })
+	for i, e := range list {
+		if p.whyClosed(e.Target) != "" {
+			continue
+		}
+		list[i].Response = protocol.Listens
+		if e.Target.Name != "" {
+			wg.Go(func() {
+				if status := p.get(ctx, e, runningProbeTimeout); !outcome.IsDown(status) {
+					list[i].Response, list[i].Status = protocol.Answers, status
+				}
+			})
+		}
 	}
 	wg.Wait()
+	return list
+}
+
+// Responses is [Controller.Probe] as nodes before 0.7 can repeat it: without redirects and gRPC.
+func (c *Controller) Responses(ctx context.Context, targets []protocol.Target) (responses []protocol.Response) {
+	var list []protocol.Expectation
+	for _, target := range targets {
+		list = append(list, protocol.Expectation{Target: target, Shared: true})
+	}
+	for _, got := range c.Probe(ctx, list) {
+		if got.Status == outcome.GRPC {
+			got.Response = protocol.Listens
+		}
+		responses = append(responses, got.Response)
+	}
 	return responses
 }
 
@@ -56,23 +77,57 @@ func (c *Controller) Exposed(runs bool) (list []protocol.Expectation) {
 	return list
 }
 
-// unmet says what was tried and what came at the first target where the container falls short, or "" if there is none.
-// listens is set if it has all the ports.
-func (c *Controller) unmet(
-	ctx context.Context, expected []protocol.Expectation, limit time.Duration,
-) (lack string, listens bool) {
+// shortfall is the first way in which a container misses its baseline. Its text is "" if there is none.
+type shortfall struct {
+	text string
+	// listens is set if the container has all ports. status is then that of the domain.
+	listens bool
+	status  int
+}
+
+// isError reports whether the shortfall is not that of a usual slow start.
+func (s shortfall) isError() bool {
+	return s.text != "" && s.listens && !outcome.MayBeStarting(s.status)
+}
+
+// unmet compares the container with what is expected. limit is for each request.
+func (c *Controller) unmet(ctx context.Context, expected []protocol.Expectation, limit time.Duration) shortfall {
 	p := c.newProbe()
-	for _, step := range []protocol.Response{protocol.Listens, protocol.Answers} {
-		for _, e := range expected {
-			if e.Response < step {
-				continue
-			}
-			if got, why := p.try(ctx, e.Target, step, limit); got < step {
-				return why, step == protocol.Answers
-			}
+	for _, e := range expected {
+		if why := p.whyClosed(e.Target); why != "" {
+			return shortfall{text: why}
 		}
 	}
-	return "", true
+	for _, e := range expected {
+		if !needsRequest(e) {
+			continue
+		}
+		e.Shared = e.Shared || e.Status == 0 // a node before 0.7 has followed no redirect for the baseline
+		if status := p.get(ctx, e, limit); !readiness.Meets(e, status) {
+			return shortfall{p.describe(e, status), true, status}
+		}
+	}
+	return shortfall{listens: true}
+}
+
+func needsRequest(e protocol.Expectation) bool {
+	return e.Response == protocol.Answers || e.Status != 0
+}
+
+// confirm is like unmet, but repeats requests that pass, because some versions fail only most requests, or
+// all but the first. It takes little time, because a replica that stopped first is down meanwhile.
+func (c *Controller) confirm(ctx context.Context, expected []protocol.Expectation, limit time.Duration) shortfall {
+	const requests, maxTime = 6, 200 * time.Millisecond
+	began, lack := time.Now(), c.unmet(ctx, expected, limit)
+	if lack.text != "" || !slices.ContainsFunc(expected, needsRequest) {
+		return lack
+	}
+	for n := 1; n < requests && time.Since(began) < maxTime; n++ {
+		if again := c.unmet(ctx, expected, limit); again.isError() { // nginx's rate limit returns 503
+			return again
+		}
+	}
+	return lack
 }
 
 // listensOnAny reports whether the container has at least one of the expected ports.
@@ -130,53 +185,38 @@ func (p probe) whyClosed(target protocol.Target) string {
 	return "nothing listens on port " + name + " at 0.0.0.0"
 }
 
-// try returns how far a client gets at a target, up to most, and why no further.
-func (p probe) try(
-	ctx context.Context, target protocol.Target, most protocol.Response, limit time.Duration,
-) (protocol.Response, string) {
-	if why := p.whyClosed(target); why != "" {
-		return protocol.Closed, why
-	}
-	if target.Name == "" || most < protocol.Answers {
-		return protocol.Listens, ""
-	}
-	port := cmp.Or(target.Port, p.exposed.Only())
-	tried := fmt.Sprintf("GET %s%s on port %d", target.Name, cmp.Or(target.Path, "/"), port)
-	switch status, err := p.get(ctx, target.Domain, port, limit); {
-	case errors.Is(err, context.DeadlineExceeded):
-		return protocol.Listens, tried + " timed out"
-	case err != nil:
-		return protocol.Listens, tried + " returned no HTTP response"
-	case status >= http.StatusInternalServerError:
-		return protocol.Listens, fmt.Sprintf("%s returned status %d", tried, status)
-	}
-	return protocol.Answers, ""
-}
-
-// get asks for a domain as the proxy would, and returns the status. It follows no redirect.
-func (p probe) get(ctx context.Context, d cluster.Domain, port uint16, limit time.Duration) (int, error) {
+// get returns the status of a domain.
+func (p probe) get(ctx context.Context, e protocol.Expectation, limit time.Duration) int {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	req := &http.Request{
-		Method: http.MethodGet,
-		URL:    &url.URL{Scheme: "http", Host: d.Name, Path: cmp.Or(d.Path, "/")},
-		Header: http.Header{
-			"User-Agent": {"miniswarm-readiness"}, "Accept": {"*/*"},
-			"X-Forwarded-Proto": {"https"}, "X-Forwarded-Host": {d.Name}, "X-Forwarded-For": {"127.0.0.1"},
-		},
+	dial := func(ctx context.Context) (net.Conn, error) {
+		return p.dial(ctx, cmp.Or(e.Target.Port, p.exposed.Only()))
 	}
-	transport := &http.Transport{
-		DisableKeepAlives: true, DisableCompression: true,
-		DialContext: func(context.Context, string, string) (net.Conn, error) { return p.dial(ctx, port) },
+	redirected := false
+	return httpprobe.Get(ctx, e.Target.Domain, func(path string) []httpprobe.Dial {
+		if redirected && (e.Shared || !strings.HasPrefix(path+"/", e.Target.Path+"/")) {
+			return nil
+		}
+		redirected = true
+		return []httpprobe.Dial{dial}
+	})
+}
+
+// describe says what was requested and what came back.
+func (p probe) describe(e protocol.Expectation, status int) string {
+	d := e.Target
+	tried := fmt.Sprintf("GET %s%s on port %d", d.Name, cmp.Or(d.Path, "/"), cmp.Or(d.Port, p.exposed.Only()))
+	switch {
+	case status == outcome.NoResponse:
+		return tried + " timed out"
+	case status == outcome.NoConnection:
+		return tried + " returned no HTTP response"
+	case outcome.Describe(status) != "":
+		return tried + " returned " + outcome.Describe(status)
+	case !outcome.IsDown(status):
+		return fmt.Sprintf("%s returned status %d, and %d with the last good version", tried, status, outcome.AsHTTP(e.Status))
 	}
-	resp, err := transport.RoundTrip(req.WithContext(ctx))
-	if err != nil {
-		return 0, err
-	}
-	defer resp.Body.Close()
-	defer time.AfterFunc(maxProbeBodyTime, cancel).Stop()
-	_, _ = io.CopyN(io.Discard, resp.Body, maxProbeBody) // the status counts
-	return resp.StatusCode, nil
+	return fmt.Sprintf("%s returned status %d", tried, status)
 }
 
 // udpListeners is like [Listeners] for UDP. A socket with a peer is a client's.

@@ -17,11 +17,19 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
-// maxReadyPause is the longest pause between two checks of a container that is not ready.
-const maxReadyPause = time.Second
+const (
+	// maxReadyPause is the longest pause between two checks of a container that is not ready.
+	maxReadyPause = time.Second
+	// lenientTimeout is how long a container may take to listen outside an update, where waiting protects no old replica.
+	lenientTimeout = time.Minute
+	// lenientErrorTimeout is how much longer it waits once it listens or is healthy. Its errors may be another service's,
+	// and must not hold up a repair.
+	lenientErrorTimeout = 10 * time.Second
+)
 
 // Readiness has what the leader has said about when a task counts as working; see internal/rollout/readiness. It is
 // safe for concurrent use. Without a word of the leader, nothing is checked.
@@ -40,7 +48,10 @@ func (r *Readiness) Set(next protocol.Readiness) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.known && !r.now.Pending {
-		next.Pending, next.Expected = false, r.now.Expected
+		if !next.Revised {
+			next.Expected = r.now.Expected
+		}
+		next.Pending, next.Rejected = false, next.Rejected || r.now.Rejected
 		next.Lenient, next.Rollback = r.now.Lenient, r.now.Rollback
 	}
 	if !slices.Equal(r.now.Domains, next.Domains) {
@@ -76,6 +87,13 @@ func (r *Readiness) met(cause cluster.Cause) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.now.Expected, r.cause = nil, cause
+}
+
+// forgetImagePorts is for a container with a health check, which says better than EXPOSE what other services need.
+func (r *Readiness) forgetImagePorts() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.now.Expected = slices.DeleteFunc(slices.Clone(r.now.Expected), func(e protocol.Expectation) bool { return e.Exposed })
 }
 
 func (r *Readiness) setCause(cause cluster.Cause) {
@@ -148,61 +166,58 @@ func passedCause(expected []protocol.Expectation) cluster.Cause {
 	return ""
 }
 
-// awaitReadiness waits until a container without a health check meets its service's baseline. In an update, it returns
-// an error if the container exits, or if the time is up and other replicas serve. Otherwise it only stops waiting.
+// baselineWait is the state of [Controller.awaitReadiness].
+type baselineWait struct {
+	// strict is set in an update. Otherwise the container runs anyway at the age limit.
+	strict bool
+	limit  time.Duration
+	// began is when the container started or became healthy, and errorsSince when its errors began.
+	began, errorsSince time.Time
+	lack               shortfall
+	// late is the age at which it has failed.
+	late time.Duration
+}
+
+// awaitReadiness waits until a container that is healthy, or has no health check, meets its service's baseline.
+// In an update, it returns an error if the container exits, or if the time is up and other replicas serve. Otherwise it
+// only stops waiting.
 func (c *Controller) awaitReadiness(ctx context.Context, sub *Subscription, have container.InspectResponse) error {
-	started, pauses, lack := startedAt(have), retry.Pauses{Min: minCheckPause}, ""
-	strict, lenientTimeout := c.mustMeetBaseline(), tasktime.SlowStart
+	w, passed := baselineWait{began: startedAt(have), limit: lenientTimeout}, cluster.Cause("")
+	if health(have) == container.Healthy {
+		c.Readiness.forgetImagePorts()
+		c.Readiness.setCause("")
+		w.began, w.limit, passed = time.Now(), lenientErrorTimeout, cluster.CauseChecked
+	}
+	w.strict = c.mustMeetBaseline()
+	pauses := retry.Pauses{Min: minCheckPause}
 	for {
 		expected, timeout := c.expected()
-		limit := min(tasktime.StallTimeout, timeout) // a program's first response is often its slowest
-		if !strict || time.Since(started) < tasktime.ListenGrace {
-			limit = tasktime.ListenGrace // the only replica gets no traffic before its status says what it lacks
-		}
-		now, listens := c.unmet(ctx, expected, limit)
+		asked := time.Now()
+		lack := c.compare(ctx, &w, expected, timeout)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if now == "" {
-			c.Readiness.met(passedCause(expected))
+		if lack.text == "" {
+			c.Readiness.met(cmp.Or(passed, passedCause(expected)))
 			return nil
 		}
-		have, err := c.inspect(ctx)
-		if err != nil {
+		switch have, err := c.inspect(ctx); {
+		case err != nil:
 			return err
-		}
-		if !have.State.Running && !strict {
+		case !have.State.Running && w.strict:
+			return endedUnready(c.exit(ctx, have), cmp.Or(w.lack.text, lack.text))
+		case !have.State.Running:
 			return c.exit(ctx, have)
 		}
-		if !have.State.Running {
-			return endedUnready(c.exit(ctx, have), cmp.Or(lack, now))
+		w.lack, w.errorsSince = lack, cmp.Or(w.errorsSince, asked)
+		if !lack.isError() {
+			w.errorsSince = time.Time{}
 		}
-		lack = now
-		age := time.Since(started)
-		if listens { // the errors may be another service's, and must not hold up a repair
-			lenientTimeout = min(lenientTimeout, age+tasktime.ErrorGrace)
-		}
-		told, _ := c.Readiness.Get()
-		switch runsAnyway := !strict && age >= min(timeout, lenientTimeout); {
-		case runsAnyway && told.Rollback && !listens && c.listensOnAny(expected):
-			c.Readiness.met(cluster.CauseListening) // the baseline is the newer version's, which may have added a port
-			return nil
-		case runsAnyway:
-			c.Readiness.setCause(cluster.CauseReadyTimeout)
-			return nil
-		case age >= timeout && !told.Spared:
-			return readyTimeoutError(statuscode.ReadyTimeout.Text(timeout, lack))
-		case age >= timeout:
-			c.Readiness.setCause(cluster.CauseReadyTimeout)
-			c.showProblem(statuscode.ReadyTimeout.Text(timeout, lack))
-		case age >= tasktime.ListenGrace:
-			c.Readiness.setCause("") // the timeout may have been raised
-			c.showWait(lack, strict && age >= tasktime.StallTimeout)
-		default:
-			c.showProblem("")
+		if over, err := c.reportShortfall(&w, expected, timeout); over {
+			return err
 		}
 		// Looks at the ports are cheap. Requests are in the program's log, and each may leave a traceback there.
-		if pauses.Max = min(maxCheckPause+age/20, maxReadyPause); listens {
+		if pauses.Max = min(maxCheckPause+time.Since(w.began)/20, maxReadyPause); lack.listens {
 			pauses.Min, pauses.Max = maxCheckPause, maxReadyPause
 		}
 		select {
@@ -212,6 +227,58 @@ func (c *Controller) awaitReadiness(ctx context.Context, sub *Subscription, have
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// compare probes the container once, and gives it as much time as the wait can spare.
+func (c *Controller) compare(
+	ctx context.Context, w *baselineWait, expected []protocol.Expectation, timeout time.Duration,
+) shortfall {
+	switch {
+	case !w.strict:
+		return c.unmet(ctx, expected, tasktime.ListenGrace)
+	case time.Since(w.began) < tasktime.ListenGrace: // the only replica gets no traffic before its status has the lack
+		return c.confirm(ctx, expected, tasktime.ListenGrace)
+	case c.Readiness.Cause() == cluster.CauseBadResponse: // the leader's decision is due
+		return c.confirm(ctx, expected, runningProbeTimeout)
+	}
+	return c.confirm(ctx, expected, min(outcome.ProbeTimeout, timeout))
+}
+
+// reportShortfall shows what the container lacks, and reports whether the wait is over.
+func (c *Controller) reportShortfall(
+	w *baselineWait, expected []protocol.Expectation, timeout time.Duration,
+) (over bool, err error) {
+	age := time.Since(w.began)
+	if w.lack.listens {
+		w.limit = min(w.limit, age+lenientErrorTimeout)
+	}
+	told, _ := c.Readiness.Get()
+	switch runsAnyway := !w.strict && age >= min(timeout, w.limit); {
+	case runsAnyway && told.Rollback && !w.lack.listens && c.listensOnAny(expected):
+		c.Readiness.met(cluster.CauseListening) // the baseline is the newer version's, which may have added a port
+		return true, nil
+	case runsAnyway:
+		c.Readiness.setCause(cluster.CauseReadyTimeout)
+		return true, nil
+	case age >= timeout, told.Rejected:
+		w.late = cmp.Or(w.late, min(timeout, age.Round(time.Second)))
+		text := statuscode.ReadyTimeout.Text(w.late, w.lack.text)
+		if !told.Spared {
+			return true, readyTimeoutError(text)
+		}
+		c.Readiness.setCause(cluster.CauseReadyTimeout)
+		c.showProblem(text)
+	case w.lack.isError() && time.Since(w.errorsSince) >= outcome.BadResponseTimeout:
+		c.Readiness.setCause(cluster.CauseBadResponse)
+		c.showProblem(statuscode.NotReadyYet.Text(fmt.Sprintf("for over %s, %s", outcome.BadResponseTimeout, w.lack.text)))
+	case age >= tasktime.ListenGrace:
+		w.late = 0 // the timeout may have been raised
+		c.Readiness.setCause("")
+		c.showProblem(statuscode.NotReadyYet.Text(w.lack.text))
+	default:
+		c.showProblem("")
+	}
+	return false, nil
 }
 
 // readyTimeoutError is the result of a container that has not become ready in time.
@@ -228,14 +295,6 @@ func CauseOf(err error) cluster.Cause {
 		return cluster.CauseReadyTimeout
 	}
 	return ""
-}
-
-// showWait says what the starting container lacks and, if it seems stuck, how a person ends the wait.
-func (c *Controller) showWait(lack string, stuck bool) {
-	if stuck {
-		lack = c.withAcceptHint(lack)
-	}
-	c.showProblem("not ready yet: " + lack)
 }
 
 func (c *Controller) withAcceptHint(lack string) string {

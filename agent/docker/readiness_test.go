@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 )
 
 // site says what a container does at an age: on which port it listens, and with which status it answers. With the
@@ -128,7 +129,9 @@ func TestStartWaitsUntilAReplicaDoesWhatTheOldOnesDid(t *testing.T) {
 		{name: "also with 0", program: fake.Program{Exits: time.Second}, does: always(8000, 500),
 			min: time.Second, max: time.Second,
 			fails: "task: exit (0); it exited before it was ready: " + get + "returned status 500"},
-		{name: "the image's health check decides", program: fake.Program{Health: 7 * time.Second}, does: always(0, 0),
+		{name: "a health check is not enough", program: fake.Program{Health: 7 * time.Second}, does: always(0, 0),
+			min: 307 * time.Second, max: 308 * time.Second, fails: late + "nothing listens on port 8000 at 0.0.0.0"},
+		{name: "nor is a page", program: fake.Program{Health: 7 * time.Second}, does: always(8000, 200),
 			min: 7 * time.Second, max: 7 * time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -155,6 +158,37 @@ func TestStartWaitsUntilAReplicaDoesWhatTheOldOnesDid(t *testing.T) {
 	}
 }
 
+func TestTheLeaderDecidesAboutErrorsThatPersist(t *testing.T) {
+	page := protocol.Expectation{Target: protocol.Target{Domain: shopDomain}, Response: protocol.Answers, Status: 200}
+	outage := protocol.Expectation{Target: page.Target, Response: protocol.Listens, Status: 200}
+	for status, want := range map[int]struct{ reported, excused bool }{
+		404: {true, false}, 500: {true, true}, 0: {true, true}, 503: {false, true},
+	} {
+		withBench(t, func(b *bench) {
+			r := newReadyBench(b, fake.Program{}, always(8000, status))
+			tell := func(e protocol.Expectation, rejected bool) {
+				r.c.Readiness.Set(protocol.Readiness{Timeout: time.Hour, Domains: []cluster.Domain{shopDomain},
+					Expected: []protocol.Expectation{e}, Revised: true, Rejected: rejected})
+			}
+			tell(page, false)
+			b.must(r.c.Prepare(b.Context()))
+			started := make(chan error, 1)
+			go func() { started <- r.c.Start(b.Context()) }()
+			time.Sleep(45 * time.Second)
+			if got := r.c.Readiness.Cause(); (got == cluster.CauseBadResponse) != want.reported || len(started) > 0 {
+				b.Errorf("with the status %d, the cause is %q, and %d starts have ended", status, got, len(started))
+			}
+			tell(outage, false)
+			time.Sleep(readiness.ReconnectTime)
+			tell(outage, true)
+			rejected := time.Now()
+			if err := <-started; (err == nil) != want.excused || time.Since(rejected) > time.Second {
+				b.Errorf("with the status %d: %v after %s", status, err, time.Since(rejected))
+			}
+		})
+	}
+}
+
 func TestAWaitingReplicaFollowsItsSettings(t *testing.T) {
 	corrected := shopDomain
 	corrected.Port = 80
@@ -172,9 +206,7 @@ func TestAWaitingReplicaFollowsItsSettings(t *testing.T) {
 				r.wantProblem("")
 				r.c.Readiness.Set(protocol.Readiness{Timeout: time.Hour, Domains: []cluster.Domain{shopDomain}}) // a new leader
 				time.Sleep(10 * time.Minute)
-				r.wantProblem("not ready yet: nothing listens on port 8000, only on 80; if that is intended, run " +
-					"'miniswarm service update --update-ready-timeout off " +
-					b.task("web:1").ServiceAnnotations.Name + "'")
+				r.wantProblem("not ready yet: nothing listens on port 8000, only on 80")
 				change(r)
 				began := time.Now()
 				if b.must(<-started); time.Since(began) > time.Second {

@@ -24,7 +24,7 @@ type Readiness struct {
 	Domains []cluster.Domain `json:",omitempty"`
 	// Pending is set while the leader observes the old replicas.
 	Pending bool `json:",omitempty"`
-	// Expected is the service's baseline. An agent keeps the first list of a revision that is not pending.
+	// Expected is the service's baseline. An agent keeps the first list that is not pending.
 	Expected []Expectation `json:",omitempty"`
 	// Lenient is set outside updates. The task then gets limited time to meet the baseline, and runs anyway.
 	Lenient bool `json:",omitempty"`
@@ -35,8 +35,8 @@ type Readiness struct {
 	Spared bool `json:",omitempty"`
 	// Rejected ends the timeout early, because the container keeps returning errors and nothing else explains them.
 	Rejected bool `json:",omitempty"`
-	// Revision increases when the leader lowers Expected, because the last good version fails in the same way.
-	Revision int `json:",omitempty"`
+	// Revised is set if Expected replaces the first list, because the last good version has begun to fail too.
+	Revised bool `json:",omitempty"`
 }
 
 // Target is where clients reach a replica: a published port, or a domain.

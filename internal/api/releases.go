@@ -97,6 +97,8 @@ type DomainAnswer struct {
 	URL, Service string
 	// Status is 0 if no answer came in time.
 	Status int
+	// Result describes what happened if the application sent no HTTP status. Status is then the closest one.
+	Result string `json:",omitempty"`
 	// Expected is the status with the last good release, or 0 if the newest release is good.
 	Expected int `json:",omitempty"`
 	// Patience is how long the domain may be unavailable at the end of a deployment.

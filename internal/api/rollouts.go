@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"strings"
@@ -25,12 +26,18 @@ type ReleaseOutcome struct {
 	// ServiceID is set if the reason is a service, and Broken if it is domains that have become worse.
 	ServiceID string         `json:",omitempty"`
 	Broken    []DomainAnswer `json:",omitempty"`
-	// Open has the domains that need more probes.
-	Open []cluster.Domain `json:"-"`
+	// Open has the domains that need more probes, or after a failure those that may recover.
+	Open []OpenDomain `json:"-"`
 	// Unchecked is set if a domain could not be probed.
 	Unchecked bool `json:",omitempty"`
 	// Warnings are about domains that are broken without failing the release. Notes say what was not checked.
 	Warnings, Notes []string `json:",omitempty"`
+}
+
+// OpenDomain is a domain with the status that it must match.
+type OpenDomain struct {
+	cluster.Domain
+	Expected int
 }
 
 // String says what visitors get.
@@ -39,7 +46,7 @@ func (a DomainAnswer) String() string {
 	if a.Guarded {
 		site += ", behind its access restriction,"
 	}
-	return site + " returns " + statusText(a.Status)
+	return site + " returns " + cmp.Or(a.Result, statusText(a.Status))
 }
 
 // Comparison says what visitors get, and what they got with the last good release.

@@ -17,12 +17,20 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
+	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 )
 
-// maxObservations is how many services are observed at a time in the background.
-const maxObservations = 16
+const (
+	// maxObservations is how many services are observed at a time in the background.
+	maxObservations = 16
+	// observationTimeout limits an observation, for which an update waits. replicaTimeout leaves time for a second replica.
+	observationTimeout = 10 * time.Second
+	replicaTimeout     = 6 * time.Second
+	// observationRetry is the delay after an observation that has failed.
+	observationRetry = 30 * time.Second
+)
 
 // baselines observes what the replicas of each service do, and stores that once the cluster's feature level allows it.
 type baselines struct {
@@ -41,8 +49,10 @@ type observedService struct {
 
 	// The other fields are guarded by baselines.mu.
 	baseline readiness.Baseline
+	digest   string
 	known    bool
-	// reported identifies the replica's status to which next belongs. next is zero if no observation is to come.
+	// next belongs to this version, and to the replica's status of the time reported. It is zero if none is to come.
+	version        swarm.Version
 	reported, next time.Time
 }
 
@@ -68,39 +78,42 @@ func (b *baselines) service(id string) *observedService {
 	return b.services[id]
 }
 
-// observe replaces the baseline of a service, and reports whether it could. next is nil, or a task of an update. An update
-// is observed until the baseline is confirmed: a change may be brief, as when the same release restarts the database.
-func (b *baselines) observe(ctx context.Context, serviceID string, next *cluster.Task) bool {
-	ctx, cancel := context.WithTimeout(ctx, tasktime.ErrorGrace)
+// observe updates the baseline of a service, and returns what an update must match now. ok is false if no replica
+// could be asked. next is nil, or a task of an update. Its tasks are not compared again before their start once the
+// baseline is confirmed; a difference may be brief, as when the same release restarts the database.
+func (b *baselines) observe(ctx context.Context, serviceID string, next *cluster.Task) (_ readiness.Baseline, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, observationTimeout)
 	defer cancel()
 	o := b.service(serviceID)
 	select {
 	case o.observing <- struct{}{}:
 		defer func() { <-o.observing }()
 	case <-ctx.Done():
-		return false
-	}
-	if next != nil && o.refreshedFor == next.SpecVersion {
-		return true
+		return b.of(b.d.cfg.Store.Snapshot(), serviceID), false
 	}
 	snap := b.d.cfg.Store.Snapshot()
-	svc := snap.Service(serviceID)
+	svc, previous := snap.Service(serviceID), b.of(snap, serviceID)
 	if svc == nil {
-		return false
+		return nil, false
 	}
-	previous := b.of(snap, serviceID)
-	baseline, ok := readiness.Observe(snap, svc, next, replicaNodes{ctx, b.d})
+	if next != nil && o.refreshedFor == next.SpecVersion && next.Status.State != swarm.TaskStateStarting {
+		return previous, true
+	}
+	observed, ok := readiness.Observe(snap, svc, next, replicaNodes{ctx, b.d})
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !ok {
-		o.next = time.Now().Add(tasktime.StallTimeout)
-		return false
+		o.next = time.Now().Add(observationRetry)
+		return previous, false
 	}
+	baseline, excused := previous.Update(observed, domain.Of(&svc.Spec))
 	o.baseline, o.known = baseline, true
-	if next != nil && slices.Equal(baseline, previous) {
+	o.digest = readiness.Digest(&readiness.Observable(snap, svc, next)[0].Spec)
+	o.refreshedFor = swarm.Version{}
+	if next != nil && slices.Equal(excused, previous) {
 		o.refreshedFor = next.SpecVersion
 	}
-	return true
+	return excused, true
 }
 
 // run observes services in the background and stores the results, until ctx ends.
@@ -139,10 +152,12 @@ func (b *baselines) takeDue(snap *cluster.Snapshot, svc *cluster.Service, now ti
 	o := b.service(svc.ID)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if age < tasktime.ListenGrace || o.reported.Equal(reported) && (o.next.IsZero() || now.Before(o.next)) {
+	isNew := !o.reported.Equal(reported) || o.version != svc.SpecVersion
+	isDue := isNew || !o.next.IsZero() && !now.Before(o.next)
+	if age < tasktime.ListenGrace || !isDue {
 		return false
 	}
-	o.reported, o.next = reported, time.Time{}
+	o.version, o.reported, o.next = svc.SpecVersion, reported, time.Time{}
 	if age < tasktime.DefaultReadyTimeout {
 		o.next = now.Add(age)
 	}
@@ -165,15 +180,31 @@ func (b *baselines) unstored(snap *cluster.Snapshot) (changes []cluster.Change) 
 		}
 	}
 	for svc := range snap.Services() {
-		switch o, stored := b.services[svc.ID], snap.Baseline(svc.ID); {
-		case o == nil || !o.known:
-		case stored == nil && len(o.baseline) > 0:
-			changes = append(changes, cluster.CreateOf(&cluster.Baseline{ID: svc.ID, Ports: o.baseline}))
-		case stored != nil && !slices.Equal(stored.Ports, o.baseline):
-			changes = append(changes, cluster.UpdateOf(&cluster.Baseline{ID: svc.ID, Meta: stored.Meta, Ports: o.baseline}))
+		o, stored := b.services[svc.ID], snap.Baseline(svc.ID)
+		if o == nil || !o.known {
+			continue
+		}
+		switch next := o.storable(svc.ID, snap.FeatureLevel()); {
+		case stored == nil && len(next.Ports) > 0:
+			changes = append(changes, cluster.CreateOf(next))
+		case stored != nil && (stored.Digest != next.Digest || !slices.Equal(stored.Ports, next.Ports)):
+			next.Meta = stored.Meta
+			changes = append(changes, cluster.UpdateOf(next))
 		}
 	}
 	return changes[:min(len(changes), maxChanges)]
+}
+
+// storable returns the baseline without the fields that a feature level lacks.
+func (o *observedService) storable(id string, level cluster.FeatureLevel) *cluster.Baseline {
+	if level >= cluster.FeatureDomainStatus.Level {
+		return &cluster.Baseline{ID: id, Ports: o.baseline, Digest: o.digest}
+	}
+	ports := slices.Clone(o.baseline)
+	for i := range ports {
+		ports[i].Status = 0
+	}
+	return &cluster.Baseline{ID: id, Ports: ports}
 }
 
 // replicaNodes implements [readiness.Replicas] for one observation, which ends with ctx.
@@ -182,19 +213,35 @@ type replicaNodes struct {
 	d   *Dispatcher
 }
 
-func (n replicaNodes) Responses(t *cluster.Task, at []protocol.Target) ([]protocol.Response, error) {
-	return askReplica[protocol.Response](n.ctx, n.d, t, http.MethodPost, at)
+func (n replicaNodes) Probe(t *cluster.Task, at []protocol.Expectation) ([]protocol.Expectation, error) {
+	if comparesStatus(n.d.cfg.Store.Snapshot().Node(t.NodeID)) {
+		return askReplica[protocol.Expectation](n.ctx, n.d, t, http.MethodPost, protocol.PathProbe, at)
+	}
+	var targets []protocol.Target
+	for _, e := range at {
+		targets = append(targets, e.Target)
+	}
+	responses, err := askReplica[protocol.Response](n.ctx, n.d, t, http.MethodPost, protocol.PathReadiness, targets)
+	at = at[:min(len(at), len(responses))]
+	for i := range at {
+		at[i].Response = responses[i]
+	}
+	return at, err
+}
+
+func comparesStatus(n *cluster.Node) bool {
+	return n != nil && n.FeatureLevel() >= cluster.FeatureDomainStatus.Level
 }
 
 func (n replicaNodes) Exposed(t *cluster.Task) ([]protocol.Expectation, error) {
-	return askReplica[protocol.Expectation](n.ctx, n.d, t, http.MethodGet, nil)
+	return askReplica[protocol.Expectation](n.ctx, n.d, t, http.MethodGet, protocol.PathReadiness, nil)
 }
 
 // askReplica returns what the node of a task says about it. Nodes of earlier releases do not tell.
 func askReplica[T any](
-	ctx context.Context, d *Dispatcher, t *cluster.Task, method string, at []protocol.Target,
+	ctx context.Context, d *Dispatcher, t *cluster.Task, method, path string, body any,
 ) ([]T, error) {
-	ctx, cancel := context.WithTimeout(ctx, tasktime.ResponseTimeout+time.Second) // leave time for another replica
+	ctx, cancel := context.WithTimeout(ctx, replicaTimeout)
 	defer cancel()
 	d.awaitFirstSession(ctx, t.NodeID)
 	d.mu.Lock()
@@ -203,7 +250,7 @@ func askReplica[T any](
 	if s == nil || !s.checksReadiness.Load() {
 		return nil, fmt.Errorf("node %s is not connected, or runs an earlier version", t.NodeID)
 	}
-	responses, err := nodecall.Ask[[]T](ctx, d.Dial, t.NodeID, method, protocol.PathReadiness+t.ID, at)
+	responses, err := nodecall.Ask[[]T](ctx, d.Dial, t.NodeID, method, path+t.ID, body)
 	if err != nil {
 		d.cfg.Logger.Debug("cannot observe replica", "task", t.ID, "err", err)
 		return nil, err

@@ -5,10 +5,16 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
 // sessionReadiness tells a node when its tasks count as working. Only the session's writer uses it.
@@ -18,12 +24,19 @@ type sessionReadiness struct {
 
 	comparisons sync.WaitGroup
 	mu          sync.Mutex
-	results     map[string][]protocol.Expectation // guarded by mu; by task id, until they are sent
+	results     map[string]comparison // guarded by mu; by task id, until they are sent
 }
 
 type sentReadiness struct {
 	protocol.Readiness
-	about *cluster.Service // from which it was derived
+	about    *cluster.Service // from which it was derived
+	reviewed bool             // see review
+}
+
+// comparison is the result of a look at the old replicas.
+type comparison struct {
+	expected []protocol.Expectation
+	rejected bool
 }
 
 // changes returns what the node has not been sent yet, by task id. It starts the comparisons that new tasks need, which
@@ -44,7 +57,11 @@ func (r *sessionReadiness) changes(ctx context.Context, snap *cluster.Snapshot) 
 			continue
 		}
 		before := r.sent[t.ID]
-		expected, compared := results[t.ID]
+		result, compared := results[t.ID]
+		if !before.reviewed && statuscode.CauseOf(t) == cluster.CauseBadResponse {
+			before.reviewed = true
+			r.comparisons.Go(func() { r.review(ctx, t.ID) })
+		}
 		spared := readiness.Spared(snap, svc, t)
 		if before.about == svc && !compared && spared == before.Spared {
 			open[t.ID] = before
@@ -57,14 +74,15 @@ func (r *sessionReadiness) changes(ctx context.Context, snap *cluster.Snapshot) 
 		now.Spared = spared
 		switch {
 		case compared:
-			now.Pending, now.Expected = false, expected
+			now.Pending, now.Expected = false, result.expected
+			now.Rejected, now.Revised = result.rejected, before.reviewed && !result.rejected
 		case before.about != nil:
 			now.Pending = before.Pending
 		case now.Pending:
 			r.comparisons.Go(func() { r.compare(ctx, snap, t) })
 		}
 		now.Expected = r.understood(snap, now)
-		open[t.ID] = sentReadiness{now, svc}
+		open[t.ID] = sentReadiness{now, svc, before.reviewed}
 		if now.Timeout == before.Timeout && slices.Equal(now.Domains, before.Domains) && !compared &&
 			spared == before.Spared && now.HealthTimeout == before.HealthTimeout {
 			continue
@@ -99,27 +117,63 @@ func (r *sessionReadiness) understood(snap *cluster.Snapshot, now protocol.Readi
 	if now.Lenient && !now.Rollback && (n == nil || n.FeatureLevel() < cluster.FeatureBaselines.Level) {
 		return nil // it would stop the container at the timeout
 	}
-	return slices.DeleteFunc(slices.Clone(now.Expected), func(e protocol.Expectation) bool {
+	expected := slices.Clone(now.Expected)
+	for i, e := range expected {
+		if e.Status == outcome.GRPC && !comparesStatus(n) {
+			expected[i].Response = protocol.Listens // it would wait for an HTTP response
+		}
+	}
+	return slices.DeleteFunc(expected, func(e protocol.Expectation) bool {
 		return e.Exposed && !r.s.checksExposed.Load() // it would wait for ports that the new image has given up
 	})
 }
 
-// compare refreshes the baseline for a task of an update, so that the update is not blamed for what is broken already.
+// compare observes the old replicas for a task of an update, so that it is not blamed for what is broken already.
 func (r *sessionReadiness) compare(ctx context.Context, snap *cluster.Snapshot, t *cluster.Task) {
-	observed := r.s.d.baselines.observe(ctx, t.ServiceID, t)
-	baseline := r.s.d.baselines.of(snap, t.ServiceID)
-	expected := baseline.Expected(t, snap.Service(t.ServiceID).Spec.Labels)
+	baseline, observed := r.s.d.baselines.observe(ctx, t.ServiceID, t)
+	expected := baseline.Expected(snap, t, snap.Service(t.ServiceID).Spec.Labels)
 	old := snap.Task(t.Replaces)
-	unknown := !observed && baseline == nil && old != nil && old.Running()
-	if unknown || len(expected) > 0 && len(r.understood(snap, protocol.Readiness{Expected: expected})) == 0 {
+	replacesVersion := old != nil && old.Running() && readiness.IsOutdated(old, snap.Service(t.ServiceID))
+	unknown := replacesVersion && !observed && baseline == nil
+	notUnderstood := len(expected) > 0 && len(r.understood(snap, protocol.Readiness{Expected: expected})) == 0
+	if (unknown || notUnderstood) && !outcome.HasHealthCheck(&t.Spec) {
 		r.s.d.unchecked.Store(t.ID, true)
 	}
+	r.send(t.ID, comparison{expected: expected})
+}
+
+// review rejects a starting task that keeps returning errors, unless something else explains them. If the old replicas
+// have begun to fail too, the task first gets time to show that it is no worse.
+func (r *sessionReadiness) review(ctx context.Context, taskID string) {
+	revised := false
+	for pause := time.Duration(0); retry.Sleep(ctx, pause); {
+		pause = time.Second
+		snap := r.s.d.cfg.Store.Snapshot()
+		t := snap.Task(taskID)
+		if t == nil || t.Status.State != swarm.TaskStateStarting {
+			return
+		}
+		svc := snap.Service(t.ServiceID)
+		if svc == nil || statuscode.CauseOf(t) != cluster.CauseBadResponse || !readiness.MayReject(snap, svc, time.Now()) {
+			continue
+		}
+		excused, _ := r.s.d.baselines.observe(ctx, svc.ID, t)
+		if revised || slices.Equal(excused, r.s.d.baselines.of(snap, svc.ID)) {
+			r.send(taskID, comparison{rejected: true})
+			return
+		}
+		r.send(taskID, comparison{expected: excused.Expected(snap, t, svc.Spec.Labels)})
+		revised, pause = true, readiness.ReconnectTime
+	}
+}
+
+func (r *sessionReadiness) send(taskID string, result comparison) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.results == nil {
-		r.results = map[string][]protocol.Expectation{}
+		r.results = map[string]comparison{}
 	}
-	r.results[t.ID] = expected
+	r.results[taskID] = result
 	r.s.wakeWriter()
 }
 
@@ -133,7 +187,7 @@ func noteUncheckedTasks(d *Dispatcher, snap *cluster.Snapshot, nodeID string) {
 	}
 	for t := range snap.TasksOfNode(nodeID) {
 		if svc := snap.Service(t.ServiceID); svc != nil && t.Replaces != "" && readiness.Open(svc, t) {
-			if r, _ := readiness.Of(snap, svc, t, nil); r.Pending {
+			if r, _ := readiness.Of(snap, svc, t, nil); r.Pending && !outcome.HasHealthCheck(&t.Spec) {
 				d.unchecked.Store(t.ID, true)
 			}
 		}

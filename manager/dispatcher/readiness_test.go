@@ -91,7 +91,7 @@ func TestAnUpdateIsObservedUntilItsBaselineIsConfirmed(t *testing.T) {
 				w.t.Fatalf("the baseline is %v, want port %d", got, port)
 			}
 		}
-		if !w.d.baselines.observe(w.t.Context(), backService, next) { // nothing responds now
+		if _, ok := w.d.baselines.observe(w.t.Context(), backService, next); !ok { // nothing responds now
 			w.t.Error("a confirmed baseline is observed again")
 		}
 	})

@@ -4,11 +4,15 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/rollout/domaincheck"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/rollout/siteprobe"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
@@ -31,7 +35,11 @@ func rollouts(c Manager, w http.ResponseWriter, r *http.Request) error {
 	results := make(map[string]outcome.Result)
 	for _, id := range query["service"] {
 		if svc := snap.Service(id); svc != nil && results[id].State == "" {
-			results[id] = outcome.Evaluate(objects.Rollout(snap, svc, options, time.Now()))
+			result := outcome.Evaluate(objects.Rollout(snap, svc, options, time.Now()))
+			if result.State == outcome.Succeeded && domaincheck.IsPending(snap, svc) {
+				result.State = outcome.Progressing
+			}
+			results[id] = result
 		}
 	}
 	return reply(w, http.StatusOK, results)
@@ -47,7 +55,7 @@ func (s *Server) releaseOutcome(c Manager, w http.ResponseWriter, r *http.Reques
 	if stored, decided := stack.StoredOutcome(r.PathValue("release")); decided {
 		return reply(w, http.StatusOK, stored)
 	}
-	s.siteProbes.Advance(r.Context(), c.Dial, snap, stack)
+	s.siteProbes.Advance(r.Context(), c.Dial, snap, stack.NewestID(), stack.WithProbes)
 	return reply(w, http.StatusOK, stack.Outcome(r.URL.Query().Get("patient") == "true"))
 }
 
@@ -61,6 +69,26 @@ func statusesBefore(c Manager, r *http.Request) (map[string]int, error) {
 	return siteprobe.Before(r.Context(), c.Dial, snap, domains), nil
 }
 
+// statusesBeforeUpdate probes the domains that an update of the requested service could break, if it needs a new check.
+func statusesBeforeUpdate(c Manager, r *http.Request, spec swarm.ServiceSpec, isRollback bool) map[string]int {
+	snap, _, _ := c.Stale()
+	old := serviceBeforeUpdate(c, r.PathValue("id"))
+	if old == nil || old.DomainCheck != nil || isPartOfRelease(r) {
+		return nil
+	}
+	domains, _ := domaincheck.Of(snap, old).Domains()
+	if len(domains) == 0 || snap.CheckFeature(cluster.FeatureDomainStatus) != nil {
+		return nil
+	}
+	spec, _, err := specs.Resolve(snap, spec, c.IDs())
+	if err != nil || !isRollback && !domaincheck.Changes(old.Spec, spec) { // the update reports the error
+		return nil
+	}
+	return siteprobe.Before(r.Context(), c.Dial, snap, domains)
+}
+
+func isPartOfRelease(r *http.Request) bool { return r.Header.Get(api.HeaderRelease) != "" }
+
 // probeStack responds with what visitors get at the domains of a stack.
 func probeStack(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
@@ -71,16 +99,16 @@ func probeStack(c Manager, w http.ResponseWriter, r *http.Request) error {
 		return apierror.NoHistory.Mark(apierror.Conflict("%v", err))
 	}
 	domains, answers := releases.Of(snap, r.PathValue("id"), time.Now()).Domains()
-	probe := domain.Probe{Domains: domains, Limit: tasktime.ResponseTimeout}
+	probe := domain.Probe{Domains: domains, Limit: siteprobe.QuickLimit}
 	if r.URL.Query().Get("slow") == "true" {
-		probe.Limit = tasktime.StallTimeout / 2
+		probe.Limit = outcome.ProbeTimeout
 	}
 	statuses, err := siteprobe.Send(r.Context(), c.Dial, snap, probe)
 	if err != nil {
 		return apierror.Unavailable("%v", err)
 	}
 	for i, status := range statuses {
-		answers[i].Status = status
+		answers[i] = domaincheck.WithStatus(answers[i], status)
 	}
 	return reply(w, http.StatusOK, answers)
 }

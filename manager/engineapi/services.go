@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/https/rules"
 	"github.com/miniswarm/miniswarm/internal/image/keptimages"
+	"github.com/miniswarm/miniswarm/internal/rollout/domaincheck"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
@@ -195,6 +196,7 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 			return err
 		}
 	}
+	before := statusesBeforeUpdate(c, r, spec, rollback == "previous")
 	_, err = c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 		svc, err := objects.Find[*cluster.Service](snap, cluster.KindService, r.PathValue("id"))
 		if err != nil {
@@ -263,6 +265,9 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 		ofChange = append(ofChange, volumeplace.Warnings(snap, svc, &next)...)
 		ofChange = append(ofChange, releases.Undone(snap, r.Header.Get(api.HeaderRelease), svc, next.Spec)...)
 		jobs.AfterUpdate(&next, svc)
+		if !isPartOfRelease(r) {
+			next.DomainCheck = domaincheck.Open(snap, svc, &next, before)
+		}
 		if svc.Version.Index != version { // Docker checks the version last, too
 			return nil, httpapi.ErrOutOfSequence
 		}

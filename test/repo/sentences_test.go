@@ -18,7 +18,7 @@ var sentenceReaders = map[string]string{
 	"internal/health/problems":         "NoSuitableNode Paused",
 	"internal/load/verdict":            "OverMemoryLimit",
 	"internal/rollout/errorrate":       "UpdateWaits",
-	"internal/rollout/outcome":         "NoDomainPort VolumeExcluded VolumeLost VolumeUndecided",
+	"internal/rollout/outcome":         "NoDomainPort NotReadyYet ReadyTimeout VolumeExcluded VolumeLost VolumeUndecided",
 	"internal/study/recording":         "Completed Paused RolledBack",
 	"internal/volume/volumeplace":      "VolumeLost VolumeMoving VolumeUndecided WaitsForVolume",
 	"orchestrator": "HostPort InProgress MaxReplicas NetworkFull NoAddress NoDataPlane NoDevices NoGPUs NoPrivileged " +

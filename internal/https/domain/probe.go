@@ -13,4 +13,6 @@ const ProbePath = "/probe-domains"
 type Probe struct {
 	Domains []cluster.Domain
 	Limit   time.Duration
+	// Exact asks for the statuses of package outcome. Leaders before 0.7 know only HTTP statuses.
+	Exact bool `json:",omitempty"`
 }

@@ -1,34 +1,43 @@
 package proxy
 
 import (
-	"cmp"
 	"context"
-	"net/http"
+	"net"
 	"net/netip"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/openfiles"
-	"github.com/miniswarm/miniswarm/internal/https/upstream"
+	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/probe"
 )
 
-// maxRedirects is how many redirects a probe follows.
-const maxRedirects = 10
+// ProbeDial connects to a replica. Nil stands for TCP.
+type ProbeDial = func(context.Context, netip.AddrPort) (net.Conn, error)
 
-// probeAgent is the User-Agent of probes.
-const probeAgent = "miniswarm-readiness"
-
-// Probe returns for each domain the status that a proxy with this table gives a visitor whom the rules let in, or 0 if
-// ctx ends first. The requests have a proxy of their own, so they are in no count and in no log.
-func Probe(ctx context.Context, t Table, domains []cluster.Domain) []int {
-	return probeAll(ctx, t, domains, openfiles.Own().Probes())
+// Probe returns for each domain what a visitor whom the rules let in gets through a proxy with this table. The requests
+// are in no count and in no log.
+func Probe(ctx context.Context, t Table, req domain.Probe, dial ProbeDial) []int {
+	statuses := probeAll(ctx, t, req.Domains, dial, openfiles.Own().Probes())
+	if !req.Exact {
+		for i, status := range statuses {
+			statuses[i] = outcome.AsHTTP(status)
+		}
+	}
+	return statuses
 }
 
-func probeAll(ctx context.Context, t Table, domains []cluster.Domain, atOnce int) []int {
+func probeAll(ctx context.Context, t Table, domains []cluster.Domain, dial ProbeDial, atOnce int) []int {
 	p := New(Options{})
+	if dial != nil {
+		p.dial = func(ctx context.Context, _, address string) (net.Conn, error) {
+			to, _ := netip.ParseAddrPort(address) // it was printed from one
+			return dial(ctx, to)
+		}
+	}
 	t.Sites = nil
 	_ = p.Apply(t) // only certificates can fail
 	ctx = context.WithValue(ctx, dialLimit{}, 2*p.limits.dial)
@@ -46,86 +55,32 @@ func probeAll(ctx context.Context, t Table, domains []cluster.Domain, atOnce int
 }
 
 // probe follows redirects only within the domain's service, so that it passes the rules of no other. s may be nil.
-func (s *host) probe(ctx context.Context, d cluster.Domain) (status int) {
+func (s *host) probe(ctx context.Context, d cluster.Domain) int {
 	first := s.route(cleanPath(d.Path))
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+d.Name+cmp.Or(d.Path, "/"), nil)
-	if err != nil || first == nil || first.path != d.Path { // a shorter path may be another service's
-		return http.StatusNotFound
+	if first == nil || first.path != d.Path { // a shorter path may be another service's
+		return outcome.NoConnection
 	}
-	r.Header = http.Header{"User-Agent": {probeAgent}, "Accept": {"text/html,*/*"}}
-	for range 1 + maxRedirects {
-		route := s.route(cleanPath(r.URL.Path))
-		if route == nil || route.service != first.service {
-			return status
-		}
-		var location string
-		status, location = route.probe(r)
-		r.URL, err = r.URL.Parse(location)
-		if status/100 != 3 || location == "" || err != nil || r.URL.Host != d.Name {
-			return status
-		}
+	if first.rules != nil && first.rules.Closed {
+		return outcome.Blocked
 	}
-	return http.StatusLoopDetected
+	return probe.Get(ctx, d, func(path string) []probe.Dial {
+		if r := s.route(cleanPath(path)); r != nil && r.service == first.service {
+			return r.probeTargets()
+		}
+		return nil
+	})
 }
 
-// probe tries the replicas until one answers.
-func (r *route) probe(in *http.Request) (status int, location string) {
-	origin := upstream.Origin{For: "127.0.0.1", Host: in.Host, Proto: "https"}
-	in.RequestURI = in.URL.RequestURI()
-	req, ok := upstream.Begin(noClient{}, in, upstream.Options{Origin: origin, Hold: defaultLimits.hold})
-	if !ok {
-		return http.StatusBadRequest, ""
-	}
-	defer req.End()
-	req.Last = true
-	for tried := map[*replica]bool{}; in.Context().Err() == nil; {
+// probeTargets returns a few replicas in the order in which a request would try them.
+func (r *route) probeTargets() (replicas []probe.Dial) {
+	const maxTries = 8
+	for tried := map[*replica]bool{}; len(tried) < maxTries; {
 		to := r.choose(netip.Addr{}, tried, time.Now())
-		if to == nil || r.rules != nil && r.rules.Closed {
-			return http.StatusServiceUnavailable, ""
+		if to == nil {
+			break
 		}
 		tried[to] = true
-		err := req.Send(in.Context(), to.backend)
-		if err == nil {
-			defer req.Drop()
-			status, h := req.Head()
-			return status, h.Get("Location")
-		}
-		if !upstream.Unsent(err) && servesGRPC(in.Context(), to.backend, origin) {
-			return http.StatusOK, ""
-		}
+		replicas = append(replicas, to.backend.Dial)
 	}
-	return 0, ""
+	return replicas
 }
-
-// servesGRPC reports whether a replica responds to a gRPC call. Most gRPC servers close an HTTP/1.1 connection. The
-// health service is optional and may need credentials, so every gRPC status but UNAVAILABLE counts.
-func servesGRPC(ctx context.Context, to *upstream.Backend, origin upstream.Origin) bool {
-	const emptyMessage, unavailable = "\x00\x00\x00\x00\x00", "14"
-	url := "https://" + origin.Host + "/grpc.health.v1.Health/Check"
-	call, err := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader(emptyMessage))
-	if err != nil {
-		return false
-	}
-	call.ProtoMajor, call.ProtoMinor = 2, 0
-	call.RequestURI = call.URL.RequestURI()
-	call.Header = http.Header{"User-Agent": {probeAgent}, "Content-Type": {"application/grpc"}, "Te": {"trailers"}}
-	req, ok := upstream.Begin(noClient{}, call, upstream.Options{Origin: origin})
-	if !ok {
-		return false
-	}
-	defer req.End()
-	if req.Send(ctx, to) != nil {
-		return false
-	}
-	defer req.Drop()
-	status, h := req.Head()
-	return status == http.StatusOK && strings.HasPrefix(h.Get("Content-Type"), "application/grpc") &&
-		h.Get("Grpc-Status") != unavailable
-}
-
-// noClient takes what would go to the client of a probe.
-type noClient struct{}
-
-func (noClient) Header() http.Header         { return http.Header{} }
-func (noClient) WriteHeader(int)             {}
-func (noClient) Write(p []byte) (int, error) { return len(p), nil }

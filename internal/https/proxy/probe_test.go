@@ -17,6 +17,8 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
 func TestProbesTakeTurns(t *testing.T) {
@@ -29,7 +31,7 @@ func TestProbesTakeTurns(t *testing.T) {
 		}
 		time.Sleep(10 * time.Millisecond)
 	})
-	got := probeAll(t.Context(), r.table(slow), slices.Repeat([]cluster.Domain{{Name: shop}}, 20), 2)
+	got := probeAll(t.Context(), r.table(slow), slices.Repeat([]cluster.Domain{{Name: shop}}, 20), nil, 2)
 	if !slices.Equal(got, slices.Repeat([]int{200}, 20)) {
 		t.Errorf("statuses: %v", got)
 	}
@@ -40,6 +42,9 @@ func TestProbeGetsWhatAVisitorWould(t *testing.T) {
 	app := r.replica("app", func(w http.ResponseWriter, req *http.Request) {
 		if to, ok := strings.CutPrefix(req.URL.Path, "/to"); ok {
 			http.Redirect(w, req, strings.Replace(to, "/away", "https://other.test", 1), http.StatusFound)
+		} else if req.URL.Path == "/session" && len(req.Cookies()) == 0 {
+			http.SetCookie(w, &http.Cookie{Name: "id", Value: "1", Secure: true})
+			http.Redirect(w, req, "http://"+shop+"/session", http.StatusFound)
 		} else if req.URL.Path == "/loop" {
 			http.Redirect(w, req, "/loop", http.StatusFound)
 		} else if status, err := strconv.Atoi(req.URL.Path[1:]); err == nil {
@@ -62,41 +67,43 @@ func TestProbeGetsWhatAVisitorWould(t *testing.T) {
 		"an error":                      {r.table(app), "/500", 500},
 		"behind a password":             {r.ruled(Rules{Logins: annsLogin}, app), "", 200},
 		"behind a list of clients":      {r.ruled(Rules{Allow: nobody}, app), "", 200},
-		"rules that cannot be read":     {r.ruled(Rules{Closed: true}, app), "", 503},
-		"no replica":                    {r.table(), "", 503},
+		"rules that cannot be read":     {r.ruled(Rules{Closed: true}, app), "", outcome.Blocked},
+		"no replica":                    {r.table(), "", outcome.NoConnection},
 		"one replica fails":             {r.table(r.raw("mute", ""), app), "", 200},
 		"a redirect to an error":        {r.table(app), "/to/500", 500},
 		"a redirect to another name":    {r.table(app), "/to/away/500", 302},
 		"a redirect to another service": {shared, "/to/admin", 302},
-		"redirects without end":         {r.table(app), "/loop", 508},
-		"no route":                      {Table{}, "", 404},
+		"redirects without end":         {r.table(app), "/loop", outcome.RedirectLoop},
+		"a redirect that sets a cookie": {r.table(app), "/session", 200},
+		"no route":                      {Table{}, "", outcome.NoConnection},
 	} {
 		if c.path != "" { // the service has that path, too
 			own := c.table.Routes[0]
 			own.Path = c.path
 			c.table.Routes = append(c.table.Routes, own)
 		}
-		if got := Probe(t.Context(), c.table, []cluster.Domain{{Name: shop, Path: c.path}}); got[0] != c.want {
-			t.Errorf("%s: got %d, want %d", name, got[0], c.want)
+		if got := exactProbe(t.Context(), c.table, cluster.Domain{Name: shop, Path: c.path}); got != c.want {
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
 		}
 	}
 
-	if got := Probe(t.Context(), r.table(foreign), []cluster.Domain{{Name: shop, Path: "/new"}}); got[0] != 404 {
-		t.Errorf("a path that the table lacks has the status %d", got[0])
+	if got := exactProbe(t.Context(), r.table(foreign), cluster.Domain{Name: shop, Path: "/new"}); got != outcome.NoConnection {
+		t.Errorf("a path that the table lacks has the status %d", got)
 	}
 
 	ctx, giveUp := context.WithCancel(t.Context())
 	hangs := r.replica("hangs", func(_ http.ResponseWriter, req *http.Request) { giveUp(); <-req.Context().Done() })
-	if got := Probe(ctx, r.table(hangs), []cluster.Domain{{Name: shop}}); got[0] != 0 {
-		t.Errorf("a replica that hangs has the status %d", got[0])
+	if got := exactProbe(ctx, r.table(hangs), cluster.Domain{Name: shop}); got != 0 {
+		t.Errorf("a replica that hangs has the status %d", got)
 	}
 }
 
 func TestProbeOfAServerThatSpeaksOnlyGRPC(t *testing.T) {
 	r := onLoopback(t)
-	probe := func(to Replica) int { return Probe(t.Context(), r.table(to), []cluster.Domain{{Name: shop}})[0] }
+	probe := func(to Replica) int { return exactProbe(t.Context(), r.table(to), cluster.Domain{Name: shop}) }
 	for code, want := range map[codes.Code]int{
-		codes.OK: 200, codes.Unimplemented: 200, codes.Unauthenticated: 200, codes.Unavailable: 503,
+		codes.OK: outcome.GRPC, codes.Unimplemented: outcome.GRPC, codes.Unauthenticated: outcome.GRPC,
+		codes.Unavailable: outcome.NoConnection,
 	} {
 		replica, ln := r.listen(code.String())
 		server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
@@ -111,7 +118,18 @@ func TestProbeOfAServerThatSpeaksOnlyGRPC(t *testing.T) {
 		}
 		server.Stop()
 	}
-	if got := probe(r.raw("mute", "")); got != 503 {
+	if got := probe(r.raw("mute", "")); got != outcome.NoConnection {
 		t.Errorf("a replica that closes all connections: got %d", got)
+	}
+}
+
+func exactProbe(ctx context.Context, t Table, d cluster.Domain) int {
+	return Probe(ctx, t, domain.Probe{Domains: []cluster.Domain{d}, Exact: true}, nil)[0]
+}
+
+func TestAnOlderLeaderGetsOnlyHTTPStatuses(t *testing.T) {
+	got := Probe(t.Context(), onLoopback(t).table(), domain.Probe{Domains: []cluster.Domain{{Name: shop}}}, nil)
+	if got[0] != http.StatusServiceUnavailable {
+		t.Errorf("a domain without replicas has the status %d", got[0])
 	}
 }

@@ -21,5 +21,5 @@ func (h *Host) ServeProbe(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), probe.Limit)
 	defer cancel()
-	_ = json.NewEncoder(w).Encode(proxy.Probe(ctx, *t.forProxies(), probe.Domains)) // the leader may have gone
+	_ = json.NewEncoder(w).Encode(proxy.Probe(ctx, *t.forProxies(), probe, nil)) // the leader may have gone
 }

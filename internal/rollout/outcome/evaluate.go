@@ -114,9 +114,9 @@ func (r Rollout) ownUpdate() swarm.UpdateStatus {
 	return *u
 }
 
-// rollbackReason adds the error rate, because no failed task shows that cause.
+// rollbackReason adds the error rate or a broken domain, because no failed task shows that cause.
 func rollbackReason(u *swarm.UpdateStatus) string {
-	if details := statuscode.UpdateIn(u); details.ErrorRate == cluster.ErrorRateWorse {
+	if details := statuscode.UpdateIn(u); details.ErrorRate == cluster.ErrorRateWorse || details.BrokeDomain {
 		return ErrRolledBack.Error() + " " + details.Why
 	}
 	return ErrRolledBack.Error()

@@ -1,26 +1,23 @@
 package outcome
 
 import (
+	"cmp"
 	"time"
-
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 )
 
-// A status is an HTTP status or one of these.
 const (
-	NoResponse = 0
-	// NotProbed means that no node could send the request.
-	NotProbed = -1
-)
-
-// A pure package does not import net/http.
-const (
-	statusBadRequest          = 400
-	statusUnauthorized        = 401
-	statusTooManyRequests     = 429
-	statusInternalServerError = 500
-	statusBadGateway          = 502
-	statusGatewayTimeout      = 504
+	// ProbeTimeout limits one request. A program's first response is often its slowest.
+	ProbeTimeout = 20 * time.Second
+	// BadResponseTimeout is how long a site may hang, and how long a starting replica may also return errors.
+	BadResponseTimeout = 40 * time.Second
+	// siteErrorTimeout is how long a site whose replicas are ready may return errors. Visitors get them meanwhile.
+	siteErrorTimeout = 10 * time.Second
+	// newSiteTimeout is how long a new site may be down before that causes a warning.
+	newSiteTimeout = 30 * time.Second
+	// unprobedTimeout is how long the check waits for a node that can probe.
+	unprobedTimeout = 30 * time.Second
+	// slowSiteTime is how long a slow site must pass probes. It needs fewer, because the deployment waits for them.
+	slowSiteTime = 5 * time.Second
 )
 
 const (
@@ -57,66 +54,69 @@ type SiteResult struct {
 
 // EvaluateSite returns the state of a site. Further probes do not change a decision.
 func EvaluateSite(s Site) SiteResult {
-	result := SiteResult{State: Progressing, Status: NotProbed}
-	var passed []Probe  // in a row
-	var heard time.Time // when a probe was last sent, or first tried
-	needed := passingProbes
-	for i, p := range s.Probes {
-		if i == 0 || p.Status != NotProbed {
-			heard = p.Time
-		}
-		var decided bool
-		switch {
-		case p.Status == NotProbed:
-			decided = p.Time.Sub(heard) >= min(s.Timeout, tasktime.StallTimeout)
-		case Worse(s.Baseline, p.Status), s.New && IsDown(p.Status):
-			result.Status = p.Status
-			result.Total++
-			result.Bad++
-			// Otherwise a site that fails most requests would have a lucky run in the end.
-			needed = min(needed+len(passed), 2*passingProbes)
-			passed = nil
-			decided = result.Total >= minProbes && p.Time.Sub(s.Probes[0].Time) >= s.grace(p.Status)
-		default:
-			result.Status = p.Status
-			result.Total++
-			passed = append(passed, p)
-			// A slow page needs fewer probes, because the deployment waits for them.
-			slow := len(passed) >= minProbes && p.Time.Sub(passed[0].Time) >= tasktime.DefaultMonitor
-			decided = len(passed) >= needed || slow || IsDown(s.Baseline)
-		}
-		if decided {
-			result.State = Succeeded
-			if len(passed) == 0 && !s.New && 2*result.Bad > result.Total {
-				result.State = Failed
+	run := siteRun{Site: s, result: SiteResult{State: Progressing, Status: NotProbed}, needed: passingProbes}
+	for _, p := range s.Probes {
+		if run.add(p) {
+			run.result.State = Succeeded
+			if !s.New && len(run.passed) == 0 && run.isMostlyBad() {
+				run.result.State = Failed
 			}
 			break
 		}
 	}
-	return result
+	return run.result
 }
 
-// grace returns how long a site may have a status that is worse than its baseline.
-func (s Site) grace(status int) time.Duration {
-	switch {
-	case s.New: // a new site often listens before its database is initialized
-		return min(s.Timeout, tasktime.StallTimeout)
-	case status == NoResponse, status >= statusBadGateway && status <= statusGatewayTimeout:
-		return s.Timeout // a proxy says that while the program behind it starts
+// siteRun sums up the probes of a site.
+type siteRun struct {
+	Site
+	result SiteResult
+	// passed has the latest good probes in a row, of which needed show that the site works.
+	passed []Probe
+	needed int
+	// badInARow counts the latest bad probes.
+	badInARow int
+	// heard is when a probe was last sent. errorsSince is when the errors began that are no slow start.
+	heard, errorsSince time.Time
+}
+
+// add reports whether a probe decides the result.
+func (r *siteRun) add(p Probe) (decided bool) {
+	began := r.Probes[0].Time
+	if p.Status == NotProbed {
+		return p.Time.Sub(cmp.Or(r.heard, began)) >= min(r.Timeout, unprobedTimeout)
 	}
-	return min(s.Timeout, tasktime.ErrorGrace)
+	r.heard, r.result.Status = p.Time, p.Status
+	r.result.Total++
+	if isBad := Worse(r.Baseline, p.Status) || r.New && IsDown(p.Status); !isBad {
+		r.passed, r.badInARow = append(r.passed, p), 0
+		isSlow := len(r.passed) >= minProbes && p.Time.Sub(r.passed[0].Time) >= slowSiteTime
+		return len(r.passed) >= r.needed || isSlow || IsDown(r.Baseline)
+	}
+	r.result.Bad++
+	r.badInARow++
+	// Otherwise a site that fails most requests would have a lucky run in the end.
+	r.needed, r.passed = min(r.needed+len(r.passed), 2*passingProbes), nil
+	if !MayBeStarting(p.Status) {
+		r.errorsSince = cmp.Or(r.errorsSince, p.Time)
+	}
+	switch age := p.Time.Sub(began); {
+	case r.result.Total < minProbes && age < ProbeTimeout:
+		return false
+	case age >= r.Timeout:
+		return true
+	case r.New: // it often listens before its database is initialized
+		return age >= newSiteTimeout
+	case MayBeStarting(p.Status): // but not if it mostly works, as with nginx's rate limit
+		return age >= BadResponseTimeout && !r.isMostlyBad()
+	case p.Status == NoResponse:
+		return p.Time.Sub(r.errorsSince) >= BadResponseTimeout-ProbeTimeout // the first one has taken the rest
+	}
+	return p.Time.Sub(r.errorsSince) >= siteErrorTimeout
 }
 
-// Worse reports whether visitors lose something if a domain's status changes. A login or an API has no page to lose.
-func Worse(before, now int) bool {
-	return !IsDown(before) && (IsDown(now) || before < statusBadRequest && IsBroken(now))
+// isMostlyBad also counts a site that has stopped responding. Few requests fit into the time if each one hangs.
+func (r *siteRun) isMostlyBad() bool {
+	keepsHanging := r.result.Status == NoResponse && r.badInARow > 1
+	return keepsHanging || 2*r.result.Bad > r.result.Total
 }
-
-// IsBroken reports whether a visitor would call a response broken. A login prompt or a rate limit is not.
-func IsBroken(status int) bool {
-	return IsDown(status) ||
-		status >= statusBadRequest && status != statusUnauthorized && status != statusTooManyRequests
-}
-
-// IsDown reports whether a response is missing or blames the server.
-func IsDown(status int) bool { return status <= NoResponse || status >= statusInternalServerError }

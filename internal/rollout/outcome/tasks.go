@@ -90,7 +90,10 @@ func Unreachable(t swarm.Task) bool {
 // waits for the health check of an image reports no process.
 func Held(t *swarm.Task) bool {
 	c := t.Status.ContainerStatus
-	return t.Status.State == swarm.TaskStateStarting && c != nil && c.PID != 0 && !HasHealthCheck(&t.Spec)
+	if t.Status.State != swarm.TaskStateStarting || c == nil || c.PID == 0 {
+		return false
+	}
+	return !HasHealthCheck(&t.Spec) || statuscode.First(t.Status.Err, statuscode.NotReadyYet, statuscode.ReadyTimeout) != nil
 }
 
 // Overdue reports whether a starting task has used up the retries of its health check, and is left running in case it

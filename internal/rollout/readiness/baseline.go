@@ -10,6 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
 // LabelExpose is a service label with the TCP ports of Compose's expose key, separated by commas.
@@ -19,8 +20,11 @@ const LabelExpose = "io.miniswarm.expose"
 type Baseline []cluster.BaselinePort
 
 // Expected returns what a task must do to meet the baseline. labels are those of its version of the service.
-func (b Baseline) Expected(t *cluster.Task, labels map[string]string) (expected []protocol.Expectation) {
-	served := servedTargets(t, domain.InLabels(labels))
+func (b Baseline) Expected(
+	snap *cluster.Snapshot, t *cluster.Task, labels map[string]string,
+) (expected []protocol.Expectation) {
+	domains := domain.InLabels(labels)
+	served := servedTargets(t, domains)
 	var moved []uint16 // ports that the program has been told to leave
 	for _, target := range served {
 		response := protocol.Closed
@@ -37,16 +41,23 @@ func (b Baseline) Expected(t *cluster.Task, labels map[string]string) (expected 
 			}
 		}
 		if response > protocol.Closed {
-			expected = append(expected, protocol.Expectation{Target: target, Response: response})
+			expected = append(expected, protocol.Expectation{
+				Target: target, Response: response,
+				Status: b.status(target.Domain, domains), Shared: isShared(snap, t.ServiceID, target.Domain),
+			})
 		}
+	}
+	if outcome.HasHealthCheck(&t.Spec) { // it says better than a list of ports what other services need
+		return expected
 	}
 	declared := exposeTargets(labels)
 	for _, p := range b {
-		// A domain's port 0 stands for the image's only port.
-		if p.Exposed && !slices.Contains(moved, p.Port) && !slices.Contains(moved, 0) {
-			expected = append(expected, protocol.Expectation{
-				Target: targetOf(p), Response: protocol.Listens, Exposed: !slices.Contains(declared, targetOf(p)),
-			})
+		hasMoved := slices.Contains(moved, p.Port) || slices.Contains(moved, 0) // 0 is the image's only port
+		ofImage := !slices.Contains(declared, targetOf(p))
+		isOverruled := ofImage && len(declared) > 0 // the user's list outranks the image's
+		if p.Exposed && !hasMoved && !isOverruled {
+			expected = append(expected,
+				protocol.Expectation{Target: targetOf(p), Response: protocol.Listens, Exposed: ofImage})
 		}
 	}
 	return expected

@@ -3,41 +3,48 @@ package readiness_test
 import (
 	"errors"
 	"fmt"
-	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 // replicas responds as does says for each task: "80" listens, "80e" is also in the image's EXPOSE, and "a.test:80!"
-// responds. The node of a "silent" task tells nothing, and that of a "terse" one nothing about EXPOSE.
+// responds, perhaps followed by the status.
+// The node of a "silent" task tells nothing, and that of a "terse" one nothing about EXPOSE.
 type replicas struct {
 	does  map[string]string
 	asked string
 }
 
-func (r *replicas) Responses(t *cluster.Task, at []protocol.Target) (responses []protocol.Response, err error) {
+func (r *replicas) Probe(t *cluster.Task, at []protocol.Expectation) (responses []protocol.Expectation, err error) {
 	r.asked += t.ID
 	if r.does[t.ID] == "silent" {
 		return nil, errors.New("silent")
 	}
 	words := strings.Fields(r.does[t.ID])
-	for _, target := range at {
-		response := protocol.Closed
-		if slices.Contains(words, name(target)) || slices.Contains(words, name(target)+"e") {
-			response = protocol.Listens
-		} else if slices.Contains(words, name(target)+"!") {
-			response = protocol.Answers
+	for _, e := range at {
+		for _, word := range words {
+			target, status, responds := strings.Cut(word, "!")
+			if target != name(e.Target) && target != name(e.Target)+"e" {
+				continue
+			}
+			if e.Response = protocol.Listens; responds {
+				e.Response = protocol.Answers
+				e.Status, _ = strconv.Atoi(status)
+			}
 		}
-		responses = append(responses, response)
+		responses = append(responses, e)
 	}
 	return responses, nil
 }
@@ -75,11 +82,12 @@ type scene struct {
 	running []*cluster.Task
 	others  []cluster.Object
 	stored  readiness.Baseline
+	digest  string
 }
 
 // expected observes the replicas as the leader does, and returns what the next task must do, as for [replicas].
 func (s *scene) expected(ask *replicas) string {
-	objects := append(s.others, readyNode(), s.svc, &cluster.Baseline{ID: s.svc.ID, Ports: s.stored})
+	objects := append(s.others, readyNode(), s.svc, &cluster.Baseline{ID: s.svc.ID, Ports: s.stored, Digest: s.digest})
 	for _, t := range s.running {
 		objects = append(objects, t)
 	}
@@ -92,13 +100,16 @@ func (s *scene) expected(ask *replicas) string {
 		observed, ok = readiness.Observe(snap, s.svc, nil, ask)
 	}
 	if ok {
-		baseline = observed
+		_, baseline = baseline.Update(observed, domain.Of(&s.svc.Spec))
 	}
 	delete(s.svc.Spec.Labels, settings.UpdateReadyTimeout.Label) // "off" is needed only once
 	r, _ := readiness.Of(snap, s.svc, s.next, baseline)
 	var words []string
 	for _, e := range r.Expected {
 		word := name(e.Target) + strings.Repeat("!", int(e.Response-protocol.Listens))
+		if e.Status != 0 {
+			word += fmt.Sprint("=", e.Status)
+		}
 		if e.Exposed {
 			word += "e"
 		}
@@ -132,6 +143,11 @@ func TestBaseline(t *testing.T) {
 	storedSite := func(s *scene) {
 		s.stored = readiness.Baseline{{Name: "a.test", Port: 80, Listens: true, Responds: true}}
 	}
+	page := func(s *scene) { storedSite(s); s.stored[0].Status = 200 }
+	lastGood := func(s *scene) { s.digest = readiness.Digest(&s.running[0].Spec) }
+	checked := func(s *scene) {
+		s.next.Spec.ContainerSpec.Healthcheck = &container.HealthConfig{Test: []string{"CMD", "true"}}
+	}
 	paused := func(s *scene) { s.svc.UpdateStatus.State = swarm.UpdateStatePaused }
 	rollback := func(s *scene) { s.svc.UpdateStatus.State = swarm.UpdateStateRollbackStarted }
 	noUpdate := func(s *scene) { s.svc.UpdateStatus = nil }
@@ -162,6 +178,16 @@ func TestBaseline(t *testing.T) {
 		{"another name", site, "b.test/x:81", works, "b.test/x:81!", nil},
 		{"a domain in place of a port", "80", site, "80 " + works, works, nil},
 
+		{"a page", site, site, works + "200", works + "=200", nil},
+		{"the best replica counts", site, site, works + "404|" + works + "200", works + "=200", nil},
+		{"a renamed page", site, "b.test:80", works + "200 b.test:80!400", "b.test:80!=200", nil},
+		{"one more domain", "80", site, "80 " + works + "200", works, nil},
+		{"maintenance excuses only errors", site, site, site, site + "=200", given{page}},
+		{"a page that something else has removed", site, site, works + "404", works + "=404", given{page}},
+		{"a broken version is no excuse", site, site, works + "404", works + "=200", given{page, late}},
+		{"a restart during maintenance", site, site, site, site + "=200", given{page, late, lastGood}},
+		{"a health check leaves published ports", "25 143", "25 143", "25 143 9000e", "25 143", given{checked}},
+		{"expose outranks the image", "", "expose=8000", "8000 9000e", "8000", nil},
 		{"a backend", "", "", "9000e 9001e", "9000e 9001e", nil},
 		{"a backend with expose", "expose=8000,8001", "expose=8000,8001", "8000", "8000", nil},
 		{"expose is dropped", "expose=8000", "", "8000", "", nil},

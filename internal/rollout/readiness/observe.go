@@ -1,6 +1,7 @@
 package readiness
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -8,6 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/members"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -18,8 +20,8 @@ const maxObserved = 3
 
 // Replicas asks the nodes of running tasks what these do.
 type Replicas interface {
-	// Responses returns a response for each target.
-	Responses(t *cluster.Task, at []protocol.Target) ([]protocol.Response, error)
+	// Probe returns the list with the task's responses, and with their statuses if its node reports those.
+	Probe(t *cluster.Task, at []protocol.Expectation) ([]protocol.Expectation, error)
 	// Exposed returns the ports of the image's EXPOSE on which the task listens.
 	Exposed(t *cluster.Task) ([]protocol.Expectation, error)
 }
@@ -28,10 +30,11 @@ type Replicas interface {
 // off. If next is a task of an update, they are of earlier versions.
 func Observable(snap *cluster.Snapshot, svc *cluster.Service, next *cluster.Task) (found []*cluster.Task) {
 	for t := range snap.TasksOfService(svc.ID) {
-		if !t.Running() || t.Status.Err != "" || next != nil && !isOutdated(t, svc) {
+		if !t.Running() || t.Status.Err != "" || next != nil && !IsOutdated(t, svc) {
 			continue
 		}
-		if statuscode.CauseOf(t) == cluster.CauseReadyTimeout && settings.ReadyTimeoutOf(svc.Spec.Labels) > 0 {
+		missed := statuscode.CauseOf(t) == cluster.CauseReadyTimeout && settings.ReadyTimeoutOf(svc.Spec.Labels) > 0
+		if missed && !isLastGood(snap, svc.ID, &t.Spec) { // the last good version may have restarted during an outage
 			continue
 		}
 		if n := snap.Node(t.NodeID); n != nil && n.Status.State == swarm.NodeStateReady && !n.NoDataPlane {
@@ -57,14 +60,18 @@ func Observe(snap *cluster.Snapshot, svc *cluster.Service, next *cluster.Task, a
 		if next != nil {
 			targets = distinct(slices.Concat(own, servedTargets(next, domain.Of(&svc.Spec))))
 		}
-		responses, err := ask.Responses(t, targets)
-		if err != nil || len(responses) != len(targets) {
+		responses, err := probeTargets(snap, t, targets, ask)
+		if err != nil {
 			continue
 		}
 		ok = ok || told || len(targets) > 0 // a node of 0.4 says nothing about exposed ports
-		for i, target := range targets {
-			if responses[i] > protocol.Closed || slices.Contains(own, target) {
-				b = b.with(target, responses[i])
+		for _, got := range responses {
+			isOwn := slices.Contains(own, got.Target)
+			if !isOwn {
+				got.Status = 0 // the old version knows nothing of a new domain
+			}
+			if isOwn || got.Response > protocol.Closed {
+				b = b.with(got)
 			}
 		}
 		if !slices.ContainsFunc(b, isDegraded) {
@@ -84,10 +91,29 @@ func Observe(snap *cluster.Snapshot, svc *cluster.Service, next *cluster.Task, a
 	return b, ok
 }
 
-func isDegraded(p cluster.BaselinePort) bool { return !p.Listens || p.Name != "" && !p.Responds }
+func probeTargets(
+	snap *cluster.Snapshot, t *cluster.Task, targets []protocol.Target, ask Replicas,
+) ([]protocol.Expectation, error) {
+	var list []protocol.Expectation
+	for _, target := range targets {
+		list = append(list, protocol.Expectation{Target: target, Shared: isShared(snap, t.ServiceID, target.Domain)})
+	}
+	responses, err := ask.Probe(t, list)
+	sameTarget := func(e protocol.Expectation, target protocol.Target) bool { return e.Target == target }
+	if err == nil && !slices.EqualFunc(responses, targets, sameTarget) {
+		err = errors.New("the node's response is incomplete")
+	}
+	return responses, err
+}
 
-// with returns the baseline with at least this response at the target.
-func (b Baseline) with(target protocol.Target, response protocol.Response) Baseline {
+func isDegraded(p cluster.BaselinePort) bool {
+	hasErrorPage := p.Status != 0 && outcome.IsBroken(p.Status)
+	return !p.Listens || hasErrorPage || p.Name != "" && !p.Responds
+}
+
+// with returns the baseline with at least this response.
+func (b Baseline) with(got protocol.Expectation) Baseline {
+	target, response := got.Target, got.Response
 	i := slices.IndexFunc(b, func(p cluster.BaselinePort) bool { return targetOf(p) == target })
 	if i < 0 {
 		i = len(b)
@@ -95,6 +121,9 @@ func (b Baseline) with(target protocol.Target, response protocol.Response) Basel
 	}
 	b[i].Listens = b[i].Listens || response >= protocol.Listens
 	b[i].Responds = b[i].Responds || response >= protocol.Answers
+	if !outcome.IsDown(got.Status) && !outcome.Worse(b[i].Status, got.Status) {
+		b[i].Status = got.Status
+	}
 	return b
 }
 
@@ -104,7 +133,7 @@ func observedDomains(svc *cluster.Service, t *cluster.Task) []cluster.Domain {
 	if settings.ReadyTimeoutOf(svc.Spec.Labels) == 0 {
 		return nil
 	}
-	if !isOutdated(t, svc) {
+	if !IsOutdated(t, svc) {
 		return domain.Of(&svc.Spec)
 	}
 	domains := domain.InLabels(t.ServiceAnnotations.Labels)
@@ -134,7 +163,7 @@ func commonExposed(
 		}
 	}
 	for _, t := range peers {
-		open, ok := openExposed(t, exposeTargets(svc.Spec.Labels), ask)
+		open, ok := openExposed(snap, t, exposeTargets(svc.Spec.Labels), ask)
 		if ok && common == nil && t.ServiceID == svc.ID {
 			common, told = open, true
 		} else if len(open) > 0 {
@@ -145,7 +174,9 @@ func commonExposed(
 }
 
 // openExposed returns the ports of EXPOSE and of declared on which a task listens, and false if its node does not tell.
-func openExposed(t *cluster.Task, declared []protocol.Target, ask Replicas) (open []uint16, ok bool) {
+func openExposed(
+	snap *cluster.Snapshot, t *cluster.Task, declared []protocol.Target, ask Replicas,
+) (open []uint16, ok bool) {
 	ofImage, err := ask.Exposed(t)
 	if err != nil {
 		return nil, false
@@ -154,12 +185,12 @@ func openExposed(t *cluster.Task, declared []protocol.Target, ask Replicas) (ope
 		open = append(open, e.Target.Port)
 	}
 	if len(declared) > 0 {
-		responses, err := ask.Responses(t, declared)
-		if err != nil || len(responses) != len(declared) {
+		responses, err := probeTargets(snap, t, declared, ask)
+		if err != nil {
 			return nil, false
 		}
-		for i, response := range responses {
-			if response > protocol.Closed {
+		for i, got := range responses {
+			if got.Response > protocol.Closed {
 				open = append(open, declared[i].Port)
 			}
 		}

@@ -1,11 +1,12 @@
-// Package readiness decides what a replica without a health check must do before it counts as running: what the last
-// good version did. It does no I/O.
+// Package readiness decides what a replica must do before it counts as running, besides passing its health check: what
+// the last good version did. It does no I/O.
 //
-//  1. The leader records that as the service's baseline ([Observe], manager/dispatcher/baselines.go): after a start, and
-//     again before an update stops a replica.
+//  1. The leader records that as the service's baseline ([Observe], manager/dispatcher/baselines.go). Before an update
+//     stops a replica, it looks again, and excuses what is broken already ([Baseline.Update]).
 //  2. It sends each new task its part of the baseline ([Of]).
 //  3. The agent keeps the task STARTING until its container meets it (agent/docker/readiness.go). In an update, the task
-//     fails at the ready timeout. Otherwise it runs after a minute at most, and its status names a closed port.
+//     fails at the ready timeout, or sooner if it keeps returning errors ([MayReject]). Otherwise it runs after a
+//     minute at most, and its status names a closed port.
 //  4. Meanwhile it gets traffic only if no other replica serves ([Unproven]). Then the timeout fails the update, but
 //     does not stop the task ([Spared]).
 package readiness
@@ -41,7 +42,7 @@ func Unproven(t *cluster.Task) bool { return outcome.Held(&t.Task) && t.Status.E
 // current is false for a task of an earlier version, which keeps the settings of that version.
 func Of(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, b Baseline) (r protocol.Readiness, current bool) {
 	labels := t.ServiceAnnotations.Labels
-	current = !isOutdated(t, svc)
+	current = !IsOutdated(t, svc)
 	if current {
 		labels = svc.Spec.Labels
 		r.Domains = domain.Of(&svc.Spec)
@@ -52,25 +53,54 @@ func Of(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, b Baselin
 	}
 	r.Domains = domain.InLabels(labels)
 	// A paused update may stay so for weeks. Once it has no old replica to protect, its tasks start like any others.
-	ofUpdate := current && (outcome.IsUpdating(svc.Service) || paused(svc) && runsOutdated(snap, svc))
+	ofUpdate := current && (outcome.IsUpdating(svc.Service) || IsPaused(svc) && runsOutdated(snap, svc))
 	r.Rollback = ofUpdate && goesBack(snap, svc, t)
 	r.Lenient = !ofUpdate || r.Rollback
 	if hasBaseline(t) {
-		r.Expected = b.Expected(t, labels)
+		r.Expected = b.Expected(snap, t, labels)
 		r.Pending = !r.Lenient && cluster.Before(t.Status.State, swarm.TaskStateReady)
 	}
 	return r, current
 }
 
-// hasBaseline reports whether a task is compared with a baseline: it has no health check, and clients can reach it.
+// hasBaseline reports whether a task is compared with a baseline: clients can reach it. With a health check,
+// only those from outside count.
 func hasBaseline(t *cluster.Task) bool {
-	return !outcome.HasHealthCheck(&t.Spec) && t.JobIteration == nil &&
-		(len(t.NetworksAttachments) > 0 || t.NeedsIngress() || t.Endpoint != nil && len(t.Endpoint.Spec.Ports) > 0)
+	isPublished := t.NeedsIngress() || t.Endpoint != nil && len(t.Endpoint.Spec.Ports) > 0
+	isUncheckedBackend := len(t.NetworksAttachments) > 0 && !outcome.HasHealthCheck(&t.Spec)
+	return t.JobIteration == nil && (isPublished || isUncheckedBackend)
+}
+
+// ReconnectTime is how long a program may go on returning errors after their cause has ended.
+const ReconnectTime = 25 * time.Second
+
+// MayReject reports whether a replica that keeps returning errors may fail before the ready timeout. It may not if the
+// user has said how long a start takes, or if another service of the stack may be the cause.
+func MayReject(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) bool {
+	return svc.Spec.Labels[settings.UpdateReadyTimeout.Label] == "" &&
+		now.Sub(outcome.DependenciesStarted(snap, svc, now)) >= ReconnectTime
+}
+
+// HasRecovered reports whether the late replica that has paused an update has become ready, and no old one is left.
+func HasRecovered(snap *cluster.Snapshot, svc *cluster.Service) bool {
+	if !IsPaused(svc) {
+		return false
+	}
+	late := snap.Task(statuscode.UpdateOf(svc).FailedTask)
+	if late == nil || !late.Running() || late.Status.Err != "" || statuscode.CauseOf(late) == cluster.CauseReadyTimeout {
+		return false
+	}
+	for t := range snap.TasksOfService(svc.ID) {
+		if t.Wanted() && (IsOutdated(t, svc) || !t.Running()) {
+			return false
+		}
+	}
+	return true
 }
 
 // Settled returns an [Observable] replica of a service that needs a baseline and has no unfinished update, or nil.
 func Settled(snap *cluster.Snapshot, svc *cluster.Service) *cluster.Task {
-	if outcome.IsUpdating(svc.Service) || paused(svc) || svc.JobStatus != nil {
+	if outcome.IsUpdating(svc.Service) || IsPaused(svc) || svc.DomainCheck != nil || svc.JobStatus != nil {
 		return nil
 	}
 	if replicas := Observable(snap, svc, nil); len(replicas) > 0 && hasBaseline(replicas[0]) {
@@ -133,7 +163,7 @@ func FailedAlone(snap *cluster.Snapshot, svc *cluster.Service) bool {
 		return false
 	}
 	for t := range snap.TasksOfService(svc.ID) {
-		if !isOutdated(t, svc) && statuscode.CauseOf(t) == cluster.CauseReadyTimeout {
+		if !IsOutdated(t, svc) && statuscode.CauseOf(t) == cluster.CauseReadyTimeout {
 			return true
 		}
 	}
@@ -143,21 +173,23 @@ func FailedAlone(snap *cluster.Snapshot, svc *cluster.Service) bool {
 // runsOutdated reports whether a replica of an earlier version runs.
 func runsOutdated(snap *cluster.Snapshot, svc *cluster.Service) bool {
 	for t := range snap.TasksOfService(svc.ID) {
-		if t.Running() && isOutdated(t, svc) {
+		if t.Running() && IsOutdated(t, svc) {
 			return true
 		}
 	}
 	return false
 }
 
-func isOutdated(t *cluster.Task, svc *cluster.Service) (different bool) {
+// IsOutdated reports whether a task runs another version than its service. A new placement is no new version.
+func IsOutdated(t *cluster.Task, svc *cluster.Service) (different bool) {
 	if t.SpecVersion != svc.SpecVersion {
 		different, _ = t.Differs(svc)
 	}
 	return different
 }
 
-func paused(svc *cluster.Service) bool {
+// IsPaused reports whether an update or a rollback of the service is paused.
+func IsPaused(svc *cluster.Service) bool {
 	u := svc.UpdateStatus
 	return u != nil && (u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused)
 }

@@ -71,7 +71,7 @@ func TestOnlyUpdatesCompare(t *testing.T) {
 		{"a completed one", func(s *cluster.Service) { s.UpdateStatus.State = swarm.UpdateStateCompleted }, false, five},
 		{"none", func(s *cluster.Service) { s.UpdateStatus = nil }, false, five},
 		{"no port", func(s *cluster.Service) { s.Spec.EndpointSpec.Ports = nil }, false, five},
-		{"a health check", check("CMD"), false, five},
+		{"a health check", check("CMD"), true, five},
 		{"one that is off", check("NONE"), true, five},
 		{"more time", setting("10 M"), true, 10 * time.Minute},
 		{"off", setting("Off"), false, 0},

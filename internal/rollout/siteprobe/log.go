@@ -8,66 +8,100 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/rollout/domaincheck"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
-	"github.com/miniswarm/miniswarm/internal/stack/releases"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 )
 
-// Log keeps the probes of releases in memory. The zero value is ready, and it is safe for concurrent use.
+const (
+	// recheckInterval is the time between two probes of a site that has failed its check.
+	recheckInterval = 10 * time.Second
+	// recoveryProbes is how many probes in a row such a site must pass. It gets so many tries that fewer would be luck.
+	recoveryProbes = 16
+	// maxIdle is how long probes are kept that nobody polls. They are out of date if this manager leads again.
+	maxIdle = time.Minute
+)
+
+// Log keeps the probes of checks in memory. The zero value is ready, and it is safe for concurrent use.
 type Log struct {
-	mu       sync.Mutex
-	releases map[string]entry // by release ID
+	mu     sync.Mutex
+	checks map[string]entry
 }
 
 type entry struct {
-	probes map[string][]outcome.Probe // by URL; immutable
-	used   time.Time
+	probes       domaincheck.Probes // immutable
+	used, probed time.Time
+	// recovered counts the good probes in a row after a failure.
+	recovered int
 }
 
-// Advance sets the stack's probes, and sends those that its outcome needs now. It returns as soon as one finds a site
-// broken, so the caller's polling sets the pace of requests that fail.
-func (l *Log) Advance(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, stack *releases.Stack) {
-	id := stack.NewestID()
-	stack.Probes = l.load(id)
-	for passing := true; passing; {
-		result := stack.Outcome(false)
-		if result.ServiceID != "" {
-			stack.Probes = nil // the site gets its time once the services are ready
+// Evaluate returns the state of a check with these probes.
+type Evaluate func(domaincheck.Probes) api.ReleaseOutcome
+
+// Advance sends the probes that a check needs now, and returns its state. It returns as soon as a probe finds a site
+// broken, so the caller's polling sets the pace of requests that fail. A failed check begins anew once its sites work.
+func (l *Log) Advance(
+	ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, id string, evaluate Evaluate,
+) api.ReleaseOutcome {
+	e := l.load(id)
+	result := evaluate(e.probes)
+	if result.ServiceID != "" {
+		e = entry{} // the site gets its time once the services are ready
+	}
+	if len(result.Broken) > 0 && (e.recovered > 0 || time.Since(e.probed) >= recheckInterval) {
+		_, passed := probeOpen(ctx, dial, snap, result.Open, nil)
+		e.probed = time.Now()
+		e.recovered++
+		if !passed {
+			e.recovered = 0
+		} else if e.recovered >= recoveryProbes {
+			e, result = entry{}, evaluate(nil)
 		}
-		if len(result.Open) == 0 {
-			break
-		}
-		statuses, _ := Send(ctx, dial, snap, domain.Probe{Domains: result.Open, Limit: tasktime.StallTimeout / 2})
+	}
+	for passed := true; passed && len(result.Broken) == 0 && len(result.Open) > 0; {
+		e.probes, passed = probeOpen(ctx, dial, snap, result.Open, e.probes)
 		if ctx.Err() != nil {
-			return
+			return result
 		}
-		probes := make(map[string][]outcome.Probe)
-		maps.Copy(probes, stack.Probes)
-		for i, d := range result.Open {
-			probes[d.URL()] = append(slices.Clip(probes[d.URL()]), outcome.Probe{Time: time.Now(), Status: statuses[i]})
-			passing = passing && !outcome.IsDown(statuses[i]) && !outcome.Worse(stack.Expected(d), statuses[i])
-		}
-		stack.Probes = probes
+		e.probed, result = time.Now(), evaluate(e.probes)
 	}
-	l.store(id, stack.Probes)
+	l.store(id, e)
+	return result
 }
 
-// load returns the probes of a release, and forgets those that nobody polls. They would be out of date if this manager
-// became the leader again.
-func (l *Log) load(id string) map[string][]outcome.Probe {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	maps.DeleteFunc(l.releases, func(_ string, e entry) bool { return time.Since(e.used) > tasktime.SlowStart })
-	return l.releases[id].probes
+// probeOpen returns the earlier probes with one more for each domain, and whether all of those have passed.
+func probeOpen(
+	ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, open []api.OpenDomain, earlier domaincheck.Probes,
+) (probes domaincheck.Probes, passed bool) {
+	request := domain.Probe{Limit: outcome.ProbeTimeout}
+	for _, d := range open {
+		request.Domains = append(request.Domains, d.Domain)
+	}
+	statuses, _ := Send(ctx, dial, snap, request) // they show an error too
+	probes, passed = make(domaincheck.Probes), true
+	maps.Copy(probes, earlier)
+	for i, d := range open {
+		probes[d.URL()] = append(slices.Clip(probes[d.URL()]), outcome.Probe{Time: time.Now(), Status: statuses[i]})
+		passed = passed && !outcome.IsDown(statuses[i]) && !outcome.Worse(d.Expected, statuses[i])
+	}
+	return probes, passed
 }
 
-func (l *Log) store(id string, probes map[string][]outcome.Probe) {
+func (l *Log) load(id string) entry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.releases == nil {
-		l.releases = make(map[string]entry)
+	maps.DeleteFunc(l.checks, func(_ string, e entry) bool { return time.Since(e.used) > maxIdle })
+	return l.checks[id]
+}
+
+func (l *Log) store(id string, e entry) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.checks == nil {
+		l.checks = make(map[string]entry)
 	}
-	l.releases[id] = entry{probes, time.Now()}
+	e.used = time.Now()
+	l.checks[id] = e
 }

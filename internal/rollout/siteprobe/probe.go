@@ -1,4 +1,4 @@
-// Package siteprobe finds out what visitors get at the domains of a stack. Package releases evaluates the results.
+// Package siteprobe finds out what visitors get at the domains of a stack. Package domaincheck evaluates the results.
 package siteprobe
 
 import (
@@ -14,10 +14,16 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
+)
+
+const (
+	// QuickLimit limits a probe for which a command waits before it has changed anything.
+	QuickLimit = 5 * time.Second
+	// nodeTimeout is how much longer than its probes a node may take.
+	nodeTimeout = 5 * time.Second
 )
 
 // Send has a node's proxy request each domain once. After an error, all statuses are [outcome.NotProbed].
@@ -33,8 +39,9 @@ func Send(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, probe
 	if len(nodes) == 0 {
 		return notProbed, errors.New("no node with a proxy is ready")
 	}
-	ctx, cancel := context.WithTimeout(ctx, probe.Limit+tasktime.ResponseTimeout)
+	ctx, cancel := context.WithTimeout(ctx, probe.Limit+nodeTimeout)
 	defer cancel()
+	probe.Exact = true
 	n := nodes[rand.IntN(len(nodes))] // so that the trouble of one node decides nothing
 	statuses, err := nodecall.Ask[[]int](ctx, dial, n.ID, http.MethodPost, domain.ProbePath, probe)
 	if err == nil && len(statuses) != len(probe.Domains) {
@@ -46,8 +53,8 @@ func Send(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, probe
 	return statuses, nil
 }
 
-// Before returns the status of each domain by URL, for a release that is about to begin. Two of three probes decide, so
-// that one lost or lucky response does not. A slow site gets fewer: the release may be its repair.
+// Before returns the status of each domain by URL, for a change that is about to begin. Two of three probes decide, so
+// that one lost or lucky response does not. A site that hangs gets only two, because the change may be its repair.
 func Before(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, domains []cluster.Domain) map[string]int {
 	const tries = 3
 	before, began := make(map[string]int), time.Now()
@@ -55,7 +62,8 @@ func Before(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, dom
 		before[d.URL()] = outcome.NotProbed
 	}
 	for try := 1; try <= tries; try++ {
-		statuses, err := Send(ctx, dial, snap, domain.Probe{Domains: domains, Limit: tasktime.ResponseTimeout})
+		limit := time.Duration(min(try, 2)) * QuickLimit // an idle program may be slow to wake up
+		statuses, err := Send(ctx, dial, snap, domain.Probe{Domains: domains, Limit: limit})
 		if err != nil {
 			continue
 		}
@@ -69,7 +77,7 @@ func Before(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, dom
 				before[d.URL()] = statuses[i]
 			}
 		}
-		if time.Since(began) >= tasktime.ResponseTimeout {
+		if time.Since(began) >= 2*QuickLimit {
 			break
 		}
 		domains = open

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net"
 	"net/http"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -61,15 +62,16 @@ func TestStatusBeforeARelease(t *testing.T) {
 		gets []int
 		want int
 	}{
-		"a page":                         {[]int{200}, 200},
-		"broken":                         {[]int{500}, 500},
-		"the first request fails":        {[]int{502, 200}, 200},
-		"the second request fails":       {[]int{200, 502, 200}, 200},
-		"only the first request works":   {[]int{200, 500}, 500},
-		"only the third request works":   {[]int{500, 500, 200}, 500},
-		"a site that hangs gets one try": {[]int{outcome.NoResponse, 200}, outcome.NoResponse},
-		"one node fails":                 {[]int{outcome.NotProbed, 200}, 200},
-		"all nodes fail":                 {[]int{outcome.NotProbed}, outcome.NotProbed},
+		"a page":                           {[]int{200}, 200},
+		"broken":                           {[]int{500}, 500},
+		"the first request fails":          {[]int{502, 200}, 200},
+		"the second request fails":         {[]int{200, 502, 200}, 200},
+		"only the first request works":     {[]int{200, 500}, 500},
+		"only the third request works":     {[]int{500, 500, 200}, 500},
+		"an idle site wakes up":            {[]int{outcome.NoResponse, 200}, 200},
+		"a site that hangs gets two tries": {[]int{outcome.NoResponse, outcome.NoResponse, 200}, outcome.NoResponse},
+		"one node fails":                   {[]int{outcome.NotProbed, 200}, 200},
+		"all nodes fail":                   {[]int{outcome.NotProbed}, outcome.NotProbed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -105,7 +107,7 @@ func TestPollsUntilTheOutcome(t *testing.T) {
 						c.event(&log)
 					}
 					stack := releases.Of(snap, "shop", time.Now())
-					log.Advance(t.Context(), dial, snap, stack)
+					log.Advance(t.Context(), dial, snap, "r", stack.WithProbes)
 					got = stack.Outcome(false).State
 					time.Sleep(time.Second)
 				}
@@ -113,6 +115,26 @@ func TestPollsUntilTheOutcome(t *testing.T) {
 					t.Errorf("%s after %d polls, want %s after %d", got, polls, c.want, c.polls)
 				}
 			})
+		})
+	}
+}
+
+func TestAFailedCheckRecovers(t *testing.T) {
+	outage := slices.Repeat([]int{500}, 20)
+	luckyRuns := slices.Repeat(append(slices.Repeat([]int{200}, 8), 500), 100)
+	for want, later := range map[cluster.ReleaseState][]int{cluster.ReleaseSucceeded: {200}, cluster.ReleaseFailed: luckyRuns} {
+		synctest.Test(t, func(t *testing.T) {
+			var log Log
+			var states []cluster.ReleaseState
+			snap, dial := shop(), nodeThatGets(t, slices.Concat(outage, later)...)
+			for range 300 {
+				stack := releases.Of(snap, "shop", time.Now())
+				states = append(states, log.Advance(t.Context(), dial, snap, "r", stack.WithProbes).State)
+				time.Sleep(time.Second)
+			}
+			if states[60] != cluster.ReleaseFailed || states[299] != want {
+				t.Errorf("the states were %v, want a failure and then %s", slices.Compact(states), want)
+			}
 		})
 	}
 }

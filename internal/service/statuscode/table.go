@@ -55,8 +55,9 @@ var (
 	TooOld      = code("miniswarm is too old on %s", `miniswarm is too old on `)
 )
 
-// Errors of starting tasks that wait for their health check. HealthOverdue fails an update.
+// Errors of starting tasks that wait for their health check or the baseline. HealthOverdue fails an update.
 var (
+	NotReadyYet   = code("not ready yet: %s", `^not ready yet: `)
 	NotHealthyYet = code("not healthy yet: %s", `^not healthy yet: `)
 	HealthOverdue = code("not healthy in time: %s", `^not healthy in time: `)
 )
@@ -87,10 +88,11 @@ var (
 		`members of a replicated store take turns, and (\S+) is first`)
 	MemberFailed = code("because the update of %s failed; this member of the same store keeps running unchanged",
 		`because the update of (\S+) failed; this member`)
-	Paused     = code("%s paused", `^(?:update|rollback) paused`)
-	Completed  = code("%s completed", `^(?:update|rollback) completed`)
-	RolledBack = code("update rolled back", `^update rolled back`)
-	TaskFailed = code("due to failure or early termination of task %s", `failure or early termination of task (\w+)`)
+	Paused      = code("%s paused", `^(?:update|rollback) paused`)
+	Completed   = code("%s completed", `^(?:update|rollback) completed`)
+	RolledBack  = code("update rolled back", `^update rolled back`)
+	BrokeDomain = code("because it has broken a domain: %s", `because it has broken a domain: `)
+	TaskFailed  = code("due to failure or early termination of task %s", `failure or early termination of task (\w+)`)
 )
 
 // Parts of the messages of updates with a greatest error rate. AnswersWorse is why one has failed. The others are notes

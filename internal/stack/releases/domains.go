@@ -1,74 +1,69 @@
 package releases
 
 import (
-	"fmt"
+	"cmp"
 	"maps"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
-	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
+	"github.com/miniswarm/miniswarm/internal/rollout/domaincheck"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
-	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 // brokenDomain begins the stored reason of a release, also from a command of 0.5. It serves as a code and must stay.
 const brokenDomain = "the release has broken a domain: "
+
+// failureActionWindow is how long after a release's failure a broken domain still causes a failure action. Later, the
+// cause is probably another one.
+const failureActionWindow = time.Hour
 
 // BrokeDomain reports whether a release has failed because of a domain, although its services were ready.
 func BrokeDomain(r *cluster.Release) bool {
 	return r.State == cluster.ReleaseFailed && strings.HasPrefix(r.Reason, brokenDomain)
 }
 
-// Domains returns the domains by which a release is evaluated, and their responses without a status. A service has none
-// if its checks are off, or if it is to have no replica.
-func (s *Stack) Domains() (domains []cluster.Domain, answers []api.DomainAnswer) {
-	expected := s.inherited()
+func (s *Stack) domainCheck(expected map[string]int) domaincheck.Check {
+	return domaincheck.Check{Snapshot: s.snap, Services: s.services, Expected: expected}
+}
+
+// Domains returns the domains by which a release is evaluated, and their descriptions without a status.
+func (s *Stack) Domains() ([]cluster.Domain, []api.DomainAnswer) {
+	return s.domainCheck(cmp.Or(s.newest(), &cluster.Release{}).Expected).Domains()
+}
+
+// owed returns the statuses that earlier changes have not been seen to match.
+func (s *Stack) owed() map[string]int {
+	owed := make(map[string]int)
+	if len(s.history) > 0 && len(s.stored) > 0 {
+		last := s.stored[len(s.stored)-1]
+		servicesWatch := last.State == cluster.ReleaseFailed && s.snap.CheckFeature(cluster.FeatureDomainStatus) == nil
+		if !servicesWatch || BrokeDomain(last) && s.RunsNewest() {
+			maps.Copy(owed, last.Expected)
+		}
+	}
 	for _, svc := range s.services {
-		timeout := tasktime.SlowStart // shorter than for a new replica, because visitors get the errors meanwhile
-		if svc.Spec.Labels[settings.UpdateReadyTimeout.Label] != "" {
-			timeout = settings.ReadyTimeoutOf(svc.Spec.Labels)
-		}
-		if timeout == 0 || svc.Spec.Mode.Replicated != nil && settings.Replicas(&svc.Spec) == 0 {
-			continue
-		}
-		for _, d := range domain.Of(&svc.Spec) {
-			domains = append(domains, d)
-			answers = append(answers, api.DomainAnswer{
-				URL: d.URL(), Service: svc.Spec.Name, Expected: max(0, expected[d.URL()]), Patience: timeout,
-				Guarded: cluster.HasGuardedDomain(svc.Spec.Labels),
-			})
+		for url, status := range cmp.Or(svc.DomainCheck, &cluster.DomainCheck{}).Expected {
+			if !outcome.Worse(owed[url], status) {
+				owed[url] = status
+			}
 		}
 	}
-	return domains, answers
+	return owed
 }
 
-// Expected returns the status that the newest release must match at a domain, 0 for none.
-func (s *Stack) Expected(d cluster.Domain) int { return s.inherited()[d.URL()] }
-
-// inherited returns the statuses of the last good release, nil if the newest release is good.
-func (s *Stack) inherited() map[string]int {
-	if last := s.newest(); last != nil {
-		return last.Expected
-	}
-	return nil
-}
-
-// expected returns [cluster.Release.Expected] for a release that begins. If the newest release is good, a broken domain
-// has another cause, and nothing is expected of it.
+// expected returns [cluster.Release.Expected] for a release that begins. before is nil if it undoes the newest one.
 func (s *Stack) expected(before map[string]int) map[string]int {
-	expected := make(map[string]int)
-	maps.Copy(expected, s.inherited())
-	for url, status := range before {
-		if !outcome.Worse(expected[url], status) {
-			expected[url] = status
-		}
-	}
-	if len(expected) == 0 || s.snap.CheckFeature(cluster.FeatureDomainCheck) != nil {
+	if s.snap.CheckFeature(cluster.FeatureDomainCheck) != nil {
 		return nil
 	}
-	return expected
+	if last := s.newest(); before == nil && last != nil {
+		before = last.Expected
+	}
+	return domaincheck.Expect(s.domainCheck(s.owed()), before)
 }
 
 // ofOwnDomains returns those of a client's statuses that are about the stack's domains.
@@ -83,18 +78,17 @@ func (s *Stack) ofOwnDomains(statuses map[string]int) map[string]int {
 	return own
 }
 
-// stillBroken describes a domain that has not recovered from a failed release by [Stack.Before]. unchecked is set if
-// such a domain was not probed.
-func (s *Stack) stillBroken() (description string, unchecked bool) {
-	_, answers := s.Domains()
+// stillBroken describes a domain that is worse than a release expects, by [Stack.Before]. unchecked is set if a domain
+// was not probed.
+func (s *Stack) stillBroken(r *cluster.Release) (description string, unchecked bool) {
+	_, answers := s.domainCheck(r.Expected).Domains()
 	for _, a := range answers {
 		switch status, tried := s.Before[a.URL]; {
 		case !outcome.Worse(a.Expected, status):
 		case !tried, status == outcome.NotProbed:
 			unchecked = true
 		default:
-			a.Status = status
-			return a.Comparison(), false
+			return domaincheck.WithStatus(a, status).Comparison(), false
 		}
 	}
 	return "", unchecked
@@ -102,45 +96,37 @@ func (s *Stack) stillBroken() (description string, unchecked bool) {
 
 // sitesOutcome returns the state of the newest release, whose services are ready.
 func (s *Stack) sitesOutcome(r *cluster.Release) api.ReleaseOutcome {
-	total := api.ReleaseOutcome{State: cluster.ReleaseSucceeded}
-	domains, answers := s.Domains()
-	if err := s.snap.CheckFeature(cluster.FeatureDomainCheck); err != nil && len(domains) > 0 {
-		total.Warnings = []string{"the domains went unchecked: " + err.Error()}
-		return total
-	}
-	var failures, waits []string
-	for i, a := range answers {
-		baseline, known := r.Expected[a.URL]
-		site := outcome.EvaluateSite(
-			outcome.Site{Baseline: baseline, New: !known, Timeout: a.Patience, Probes: s.Probes[a.URL]})
-		a.Status = site.Status
-		share := ""
-		if site.Bad < site.Total {
-			share = fmt.Sprintf(" (%d of %d probes failed)", site.Bad, site.Total)
-		}
-		switch {
-		case site.State == outcome.Failed:
-			failures = append(failures, a.Comparison()+share)
-			total.Broken = append(total.Broken, a)
-		case site.State == outcome.Progressing:
-			total.Open = append(total.Open, domains[i])
-			if site.Bad > 1 && outcome.IsBroken(site.Status) {
-				waits = append(waits, a.String())
-			}
-		case site.Total == 0, baseline == outcome.NotProbed && outcome.IsBroken(site.Status):
-			total.Unchecked = true
-			total.Warnings = append(total.Warnings, a.URL+" went unchecked: no node could probe it before and after")
-		case outcome.Worse(baseline, site.Status):
-			total.Warnings = append(total.Warnings, a.Comparison()+share)
-		case outcome.IsDown(site.Status):
-			total.Warnings = append(total.Warnings, a.String()+", and showed no page before either")
+	result := s.domainCheck(r.Expected).Evaluate(s.Probes)
+	if err := s.snap.CheckFeature(cluster.FeatureDomainCheck); err != nil && len(result.Open) > 0 {
+		return api.ReleaseOutcome{
+			State: cluster.ReleaseSucceeded, Warnings: []string{"the domains went unchecked: " + err.Error()},
 		}
 	}
-	if len(failures) > 0 {
-		total.State, total.Open = cluster.ReleaseFailed, nil
-		total.Reason = brokenDomain + strings.Join(failures, "; ")
-	} else if len(total.Open) > 0 {
-		total.State, total.Reason = cluster.ReleaseRollingOut, strings.Join(waits, ", ")
+	if result.State == cluster.ReleaseFailed {
+		result.Reason = brokenDomain + result.Reason
 	}
-	return total
+	return result
+}
+
+// passFailureOn gives the services the failure of r, which is not in the history yet. If it has broken a domain, those
+// that it has changed take their failure action. In any case they watch the domains until these work.
+func (s *Stack) passFailureOn(r *cluster.Release) {
+	domains, _ := s.Domains()
+	if r.State != cluster.ReleaseFailed || len(domains) == 0 || s.snap.CheckFeature(cluster.FeatureDomainStatus) != nil {
+		return
+	}
+	good := cmp.Or(lastSuccess(s.history), &cluster.Release{})
+	// A rollback that fails must not bring back what it was to undo.
+	acts := BrokeDomain(r) && r.Restores == 0 && wallclock.Age(r.UpdatedAt, s.now) < failureActionWindow
+	for _, svc := range s.services {
+		was := specNamed(good.Services, svc.Spec.Name)
+		isChanged := was != nil && domaincheck.Changes(*was, svc.Spec) && !slices.Contains(r.Once, svc.Spec.Name)
+		if !isChanged && !cluster.HasDomain(svc.Spec.Labels) {
+			continue
+		}
+		if isChanged && acts && !s.isStep(svc) {
+			svc = domaincheck.Fail(s.snap, svc, strings.TrimPrefix(r.Reason, brokenDomain))
+		}
+		s.changes = append(s.changes, cluster.UpdateOf(domaincheck.WatchForRecovery(svc, r.Expected)))
+	}
 }

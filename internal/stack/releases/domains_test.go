@@ -149,6 +149,51 @@ func TestReleasesAreComparedWithTheLastGoodOne(t *testing.T) {
 	}
 }
 
+func TestABrokenDomainCausesTheFailureAction(t *testing.T) {
+	for name, command := range map[string]func(*shop, string){
+		"waits":    func(s *shop, id string) { s.poll(id, 120) },
+		"detaches": func(s *shop, id string) { s.report(id, cluster.ReleaseInterrupted, true) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShop(t)
+			s.deploy(service("web", "app:0", withDomain, goesBack), php("app:1"))
+			s.deploy(service("web", "app:1", withDomain, goesBack))
+			command(s, s.start(service("php", "gives404", goesBack)))
+			s.pass(120)
+			s.expectRunning("php app:1", "web app:1")
+			s.expectHistory("1 succeeded", "2 succeeded", "3 failed")
+		})
+	}
+}
+
+func TestAReleaseRecoversWithItsDomain(t *testing.T) {
+	s := newSite(t)
+	s.await(php("gives500"))
+	if s.pass(60); s.service("php").UpdateStatus.State != swarm.UpdateStatePaused {
+		t.Errorf("after the failure: %+v", s.service("php").UpdateStatus)
+	}
+	s.outage = 200
+	s.pass(120)
+	s.expectHistory("1 succeeded", "2 succeeded () php: image gives500 | the release has broken a domain")
+	if php := s.service("php"); php.UpdateStatus.State != swarm.UpdateStateCompleted || php.DomainCheck != nil {
+		t.Errorf("after the recovery: %+v, %+v", php.UpdateStatus, php.DomainCheck)
+	}
+}
+
+func TestOnlyAFailureThatBrokeTheSiteIsInherited(t *testing.T) {
+	for status, want := range map[int]cluster.ReleaseState{200: cluster.ReleaseSucceeded, 502: cluster.ReleaseFailed} {
+		s := newSite(t)
+		id := s.start(php("bad"))
+		s.outage = status
+		s.poll(id, 120)
+		s.pass(60)
+		s.outage = 500
+		if got := s.await(php("app:2")); got.State != want {
+			t.Errorf("after a failure that left the status %d: %+v", status, got)
+		}
+	}
+}
+
 func TestASiteThatFailsNoReleaseGetsAWarning(t *testing.T) {
 	for status, want := range map[int]string{500: "showed no page before either", outcome.NotProbed: "went unchecked"} {
 		s := newSite(t)
@@ -164,8 +209,8 @@ func TestAChangeByOtherCommandsIsComparedToo(t *testing.T) {
 		s := newSite(t)
 		s.deploy(php("gives404"))
 		s.write(php("app:3"))
-		s.pass(60)
 		s.outage = status
+		s.pass(60)
 		s.begin()
 		s.expectHistory("1 succeeded", "2 failed", want, "4 deploying")
 	}
@@ -216,7 +261,7 @@ func TestWhichDomainsAreAsked(t *testing.T) {
 		edit func(*swarm.ServiceSpec)
 		want []time.Duration
 	}{
-		"by default":     {replicas(1), []time.Duration{time.Minute}},
+		"by default":     {replicas(1), []time.Duration{5 * time.Minute}},
 		"a slow program": {timeout("15m"), []time.Duration{15 * time.Minute}},
 		"off":            {timeout("off"), nil},
 		"scaled to 0":    {replicas(0), nil},

@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/rollout/domaincheck"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -118,6 +119,21 @@ func (s *shop) settle(now time.Time) {
 		}
 		stack.Settle()
 		s.commit(stack.Txn())
+		s.concludeDomainChecks()
+	}
+}
+
+// concludeDomainChecks ends the services' checks that the present status passes.
+func (s *shop) concludeDomainChecks() {
+	snap := s.Snapshot()
+	for svc := range snap.Services() {
+		if !domaincheck.IsDue(snap, svc, s.Now()) {
+			continue
+		}
+		probes := domaincheck.Probes{shopURL: slices.Repeat([]outcome.Probe{{Status: s.status()}}, 6)}
+		if next := domaincheck.Conclude(snap, svc, domaincheck.Of(snap, svc).Evaluate(probes), s.Now()); next != nil {
+			s.commit(&cluster.Txn{Time: s.Now(), Changes: []cluster.Change{cluster.UpdateOf(next)}})
+		}
 	}
 }
 

@@ -59,13 +59,14 @@ func (s *Stack) Report(id string, report api.ReleaseReport) (api.Release, error)
 		} else {
 			r.State, r.Reason, r.Written = report.State, shortened(report.Reason), r.Written || report.Written
 			r.Withheld = s.addWithheld(r.Withheld, report.Withheld)
-			if r.Expected == nil { // a leader of 0.5 has begun the release, and only its command knows the statuses
+			if r.Expected == nil && report.Expected != nil { // a leader of 0.5 has begun the release, and only its command knows the statuses
 				r.Expected = s.expected(s.ofOwnDomains(report.Expected))
 			}
 			if r.State == cluster.ReleaseSucceeded && !report.Unchecked {
 				r.Expected = nil
 			}
 			s.capture(r)
+			s.passFailureOn(r)
 		}
 		if r.State == cluster.ReleaseInterrupted && r.Written {
 			r.State = cluster.ReleaseRollingOut
@@ -139,7 +140,11 @@ func (s *Stack) abandon() {
 
 func (s *Stack) end(result api.ReleaseOutcome) {
 	r := s.pop()
+	if r.State == cluster.ReleaseFailed && result.State == cluster.ReleaseSucceeded {
+		result.Reason = r.Reason // the history says what it has recovered from
+	}
 	r.State, r.Reason = result.State, shortened(result.Reason)
+	s.passFailureOn(r)
 	if r.State == cluster.ReleaseSucceeded && !result.Unchecked {
 		r.Expected = nil
 	}
@@ -151,7 +156,9 @@ func (s *Stack) closeNewest() {
 	if last := s.newest(); last != nil && last.State == cluster.ReleaseDeploying {
 		s.abandon()
 	}
+	rollback := s.changes
 	s.Settle()
+	s.changes = rollback // the services belong to the next release
 	if last := s.newest(); last != nil && last.State == cluster.ReleaseRollingOut {
 		s.end(api.ReleaseOutcome{State: cluster.ReleaseSuperseded})
 	}
@@ -181,7 +188,7 @@ func (s *Stack) recordFound(ids cluster.IDs) {
 		})
 	}
 	s.capture(r)
-	broken, unchecked := s.stillBroken()
+	broken, unchecked := s.stillBroken(r)
 	switch result := s.servicesOutcome(r, false); {
 	case result.State == cluster.ReleaseRollingOut:
 		r.State = cluster.ReleaseSuperseded

@@ -18,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/rollout/domaincheck"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
@@ -46,7 +47,7 @@ type Stack struct {
 	services []*cluster.Service
 	// stored is the history in the snapshot, history the edited one. Both are ordered by number.
 	stored, history []*cluster.Release
-	// changes are those of a rollback.
+	// changes are those of services, by a rollback or a failure action.
 	changes []cluster.Change
 	// overtaken is the id of the release whose command was still at work when a rollback began.
 	overtaken string
@@ -162,6 +163,12 @@ func (s *Stack) Txn() *cluster.Txn {
 
 func indexOf(history []*cluster.Release, id string) int {
 	return slices.IndexFunc(history, func(r *cluster.Release) bool { return r.ID == id })
+}
+
+// WithProbes sets [Stack.Probes], and returns the outcome.
+func (s *Stack) WithProbes(probes domaincheck.Probes) api.ReleaseOutcome {
+	s.Probes = probes
+	return s.Outcome(false)
 }
 
 // NewestID returns the ID of the newest release, "" if there is none.

@@ -53,11 +53,12 @@ var laterFields = map[string]cluster.Feature{
 
 	"cluster.Release.Deploys": cluster.FeatureBaselines,
 
-	"cluster.Baseline.Digest":      cluster.FeatureDomainStatus,
-	"cluster.BaselinePort.Status":  cluster.FeatureDomainStatus,
-	"cluster.Service.DomainCheck":  cluster.FeatureDomainStatus,
-	"cluster.DomainCheck.Expected": cluster.FeatureDomainStatus,
-	"cluster.DomainCheck.Failed":   cluster.FeatureDomainStatus,
+	"cluster.UpdateDetails.BrokeDomain": cluster.FeatureDomainStatus,
+	"cluster.Baseline.Digest":           cluster.FeatureDomainStatus,
+	"cluster.BaselinePort.Status":       cluster.FeatureDomainStatus,
+	"cluster.Service.DomainCheck":       cluster.FeatureDomainStatus,
+	"cluster.DomainCheck.Expected":      cluster.FeatureDomainStatus,
+	"cluster.DomainCheck.Failed":        cluster.FeatureDomainStatus,
 
 	"cluster.Release.Withheld":       cluster.FeatureWithheldEdits,
 	"cluster.WithheldEdit.Volume":    cluster.FeatureWithheldEdits,

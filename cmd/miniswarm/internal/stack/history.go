@@ -13,6 +13,7 @@ import (
 	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
@@ -71,7 +72,11 @@ func printHistory(dc CLI, all []api.Release, format string, noTrunc bool) error 
 	gap := "\n"
 	for _, r := range all {
 		if err == nil && plain && r.Reason != "" {
-			_, err = fmt.Fprintf(dc.Out(), "%sRelease %d failed: %s\n", gap, r.Number, r.Reason)
+			result := "failed"
+			if r.State == cluster.ReleaseSucceeded {
+				result = "has recovered. It had failed"
+			}
+			_, err = fmt.Fprintf(dc.Out(), "%sRelease %d %s: %s\n", gap, r.Number, result, r.Reason)
 			gap = ""
 		}
 		if err == nil && plain && len(r.Withheld) > 0 {

@@ -20,13 +20,16 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 // outcomeInterval is the time between two requests for the outcome, and so between two probes of a broken site.
 const outcomeInterval = 500 * time.Millisecond
+
+// announceAfter is when the command says what it waits for. A site that returns errors has failed by then.
+const announceAfter = 15 * time.Second
 
 // waiter returns the waiter for the release's services. It is called before a deployment writes them.
 func (r *release) waiter(ctx context.Context) converge.Waiter {
@@ -67,8 +70,7 @@ func (r *release) awaitOutcome(ctx context.Context, rollout *converge.Rollout) e
 		if result.State != cluster.ReleaseRollingOut {
 			break
 		}
-		// A site that responds with errors has failed by then, and its failure says the same.
-		if !announced && result.Reason != "" && time.Since(began) > tasktime.ErrorGrace+tasktime.ResponseTimeout {
+		if !announced && result.Reason != "" && time.Since(began) > announceAfter {
 			announced = true
 			fmt.Fprintln(r.dc.Out(), "Waiting:", result.Reason)
 		}
@@ -101,6 +103,30 @@ func (r *release) explain(ctx context.Context, rollout *converge.Rollout, err er
 	return timeout.Explained{Err: err}
 }
 
+// awaitFailureAction waits for the services that the leader rolls back because of the release's outcome, so that the
+// next command does not interrupt that. It adds them to the failure.
+func (r *release) awaitFailureAction(ctx context.Context, failure error) error {
+	if r.outcome.State != cluster.ReleaseFailed {
+		return failure
+	}
+	// After an error, the report only lacks these lines.
+	services, _ := r.dc.Client().ServiceList(ctx, swarm.ServiceListOptions{Filters: filterOf(r.stack)})
+	w := r.waiter(ctx)
+	w.Rollback = true
+	for _, svc := range services {
+		if !outcome.IsUpdating(svc) || !statuscode.UpdateIn(svc.UpdateStatus).RolledBack {
+			continue
+		}
+		fmt.Fprintln(r.dc.Out(), "Rolling back service", svc.Spec.Name)
+		if err := w.Service(ctx, svc.ID, true); err != nil {
+			failure = advice.Add(failure, "The rollback of %s has not finished: %s", svc.Spec.Name, r.dc.Describe(err))
+		} else {
+			failure = advice.Add(failure, "Service %s was rolled back, as its failure_action says.", svc.Spec.Name)
+		}
+	}
+	return failure
+}
+
 func (r *release) warnOfOldLeader(ctx context.Context) {
 	services, err := r.dc.Client().ServiceList(ctx, swarm.ServiceListOptions{Filters: filterOf(r.stack)})
 	hasDomain := func(s swarm.Service) bool { return cluster.HasDomain(s.Spec.Labels) }
@@ -122,7 +148,7 @@ func (r *release) visitorsGet(ctx context.Context) string {
 	when := ", as before." // an API's 404 is no damage
 	for _, a := range answers[:min(len(answers), maxAddresses)] {
 		sites = append(sites, a.String())
-		if outcome.IsDown(a.Status) || a.Expected != 0 && a.Status != a.Expected {
+		if outcome.IsDown(a.Status) || a.Status != a.Expected && (a.Expected != 0 || r.number == 1) {
 			when = " now."
 		}
 	}

@@ -84,7 +84,7 @@ func (r *release) record(ctx context.Context, d *deployment, deploy func(context
 	case r.rollsBack:
 		return r.undo(ctx, err, d.quiet)
 	case r.rollbackMayHelp(ctx):
-		return r.withSummary(ctx, err,
+		return r.withSummary(ctx, r.awaitFailureAction(ctx, err),
 			"To roll back the whole deployment, run 'miniswarm stack rollback "+r.stack+"'.")
 	default:
 		return r.withSummary(ctx, err, deployAgain)

@@ -1,0 +1,145 @@
+// Package domaincheck decides whether a change has broken a domain of its stack. It does no I/O.
+//
+// The status that a domain must match comes from its service's baseline. Before a change, the leader probes the domains,
+// and [Expect] excuses those that the last good version fails too. A release stores the result in itself, and any other
+// update in its service. Once the replicas are ready, [Check.Evaluate] compares new probes with it.
+package domaincheck
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
+	"github.com/miniswarm/miniswarm/internal/settings"
+)
+
+// Probes has the probes of a check by URL.
+type Probes map[string][]outcome.Probe
+
+// Check is the comparison of the domains of some services.
+type Check struct {
+	Snapshot *cluster.Snapshot
+	Services []*cluster.Service
+	// Expected is as in [cluster.DomainCheck].
+	Expected map[string]int
+}
+
+// sites yields the domains to check. A service has none if its checks are off, or if it is to have no replica.
+func (c Check) sites(yield func(*cluster.Service, cluster.Domain) bool) {
+	for _, svc := range c.Services {
+		isStopped := svc.Spec.Mode.Replicated != nil && settings.Replicas(&svc.Spec) == 0
+		if isStopped || settings.ReadyTimeoutOf(svc.Spec.Labels) == 0 {
+			continue
+		}
+		for _, d := range domain.Of(&svc.Spec) {
+			if !yield(svc, d) {
+				return
+			}
+		}
+	}
+}
+
+// Domains returns the domains to check, and their descriptions without a status.
+func (c Check) Domains() (domains []cluster.Domain, answers []api.DomainAnswer) {
+	for svc, d := range c.sites {
+		domains, answers = append(domains, d), append(answers, describe(svc, d, c.Expected[d.URL()]))
+	}
+	return domains, answers
+}
+
+func describe(svc *cluster.Service, d cluster.Domain, expected int) api.DomainAnswer {
+	return api.DomainAnswer{
+		URL: d.URL(), Service: svc.Spec.Name, Expected: outcome.AsHTTP(max(0, expected)),
+		Patience: settings.ReadyTimeoutOf(svc.Spec.Labels), Guarded: cluster.HasGuardedDomain(svc.Spec.Labels),
+	}
+}
+
+// Expect returns the statuses that a change must match, given those before it. c.Expected has what earlier changes
+// have yet to restore. A domain that is broken for any other reason is excused, unless its service is one of c.Services
+// and runs a version that has never worked.
+func Expect(c Check, before map[string]int) map[string]int {
+	expected := make(map[string]int)
+	for svc, d := range c.sites {
+		good := readiness.LastGoodStatus(c.Snapshot, svc, d)
+		hasExcuse := before[d.URL()] != outcome.NotProbed && readiness.HasGoodVersion(c.Snapshot, svc)
+		if good != 0 && !hasExcuse {
+			expected[d.URL()] = good
+		}
+	}
+	maps.Copy(expected, c.Expected)
+	for url, status := range before {
+		if !outcome.Worse(expected[url], status) {
+			expected[url] = status
+		}
+	}
+	if len(expected) == 0 {
+		return nil
+	}
+	return expected
+}
+
+// expectedOf returns the status that a domain must match. One that was renamed or scaled to 0 could not be probed
+// before the change, and shares the excuse of any other.
+func (c Check) expectedOf(svc *cluster.Service, d cluster.Domain) (status int, known bool) {
+	if status, known = c.Expected[d.URL()]; known {
+		return status, true
+	}
+	if slices.ContainsFunc(slices.Collect(maps.Values(c.Expected)), outcome.IsDown) {
+		return 0, false
+	}
+	status = readiness.LastGoodStatus(c.Snapshot, svc, d)
+	return status, status != 0
+}
+
+// Evaluate returns the state of the check.
+func (c Check) Evaluate(probes Probes) api.ReleaseOutcome {
+	total := api.ReleaseOutcome{State: cluster.ReleaseSucceeded}
+	var failures, waits []string
+	var broken []api.OpenDomain
+	for svc, d := range c.sites {
+		expected, known := c.expectedOf(svc, d)
+		a := describe(svc, d, expected)
+		site := outcome.EvaluateSite(
+			outcome.Site{Baseline: expected, New: !known, Timeout: a.Patience, Probes: probes[a.URL]})
+		a = WithStatus(a, site.Status)
+		share := ""
+		if site.Bad < site.Total {
+			share = fmt.Sprintf(" (%d of %d probes failed)", site.Bad, site.Total)
+		}
+		switch {
+		case site.State == outcome.Failed:
+			failures = append(failures, a.Comparison()+share)
+			total.Broken, broken = append(total.Broken, a), append(broken, api.OpenDomain{Domain: d, Expected: expected})
+		case site.State == outcome.Progressing:
+			total.Open = append(total.Open, api.OpenDomain{Domain: d, Expected: expected})
+			if site.Bad > 1 && outcome.IsBroken(site.Status) {
+				waits = append(waits, a.String())
+			}
+		case site.Total == 0, expected == outcome.NotProbed && outcome.IsBroken(site.Status):
+			total.Unchecked = true
+			total.Warnings = append(total.Warnings, a.URL+" went unchecked: no node could probe it before and after")
+		case outcome.Worse(expected, site.Status):
+			total.Warnings = append(total.Warnings, a.Comparison()+share)
+		case outcome.IsDown(site.Status):
+			total.Warnings = append(total.Warnings, a.String()+", and showed no page before either")
+		}
+	}
+	if len(failures) > 0 {
+		total.State, total.Reason, total.Open = cluster.ReleaseFailed, strings.Join(failures, "; "), broken
+	} else if len(total.Open) > 0 {
+		total.State, total.Reason = cluster.ReleaseRollingOut, strings.Join(waits, ", ")
+	}
+	return total
+}
+
+// WithStatus returns the description of a domain with the status of a probe.
+func WithStatus(a api.DomainAnswer, status int) api.DomainAnswer {
+	a.Status, a.Result = outcome.AsHTTP(status), outcome.Describe(status)
+	return a
+}

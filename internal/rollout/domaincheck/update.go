@@ -1,0 +1,146 @@
+package domaincheck
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
+	"github.com/miniswarm/miniswarm/internal/service/jobs"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/orchestrator"
+)
+
+// Of returns the check for an update of one service. It has the domains of the whole stack.
+func Of(snap *cluster.Snapshot, svc *cluster.Service) Check {
+	c := Check{Snapshot: snap, Services: []*cluster.Service{svc}}
+	if svc.DomainCheck != nil {
+		c.Expected = svc.DomainCheck.Expected
+	}
+	stack := svc.Spec.Labels[stacklabel.Key]
+	for other := range snap.Services() {
+		if stack != "" && other.ID != svc.ID && other.Spec.Labels[stacklabel.Key] == stack {
+			c.Services = append(c.Services, other)
+		}
+	}
+	return c
+}
+
+// Changes reports whether the difference between two specs can break a domain. Scaling is no new version.
+func Changes(old, next swarm.ServiceSpec) bool {
+	if jobs.Is(next.Mode) {
+		return false
+	}
+	newDomains := old.Labels[cluster.LabelDomain] != next.Labels[cluster.LabelDomain]
+	next.Annotations, next.Mode = old.Annotations, old.Mode
+	next.UpdateConfig, next.RollbackConfig = old.UpdateConfig, old.RollbackConfig
+	return newDomains || !specs.SameMeaning(old, next)
+}
+
+// Open returns the check that an update outside a release needs, or nil. before has the statuses of the domains.
+func Open(snap *cluster.Snapshot, old, next *cluster.Service, before map[string]int) *cluster.DomainCheck {
+	endsPause := isPausedByDomain(old) && !isPausedByDomain(next)
+	if !endsPause && !Changes(old.Spec, next.Spec) {
+		return old.DomainCheck
+	}
+	if domains, _ := Of(snap, next).Domains(); len(domains) == 0 || snap.CheckFeature(cluster.FeatureDomainStatus) != nil {
+		return nil
+	}
+	if old.DomainCheck != nil { // the domains have not been seen to work since
+		return &cluster.DomainCheck{Expected: old.DomainCheck.Expected}
+	}
+	// The update is not to blame for another service's broken version.
+	return &cluster.DomainCheck{Expected: Expect(Check{Snapshot: snap, Services: []*cluster.Service{old}}, before)}
+}
+
+// isActive reports whether a service has a check, and no release is under way. That has its own.
+func isActive(snap *cluster.Snapshot, svc *cluster.Service) bool {
+	if svc.DomainCheck == nil {
+		return false
+	}
+	for r := range snap.Releases() {
+		isUnderWay := r.State == cluster.ReleaseDeploying || r.State == cluster.ReleaseRollingOut
+		if isUnderWay && r.Stack == svc.Spec.Labels[stacklabel.Key] {
+			return false
+		}
+	}
+	return true
+}
+
+// IsPending reports whether the result of a service's update still depends on its check.
+func IsPending(snap *cluster.Snapshot, svc *cluster.Service) bool {
+	return isActive(snap, svc) && !svc.DomainCheck.Failed
+}
+
+// IsDue reports whether the domains are to be probed for a service. Replicas that are still starting prove nothing.
+func IsDue(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) bool {
+	if !isActive(snap, svc) {
+		return false
+	}
+	if svc.DomainCheck.Failed {
+		return !outcome.IsUpdating(svc.Service)
+	}
+	rollout := objects.Rollout(snap, svc, outcome.Options{Rollback: true, Patient: true}, now)
+	return outcome.Evaluate(rollout).State != outcome.Progressing
+}
+
+// ID identifies the probes of a service's check. They begin anew when the service changes, or a transition ends.
+func ID(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) string {
+	if svc.DomainCheck.Failed {
+		return fmt.Sprint(svc.ID, svc.Version)
+	}
+	return fmt.Sprint(svc.ID, svc.SpecVersion, inTransition(snap, svc, now))
+}
+
+// inTransition reports whether another update in the stack may yet repair a domain.
+func inTransition(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) bool {
+	return !outcome.DependenciesStarted(snap, svc, now).Before(now)
+}
+
+// Conclude returns the service as it is to be stored after the result of its check, or nil if nothing changes.
+func Conclude(snap *cluster.Snapshot, svc *cluster.Service, result api.ReleaseOutcome, now time.Time) *cluster.Service {
+	switch {
+	case result.State == cluster.ReleaseFailed && !svc.DomainCheck.Failed && !inTransition(snap, svc, now):
+		return WatchForRecovery(Fail(snap, svc, result.Reason), svc.DomainCheck.Expected)
+	case result.State != cluster.ReleaseSucceeded, result.Unchecked && svc.DomainCheck.Failed:
+		return nil
+	}
+	next := new(*svc)
+	if isPausedByDomain(svc) {
+		next = orchestrator.RecoverUpdate(snap, svc, now)
+	}
+	next.DomainCheck = nil
+	return next
+}
+
+// Fail returns the service after its failure action, unless that was taken for another reason. No replica is left
+// with which it could continue, so that action pauses too.
+func Fail(snap *cluster.Snapshot, svc *cluster.Service, reason string) *cluster.Service {
+	if readiness.IsPaused(svc) || statuscode.UpdateOf(svc).RolledBack {
+		return svc
+	}
+	failed := orchestrator.FailUpdate(snap, svc, statuscode.BrokeDomain.Text(reason))
+	details := statuscode.UpdateOf(failed)
+	details.BrokeDomain = true
+	statuscode.SetUpdate(snap, failed, *failed.UpdateStatus, details)
+	return failed
+}
+
+// WatchForRecovery returns a copy of a service whose change has failed. Until its stack's domains match expected, they
+// are no excuse for the next change.
+func WatchForRecovery(svc *cluster.Service, expected map[string]int) *cluster.Service {
+	next := *svc
+	next.DomainCheck = &cluster.DomainCheck{Expected: expected, Failed: true}
+	return &next
+}
+
+func isPausedByDomain(svc *cluster.Service) bool {
+	return readiness.IsPaused(svc) && statuscode.UpdateOf(svc).BrokeDomain
+}
