@@ -17,6 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
+	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -300,6 +301,8 @@ func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
 	isRight := sameSpec(old.Spec, spec)
 	if isRight {
 		spec = old.Spec
+	} else {
+		b.answer.Notes = append(b.answer.Notes, implicitdata.RollbackWarnings(b.snap, old, spec)...)
 	}
 	spec.TaskTemplate.ForceUpdate = old.Spec.TaskTemplate.ForceUpdate // another value would replace the tasks
 	if (!isRight || paused) && orchestrator.NeedsForce(b.snap, old, spec) {

@@ -1,6 +1,7 @@
 package releases
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
 )
 
 func TestRollbackChoosesItsRelease(t *testing.T) {
@@ -295,5 +297,26 @@ func TestRollbackAfterAFailedOneOffService(t *testing.T) {
 			t.Errorf("the answer is %+v", answer)
 		}
 		s.expectHistory("1 succeeded", "2 failed () init: image bad", "3 succeeded (rollback to 1)  |")
+	}
+}
+
+func TestRollbackNamesTheImplicitDataThatItRisks(t *testing.T) {
+	onManager := func(s *swarm.ServiceSpec) {
+		s.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.role==manager"}}
+	}
+	for want, first := range map[string]func(*swarm.ServiceSpec){
+		"move the replica": onManager, "deleted with the replicas": replicas(1), "[]": replicas(2),
+	} {
+		s := newShop(t)
+		s.deploy(service("cache", "app:1", first))
+		s.deploy(service("cache", "app:2", replicas(2)))
+		for task := range s.Snapshot().Tasks() {
+			withData := *task
+			withData.Labels = map[string]string{implicitdata.LabelPaths: "/data"}
+			s.must(s.Commit(cluster.UpdateOf(&withData)))
+		}
+		if notes := fmt.Sprint(s.rollBack(0).Notes); !strings.Contains(notes, want) {
+			t.Errorf("the notes are %s, want %q", notes, want)
+		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
 )
 
 func TestImplicitDataRisk(t *testing.T) {
@@ -39,7 +40,7 @@ func TestImplicitDataRisk(t *testing.T) {
 		{larger, with(), false, ""},
 		{pinned, with(), false, ""},
 	} {
-		got := implicitDataRisk(tc.old, tc.next, "/data", tc.hasOldNode)
+		got := implicitdata.Risk(tc.old, tc.next, "/data", tc.hasOldNode)
 		if !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
 			t.Errorf("case %d: got %q, want %q", i, got, tc.want)
 		}
