@@ -21,6 +21,9 @@ var FeatureDomainCheck = Feature{Level: 4, Name: "judging a release by its domai
 // FeatureWithheldEdits is needed of managers that record withheld edits, and of nodes that check edits file by file.
 var FeatureWithheldEdits = Feature{Level: 6, Name: "recording the edits that a release withheld"}
 
+// FeatureExistingProblems is needed of managers that remember which services were failing before a release.
+var FeatureExistingProblems = Feature{Level: 6, Name: "recording the problems that a release found"}
+
 // Release is one deployment of a stack, with all that is needed to bring it back.
 type Release struct {
 	ID string
@@ -45,6 +48,8 @@ type Release struct {
 	// Expected has the HTTP statuses of the domains with the last good release, by URL. It is cleared when this release
 	// has been seen to match them. Until then, the next release may inherit it.
 	Expected map[string]int `json:",omitempty"`
+	// Failing has by service name how many replicas were already failing with the last good release.
+	Failing map[string]int `json:",omitempty"`
 	// Changes says for people what differs from the release before. It has no values of variables.
 	Changes []string
 	// Withheld has the edits of writable project directories that did not reach their volumes.

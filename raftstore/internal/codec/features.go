@@ -60,6 +60,7 @@ var laterFields = map[string]cluster.Feature{
 	"cluster.DomainCheck.Expected":      cluster.FeatureDomainStatus,
 	"cluster.DomainCheck.Failed":        cluster.FeatureDomainStatus,
 
+	"cluster.Release.Failing":        cluster.FeatureExistingProblems,
 	"cluster.Release.Withheld":       cluster.FeatureWithheldEdits,
 	"cluster.WithheldEdit.Volume":    cluster.FeatureWithheldEdits,
 	"cluster.WithheldEdit.Directory": cluster.FeatureWithheldEdits,

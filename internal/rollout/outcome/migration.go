@@ -1,0 +1,59 @@
+package outcome
+
+import (
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
+)
+
+// NoHealthTimeout is the time that a migration gets to become healthy. It is a duration so that older nodes obey it.
+const NoHealthTimeout = 1_000_000 * time.Hour
+
+// IsMigration reports whether a service is known to run to completion at a deployment: it is a job, others wait for
+// its exit, or it has completed in an earlier release.
+func IsMigration(snap *cluster.Snapshot, svc *cluster.Service) bool {
+	if svc.JobStatus != nil {
+		return svc.Spec.Labels[cluster.LabelSchedule] == ""
+	}
+	if restartsAlways(svc.Spec.TaskTemplate.RestartPolicy) && svc.Spec.Labels[cluster.LabelMaybeInit] != "true" {
+		return false
+	}
+	for r := range snap.Releases() {
+		if slices.Contains(r.Once, svc.Spec.Name) {
+			return !HasPortOrDomain(&svc.Spec)
+		}
+	}
+	return false
+}
+
+// IsStep reports whether a service is probably meant to exit: it is never restarted, and serves nothing.
+func IsStep(snap *cluster.Snapshot, svc *cluster.Service) bool {
+	policy, baseline := svc.Spec.TaskTemplate.RestartPolicy, snap.Baseline(svc.ID)
+	return policy != nil && policy.Condition == swarm.RestartPolicyConditionNone && svc.JobStatus == nil &&
+		!HasPortOrDomain(&svc.Spec) && (baseline == nil || len(baseline.Ports) == 0)
+}
+
+// Migrating reports whether a task is a migration that has not exited yet. A step that has never completed may be a
+// worker, so it counts only for the ready timeout, and not if it has replaced a running task.
+func Migrating(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, now time.Time) bool {
+	if !InProgress(t.Task) && !t.Running() {
+		return false
+	}
+	old := snap.Task(t.Replaces)
+	isWorker := old != nil && !HasFailed(old.Task) && old.Status.State != swarm.TaskStateComplete
+	mayBeOne := IsStep(snap, svc) && !isWorker && !passedCheck(t) && wallclock.Age(t.CreatedAt, now) < StartTimeout(svc)
+	return mayBeOne || IsMigration(snap, svc)
+}
+
+// HasPortOrDomain reports whether a service is meant to serve clients outside the cluster.
+func HasPortOrDomain(spec *swarm.ServiceSpec) bool {
+	return cluster.HasDomain(spec.Labels) || spec.EndpointSpec != nil && len(spec.EndpointSpec.Ports) > 0
+}
+
+func restartsAlways(p *swarm.RestartPolicy) bool {
+	return p == nil || p.Condition == "" || p.Condition == swarm.RestartPolicyConditionAny
+}
