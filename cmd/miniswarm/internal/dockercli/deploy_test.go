@@ -33,6 +33,8 @@ type oneService struct {
 	service    swarm.Service
 	planned    swarm.ServiceSpec // of the last dry run
 	updates    int
+	written    []string // the paths with implicit data
+	searches   int      // for those paths
 	checked    api.CheckAnswer
 	imageCheck int // the status of the answer; 0 drops the connection
 }
@@ -61,6 +63,9 @@ func (d *oneService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case path == "/miniswarm/images/check":
 		w.WriteHeader(d.imageCheck)
 		answer = map[string]string{"message": "no such image"}
+	case path == api.AnonymousData.URL(nil, "id"):
+		d.searches++
+		answer = d.written
 	case path == api.Check.Path():
 		answer = d.checked
 	case path == "/miniswarm/plan":

@@ -22,6 +22,8 @@ type inspectedService struct {
 	basis   string         // see updateBasis
 	task    swarm.TaskSpec // see imageAndForce
 	domains []cluster.Domain
+
+	replicasKeepingData int
 }
 
 // updateBasis returns the parts of a service on which a command may have based its update, in a comparable form.
@@ -40,6 +42,7 @@ func (r *recordingClient) ServiceInspectWithRaw(
 		r.rememberDomains(&s)
 		r.inspected.Store(s.ID, inspectedService{
 			s.Version, opts, updateBasis(s), imageAndForce(s.Spec.TaskTemplate), domain.Of(&s.Spec),
+			replicasKeepingData(&s.Spec),
 		})
 	}
 	return s, raw, err
