@@ -102,6 +102,8 @@ type Config struct {
 	// without a health check counts as running when it listens on its published ports, and is stopped only after it has
 	// accepted all connections. Nil: such a container counts as running at once, and is stopped at once.
 	Listeners func(pid int) (map[uint16]int, error)
+	// DialContainer connects readiness probes to a container; nil: [docker.DialInside].
+	DialContainer func(ctx context.Context, containerID string, pid int, port uint16) (net.Conn, error)
 	// ListenAddresses is normally [docker.ListenAddresses]. With it, a program on the wrong address is reported.
 	ListenAddresses func(pid int) (map[uint16][]netip.Addr, error)
 	// Announce is normally the function [docker.Announce]. It may be nil.
@@ -209,6 +211,9 @@ func New(cfg Config) (*Agent, error) {
 		return nil, errors.New("agent: the configuration has no Dial function; please report this as a bug")
 	}
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	if cfg.DialContainer == nil {
+		cfg.DialContainer = dialInside
+	}
 	if cfg.Networks == nil {
 		cfg.Networks = docker.NewNetworks(cfg.Engine, cfg.NodeID)
 	}
@@ -345,7 +350,7 @@ func (a *Agent) newRuntime(secrets *secretStore) *docker.Runtime {
 		Socket:        a.cfg.Socket,
 		Offline:       a.cfg.Offline,
 		Listeners:     a.cfg.Listeners,
-		Dial:          dialInside,
+		Dial:          a.cfg.DialContainer,
 
 		ListenAddresses: a.cfg.ListenAddresses,
 		Announce:        a.cfg.Announce,

@@ -39,6 +39,8 @@ type Config struct {
 	// any. It may be nil.
 	StoredSites func() *protocol.Sites
 	Logger      *slog.Logger
+	// Simulation is zero in a daemon.
+	Simulation Simulation
 
 	// Tests set these.
 	plain, secure []netip.AddrPort
@@ -112,6 +114,9 @@ func New(cfg Config) *Host {
 
 // Run supervises the proxy until ctx ends. The proxy goes on after that.
 func (h *Host) Run(ctx context.Context) error {
+	if h.cfg.Simulation.Apply != nil {
+		return h.runSimulation(ctx)
+	}
 	s := &supervisor{cfg: h.cfg, changed: h.wake, pauses: retry.Pauses{Min: minPause, Max: maxPause}}
 	defer s.readers.Wait()
 	defer s.sockets.close()
@@ -121,10 +126,7 @@ func (h *Host) Run(ctx context.Context) error {
 	s.readers.Go(func() { h.keepLogs(ctx) })
 	var useStored <-chan time.Time
 	for {
-		h.mu.Lock()
-		r := h.next
-		h.next.count, h.next.takeLogs, h.next.check, h.next.done = false, false, 0, nil
-		h.mu.Unlock()
+		r := h.takeRound()
 		taken := s.converge(ctx, &r)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -144,6 +146,14 @@ func (h *Host) Run(ctx context.Context) error {
 		case <-s.retryIn(r.table):
 		}
 	}
+}
+
+func (h *Host) takeRound() round {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	r := h.next
+	h.next.count, h.next.takeLogs, h.next.check, h.next.done = false, false, 0, nil
+	return r
 }
 
 func (h *Host) assumeStored() {

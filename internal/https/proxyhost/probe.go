@@ -21,5 +21,6 @@ func (h *Host) ServeProbe(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), probe.Limit)
 	defer cancel()
-	_ = json.NewEncoder(w).Encode(proxy.Probe(ctx, *t.forProxies(), probe, nil)) // the leader may have gone
+	statuses := proxy.Probe(ctx, *t.forProxies(), probe, h.cfg.Simulation.Dial)
+	_ = json.NewEncoder(w).Encode(statuses) // the leader may have gone
 }
