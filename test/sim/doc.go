@@ -37,6 +37,20 @@
 // A seed determines the faults and the workload, but not the order in which goroutines run. A rare failure may
 // therefore need several TIMES to occur again. Each run prints a trace of all actions and observations.
 //
+// # Rollouts
+//
+// TestRollouts deploys good and broken releases to one manager and one worker, without faults. A case combines a
+// behavior (rolloutbehaviors_test.go) with an update order, a replica count, a health check, an exposure, a command, a
+// history and a failure action. It checks the command's result, what runs afterwards, what visitors got, and that a
+// rollback repairs a failure. rolloutlimits_test.go lists the cases that no orchestrator could decide.
+//
+// The probes, routing tables and decisions are the product's. The programs, the forwarding of visitors' requests and
+// the CLI's sequence of API calls are models. Health checks run at their interval, as before Docker Engine 25.
+//
+//	go test ./test/sim -run TestRollouts                   each behavior with each value of each dimension
+//	go test ./test/sim -run TestRollouts -strength 3       with each three values, as in make test-all; 7 runs all
+//	go test ./test/sim -run TestRollouts/404/start-first   every case that matches, with its trace if -v is given
+//
 // # Tests of the simulator
 //
 // TestBroken... run clusters with an injected bug: a log that reports data as synced too early, an agent that reports a

@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/https/proxy"
 	"github.com/miniswarm/miniswarm/internal/stream/handshakequeue"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/role"
@@ -33,6 +34,7 @@ type host struct {
 	engine  *fake.Engine
 	mesh    *mesh
 	disk    *disk
+	proxy   atomic.Pointer[proxy.Table] // set only in a world with programs
 
 	raftID       atomic.Uint64 // on disk; 0 while the host is not a member of the raft group
 	clockOffset  atomic.Int64  // offset of the host's clock, in nanoseconds
@@ -135,7 +137,7 @@ func (h *host) start(ctx context.Context) (*process, error) {
 	if p.renewer, err = p.newRenewer(log); err != nil {
 		return nil, err
 	}
-	p.agent, err = agent.New(agent.Config{NodeID: h.id(), StateDir: h.state, Engine: h.w.engine(h), Mesh: h.mesh,
+	cfg := agent.Config{NodeID: h.id(), StateDir: h.state, Engine: h.w.engine(h), Mesh: h.mesh,
 		Hostname: h.String(), Version: "sim", Logger: log,
 		Managers: h.knownManagers(), DataAddr: fmt.Sprintf("10.0.0.%d", h.i+1), OnNode: p.learnNode,
 		OnManagers: h.learnManagers,
@@ -150,8 +152,11 @@ func (h *host) start(ctx context.Context) (*process, error) {
 				return nil, err
 			}
 			return conn, nil
-		}})
-	if err != nil {
+		}}
+	if h.w.programs != nil {
+		h.w.programs.connect(h, &cfg)
+	}
+	if p.agent, err = agent.New(cfg); err != nil {
 		return nil, err
 	}
 	h.setProcess(p)

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"net"
 	"net/http"
 	"time"
 
@@ -55,6 +56,10 @@ func (c controlAPI) Update(ctx context.Context, fn func(*cluster.Snapshot) (*clu
 func (c controlAPI) Watch() (*cluster.Snapshot, <-chan []cluster.Event, func()) {
 	w := c.p.store.Watch(1024)
 	return w.Start, w.Events(), w.Close
+}
+
+func (c controlAPI) Dial(ctx context.Context, nodeID string) (net.Conn, error) {
+	return c.p.manager.Dial(ctx, nodeID)
 }
 
 func (c controlAPI) IDs() cluster.IDs           { return randomIDs }

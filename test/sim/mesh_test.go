@@ -29,6 +29,12 @@ func (m *mesh) Installed(context.Context) (bool, error) {
 
 func (m *mesh) Verify(context.Context) (bool, error) { return false, nil }
 
+func (m *mesh) table() plan.Input {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.input
+}
+
 // reboot removes the table.
 func (m *mesh) reboot() {
 	m.mu.Lock()

@@ -75,6 +75,7 @@ type world struct {
 	invariants  *invariants
 	cutChanges  atomic.Int64 // counts the changes of network cuts
 	cutMu       sync.Mutex   // see syncCuts
+	programs    *programs    // nil unless containers serve requests, as in TestRollouts
 
 	mu         sync.Mutex // guards all below
 	lines      []string
@@ -93,6 +94,13 @@ type result struct {
 
 // run runs a seed.
 func run(t *testing.T, o options) (r result) {
+	inWorld(t, o, func(ctx context.Context, w *world) { r = w.play(ctx, o) })
+	r.linearizable()
+	return r
+}
+
+// inWorld calls play on virtual time, with a world that has no machines yet.
+func inWorld(t *testing.T, o options, play func(context.Context, *world)) {
 	dir, err := os.MkdirTemp(diskDir(), "miniswarm-sim-")
 	if err != nil {
 		t.Fatal(err)
@@ -111,10 +119,8 @@ func run(t *testing.T, o options) (r result) {
 				}}))
 		}
 		w.invariants = newInvariants(w)
-		r = w.play(t.Context(), o)
+		play(t.Context(), w)
 	})
-	r.linearizable()
-	return r
 }
 
 // diskDir returns the directory for the disks. It is in memory where possible, so that thousands of seeds do not wait
@@ -210,6 +216,11 @@ func (w *world) build(size *rand.Rand, o options) error {
 	if o.overload != nil {
 		workers, w.rolesChange = 10-w.managers, false // smaller clusters have no rule for a mass silence
 	}
+	return w.addHosts(workers)
+}
+
+// addHosts creates the machines of the managers and of that many workers.
+func (w *world) addHosts(workers int) error {
 	var err error
 	if w.ca, err = identity.NewCA(identity.CAConfig{}); err != nil {
 		return err
@@ -263,6 +274,9 @@ func (w *world) initialObjects() *cluster.Txn {
 	limit := int64(historyLimit)
 	c.Spec.Orchestration.TaskHistoryRetentionLimit = &limit
 	c.Spec.Dispatcher.HeartbeatPeriod = time.Second
+	if w.programs != nil { // the defaults, because the rules for crashes read the task history
+		limit, c.Spec.Dispatcher.HeartbeatPeriod = 5, 5*time.Second
+	}
 	ingress := &cluster.Network{}
 	ingress.ID, ingress.Spec.Name, ingress.Spec.Ingress, ingress.Spec.Scope = "ingress000000000000000001", "ingress",
 		true, "swarm"

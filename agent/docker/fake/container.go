@@ -110,6 +110,9 @@ func (e *Engine) Start(ctx context.Context, id string) error {
 	if c.program.Exits > 0 {
 		e.laterLocked(c, c.program.Exits, func() { e.endLocked(c, c.program.ExitCode, true) })
 	}
+	if c.program.ManualChecks && c.healthcheck() != nil {
+		c.state.Health = &container.Health{Status: container.Starting}
+	}
 	if c.program.Health > 0 {
 		c.state.Health = &container.Health{Status: container.Starting}
 		e.laterLocked(c, c.program.Health, func() {
@@ -197,6 +200,7 @@ func (e *Engine) Inspect(ctx context.Context, id string) (container.InspectRespo
 		return container.InspectResponse{}, err
 	}
 	state, config := c.state, c.want.Config
+	config.Healthcheck = c.healthcheck()
 	if c.program.Volume != "" {
 		config.Volumes = map[string]struct{}{c.program.Volume: {}}
 	}
@@ -348,6 +352,17 @@ func (e *Engine) Exit(id string, code int) {
 	if c, err := e.findLocked(id); err == nil && c.state.Running {
 		e.endLocked(c, code, true)
 	}
+}
+
+// Stopped returns a channel that is closed when a started container has stopped.
+func (e *Engine) Stopped(id string) (<-chan struct{}, error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	c, err := e.findLocked(id)
+	if err != nil {
+		return nil, err
+	}
+	return c.stopped, nil
 }
 
 // Conceal makes Inspect return err for a container.

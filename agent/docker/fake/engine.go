@@ -34,6 +34,10 @@ type Program struct {
 	// Health adds a health check that succeeds after this time. With Sick it fails.
 	Health time.Duration
 	Sick   bool
+	// Healthcheck is the image's HEALTHCHECK. With ManualChecks, a container that has this check or its own is starting
+	// until the test calls [Engine.RecordCheck].
+	Healthcheck  *container.HealthConfig
+	ManualChecks bool
 	// CreateError and StartError make creating and starting fail.
 	CreateError, StartError string
 	// Exposes has the ports of the image's EXPOSE, as in "80/tcp 53/udp".
