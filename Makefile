@@ -111,7 +111,7 @@ apps: SHELL = /bin/bash -o pipefail
 apps: ## Run the lifecycle tests of examples/apps, or of APP=name; PUBLIC_IMAGES=1 uses the public images (needs root and micromamba)
 	scripts/setup.sh test-gate
 	@mkdir -p out && echo "out/apps.log gets every command and its output."
-	$(ON_ENGINE) MINISWARM_APPS=$(or $(APP),all) $(LAB_TEST) -timeout 120m -parallel 4 -v ./test/e2e -run '^Test(Week|ReleaseUnderCompose)$$' | \
+	$(ON_ENGINE) MINISWARM_APPS=$(or $(APP),all) $(LAB_TEST) -timeout 120m -parallel 4 -v ./test/e2e -run '^TestWeek$$' | \
 		tee out/apps.log | grep --line-buffered -E '^(\| |ok|FAIL|panic| *--- FAIL)|no application'
 
 oracle: ## Compare with Docker Swarm, Docker Compose and swarmkit's scheduler (needs root; installs dependencies)

@@ -20,11 +20,16 @@ func init() {
 		crash:        edit{"app/server.js", `"index.html"`, `"Index.html"`}, // it works on a Mac, and crashes on Linux
 		crashPrints:  "no such file or directory, open 'Index.html'",
 		broken:       mistakes("app/server.js", `"index.html"`, `"index.htm"`, `"public/index.html"`),
+		brokenCauses: [2]string{`open 'index.htm'`, `open 'public/index.html'`},
 		interrupted:  connectionClosed + "|Redis has not taken the message",
-		exceptions:   []exception{{"Redis does not keep a message for a subscriber that is reconnecting", notDelivered}},
+		exceptions: []exception{{
+			reason:  "Redis does not keep a message for a subscriber that is reconnecting",
+			pattern: notDelivered, after: "chat_redis",
+		}},
 		oneOff:       []string{"chat_redis", "redis-cli", "-h", "redis", "info", "keyspace"},
 		oneOffPrints: "db0:keys=1",
 		unsynced:     true, // "appendfsync everysec"
+		visit:        visitPage("https://chat.internal/messages"),
 		connect: func(ctx context.Context, a *appAccess) (recordClient, error) {
 			c := &chatClient{access: a}
 			return c, c.connect(ctx)

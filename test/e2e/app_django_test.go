@@ -23,10 +23,12 @@ func init() {
 			djangoMigration("0003_unique", "0002_index", "ALTER TABLE notes_note ADD UNIQUE (text)"),
 			djangoMigration("0003_author", "0002_index", "ALTER TABLE notes_note ADD author text NOT NULL"),
 		},
+		brokenCauses:   [2]string{`unique index "notes_note_text_key"`, `column "author" .* contains null values`},
 		interrupted:    "500 Internal Server Error", // Django's connection to Postgres or Redis
 		survivesBroken: true,
 		oneOff:         []string{"django_web", "python", "manage.py", "showmigrations"},
 		oneOffPrints:   "[X] 0002_index",
+		visit:          visitPage("https://notes.internal/notes/"),
 		connect: func(_ context.Context, a *appAccess) (recordClient, error) {
 			return djangoClient{a.httpClient()}, nil
 		},

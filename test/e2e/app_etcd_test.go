@@ -24,12 +24,18 @@ func init() {
 		crash:          edit{"compose.yml", "STATE: new", "STATE: exists"},
 		crashPrints:    `invalid value \"exists\"`,
 		broken:         mistakes("compose.yml", "STATE: new", "STATE: exist", "STATE: old"),
+		brokenCauses:   [2]string{`invalid value \\"exist\\"`, `invalid value \\"old\\"`},
 		interrupted:    connectionClosed + "|" + etcdLeaderStopped,
 		survivesBroken: true,
 		oneOff:         []string{"etcd_etcd1", "etcdctl", "--endpoints", "etcd2:2379", "member", "list"},
 		oneOffPrints:   "http://etcd3:2380",
 		replicated:     true,
 		rejoined:       etcdMembersServe,
+		visit: func(ctx context.Context, a *appAccess) error {
+			c := etcdClient{http: a.httpClient(), member: storeMember(a.next % 3)}
+			_, err := c.call(ctx, "range", map[string][]byte{"key": []byte("records/1")})
+			return err
+		},
 		connect: func(_ context.Context, a *appAccess) (recordClient, error) {
 			return &etcdClient{http: a.httpClient()}, nil
 		},

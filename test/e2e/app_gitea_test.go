@@ -20,10 +20,12 @@ func init() {
 			// Gitea then tries for half a minute to open its database, while OpenSSH listens on the published port.
 			{"compose.yml", "DB_TYPE=sqlite3", "DB_TYPE=sqlite"},
 		},
+		brokenCauses: [2]string{`Invalid ROOT_URL .*:port/`, `unknown database type: sqlite`},
 		oneOff:       []string{"-u", "git", "gitea_server", "gitea", "admin", "user", "list"},
 		oneOffPrints: "owner@example.com",
 		// SQLite commits by removing its journal, and leaves it to the file system to sync that.
 		unsynced: true,
+		visit:    visitPage("https://git.internal/api/v1/repos/owner/records"),
 		connect:  installGitea,
 	}
 }

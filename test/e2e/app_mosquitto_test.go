@@ -20,12 +20,20 @@ func init() {
 		crash:       edit{config, "persistence true", "persistance true"},
 		crashPrints: `Unknown configuration variable "persistance"`,
 		broken:      mistakes(config, "persistence true", "persistent true", "persist true"),
+		brokenCauses: [2]string{
+			`Unknown configuration variable "persistent"`, `Unknown configuration variable "persist"`,
+		},
 		interrupted: connectionClosed + "|not Connected|connection lost before",
 		oneOff: []string{"mosquitto_broker", "mosquitto_sub", "-h", "broker", "-u", "sensor", "-P", "secret",
 			"-t", "records/1", "-v", "-C", "1"},
 		oneOffPrints: "records/1 1",
 		unsynced:     true,
 		snapshot:     "/mosquitto/data/mosquitto.db",
+		visit: func(ctx context.Context, a *appAccess) error {
+			c := mqttClient{access: a}
+			defer c.close()
+			return c.connect(ctx)
+		},
 		connect: func(ctx context.Context, a *appAccess) (recordClient, error) {
 			c := &mqttClient{access: a}
 			return c, c.connect(ctx)

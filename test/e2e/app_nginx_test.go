@@ -16,9 +16,11 @@ func init() {
 		crash:        edit{"app/notes.py", "import json", "import ujson as json"},
 		crashPrints:  "No module named 'ujson'",
 		broken:       mistakes("app/notes.py", "import json", "import orjson as json", "import rapidjson as json"),
+		brokenCauses: [2]string{`No module named 'orjson'`, `No module named 'rapidjson'`},
 		interrupted:  connectionClosed + "|502 Bad Gateway", // the latter for nginx's connection to the backend
 		oneOff:       []string{"nginx_nginx", "nginx", "-t"},
 		oneOffPrints: "test is successful",
+		visit:        visitPage(notesURL + "/notes"),
 		connect: func(_ context.Context, a *appAccess) (recordClient, error) {
 			return notesClient{http: a.httpClient(), readPath: "/files/"}, nil
 		},

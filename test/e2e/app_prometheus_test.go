@@ -18,19 +18,23 @@ import (
 
 func init() {
 	applications["prometheus"] = application{
-		data:        "prometheus",
-		good:        edit{"prometheus.yml", "scrape_interval: 15s", "scrape_interval: 30s"},
-		crash:       edit{"rules/alerts.yml", "up == 0", "up = 0"},
-		crashPrints: "could not parse expression",
-		broken:      mistakes("rules/alerts.yml", "up == 0", "up === 0", "up is 0"),
-		interrupted: connectionClosed,
-		exceptions: []exception{
-			{"Prometheus listens before it has replayed its log", "503 Service Unavailable: Service Unavailable$"},
-		},
+		data:         "prometheus",
+		good:         edit{"prometheus.yml", "scrape_interval: 15s", "scrape_interval: 30s"},
+		crash:        edit{"rules/alerts.yml", "up == 0", "up = 0"},
+		crashPrints:  "could not parse expression",
+		broken:       mistakes("rules/alerts.yml", "up == 0", "up === 0", "up is 0"),
+		brokenCauses: [2]string{`could not parse expression: 1:6`, `could not parse expression: 1:4`},
+		interrupted:  connectionClosed,
+		exceptions: []exception{{
+			reason:  "Prometheus listens before it has replayed its log",
+			pattern: "503 Service Unavailable: Service Unavailable$",
+			after:   "prometheus_prometheus", lasts: 5 * time.Second,
+		}},
 		oneOff: []string{"--entrypoint", "promtool", "prometheus_prometheus",
 			"query", "instant", "http://prometheus:9090", "record"},
 		oneOffPrints: "record =>",
 		unsynced:     true, // it syncs only whole segments of its log
+		visit:        visitPage("http://prometheus:9090/api/v1/query?query=record"),
 		connect: func(_ context.Context, a *appAccess) (recordClient, error) {
 			return prometheusClient{a.httpClient()}, nil
 		},

@@ -19,9 +19,15 @@ func init() {
 		crash:        edit{"rabbitmq.conf", "consumer_timeout", "consumer.timeout"}, // it ends after some seconds
 		crashPrints:  "consumer.timeout",
 		broken:       mistakes("rabbitmq.conf", "consumer_timeout", "consumers_timeout", "consumer_time_out"),
+		brokenCauses: [2]string{`consumers_timeout`, `consumer_time_out`},
 		interrupted:  connectionClosed + "|CONNECTION_FORCED|connection is not open|has not confirmed",
 		oneOff:       []string{"rabbitmq_rabbitmq", "rabbitmqctl", "-n", "rabbit@broker1", "list_queues", "name", "type"},
 		oneOffPrints: "records\tquorum",
+		visit: func(ctx context.Context, a *appAccess) error {
+			c := amqpClient{access: a}
+			defer c.close()
+			return c.use(ctx, func(*amqp.Channel) error { return nil })
+		},
 		connect: func(ctx context.Context, a *appAccess) (recordClient, error) {
 			c := &amqpClient{access: a}
 			return c, c.use(ctx, func(ch *amqp.Channel) error {

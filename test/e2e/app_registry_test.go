@@ -19,8 +19,10 @@ func init() {
 		crash:        edit{"compose.yml", "_REALM:", "_RELM:"},
 		crashPrints:  `"realm" must be set`,
 		broken:       mistakes("compose.yml", "_PATH:", "_FILE:", "_FILENAME:"),
+		brokenCauses: [2]string{`"path" must be set`, `"path" must be set`},
 		oneOff:       []string{"registry_registry", "garbage-collect", "--dry-run", "/etc/docker/registry/config.yml"},
 		oneOffPrints: "blobs marked",
+		visit:        visitPage(recordsRepository + "tags/list"),
 		connect: func(ctx context.Context, a *appAccess) (recordClient, error) {
 			c := imagePusher{a.httpClient()}
 			return c, c.write(ctx, 0)

@@ -7,22 +7,28 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"time"
 )
 
 func init() {
 	applications["sentinel"] = application{
-		data:        "redis1",
-		scales:      "web",
-		good:        edit{"compose.yml", "--maxmemory 100mb", "--maxmemory 200mb"},
-		crash:       edit{"compose.yml", "SENTINELS:", "SENTINEL:"},
-		crashPrints: "KeyError: 'SENTINELS'",
-		broken:      mistakes("compose.yml", "SENTINELS:", "REDIS_SENTINELS:", "SENTINEL_HOSTS:"),
-		interrupted: connectionClosed,
-		// A master that shuts down holds writes until its replicas have caught up.
-		poolInterrupted: "Connection closed by server|Connection reset by peer|Timeout reading from socket",
+		data:            "redis1",
+		scales:          "web",
+		good:            edit{"compose.yml", "--maxmemory 100mb", "--maxmemory 200mb"},
+		crash:           edit{"compose.yml", "SENTINELS:", "SENTINEL:"},
+		crashPrints:     "KeyError: 'SENTINELS'",
+		broken:          mistakes("compose.yml", "SENTINELS:", "REDIS_SENTINELS:", "SENTINEL_HOSTS:"),
+		brokenCauses:    [2]string{`KeyError: 'SENTINELS'`, `KeyError: 'SENTINELS'`},
+		interrupted:     connectionClosed,
+		poolInterrupted: "Connection closed by server|Connection reset by peer",
 		exceptions: []exception{{
-			"Sentinel gives out the address of a stopped master for 5 s, and the client waits for only 2 s",
-			`Unavailable: (Timeout connecting to server|Error 111 connecting to [\d.]+:6379\. Connection refused\.)$`,
+			reason:  "Sentinel gives out the address of a stopped master for 5 s, and the client waits for only 2 s",
+			pattern: `Unavailable: (Timeout connecting to server|Error 111 connecting to [\d.]+:6379\. Connection refused\.)$`,
+			after:   "sentinel_redis", lasts: 10 * time.Second, // with the election
+		}, {
+			reason:  "a master that shuts down holds writes until its replicas have caught up",
+			pattern: "Unavailable: Timeout reading from socket$",
+			after:   "sentinel_redis", lasts: 10 * time.Second, // Redis's shutdown-timeout
 		}},
 		oneOff: []string{
 			"sentinel_redis1", "redis-cli", "-h", "sentinel1", "-p", "26379", "sentinel", "ckquorum", "notes",
@@ -32,6 +38,7 @@ func init() {
 		unsynced:     true, // replication is asynchronous
 		master:       redisMaster,
 		rejoined:     checkReplicaAddresses,
+		visit:        visitPage(notesURL + "/notes"),
 		connect: func(_ context.Context, a *appAccess) (recordClient, error) {
 			return notesClient{http: a.httpClient(), readPath: "/notes/"}, nil
 		},

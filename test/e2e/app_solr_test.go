@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
@@ -18,10 +19,15 @@ func init() {
 		crash:        edit{"compose.yml", "m\n    volumes:", "mb\n    volumes:"}, // Java does not know that unit for its heap
 		crashPrints:  "Invalid initial heap size",
 		broken:       mistakes("compose.yml", "m\n    volumes:", "MB\n    volumes:", "Mi\n    volumes:"),
-		exceptions:   []exception{{"Solr listens before it has loaded its core", solrLoading}},
+		brokenCauses: [2]string{`Invalid initial heap size: -Xms\d+MB`, `Invalid initial heap size: -Xms\d+Mi`},
+		exceptions: []exception{{
+			reason:  "Solr listens before it has loaded its core",
+			pattern: solrLoading, after: "solr_solr", lasts: 20 * time.Second,
+		}},
 		oneOff:       []string{"solr_solr", "solr", "status", "--solr-url", "http://solr:8983"},
 		oneOffPrints: "/var/solr/data",
 		unsynced:     true, // until the next autoCommit
+		visit:        visitPage(solrCore + "get?ids=0"),
 		connect: func(ctx context.Context, a *appAccess) (recordClient, error) {
 			c := solrClient{a.httpClient()}
 			for {

@@ -19,13 +19,17 @@ func init() {
 		crash:       edit{"compose.yml", "  db:\n    image:", "  db:\n    command: --max-conections=200\n    image:"},
 		crashPrints: "unknown variable 'max-conections=200'",
 		// MariaDB keeps its first password, so every page is an error.
-		broken:      mistakes(".env", "secret", "better", "Secret"),
+		broken: mistakes(".env", "secret", "better", "Secret"),
+		brokenCauses: [2]string{
+			`wordpress_wordpress.*blog.internal.* 500`, `wordpress_wordpress.*blog.internal.* 500`,
+		},
 		interrupted: "500 Internal Server Error", // PHP's connection to MariaDB
 		oneOff: []string{"wordpress_db", "mariadb", "-h", "db", "-u", "wordpress", "-psecret", "wordpress",
 			"-e", "SELECT user_email FROM wp_users"},
 		oneOffPrints: "admin@blog.internal",
 		unsynced:     true, // nothing syncs an upload
 		sharesVolume: true,
+		visit:        visitPage(wordPressMedia + "&per_page=1"),
 		connect:      installWordPress,
 	}
 }

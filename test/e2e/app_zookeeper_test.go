@@ -19,11 +19,19 @@ func init() {
 		crash:          edit{"compose.yml", "TICK_TIME: 2000", "TICK_TIME: 2s"},
 		crashPrints:    `For input string: "2s"`,
 		broken:         mistakes("compose.yml", "TIME: 2000", "TIME: 2000ms", "TIME: 2sec"),
+		brokenCauses:   [2]string{`For input string: "2000ms"`, `For input string: "2sec"`},
 		interrupted:    connectionClosed,
 		survivesBroken: true,
 		oneOff:         []string{"zookeeper_zoo1", "zkCli.sh", "-server", "zoo2:2181", "ls", "/zookeeper"},
 		oneOffPrints:   "[config, quota]",
 		replicated:     true,
+		visit: func(ctx context.Context, a *appAccess) error {
+			c := zooClient{access: a, member: storeMember(a.next % 3)}
+			return c.member.use(func(member int) error {
+				_, err := c.session(ctx, member, zooEncode(zooExists, "/", zooNoWatch))
+				return err
+			})
+		},
 		connect: func(_ context.Context, a *appAccess) (recordClient, error) {
 			return &zooClient{access: a}, nil
 		},

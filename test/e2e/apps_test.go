@@ -31,6 +31,8 @@ type application struct {
 	crash       edit    // a mistake that makes a program exit
 	crashPrints string  // the cause, in the program's words
 	broken      [2]edit // two other mistakes, because a version that has failed before does not replace a working one
+	// brokenCauses has a pattern for each of them, which the output of its deployment must match.
+	brokenCauses [2]string
 
 	// interrupted matches the error of a request whose connection leads to a program that stops. If it is empty, the
 	// requests in flight must complete.
@@ -54,6 +56,8 @@ type application struct {
 	// rejoined checks that every member, including a former master, is part of the store again.
 	rejoined func(*testing.T, *week) error
 
+	// visit is the request of a client that has just arrived. It changes no record, and many run at once.
+	visit func(context.Context, *appAccess) error
 	// connect does what the owner does after the first deployment, such as filling in an installer's form.
 	connect func(context.Context, *appAccess) (recordClient, error)
 }
@@ -95,6 +99,13 @@ func (a *appAccess) setNodes(nodes []netip.Addr) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.nodes = nodes
+}
+
+// forVisitor returns a separate access, which starts at the node with that turn.
+func (a *appAccess) forVisitor(turn int) *appAccess {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return &appAccess{roots: a.roots, domainPort: a.domainPort, nodes: a.nodes, next: turn}
 }
 
 // dial connects to a port of the next node. It tries no other, which would hide a node that fails.

@@ -28,18 +28,16 @@ const appsVariable = "MINISWARM_APPS"
 // appLimit only ends a wait for an application that never comes back.
 const appLimit = 5 * time.Minute
 
-// Every application of examples/apps lives through weekSteps on three managers of its own. The test prints the table of
-// docs/applications.md.
+// Every application of examples/apps lives through weekSteps on three managers of its own, and through its good release
+// under Docker Compose. The test prints the tables of docs/applications.md.
 func TestWeek(t *testing.T) {
-	names := chosenApplications(t)
-	var steps []string
-	for _, step := range weekSteps {
-		steps = append(steps, step.name)
-	}
-	rows := make([][]string, len(names))
-	t.Cleanup(func() { printDowntimes(steps, names, rows) })
-	for i, name := range names {
-		t.Run(name, func(t *testing.T) { newWeek(t, name).live(t, &rows[i]) })
+	var rows []weekRow
+	t.Cleanup(func() { printWeekTables(rows) })
+	for _, name := range chosenApplications(t) {
+		row := weekRow{name: name, steps: map[string]stepCells{}, compose: new(stepCells)}
+		rows = append(rows, row)
+		t.Run(name, func(t *testing.T) { newWeek(t, name).live(t, row.steps) })
+		t.Run(name+" under Compose", func(t *testing.T) { measureUnderCompose(t, name, row.compose) })
 	}
 }
 
@@ -58,22 +56,18 @@ func chosenApplications(t *testing.T) []string {
 	return names
 }
 
-func printDowntimes(columns, names []string, rows [][]string) {
-	fmt.Printf("| application | %s |\n|%s\n", strings.Join(columns, " | "), strings.Repeat(" --- |", len(columns)+1))
-	for i, row := range rows {
-		if len(row) > 0 { // go test -run may have left it out
-			fmt.Printf("| %s | %s |\n", names[i], strings.Join(row, " | "))
-		}
-	}
-}
-
 // The gate has time for the quickest application.
-func TestMosquittosWeek(t *testing.T) { newWeek(t, "mosquitto").live(t, new([]string)) }
+func TestMosquittosWeek(t *testing.T) { newWeek(t, "mosquitto").live(t, map[string]stepCells{}) }
 
 func TestEveryApplicationHasItsWeek(t *testing.T) {
 	files, err := filepath.Glob("../../examples/apps/*/compose.yml")
 	if err != nil || len(files) != len(applications) {
 		t.Errorf("%d applications have a week, but there are %q: %v", len(applications), files, err)
+	}
+	for name, app := range applications {
+		if app.crashPrints == "" || slices.Contains(app.brokenCauses[:], "") {
+			t.Errorf("%s has a mistake without a cause, so any failure would pass", name)
+		}
 	}
 }
 
@@ -135,15 +129,15 @@ func (w *week) useLabRegistry(t *testing.T) {
 	}
 }
 
-// live plays the steps, and adds a cell for each to the row. It goes on after a failure as long as the client works.
-func (w *week) live(t *testing.T, row *[]string) {
+// live plays the steps, and adds their cells to the row. It goes on after a failure as long as the client works.
+func (w *week) live(t *testing.T, row map[string]stepCells) {
 	defer func() {
 		if w.records != nil {
 			w.records.stop()
 		}
 	}()
 	for _, step := range weekSteps {
-		cell, alive := "-", true
+		cells, alive := stepCells{}, true
 		passed := t.Run(step.name, func(t *testing.T) {
 			if step.name == "scale" && w.app.scales == "" || step.name == "failover" && w.app.master == nil {
 				return
@@ -156,22 +150,29 @@ func (w *week) live(t *testing.T, row *[]string) {
 				}
 			}()
 			told := len(w.alertsSince(0))
-			var stops func() []time.Time
+			var stops func() []containerStop
 			if step.planned || step.name == "broken" && w.app.survivesBroken {
 				stops = w.watchStops(t)
 			}
+			var visits func() string
+			if step.planned {
+				visits = w.countVisits(t)
+			}
 			step.play(w, t)
+			if visits != nil {
+				cells.visitors = visits()
+			}
 			seen := w.takeStock(t, step, told)
-			cell = seen.cell()
+			cells.downtime = seen.cell()
 			if stops != nil {
-				cell = w.expectExplained(t, seen, stops())
+				cells.downtime = w.expectExplained(t, seen, stops())
 			}
 			alive = true
 		})
 		if !passed {
-			cell = "FAILED"
+			cells = failedCells
 		}
-		if *row = append(*row, cell); !alive {
+		if row[step.name] = cells; !alive {
 			return
 		}
 	}
@@ -224,10 +225,10 @@ func (w *week) takeStock(t *testing.T, step weekStep, told int) clientView {
 }
 
 // expectExplained checks that a planned change has failed no request on a new connection. It returns the table's cell.
-func (w *week) expectExplained(t *testing.T, seen clientView, stops []time.Time) string {
+func (w *week) expectExplained(t *testing.T, seen clientView, stops []containerStop) string {
 	causes := w.app.explain(seen.failed, stops)
 	for _, f := range causes.unexplained {
-		t.Errorf("neither in flight nor the program's own error: %v", f)
+		t.Errorf("neither in flight nor within the limits of an exception: %v", f)
 	}
 	own := 0
 	for reason, n := range causes.exceptions {

@@ -9,22 +9,13 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// The files, the good release and the client of TestWeek run under Docker Compose on one host. The test prints the
-// downtimes that docs/applications.md compares with.
-func TestReleaseUnderCompose(t *testing.T) {
-	names := chosenApplications(t)
-	rows := make([][]string, len(names))
-	t.Cleanup(func() { printDowntimes([]string{"release under Compose"}, names, rows) })
-	for i, name := range names {
-		t.Run(name, func(t *testing.T) {
-			c := ownCluster(t, "compose", lab.Options{Nodes: 1, DiskMiB: 16 << 10, EngineOnDisk: true})
-			c.managers = []string{"vm1"}
-			rows[i] = []string{"FAILED"}
-			seen := newWeekOn(t, c, name).releaseUnderCompose(t)
-			if !t.Failed() {
-				rows[i] = []string{seen.cell()}
-			}
-		})
+// measureUnderCompose runs an application's files, good release and clients under Docker Compose on one host.
+func measureUnderCompose(t *testing.T, name string, cells *stepCells) {
+	c := ownCluster(t, "compose", lab.Options{Nodes: 1, DiskMiB: 16 << 10, EngineOnDisk: true})
+	c.managers = []string{"vm1"}
+	*cells = failedCells
+	if measured := newWeekOn(t, c, name).releaseUnderCompose(t); !t.Failed() {
+		*cells = measured
 	}
 }
 
@@ -41,7 +32,7 @@ var domainServices = map[string]struct {
 	"wordpress": {"wordpress", 80},
 }
 
-func (w *week) releaseUnderCompose(t *testing.T) clientView {
+func (w *week) releaseUnderCompose(t *testing.T) stepCells {
 	defer func() {
 		if t.Failed() {
 			t.Log(w.compose(t, "logs", "--tail", "30"))
@@ -64,6 +55,7 @@ func (w *week) releaseUnderCompose(t *testing.T) clientView {
 	eventually(t, "the client works", appLimit, w.records.works(records))
 	w.records.take()
 
+	visits := w.countVisits(t)
 	before := w.compose(t, "ps", "--quiet")
 	w.change(t, w.app.good)
 	w.compose(t, "up", "--detach", "--build")
@@ -72,8 +64,9 @@ func (w *week) releaseUnderCompose(t *testing.T) clientView {
 	}
 	t.Log(w.compose(t, "ps"))
 	eventually(t, "the client works again", appLimit, w.records.works(10))
+	failedVisits := visits()
 	w.expectRecords(t)
-	return w.records.take()
+	return stepCells{downtime: w.records.take().cell(), visitors: failedVisits}
 }
 
 func (w *week) compose(t *testing.T, args ...string) string {

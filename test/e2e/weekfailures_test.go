@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -22,7 +23,21 @@ const connectionClosed = `EOF|connection reset by peer|broken pipe|server closed
 const eventLag = 2 * time.Second
 
 // exception is an error that a program causes itself after a restart, under any orchestrator.
-type exception struct{ reason, pattern string }
+type exception struct {
+	reason, pattern string
+	// after is the prefix of the services whose restart causes it.
+	after string
+	// lasts limits the time from the first to the last error of one restart. Zero allows a single error.
+	lasts time.Duration
+}
+
+// containerStop is the first signal that a container has got.
+type containerStop struct {
+	at      time.Time
+	service string
+}
+
+func (s containerStop) precedes(f failedRequest) bool { return s.at.Before(f.ended.Add(eventLag)) }
 
 // failedRequest is a record that was not acknowledged.
 type failedRequest struct {
@@ -50,23 +65,50 @@ type failureCauses struct {
 	unexplained []failedRequest
 }
 
-// explain finds the causes of failed requests. stops has the times at which containers got their stop signals, in
-// order. The client has one connection at a time, so each stop interrupts at most one request.
-func (app application) explain(failed []failedRequest, stops []time.Time) failureCauses {
+// exceptionFor returns the exception with the request's error, regardless of its limits, or nil.
+func (app application) exceptionFor(f failedRequest) *exception {
+	for _, e := range app.exceptions {
+		if f.matches(e.pattern) {
+			return &e
+		}
+	}
+	return nil
+}
+
+// firstErrors has the time of the first excused error after each stop.
+type firstErrors map[containerStop]time.Time
+
+// admit reports whether a failure is within the limits of its exception, counted from the latest restart.
+func (first firstErrors) admit(f failedRequest, e *exception, stops []containerStop) bool {
+	for _, stop := range slices.Backward(stops) {
+		if strings.HasPrefix(stop.service, e.after) && stop.precedes(f) {
+			if first[stop].IsZero() {
+				first[stop] = f.ended
+			}
+			return f.ended.Sub(first[stop]) <= e.lasts
+		}
+	}
+	return false
+}
+
+// explain finds the causes of failed requests. Both lists are in order. The client has one connection at a time, so
+// each stop interrupts at most one request.
+func (app application) explain(failed []failedRequest, stops []containerStop) failureCauses {
 	causes := failureCauses{exceptions: map[string]int{}}
+	unused, first := stops, firstErrors{}
 	for _, f := range failed {
 		pooled := f.matches(app.poolInterrupted)
-		stop := slices.IndexFunc(stops, func(at time.Time) bool {
-			wasOpen := pooled || !f.connected.IsZero() && f.connected.Before(at)
-			return wasOpen && at.Before(f.ended.Add(eventLag))
+		stop := slices.IndexFunc(unused, func(s containerStop) bool {
+			wasOpen := pooled || !f.connected.IsZero() && f.connected.Before(s.at)
+			return wasOpen && s.precedes(f)
 		})
-		own := slices.IndexFunc(app.exceptions, func(e exception) bool { return f.matches(e.pattern) })
+		own := app.exceptionFor(f)
 		switch {
 		case stop >= 0 && (pooled || f.matches(app.interrupted)):
 			causes.inFlight++
-			stops = stops[stop+1:]
-		case own >= 0:
-			causes.exceptions[app.exceptions[own].reason]++
+			unused = unused[stop+1:]
+		case own != nil && first.admit(f, own, stops):
+			causes.exceptions[own.reason]++
 		default:
 			causes.unexplained = append(causes.unexplained, f)
 		}
@@ -76,11 +118,11 @@ func (app application) explain(failed []failedRequest, stops []time.Time) failur
 
 // watchStops follows the engines until the returned function is called. That returns when each container got its first
 // signal.
-func (w *week) watchStops(t *testing.T) func() []time.Time {
+func (w *week) watchStops(t *testing.T) func() []containerStop {
 	ctx, cancel := context.WithCancel(t.Context())
 	var watchers sync.WaitGroup
 	t.Cleanup(watchers.Wait)
-	stops := make([][]time.Time, len(w.managers))
+	stops := make([][]containerStop, len(w.managers))
 	for i, host := range w.managers {
 		signals, ended := w.engine(host).Events(ctx, events.ListOptions{
 			Since: strconv.FormatInt(time.Now().Unix(), 10), Filters: filters.NewArgs(filters.Arg("event", "kill")),
@@ -93,7 +135,7 @@ func (w *week) watchStops(t *testing.T) func() []time.Time {
 					if !stopped[e.Actor.ID] {
 						stopped[e.Actor.ID] = true
 						at := time.Unix(0, e.TimeNano)
-						stops[i] = append(stops[i], at)
+						stops[i] = append(stops[i], containerStop{at, e.Actor.Attributes[serviceLabel]})
 						t.Logf("%s %s stops %s", at.Format("15:04:05.000"), host, e.Actor.Attributes["name"])
 					}
 				case err := <-ended:
@@ -105,19 +147,22 @@ func (w *week) watchStops(t *testing.T) func() []time.Time {
 			}
 		})
 	}
-	return func() []time.Time {
+	return func() []containerStop {
 		cancel()
 		watchers.Wait()
-		return slices.SortedFunc(slices.Values(slices.Concat(stops...)), time.Time.Compare)
+		return slices.SortedFunc(slices.Values(slices.Concat(stops...)),
+			func(a, b containerStop) int { return a.at.Compare(b.at) })
 	}
 }
 
 func TestFailureCauses(t *testing.T) {
 	app := application{
-		interrupted: connectionClosed, poolInterrupted: "pool", exceptions: []exception{{"loading", "503: loading"}},
+		interrupted: connectionClosed, poolInterrupted: "pool",
+		exceptions: []exception{{reason: "loading", pattern: "503: loading", after: "db", lasts: 5 * time.Second}},
 	}
 	at := func(second int64) time.Time { return time.Unix(second, 0) }
-	stops := []time.Time{at(10)}
+	stops := []containerStop{{at(10), "db"}, {at(100), "web"}, {at(200), "db"}}
+	loading := func(second int64) failedRequest { return failedRequest{errors.New("503: loading"), at(0), at(second)} }
 	eof, pool := errors.New("EOF"), errors.New("pool")
 	for _, c := range []struct {
 		name                       string
@@ -131,7 +176,11 @@ func TestFailureCauses(t *testing.T) {
 		{"two for one stop", []failedRequest{{eof, at(8), at(9)}, {eof, at(9), at(11)}}, 1, 0, 1},
 		{"two on a pooled connection", []failedRequest{{pool, at(11), at(12)}, {pool, at(13), at(14)}}, 1, 0, 1},
 		{"held in vain", []failedRequest{{errors.New("503: no replica"), at(9), at(40)}}, 0, 0, 1},
-		{"the program's own", []failedRequest{{errors.New("503: loading"), at(9), at(20)}}, 0, 1, 0},
+		{"the program's own", []failedRequest{loading(20), loading(25)}, 0, 2, 0},
+		{"its own for too long", []failedRequest{loading(20), loading(24), loading(26)}, 0, 2, 1},
+		{"its own without a restart", []failedRequest{loading(5)}, 0, 0, 1},
+		{"its own after another service's restart", []failedRequest{loading(20), loading(101)}, 0, 1, 1},
+		{"its own after each restart", []failedRequest{loading(20), loading(201)}, 0, 2, 0},
 	} {
 		got := app.explain(c.failed, stops)
 		if got.inFlight != c.inFlight || got.exceptions["loading"] != c.own || len(got.unexplained) != c.unexplained {

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -117,9 +118,7 @@ func (w *week) goodRelease(t *testing.T) {
 }
 
 func (w *week) crashingRelease(t *testing.T) {
-	if out := w.deployMistake(t, w.app.crash, "--rollback-on-failure"); !strings.Contains(out, w.app.crashPrints) {
-		t.Errorf("the output does not show the cause, %q", w.app.crashPrints)
-	}
+	w.deployMistake(t, w.app.crash, regexp.QuoteMeta(w.app.crashPrints), "--rollback-on-failure")
 	w.expectServing(t)
 	w.must(t, "stack", "deploy") // doctor warns of the rollback until a deployment succeeds
 }
@@ -129,8 +128,8 @@ func (w *week) brokenReleases(t *testing.T) {
 	if !w.app.survivesBroken {
 		w.records.expectFaults() // a held request would delay the comparison with doctor
 	}
-	for _, mistake := range w.app.broken {
-		w.deployMistake(t, mistake)
+	for i, mistake := range w.app.broken {
+		w.deployMistake(t, mistake, w.app.brokenCauses[i])
 	}
 	eventually(t, "doctor agrees with the client", appLimit, func() error {
 		seen := w.records.lastResult()
@@ -147,17 +146,19 @@ func (w *week) brokenReleases(t *testing.T) {
 }
 
 // deployMistake deploys a broken release, and restores the files. The command must exit with 1, which it does not if
-// the test's timeout kills it.
-func (w *week) deployMistake(t *testing.T, mistake edit, flags ...string) string {
+// the test's timeout kills it. Its output must match the cause, because a failed build also exits with 1.
+func (w *week) deployMistake(t *testing.T, mistake edit, cause string, flags ...string) {
 	undo := w.change(t, mistake)
 	out, err := w.try(t, append([]string{"stack", "deploy"}, flags...)...)
 	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 1 {
 		t.Errorf("the deployment of a broken release: got %v, want exit code 1", err)
 	}
+	if !regexp.MustCompile(cause).MatchString(out) {
+		t.Errorf("the output does not show the cause, %q", cause)
+	}
 	if err := undo(); err != nil {
 		t.Fatal(err)
 	}
-	return out
 }
 
 func (w *week) oneOff(t *testing.T) {
@@ -312,7 +313,7 @@ func (w *week) savedUntil(t *testing.T) time.Time {
 func (w *week) expectServing(t *testing.T) {
 	t.Helper()
 	err := w.records.write(t.Context())
-	if err != nil && len(w.app.explain([]failedRequest{{err: err}}, nil).unexplained) > 0 {
+	if err != nil && w.app.exceptionFor(failedRequest{err: err}) == nil {
 		t.Errorf("the command has returned, but the application does not respond: %v", err)
 	}
 }

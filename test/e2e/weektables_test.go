@@ -1,0 +1,59 @@
+package e2e
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+)
+
+// stepCells has what the sequential client and the concurrent ones have seen in a step.
+type stepCells struct{ downtime, visitors string }
+
+var failedCells = stepCells{"FAILED", "FAILED"}
+
+// weekRow has the results of one application.
+type weekRow struct {
+	name    string
+	steps   map[string]stepCells
+	compose *stepCells // of the release
+}
+
+// printWeekTables prints the measured tables of docs/applications.md, in that page's order and format.
+func printWeekTables(rows []weekRow) {
+	var steps []string
+	for _, step := range weekSteps {
+		steps = append(steps, strings.ToUpper(step.name[:1])+step.name[1:])
+	}
+	printWeekTable(rows, steps, func(r weekRow) (cells []string) {
+		for _, step := range weekSteps {
+			cells = append(cells, r.steps[step.name].downtime)
+		}
+		return cells
+	})
+	printWeekTable(rows, []string{"miniswarm", "Compose"}, func(r weekRow) []string {
+		return []string{r.steps["release"].downtime, r.compose.downtime}
+	})
+	printWeekTable(rows, []string{"Release", "Release under Compose", "Crash", "Scale", "Drain"},
+		func(r weekRow) []string {
+			return []string{r.steps["release"].visitors, r.compose.visitors,
+				r.steps["crash"].visitors, r.steps["scale"].visitors, r.steps["drain"].visitors}
+		})
+}
+
+func printWeekTable(rows []weekRow, columns []string, cellsOf func(weekRow) []string) {
+	var body strings.Builder
+	for _, row := range rows {
+		cells := cellsOf(row)
+		if cmp.Or(cells...) == "" { // go test -run has left it out
+			continue
+		}
+		for i := range cells {
+			cells[i] = cmp.Or(cells[i], "-")
+		}
+		fmt.Fprintf(&body, "| %s | %s |\n", row.name, strings.Join(cells, " | "))
+	}
+	if body.Len() > 0 {
+		fmt.Printf("| Application | %s |\n|%s\n%s",
+			strings.Join(columns, " | "), strings.Repeat(" --- |", len(columns)+1), &body)
+	}
+}
