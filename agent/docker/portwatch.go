@@ -7,6 +7,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
 // lateRecheckInterval is the time between two probes of a running container that has not met its baseline.
@@ -61,7 +62,7 @@ func (c *Controller) closedPort(ctx context.Context) string {
 		return warnings[0]
 	}
 	expected, _ := c.expected()
-	lack := c.unmet(ctx, expected, runningProbeTimeout)
+	lack := c.unmet(ctx, expected, outcome.SlowestPage)
 	if !lack.listens {
 		return c.withAcceptHint(lack.text)
 	}

@@ -37,7 +37,7 @@ func (c *Controller) Probe(ctx context.Context, list []protocol.Expectation) []p
 		list[i].Response = protocol.Listens
 		if e.Target.Name != "" {
 			wg.Go(func() {
-				if status := p.get(ctx, e, runningProbeTimeout); !outcome.IsDown(status) {
+				if status := p.get(ctx, e, outcome.SlowestPage); !outcome.IsDown(status) {
 					list[i].Response, list[i].Status = protocol.Answers, status
 				}
 			})
@@ -49,6 +49,8 @@ func (c *Controller) Probe(ctx context.Context, list []protocol.Expectation) []p
 
 // Responses is [Controller.Probe] as nodes before 0.7 can repeat it: without redirects and gRPC.
 func (c *Controller) Responses(ctx context.Context, targets []protocol.Target) (responses []protocol.Response) {
+	ctx, cancel := context.WithTimeout(ctx, runningProbeTimeout) // their leaders wait no longer
+	defer cancel()
 	var list []protocol.Expectation
 	for _, target := range targets {
 		list = append(list, protocol.Expectation{Target: target, Shared: true})

@@ -18,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 )
@@ -26,8 +27,8 @@ const (
 	// maxObservations is how many services are observed at a time in the background.
 	maxObservations = 16
 	// observationTimeout limits an observation, for which an update waits. replicaTimeout leaves time for a second replica.
-	observationTimeout = 10 * time.Second
-	replicaTimeout     = 6 * time.Second
+	observationTimeout = replicaTimeout + 4*time.Second
+	replicaTimeout     = outcome.SlowestPage + time.Second
 	// observationRetry is the delay after an observation that has failed.
 	observationRetry = 30 * time.Second
 )

@@ -34,10 +34,10 @@ func TestReleasesAreComparedWithTheLastGoodOne(t *testing.T) {
 		c.miniswarm(t, "vm1", deploy(t, "site", site("BROKEN=404"), "--detach")...)
 		restartLeader(t)
 		history(t, "site", "succeeded failed")
-		c.untilPrinted(t, "doctor", "release 2 of stack site failed: .*404")
+		c.untilPrinted(t, "doctor", "the update of site_app is paused: .*404")
 
 		c.failure(t, deploy(t, "site", site("BROKEN=mostly"), "--rollback-on-failure"),
-			"probes failed", "was rolled back to release 1")
+			"500", "was rolled back to release 1")
 		c.failure(t, []string{"stack", "rollback", "site", "2"}, "returns 404 Not Found, but returned 200 OK before")
 		history(t, "site", "succeeded failed failed succeeded failed")
 	})

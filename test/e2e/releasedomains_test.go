@@ -43,11 +43,10 @@ services:
 	}
 	const (
 		history = "stack history site --format {{.Release}}:{{.Outcome}}"
-		worse   = "https://site.test, behind its access restriction, returns 500 Internal Server Error, " +
-			"but returned 200 OK before"
+		worse   = `not ready after \S+ GET site.test/ on port 8000 returned status 500`
 	)
 	deploy("", "5m", "", true, `Release 1 of stack site succeeded in \S+: https://site.test\n<nil>$`)
-	deploy("1", "5m", "", false, worse, "stack logs --since 10m site", "miniswarm.update.ready-timeout=off",
+	deploy("1", "5m", "", false, worse, "miniswarm.update.ready-timeout=off",
 		"Release 2 of stack site failed", "miniswarm stack rollback site")
 	deploy("1", "5m", "--rollback-on-failure", false, worse, "was rolled back to release 1", "returns 200 OK")
 	c.untilPrinted(t, history, `^1:succeeded\n2:failed\n3:succeeded\n<nil>$`)

@@ -58,7 +58,7 @@ func TestStartingReplicas(t *testing.T) {
 		eventually(t, "the replica that is held back is in tasks.php", stepTimeout, func() error {
 			out := run(t, "service ps --no-trunc php")
 			found, err := c.lookup(t.Context(), client, "tasks.php")
-			if len(found) != 2 || !strings.Contains(out, "--update-ready-timeout off php") {
+			if len(found) != 2 || !strings.Contains(out, "not ready yet: nothing listens on port 8000") {
 				return fmt.Errorf("it has %v (%v)\n%s", found, err, out)
 			}
 			return nil

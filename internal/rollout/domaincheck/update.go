@@ -2,6 +2,7 @@ package domaincheck
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -101,7 +102,9 @@ func ID(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) string {
 
 // inTransition reports whether another update in the stack may yet repair a domain.
 func inTransition(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) bool {
-	return !outcome.DependenciesStarted(snap, svc, now).Before(now)
+	isOtherUpdate := func(s *cluster.Service) bool { return s.ID != svc.ID && outcome.IsUpdating(s.Service) }
+	return slices.ContainsFunc(Of(snap, svc).Services, isOtherUpdate) ||
+		!outcome.DependenciesStarted(snap, svc, now).Before(now)
 }
 
 // Conclude returns the service as it is to be stored after the result of its check, or nil if nothing changes.
@@ -112,6 +115,11 @@ func Conclude(snap *cluster.Snapshot, svc *cluster.Service, result api.ReleaseOu
 	case result.State != cluster.ReleaseSucceeded, result.Unchecked && svc.DomainCheck.Failed:
 		return nil
 	}
+	return Pass(snap, svc, now)
+}
+
+// Pass returns the service without its check, and without the pause that this has caused.
+func Pass(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) *cluster.Service {
 	next := new(*svc)
 	if isPausedByDomain(svc) {
 		next = orchestrator.RecoverUpdate(snap, svc, now)

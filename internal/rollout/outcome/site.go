@@ -8,6 +8,8 @@ import (
 const (
 	// ProbeTimeout limits one request. A program's first response is often its slowest.
 	ProbeTimeout = 20 * time.Second
+	// SlowestPage limits a request to the last good version. A fix waits that long if it hangs.
+	SlowestPage = 10 * time.Second
 	// BadResponseTimeout is how long a site may hang, and how long a starting replica may also return errors.
 	BadResponseTimeout = 40 * time.Second
 	// siteErrorTimeout is how long a site whose replicas are ready may return errors. Visitors get them meanwhile.

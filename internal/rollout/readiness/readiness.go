@@ -21,6 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
@@ -75,9 +76,9 @@ func hasBaseline(t *cluster.Task) bool {
 const ReconnectTime = 25 * time.Second
 
 // MayReject reports whether a replica that keeps returning errors may fail before the ready timeout. It may not if the
-// user has said how long a start takes, or if another service of the stack may be the cause.
+// user has raised that for a slow start, or if another service of the stack may be the cause.
 func MayReject(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) bool {
-	return svc.Spec.Labels[settings.UpdateReadyTimeout.Label] == "" &&
+	return settings.ReadyTimeoutOf(svc.Spec.Labels) <= tasktime.DefaultReadyTimeout &&
 		now.Sub(outcome.DependenciesStarted(snap, svc, now)) >= ReconnectTime
 }
 

@@ -62,7 +62,7 @@ func Before(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, dom
 		before[d.URL()] = outcome.NotProbed
 	}
 	for try := 1; try <= tries; try++ {
-		limit := time.Duration(min(try, 2)) * QuickLimit // an idle program may be slow to wake up
+		limit := min(time.Duration(try)*QuickLimit, outcome.SlowestPage) // an idle program may be slow to wake up
 		statuses, err := Send(ctx, dial, snap, domain.Probe{Domains: domains, Limit: limit})
 		if err != nil {
 			continue
@@ -77,7 +77,7 @@ func Before(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, dom
 				before[d.URL()] = statuses[i]
 			}
 		}
-		if time.Since(began) >= 2*QuickLimit {
+		if time.Since(began) >= outcome.SlowestPage {
 			break
 		}
 		domains = open

@@ -108,11 +108,25 @@ func (s *Stack) sitesOutcome(r *cluster.Release) api.ReleaseOutcome {
 	return result
 }
 
-// passFailureOn gives the services the failure of r, which is not in the history yet. If it has broken a domain, those
+// informServices passes the outcome of r, which is not in the history yet, on to the services.
+func (s *Stack) informServices(r *cluster.Release) {
+	switch {
+	case r.State == cluster.ReleaseFailed:
+		s.passFailureOn(r)
+	case r.State == cluster.ReleaseSucceeded && !isUnchecked(r):
+		for _, svc := range s.services {
+			if svc.DomainCheck != nil {
+				s.changes = append(s.changes, cluster.UpdateOf(domaincheck.Pass(s.snap, svc, s.now)))
+			}
+		}
+	}
+}
+
+// passFailureOn gives the services the failure of a release. If it has broken a domain, those
 // that it has changed take their failure action. In any case they watch the domains until these work.
 func (s *Stack) passFailureOn(r *cluster.Release) {
 	domains, _ := s.Domains()
-	if r.State != cluster.ReleaseFailed || len(domains) == 0 || s.snap.CheckFeature(cluster.FeatureDomainStatus) != nil {
+	if len(domains) == 0 || s.snap.CheckFeature(cluster.FeatureDomainStatus) != nil {
 		return
 	}
 	good := cmp.Or(lastSuccess(s.history), &cluster.Release{})

@@ -66,7 +66,7 @@ func (s *Stack) Report(id string, report api.ReleaseReport) (api.Release, error)
 				r.Expected = nil
 			}
 			s.capture(r)
-			s.passFailureOn(r)
+			s.informServices(r)
 		}
 		if r.State == cluster.ReleaseInterrupted && r.Written {
 			r.State = cluster.ReleaseRollingOut
@@ -144,10 +144,10 @@ func (s *Stack) end(result api.ReleaseOutcome) {
 		result.Reason = r.Reason // the history says what it has recovered from
 	}
 	r.State, r.Reason = result.State, shortened(result.Reason)
-	s.passFailureOn(r)
 	if r.State == cluster.ReleaseSucceeded && !result.Unchecked {
 		r.Expected = nil
 	}
+	s.informServices(r)
 	s.push(r)
 }
 
