@@ -6,6 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
 // The version of a paused update has failed. So no further slot gets it, whatever makes the slot need a new task.
@@ -26,7 +27,7 @@ func keepsSpecOf(tx *draft, s *service, old *cluster.Task) bool {
 
 // awaitsProof reports whether an update of a service with ports or domains has started a replica, and none runs yet.
 func awaitsProof(snap *cluster.Snapshot, s *service) (started bool) {
-	if updateState(s.obj) != swarm.UpdateStateUpdating || !hasPortOrDomain(&s.obj.Spec) {
+	if updateState(s.obj) != swarm.UpdateStateUpdating || !outcome.HasPortOrDomain(&s.obj.Spec) {
 		return false
 	}
 	for t := range snap.TasksOfService(s.id) {
@@ -38,10 +39,6 @@ func awaitsProof(snap *cluster.Snapshot, s *service) (started bool) {
 		}
 	}
 	return started
-}
-
-func hasPortOrDomain(spec *swarm.ServiceSpec) bool {
-	return cluster.HasDomain(spec.Labels) || spec.EndpointSpec != nil && len(spec.EndpointSpec.Ports) > 0
 }
 
 // lacksContent reports whether a secret or config of a container was removed, so that it cannot start again.

@@ -67,10 +67,11 @@ func recordRetry(tx *draft, sl *slot) {
 	if len(sl.tasks) == 0 {
 		return
 	}
-	var created, ended bool // by the current update
+	var created, ended, excused bool // by the current update
 	for _, t := range sl.tasks {
 		if sl.updating() && sl.createdByUpdate(t) {
-			created, ended = true, ended || endedByItself(t)
+			trial := onTrial(tx, sl, t)
+			created, ended, excused = true, ended || endedByItself(trial), excused || trial != t
 		}
 	}
 	i := slices.IndexFunc(sl.tasks, (*cluster.Task).Wanted)
@@ -97,7 +98,7 @@ func recordRetry(tx *draft, sl *slot) {
 		r = retry{due: true, serves: true}
 	case !created && outcome.Overdue(t):
 		r.due = true
-	case isRetry(t), afterFailure && outdated:
+	case excused, isRetry(t), afterFailure && outdated:
 	case outdated && unassigned(t) && !restarted(t) && old != nil && !old.Wanted() &&
 		(tx.mayBeRunning(old) || stoppedFor(old, t)):
 		// An earlier update has taken the slot down, and has not brought it up again.
@@ -153,7 +154,7 @@ type openRetries struct {
 // firstTrialEnd returns when the first new replica will have run for the monitor period, or zero if the update does not
 // wait for that. A queue's worker shows only by running on that it works.
 func firstTrialEnd(tx *draft, s *service, config swarm.UpdateConfig) (end time.Time) {
-	judged := s.checked || hasPortOrDomain(&s.obj.Spec) || outcome.HasHealthCheck(&s.obj.Spec.TaskTemplate)
+	judged := s.checked || outcome.HasPortOrDomain(&s.obj.Spec) || outcome.HasHealthCheck(&s.obj.Spec.TaskTemplate)
 	if judged || s.rollingBack() || !s.servesOutdated() || config.FailureAction == swarm.UpdateFailureActionContinue {
 		return noTime
 	}

@@ -76,6 +76,7 @@ func recordUpdate(tx *draft, sl *slot) (busy bool) {
 			continue
 		}
 		s.touched.Put(sl.num, true)
+		t = onTrial(tx, sl, t)
 		recordFailure(tx, sl, t)
 		if cluster.Before(t.Status.State, swarm.TaskStateRunning) {
 			continue

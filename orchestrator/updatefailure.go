@@ -2,6 +2,8 @@ package orchestrator
 
 import (
 	"cmp"
+	"slices"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -9,6 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
+
+// dependencyPoll is how often a slot that waits for another service is checked. Changes of that one do not mark it.
+const dependencyPoll = time.Second
 
 // failures counts the tasks of one slot that an update created and that failed early; last is the latest of them.
 type failures struct {
@@ -29,27 +34,70 @@ func (s *service) observeRunning(old, new *cluster.Task) {
 	}
 }
 
-// failedEarly reports whether a task that an update created counts as a failure: it ended by itself before it was
-// RUNNING, or within Monitor after that (swarm-semantics.md, 4.8). So does one that is not ready in time, but is left
-// running because no other replica serves or because it may only be slow.
-func (s *service) failedEarly(t *cluster.Task) bool {
+func crashRule(tx *draft, s *service) outcome.CrashRule {
+	rule := outcome.CrashRuleOf(tx.snap, s.obj, tx.now)
+	rule.Monitor = updateConfig(s).Monitor
+	return rule
+}
+
+// earlyExit classifies the end of an update's task, if that came before it was RUNNING or within Monitor after that
+// (swarm-semantics.md, 4.8).
+func earlyExit(tx *draft, sl *slot, t *cluster.Task) outcome.Exit {
 	if !endedByItself(t) {
-		return outcome.Overdue(t) ||
-			t.Status.State == swarm.TaskStateStarting && statuscode.CauseOf(t) == cluster.CauseReadyTimeout
+		return outcome.NoExit
 	}
-	monitor := updateConfig(s).Monitor
-	if ran, seen := s.runningSince[t.ID]; seen {
-		return statusTime(t).Sub(ran) <= monitor
+	since, seen := sl.runningSince[t.ID]
+	// If another manager was the leader when the task started, the time since its creation counts. The message of a
+	// failed task is that of the step in which it failed.
+	switch ran := hasCompleted(t) || statuscode.Started.In(t.Status.Message); {
+	case seen:
+	case !ran, isRetry(t), restarted(t):
+		since = statusTime(t)
+	default:
+		since = t.CreatedAt
 	}
-	// Either the task never ran, or another manager was the leader when it started. In that case the time since its
-	// creation counts. The message of a failed task is that of the step in which it failed.
-	ran := t.Status.State == swarm.TaskStateComplete || statuscode.Started.In(t.Status.Message)
-	return !ran || isRetry(t) || statusTime(t).Sub(t.CreatedAt) <= monitor
+	rule := crashRule(tx, sl.service)
+	if statusTime(t).Sub(since) > rule.Monitor {
+		return outcome.NoExit
+	}
+	return rule.Exit(t, since)
+}
+
+// onTrial returns the task that decides about one that an update created: that task, or its restart if a starting
+// dependency excuses its exit, and so on.
+func onTrial(tx *draft, sl *slot, t *cluster.Task) *cluster.Task {
+	if updateConfig(sl.service).FailureAction == swarm.UpdateFailureActionContinue {
+		return t
+	}
+	first := t
+	for _, next := range slices.Backward(sl.tasks[:slices.Index(sl.tasks, t)]) {
+		wasInterrupted := t != first && !usesAttempt(t) && !t.Wanted()
+		if restarted(next) && !sl.diffOf(next).different && (wasInterrupted || earlyExit(tx, sl, t) == outcome.Excused) {
+			t = next
+		}
+	}
+	return t
+}
+
+// failedEarly reports whether a task [onTrial] counts as a failure. Besides one that has exited, that is one that is not
+// ready in time, but is left running because no other replica serves or because it may only be slow.
+func failedEarly(tx *draft, sl *slot, t *cluster.Task) bool {
+	if outcome.Overdue(t) {
+		waits := outcome.Migrating(tx.snap, sl.obj, t, tx.now) || crashRule(tx, sl.service).MissesDependency(t, tx.now)
+		if waits {
+			sl.wakeAt(tx.now.Add(dependencyPoll))
+			tx.timers.set(timerKey{sl.id, sl.num}, sl.wake)
+		}
+		return !waits
+	}
+	exit := earlyExit(tx, sl, t) // an excused task is on trial only if it is not restarted
+	return exit != outcome.NoExit && exit != outcome.ByDesign ||
+		t.Status.State == swarm.TaskStateStarting && statuscode.CauseOf(t) == cluster.CauseReadyTimeout
 }
 
 // recordFailure counts a task of the update if it failed early.
 func recordFailure(tx *draft, sl *slot, t *cluster.Task) {
-	if !sl.failedEarly(t) {
+	if !failedEarly(tx, sl, t) {
 		return
 	}
 	f := sl.failures[sl.num]

@@ -144,6 +144,7 @@ type Controller struct {
 	exposed protocol.ExposedPorts // guarded by mu
 
 	early       earlyFailures // guarded by mu
+	checkOrigin string        // see inheritedCheck; guarded by mu
 	shownHealth string        // see showHealth; guarded by mu
 
 	hasIPv6Addresses bool   // guarded by mu

@@ -3,11 +3,13 @@ package docker
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
@@ -17,7 +19,10 @@ func (c *Controller) awaitFirstHealth(ctx context.Context, sub *Subscription, ha
 	told, _ := c.Readiness.Get()
 	left := told.HealthTimeout - time.Since(startedAt(have))
 	var again <-chan time.Time
+	inherited := !outcome.HasHealthCheck(&c.task.Spec)
+	isMigration := told.HealthTimeout == outcome.NoHealthTimeout || c.task.JobIteration != nil && inherited
 	switch {
+	case isMigration: // its exit code decides
 	case health(have) != container.Unhealthy:
 		if interval := lateFirstCheck(have); interval > 0 && told.HealthTimeout > 0 {
 			c.showHealth(cluster.CauseAwaitsHealth, statuscode.NotHealthyYet.Text(fmt.Sprintf(
@@ -26,13 +31,17 @@ func (c *Controller) awaitFirstHealth(ctx context.Context, sub *Subscription, ha
 		}
 		again = probeTimer(have)
 	case told.HealthTimeout == 0:
-		return c.stopUnhealthy(ctx)
+		return fmt.Errorf("%w%s", c.stopUnhealthy(ctx), c.inheritedCheck(have))
 	case left <= 0:
-		return fmt.Errorf("%w; it did not become healthy within %s", c.stopUnhealthy(ctx), told.HealthTimeout)
+		return fmt.Errorf("%w; it did not become healthy within %s%s",
+			c.stopUnhealthy(ctx), told.HealthTimeout, c.inheritedCheck(have))
 	default:
 		why := fmt.Sprintf("%d checks failed%s; it keeps running for up to %s; "+
 			"if it only starts slowly, raise healthcheck.start_period",
-			retriesOf(have), c.checkOutput(), told.HealthTimeout)
+			retriesOf(have), c.checkOutput(), told.HealthTimeout) + c.inheritedCheck(have)
+		c.mu.Lock()
+		c.checkOrigin = c.inheritedCheck(have)
+		c.mu.Unlock()
 		if told.Rollback { // its start period cannot be raised any more
 			c.showHealth(cluster.CauseAwaitsHealth, statuscode.NotHealthyYet.Text(why))
 		} else {
@@ -48,6 +57,18 @@ func (c *Controller) awaitFirstHealth(ctx context.Context, sub *Subscription, ha
 		return context.Cause(ctx)
 	}
 	return nil
+}
+
+// inheritedCheck returns a clause about a health check that comes from the image, or "". A worker often shares the image
+// of a site, and can never pass the site's check.
+func (c *Controller) inheritedCheck(have container.InspectResponse) string {
+	check := have.Config.Healthcheck
+	isPublished := c.task.NeedsIngress() || len(endpointPorts(c.task)) > 0
+	if outcome.HasHealthCheck(&c.task.Spec) || isPublished || check == nil || len(check.Test) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; the check is the image's HEALTHCHECK %.80q; if it does not apply to this service, "+
+		"set healthcheck.disable: true or use --no-healthcheck", strings.Join(check.Test[1:], " "))
 }
 
 // setupPoll is how often a container is inspected while it [Controller.mayBeInSetup].
@@ -95,5 +116,8 @@ func (c *Controller) Overdue() error {
 	if c.Readiness.Cause() != cluster.CauseHealthOverdue {
 		return nil
 	}
-	return overdueError{c.errUnhealthy()}
+	unhealthy := c.errUnhealthy()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return overdueError{fmt.Errorf("%w%s", unhealthy, c.checkOrigin)}
 }

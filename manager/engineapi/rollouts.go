@@ -7,7 +7,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
@@ -35,7 +34,7 @@ func rollouts(c Manager, w http.ResponseWriter, r *http.Request) error {
 	results := make(map[string]outcome.Result)
 	for _, id := range query["service"] {
 		if svc := snap.Service(id); svc != nil && results[id].State == "" {
-			result := outcome.Evaluate(objects.Rollout(snap, svc, options, time.Now()))
+			result := releases.Evaluate(snap, svc, options, time.Now())
 			if result.State == outcome.Succeeded && domaincheck.IsPending(snap, svc) {
 				result.State = outcome.Progressing
 			}

@@ -1,7 +1,7 @@
 package problems
 
 import (
-	"cmp"
+	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -9,9 +9,16 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
-	"github.com/miniswarm/miniswarm/internal/settings"
+)
+
+const (
+	// settleTime is how long a replica may take to start or to open its ports, and how long it must run after a crash loop.
+	settleTime = 30 * time.Second
+	// readinessWait is how long a replacement may say what it waits for.
+	readinessWait = 90 * time.Second
 )
 
 // replica has the tasks of one slot, or of one node in a global service.
@@ -40,60 +47,52 @@ func replicasOf(snap *cluster.Snapshot, s *cluster.Service) (all []*replica) {
 	return all
 }
 
-// lastEnd returns how many tasks have ended since a time, and why the last one did. Tasks of an earlier spec do not
-// count: the update may have removed the cause. Nor do those that a stopped engine or a power cut has ended.
-func (r *replica) lastEnd(since, now time.Time) (count int, why string) {
-	var last time.Time
-	for _, t := range r.ended {
-		at := wallclock.Past(tasktime.Reported(t), now)
-		if at.Before(since) || r.current != nil && (t.SpecVersion != r.current.SpecVersion || t.EndedWithEngine()) {
-			continue
-		}
-		if count++; !at.Before(last) {
-			last, why = at, cmp.Or(t.Status.Err, "exit code 0")
-		}
+// lastEnd returns why the last task ended, or "".
+func (r *replica) lastEnd() string {
+	if len(r.ended) == 0 {
+		return ""
 	}
-	return count, why
+	return outcome.WhyEnded(slices.MaxFunc(r.ended, func(a, b *cluster.Task) int {
+		return tasktime.Compare(&a.Task, &b.Task)
+	}))
 }
 
-// recovered reports whether the current task has run clearly longer than those that have ended lately.
-func (r *replica) recovered(now time.Time) bool {
-	needed := tasktime.StallTimeout
-	for _, t := range r.ended {
-		if end := tasktime.Reported(t); wallclock.Age(end, now) < tasktime.CrashWindow {
-			needed = max(needed, 2*end.Sub(t.CreatedAt))
-		}
-	}
-	return r.current.Status.State == swarm.TaskStateRunning &&
-		wallclock.Age(tasktime.Reported(r.current), now) >= needed
+// history leaves out the tasks of other specs than the current task's: an update may have removed the cause.
+func (r *replica) history(rule outcome.CrashRule) outcome.History {
+	return rule.History(slices.DeleteFunc(slices.Clone(r.ended), func(t *cluster.Task) bool {
+		return t.SpecVersion != r.current.SpecVersion
+	}))
 }
 
 // problem returns what is wrong with the current task, or "" if it runs or is starting for the first time.
-func (r *replica) problem(s *cluster.Service, now time.Time) string {
+func (r *replica) problem(s *cluster.Service, rule outcome.CrashRule, now time.Time) string {
 	t := r.current
 	// A first start, which may pull a large image, has as long as an update would give it.
-	patience := cmp.Or(settings.ReadyTimeoutOf(s.Spec.Labels), settings.ReadyTimeoutOf(nil))
+	patience := outcome.StartTimeout(s)
 	age := wallclock.Age(t.CreatedAt, now)
 	waits := readiness.Unproven(t) || statuscode.CauseOf(t) == cluster.CauseAwaitsHealth
 	onlySlow := t.Status.Err == "" || t.Running() || waits
-	switch ends, why := r.lastEnd(now.Add(-tasktime.CrashWindow), now); {
+	h := r.history(rule)
+	switch ends, why := len(h.RecentCrashes(now)), r.lastEnd(); {
+	case h.IsResting(t.Task):
+		return ""
 	case t.Replaces == "" && ends == 0 && age <= patience && onlySlow:
 		return ""
-	case waits && ends == 0 && age <= tasktime.StallTimeout+tasktime.SlowStart: // it only says what it waits for
+	case waits && ends == 0 && age <= readinessWait:
 		return ""
 	case t.Status.State != swarm.TaskStateRunning && t.Status.Err != "":
 		return t.Status.Err
-	case ends > 1 && !r.recovered(now):
+	case h.IsCrashLoop(outcome.WithLeaderTime(t), settleTime, now):
 		return "crash loop: " + why
-	case t.Status.State == swarm.TaskStateRunning && wallclock.Age(tasktime.Reported(t), now) > tasktime.StallTimeout:
+	case t.Status.State == swarm.TaskStateRunning && wallclock.Age(tasktime.Reported(t), now) > settleTime:
 		return t.Status.Err // the port of a domain is closed
 	case t.Status.State == swarm.TaskStateRunning:
 		return ""
 	case ends > 0:
 		return why
-	case t.StartAfter.After(t.CreatedAt): // the cluster keeps no history
+	case t.StartAfter.After(t.CreatedAt): // that was no crash, or the cluster keeps no history
 		return "a task exited and is being restarted"
-	case age <= tasktime.StallTimeout:
+	case age <= settleTime:
 		return ""
 	case t.Status.State == swarm.TaskStateStarting:
 		return "a container has not become healthy yet"

@@ -11,7 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -103,17 +103,18 @@ func service(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f Findi
 	}
 	var want, running, well int
 	var problem, gaveUp string
+	rule := outcome.CrashRuleOf(snap, s, now)
 	for _, r := range replicasOf(snap, s) {
 		if r.current == nil {
-			_, why := r.lastEnd(time.Time{}, now)
-			gaveUp = cmp.Or(gaveUp, why)
+			gaveUp = cmp.Or(gaveUp, r.lastEnd())
 			continue
 		}
 		want++
 		if r.current.Status.State == swarm.TaskStateRunning {
 			running++
 		}
-		if p := r.problem(s, now); p == "" {
+		migrates := r.current.StartAfter.IsZero() && r.current.Status.Err == "" && outcome.Migrating(snap, s, r.current, now)
+		if p := r.problem(s, rule, now); p == "" || migrates {
 			well++
 		} else {
 			problem = cmp.Or(problem, p)
@@ -174,9 +175,10 @@ func furtherTasks(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f 
 		}
 	}
 	if isJob(s) {
+		rule := outcome.CrashRuleOf(snap, s, now)
 		for _, r := range replicasOf(snap, s) {
-			if ends, why := r.lastEnd(now.Add(-tasktime.CrashWindow), now); ends > 1 && r.current != nil {
-				return Bad("services", findReason(name), "%s: its tasks keep failing: %s", name, why), false
+			if r.current != nil && r.history(rule).IsCrashLoop(outcome.WithLeaderTime(r.current), settleTime, now) {
+				return Bad("services", findReason(name), "%s: its tasks keep failing: %s", name, r.lastEnd()), false
 			}
 		}
 	}

@@ -45,10 +45,41 @@ type Rollout struct {
 	Now     time.Time
 	Service swarm.Service
 	// Tasks are those with the service's present spec.
-	Tasks []swarm.Task
-	// Peers returns the tasks of the stack's other services. It may be nil.
-	Peers func() []swarm.Task
+	Tasks []*cluster.Task
+	// Dependencies is as in [CrashRule].
+	Dependencies func() Starts
+	// HistoryLimit is how many tasks the cluster keeps for a replica. It may be nil.
+	HistoryLimit *int64
+	// Migrating is set if a task is [Migrating].
+	Migrating bool
 }
+
+// evaluation is a rollout with what follows from its tasks.
+type evaluation struct {
+	Rollout
+	// tasks are those that are not obsolete, oldest first.
+	tasks []swarm.Task
+	// slots has the same tasks by [SlotIn], and histories what their exits show.
+	slots     map[string][]*cluster.Task
+	histories map[string]History
+}
+
+func (r Rollout) evaluation() evaluation {
+	e := evaluation{Rollout: r, slots: make(map[string][]*cluster.Task), histories: make(map[string]History)}
+	byAge := func(a, b *cluster.Task) int { return a.CreatedAt.Compare(b.CreatedAt) }
+	for _, t := range slices.SortedStableFunc(slices.Values(r.Tasks), byAge) {
+		if slot := SlotIn(r.Service, t.Task); !IsObsolete(r.Service, t.Task) {
+			e.tasks, e.slots[slot] = append(e.tasks, WithLeaderTime(t)), append(e.slots[slot], t)
+		}
+	}
+	rule := CrashRule{Service: &r.Service, Monitor: Monitor(r.Service), Dependencies: r.Dependencies}
+	for slot, tasks := range e.slots {
+		e.histories[slot] = rule.History(tasks)
+	}
+	return e
+}
+
+func (r evaluation) historyOf(t swarm.Task) History { return r.histories[SlotIn(r.Service, t)] }
 
 // Result is the state of a service's rollout.
 type Result struct {
@@ -57,6 +88,12 @@ type Result struct {
 	Failure Failure `json:",omitempty"`
 	Reason  string  `json:",omitempty"`
 	Counts  Counts
+	// Crashed is the ID of the last task that crashed, if crashes have failed the rollout but not its update.
+	Crashed string `json:"-"`
+	// Warning describes a problem for which a release is not to blame.
+	Warning string `json:",omitempty"`
+	// Migrating is set while the service runs a migration, which no rollback may interrupt.
+	Migrating bool `json:",omitempty"`
 }
 
 // Err returns nil, or the reason of a failure. The error matches its [Failure].
@@ -76,21 +113,20 @@ func (e resultError) Error() string { return e.reason }
 func (e resultError) Unwrap() error { return e.failure }
 
 // Evaluate returns the state of a service's rollout.
-func Evaluate(r Rollout) Result {
-	svc := r.Service
-	r.Tasks = slices.DeleteFunc(slices.Clone(r.Tasks), func(t swarm.Task) bool { return IsObsolete(svc, t) })
-	slices.SortStableFunc(r.Tasks, func(a, b swarm.Task) int { return a.CreatedAt.Compare(b.CreatedAt) })
+func Evaluate(rollout Rollout) Result {
+	r, svc := rollout.evaluation(), rollout.Service
 	update := r.ownUpdate()
 	r.Since = r.latest(cmp.Or(r.Since, *cmp.Or(update.StartedAt, &svc.UpdatedAt)))
 
-	result := Result{State: Progressing, Counts: r.count()}
+	result := Result{State: Progressing, Counts: r.count(), Migrating: r.Migrating}
 	switch {
-	case update.State == swarm.UpdateStatePaused, update.State == swarm.UpdateStateRollbackPaused:
+	case isPaused(&update):
 		return result.failed(ErrPaused, update.Message)
 	case update.State == swarm.UpdateStateRollbackCompleted && !r.Rollback:
 		return result.failed(ErrRolledBack, rollbackReason(&update))
 	case !r.isReady(result.Counts, update.State):
 		if failure := r.failure(); failure != "" {
+			result.Crashed = r.lastCrash()
 			return result.failed(failure, "")
 		}
 	case update.State == swarm.UpdateStateRollbackStarted && !r.Rollback: // the next command must not interrupt it

@@ -24,7 +24,7 @@ func at(second int) time.Time     { return began.Add(seconds(second)) }
 type fact func(r *Rollout, now int)
 
 // replica returns a task of slot 1 that has had its state since a time.
-func replica(state swarm.TaskState, created, since int) swarm.Task {
+func replica(state swarm.TaskState, created, since int) *cluster.Task {
 	t := swarm.Task{ID: fmt.Sprint(created), Slot: 1, DesiredState: swarm.TaskStateRunning}
 	t.CreatedAt, t.Status = at(created), swarm.TaskStatus{State: state, Timestamp: at(since)}
 	if cluster.Terminal(state) {
@@ -32,13 +32,13 @@ func replica(state swarm.TaskState, created, since int) swarm.Task {
 	} else if state == swarm.TaskStateReady {
 		t.DesiredState = state
 	}
-	return t
+	return &cluster.Task{Task: t}
 }
 
 func has(state swarm.TaskState, since int, edits ...func(*swarm.Task)) fact {
 	t := replica(state, since, since)
 	for _, edit := range edits {
-		edit(&t)
+		edit(&t.Task)
 	}
 	return func(r *Rollout, _ int) { r.Tasks = append(r.Tasks, t) }
 }
@@ -60,6 +60,7 @@ func runsFrom(second int, edits ...func(*swarm.Task)) fact {
 func crashes(end swarm.TaskState, period, history, times int) fact {
 	return func(r *Rollout, now int) {
 		n := min(now/period, times)
+		r.HistoryLimit = new(int64(history + 1))
 		for i := max(0, n-history); i < n; i++ {
 			r.Tasks = append(r.Tasks, replica(end, i*period, (i+1)*period))
 		}
@@ -90,11 +91,7 @@ func updateIs(state swarm.UpdateState, since int) fact {
 
 func databaseRunsFrom(second int) fact {
 	return func(r *Rollout, now int) {
-		db := replica("preparing", 0, 0)
-		if now >= second {
-			db = replica("running", 0, second)
-		}
-		r.Peers = func() []swarm.Task { return []swarm.Task{db} }
+		r.Dependencies = func() Starts { return Starts{{began, at(min(now, second))}} }
 	}
 }
 
@@ -171,13 +168,18 @@ func TestEvaluate(t *testing.T) {
 		"a short task history":      {facts{crashes("rejected", 5, 1, never)}, ErrKeepsFailing, 35},
 		"no task history":           {facts{crashes("failed", 5, 0, never)}, ErrKeepsFailing, 30},
 		"unchanged in a crash loop": {facts{unchanged, oldCrashLoop}, ErrKeepsFailing, 60},
-		"its database starts":       {facts{loop, databaseRunsFrom(118)}, ErrKeepsFailing, 135},
-		"recovers":                  {facts{crashes("failed", 5, 4, 3)}, "", 20},
-		"with --timeout":            {facts{loop, patient}, "", never},
-		"no restart":                {facts{has("failed", 0), noRestart, patient}, ErrNoRestart, 5},
-		"a clock was ahead":         {facts{has("failed", nextYear), noRestart, patient}, "", never},
+		"its database starts":       {facts{loop, databaseRunsFrom(118)}, ErrKeepsFailing, 140},
+		"recovers":                  {facts{crashes("failed", 5, 4, 3)}, "", 25},
+		"rescheduled before it ran": {facts{during(0, 40, has("starting", 0)), during(40, 50, has("starting", 40)),
+			runsFrom(50)}, "", 55},
+		"exits with 0 after a slow pull": {facts{during(20, never, func(r *Rollout, _ int) {
+			r.Tasks = append(r.Tasks, replica("complete", 0, 20), replica("ready", 20, 20))
+		})}, ErrBlocked, 50},
+		"with --timeout":    {facts{loop, patient}, "", never},
+		"no restart":        {facts{has("failed", 0), noRestart, patient}, ErrNoRestart, 5},
+		"a clock was ahead": {facts{has("failed", nextYear), noRestart, patient}, "", never},
 		"attempts allowed": {
-			facts{crashes("failed", 5, 4, 8), restartPolicy(swarm.RestartPolicy{MaxAttempts: new(uint64(9))})}, "", 45},
+			facts{crashes("failed", 5, 4, 8), restartPolicy(swarm.RestartPolicy{MaxAttempts: new(uint64(9))})}, "", 50},
 
 		"no node":                  {facts{has("pending", 0)}, ErrBlocked, 30},
 		"no node for an update":    {facts{has("pending", 0), updateIs("updating", 0)}, ErrBlocked, 30},

@@ -14,8 +14,18 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// maxFailures is how often one replica may fail.
-const maxFailures = 4
+const (
+	// maxCrashes is the length of a crash loop at which a rollout fails.
+	maxCrashes = 4
+	// crashGrace is how long after a change replicas may crash any number of times, as without a restart delay.
+	crashGrace = 10 * time.Second
+	// uncountedLoopTime replaces maxCrashes if the task history is too short to count them.
+	uncountedLoopTime = 30 * time.Second
+	// reactionTime is how long the orchestrator may take to act on the status of a task.
+	reactionTime = 5 * time.Second
+	// blockedTimeout is how long replicas may wait for a node or a restart while no task changes.
+	blockedTimeout = 30 * time.Second
+)
 
 // Failure says why a rollout has failed. The values are part of the API.
 type Failure string
@@ -47,10 +57,10 @@ func (f Failure) Error() string { return cmp.Or(failureTexts[f], string(f)) }
 
 // failure returns why it makes no sense to wait any longer for a service that is not ready, or "". A task that a node
 // works on has no limit here: its pull, its health check and its update have their own.
-func (r Rollout) failure() Failure {
-	svc, current := r.Service, NewestBySlot(r.Tasks)
+func (r evaluation) failure() Failure {
+	svc, current := r.Service, NewestBySlot(r.tasks)
 	changed := r.latest(r.Since, svc.UpdatedAt)
-	for _, t := range r.Tasks {
+	for _, t := range r.tasks {
 		changed = r.latest(changed, t.CreatedAt, t.Status.Timestamp)
 	}
 	quiet := r.Now.Sub(changed)
@@ -59,92 +69,97 @@ func (r Rollout) failure() Failure {
 		(policy.Condition == swarm.RestartPolicyConditionNone || policy.MaxAttempts != nil && *policy.MaxAttempts > 0)
 	switch {
 	// A replacement appears at once, even with a restart delay. Updates and jobs have their own rules for failures.
-	case limited && !IsUpdating(svc) && svc.JobStatus == nil && quiet >= tasktime.ResponseTimeout &&
+	case limited && !IsUpdating(svc) && svc.JobStatus == nil && quiet >= reactionTime &&
 		slices.ContainsFunc(current, r.failedHere):
 		return ErrNoRestart
 	case svc.UpdateStatus == nil && slices.ContainsFunc(current, lacksDomainPort) &&
 		domain.CheckPorts(domain.Of(&svc.Spec), nil) != nil: // the task may be older than the domain's port
 		return ErrNoDomainPort
-	case quiet >= tasktime.ResponseTimeout && slices.ContainsFunc(current, NeedsDecision):
+	case quiet >= reactionTime && slices.ContainsFunc(current, NeedsDecision):
 		return ErrNeedsData
 	case r.Patient:
 		return ""
 	case r.missedReadyTimeout(current, quiet):
 		return ErrNotReady
-	case (!limited || hasWindow(policy)) && r.isCrashLooping():
+	case (!limited || hasWindow(policy)) && slices.ContainsFunc(current, r.keepsCrashing):
 		return ErrKeepsFailing
-	case quiet >= tasktime.StallTimeout+stopGracePeriod(svc)+finishTime(svc, current) && isBlocked(svc, current):
+	case quiet >= blockedTimeout+stopGracePeriod(svc)+finishTime(svc, current) && r.isBlocked(current):
 		return ErrBlocked
 	}
 	return ""
 }
 
 // failedHere reports whether a task has ended early during the rollout.
-func (r Rollout) failedHere(t swarm.Task) bool {
+func (r evaluation) failedHere(t swarm.Task) bool {
 	return EndedEarly(t) && !r.latest(t.Status.Timestamp).Before(r.Since)
 }
 
 // missedReadyTimeout reports whether a replica is not ready in time, and no update is left that could fail for it.
-func (r Rollout) missedReadyTimeout(current []swarm.Task, quiet time.Duration) bool {
+func (r evaluation) missedReadyTimeout(current []swarm.Task, quiet time.Duration) bool {
 	timeout := settings.ReadyTimeoutOf(r.Service.Spec.Labels)
 	checked := timeout > 0 && !IsUpdating(r.Service)
 	stillWaits := func(t swarm.Task) bool { return Unreachable(t) || checked && Held(&t) }
-	if quiet >= max(timeout, tasktime.ResponseTimeout) && slices.ContainsFunc(current, stillWaits) {
+	if quiet >= max(timeout, reactionTime) && slices.ContainsFunc(current, stillWaits) {
 		return true
 	}
 	// A container that never became healthy has been replaced, and each further attempt would take as long.
 	timedOut := func(t swarm.Task) bool {
 		return HasFailed(t) && !r.latest(t.CreatedAt).Before(r.Since) && t.Status.Timestamp.Sub(t.CreatedAt) >= timeout
 	}
-	return checked && slices.ContainsFunc(r.Tasks, timedOut) && slices.ContainsFunc(current, lacksHealth)
+	return checked && slices.ContainsFunc(r.tasks, timedOut) && slices.ContainsFunc(current, lacksHealth)
 }
 
-// isCrashLooping reports whether a replica has just failed once too often.
-func (r Rollout) isCrashLooping() bool {
-	svc := r.Service
-	bySlot := make(map[string][]swarm.Task)
-	for _, t := range r.Tasks {
-		bySlot[SlotIn(svc, t)] = append(bySlot[SlotIn(svc, t)], t)
+// keepsCrashing reports whether the replica of a current task has just crashed once too often.
+func (r evaluation) keepsCrashing(t swarm.Task) bool {
+	crashes, written := r.historyOf(t).crashesSince(r.Since, r.Now), r.latest(r.Since, r.Service.UpdatedAt)
+	if len(crashes) < maxCrashes {
+		return r.hasUncountedCrashes(t, written)
 	}
-	written := r.latest(r.Since, svc.UpdatedAt)
-	onlyRestarts := !IsUpdating(svc) && svc.JobStatus == nil // updates and jobs create tasks late too
-	for _, tasks := range bySlot {
-		oldest, newest := tasks[0], tasks[len(tasks)-1]
-		failed := slices.DeleteFunc(tasks, func(t swarm.Task) bool { return !r.failedHere(t) })
-		// With a short task history, the only trace of the failures is that the slot has lost its first tasks.
-		restarts := newest.DesiredState == swarm.TaskStateReady || svc.Spec.Mode.Replicated != nil && InProgress(newest)
-		late := func(start time.Time) bool { return r.latest(oldest.CreatedAt).Sub(start) >= tasktime.StallTimeout }
-		if restarts && onlyRestarts && late(written) && late(r.peersStarted(oldest.CreatedAt)) {
-			return true
-		}
-		if len(failed) < maxFailures {
-			continue
-		}
-		first, last := failed[len(failed)-maxFailures].Status.Timestamp, failed[len(failed)-1].Status.Timestamp
-		if r.Now.Sub(last) <= tasktime.ResponseTimeout && last.Sub(written) >= tasktime.ErrorGrace &&
-			first.After(r.peersStarted(failed[0].Status.Timestamp)) {
-			return true
-		}
-	}
-	return false
+	last := tasktime.Reported(crashes[len(crashes)-1])
+	return r.Now.Sub(last) <= reactionTime && last.Sub(written) >= crashGrace
 }
 
-// peersStarted returns until when a task of another service was starting that existed at a time. Failures until then do
-// not count: many programs exit until their database is there.
-func (r Rollout) peersStarted(at time.Time) (until time.Time) {
-	if r.Peers == nil {
-		return until
+// hasUncountedCrashes reports whether a replica is still being restarted, and has lost its first tasks to a task history
+// that is too short to count crashes. Updates and jobs create tasks late for other reasons.
+func (r evaluation) hasUncountedCrashes(t swarm.Task, written time.Time) bool {
+	svc, slot := r.Service, r.slots[SlotIn(r.Service, t)]
+	isShort := r.HistoryLimit != nil && *r.HistoryLimit >= 0 && *r.HistoryLimit <= maxCrashes
+	if !isShort || IsUpdating(svc) || svc.JobStatus != nil || len(r.historyOf(t).Crashes) < len(slot)-1 {
+		return false
 	}
-	for _, t := range r.Peers() {
+	policy := svc.Spec.TaskTemplate.RestartPolicy
+	hasNoDelay := policy != nil && policy.Delay != nil && *policy.Delay == 0
+	restarts := t.DesiredState == swarm.TaskStateReady || InProgress(t) && (hasNoDelay || len(slot) > 1)
+	oldest := r.latest(slot[0].CreatedAt)
+	return restarts && oldest.Sub(written) >= uncountedLoopTime &&
+		(r.Dependencies == nil || !r.Dependencies().Explain(written, oldest))
+}
+
+// lastCrash returns the ID of a task that has crashed during the rollout, in a replica that has not recovered, or "".
+func (r evaluation) lastCrash() string {
+	for _, t := range Current(r.Service, r.tasks) {
+		recovered := t.Status.State == swarm.TaskStateRunning && r.isSteady(t)
+		if crashes := r.historyOf(t).crashesSince(r.Since, r.Now); len(crashes) > 0 && !recovered {
+			return crashes[len(crashes)-1].ID
+		}
+	}
+	return ""
+}
+
+// Problems returns what is wrong with each replica that does not work, and is not merely starting.
+func Problems(rollout Rollout) (problems []string) {
+	r := rollout.evaluation()
+	for _, t := range Current(r.Service, r.tasks) {
+		h, monitor := r.historyOf(t), Monitor(r.Service)
+		isUp := t.Status.State == swarm.TaskStateRunning && r.Now.Sub(r.latest(t.Status.Timestamp)) >= monitor
 		switch {
-		case t.CreatedAt.After(at):
-		case InProgress(t):
-			return r.Now
-		case t.Status.State == swarm.TaskStateRunning:
-			until = r.latest(until, t.Status.Timestamp)
+		case t.Status.Err != "":
+			problems = append(problems, t.Status.Err)
+		case h.suspect != nil && !isUp, h.IsCrashLoop(t, monitor, r.Now):
+			problems = append(problems, WhyEnded(h.suspect))
 		}
 	}
-	return until
+	return problems
 }
 
 // lacksHealth reports whether a starting task shows a problem that does not come from its node's own check.
@@ -159,7 +174,8 @@ func lacksDomainPort(t swarm.Task) bool { return statuscode.NoDomainPort.In(t.St
 func hasWindow(p *swarm.RestartPolicy) bool { return p.Window != nil && *p.Window > 0 }
 
 // isBlocked reports whether replicas are missing and no node works on any of them.
-func isBlocked(svc swarm.Service, current []swarm.Task) bool {
+func (r evaluation) isBlocked(current []swarm.Task) bool {
+	svc := r.Service
 	if len(current) == 0 {
 		return svc.Spec.Mode.Global != nil || IsUpdating(svc)
 	}
@@ -168,12 +184,12 @@ func isBlocked(svc swarm.Service, current []swarm.Task) bool {
 			return !IsUpdating(svc) // an update may be in its delay
 		}
 		return t.Status.State != swarm.TaskStateRunning && !cluster.Terminal(t.Status.State) &&
-			t.DesiredState != swarm.TaskStateShutdown
+			t.DesiredState != swarm.TaskStateShutdown && !r.historyOf(t).IsResting(t)
 	})
 }
 
 // stopGracePeriod returns how long a new task may have to wait for the task that it replaces. The default period is
-// well within the stall timeout.
+// well within blockedTimeout.
 func stopGracePeriod(svc swarm.Service) time.Duration {
 	if c := svc.Spec.TaskTemplate.ContainerSpec; c != nil && c.StopGracePeriod != nil {
 		return *c.StopGracePeriod

@@ -15,52 +15,32 @@ func Monitor(svc swarm.Service) time.Duration {
 	return cmp.Or(cmp.Or(svc.Spec.UpdateConfig, &swarm.UpdateConfig{}).Monitor, tasktime.DefaultMonitor)
 }
 
-// crashLoop returns how long a task must run to show that the crash loop of its slot is over, 0 if there was none.
-func crashLoop(t swarm.Task, all []swarm.Task) (proof time.Duration) {
-	const window = tasktime.CrashWindow
-	crashes := 0
-	for _, o := range all {
-		if SlotOf(o) == SlotOf(t) && EndedEarly(o) && t.CreatedAt.Sub(o.CreatedAt).Abs() < window {
-			crashes, proof = crashes+1, max(proof, min(window, 2*o.Status.Timestamp.Sub(o.CreatedAt)))
-		}
-	}
-	if crashes < 2 {
-		return 0
-	}
-	return proof
-}
-
 // domainsChanged reports whether the last change of a service has changed its domains. That replaces no task, so the
 // time for which replicas have run before says nothing.
 func domainsChanged(svc swarm.Service) bool {
 	return svc.PreviousSpec != nil && svc.PreviousSpec.Labels[cluster.LabelDomain] != svc.Spec.Labels[cluster.LabelDomain]
 }
 
-// Counts are numbers of replicas. The steady ones have run for the monitor period.
+// Counts are numbers of replicas. The steady ones have run for the monitor period. A worker between two rounds counts
+// as complete.
 type Counts struct {
 	Needed, Running, Steady, Complete int
 }
 
 // count counts the [Current] tasks.
-func (r Rollout) count() Counts {
-	svc, current := r.Service, Current(r.Service, r.Tasks)
-	crashes := make(map[string][]swarm.Task) // by slot
-	for _, t := range r.Tasks {
-		if EndedEarly(t) {
-			crashes[SlotOf(t)] = append(crashes[SlotOf(t)], t)
-		}
-	}
+func (r evaluation) count() Counts {
+	svc, current := r.Service, Current(r.Service, r.tasks)
 	c := Counts{Needed: Needed(svc, max(len(current), 1))}
 	if svc.Spec.Mode.Global != nil && svc.ServiceStatus != nil && IsUpdating(svc) {
 		c.Needed = max(c.Needed, int(svc.ServiceStatus.DesiredTasks)) // some nodes have no up-to-date task yet
 	}
 	for _, t := range current {
 		switch {
-		case t.Status.State == swarm.TaskStateComplete && !EndedEarly(t):
+		case t.Status.State == swarm.TaskStateComplete && !EndedEarly(t), r.historyOf(t).IsResting(t):
 			c.Complete++
 		case t.Status.State == swarm.TaskStateRunning && isWanted(t):
 			c.Running++
-			if !Unreachable(t) && svc.JobStatus == nil && r.isSteady(t, crashes[SlotOf(t)]) {
+			if !Unreachable(t) && svc.JobStatus == nil && r.isSteady(t) {
 				c.Steady++
 			}
 		}
@@ -68,20 +48,21 @@ func (r Rollout) count() Counts {
 	return c
 }
 
-// isSteady reports whether a task has run long enough. crashes are the failed tasks of its slot, oldest first.
-func (r Rollout) isSteady(t swarm.Task, crashes []swarm.Task) bool {
+// isSteady reports whether a task has run long enough.
+func (r evaluation) isSteady(t swarm.Task) bool {
 	since, needed := r.latest(t.Status.Timestamp), max(Monitor(r.Service), r.MinUptime)
 	if domainsChanged(r.Service) && t.CreatedAt.Before(r.Since) && !r.Service.UpdatedAt.Before(r.Since) {
 		since = r.latest(since, r.Service.UpdatedAt)
 	}
-	if len(crashes) > 0 && crashes[0].CreatedAt.Before(r.Since) && r.ownUpdate().State == "" {
-		needed = max(needed, crashLoop(t, crashes)) // the rollout has changed nothing that could end the loop
+	h := r.historyOf(t)
+	if h.suspect != nil && !r.latest(h.suspect.CreatedAt).Before(r.Since) { // in a new task, one exit is a reason for doubt
+		needed = max(needed, h.recoveryTime())
 	}
-	return r.Now.Sub(since) >= needed
+	return h.Repeats || r.Now.Sub(since) >= needed && !h.IsCrashLoop(t, 0, r.Now)
 }
 
 // isReady reports whether enough replicas work. update is the state of the rollout's update, if it has one.
-func (r Rollout) isReady(c Counts, update swarm.UpdateState) bool {
+func (r evaluation) isReady(c Counts, update swarm.UpdateState) bool {
 	good := c.Steady + c.Complete
 	if c.Needed <= good && c.Running <= c.Needed {
 		return true

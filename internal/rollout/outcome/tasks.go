@@ -60,11 +60,9 @@ func FinishedInit(t *cluster.Task) bool {
 	return t.Status.State == swarm.TaskStateComplete && statuscode.CauseOf(t) == cluster.CauseInitFinished
 }
 
-// EndedEarly reports whether a task failed, or exited with 0 although it was to keep running.
+// EndedEarly reports whether a task failed, or exited with 0 and is restarted. [CrashRule] says if that is a crash.
 func EndedEarly(t swarm.Task) bool {
-	p := t.Spec.RestartPolicy
-	permanent := t.JobIteration == nil &&
-		(p == nil || p.Condition == "" || p.Condition == swarm.RestartPolicyConditionAny)
+	permanent := t.JobIteration == nil && restartsAlways(t.Spec.RestartPolicy)
 	return HasFailed(t) ||
 		permanent && t.Status.State == swarm.TaskStateComplete && !FinishedInit(&cluster.Task{Task: t})
 }

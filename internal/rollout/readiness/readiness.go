@@ -113,6 +113,9 @@ func Settled(snap *cluster.Snapshot, svc *cluster.Service) *cluster.Task {
 // HealthTimeout returns [protocol.Readiness.HealthTimeout] for the tasks of a service. Compose never stops an unhealthy
 // container, so its files often lack a start period. Only 'miniswarm stack deploy' makes releases.
 func HealthTimeout(snap *cluster.Snapshot, svc *cluster.Service) time.Duration {
+	if outcome.IsMigration(snap, svc) {
+		return outcome.NoHealthTimeout
+	}
 	for r := range snap.Releases() {
 		if r.Stack == svc.Spec.Labels[stacklabel.Key] {
 			return settings.ReadyTimeoutOf(svc.Spec.Labels)

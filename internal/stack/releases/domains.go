@@ -138,7 +138,7 @@ func (s *Stack) passFailureOn(r *cluster.Release) {
 		if !isChanged && !cluster.HasDomain(svc.Spec.Labels) {
 			continue
 		}
-		if isChanged && acts && !s.isStep(svc) {
+		if isChanged && acts && !outcome.IsStep(s.snap, svc) {
 			svc = domaincheck.Fail(s.snap, svc, strings.TrimPrefix(r.Reason, brokenDomain))
 		}
 		s.changes = append(s.changes, cluster.UpdateOf(domaincheck.WatchForRecovery(svc, r.Expected)))

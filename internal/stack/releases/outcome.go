@@ -9,9 +9,11 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
+
+// recoveryUptime is how long the replicas of a failed release must run before it counts as recovered.
+const recoveryUptime = time.Minute
 
 // Outcome returns the state of the stack's newest release, given [Stack.Probes]. patient is as in [outcome.Options].
 func (s *Stack) Outcome(patient bool) api.ReleaseOutcome {
@@ -21,7 +23,9 @@ func (s *Stack) Outcome(patient bool) api.ReleaseOutcome {
 	}
 	result := s.servicesOutcome(r, patient)
 	if result.State == cluster.ReleaseSucceeded {
+		warnings := result.Warnings
 		result = s.sitesOutcome(r)
+		result.Warnings = append(warnings, result.Warnings...)
 		result.Notes = s.uncheckedNotes(r)
 	}
 	return result
@@ -52,15 +56,19 @@ func (s *Stack) servicesOutcome(r *cluster.Release, patient bool) api.ReleaseOut
 	}
 	options := outcome.Options{Since: r.CreatedAt, Patient: patient}
 	if r.State == cluster.ReleaseFailed {
-		options.MinUptime = tasktime.SlowStart
+		options.MinUptime = recoveryUptime
 	}
 	total := api.ReleaseOutcome{State: cluster.ReleaseSucceeded}
 	for _, svc := range s.deployed(r) {
 		rollout := objects.Rollout(s.snap, svc, options, s.now)
-		switch result := outcome.Evaluate(rollout); result.State {
+		switch result := s.resultIn(r, svc, rollout); result.State {
 		case outcome.Failed:
 			reason := "service " + svc.Spec.Name + ": " + result.Reason + lastError(rollout.Tasks)
 			return api.ReleaseOutcome{State: cluster.ReleaseFailed, Reason: reason, ServiceID: svc.ID}
+		case outcome.Succeeded:
+			if result.Warning != "" {
+				total.Warnings = append(total.Warnings, result.Warning)
+			}
 		case outcome.Progressing:
 			reason := "service " + svc.Spec.Name + " is not ready"
 			total = api.ReleaseOutcome{State: cluster.ReleaseRollingOut, Reason: reason, ServiceID: svc.ID}
@@ -70,7 +78,7 @@ func (s *Stack) servicesOutcome(r *cluster.Release, patient bool) api.ReleaseOut
 }
 
 // lastError continues a sentence with the error of the newest task that has one.
-func lastError(tasks []swarm.Task) (text string) {
+func lastError(tasks []*cluster.Task) (text string) {
 	var newest time.Time
 	for _, t := range tasks {
 		if t.Status.Err != "" && !t.CreatedAt.Before(newest) {
@@ -80,18 +88,10 @@ func lastError(tasks []swarm.Task) (text string) {
 	return text
 }
 
-// isStep reports whether a service is probably meant to exit: it is never restarted, and serves nothing.
-func (s *Stack) isStep(svc *cluster.Service) bool {
-	policy, baseline := svc.Spec.TaskTemplate.RestartPolicy, s.snap.Baseline(svc.ID)
-	return policy != nil && policy.Condition == swarm.RestartPolicyConditionNone && svc.JobStatus == nil &&
-		len(svc.Endpoint.Ports) == 0 && !cluster.HasDomain(svc.Spec.Labels) &&
-		(baseline == nil || len(baseline.Ports) == 0)
-}
-
 // failedStep returns why a step has failed that was still running when the release succeeded, or "".
 func (s *Stack) failedStep(r *cluster.Release) string {
 	for _, svc := range s.deployed(r) {
-		if !s.isStep(svc) {
+		if !outcome.IsStep(s.snap, svc) {
 			continue
 		}
 		for t := range s.snap.TasksOfService(svc.ID) {

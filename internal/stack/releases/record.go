@@ -107,7 +107,7 @@ func (s *Stack) AwaitsOutcome() bool {
 func (s *Stack) Settle() {
 	last := s.newest()
 	switch {
-	case last == nil:
+	case last == nil, s.failCrashedUpdates(last):
 	case last.State == cluster.ReleaseDeploying:
 		if wallclock.Age(last.UpdatedAt, s.now) > abandonedAfter {
 			s.abandon()
@@ -205,7 +205,7 @@ func (s *Stack) recordFound(ids cluster.IDs) {
 // next returns the release that follows the newest.
 func (s *Stack) next(ids cluster.IDs) *cluster.Release {
 	r := &cluster.Release{ID: ids.Next(), Meta: swarm.Meta{CreatedAt: s.now}, Stack: s.name, Number: 1}
-	r.Author, r.Expected = s.Author, s.expected(s.Before)
+	r.Author, r.Expected, r.Failing = s.Author, s.expected(s.Before), s.failing()
 	if last := s.newest(); last != nil {
 		r.Number = last.Number + 1
 	}

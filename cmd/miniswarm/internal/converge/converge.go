@@ -144,6 +144,9 @@ func (w Waiter) watchTasks(
 		case len(current) > 0 && !slices.ContainsFunc(current, mayStillRun): // Docker's display would wait forever
 			out.message(message{ID: "verify", Status: "Service " + w.ServiceName(id) + ": all tasks are complete"})
 			return svc, nil
+		case svc.JobStatus == nil && s.result.Counts.Complete > 0: // so it would for a worker between two rounds
+			out.message(message{ID: "verify", Status: "Service " + w.ServiceName(id) + ": tasks have exited with code 0"})
+			return svc, nil
 		case displaying == nil:
 			return svc, nil
 		}

@@ -14,6 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
+// replacementWait is how long the orchestrator may take to replace a task that has attempts left.
+const replacementWait = 5 * time.Second
+
 // ErrRemoved replaces the daemon's error for a service that is gone, which names only its id.
 var ErrRemoved = errors.New("it was removed during the deployment")
 
@@ -63,7 +66,7 @@ func restarts(t swarm.Task) bool {
 	case p.Condition == swarm.RestartPolicyConditionOnFailure && t.Status.State == swarm.TaskStateComplete:
 		return false
 	case p.MaxAttempts != nil && *p.MaxAttempts > 0:
-		return time.Since(t.Status.Timestamp) <= tasktime.ResponseTimeout
+		return time.Since(t.Status.Timestamp) <= replacementWait
 	}
 	return true
 }

@@ -8,12 +8,14 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/api"
@@ -21,9 +23,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
+
+// reconnectTimeout is how long a wait goes on without a leader.
+const reconnectTimeout = time.Minute
 
 // LeaderIsOld reports whether a request has failed because the leader does not evaluate rollouts. It refuses a key's
 // request for a route that it does not know.
@@ -45,7 +49,7 @@ func AskLeader[T any](ctx context.Context, notice func(string), read func() (T, 
 			return answer, nil
 		case ctx.Err() != nil:
 			return answer, context.Cause(ctx)
-		case LeaderIsOld(err), time.Since(began) >= tasktime.SlowStart:
+		case LeaderIsOld(err), time.Since(began) >= reconnectTimeout:
 			return answer, fmt.Errorf("%w: %w", ErrUnknown, advice.FailedRead(err))
 		case attempt == 0:
 			notice("Waiting for the managers to respond.")
@@ -128,28 +132,45 @@ func (w *Waiter) read(
 
 // evaluate applies the leader's function to what a client sees.
 func (w *Waiter) evaluate(ctx context.Context, svc swarm.Service, tasks []swarm.Task) outcome.Result {
-	peers := func() (all []swarm.Task) {
-		for _, id := range w.Written {
-			if id != svc.ID {
-				tasks, _ := tasklist.Get(ctx, w.Client, "service", id) // without them, the command gives up sooner
-				all = append(all, withLeaderTimes(tasks)...)
-			}
-		}
-		return all
-	}
-	return outcome.Evaluate(outcome.Rollout{
+	r := outcome.Rollout{
 		Options: outcome.Options{Since: w.Since, Patient: timeout.IsSet(ctx), Rollback: w.Rollback},
-		Now:     w.ClusterTime(ctx), Service: svc, Tasks: withLeaderTimes(tasks), Peers: peers,
-	})
+		Now:     w.ClusterTime(ctx), Service: svc,
+	}
+	r.HistoryLimit = new(int64(0)) // it is unknown, and the wait must end with any
+	r.Dependencies = sync.OnceValue(func() outcome.Starts { return w.firstStarts(ctx, svc.ID, r.Now) })
+	for _, t := range tasks {
+		r.Tasks = append(r.Tasks, asStored(t))
+	}
+	return outcome.Evaluate(r)
 }
 
-// withLeaderTimes replaces the times that the tasks' nodes have reported.
-func withLeaderTimes(tasks []swarm.Task) []swarm.Task {
-	tasks = slices.Clone(tasks)
-	for i := range tasks {
-		tasks[i].Status.Timestamp = tasks[i].UpdatedAt
+// asStored adds to a task the times that Docker's API leaves out. It assumes that the task has waited for a restart.
+func asStored(t swarm.Task) *cluster.Task {
+	const defaultRestartDelay = 5 * time.Second
+	delay := defaultRestartDelay
+	if p := t.Spec.RestartPolicy; p != nil && p.Delay != nil {
+		delay = *p.Delay
 	}
-	return tasks
+	return &cluster.Task{Task: t, AppliedAt: t.UpdatedAt, StartAfter: t.CreatedAt.Add(delay)}
+}
+
+// firstStarts returns when the command's other services were starting, if they have not failed.
+func (w *Waiter) firstStarts(ctx context.Context, except string, now time.Time) (starts outcome.Starts) {
+	failed := func(t swarm.Task) bool { return outcome.EndedEarly(t) && !t.CreatedAt.Before(w.Since) }
+	for _, id := range w.Written {
+		tasks, _ := tasklist.Get(ctx, w.Client, "service", id) // without them, the command gives up sooner
+		if id == except || slices.ContainsFunc(tasks, failed) {
+			continue
+		}
+		for _, t := range tasks {
+			if outcome.InProgress(t) {
+				starts = append(starts, outcome.Start{From: t.CreatedAt, Until: now})
+			} else if isRunning(t) {
+				starts = append(starts, outcome.Start{From: t.CreatedAt, Until: t.UpdatedAt})
+			}
+		}
+	}
+	return starts
 }
 
 // ClusterTime returns the time of the manager that the command talks to, or this machine's if it does not tell.

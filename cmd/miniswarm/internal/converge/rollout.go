@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
@@ -183,6 +184,9 @@ func (r *Rollout) look(ctx context.Context, mayGiveUp func(*followed) bool) erro
 			continue
 		}
 		f.monitor.noteFailures(s.service, s.tasks)
+		if s.result.State == outcome.Succeeded { // also a worker between two rounds, or one that was already failing
+			f.Awaited = slices.DeleteFunc(f.Awaited, func(d compose.Dependency) bool { return d.Condition == compose.Started })
+		}
 		isReady, err := f.observe(s.service, s.tasks, s.result)
 		if !isReady && err == nil && mayGiveUp(f) {
 			err = s.result.Err()
