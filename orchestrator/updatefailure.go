@@ -60,7 +60,19 @@ func earlyExit(tx *draft, sl *slot, t *cluster.Task) outcome.Exit {
 	if statusTime(t).Sub(since) > rule.Monitor {
 		return outcome.NoExit
 	}
-	return rule.Exit(t, since)
+	if exit := rule.Exit(t, since); exit != outcome.ByDesign || !usedToKeepRunning(tx, sl, t) {
+		return exit
+	}
+	return outcome.Crash
+}
+
+// usedToKeepRunning reports whether the previous version never exited, although it had the same restart delay. Then that
+// delay is no schedule.
+func usedToKeepRunning(tx *draft, sl *slot, t *cluster.Task) bool {
+	didRound := func(o *cluster.Task) bool { return hasCompleted(o) && sl.diffOf(o).different }
+	old := tx.task(t.Replaces)
+	return old != nil && sl.diffOf(old).different && restartDelay(old) == restartDelay(t) && !isRetry(t) &&
+		!slices.ContainsFunc(sl.tasks, didRound)
 }
 
 // onTrial returns the task that decides about one that an update created: that task, or its restart if a starting

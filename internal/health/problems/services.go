@@ -71,6 +71,9 @@ func failingServices(snap *cluster.Snapshot, now time.Time) (updates, incomplete
 		}
 		if !ok {
 			incomplete = append(incomplete, f.About("service/"+name).At(s.ID))
+		} else if s.Spec.TaskTemplate.RestartPolicy == nil && !isJob(s) && repeatsInitStep(snap, s) {
+			updates = append(updates, Note(check, `%s exits with code 0 and is restarted; if it should run once, `+
+				`set restart: "no" in the Compose file, or else restart: always`, name))
 		}
 	}
 	return updates, incomplete
@@ -177,7 +180,7 @@ func furtherTasks(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f 
 	if isJob(s) {
 		rule := outcome.CrashRuleOf(snap, s, now)
 		for _, r := range replicasOf(snap, s) {
-			if r.current != nil && r.history(rule).IsCrashLoop(outcome.WithLeaderTime(r.current), settleTime, now) {
+			if r.current != nil && len(r.history(rule).RecentCrashes(now)) > 1 { // only completing is a recovery
 				return Bad("services", findReason(name), "%s: its tasks keep failing: %s", name, r.lastEnd()), false
 			}
 		}

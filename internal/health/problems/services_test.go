@@ -131,6 +131,7 @@ func TestServicesThatKeepFailing(t *testing.T) {
 		{"running as long as before", []cluster.Task{crashed, crashed, steady}, time.Minute, "crash loop"},
 		{"running much longer", []cluster.Task{crashed, crashed, steady}, 15 * time.Second, ""},
 		{"a command that ends", []cluster.Task{ended, ended, running}, time.Second, "crash loop: exit code 0"},
+		{"a worker that exits by design", []cluster.Task{ended, ended, running}, time.Minute, ""},
 		{"no history", []cluster.Task{delayed}, time.Second, "0/1 replicas running; a task exited"},
 		{"unhealthy again", []cluster.Task{unhealthy, starting}, time.Second, "0/1 replicas running; unhealthy"},
 		{"not healthy yet", []cluster.Task{starting}, time.Minute, ""},

@@ -58,7 +58,7 @@ func DependencyStarts(snap *cluster.Snapshot, svc *cluster.Service, now time.Tim
 	if stack == "" {
 		return nil
 	}
-	order := declaredOrder(snap, stack)
+	order := newestRelease(snap, stack).DependsOn
 	var tasks []*cluster.Task
 	declared := make(map[string]bool) // by service ID
 	for peer := range snap.Services() {
@@ -120,15 +120,15 @@ func passedCheck(t *cluster.Task) bool {
 	return t.Running() && (cause == cluster.CauseChecked || cause == cluster.CauseListening || HasHealthCheck(&t.Spec))
 }
 
-// declaredOrder returns the depends_on of a stack's newest release.
-func declaredOrder(snap *cluster.Snapshot, stack string) []cluster.Dependency {
+// newestRelease returns an empty release if the stack has none.
+func newestRelease(snap *cluster.Snapshot, stack string) *cluster.Release {
 	newest := &cluster.Release{}
 	for r := range snap.Releases() {
 		if r.Stack == stack && r.Number > newest.Number {
 			newest = r
 		}
 	}
-	return newest.DependsOn
+	return newest
 }
 
 // dependsOn reports whether a client depends on a server, directly or through other services.

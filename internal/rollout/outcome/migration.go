@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
@@ -14,7 +15,7 @@ import (
 const NoHealthTimeout = 1_000_000 * time.Hour
 
 // IsMigration reports whether a service is known to run to completion at a deployment: it is a job, others wait for
-// its exit, or it has completed in an earlier release.
+// its exit, or it has completed in the previous release.
 func IsMigration(snap *cluster.Snapshot, svc *cluster.Service) bool {
 	if svc.JobStatus != nil {
 		return svc.Spec.Labels[cluster.LabelSchedule] == ""
@@ -22,8 +23,9 @@ func IsMigration(snap *cluster.Snapshot, svc *cluster.Service) bool {
 	if restartsAlways(svc.Spec.TaskTemplate.RestartPolicy) && svc.Spec.Labels[cluster.LabelMaybeInit] != "true" {
 		return false
 	}
+	newest := newestRelease(snap, svc.Spec.Labels[stacklabel.Key])
 	for r := range snap.Releases() {
-		if slices.Contains(r.Once, svc.Spec.Name) {
+		if r.Stack == newest.Stack && r.Number >= newest.Number-1 && slices.Contains(r.Once, svc.Spec.Name) {
 			return !HasPortOrDomain(&svc.Spec)
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 func TestWaits(t *testing.T) {
@@ -51,7 +53,8 @@ func TestNewestTaskAfterAClockThatWasAhead(t *testing.T) {
 	}
 	crash := swarm.Task{Meta: meta(1, 400, 400)}
 	crash.Status = swarm.TaskStatus{State: swarm.TaskStateFailed, Timestamp: crash.CreatedAt.Add(time.Minute)}
-	if proof := crashLoop(swarm.Task{Meta: meta(2, 1, 1)}, []swarm.Task{crash, crash}); proof != 0 {
-		t.Errorf("crashes from the future demand a run of %v", proof)
+	h := CrashRule{Service: &swarm.Service{}}.History([]*cluster.Task{{Task: crash}, {Task: crash}})
+	if h.IsCrashLoop(swarm.Task{}, 0, meta(2, 1, 1).CreatedAt) {
+		t.Error("crashes from the future are a crash loop")
 	}
 }

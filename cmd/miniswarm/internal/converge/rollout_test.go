@@ -138,7 +138,11 @@ func keepsFailing(svc *swarm.Service, age time.Duration) (tasks []swarm.Task) {
 	for n := range int(age / time.Second) {
 		tasks = append(tasks, task(svc, n, swarm.TaskStateFailed, time.Duration(n)*time.Second))
 	}
-	return append(tasks, task(svc, len(tasks), swarm.TaskStateReady, age))
+	tasks = append(tasks, task(svc, len(tasks), swarm.TaskStateReady, age))
+	for i := range tasks {
+		tasks[i].CreatedAt = tasks[i].UpdatedAt // they exit at once
+	}
+	return tasks
 }
 
 // oneOfTwoFails has an update that is complete.

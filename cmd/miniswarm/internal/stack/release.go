@@ -15,6 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
@@ -231,13 +233,18 @@ func (r *release) end(ctx context.Context, report api.ReleaseReport) api.Release
 
 // undo prints a failure, rolls back, and returns what has become of the stack.
 func (r *release) undo(ctx context.Context, failure error, quiet bool) error {
+	fmt.Fprintf(r.dc.Err(), "%s\n%s.\n", r.dc.Describe(failure), r.summary("failed after"))
+	services, _ := r.dc.Client().ServiceList(ctx, swarm.ServiceListOptions{Filters: filterOf(r.stack)}) // time may be up
+	r.waiter(ctx).AwaitMigrations(ctx, services)
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return Interrupted("Nothing was rolled back; to do that, run 'miniswarm stack rollback " + r.stack + "'.")
+	}
 	// The deployment's time limit does not apply, but Ctrl-C must still end the wait.
 	if r.limit != 0 {
 		var stop context.CancelFunc
 		ctx, stop = signal.NotifyContext(context.WithoutCancel(ctx), os.Interrupt, syscall.SIGTERM)
 		defer stop()
 	}
-	fmt.Fprintf(r.dc.Err(), "%s\n%s.\n", r.dc.Describe(failure), r.summary("failed after"))
 	b := rollback{dc: r.dc, stack: r.stack, request: api.RollbackRequest{Undo: r.id}, quiet: quiet}
 	err := r.limit.Run(ctx, b.run)
 	switch to := b.answer.To.Number; {

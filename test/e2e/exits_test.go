@@ -1,0 +1,67 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/miniswarm/miniswarm/lab"
+)
+
+// A release is judged by what it has changed, and a migration by its exit code.
+func TestExitsThatFailNoRelease(t *testing.T) {
+	c := ownCluster(t, "exits", lab.Options{Nodes: 1})
+	c.managers = []string{"vm1"}
+	c.createCluster(t)
+	deploy := func(t *testing.T, stack string, services ...string) []string {
+		text := "services:\n  " + strings.ReplaceAll(strings.Join(services, "\n  "), "WITNESS", c.witness)
+		return []string{"stack", "deploy", "--rollback-on-failure", "-c", writeFile(t, "compose.yml", text), stack}
+	}
+	web := func(version int, keys string) string {
+		return fmt.Sprintf(`web: {image: "WITNESS:1", environment: [V=%d], stop_grace_period: 1s, %s}`, version, keys)
+	}
+
+	t.Run("a long restart delay", func(t *testing.T) {
+		const hourly = `hourly: {image: "WITNESS:1", command: work 1s, deploy: {restart_policy: {delay: 1h}}}`
+		for version := range 2 {
+			c.printed(t, deploy(t, "cron", hourly, web(version, "depends_on: [hourly]"))...)
+		}
+		c.printed(t, "service", "update", "--env-add", "V=2", "cron_hourly")
+	})
+
+	t.Run("an existing problem", func(t *testing.T) {
+		const worker = `worker: {image: "WITNESS:1", deploy: {restart_policy: {delay: 1h}}}`
+		c.printed(t, deploy(t, "old", worker, web(1, ""))...)
+		if err := c.engine("vm1").ContainerKill(t.Context(), c.waitRunning(t, "old_worker", 1)[0].id, "KILL"); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the worker has failed", stepTimeout, func() error {
+			if out := c.printed(t, "service", "ps", "old_worker"); !strings.Contains(out, "Failed") {
+				return fmt.Errorf("its tasks are:\n%s", out)
+			}
+			return nil
+		})
+		expectParts(t, c.printed(t, deploy(t, "old", worker, web(2, ""))...), "Warning: service old_worker is unchanged")
+	})
+
+	t.Run("an inherited health check", func(t *testing.T) {
+		const check = `image: "WITNESS:h1", healthcheck: {interval: 1s, retries: 1, start_period: 1ms, start_interval: 1s}`
+		migrate := func(lasts string) string {
+			return `migrate: {` + check + `, restart: "no", command: work ` + lasts +
+				`, deploy: {labels: [miniswarm.update.ready-timeout=off]}}`
+		}
+		after := web(1, "depends_on: {migrate: {condition: service_completed_successfully}}")
+		const worker = `worker: {command: work 1h, restart: always, stop_grace_period: 1s, `
+		c.printed(t, deploy(t, "app", migrate("6s"), after, worker+`image: "WITNESS:1"}`)...)
+		c.failure(t, deploy(t, "app", migrate("7s"), after, worker+check+"}"),
+			"service app_worker", "the image's HEALTHCHECK", "healthcheck.disable")
+		expectNone(t, c.printed(t, "service", "ps", "app_migrate"), "Failed")
+	})
+
+	t.Run("a rollback waits for a migration", func(t *testing.T) {
+		c.printed(t, deploy(t, "late", web(1, ""))...)
+		const step = `step: {image: "WITNESS:1", restart: "no", command: work 30s}`
+		c.failure(t, deploy(t, "late", step, web(2, "entrypoint: /missing, restart: \"no\"")),
+			"Waiting for late_step to exit", "was rolled back")
+	})
+}
