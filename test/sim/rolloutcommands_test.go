@@ -149,10 +149,15 @@ func (c *commands) awaitRelease(services []string) error {
 	if err = errors.Join(err, c.awaitServices(false, services...)); err != nil {
 		return c.endRelease(err, true)
 	}
+	shown := ""
 	return c.endRelease(c.poll(func() (bool, error) {
 		var result api.ReleaseOutcome
 		if err := c.call(http.MethodGet, api.StackOutcome.Path(stackName, c.release.ID), nil, &result); err != nil {
 			return false, err
+		}
+		if text := fmt.Sprintf("the release is %s %s", result.State, result.Reason); text != shown {
+			shown = text
+			c.w.trace("%s", text)
 		}
 		return releaseResult(result.State, result.Reason)
 	}), true)

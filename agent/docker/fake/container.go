@@ -175,6 +175,9 @@ func (e *Engine) endLocked(c *instance, code int, tell bool) {
 	c.state = container.State{
 		Status: container.StateExited, ExitCode: code, FinishedAt: time.Now().UTC().Format(time.RFC3339Nano),
 	}
+	if c.program.ManualChecks && c.healthcheck() != nil { // as the engine does whenever it stops checking
+		c.state.Health = &container.Health{Status: container.Unhealthy}
+	}
 	for _, n := range c.want.Networks {
 		if nw := e.networkLocked(n.Network); nw != nil {
 			delete(nw.members, c.id)

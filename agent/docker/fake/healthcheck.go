@@ -22,7 +22,7 @@ func (e *Engine) RecordCheck(id string, began time.Time, exitCode int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	c, err := e.findLocked(id)
-	if err != nil || c.state.Health == nil {
+	if err != nil || !c.state.Running || c.state.Health == nil {
 		return
 	}
 	check, was := c.healthcheck(), c.state.Health
