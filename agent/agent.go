@@ -279,7 +279,7 @@ func New(cfg Config) (*Agent, error) {
 		planeConfig.Proxy = cfg.Proxy.SetServices
 	}
 	a.dataPlane = dataplane.New(planeConfig)
-	runtime.ServiceNames = a.dataPlane.ServiceNames
+	runtime.ServiceNames, runtime.Held = a.dataPlane.ServiceNames, a.dataPlane.Held
 	if cfg.Mesh != nil {
 		a.worker.routes = a.dataPlane
 	}

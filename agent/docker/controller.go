@@ -59,6 +59,9 @@ type Runtime struct {
 	Hosts *Files
 	// ServiceNames returns the names and aliases of the services on a network. It may be nil.
 	ServiceNames func(networkID string) []string
+	// Held reports whether the node held connections to another service between two times, and whether that service is
+	// on a network of the task. It may be nil.
+	Held func(t *cluster.Task, from, to time.Time) (anywhere, onNetwork bool)
 	// Project is nil if tasks with a project's files are rejected.
 	Project ProjectMounts
 	// Volumes is nil if the engine has no volumes, as in tests.
@@ -145,6 +148,7 @@ type Controller struct {
 
 	early       earlyFailures // guarded by mu
 	checkOrigin string        // see inheritedCheck; guarded by mu
+	wasHealthy  bool          // see withoutHeldChecks; guarded by mu
 	shownHealth string        // see showHealth; guarded by mu
 
 	hasIPv6Addresses bool   // guarded by mu
@@ -583,6 +587,7 @@ func (c *Controller) inspect(ctx context.Context) (have container.InspectRespons
 	c.status = swarm.ContainerStatus{ContainerID: have.ID, PID: have.State.Pid, ExitCode: have.State.ExitCode}
 	c.exposed = exposedPorts(have)
 	have.State.Health = c.early.observe(have)
+	have.State.Health = c.withoutHeldChecks(have)
 	if c.failedCheck == "" && health(have) == container.Unhealthy {
 		c.failedCheck = lastCheck(have.State.Health)
 	}

@@ -89,12 +89,19 @@ func (f *earlyFailures) observe(have container.InspectResponse) *container.Healt
 	return &container.Health{Status: container.Unhealthy, FailingStreak: f.count, Log: h.Log}
 }
 
+// maxSetupWait keeps a long interval from using up the ready timeout of a worker that has a server's image.
+const maxSetupWait = time.Minute
+
 // firstDeclaredCheck returns about how long after its start a container would have been checked without early checks,
 // or 0 if it has none.
 func firstDeclaredCheck(have container.InspectResponse) time.Duration {
-	countsAfter, _ := time.ParseDuration(have.Config.Labels[labelCountsAfter]) // 0 without the label
+	countsAfter, err := time.ParseDuration(have.Config.Labels[labelCountsAfter])
+	if err != nil {
+		return 0
+	}
 	if check := have.Config.Healthcheck; check != nil && countsAfter != cmp.Or(check.Interval, defaultInterval) {
-		return min(countsAfter, defaultStartInterval) // it has a start period of its own
+		// It has a start period of its own, in which Docker Engine 25 and 26 still wait for a whole interval.
+		return max(min(countsAfter, defaultStartInterval), min(cmp.Or(check.Interval, defaultInterval), maxSetupWait))
 	}
 	return countsAfter
 }

@@ -59,3 +59,14 @@ func TestEarlyChecksKeepTheTimeOfFailure(t *testing.T) {
 		}
 	}
 }
+
+func TestTheFirstDeclaredCheckInAStartPeriod(t *testing.T) {
+	const s = time.Second
+	for interval, want := range map[time.Duration]time.Duration{0: 30 * s, s: 5 * s, 10 * s: 10 * s, time.Hour: 60 * s} {
+		check := &container.HealthConfig{Test: []string{"CMD", "pg_isready"}, Interval: interval, StartPeriod: 60 * s}
+		config := withEarlyChecks(container.Config{Healthcheck: check}, nil)
+		if got := firstDeclaredCheck(container.InspectResponse{Config: &config}); got != want {
+			t.Errorf("with interval %s: after %s, want %s", interval, got, want)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -38,12 +39,16 @@ func (c *Controller) forgetFailedCheck() {
 	c.failedCheck = ""
 }
 
+// curlMeter matches the headings and rows of curl's progress meter. Other output can follow a row without a newline.
+var curlMeter = regexp.MustCompile(`% Total +% Received +% Xferd.*|Dload +Upload +Total +Spent +Left +Speed|` +
+	`\r(?: *[\d.]+[kMGTP]? ){8}[ \d:dh-]{26} [ \d.kMGTP]{5}`)
+
 // lastCheck returns the end of what the last failed health check printed, as one line. Programs such as curl name the
 // reason last.
 func lastCheck(h *container.Health) string {
 	for _, result := range slices.Backward(h.Log) {
 		if result != nil && result.ExitCode != 0 {
-			text := []rune(strings.Join(strings.Fields(result.Output), " "))
+			text := []rune(strings.Join(strings.Fields(curlMeter.ReplaceAllString(result.Output, " ")), " "))
 			if len(text) > maxCheckOutput {
 				return "..." + string(text[len(text)-maxCheckOutput:])
 			}
@@ -72,7 +77,8 @@ const (
 )
 
 // awaitsProbe reports whether the container is unhealthy only because it is or was paused. The engine sets that status
-// whenever it stops checking, and keeps it until a check passes. The count of failures stays true.
+// whenever it stops checking, and keeps it until a check passes. The count of failures stays true. The same applies
+// after [Controller.withoutHeldChecks].
 func awaitsProbe(have container.InspectResponse) bool {
 	h := have.State.Health
 	return h != nil && h.Status == container.Unhealthy && h.FailingStreak < retriesOf(have)

@@ -98,6 +98,8 @@ type Syncer struct {
 	table *protocol.Mesh // complete, from a leader or from disk; nil if there is none
 	peers parsedPeers
 	holds holds
+	// holdLog outlasts the holds, because health checks are evaluated later.
+	holdLog holdLog
 	// withdrawn has this node's replicas that get no new connections, whatever the table says: service id by task id.
 	withdrawn map[string]string
 	// leaderless is set while no leader reports the state of the peers. Every peer is suspect then, so that a machine
@@ -304,6 +306,7 @@ func (s *Syncer) Sync(ctx context.Context) (err error) {
 		}
 	}
 	awaited := s.holds.update(services, time.Now())
+	s.holdLog.record(services, awaited, time.Now())
 	early, held := holdMovingServices(s.named, services)
 	s.mu.Unlock()
 	s.nameServices(early) // containers that start do not wait for the kernel

@@ -1,0 +1,48 @@
+package docker
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/container"
+)
+
+const (
+	// heldCheckTime is the least that a held connection takes: the time until the first retransmission of a SYN.
+	heldCheckTime = time.Second
+	// maxHeldFailure limits how long a series of holds keeps an unhealthy container.
+	maxHeldFailure = 5 * time.Minute
+	// exitTimedOut is the engine's exit code for a check that has exceeded its timeout.
+	exitTimedOut = -1
+)
+
+// withoutHeldChecks returns a container's health, with its failures counted from the last one that a held connection
+// may have caused. With too few failures left, the container [awaitsProbe]. The caller holds c.mu.
+func (c *Controller) withoutHeldChecks(have container.InspectResponse) *container.Health {
+	h, check := have.State.Health, have.Config.Healthcheck
+	c.wasHealthy = c.wasHealthy || c.task.Running() || health(have) == container.Healthy
+	if c.rt.Held == nil || check == nil || health(have) != container.Unhealthy {
+		return h
+	}
+	for i, result := range slices.Backward(h.Log) {
+		if result == nil || !c.mayHaveBeenHeld(result) {
+			continue
+		}
+		period := cmp.Or(check.Interval, defaultInterval) + max(0, result.End.Sub(result.Start))
+		if extraFailures := h.FailingStreak - retriesOf(have); extraFailures > int(maxHeldFailure/period) {
+			break
+		}
+		return &container.Health{Status: h.Status, FailingStreak: len(h.Log) - 1 - i, Log: h.Log}
+	}
+	return h
+}
+
+// mayHaveBeenHeld reports whether a hold can explain a failed check. One that hangs may be waiting for any service,
+// through a published port or another service. One that fails quickly may have found the program's connection pool
+// blocked, but that is no excuse for a container that has never worked.
+func (c *Controller) mayHaveBeenHeld(result *container.HealthcheckResult) bool {
+	anywhere, onNetwork := c.rt.Held(c.task, result.Start, result.End)
+	hung := result.ExitCode == exitTimedOut || result.End.Sub(result.Start) >= heldCheckTime
+	return anywhere && hung || onNetwork && c.wasHealthy
+}
