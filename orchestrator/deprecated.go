@@ -142,3 +142,8 @@ type Foreseen = Simulation
 func Foresee(st *cluster.State, now time.Time, ids cluster.IDs, more func() bool) Simulation {
 	return Simulate(st, now, ids, more)
 }
+
+// NeedsForce returns false.
+//
+// Deprecated: an update to a version that has failed before no longer has to be forced.
+func NeedsForce(*cluster.Snapshot, *cluster.Service, swarm.ServiceSpec) bool { return false }

@@ -68,7 +68,7 @@ func stopReplaced(tx *draft, sl *slot) {
 			}
 			stopTask(tx, sl, i, Update, why)
 		case unassigned(next) && !next.CreatedAt.IsZero() &&
-			(!outdated || !sl.startsFirst() && !waitsFor(next, old) && !triedBeside(tx, sl.service, next, old)):
+			(!outdated || !sl.startsFirst() && !waitsFor(next, old)):
 			// The reason for the replacement is gone, or the order has changed to stop-first. A task that is to run
 			// cannot be held back again, so the update creates another one.
 			stopTask(tx, sl, slices.Index(sl.tasks, next), Update,
@@ -129,7 +129,7 @@ func takesOver(tx *draft, sl *slot, next, old *cluster.Task) bool {
 			}
 		}
 		return true
-	case !waitsFor(next, old) && (sl.startsFirst() || moved(next)), triedBeside(tx, sl.service, next, old):
+	case !waitsFor(next, old) && (sl.startsFirst() || moved(next)):
 		return false
 	case old.Status.State != swarm.TaskStateRunning:
 		return true

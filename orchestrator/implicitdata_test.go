@@ -67,13 +67,3 @@ func TestAReplicaWaitsBrieflyForTheEngineWithItsImplicitData(t *testing.T) {
 		}
 	}
 }
-
-// Beside the running task, the new one would get only a copy of the data.
-func TestAFailedVersionIsNotTriedBesideImplicitData(t *testing.T) {
-	for stays, want := range map[string]bool{"true": false, "false": true} {
-		s, _ := simWithImplicitData(t, "deployed", stays)
-		if snap := s.state.Snapshot(); mayOverlap(snap, &service{obj: snap.Service("db")}) != want {
-			t.Errorf("with stay-with-volumes=%s, mayOverlap is not %t", stays, want)
-		}
-	}
-}

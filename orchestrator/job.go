@@ -142,7 +142,7 @@ func earlierRunDeadline(tx *draft, s *service) time.Time {
 	if s.obj.JobStatus == nil {
 		return noTime
 	}
-	return tx.clampTime(s.obj.JobStatus.LastExecution).Add(tx.stopTimeout)
+	return tx.clampTime(s.obj.JobStatus.LastExecution).Add(stopLimit(tx, s, &s.obj.Spec.TaskTemplate))
 }
 
 // scaleJob starts further slots of a replicated job, up to MaxConcurrent at the same time. Tasks of an earlier run

@@ -3,12 +3,10 @@ package orchestrator
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
@@ -43,16 +41,5 @@ func TestAnOverdueReplicaFailsTheUpdateAndIsRetriedFirst(t *testing.T) {
 				t.Error(order, next, got, s.table())
 			}
 		}
-	}
-}
-
-func TestAnOverdueVersionThatWasRolledBackStopsNoReplicaAgain(t *testing.T) {
-	s, first := heldUpdate(t, "replicas=1 failure=rollback", func(*swarm.ServiceSpec) {})
-	s.reportError(first, swarm.TaskStateStarting, statuscode.HealthOverdue.Text(""))
-	s.runScript("after 1s")
-	s.now = s.now.Add(time.Second)
-	s.reportError(first, swarm.TaskStateFailed, statuscode.HealthOverdue.Text(protocol.UnhealthyText))
-	if got := s.runScript("after 1m\n\nservice web image=app:2\n\nafter 1m"); s.servingReplicas() != 1 {
-		t.Error(got, s.table())
 	}
 }

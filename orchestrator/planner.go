@@ -16,8 +16,8 @@ var noTime time.Time
 
 // Options are settings that the cluster's own spec has no field for. The zero value behaves like Swarm.
 type Options struct {
-	// StopTimeout is how long a replacement waits for the task that it replaces to stop, counted from the order to
-	// stop. Then it starts anyway. 0 means one minute, as in Swarm.
+	// StopTimeout is how long a replacement waits for the task that it replaces to stop, beyond that task's
+	// grace period. Then it starts anyway, unless a stop-first service would run two versions. 0 means one minute.
 	StopTimeout time.Duration
 }
 

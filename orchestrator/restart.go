@@ -3,6 +3,7 @@ package orchestrator
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -10,7 +11,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
-	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
@@ -267,6 +267,7 @@ func restart(tx *draft, sl *slot, old *cluster.Task, ended bool, why string) boo
 		if before := tx.task(old.Replaces); before != nil && tx.mayBeRunning(before) {
 			t.Replaces, wait = before.ID, true
 		}
+		wait = wait || len(predecessors(tx, sl, t)) > 0
 	}
 	if wait || tx.now.Before(t.StartAfter) {
 		t.DesiredState = swarm.TaskStateReady
@@ -290,19 +291,14 @@ func release(tx *draft, sl *slot) {
 			sl.wakeAt(start)
 			continue
 		}
+		before, running := tx.task(t.Replaces), predecessors(tx, sl, t)
+		if slices.ContainsFunc(running, func(old *cluster.Task) bool { return awaitStop(tx, sl, t, old) }) {
+			continue
+		}
 		why := "the restart delay has passed"
-		if before := tx.task(t.Replaces); before != nil && tx.mayBeRunning(before) {
-			if before.Wanted() || inherits(t, before) {
-				continue
-			}
-			limit := tx.stopTimeout + domain.FinishTime(sl.obj.Spec.Labels)
-			timeout := stopOrdered(tx, t, before).Add(limit)
-			if tx.now.Before(timeout) {
-				sl.wakeAt(timeout)
-				continue
-			}
+		if len(running) > 0 {
 			why = fmt.Sprintf("gave up waiting for the task it replaces to stop after %s, so both may run for now",
-				limit)
+				stopLimit(tx, sl.service, &running[0].Spec))
 		} else if before != nil && before.Live() {
 			why = "it need not wait for the task it replaces to stop, as that task's node is down or was removed"
 		} else if t.Replaces != "" && !t.StartAfter.After(t.CreatedAt) { // it had no restart delay
@@ -318,22 +314,6 @@ func release(tx *draft, sl *slot) {
 		sl.tasks[i] = tx.setDesiredState(t, sl.mode.goal())
 		tx.recordFor(Release, sl.service, t.ID, why)
 	}
-}
-
-// stopOrdered returns the time from which t waits for the task before it to stop. An update gives that order only when
-// t is READY and the update is not paused, which may be long after t was created.
-func stopOrdered(tx *draft, t, before *cluster.Task) time.Time {
-	since := t.CreatedAt
-	if shareAddress(t, before) && t.StartAfter.After(since) {
-		since = t.StartAfter // see awaitedNodeOf
-	}
-	switch stored := tx.snap.Task(before.ID); {
-	case stored.Wanted():
-		return tx.now
-	case t.SpecVersion != before.SpecVersion && stored.UpdatedAt.After(since):
-		return tx.clampTime(stored.UpdatedAt)
-	}
-	return tx.clampTime(since)
 }
 
 // wakeForRelease sets the time at which a task that was created in this pass may be released.

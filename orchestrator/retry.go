@@ -21,8 +21,6 @@ type retry struct {
 	due bool
 	// serves is set if an earlier task of the slot still runs. It stops only when the slots that are down work.
 	serves bool
-	// versionFailed is set if a task serves, and the present spec has already failed in the slot.
-	versionFailed bool
 	// done is set if the slot's task has done its work. That is a failure only as long as other replicas keep running.
 	done bool
 	// since is when the slot's task began to run, zero if it does not run.
@@ -94,8 +92,6 @@ func recordRetry(tx *draft, sl *slot) {
 	switch {
 	case ended:
 		return // the update has counted the failure, and its settings decide
-	case outdated && !created && t.Running() && historyOf(tx, sl).versionFailed():
-		r = retry{due: true, serves: true}
 	case !created && outcome.Overdue(t):
 		r.due = true
 	case excused, isRetry(t), afterFailure && outdated:
@@ -109,7 +105,6 @@ func recordRetry(tx *draft, sl *slot) {
 	default:
 		return
 	}
-	r.versionFailed = r.serves && historyOf(tx, sl).versionFailed()
 	sl.retries[sl.num] = r
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 	"time"
 
@@ -164,7 +163,7 @@ func advanceUpdate(tx *draft, s *service, pc *placer) {
 	}
 	free := max(0, workers-working)
 	for _, num := range retries.due[:min(free, len(retries.due))] {
-		if t := updateSlot(tx, s, num, s.startsFirst() || s.guarded(num)); t != nil {
+		if t := updateSlot(tx, s, num, s.startsFirst()); t != nil {
 			tx.markRetry(t)
 		}
 		free--
@@ -204,9 +203,6 @@ func writeUpdateStatus(tx *draft, s *service, pc *placer, retries openRetries, a
 	obstacle, final := cmp.Or(s.unallocated, awaited), false
 	if obstacle == "" {
 		obstacle, final = blockedBy(tx, s, pc)
-	}
-	if slices.ContainsFunc(retries.due, s.guarded) && !mayOverlap(tx.snap, s) {
-		obstacle, final = whyNotTried(s, "they would share a writable mount or a network of the node"), true
 	}
 	if obstacle == "" && retries.all > 0 && s.servesOutdated() {
 		obstacle = fmt.Sprintf("the first replicas must run for %s (--%s-monitor) before others are replaced",

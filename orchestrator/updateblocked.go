@@ -44,9 +44,6 @@ func blockedBy(tx *draft, s *service, pc *placer) (reason string, final bool) {
 	if waitsFor(next, old) {
 		return "the old task keeps running, and the update goes on once the new task gets a node: " + lack, false
 	}
-	if !s.startsFirst() && triedBeside(tx, s, next, old) {
-		return whyNotTried(s, lack), true
-	}
 	flags := "--update-order stop-first"
 	if s.rollingBack() {
 		flags += " --rollback-order stop-first"

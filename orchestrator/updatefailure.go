@@ -115,7 +115,7 @@ func recordFailure(tx *draft, sl *slot, t *cluster.Task) {
 	f := sl.failures[sl.num]
 	f.count++
 	if f.last == nil || later(t, f.last) {
-		f.last, f.done = t, Done(t) && !historyOf(tx, sl).endedServing(t)
+		f.last, f.done = t, Done(t) && !endedServing(tx, sl, t)
 	}
 	sl.failures[sl.num] = f
 }

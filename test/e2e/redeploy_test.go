@@ -99,17 +99,15 @@ services:
 		}
 	}
 
-	// A rollback returns to the version that worked. The last broken one is then tried beside the replicas.
+	// A rollback returns to the version that worked. The last broken one then stops only one replica again.
 	deployFails(stack(5, "say done", "boom"))
 	c.miniswarm(t, "vm1", "service", "rollback", "--detach", "s_web")
 	c.waitUpdateState(t, "s_web", swarm.UpdateStateRollbackCompleted)
 	expectParts(t, c.docker(t, "vm1", "service", "inspect", "-f", env, "s_web"), "V=1")
 	before = c.waitRunning(t, "s_web", 2)
 	deployFails(stack(5, "say done", "boom"))
-	for _, r := range before {
-		if !slices.Contains(c.replicas(t, "s_web"), r) {
-			t.Errorf("a healthy replica has stopped for a version that had failed: %+v", r)
-		}
+	if !slices.ContainsFunc(c.replicas(t, "s_web"), func(r replica) bool { return slices.Contains(before, r) }) {
+		t.Error("both replicas have stopped for a version that had failed")
 	}
 }
 

@@ -305,9 +305,6 @@ func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
 		b.answer.Notes = append(b.answer.Notes, implicitdata.RollbackWarnings(b.snap, old, spec)...)
 	}
 	spec.TaskTemplate.ForceUpdate = old.Spec.TaskTemplate.ForceUpdate // another value would replace the tasks
-	if (!isRight || paused) && orchestrator.NeedsForce(b.snap, old, spec) {
-		spec.TaskTemplate.ForceUpdate++ // a rollback is never held up
-	}
 	next := *old
 	if err := specs.Update(&next, spec, old.Version.Index, specs.Credentials{}); err != nil {
 		return err

@@ -1,0 +1,75 @@
+package orchestrator
+
+import (
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/https/domain"
+)
+
+// allowsOverlap reports whether the user lets two versions of a replica run at once. If updates may, so may the
+// rollback of one.
+func (s *service) allowsOverlap() bool {
+	update := s.obj.Spec.UpdateConfig
+	return s.startsFirst() || update != nil && update.Order == swarm.UpdateOrderStartFirst
+}
+
+// predecessors returns the tasks that should stop before the held-back task t starts. That is not only the one that it
+// replaces: after a second update or a rollback, an earlier one may still be in its grace period. Nothing waits for a
+// task on a node that is down.
+func predecessors(tx *draft, sl *slot, t *cluster.Task) (running []*cluster.Task) {
+	if before := tx.task(t.Replaces); before != nil && tx.mayBeRunning(before) {
+		running = append(running, before)
+	}
+	if sl.allowsOverlap() {
+		return running
+	}
+	for _, old := range sl.tasks {
+		if old.ID != t.Replaces && !old.Wanted() && tx.mayBeRunning(old) && mayHaveStarted(old) {
+			running = append(running, old)
+		}
+	}
+	return running
+}
+
+// awaitStop reports whether t keeps waiting for its predecessor old, and wakes the slot when that wait ends. No time
+// proves that a container has stopped: its node may be busy, and a restarted agent begins the grace period again.
+func awaitStop(tx *draft, sl *slot, t, old *cluster.Task) bool {
+	mixesVersions := sl.diffOf(old).different != sl.diffOf(t).different && mayHaveStarted(old)
+	if old.Wanted() || inherits(t, old) || mixesVersions && !sl.allowsOverlap() {
+		return true
+	}
+	deadline := stopOrdered(tx, t, old).Add(stopLimit(tx, sl.service, &old.Spec))
+	if !tx.now.Before(deadline) {
+		return false
+	}
+	sl.wakeAt(deadline)
+	return true
+}
+
+// stopLimit returns how long a task may take to stop before it counts as hung.
+func stopLimit(tx *draft, s *service, spec *swarm.TaskSpec) time.Duration {
+	limit := tx.stopTimeout + domain.FinishTime(s.obj.Spec.Labels)
+	if c := spec.ContainerSpec; c != nil && c.StopGracePeriod != nil {
+		return max(limit, *c.StopGracePeriod, limit+*c.StopGracePeriod) // the sum may overflow
+	}
+	return limit
+}
+
+// stopOrdered returns the time from which t waits for the task before it to stop. An update gives that order only when
+// t is READY and the update is not paused, which may be long after t was created.
+func stopOrdered(tx *draft, t, before *cluster.Task) time.Time {
+	since := t.CreatedAt
+	if shareAddress(t, before) && t.StartAfter.After(since) {
+		since = t.StartAfter // see awaitedNodeOf
+	}
+	switch stored := tx.snap.Task(before.ID); {
+	case stored.Wanted():
+		return tx.now
+	case t.Replaces != before.ID, t.SpecVersion != before.SpecVersion && stored.UpdatedAt.After(since):
+		return tx.clampTime(stored.UpdatedAt)
+	}
+	return tx.clampTime(since)
+}
