@@ -190,11 +190,13 @@ func (r evaluation) isBlocked(current []swarm.Task) bool {
 
 // stopGracePeriod returns how long a new task may have to wait for the task that it replaces. The default period is
 // well within blockedTimeout.
-func stopGracePeriod(svc swarm.Service) time.Duration {
-	if c := svc.Spec.TaskTemplate.ContainerSpec; c != nil && c.StopGracePeriod != nil {
-		return *c.StopGracePeriod
+func stopGracePeriod(svc swarm.Service) (longest time.Duration) {
+	for _, spec := range []*swarm.ServiceSpec{&svc.Spec, cmp.Or(svc.PreviousSpec, &svc.Spec)} {
+		if c := spec.TaskTemplate.ContainerSpec; c != nil && c.StopGracePeriod != nil {
+			longest = max(longest, *c.StopGracePeriod)
+		}
 	}
-	return 0
+	return longest
 }
 
 // finishTime returns how long a task that is ready may have to wait for the open requests of the task that it replaces.
