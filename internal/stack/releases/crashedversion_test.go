@@ -17,13 +17,12 @@ func TestReturnToAVersionThatHasCrashed(t *testing.T) {
 		// seconds pass between the crash and the next release.
 		seconds          int
 		deploy, rollBack bool
-		want             swarm.UpdateState
 	}{
-		{volume: true, seconds: 8, rollBack: true, want: swarm.UpdateStateCompleted},
-		{seconds: 8, rollBack: true, want: swarm.UpdateStateCompleted},
-		{volume: true, seconds: 8, deploy: true, want: swarm.UpdateStatePaused},
-		{volume: true, seconds: 8, deploy: true, rollBack: true, want: swarm.UpdateStateCompleted},
-		{volume: true, seconds: 15, deploy: true, want: swarm.UpdateStateCompleted},
+		{volume: true, seconds: 8, rollBack: true},
+		{seconds: 8, rollBack: true},
+		{volume: true, seconds: 8, deploy: true},
+		{volume: true, seconds: 8, deploy: true, rollBack: true},
+		{volume: true, seconds: 15, deploy: true},
 	} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			s := newShop(t)
@@ -64,7 +63,7 @@ func TestReturnToAVersionThatHasCrashed(t *testing.T) {
 					t.Fatal("the new replica has started before the old one has stopped")
 				}
 			}
-			if got := s.service("db").UpdateStatus; got.State != c.want {
+			if got := s.service("db").UpdateStatus; got.State != swarm.UpdateStateCompleted {
 				t.Errorf("the update is %s: %s", got.State, got.Message)
 			}
 		})
