@@ -16,6 +16,8 @@ type CheckRequest struct {
 	Services []swarm.ServiceSpec
 	// Remove has the services that are removed first.
 	Remove []string
+	// Rename has the present names of the Services that are renamed, by their new names.
+	Rename map[string]string `json:",omitempty"`
 	// Placement asks for the placement groups of the Services, which are checked with them.
 	Placement *StackPlacement `json:",omitempty"`
 }

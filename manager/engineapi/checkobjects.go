@@ -2,6 +2,7 @@ package engineapi
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -48,6 +49,9 @@ func (s *Server) checkObjects(c Manager, w http.ResponseWriter, r *http.Request,
 		}
 	}
 	if len(req.Networks)+len(req.Services) > 0 {
+		if check.renamed, err = withNewNames(snap, &req); err != nil {
+			return err
+		}
 		check.formGroups(r, &req)
 		valid, err := check.apply(r, &req)
 		if err != nil {
@@ -76,9 +80,31 @@ func (s *Server) checkObjects(c Manager, w http.ResponseWriter, r *http.Request,
 type objectCheck struct {
 	snap     *cluster.Snapshot
 	problems []api.Problem
+	// renamed is snap with the new names of the services that the request renames.
+	renamed *cluster.Snapshot
 	// groups and groupProblems are the result of formGroups.
 	groups        map[string]string
 	groupProblems []api.Problem
+}
+
+// withNewNames returns a cluster in which the services that a request renames are found by their new names.
+func withNewNames(snap *cluster.Snapshot, req *api.CheckRequest) (*cluster.Snapshot, error) {
+	if len(req.Rename) == 0 {
+		return snap, nil
+	}
+	world := dryrun.New(snap, time.Now()).World
+	for _, spec := range req.Services {
+		old := world.Snapshot().ServiceNamed(req.Rename[spec.Name])
+		if old == nil || !specs.MayRename(&old.Spec, &spec) || specs.CheckImmutable(world.Snapshot(), old, spec) != nil {
+			continue // it is checked as a new service
+		}
+		renamed := *old
+		renamed.Spec.Name = spec.Name
+		if err := world.Commit(cluster.UpdateOf(&renamed)); err != nil {
+			return nil, fmt.Errorf("check the new name %s: %w", spec.Name, err)
+		}
+	}
+	return world.Snapshot(), nil
 }
 
 // formGroups gives the services of the request their placement groups, if it asks for them.
@@ -89,7 +115,7 @@ func (c *objectCheck) formGroups(r *http.Request, req *api.CheckRequest) {
 	d := grouping.Deployment{
 		Services: req.Services, StackPlacement: *req.Placement, Removed: req.Remove, Restricted: restricted(r),
 	}
-	result := grouping.Assign(c.snap, d, time.Now())
+	result := grouping.Assign(c.renamed, d, time.Now())
 	for i, spec := range req.Services {
 		req.Services[i] = grouping.WithLabel(spec, result.Labels[spec.Name])
 	}
@@ -142,7 +168,7 @@ func (c *objectCheck) apply(r *http.Request, req *api.CheckRequest) (valid []swa
 // serviceRequest returns the change of a service, after the secrets and configs that neither exist nor are planned.
 func (c *objectCheck) serviceRequest(spec swarm.ServiceSpec, planned map[string]bool) *dryrun.Request {
 	req := &dryrun.Request{Services: []dryrun.Service{{Spec: spec}}}
-	if old := c.snap.ServiceNamed(spec.Name); old != nil && inSameStack(old.Spec.Labels, spec.Labels) {
+	if old := c.renamed.ServiceNamed(spec.Name); old != nil && inSameStack(old.Spec.Labels, spec.Labels) {
 		req.Services[0].ID = old.ID
 		req.Services[0].Spec.TaskTemplate.ForceUpdate = old.Spec.TaskTemplate.ForceUpdate // a deployment keeps it
 	}

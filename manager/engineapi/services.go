@@ -213,7 +213,7 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 		if err := specs.Validate(snap, resolved, svc); err != nil {
 			return nil, err
 		}
-		if err := specs.CheckImmutable(svc, resolved); err != nil {
+		if err := specs.CheckImmutable(snap, svc, resolved); err != nil {
 			return nil, err
 		}
 		version := version

@@ -123,8 +123,11 @@ services:
 	isClosed()
 	run(true, stock+strings.Replace(deploy("staging", "web", "3", ""), "--detach=false ", "", 1), kept)
 	isClosed()
+	run(false, stock+deploy("staging", "renamed", "3", ""), "that restriction would be lost")
+	run(true, ours+deploy("staging", "renamed", "3", ""), kept)
+	answers("", 401)
+	run(true, ours+deploy("staging", "web", "3", ""), kept)
 	for _, command := range []string{ours, stock} {
-		run(false, command+deploy("staging", "renamed", "3", ""), "that restriction would be lost")
 		run(false, command+deploy("staging", "web", "3", `, miniswarm.domain.allow: "${UNSET}"`), "is empty")
 		run(false, command+"stack rm staging", "that restriction would be lost")
 	}

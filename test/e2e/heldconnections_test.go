@@ -92,3 +92,38 @@ func TestConnectionsWait(t *testing.T) {
 		expectRefusals(t)
 	})
 }
+
+const checksCacheFile = `services:
+  cache:
+    image: %[1]s
+    environment: {LATE: %[2]s}
+    expose: [8000]
+  site:
+    image: %[1]s
+    ports: ["8080:8000"]
+    healthcheck: {test: [CMD, /witness, get, "http://cache:8000/"], interval: 2s, timeout: 2s, start_period: 1m}
+`
+
+func TestAHeldConnectionDoesNotKillItsClient(t *testing.T) {
+	c := ownCluster(t, "client", lab.Options{Nodes: 1, Managers: 1, Cluster: true})
+	c.managers = []string{"vm1"}
+	deploy := func(startTime string) {
+		file := writeFile(t, "compose.yml", fmt.Sprintf(checksCacheFile, c.witness+":1", startTime))
+		c.miniswarm(t, "vm1", "stack", "deploy", "-c", file, "app")
+	}
+	deploy("0s")
+	site := c.waitRunning(t, "app_site", 1)[0]
+	p := startProbe(t, c.addr("vm1", 8080))
+	deploy("18s")
+	p.expectNoFailures(t, "update of the cache")
+	if c.waitRunning(t, "app_site", 1)[0].id != site.id {
+		t.Fatal("the site was replaced")
+	}
+	c.miniswarm(t, "vm1", "service", "scale", "app_cache=0")
+	eventually(t, "the site is stopped as unhealthy", 2*stepTimeout, func() error {
+		if have, err := c.engine("vm1").ContainerInspect(t.Context(), site.id); err != nil || !have.State.Running {
+			return err
+		}
+		return errors.New("it still runs")
+	})
+}

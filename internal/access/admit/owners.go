@@ -67,12 +67,18 @@ func (j *judge) owner(old, next cluster.Object) *fault {
 		return notOwned(j.grant, StackOf(o))
 	case next != nil && StackOf(next) != StackOf(o):
 		return &fault{stackField, "an object cannot be moved to another stack", "an administrator can change the label"}
+	case isRename(old, next) && !j.hadName(next):
+		return j.newName(StackOf(o), "Name", next.ObjectName())
 	case old != nil, o.Kind() == cluster.KindTask, o.Kind() == cluster.KindRelease:
 		return nil
 	case j.hadName(o):
 		return j.objectLimit(o)
 	}
 	return cmp.Or(j.newName(StackOf(o), "Name", annotations(o).Name), j.objectLimit(o))
+}
+
+func isRename(old, next cluster.Object) bool {
+	return old != nil && next != nil && old.Kind() == cluster.KindService && old.ObjectName() != next.ObjectName()
 }
 
 // hadName reports whether a new object has the name of one that its stack has or had, as a new version does.

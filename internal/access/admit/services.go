@@ -42,6 +42,7 @@ func (j *judge) service(c cluster.Change) *fault {
 		if before := next.PreviousSpec; before != nil && old != nil && !j.mayReturnTo(stack, before) {
 			next.PreviousSpec, next.PreviousSpecVersion = &old.Spec, old.SpecVersion
 			next.PreviousRegistryAuth = old.RegistryAuth
+			specs.KeepNameOnRollback(&next)
 		}
 		j.guardImage(stack, &next)
 		if f := cmp.Or(j.replicaLimit(stack), j.reservationLimit(stack), j.claimVolumes(&next)); f != nil {

@@ -280,7 +280,7 @@ func (s *Simulation) applyService(req Service) error {
 			ServicePlan{ID: svc.ID, Name: spec.Name, Action: "create", Notes: notes},
 			append(changes, cluster.CreateOf(svc))...)
 	}
-	if err := specs.CheckImmutable(old, spec); err != nil {
+	if err := specs.CheckImmutable(snap, old, spec); err != nil {
 		return err
 	}
 	next := *old

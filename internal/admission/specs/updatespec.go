@@ -43,13 +43,16 @@ func CheckNewName(snap *cluster.Snapshot, name string) error {
 	return nil
 }
 
-// CheckImmutable refuses to change a service's name or mode.
-func CheckImmutable(svc *cluster.Service, spec swarm.ServiceSpec) error {
-	if svc.Spec.Name != spec.Name {
+// CheckImmutable refuses to change a service's mode, or its name unless [MayRename] allows that.
+func CheckImmutable(snap *cluster.Snapshot, svc *cluster.Service, spec swarm.ServiceSpec) error {
+	if svc.Spec.Name != spec.Name && !MayRename(&svc.Spec, &spec) {
 		return httpapi.Unimplementedf("renaming services is not supported")
 	}
 	if ModeName(svc.Spec.Mode) != ModeName(spec.Mode) {
 		return apierror.ModeChange.Mark(httpapi.Unimplementedf("service mode change is not allowed"))
+	}
+	if other := snap.ServiceNamed(spec.Name); other != nil && other.ID != svc.ID {
+		return CheckNewName(snap, spec.Name)
 	}
 	return nil
 }
@@ -112,6 +115,7 @@ func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) 
 		svc.PreviousSpec, svc.PreviousSpecVersion = old.PreviousSpec, old.PreviousSpecVersion
 		svc.PreviousRegistryAuth = old.PreviousRegistryAuth
 	}
+	KeepNameOnRollback(svc)
 	paused := state == swarm.UpdateStatePaused || state == swarm.UpdateStateRollbackPaused
 	was, is := replicas(old.Spec), replicas(svc.Spec)
 	switch {

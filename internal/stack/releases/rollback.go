@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -144,6 +145,8 @@ type rollback struct {
 	skips func(name string) bool
 	// early is set in all steps but the last. Added services stay that long, because newer ones may need them.
 	early bool
+	// oldNames has the present names of the services that get another name back, by that name.
+	oldNames map[string]string
 	// retried has the services that are only written because they do not work.
 	retried []string
 	// keepsGuards is set if a service does not get the earlier guards of its domains.
@@ -176,6 +179,7 @@ func (b *rollback) plan() (*cluster.Snapshot, error) {
 		return nil, fmt.Errorf("it has no services; 'miniswarm stack rm %s' removes the stack", b.name)
 	}
 	wanted := slices.DeleteFunc(slices.Clone(b.to.Services), b.leavesOut)
+	b.findRenames()
 	if b.skips != nil {
 		wanted = slices.DeleteFunc(wanted, func(spec swarm.ServiceSpec) bool { return b.skips(spec.Name) })
 	}
@@ -186,8 +190,9 @@ func (b *rollback) plan() (*cluster.Snapshot, error) {
 	b.noteSharedContent(wanted)
 	for _, svc := range b.services {
 		spec := specNamed(wanted, svc.Spec.Name)
-		if specNamed(b.to.Services, svc.Spec.Name) == nil && !b.early ||
-			spec != nil && specs.ModeName(spec.Mode) != specs.ModeName(svc.Spec.Mode) {
+		isRenamed := slices.Contains(slices.Collect(maps.Values(b.oldNames)), svc.Spec.Name)
+		isAdded := specNamed(b.to.Services, svc.Spec.Name) == nil && !isRenamed
+		if isAdded && !b.early || spec != nil && specs.ModeName(spec.Mode) != specs.ModeName(svc.Spec.Mode) {
 			b.remove(svc)
 		}
 	}
@@ -201,6 +206,15 @@ func (b *rollback) plan() (*cluster.Snapshot, error) {
 		b.changes = append(b.changes, b.resets...)
 	}
 	return b.validate()
+}
+
+func (b *rollback) findRenames() {
+	var deployed []swarm.ServiceSpec
+	for _, svc := range b.services {
+		deployed = append(deployed, svc.Spec)
+	}
+	b.oldNames = specs.Renames(deployed, b.to.Services)
+	maps.DeleteFunc(b.oldNames, func(name, _ string) bool { return slices.Contains(b.to.Once, name) }) // see leavesOut
 }
 
 // isRelease reports whether the history gets the rollback. One that can change nothing, because the services that
@@ -278,6 +292,10 @@ func (b *rollback) write(spec swarm.ServiceSpec) error {
 		return err
 	}
 	old := b.snap.ServiceNamed(spec.Name)
+	if name, isRenamed := b.oldNames[spec.Name]; isRenamed && old == nil {
+		old = b.snap.ServiceNamed(name)
+		b.notef("%s gets its name %s back.", name, spec.Name)
+	}
 	switch {
 	case old == nil || slices.Contains(b.answer.Removed, spec.Name):
 		svc := &cluster.Service{RegistryAuth: b.to.Logins[spec.Name]}

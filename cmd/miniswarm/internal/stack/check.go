@@ -80,7 +80,7 @@ func (d *deployment) checkRequests(steps []deployStep) (requests []api.CheckRequ
 		}
 		return message == ""
 	}
-	all := api.CheckRequest{Networks: d.specs.Networks, Placement: &d.placement}
+	all := api.CheckRequest{Networks: d.specs.Networks, Rename: d.oldNames, Placement: &d.placement}
 	for _, step := range steps {
 		if step.releasesPorts { // the old bind sources no longer matter
 			c := *step.spec.TaskTemplate.ContainerSpec

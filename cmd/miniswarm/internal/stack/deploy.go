@@ -119,6 +119,8 @@ type deployment struct {
 	hasInitServices bool
 	// deployed has the services that the stack had before, by their names in the cluster.
 	deployed map[string]swarm.Service
+	// oldNames has the names that renamed services had before. Their keys, also in deployed, are the new names.
+	oldNames map[string]string
 	// variables has the variables of those services, as NAME=VALUE.
 	variables map[string]bool
 }
@@ -162,7 +164,10 @@ func (d *deployment) load(cmd *cobra.Command) (err error) {
 	if d.specs, err = d.stack.Specs(d.name); err != nil {
 		return err
 	}
-	return listErr
+	if listErr != nil {
+		return listErr
+	}
+	return d.findRenames(cmd.Context())
 }
 
 // NotBegun marks the error of a deployment that has ended before its first change of the stack.
@@ -236,6 +241,9 @@ func (d *deployment) run(ctx context.Context, dry bool) (err error) {
 		if err := d.listDeployed(ctx); err != nil {
 			return err
 		}
+		if err := d.findRenames(ctx); err != nil {
+			return err
+		}
 		if err := d.regroup(ctx, checked); err != nil {
 			return err
 		}
@@ -246,6 +254,7 @@ func (d *deployment) run(ctx context.Context, dry bool) (err error) {
 
 // apply makes the changes of a stack that has been checked.
 func (d *deployment) apply(ctx context.Context, steps []deployStep, dry bool) error {
+	d.printRenames()
 	for _, do := range []func(context.Context) error{d.prune, d.createNetworks, d.writeSecrets, d.writeConfigs} {
 		if err := do(ctx); err != nil {
 			return advisePartialDeploy(err, dry)

@@ -71,7 +71,9 @@ func (d *deployment) writeNewContent(ctx context.Context, kind, name string, req
 	}
 	d.ids[[2]string{kind, name}] = version.ID
 	for _, spec := range d.specs.Services {
-		version.Outdated = slices.DeleteFunc(version.Outdated, func(name string) bool { return name == spec.Name })
+		version.Outdated = slices.DeleteFunc(version.Outdated, func(name string) bool {
+			return name == spec.Name || name == d.oldNames[spec.Name]
+		})
 	}
 	for _, svc := range d.pruned() { // they still exist in a dry run
 		version.Outdated = slices.DeleteFunc(version.Outdated, func(name string) bool { return name == svc.Spec.Name })

@@ -190,7 +190,7 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (done co
 		return done, err
 	}
 	now, _, err := d.dc.Client().ServiceInspectWithRaw(ctx, old.ID, swarm.ServiceInspectOptions{})
-	if err == nil && isUnchanged(old, now) { // the wait for the service reports an error
+	if err == nil && isUnchanged(old, now) && d.oldNames[spec.Name] == "" { // the wait for the service reports an error
 		done.Unchanged, done.Headline = true, "Service "+spec.Name+" is unchanged"
 	} else {
 		done.Headline, done.Done = fmt.Sprintf("Updating service %s (id: %s)", spec.Name, old.ID), "Updated"
