@@ -27,6 +27,9 @@ func replicasKeepingData(spec *swarm.ServiceSpec) int {
 func (r *recordingClient) scaleLosses(ctx context.Context, id string, next *swarm.ServiceSpec) []string {
 	old, _ := r.lastRead(id)
 	from, to := old.replicasKeepingData, settings.Replicas(next)
+	if mode := next.Mode.Replicated; mode == nil || mode.Replicas == nil {
+		to = 1 // the daemon's default
+	}
 	autoscalerDecides := settings.ScalingPolicyOf(next).On() && to > 0
 	if to >= from || autoscalerDecides {
 		return nil
