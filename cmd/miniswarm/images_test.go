@@ -269,7 +269,8 @@ func TestPullPolicyDecidesWhetherToBuild(t *testing.T) {
 		{"never", "pushed", 0},
 		{"build", "new", 1},
 		{"build", "pushed", 1},
-		{"build", "pulled", 0},
+		{"build", "pulled", 1},
+		{"never", "pulled", 0},
 	} {
 		t.Run(c.policy+" "+c.state, func(t *testing.T) {
 			p := newProject(t, fmt.Sprintf(file, "always"))

@@ -52,9 +52,8 @@ func (s *imageSources) find(ctx context.Context, service, written, buildContext 
 		return "which names a digest"
 	}
 	old, policy := s.d.deployed[service], s.d.pullPolicy(service)
-	// Earlier releases ignore pull_policy. A service that they gave a registry's image keeps it until --build.
-	prefersBuild := s.refusal == nil && !isAbsent(buildContext) && !runsTag(old, written)
-	if policy == compose.PullBuild && prefersBuild {
+	canBuild := s.refusal == nil && !isAbsent(buildContext)
+	if policy == compose.PullBuild && canBuild {
 		return ""
 	}
 	for _, kept := range s.kept {
@@ -67,7 +66,7 @@ func (s *imageSources) find(ctx context.Context, service, written, buildContext 
 		return "because of --resolve-image never"
 	case had != "" && !isKept(had) && old.Spec.Labels[compose.LabelImage] == written:
 		return "as before"
-	case policy == compose.PullNever && prefersBuild:
+	case policy == compose.PullNever && canBuild && !runsTag(old, written):
 		return ""
 	case s.registryHas(ctx, written):
 		return "from its registry"
