@@ -24,6 +24,9 @@ var FeatureWithheldEdits = Feature{Level: 6, Name: "recording the edits that a r
 // FeatureExistingProblems is needed of managers that remember which services were failing before a release.
 var FeatureExistingProblems = Feature{Level: 6, Name: "recording the problems that a release found"}
 
+// FeatureNotes is needed of managers that remember which notes a deployment has printed.
+var FeatureNotes = Feature{Level: 6, Name: "remembering the notes of a deployment"}
+
 // Release is one deployment of a stack, with all that is needed to bring it back.
 type Release struct {
 	ID string
@@ -54,6 +57,8 @@ type Release struct {
 	Changes []string
 	// Withheld has the edits of writable project directories that did not reach their volumes.
 	Withheld []WithheldEdit `json:",omitempty"`
+	// Notes has the digests of the notes about the stack's files that the user has seen.
+	Notes []string `json:",omitempty"`
 
 	// Services has the specs as the cluster stored them, ordered by name.
 	Services []swarm.ServiceSpec

@@ -30,6 +30,8 @@ type Stack struct {
 	// Services are ordered by name, Releases by number.
 	Services []StackService
 	Releases []Release
+	// Notes is [cluster.Release.Notes] of the newest release.
+	Notes []string `json:",omitempty"`
 }
 
 // StackService is a service of a stack.
@@ -88,6 +90,8 @@ type ReleaseReport struct {
 	Unchecked bool `json:",omitempty"`
 	// Withheld has the edits that were not deployed.
 	Withheld []cluster.WithheldEdit `json:",omitempty"`
+	// Notes has the digests of all notes that apply, in the last report.
+	Notes []string `json:",omitempty"`
 	// Expected is sent by commands of 0.5. It counts only if the leader has no statuses of its own.
 	Expected map[string]int `json:",omitempty"`
 }

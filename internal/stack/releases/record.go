@@ -27,7 +27,7 @@ func (s *Stack) Begin(req api.BeginRequest, ids cluster.IDs) api.Release {
 	s.closeNewest()
 	s.recordFound(ids)
 	r := s.next(ids)
-	r.State, r.Once = cluster.ReleaseDeploying, req.Once
+	r.State, r.Once, r.Notes = cluster.ReleaseDeploying, req.Once, s.knownNotes()
 	if s.snap.CheckFeature(cluster.FeatureReleaseOrder) == nil {
 		r.DependsOn = req.DependsOn
 	}
@@ -59,6 +59,7 @@ func (s *Stack) Report(id string, report api.ReleaseReport) (api.Release, error)
 		} else {
 			r.State, r.Reason, r.Written = report.State, shortened(report.Reason), r.Written || report.Written
 			r.Withheld = s.addWithheld(r.Withheld, report.Withheld)
+			r.Notes = s.notesAfter(r, report)
 			if r.Expected == nil && report.Expected != nil { // a leader of 0.5 has begun the release, and only its command knows the statuses
 				r.Expected = s.expected(s.ofOwnDomains(report.Expected))
 			}
@@ -181,7 +182,7 @@ func (s *Stack) recordFound(ids cluster.IDs) {
 	r := s.next(ids)
 	r.Found, r.Written, r.Author = true, true, ""
 	if last != nil {
-		r.DependsOn = last.DependsOn
+		r.DependsOn, r.Notes = last.DependsOn, last.Notes
 		r.Once = slices.DeleteFunc(slices.Clone(last.Once), func(name string) bool {
 			spec, svc := specNamed(last.Services, name), s.snap.ServiceNamed(name)
 			return spec == nil || svc == nil || !sameSpec(*spec, svc.Spec)
@@ -222,8 +223,8 @@ func (s *Stack) push(r *cluster.Release) {
 	if last != nil && r.Restores == 0 && sameServices(last.Services, r.Services) && !tellsMore(r, last) {
 		merged := *last
 		merged.Withheld = s.addWithheld(last.Withheld, r.Withheld) // a withheld edit changes no spec
-		if r.Written {                                             // the specs do not show a change of depends_on
-			merged.DependsOn = r.DependsOn
+		if r.Written {                                             // the specs do not show depends_on or ignored keys
+			merged.DependsOn, merged.Notes = r.DependsOn, r.Notes
 		}
 		// It is the same deployment again, and it got further.
 		if !hasOutcome(last) && (r.Written || hasOutcome(r)) || isUnchecked(last) && hasOutcome(r) {
@@ -238,7 +239,7 @@ func (s *Stack) push(r *cluster.Release) {
 			merged.OnFailure = false
 		}
 		differs := merged.ID != last.ID || merged.OnFailure != last.OnFailure || len(r.Withheld) > 0 ||
-			!slices.Equal(merged.DependsOn, last.DependsOn)
+			!slices.Equal(merged.DependsOn, last.DependsOn) || !slices.Equal(merged.Notes, last.Notes)
 		if differs {
 			s.history[len(s.history)-1] = &merged
 		}

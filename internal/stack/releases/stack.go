@@ -115,7 +115,7 @@ func (s *Stack) Exists() bool { return len(s.services)+len(s.history) > 0 }
 
 // View returns the stack as clients see it.
 func (s *Stack) View() api.Stack {
-	view := api.Stack{Name: s.name, Services: []api.StackService{}, Releases: []api.Release{}}
+	view := api.Stack{Name: s.name, Services: []api.StackService{}, Releases: []api.Release{}, Notes: s.knownNotes()}
 	for _, svc := range s.services {
 		view.Services = append(view.Services, api.StackService{ID: svc.ID, Name: svc.Spec.Name})
 	}

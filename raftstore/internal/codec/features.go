@@ -66,6 +66,8 @@ var laterFields = map[string]cluster.Feature{
 	"cluster.WithheldEdit.Directory": cluster.FeatureWithheldEdits,
 	"cluster.WithheldEdit.Files":     cluster.FeatureWithheldEdits,
 
+	"cluster.Release.Notes": cluster.FeatureNotes,
+
 	"cluster.Task.OneOff":      cluster.FeatureOneOff,
 	"cluster.OneOff.ServiceID": cluster.FeatureOneOff,
 	"cluster.OneOff.Detached":  cluster.FeatureOneOff,
