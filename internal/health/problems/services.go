@@ -21,7 +21,7 @@ func Services(snap *cluster.Snapshot, now time.Time) []Finding {
 	const check = "services"
 	updates, incomplete := failingServices(snap, now)
 	total := snap.Len(cluster.KindService)
-	out := slices.Concat(updates, failedReleases(snap, now), incomplete)
+	out := slices.Concat(updates, failedReleases(snap, now), incomplete, skippedByUpdates(snap))
 	switch {
 	case len(out) > 0:
 		return out
