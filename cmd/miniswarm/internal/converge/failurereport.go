@@ -207,7 +207,9 @@ func describeTask(ctx context.Context, cl client.APIClient, svc swarm.Service, t
 
 // taskError returns the error of a task. Nodes before 0.6 call exit code 0 non-zero if the task fails all the same.
 func taskError(t swarm.Task) string {
-	return strings.Replace(strings.TrimSpace(t.Status.Err), statuscode.NonZeroExit.Text(0), "task: exit (0)", 1)
+	const cleanExit = "task: exit (0)"
+	text := strings.Replace(strings.TrimSpace(t.Status.Err), statuscode.NonZeroExit.Text(0), cleanExit, 1)
+	return strings.TrimPrefix(text, cleanExit+": ") // it was stopped, and the rest says why
 }
 
 // exitedCleanly reports whether a task has exited with 0, and its restart policy starts it again.

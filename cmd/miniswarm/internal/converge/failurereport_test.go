@@ -55,6 +55,12 @@ func edited(s story, edit func(*swarm.Service, *swarm.Task)) story {
 	}
 }
 
+func withError(s story, pid int, text string) story {
+	return edited(s, func(_ *swarm.Service, t *swarm.Task) {
+		t.Status.Err, t.Status.ContainerStatus = text, &swarm.ContainerStatus{PID: pid}
+	})
+}
+
 var keepsExiting = edited(keepsFailing, func(_ *swarm.Service, t *swarm.Task) {
 	if outcome.HasFailed(*t) {
 		t.Status.State, t.Status.Err = swarm.TaskStateComplete, ""
@@ -81,7 +87,13 @@ func TestFailureIsPrintedOnce(t *testing.T) {
 		}), time.Hour, []string{"boom"}, "start-first"},
 		"on an old node": {edited(paused, func(_ *swarm.Service, t *swarm.Task) {
 			t.Status.Err = "task: non-zero exit (0): dockerexec: unhealthy container"
-		}), time.Hour, []string{"unhealthy", "start_period"}, "non-zero"},
+		}), time.Hour, []string{"unhealthy", "start_period"}, "exit ("},
+		"not ready": {withError(paused, 0, statuscode.ReadyTimeout.Text("5m", "closed")), time.Hour,
+			[]string{"timeout off web", "restore the setting"}, "repeat"},
+		"not ready at the time limit": {withError(hangs, 7, statuscode.NotReadyYet.Text("closed")), time.Minute,
+			[]string{"timeout off web"}, "repeat"},
+		"not healthy at the time limit": {withError(hangs, 0, statuscode.NotHealthyYet.Text("no")), time.Minute,
+			[]string{"longer --timeout"}, "intended"},
 	} {
 		for command, wait := range commands {
 			synctest.Test(t, func(t *testing.T) {

@@ -73,14 +73,16 @@ func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, result outcome
 	case errorrate.Judging(&svc):
 		f.status += "; watching the error rate"
 	case result.State == outcome.Succeeded:
+		if c.Running+c.Complete == c.Needed { // the tasks may be older than the result
+			f.status = countText(c, svc, counted)
+		}
 		if f.Unchanged {
 			f.status = ""
 		} else {
 			f.warning = errorRateWarning(svc)
 		}
 		return true, nil
-	case svc.JobStatus == nil && c.Running+c.Complete == c.Needed &&
-		!slices.ContainsFunc(current, outcome.Unreachable):
+	case svc.JobStatus == nil && c.Running+c.Complete == c.Needed && countReady(current) >= c.Running:
 		f.status += "; watching for early failures"
 	case update.Message != "" && outcome.Waits(svc, current) == update.Message, statuscode.AwaitsTurn(&update):
 		f.status, f.updateWaits = f.status+"; "+update.Message, true
@@ -112,24 +114,40 @@ func (f *followed) checkAwaited(svc swarm.Service, current []swarm.Task, needed 
 // statusText says how far a service is, and what keeps the first replica that is behind. phase continues the text if
 // that replica only takes its usual steps.
 func statusText(c outcome.Counts, svc swarm.Service, current []swarm.Task, counted string) (text, phase string) {
-	text = fmt.Sprintf("%d/%d %s", c.Running, c.Needed, counted)
-	switch {
-	case len(current) == 0 && c.Needed > 0 && (svc.Spec.Mode.Global != nil || svc.Spec.Mode.GlobalJob != nil):
+	if len(current) == 0 && c.Needed > 0 && (svc.Spec.Mode.Global != nil || svc.Spec.Mode.GlobalJob != nil) {
 		return "waiting for a suitable node", ""
-	case svc.JobStatus != nil || c.Complete > 0 && c.Running == 0:
-		text = fmt.Sprintf("%d/%d complete", c.Complete, c.Needed)
-	case c.Complete > 0:
-		text += fmt.Sprintf(", %d complete", c.Complete)
 	}
+	// The leader has counted after the tasks were read, and the line must agree with the task that it describes.
+	c.Running = min(c.Running, countReady(current))
+	text = countText(c, svc, counted)
 	for _, t := range current {
 		switch state := t.Status.State; {
 		case state == swarm.TaskStatePending && t.Status.Err != "":
 			return text + "; pending: " + t.Status.Err, ""
 		case outcome.Unreachable(t), state == swarm.TaskStateStarting && t.Status.Err != "":
-			return text + "; " + t.Status.Err, ""
+			return countText(c, svc, "ready") + "; " + t.Status.Err, ""
 		case state == swarm.TaskStatePreparing, state == swarm.TaskStateStarting:
 			return text, "; " + string(state)
 		}
 	}
 	return text, ""
+}
+
+func countText(c outcome.Counts, svc swarm.Service, counted string) string {
+	switch {
+	case svc.JobStatus != nil || c.Complete > 0 && c.Running == 0:
+		return fmt.Sprintf("%d/%d complete", c.Complete, c.Needed)
+	case c.Complete > 0:
+		return fmt.Sprintf("%d/%d %s, %d complete", c.Running, c.Needed, counted, c.Complete)
+	}
+	return fmt.Sprintf("%d/%d %s", c.Running, c.Needed, counted)
+}
+
+func countReady(tasks []swarm.Task) (n int) {
+	for _, t := range tasks {
+		if t.Status.State == swarm.TaskStateRunning && !outcome.Unreachable(t) {
+			n++
+		}
+	}
+	return n
 }

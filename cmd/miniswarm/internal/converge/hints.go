@@ -50,13 +50,14 @@ func (w Waiter) nextStep(svc swarm.Service, t swarm.Task, err error) string {
 	isPaused := svc.JobStatus == nil && svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStatePaused
 	switch {
 	case isPaused && !w.FailFast && statuscode.ReadyTimeout.In(t.Status.Err):
-		return w.readyTimeoutHint(name) +
+		return w.readyTimeoutHint(svc, t) +
 			"\nIf the cause was outside the service, 'miniswarm service update --force " + name + "' tries again."
 	case errors.Is(err, outcome.ErrNotReady) && isRunning(t) && !w.FailFast:
-		return "The replicas keep running. " + w.readyTimeoutHint(name)
+		return "The replicas keep running. " + w.readyTimeoutHint(svc, t)
 	case errors.Is(err, outcome.ErrNotReady), statuscode.ReadyTimeout.In(t.Status.Err):
-		return w.readyTimeoutHint(name)
+		return w.readyTimeoutHint(svc, t)
 	case w.FailFast:
+		return w.acceptHint(svc, t)
 	case failsRequests && w.OfRelease: // a release ends with its own advice
 		return "The new replicas still get requests."
 	case failsRequests:
@@ -66,7 +67,8 @@ func (w Waiter) nextStep(svc swarm.Service, t swarm.Task, err error) string {
 		return "Fix the cause and update again, or roll back with 'miniswarm service rollback " + name + "'."
 	case exitedCleanly(t), statuscode.WaitsForVolume.In(t.Status.Err): // more time would not help
 	case errors.Is(err, timeout.ErrExpired):
-		return "The cluster keeps trying. If the service only needs more time, use a longer --timeout."
+		return joinLines("The cluster keeps trying. If the service only needs more time, use a longer --timeout.",
+			w.acceptHint(svc, t))
 	case errors.Is(err, outcome.ErrKeepsFailing), errors.Is(err, outcome.ErrBlocked):
 		return "The cluster keeps trying. If the problem is temporary, set --timeout to wait longer."
 	case errors.Is(err, outcome.ErrNoDomainPort) && !w.OfRelease:
@@ -78,13 +80,28 @@ func (w Waiter) nextStep(svc swarm.Service, t swarm.Task, err error) string {
 }
 
 // readyTimeoutHint names the setting as the user's command spells it.
-func (w Waiter) readyTimeoutHint(service string) string {
+func (w Waiter) readyTimeoutHint(svc swarm.Service, t swarm.Task) string {
+	setting := "--update-ready-timeout"
 	if w.OfRelease {
-		return "If it only needs more time, raise the label miniswarm.update.ready-timeout under deploy. " +
-			"If this is intended, set it to off."
+		setting = "the label miniswarm.update.ready-timeout under deploy"
 	}
-	return "If it only needs more time, raise --update-ready-timeout. " +
-		"If this is intended, 'miniswarm service update --update-ready-timeout off " + service + "' accepts it."
+	return joinLines("If it only needs more time, raise "+setting+".", w.acceptHint(svc, t))
+}
+
+// acceptHint says how to accept a version that deliberately drops a port or a page. It returns "" if t has another
+// problem: the setting does not excuse a failing health check.
+func (w Waiter) acceptHint(svc swarm.Service, t swarm.Task) string {
+	const intended, restore = "If this is intended, ", " Then restore the setting, so that later updates are checked."
+	missesBaseline := outcome.Held(&t) && t.Status.Err != "" || statuscode.ReadyTimeout.In(t.Status.Err)
+	switch {
+	case !missesBaseline && !outcome.Unreachable(t):
+		return ""
+	case w.OfRelease:
+		return intended + "deploy once with miniswarm.update.ready-timeout=off in deploy.labels." + restore
+	case svc.UpdateStatus != nil && statuscode.UpdateIn(svc.UpdateStatus).RolledBack:
+		return intended + "repeat the update with --update-ready-timeout off." + restore
+	}
+	return intended + "'miniswarm service update --update-ready-timeout off " + svc.Spec.Name + "' accepts it." + restore
 }
 
 // downtimeHint returns the setting that would have kept a service up, if its update has stopped all old replicas.

@@ -1,0 +1,26 @@
+package converge
+
+import (
+	"testing"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+)
+
+// The leader's count is newer than the tasks, and includes a replica that runs without being ready.
+func TestStatusAgreesWithItsTask(t *testing.T) {
+	for want, status := range map[string]swarm.TaskStatus{
+		"0/1 ready; not ready yet":                 {State: swarm.TaskStateStarting, Err: "not ready yet"},
+		"0/1 ready; not listening":                 {State: swarm.TaskStateRunning, Err: "not listening"},
+		"0/1 running; starting":                    {State: swarm.TaskStateStarting},
+		"1/1 running; watching for early failures": {State: swarm.TaskStateRunning},
+	} {
+		var f followed
+		tasks := []swarm.Task{{Slot: 1, DesiredState: swarm.TaskStateRunning, Status: status}}
+		_, err := f.observe(swarm.Service{}, tasks, outcome.Result{Counts: outcome.Counts{Running: 1, Needed: 1}})
+		if err != nil || f.status != want {
+			t.Errorf("got %q, %v, want %q", f.status, err, want)
+		}
+	}
+}
