@@ -14,12 +14,14 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/ingress/ports"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 )
 
 // serveServiceWarnings tells the leader what only this node knows to be wrong with a service that counts as running.
 // The request has the service's ports in the routing mesh, and in its query those of the domains. With
-// only=domains, it gets only the warnings about these.
+// only=domains, it gets only the warnings about these. With notes=apart, it gets [api.ReplicaWarnings] instead of
+// a list.
 func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 	var published []swarm.PortConfig
 	if err := json.NewDecoder(r.Body).Decode(&published); err != nil {
@@ -39,17 +41,23 @@ func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 			domainPorts = append(domainPorts, uint16(port))
 		}
 	}
+	var notes []string
 	for _, c := range a.worker.runningContainers(r.PathValue("id")) {
 		if warnings = append(warnings, c.DomainWarnings(domainPorts)...); r.URL.Query().Get("only") != "domains" {
 			warnings = slices.Concat(warnings, c.Warnings(), c.VolumeWarnings(volumes))
+			notes = append(notes, c.Notes()...)
 		}
 	}
 	if tasks := startedTasks(a.worker, r.PathValue("id")); len(tasks) > 0 && r.URL.Query().Get("only") == "" {
 		name, mounts := tasks[0].ServiceAnnotations.Name, tasks[0].Spec.ContainerSpec.Mounts
 		warnings = append(warnings, a.project.Warnings(r.Context(), name, mounts)...)
 	}
-	slices.Sort(warnings)
-	_ = json.NewEncoder(w).Encode(slices.Compact(warnings)) // the leader does without an answer
+	distinct := func(texts []string) []string { return slices.Compact(slices.Sorted(slices.Values(texts))) }
+	var answer any = distinct(slices.Concat(warnings, notes))
+	if r.URL.Query().Get("notes") == "apart" {
+		answer = api.ReplicaWarnings{Warnings: distinct(warnings), Notes: distinct(notes)}
+	}
+	_ = json.NewEncoder(w).Encode(answer) // the leader does without an answer
 }
 
 // portWarnings returns warnings about the ports of a service that the data plane's error reports as closed.

@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	cerrdefs "github.com/containerd/errdefs"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 )
 
@@ -49,12 +52,49 @@ func (c *Controller) Warnings() (warnings []string) {
 		if problem := misbound[port]; problem != "" {
 			return append(warnings, "a replica refuses connections to its published port: "+problem)
 		}
-		if _, ok := open[port]; !ok {
-			return append(warnings, fmt.Sprintf("a replica is not listening on port %d/tcp yet, and refuses "+
-				"connections; give a slow program a health check, or check that it listens on 0.0.0.0:%[1]d", port))
-		}
+	}
+	if closed, isUp := c.closedPublishedPorts(open); closed != "" && !isUp {
+		warnings = append(warnings, "a replica is not listening on port "+closed+" yet, and refuses connections; "+
+			"give a slow program a health check, or check that it listens there on 0.0.0.0")
 	}
 	return warnings
+}
+
+// Notes is like Warnings, for what may be intended: published ports that a working container does not use.
+func (c *Controller) Notes() []string {
+	c.mu.Lock()
+	pid := c.status.PID
+	c.mu.Unlock()
+	if c.rt.Listeners == nil || pid == 0 || len(meshPorts(c.task)) == 0 {
+		return nil
+	}
+	open, err := c.rt.Listeners(pid)
+	if closed, isUp := c.closedPublishedPorts(open); err == nil && closed != "" && isUp {
+		return []string{"a replica is not listening on port " + closed + ", which is published; " +
+			"if clients need it, check the application's configuration"}
+	}
+	return nil
+}
+
+// closedPublishedPorts lists the published ports on which the container listens at no address. isUp reports whether it
+// has passed a check or listens on another one, so that it is probably not just slow.
+func (c *Controller) closedPublishedPorts(open map[uint16]int) (list string, isUp bool) {
+	const maxNamed = 8
+	isUp = outcome.HasHealthCheck(&c.task.Spec) || c.Readiness.Cause() == cluster.CauseChecked
+	misbound := c.misboundPorts()
+	var closed []string
+	for _, port := range slices.Compact(slices.Sorted(slices.Values(meshPorts(c.task)))) {
+		if _, listens := open[port]; listens {
+			isUp = true
+		} else if misbound[port] == "" {
+			closed = append(closed, fmt.Sprintf("%d/tcp", port))
+		}
+	}
+	list = strings.Join(closed[:min(len(closed), maxNamed)], ", ")
+	if len(closed) > maxNamed {
+		list += fmt.Sprintf(" and %d more", len(closed)-maxNamed)
+	}
+	return list, isUp
 }
 
 func (c *Controller) setPullError(err error) {

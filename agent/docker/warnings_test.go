@@ -41,3 +41,20 @@ func TestWarningsOfARunningContainer(t *testing.T) {
 		})
 	}
 }
+
+func TestUnusedPortsAreANoteAndNoWarning(t *testing.T) {
+	withBench(t, func(b *bench) {
+		b.e.SetImage("mail:1", fake.Program{})
+		b.rt.Listeners = func(int) (map[uint16]int, error) { return map[uint16]int{25: 0}, nil }
+		task := b.task("mail:1")
+		task.Endpoint = &swarm.Endpoint{}
+		for _, port := range []uint32{993, 25, 143} {
+			task.Endpoint.Ports = append(task.Endpoint.Ports, swarm.PortConfig{TargetPort: port, PublishedPort: port})
+		}
+		c := b.controller(task)
+		b.up(c)
+		if got := strings.Join(c.Notes(), "\n"); !strings.Contains(got, "port 143/tcp, 993/tcp,") || c.Warnings() != nil {
+			b.Errorf("got %q and %q", got, c.Warnings())
+		}
+	})
+}

@@ -55,6 +55,7 @@ type fakeDaemon struct {
 	locked    bool // as after a restart
 	worker    bool // no manager runs here
 	newLeader bool // the leader has today's feature level
+	history   *fakeHistory
 }
 
 // check answers as a leader without the route does, unless the leader is new.
@@ -186,7 +187,9 @@ func (f *fakeDaemon) routes() http.Handler {
 		"POST /miniswarm/plan":                 f.plan,
 		"GET /miniswarm/services/{id}/explain": f.explainService,
 		"GET /miniswarm/tasks/{id}/explain":    f.explainTask,
-		"POST /miniswarm/stacks/{id}/releases": func(*http.Request) (any, error) { return struct{}{}, nil },
+		string(api.BeginRelease):               f.beginRelease,
+		string(api.ReportRelease):              f.reportRelease,
+		string(api.StackHistory):               f.stackHistory,
 	} {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			f.mu.Lock()

@@ -42,6 +42,9 @@ func TestScripts(t *testing.T) {
 		f := startFake(t, dir)
 		f.mu.Lock()
 		f.newLeader = name == "domainflags"
+		if name == "compose_notes" {
+			f.history = &fakeHistory{}
+		}
 		f.mu.Unlock()
 		ts.Setenv("MINISWARM_HOST", "unix://"+f.socket)
 		ts.Setenv("HOME", dir)

@@ -91,6 +91,8 @@ type WarningsAnswer struct {
 type ServiceWarning struct {
 	Nodes   []string
 	Message string
+	// Note is set if the state may be intended, so that a deployment need not repeat it.
+	Note bool `json:",omitempty"`
 }
 
 // Summary is an explanation or a plan in words. The full answers have this field too.

@@ -16,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
@@ -27,6 +28,8 @@ const (
 	// warningQueries is how many nodes are asked at a time.
 	warningQueries = 32
 
+	pausedNodeWarning = "the old version keeps running there, because updates skip paused nodes; " +
+		"to update it, run 'miniswarm node update --availability active NODE'"
 	uncheckedWarning = "its update continued unchecked: a new replica was not compared with the old ones, because a " +
 		"node did not answer or runs an earlier version of miniswarm; make sure that the service works"
 )
@@ -50,8 +53,12 @@ func (f *forwarder) serviceWarnings(c Manager, w http.ResponseWriter, r *http.Re
 	defer cancel()
 	var mu sync.Mutex
 	nodes := make(map[string][]string) // by message; guarded by mu
+	isNote := make(map[string]bool)    // likewise
 	for _, w := range requestWarnings(c, r, snap, svc) {
 		nodes[w.Message] = w.Nodes
+	}
+	if paused := problems.PausedWithOldVersion(snap, svc); len(paused) > 0 {
+		nodes[pausedNodeWarning] = paused
 	}
 	var g errgroup.Group
 	g.SetLimit(warningQueries)
@@ -75,10 +82,11 @@ func (f *forwarder) serviceWarnings(c Manager, w http.ResponseWriter, r *http.Re
 	})
 	for _, id := range nodesWithWarnings(snap, svc, len(ports) > 0) {
 		g.Go(func() error {
-			messages, err := askForWarnings(ctx, c, id, svc.ID, ports, domains)
+			answer, err := askForWarnings(ctx, c, id, svc.ID, ports, domains)
 			mu.Lock()
 			defer mu.Unlock()
-			for _, m := range messages {
+			for _, m := range slices.Concat(answer.Warnings, answer.Notes) {
+				isNote[m] = slices.Contains(answer.Notes, m)
 				nodes[m] = append(nodes[m], nodename.In(snap, id))
 			}
 			return err
@@ -96,7 +104,7 @@ func (f *forwarder) serviceWarnings(c Manager, w http.ResponseWriter, r *http.Re
 	warnings := []api.ServiceWarning{}
 	for _, m := range slices.Sorted(maps.Keys(nodes)) {
 		slices.Sort(nodes[m])
-		warnings = append(warnings, api.ServiceWarning{Nodes: slices.Compact(nodes[m]), Message: m})
+		warnings = append(warnings, api.ServiceWarning{Nodes: slices.Compact(nodes[m]), Message: m, Note: isNote[m]})
 	}
 	return reply(w, http.StatusOK, api.WarningsAnswer{Warnings: warnings, URLs: domain.URLs(domains)})
 }
@@ -118,11 +126,11 @@ func nodesWithWarnings(snap *cluster.Snapshot, svc *cluster.Service, inMesh bool
 
 func askForWarnings(
 	ctx context.Context, c Manager, nodeID, serviceID string, ports []swarm.PortConfig, domains []cluster.Domain,
-) (messages []string, err error) {
-	query := url.Values{}
+) (api.ReplicaWarnings, error) {
+	query := url.Values{"notes": {"apart"}}
 	for _, d := range domains {
 		query.Add("domain-port", strconv.Itoa(int(d.Port)))
 	}
 	path := "/service-warnings/" + serviceID + "?" + query.Encode()
-	return nodecall.Ask[[]string](ctx, c.Dial, nodeID, http.MethodPost, path, ports)
+	return nodecall.Ask[api.ReplicaWarnings](ctx, c.Dial, nodeID, http.MethodPost, path, ports)
 }

@@ -376,8 +376,8 @@ func (s *Stack) resolveEnvironment(svc *model.ServiceConfig) error {
 		}
 		for _, line := range lines {
 			if value, ok := vars[line.path]; ok && value != literal[line.path] {
-				s.noteOnce(line, "quotes, comments and variables are interpreted in this file; "+
-					"to keep them in the values, as docker stack deploy does, "+setRawFormat)
+				s.noteOnce(line, "quotes, comments and variables are interpreted in this file, unlike with "+
+					"docker stack deploy; to keep a value as it is written, put it in single quotes")
 			}
 		}
 	}

@@ -19,6 +19,8 @@ const (
 	// Repeated is an Outcome that needs no action, and that an earlier deployment has told.
 	Repeated Level = iota
 	Outcome
+	// Note holds for as long as the mount stays the same, and a Warning is about this deployment.
+	Note
 	Warning
 	Refusal
 )
@@ -27,14 +29,15 @@ const (
 type Line struct {
 	Service, Target string
 	Level           Level
-	Text            string
+	// Source is the subject of the sentence, and Text the rest.
+	Source, Text string
 }
 
 // Lines says what becomes of each mount. It leaves out ordinary bind mounts of the nodes' paths.
 func (p *Plan) Lines() (lines []Line) {
 	for _, d := range p.decisions {
 		add := func(level Level, text string) {
-			lines = append(lines, Line{d.service.Name, d.Target, level, p.shown(d.bind) + " " + text})
+			lines = append(lines, Line{d.service.Name, d.Target, level, p.shown(d.bind), text})
 		}
 		if d.fate == refused {
 			add(Refusal, d.why)
@@ -42,6 +45,9 @@ func (p *Plan) Lines() (lines []Line) {
 		}
 		if text := p.outcome(d); text != "" {
 			add(p.levelOfOutcome(d), text)
+		}
+		for _, text := range p.notes(d) {
+			add(Note, text)
 		}
 		if why := p.notDeployed(d); why != "" {
 			add(Warning, why)
@@ -63,10 +69,12 @@ func (p *Plan) levelOfOutcome(d decision) Level {
 	case created, seeded:
 		isSame = isVolume(p.volumeOf(d))(old) && p.where(d) != "" && !p.isEdited(d) && d.local.Err == nil
 	case skipped:
-		isSame = p.deployed(d.service).Name != "" && old.Source == ""
+		return Note
 	case stays:
-		isSame = isBindOf(d.Source)(old) && (d.node == nil && p.isData(d.bind) ||
-			d.node != nil && !d.node.Drained && pinOf(p.deployed(d.service), d.service) == d.node.ID)
+		if d.node == nil {
+			return Note
+		}
+		isSame = isBindOf(d.Source)(old) && !d.node.Drained && pinOf(p.deployed(d.service), d.service) == d.node.ID
 	}
 	if isSame {
 		return Repeated
@@ -88,8 +96,6 @@ func (p *Plan) outcome(d decision) string {
 			"; to set the time zone, mount /etc/localtime or set TZ"
 	case d.fate == sent && d.local.Kind == Missing:
 		return "does not exist, so the service gets an empty directory"
-	case d.fate == sent && !d.ReadOnly:
-		return "is uploaded (" + size + "); each replica keeps its own writes to it, except in a failover"
 	case d.fate == sent:
 		return "is uploaded (" + size + ")"
 	case d.fate == created && d.exists:
@@ -103,7 +109,7 @@ func (p *Plan) outcome(d decision) string {
 	case d.node != nil:
 		return "is on " + d.node.Name + ", so the service runs there" + p.ownCopyNote(d)
 	case d.relative && d.why == "" && len(p.holdersOf(d.bind).have) > 0:
-		text := "stays a bind mount of " + d.Source + " on the nodes"
+		text := "stays a bind mount, relative to " + p.Dir + " on the nodes"
 		if !p.isData(d.bind) && p.Unsupported == "" && (d.local.Kind == File || d.local.Kind == Folder) {
 			text += ": their own copies are used, and changes do not roll out; to send yours, add --send-files"
 		}
@@ -142,10 +148,13 @@ func (p *Plan) where(d decision) string {
 	return ""
 }
 
-// warnings returns what the service will not see, although it would on one machine or did before.
-func (p *Plan) warnings(d decision) (texts []string) {
-	at, old := p.holdersOf(d.bind), p.deployedMount(d.bind)
-	isVolume := d.fate == created || d.fate == seeded
+// notes returns the lasting limits of a mount.
+func (p *Plan) notes(d decision) (texts []string) {
+	at := p.holdersOf(d.bind)
+	if d.fate == sent && !d.ReadOnly && d.local.Kind != Missing {
+		texts = append(texts, "is writable: each replica keeps its own writes to it, except in a failover; "+
+			"if no task writes to it, add :ro")
+	}
 	if d.fate == stays {
 		if d.why != "" {
 			texts = append(texts, "stays a bind mount: "+d.why)
@@ -154,6 +163,13 @@ func (p *Plan) warnings(d decision) (texts []string) {
 			texts = append(texts, "was deployed as a bind mount; to send it to all nodes, add --send-files")
 		}
 	}
+	return texts
+}
+
+// warnings returns what the service will not see, although it would on one machine or did before.
+func (p *Plan) warnings(d decision) (texts []string) {
+	at, old := p.holdersOf(d.bind), p.deployedMount(d.bind)
+	isVolume := d.fate == created || d.fate == seeded
 	if d.node != nil && len(at.silent) > 0 && pinOf(p.deployed(d.service), d.service) != d.node.ID {
 		texts = append(texts, "may also be on "+names(at.silent)+", which is not responding; that data is not used")
 	}

@@ -37,6 +37,10 @@ func (w Waiter) printWarnings(id string, answer api.WarningsAnswer, quiet bool) 
 		fmt.Fprintln(w.Out, screen.WithoutControls("Address of "+w.ServiceName(id)+": "+urls))
 	}
 	for _, warning := range answer.Warnings {
+		isRepeated := warning.Note && w.IsNewNote != nil && !w.IsNewNote(w.ServiceName(id), warning.Message)
+		if isRepeated {
+			continue
+		}
 		nodes := strings.Join(warning.Nodes[:min(len(warning.Nodes), maxReasons)], ", ")
 		if len(warning.Nodes) > maxReasons {
 			nodes += fmt.Sprintf(" and %d more", len(warning.Nodes)-maxReasons)

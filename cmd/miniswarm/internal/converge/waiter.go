@@ -24,6 +24,8 @@ type Waiter struct {
 	Since time.Time
 	// FailFast is set if a rollback follows the first failure. It must begin while connections are still held.
 	FailFast bool
+	// IsNewNote reports whether the user has yet to see a note about a service. If it is nil, all notes are printed.
+	IsNewNote func(service, text string) bool
 
 	// oldLeader is set once a leader has not known the route for results.
 	oldLeader bool

@@ -28,6 +28,7 @@ import (
 // check finds all that would end the deployment halfway.
 func (d *deployment) check(ctx context.Context, steps []deployStep) error {
 	d.noteOldEngine(d.specs.Services)
+	d.noteHealthCheckHosts()
 	problems, err := d.askCluster(ctx, steps)
 	if advice.ManagersTimedOut(err) {
 		return advice.Add(fmt.Errorf("cannot check the stack: %w", advice.FailedRead(err)),
@@ -39,10 +40,11 @@ func (d *deployment) check(ctx context.Context, steps []deployStep) error {
 	found := d.askRegistries(ctx)
 	var errs []error
 	for _, p := range append(problems, d.missingImages(ctx, found)...) {
-		if p.Warning {
-			fmt.Fprintln(d.dc.Err(), d.locate(p))
-		} else {
+		switch {
+		case !p.Warning:
 			errs = append(errs, d.locate(p))
+		case p.Kind == "image", d.release.notes.isNew(p.Name, p.Message): // an unchecked image is this command's risk
+			fmt.Fprintln(d.dc.Err(), d.locate(p))
 		}
 	}
 	if len(errs) > 0 {
@@ -233,14 +235,14 @@ func (d *deployment) locate(p api.Problem) error {
 
 // noteOldEngine names the keys that get lost because the daemon offers the API version of an old engine.
 func (d *deployment) noteOldEngine(services []swarm.ServiceSpec) {
+	var notes []note
 	version := d.dc.Client().ClientVersion()
 	for _, spec := range services {
 		c, name := spec.TaskTemplate.ContainerSpec, d.key(spec.Name)
 		note := func(isSet bool, key, api string, engine int) {
 			if isSet && versions.LessThan(version, api) {
-				fmt.Fprintf(d.dc.Err(),
-					"%s: services.%s.%s: ignored: needs Docker Engine %d (API %s); this node has API %s\n",
-					d.stack.Position("services", name, key), name, key, engine, api, version)
+				text := fmt.Sprintf("ignored: needs Docker Engine %d (API %s); this node has API %s", engine, api, version)
+				notes = append(notes, d.noteAt(text, "services", name, key))
 			}
 		}
 		p := c.Privileges
@@ -251,6 +253,7 @@ func (d *deployment) noteOldEngine(services []swarm.ServiceSpec) {
 		note(slices.ContainsFunc(c.Mounts, hasExec), "tmpfs.exec", "1.46", 27)
 		note(c.OomScoreAdj != 0, "oom_score_adj", "1.46", 27)
 	}
+	d.tell(notes...)
 }
 
 // checkImage returns the daemon's refusal if no node has or can pull the image of the query. err means that the daemon

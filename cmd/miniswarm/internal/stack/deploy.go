@@ -229,8 +229,8 @@ func (d *deployment) run(ctx context.Context, dry bool) (err error) {
 		}
 	}()
 	if d.detach && len(d.stack.Depends) > 0 && !dry {
-		fmt.Fprintln(d.dc.Err(), "Because of --detach, the services are created in the order of depends_on, "+
-			"without waiting for its conditions.")
+		d.tell(note{text: "Because of --detach, the services are created in the order of depends_on, " +
+			"without waiting for its conditions."})
 	}
 	if dry {
 		return d.apply(ctx, steps, true)

@@ -4,32 +4,55 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
-// printNotesOf prints the notes about the files that ask for an action. A dry run has all, and so has a stack with
+// printNotesOf prints the new notes about the files that ask for an action. A dry run has all, and so has a stack with
 // services but without a history: another program has deployed that, and the notes say what it did otherwise.
 func printNotesOf(ctx context.Context, d *deployment, dry bool) {
-	notes := d.stack.NotesAgain(func(string) bool { return false })
-	if !slices.Equal(notes, d.stack.Notes) && (dry || len(d.deployed) > 0 && !hasHistory(ctx, d)) {
-		notes = d.stack.Notes
+	var history api.Stack
+	if len(d.deployed) > 0 && !dry { // after an error, all notes are new
+		history, _ = daemonclient.Read[api.Stack](ctx, d.dc.Client(), api.StackHistory, nil, d.name)
 	}
-	for _, n := range notes {
-		fmt.Fprintln(d.dc.Err(), n)
+	d.release.notes = noteLog{known: history.Notes, allSubjects: dry}
+	ofFiles := d.stack.NotesAgain(func(string) bool { return false })
+	if isForeign := len(d.deployed) > 0 && len(history.Releases) == 0; dry || isForeign {
+		ofFiles = d.stack.Notes
 	}
+	var notes []note
+	for _, n := range ofFiles {
+		notes = append(notes, note{prefix: strings.TrimSuffix(n.String(), n.Text), subject: n.Path, text: n.Text})
+	}
+	d.tell(notes...)
 }
 
-func hasHistory(ctx context.Context, d *deployment) bool {
-	stack, err := daemonclient.Read[api.Stack](ctx, d.dc.Client(), api.StackHistory, nil, d.name)
-	return err == nil && len(stack.Releases) > 0
+// tell prints the notes that are new.
+func (d *deployment) tell(notes ...note) { d.release.notes.print(d.dc.Err(), notes...) }
+
+// noteAt returns a note about a key, with its position in the files.
+func (d *deployment) noteAt(text string, path ...string) note {
+	key := strings.Join(path, ".")
+	return note{prefix: d.stack.Position(path...) + ": " + key + ": ", subject: key, text: text}
 }
 
-// note prints a note about a key of a service, with its position in the files.
+// note prints a note about a key of a service, if it is new.
 func (d *deployment) note(spec swarm.ServiceSpec, key, text string) {
-	service := d.key(spec.Name)
-	fmt.Fprintf(d.dc.Err(), "%s: services.%s.%s: %s\n", d.stack.Position("services", service, key), service, key, text)
+	d.tell(d.noteAt(text, "services", d.key(spec.Name), key))
+}
+
+// printWriteWarnings prints the warnings of a request that wrote a service. Those that follow from the spec alone are
+// notes. The others may be about the change.
+func (d *deployment) printWriteWarnings(spec swarm.ServiceSpec, warnings []string) {
+	ofSpec := specs.Warnings(spec)
+	for _, warning := range warnings {
+		if !slices.Contains(ofSpec, warning) || d.release.notes.isNew(spec.Name, warning) {
+			fmt.Fprintln(d.dc.Err(), warning)
+		}
+	}
 }

@@ -71,7 +71,11 @@ func (d *deployment) checkProject(dry bool) error {
 			d.name, strings.Join(s.lacking, ", "), fate))
 	}
 	if len(s.handovers) == 0 || len(s.lacking) == 0 && !s.moved || d.forced {
-		d.printWarnings(lines)
+		if onlyKeeps := len(s.handovers) == 0 && len(s.lacking) > 0 && !d.prunes; onlyKeeps {
+			d.tell(note{text: lines[0]})
+		} else {
+			d.printWarnings(lines)
+		}
 		return nil
 	}
 	if len(s.lacking) > 0 { // advice to prune is wrong for a stack that may be another's

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"path"
 	"runtime"
+	"strings"
 
 	"github.com/docker/docker/api/types/mount"
 
@@ -83,7 +84,9 @@ func (d *deployment) placeFiles(ctx context.Context, dry bool) error {
 
 // reportFiles returns the refusals. If there are none, it prints the other lines.
 func (d *deployment) reportFiles(lines []projectfiles.Line, dry bool) error {
-	located := func(l projectfiles.Line) error { return d.stack.VolumeError(d.key(l.Service), l.Target, l.Text) }
+	located := func(l projectfiles.Line) error {
+		return d.stack.VolumeError(d.key(l.Service), l.Target, l.Source+" "+l.Text)
+	}
 	var refusals []error
 	for _, l := range lines {
 		if l.Level == projectfiles.Refusal {
@@ -97,13 +100,19 @@ func (d *deployment) reportFiles(lines []projectfiles.Line, dry bool) error {
 	if dry { // its standard output has only the plan
 		out = d.dc.Err()
 	}
+	var notes []note
 	for _, l := range lines {
-		if l.Level == projectfiles.Warning {
+		switch {
+		case l.Level == projectfiles.Note:
+			prefix := strings.TrimSuffix(located(l).Error(), l.Text)
+			notes = append(notes, note{prefix: prefix, subject: l.Source + " of " + d.key(l.Service), text: l.Text})
+		case l.Level == projectfiles.Warning:
 			fmt.Fprintln(d.dc.Err(), located(l))
-		} else if l.Level != projectfiles.Repeated || dry {
-			fmt.Fprintf(out, "%s: %s\n", l.Service, l.Text)
+		case l.Level == projectfiles.Outcome || dry:
+			fmt.Fprintf(out, "%s: %s %s\n", l.Service, l.Source, l.Text)
 		}
 	}
+	d.tell(notes...)
 	return nil
 }
 

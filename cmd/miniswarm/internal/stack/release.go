@@ -48,6 +48,7 @@ type release struct {
 	// overtakenBy is the number of a newer release, once a report has told of one.
 	overtakenBy int
 	edits       edits
+	notes       noteLog
 }
 
 func (r *release) addFlags(cmd *cobra.Command) {
@@ -215,7 +216,7 @@ func outcomeOf(ctx context.Context, err error, detached bool) api.ReleaseReport 
 
 // end sends the last report, and returns the release as the history has it.
 func (r *release) end(ctx context.Context, report api.ReleaseReport) api.Release {
-	report.Written = r.written
+	report.Written, report.Notes = r.written, r.notes.current
 	kept, err := r.send(context.WithoutCancel(ctx), report)
 	// Only the answer tells whether the replicas that run are this release's, so it is worth waiting for an election.
 	for range 2 {

@@ -27,6 +27,7 @@ func (d *deployment) writeAll(ctx context.Context, steps []deployStep, dry bool)
 // rollOut writes each service as soon as what it depends on is ready, and waits until all run.
 func (d *deployment) rollOut(ctx context.Context, steps []deployStep) error {
 	w := d.release.waiter(ctx)
+	w.IsNewNote = d.release.notes.isNew
 	rollout := w.Rollout(d.quiet, daemonclient.ParallelRequests(d.dc.DockerEndpoint().Host))
 	defer rollout.Close()
 	awaited := make(map[string][]compose.Dependency) // by the name of the service that others wait for

@@ -61,9 +61,8 @@ func adviseIfNameTaken(err error, kind string) error {
 func (d *deployment) noteUnchangedNetwork(n network.CreateRequest, old network.Summary) {
 	if n.EnableIPv6 != nil && *n.EnableIPv6 && !old.EnableIPv6 {
 		key := d.stack.KeyOf(d.name, "networks", n.Name)
-		fmt.Fprintf(d.dc.Err(), "%s: networks.%s.enable_ipv6: ignored: network %s exists without this setting "+
-			"and cannot be changed; give the network a new name, or remove the stack first\n",
-			d.stack.Position("networks", key, "enable_ipv6"), key, n.Name)
+		d.tell(d.noteAt("ignored: network "+n.Name+" exists without this setting and cannot be changed; "+
+			"give the network a new name, or remove the stack first", "networks", key, "enable_ipv6"))
 	}
 }
 
@@ -175,7 +174,7 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (done co
 		}
 		// As with Docker, a first deployment is silent about a missing digest: no other version of the image runs.
 		noDigest := func(warning string) bool { return warning == imagepin.NoDigestWarning(c.Image) }
-		d.printWarnings(slices.DeleteFunc(created.Warnings, noDigest))
+		d.printWriteWarnings(spec, slices.DeleteFunc(created.Warnings, noDigest))
 		done.ID, done.Headline, done.Done = created.ID, "Creating service "+spec.Name, "Created"
 		return done, nil
 	}
@@ -244,7 +243,7 @@ func (d *deployment) updateService(
 		spec.TaskTemplate.ForceUpdate = current.Spec.TaskTemplate.ForceUpdate // another value would replace the tasks
 		answer, err := d.dc.Client().ServiceUpdate(ctx, id, current.Version, spec, opts)
 		if err == nil {
-			d.printWarnings(answer.Warnings)
+			d.printWriteWarnings(spec, answer.Warnings)
 			return nil
 		}
 		if attempt == maxAttempts || !advice.OutOfSequence(err) {

@@ -1,0 +1,22 @@
+package api
+
+import (
+	"bytes"
+	"encoding/json"
+)
+
+// ReplicaWarnings is what a node knows to be wrong with its replicas of a service.
+type ReplicaWarnings struct {
+	Warnings []string
+	// Notes are about states that may be intended.
+	Notes []string `json:",omitempty"`
+}
+
+// UnmarshalJSON also reads the plain list of warnings that nodes before 0.7 send.
+func (w *ReplicaWarnings) UnmarshalJSON(data []byte) error {
+	if bytes.HasPrefix(data, []byte("[")) {
+		return json.Unmarshal(data, &w.Warnings)
+	}
+	type fields ReplicaWarnings
+	return json.Unmarshal(data, (*fields)(w))
+}

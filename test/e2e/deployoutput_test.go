@@ -1,0 +1,68 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/miniswarm/miniswarm/lab"
+)
+
+// A redeployment repeats no note, but says what it leaves undone or deletes.
+func TestRedeploymentOutput(t *testing.T) {
+	c := ownCluster(t, "output", lab.Options{Nodes: 2})
+	c.managers, c.workers = []string{"vm1"}, []string{"vm2"}
+	c.typed(t, "init --dispatcher-heartbeat 20s") // see allowSilence
+	c.miniswarm(t, "vm2", "join", "--token", strings.TrimSpace(c.typed(t, "token -q worker")), c.addr("vm1", 2377))
+	c.waitAllReady(t)
+	file := writeFile(t, "compose.yml", strings.ReplaceAll(`services:
+  web:
+    image: IMAGE
+    restart: always
+    env_file: .env
+    ports: ["8080:8000", "8443:8443"]
+    volumes: ["./a.conf:/a.conf", "./b.conf:/b.conf", "./html:/html:ro"]
+    depends_on: {db: {condition: service_started, restart: true}}
+    deploy: {placement: {constraints: [node.hostname==vm1]}}
+  db:
+    image: IMAGE
+    restart: always
+    volumes: ["./c.conf:/c.conf", "./data:/data", /cache]
+  exporter:
+    image: IMAGE
+    restart: always
+    env_file: .env
+    deploy: {mode: global}
+`, "IMAGE", c.witness+":1"))
+	c.runScript(t, "vm1", "mkdir -p /etc/shop/html; cd /etc/shop; cp "+file+" compose.yml; "+
+		"echo text | tee a.conf b.conf c.conf html/index")
+	deploy := func(release string) string {
+		c.runScript(t, "vm1", `printf 'RELEASE=`+release+`\nURL=db/${RELEASE}\n' >/etc/shop/.env`)
+		out := c.printed(t, "stack", "deploy", "--send-files", "-c", "/etc/shop/compose.yml", "shop")
+		t.Log(out)
+		return out
+	}
+	notes := []string{"keeps its own writes", "are interpreted", "restart: ignored", "8443/tcp"}
+	first := deploy("1")
+	for _, note := range notes {
+		if n := strings.Count(first, note); n != 1 {
+			t.Errorf("%q appears %d times", note, n)
+		}
+	}
+	expectNone(t, deploy("2"), append(notes, "Warning", "compose.yml", "uploaded")...)
+
+	c.typed(t, "node update --availability pause vm2")
+	expectParts(t, deploy("3"), "shop_exporter on vm2: the old version keeps running")
+	c.waitForOutput(t, "vm1", "doctor", "shop_exporter still runs an old version on vm2")
+	c.typed(t, "node update --availability active vm2")
+	eventually(t, "vm2 gets the new version", stepTimeout, func() error {
+		const script = "docker ps -qf name=shop_exporter | xargs -r docker inspect -f {{.Config.Env}} || true"
+		if env := c.runScript(t, "vm2", script); !strings.Contains(env, "RELEASE=3") {
+			return fmt.Errorf("it has %s", env)
+		}
+		return nil
+	})
+
+	c.typed(t, "service cp "+file+" shop_db.1:/cache/written")
+	expectParts(t, c.printed(t, "service", "scale", "-d", "shop_db=0"), "the removed replicas wrote to /cache,")
+}
