@@ -449,7 +449,10 @@ func (f *fakeDaemon) updateService(r *http.Request) (any, error) {
 func (f *fakeDaemon) rollouts(*http.Request) (any, error) {
 	results := make(map[string]outcome.Result)
 	for _, s := range f.services {
-		tasks := f.tasksOf(&s)
+		var tasks []*cluster.Task
+		for _, t := range f.tasksOf(&s) {
+			tasks = append(tasks, &cluster.Task{Task: t})
+		}
 		results[s.ID] = outcome.Evaluate(outcome.Rollout{Service: s, Tasks: tasks, Now: time.Now().Add(outcome.Monitor(s))})
 	}
 	return results, nil
