@@ -55,6 +55,7 @@ func TestMessagesNameAWrongListenAddress(t *testing.T) {
 			ListenAddresses: func(int) (map[uint16][]netip.Addr, error) { return bound, nil },
 		}}
 		c.status.PID = 1
+		c.Readiness = &Readiness{}
 		messages := []string{strings.Join(c.Warnings(), ""), strings.Join(c.DomainWarnings([]uint16{81}), "")}
 		why := c.newProbe().whyClosed(protocol.Target{Domain: cluster.Domain{Port: 81}})
 		messages = append(messages, why)
