@@ -352,7 +352,7 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if !have.State.Running && !waited && c.mustMeetBaseline() && health(have) == container.NoHealthcheck {
+		if !have.State.Running && !waited && c.mustMeetBaseline() {
 			return endedUnready(c.exit(ctx, have), "")
 		}
 		if !have.State.Running {

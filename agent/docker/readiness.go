@@ -24,6 +24,8 @@ import (
 const (
 	// maxReadyPause is the longest pause between two checks of a container that is not ready.
 	maxReadyPause = time.Second
+	// firstResponseTimeout limits a request in an update. A program's first response is often its slowest.
+	firstResponseTimeout = 20 * time.Second
 	// lenientTimeout is how long a container may take to listen outside an update, where waiting protects no old replica.
 	lenientTimeout = time.Minute
 	// lenientErrorTimeout is how much longer it waits once it listens or is healthy. Its errors may be another service's,
@@ -233,15 +235,15 @@ func (c *Controller) awaitReadiness(ctx context.Context, sub *Subscription, have
 func (c *Controller) compare(
 	ctx context.Context, w *baselineWait, expected []protocol.Expectation, timeout time.Duration,
 ) shortfall {
-	switch {
-	case !w.strict:
+	switch told, _ := c.Readiness.Get(); {
+	case told.Lenient:
 		return c.unmet(ctx, expected, tasktime.ListenGrace)
 	case time.Since(w.began) < tasktime.ListenGrace: // the only replica gets no traffic before its status has the lack
 		return c.confirm(ctx, expected, tasktime.ListenGrace)
 	case c.Readiness.Cause() == cluster.CauseBadResponse: // the leader's decision is due
 		return c.confirm(ctx, expected, runningProbeTimeout)
 	}
-	return c.confirm(ctx, expected, min(outcome.ProbeTimeout, timeout))
+	return c.confirm(ctx, expected, min(firstResponseTimeout, timeout))
 }
 
 // reportShortfall shows what the container lacks, and reports whether the wait is over.
@@ -249,12 +251,18 @@ func (c *Controller) reportShortfall(
 	w *baselineWait, expected []protocol.Expectation, timeout time.Duration,
 ) (over bool, err error) {
 	age := time.Since(w.began)
+	told, _ := c.Readiness.Get()
+	keepsFailing := w.lack.isError() && time.Since(w.errorsSince) >= outcome.BadResponseTimeout
+	lacksSomePorts := !w.lack.listens && c.listensOnAny(expected)
 	if w.lack.listens {
 		w.limit = min(w.limit, age+lenientErrorTimeout)
 	}
-	told, _ := c.Readiness.Get()
-	switch runsAnyway := !w.strict && age >= min(timeout, w.limit); {
-	case runsAnyway && told.Rollback && !w.lack.listens && c.listensOnAny(expected):
+	limit := min(timeout, w.limit)
+	if replacesWorking := told.Rollback && !told.Lenient; replacesWorking && !keepsFailing && !lacksSomePorts {
+		limit = timeout // the leader has excused what the running replicas fail, so nothing is urgent
+	}
+	switch runsAnyway := !w.strict && age >= limit; {
+	case runsAnyway && told.Rollback && lacksSomePorts:
 		c.Readiness.met(cluster.CauseListening) // the baseline is the newer version's, which may have added a port
 		return true, nil
 	case runsAnyway:
@@ -268,7 +276,7 @@ func (c *Controller) reportShortfall(
 		}
 		c.Readiness.setCause(cluster.CauseReadyTimeout)
 		c.showProblem(text)
-	case w.lack.isError() && time.Since(w.errorsSince) >= outcome.BadResponseTimeout:
+	case keepsFailing:
 		c.Readiness.setCause(cluster.CauseBadResponse)
 		c.showProblem(statuscode.NotReadyYet.Text(fmt.Sprintf("for over %s, %s", outcome.BadResponseTimeout, w.lack.text)))
 	case age >= tasktime.ListenGrace:

@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// ProbeTimeout limits one request. A program's first response is often its slowest.
-	ProbeTimeout = 20 * time.Second
+	// ProbeTimeout limits one request. It must fit into the API request of a command that waits.
+	ProbeTimeout = 15 * time.Second
 	// SlowestPage limits a request to the last good version. A fix waits that long if it hangs.
 	SlowestPage = 10 * time.Second
 	// BadResponseTimeout is how long a site may hang, and how long a starting replica may also return errors.
@@ -103,7 +103,7 @@ func (r *siteRun) add(p Probe) (decided bool) {
 		r.errorsSince = cmp.Or(r.errorsSince, p.Time)
 	}
 	switch age := p.Time.Sub(began); {
-	case r.result.Total < minProbes && age < ProbeTimeout:
+	case r.result.Total < minProbes:
 		return false
 	case age >= r.Timeout:
 		return true

@@ -52,8 +52,8 @@ func TestEvaluateSite(t *testing.T) {
 		"one good response":           {before: 200, gives: []int{200, 500}, fails: true, second: 10},
 		"a backend has not started":   {before: 200, gives: []int{502}, fails: true, second: 60},
 		"a longer timeout":            {before: 200, gives: []int{503}, timeout: 2 * time.Minute, fails: true, second: 120},
-		"a page hangs":                {before: 200, gives: []int{0}, latency: ProbeTimeout, fails: true, second: 21},
-		"it hangs after a while":      {before: 200, gives: times(5, 200, 0), fails: true, second: 20},
+		"a page hangs":                {before: 200, gives: []int{0}, latency: ProbeTimeout, fails: true, second: 32},
+		"it hangs after a while":      {before: 200, gives: times(5, 200, 0), fails: true, second: 25},
 		"an error in a slow start":    {before: 200, gives: times(30, 502, 500, 200), second: 31},
 
 		"a response is lost":   {before: 200, gives: []int{0, 200}, second: 1},

@@ -56,7 +56,7 @@ func Of(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, b Baselin
 	// A paused update may stay so for weeks. Once it has no old replica to protect, its tasks start like any others.
 	ofUpdate := current && (outcome.IsUpdating(svc.Service) || IsPaused(svc) && runsOutdated(snap, svc))
 	r.Rollback = ofUpdate && goesBack(snap, svc, t)
-	r.Lenient = !ofUpdate || r.Rollback
+	r.Lenient = !ofUpdate || r.Rollback && !runsOutdated(snap, svc)
 	if hasBaseline(t) {
 		r.Expected = b.Expected(snap, t, labels)
 		r.Pending = !r.Lenient && cluster.Before(t.Status.State, swarm.TaskStateReady)

@@ -20,6 +20,8 @@ const (
 	recheckInterval = 10 * time.Second
 	// recoveryProbes is how many probes in a row such a site must pass. It gets so many tries that fewer would be luck.
 	recoveryProbes = 16
+	// burstTime is how long one call begins further probes. Its caller may be an API request with a timeout.
+	burstTime = time.Second
 	// maxIdle is how long probes are kept that nobody polls. They are out of date if this manager leads again.
 	maxIdle = time.Minute
 )
@@ -45,7 +47,7 @@ type Evaluate func(domaincheck.Probes) api.ReleaseOutcome
 func (l *Log) Advance(
 	ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, id string, evaluate Evaluate,
 ) api.ReleaseOutcome {
-	e := l.load(id)
+	e, began := l.load(id), time.Now()
 	result := evaluate(e.probes)
 	if result.ServiceID != "" {
 		e = entry{} // the site gets its time once the services are ready
@@ -66,6 +68,9 @@ func (l *Log) Advance(
 			return result
 		}
 		e.probed, result = time.Now(), evaluate(e.probes)
+		if time.Since(began) >= burstTime {
+			break
+		}
 	}
 	l.store(id, e)
 	return result

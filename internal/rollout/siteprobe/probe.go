@@ -23,7 +23,7 @@ const (
 	// QuickLimit limits a probe for which a command waits before it has changed anything.
 	QuickLimit = 5 * time.Second
 	// nodeTimeout is how much longer than its probes a node may take.
-	nodeTimeout = 5 * time.Second
+	nodeTimeout = 3 * time.Second
 )
 
 // Send has a node's proxy request each domain once. After an error, all statuses are [outcome.NotProbed].
