@@ -20,7 +20,7 @@ type behavior struct {
 	old, new stackVersion
 	// subject is the service whose change matters; "": web.
 	subject string
-	// startup is how long a good version needs until it works. The start period of the health check covers it.
+	// startup is how long a good replica takes to replace another. The start period of the health check covers it.
 	startup time.Duration
 	// monitor is update_config.monitor; 0: the default.
 	monitor time.Duration

@@ -76,7 +76,8 @@ func (r *rolloutRun) checkFailure(ctx context.Context) {
 		}
 		return
 	}
-	if !isUpdate(r.rolloutCase) || r.isRollback() { // there is nothing to return to
+	// A first release has nothing to return to, and a rollback must not bring back what it was to undo.
+	if !isUpdate(r.rolloutCase) || r.isRollback() {
 		return
 	}
 	r.checkFailedInTime()

@@ -57,7 +57,7 @@ func rolloutSample(cases []rolloutCase) []rolloutCase {
 	case *strength > 0:
 		return coveringSample(cases, *strength)
 	case testing.Short(), raceDetector:
-		return coveringSample(cases, 0) // one case
+		return coveringSample(cases, 0) // a single case
 	case os.Getenv("MINISWARM_TEST_ALL") == "1":
 		return coveringSample(cases, 3)
 	}
