@@ -71,7 +71,8 @@ func TestRolloutBehaviors(t *testing.T) {
 func (b rolloutBehavior) play(t *testing.T, s *rolloutStack) {
 	defer func() {
 		if t.Failed() {
-			s.run("stack", "ps", "--no-trunc", "--format", "{{.Name}} {{.DesiredState}} {{.CurrentState}} {{.Error}}", s.name)
+			s.run("stack", "ps", "--no-trunc",
+				"--format", "{{.Name}} {{.DesiredState}} {{.CurrentState}} {{.Error}}", s.name)
 			s.run("stack", "history", s.name)
 		}
 		s.miniswarm(t, "vm1", "stack", "rm", s.name)

@@ -14,8 +14,10 @@ func brokenBehaviors() []rolloutBehavior {
 			runs:    "web:v1", mayStillStart: true,
 		},
 		{ // The health check covers only the first port.
-			name:    "closes-a-port",
-			web:     rolloutService{does: "-ports 8000,8001", ports: []int{8000, 8001}, startFirst: true, fileCheck: true},
+			name: "closes-a-port",
+			web: rolloutService{
+				does: "-ports 8000,8001", ports: []int{8000, 8001}, startFirst: true, fileCheck: true,
+			},
 			v2:      map[string]string{"web": "-ports 8000"},
 			command: byDeployWithRollback,
 			cause:   `listens on port 8001`,
@@ -54,8 +56,10 @@ func brokenBehaviors() []rolloutBehavior {
 			runs:    "web:v1", failedVisits: briefOutage,
 		},
 		{ // The recipe of docs/updates.md.
-			name:    "healthy-not-found",
-			web:     rolloutService{domain: "www:8000", replicas: 2, startFirst: true, rollsBack: true, fileCheck: true},
+			name: "healthy-not-found",
+			web: rolloutService{
+				domain: "www:8000", replicas: 2, startFirst: true, rollsBack: true, fileCheck: true,
+			},
 			v2:      map[string]string{"web": "-status 404"},
 			command: byDeploy,
 			cause:   `(status|returns|returned) 404`,
@@ -280,8 +284,10 @@ func brokenBehaviors() []rolloutBehavior {
 			runs:    "web:v1",
 		},
 		{
-			name:    "check-reaches-old-replica",
-			web:     rolloutService{domain: "www:8000", startFirst: true, rollsBack: true, keys: checkOf("http://web:8000/")},
+			name: "check-reaches-old-replica",
+			web: rolloutService{
+				domain: "www:8000", startFirst: true, rollsBack: true, keys: checkOf("http://web:8000/"),
+			},
 			v2:      map[string]string{"web": "-status 500"},
 			command: byDeploy,
 			cause:   `(status|returns|returned) 500`,

@@ -18,8 +18,10 @@ func goodBehaviors() []rolloutBehavior {
 			runs:    "web:v2",
 		},
 		{
-			name:    "stops-slowly",
-			web:     rolloutService{ports: []int{8000}, does: "-shutdown 80s", keys: composeKeys{"stop_grace_period": "3m"}},
+			name: "stops-slowly",
+			web: rolloutService{
+				ports: []int{8000}, does: "-shutdown 80s", keys: composeKeys{"stop_grace_period": "3m"},
+			},
 			v2:      map[string]string{"web": ""},
 			command: byDeploy,
 			then:    func(s *rolloutStack) { s.expectRunning("web:v2") },
@@ -246,8 +248,10 @@ func goodBehaviors() []rolloutBehavior {
 			runs:    "web:v2",
 		},
 		{ // The owner takes the site down to fix a failed migration.
-			name:   "in-maintenance",
-			web:    rolloutService{domain: "www:8000", does: "-backend api:8000", dependsOn: "api", migratedBy: "migrate"},
+			name: "in-maintenance",
+			web: rolloutService{
+				domain: "www:8000", does: "-backend api:8000", dependsOn: "api", migratedBy: "migrate",
+			},
 			others: rolloutServices{"api": {}, "migrate": {does: "-ports= -lifetime 1s", restart: "no"}},
 			history: func(s *rolloutStack) {
 				s.edit("migrate", "broken", behaving("-ports= -lifetime 1s -exit 3"))

@@ -168,7 +168,8 @@ func (s *rolloutStack) run(args ...string) (code int, out string) {
 	if exited {
 		code = exit.ExitCode()
 	}
-	s.t.Logf("$ miniswarm %s (%.0f s, exit code %d)\n%s", strings.Join(args, " "), time.Since(began).Seconds(), code, out)
+	s.t.Logf("$ miniswarm %s (%.0f s, exit code %d)\n%s",
+		strings.Join(args, " "), time.Since(began).Seconds(), code, out)
 	if ctx.Err() != nil {
 		s.t.Fatalf("the command has no result after %s", s.limit)
 	}
