@@ -44,7 +44,7 @@ type rolloutBehavior struct {
 	runs          string              // a pattern for all containers in the end
 	page          string              // what visitors get in the end; by default "200 v2", or "200 v1" if broken
 	oldPage       string              // what they get at first; by default "200 v1"
-	// failedVisits is how many visitors may get neither of these pages.
+	// failedVisits is how many visitors may get an error other than these pages.
 	failedVisits int
 }
 
@@ -98,7 +98,7 @@ func (b rolloutBehavior) play(t *testing.T, s *rolloutStack) {
 	}
 
 	finish := startArrivals(t, time.Second, browserTimeout, func(ctx context.Context, turn int) error {
-		return s.browse(ctx, url, turn, oldPage, page)
+		return s.browse(ctx, url, turn, oldPage, page, "200 v2")
 	})
 	defer func() { b.expectVisits(t, finish()) }()
 	code, out := b.command(s)

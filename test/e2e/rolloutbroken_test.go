@@ -251,7 +251,7 @@ func brokenBehaviors() []rolloutBehavior {
 				s.edit("web", "v2", func(v *rolloutService) { v.keys = composeKeys{"image": s.Registry() + "/typo"} })
 			},
 			command: byDeployWithRollback,
-			cause:   `No such image|not found|manifest unknown`,
+			cause:   `typo is neither in its registry nor on any node`,
 			runs:    "web:v1",
 		},
 		{

@@ -167,6 +167,8 @@ func (s *rolloutStack) run(args ...string) (code int, out string) {
 	exit, exited := errors.AsType[*exec.ExitError](err)
 	if exited {
 		code = exit.ExitCode()
+	} else if err != nil {
+		code = -1
 	}
 	s.t.Logf("$ miniswarm %s (%.0f s, exit code %d)\n%s",
 		strings.Join(args, " "), time.Since(began).Seconds(), code, out)
