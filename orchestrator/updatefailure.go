@@ -66,8 +66,8 @@ func earlyExit(tx *draft, sl *slot, t *cluster.Task) outcome.Exit {
 	return outcome.Crash
 }
 
-// usedToKeepRunning reports whether the previous version never exited, although it had the same restart delay. Then that
-// delay is no schedule.
+// usedToKeepRunning reports whether the previous version never exited, although it had the same restart delay. Then
+// that delay is no schedule.
 func usedToKeepRunning(tx *draft, sl *slot, t *cluster.Task) bool {
 	didRound := func(o *cluster.Task) bool { return hasCompleted(o) && sl.diffOf(o).different }
 	old := tx.task(t.Replaces)
@@ -91,7 +91,7 @@ func onTrial(tx *draft, sl *slot, t *cluster.Task) *cluster.Task {
 	return t
 }
 
-// failedEarly reports whether a task [onTrial] counts as a failure. Besides one that has exited, that is one that is not
+// failedEarly reports whether a task [onTrial] counts as a failure. Besides an early exit, that is a task that is not
 // ready in time, but is left running because no other replica serves or because it may only be slow.
 func failedEarly(tx *draft, sl *slot, t *cluster.Task) bool {
 	if outcome.Overdue(t) {

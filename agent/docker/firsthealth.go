@@ -59,8 +59,8 @@ func (c *Controller) awaitFirstHealth(ctx context.Context, sub *Subscription, ha
 	return nil
 }
 
-// inheritedCheck returns a clause about a health check that comes from the image, or "". A worker often shares the image
-// of a site, and can never pass the site's check.
+// inheritedCheck returns a clause about a health check that comes from the image, or "". A worker often shares the
+// image of a site, and can never pass the site's check.
 func (c *Controller) inheritedCheck(have container.InspectResponse) string {
 	check := have.Config.Healthcheck
 	isPublished := c.task.NeedsIngress() || len(endpointPorts(c.task)) > 0

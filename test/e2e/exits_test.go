@@ -3,7 +3,9 @@ package e2e
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/miniswarm/miniswarm/lab"
 )
@@ -20,6 +22,19 @@ func TestExitsThatFailNoRelease(t *testing.T) {
 	web := func(version int, keys string) string {
 		return fmt.Sprintf(`web: {image: "WITNESS:1", environment: [V=%d], stop_grace_period: 1s, %s}`, version, keys)
 	}
+	kill := func(t *testing.T, service string) {
+		if err := c.engine("vm1").ContainerKill(t.Context(), c.waitRunning(t, service, 1)[0].id, "KILL"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	awaitOutput := func(t *testing.T, want string, command ...string) {
+		eventually(t, "the output has "+want, stepTimeout, func() error {
+			if out := c.printed(t, command...); !strings.Contains(out, want) {
+				return fmt.Errorf("it is:\n%s", out)
+			}
+			return nil
+		})
+	}
 
 	t.Run("a long restart delay", func(t *testing.T) {
 		const hourly = `hourly: {image: "WITNESS:1", command: work 1s, deploy: {restart_policy: {delay: 1h}}}`
@@ -32,15 +47,8 @@ func TestExitsThatFailNoRelease(t *testing.T) {
 	t.Run("an existing problem", func(t *testing.T) {
 		const worker = `worker: {image: "WITNESS:1", deploy: {restart_policy: {delay: 1h}}}`
 		c.printed(t, deploy(t, "old", worker, web(1, ""))...)
-		if err := c.engine("vm1").ContainerKill(t.Context(), c.waitRunning(t, "old_worker", 1)[0].id, "KILL"); err != nil {
-			t.Fatal(err)
-		}
-		eventually(t, "the worker has failed", stepTimeout, func() error {
-			if out := c.printed(t, "service", "ps", "old_worker"); !strings.Contains(out, "Failed") {
-				return fmt.Errorf("its tasks are:\n%s", out)
-			}
-			return nil
-		})
+		kill(t, "old_worker")
+		awaitOutput(t, "Failed", "service", "ps", "old_worker")
 		expectParts(t, c.printed(t, deploy(t, "old", worker, web(2, ""))...), "Warning: service old_worker is unchanged")
 	})
 
@@ -60,8 +68,17 @@ func TestExitsThatFailNoRelease(t *testing.T) {
 
 	t.Run("a rollback waits for a migration", func(t *testing.T) {
 		c.printed(t, deploy(t, "late", web(1, ""))...)
-		const step = `step: {image: "WITNESS:1", restart: "no", command: work 30s}`
-		c.failure(t, deploy(t, "late", step, web(2, "entrypoint: /missing, restart: \"no\"")),
-			"Waiting for late_step to exit", "was rolled back")
+		const step = `step: {image: "WITNESS:1", restart: "no", command: work 1h}`
+		broken := deploy(t, "late", step, web(2, `entrypoint: /missing, restart: "no"`))
+		var command sync.WaitGroup
+		t.Cleanup(command.Wait)
+		command.Go(func() {
+			_, err := c.tryMiniswarm(t, "vm1", broken...)
+			expectParts(t, fmt.Sprint(err), "was rolled back")
+		})
+		awaitOutput(t, "failed", "stack", "history", "late")
+		time.Sleep(5 * time.Second) // no rollback may begin
+		kill(t, "late_step")
+		command.Wait()
 	})
 }

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// settleTime is how long a replica may take to start or to open its ports, and how long it must run after a crash loop.
+	// settleTime is how long a replica may take to start or to open its ports, and must run after a crash loop.
 	settleTime = 30 * time.Second
 	// readinessWait is how long a replacement may say what it waits for.
 	readinessWait = 90 * time.Second

@@ -116,7 +116,8 @@ func service(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f Findi
 		if r.current.Status.State == swarm.TaskStateRunning {
 			running++
 		}
-		migrates := r.current.StartAfter.IsZero() && r.current.Status.Err == "" && outcome.Migrating(snap, s, r.current, now)
+		migrates := r.current.StartAfter.IsZero() && r.current.Status.Err == "" &&
+			outcome.Migrating(snap, s, r.current, now)
 		if p := r.problem(s, rule, now); p == "" || migrates {
 			well++
 		} else {

@@ -1,7 +1,6 @@
 package outcome
 
 import (
-	"sync"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -41,7 +40,13 @@ type CrashRule struct {
 
 // CrashRuleOf returns the rule for a service in a cluster.
 func CrashRuleOf(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) CrashRule {
-	starts := sync.OnceValue(func() Starts { return DependencyStarts(snap, svc, now) })
+	var known *Starts
+	starts := func() Starts {
+		if known == nil {
+			known = new(DependencyStarts(snap, svc, now))
+		}
+		return *known
+	}
 	return CrashRule{Service: &svc.Service, Monitor: Monitor(svc.Service), Dependencies: starts}
 }
 

@@ -119,8 +119,8 @@ func (r evaluation) keepsCrashing(t swarm.Task) bool {
 	return r.Now.Sub(last) <= reactionTime && last.Sub(written) >= crashGrace
 }
 
-// hasUncountedCrashes reports whether a replica is still being restarted, and has lost its first tasks to a task history
-// that is too short to count crashes. Updates and jobs create tasks late for other reasons.
+// hasUncountedCrashes reports whether a replica is still being restarted, and has lost its first tasks to a task
+// history that is too short to count crashes. Updates and jobs create tasks late for other reasons.
 func (r evaluation) hasUncountedCrashes(t swarm.Task, written time.Time) bool {
 	svc, slot := r.Service, r.slots[SlotIn(r.Service, t)]
 	isShort := r.HistoryLimit != nil && *r.HistoryLimit >= 0 && *r.HistoryLimit <= maxCrashes

@@ -59,8 +59,8 @@ func (h History) crashesSince(since, now time.Time) []*cluster.Task {
 	})
 }
 
-// IsCrashLoop reports whether the replica has crashed repeatedly, and its current task has not recovered: it has not run
-// for minUptime, or not clearly longer than the task before it.
+// IsCrashLoop reports whether the replica has crashed repeatedly, and its current task has not recovered: it has not
+// run for minUptime, or not clearly longer than the task before it.
 func (h History) IsCrashLoop(current swarm.Task, minUptime time.Duration, now time.Time) bool {
 	recovered := current.Status.State == swarm.TaskStateRunning &&
 		wallclock.Age(current.Status.Timestamp, now) >= max(minUptime, h.recoveryTime())

@@ -55,7 +55,7 @@ func (r evaluation) isSteady(t swarm.Task) bool {
 		since = r.latest(since, r.Service.UpdatedAt)
 	}
 	h := r.historyOf(t)
-	if h.suspect != nil && !r.latest(h.suspect.CreatedAt).Before(r.Since) { // in a new task, one exit is a reason for doubt
+	if h.suspect != nil && !r.latest(h.suspect.CreatedAt).Before(r.Since) { // in a new task, one exit is enough
 		needed = max(needed, h.recoveryTime())
 	}
 	return h.Repeats || r.Now.Sub(since) >= needed && !h.IsCrashLoop(t, 0, r.Now)

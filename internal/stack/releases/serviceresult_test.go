@@ -122,7 +122,8 @@ func TestWhoIsToBlameForAnUnchangedService(t *testing.T) {
 		s := newShop(t)
 		s.deploy(service("web", "app:1"), service("worker", "work"))
 		breakWorker(s)
-		if got := s.await(service("web", "app:2")); !strings.Contains(fmt.Sprint(got.Warnings), "shop_worker is unchanged") {
+		got := s.await(service("web", "app:2"))
+		if !strings.Contains(fmt.Sprint(got.Warnings), "shop_worker is unchanged") {
 			t.Errorf("the outcome is %+v", got)
 		}
 		s.deploy(service("worker", "bad"))

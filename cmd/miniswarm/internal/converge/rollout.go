@@ -185,7 +185,8 @@ func (r *Rollout) look(ctx context.Context, mayGiveUp func(*followed) bool) erro
 		}
 		f.monitor.noteFailures(s.service, s.tasks)
 		if s.result.State == outcome.Succeeded { // also a worker between two rounds, or one that was already failing
-			f.Awaited = slices.DeleteFunc(f.Awaited, func(d compose.Dependency) bool { return d.Condition == compose.Started })
+			awaitsStart := func(d compose.Dependency) bool { return d.Condition == compose.Started }
+			f.Awaited = slices.DeleteFunc(f.Awaited, awaitsStart)
 		}
 		isReady, err := f.observe(s.service, s.tasks, s.result)
 		if !isReady && err == nil && mayGiveUp(f) {
