@@ -91,7 +91,7 @@ func addClient(all map[netip.Addr]names.Client, t *cluster.Task) {
 			}
 		}
 	}
-	c.Repository = members.Repository(t.Spec.ContainerSpec)
+	c.Service, c.Repository = t.ServiceAnnotations.Name, members.Repository(t.Spec.ContainerSpec)
 	c.Upstreams = nameservers(t.Spec.ContainerSpec)
 	for _, addr := range addrs {
 		all[addr] = c

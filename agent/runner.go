@@ -69,6 +69,7 @@ type runner struct {
 	task      *cluster.Task           // replaced when its desired state changes
 	status    swarm.TaskStatus        // as reported
 	cause     cluster.Cause           // of the task's end
+	listened  bool                    // for a while before it was healthy
 	removed   bool                    // the task is no longer assigned: stop and remove its container, then end
 	interrupt context.CancelCauseFunc // cancels the step in progress; nil if that must not be interrupted
 	moved     chan struct{}           // closed and replaced when status or removed changes
@@ -357,7 +358,7 @@ func (r *runner) update(change func(*swarm.TaskStatus)) {
 	if r.ctl != nil && (attachable || !cluster.Before(st.State, swarm.TaskStateStarting)) &&
 		st.State != swarm.TaskStateRejected {
 		cs, ports := r.ctl.Status()
-		if c := r.container(); c != nil && st.State == swarm.TaskStateStarting && c.ShowsHealth(st.Err) {
+		if c := r.container(); c != nil && st.State == swarm.TaskStateStarting && r.awaitsHealth(c, st) {
 			cs.PID = 0 // with a process, the task could get traffic; see outcome.Held
 		}
 		st.ContainerStatus, st.PortStatus = &cs, ports
@@ -365,8 +366,9 @@ func (r *runner) update(change func(*swarm.TaskStatus)) {
 	r.status = st
 	r.notifyLocked()
 	t, report := r.task, protocol.TaskStatus{ID: r.task.ID, Status: st}
-	if cause != "" || len(exposed) > 0 {
-		report.Details = &cluster.StatusDetails{Cause: cause, ExposedPorts: exposed}
+	listens := r.listened && st.State == swarm.TaskStateStarting
+	if cause != "" || len(exposed) > 0 || listens {
+		report.Details = &cluster.StatusDetails{Cause: cause, ExposedPorts: exposed, ListensUnhealthy: listens}
 	}
 	r.mu.Unlock()
 	r.log.Debug("task state changed", "state", st.State, "err", st.Err)

@@ -197,6 +197,7 @@ func (w *worker) runLocked(saved taskdb.Task) {
 			ctl.Drain = func(ctx context.Context) error { return w.drainUnhealthy(ctx, r) }
 			ctl.IPv6Changed = func() { r.update(func(*swarm.TaskStatus) {}) }
 			ctl.Problem = r.showProblem
+			ctl.ListensUnhealthy = r.showListensUnhealthy
 			if saved.Readiness != nil {
 				ctl.Readiness.Set(*saved.Readiness)
 			}

@@ -8,6 +8,9 @@ import "time"
 // FeatureDetails is needed of managers that store [StatusDetails], [UpdateDetails] and [Task.Retry].
 var FeatureDetails = Feature{Level: 3, Name: "the details of a status"}
 
+// FeatureListensUnhealthy is needed of nodes that report [StatusDetails.ListensUnhealthy], and managers that store it.
+var FeatureListensUnhealthy = Feature{Level: 6, Name: "reporting that an unhealthy task listens"}
+
 // StoresDetails reports whether [FeatureDetails] may be used. Nobody asks for details, so they never raise the
 // cluster's level. Once the cluster has the level, no older manager can lead it and leave details outdated.
 func (s *Snapshot) StoresDetails() bool { return s.FeatureLevel() >= FeatureDetails.Level }
@@ -37,6 +40,8 @@ type StatusDetails struct {
 	Cause Cause `json:",omitempty"`
 	// ExposedPorts are the TCP ports that the image of a task on the ingress network exposes.
 	ExposedPorts []uint16 `json:",omitempty"`
+	// ListensUnhealthy is set if a starting task has listened for a while without passing its health check.
+	ListensUnhealthy bool `json:",omitempty"`
 }
 
 // ErrorRate is what the requests have said about an update, "" for nothing. The values are stored.

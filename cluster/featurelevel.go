@@ -90,6 +90,9 @@ func FeatureOf(spec *swarm.ServiceSpec) Feature {
 	if spec.Labels[LabelPlacementGroup] != "" {
 		f = f.Or(FeaturePlacementGroups)
 	}
+	if spec.Labels[LabelStore] != "" {
+		f = f.Or(featureStoreLabel)
+	}
 	if asksForAutoscaling(spec.Labels) {
 		return f.Or(FeatureAutoscale)
 	}

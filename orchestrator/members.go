@@ -70,8 +70,8 @@ func yieldsToMembers(tx *draft, s *service, pc *placer) bool {
 	if paused(s.obj) || s.outdated.Len()+s.dueToStop.Len()+len(s.failures) == 0 {
 		return false
 	}
-	store := members.Observe(tx.snap, tx.members.of(s).stores[s.id], tx.now)
-	if len(store) == 0 || wallclock.Future(s.updateStarted, tx.now) {
+	store := observeStore(tx, s)
+	if len(store) < 2 || wallclock.Future(s.updateStarted, tx.now) {
 		return false
 	}
 	if len(s.failures) > 0 {
@@ -80,75 +80,104 @@ func yieldsToMembers(tx *draft, s *service, pc *placer) bool {
 	if g := tx.groups[s]; g != nil && len(g.tasks) > 0 {
 		return true // the turn follows from stored tasks, and this pass has restarted the member
 	}
-	serves := slices.ContainsFunc(store, func(m members.Member) bool { return m.ID == s.id && m.Serves })
-	if !serves && !recovers(tx, s) {
+	if !store.Member(s.id).Serves && !recovers(tx, s) {
 		return false // the update may be its repair
 	}
-	config, began := updateConfig(s), cmp.Or(s.updateStarted, tx.now)
+	began := cmp.Or(s.updateStarted, tx.now)
 	failed := store.Other(s.id, func(m members.Member) bool { return failedInSameRollout(tx, m, began) })
-	if failed != nil && !s.rollingBack() && config.FailureAction != swarm.UpdateFailureActionContinue {
-		c := tx.editService(s)
-		c.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: &began}
-		failUpdate(tx.snap, c, config.FailureAction == swarm.UpdateFailureActionRollback,
-			statuscode.MemberFailed.Text(failed.Spec.Name), "")
-		tx.record(Decision{Kind: Update, ServiceID: s.id, Reason: c.UpdateStatus.Message})
+	if failed != nil && !s.rollingBack() && updateConfig(s).FailureAction != swarm.UpdateFailureActionContinue {
+		// To continue after a crash would spread the version that crashes.
+		giveUpTurn(tx, s, failed, statuscode.MemberFailed.Text(failed.Spec.Name), !failed.Crashed)
 		return true
 	}
-	ahead, until := memberAhead(tx, s, store, began.Add(config.Monitor))
-	if ahead == nil {
+	switch w := waitForTurn(tx, s, store, began); {
+	case w == nil:
 		return false
+	case w.Expired(tx.now):
+		giveUpTurn(tx, s, w.For, statuscode.MemberLate.Text(w.For.Spec.Name, w.Problem), true)
+	default:
+		wakeForStore(tx, s, store, w.Deadline)
+		writeUpdateStatus(tx, s, pc, openRetries{}, w.String())
 	}
-	tx.timers.set(timerKey{s.id, wholeService}, until)
-	writeUpdateStatus(tx, s, pc, openRetries{}, statuscode.AwaitsMember.Text(ahead.Spec.Name))
 	return true
 }
 
-// memberAhead returns the member for which the update of s waits, or nil, and when that ends by itself. A member that
-// is down goes first. A deployment writes one service at a time, so it has until writtenBy to get its new spec.
-func memberAhead(tx *draft, s *service, store members.Store, writtenBy time.Time) (*members.Member, time.Time) {
-	changing := store.Other(s.id, func(m members.Member) bool { return m.Changing })
-	switch {
-	case changing != nil && recovers(tx, s) && s.dueToStop.Len() == 0:
-		return changing, changing.Until
-	case !store.Needs(s.id):
-		return nil, noTime
-	case s.dueToStop.Len() > 0:
-		return memberAheadOfStop(tx, s, store)
-	case changing != nil:
-		return changing, changing.Until
+// observeStore returns the state of the service's store, including the stops that this pass has decided.
+func observeStore(tx *draft, s *service) members.Store {
+	store := members.Observe(tx.snap, tx.members.of(s).stores[s.id], tx.now)
+	for i, m := range store {
+		if m.Outgoing == nil {
+			continue
+		}
+		if old := tx.planned(m.Outgoing); old == nil || !old.Wanted() {
+			store[i].Changing = true
+		}
 	}
-	if m := store.Other(s.id, func(m members.Member) bool { return !m.Up }); m != nil && tx.now.Before(writtenBy) {
-		return m, writtenBy
-	}
-	return store.Other(s.id, func(m members.Member) bool {
-		return updateIsDue(tx, m) && (m.Spec.Name < s.obj.Spec.Name || !m.Serves)
-	}), noTime
+	return store
 }
 
-// memberAheadOfStop is memberAhead for a member whose new task is ready, which may be long after it got its turn. It
-// does not wait for a member that is only prepared, or the two would wait for each other.
-func memberAheadOfStop(tx *draft, s *service, store members.Store) (*members.Member, time.Time) {
-	interrupted := func(m members.Member) bool {
-		if m.Outgoing == nil {
-			return m.Changing
+// waitForTurn returns what the update of a member waits for, or nil. It is asked before the new task is created, and
+// again when that is prepared, because a pull may take long.
+func waitForTurn(tx *draft, s *service, store members.Store, began time.Time) *members.Wait {
+	switch {
+	case store.IsDown():
+		return nil
+	case s.dueToStop.Len() > 0:
+		prepared := tx.snap.Task(s.handovers[s.dueToStop.Next(0)].next)
+		since := slices.MaxFunc([]time.Time{began, tx.clampTime(statusTime(prepared))}, time.Time.Compare)
+		return store.BeforeStop(s.id, since)
+	case !store.Member(s.id).Serves: // it recovers with its old version, and keeps that while the new one is on trial
+		return store.AwaitChange(s.id, began)
+	}
+	if w := store.BeforeStop(s.id, began); w != nil {
+		return w
+	}
+	if m := store.Other(s.id, func(m members.Member) bool { return goesFirst(tx, m, s) }); m != nil {
+		return &members.Wait{For: m}
+	}
+	return nil
+}
+
+// goesFirst reports whether a member is updated before s: it has begun, is down, or comes first by name.
+func goesFirst(tx *draft, m members.Member, s *service) bool {
+	if m.Outgoing != nil {
+		return true
+	}
+	hasPriority := !m.Serves || m.Spec.Name < s.obj.Spec.Name
+	return hasPriority && updateIsDue(tx, m)
+}
+
+// giveUpTurn pauses or rolls back the update of s because of another member. With mayContinue, a pause says how.
+func giveUpTurn(tx *draft, s *service, other *members.Member, why string, mayContinue bool) {
+	status := swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: new(cmp.Or(s.updateStarted, tx.now))}
+	if s.rollingBack() {
+		status.State = swarm.UpdateStateRollbackStarted
+	}
+	rollBack := !s.rollingBack() && updateConfig(s).FailureAction == swarm.UpdateFailureActionRollback
+	why += members.DetectionNote(s.obj)
+	if !rollBack && mayContinue {
+		why += members.HowToContinue(other, "run 'miniswarm service update "+s.obj.Spec.Name+"'")
+	}
+	c := tx.editService(s)
+	c.UpdateStatus = &status
+	failUpdate(tx.snap, c, rollBack, why, "")
+	tx.record(Decision{Kind: Update, ServiceID: s.id, Reason: c.UpdateStatus.Message})
+}
+
+// wakeForStore checks s again when a member has proved itself, or at the limit, which may be zero.
+func wakeForStore(tx *draft, s *service, store members.Store, limit time.Time) {
+	for _, m := range store {
+		if m.Until.After(tx.now) {
+			limit = earlier(limit, m.Until)
 		}
-		old := tx.planned(m.Outgoing) // this pass may have stopped it
-		return old == nil || !old.Wanted()
 	}
-	if m := store.Other(s.id, interrupted); m != nil {
-		return m, m.Until
-	}
-	ready := tx.clampTime(statusTime(tx.snap.Task(s.handovers[s.dueToStop.Next(0)].next)))
-	if end := ready.Add(updateConfig(s).Monitor + members.HealthWait); tx.now.Before(end) {
-		return store.Other(s.id, func(m members.Member) bool { return !m.Up }), end
-	}
-	return nil, noTime
+	tx.timers.set(timerKey{s.id, wholeService}, limit)
 }
 
 // awaitsTurn reports whether the outdated task old belongs to a member that is to keep its version until its turn.
 // After a second crash it does not, because the update may be its repair.
 func awaitsTurn(tx *draft, s *service, old *cluster.Task) bool {
-	return updateState(s.obj) == swarm.UpdateStateUpdating && tx.members.of(s).stores.Has(s.id) &&
+	return updateState(s.obj) == swarm.UpdateStateUpdating && len(tx.members.of(s).stores[s.id]) > 1 &&
 		!(restartedDuringUpdate(s, old) && usesAttempt(old))
 }
 
@@ -184,6 +213,9 @@ func updateIsDue(tx *draft, m members.Member) (due bool) {
 // failedInSameRollout reports whether a member's update has failed since another update began, or since the release
 // began that is under way. An earlier failure must not stop the deployment that repairs it.
 func failedInSameRollout(tx *draft, m members.Member, began time.Time) bool {
+	if m.UpdateStatus != nil && statuscode.BlockingMember(m.UpdateStatus.Message) != "" {
+		return false // it works, and has only given up its turn
+	}
 	failed := m.Paused() || statuscode.UpdateOf(m.Service).RolledBack || crashedAfterUpdate(tx, m)
 	if !failed || wallclock.Future(m.UpdatedAt, tx.now) {
 		return false
@@ -210,33 +242,36 @@ func crashedAfterUpdate(tx *draft, m members.Member) bool {
 	return false
 }
 
-// mayNeedOthers reports whether a member that runs but is not healthy in time gets longer, because the other members
-// do not have the new version yet, or have only just started with it.
+// peerHealthWait is how long after the start of the last member the others may stay unhealthy. It covers that start and
+// their next health check.
+const peerHealthWait = time.Minute
+
+// mayNeedOthers reports whether a member that runs but is not healthy in time gets longer, because not all members have
+// the new version yet, or one has only just started with it. Its node stops it at the ready timeout.
 func mayNeedOthers(tx *draft, s *service, store members.Store) bool {
 	for _, f := range s.failures {
-		if cluster.Terminal(f.last.Status.State) {
+		if cluster.Terminal(f.last.Status.State) || statuscode.CauseOf(f.last) != cluster.CauseHealthOverdue {
 			return false
 		}
 	}
-	// One period is for the other member's start, and one for this member's next health check.
-	end := func(m members.Member) time.Time { return tx.clampTime(m.Started).Add(2 * members.HealthWait) }
-	m := store.Other(s.id, func(m members.Member) bool {
-		return updateIsDue(tx, m) || m.Changing || m.Started.After(s.updateStarted) && tx.now.Before(end(m))
-	})
-	if m == nil {
-		return false
+	for _, m := range store {
+		isPeer, end := m.ID != s.id, m.Started.Add(peerHealthWait)
+		isUpdated := isPeer && !m.Crashed && m.Started.After(s.updateStarted)
+		switch {
+		case m.Changing, m.Outgoing != nil, isPeer && updateIsDue(tx, m):
+			wakeForStore(tx, s, store, noTime)
+			return true
+		case isUpdated && tx.now.Before(end):
+			wakeForStore(tx, s, store, end)
+			return true
+		}
 	}
-	wake := m.Until
-	if tx.now.Before(end(*m)) {
-		wake = earlier(wake, end(*m))
-	}
-	tx.timers.set(timerKey{s.id, wholeService}, wake)
-	return true
+	return false
 }
 
 // nodesOfMembers counts the other members of the service's store by node.
 func nodesOfMembers(tx *draft, s *service) map[string]int {
-	if s.volume == "" {
+	if s.volume == "" && members.Declared(&s.obj.Spec) == "" {
 		return nil
 	}
 	counts := make(map[string]int)

@@ -13,11 +13,12 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/service/members"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
 var memberNames = []string{"db1", "db2", "db3"}
 
-// storeSim is a cluster with a store of three members. It records how few of them have run at a time.
+// storeSim is a cluster with a store of three members and a retired one. It records how few have run at a time.
 type storeSim struct {
 	*sim
 	fewest int
@@ -27,10 +28,14 @@ func newStoreSim(t *testing.T, settings ...string) *storeSim {
 	s := &storeSim{sim: newSim(t), fewest: 3}
 	// The scheduler alone would put all members on the empty node.
 	s.runScript("node add n1\n\nnode add n2\n\nservice web replicas=10\n\nrun 1s\n\nnode add n3")
-	for _, name := range memberNames {
+	s.setLevel(cluster.CurrentFeatureLevel)
+	for _, name := range append(slices.Clone(memberNames), "db4") {
 		s.setService(name, func(c *cluster.Service) {
 			if err := editService(c, settings); err != nil {
 				t.Fatal(err)
+			}
+			if name == "db4" {
+				c.Spec.Mode.Replicated.Replicas = new(uint64(0))
 			}
 			c.Spec.Labels = map[string]string{stacklabel.Key: "app"}
 			c.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: "volume", Source: name, Target: "/data"}}
@@ -42,6 +47,39 @@ func newStoreSim(t *testing.T, settings ...string) *storeSim {
 	s.check = func() { s.fewest = min(s.fewest, 3-strings.Count(s.versions(), "-")) }
 	s.crashing["app:typo"] = true
 	return s
+}
+
+func atLevel(level cluster.FeatureLevel) func(*cluster.Node) {
+	return func(n *cluster.Node) { n.Description = cluster.WithFeatureLevel(n.Description, level) }
+}
+
+func (s *storeSim) setLevel(level cluster.FeatureLevel) {
+	for n := range s.state.Snapshot().Nodes() {
+		s.editNode(n.ID, atLevel(level))
+	}
+}
+
+// reportStarting gives all starting tasks a status.
+func (s *storeSim) reportStarting(status swarm.TaskStatus, cause cluster.Cause) {
+	status.Timestamp = s.now
+	for t := range s.state.Snapshot().Tasks() {
+		if t.Status.State == swarm.TaskStateStarting {
+			details := &cluster.StatusDetails{Cause: cause}
+			s.commit(cluster.PatchTask(t.ID, cluster.TaskPatch{Status: &status, Details: details, AppliedAt: s.now}))
+		}
+	}
+	s.settle()
+}
+
+var listensUnhealthy = swarm.TaskStatus{State: swarm.TaskStateStarting, Message: statuscode.ListensUnhealthy.Text()}
+
+func (s *storeSim) expectMessage(name string, parts ...string) {
+	s.t.Helper()
+	for _, part := range parts {
+		if got := s.state.Snapshot().Service(name).UpdateStatus.Message; !strings.Contains(got, part) {
+			s.t.Fatalf("the status of %s is %q, want %q", name, got, part)
+		}
+	}
 }
 
 // versions returns the tag that each member runs, "-" for none.
@@ -119,6 +157,9 @@ func TestMembersStopAtTheFirstCrash(t *testing.T) {
 		s.expect("- 1 1")
 		s.expectUpdates(swarm.UpdateStatePaused)
 	}
+	if got := s.status(); strings.Contains(got, "to continue") {
+		t.Error("the advice spreads a version that crashes:", got)
+	}
 	s.expectMajorityKept()
 	s.runScript("fail db2.1\n\nrun 1m")
 	s.expect("- 1 1") // a restart keeps the version that works
@@ -157,8 +198,8 @@ func TestMembersThatAreDownGoFirst(t *testing.T) {
 func TestMembersThatStayDownDelayNoRepair(t *testing.T) {
 	s := newStoreSim(t)
 	s.deploy("typo", "db1")
-	s.deploy("typo", "db2")
-	s.run(time.Minute)
+	s.crashing["app:1"] = true
+	s.runScript("fail db2.1\n\nrun 1m")
 	s.expect("- - 1")
 	s.deploy("2", memberNames...)
 	s.expect("2 2 2")
@@ -169,21 +210,19 @@ func TestMembersThatNeedEachOtherGetThrough(t *testing.T) {
 		s := newStoreSim(t)
 		s.frozen["app:2"] = true
 		s.deploy("2", memberNames...)
-		failChecks := func() {
+		for _, versions := range []string{"- 1 1", "- - 1", "- - -"} {
 			for task := range s.state.Snapshot().Tasks() {
-				if task.Status.State == swarm.TaskStateStarting {
+				if task.Status.Message == "starting" {
 					s.report(task, swarm.TaskStateStarting, cluster.CauseHealthOverdue)
 				}
 			}
-		}
-		for _, versions := range []string{"- 1 1", "- - 1"} {
-			s.run(members.HealthWait / 2)
+			s.run(80 * time.Second) // it does not listen yet
 			s.expect(versions)
-			failChecks()
-			s.run(members.HealthWait / 2)
+			s.expectUpdates(swarm.UpdateStateUpdating)
+			if versions != "- - -" || want == swarm.UpdateStatePaused {
+				s.reportStarting(listensUnhealthy, cluster.CauseHealthOverdue)
+			}
 		}
-		s.expect("- - -")
-		failChecks()
 		s.frozen["app:2"] = want == swarm.UpdateStatePaused
 		s.run(2 * time.Minute)
 		s.expectUpdates(want)
@@ -204,11 +243,11 @@ func TestMembersStopAtALateCrash(t *testing.T) {
 }
 
 func TestMembersCheckTheirTurnAfterAPull(t *testing.T) {
-	for _, want := range []string{"2 1 1", "2 - 1"} { // db2 recovers, or stays down
+	for _, want := range []string{"2 1 1", "1 - 1"} { // db2 recovers, or stays down
 		s := newStoreSim(t)
 		s.pulling = map[string]bool{"db1": true}
 		s.deploy("2", "db1")
-		s.crashing["app:1"] = want == "2 - 1"
+		s.crashing["app:1"] = want == "1 - 1"
 		s.runScript("run 1m\n\nfail db2.1")
 		s.pulling = nil
 		s.run(time.Second)
@@ -246,6 +285,7 @@ func TestMembersWaitForTheStartPeriod(t *testing.T) {
 		c.Spec.TaskTemplate.ContainerSpec.Healthcheck = &container.HealthConfig{StartPeriod: 2 * time.Minute}
 	})
 	s.deploy("2", "db2", "db3")
+	s.reportStarting(listensUnhealthy, "")
 	s.run(110 * time.Second)
 	s.expect("- 1 1")
 	s.run(20 * time.Second)
@@ -263,4 +303,94 @@ func TestMembersKeepTheirVersionUntilTheirTurn(t *testing.T) {
 		s.expect("2 2 2")
 		s.expectMajorityKept()
 	}
+}
+
+func TestMembersPauseAtTheReadyTimeout(t *testing.T) {
+	s := newStoreSim(t)
+	s.frozen["app:2"] = true
+	s.deploy("2", memberNames...)
+	s.runScript("run 2m\n\nleader\n\nrun 178s")
+	s.expectMessage("db3", "waits", "db1 is first", cluster.LabelStore)
+	s.run(2 * time.Second)
+	s.expect("- 1 1")
+	s.expectMessage("db3", "paused at the ready timeout", "once db1 works, run 'miniswarm service update db3'")
+	s.frozen["app:2"] = false
+	s.runScript("service db2\n\nservice db3\n\nrun 1m")
+	s.expect("2 2 2")
+	s.expectMajorityKept()
+}
+
+func TestMembersContinueWithoutARetiredOne(t *testing.T) {
+	s := newStoreSim(t, "failure=continue")
+	s.deploy("typo", "db3")
+	s.deploy("2", "db1", "db2")
+	s.run(time.Hour)
+	s.expect("1 1 -")
+	s.expectMessage("db2", "paused", "db3 is down", "'miniswarm service scale db3=0'")
+	s.runScript("service db3 replicas=0\n\nservice db1\n\nservice db2\n\nrun 1s")
+	s.expect("2 1 -")
+	s.run(time.Minute)
+	s.expect("2 2 -")
+}
+
+func TestMembersWaitForASlowRollback(t *testing.T) {
+	s := newStoreSim(t)
+	s.deploy("2", memberNames...)
+	s.run(time.Minute)
+	s.frozen["app:1"] = true
+	for _, name := range memberNames {
+		s.rollBack(name)
+	}
+	s.run(time.Minute)
+	s.reportStarting(swarm.TaskStatus{State: swarm.TaskStateRunning, Err: "closed port"}, cluster.CauseReadyTimeout)
+	s.run(time.Hour)
+	s.expect("1 2 2")
+	s.expectMessage("db2", "rollback paused at the ready timeout")
+}
+
+func TestMembersOnOldNodes(t *testing.T) {
+	for pid, want := range map[int]string{0: "- - -", 7: "- 1 1"} { // the node waits for a health check, or for ports
+		s := newStoreSim(t)
+		s.setLevel(5)
+		s.frozen["app:2"] = true
+		s.deploy("2", memberNames...)
+		process := &swarm.ContainerStatus{PID: pid}
+		s.reportStarting(swarm.TaskStatus{State: swarm.TaskStateStarting, ContainerStatus: process}, "")
+		s.run(3 * members.HealthWait)
+		s.expect(want)
+	}
+}
+
+func TestMembersCanOptOut(t *testing.T) {
+	s := newStoreSim(t)
+	for _, name := range memberNames {
+		s.setService(name, func(c *cluster.Service) {
+			c.Spec.Labels = map[string]string{stacklabel.Key: "app", cluster.LabelStore: "off"}
+			c.Spec.TaskTemplate.ContainerSpec.Image = "app:2"
+		})
+	}
+	s.settle()
+	s.expect("2 2 2")
+}
+
+func TestMembersWithoutVolumesArePlacedApart(t *testing.T) {
+	s := newStoreSim(t)
+	for _, name := range []string{"a", "b"} {
+		s.setService(name, func(c *cluster.Service) { c.Spec.Labels = map[string]string{cluster.LabelStore: "pair"} })
+	}
+	s.settle()
+	if snap := s.state.Snapshot(); members.NodeOf(snap, "a") == members.NodeOf(snap, "b") {
+		t.Error(s.table())
+	}
+}
+
+func TestMembersDoNotCountAPullAsASlowStart(t *testing.T) {
+	s := newStoreSim(t)
+	s.deploy("typo", "db1")
+	s.pulling, s.frozen["app:2"] = map[string]bool{"db1": true}, true
+	s.deploy("2", memberNames...)
+	s.run(10 * time.Minute)
+	s.pulling = nil
+	s.run(4 * time.Minute)
+	s.expectUpdates(swarm.UpdateStateUpdating)
 }

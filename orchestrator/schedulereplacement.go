@@ -36,7 +36,7 @@ func requiredNode(tx *draft, s *service, t *cluster.Task) string {
 // predecessor, a required node, a local volume, a placement group or nodes to avoid. It returns the other tasks.
 func (pc *placer) scheduleReplacements(s *service, tasks []*cluster.Task) (others []*cluster.Task) {
 	avoids := func(t *cluster.Task) bool { return !s.mode.perNode() && len(rejectingNodes(pc.tx, t)) > 0 }
-	isBound := s.inGroup() || localVolume(tasks[0].Spec.ContainerSpec) != ""
+	isBound := s.inGroup() || localVolume(tasks[0].Spec.ContainerSpec) != "" || len(nodesOfMembers(pc.tx, s)) > 0
 	hasPast := func(t *cluster.Task) bool {
 		return avoids(t) || implicitDataSource(pc.tx, s, t) != nil || nodeOfBindMounts(pc.tx, s, t) != ""
 	}

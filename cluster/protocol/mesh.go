@@ -79,7 +79,7 @@ type MeshNetwork struct {
 	VIP string `json:",omitempty"`
 	// Aliases are further names of the service on this network.
 	Aliases []string `json:",omitempty"`
-	// Member is set for a member of a replicated store whose address outlasts its tasks.
+	// Member is set for a member of a replicated store. It has an address only if that outlasts its tasks.
 	Member StoreMember `json:",omitzero"`
 }
 
@@ -89,6 +89,8 @@ type StoreMember struct {
 	Addr string
 	// Repository is the image of those clients, without tag and digest.
 	Repository string
+	// Store is the same for all members of a store. They are such clients too, whatever their images.
+	Store string `json:",omitempty"`
 }
 
 // Backend is one replica that may receive traffic.

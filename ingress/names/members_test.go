@@ -8,7 +8,7 @@ import (
 
 func TestPeersResolveAMemberToItsOwnAddress(t *testing.T) {
 	member := func(name, vip string, tasks ...Task) Service {
-		return Service{Name: name, VIP: addr(vip), Member: Member{addr(vip).Next(), "redis"}, Tasks: tasks}
+		return Service{Name: name, VIP: addr(vip), Member: Member{addr(vip).Next(), "redis", "store"}, Tasks: tasks}
 	}
 	x := newIndex(Table{Networks: []Network{{
 		ID: "net", Name: "back", Subnet: netip.MustParsePrefix("10.0.1.0/24"), Subnet6: netip.MustParsePrefix("fd01::/64"),
@@ -19,6 +19,12 @@ func TestPeersResolveAMemberToItsOwnAddress(t *testing.T) {
 			{Name: "web", VIP: addr("10.0.1.8"), Tasks: []Task{{Names: []string{"web.1"}, Addr: addr("10.0.1.7")}}},
 		},
 	}}})
+	for service, want := range map[string]string{"down": "[10.0.1.3]", "web": "[10.0.1.2]"} {
+		got, _ := x.resolve(Client{Networks: []string{"net"}, Service: service, Repository: "built"}, "up")
+		if fmt.Sprint(got) != want {
+			t.Errorf("%s, with its own image, resolves a member to %v, want %s", service, got, want)
+		}
+	}
 	both := func(a string) string { return fmt.Sprint(a, " ", x.zones["net"].subnets.To6(addr(a))) }
 	for _, c := range []struct{ repository, name, want string }{
 		{"redis", "up", "10.0.1.3"},

@@ -70,6 +70,8 @@ type Client struct {
 	Stack string
 	// Repository is the container's image without tag and digest. See [Member].
 	Repository string
+	// Service is the name of the container's service, if it has one.
+	Service string
 }
 
 // index is a Table in a form for lookups.
@@ -91,6 +93,7 @@ type zone struct {
 	hosts   map[string][]netip.Addr
 	reverse map[netip.Addr]string
 	members map[netip.Addr]Member // by virtual IP
+	stores  map[string]string     // [Member.Store] by service name
 }
 
 func newIndex(t Table) *index {

@@ -218,6 +218,11 @@ var (
 		Name: "backup-exclude", Scope: Service, Label: "miniswarm.backup.exclude", Type: List,
 		Help: "Set the volumes to exclude from 'backup --all', such as caches, by name or container path",
 	})
+	Store = add(Setting{
+		Name: "store", Scope: Service, Label: cluster.LabelStore, Type: Text, When: NoFlag,
+		Help:  `Name of the replicated store that the service is a member of, or "off"; overrides detection`,
+		Check: checkedBy(cluster.LabelStore, parseStore),
+	})
 	StayWithVolumes = add(Setting{
 		Name: "stay-with-volumes", Scope: Service, Label: cluster.LabelStayWithVolumes, Type: Bool, Default: "true",
 		Help: "Pin each replica to the node that has its local volumes",

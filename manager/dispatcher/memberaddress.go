@@ -55,18 +55,20 @@ func sameSpecs(a, b *cluster.Service) bool {
 }
 
 // addMemberAddresses gives the entry of a store member the addresses by which its peers know it.
-func addMemberAddresses(entry *protocol.MeshService, snap *cluster.Snapshot, svc *cluster.Service) {
-	t := orchestrator.AddressKeeper(snap, svc)
-	if t == nil || !hasRelease(snap, svc.Spec.Labels[stacklabel.Key]) {
+func addMemberAddresses(entry *protocol.MeshService, snap *cluster.Snapshot, svc *cluster.Service, store []string) {
+	if members.Declared(&svc.Spec) == "" && !hasRelease(snap, svc.Spec.Labels[stacklabel.Key]) {
 		return
 	}
-	_, addrs := taskAddresses(t)
+	var addrs []protocol.BackendAddr
+	if t := orchestrator.AddressKeeper(snap, svc); t != nil {
+		_, addrs = taskAddresses(t)
+	}
 	for i, n := range entry.Networks {
+		member := &entry.Networks[i].Member
+		member.Store = store[0]
 		for _, a := range addrs {
 			if a.NetworkID == n.NetworkID {
-				entry.Networks[i].Member = protocol.StoreMember{
-					Addr: a.Addr, Repository: members.Repository(svc.Spec.TaskTemplate.ContainerSpec),
-				}
+				member.Addr, member.Repository = a.Addr, members.Repository(svc.Spec.TaskTemplate.ContainerSpec)
 			}
 		}
 	}

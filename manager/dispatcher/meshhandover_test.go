@@ -172,14 +172,21 @@ func TestWhatVisitorsOfOneReplicaGet(t *testing.T) {
 }
 
 func TestConnectionsAreHeldUntilTheSuccessorRuns(t *testing.T) {
+	label := ""
 	asMember := func(s *cluster.Service) {
-		s.Spec.Labels = map[string]string{stacklabel.Key: "shop"}
+		s.Spec.Labels = map[string]string{stacklabel.Key: "shop", cluster.LabelStore: label}
 		s.Spec.Mode.Replicated = &swarm.ReplicatedService{}
 		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
 			Image: "etcd", Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: s.ID, Target: "/data"}},
 		}
 	}
-	for peers, held := range map[int]bool{0: true, 2: false} {
+	for _, c := range []struct {
+		peers int
+		label string
+		held  bool
+	}{{0, "", true}, {2, "", false}, {2, "off", true}, {1, "pair", false}} {
+		peers, held := c.peers, c.held
+		label = c.label
 		inWorld(t, func(w *world) {
 			w.editWeb(asMember)
 			for i := range peers {

@@ -17,7 +17,8 @@ type meshService struct {
 	obj      *cluster.Service
 	bySource bool   // see protocol.MeshService
 	alias    string // see withAlias
-	member   bool   // of a replicated store
+	// store has the members of its replicated store, if it has one.
+	store    []string
 	domains  serviceDomains
 	replicas map[string]*replica // by task id
 	groups   []*replicaGroup
@@ -116,8 +117,8 @@ func (s *meshService) addChanges(u *meshUpdate, snap *cluster.Snapshot, all prot
 		n.VIP = virtualIP(s.obj, n.NetworkID)
 		entry.Networks = append(entry.Networks, n)
 	}
-	if s.member {
-		addMemberAddresses(entry, snap, s.obj)
+	if len(s.store) > 0 {
+		addMemberAddresses(entry, snap, s.obj, s.store)
 	}
 	if old := u.from.Service(id); old != nil && sameEndpoints(old, entry) {
 		for _, taskID := range changed {

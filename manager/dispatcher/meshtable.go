@@ -248,7 +248,7 @@ func (m *meshTable) readService(id string, snap *cluster.Snapshot) {
 	s.obj, m.services[id] = obj, s
 	s.bySource = settings.Balance.Text(obj.Spec.Labels) == "source"
 	s.alias = settings.Alias.Text(obj.Spec.Labels)
-	s.member = m.stores.Has(id)
+	s.store = m.stores[id]
 	m.ports.count(obj, 1)
 	for _, p := range claimedPorts(obj) {
 		if other := m.ports.kept[publishedPortOf(p)]; other != "" {

@@ -74,10 +74,7 @@ func (s *session) commitReports(ctx context.Context, batch []protocol.Status) er
 			if sameStatus(stored.Status, t.Status) {
 				continue
 			}
-			patch := cluster.TaskPatch{Status: &t.Status, AppliedAt: now}
-			if snap.StoresDetails() {
-				patch.Details = t.Details
-			}
+			patch := cluster.TaskPatch{Status: &t.Status, Details: storable(snap.FeatureLevel(), t.Details), AppliedAt: now}
 			txn.Changes = append(txn.Changes, cluster.PatchTask(t.ID, patch))
 		}
 	}
@@ -94,4 +91,14 @@ func (s *session) commitReports(ctx context.Context, batch []protocol.Status) er
 
 func sameStatus(a, b swarm.TaskStatus) bool {
 	return a.State == b.State && a.Err == b.Err && a.Message == b.Message && a.Timestamp.Equal(b.Timestamp)
+}
+
+// storable returns the part of reported details that does not raise the cluster's level.
+func storable(level cluster.FeatureLevel, d *cluster.StatusDetails) *cluster.StatusDetails {
+	if d == nil || level < cluster.FeatureDetails.Level {
+		return nil
+	}
+	known := *d
+	known.ListensUnhealthy = d.ListensUnhealthy && level >= cluster.FeatureListensUnhealthy.Level
+	return &known
 }

@@ -40,7 +40,7 @@ volumes: {data1: {}, data2: {}, data3: {}}
 		return stopped.After(started)
 	}
 
-	c.printed(t, deploy("environment: [VERSION=1]", "5s")...)
+	expectParts(t, c.printed(t, deploy("environment: [VERSION=1]", "5s")...), "Detected a replicated store")
 	second, third := member(2), member(3)
 	expectUntouched := func() {
 		t.Helper()
@@ -74,4 +74,51 @@ volumes: {data1: {}, data2: {}, data3: {}}
 	if !inTurn(member(2), third) && !inTurn(member(3), second) {
 		t.Error("members were moved together:\n" + c.typed(t, "stack ps store"))
 	}
+}
+
+// Only the label makes these services a store: they are two, and have different images and no volumes.
+func TestSlowStoreTakesTurns(t *testing.T) {
+	c := ownCluster(t, "slowstore", lab.Options{Nodes: 1})
+	c.managers, c.workers = []string{"vm1"}, nil
+	c.createCluster(t)
+	secondImage := c.witness + ":1"
+	deploy := func(first, second string) []string {
+		return []string{"stack", "deploy", "--resolve-image", "never", "-c", writeFile(t, "compose.yml", fmt.Sprintf(`
+name: slow
+x-member: &member {restart: always, stop_grace_period: 1s, expose: [8000], labels: {miniswarm.store: db}}
+services:
+  ams: {<<: *member, image: "%s:1", %s}
+  fra: {<<: *member, image: "%s", %s}
+`, c.witness, first, secondImage, second))}
+	}
+	second := func() replica { return c.waitRunning(t, "slow_fra", 1)[0] }
+	c.printed(t, deploy("environment: [VERSION=1]", "environment: [VERSION=1]")...)
+	old := second()
+	secondImage = c.witness + "-fork:1"
+	if err := c.engine("vm1").ImageTag(t.Context(), c.witness+":1", secondImage); err != nil {
+		t.Fatal(err)
+	}
+
+	const tooSlow = "environment: [LATE=55s], deploy: {labels: {miniswarm.update.ready-timeout: 40s}}"
+	out, err := c.tryMiniswarm(t, "vm1", deploy(tooSlow, "environment: [VERSION=2]")...)
+	if t.Log(out, err); err == nil {
+		t.Error("the deployment succeeded")
+	}
+	c.untilPrinted(t, "service inspect -f {{.UpdateStatus.Message}} slow_fra",
+		"once slow_ams works, run 'miniswarm service update slow_fra'")
+	if second().id != old.id {
+		t.Fatal("the last member was stopped")
+	}
+	c.waitRunning(t, "slow_ams", 1)
+	if c.typed(t, "service update slow_fra"); second().id == old.id {
+		t.Fatal("the update did not continue")
+	}
+	lookup := func(name string) string { return c.typed(t, "service exec slow_fra /witness lookup "+name) }
+	if got, want := lookup("ams"), lookup("tasks.slow_ams"); got != want {
+		t.Errorf("a member resolves its peer to %q, want %q", got, want)
+	}
+
+	// Like MinIO, the first member becomes healthy only when the second has the new version.
+	const needsPeer = `healthcheck: {test: [CMD, /witness, get, "http://fra:9000/"], interval: 1s, timeout: 5s}`
+	t.Log(c.printed(t, deploy(needsPeer, `environment: ["ALSO=:9000"]`)...))
 }

@@ -39,8 +39,9 @@ func nameTable(node *cluster.Node, networks []*cluster.Network, services []proto
 			}
 			service := names.Service{Name: s.Name, Aliases: n.Aliases}
 			service.VIP, _ = netip.ParseAddr(n.VIP) // invalid in endpoint mode dnsrr
-			if addr, err := netip.ParseAddr(n.Member.Addr); err == nil {
-				service.Member = names.Member{Addr: addr, Repository: n.Member.Repository}
+			if n.Member != (protocol.StoreMember{}) {
+				addr, _ := netip.ParseAddr(n.Member.Addr) // invalid if it changes with each task
+				service.Member = names.Member{Addr: addr, Repository: n.Member.Repository, Store: n.Member.Store}
 			}
 			service.Tasks = slices.Grow(service.Tasks, len(s.Backends))
 			for _, b := range s.Backends {

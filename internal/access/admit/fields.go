@@ -122,7 +122,7 @@ var serviceLabels = []string{
 	settings.DomainLog.Label, settings.DomainPassword.Label, settings.DomainRedirect.Label,
 	settings.DomainUnavailablePage.Label, settings.Schedule.Label, settings.ScheduleOverlap.Label,
 	settings.ScheduleTimezone.Label, settings.StayWithVolumes.Label, settings.UpdateMaxErrorRate.Label,
-	settings.UpdateReadyTimeout.Label, cluster.LabelMaybeInit, cluster.LabelPlacementGroup,
+	settings.UpdateReadyTimeout.Label, cluster.LabelMaybeInit, cluster.LabelPlacementGroup, settings.Store.Label,
 }
 
 // volumeLabels are those of a mount's volume.

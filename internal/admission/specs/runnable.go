@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
 	"github.com/miniswarm/miniswarm/internal/service/jobschedule"
+	"github.com/miniswarm/miniswarm/internal/service/members"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -82,7 +83,7 @@ func mountFault(m mount.Mount) string {
 
 // validateLabels checks the labels of a service that are settings.
 func validateLabels(spec swarm.ServiceSpec) error {
-	err := cmp.Or(settings.Validate(settings.Service, spec.Labels),
+	err := cmp.Or(settings.Validate(settings.Service, spec.Labels), members.CheckLabel(&spec),
 		settings.Validate(settings.Container, spec.TaskTemplate.ContainerSpec.Labels))
 	if err != nil {
 		return apierror.InvalidSetting.Mark(httpapi.InvalidArgumentf("%v", err))
@@ -100,6 +101,7 @@ func validateLabels(spec swarm.ServiceSpec) error {
 	}
 	for _, label := range []string{
 		cluster.LabelAutoscale, cluster.LabelDomain, cluster.LabelSchedule, cluster.LabelStayWithVolumes,
+		cluster.LabelStore,
 	} {
 		if spec.TaskTemplate.ContainerSpec.Labels[label] != "" && spec.Labels[label] == "" {
 			return httpapi.InvalidArgumentf("%s must be a label of the service, not of its containers: "+

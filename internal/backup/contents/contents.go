@@ -33,6 +33,8 @@ type Plan struct {
 	// LeftOut is not meant to be in the backup. Missing is, but cannot be found.
 	LeftOut, Missing []archive.Omission
 	Warnings         []string
+	// Notes name the detected stores.
+	Notes []string
 	// Devices has the names that a service declares as a folder, disk or export. Only a node can tell whether that is
 	// so: its engine keeps a plain volume that had the name before.
 	Devices map[string]bool
@@ -139,6 +141,7 @@ func (p *Plan) addService(snap *cluster.Snapshot, s *cluster.Service, stores mem
 	owner := s.ID
 	if stores.Has(s.ID) {
 		owner = stores[s.ID][0]
+		p.noteDetectedStore(snap, s, stores[s.ID])
 	}
 	c := s.Spec.TaskTemplate.ContainerSpec
 	if _, kept := cluster.KeptImage(c.Image); !kept {
@@ -173,6 +176,19 @@ func (p *Plan) addService(snap *cluster.Snapshot, s *cluster.Service, stores mem
 		p.Warnings = append(p.Warnings, fmt.Sprintf("Service %s has no volume or mount %q, which its label %s names.",
 			s.Spec.Name, text, settings.BackupExclude.Label))
 	}
+}
+
+// noteDetectedStore names a store once, at its first member.
+func (p *Plan) noteDetectedStore(snap *cluster.Snapshot, s *cluster.Service, store []string) {
+	note := members.DetectionNote(s)
+	if note == "" || s.ID != store[0] {
+		return
+	}
+	var names []string
+	for _, id := range store {
+		names = append(names, snap.Service(id).Spec.Name)
+	}
+	p.Notes = append(p.Notes, fmt.Sprintf("Backing up %s together%s.", strings.Join(names, ", "), note))
 }
 
 func (p *Plan) leaveOut(what, why string) {

@@ -98,11 +98,14 @@ func TestAPlanFindsAllDataAndNamesTheRest(t *testing.T) {
 func TestReplicasAndStoreMembersFormOneGroup(t *testing.T) {
 	objects := []cluster.Object{
 		node("a", "etcd1", "minio", "users"), node("b", "etcd2", "minio"), node("c", "etcd3", "orders"),
-		service("shop_minio", "", volume("minio")),
+		service("shop_minio", "", volume("minio")), node("d", "ams"), node("e", "fra"),
 	}
-	for _, name := range []string{"etcd1", "etcd2", "etcd3", "orders", "users"} {
+	for _, name := range []string{"etcd1", "etcd2", "etcd3", "orders", "users", "ams", "fra"} {
 		s := service("shop_"+name, "", mount.Mount{Type: mount.TypeVolume, Source: name, Target: "/data"})
 		s.Spec.Mode.Replicated = &swarm.ReplicatedService{}
+		if name == "ams" || name == "fra" {
+			s.Spec.Labels[cluster.LabelStore] = "mongo"
+		}
 		objects = append(objects, s)
 	}
 	txn := &cluster.Txn{Time: time.Now()}
@@ -121,7 +124,12 @@ func TestReplicasAndStoreMembersFormOneGroup(t *testing.T) {
 		}
 		got = append(got, volumes)
 	}
-	want := [][]string{{"etcd1@a", "etcd2@b", "etcd3@c"}, {"minio@a", "minio@b"}, {"orders@c"}, {"users@a"}}
+	if notes := Of(state.Snapshot()).Notes; len(notes) != 1 {
+		t.Errorf("the notes are %q, want one about etcd", notes)
+	}
+	want := [][]string{
+		{"etcd1@a", "etcd2@b", "etcd3@c"}, {"ams@d", "fra@e"}, {"minio@a", "minio@b"}, {"orders@c"}, {"users@a"},
+	}
 	if diff := cmp.Diff(got, want); diff != "" {
 		t.Error(diff)
 	}

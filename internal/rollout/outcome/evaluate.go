@@ -150,9 +150,11 @@ func (r Rollout) ownUpdate() swarm.UpdateStatus {
 	return *u
 }
 
-// rollbackReason adds the error rate or a broken domain, because no failed task shows that cause.
+// rollbackReason adds the error rate, a broken domain or a store member, because no failed task shows that cause.
 func rollbackReason(u *swarm.UpdateStatus) string {
-	if details := statuscode.UpdateIn(u); details.ErrorRate == cluster.ErrorRateWorse || details.BrokeDomain {
+	details := statuscode.UpdateIn(u)
+	blamesMember := statuscode.BlockingMember(details.Why) != ""
+	if details.ErrorRate == cluster.ErrorRateWorse || details.BrokeDomain || blamesMember {
 		return ErrRolledBack.Error() + " " + details.Why
 	}
 	return ErrRolledBack.Error()

@@ -1,6 +1,7 @@
 // Package members recognizes the services that form one replicated store, such as etcd1, etcd2 and etcd3.
 //
-// No Compose key says so. Three or more services of a stack are members of a store if
+// The label miniswarm.store names a service's store, or says that it has none. Three or more services of a stack that
+// lack the label are detected as a store if
 //
 //   - each has at most one replica, and its own writable volume or directory at the same path,
 //   - their images come from one repository, or each is built for its service, and
@@ -22,6 +23,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -34,11 +36,30 @@ type Stores map[string][]string
 // Has reports whether a service is a member of a store.
 func (s Stores) Has(serviceID string) bool { return len(s[serviceID]) > 0 }
 
-// Possible reports whether a service can be a member at all. It allocates nothing, so callers use it to avoid [Find].
+// Possible reports whether a service can be a member at all. It is cheap, so callers use it to avoid [Find].
 func Possible(spec *swarm.ServiceSpec) bool {
-	mode, container := spec.Mode.Replicated, spec.TaskTemplate.ContainerSpec
-	return mode != nil && (mode.Replicas == nil || *mode.Replicas <= 1) &&
-		container != nil && slices.ContainsFunc(container.Mounts, holdsData) && spec.Labels[stacklabel.Key] != ""
+	if !isSingle(spec) {
+		return false
+	}
+	if name, isSet := settings.StoreOf(spec.Labels); isSet {
+		return name != ""
+	}
+	return spec.Labels[stacklabel.Key] != "" && slices.ContainsFunc(spec.TaskTemplate.ContainerSpec.Mounts, holdsData)
+}
+
+// isSingle reports whether a service runs at most one container.
+func isSingle(spec *swarm.ServiceSpec) bool {
+	mode := spec.Mode.Replicated
+	if mode == nil || spec.TaskTemplate.ContainerSpec == nil {
+		return false
+	}
+	return mode.Replicas == nil || *mode.Replicas <= 1
+}
+
+// Retired reports whether a member is scaled to 0. It does not count toward the majority.
+func Retired(member *cluster.Service) bool {
+	mode := member.Spec.Mode.Replicated
+	return mode != nil && mode.Replicas != nil && *mode.Replicas == 0
 }
 
 func holdsData(m mount.Mount) bool {
@@ -55,8 +76,13 @@ func Forming(services iter.Seq[*cluster.Service]) Stores { return find(services,
 
 func find(services iter.Seq[*cluster.Service], minSize int) Stores {
 	alike := make(map[kind][]candidate)
+	var declared []*cluster.Service
 	for s := range services {
 		if !Possible(&s.Spec) {
+			continue
+		}
+		if Declared(&s.Spec) != "" {
+			declared = append(declared, s)
 			continue
 		}
 		// A release changes one spec at a time. The previous spec keeps a member with a new image or path in its store.
@@ -66,7 +92,7 @@ func find(services iter.Seq[*cluster.Service], minSize int) Stores {
 			}
 		}
 	}
-	var found [][]candidate
+	found := declaredStores(declared)
 	for _, candidates := range alike {
 		if len(candidates) >= minSize {
 			found = append(found, related(withOwnData(candidates), minSize)...)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 func member(key string) *cluster.Service {
@@ -38,11 +39,27 @@ func TestFind(t *testing.T) {
 			s.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname == " + s.ID}}
 		}
 	}
+	label := func(value string) func(service, container) {
+		return func(s service, _ container) { s.Spec.Labels[cluster.LabelStore] = value }
+	}
 	for _, tc := range []struct {
 		name, keys string
 		edit       func(service, container)
 		want       string
 	}{
+		{"off", three, label("Off"), ""},
+		{"invalid label of an older version", three, label("a b"), three},
+		{"labeled pair without volumes", "fra ams", func(s service, c container) {
+			c.Mounts, c.Image = nil, s.ID
+			label("mongo")(s, c)
+		}, "ams fra"},
+		{"labeled shards", "s1-a s1-b s2-a s2-b", func(s service, c container) {
+			label(s.ID[:2])(s, c)
+		}, "s1-a s1-b, s2-a s2-b"},
+		{"one name in two stacks", "a1 a2 b1", func(s service, c container) {
+			s.Spec.Labels[stacklabel.Key] = s.ID[:1]
+			label("db")(s, c)
+		}, "a1 a2, b1"},
 		{"numbered", "db3 db1 db2", nil, three},
 		{"two have no majority", "db1 db2", nil, ""},
 		{"roles", "db-a db-primary db-replica", nil, "db-a db-primary db-replica"},
@@ -95,5 +112,35 @@ func TestFind(t *testing.T) {
 				t.Errorf("stores are %q, want %q", got, tc.want)
 			}
 		})
+	}
+}
+
+func TestLabelIsChecked(t *testing.T) {
+	for value, valid := range map[string]bool{
+		"shard-1": true, "Etcd": true, "false": true, "of": false, "true": false, "0": false, "db1,db2": false,
+	} {
+		if err := settings.Store.Validate(value); (err == nil) != valid {
+			t.Errorf("%q: %v", value, err)
+		}
+	}
+	for value, valid := range map[string]bool{"db": false, "off": true} {
+		spec := &member("db").Spec
+		spec.Labels[cluster.LabelStore], *spec.Mode.Replicated.Replicas = value, 2
+		if err := CheckLabel(spec); (err == nil) != valid {
+			t.Errorf("%q with two replicas: %v", value, err)
+		}
+		if level := cluster.FeatureOf(spec).Level; level != 6 {
+			t.Errorf("%q needs managers of level %d", value, level)
+		}
+	}
+}
+
+func TestADownMemberDoesNotWaitForItsPeers(t *testing.T) {
+	stores, s := Stores{"db2": {"db1", "db2"}}, member("db2")
+	for running, want := range []bool{true, false} {
+		s.ServiceStatus = &swarm.ServiceStatus{DesiredTasks: 1, RunningTasks: uint64(running)}
+		if stores.SkipsDependency(s, "db1") != want || stores.SkipsDependency(s, "init") {
+			t.Errorf("wrong dependencies with %d running tasks", running)
+		}
 	}
 }

@@ -13,44 +13,56 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// HealthWait is how long the others wait for a member that runs but is not healthy, unless its monitor or start
+// HealthWait is how long the others wait for a member that listens but is not healthy, unless its monitor or start
 // period is longer. Some stores, such as MinIO, become healthy only when all members have the same version.
-const HealthWait = tasktime.StallTimeout
+const HealthWait = 30 * time.Second
 
 // Member is the state of one member.
 type Member struct {
 	*cluster.Service
-	// Up is set if its container runs, healthy or not, and is not crash-looping.
-	Up bool
-	// Serves is set if it is up and its task is running.
-	Serves bool
+	// Listens is set if its container is known to listen, healthy or not. Serves is set if it is also ready.
+	Listens, Serves bool
 	// Crashed is set if it has exited, and has not run for its monitor period since.
 	Crashed bool
-	// Changing is set while the cluster replaces or moves it, until the new container has proved itself. If nothing
-	// else happens, that ends at Until, which is zero before the container has started.
-	Changing bool
-	Until    time.Time
-	// Outgoing is its running task if it is changing only in that the replacement of that task is being prepared.
+	// Changing is set while the cluster replaces or moves it, until the new container has proved itself. Starting is
+	// set for the part of that time in which the container is not known to listen.
+	Changing, Starting bool
+	// Outgoing is its running task while the replacement of that task is being prepared.
 	Outgoing *cluster.Task
 	// Started is when its container started, and Moved when its volume last moved.
 	Started, Moved time.Time
+	// Until is when its container has proved itself, or will have. It is zero unless that listens.
+	Until time.Time
 }
 
 // Store is the state of the members of one store, ordered by name.
 type Store []Member
 
-// Observe returns the state of the members with these service IDs.
+// Observe returns the state of the members with these service IDs, except the retired ones.
 func Observe(snap *cluster.Snapshot, ids []string, now time.Time) (store Store) {
 	for _, id := range ids {
-		store = append(store, observe(snap, snap.Service(id), now))
+		if s := snap.Service(id); !Retired(s) {
+			store = append(store, observe(snap, s, now))
+		}
 	}
 	return store
 }
 
-// Needs reports whether stopping a member can harm the store. It cannot if either is down, so a repair never waits.
-func (s Store) Needs(id string) bool {
-	up := slices.DeleteFunc(slices.Clone(s), func(m Member) bool { return !m.Up })
-	return len(up) > len(s)/2 && slices.ContainsFunc(up, func(m Member) bool { return m.ID == id })
+// Member returns the member with the ID, or the zero Member.
+func (s Store) Member(id string) Member {
+	if i := slices.IndexFunc(s, func(m Member) bool { return m.ID == id }); i >= 0 {
+		return s[i]
+	}
+	return Member{}
+}
+
+func (s Store) count(matches func(Member) bool) (n int) {
+	for _, m := range s {
+		if matches(m) {
+			n++
+		}
+	}
+	return n
 }
 
 // Other returns the first member that matches and does not have the ID, or nil.
@@ -65,13 +77,14 @@ func (s Store) Other(id string, matches func(Member) bool) *Member {
 
 func observe(snap *cluster.Snapshot, s *cluster.Service, now time.Time) Member {
 	m := Member{Service: s}
-	isHeld := false
 	for _, name := range volumeplace.Names(volumeplace.Sample(s, 1), nil) {
 		v := snap.Volume(name)
 		if v == nil {
 			continue
 		}
-		isHeld = isHeld || v.Transfer != nil && v.Transfer.Hold
+		if v.Transfer != nil && v.Transfer.Hold {
+			m.Changing = true
+		}
 		for _, t := range v.Ended {
 			if !t.Held.IsZero() && !wallclock.Future(t.Ended, now) {
 				m.Moved = latest(m.Moved, t.Ended)
@@ -79,14 +92,10 @@ func observe(snap *cluster.Snapshot, s *cluster.Service, now time.Time) Member {
 		}
 	}
 	for t := range snap.TasksOfService(s.ID) {
-		if t.Wanted() {
+		if t.Wanted() && t.OneOff == nil {
 			m.addTask(snap, t, now)
 		}
 	}
-	if m.Changing || isHeld {
-		m.Outgoing = nil
-	}
-	m.Changing = m.Changing || isHeld || m.Outgoing != nil
 	return m
 }
 
@@ -97,35 +106,76 @@ func (m *Member) addTask(snap *cluster.Snapshot, t *cluster.Task, now time.Time)
 		m.Changing = m.Changing || statuscode.CauseOf(t) == cluster.CauseVolumeMoving
 		return
 	}
-	started, proof := tasktime.Reported(t), tasktime.DefaultMonitor
-	if config := m.Spec.UpdateConfig; config != nil && config.Monitor > 0 {
-		proof = config.Monitor
-	}
-	if !t.Running() {
-		// Each failed health check may renew the status, so its time would never run out.
-		started, proof = latest(t.CreatedAt, m.Moved), max(proof, HealthWait)
-		if c := t.Spec.ContainerSpec; c != nil && c.Healthcheck != nil {
-			proof = max(proof, c.Healthcheck.StartPeriod)
-		}
-		if before != nil {
-			started = latest(started, tasktime.Reported(before))
-		}
-	}
-	proved := !now.Before(started.Add(proof)) || wallclock.Future(started, now)
+	restarted := followsCrash(t, before)
+	isPrepared := t.DesiredState == swarm.TaskStateReady && before != nil && before.Running()
+	hasStarted := !cluster.Before(t.Status.State, swarm.TaskStateStarting)
 	switch {
-	case cluster.Terminal(t.Status.State), followsCrash(t, before) && !(t.Running() && proved):
+	case cluster.Terminal(t.Status.State), restarted && !hasStarted:
 		m.Crashed = true
-	case t.DesiredState == swarm.TaskStateReady && before != nil && before.Running() && !m.Paused():
+	case !hasStarted && m.Paused(): // the task may never start
+	case isPrepared:
 		m.Outgoing = before
-	case cluster.Before(t.Status.State, swarm.TaskStateStarting):
-		m.Changing = m.Changing || !m.Paused()
+	case !hasStarted:
+		m.Changing = true
 	default:
-		m.Up, m.Started = true, latest(m.Started, started)
-		m.Serves = m.Serves || t.Running()
-		if !proved {
-			m.Changing, m.Until = true, started.Add(proof)
-		}
+		m.addContainer(t, before, listens(t, node), now)
 	}
+}
+
+// addContainer takes a task into account that is starting or running.
+func (m *Member) addContainer(t, before *cluster.Task, listening bool, now time.Time) {
+	started, period := m.trial(t, before)
+	if !listening && statuscode.CauseOf(t) != cluster.CauseReadyTimeout {
+		started = latest(started, tasktime.Reported(t)) // a pull must not use up the ready timeout
+	}
+	if wallclock.Future(started, now) {
+		started = time.Time{}
+	}
+	m.Started = latest(m.Started, started)
+	if listening {
+		m.Listens, m.Serves, m.Until = true, m.Serves || t.Running(), latest(m.Until, started.Add(period))
+	}
+	proved := listening && !now.Before(started.Add(period))
+	switch {
+	case proved && t.Running():
+	case followsCrash(t, before):
+		m.Crashed = true
+	case !proved:
+		m.Changing, m.Starting = true, m.Starting || !listening
+	}
+}
+
+// trial returns from when and for how long a task must run to prove itself.
+func (m Member) trial(t, before *cluster.Task) (start time.Time, period time.Duration) {
+	period = tasktime.DefaultMonitor
+	if config := m.Spec.UpdateConfig; config != nil && config.Monitor > 0 {
+		period = config.Monitor
+	}
+	if t.Running() {
+		return tasktime.Reported(t), period
+	}
+	// Each failed health check may renew the status, so its time would never run out.
+	start = latest(t.CreatedAt, m.Moved)
+	if before != nil {
+		start = latest(start, tasktime.Reported(before))
+	}
+	if c := t.Spec.ContainerSpec; c != nil && c.Healthcheck != nil {
+		period = max(period, c.Healthcheck.StartPeriod)
+	}
+	return start, max(period, HealthWait)
+}
+
+// listens reports whether the container of a starting or running task listens, as far as its node tells.
+func listens(t *cluster.Task, node *cluster.Node) bool {
+	switch {
+	case t.Running(): // after a rollback or a move, a slow task runs anyway, and names its closed port
+		return t.Status.Err == "" || statuscode.CauseOf(t) != cluster.CauseReadyTimeout
+	case node.FeatureLevel() >= cluster.FeatureListensUnhealthy.Level:
+		return statuscode.IsUnhealthyListener(t)
+	}
+	// An older node reports a process while it waits for ports, and nothing while it waits for a health check.
+	c := t.Status.ContainerStatus
+	return c == nil || c.PID == 0
 }
 
 // Paused reports whether the member's update or rollback is paused.
@@ -157,8 +207,10 @@ func NodeOf(snap *cluster.Snapshot, serviceID string) string {
 	return ""
 }
 
-// SkipsDependency reports whether a member gets its new spec without waiting for a service of its depends_on. After a
-// failed update it may be down, and must be repaired before another member stops.
+// SkipsDependency reports whether a member gets its new spec without waiting for a service of its depends_on. If it is
+// down, as it may be after a failed update, it must be repaired before another member stops.
 func (s Stores) SkipsDependency(member *cluster.Service, onID string) bool {
-	return Member{Service: member}.Paused() && slices.Contains(s[member.ID], onID)
+	isDown := member.ServiceStatus != nil && member.ServiceStatus.RunningTasks < member.ServiceStatus.DesiredTasks
+	needsRepair := isDown || Member{Service: member}.Paused()
+	return needsRepair && slices.Contains(s[member.ID], onID)
 }

@@ -1,6 +1,7 @@
 package statuscode
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -85,3 +86,14 @@ func SetUpdate(snap *cluster.Snapshot, s *cluster.Service, status swarm.UpdateSt
 // AwaitsTurn reports whether an update waits for another member of its replicated store. Such an update has no task
 // yet, but is not stuck: the leader continues or pauses it. u may be nil.
 func AwaitsTurn(u *swarm.UpdateStatus) bool { return u != nil && AwaitsMember.In(u.Message) }
+
+// BlockingMember returns the other store member because of which an update with this message has ended, or "".
+func BlockingMember(message string) string {
+	return cmp.Or(MemberFailed.Object(message), MemberLate.Object(message))
+}
+
+// IsUnhealthyListener returns [cluster.StatusDetails.ListensUnhealthy], also in a cluster that does not store it.
+func IsUnhealthyListener(t *cluster.Task) bool {
+	stored := t.Details != nil && t.Details.ListensUnhealthy
+	return stored || ListensUnhealthy.In(t.Status.Message)
+}

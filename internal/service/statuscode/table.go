@@ -62,6 +62,9 @@ var (
 	HealthOverdue = code("not healthy in time: %s", `^not healthy in time: `)
 )
 
+// ListensUnhealthy is the message of a starting task that has listened for a while without passing its health check.
+var ListensUnhealthy = code("starting (listening, but not healthy)", `^starting \(listening, but not healthy\)`)
+
 // Errors of tasks that have failed.
 var (
 	NonZeroExit     = code("task: non-zero exit (%d)", `non-zero exit`)
@@ -83,11 +86,12 @@ var (
 var (
 	InProgress  = code("%s in progress", `(?:update|rollback) in progress$`)
 	UpdateWaits = code("%s waits: %s", `(?:; )?(?:update|rollback) waits: `)
-	// AwaitsMember follows UpdateWaits, and MemberFailed follows Paused or RolledBack.
+	// AwaitsMember follows UpdateWaits, and MemberFailed and MemberLate follow Paused or RolledBack.
 	AwaitsMember = code("members of a replicated store take turns, and %s is first",
 		`members of a replicated store take turns, and (\S+) is first`)
 	MemberFailed = code("because the update of %s failed; this member of the same store keeps running unchanged",
 		`because the update of (\S+) failed; this member`)
+	MemberLate  = code("at the ready timeout, because %s %s", `at the ready timeout, because (\S+) is `)
 	Paused      = code("%s paused", `^(?:update|rollback) paused`)
 	Completed   = code("%s completed", `^(?:update|rollback) completed`)
 	RolledBack  = code("update rolled back", `^update rolled back`)

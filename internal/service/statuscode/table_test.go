@@ -18,7 +18,7 @@ var all = map[*Code][]any{
 	Platform: {"1 node"}, NoDataPlane: {"1 node"}, NoPrivileged: {"1 node"}, NoDevices: {"1 node"}, NoGPUs: {"1 node"},
 	HostPort: {"1 node"}, MaxReplicas: {"1 node"}, TooOld: {"1 node"}, NonZeroExit: {1}, OverMemoryLimit: {"1 GiB"},
 	NodeOutOfMemory: nil, Unhealthy: nil, NoBindSource: nil, PullRefused: nil, InProgress: {"update"},
-	AwaitsMember: {"db1"}, MemberFailed: {"db1"},
+	AwaitsMember: {"db1"}, MemberFailed: {"db1"}, MemberLate: {"db1", "is down"}, ListensUnhealthy: nil,
 	UpdateWaits: {"update", "no room"}, Paused: {"update"}, Completed: {"rollback"}, RolledBack: nil,
 	TaskFailed: {"t1"}, NodeDown: {"vm1"}, NodeDrained: {"vm1"}, EngineLost: {"vm1"},
 	VolumeMoving: {"data"}, VolumeUndecided: {"why"}, VolumeLost: {"data", "vm1", "advice"},

@@ -42,7 +42,7 @@ func (c *converter) spec() swarm.ServiceSpec {
 	}
 	spec.Labels[LabelImage] = c.image(c.stackName)
 	c.addAlias(spec.Labels)
-	c.moveDomainLabels(spec.Labels, spec.TaskTemplate.ContainerSpec.Labels)
+	c.moveServiceLabels(spec.Labels, spec.TaskTemplate.ContainerSpec.Labels)
 	if l := c.Logging; l != nil {
 		spec.TaskTemplate.LogDriver = &swarm.Driver{Name: l.Driver, Options: l.Options}
 	}

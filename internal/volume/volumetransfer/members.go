@@ -19,23 +19,35 @@ func storesOf(snap *cluster.Snapshot, users []user) members.Stores {
 	return members.Find(snap.Services())
 }
 
-// memberAhead returns the member that keeps a move from stopping its users, or nil. That member is being replaced or
-// moved, or has crashed after its own move.
-func memberAhead(snap *cluster.Snapshot, g group, users []user, now time.Time) *members.Member {
+// waitForTurn returns what keeps a move from stopping a member among its users, or nil.
+func waitForTurn(snap *cluster.Snapshot, g group, users []user, now time.Time) *members.Wait {
 	if g.Kind != cluster.TransferMove {
 		return nil
 	}
 	stores := storesOf(snap, users)
 	for _, u := range users {
-		store := members.Observe(snap, stores[u.service.ID], now)
-		ahead := store.Other(u.service.ID, func(m members.Member) bool {
-			return m.Changing || m.Crashed && m.Moved.After(g.Began)
-		})
-		if ahead != nil && store.Needs(u.service.ID) {
-			return ahead
+		id := u.service.ID
+		store := members.Observe(snap, stores[id], now)
+		if !store.Needs(id) {
+			continue
+		}
+		if m := store.Other(id, func(m members.Member) bool { return m.Crashed && m.Moved.After(g.Began) }); m != nil {
+			return &members.Wait{For: m, Problem: "crashed after its move", Deadline: now}
+		}
+		if w := store.BeforeStop(id, g.Began); w != nil {
+			return w
+		}
+		if m := store.Other(id, func(m members.Member) bool { return m.Outgoing != nil }); m != nil {
+			return &members.Wait{For: m} // its update may stop it at any moment
 		}
 	}
 	return nil
+}
+
+// whyNoTurn explains why a move has given up a wait.
+func whyNoTurn(w *members.Wait) string {
+	return w.For.Spec.Name + ", a member of the same replicated store, " + w.Problem +
+		members.DetectionNote(w.For.Service) + members.HowToContinue(w.For, "repeat the move")
 }
 
 // membersByNode counts the members of the users' stores on each node, as it will be after the planned transfers.
@@ -66,7 +78,8 @@ func (p *preflight) noteMembers(users []user) {
 			}
 		}
 		if len(names) > 1 && names[0] == u.service.Spec.Name {
-			p.notef("These members of a replicated store move one at a time: %s.", strings.Join(names, ", "))
+			p.notef("These members of a replicated store move one at a time: %s%s.", strings.Join(names, ", "),
+				members.DetectionNote(u.service))
 		}
 	}
 }

@@ -62,3 +62,26 @@ func TestMembersAreDrainedApart(t *testing.T) {
 		w.expectOn("m1", "a")
 	})
 }
+
+func TestMembersMoveOnlyIfOneStaysUp(t *testing.T) {
+	inWorld(t, []string{"data"}, func(w *world) {
+		label := func(s *cluster.Service) { s.Spec.Labels = map[string]string{cluster.LabelStore: "pair"} }
+		w.do(func() { w.machines["b"].volumes["primary"] = 0 })
+		time.Sleep(time.Second)
+		w.create("primary", []string{"primary"}, label)
+		w.expectOn("primary", "b")
+		w.create("standby", nil, func(s *cluster.Service) { label(s); on("node.id==gone")(s) })
+		if _, err := w.leader().MoveAll(w.t.Context(), "b", false); err != nil {
+			w.t.Fatal(err)
+		}
+		w.await("the end of the move", 6*time.Minute, func() bool {
+			if w.runsOn("primary") != "b" {
+				w.t.Fatal("the last member was stopped")
+			}
+			return len(groups(w.Snapshot())) == 0
+		})
+		if why := w.Snapshot().Volume("primary").Ended[0].Error; !strings.Contains(why, "once standby works") {
+			w.t.Error(why)
+		}
+	})
+}

@@ -181,11 +181,11 @@ func hold(snap *cluster.Snapshot, g group, now time.Time) []cluster.Change {
 		return nil
 	}
 	users := usersOfTransfer(snap, g)
-	switch m := memberAhead(snap, g, users, now); {
-	case m != nil && m.Changing:
+	switch w := waitForTurn(snap, g, users, now); {
+	case w != nil && w.Expired(now):
+		return abandon(g, whyNoTurn(w), now)
+	case w != nil:
 		return nil
-	case m != nil:
-		return abandon(g, m.Spec.Name+", a member of the same replicated store, crashed after its move", now)
 	}
 	if why := obstacle(snap, g, users, now); why != "" {
 		return abandon(g, why, now)

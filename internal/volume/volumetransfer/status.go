@@ -13,7 +13,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
-	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
 const (
@@ -70,8 +69,8 @@ func waitingFor(snap *cluster.Snapshot, g group, a attempt, now time.Time) strin
 		return "the job " + job.ServiceAnnotations.Name + " uses the volume"
 	}
 	if g.Step == cluster.StepWait {
-		if m := memberAhead(snap, g, usersOf(snap, g.From, g.names()), now); m != nil {
-			return statuscode.AwaitsMember.Text(m.Spec.Name)
+		if w := waitForTurn(snap, g, usersOf(snap, g.From, g.names()), now); w != nil {
+			return w.String()
 		}
 	}
 	if a.err != nil {

@@ -28,6 +28,7 @@ func ReplicatedStores(snap *cluster.Snapshot) (found []doctor.Finding) {
 		if id != store[0] {
 			continue
 		}
+		store = slices.DeleteFunc(slices.Clone(store), func(id string) bool { return members.Retired(snap.Service(id)) })
 		byNode := make(map[string][]*cluster.Service)
 		for _, member := range store {
 			node := members.NodeOf(snap, member)
@@ -44,7 +45,8 @@ func ReplicatedStores(snap *cluster.Snapshot) (found []doctor.Finding) {
 			if advice := howToSeparate(snap, together, available, byNode); advice != "" {
 				found = append(found, doctor.Bad("replicated stores", advice,
 					"%d of the %d members of a replicated store run on %s (%s); if that node fails, the store loses "+
-						"its majority", len(together), len(store), nodename.In(snap, node), strings.Join(names, ", ")))
+						"its majority%s", len(together), len(store), nodename.In(snap, node), strings.Join(names, ", "),
+					members.DetectionNote(together[0])))
 			}
 		}
 	}

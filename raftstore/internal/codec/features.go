@@ -53,6 +53,8 @@ var laterFields = map[string]cluster.Feature{
 
 	"cluster.Release.Deploys": cluster.FeatureBaselines,
 
+	"cluster.StatusDetails.ListensUnhealthy": cluster.FeatureListensUnhealthy,
+
 	"cluster.UpdateDetails.BrokeDomain": cluster.FeatureDomainStatus,
 	"cluster.Baseline.Digest":           cluster.FeatureDomainStatus,
 	"cluster.BaselinePort.Status":       cluster.FeatureDomainStatus,

@@ -219,6 +219,7 @@ func (d *deployment) run(ctx context.Context, dry bool) (err error) {
 	if err != nil {
 		return NotBegun{err}
 	}
+	noteStores(d, dry)
 	warnOfImplicitData(ctx, d)
 	adviseOnProxies(ctx, d)
 	defer func() {
@@ -285,7 +286,7 @@ func advisePartialDeploy(err error, dry bool) error {
 }
 
 func (d *deployment) listDeployed(ctx context.Context) error {
-	services, err := d.dc.Client().ServiceList(ctx, swarm.ServiceListOptions{Filters: d.filter()})
+	services, err := d.dc.Client().ServiceList(ctx, swarm.ServiceListOptions{Filters: d.filter(), Status: true})
 	if err != nil {
 		return fmt.Errorf("cannot list the services of stack %s: %w", d.name, err)
 	}

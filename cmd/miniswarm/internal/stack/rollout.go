@@ -75,7 +75,7 @@ func (d *deployment) rollOut(ctx context.Context, steps []deployStep) error {
 
 // adviseNotDeployed says what has become of the stack after the wait for a condition of depends_on has failed.
 func adviseNotDeployed(ctx context.Context, err error, name string) error {
-	step := "once " + name + " works, deploy again"
+	step := "once " + serviceToRepair(name, err) + " works, deploy again"
 	if errors.Is(err, converge.ErrRemoved) {
 		step = "to recreate " + name + ", deploy again"
 	}

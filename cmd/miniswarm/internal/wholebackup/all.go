@@ -89,6 +89,9 @@ func (r *run) write(ctx context.Context, dest io.Writer) error {
 	}
 	plan := contents.Of(snap, r.Excluded...)
 	r.findImageVolumes(ctx, &plan)
+	for _, text := range plan.Notes {
+		fmt.Fprintln(r.Stderr, screen.Plain(text))
+	}
 	for _, text := range plan.Warnings {
 		r.warn(text)
 	}

@@ -1,0 +1,52 @@
+package members
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/settings"
+)
+
+// Declared returns the name of the store in a service's label, "" for none.
+func Declared(spec *swarm.ServiceSpec) string {
+	name, _ := settings.StoreOf(spec.Labels)
+	return name
+}
+
+// CheckLabel refuses a store's name on a service that cannot be a member.
+func CheckLabel(spec *swarm.ServiceSpec) error {
+	hasDefaultMode := spec.Mode == swarm.ServiceMode{}
+	if Declared(spec) == "" || hasDefaultMode || isSingle(spec) {
+		return nil
+	}
+	return fmt.Errorf("the label %s needs a replicated service with at most one replica: "+
+		"use one service per member, or remove the label", cluster.LabelStore)
+}
+
+// DetectionNote returns what a message about a member adds if no label has made it one.
+func DetectionNote(member *cluster.Service) string {
+	if Declared(&member.Spec) != "" {
+		return ""
+	}
+	return " (detected store; the label " + cluster.LabelStore + " overrides this)"
+}
+
+// declaredStores groups services by their labels. A name counts only within a stack, so that a deploy key cannot join,
+// and thereby block, the store of another stack.
+func declaredStores(services []*cluster.Service) (stores [][]candidate) {
+	type scopedName struct{ stack, name string }
+	named := make(map[scopedName][]candidate)
+	for _, s := range services {
+		key := scopedName{s.Spec.Labels[stacklabel.Key], Declared(&s.Spec)}
+		named[key] = append(named[key], candidate{Service: s})
+	}
+	for _, store := range named {
+		slices.SortFunc(store, byName)
+		stores = append(stores, store)
+	}
+	return stores
+}
