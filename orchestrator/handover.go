@@ -188,7 +188,7 @@ func recordHandover(tx *draft, sl *slot) {
 		sl.dueToStop.Put(sl.num, true)
 		sl.handovers[sl.num] = handover{sl.leaving.ID, next.ID}
 	}
-	if next == nil || next.Replaces == "" {
+	if next == nil || next.Replaces == "" && !sl.resumes() {
 		return
 	}
 	for _, old := range sl.tasks {

@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/rollout/errorrate"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/orchestrator/internal/intset"
 )
@@ -59,8 +60,13 @@ func updateGaveUp(tx *draft, sl *slot) bool {
 // createdByUpdate reports whether the current update created the task. Such a task replaces another one and, unlike a
 // restarted task, has no StartAfter. The labels of the service may have changed since.
 func (s *service) createdByUpdate(t *cluster.Task) bool {
-	return t.Replaces != "" && !restarted(t) && s.diffOf(t) == specDiff{} &&
+	return (t.Replaces != "" || s.resumes()) && !restarted(t) && s.diffOf(t) == specDiff{} &&
 		(t.CreatedAt.IsZero() || !t.CreatedAt.Before(s.updateStarted))
+}
+
+// resumes reports whether the current update follows 0 replicas, so that its tasks replace none.
+func (s *service) resumes() bool {
+	return s.updating() && s.obj.PreviousSpec != nil && outcome.IsStopped(s.obj.PreviousSpec)
 }
 
 // recordUpdate records the progress of the current update in the slot, and reports whether the delay after a new

@@ -28,7 +28,7 @@ func (s *service) observeRunning(old, new *cluster.Task) {
 	switch {
 	case new == nil:
 		delete(s.runningSince, old.ID)
-	case s.obj == nil, !s.updating(), new.Replaces == "", new.Status.State != swarm.TaskStateRunning:
+	case s.obj == nil, !s.updating(), new.Replaces == "" && !s.resumes(), new.Status.State != swarm.TaskStateRunning:
 	case old == nil || old.Status.State != swarm.TaskStateRunning:
 		s.runningSince[new.ID] = statusTime(new)
 	}

@@ -377,6 +377,9 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 			if err := c.awaitReadiness(ctx, sub, have); err != nil {
 				return err
 			}
+			if st, _ := c.Status(); st.PID == 0 { // it has exited with 0 during that wait
+				return nil
+			}
 			if err := c.waitForListeners(ctx, sub, have); err != nil {
 				return err
 			}

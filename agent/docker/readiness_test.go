@@ -383,7 +383,7 @@ func TestRestartsAndRollbacksWaitForTheBaselineButDoNotFail(t *testing.T) {
 		{"a site whose database is down", page, always(8000, 500), 10 * s, cluster.CauseReadyTimeout, ""},
 		{"a site whose database is late", page, recovers, 10 * s, cluster.CauseChecked, ""},
 	} {
-		for _, told := range []protocol.Readiness{{Lenient: true}, {Rollback: true}} {
+		for _, told := range []protocol.Readiness{{Lenient: true}, {Lenient: true, Rollback: true}} {
 			withBench(t, func(b *bench) {
 				r, began := newReadyBench(b, fake.Program{Exposes: "8000/tcp"}, c.does), time.Now()
 				ctl := b.controller(b.task("web:1"))

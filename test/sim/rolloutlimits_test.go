@@ -24,6 +24,12 @@ var blindSpots = []struct {
 		},
 	},
 	{
+		"the baseline is the newer version's, so a port that a rollback closes may be one that the older never had",
+		func(c rolloutCase) bool {
+			return c.symptom == closedPort && c.isRollback() && len(c.new["web"].ports) > 0
+		},
+	},
+	{
 		"a service is watched only until its release ends",
 		func(c rolloutCase) bool {
 			lifetime := c.new[c.subjectName()].lifetime

@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -127,7 +128,7 @@ func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) 
 		if paused && 0 < is {
 			svc.UpdateStatus = old.UpdateStatus
 		}
-	case orchestrator.NeedsRetry(snap, svc, paused):
+	case orchestrator.NeedsRetry(snap, svc, paused), resumesWithNewVersion(old.Spec, svc.Spec):
 		svc.UpdateStatus = &swarm.UpdateStatus{
 			State: swarm.UpdateStateUpdating, StartedAt: &now, Message: "update in progress",
 		}
@@ -135,6 +136,12 @@ func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) 
 		// The update goes on, and still counts the failures of the tasks that it has created.
 		svc.SpecVersion, svc.UpdateStatus = old.SpecVersion, old.UpdateStatus
 	}
+}
+
+// resumesWithNewVersion reports whether an update has new tasks to judge, although it has none to replace.
+func resumesWithNewVersion(old, next swarm.ServiceSpec) bool {
+	return outcome.IsStopped(&old) && !outcome.IsStopped(&next) &&
+		!SameMeaning(swarm.ServiceSpec{TaskTemplate: old.TaskTemplate}, swarm.ServiceSpec{TaskTemplate: next.TaskTemplate})
 }
 
 func updateState(svc *cluster.Service) swarm.UpdateState {

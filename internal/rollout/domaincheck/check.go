@@ -8,6 +8,7 @@ package domaincheck
 import (
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -33,8 +34,7 @@ type Check struct {
 // sites yields the domains to check. A service has none if its checks are off, or if it is to have no replica.
 func (c Check) sites(yield func(*cluster.Service, cluster.Domain) bool) {
 	for _, svc := range c.Services {
-		isStopped := svc.Spec.Mode.Replicated != nil && settings.Replicas(&svc.Spec) == 0
-		if isStopped || settings.ReadyTimeoutOf(svc.Spec.Labels) == 0 {
+		if outcome.IsStopped(&svc.Spec) || settings.ReadyTimeoutOf(svc.Spec.Labels) == 0 {
 			continue
 		}
 		for _, d := range domain.Of(&svc.Spec) {
@@ -62,12 +62,16 @@ func describe(svc *cluster.Service, d cluster.Domain, expected int) api.DomainAn
 
 // Expect returns the statuses that a change must match, given those before it. c.Expected has what earlier changes
 // have yet to restore. A domain that is broken for any other reason is excused, unless its service is one of c.Services
-// and runs a version that has never worked.
-func Expect(c Check, before map[string]int) map[string]int {
+// and runs a version that has never worked. If the change resumes a stopped service, that service may be the reason, so
+// only the status of maintenance mode is excused.
+func Expect(c Check, before map[string]int, resumes bool) map[string]int {
 	expected := make(map[string]int)
 	for svc, d := range c.sites {
 		good := readiness.LastGoodStatus(c.Snapshot, svc, d)
 		hasExcuse := before[d.URL()] != outcome.NotProbed && readiness.HasGoodVersion(c.Snapshot, svc)
+		if resumes && before[d.URL()] != http.StatusServiceUnavailable {
+			hasExcuse = false
+		}
 		if good != 0 && !hasExcuse {
 			expected[d.URL()] = good
 		}

@@ -57,8 +57,13 @@ func Open(snap *cluster.Snapshot, old, next *cluster.Service, before map[string]
 	if old.DomainCheck != nil { // the domains have not been seen to work since
 		return &cluster.DomainCheck{Expected: old.DomainCheck.Expected}
 	}
-	// The update is not to blame for another service's broken version.
-	return &cluster.DomainCheck{Expected: Expect(Check{Snapshot: snap, Services: []*cluster.Service{old}}, before)}
+	c := Of(snap, old)
+	isStopped := func(s *cluster.Service) bool { return outcome.IsStopped(&s.Spec) }
+	resumes := isStopped(old) && !slices.ContainsFunc(Of(snap, next).Services, isStopped)
+	if !resumes { // the update is not to blame for another service's broken version
+		c.Services = []*cluster.Service{old}
+	}
+	return &cluster.DomainCheck{Expected: Expect(c, before, resumes)}
 }
 
 // isActive reports whether a service has a check, and no release is under way. That has its own.
@@ -103,8 +108,13 @@ func ID(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) string {
 // inTransition reports whether another update in the stack may yet repair a domain.
 func inTransition(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) bool {
 	isOtherUpdate := func(s *cluster.Service) bool { return s.ID != svc.ID && outcome.IsUpdating(s.Service) }
-	return slices.ContainsFunc(Of(snap, svc).Services, isOtherUpdate) ||
-		!outcome.DependenciesStarted(snap, svc, now).Before(now)
+	return slices.ContainsFunc(Of(snap, svc).Services, isOtherUpdate) || AwaitsDependency(snap, svc, now)
+}
+
+// AwaitsDependency reports whether a service may return errors because another one is starting, or just has.
+func AwaitsDependency(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) bool {
+	const reconnect = 10 * time.Second
+	return now.Sub(outcome.DependenciesStarted(snap, svc, now)) < reconnect
 }
 
 // Conclude returns the service as it is to be stored after the result of its check, or nil if nothing changes.

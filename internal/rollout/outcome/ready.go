@@ -85,3 +85,9 @@ func Needed(svc swarm.Service, fallback int) int {
 	}
 	return fallback
 }
+
+// IsStopped reports whether a service is scaled to 0.
+func IsStopped(spec *swarm.ServiceSpec) bool {
+	mode := spec.Mode.Replicated
+	return mode != nil && mode.Replicas != nil && *mode.Replicas == 0
+}

@@ -56,7 +56,7 @@ func Of(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, b Baselin
 	// A paused update may stay so for weeks. Once it has no old replica to protect, its tasks start like any others.
 	ofUpdate := current && (outcome.IsUpdating(svc.Service) || IsPaused(svc) && runsOutdated(snap, svc))
 	r.Rollback = ofUpdate && goesBack(snap, svc, t)
-	r.Lenient = !ofUpdate || r.Rollback && !runsOutdated(snap, svc)
+	r.Lenient = !ofUpdate || r.Rollback && !mayWait(snap, svc)
 	if hasBaseline(t) {
 		r.Expected = b.Expected(snap, t, labels)
 		r.Pending = !r.Lenient && cluster.Before(t.Status.State, swarm.TaskStateReady)
@@ -172,6 +172,16 @@ func FailedAlone(snap *cluster.Snapshot, svc *cluster.Service) bool {
 		}
 	}
 	return false
+}
+
+// mayWait reports whether a rollback has running replicas to protect, and has not already waited in vain.
+func mayWait(snap *cluster.Snapshot, svc *cluster.Service) bool {
+	for t := range snap.TasksOfService(svc.ID) {
+		if t.Running() && statuscode.CauseOf(t) == cluster.CauseReadyTimeout {
+			return false
+		}
+	}
+	return runsOutdated(snap, svc)
 }
 
 // runsOutdated reports whether a replica of an earlier version runs.

@@ -121,7 +121,7 @@ func TestABackendIsComparedIfItHasANetwork(t *testing.T) {
 	}
 }
 
-func TestARollbackIsNotCompared(t *testing.T) {
+func TestWhichUpdatesAreRollbacks(t *testing.T) {
 	release := func(stack string, number, restores int, state cluster.ReleaseState, has uint64) cluster.Object {
 		return &cluster.Release{
 			ID: fmt.Sprint(stack, number), Stack: stack, Number: number, Restores: restores, State: state,
@@ -148,7 +148,7 @@ func TestARollbackIsNotCompared(t *testing.T) {
 		svc.UpdateStatus.State, svc.Spec.Labels[stacklabel.Key] = c.state, "shop"
 		snap := snapshot(append(c.history, readyNode(), task("old", version(2, "80"), swarm.TaskStateRunning))...)
 		got, _ := readiness.Of(snap, svc, task("new", svc, swarm.TaskStateAssigned), nil)
-		if got.Rollback != c.rollback || got.Pending == c.rollback {
+		if got.Rollback != c.rollback || !got.Pending {
 			t.Errorf("%s: %+v", c.name, got)
 		}
 	}

@@ -63,7 +63,20 @@ func (s *Stack) expected(before map[string]int) map[string]int {
 	if last := s.newest(); before == nil && last != nil {
 		before = last.Expected
 	}
-	return domaincheck.Expect(s.domainCheck(s.owed()), before)
+	return domaincheck.Expect(s.domainCheck(s.owed()), before, s.hasStoppedService())
+}
+
+// hasStoppedService reports whether a service has been scaled to 0 since the last deployment or rollback.
+func (s *Stack) hasStoppedService() bool {
+	for _, r := range slices.Backward(s.history) {
+		if !r.Found {
+			return slices.ContainsFunc(s.services, func(svc *cluster.Service) bool {
+				was := specNamed(r.Services, svc.Spec.Name)
+				return was != nil && !outcome.IsStopped(was) && outcome.IsStopped(&svc.Spec)
+			})
+		}
+	}
+	return false
 }
 
 // ofOwnDomains returns those of a client's statuses that are about the stack's domains.
@@ -100,6 +113,12 @@ func (s *Stack) sitesOutcome(r *cluster.Release) api.ReleaseOutcome {
 	if err := s.snap.CheckFeature(cluster.FeatureDomainCheck); err != nil && len(result.Open) > 0 {
 		return api.ReleaseOutcome{
 			State: cluster.ReleaseSucceeded, Warnings: []string{"the domains went unchecked: " + err.Error()},
+		}
+	}
+	for _, a := range result.Broken {
+		site := s.snap.ServiceNamed(a.Service)
+		if isUnderWay(r) && domaincheck.AwaitsDependency(s.snap, site, s.now) {
+			return api.ReleaseOutcome{State: cluster.ReleaseRollingOut, Reason: a.String(), ServiceID: site.ID}
 		}
 	}
 	if result.State == cluster.ReleaseFailed {

@@ -66,6 +66,10 @@ func (s *Stack) servicesOutcome(r *cluster.Release, patient bool) api.ReleaseOut
 			reason := "service " + svc.Spec.Name + ": " + result.Reason + lastError(rollout.Tasks)
 			return api.ReleaseOutcome{State: cluster.ReleaseFailed, Reason: reason, ServiceID: svc.ID}
 		case outcome.Succeeded:
+			if result.Counts.Running > 0 && slices.Contains(r.Once, svc.Spec.Name) {
+				reason := "service " + svc.Spec.Name + " has not completed"
+				total = api.ReleaseOutcome{State: cluster.ReleaseRollingOut, Reason: reason, ServiceID: svc.ID}
+			}
 			if result.Warning != "" {
 				total.Warnings = append(total.Warnings, result.Warning)
 			}
