@@ -197,7 +197,7 @@ func (p *Planner) routineChange(s *service, num int, old, new *cluster.Task) boo
 			!p.nodes[new.NodeID].keepsTasks() {
 			return false
 		}
-		if _, dirty := s.dirty[num]; dirty {
+		if _, dirty := s.dirty[num]; dirty || s.resumes() {
 			return false
 		}
 		s.known.Put(num, true)

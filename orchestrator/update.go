@@ -145,7 +145,9 @@ func advanceUpdate(tx *draft, s *service, pc *placer) {
 			delete(s.busy, num)
 		}
 	}
-	if s.outdated.Len() == 0 && working == 0 && retries.all == 0 && s.updating() && !s.nothingStarted() {
+	awaitsFirstTask := s.resumes() && s.replicas() > 0 && s.touched.Len() == 0 && s.steady.Len() == 0
+	hasStarted := !s.nothingStarted() && !awaitsFirstTask
+	if s.outdated.Len() == 0 && working == 0 && retries.all == 0 && s.updating() && hasStarted {
 		monitor := config.Monitor
 		if config.Delay >= monitor {
 			monitor = config.Delay + time.Second

@@ -77,9 +77,7 @@ func pendingTask(tx *draft, s *service, num int) *cluster.Task {
 // nothingStarted reports whether the update has reached every slot, but none of its tasks has found a node. Such an
 // update has not shown that the new spec works, so it is not completed.
 func (s *service) nothingStarted() bool {
-	awaitsNode := s.touched.Len() > 0 && len(s.pending) > 0
-	awaitsTasks := s.resumes() && s.steady.Len() == 0 && s.replicas() > 0
-	return s.outdated.Len() == 0 && len(s.startEnds) == 0 && (awaitsNode || awaitsTasks)
+	return s.outdated.Len() == 0 && s.touched.Len() > 0 && len(s.pending) > 0 && len(s.startEnds) == 0
 }
 
 // mayFindNode reports whether a pending task fits somewhere now, or may fit on a node that is down.
