@@ -28,7 +28,8 @@ type Readiness struct {
 	Expected []Expectation `json:",omitempty"`
 	// Lenient is set outside updates. The task then gets limited time to meet the baseline, and runs anyway.
 	Lenient bool `json:",omitempty"`
-	// Rollback is set if the task brings back an earlier version. It implies Lenient.
+	// Rollback is set if the task brings back an earlier version. It runs anyway, but without Lenient it gets as much
+	// time as in an update.
 	Rollback bool `json:",omitempty"`
 	// Spared is set if the task gets the traffic because no other runs. At the timeout it then says that it is late,
 	// and keeps running. The leader fails the update for that.

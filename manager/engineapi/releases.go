@@ -73,7 +73,12 @@ func beginRelease(c Manager, w http.ResponseWriter, r *http.Request, req api.Beg
 }
 
 func reportRelease(c Manager, w http.ResponseWriter, r *http.Request, report api.ReleaseReport) error {
+	var statuses map[string]int
+	if report.State == cluster.ReleaseFailed {
+		statuses = statusesAtFailure(c, r)
+	}
 	return editStack(c, w, r, func(s *releases.Stack) (api.Release, error) {
+		s.Before = statuses
 		return s.Report(r.PathValue("release"), report)
 	})
 }

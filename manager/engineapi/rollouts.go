@@ -1,6 +1,7 @@
 package engineapi
 
 import (
+	"context"
 	"net/http"
 	"time"
 
@@ -66,6 +67,14 @@ func statusesBefore(c Manager, r *http.Request) (map[string]int, error) {
 	}
 	domains, _ := releases.Of(snap, r.PathValue("id"), time.Now()).Domains()
 	return siteprobe.Before(r.Context(), c.Dial, snap, domains), nil
+}
+
+// statusesAtFailure is a quick [statusesBefore]. It must fit into the time for which a command waits for its report.
+func statusesAtFailure(c Manager, r *http.Request) map[string]int {
+	ctx, cancel := context.WithTimeout(r.Context(), 2*time.Second)
+	defer cancel()
+	statuses, _ := statusesBefore(c, r.WithContext(ctx)) // without them, the leader keeps watching the domains
+	return statuses
 }
 
 // statusesBeforeUpdate probes the domains that an update of the requested service could break, if it needs a new check.

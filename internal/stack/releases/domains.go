@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/rollout/domaincheck"
@@ -149,10 +150,16 @@ func (s *Stack) passFailureOn(r *cluster.Release) {
 		return
 	}
 	good := cmp.Or(lastSuccess(s.history), &cluster.Release{})
+	oldNames := specs.Renames(good.Services, r.Services)
 	// A rollback that fails must not bring back what it was to undo.
 	acts := BrokeDomain(r) && r.Restores == 0 && wallclock.Age(r.UpdatedAt, s.now) < failureActionWindow
+	broken, unchecked := s.stillBroken(r)
+	sitesWork := s.Before != nil && broken == "" && !unchecked && !BrokeDomain(r)
 	for _, svc := range s.services {
-		was := specNamed(good.Services, svc.Spec.Name)
+		if sitesWork && !outcome.IsUpdating(svc.Service) {
+			continue
+		}
+		was := specNamed(good.Services, cmp.Or(oldNames[svc.Spec.Name], svc.Spec.Name))
 		isChanged := was != nil && domaincheck.Changes(*was, svc.Spec) && !slices.Contains(r.Once, svc.Spec.Name)
 		if !isChanged && !cluster.HasDomain(svc.Spec.Labels) {
 			continue

@@ -35,7 +35,7 @@ type Stack struct {
 	Author string
 	// ByKey is set if a key asks for a rollback.
 	ByKey bool
-	// Before has the statuses of the domains by URL, for a release that begins.
+	// Before has the statuses of the domains by URL, for a release that begins or fails.
 	Before map[string]int
 	// Probes has the probes of the newest release's domains by URL, from when its services were ready.
 	Probes map[string][]outcome.Probe

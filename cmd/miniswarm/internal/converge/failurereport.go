@@ -15,7 +15,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
@@ -24,7 +23,7 @@ const (
 	// reportTimeout limits the requests that explain a failure. They follow the command's own time limit.
 	reportTimeout = 10 * time.Second
 	// longWait is when a command shows the output of a replica that it still waits for.
-	longWait = tasktime.StallTimeout
+	longWait = 30 * time.Second
 )
 
 // serviceMonitor collects what explains the failure of one service.

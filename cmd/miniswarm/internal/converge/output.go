@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
@@ -18,8 +19,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 )
+
+// logsTimeout limits the reading of output for a report.
+const logsTimeout = 5 * time.Second
 
 // OutputPrefix begins the lines of an error that quote a container.
 const OutputPrefix = "  | "
@@ -34,7 +37,7 @@ const (
 
 // taskOutput quotes an excerpt of what a task's container wrote. It returns nil if there is nothing.
 func taskOutput(ctx context.Context, cl client.APIClient, t swarm.Task) (quoted []string) {
-	ctx, cancel := context.WithTimeout(ctx, tasktime.ResponseTimeout) // a rollback may be waiting
+	ctx, cancel := context.WithTimeout(ctx, logsTimeout) // a rollback may be waiting
 	defer cancel()
 	// Docker's route leaves out a task that is still starting.
 	query := url.Values{"stdout": {"1"}, "stderr": {"1"}, "tail": {strconv.Itoa(tailLines)}}
@@ -59,7 +62,7 @@ func taskOutput(ctx context.Context, cl client.APIClient, t swarm.Task) (quoted 
 // WithOutput adds to err the output of one running replica of each service that has changed. If none has, it takes the
 // services with the given names.
 func (r *Rollout) WithOutput(ctx context.Context, err error, names []string) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tasktime.ResponseTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), logsTimeout)
 	defer cancel()
 	suspects := r.filter(func(f *followed) bool { return !f.Unchanged })
 	if len(suspects) == 0 {
