@@ -21,6 +21,13 @@ func FailUpdate(snap *cluster.Snapshot, s *cluster.Service, why string) *cluster
 	return failed
 }
 
+// PauseUpdate is [FailUpdate] for a service that must not be rolled back.
+func PauseUpdate(snap *cluster.Snapshot, s *cluster.Service, why string) *cluster.Service {
+	failed := reopened(s)
+	failUpdate(snap, failed, false, why, "")
+	return failed
+}
+
 // RecoverUpdate returns a service whose paused update has reached all replicas and come to work after all.
 func RecoverUpdate(snap *cluster.Snapshot, s *cluster.Service, now time.Time) *cluster.Service {
 	next := reopened(s)

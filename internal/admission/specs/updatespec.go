@@ -112,7 +112,7 @@ func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) 
 	relabeled := state == swarm.UpdateStateUpdating && svc.RegistryAuth == old.RegistryAuth &&
 		!maps.Equal(svc.Spec.Labels, old.Spec.Labels) && sameButLabels(svc.Spec, old.Spec)
 	if old.PreviousSpec != nil && !SameMeaning(autoscale.Declared(*old.PreviousSpec), autoscale.Declared(svc.Spec)) &&
-		(relabeled || unready || orchestrator.NeverWorked(snap, old, now)) {
+		(relabeled || unready || scalesUnchecked(old, svc.Spec) || orchestrator.NeverWorked(snap, old, now)) {
 		svc.PreviousSpec, svc.PreviousSpecVersion = old.PreviousSpec, old.PreviousSpecVersion
 		svc.PreviousRegistryAuth = old.PreviousRegistryAuth
 	}
@@ -136,6 +136,13 @@ func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) 
 		// The update goes on, and still counts the failures of the tasks that it has created.
 		svc.SpecVersion, svc.UpdateStatus = old.SpecVersion, old.UpdateStatus
 	}
+}
+
+// scalesUnchecked reports whether spec only scales a service whose last update may yet fail its domain check.
+func scalesUnchecked(old *cluster.Service, spec swarm.ServiceSpec) bool {
+	state := updateState(old)
+	wentForward := state == "" || state == swarm.UpdateStateUpdating || state == swarm.UpdateStateCompleted
+	return old.DomainCheck != nil && !old.DomainCheck.Failed && wentForward && sameButReplicas(old.Spec, spec)
 }
 
 // resumesWithNewVersion reports whether an update has new tasks to judge, although it has none to replace.

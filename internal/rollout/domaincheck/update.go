@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
@@ -102,13 +103,16 @@ func ID(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) string {
 	if svc.DomainCheck.Failed {
 		return fmt.Sprint(svc.ID, svc.Version)
 	}
-	return fmt.Sprint(svc.ID, svc.SpecVersion, inTransition(snap, svc, now))
+	// A rollback brings back a spec version, which may have had a check.
+	return fmt.Sprint(svc.ID, svc.SpecVersion, svc.PreviousSpecVersion, inTransition(snap, svc, now))
 }
 
-// inTransition reports whether another update in the stack may yet repair a domain.
+// inTransition reports whether another update in the stack may yet repair a domain. That update may be stuck, so it
+// gets only the ready timeout, unless it keeps starting replicas.
 func inTransition(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) bool {
 	isOtherUpdate := func(s *cluster.Service) bool { return s.ID != svc.ID && outcome.IsUpdating(s.Service) }
-	return slices.ContainsFunc(Of(snap, svc).Services, isOtherUpdate) || AwaitsDependency(snap, svc, now)
+	isRecent := wallclock.Age(svc.UpdatedAt, now) < outcome.StartTimeout(svc)
+	return isRecent && slices.ContainsFunc(Of(snap, svc).Services, isOtherUpdate) || AwaitsDependency(snap, svc, now)
 }
 
 // AwaitsDependency reports whether a service may return errors because another one is starting, or just has.
@@ -121,7 +125,7 @@ func AwaitsDependency(snap *cluster.Snapshot, svc *cluster.Service, now time.Tim
 func Conclude(snap *cluster.Snapshot, svc *cluster.Service, result api.ReleaseOutcome, now time.Time) *cluster.Service {
 	switch {
 	case result.State == cluster.ReleaseFailed && !svc.DomainCheck.Failed && !inTransition(snap, svc, now):
-		return WatchForRecovery(Fail(snap, svc, result.Reason), svc.DomainCheck.Expected)
+		return WatchForRecovery(Fail(snap, svc, result.Reason, now), svc.DomainCheck.Expected)
 	case result.State != cluster.ReleaseSucceeded, result.Unchecked && svc.DomainCheck.Failed:
 		return nil
 	}
@@ -140,15 +144,29 @@ func Pass(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) *cluster.
 
 // Fail returns the service after its failure action, unless that was taken for another reason. No replica is left
 // with which it could continue, so that action pauses too.
-func Fail(snap *cluster.Snapshot, svc *cluster.Service, reason string) *cluster.Service {
+func Fail(snap *cluster.Snapshot, svc *cluster.Service, reason string, now time.Time) *cluster.Service {
 	if readiness.IsPaused(svc) || statuscode.UpdateOf(svc).RolledBack {
 		return svc
 	}
-	failed := orchestrator.FailUpdate(snap, svc, statuscode.BrokeDomain.Text(reason))
+	act := orchestrator.FailUpdate
+	if RunsOnce(snap, svc, now) { // a rollback would run the earlier migration again
+		act = orchestrator.PauseUpdate
+	}
+	failed := act(snap, svc, statuscode.BrokeDomain.Text(reason))
 	details := statuscode.UpdateOf(failed)
 	details.BrokeDomain = true
 	statuscode.SetUpdate(snap, failed, *failed.UpdateStatus, details)
 	return failed
+}
+
+// RunsOnce reports whether a service is a migration. A server may lack a restart policy too, but it keeps running.
+func RunsOnce(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) bool {
+	for t := range snap.TasksOfService(svc.ID) {
+		if t.Running() && !outcome.Migrating(snap, svc, t, now) {
+			return false
+		}
+	}
+	return outcome.IsStep(snap, svc) || outcome.IsMigration(snap, svc)
 }
 
 // WatchForRecovery returns a copy of a service whose change has failed. Until its stack's domains match expected, they

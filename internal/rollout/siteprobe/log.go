@@ -52,6 +52,9 @@ func (l *Log) Advance(
 	if result.ServiceID != "" {
 		e = entry{} // the site gets its time once the services are ready
 	}
+	if result.Unchecked && len(result.Open) == 0 && time.Since(e.probed) >= recheckInterval {
+		e, result = entry{}, evaluate(nil) // a failed change waits for a real result
+	}
 	if len(result.Broken) > 0 && (e.recovered > 0 || time.Since(e.probed) >= recheckInterval) {
 		_, passed := probeOpen(ctx, dial, snap, result.Open, nil)
 		e.probed = time.Now()

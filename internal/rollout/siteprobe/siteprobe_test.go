@@ -28,6 +28,7 @@ func shop() *cluster.Snapshot {
 	n.ID, n.Status.State = "n", swarm.NodeStateReady
 	n.Description = cluster.WithFeatureLevel(n.Description, cluster.CurrentFeatureLevel)
 	svc.ID, svc.Spec.Labels = "s", map[string]string{stacklabel.Key: "shop", cluster.LabelDomain: "shop.test:80"}
+	svc.Spec.Name = "shop_web"
 	task.ID, task.ServiceID = "t", "s"
 	task.DesiredState, task.Status.State = swarm.TaskStateRunning, swarm.TaskStateRunning
 	r := &cluster.Release{ID: "r", Stack: "shop", State: cluster.ReleaseRollingOut, Expected: map[string]int{shopURL: 200}}
@@ -122,7 +123,8 @@ func TestPollsUntilTheOutcome(t *testing.T) {
 func TestAFailedCheckRecovers(t *testing.T) {
 	outage := slices.Repeat([]int{500}, 20)
 	luckyRuns := slices.Repeat(append(slices.Repeat([]int{200}, 8), 500), 100)
-	for want, later := range map[cluster.ReleaseState][]int{cluster.ReleaseSucceeded: {200}, cluster.ReleaseFailed: luckyRuns} {
+	cases := map[cluster.ReleaseState][]int{cluster.ReleaseSucceeded: {200}, cluster.ReleaseFailed: luckyRuns}
+	for want, later := range cases {
 		synctest.Test(t, func(t *testing.T) {
 			var log Log
 			var states []cluster.ReleaseState
@@ -137,4 +139,21 @@ func TestAFailedCheckRecovers(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A failed change waits for a real result, however long no node can probe.
+func TestACheckThatNoNodeCouldMakeIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log Log
+		var unchecked []bool
+		snap, dial := shop(), nodeThatGets(t, append(slices.Repeat([]int{outcome.NotProbed}, 40), 200)...)
+		for range 120 {
+			stack := releases.Of(snap, "shop", time.Now())
+			unchecked = append(unchecked, log.Advance(t.Context(), dial, snap, "r", stack.WithProbes).Unchecked)
+			time.Sleep(time.Second)
+		}
+		if got := slices.Compact(unchecked); !slices.Equal(got, []bool{false, true, false}) {
+			t.Errorf("unchecked: %v, want that only for a while", got)
+		}
+	})
 }

@@ -161,11 +161,12 @@ func (s *Stack) passFailureOn(r *cluster.Release) {
 		}
 		was := specNamed(good.Services, cmp.Or(oldNames[svc.Spec.Name], svc.Spec.Name))
 		isChanged := was != nil && domaincheck.Changes(*was, svc.Spec) && !slices.Contains(r.Once, svc.Spec.Name)
-		if !isChanged && !cluster.HasDomain(svc.Spec.Labels) {
+		// The open check of an update that the release has undone would roll back to that update.
+		if !isChanged && !cluster.HasDomain(svc.Spec.Labels) && svc.DomainCheck == nil {
 			continue
 		}
-		if isChanged && acts && !outcome.IsStep(s.snap, svc) {
-			svc = domaincheck.Fail(s.snap, svc, strings.TrimPrefix(r.Reason, brokenDomain))
+		if isChanged && acts && !domaincheck.RunsOnce(s.snap, svc, s.now) {
+			svc = domaincheck.Fail(s.snap, svc, strings.TrimPrefix(r.Reason, brokenDomain), s.now)
 		}
 		s.changes = append(s.changes, cluster.UpdateOf(domaincheck.WatchForRecovery(svc, r.Expected)))
 	}

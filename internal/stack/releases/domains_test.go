@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/rollout/domaincheck"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -163,6 +164,27 @@ func TestABrokenDomainCausesTheFailureAction(t *testing.T) {
 			s.expectRunning("php app:1", "web app:1")
 			s.expectHistory("1 succeeded", "2 succeeded", "3 failed")
 		})
+	}
+}
+
+func TestAServerThatIsNeverRestartedTakesItsFailureAction(t *testing.T) {
+	s := newSite(t)
+	s.await(service("php", "gives404", goesBack, noRestart))
+	s.pass(60)
+	s.expectRunning("php app:1", "web app:1")
+}
+
+func TestAFailedRollbackEndsTheCheckOfTheUpdateThatItUndoes(t *testing.T) {
+	s := newSite(t)
+	s.write(php("app:2"))
+	updated := *s.service("php")
+	updated.DomainCheck = &cluster.DomainCheck{Expected: map[string]int{shopURL: 200}}
+	s.must(s.Commit(cluster.UpdateOf(&updated)))
+	s.outage = 500
+	s.rollBack(1)
+	s.expectHistory("1 succeeded", "2 ", "3 failed")
+	if domaincheck.IsPending(s.Snapshot(), s.service("php")) {
+		t.Error("the check is still open, so its failure action can bring back app:2")
 	}
 }
 

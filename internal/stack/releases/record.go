@@ -60,7 +60,8 @@ func (s *Stack) Report(id string, report api.ReleaseReport) (api.Release, error)
 			r.State, r.Reason, r.Written = report.State, shortened(report.Reason), r.Written || report.Written
 			r.Withheld = s.addWithheld(r.Withheld, report.Withheld)
 			r.Notes = s.notesAfter(r, report)
-			if r.Expected == nil && report.Expected != nil { // a leader of 0.5 has begun the release, and only its command knows the statuses
+			// If a leader of 0.5 has begun the release, only its command knows the statuses.
+			if r.Expected == nil && report.Expected != nil {
 				r.Expected = s.expected(s.ofOwnDomains(report.Expected))
 			}
 			if r.State == cluster.ReleaseSucceeded && !report.Unchecked {
