@@ -394,3 +394,26 @@ func TestMembersDoNotCountAPullAsASlowStart(t *testing.T) {
 	s.run(4 * time.Minute)
 	s.expectUpdates(swarm.UpdateStateUpdating)
 }
+
+func TestMembersThatNeverBecameReadyAreDown(t *testing.T) {
+	s := newStoreSim(t)
+	s.frozen["app:2"] = true
+	s.deploy("2", "db1")
+	s.reportStarting(listensUnhealthy, cluster.CauseReadyTimeout)
+	s.run(time.Hour)
+	s.deploy("3", "db2")
+	s.run(time.Hour)
+	s.expect("- 1 1")
+}
+
+func TestMembersDoNotCountOnAFailedTurn(t *testing.T) {
+	s := newStoreSim(t)
+	s.frozen["app:2"] = true
+	s.deploy("2", "db1")
+	s.reportStarting(swarm.TaskStatus{State: swarm.TaskStateStarting, Err: "closed port"}, cluster.CauseReadyTimeout)
+	s.crashing["app:1"] = true
+	s.runScript("fail db2.1\n\nrun 1m")
+	s.expect("- - 1")
+	s.deploy("3", "db3")
+	s.expect("- - 3")
+}

@@ -170,6 +170,8 @@ func listens(t *cluster.Task, node *cluster.Node) bool {
 	switch {
 	case t.Running(): // after a rollback or a move, a slow task runs anyway, and names its closed port
 		return t.Status.Err == "" || statuscode.CauseOf(t) != cluster.CauseReadyTimeout
+	case statuscode.CauseOf(t) == cluster.CauseReadyTimeout: // it has failed, but is left running
+		return false
 	case node.FeatureLevel() >= cluster.FeatureListensUnhealthy.Level:
 		return statuscode.IsUnhealthyListener(t)
 	}

@@ -50,10 +50,11 @@ func (s Store) AwaitChange(id string, since time.Time) *Wait {
 func (s Store) Needs(id string) bool { return len(s) > 1 && s.Member(id).Serves && !s.IsDown() }
 
 // IsDown reports whether the store lacks a majority, even with the member whose turn it is. If several members are
-// being replaced, it is nobody's turn: they were down before.
+// being replaced, it is nobody's turn: they were down before. A paused update has ended its turn.
 func (s Store) IsDown() bool {
 	available := s.count(func(m Member) bool { return m.Listens })
-	if s.count(func(m Member) bool { return m.Changing && !m.Listens }) == 1 {
+	isAway := func(m Member) bool { return m.Changing && !m.Listens }
+	if s.count(isAway) == 1 && !s.Other("", isAway).Paused() {
 		available++
 	}
 	return available < s.majority()
