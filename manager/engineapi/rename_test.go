@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
@@ -36,5 +37,20 @@ func TestARenamedServiceKeepsItsRestrictions(t *testing.T) {
 		isNamed("shop_new")
 		must[any](key, http.StatusOK, "POST", api.RollBackStack.Path("shop"), api.RollbackRequest{To: 1})
 		isNamed("shop_web")
+	}
+}
+
+func TestARenamedServiceHasTheVolumesOfItsSlotsChecked(t *testing.T) {
+	admin, key := withLogins(t)
+	survivor := &cluster.Task{} // of scaling down
+	survivor.ID, survivor.ServiceID, survivor.Slot = "survivor", admin.control.snapshot().ServiceNamed("shop_web").ID, 3
+	admin.control.put(t, survivor)
+	other := shopSpec(t, "other_db", volumeNamed("shop_data3"))
+	other.Annotations = inStack("other", "other_db")
+	must[any](admin, http.StatusCreated, "POST", "/services/create", other)
+	for _, name := range []string{"shop_web", "shop_new"} {
+		spec := shopSpec(t, name, volumeNamed("shop_data{{.Task.Slot}}"))
+		spec.Labels[cluster.LabelDomain] = "shop.test:80"
+		key.refusedAt("TaskTemplate.ContainerSpec.Mounts[0].Source", "POST", key.updatePath("shop_web"), spec)
 	}
 }

@@ -98,7 +98,7 @@ func (j *judge) volumeNames(spec *swarm.ServiceSpec, m mount.Mount) (names []str
 		return []string{m.Source}
 	}
 	slots := int(min(max(specs.TasksAskedFor(spec, 0), 1), maxObjects+1)) // claimVolumes refuses more
-	if svc := j.snap.ServiceNamed(spec.Name); svc != nil {
+	if svc := j.serviceNamed(spec.Name); svc != nil {
 		for t := range j.snap.TasksOfService(svc.ID) { // scaling down may leave high slots
 			slots = max(slots, t.Slot)
 		}
@@ -107,6 +107,16 @@ func (j *judge) volumeNames(spec *swarm.ServiceSpec, m mount.Mount) (names []str
 		names = append(names, slot.ReplaceAllString(m.Source, strconv.Itoa(i+1)))
 	}
 	return names
+}
+
+// serviceNamed returns the stored service that has a name, or gets it by a rename in this transaction.
+func (j *judge) serviceNamed(name string) *cluster.Service {
+	for _, c := range j.changes {
+		if next, ok := c.Object.(*cluster.Service); ok && next.Spec.Name == name && j.snap.Service(c.ID) != nil {
+			return j.snap.Service(c.ID)
+		}
+	}
+	return j.snap.ServiceNamed(name)
 }
 
 // mountsVolume reports whether a spec has a volume in a mount that meets a condition.

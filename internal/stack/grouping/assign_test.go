@@ -42,6 +42,9 @@ func TestFirstDeployment(t *testing.T) {
 		{"a volume=v | b volume=v gib=4 | proxy socket gib=8", "a+b", "a:1 b:1 proxy:3", "do not fit"},
 
 		{"db1 volume=a | db2 volume=b | db3 volume=c | p socket | w", "p+w", "db1:1 db2:2 db3:3 p:1 w:1", ""},
+		{"a miniswarm.store=db | b miniswarm.store=db | p socket | w", "p+w", "a:1 b:2 p:1 w:1", ""},
+		{"db1 volume=a | db2 volume=b | db3 volume=c miniswarm.store=off | p socket",
+			"db1+db2+db3+p", "db1:1 db2:1 db3:1 p:1", ""},
 		{"db1 dir=/a | db2 dir=/b | db3 dir=/c", "db1 db2 db3", "db1:1 db2:2 db3:3", ""},
 		{"db1 volume=a volume=v | db2 volume=b volume=v | db3 volume=c volume=v", "db1+db2+db3", "db1:1 db2:1 db3:1", ""},
 
