@@ -103,8 +103,12 @@ func failedEarly(tx *draft, sl *slot, t *cluster.Task) bool {
 		return !waits
 	}
 	exit := earlyExit(tx, sl, t) // an excused task is on trial only if it is not restarted
-	return exit != outcome.NoExit && exit != outcome.ByDesign ||
-		t.Status.State == swarm.TaskStateStarting && statuscode.CauseOf(t) == cluster.CauseReadyTimeout
+	return exit != outcome.NoExit && exit != outcome.ByDesign || missedReadyTimeout(t)
+}
+
+// missedReadyTimeout reports whether a task is left running although it was not ready in time.
+func missedReadyTimeout(t *cluster.Task) bool {
+	return t.Status.State == swarm.TaskStateStarting && statuscode.CauseOf(t) == cluster.CauseReadyTimeout
 }
 
 // recordFailure counts a task of the update if it failed early.
@@ -150,9 +154,13 @@ func stopForFailures(tx *draft, s *service, config swarm.UpdateConfig) bool {
 	if count == 0 || float32(count)/float32(slots) <= config.MaxFailureRatio {
 		return false
 	}
+	rollBack := config.FailureAction == swarm.UpdateFailureActionRollback && !onlyRetried(tx, s, last)
+	why := statuscode.TaskFailed.Text(last.ID)
+	if rollBack && missedReadyTimeout(last) { // the rollback shuts it down, which clears its error
+		why += ": " + last.Status.Err
+	}
 	c := tx.editService(s)
-	failUpdate(tx.snap, c, config.FailureAction == swarm.UpdateFailureActionRollback && !onlyRetried(tx, s, last),
-		statuscode.TaskFailed.Text(last.ID), last.ID)
+	failUpdate(tx.snap, c, rollBack, why, last.ID)
 	tx.record(Decision{Kind: Update, ServiceID: s.id, Tasks: []string{last.ID}, Reason: c.UpdateStatus.Message})
 	return true
 }

@@ -498,7 +498,7 @@ func (c *Controller) waitForExit(ctx context.Context) error {
 		if c.IPv6Changed != nil && !slices.Equal(reported, c.ExposedPorts()) { // an older agent has started the container
 			c.IPv6Changed()
 		}
-		if health(have) == container.Unhealthy || c.wasUnhealthy() {
+		if health(have) == container.Unhealthy && c.mustStayHealthy() || c.wasUnhealthy() {
 			return c.drainAndStop(ctx)
 		}
 		if err := waitForHealth(ctx, sub, have); err != nil {

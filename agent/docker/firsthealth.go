@@ -19,10 +19,8 @@ func (c *Controller) awaitFirstHealth(ctx context.Context, sub *Subscription, ha
 	told, _ := c.Readiness.Get()
 	left := told.HealthTimeout - time.Since(startedAt(have))
 	var again <-chan time.Time
-	inherited := !outcome.HasHealthCheck(&c.task.Spec)
-	isMigration := told.HealthTimeout == outcome.NoHealthTimeout || c.task.JobIteration != nil && inherited
 	switch {
-	case isMigration: // its exit code decides
+	case c.isJudgedByExitCode():
 	case health(have) != container.Unhealthy:
 		if interval := lateFirstCheck(have); interval > 0 && told.HealthTimeout > 0 {
 			c.showHealth(cluster.CauseAwaitsHealth, statuscode.NotHealthyYet.Text(fmt.Sprintf(
@@ -57,6 +55,20 @@ func (c *Controller) awaitFirstHealth(ctx context.Context, sub *Subscription, ha
 		return context.Cause(ctx)
 	}
 	return nil
+}
+
+// isJudgedByExitCode reports whether the task need not become healthy: it is a migration, or a job that has only its
+// image's check.
+func (c *Controller) isJudgedByExitCode() bool {
+	told, _ := c.Readiness.Get()
+	return told.HealthTimeout == outcome.NoHealthTimeout ||
+		c.task.JobIteration != nil && !outcome.HasHealthCheck(&c.task.Spec)
+}
+
+// mustStayHealthy reports whether a check that has passed stops the container when it fails. A scheduled job is no
+// migration, and nobody would notice that it hangs.
+func (c *Controller) mustStayHealthy() bool {
+	return !c.isJudgedByExitCode() || c.task.ServiceAnnotations.Labels[cluster.LabelSchedule] != ""
 }
 
 // inheritedCheck returns a clause about a health check that comes from the image, or "". A worker often shares the

@@ -81,4 +81,12 @@ func TestExitsThatFailNoRelease(t *testing.T) {
 		kill(t, "late_step")
 		command.Wait()
 	})
+
+	t.Run("a timeout does not interrupt a migration", func(t *testing.T) {
+		c.printed(t, deploy(t, "slow", web(1, ""))...)
+		slow := deploy(t, "slow", `step: {image: "WITNESS:1", restart: "no", command: work 1h}`,
+			web(2, "depends_on: {step: {condition: service_completed_successfully}}"))
+		c.failure(t, append(slow, "--timeout", "20s"), "was not rolled back", "migration slow_step is still running")
+		c.waitRunning(t, "slow_step", 1)
+	})
 }

@@ -58,13 +58,13 @@ func DependencyStarts(snap *cluster.Snapshot, svc *cluster.Service, now time.Tim
 	if stack == "" {
 		return nil
 	}
-	order := newestRelease(snap, stack).DependsOn
+	servers, clients := relatives(NewestRelease(snap, stack).DependsOn, svc.Spec.Name)
 	var tasks []*cluster.Task
 	declared := make(map[string]bool) // by service ID
 	for peer := range snap.Services() {
 		isPeer := peer.ID != svc.ID && peer.Spec.Labels[stacklabel.Key] == stack
-		if isPeer && peer.Spec.Labels[cluster.LabelSchedule] == "" && !dependsOn(order, peer, svc) {
-			tasks, declared[peer.ID] = slices.AppendSeq(tasks, snap.TasksOfService(peer.ID)), dependsOn(order, svc, peer)
+		if isPeer && peer.Spec.Labels[cluster.LabelSchedule] == "" && !clients[peer.Spec.Name] {
+			tasks, declared[peer.ID] = slices.AppendSeq(tasks, snap.TasksOfService(peer.ID)), servers[peer.Spec.Name]
 		}
 	}
 	slices.SortStableFunc(tasks, func(a, b *cluster.Task) int { return a.CreatedAt.Compare(b.CreatedAt) })
@@ -89,7 +89,7 @@ func startEnd(snap *cluster.Snapshot, t *cluster.Task, declared bool, now time.T
 	failedCheck := cause == cluster.CauseBadResponse || cause == cluster.CauseReadyTimeout ||
 		Overdue(t) && t.Replaces != "" // only a first start may be that slow
 	isStuck := state == swarm.TaskStatePending && t.Status.Err != "" && cause != cluster.CauseVolumeMoving ||
-		state == swarm.TaskStateReady && isPaused(svc.UpdateStatus) || t.StartAfter.Sub(t.CreatedAt) >= periodicDelay
+		state == swarm.TaskStateReady && IsPaused(svc.UpdateStatus) || t.StartAfter.Sub(t.CreatedAt) >= periodicDelay
 	switch {
 	case Migrating(snap, svc, t, now):
 		return now
@@ -120,32 +120,21 @@ func passedCheck(t *cluster.Task) bool {
 	return t.Running() && (cause == cluster.CauseChecked || cause == cluster.CauseListening || HasHealthCheck(&t.Spec))
 }
 
-// newestRelease returns an empty release if the stack has none.
-func newestRelease(snap *cluster.Snapshot, stack string) *cluster.Release {
-	newest := &cluster.Release{}
-	for r := range snap.Releases() {
-		if r.Stack == stack && r.Number > newest.Number {
-			newest = r
-		}
-	}
-	return newest
-}
-
-// dependsOn reports whether a client depends on a server, directly or through other services.
-func dependsOn(order []cluster.Dependency, client, server *cluster.Service) bool {
-	names := []string{client.Spec.Name}
-	for i := 0; i < len(names); i++ {
+// relatives returns the names of the services that one depends on, and of those that depend on it, also indirectly.
+func relatives(order []cluster.Dependency, name string) (servers, clients map[string]bool) {
+	servers, clients = map[string]bool{name: true}, map[string]bool{name: true}
+	for known := 0; known < len(servers)+len(clients); {
+		known = len(servers) + len(clients)
 		for _, d := range order {
-			if d.Service == names[i] && !slices.Contains(names, d.On) {
-				names = append(names, d.On)
+			if servers[d.Service] {
+				servers[d.On] = true
+			}
+			if clients[d.On] {
+				clients[d.Service] = true
 			}
 		}
 	}
-	return slices.Contains(names, server.Spec.Name)
-}
-
-func isPaused(u *swarm.UpdateStatus) bool {
-	return u != nil && (u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused)
+	return servers, clients
 }
 
 func later(a, b time.Time) time.Time {

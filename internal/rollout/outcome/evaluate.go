@@ -120,7 +120,7 @@ func Evaluate(rollout Rollout) Result {
 
 	result := Result{State: Progressing, Counts: r.count(), Migrating: r.Migrating}
 	switch {
-	case isPaused(&update):
+	case IsPaused(&update):
 		return result.failed(ErrPaused, update.Message)
 	case update.State == swarm.UpdateStateRollbackCompleted && !r.Rollback:
 		return result.failed(ErrRolledBack, rollbackReason(&update))
@@ -150,9 +150,12 @@ func (r Rollout) ownUpdate() swarm.UpdateStatus {
 	return *u
 }
 
-// rollbackReason adds the error rate, a broken domain or a store member, because no failed task shows that cause.
+// rollbackReason adds the causes that no failed task shows.
 func rollbackReason(u *swarm.UpdateStatus) string {
 	details := statuscode.UpdateIn(u)
+	if text := statuscode.TaskErrorIn(details.Why); text != "" {
+		return ErrRolledBack.Error() + ": " + text
+	}
 	blamesMember := statuscode.BlockingMember(details.Why) != ""
 	if details.ErrorRate == cluster.ErrorRateWorse || details.BrokeDomain || blamesMember {
 		return ErrRolledBack.Error() + " " + details.Why

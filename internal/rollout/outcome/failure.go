@@ -83,6 +83,8 @@ func (r evaluation) failure() Failure {
 		return ErrNotReady
 	case (!limited || hasWindow(policy)) && slices.ContainsFunc(current, r.keepsCrashing):
 		return ErrKeepsFailing
+	case slices.ContainsFunc(current, r.keepsExiting):
+		return ErrKeepsFailing
 	case quiet >= blockedTimeout+stopGracePeriod(svc)+finishTime(svc, current) && r.isBlocked(current):
 		return ErrBlocked
 	}
@@ -117,6 +119,20 @@ func (r evaluation) keepsCrashing(t swarm.Task) bool {
 	}
 	last := tasktime.Reported(crashes[len(crashes)-1])
 	return r.Now.Sub(last) <= reactionTime && last.Sub(written) >= crashGrace
+}
+
+// keepsExiting reports whether a server is still caught in clean exits at its ready timeout. They are no crashes, but
+// it may never run for the monitor period, because its start takes up most of each attempt.
+func (r evaluation) keepsExiting(t swarm.Task) bool {
+	svc, exits := r.Service, 0
+	for _, old := range r.slots[SlotIn(svc, t)] {
+		isRecent := r.Now.Sub(tasktime.Reported(old)) < crashWindow
+		if isRecent && old.Status.State == swarm.TaskStateComplete && EndedEarly(old.Task) {
+			exits++
+		}
+	}
+	return exits >= maxCrashes && HasPortOrDomain(&svc.Spec) && !IsUpdating(svc) &&
+		r.Now.Sub(r.latest(r.Since, svc.UpdatedAt)) >= StartTimeout(&cluster.Service{Service: svc})
 }
 
 // hasUncountedCrashes reports whether a replica is still being restarted, and has lost its first tasks to a task

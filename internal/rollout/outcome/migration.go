@@ -23,7 +23,7 @@ func IsMigration(snap *cluster.Snapshot, svc *cluster.Service) bool {
 	if restartsAlways(svc.Spec.TaskTemplate.RestartPolicy) && svc.Spec.Labels[cluster.LabelMaybeInit] != "true" {
 		return false
 	}
-	newest := newestRelease(snap, svc.Spec.Labels[stacklabel.Key])
+	newest := NewestRelease(snap, svc.Spec.Labels[stacklabel.Key])
 	for r := range snap.Releases() {
 		if r.Stack == newest.Stack && r.Number >= newest.Number-1 && slices.Contains(r.Once, svc.Spec.Name) {
 			return !HasPortOrDomain(&svc.Spec)

@@ -91,7 +91,8 @@ func Held(t *swarm.Task) bool {
 	if t.Status.State != swarm.TaskStateStarting || c == nil || c.PID == 0 {
 		return false
 	}
-	return !HasHealthCheck(&t.Spec) || statuscode.First(t.Status.Err, statuscode.NotReadyYet, statuscode.ReadyTimeout) != nil
+	return !HasHealthCheck(&t.Spec) ||
+		statuscode.First(t.Status.Err, statuscode.NotReadyYet, statuscode.ReadyTimeout) != nil
 }
 
 // Overdue reports whether a starting task has used up the retries of its health check, and is left running in case it
@@ -133,6 +134,11 @@ func HasHealthCheck(spec *swarm.TaskSpec) bool {
 func IsUpdating(svc swarm.Service) bool {
 	u := svc.UpdateStatus
 	return u != nil && (u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted)
+}
+
+// IsPaused reports whether an update or a rollback is paused. u may be nil.
+func IsPaused(u *swarm.UpdateStatus) bool {
+	return u != nil && (u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused)
 }
 
 func isWanted(t swarm.Task) bool {

@@ -74,6 +74,15 @@ func UpdateIn(u *swarm.UpdateStatus) (d cluster.UpdateDetails) {
 	return d
 }
 
+// TaskErrorIn returns the error of the failed task that an update's reason quotes, or "".
+func TaskErrorIn(why string) string {
+	_, rest, _ := TaskFailed.Cut(why)
+	if text, isQuoted := strings.CutPrefix(rest, ": "); isQuoted {
+		return text
+	}
+	return ""
+}
+
 // SetUpdate gives a copy of a service a new status of its update, with the details if the cluster stores them.
 func SetUpdate(snap *cluster.Snapshot, s *cluster.Service, status swarm.UpdateStatus, d cluster.UpdateDetails) {
 	s.UpdateStatus, s.UpdateDetails = &status, nil

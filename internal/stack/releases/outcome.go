@@ -2,6 +2,7 @@ package releases
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -10,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
 // recoveryUptime is how long the replicas of a failed release must run before it counts as recovered.
@@ -63,7 +65,7 @@ func (s *Stack) servicesOutcome(r *cluster.Release, patient bool) api.ReleaseOut
 		rollout := objects.Rollout(s.snap, svc, options, s.now)
 		switch result := s.resultIn(r, svc, rollout); result.State {
 		case outcome.Failed:
-			reason := "service " + svc.Spec.Name + ": " + result.Reason + lastError(rollout.Tasks)
+			reason := "service " + svc.Spec.Name + ": " + s.withTaskError(result, svc, rollout.Tasks)
 			return api.ReleaseOutcome{State: cluster.ReleaseFailed, Reason: reason, ServiceID: svc.ID}
 		case outcome.Succeeded:
 			if result.Counts.Running > 0 && slices.Contains(r.Once, svc.Spec.Name) {
@@ -79,6 +81,21 @@ func (s *Stack) servicesOutcome(r *cluster.Release, patient bool) api.ReleaseOut
 		}
 	}
 	return total
+}
+
+// withTaskError returns the reason of a failure, with the error of the task that has caused it.
+func (s *Stack) withTaskError(result outcome.Result, svc *cluster.Service, tasks []*cluster.Task) string {
+	if result.Failure == outcome.ErrRolledBack { // the up-to-date tasks are those of the good version
+		failed := s.snap.Task(statuscode.UpdateOf(svc).FailedTask)
+		if failed == nil {
+			return result.Reason
+		}
+		tasks = []*cluster.Task{failed}
+	}
+	if text := lastError(tasks); !strings.Contains(result.Reason, text) {
+		return result.Reason + text
+	}
+	return result.Reason
 }
 
 // lastError continues a sentence with the error of the newest task that has one.

@@ -1,6 +1,7 @@
 package releases
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -28,14 +29,10 @@ func Evaluate(snap *cluster.Snapshot, svc *cluster.Service, options outcome.Opti
 		return result
 	}
 	s := Of(snap, svc.Spec.Labels[stacklabel.Key], now)
-	if r := s.newest(); r != nil && isUnderWay(r) {
+	if r := s.newest(); r != nil && outcome.IsUnderWay(r) {
 		return s.resultIn(r, svc, rollout)
 	}
 	return result
-}
-
-func isUnderWay(r *cluster.Release) bool {
-	return r.State == cluster.ReleaseDeploying || r.State == cluster.ReleaseRollingOut
 }
 
 // resultIn returns the state of a service as a part of a release.
@@ -44,7 +41,7 @@ func (s *Stack) resultIn(r *cluster.Release, svc *cluster.Service, rollout outco
 	switch {
 	case result.State == outcome.Succeeded:
 	case result.Crashed != "" && s.watchesUpdate(r, svc): // the command must not end before the failure action
-		return outcome.Result{State: outcome.Progressing, Counts: result.Counts}
+		return outcome.Result{State: outcome.Progressing, Counts: result.Counts, Migrating: result.Migrating}
 	case s.mayKeepFailing(r, svc):
 		name := svc.Spec.Name
 		if problems := outcome.Problems(rollout); len(problems) > 0 && len(problems) <= r.Failing[name] {
@@ -95,8 +92,8 @@ func (s *Stack) mayKeepFailing(r *cluster.Release, svc *cluster.Service) bool {
 // watchesUpdate reports whether a release that is under way has given a service a new version. A rollback does not
 // count, because it must not bring back what it was to undo; nor does a migration, which would run again.
 func (s *Stack) watchesUpdate(r *cluster.Release, svc *cluster.Service) bool {
-	u, config := svc.UpdateStatus, svc.Spec.UpdateConfig
-	if !isUnderWay(r) || r.Restores != 0 || u == nil || u.StartedAt == nil || !s.sinceStartOf(r, *u.StartedAt) {
+	u, config := svc.UpdateStatus, cmp.Or(svc.Spec.UpdateConfig, &swarm.UpdateConfig{})
+	if !outcome.IsUnderWay(r) || r.Restores != 0 || u == nil || u.StartedAt == nil || !s.sinceStartOf(r, *u.StartedAt) {
 		return false
 	}
 	if good := lastSuccess(s.history); good != nil {
@@ -104,9 +101,13 @@ func (s *Stack) watchesUpdate(r *cluster.Release, svc *cluster.Service) bool {
 			return false // the update only retries a replica
 		}
 	}
-	continues := config != nil && config.FailureAction == swarm.UpdateFailureActionContinue
-	return (u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateCompleted) && !continues &&
-		!outcome.IsMigration(s.snap, svc)
+	switch {
+	case config.FailureAction == swarm.UpdateFailureActionContinue, outcome.IsMigration(s.snap, svc):
+		return false
+	case u.State == swarm.UpdateStateUpdating:
+		return config.MaxFailureRatio == 0 // otherwise the orchestrator counts the failures
+	}
+	return u.State == swarm.UpdateStateCompleted
 }
 
 // failCrashedUpdates takes the failure action for crashes after the monitor period, and reports whether it did.
@@ -118,6 +119,9 @@ func (s *Stack) failCrashedUpdates(r *cluster.Release) (acted bool) {
 		result := outcome.Evaluate(objects.Rollout(s.snap, svc, outcome.Options{Since: r.CreatedAt}, s.now))
 		if result.Crashed != "" {
 			failed := orchestrator.FailUpdate(s.snap, svc, statuscode.TaskFailed.Text(result.Crashed))
+			details := statuscode.UpdateOf(failed)
+			details.FailedTask = result.Crashed
+			statuscode.SetUpdate(s.snap, failed, *failed.UpdateStatus, details)
 			s.changes, acted = append(s.changes, cluster.UpdateOf(failed)), true
 		}
 	}

@@ -110,6 +110,9 @@ func TestLateCrashesTakeTheFailureAction(t *testing.T) {
 	s.pass(120)
 	s.expectHistory("1 succeeded", "2 failed")
 	s.expectRunning("web app:2", "worker work:1")
+	if reason := s.stack().newest().Reason; !statuscode.NonZeroExit.In(reason) {
+		t.Errorf("the reason lacks the exit code: %s", reason)
+	}
 }
 
 func TestWhoIsToBlameForAnUnchangedService(t *testing.T) {
@@ -175,4 +178,59 @@ func TestDependsOnSaysWhoWaitsForWhom(t *testing.T) {
 	deploy(s, "bad", "app:3")
 	s.pass(15)
 	s.expectHistory("1 succeeded", "2 succeeded", "3 failed")
+}
+
+func TestRolledBackReleaseKeepsItsCause(t *testing.T) {
+	for _, status := range []swarm.TaskStatus{
+		{State: "starting", Err: statuscode.ReadyTimeout.Text("40s", "GET / returns 404")},
+		{State: "failed", Err: statuscode.NonZeroExit.Text(7)},
+	} {
+		s := newShop(t)
+		s.deploy(service("web", "app:1", goesBack))
+		s.behave("app:2", simulate.Hang, 0)
+		s.detach(service("web", "app:2", goesBack))
+		s.pass(20)
+		s.setStatus("web", "starting", 0, status)
+		s.pass(60)
+		s.expectRunning("web app:1")
+		if reason := s.stack().newest().Reason; strings.Count(reason, status.Err) != 1 {
+			t.Errorf("the reason %q should have %q once", reason, status.Err)
+		}
+	}
+}
+
+func TestReleaseObeysMaxFailureRatio(t *testing.T) {
+	web := func(image string) swarm.ServiceSpec {
+		spec := service("web", image, replicas(4), goesBack)
+		spec.UpdateConfig.Parallelism, spec.UpdateConfig.Delay, spec.UpdateConfig.MaxFailureRatio = 1, 30*time.Second, 0.5
+		return spec
+	}
+	s := newShop(t)
+	s.deploy(web("app:1"))
+	s.detach(web("app:2"))
+	for range 200 {
+		s.pass(1)
+		for task := range s.Snapshot().TasksOfService(s.service("web").ID) {
+			if task.Slot == 1 && task.Running() && task.Spec.ContainerSpec.Image == "app:2" {
+				failed := swarm.TaskStatus{State: "failed", Err: statuscode.NonZeroExit.Text(1), Timestamp: s.Now()}
+				s.must(s.Commit(cluster.PatchTask(task.ID, cluster.TaskPatch{Status: &failed})))
+			}
+		}
+	}
+	if u := s.service("web").UpdateStatus; u.State != swarm.UpdateStateCompleted {
+		t.Errorf("one of four replicas crashes: %s", u.Message)
+	}
+}
+
+func TestServerThatKeepsExitingBeforeItIsReady(t *testing.T) {
+	s := newShop(t)
+	s.behave("app:1", simulate.Hang, 0)
+	s.detach(service("web", "app:1", func(spec *swarm.ServiceSpec) {
+		spec.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{TargetPort: 80, PublishedPort: 8080}}}
+	}))
+	for range 400 {
+		s.pass(1)
+		s.setStatus("web", "starting", 8*time.Second, swarm.TaskStatus{State: "complete"})
+	}
+	s.expectHistory("1 failed")
 }

@@ -161,7 +161,7 @@ func joinLines(lines ...string) string {
 // taskToShow returns the task that has failed the update, or else the one that failed last during this deployment, or
 // else one that is not running yet, or else the zero task.
 func (m *serviceMonitor) taskToShow(svc swarm.Service, tasks []swarm.Task) swarm.Task {
-	culprit := statuscode.UpdateIn(cmp.Or(svc.UpdateStatus, &swarm.UpdateStatus{})).FailedTask
+	update := statuscode.UpdateIn(svc.UpdateStatus)
 	since := svc.UpdatedAt
 	if u := svc.UpdateStatus; u != nil && u.StartedAt != nil {
 		since = *u.StartedAt
@@ -169,9 +169,13 @@ func (m *serviceMonitor) taskToShow(svc swarm.Service, tasks []swarm.Task) swarm
 	failed := m.lastFailed
 	var waiting *swarm.Task
 	for _, t := range tasks {
+		isCulprit := t.ID == update.FailedTask
+		if isCulprit {
+			t.Status.Err = cmp.Or(t.Status.Err, statuscode.TaskErrorIn(update.Why))
+		}
 		switch {
 		case outcome.IsObsolete(svc, t):
-		case outcome.NeedsDecision(t), t.ID == culprit && (t.Status.Err != "" || outcome.EndedEarly(t)):
+		case outcome.NeedsDecision(t), isCulprit && (t.Status.Err != "" || outcome.EndedEarly(t)):
 			return t
 		case outcome.EndedEarly(t):
 			recent := svc.JobStatus != nil || !t.UpdatedAt.Before(since)

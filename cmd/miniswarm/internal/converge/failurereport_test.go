@@ -90,6 +90,12 @@ func TestFailureIsPrintedOnce(t *testing.T) {
 		}), time.Hour, []string{"unhealthy", "start_period"}, "exit ("},
 		"not ready": {withError(paused, 0, statuscode.ReadyTimeout.Text("5m", "closed")), time.Hour,
 			[]string{"timeout off web", "restore the setting"}, "repeat"},
+		"stopped by its rollback": {edited(paused, func(svc *swarm.Service, t *swarm.Task) {
+			t.Status.State, t.Status.Err = swarm.TaskStateShutdown, ""
+			svc.UpdateStatus.State = swarm.UpdateStateRollbackCompleted
+			svc.UpdateStatus.Message = "rollback completed: update rolled back " + statuscode.TaskFailed.Text("1") + ": " +
+				statuscode.ReadyTimeout.Text("40s", "404")
+		}), time.Hour, []string{"404", output, "repeat the update"}, "due to"},
 		"not ready at the time limit": {withError(hangs, 7, statuscode.NotReadyYet.Text("closed")), time.Minute,
 			[]string{"timeout off web"}, "repeat"},
 		"not healthy at the time limit": {withError(hangs, 0, statuscode.NotHealthyYet.Text("no")), time.Minute,

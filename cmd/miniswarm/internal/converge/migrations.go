@@ -3,25 +3,51 @@ package converge
 import (
 	"context"
 	"fmt"
+	"time"
 
+	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
-
-	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
-// AwaitMigrations waits until none of the services runs a migration, or ctx ends. A rollback could remove the
-// migration, or replace its database.
-func (w Waiter) AwaitMigrations(ctx context.Context, services []swarm.Service) {
+// AwaitMigrations waits until no service of a stack runs a migration. A rollback could remove the migration, or replace
+// its database. It returns an error if it cannot tell, or if one still runs once expired is closed.
+func (w Waiter) AwaitMigrations(ctx context.Context, stack filters.Args, expired <-chan struct{}) error {
 	notice := func(text string) { fmt.Fprintln(w.Err, text) }
-	for _, svc := range services {
-		isMigrating := func() bool {
-			states, err := AskLeader(ctx, notice, func() (map[string]state, error) { return w.states(ctx, []string{svc.ID}) })
-			return err == nil && states[svc.ID].result.Migrating // the rollback reports a missing leader
+	announced := ""
+	for {
+		name, err := AskLeader(ctx, notice, func() (string, error) { return w.runningMigration(ctx, stack) })
+		if err != nil || name == "" {
+			return err
 		}
-		for first := true; isMigrating() && retry.Sleep(ctx, pollInterval); first = false {
-			if first {
-				notice("Waiting for " + svc.Spec.Name + " to exit before rolling back.")
-			}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-expired:
+			return fmt.Errorf("the timeout has expired, and migration %s is still running", name)
+		case <-time.After(pollInterval):
+		}
+		if name != announced {
+			announced = name
+			notice("Waiting for " + name + " to exit before rolling back.")
 		}
 	}
+}
+
+// runningMigration returns the name of a service that runs a migration, or "".
+func (w *Waiter) runningMigration(ctx context.Context, stack filters.Args) (string, error) {
+	services, err := w.Client.ServiceList(ctx, swarm.ServiceListOptions{Filters: stack})
+	if err != nil {
+		return "", err
+	}
+	var ids []string
+	for _, svc := range services {
+		ids = append(ids, svc.ID)
+	}
+	results, err := w.results(ctx, ids)
+	for _, svc := range services {
+		if results[svc.ID].Migrating {
+			return svc.Spec.Name, nil
+		}
+	}
+	return "", err
 }

@@ -76,14 +76,7 @@ func (w *Waiter) states(ctx context.Context, ids []string) (map[string]state, er
 	}
 	var results map[string]outcome.Result
 	if tasks != nil && !w.oldLeader {
-		results, err = daemonclient.Read[map[string]outcome.Result](ctx, w.Client, api.Rollouts, url.Values{
-			"service":  slices.Sorted(maps.Keys(services)),
-			"patient":  {strconv.FormatBool(timeout.IsSet(ctx))},
-			"rollback": {strconv.FormatBool(w.Rollback)},
-			"since":    {w.Since.Format(time.RFC3339Nano)},
-		})
-		w.oldLeader = LeaderIsOld(err)
-		if err != nil && !w.oldLeader {
+		if results, err = w.results(ctx, slices.Sorted(maps.Keys(services))); err != nil {
 			return nil, err
 		}
 	}
@@ -96,6 +89,20 @@ func (w *Waiter) states(ctx context.Context, ids []string) (map[string]state, er
 		states[id] = state{svc, tasks[id], result}
 	}
 	return states, nil
+}
+
+// results returns the leader's results by service ID. A leader before 0.6 has none.
+func (w *Waiter) results(ctx context.Context, ids []string) (map[string]outcome.Result, error) {
+	results, err := daemonclient.Read[map[string]outcome.Result](ctx, w.Client, api.Rollouts, url.Values{
+		"service":  ids,
+		"patient":  {strconv.FormatBool(timeout.IsSet(ctx))},
+		"rollback": {strconv.FormatBool(w.Rollback)},
+		"since":    {w.Since.Format(time.RFC3339Nano)},
+	})
+	if w.oldLeader = LeaderIsOld(err); w.oldLeader {
+		return nil, nil
+	}
+	return results, err
 }
 
 // read returns services and their up-to-date tasks, both by the service's id. tasks is nil if a service has gone.

@@ -15,8 +15,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/docker/docker/api/types/swarm"
-
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
@@ -235,19 +233,25 @@ func (r *release) end(ctx context.Context, report api.ReleaseReport) api.Release
 // undo prints a failure, rolls back, and returns what has become of the stack.
 func (r *release) undo(ctx context.Context, failure error, quiet bool) error {
 	fmt.Fprintf(r.dc.Err(), "%s\n%s.\n", r.dc.Describe(failure), r.summary("failed after"))
-	services, _ := r.dc.Client().ServiceList(ctx, swarm.ServiceListOptions{Filters: filterOf(r.stack)}) // time may be up
-	r.waiter(ctx).AwaitMigrations(ctx, services)
-	if errors.Is(ctx.Err(), context.Canceled) {
-		return Interrupted("Nothing was rolled back; to do that, run 'miniswarm stack rollback " + r.stack + "'.")
-	}
+	deployment := ctx
 	// The deployment's time limit does not apply, but Ctrl-C must still end the wait.
 	if r.limit != 0 {
 		var stop context.CancelFunc
 		ctx, stop = signal.NotifyContext(context.WithoutCancel(ctx), os.Interrupt, syscall.SIGTERM)
 		defer stop()
 	}
+	err := r.limit.Run(ctx, func(ctx context.Context) error {
+		return r.waiter(ctx).AwaitMigrations(ctx, filterOf(r.stack), deployment.Done())
+	})
+	switch command := "'miniswarm stack rollback " + r.stack + "'"; {
+	case ctx.Err() != nil, errors.Is(deployment.Err(), context.Canceled):
+		return timeout.Explained{Err: Interrupted("Nothing was rolled back; to do that, run " + command + ".")}
+	case err != nil:
+		return r.withNextStep(ctx, fmt.Errorf("the deployment failed, and was not rolled back: %w", err),
+			"Once 'miniswarm stack ps "+r.stack+"' shows no running migration, deploy again or run "+command+".")
+	}
 	b := rollback{dc: r.dc, stack: r.stack, request: api.RollbackRequest{Undo: r.id}, quiet: quiet}
-	err := r.limit.Run(ctx, b.run)
+	err = r.limit.Run(ctx, b.run)
 	switch to := b.answer.To.Number; {
 	case err == nil:
 		r.outcome.Broken = nil
