@@ -129,12 +129,7 @@ func goesBack(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) boo
 	if u := svc.UpdateStatus.State; u == swarm.UpdateStateRollbackStarted || u == swarm.UpdateStateRollbackPaused {
 		return true
 	}
-	newest := &cluster.Release{}
-	for r := range snap.Releases() {
-		if r.Stack == svc.Spec.Labels[stacklabel.Key] && r.Number > newest.Number {
-			newest = r
-		}
-	}
+	newest := outcome.NewestRelease(snap, svc.Spec.Labels[stacklabel.Key])
 	restores := func(spec swarm.ServiceSpec) bool {
 		different, _ := t.Differs(&cluster.Service{Service: swarm.Service{Spec: spec}})
 		return spec.Name == svc.Spec.Name && !different
@@ -203,7 +198,4 @@ func IsOutdated(t *cluster.Task, svc *cluster.Service) (different bool) {
 }
 
 // IsPaused reports whether an update or a rollback of the service is paused.
-func IsPaused(svc *cluster.Service) bool {
-	u := svc.UpdateStatus
-	return u != nil && (u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused)
-}
+func IsPaused(svc *cluster.Service) bool { return outcome.IsPaused(svc.UpdateStatus) }

@@ -118,7 +118,7 @@ func (s *Stack) sitesOutcome(r *cluster.Release) api.ReleaseOutcome {
 	}
 	for _, a := range result.Broken {
 		site := s.snap.ServiceNamed(a.Service)
-		if isUnderWay(r) && domaincheck.AwaitsDependency(s.snap, site, s.now) {
+		if outcome.IsUnderWay(r) && domaincheck.AwaitsDependency(s.snap, site, s.now) {
 			return api.ReleaseOutcome{State: cluster.ReleaseRollingOut, Reason: a.String(), ServiceID: site.ID}
 		}
 	}
