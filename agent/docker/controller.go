@@ -115,7 +115,7 @@ type Controller struct {
 	Drain func(context.Context) error
 	// IPv6Changed is called during Wait when IPv6, ExposedPorts or the cause in Readiness has changed. It may be nil.
 	IPv6Changed func()
-	// ListensUnhealthy, if set, is called when the starting container has listened for a while without being ready.
+	// ListensUnhealthy, if set, is called when the starting container has listened for a while without being healthy.
 	ListensUnhealthy func()
 	// Readiness says when the container counts as working. Problem is called with what it lacks for that, and with ""
 	// in the first seconds of such a wait, and when a container that counts as running lacks nothing any more. Problem
@@ -347,7 +347,8 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 		stopRedirect = c.keepRedirect(ctx)
 	})
 
-	defer c.watchUnhealthyListener(ctx)()
+	watchListener, stopWatching := c.watchUnhealthyListener(ctx)
+	defer stopWatching()
 
 	waited := false // for the container's listeners
 	for {
@@ -386,6 +387,7 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 			waited = true
 			continue // the container may have ended in the meantime
 		case container.Healthy:
+			stopWatching()
 			if c.mayBeInSetup(have) {
 				if !retry.Sleep(ctx, setupPoll) {
 					return context.Cause(ctx)
@@ -399,6 +401,7 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 			c.checkIPv6()
 			return nil
 		}
+		watchListener()
 		if err := c.awaitFirstHealth(ctx, sub, have); err != nil {
 			return err
 		}

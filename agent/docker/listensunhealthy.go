@@ -10,31 +10,24 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/members"
 )
 
-// unhealthyListenerPoll is how often the ports of a container are read while it is starting.
+// unhealthyListenerPoll is how often the ports of a container are read while it waits for its health check.
 const unhealthyListenerPoll = time.Second
 
-// watchUnhealthyListener calls ListensUnhealthy once the container has listened for [members.HealthWait] before stop is
-// called, whether it waits for its health check or its baseline. The leader then knows that a store member is not slow,
-// but may be waiting for its peers.
-func (c *Controller) watchUnhealthyListener(ctx context.Context) (stop func()) {
+// watchUnhealthyListener calls ListensUnhealthy once the container has listened for [members.HealthWait] between start
+// and stop. The leader then knows that a store member is not slow, but may be waiting for its peers. Both results may
+// be called repeatedly.
+func (c *Controller) watchUnhealthyListener(ctx context.Context) (start, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	wg.Go(func() {
+	watch := func() {
 		for c.ListensUnhealthy != nil && retry.Sleep(ctx, unhealthyListenerPoll) {
-			keptListening := c.listensForClients() && retry.Sleep(ctx, members.HealthWait) && c.listensForClients()
-			if keptListening && !c.returnsErrors(ctx) {
+			if c.listensForClients() && retry.Sleep(ctx, members.HealthWait) && c.listensForClients() {
 				c.ListensUnhealthy()
 				return
 			}
 		}
-	})
-	return func() { cancel(); wg.Wait() }
-}
-
-// returnsErrors reports whether a domain shows that the version is broken, so that no further member should get it.
-func (c *Controller) returnsErrors(ctx context.Context) bool {
-	expected, _ := c.expected()
-	return c.unmet(ctx, expected, runningProbeTimeout).isError()
+	}
+	return sync.OnceFunc(func() { wg.Go(watch) }), func() { cancel(); wg.Wait() }
 }
 
 // listensForClients reports whether a published or exposed port is open, or any port if there are no such ports. One

@@ -24,28 +24,3 @@ func TestAnUnhealthyMemberIsReportedOnlyAfterItHasListened(t *testing.T) {
 		})
 	}
 }
-
-// MinIO opens its console, and responds, only once it has a quorum of members with its own version.
-func TestAMemberThatMissesItsBaselineIsReportedUnlessItIsBroken(t *testing.T) {
-	for _, c := range []struct {
-		name     string
-		does     site
-		reported bool
-	}{
-		{"one port of two", always(9000, 200), true},
-		{"unavailable", always(8000, 503), true},
-		{"no port", always(0, 0), false},
-		{"errors", always(8000, 500), false},
-	} {
-		for _, health := range []time.Duration{0, time.Second} {
-			withBench(t, func(b *bench) {
-				r, reported := newReadyBench(b, fake.Program{Exposes: "8000/tcp 9000/tcp", Health: health}, c.does), false
-				r.c.ListensUnhealthy = func() { reported = true }
-				b.must(r.c.Prepare(b.Context()))
-				if err := r.c.Start(b.Context()); err == nil || reported != c.reported {
-					b.Errorf("%s, health check every %s: reported is %t: %v", c.name, health, reported, err)
-				}
-			})
-		}
-	}
-}
