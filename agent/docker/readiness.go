@@ -186,13 +186,15 @@ type baselineWait struct {
 func (c *Controller) awaitReadiness(ctx context.Context, sub *Subscription, have container.InspectResponse) error {
 	w, passed := baselineWait{began: startedAt(have), limit: lenientTimeout}, cluster.Cause("")
 	if health(have) == container.Healthy {
-		c.Readiness.forgetImagePorts()
 		c.Readiness.setCause("")
 		w.began, w.limit, passed = time.Now(), lenientErrorTimeout, cluster.CauseChecked
 	}
 	w.strict = c.mustMeetBaseline()
 	pauses := retry.Pauses{Min: minCheckPause}
 	for {
+		if health(have) == container.Healthy { // each time, because the leader may revise the list
+			c.Readiness.forgetImagePorts()
+		}
 		expected, timeout := c.expected()
 		asked := time.Now()
 		lack := c.compare(ctx, &w, expected, timeout)

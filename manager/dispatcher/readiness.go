@@ -154,16 +154,19 @@ func (r *sessionReadiness) review(ctx context.Context, taskID string) {
 			return
 		}
 		svc := snap.Service(t.ServiceID)
-		if svc == nil || statuscode.CauseOf(t) != cluster.CauseBadResponse || !readiness.MayReject(snap, svc, time.Now()) {
+		keepsFailing := svc != nil && statuscode.CauseOf(t) == cluster.CauseBadResponse
+		if !keepsFailing || readiness.MayLackDependency(snap, svc, time.Now()) {
 			continue
 		}
 		excused, _ := r.s.d.baselines.observe(ctx, svc.ID, t)
-		if revised || slices.Equal(excused, r.s.d.baselines.of(snap, svc.ID)) {
+		if !revised && !slices.Equal(excused, r.s.d.baselines.of(snap, svc.ID)) {
+			r.send(taskID, comparison{expected: excused.Expected(snap, t, svc.Spec.Labels)})
+			revised = true
+		} else if readiness.MayReject(svc) {
 			r.send(taskID, comparison{rejected: true})
 			return
 		}
-		r.send(taskID, comparison{expected: excused.Expected(snap, t, svc.Spec.Labels)})
-		revised, pause = true, readiness.ReconnectTime
+		pause = readiness.ReconnectTime
 	}
 }
 

@@ -30,7 +30,7 @@ type application struct {
 	good        edit    // a release that works
 	crash       edit    // a mistake that makes a program exit
 	crashPrints string  // the cause, in the program's words
-	broken      [2]edit // two other mistakes, because a version that has failed before does not replace a working one
+	broken      [2]edit // two other mistakes, deployed in a row
 	// brokenCauses has a pattern for each of them, which the output of its deployment must match.
 	brokenCauses [2]string
 

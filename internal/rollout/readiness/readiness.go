@@ -75,11 +75,15 @@ func hasBaseline(t *cluster.Task) bool {
 // ReconnectTime is how long a program may go on returning errors after their cause has ended.
 const ReconnectTime = 25 * time.Second
 
+// MayLackDependency reports whether another service of the stack may be the cause of a new replica's errors.
+func MayLackDependency(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) bool {
+	return now.Sub(outcome.DependenciesStarted(snap, svc, now)) < ReconnectTime
+}
+
 // MayReject reports whether a replica that keeps returning errors may fail before the ready timeout. It may not if the
-// user has raised that for a slow start, or if another service of the stack may be the cause.
-func MayReject(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) bool {
-	return settings.ReadyTimeoutOf(svc.Spec.Labels) <= tasktime.DefaultReadyTimeout &&
-		now.Sub(outcome.DependenciesStarted(snap, svc, now)) >= ReconnectTime
+// user has raised that for a slow start.
+func MayReject(svc *cluster.Service) bool {
+	return settings.ReadyTimeoutOf(svc.Spec.Labels) <= tasktime.DefaultReadyTimeout
 }
 
 // HasRecovered reports whether the late replica that has paused an update has become ready, and no old one is left.
