@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
@@ -37,6 +38,9 @@ func (s *service) observeRunning(old, new *cluster.Task) {
 func crashRule(tx *draft, s *service) outcome.CrashRule {
 	rule := outcome.CrashRuleOf(tx.snap, s.obj, tx.now)
 	rule.Monitor = updateConfig(s).Monitor
+	if outcome.NewestRelease(tx.snap, s.obj.Spec.Labels[stacklabel.Key]).ID == "" {
+		rule.Dependencies = nil // Docker's commands keep Swarm's rule, which excuses no exit
+	}
 	return rule
 }
 

@@ -39,6 +39,7 @@ func TestReleasesAreComparedWithTheLastGoodOne(t *testing.T) {
 		c.failure(t, deploy(t, "site", site("BROKEN=mostly"), "--rollback-on-failure"),
 			"500", "was rolled back to release 1")
 		c.failure(t, []string{"stack", "rollback", "site", "2"}, "returns 404 Not Found, but returned 200 OK before")
+		c.failure(t, []string{"stack", "rollback", "site", "2"}, "returns 404 Not Found") // with nothing to change
 		history(t, "site", "succeeded failed failed succeeded failed")
 	})
 

@@ -82,6 +82,16 @@ func Expect(c Check, before map[string]int, resumes bool) map[string]int {
 			expected[url] = status
 		}
 	}
+	for _, svc := range c.Services {
+		if settings.ReadyTimeoutOf(svc.Spec.Labels) > 0 {
+			continue
+		}
+		for _, d := range domain.Of(&svc.Spec) {
+			if readiness.LastGoodStatus(c.Snapshot, svc, d) != 0 { // the baseline has yet to follow the accepted version
+				expected[d.URL()] = outcome.NoResponse
+			}
+		}
+	}
 	if len(expected) == 0 {
 		return nil
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
-	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/orchestrator"
@@ -69,16 +68,7 @@ func Open(snap *cluster.Snapshot, old, next *cluster.Service, before map[string]
 
 // isActive reports whether a service has a check, and no release is under way. That has its own.
 func isActive(snap *cluster.Snapshot, svc *cluster.Service) bool {
-	if svc.DomainCheck == nil {
-		return false
-	}
-	for r := range snap.Releases() {
-		isUnderWay := r.State == cluster.ReleaseDeploying || r.State == cluster.ReleaseRollingOut
-		if isUnderWay && r.Stack == svc.Spec.Labels[stacklabel.Key] {
-			return false
-		}
-	}
-	return true
+	return svc.DomainCheck != nil && !outcome.IsUnderWay(outcome.NewestRelease(snap, svc.Spec.Labels[stacklabel.Key]))
 }
 
 // IsPending reports whether the result of a service's update still depends on its check.
@@ -145,7 +135,7 @@ func Pass(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) *cluster.
 // Fail returns the service after its failure action, unless that was taken for another reason. No replica is left
 // with which it could continue, so that action pauses too.
 func Fail(snap *cluster.Snapshot, svc *cluster.Service, reason string, now time.Time) *cluster.Service {
-	if readiness.IsPaused(svc) || statuscode.UpdateOf(svc).RolledBack {
+	if outcome.IsPaused(svc.UpdateStatus) || statuscode.UpdateOf(svc).RolledBack {
 		return svc
 	}
 	act := orchestrator.FailUpdate
@@ -178,5 +168,5 @@ func WatchForRecovery(svc *cluster.Service, expected map[string]int) *cluster.Se
 }
 
 func isPausedByDomain(svc *cluster.Service) bool {
-	return readiness.IsPaused(svc) && statuscode.UpdateOf(svc).BrokeDomain
+	return outcome.IsPaused(svc.UpdateStatus) && statuscode.UpdateOf(svc).BrokeDomain
 }

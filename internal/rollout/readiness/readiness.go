@@ -54,7 +54,7 @@ func Of(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, b Baselin
 	}
 	r.Domains = domain.InLabels(labels)
 	// A paused update may stay so for weeks. Once it has no old replica to protect, its tasks start like any others.
-	ofUpdate := current && (outcome.IsUpdating(svc.Service) || IsPaused(svc) && runsOutdated(snap, svc))
+	ofUpdate := current && (outcome.IsUpdating(svc.Service) || outcome.IsPaused(svc.UpdateStatus) && runsOutdated(snap, svc))
 	r.Rollback = ofUpdate && goesBack(snap, svc, t)
 	r.Lenient = !ofUpdate || r.Rollback && !mayWait(snap, svc)
 	if hasBaseline(t) {
@@ -88,7 +88,7 @@ func MayReject(svc *cluster.Service) bool {
 
 // HasRecovered reports whether the late replica that has paused an update has become ready, and no old one is left.
 func HasRecovered(snap *cluster.Snapshot, svc *cluster.Service) bool {
-	if !IsPaused(svc) {
+	if !outcome.IsPaused(svc.UpdateStatus) {
 		return false
 	}
 	late := snap.Task(statuscode.UpdateOf(svc).FailedTask)
@@ -105,7 +105,7 @@ func HasRecovered(snap *cluster.Snapshot, svc *cluster.Service) bool {
 
 // Settled returns an [Observable] replica of a service that needs a baseline and has no unfinished update, or nil.
 func Settled(snap *cluster.Snapshot, svc *cluster.Service) *cluster.Task {
-	if outcome.IsUpdating(svc.Service) || IsPaused(svc) || svc.DomainCheck != nil || svc.JobStatus != nil {
+	if outcome.IsUpdating(svc.Service) || outcome.IsPaused(svc.UpdateStatus) || svc.DomainCheck != nil || svc.JobStatus != nil {
 		return nil
 	}
 	if replicas := Observable(snap, svc, nil); len(replicas) > 0 && hasBaseline(replicas[0]) {
@@ -200,6 +200,3 @@ func IsOutdated(t *cluster.Task, svc *cluster.Service) (different bool) {
 	}
 	return different
 }
-
-// IsPaused reports whether an update or a rollback of the service is paused.
-func IsPaused(svc *cluster.Service) bool { return outcome.IsPaused(svc.UpdateStatus) }

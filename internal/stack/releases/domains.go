@@ -80,6 +80,25 @@ func (s *Stack) hasStoppedService() bool {
 	return false
 }
 
+// leavesStopped names a service whose scaling to 0 has broken a good release, if the newest one leaves it at that.
+func (s *Stack) leavesStopped() string {
+	if len(s.history) < 3 {
+		return ""
+	}
+	good, found := s.history[len(s.history)-3], s.history[len(s.history)-2]
+	if good.State != cluster.ReleaseSucceeded || !found.Found || found.State != cluster.ReleaseFailed {
+		return ""
+	}
+	for _, svc := range s.services {
+		was, then := specNamed(good.Services, svc.Spec.Name), specNamed(found.Services, svc.Spec.Name)
+		wasScaledDown := was != nil && then != nil && !outcome.IsStopped(was) && outcome.IsStopped(then)
+		if wasScaledDown && outcome.IsStopped(&svc.Spec) {
+			return svc.Spec.Name
+		}
+	}
+	return ""
+}
+
 // ofOwnDomains returns those of a client's statuses that are about the stack's domains.
 func (s *Stack) ofOwnDomains(statuses map[string]int) map[string]int {
 	own := make(map[string]int)
@@ -115,6 +134,10 @@ func (s *Stack) sitesOutcome(r *cluster.Release) api.ReleaseOutcome {
 		return api.ReleaseOutcome{
 			State: cluster.ReleaseSucceeded, Warnings: []string{"the domains went unchecked: " + err.Error()},
 		}
+	}
+	if name := s.leavesStopped(); name != "" && result.State == cluster.ReleaseFailed {
+		warning := result.Reason + "; it has been broken since " + name + " was scaled to 0"
+		return api.ReleaseOutcome{State: cluster.ReleaseSucceeded, Warnings: []string{warning}}
 	}
 	for _, a := range result.Broken {
 		site := s.snap.ServiceNamed(a.Service)

@@ -216,6 +216,20 @@ func TestOnlyAFailureThatBrokeTheSiteIsInherited(t *testing.T) {
 	}
 }
 
+func TestAStoppedBackendIsAnExcuseOnlyWhileItStaysStopped(t *testing.T) {
+	for n, want := range map[uint64]cluster.ReleaseState{0: cluster.ReleaseSucceeded, 1: cluster.ReleaseFailed} {
+		s := newSite(t)
+		page := cluster.BaselinePort{Name: "shop.test", Port: 80, Listens: true, Responds: true, Status: 200}
+		s.must(s.Commit(cluster.CreateOf(&cluster.Baseline{ID: s.service("web").ID, Ports: []cluster.BaselinePort{page}})))
+		s.write(service("php", "app:1", replicas(0)))
+		s.outage = 500
+		s.pass(10)
+		if got := s.await(service("php", "app:2", replicas(n))); got.State != want {
+			t.Errorf("with %d replicas: %+v", n, got)
+		}
+	}
+}
+
 func TestASiteThatFailsNoReleaseGetsAWarning(t *testing.T) {
 	for status, want := range map[int]string{500: "showed no page before either", outcome.NotProbed: "went unchecked"} {
 		s := newSite(t)

@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/rollout/errorrate"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	"github.com/miniswarm/miniswarm/internal/service/members"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
@@ -127,6 +128,9 @@ func (w Waiter) downtimeHint(svc swarm.Service, tasks []swarm.Task) string {
 
 // couldStartFirst reports whether a service stops its old replicas first, although they could run beside new ones.
 func couldStartFirst(svc swarm.Service) bool {
+	if members.Possible(&svc.Spec) {
+		return false
+	}
 	task := svc.Spec.TaskTemplate
 	holdsData := func(m mount.Mount) bool { return !m.ReadOnly && m.Type != mount.TypeTmpfs }
 	holdsPort := func(p swarm.PortConfig) bool { return p.PublishMode == swarm.PortConfigPublishModeHost }

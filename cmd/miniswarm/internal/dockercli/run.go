@@ -126,7 +126,7 @@ func (n Noun) printInterrupted(w io.Writer, cmd *cobra.Command, err error) {
 	fmt.Fprintf(w, "Stopped waiting. Any changes already sent continue; to follow them, run:\n    miniswarm %s %s\n",
 		n.Name, follow)
 	if n.Name == "stack" && cmd.Name() == "rollback" {
-		fmt.Fprintln(w, "If some services were still waiting for others, repeat the command.")
+		fmt.Fprintln(w, "If some services were still waiting for others, repeat the command with the release's number.")
 	}
 }
 

@@ -97,7 +97,8 @@ func (r *release) explain(ctx context.Context, rollout *converge.Rollout, err er
 	err = advice.Add(rollout.WithOutput(ctx, err, services),
 		"To see all output, run 'miniswarm stack logs --since 10m %s'.", r.stack)
 	if len(services) > 0 {
-		err = advice.Add(err, "If the page is intentionally unavailable, set the label %s=off under deploy of %s.",
+		err = advice.Add(err,
+			"If this is intended, deploy once with %s=off in deploy.labels of %s. Then restore the setting.",
 			settings.UpdateReadyTimeout.Label, strings.Join(slices.Compact(services), ", "))
 	}
 	return timeout.Explained{Err: err}
@@ -121,6 +122,7 @@ func (r *release) awaitFailureAction(ctx context.Context, failure error) error {
 		if err := w.Service(ctx, svc.ID, true); err != nil {
 			failure = advice.Add(failure, "The rollback of %s has not finished: %s", svc.Spec.Name, r.dc.Describe(err))
 		} else {
+			r.outcome.Broken = nil // the summary says what visitors get now
 			failure = advice.Add(failure, "Service %s was rolled back, as its failure_action says.", svc.Spec.Name)
 		}
 	}
@@ -134,6 +136,19 @@ func (r *release) warnOfOldLeader(ctx context.Context) {
 		fmt.Fprintf(r.dc.Err(), "Warning: the domains of stack %s went unchecked: a manager runs an older "+
 			"miniswarm; upgrade miniswarm on the managers\n", r.stack)
 	}
+}
+
+// checkUnchanged returns an error if a command has had nothing to change, and the newest release still breaks a domain.
+func (r *release) checkUnchanged(ctx context.Context) error {
+	// Older leaders cannot probe. visitorsGet then says nothing either.
+	answers, _ := daemonclient.Read[[]api.DomainAnswer](ctx, r.dc.Client(), api.ProbeStack, nil, r.stack)
+	for _, a := range answers {
+		if outcome.Worse(a.Expected, a.Status) {
+			return advice.Add(errors.New(a.Comparison()),
+				"Deploy a fix, or choose another release from 'miniswarm stack history %s'.", r.stack)
+		}
+	}
+	return nil
 }
 
 // visitorsGet returns a sentence about the stack's domains, also if the time is up, or "" if they cannot be probed.

@@ -184,6 +184,9 @@ func (b *rollback) wait(ctx context.Context, r *release) error {
 		return err
 	}
 	if r.id == "" { // nothing has changed, so there is no release to evaluate
+		if err := r.checkUnchanged(ctx); err != nil {
+			return err
+		}
 		if sites := r.visitorsGet(ctx); sites != "" {
 			fmt.Fprintln(b.dc.Out(), sites)
 		}
