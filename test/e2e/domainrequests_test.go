@@ -42,8 +42,8 @@ func (c *domainLab) badAnswers(t *testing.T) {
 	awaitStats(t, c.testCluster, "service", "till", served)
 
 	// The update ends with the judgement, long before its monitor period.
-	out, err := c.tryMiniswarm(t, "vm1", "service", "update", "-q", "--env-add", "BROKEN=later", "--update-monitor", "1m",
-		"till")
+	out, err := c.tryMiniswarm(t, "vm1", "service", "update", "-q", "--env-add", "BROKEN=visitors",
+		"--update-monitor", "1m", "till")
 	if err == nil || !strings.Contains(out+err.Error(), "rolled back because the new replicas answer worse") {
 		t.Fatalf("the update has ended with %v: %s", err, out)
 	}

@@ -143,11 +143,11 @@ func work(args []string) error {
 }
 
 // brokenStatus returns the status of the nth request, for a value of BROKEN.
-func brokenStatus(broken string, n int64) int {
+func brokenStatus(broken, userAgent string, n int64) int {
 	switch {
 	case broken == "404":
 		return http.StatusNotFound
-	case broken == "later" && n == 1, broken == "mostly" && n%5 == 1:
+	case broken == "visitors" && userAgent == "miniswarm-readiness", broken == "mostly" && n%5 == 1:
 		return http.StatusOK
 	}
 	return http.StatusInternalServerError
@@ -234,7 +234,7 @@ func serve() error {
 		} else if r.URL.Path == "/healthz" && sick.Load() {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		} else if r.URL.Path == "/" && broken != "" {
-			w.WriteHeader(brokenStatus(broken, requests.Add(1)))
+			w.WriteHeader(brokenStatus(broken, r.UserAgent(), requests.Add(1)))
 		}
 		client, _ := net.ResolveTCPAddr("tcp", r.RemoteAddr)
 		fmt.Println(r.Method, r.URL, "from", r.RemoteAddr)
