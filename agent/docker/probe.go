@@ -216,7 +216,8 @@ func (p probe) describe(e protocol.Expectation, status int) string {
 	case outcome.Describe(status) != "":
 		return tried + " returned " + outcome.Describe(status)
 	case !outcome.IsDown(status):
-		return fmt.Sprintf("%s returned status %d, and %d with the last good version", tried, status, outcome.AsHTTP(e.Status))
+		return fmt.Sprintf("%s returned status %d, and %d with the last good version",
+			tried, status, outcome.AsHTTP(e.Status))
 	}
 	return fmt.Sprintf("%s returned status %d", tried, status)
 }

@@ -95,7 +95,8 @@ func (r *Readiness) met(cause cluster.Cause) {
 func (r *Readiness) forgetImagePorts() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.now.Expected = slices.DeleteFunc(slices.Clone(r.now.Expected), func(e protocol.Expectation) bool { return e.Exposed })
+	ofImage := func(e protocol.Expectation) bool { return e.Exposed }
+	r.now.Expected = slices.DeleteFunc(slices.Clone(r.now.Expected), ofImage)
 }
 
 func (r *Readiness) setCause(cause cluster.Cause) {

@@ -1,7 +1,7 @@
 // Package rollout is the subsystem that decides whether a new version works. Failing a good version is as bad as
 // passing a broken one, so every failure needs evidence: a crash, or a difference from the last good version.
 //
-//   - readiness keeps the baseline, which is what that version did, and compares each new replica before it gets traffic.
+//   - readiness keeps the baseline of that version, and compares each new replica before it gets traffic.
 //   - outcome has the crash rule, and turns a service's tasks into progressing, succeeded or failed.
 //   - domaincheck compares all domains of a stack afterward, because a backend can break a site. siteprobe collects its
 //     probes from the nodes.

@@ -26,7 +26,7 @@ import (
 const (
 	// maxObservations is how many services are observed at a time in the background.
 	maxObservations = 16
-	// observationTimeout limits an observation, for which an update waits. replicaTimeout leaves time for a second replica.
+	// observationTimeout limits an observation, for which an update waits. It has time for a second replica.
 	observationTimeout = replicaTimeout + 4*time.Second
 	replicaTimeout     = outcome.SlowestPage + time.Second
 	// observationRetry is the delay after an observation that has failed.

@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
@@ -128,7 +129,7 @@ func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) 
 		if paused && 0 < is {
 			svc.UpdateStatus = old.UpdateStatus
 		}
-	case orchestrator.NeedsRetry(snap, svc, paused), resumesWithNewVersion(old.Spec, svc.Spec):
+	case orchestrator.NeedsRetry(snap, svc, paused), resumesWithNewVersion(snap, old.Spec, svc.Spec):
 		svc.UpdateStatus = &swarm.UpdateStatus{
 			State: swarm.UpdateStateUpdating, StartedAt: &now, Message: "update in progress",
 		}
@@ -146,8 +147,11 @@ func scalesUnchecked(old *cluster.Service, spec swarm.ServiceSpec) bool {
 }
 
 // resumesWithNewVersion reports whether an update has new tasks to judge, although it has none to replace.
-func resumesWithNewVersion(old, next swarm.ServiceSpec) bool {
-	return outcome.IsStopped(&old) && !outcome.IsStopped(&next) &&
+// Services without a domain or a release keep Swarm's semantics, on which tools such as swarm-cronjob rely.
+func resumesWithNewVersion(snap *cluster.Snapshot, old, next swarm.ServiceSpec) bool {
+	next.TaskTemplate.ForceUpdate = old.TaskTemplate.ForceUpdate
+	isChecked := cluster.HasDomain(next.Labels) || outcome.NewestRelease(snap, next.Labels[stacklabel.Key]).ID != ""
+	return isChecked && outcome.IsStopped(&old) && !outcome.IsStopped(&next) &&
 		!SameMeaning(swarm.ServiceSpec{TaskTemplate: old.TaskTemplate}, swarm.ServiceSpec{TaskTemplate: next.TaskTemplate})
 }
 

@@ -87,7 +87,8 @@ func TestProbeGetsWhatAVisitorWould(t *testing.T) {
 		}
 	}
 
-	if got := exactProbe(t.Context(), r.table(foreign), cluster.Domain{Name: shop, Path: "/new"}); got != outcome.NoConnection {
+	unrouted := cluster.Domain{Name: shop, Path: "/new"}
+	if got := exactProbe(t.Context(), r.table(foreign), unrouted); got != outcome.NoConnection {
 		t.Errorf("a path that the table lacks has the status %d", got)
 	}
 

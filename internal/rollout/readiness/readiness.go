@@ -54,7 +54,8 @@ func Of(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, b Baselin
 	}
 	r.Domains = domain.InLabels(labels)
 	// A paused update may stay so for weeks. Once it has no old replica to protect, its tasks start like any others.
-	ofUpdate := current && (outcome.IsUpdating(svc.Service) || outcome.IsPaused(svc.UpdateStatus) && runsOutdated(snap, svc))
+	protectsOld := current && outcome.IsPaused(svc.UpdateStatus) && runsOutdated(snap, svc)
+	ofUpdate := protectsOld || current && outcome.IsUpdating(svc.Service)
 	r.Rollback = ofUpdate && goesBack(snap, svc, t)
 	r.Lenient = !ofUpdate || r.Rollback && !mayWait(snap, svc)
 	if hasBaseline(t) {
@@ -105,7 +106,8 @@ func HasRecovered(snap *cluster.Snapshot, svc *cluster.Service) bool {
 
 // Settled returns an [Observable] replica of a service that needs a baseline and has no unfinished update, or nil.
 func Settled(snap *cluster.Snapshot, svc *cluster.Service) *cluster.Task {
-	if outcome.IsUpdating(svc.Service) || outcome.IsPaused(svc.UpdateStatus) || svc.DomainCheck != nil || svc.JobStatus != nil {
+	isUnfinished := outcome.IsUpdating(svc.Service) || outcome.IsPaused(svc.UpdateStatus) || svc.DomainCheck != nil
+	if isUnfinished || svc.JobStatus != nil {
 		return nil
 	}
 	if replicas := Observable(snap, svc, nil); len(replicas) > 0 && hasBaseline(replicas[0]) {
