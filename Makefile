@@ -175,6 +175,7 @@ bench: ## Run the benchmarks of docs/explanation/benchmarks.md and of the packag
 	bin/benchmarks churn
 	bin/benchmarks cluster
 	bin/benchmarks deploy
+	$(ON_ENGINE) bin/benchmarks replace
 	bin/benchmarks idle
 	bin/benchmarks volumes
 	bin/benchmarks backup

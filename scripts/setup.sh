@@ -4,9 +4,9 @@
 # demo and test are what the lab runs on. test-gate adds the C compiler of Go's race detector, Chromium, MkDocs, ssh,
 # several versions of Docker Engine, Docker Compose, the binaries of old releases, and the stand-ins for public images,
 # which curl uploads to a lab. test-all adds restic, Locust, Prometheus, CFSSL (an external CA) and the base of the
-# hosts that systemd-nspawn boots. bench adds restic, wrk, h2load and HAProxy to what the lab needs, and engines Docker
-# Engine and Compose. lint is shellcheck, TypeScript and the C compiler. site is MkDocs. vms is QEMU and the image of
-# the virtual machines.
+# hosts that systemd-nspawn boots. engines adds Docker Engine and Compose to what the lab needs, and bench also restic,
+# wrk, h2load and HAProxy. lint is shellcheck, TypeScript and the C compiler. site is MkDocs. vms is QEMU and the image
+# of the virtual machines.
 # It removes no package, and disables only the services that it has just installed.
 # Where no lab can run, it says so before it installs anything.
 # It is silent when nothing is missing, and needs root only when something is.
@@ -111,7 +111,7 @@ if [[ " ${need[*]} " == *" gcc:gcc "* ]] && ! [ -e /usr/include/stdlib.h ]; then
 	missing+=(libc6-dev)
 fi
 # Engines and test images come from Debian's archive, whose keys Ubuntu does not install.
-if [[ $what == engines || $what == vms || $what == test-* ]] && ! [ -e /usr/share/keyrings/debian-archive-keyring.gpg ]; then
+if [[ $what =~ ^(engines|bench|vms|test-) ]] && ! [ -e /usr/share/keyrings/debian-archive-keyring.gpg ]; then
 	missing+=(debian-archive-keyring)
 fi
 
@@ -182,7 +182,7 @@ if [ ${#missing[@]} -gt 0 ]; then install_packages "${missing[@]}"; fi
 if needs_lab && ! command -v docker >/dev/null; then install_packages docker-cli; fi
 
 scripts=$(dirname "$0")
-if [[ $what == engines || $what == test-* ]]; then "$scripts/engines.sh"; fi
+if [[ $what == engines || $what == bench || $what == test-* ]]; then "$scripts/engines.sh"; fi
 if [[ $what == test-* ]]; then "$scripts/stand-ins.sh"; fi
 if [ "$what" = vms ]; then "$scripts/vm-image.sh"; fi
 if [ "$what" = test-gate ]; then "$scripts/old-releases.sh" latest; fi

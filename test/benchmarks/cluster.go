@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/network"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/internal/base/retry"
@@ -98,8 +99,8 @@ func (t *clusterBenchmark) measureScaling(ctx context.Context) error {
 	ways := []method{t.engines("8 parallel `docker run` on the engines", t.dockerRun()),
 		t.engines("the same with a network and a published port", t.dockerRun("--network", "bench", "-p", "8000")),
 		t.engines("8 parallel create and start by the engines' API", t.createStart)}
-	service := func(s *system, name, suffix string, port uint32) error {
-		if err := s.create(ctx, name, 4, port); err != nil {
+	service := func(s *system, name, suffix string, port uint32, networks ...string) error {
+		if err := s.create(ctx, name, 4, port, networks...); err != nil {
 			return err
 		}
 		to := func(n uint64) func(context.Context) error {
@@ -130,6 +131,13 @@ func (t *clusterBenchmark) measureScaling(ctx context.Context) error {
 	if err := service(t.ours, "published", ", with a published port", 8081); err != nil {
 		return err
 	}
+	overlay := network.CreateRequest{Name: "overlay", CreateOptions: network.CreateOptions{Driver: "overlay"}}
+	if err := t.ours.call(ctx, t.ours.hosts[0], http.MethodPost, "/networks/create", overlay, nil); err != nil {
+		return err
+	}
+	if err := service(t.ours, "stacked", ", with a published port and a network", 8085, overlay.Name); err != nil {
+		return err
+	}
 	times := make([][]time.Duration, len(ways))
 	for round := range t.rounds + 1 {
 		for i, w := range ways {
@@ -153,7 +161,7 @@ func (t *clusterBenchmark) measureScaling(ctx context.Context) error {
 			fmt.Sprintf("%.2fx docker run", median(times[i]).Seconds()/median(times[0]).Seconds()),
 			fmt.Sprintf("%.2fx with a port", median(times[i]).Seconds()/median(times[1]).Seconds()))
 	}
-	for _, name := range []string{"plain", "published"} {
+	for _, name := range []string{"plain", "published", "stacked"} {
 		if err := t.ours.remove(ctx, name); err != nil {
 			return err
 		}

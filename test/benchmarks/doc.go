@@ -8,6 +8,7 @@
 //	go run ./test/benchmarks writes               committed updates a second, beside etcd
 //	go run ./test/benchmarks cluster              real hosts: scaling, failures, lost requests, beside Docker Swarm (root)
 //	go run ./test/benchmarks deploy               stacks and images, beside Docker Swarm and a registry (root)
+//	go run ./test/benchmarks replace              a client's wait for an only replica, beside Docker Compose (root)
 //	go run ./test/benchmarks idle                 what daemons take that have nothing to do (root)
 //	go run ./test/benchmarks volumes              moving a volume, beside rsync (root)
 //	go run ./test/benchmarks database             how long Postgres is away in a move, and paused in a copy (root)

@@ -7,18 +7,27 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/miniswarm/miniswarm/lab"
 )
 
+// settleFor is how long a cluster is left alone before it counts as idle.
+const settleFor = 15 * time.Second
+
 func idleFlags(f *flag.FlagSet) func(context.Context, *table) error {
 	hosts := f.Int("hosts", 3, "how many `hosts`")
 	managers := f.Int("managers", 1, "how many of them are `managers`")
-	length := f.Duration("for", 30*time.Second, "how long to watch")
-	withSwarm := f.Bool("swarm", true, "watch the engines of a Docker Swarm of the same shape afterwards")
+	replicas := f.Int("replicas", siteReplicas, "how many `replicas` run; 0 creates no service")
+	rounds := f.Int("rounds", 3, "how many `times` to watch")
+	length := f.Duration("for", 30*time.Second, "how long to watch each time")
+	withSwarm := f.Bool("swarm", true, "watch a Docker Swarm of the same shape at the same time")
 	return func(ctx context.Context, out *table) (err error) {
+		if *rounds < 1 {
+			return errors.New("-rounds must be at least 1")
+		}
 		if err := lab.Check(); err != nil {
 			return err
 		}
@@ -27,84 +36,98 @@ func idleFlags(f *flag.FlagSet) func(context.Context, *table) error {
 			return err
 		}
 		defer func() { err = errors.Join(err, b.remove()) }()
+		var nodes []idleNode
 		for _, up := range []func(context.Context, built, int, int) (*system, error){newMiniswarm, newSwarm} {
-			s, err := up(ctx, b, *hosts, *managers)
+			var s *system
+			if s, err = up(ctx, b, *hosts, *managers); err != nil {
+				return err
+			}
+			defer func() { err = errors.Join(err, s.tearDown()) }()
+			own, err := s.idleNodes(ctx, *managers, *replicas)
 			if err != nil {
 				return err
 			}
-			if err := errors.Join(s.idle(ctx, out, *managers, *length), s.tearDown()); err != nil {
-				return err
-			}
-			if !*withSwarm {
+			if nodes = append(nodes, own...); !*withSwarm {
 				break
 			}
 		}
-		return nil
+		if err := wait(ctx, settleFor); err != nil {
+			return err
+		}
+		return watchIdle(ctx, out, nodes, *rounds, *length)
 	}
 }
 
-// settleFor is how long a cluster is left alone before it counts as idle.
-const settleFor = 15 * time.Second
+// idleNode is a node with its processes: dockerd, and miniswarm's daemon if it has one.
+type idleNode struct {
+	name string
+	pids []string
+}
 
-// idle adds what the daemons of a cluster with 12 replicas take while nothing happens.
-func (s *system) idle(ctx context.Context, out *table, managers int, length time.Duration) error {
+// idleNodes starts the replicas, and returns the nodes.
+func (s *system) idleNodes(ctx context.Context, managers, replicas int) (nodes []idleNode, err error) {
 	if err := s.waitReady(ctx); err != nil {
-		return err
+		return nil, err
 	}
-	if err := s.create(ctx, "site", siteReplicas, 0); err != nil {
-		return err
+	if replicas > 0 {
+		if err := s.create(ctx, "site", uint64(replicas), 0); err != nil {
+			return nil, err
+		}
+		if err := s.waitRunning(ctx, s.hosts[0], "site", replicas, ""); err != nil {
+			return nil, err
+		}
 	}
-	if err := s.waitRunning(ctx, s.hosts[0], "site", siteReplicas, ""); err != nil {
-		return err
-	}
-	if err := wait(ctx, settleFor); err != nil {
-		return err
-	}
-	type daemon struct {
-		what, pid string
-		used      time.Duration
-	}
-	var daemons []daemon
 	for i, h := range s.hosts {
-		role := "manager and agent"
+		node := idleNode{name: s.name + ": manager " + h.Name}
 		if i >= managers {
-			role = "worker"
+			node.name = s.name + ": worker " + h.Name
 		}
-		for _, p := range []struct{ what, socket string }{{"miniswarm, " + role, h.DaemonSocket},
-			{s.name + "'s dockerd, " + role, h.EngineSocket}} {
-			if s.socket(h) == h.EngineSocket && p.socket == h.DaemonSocket {
-				continue // Docker Swarm is in dockerd
+		for _, socket := range slices.Compact([]string{h.EngineSocket, s.socket(h)}) {
+			pid, err := processWith(socket)
+			if err != nil {
+				return nil, err
 			}
-			pid, err := processWith(p.socket)
+			node.pids = append(node.pids, pid)
+		}
+		nodes = append(nodes, node)
+	}
+	return nodes, nil
+}
+
+// usage returns the CPU time of the node's processes so far, and their resident memory.
+func (n idleNode) usage() (cpu time.Duration, memory int64, err error) {
+	for _, pid := range n.pids {
+		used, cpuErr := usedBy(pid)
+		resident, memoryErr := statusBytes(pid, "VmRSS")
+		cpu, memory, err = cpu+used, memory+resident, errors.Join(err, cpuErr, memoryErr)
+	}
+	return cpu, memory, err
+}
+
+func watchIdle(ctx context.Context, out *table, nodes []idleNode, rounds int, length time.Duration) error {
+	before, memory := make([]time.Duration, len(nodes)), make([]int64, len(nodes))
+	used := make([][]time.Duration, len(nodes))
+	for round := range rounds + 1 {
+		if round > 0 {
+			if err := wait(ctx, length); err != nil {
+				return err
+			}
+		}
+		for i, n := range nodes {
+			cpu, resident, err := n.usage()
 			if err != nil {
 				return err
 			}
-			used, err := usedBy(pid)
-			if err != nil {
-				return err
+			if round > 0 {
+				used[i] = append(used[i], cpu-before[i])
 			}
-			daemons = append(daemons, daemon{h.Name + ": " + p.what, pid, used})
+			before[i], memory[i] = cpu, resident
 		}
 	}
-	begun := time.Now()
-	if err := wait(ctx, length); err != nil {
-		return err
-	}
-	for _, d := range daemons {
-		used, err := usedBy(d.pid)
-		if err != nil {
-			return err
-		}
-		resident, err := statusBytes(d.pid, "VmRSS")
-		if err != nil {
-			return err
-		}
-		own, err := statusBytes(d.pid, "RssAnon")
-		if err != nil {
-			return err
-		}
-		out.add(d.what, "resident "+mib(resident), "of it own "+mib(own),
-			fmt.Sprintf("%.2f %% of a core", 100*(used-d.used).Seconds()/time.Since(begun).Seconds()))
+	percent := func(cpu time.Duration) float64 { return 100 * cpu.Seconds() / length.Seconds() }
+	for i, n := range nodes {
+		out.add(n.name, "resident "+mib(memory[i]), fmt.Sprintf("%.2f %% of a core (%.2f-%.2f, %d rounds)",
+			percent(median(used[i])), percent(slices.Min(used[i])), percent(slices.Max(used[i])), rounds))
 	}
 	return nil
 }

@@ -30,6 +30,7 @@ var measurements = []measurement{
 	{"writes", writesFlags},
 	{"cluster", clusterFlags},
 	{"deploy", deployFlags},
+	{"replace", replaceFlags},
 	{"restart", restartFlags},
 	{"churn", churnFlags},
 	{"idle", idleFlags},

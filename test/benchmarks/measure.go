@@ -72,16 +72,16 @@ func statusBytes(pid, field string) (int64, error) {
 // ticks are a second of processor time in /proc/PID/stat; Linux shows 100 whatever it counts in.
 const ticks = 100
 
-// usedBy is the processor time of a process so far.
+// usedBy is the processor time of a process so far, with that of the programs that it has run.
 func usedBy(pid string) (time.Duration, error) {
 	stat, err := os.ReadFile("/proc/" + pid + "/stat")
 	if err != nil {
 		return 0, err
 	}
-	// The second field is the command in parentheses and may hold anything; utime and stime are the 14th and 15th.
+	// The second field is the command in parentheses and may hold anything; the times are the 14th to 17th.
 	f := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
 	var sum int64
-	for _, field := range f[11:13] {
+	for _, field := range f[11:15] {
 		n, err := strconv.ParseInt(field, 10, 64)
 		if err != nil {
 			return 0, err

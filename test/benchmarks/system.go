@@ -193,11 +193,14 @@ func (s *system) callAt(ctx context.Context, socket, method, path string, in, ou
 }
 
 // create makes a service; a published port of 0 is none.
-func (s *system) create(ctx context.Context, name string, replicas uint64, published uint32) error {
+func (s *system) create(ctx context.Context, name string, replicas uint64, published uint32, networks ...string) error {
 	grace := time.Second
 	spec := swarm.ServiceSpec{Annotations: swarm.Annotations{Name: name}}
 	spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: s.image, StopGracePeriod: &grace}
 	spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &replicas}
+	for _, network := range networks {
+		spec.TaskTemplate.Networks = append(spec.TaskTemplate.Networks, swarm.NetworkAttachmentConfig{Target: network})
+	}
 	if published != 0 {
 		spec.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{Protocol: swarm.PortConfigProtocolTCP,
 			TargetPort: 8000, PublishedPort: published}}}
