@@ -20,7 +20,7 @@
 // # Concurrency
 //
 // Methods of a Mesh may be called from any goroutine, and run one after the other. Before Run, a Mesh starts only the
-// goroutines of its proxies, which Close ends.
+// goroutines of its proxies and its SYN queue, which Close ends.
 // Only one process in a network namespace can have a Mesh. Another one gets [ErrTaken] and works without a data
 // plane.
 //

@@ -16,6 +16,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/ingress/conntrack"
 	"github.com/miniswarm/miniswarm/ingress/internal/bridgefilter"
+	"github.com/miniswarm/miniswarm/ingress/internal/synqueue"
 	"github.com/miniswarm/miniswarm/ingress/internal/wireguard"
 	"github.com/miniswarm/miniswarm/ingress/names"
 	"github.com/miniswarm/miniswarm/ingress/nft"
@@ -64,6 +65,7 @@ type Mesh struct {
 	ipv6        *IPv6
 	closed      closedConnections
 	stale       *staleConnections
+	queue       *synqueue.Queue // nil if the kernel has none
 	// bridgeChanges counts how often the mesh may have made or removed a network of the engine.
 	bridgeChanges atomic.Uint64
 	// verifyInterval is how often Run verifies everything without a reason.
@@ -175,6 +177,7 @@ func (m *Mesh) open(stateDir string) (err error) {
 		return errors.Join(err, m.tracked.Close())
 	}
 	m.table, m.ipv6 = table, newIPv6(m.log, stateDir, m.kernel, table)
+	m.openSYNQueue(table)
 	if !table.KeepsARP() {
 		m.log.Warn("kernel lacks nftables for bridges", "module", "nf_tables_bridge",
 			"effect", "connections to a service's virtual IP may take a detour through another node; "+
@@ -375,6 +378,7 @@ func (m *Mesh) converge(ctx context.Context, in plan.Input) (changed, tableAppli
 	if newBackends {
 		errs = append(errs, m.hairpin()) // a new local backend has a new port on the bridge
 	}
+	m.updateSYNQueue(in.QueueSYNs)
 	return changed || tableChanged, tableErr == nil, errors.Join(errs...)
 }
 
@@ -500,6 +504,7 @@ func (m *Mesh) Remove(ctx context.Context) error {
 		errs = append(errs, m.reserved[k].Close())
 		delete(m.reserved, k)
 	}
+	m.updateSYNQueue(false)
 	errs = append(errs, m.forgetEngineRules())
 	m.input, m.want, m.have = plan.Input{}, plan.State{}, plan.State{}
 	m.known, m.applied, m.retryUDP, m.repairs.complete = false, false, false, false
@@ -515,7 +520,9 @@ func (m *Mesh) Close() error {
 	defer m.mu.Unlock()
 	m.applied = false
 	m.tunnel.Close()
-	errs := []error{m.table.Close(), m.tracked.Close(), m.closed.close(), m.stale.close(), m.ipv6.close()}
+	errs := []error{
+		m.closeSYNQueue(), m.table.Close(), m.tracked.Close(), m.closed.close(), m.stale.close(), m.ipv6.close(),
+	}
 	m.kernel.Close()
 	for k, r := range m.reserved {
 		errs = append(errs, r.Close())

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// heldCheckTime is the least that a held connection takes: the time until the first retransmission of a SYN.
+	// heldCheckTime is after how long a failed check counts as hung. Few programs have a shorter connect timeout.
 	heldCheckTime = time.Second
 	// maxHeldFailure limits how long a series of holds keeps an unhealthy container.
 	maxHeldFailure = 5 * time.Minute

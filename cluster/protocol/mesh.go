@@ -65,9 +65,11 @@ type MeshService struct {
 	// Handover is set if the service has domains, and the cluster has chosen to replace or move its only replica. It
 	// stays set while the successor runs, because only a proxy finds out when that begins to listen.
 	Handover bool `json:",omitempty"`
-	// Hold is set for the part of a handover in which no replica runs, with or without domains. New TCP connections then
-	// wait instead of being refused. It is never set for a member of a replicated store.
+	// Hold is set in a handover until the successor runs and is no longer monitored, with or without domains. New TCP
+	// connections then wait instead of being refused. It is never set for a member of a replicated store.
 	Hold bool `json:",omitempty"`
+	// Queue is set for the part of a hold in which no replica runs. Nodes then keep the SYNs of those connections.
+	Queue bool `json:",omitempty"`
 	// Backends are sorted by task id.
 	Backends []Backend
 }

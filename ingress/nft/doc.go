@@ -23,7 +23,7 @@
 // ARP packets for virtual addresses on VXLAN devices. If the kernel does not support that family, another node may
 // answer a container. This works too, with a detour.
 //
-// While the only replica of a service is replaced, new TCP connections wait instead of being refused (hold.go).
+// While the only replica of a service is replaced, new TCP connections wait (hold.go and queue.go).
 //
 // A container on ingress and another overlay network has a table of its own (redirect.go).
 //

@@ -13,6 +13,7 @@ import (
 // A held connection gets no response, so its client retransmits the SYN. Without a backend, the node drops the SYN.
 // With a backend that does not listen yet, it drops the reset. Each retransmission is translated afresh: conntrack
 // never confirms a connection whose first packet is dropped, and deletes one whose first reply is a reset.
+// Where it can, the node also queues the SYN, so that the client need not wait for its next retransmission (queue.go).
 
 const (
 	setHeldPorts    = "held-ports"    // protocol . port
@@ -40,35 +41,38 @@ func heldSet(k plan.PortKey) string {
 	return setHeldPorts
 }
 
-// dropSYN drops only a first packet. Later ones still get the reset that tells a client that its replica is gone.
-func dropSYN(comment string, to ...expr.Any) rule {
-	return rule{comment, match(protocol(unix.IPPROTO_TCP), firstOfTCP(), to, verdict(expr.VerdictDrop))}
+// holdSYN applies an action to only a first packet. Later ones still get the reset that tells a client that its replica
+// is gone.
+func holdSYN(comment string, to, action []expr.Any) rule {
+	return rule{comment, match(protocol(unix.IPPROTO_TCP), firstOfTCP(), to, action)}
 }
 
-// holdAddresses returns the rules for held virtual IPs and ports with a host address that have no backend.
-func (f *family) holdAddresses() []rule {
+// holdAddresses returns the rules for held virtual IPs and ports with a host address.
+func (f *family) holdAddresses(action []expr.Any) []rule {
 	return []rule{
-		dropSYN("held virtual IP: wait", f.loadDestination(reg), inSet(setHeldVirtuals)),
-		dropSYN("held host address: wait", match(f.loadBound(), []expr.Any{inSet(setHeldBound)}, localDestination())...),
+		holdSYN("held virtual IP: wait", []expr.Any{f.loadDestination(reg), inSet(setHeldVirtuals)}, action),
+		holdSYN("held host address: wait",
+			match(f.loadBound(), []expr.Any{inSet(setHeldBound)}, localDestination()), action),
 	}
 }
 
-// holdPorts returns the rule for held ports that have no backend. At a virtual IP, the port is another service's.
-func (f *family) holdPorts() []rule {
-	return []rule{dropSYN("held port: wait", match(loadPort(), []expr.Any{
+// holdPorts returns the rule for held ports. At a virtual IP, the port is another service's.
+func (f *family) holdPorts(action []expr.Any) []rule {
+	return []rule{holdSYN("held port: wait", match(loadPort(), []expr.Any{
 		inSet(setHeldPorts),
 		f.loadDestination(reg), &expr.Lookup{SourceRegister: reg, SetName: setVirtuals, Invert: true},
-	}, localDestination())...)}
+	}, localDestination()), action)}
 }
 
 // holdOwnChain drops the node's own SYNs on their way out. Conntrack would confirm them before they reach the input
 // hook, and their retransmissions would never be translated.
 func (f *family) holdOwnChain() baseChain {
+	drop := verdict(expr.VerdictDrop)
 	return baseChain{
 		hooked(f.table, "hold-own", nftables.ChainTypeFilter, nftables.ChainHookOutput, -10),
 		slices.Concat([]rule{{"only new connections wait",
 			match(stateBit(expr.CtStateBitNEW, expr.CmpOpEq), verdict(expr.VerdictAccept))},
-		}, f.holdAddresses(), f.only(ipv4, keepNames()), f.holdPorts()),
+		}, f.holdAddresses(drop), f.only(ipv4, keepNames()), f.holdPorts(drop)),
 	}
 }
 

@@ -18,7 +18,7 @@ const setEntries = "entries"
 // IPv6 returns the mesh's table for IPv6, which opens its sockets when it is first used. The two tables must not be
 // used at the same time, and each must be closed.
 func (t *Table) IPv6() *Table {
-	t.sibling = &Table{family: ipv6, bridges: t.bridges, zones: t.zones, sibling: t}
+	t.sibling = &Table{family: ipv6, bridges: t.bridges, zones: t.zones, queue: t.queue, sibling: t}
 	return t.sibling
 }
 

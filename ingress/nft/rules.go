@@ -131,7 +131,7 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 	// If the ACK of conntrack/wake.go were tracked, the client's next connection from that port would count as its reply.
 	wakes := rule{"waking a client opens no connection", match(protocol(unix.IPPROTO_TCP),
 		transport(4, make([]byte, 8)...), transport(13, 0x10), []expr.Any{&expr.Notrack{}})}
-	members := f.onlyMembers(base)
+	members, drop := f.onlyMembers(base), verdict(expr.VerdictDrop)
 	chains := []baseChain{
 		{chain("untracked", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -300), untracked},
 		{chain("untracked-local", nftables.ChainTypeFilter, nftables.ChainHookOutput, -300),
@@ -162,7 +162,7 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 		{chain("refuse", nftables.ChainTypeFilter, nftables.ChainHookInput, -10), slices.Concat(members, f.only(ipv4,
 			protectNames(unix.IPPROTO_UDP),
 			protectNames(unix.IPPROTO_TCP),
-		), f.holdAddresses(), f.refuseBound(), f.only(ipv4, keepNames()), f.holdPorts(), f.only(ipv4,
+		), f.holdAddresses(drop), f.refuseBound(), f.only(ipv4, keepNames()), f.holdPorts(drop), f.only(ipv4,
 			rule{"no backend: reset", match(protocol(unix.IPPROTO_TCP), newConnection(), loadPort(),
 				[]expr.Any{inSet(setPublished), &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}})},
 			rule{"no backend: unreachable", match(protocol(unix.IPPROTO_UDP), newConnection(), loadPort(),
@@ -214,7 +214,8 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 	// differs, and the table is made anew.
 	first := &chains[0].rules[0]
 	zones := baseChain{f.zoneChain(), []rule{{zoneComment, f.fromPeers(base)}}}
-	first.comment = fmt.Sprintf("%s (%s)", first.comment, f.fingerprint(append(slices.Clone(chains), zones)))
+	optional := append(f.queueChains(queueStatements()[0]), zones)
+	first.comment = fmt.Sprintf("%s (%s)", first.comment, f.fingerprint(slices.Concat(chains, optional)))
 	return chains
 }
 

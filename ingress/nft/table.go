@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
@@ -31,6 +32,8 @@ type Table struct {
 	bridges bool
 	// zones is set if the kernel supports conntrack zones.
 	zones bool
+	// queue is the statement that queues a packet, or nil if the kernel has none.
+	queue expr.Any
 
 	// have is the content of the kernel's table, if known is set.
 	have  plan.Table
@@ -53,6 +56,9 @@ func Open() (*Table, error) {
 	}
 	if err == nil {
 		t.zones, err = t.hasZones()
+	}
+	if err == nil {
+		t.queue, err = t.supportedQueueStatement()
 	}
 	if err != nil {
 		return nil, errors.Join(err, t.Close())
@@ -135,8 +141,11 @@ func (t *Table) sets() []*nftables.Set {
 }
 
 func (t *Table) chains(base plan.Base) []baseChain {
-	return slices.DeleteFunc(t.baseChains(base),
-		func(c baseChain) bool { return !slices.Contains(t.tables(), c.chain.Table) })
+	chains := t.baseChains(base)
+	if t.QueuesSYNs() {
+		chains = append(chains, t.queueChains(t.queue)...)
+	}
+	return slices.DeleteFunc(chains, func(c baseChain) bool { return !slices.Contains(t.tables(), c.chain.Table) })
 }
 
 // A transaction is one message to the kernel. The kernel answers each of its parts before the first answer is read.

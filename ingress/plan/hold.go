@@ -2,6 +2,13 @@ package plan
 
 import "slices"
 
+const (
+	// SYNQueue is the number of the netfilter queue in which held connections wait. Other programs count from 0.
+	SYNQueue = 0x6d73
+	// MarkQueueProbe marks the packets that find out whether they can proceed.
+	MarkQueueProbe = MarkEntry | 3
+)
+
 // Holds reports whether new TCP connections to a service wait instead of being refused.
 func (in *Input) Holds(serviceID string) bool {
 	_, found := slices.BinarySearch(in.Held, serviceID)

@@ -86,7 +86,7 @@ func asDraining(b protocol.Backend) protocol.Backend {
 // sameEndpoints reports whether two entries of a service differ in their replicas at most.
 func sameEndpoints(a, b *protocol.MeshService) bool {
 	return a.Name == b.Name && a.BySource == b.BySource && a.Guarded == b.Guarded && slices.Equal(a.Ports, b.Ports) &&
-		slices.Equal(a.Domains, b.Domains) && a.Handover == b.Handover && a.Hold == b.Hold &&
+		slices.Equal(a.Domains, b.Domains) && a.Handover == b.Handover && a.Hold == b.Hold && a.Queue == b.Queue &&
 		slices.EqualFunc(a.Networks, b.Networks, protocol.MeshNetwork.Equal)
 }
 

@@ -34,6 +34,7 @@ func (s *meshService) addHandover(entry *protocol.MeshService, snap *cluster.Sna
 	}
 	// A refusal sends the clients of a replicated store to its other members.
 	entry.Hold = len(s.store) == 0
+	entry.Queue = entry.Hold && s.serving == 0
 }
 
 // monitored reports whether an update still watches its new replica. If that listens and then crashes, it stays in the

@@ -218,8 +218,11 @@ func TestConnectionsAreHeldUntilTheSuccessorRuns(t *testing.T) {
 				task.DesiredState, task.Status.State = step.desired, step.state
 				w.commit(cluster.UpdateOf(&task))
 				synctest.Wait()
-				var sent bool
-				agent.locked(func() { sent = agent.mesh[webService].Hold })
+				var sent, queued bool
+				agent.locked(func() { sent, queued = agent.mesh[webService].Hold, agent.mesh[webService].Queue })
+				if queued != step.want {
+					w.t.Errorf("%d peers, %+v: the node queues SYNs: %v", peers, step, queued)
+				}
 				anew := newMeshTable(w.store.Snapshot()).current.Service(webService).Hold
 				if sent != step.want || anew != step.want {
 					w.t.Errorf("%d peers, %+v: the node has %v and the next leader %v", peers, step, sent, anew)
@@ -252,8 +255,11 @@ func TestConnectionsAreHeldWhileAnUpdateMonitorsTheSuccessor(t *testing.T) {
 				}
 			})
 			synctest.Wait()
-			var held bool
-			agent.locked(func() { held = agent.mesh[webService].Hold })
+			var held, queued bool
+			agent.locked(func() { held, queued = agent.mesh[webService].Hold, agent.mesh[webService].Queue })
+			if queued {
+				w.t.Errorf("%+v: connections to a running replica depend on the daemon", step)
+			}
 			if held != step.want {
 				w.t.Errorf("%+v: the node has %v", step, held)
 			}

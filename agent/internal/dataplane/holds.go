@@ -53,6 +53,13 @@ func (h *holds) update(services []protocol.MeshService, now time.Time) (held []s
 	return held
 }
 
+// queuesSYNs reports whether one of the held services has no running replica.
+func queuesSYNs(services []protocol.MeshService, held []string) bool {
+	return slices.ContainsFunc(services, func(s protocol.MeshService) bool {
+		return s.Queue && slices.Contains(held, s.ServiceID)
+	})
+}
+
 // holdEnds returns a channel that receives when the next hold ends, or nil.
 func (s *Syncer) holdEnds() <-chan time.Time {
 	s.mu.Lock()

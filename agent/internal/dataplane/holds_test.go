@@ -15,11 +15,12 @@ import (
 // holdingMesh is a kernel that notes whether it holds the service db.
 type holdingMesh struct {
 	Mesh
-	held atomic.Bool
+	held, queues atomic.Bool
 }
 
 func (m *holdingMesh) Apply(_ context.Context, in plan.Input) error {
 	m.held.Store(in.Holds("db"))
+	m.queues.Store(in.QueueSYNs)
 	return nil
 }
 
@@ -45,15 +46,15 @@ func TestAHoldEndsWithoutALeader(t *testing.T) {
 			go func() { _ = s.Run(t.Context()) }()
 			end := time.Now().Add(c.want)
 			for _, backends := range c.tables {
-				db := protocol.MeshService{ServiceID: "db", Hold: true, Backends: backends}
+				db := protocol.MeshService{ServiceID: "db", Hold: true, Queue: true, Backends: backends}
 				s.Update(&protocol.Mesh{Services: []protocol.MeshService{db}}, func(protocol.MeshAck) {})
 				time.Sleep(step)
 			}
 			s.SessionEnded()
 			time.Sleep(time.Until(end) - time.Second)
-			before := mesh.held.Load()
+			before := mesh.held.Load() && mesh.queues.Load()
 			time.Sleep(2 * time.Second)
-			if after := mesh.held.Load(); !before || after {
+			if after := mesh.held.Load() || mesh.queues.Load(); !before || after {
 				t.Errorf("%s: held before %v: %v, and after it: %v", name, c.want, before, after)
 			}
 		})

@@ -1,0 +1,35 @@
+package ingress
+
+import (
+	"errors"
+
+	"github.com/miniswarm/miniswarm/ingress/internal/synqueue"
+	"github.com/miniswarm/miniswarm/ingress/nft"
+)
+
+// openSYNQueue sets m.queue, if the kernel supports it.
+func (m *Mesh) openSYNQueue(table *nft.Table) {
+	err := errors.New("the kernel has neither nft_queue nor xt_NFQUEUE")
+	if table.QueuesSYNs() {
+		m.queue, err = synqueue.Open()
+	}
+	if err != nil {
+		m.log.Info("cannot queue connections", "err", err,
+			"effect", "clients of an only replica that is replaced wait until they retransmit their SYN",
+			"todo", "if that matters, install the kernel modules nfnetlink_queue and nft_queue, and restart the daemon")
+	}
+}
+
+// updateSYNQueue must follow each change of the tables.
+func (m *Mesh) updateSYNQueue(enabled bool) {
+	if m.queue != nil {
+		m.queue.Update(enabled)
+	}
+}
+
+func (m *Mesh) closeSYNQueue() error {
+	if m.queue == nil {
+		return nil
+	}
+	return m.queue.Close()
+}
