@@ -181,7 +181,7 @@ func (c *Controller) withIPv6Ports(known protocol.IPv6, pid int) (protocol.IPv6,
 		}
 		if open[proto] == nil {
 			if open[proto], err = listeners6(pid, proto); err != nil {
-				return known, fmt.Errorf("find the listening ports of process %d: %w", pid, err)
+				return known, fmt.Errorf("look for IPv6 listeners: %w", err)
 			}
 		}
 		if open[proto][port] && len(now) < maxIPv6Text {
@@ -202,20 +202,21 @@ const maxIPv6Text = 1000
 
 // listeners6 returns the ports on which a process listens on all IPv6 addresses.
 func listeners6(pid int, proto plan.Protocol) (map[uint16]bool, error) {
+	open := map[uint16]bool{}
+	if proto == plan.TCP {
+		sockets, err := listeningSockets(pid)
+		for _, s := range sockets {
+			if s.Local.Addr() == netip.IPv6Unspecified() {
+				open[s.Local.Port()] = true
+			}
+		}
+		return open, err
+	}
 	fs, err := procfs.NewFS(path.Join(procfs.DefaultMountPoint, strconv.Itoa(pid)))
 	if err != nil {
 		return nil, err
 	}
-	var sockets procfs.NetTCP
-	if proto == plan.TCP {
-		//lint:ignore SA1019 see tcpSockets
-		sockets, err = tcpSockets(fs.NetSockstat6, fs.NetTCP6)
-	} else {
-		var udp procfs.NetUDP
-		udp, err = fs.NetUDP6()
-		sockets = procfs.NetTCP(udp)
-	}
-	open := map[uint16]bool{}
+	sockets, err := fs.NetUDP6()
 	for _, s := range sockets {
 		if s.LocalAddr.Equal(net.IPv6unspecified) {
 			open[uint16(s.LocalPort)] = true

@@ -12,9 +12,7 @@ func ListenAddresses(pid int) (map[uint16][]netip.Addr, error) {
 	sockets, err := listeningSockets(pid)
 	bound := make(map[uint16][]netip.Addr)
 	for _, s := range sockets {
-		if addr, ok := netip.AddrFromSlice(s.LocalAddr); ok {
-			bound[uint16(s.LocalPort)] = append(bound[uint16(s.LocalPort)], addr.Unmap())
-		}
+		bound[s.Local.Port()] = append(bound[s.Local.Port()], s.Local.Addr().Unmap())
 	}
 	return bound, err
 }

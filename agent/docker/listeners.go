@@ -4,18 +4,17 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"path"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
-	"github.com/prometheus/procfs"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/network/sockdiag"
 )
 
 const (
@@ -24,14 +23,11 @@ const (
 	// The pause between two checks grows from minCheckPause to maxCheckPause.
 	minCheckPause = 5 * time.Millisecond
 	maxCheckPause = 50 * time.Millisecond
-	// tcpListen is the kernel's number for the state LISTEN (include/net/tcp_states.h).
-	tcpListen = 10
 )
 
 // Listeners returns the TCP ports on which a process listens, each with the number of connections that it has not
-// accepted. Ports on loopback addresses are left out. It reads the tables in /proc of the process's network
-// namespace. A test connection would be no alternative: the program would see it, and some programs serve only one
-// connection.
+// accepted. Ports on loopback addresses are left out. It asks the kernel, because the program would see a test
+// connection, and some programs serve only one.
 func Listeners(pid int) (map[uint16]int, error) {
 	sockets, err := listeningSockets(pid)
 	if err != nil {
@@ -39,50 +35,20 @@ func Listeners(pid int) (map[uint16]int, error) {
 	}
 	open := map[uint16]int{}
 	for _, s := range sockets {
-		if !s.LocalAddr.IsLoopback() {
-			open[uint16(s.LocalPort)] += int(s.RxQueue) // for a listener: connections that it has not accepted
+		if !s.Local.Addr().IsLoopback() {
+			open[s.Local.Port()] += s.Backlog
 		}
 	}
 	return open, nil
 }
 
 // listeningSockets returns the listening TCP sockets in the network namespace of a process.
-func listeningSockets(pid int) (listening procfs.NetTCP, err error) {
-	fs, err := procfs.NewFS(path.Join(procfs.DefaultMountPoint, strconv.Itoa(pid)))
+func listeningSockets(pid int) ([]sockdiag.Socket, error) {
+	sockets, err := sockdiag.Listeners("/proc/" + strconv.Itoa(pid))
 	if err != nil {
 		return nil, fmt.Errorf("find the listening ports of process %d: %w", pid, err)
 	}
-	//lint:ignore SA1019 see tcpSockets
-	four, err := tcpSockets(fs.NetSockstat, fs.NetTCP)
-	if err != nil {
-		return nil, fmt.Errorf("find the listening ports of process %d: %w", pid, err)
-	}
-	//lint:ignore SA1019 see tcpSockets
-	six, err := tcpSockets(fs.NetSockstat6, fs.NetTCP6)
-	if err != nil {
-		six = nil // a kernel without IPv6 has no such table
-	}
-	for _, s := range slices.Concat(four, six) {
-		if s.St == tcpListen {
-			listening = append(listening, s)
-		}
-	}
-	return listening, nil
-}
-
-// tcpSockets reads a table of TCP sockets, unless the namespace's counters say that it is empty. Even then the kernel
-// would walk the whole machine's hash table of connections, which takes milliseconds. netlink, which procfs recommends
-// instead, would have to enter the process's network namespace.
-func tcpSockets(
-	counters func() (*procfs.NetSockstat, error), table func() (procfs.NetTCP, error),
-) (procfs.NetTCP, error) {
-	isUnused := func(p procfs.NetSockstatProtocol) bool {
-		return (p.Protocol == "TCP" || p.Protocol == "TCP6") && p.InUse == 0
-	}
-	if stat, err := counters(); err == nil && slices.ContainsFunc(stat.Protocols, isUnused) {
-		return nil, nil
-	}
-	return table()
+	return sockets, nil
 }
 
 // waitForListeners gives a container without a health check time to open the ports of the routing mesh and of domains

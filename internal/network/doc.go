@@ -5,6 +5,7 @@
 //   - dualstack derives the IPv6 addresses of an overlay network from its IPv4 addresses.
 //   - bridgeoptions names the options of Docker's bridges that overlay networks must refuse.
 //   - resolvconf reads the machine's DNS settings, and derives those of containers.
+//   - sockdiag lists the TCP sockets of a container.
 //
 // A network goes this way from 'miniswarm network create' to the kernel:
 //
