@@ -17,17 +17,14 @@ import (
 // does not read the nftables table.
 func (k *Kernel) Read(ctx context.Context, want plan.State) (plan.State, error) {
 	var have plan.State
-	var err error
+	links, err := listComplete(k.nl.LinkList)
+	if err != nil {
+		return have, fmt.Errorf("read network devices: %w", err)
+	}
 	if k.family == unix.AF_INET { // the devices belong to the state for IPv4
-		have.Overlays, err = k.readOverlays(want.Overlays)
+		have.Overlays = k.readOverlays(links, want.Overlays)
 	}
-	if err != nil {
-		return have, fmt.Errorf("read network devices: %w", err)
-	}
-	names, err := k.deviceNames()
-	if err != nil {
-		return have, fmt.Errorf("read network devices: %w", err)
-	}
+	names := namesByIndex(links)
 	for _, step := range []struct {
 		what string
 		read func() error
@@ -59,11 +56,15 @@ func (k *Kernel) deviceNames() (map[int]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	return namesByIndex(links), nil
+}
+
+func namesByIndex(links []netlink.Link) map[int]string {
 	names := map[int]string{}
 	for _, l := range links {
 		names[l.Attrs().Index] = l.Attrs().Name
 	}
-	return names, nil
+	return names
 }
 
 // listComplete repeats a list that changed while the kernel was listing it, because such a list may be incomplete.

@@ -152,69 +152,9 @@ func (k *Kernel) deleteOverlay(o plan.Overlay) error {
 	return nil
 }
 
-// Hairpin lets containers on a bridge reach themselves through the mesh. Such a packet must leave through the bridge
-// port from which it came. That happens if bridged packets pass the firewall (bridge-nf-call-iptables, which Docker
-// enables).
-func (k *Kernel) Hairpin(bridge string) error {
-	b, err := k.nl.LinkByName(bridge)
-	if err != nil {
-		return fmt.Errorf("let containers on bridge %s reach their own service: %w", bridge, err)
-	}
-	links, err := listComplete(k.nl.LinkList)
-	if err != nil {
-		return fmt.Errorf("new containers on bridge %s may not reach their own service yet: list network devices: %w",
-			bridge, err)
-	}
-	var errs []error
-	for _, l := range links {
-		if l.Attrs().MasterIndex != b.Attrs().Index || l.Type() != "veth" {
-			continue
-		}
-		if p := l.Attrs().Protinfo; p != nil && p.Hairpin {
-			continue
-		}
-		if err := ignoreMissing(k.nl.LinkSetHairpin(l, true)); err != nil {
-			errs = append(errs, fmt.Errorf("a container's connections to its own service may fail: "+
-				"the kernel refused hairpin mode for device %s on bridge %s: %w", l.Attrs().Name, bridge, err))
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// HairpinNew is [Kernel.Hairpin] for the containers that have just joined an overlay network. One may need its own
-// service to become healthy, and then no change of the routes follows.
-func (k *Kernel) HairpinNew(events Events) error {
-	var errs []error
-	for e := range events {
-		if e.kind != portAdded {
-			continue
-		}
-		if err := ignoreMissing(k.hairpinPort(int(e.number), e.device)); err != nil {
-			errs = append(errs, fmt.Errorf("set hairpin mode for device %s: %w", e.device, err))
-		}
-	}
-	return errors.Join(errs...)
-}
-
-func (k *Kernel) hairpinPort(bridgeIndex int, name string) error {
-	bridge, err := k.nl.LinkByIndex(bridgeIndex)
-	if err != nil || !strings.HasPrefix(bridge.Attrs().Name, bridgePrefix) {
-		return err
-	}
-	port, err := k.nl.LinkByName(name)
-	if err != nil || port.Attrs().MasterIndex != bridgeIndex {
-		return err
-	}
-	return k.nl.LinkSetHairpin(port, true)
-}
-
 // readOverlays returns the wanted networks whose devices are correct, and the mesh's devices that belong to no
 // wanted network.
-func (k *Kernel) readOverlays(want []plan.Overlay) ([]plan.Overlay, error) {
-	links, err := listComplete(k.nl.LinkList)
-	if err != nil {
-		return nil, err
-	}
+func (k *Kernel) readOverlays(links []netlink.Link, want []plan.Overlay) []plan.Overlay {
 	byName := map[string]netlink.Link{}
 	for _, l := range links {
 		byName[l.Attrs().Name] = l
@@ -239,5 +179,5 @@ func (k *Kernel) readOverlays(want []plan.Overlay) ([]plan.Overlay, error) {
 			have = append(have, plan.Overlay{ID: id, Name: id, Device: name, Bridge: bridgePrefix + id})
 		}
 	}
-	return have, nil
+	return have
 }

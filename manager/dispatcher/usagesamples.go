@@ -7,6 +7,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
@@ -82,7 +83,9 @@ func (u *usageSamples) advance(snap *cluster.Snapshot) time.Duration {
 func (u *usageSamples) run(
 	ctx context.Context, store Store, period time.Duration, setPeriod func(time.Duration),
 ) error {
-	tick := time.NewTicker(period)
+	// Ticks fall between the samples of this node, on a beat for which the daemon wakes anyway.
+	untilTick := func() time.Duration { return beat.Until(period) + period/2 }
+	tick := time.NewTimer(untilTick())
 	defer tick.Stop()
 	for {
 		select {
@@ -93,9 +96,9 @@ func (u *usageSamples) run(
 		case <-tick.C:
 			if next := u.advance(store.Snapshot()); next != period {
 				period = next
-				tick.Reset(period)
 				setPeriod(period)
 			}
+			tick.Reset(untilTick())
 		}
 	}
 }
