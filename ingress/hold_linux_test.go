@@ -42,15 +42,14 @@ func (s *space) heldConnection(to string) (retransmitted func() bool, result <-c
 // heldCluster has two nodes and a service whose connections are held. Its replicas do not listen yet.
 type heldCluster struct {
 	dualCluster
-	held                           []string
-	queueSYNs                      bool
+	held, queued                   []string
 	near, far, starting, successor *container
 }
 
 func newHeldCluster(t *testing.T) *heldCluster {
 	c := &heldCluster{dualCluster: newDualCluster(t, 2), held: []string{"db"}}
 	c.adjust = func(in *plan.Input) {
-		in.Networks[0].Subnet6, in.Held, in.QueueSYNs = netip.MustParsePrefix("fd00::/64"), c.held, c.queueSYNs
+		in.Networks[0].Subnet6, in.Held, in.Queued = netip.MustParsePrefix("fd00::/64"), c.held, c.queued
 	}
 	c.route()
 	c.near, c.far = c.container(1, backID), c.container(2, backID)

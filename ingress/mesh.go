@@ -378,7 +378,7 @@ func (m *Mesh) converge(ctx context.Context, in plan.Input) (changed, tableAppli
 	if newBackends {
 		errs = append(errs, m.hairpin()) // a new local backend has a new port on the bridge
 	}
-	m.updateSYNQueue(in.QueueSYNs)
+	m.updateSYNQueue(in.QueueTargets())
 	return changed || tableChanged, tableErr == nil, errors.Join(errs...)
 }
 
@@ -504,7 +504,7 @@ func (m *Mesh) Remove(ctx context.Context) error {
 		errs = append(errs, m.reserved[k].Close())
 		delete(m.reserved, k)
 	}
-	m.updateSYNQueue(false)
+	m.updateSYNQueue(plan.QueueTargets{})
 	errs = append(errs, m.forgetEngineRules())
 	m.input, m.want, m.have = plan.Input{}, plan.State{}, plan.State{}
 	m.known, m.applied, m.retryUDP, m.repairs.complete = false, false, false, false

@@ -5,13 +5,14 @@ import (
 
 	"github.com/miniswarm/miniswarm/ingress/internal/synqueue"
 	"github.com/miniswarm/miniswarm/ingress/nft"
+	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
 // openSYNQueue sets m.queue, if the kernel supports it.
 func (m *Mesh) openSYNQueue(table *nft.Table) {
 	err := errors.New("the kernel has neither nft_queue nor xt_NFQUEUE")
 	if table.QueuesSYNs() {
-		m.queue, err = synqueue.Open()
+		m.queue, err = synqueue.Open(m.log)
 	}
 	if err != nil {
 		m.log.Info("cannot queue connections", "err", err,
@@ -21,9 +22,9 @@ func (m *Mesh) openSYNQueue(table *nft.Table) {
 }
 
 // updateSYNQueue must follow each change of the tables.
-func (m *Mesh) updateSYNQueue(enabled bool) {
+func (m *Mesh) updateSYNQueue(targets plan.QueueTargets) {
 	if m.queue != nil {
-		m.queue.Update(enabled)
+		m.queue.Update(targets)
 	}
 }
 

@@ -31,12 +31,17 @@ func (s *space) stopRetransmitting() {
 		meta mark %d tcp flags & (syn|ack) == syn drop; }; }`, clientMark))
 }
 
+// dropProbes acts like a firewall that denies outgoing connections.
+func (h *host) dropProbes() {
+	h.run("iptables", "-A", "OUTPUT", "-p", "tcp", "--syn", "-j", "DROP")
+}
+
 func newQueueingCluster(t *testing.T) *heldCluster {
 	c := newHeldCluster(t)
 	if c.hosts[0].mesh.queue == nil {
 		t.Skip("the kernel has no netfilter queue")
 	}
-	c.queueSYNs = true
+	c.queued = c.held
 	c.route()
 	return c
 }
@@ -65,7 +70,7 @@ func TestQueuedConnectionsNeedNoRetransmission(t *testing.T) {
 		},
 		"the replica runs": func(c *heldCluster) {
 			c.listen()
-			c.queueSYNs = false
+			c.queued = nil
 			c.route(c.successor)
 		},
 	} {
@@ -131,7 +136,7 @@ func TestQueuedConnectionsAreRefusedWhenTheHoldEnds(t *testing.T) {
 	}
 }
 
-func TestConnectionsPassAQueueThatCannotTakeThem(t *testing.T) {
+func TestConnectionsPassAQueueThatDoesNotWork(t *testing.T) {
 	for name, disable := range map[string]func(*testing.T, *heldCluster){
 		"no daemon": func(_ *testing.T, c *heldCluster) { c.hosts[0].close() },
 		"full": func(t *testing.T, c *heldCluster) {
@@ -139,7 +144,9 @@ func TestConnectionsPassAQueueThatCannotTakeThem(t *testing.T) {
 				c.near.must(func() error { return sendSYN(10000+port, &unix.SockaddrInet4{Addr: virtual.As4(), Port: 1}) })
 			}
 			c.awaitQueued(t, synqueue.MaxPackets)
+			t.Cleanup(func() { c.awaitQueued(t, synqueue.MaxPackets) })
 		},
+		"no probes": func(_ *testing.T, c *heldCluster) { c.hosts[0].dropProbes() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newQueueingCluster(t)
@@ -153,6 +160,18 @@ func TestConnectionsPassAQueueThatCannotTakeThem(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestARunningReplicaDoesNotWaitForAnotherService(t *testing.T) {
+	c := newQueueingCluster(t)
+	c.held, c.queued = []string{"db", "other"}, []string{"other"}
+	c.route(c.successor)
+	c.listen()
+	c.hosts[0].dropProbes()
+	if _, result := c.near.heldConnection(at(virtual, 9000)); <-result != c.successor.name {
+		t.Error("the client did not reach the replica")
+	}
+	c.awaitQueued(t, 0)
 }
 
 // sendSYN begins a connection, and abandons it.

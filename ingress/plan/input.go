@@ -33,8 +33,8 @@ type Input struct {
 	Virtuals []Virtual
 	// Held are the sorted ids of the services whose new TCP connections wait instead of being refused.
 	Held []string
-	// QueueSYNs is set while one of these has no running replica. Otherwise no connection depends on the daemon.
-	QueueSYNs bool
+	// Queued are those of them that have no running replica. The node keeps the SYNs of their connections.
+	Queued []string
 	// ProbeKey authenticates probes between nodes. It is the same on all nodes of a cluster. Without a key no direct
 	// route is probed, and all traffic between nodes uses VXLAN. The plan itself does not depend on it.
 	ProbeKey []byte

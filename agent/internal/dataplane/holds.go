@@ -53,11 +53,14 @@ func (h *holds) update(services []protocol.MeshService, now time.Time) (held []s
 	return held
 }
 
-// queuesSYNs reports whether one of the held services has no running replica.
-func queuesSYNs(services []protocol.MeshService, held []string) bool {
-	return slices.ContainsFunc(services, func(s protocol.MeshService) bool {
-		return s.Queue && slices.Contains(held, s.ServiceID)
-	})
+// queuedServices returns the ids of the held services that have no running replica.
+func queuedServices(services []protocol.MeshService, held []string) (queued []string) {
+	for i := range services {
+		if s := &services[i]; s.Queue && slices.Contains(held, s.ServiceID) {
+			queued = append(queued, s.ServiceID)
+		}
+	}
+	return queued
 }
 
 // holdEnds returns a channel that receives when the next hold ends, or nil.

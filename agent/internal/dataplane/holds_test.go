@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -20,7 +21,7 @@ type holdingMesh struct {
 
 func (m *holdingMesh) Apply(_ context.Context, in plan.Input) error {
 	m.held.Store(in.Holds("db"))
-	m.queues.Store(in.QueueSYNs)
+	m.queues.Store(slices.Contains(in.Queued, "db"))
 	return nil
 }
 

@@ -320,7 +320,7 @@ func (s *Syncer) Sync(ctx context.Context) (err error) {
 	if s.cfg.Mesh != nil && node != nil {
 		in, inErr := planInput(s.cfg.NodeID, s.cfg.DataAddr, node, networks, services, peers, table.Peer(s.cfg.NodeID))
 		in.VXLANPort, in.ProbeKey = table.DataPathPort, table.Key
-		in.Held, in.QueueSYNs = awaited, queuesSYNs(services, awaited)
+		in.Held, in.Queued = awaited, queuedServices(services, awaited)
 		guarded := onlyGuarded(&in)
 		if s.guarding.Store(len(guarded) > 0); len(guarded) > 0 && s.cfg.Tasks != nil {
 			in.Exempt = exempt(guarded, s.cfg.Tasks())

@@ -25,7 +25,6 @@ const (
 type verdict uint32
 
 const (
-	drop   verdict = 0
 	accept verdict = 1 // the packet continues with the next chain
 	repeat verdict = 4 // it goes through the chain again that has queued it
 )
@@ -75,7 +74,7 @@ func (k *kernelQueue) send(m netlink.Message) {
 }
 
 // receive handles the queued packets. When it returns, the socket is closed, so no packet waits for it.
-func (k *kernelQueue) receive(handle func(packet)) {
+func (k *kernelQueue) receive(handle func(packet)) error {
 	defer k.conn.Close()
 	for {
 		messages, err := k.conn.Receive()
@@ -83,7 +82,7 @@ func (k *kernelQueue) receive(handle func(packet)) {
 		case errors.Is(err, unix.ENOBUFS): // the kernel has let packets pass
 		case errors.Is(err, unix.ENOENT): // a verdict was for a packet that the kernel has dropped with its device
 		case err != nil:
-			return
+			return err
 		}
 		for _, m := range messages {
 			if p, ok := parsePacket(m.Data); ok {

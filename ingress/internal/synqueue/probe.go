@@ -22,14 +22,14 @@ const (
 	probeTimeout  = 900 * time.Millisecond
 )
 
-// awaitResponse probes a destination while that is needed, until a probe ends other than by its timeout. The result
+// awaitResponse probes a destination until ctx ends, or a probe ends other than by its timeout. The result
 // does not matter: a held port stays silent until it accepts, so a refusal means that the hold is over.
-func awaitResponse(ctx context.Context, namespace netns.NsHandle, to netip.AddrPort, needed func() bool) {
+func awaitResponse(ctx context.Context, namespace netns.NsHandle, to netip.AddrPort) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	for needed() {
+	for {
 		probes.Go(func() {
 			if err := probe(ctx, namespace, to); !errors.Is(err, os.ErrDeadlineExceeded) {
 				cancel()

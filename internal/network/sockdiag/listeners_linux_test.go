@@ -1,7 +1,9 @@
 package sockdiag
 
 import (
+	"errors"
 	"net"
+	"os"
 	"slices"
 	"testing"
 
@@ -21,7 +23,13 @@ func TestBothSourcesFindAListenerAndItsBacklog(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer client.Close()
-			sources := map[string]func(string) ([]Socket, error){"netlink": Listeners, "procfs": listenersInProc}
+			sources := map[string]func(string) ([]Socket, error){"procfs": listenersInProc}
+			if conn, err := Open("/proc/self"); err == nil {
+				defer conn.Close()
+				sources["netlink"] = func(string) ([]Socket, error) { return conn.List(Listen) }
+			} else if !errors.Is(err, os.ErrPermission) {
+				t.Fatal(err)
+			}
 			for name, list := range sources {
 				wait.For(t, name+" has only the listener at its address, with one client", func() bool {
 					sockets, err := list("/proc/self")
