@@ -96,6 +96,8 @@ OLD_PACKAGE = /var/lib/miniswarm-releases/9276f4d1.deb
 		$(MAKE) -C "$$work" packages ARCHS=amd64 CLIENTS= COMMIT=+$* SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct $*) && \
 		install -D -m 644 "$$work"/out/packages/*.deb $@
 
+# TestAgainstSwarm counts failed requests beside Docker Swarm instead.
+VM_TEST ?= TestVMs
 # The namespaces keep the test's traffic off the machine's network, and end the virtual machines with the test.
 test-vms: ## Test the .deb on three virtual machines with firewalls, a power cut and an upgrade (needs root; installs dependencies)
 	scripts/setup.sh vms
@@ -105,7 +107,7 @@ test-vms: ## Test the .deb on three virtual machines with firewalls, a power cut
 	cp $(OLD_PACKAGE) out/vms/old.deb
 	cp out/packages/*.deb out/vms/new.deb
 	MINISWARM_VM_IMAGE=$$(scripts/vm-image.sh --path) $(LAB_TEST) -timeout 120m -v \
-		-exec 'unshare --net --pid --kill-child --mount-proc' ./test/vms
+		-exec 'unshare --net --pid --kill-child --mount-proc' ./test/vms -run '^$(VM_TEST)$$'
 
 apps: SHELL = /bin/bash -o pipefail
 apps: ## Run the lifecycle tests of examples/apps, or of APP=name; PUBLIC_IMAGES=1 uses the public images (needs root and micromamba)

@@ -3,4 +3,6 @@
 //
 // Run it with "make test-vms", which builds its inputs in out/vms. The test runs in its own network namespace, where it
 // is the machines' gateway and all their clients. It writes their logs to out/vms.
+//
+// TestAgainstSwarm uses the same machines to compare the routing mesh with Docker Swarm's.
 package vms

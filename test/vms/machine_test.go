@@ -117,6 +117,9 @@ func (m *machine) cutPower() {
 }
 
 func (m *machine) saveLogs(t *testing.T) {
+	if m.qemu == nil {
+		return
+	}
 	for extension, script := range map[string]string{
 		".journal": "journalctl --output short-precise",
 		".dmesg":   "dmesg",
