@@ -174,6 +174,24 @@ func TestARunningReplicaDoesNotWaitForAnotherService(t *testing.T) {
 	c.awaitQueued(t, 0)
 }
 
+func TestDockerUserAppliesToQueuedConnections(t *testing.T) {
+	c := newQueueingCluster(t)
+	c.hosts[0].run("iptables", "-I", "DOCKER-USER", "-i", "eth0", "-p", "tcp", "-j", "REJECT", "--reject-with", "tcp-reset")
+	_, restricted := c.client.heldConnection("192.0.2.1:80")
+	_, allowed := c.client.heldConnection("192.0.2.2:80")
+	c.awaitQueued(t, 2)
+	c.client.stopRetransmitting()
+	c.listen()
+	c.held, c.queued = nil, nil
+	c.route(c.successor)
+	if got := <-restricted; !strings.Contains(got, syscall.ECONNREFUSED.Error()) {
+		t.Errorf("through the node with the rule: %s, want a refusal", got)
+	}
+	if got := <-allowed; got != c.successor.name {
+		t.Errorf("through the other node: %s", got)
+	}
+}
+
 // sendSYN begins a connection, and abandons it.
 func sendSYN(fromPort int, to unix.Sockaddr) error {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
