@@ -211,6 +211,9 @@ func (r *runner) run(ctx context.Context) (containerRemoved bool) {
 // take performs one step and records its result. It returns false if the step must be retried after a pause.
 func (r *runner) take(ctx context.Context, s step) bool {
 	err := r.perform(ctx, s)
+	if err == nil && s == stepStart && r.container() != nil && r.container().HasExited() {
+		s = stepWait // if the task counted as running for a moment, an update would stop an old replica
+	}
 	state, message := s.done()
 	switch {
 	case err == nil && s == stepStop && r.container() != nil && r.container().Overdue() != nil:

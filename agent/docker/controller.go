@@ -153,6 +153,7 @@ type Controller struct {
 	wasHealthy  bool          // see withoutHeldChecks; guarded by mu
 	shownHealth string        // see showHealth; guarded by mu
 
+	hasExited        bool   // guarded by mu
 	hasIPv6Addresses bool   // guarded by mu
 	failedCheck      string // the output of the health check that made the container unhealthy; guarded by mu
 	redirectErr      error  // guarded by mu
@@ -185,6 +186,13 @@ func (c *Controller) Status() (swarm.ContainerStatus, swarm.PortStatus) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.status, c.ports
+}
+
+// HasExited reports whether the container had exited when it was last inspected.
+func (c *Controller) HasExited() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.hasExited
 }
 
 // Prepare makes the task's networks, pulls its image and creates its container. It continues with a container that
@@ -595,7 +603,7 @@ func (c *Controller) inspect(ctx context.Context) (have container.InspectRespons
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.status = swarm.ContainerStatus{ContainerID: have.ID, PID: have.State.Pid, ExitCode: have.State.ExitCode}
-	c.exposed = exposedPorts(have)
+	c.exposed, c.hasExited = exposedPorts(have), have.State.Status == container.StateExited
 	have.State.Health = c.early.observe(have)
 	have.State.Health = c.withoutHeldChecks(have)
 	if c.failedCheck == "" && health(have) == container.Unhealthy {
