@@ -54,6 +54,9 @@ func Open(snap *cluster.Snapshot, old, next *cluster.Service, before map[string]
 	if domains, _ := Of(snap, next).Domains(); len(domains) == 0 || snap.CheckFeature(cluster.FeatureDomainStatus) != nil {
 		return nil
 	}
+	if outcome.IsStopped(&next.Spec) { // as after scaling to 0, errors are the user's choice
+		return nil
+	}
 	if old.DomainCheck != nil { // the domains have not been seen to work since
 		return &cluster.DomainCheck{Expected: old.DomainCheck.Expected}
 	}
