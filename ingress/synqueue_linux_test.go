@@ -176,7 +176,8 @@ func TestARunningReplicaDoesNotWaitForAnotherService(t *testing.T) {
 
 func TestDockerUserAppliesToQueuedConnections(t *testing.T) {
 	c := newQueueingCluster(t)
-	c.hosts[0].run("iptables", "-I", "DOCKER-USER", "-i", "eth0", "-p", "tcp", "-j", "REJECT", "--reject-with", "tcp-reset")
+	c.hosts[0].run("iptables", "-I", "DOCKER-USER", "-i", "eth0", "-p", "tcp",
+		"-j", "REJECT", "--reject-with", "tcp-reset")
 	_, restricted := c.client.heldConnection("192.0.2.1:80")
 	_, allowed := c.client.heldConnection("192.0.2.2:80")
 	c.awaitQueued(t, 2)

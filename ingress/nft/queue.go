@@ -12,8 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// queueStatements returns two ways to pass a packet to the package synqueue, or to accept it if no daemon runs. A kernel
-// without nft_queue may still have the target of iptables.
+// queueStatements returns two ways to pass a packet to the package synqueue, or to accept it if no daemon runs. A
+// kernel without nft_queue may still have the target of iptables.
 func queueStatements() []expr.Any {
 	var info xt.Unknown // struct xt_NFQ_info_v3, with padding
 	for _, field := range []uint16{plan.SYNQueue, 1, uint16(expr.QueueFlagBypass), 0} {

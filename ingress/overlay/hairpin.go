@@ -39,8 +39,8 @@ func (k *Kernel) Hairpin(bridge string) error {
 	return errors.Join(errs...)
 }
 
-// listBridgePorts lists the ports of all bridges in the calling thread's network namespace. Unlike the library's list of
-// devices, it has their options, and no statistics.
+// listBridgePorts lists the ports of all bridges in the calling thread's network namespace. Unlike the library's list
+// of devices, it has their options, and no statistics.
 func listBridgePorts() (ports []netlink.Link, err error) {
 	request := nl.NewNetlinkRequest(unix.RTM_GETLINK, unix.NLM_F_DUMP)
 	request.AddData(nl.NewIfInfomsg(unix.AF_BRIDGE))
