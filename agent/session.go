@@ -221,6 +221,7 @@ func (s *session) sendHello(running ...string) error {
 		DataAddr:    cfg.DataAddr,
 		DataPlane:   cfg.Mesh != nil,
 		EngineGone:  s.a.presence.Gone(),
+		Rebooting:   s.a.rebooting.Load(),
 		Version:     cfg.Version,
 		Epoch:       s.a.currentEpoch(),
 		LogStream:   true,

@@ -56,6 +56,9 @@ const (
 	ErrorRateWorse    ErrorRate = "worse"    // they exceed the old ones by more than the limit
 )
 
+// FeatureDeferredRollback is needed of managers that store [UpdateDetails.RollbackDue].
+var FeatureDeferredRollback = Feature{Level: 6, Name: "a rollback that waits for a migration"}
+
 // UpdateDetails belong to the status of one update of a service. They are immutable.
 type UpdateDetails struct {
 	// StartedAt is that of the update. The details say nothing about a status with another one.
@@ -65,6 +68,9 @@ type UpdateDetails struct {
 	FailedTask string `json:",omitempty"`
 	// BrokeDomain is set if a [DomainCheck] has ended it.
 	BrokeDomain bool `json:",omitempty"`
+	// RollbackDue is set if the update is paused only until a migration has exited, and is then rolled back for the
+	// reason in Why.
+	RollbackDue bool `json:",omitempty"`
 	// RolledBack is set if the cluster takes the update back by itself. Why then continues the words "rolled back".
 	RolledBack bool   `json:",omitempty"`
 	Why        string `json:",omitempty"`

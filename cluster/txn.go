@@ -131,6 +131,8 @@ type NodePatch struct {
 	RaftID       uint64
 	ManagerAddr  string
 	ClearManager bool
+	// Rebooting belongs to Status: every new status replaces it.
+	Rebooting bool `json:",omitempty"`
 }
 
 // Guard refuses a transaction if the table of Kind has changed after the log index Index.
@@ -225,7 +227,7 @@ func (p *TaskPatch) apply(t *Task) *Task {
 func (p *NodePatch) apply(n *Node, now time.Time) *Node {
 	c := *n
 	if p.Status != nil {
-		c.Status = *p.Status
+		c.Status, c.Rebooting = *p.Status, p.Rebooting
 		switch down := c.Status.State == swarm.NodeStateDown; {
 		case !down:
 			c.DownSince = time.Time{}

@@ -187,7 +187,8 @@ func (n *Node) Run(ctx context.Context) error {
 		n.changing.Unlock()
 		return err
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	stopRequested := ctx.Done()
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	n.mu.Lock()
 	n.root = ctx
@@ -199,6 +200,15 @@ func (n *Node) Run(ctx context.Context) error {
 		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 			return fmt.Errorf("the daemon stopped, because its socket no longer accepts connections: %w; "+
 				"run 'miniswarm start', which creates a new socket", err)
+		}
+		return nil
+	})
+	g.Go(func() error {
+		select {
+		case <-stopRequested:
+			n.announceReboot(gctx) // the agent and the manager must still run for this
+			cancel()
+		case <-gctx.Done():
 		}
 		return nil
 	})

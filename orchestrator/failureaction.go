@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -17,14 +18,14 @@ import (
 func FailUpdate(snap *cluster.Snapshot, s *cluster.Service, why string) *cluster.Service {
 	failed := reopened(s)
 	rollBack := updateConfig(&service{obj: failed}).FailureAction == swarm.UpdateFailureActionRollback
-	failUpdate(snap, failed, rollBack, why, "")
+	failUpdate(snap, failed, rollBack, why, "", s.UpdatedAt) // if the rollback must wait, the planner looks again
 	return failed
 }
 
 // PauseUpdate is [FailUpdate] for a service that must not be rolled back.
 func PauseUpdate(snap *cluster.Snapshot, s *cluster.Service, why string) *cluster.Service {
 	failed := reopened(s)
-	failUpdate(snap, failed, false, why, "")
+	failUpdate(snap, failed, false, why, "", s.UpdatedAt)
 	return failed
 }
 
@@ -57,18 +58,52 @@ func reopened(s *cluster.Service) *cluster.Service {
 	return &next
 }
 
-func failUpdate(snap *cluster.Snapshot, c *cluster.Service, rollBack bool, why, failedTask string) {
+// awaitedMigration returns the migration that a rollback of s must wait for, or "". The old version must not start on a
+// schema that is half changed.
+func awaitedMigration(snap *cluster.Snapshot, s *cluster.Service, now time.Time) string {
+	if !snap.StoresDetails() || snap.CheckFeature(cluster.FeatureDeferredRollback) != nil {
+		return ""
+	}
+	return outcome.RunningMigration(snap, s, now)
+}
+
+// rollBackIfDue rolls back an update that is paused only because of a migration, once that has exited.
+func rollBackIfDue(tx *draft, s *service) {
+	before := statuscode.UpdateOf(s.obj)
+	if !before.RollbackDue {
+		return
+	}
+	if awaitedMigration(tx.snap, s.obj, tx.now) != "" {
+		tx.timers.set(timerKey{s.id, wholeService}, tx.now.Add(dependencyPoll))
+		return
+	}
+	c := tx.editService(s)
+	failUpdate(tx.snap, c, true, before.Why, before.FailedTask, tx.now)
+	details := statuscode.UpdateOf(c)
+	details.BrokeDomain, details.ErrorRate = before.BrokeDomain, before.ErrorRate
+	statuscode.SetUpdate(tx.snap, c, *c.UpdateStatus, details)
+	tx.record(Decision{Kind: Update, ServiceID: s.id, Reason: c.UpdateStatus.Message})
+}
+
+// failUpdate takes the failure action on c, which is a copy of a service. Every failure goes through it.
+func failUpdate(snap *cluster.Snapshot, c *cluster.Service, rollBack bool, why, failedTask string, now time.Time) {
+	rollBack = rollBack && c.PreviousSpec != nil
+	migration := awaitedMigration(snap, c, now)
 	status, details := *c.UpdateStatus, cluster.UpdateDetails{FailedTask: failedTask}
 	did, note := statuscode.Paused.Text("update"), ""
 	switch {
 	case status.State == swarm.UpdateStateRollbackStarted:
 		did = statuscode.Paused.Text("rollback")
 		status.State = swarm.UpdateStateRollbackPaused
-	case rollBack && c.PreviousSpec != nil && abandonsRestriction(snap, c):
+	case rollBack && abandonsRestriction(snap, c):
 		status.State = swarm.UpdateStatePaused
 		note = "; a rollback would give up a restricted domain, so an administrator has to run " +
 			"'miniswarm service rollback " + c.Spec.Name + "'"
-	case rollBack && c.PreviousSpec != nil:
+	case rollBack && migration != "":
+		status.State = swarm.UpdateStatePaused
+		details.RollbackDue, details.Why = true, why
+		note = "; its rollback begins when the migration " + migration + " has exited"
+	case rollBack:
 		did = statuscode.RolledBack.Text()
 		status.State = swarm.UpdateStateRollbackStarted
 		failed := *c

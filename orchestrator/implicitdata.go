@@ -16,9 +16,13 @@ import (
 
 // A replica prefers the node that has its implicit data (see package implicitdata), but does not depend on it.
 
-// implicitDataGrace is how long a replica waits for a node that is up, but whose engine is restarting or still stopping
-// the previous task. It never waits for a node that is down or drained.
-const implicitDataGrace = 30 * time.Second
+// How long a replica waits for the node with its implicit data. It never waits for one that has failed or is drained.
+const (
+	// implicitDataGrace is for a node that is up, but whose engine is restarting or still stopping the previous task.
+	implicitDataGrace = 30 * time.Second
+	// rebootGrace is for a node that reboots. A server's firmware alone can take minutes.
+	rebootGrace = 5 * time.Minute
+)
 
 // implicitDataHolder returns the task of a slot whose node has the slot's implicit data, nil if there is none.
 func implicitDataHolder(tx *draft, s *service, tasks []*cluster.Task) (holder *cluster.Task) {
@@ -65,15 +69,18 @@ func (pc *placer) withImplicitData(s *service, t *cluster.Task, v volumeplace.De
 		return v
 	}
 	n := pc.tx.nodes[holder.NodeID]
+	if n.rebooting() && pc.tx.now.Before(graceEnd(pc.tx, t, holder)) {
+		v.Wait = waitReason(n, "the data in "+holder.Labels[implicitdata.LabelPaths])
+		return v
+	}
 	// If other nodes reject the replica too, the cause is not on this one.
 	onlyNodeThatRejects := slices.Equal(rejectingNodes(pc.tx, t), []string{holder.NodeID})
 	if !n.keepsTasks() || onlyNodeThatRejects && !holder.Running() { // an update alone is no reason to lose the data
 		return v
 	}
 	v.Prefer = n.id
-	if why := pc.briefObstacle(s, t, n); why != "" && pc.tx.now.Before(graceEnd(pc.tx, t, holder)) {
-		v.Wait = fmt.Sprintf("waiting up to %s for node %s, which has the data in %s: %s",
-			implicitDataGrace, hostname(n), holder.Labels[implicitdata.LabelPaths], why)
+	if pc.isBrieflyBlocked(s, t, n) && pc.tx.now.Before(graceEnd(pc.tx, t, holder)) {
+		v.Wait = waitReason(n, "the data in "+holder.Labels[implicitdata.LabelPaths])
 	}
 	return v
 }
@@ -105,31 +112,42 @@ func returnsToImplicitData(tx *draft, t *cluster.Task, node string) bool {
 	return holder != nil && holder.NodeID == node
 }
 
-// briefObstacle returns why a node cannot take the task now but probably soon, "" in all other cases.
-func (pc *placer) briefObstacle(s *service, t *cluster.Task, n *node) string {
+// waitReason says why a task waits for a node that has some data.
+func waitReason(n *node, data string) string {
+	grace, why := implicitDataGrace, "the previous task is still stopping"
+	switch {
+	case n.rebooting():
+		grace, why = rebootGrace, "it is rebooting; to start without the data, drain the node"
+	case n.obj.EngineGone():
+		why = "its Docker Engine is unavailable"
+	}
+	return fmt.Sprintf("waiting up to %s for node %s, which has %s: %s", grace, hostname(n), data, why)
+}
+
+// isBrieflyBlocked reports whether a node that is up cannot take the task now, but probably soon.
+func (pc *placer) isBrieflyBlocked(s *service, t *cluster.Task, n *node) bool {
 	if n.obj.EngineGone() {
-		return "its Docker Engine is unavailable"
+		return true
 	}
 	stopping := func(old *cluster.Task) bool {
 		old = pc.tx.planned(old)
 		return old != nil && old.NodeID == n.id && old.Live() && !old.Wanted() &&
 			(sharedHostPort(t, old) != 0 || reserves(t) && reserves(old))
 	}
-	if slices.ContainsFunc(pc.tx.tasksOf(s, t.Slot, nil), stopping) {
-		return "the previous task is still stopping"
-	}
-	return ""
+	return slices.ContainsFunc(pc.tx.tasksOf(s, t.Slot, nil), stopping)
 }
 
 // graceEnd returns when t stops waiting for the node of holder.
 func graceEnd(tx *draft, t, holder *cluster.Task) time.Time {
-	since := t.CreatedAt
-	if since.IsZero() {
-		since = tx.now
-	} else if reported := statusTime(holder); reported.After(since) {
-		since = reported
+	n, created := tx.nodes[holder.NodeID], cmp.Or(t.CreatedAt, tx.now)
+	if n.rebooting() {
+		return tx.clampTime(n.obj.DownSince).Add(rebootGrace)
 	}
-	return tx.clampTime(since).Add(implicitDataGrace)
+	events := []time.Time{created, statusTime(holder)}
+	if !n.lost() { // a node that has just returned has yet to report that its tasks have ended
+		events = append(events, earlier(n.obj.UpdatedAt, created.Add(rebootGrace)))
+	}
+	return tx.clampTime(slices.MaxFunc(events, time.Time.Compare)).Add(implicitDataGrace)
 }
 
 // reconcileImplicitData ends the wait for a node in time, and marks the data that a replica has left behind as stale.

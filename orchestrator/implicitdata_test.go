@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
@@ -64,6 +66,33 @@ func TestAReplicaWaitsBrieflyForTheEngineWithItsImplicitData(t *testing.T) {
 		s.run(time.Second)
 		if stale := implicitdata.Stale(s.state.Snapshot().Task(holder)); s.runsOn("db") != want || stale != (want == "n1") {
 			t.Errorf("after %s, stale is %t:\n%s", away, stale, s.table("db"))
+		}
+	}
+}
+
+func TestAReplicaWaitsForARebootOfTheNodeWithItsImplicitData(t *testing.T) {
+	for _, tc := range []struct {
+		name, stays, meanwhile, want string
+		away                         time.Duration
+	}{
+		{name: "reboot", stays: "true", away: rebootGrace - time.Second, want: "n2"},
+		{name: "no return", stays: "true", away: rebootGrace + time.Second, want: "n1"},
+		{name: "drain", stays: "true", meanwhile: "node drain n2", away: time.Second, want: "n1"},
+		{name: "release", stays: "true", meanwhile: "service db image=app:2", away: time.Minute, want: "n2"},
+		{name: "opt-out", stays: "false", away: time.Second, want: "n1"},
+	} {
+		s, _ := simWithImplicitData(t, "deployed", tc.stays)
+		s.commit(cluster.PatchNode("n2",
+			cluster.NodePatch{Status: &swarm.NodeStatus{State: swarm.NodeStateDown}, Rebooting: true}))
+		s.down["n2"] = true
+		s.settle()
+		s.runScript(tc.meanwhile)
+		if s.run(tc.away); s.runsOn("other") != "n1 n1" {
+			t.Errorf("%s: a service without data waits:\n%s", tc.name, s.table("other"))
+		}
+		s.runScript("node up n2")
+		if s.run(time.Minute); s.runsOn("db") != tc.want {
+			t.Errorf("%s: want db on %s:\n%s", tc.name, tc.want, s.table("db"))
 		}
 	}
 }

@@ -160,7 +160,7 @@ func giveUpTurn(tx *draft, s *service, other *members.Member, why string, mayCon
 	}
 	c := tx.editService(s)
 	c.UpdateStatus = &status
-	failUpdate(tx.snap, c, rollBack, why, "")
+	failUpdate(tx.snap, c, rollBack, why, "", tx.now)
 	tx.record(Decision{Kind: Update, ServiceID: s.id, Reason: c.UpdateStatus.Message})
 }
 

@@ -34,6 +34,14 @@ func (n *node) keepsTasks() bool {
 	return !n.lost() && n.obj.Spec.Availability != swarm.NodeAvailabilityDrain
 }
 
+// rebooting reports whether the node is down, but is expected to take its tasks back soon.
+func (n *node) rebooting() bool {
+	if n == nil || n.obj == nil {
+		return false
+	}
+	return n.lost() && n.obj.Rebooting && n.obj.Spec.Availability != swarm.NodeAvailabilityDrain
+}
+
 func (n *node) paused() bool { return n.obj.Spec.Availability == swarm.NodeAvailabilityPause }
 
 // nodeIndex has the nodes by id, and by the number that is their slot in global services.

@@ -2,7 +2,6 @@ package orchestrator
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -98,9 +97,8 @@ func plannedTasks(tx *draft, services []*cluster.Service) (tasks []*cluster.Task
 
 // joinGroup completes the destination of a member that no data has given a node.
 func joinGroup(tx *draft, s *service, t *cluster.Task, v volumeplace.Destination) volumeplace.Destination {
-	if holder := holderWithoutEngine(tx, s); holder != nil && tx.now.Before(graceEnd(tx, t, holder)) {
-		return volumeplace.Destination{Wait: fmt.Sprintf("waiting up to %s for the Docker Engine of node %s, which has "+
-			"data of its placement group", implicitDataGrace, hostname(tx.nodes[holder.NodeID]))}
+	if holder := awaitedHolder(tx, s); holder != nil && tx.now.Before(graceEnd(tx, t, holder)) {
+		return volumeplace.Destination{Wait: waitReason(tx.nodes[holder.NodeID], "data of its placement group")}
 	}
 	node, isKnown := tx.groupNodes[s.group.GroupID]
 	if !isKnown {
@@ -121,15 +119,23 @@ func joinGroup(tx *draft, s *service, t *cluster.Task, v volumeplace.Destination
 	}
 }
 
-// holderWithoutEngine returns a task of the group of s that has implicit data on a node whose engine may only be
-// restarting. It returns nil if there is none, or if the group has already failed over.
-func holderWithoutEngine(tx *draft, s *service) *cluster.Task {
+// awaitedHolder returns a task of the group of s that has implicit data on a node that cannot take the group now, but
+// probably soon. It returns nil if there is none, or if the group has already failed over.
+func awaitedHolder(tx *draft, s *service) *cluster.Task {
 	if tx.groupNodes[s.group.GroupID] != "" {
 		return nil
 	}
 	tasks := plannedTasks(tx, tx.volumes.Members(tx.snap, s.group.GroupID))
 	i := slices.IndexFunc(tasks, func(t *cluster.Task) bool {
-		return implicitdata.Holds(t) && tx.nodes[t.NodeID].keepsTasks() && tx.nodes[t.NodeID].obj.EngineGone()
+		if !implicitdata.Holds(t) {
+			return false
+		}
+		n := tx.nodes[t.NodeID]
+		if !n.keepsTasks() {
+			return n.rebooting()
+		}
+		stopsThere := func(o *cluster.Task) bool { return o.NodeID == n.id && o.Live() && !o.Wanted() }
+		return n.obj.EngineGone() || slices.ContainsFunc(tasks, stopsThere)
 	})
 	if i < 0 || volumeplace.TaskNode(tx.snap, tasks) != "" {
 		return nil
@@ -137,13 +143,13 @@ func holderWithoutEngine(tx *draft, s *service) *cluster.Task {
 	return tasks[i]
 }
 
-// endWaitForEngine makes a member stop waiting for the node of holderWithoutEngine in time.
-func endWaitForEngine(tx *draft, sl *slot) {
+// endWaitForHolder makes a member stop waiting for the node of awaitedHolder in time.
+func endWaitForHolder(tx *draft, sl *slot) {
 	i := slices.IndexFunc(sl.tasks, unassigned)
 	if i < 0 || !sl.inGroup() {
 		return
 	}
-	if holder := holderWithoutEngine(tx, sl.service); holder != nil {
+	if holder := awaitedHolder(tx, sl.service); holder != nil {
 		if end := graceEnd(tx, sl.tasks[i], holder); tx.now.Before(end) {
 			sl.wakeAt(end)
 		}

@@ -140,7 +140,7 @@ func (r *slotReconciler) reconcileSlot(s *service, num int, stored []*cluster.Ta
 	stopReplaced(r.tx, &sl)
 	release(r.tx, &sl)
 	reconcileImplicitData(r.tx, &sl)
-	endWaitForEngine(r.tx, &sl)
+	endWaitForHolder(r.tx, &sl)
 	trimHistory(r.tx, &sl, r.historyLimit)
 	recordSlot(r.tx, &sl)
 	r.slotTasks = sl.tasks

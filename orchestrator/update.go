@@ -111,6 +111,7 @@ func recordUpdate(tx *draft, sl *slot) (busy bool) {
 func advanceUpdate(tx *draft, s *service, pc *placer) {
 	tx.timers.set(timerKey{s.id, wholeService}, noTime)
 	if paused(s.obj) {
+		rollBackIfDue(tx, s)
 		return // until the user updates or rolls back the service
 	}
 	if wallclock.Future(s.updateStarted, tx.now) {

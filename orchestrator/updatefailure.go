@@ -164,7 +164,7 @@ func stopForFailures(tx *draft, s *service, config swarm.UpdateConfig) bool {
 		why += ": " + last.Status.Err
 	}
 	c := tx.editService(s)
-	failUpdate(tx.snap, c, rollBack, why, last.ID)
+	failUpdate(tx.snap, c, rollBack, why, last.ID, tx.now)
 	tx.record(Decision{Kind: Update, ServiceID: s.id, Tasks: []string{last.ID}, Reason: c.UpdateStatus.Message})
 	return true
 }

@@ -116,6 +116,8 @@ type Dispatcher struct {
 	// countedFrom is the earliest time from which silence counts, except for the former leader. Guarded by mu.
 	countedFrom time.Time
 	former      Former // guarded by mu; zero once the former leader's silence counts like that of other nodes
+	// followsOutage is set if this manager had known no leader for minOutage. Guarded by mu.
+	followsOutage bool
 	// returnedBy is when the agents of a large cluster have had the time to find this leader. Guarded by mu.
 	returnedBy time.Time
 	// served are the connections of ServeSession, also those that have no session yet. Guarded by mu.
@@ -170,6 +172,7 @@ func (d *Dispatcher) Run(ctx context.Context, start *cluster.Snapshot, events <-
 	d.meshes.Store(newMeshHistory(d.mesh.current))
 	d.timing, d.managers = timing{d.periodOf(start.Cluster()), clusterSize(start)}, managers
 	d.returnedBy = d.countedFrom.Add(2 * d.timing.reconnectWindow())
+	d.followsOutage = d.countedFrom.Sub(d.cfg.Former.Heard) > minOutage
 	d.former = d.cfg.Former.asOf(d.countedFrom, d.timing.period)
 	d.mu.Unlock()
 	g, ctx := errgroup.WithContext(ctx)

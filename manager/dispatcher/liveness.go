@@ -164,7 +164,8 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 			silent > d.downAfterLocked(n.ID, now):
 			status := n.Status
 			status.State, status.Message = swarm.NodeStateDown, "heartbeat failure"
-			changes = append(changes, cluster.PatchNode(n.ID, cluster.NodePatch{Status: &status}))
+			patch := cluster.NodePatch{Status: &status, Rebooting: d.isRebootingLocked(snap, n)}
+			changes = append(changes, cluster.PatchNode(n.ID, patch))
 			lost = append(lost, lostNode{n, silent})
 			if s != nil {
 				s.end(fmt.Errorf("node %s: no heartbeat for %s", n.ID, silent.Round(time.Millisecond)))

@@ -89,7 +89,10 @@ func statusesBeforeUpdate(c Manager, r *http.Request, spec swarm.ServiceSpec, is
 		return nil
 	}
 	spec, _, err := specs.Resolve(snap, spec, c.IDs())
-	if err != nil || !isRollback && !domaincheck.Changes(old.Spec, spec) { // the update reports the error
+	if err != nil { // the update reports it
+		return nil
+	}
+	if !isRollback && !domaincheck.Changes(old.Spec, spec) && !specs.ResumesWithNewVersion(snap, old, spec) {
 		return nil
 	}
 	return siteprobe.Before(r.Context(), c.Dial, snap, domains)

@@ -65,8 +65,8 @@ func TestSystemd(t *testing.T) {
 		run  func(*testing.T)
 	}{
 		{"boot", h.awaitBoot}, {"install", h.install}, {"deploy", h.deploy}, {"backup", h.backUp},
-		{"upgrade", h.upgrade}, {"units", h.operateUnits}, {"reboot", h.rebootTwice}, {"firewall", h.restartFirewall},
-		{"remove", h.remove},
+		{"upgrade", h.upgrade}, {"units", h.operateUnits}, {"reboot", h.rebootTwice}, {"reboot one", h.rebootOne},
+		{"firewall", h.restartFirewall}, {"remove", h.remove},
 	} {
 		if !t.Run(chapter.name, chapter.run) {
 			return
@@ -199,6 +199,23 @@ func (h *bootedHosts) rebootTwice(t *testing.T) {
 	reboot()
 	awaitServices()
 	h.onBoth(t, "ufw status | grep 'Status: active'; miniswarm doctor --local | fails grep 'at boot'")
+}
+
+// rebootOne reboots a node with an anonymous volume, whose replica could also run on the other node.
+func (h *bootedHosts) rebootOne(t *testing.T) {
+	const file = "/proc/$(docker inspect -f {{.State.Pid}} $(docker ps -q --filter name=cache_db))/root/data/rows"
+	h.run(t, "vm1", `miniswarm node update --availability pause vm1
+		echo 'services: {db: {image: "witness:1", volumes: [/data]}}' >cache.yml
+		miniswarm stack deploy -c cache.yml cache
+		miniswarm node update --availability active vm1`)
+	// Without its daemon, the node stays away until it is Down, however fast it boots.
+	h.run(t, "vm2", "echo kept >"+file+"; touch /run/rebooting; systemctl disable miniswarm miniswarm.socket")
+	_, _ = h.try(t.Context(), "vm2", "systemctl reboot") // the reboot may end the login first
+	h.awaitBoot(t)
+	h.await(t, "vm1", "miniswarm service ps --no-trunc cache_db | grep 'it is rebooting'")
+	h.run(t, "vm2", "systemctl enable --now miniswarm")
+	h.await(t, "vm2", "grep kept "+file+"; docker ps | grep shop_db")
+	h.run(t, "vm1", "miniswarm stack rm --wait cache")
 }
 
 // restartFirewall deletes all rules, as Debian's /etc/nftables.conf does, and follows the advice of doctor.

@@ -18,6 +18,8 @@ const (
 	unexposed, byPort, byDomain    = "unexposed", "port", "domain"
 
 	stackDeploy, detachedDeploy, serviceUpdate = "deploy", "detach", "service-update"
+	// updateThenScale changes a service that has 0 replicas, and starts it with a second command.
+	updateThenScale = "update-then-scale"
 	// The rollbacks restore the behavior's new version. A broken one worked at first, as before a change of the schema.
 	stackRollback, serviceRollback = "stack-rollback", "service-rollback"
 
@@ -30,7 +32,7 @@ var dimensions = [...][]string{
 	{oneReplica, twoReplicas},
 	{noCheck, fileCheck, imageCheck},
 	{unexposed, byPort, byDomain},
-	{stackDeploy, detachedDeploy, serviceUpdate, stackRollback, serviceRollback},
+	{stackDeploy, detachedDeploy, serviceUpdate, updateThenScale, stackRollback, serviceRollback},
 	{firstRelease, afterGood, afterFailed, afterZero},
 	{pauseUpdate, rollBack},
 }
@@ -72,6 +74,8 @@ func (c rolloutCase) exists() bool {
 		return false
 	case c.command == serviceUpdate:
 		return isUpdate(c) && !changesOthers
+	case c.command == updateThenScale:
+		return c.history == afterZero && !changesOthers
 	case c.command == serviceRollback: // a service has only one previous version
 		return c.history == afterGood && !changesOthers
 	case c.command == stackRollback: // it reruns no migration, and finds an added service still running

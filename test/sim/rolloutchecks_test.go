@@ -11,7 +11,7 @@ import (
 
 // checkHistory: the stack's history still agrees with the command.
 func (r *rolloutRun) checkHistory() {
-	if r.command == serviceUpdate || r.command == serviceRollback {
+	if r.command == serviceUpdate || r.command == updateThenScale || r.command == serviceRollback {
 		return
 	}
 	if decided, err := r.cli.newestResult(); !decided || r.isGood() != (err == nil) {
@@ -106,7 +106,7 @@ func (r *rolloutRun) checkFailure(ctx context.Context) {
 }
 
 func (r *rolloutRun) repair() error {
-	if r.command == serviceUpdate {
+	if r.command == serviceUpdate || r.command == updateThenScale {
 		return r.cli.rollBackService(inStack(r.subjectName()))
 	}
 	return r.cli.rollBackStack(0)

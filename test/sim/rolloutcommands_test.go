@@ -258,6 +258,23 @@ func (c *commands) update(file, name string) error {
 	return c.change(specs.Services[slices.Index(req.Services, name)])
 }
 
+// updateThenScale is "service update" without a change of the replicas, followed by "service scale".
+func (c *commands) updateThenScale(file, name string) error {
+	specs, req, err := c.load(file)
+	if err != nil {
+		return err
+	}
+	spec := specs.Services[slices.Index(req.Services, name)]
+	unscaled := spec
+	unscaled.Mode = c.service(name).Spec.Mode
+	forced := unscaled // a further update must not hide the first
+	forced.TaskTemplate.ForceUpdate++
+	if err := errors.Join(c.change(forced), c.change(unscaled)); err != nil {
+		return fmt.Errorf("%w: %w", errNoResult, err)
+	}
+	return c.change(spec)
+}
+
 func (c *commands) change(spec swarm.ServiceSpec) error {
 	if err := c.write(spec, ""); err != nil {
 		return err

@@ -204,6 +204,8 @@ func (r *rolloutRun) runCommand() error {
 	switch subject := inStack(r.subjectName()); r.command {
 	case serviceUpdate:
 		return r.cli.update(r.composeFile(r.new), subject)
+	case updateThenScale:
+		return r.cli.updateThenScale(r.composeFile(r.new), subject)
 	case serviceRollback:
 		return r.cli.rollBackService(subject)
 	case stackRollback:

@@ -117,19 +117,26 @@ func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) 
 		svc.PreviousSpec, svc.PreviousSpecVersion = old.PreviousSpec, old.PreviousSpecVersion
 		svc.PreviousRegistryAuth = old.PreviousRegistryAuth
 	}
+	resumes := ResumesWithNewVersion(snap, old, svc.Spec)
+	if changedWhileStopped(snap, old) && !SameMeaning(old.Spec, svc.Spec) { // that version has never run, so a rollback skips it
+		previous := *old.PreviousSpec
+		previous.Mode = old.Spec.Mode
+		svc.PreviousSpec, svc.PreviousSpecVersion = &previous, old.PreviousSpecVersion
+		svc.PreviousRegistryAuth = old.PreviousRegistryAuth
+	}
 	KeepNameOnRollback(svc)
 	paused := state == swarm.UpdateStatePaused || state == swarm.UpdateStateRollbackPaused
 	was, is := replicas(old.Spec), replicas(svc.Spec)
 	switch {
 	case answersAsBefore(svc, old), relabeled, unready && checksAsBefore(svc.Spec, old.Spec):
 		svc.UpdateStatus = old.UpdateStatus
-	case was != is && sameButReplicas(old.Spec, svc.Spec):
+	case was != is && sameButReplicas(old.Spec, svc.Spec) && !resumes:
 		// Scaling down removes the replicas that have failed, so the update would go on with the healthy ones. Scaling
 		// up would give the failed version to the new ones.
 		if paused && 0 < is {
 			svc.UpdateStatus = old.UpdateStatus
 		}
-	case orchestrator.NeedsRetry(snap, svc, paused), resumesWithNewVersion(snap, old.Spec, svc.Spec):
+	case orchestrator.NeedsRetry(snap, svc, paused), resumes:
 		svc.UpdateStatus = &swarm.UpdateStatus{
 			State: swarm.UpdateStateUpdating, StartedAt: &now, Message: "update in progress",
 		}
@@ -146,13 +153,41 @@ func scalesUnchecked(old *cluster.Service, spec swarm.ServiceSpec) bool {
 	return old.DomainCheck != nil && !old.DomainCheck.Failed && wentForward && sameButReplicas(old.Spec, spec)
 }
 
-// resumesWithNewVersion reports whether an update has new tasks to judge, although it has none to replace.
-// Services without a domain or a release keep Swarm's semantics, on which tools such as swarm-cronjob rely.
-func resumesWithNewVersion(snap *cluster.Snapshot, old, next swarm.ServiceSpec) bool {
-	next.TaskTemplate.ForceUpdate = old.TaskTemplate.ForceUpdate
-	isChecked := cluster.HasDomain(next.Labels) || outcome.NewestRelease(snap, next.Labels[stacklabel.Key]).ID != ""
-	return isChecked && outcome.IsStopped(&old) && !outcome.IsStopped(&next) &&
-		!SameMeaning(swarm.ServiceSpec{TaskTemplate: old.TaskTemplate}, swarm.ServiceSpec{TaskTemplate: next.TaskTemplate})
+// ResumesWithNewVersion reports whether an update has new tasks to judge, although it has none to replace. The version
+// may also have changed earlier, while the service had 0 replicas.
+func ResumesWithNewVersion(snap *cluster.Snapshot, old *cluster.Service, next swarm.ServiceSpec) bool {
+	resumes := outcome.IsStopped(&old.Spec) && !outcome.IsStopped(&next)
+	if !resumes || keepsSwarmSemantics(snap, next) {
+		return false
+	}
+	return !sameVersion(old.Spec, next) || changedWhileStopped(snap, old)
+}
+
+// keepsSwarmSemantics reports whether a service has neither a domain nor a release.
+func keepsSwarmSemantics(snap *cluster.Snapshot, spec swarm.ServiceSpec) bool {
+	return !cluster.HasDomain(spec.Labels) && outcome.NewestRelease(snap, spec.Labels[stacklabel.Key]).ID == ""
+}
+
+// changedWhileStopped reports whether a service has a new version, but has had no replica to check it.
+func changedWhileStopped(snap *cluster.Snapshot, svc *cluster.Service) bool {
+	if !outcome.IsStopped(&svc.Spec) || svc.PreviousSpec == nil || keepsSwarmSemantics(snap, svc.Spec) {
+		return false
+	}
+	if outcome.IsStep(snap, svc) { // tools such as swarm-cronjob scale it up for each run, which may fail
+		return false
+	}
+	state := updateState(svc)
+	wentBack := state == swarm.UpdateStateRollbackStarted || state == swarm.UpdateStateRollbackCompleted
+	return !wentBack && !sameVersion(*svc.PreviousSpec, svc.Spec)
+}
+
+// sameVersion reports whether two specs have the same tasks and domains, apart from a forced restart.
+func sameVersion(a, b swarm.ServiceSpec) bool {
+	if a.Labels[cluster.LabelDomain] != b.Labels[cluster.LabelDomain] {
+		return false
+	}
+	a.TaskTemplate.ForceUpdate = b.TaskTemplate.ForceUpdate
+	return SameMeaning(swarm.ServiceSpec{TaskTemplate: a.TaskTemplate}, swarm.ServiceSpec{TaskTemplate: b.TaskTemplate})
 }
 
 func updateState(svc *cluster.Service) swarm.UpdateState {

@@ -48,7 +48,8 @@ func Changes(old, next swarm.ServiceSpec) bool {
 // Open returns the check that an update outside a release needs, or nil. before has the statuses of the domains.
 func Open(snap *cluster.Snapshot, old, next *cluster.Service, before map[string]int) *cluster.DomainCheck {
 	endsPause := isPausedByDomain(old) && !isPausedByDomain(next)
-	if !endsPause && !Changes(old.Spec, next.Spec) {
+	startsNewVersion := outcome.IsStopped(&old.Spec) && outcome.IsUpdating(next.Service)
+	if !endsPause && !startsNewVersion && !Changes(old.Spec, next.Spec) {
 		return old.DomainCheck
 	}
 	if domains, _ := Of(snap, next).Domains(); len(domains) == 0 || snap.CheckFeature(cluster.FeatureDomainStatus) != nil {

@@ -51,6 +51,47 @@ func Migrating(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, no
 	return mayBeOne || IsMigration(snap, svc)
 }
 
+// RunningMigration returns the name of another service of the stack that is running a migration, or "". A job that is
+// older than the change of svc does not count: it may be a batch that takes days.
+func RunningMigration(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) string {
+	release := NewestRelease(snap, svc.Spec.Labels[stacklabel.Key])
+	if release.ID == "" { // Docker's commands keep Swarm's semantics
+		return ""
+	}
+	began := changeBegan(snap, svc)
+	for peer := range snap.Services() {
+		if peer.ID == svc.ID || peer.Spec.Labels[stacklabel.Key] != release.Stack {
+			continue
+		}
+		for t := range snap.TasksOfService(peer.ID) {
+			hasStarted := t.Status.State == swarm.TaskStateStarting || t.Status.State == swarm.TaskStateRunning
+			if n := snap.Node(t.NodeID); n == nil || n.Status.State == swarm.NodeStateDown {
+				continue
+			}
+			isEarlierJob := peer.JobStatus != nil && t.CreatedAt.Before(began)
+			if hasStarted && !isEarlierJob && Migrating(snap, peer, t, now) {
+				return peer.Spec.Name
+			}
+		}
+	}
+	return ""
+}
+
+// changeBegan returns when the last update of a service began, or the release of which that is a part.
+func changeBegan(snap *cluster.Snapshot, svc *cluster.Service) time.Time {
+	started := svc.UpdatedAt
+	if u := svc.UpdateStatus; u != nil && u.StartedAt != nil {
+		started = *u.StartedAt
+	}
+	for r := range snap.Releases() {
+		hadEnded := !IsUnderWay(r) && r.UpdatedAt.Before(started)
+		if r.Stack == svc.Spec.Labels[stacklabel.Key] && !r.CreatedAt.After(started) && !hadEnded {
+			return r.CreatedAt
+		}
+	}
+	return started
+}
+
 // HasPortOrDomain reports whether a service is meant to serve clients outside the cluster.
 func HasPortOrDomain(spec *swarm.ServiceSpec) bool {
 	return cluster.HasDomain(spec.Labels) || spec.EndpointSpec != nil && len(spec.EndpointSpec.Ports) > 0
