@@ -104,7 +104,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		checkup.Labels(snap),
 		checkup.Balancing(snap),
 		checkup.ReplicatedStores(snap),
-		checkup.SpareCapacity(snap, now),
+		checkup.FailoverCapacity(snap, now),
 		c.Findings)
 	doctor.Sort(c.Findings)
 	return c

@@ -108,7 +108,7 @@ func failUpdate(snap *cluster.Snapshot, c *cluster.Service, rollBack bool, why, 
 		status.State = swarm.UpdateStateRollbackStarted
 		failed := *c
 		c.Spec = settings.KeepScaled(*c.PreviousSpec, &failed.Spec)
-		c.Spec.Labels, _ = settings.GuardsAfterRollback(c.Spec.Labels, failed.Spec.Labels)
+		c.Spec.Labels, _ = settings.RestrictionsAfterRollback(c.Spec.Labels, failed.Spec.Labels)
 		c.Spec.Labels = volumeplace.GroupAfterRollback(c.Spec.Labels, failed.Spec.Labels)
 		note = dropTakenDomains(snap, c)
 		note += dropRestrictedPaths(snap, &failed, c)

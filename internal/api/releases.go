@@ -105,10 +105,10 @@ type DomainAnswer struct {
 	Result string `json:",omitempty"`
 	// Expected is the status with the last good release, or 0 if the newest release is good.
 	Expected int `json:",omitempty"`
-	// Patience is how long the domain may be unavailable at the end of a deployment.
-	Patience time.Duration
-	// Guarded is set if Status is what a visitor gets who has passed a password or a list of clients.
-	Guarded bool `json:",omitempty"`
+	// ReadyTimeout is how long the domain may be unavailable at the end of a deployment.
+	ReadyTimeout time.Duration `json:"Patience"`
+	// Restricted is set if Status is what a visitor gets who has passed a password or a list of clients.
+	Restricted bool `json:"Guarded,omitempty"`
 }
 
 // RollbackRequest brings back a release.

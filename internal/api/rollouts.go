@@ -43,7 +43,7 @@ type OpenDomain struct {
 // String says what visitors get.
 func (a DomainAnswer) String() string {
 	site := a.URL
-	if a.Guarded {
+	if a.Restricted {
 		site += ", behind its access restriction,"
 	}
 	return site + " returns " + cmp.Or(a.Result, statusText(a.Status))

@@ -127,9 +127,9 @@ func DomainAllowOf(labels map[string]string) ([]netip.Prefix, error) {
 	return ranges, nil
 }
 
-// GuardsAfterRollback is [domain.KeepGuards] for every rollback, because an earlier list or password may admit those
+// RestrictionsAfterRollback is [domain.KeepRestrictions] for every rollback, because an earlier list or password may admit those
 // who are shut out now. An earlier list that admits no others comes back.
-func GuardsAfterRollback(earlier, present map[string]string) (_ map[string]string, kept []string) {
+func RestrictionsAfterRollback(earlier, present map[string]string) (_ map[string]string, kept []string) {
 	was, _ := DomainAllowOf(earlier) // an invalid list has no ranges, so the present one stays
 	is, _ := DomainAllowOf(present)
 	isShutOut := func(p netip.Prefix) bool {
@@ -138,7 +138,7 @@ func GuardsAfterRollback(earlier, present map[string]string) (_ map[string]strin
 	if len(was) > 0 && !slices.ContainsFunc(was, isShutOut) {
 		present = map[string]string{DomainPassword.Label: present[DomainPassword.Label]}
 	}
-	return domain.KeepGuards(earlier, present)
+	return domain.KeepRestrictions(earlier, present)
 }
 
 // TrustedProxiesOf returns the value of [TrustedProxies] in the labels of the cluster.

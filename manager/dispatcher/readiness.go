@@ -62,7 +62,7 @@ func (r *sessionReadiness) changes(ctx context.Context, snap *cluster.Snapshot) 
 			before.reviewed = true
 			r.comparisons.Go(func() { r.review(ctx, t.ID) })
 		}
-		spared := readiness.Spared(snap, svc, t)
+		spared := readiness.SurvivesTimeout(snap, svc, t)
 		if before.about == svc && !compared && spared == before.Spared {
 			open[t.ID] = before
 			continue

@@ -28,7 +28,7 @@ func admitted(r *http.Request, snap *cluster.Snapshot, changes []cluster.Change)
 	g := caller.Of(r.Context()).Grant
 	if g == nil {
 		changes = byAdministrator(r).WithAuthors(snap, changes)
-		return admit.Result{Changes: changes}, admit.SpareVolumes(snap, changes)
+		return admit.Result{Changes: changes}, admit.CheckVolumeOwners(snap, changes)
 	}
 	if _, err := grants.WithID(snap, g.ID); err != nil {
 		return admit.Result{}, err
@@ -50,7 +50,7 @@ func byAdministrator(r *http.Request) admit.Request {
 func admittedSpec(
 	r *http.Request, snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service,
 ) (notes []string, err error) {
-	badLabel := specs.CheckGuards(*spec, old)
+	badLabel := specs.CheckRestrictions(*spec, old)
 	asked := &cluster.Service{Service: swarm.Service{Spec: *spec}}
 	g := caller.Of(r.Context()).Grant
 	if g == nil {

@@ -211,7 +211,7 @@ func (m *accessModel) deploy(w *world) {
 	spec := site(m.t, m.pick(modelServices), strings.Join(slices.Compact(routes), ":80,"), fmt.Sprint(len(m.trace)))
 	stack, _, _ := strings.Cut(spec.Name, "_")
 	spec.Labels[stacklabel.Key] = stack
-	for _, label := range domain.Guards {
+	for _, label := range domain.Restrictions {
 		if m.rand.IntN(4) == 0 {
 			spec.Labels[label] = m.pick(modelValues[label])
 		}
@@ -229,7 +229,7 @@ func (m *accessModel) deploy(w *world) {
 
 // restrict does what 'service update --domain-allow' and '--domain-password' do.
 func (m *accessModel) restrict(w *world) {
-	svc, label := m.someService(), m.pick(domain.Guards)
+	svc, label := m.someService(), m.pick(domain.Restrictions)
 	if svc == nil {
 		return
 	}

@@ -108,7 +108,7 @@ func (s *Server) refuseMissingImage(ctx context.Context, c Manager, image string
 		return nil
 	}
 	if keptimages.Internal(image) {
-		return keptimages.NotKept(http.StatusUnprocessableEntity, image)
+		return keptimages.NotStored(http.StatusUnprocessableEntity, image)
 	}
 	ctx, cancel := context.WithTimeout(ctx, imageCheckTimeout)
 	defer cancel()

@@ -180,7 +180,7 @@ func findKeptImage(
 	case img == nil && !keptimages.Internal(ref):
 		return nil, nil
 	case img == nil && err == nil:
-		return nil, keptimages.NotKept(http.StatusNotFound, ref)
+		return nil, keptimages.NotStored(http.StatusNotFound, ref)
 	}
 	return img, err
 }

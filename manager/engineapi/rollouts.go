@@ -25,7 +25,7 @@ func rollouts(c Manager, w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	query := r.URL.Query()
-	options := outcome.Options{Patient: query.Get("patient") == "true", Rollback: query.Get("rollback") == "true"}
+	options := outcome.Options{FinalOnly: query.Get("patient") == "true", Rollback: query.Get("rollback") == "true"}
 	if since := query.Get("since"); since != "" {
 		options.Since, err = time.Parse(time.RFC3339Nano, since)
 		if err != nil {

@@ -99,7 +99,7 @@ func removeVolumeEntry(ctx context.Context, c Manager, e volumelist.Entry) (err 
 	directoryStays := false
 	switch nodes := (volumecopy.Client{Dial: c.Dial}); {
 	case e.Unreachable():
-	case e.State == volumelist.Spare:
+	case e.State == volumelist.Standby:
 		err = nodes.RemoveCopy(ctx, e.NodeID, e.Name)
 	case e.State == volumelist.Outdated:
 		var gone bool
@@ -117,7 +117,7 @@ func removeVolumeEntry(ctx context.Context, c Manager, e volumelist.Entry) (err 
 	// The data is gone, so the rest must happen even if the client has left.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), managerTimeout)
 	defer cancel()
-	if !e.Unreachable() && e.State != volumelist.Spare {
+	if !e.Unreachable() && e.State != volumelist.Standby {
 		err = awaitReportWithout(ctx, c, e)
 	}
 	if err == nil {

@@ -27,8 +27,8 @@ func (r Request) WithAuthors(snap *cluster.Snapshot, changes []cluster.Change) [
 			continue
 		}
 		next := *asked
-		for _, label := range domain.Guards {
-			if domain.HasGuard(asked, label) {
+		for _, label := range domain.Restrictions {
+			if domain.HasRestriction(asked, label) {
 				next.GuardAuthors = next.GuardAuthors.With(snap, label, r.author(snap, snap.Service(c.ID), asked, label))
 			}
 		}
@@ -46,7 +46,7 @@ func (r Request) author(snap *cluster.Snapshot, old, next *cluster.Service, labe
 			return cluster.GuardByAdministrator
 		}
 		isStored := from.ID != "" // a release does not say who owned the restrictions of a removed service
-		fromKey = fromKey || isStored && domain.HasGuard(from.Service, label)
+		fromKey = fromKey || isStored && domain.HasRestriction(from.Service, label)
 	}
 	unchanged := old != nil && old.Spec.Labels[label] == next.Spec.Labels[label] && !slices.Contains(r.Explicit, label)
 	if fromKey && (unchanged || r.Rollback) {
@@ -57,9 +57,9 @@ func (r Request) author(snap *cluster.Snapshot, old, next *cluster.Service, labe
 
 // Takeovers tells an administrator which restrictions of a deploy key an update takes over.
 func (r Request) Takeovers(snap *cluster.Snapshot, old, next *cluster.Service) (notes []string) {
-	for _, label := range domain.Guards {
-		wasKeys := old != nil && domain.HasGuard(old, label) && !restriction.ByAdministrator(snap, old, label)
-		if wasKeys && domain.HasGuard(next, label) && r.author(snap, old, next, label) != cluster.GuardByKey {
+	for _, label := range domain.Restrictions {
+		wasKeys := old != nil && domain.HasRestriction(old, label) && !restriction.ByAdministrator(snap, old, label)
+		if wasKeys && domain.HasRestriction(next, label) && r.author(snap, old, next, label) != cluster.GuardByKey {
 			notes = append(notes, rules.Flag(label)+" of service "+old.Spec.Name+
 				" belonged to a deploy key; from now on, only an administrator can change it")
 		}

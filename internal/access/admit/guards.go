@@ -22,8 +22,8 @@ func Spec(snap *cluster.Snapshot, g *cluster.Grant, asked, old *cluster.Service,
 	if f := j.owner(cmp.Or(old, asked), asked); f != nil {
 		return nil, refusal(g, title(asked), f)
 	}
-	for _, label := range domain.Guards {
-		if slices.Contains(explicit, label) && old != nil && domain.HasGuard(old, label) && !domain.HasGuard(asked, label) {
+	for _, label := range domain.Restrictions {
+		if slices.Contains(explicit, label) && old != nil && domain.HasRestriction(old, label) && !domain.HasRestriction(asked, label) {
 			return nil, refusal(g, title(asked), &fault{"Labels[" + label + "]", "deploy keys cannot remove access restrictions",
 				fmt.Sprintf(`ask an administrator to run 'miniswarm service update %s "" %s'`, rules.Flag(label), old.Spec.Name)})
 		}
@@ -76,7 +76,7 @@ func lastOwner(snap *cluster.Snapshot, stack string, d cluster.Domain) *cluster.
 	}
 	// Only a release has the service. Its restrictions were the key's, or an administrator has removed them with it.
 	removed := &cluster.Service{Service: swarm.Service{Spec: *then}, GuardAuthors: cluster.GuardAuthors{}}
-	for _, label := range domain.Guards {
+	for _, label := range domain.Restrictions {
 		removed.GuardAuthors[label] = cluster.GuardByKey
 	}
 	return removed
@@ -93,10 +93,10 @@ func (j *judge) inheritRestrictions(old, asked *cluster.Service) (notes []string
 		if from.route != "" {
 			why = "it takes " + from.route + " from service " + from.Spec.Name
 		}
-		for _, label := range domain.Guards {
+		for _, label := range domain.Restrictions {
 			if spec.Labels[label] == "" {
 				var kept []string
-				spec.Labels, kept = domain.KeepGuards(spec.Labels, map[string]string{label: from.Spec.Labels[label]})
+				spec.Labels, kept = domain.KeepRestrictions(spec.Labels, map[string]string{label: from.Spec.Labels[label]})
 				notes = append(notes, rules.Kept(spec.Name, kept, why)...)
 			}
 			if restriction.ByAdministrator(j.snap, from.Service, label) && !restriction.Same(&from.Spec, spec, label) {

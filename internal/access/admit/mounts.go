@@ -235,9 +235,9 @@ func count(owners map[string]string, stack string) (n int) {
 	return n
 }
 
-// SpareVolumes refuses the changes of an administrator in which a stack takes a key's volume for its own, as shop with
+// CheckVolumeOwners refuses the changes of an administrator in which a stack takes a key's volume for its own, as shop with
 // db_data would after shop_db with data. The key would read what that stack writes.
-func SpareVolumes(snap *cluster.Snapshot, changes []cluster.Change) error {
+func CheckVolumeOwners(snap *cluster.Snapshot, changes []cluster.Change) error {
 	if cl := snap.Cluster(); cl == nil || len(cl.VolumeOwners) == 0 {
 		return nil
 	}

@@ -11,7 +11,7 @@ import (
 // Rollout returns the input of [outcome.Evaluate] for a service.
 func Rollout(snap *cluster.Snapshot, svc *cluster.Service, options outcome.Options, now time.Time) outcome.Rollout {
 	r := outcome.Rollout{Options: options, Now: now, Service: svc.Service}
-	r.Patient = r.Patient || statuscode.AwaitsTurn(svc.UpdateStatus)
+	r.FinalOnly = r.FinalOnly || statuscode.AwaitsTurn(svc.UpdateStatus)
 	if svc.Spec.Mode.Global != nil {
 		r.Service.ServiceStatus = ServiceStatus(snap, svc)
 	}

@@ -269,7 +269,7 @@ func RollBack(svc *cluster.Service) error {
 	}
 	current := svc.Spec
 	svc.Spec, svc.PreviousSpec = settings.KeepScaled(*svc.PreviousSpec, &current), &current
-	svc.Spec.Labels, _ = settings.GuardsAfterRollback(svc.Spec.Labels, current.Labels)
+	svc.Spec.Labels, _ = settings.RestrictionsAfterRollback(svc.Spec.Labels, current.Labels)
 	svc.Spec.Labels = volumeplace.GroupAfterRollback(svc.Spec.Labels, current.Labels)
 	svc.SpecVersion, svc.PreviousSpecVersion = svc.PreviousSpecVersion, svc.SpecVersion
 	svc.RegistryAuth, svc.PreviousRegistryAuth = svc.PreviousRegistryAuth, svc.RegistryAuth

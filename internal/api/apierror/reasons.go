@@ -113,7 +113,7 @@ var (
 		"The endpoint mode must be vip or dnsrr.")
 	BadImage = reason("bad-image", FieldImage, "is not a valid repository/tag",
 		"Write the image as [REGISTRY/]NAME[:TAG], with the name in lowercase.")
-	ImageNotKept = reason("image-not-kept", FieldImage, "the cluster keeps no image",
+	ImageNotStored = reason("image-not-kept", FieldImage, "the cluster keeps no image",
 		"'miniswarm image ls' lists the images that it has; 'miniswarm image push' adds one.")
 	WrongPlatform = reasonLike("wrong-platform", FieldImage, `but the service's nodes are (\S+)$`,
 		"Build it with 'docker build --platform ${1}', and push it again.")

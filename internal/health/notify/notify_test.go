@@ -164,7 +164,7 @@ func TestBeginningAndEndAreToldOnce(t *testing.T) {
 		w.failing(time.Minute)
 		w.expect()
 
-		w.failing(Patience+interval, "a")
+		w.failing(AlertDelay+interval, "a")
 		w.expect("a began")
 		w.failing(10 * time.Second) // a crash loop looks well for a moment
 		w.failing(time.Hour, "a", "b")
@@ -176,7 +176,7 @@ func TestBeginningAndEndAreToldOnce(t *testing.T) {
 		if w.Snapshot().Index() != index {
 			t.Error("the log grows while nothing changes")
 		}
-		w.failing(Patience+interval, "b")
+		w.failing(AlertDelay+interval, "b")
 		if text := w.expect("a ended")[0].Text; !strings.HasPrefix(text, "Resolved after 2h0m30s: a at ") {
 			t.Errorf("the text is %q", text)
 		}
@@ -221,7 +221,7 @@ func TestRefusedAlertBlocksNoLaterOne(t *testing.T) {
 	withWorld(t, func(w *world, first *Reporter) {
 		w.during(0, func() { w.refuses = "poison at" })
 		w.failing(time.Hour, "poison")
-		w.failing(Patience+interval, "poison", "b")
+		w.failing(AlertDelay+interval, "poison", "b")
 		w.expect("b began")
 		if err := first.Refused(); err == nil || !strings.HasSuffix(err.Error(), "400 Bad Request: bad word") {
 			t.Errorf("the refusal is %v", err)
@@ -280,7 +280,7 @@ func TestAlertsAreBounded(t *testing.T) {
 	var alerts []cluster.Alert
 	for i := range 4 * maxAlerts {
 		s := Survey{Problems: []Problem{{Key: fmt.Sprint(i / 2), Says: strings.Repeat("ä", maxText)}}}
-		alerts, now = tr.next(alerts, s, now), now.Add(Patience)
+		alerts, now = tr.next(alerts, s, now), now.Add(AlertDelay)
 	}
 	last := alerts[len(alerts)-1]
 	if len(alerts) != maxAlerts || last.Key != fmt.Sprint(2*maxAlerts-1) || len(last.Says) > maxText+3 {

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// Patience is how long a problem must last, or be gone, before that is reported. It outlasts an election, a restart
+	// AlertDelay is how long a problem must last, or be gone, before that is reported. It outlasts an election, a restart
 	// of a daemon, and one restart of a replica.
-	Patience = 15 * time.Second
+	AlertDelay = 15 * time.Second
 	// maxAlerts bounds the stored object while the receiver is away, or when everything fails at once.
 	maxAlerts = 500
 	// refusedFor is how long after its end a failure is still sent to a receiver that refuses it.
@@ -62,7 +62,7 @@ func (t tracker) next(stored []cluster.Alert, s Survey, now time.Time) []cluster
 		if _, seen := t[key]; !seen {
 			t[key] = now
 		}
-		return t[key], now.Sub(t[key]) >= Patience
+		return t[key], now.Sub(t[key]) >= AlertDelay
 	}
 	present, open := map[string]bool{}, map[string]bool{}
 	for _, p := range s.Problems {

@@ -7,18 +7,18 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// Guards are the labels of the rules that keep visitors out.
-var Guards = []string{cluster.LabelDomainPassword, cluster.LabelDomainAllow}
+// Restrictions are the labels of the rules that keep visitors out.
+var Restrictions = []string{cluster.LabelDomainPassword, cluster.LabelDomainAllow}
 
-// HasGuard reports whether a service has one of the [Guards].
-func HasGuard(svc *cluster.Service, guard string) bool {
+// HasRestriction reports whether a service has one of the [Restrictions].
+func HasRestriction(svc *cluster.Service, guard string) bool {
 	return strings.TrimSpace(svc.Spec.Labels[guard]) != ""
 }
 
-// KeepGuards returns labels with the guards that present has, and the labels of the guards that this changes. It does
+// KeepRestrictions returns labels with the guards that present has, and the labels of the guards that this changes. It does
 // not modify labels.
-func KeepGuards(labels, present map[string]string) (_ map[string]string, kept []string) {
-	for _, guard := range Guards {
+func KeepRestrictions(labels, present map[string]string) (_ map[string]string, kept []string) {
+	for _, guard := range Restrictions {
 		if strings.TrimSpace(present[guard]) != "" && labels[guard] != present[guard] {
 			with := map[string]string{}
 			maps.Copy(with, labels)

@@ -44,7 +44,7 @@ type member struct {
 // newRoute makes a route with its rules, which may be nil.
 func newRoute(listed Route, rules *Rules, replicaOf replicaFinder) *route {
 	r := &route{
-		path: listed.Path, service: listed.ServiceID, rules: rules, guarded: listed.Guarded,
+		path: listed.Path, service: listed.ServiceID, rules: rules, guarded: listed.Restricted,
 		bySource: listed.BySource, nobody: replicaOf(listed.ServiceID, Replica{}), listed: listed, changed: time.Now(),
 	}
 	if rules != nil && rules.Guards() {

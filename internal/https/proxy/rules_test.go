@@ -105,7 +105,7 @@ func TestNoSpellingReachesAGuardedPathThroughAnotherService(t *testing.T) {
 	table := r.ruled(Rules{Logins: annsLogin, Domains: []cluster.Domain{{Name: shop, Path: "/admin"}}})
 	table.Routes = []Route{
 		{Name: shop, ServiceID: "open", Replicas: []Replica{r.saying("open")}},
-		{Name: shop, Path: "/admin", ServiceID: "s", Guarded: true, Behind: []Replica{r.saying("guarded")}},
+		{Name: shop, Path: "/admin", ServiceID: "s", Restricted: true, Behind: []Replica{r.saying("guarded")}},
 		{Name: shop, Path: "/admin/help", ServiceID: "open", Replicas: []Replica{r.saying("help")}},
 	}
 	r.apply(table)
@@ -140,7 +140,7 @@ func FuzzLoosely(f *testing.F) {
 func TestAGuardedRouteIsClosedWithoutItsRules(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, r *rig) {
 		c, table := r.client(1), r.table()
-		table.Routes[0].Guarded, table.Routes[0].Behind = true, []Replica{r.saying("a")}
+		table.Routes[0].Restricted, table.Routes[0].Behind = true, []Replica{r.saying("a")}
 		for _, rules := range [][]Rules{nil, r.ruled(Rules{Compress: true}).Rules, r.ruled(Rules{Closed: true}).Rules} {
 			table.Rules = rules
 			r.apply(table)

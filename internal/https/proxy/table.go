@@ -30,10 +30,10 @@ type Route struct {
 	// Handover is as in protocol.MeshService. Requests that find no replica are then held for longer.
 	Handover bool `json:",omitempty"`
 	Replicas []Replica
-	// Guarded is set if the route may be served only with rules that guard it. Its replicas are then in Behind, where a
+	// Restricted is set if the route may be served only with rules that guard it. Its replicas are then in Behind, where a
 	// version that knows no rules does not find them.
-	Guarded bool      `json:",omitempty"`
-	Behind  []Replica `json:",omitempty"`
+	Restricted bool      `json:"Guarded,omitempty"`
+	Behind     []Replica `json:",omitempty"`
 }
 
 // Replica is one place to which the requests of a route can go.

@@ -92,8 +92,8 @@ func (t *table) forProxies() *proxy.Table {
 }
 
 func guard(r *proxy.Route) {
-	if !r.Guarded {
-		r.Guarded, r.Behind, r.Replicas = true, r.Replicas, nil
+	if !r.Restricted {
+		r.Restricted, r.Behind, r.Replicas = true, r.Replicas, nil
 	}
 }
 

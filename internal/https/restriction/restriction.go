@@ -23,7 +23,7 @@ import (
 // ByAdministrator reports whether a service has the restriction with this label, and an administrator owns it. That is
 // the default: a key owns only what is recorded as its own, and never credentials from outside the stack.
 func ByAdministrator(snap *cluster.Snapshot, svc *cluster.Service, label string) bool {
-	if svc == nil || !domain.HasGuard(svc, label) {
+	if svc == nil || !domain.HasRestriction(svc, label) {
 		return false
 	}
 	if svc.GuardAuthors[label] != cluster.GuardByKey {
@@ -38,15 +38,15 @@ func ByAdministrator(snap *cluster.Snapshot, svc *cluster.Service, label string)
 
 // Protected reports whether a service has any restriction that an administrator owns.
 func Protected(snap *cluster.Snapshot, svc *cluster.Service) bool {
-	return slices.ContainsFunc(domain.Guards, func(label string) bool { return ByAdministrator(snap, svc, label) })
+	return slices.ContainsFunc(domain.Restrictions, func(label string) bool { return ByAdministrator(snap, svc, label) })
 }
 
 // Pinned returns labels with the values of the restrictions that an administrator has set on svc. A key's rollback
 // needs it: after a return to a narrower allowlist, the key could not deploy the administrator's value again.
 func Pinned(snap *cluster.Snapshot, svc *cluster.Service, labels map[string]string) map[string]string {
-	for _, label := range domain.Guards {
+	for _, label := range domain.Restrictions {
 		if ByAdministrator(snap, svc, label) {
-			labels, _ = domain.KeepGuards(labels, map[string]string{label: svc.Spec.Labels[label]})
+			labels, _ = domain.KeepRestrictions(labels, map[string]string{label: svc.Spec.Labels[label]})
 		}
 	}
 	return labels
@@ -96,7 +96,7 @@ func Abandoned(snap *cluster.Snapshot, old, next *cluster.Service) []cluster.Dom
 // Weakened returns the label of an administrator's restriction on from that would not hold if to got its requests,
 // or "". from may be nil.
 func Weakened(snap *cluster.Snapshot, from, to *cluster.Service) string {
-	for _, label := range domain.Guards {
+	for _, label := range domain.Restrictions {
 		if !ByAdministrator(snap, from, label) {
 			continue
 		}
@@ -119,6 +119,6 @@ func Same(a, b *swarm.ServiceSpec, label string) bool {
 
 // admitsOthers reports whether a restriction of spec may admit a visitor whom that of reference excludes.
 func admitsOthers(spec, reference *swarm.ServiceSpec, label string) bool {
-	_, stricter := settings.GuardsAfterRollback(spec.Labels, reference.Labels)
+	_, stricter := settings.RestrictionsAfterRollback(spec.Labels, reference.Labels)
 	return slices.Contains(stricter, label)
 }

@@ -20,7 +20,7 @@ func CheckLabels(spec, old swarm.ServiceSpec) error {
 	known := append(cluster.DomainRuleLabels(), settings.DomainCertificate.Label)
 	for _, label := range newLabels(spec.Labels, old.Labels) {
 		switch {
-		case slices.Contains(domain.Guards, label) && strings.TrimSpace(spec.Labels[label]) == "":
+		case slices.Contains(domain.Restrictions, label) && strings.TrimSpace(spec.Labels[label]) == "":
 			return fmt.Errorf("the label %s is empty, so it would not restrict access: "+
 				"set the variable that gives it its value, or leave the label out", label)
 		case looksLikeRule(label) && !slices.Contains(known, label):
@@ -29,7 +29,7 @@ func CheckLabels(spec, old swarm.ServiceSpec) error {
 		}
 	}
 	for _, label := range newLabels(ofContainers(spec), ofContainers(old)) {
-		isHarmless := slices.Contains(known, label) && (spec.Labels[label] != "" || !slices.Contains(domain.Guards, label))
+		isHarmless := slices.Contains(known, label) && (spec.Labels[label] != "" || !slices.Contains(domain.Restrictions, label))
 		if looksLikeRule(label) && !isHarmless {
 			return fmt.Errorf("the label %q is on the containers, so it would not restrict access: "+
 				"check its spelling, and use --label, or deploy.labels in a Compose file", label)
@@ -56,13 +56,13 @@ func newLabels(labels, old map[string]string) []string {
 func looksLikeRule(label string) bool {
 	const typos = 3
 	label = strings.ToLower(label)
-	return strings.HasPrefix(label, cluster.LabelDomain+".") || slices.ContainsFunc(domain.Guards, func(g string) bool {
+	return strings.HasPrefix(label, cluster.LabelDomain+".") || slices.ContainsFunc(domain.Restrictions, func(g string) bool {
 		lacksDomain := label == strings.Replace(g, ".domain", "", 1)
 		return lacksDomain || len(label) <= len(g)+typos && smetrics.WagnerFischer(label, g, 1, 1, 1) <= typos
 	})
 }
 
-// Flag returns the command-line flag that sets one of [domain.Guards].
+// Flag returns the command-line flag that sets one of [domain.Restrictions].
 func Flag(label string) string {
 	return "--domain-" + strings.TrimPrefix(label, cluster.LabelDomain+".")
 }
@@ -79,9 +79,9 @@ func Kept(service string, guards []string, why string) (notes []string) {
 
 // KeptByRollback is [Kept] for a rollback to a spec with the earlier labels, and also names what is [Restored].
 func KeptByRollback(present swarm.ServiceSpec, earlier map[string]string) []string {
-	_, kept := settings.GuardsAfterRollback(earlier, present.Labels)
+	_, kept := settings.RestrictionsAfterRollback(earlier, present.Labels)
 	notes := Kept(present.Name, kept, "a rollback never widens access")
-	for _, label := range domain.Guards {
+	for _, label := range domain.Restrictions {
 		if present.Labels[label] == "" && earlier[label] != "" {
 			notes = append(notes, Restored(present.Name, label))
 		}

@@ -94,7 +94,7 @@ func review(
 		return !steady.AllowsExpiry(keptimages.Grace(img))
 	})
 	if len(expired) > 0 {
-		txn.Guards = keptimages.RemovalGuards(snap)
+		txn.Guards = keptimages.RemovalPreconditions(snap)
 	}
 	for img := range snap.Images() {
 		if slices.Contains(expired, img) {

@@ -96,7 +96,7 @@ func Grace(img *cluster.Image) time.Duration {
 	return grace
 }
 
-// Expired returns the images that the cluster no longer keeps. Their removal needs the [RemovalGuards].
+// Expired returns the images that the cluster no longer keeps. Their removal needs the [RemovalPreconditions].
 func Expired(snap *cluster.Snapshot, now time.Time) []*cluster.Image {
 	for r := range snap.Releases() {
 		// A deployment names an image only when it writes the service, however long that waits for others.
@@ -141,9 +141,9 @@ func Unused(snap *cluster.Snapshot, now time.Time) (names []string) {
 	return names
 }
 
-// RemovalGuards refuse a removal if something may have come to need the image. A new task needs only what its service
+// RemovalPreconditions refuse a removal if something may have come to need the image. A new task needs only what its service
 // names.
-func RemovalGuards(snap *cluster.Snapshot) []cluster.Guard {
+func RemovalPreconditions(snap *cluster.Snapshot) []cluster.Guard {
 	return []cluster.Guard{
 		{Kind: cluster.KindService, Index: snap.Index()}, {Kind: cluster.KindRelease, Index: snap.Index()},
 	}

@@ -34,7 +34,7 @@ func Pin(snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service) 
 		if img, name = Find(snap, ref); img != nil {
 			ref = cluster.KeptRef(name, img.ID)
 		} else if Internal(ref) {
-			return NotKept(http.StatusUnprocessableEntity, ref)
+			return NotStored(http.StatusUnprocessableEntity, ref)
 		}
 	}
 	if img == nil {
@@ -76,9 +76,9 @@ func runningImage(old *cluster.Service) string {
 	return old.Spec.TaskTemplate.ContainerSpec.Image
 }
 
-// NotKept returns the error about an image that the cluster does not have.
-func NotKept(status int, ref string) error {
-	return apierror.ImageNotKept.Mark(apierror.New(status, "the cluster keeps no image %s", ref))
+// NotStored returns the error about an image that the cluster does not have.
+func NotStored(status int, ref string) error {
+	return apierror.ImageNotStored.Mark(apierror.New(status, "the cluster keeps no image %s", ref))
 }
 
 // placementPlatforms returns what Docker's client makes of an image's platforms: nodes call arm by other names.
@@ -119,7 +119,7 @@ func Require(snap *cluster.Snapshot, spec *swarm.ServiceSpec) ([]cluster.Guard, 
 	}
 	for _, id := range ids {
 		if snap.Image(id) == nil {
-			return nil, NotKept(http.StatusUnprocessableEntity, id)
+			return nil, NotStored(http.StatusUnprocessableEntity, id)
 		}
 	}
 	return []cluster.Guard{{Kind: cluster.KindImage, Index: snap.Index()}}, nil

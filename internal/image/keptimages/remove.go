@@ -41,7 +41,7 @@ func Remove(snap *cluster.Snapshot, ref string, now time.Time) (*cluster.Txn, ap
 	if needed {
 		return nil, api.RemovedImage{}, apierror.Conflict("cannot remove image %s: %s; %s", ref, why, step)
 	}
-	txn := &cluster.Txn{Time: now, Guards: RemovalGuards(snap), Changes: []cluster.Change{cluster.RemoveSeen(img)}}
+	txn := &cluster.Txn{Time: now, Guards: RemovalPreconditions(snap), Changes: []cluster.Change{cluster.RemoveSeen(img)}}
 	return txn, api.RemovedImage{Untagged: names, Deleted: []string{img.ID}}, nil
 }
 

@@ -56,7 +56,7 @@ func (c Check) Domains() (domains []cluster.Domain, answers []api.DomainAnswer) 
 func describe(svc *cluster.Service, d cluster.Domain, expected int) api.DomainAnswer {
 	return api.DomainAnswer{
 		URL: d.URL(), Service: svc.Spec.Name, Expected: outcome.AsHTTP(max(0, expected)),
-		Patience: settings.ReadyTimeoutOf(svc.Spec.Labels), Guarded: cluster.HasGuardedDomain(svc.Spec.Labels),
+		ReadyTimeout: settings.ReadyTimeoutOf(svc.Spec.Labels), Restricted: cluster.HasGuardedDomain(svc.Spec.Labels),
 	}
 }
 
@@ -120,7 +120,7 @@ func (c Check) Evaluate(probes Probes) api.ReleaseOutcome {
 		expected, known := c.expectedOf(svc, d)
 		a := describe(svc, d, expected)
 		site := outcome.EvaluateSite(
-			outcome.Site{Baseline: expected, New: !known, Timeout: a.Patience, Probes: probes[a.URL]})
+			outcome.Site{Baseline: expected, New: !known, Timeout: a.ReadyTimeout, Probes: probes[a.URL]})
 		a = WithStatus(a, site.Status)
 		share := ""
 		if site.Bad < site.Total {

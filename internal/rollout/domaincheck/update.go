@@ -88,7 +88,7 @@ func IsDue(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) bool {
 	if svc.DomainCheck.Failed {
 		return !outcome.IsUpdating(svc.Service)
 	}
-	rollout := objects.Rollout(snap, svc, outcome.Options{Rollback: true, Patient: true}, now)
+	rollout := objects.Rollout(snap, svc, outcome.Options{Rollback: true, FinalOnly: true}, now)
 	return outcome.Evaluate(rollout).State != outcome.Progressing
 }
 

@@ -31,8 +31,8 @@ const (
 type Options struct {
 	// Since is when the rollout began, by the leader's clock. Zero stands for the service's last change.
 	Since time.Time
-	// Patient counts only failures that are final. A command with --timeout sets it.
-	Patient bool
+	// FinalOnly counts only failures that are final. A command with --timeout sets it.
+	FinalOnly bool
 	// Rollback is set if the service was asked to roll back, so that this is no failure.
 	Rollback bool
 	// MinUptime is how long replicas must run, if that is longer than the monitor period.

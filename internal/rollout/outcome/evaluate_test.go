@@ -135,7 +135,7 @@ func TestEvaluate(t *testing.T) {
 	on := func(node string) func(*swarm.Task) { return func(t *swarm.Task) { t.Slot, t.NodeID = 0, node } }
 	desired := func(s swarm.TaskState) func(*swarm.Task) { return func(t *swarm.Task) { t.DesiredState = s } }
 	held := func(t *swarm.Task) { t.Status.ContainerStatus = &swarm.ContainerStatus{PID: 7} }
-	patient := func(r *Rollout, _ int) { r.Patient = true }
+	patient := func(r *Rollout, _ int) { r.FinalOnly = true }
 	asked := func(r *Rollout, _ int) { r.Rollback = true }
 	unchanged := func(r *Rollout, _ int) { r.Service.UpdatedAt = at(longAgo) }
 	old, completed := runsFrom(longAgo), updateIs("completed", 0)

@@ -77,7 +77,7 @@ func (r evaluation) failure() Failure {
 		return ErrNoDomainPort
 	case quiet >= reactionTime && slices.ContainsFunc(current, NeedsDecision):
 		return ErrNeedsData
-	case r.Patient:
+	case r.FinalOnly:
 		return ""
 	case r.missedReadyTimeout(current, quiet):
 		return ErrNotReady

@@ -8,7 +8,7 @@
 //     fails at the ready timeout, or sooner if it keeps returning errors ([MayReject]). Otherwise it runs after a
 //     minute at most, and its status names a closed port.
 //  4. Meanwhile it gets traffic only if no other replica serves ([Unproven]). Then the timeout fails the update, but
-//     does not stop the task ([Spared]).
+//     does not stop the task ([SurvivesTimeout]).
 package readiness
 
 import (
@@ -145,9 +145,9 @@ func goesBack(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) boo
 		(newest.State == cluster.ReleaseDeploying || slices.ContainsFunc(newest.Services, restores))
 }
 
-// Spared reports whether a task keeps running after its timeout, because it is all that its service has. An update that
+// SurvivesTimeout reports whether a task keeps running after its timeout, because it is all that its service has. An update that
 // tolerates failures needs the task to end, or it could not go on.
-func Spared(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) bool {
+func SurvivesTimeout(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) bool {
 	c := cmp.Or(svc.Spec.UpdateConfig, &swarm.UpdateConfig{})
 	if !Unproven(t) || !t.StartAfter.IsZero() ||
 		c.FailureAction == swarm.UpdateFailureActionContinue || c.MaxFailureRatio > 0 {

@@ -170,7 +170,7 @@ func TestTheTimeoutSparesAReplicaThatServes(t *testing.T) {
 		svc.Spec.UpdateConfig, svc.UpdateStatus = c.config, nil // a later change of the service may have cleared it
 		next := task("new", svc, swarm.TaskStateStarting)
 		next.Status.Err, next.Status.ContainerStatus = "not ready yet", &swarm.ContainerStatus{PID: 7}
-		if got := readiness.Spared(snapshot(next, task("old", version(1, "80"), c.other)), svc, next); got != c.want {
+		if got := readiness.SurvivesTimeout(snapshot(next, task("old", version(1, "80"), c.other)), svc, next); got != c.want {
 			t.Errorf("%s: %t", c.name, got)
 		}
 	}

@@ -305,7 +305,7 @@ func TestWhichDomainsAreAsked(t *testing.T) {
 		s := newShop(t)
 		s.write(service("web", "app:1", withDomain, c.edit))
 		_, answers := s.stack().Domains()
-		waits := func(a api.DomainAnswer, d time.Duration) bool { return a.Patience == d }
+		waits := func(a api.DomainAnswer, d time.Duration) bool { return a.ReadyTimeout == d }
 		if !slices.EqualFunc(answers, c.want, waits) {
 			t.Errorf("%s: got %+v, want %v", name, answers, c.want)
 		}

@@ -56,7 +56,7 @@ func (s *Stack) servicesOutcome(r *cluster.Release, patient bool) api.ReleaseOut
 			return api.ReleaseOutcome{State: cluster.ReleaseFailed, Reason: "service " + name + " was removed"}
 		}
 	}
-	options := outcome.Options{Since: r.CreatedAt, Patient: patient}
+	options := outcome.Options{Since: r.CreatedAt, FinalOnly: patient}
 	if r.State == cluster.ReleaseFailed {
 		options.MinUptime = recoveryUptime
 	}

@@ -24,14 +24,14 @@ func (b *rollback) keepGuards(spec *swarm.ServiceSpec) error {
 		})
 	}
 	earlier := spec.Labels
-	for _, guard := range domain.Guards {
+	for _, guard := range domain.Restrictions {
 		var from *cluster.Service
 		for _, svc := range b.services {
-			if !domain.HasGuard(svc, guard) ||
+			if !domain.HasRestriction(svc, guard) ||
 				svc.Spec.Name != spec.Name && !slices.ContainsFunc(domain.Of(&svc.Spec), isTaken) {
 				continue
 			}
-			kept, _ := settings.GuardsAfterRollback(earlier, svc.Spec.Labels)
+			kept, _ := settings.RestrictionsAfterRollback(earlier, svc.Spec.Labels)
 			if b.ByKey {
 				kept = restriction.Pinned(b.snap, svc, kept)
 			}
@@ -39,7 +39,7 @@ func (b *rollback) keepGuards(spec *swarm.ServiceSpec) error {
 				return fmt.Errorf("it would replace %s and %s, whose labels %s differ: "+
 					"give both the same value first, or deploy the earlier file", from.Spec.Name, svc.Spec.Name, guard)
 			}
-			spec.Labels, _ = domain.KeepGuards(spec.Labels, map[string]string{guard: kept[guard]})
+			spec.Labels, _ = domain.KeepRestrictions(spec.Labels, map[string]string{guard: kept[guard]})
 			from = svc
 		}
 		if from == nil && earlier[guard] != "" {

@@ -138,7 +138,7 @@ func Export(l Leader, w http.ResponseWriter, r *http.Request) (err error) {
 	if err != nil {
 		return err
 	}
-	e.Spare = from.spare
+	e.Standby = from.spare
 	j := &job{verb: "export", volume: e.Volume, node: from.node}
 	info, err := j.inspect(r.Context(), l, snap)
 	if err != nil {

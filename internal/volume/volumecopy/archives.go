@@ -11,8 +11,8 @@ type Export struct {
 	ID, Volume string
 	// With are further volumes, which are read at the same moment. Their archives follow that of Volume.
 	With []string
-	// Spare takes the spare copy in place of the volume.
-	Spare bool
+	// Standby takes the spare copy in place of the volume.
+	Standby bool `json:"Spare"`
 	// MaxPause is 0 for [DefaultMaxPause].
 	MaxPause time.Duration
 	// WaitAt, if set, synchronizes the export with others: see [Stage] and [Link.WaitAt].
@@ -29,7 +29,7 @@ func (c Client) Export(
 		return Result{}, err
 	}
 	defer p.Close()
-	req := Request{Op: OpExport, Volumes: e.With, Spare: e.Spare, MaxPause: e.MaxPause, Synchronized: e.WaitAt != nil}
+	req := Request{Op: OpExport, Volumes: e.With, Standby: e.Standby, MaxPause: e.MaxPause, Synchronized: e.WaitAt != nil}
 	req.ID, req.Volume = e.ID, e.Volume
 	a, err := p.ask(req, w, progress)
 	for err == nil && a.Barrier != nil {

@@ -42,7 +42,7 @@ func (c Client) Finish(ctx context.Context, t Transfer, progress func(Progress))
 func (c Client) CopyTogether(ctx context.Context, ts []Transfer, progress func(Progress)) ([]Result, error) {
 	var g group
 	for _, t := range ts {
-		r, err := c.openRelay(ctx, t, Request{Spare: true}, g.sum(progress))
+		r, err := c.openRelay(ctx, t, Request{Standby: true}, g.sum(progress))
 		if err != nil {
 			return nil, err
 		}

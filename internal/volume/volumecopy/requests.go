@@ -47,8 +47,8 @@ type Request struct {
 	Activation
 	// Volumes are captured in one pause. Each has a conversation with the same ID. For an export, see [Export.With].
 	Volumes []string `json:",omitempty"`
-	// Spare says that the target or the export is the spare copy.
-	Spare bool `json:",omitempty"`
+	// Standby says that the target or the export is the spare copy.
+	Standby bool `json:"Spare,omitempty"`
 	// Synchronized makes an export wait at each [Stage]. For Retry, see [Link.Continue].
 	Synchronized bool `json:",omitempty"`
 	Retry        bool `json:",omitempty"`

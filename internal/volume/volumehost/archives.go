@@ -16,7 +16,7 @@ import (
 
 // export sends the spare copy or the volume as a tar archive, and then those that must be of the same moment.
 func (c *conversation) export() (r volumecopy.Result, err error) {
-	if c.req.Spare {
+	if c.req.Standby {
 		kept, _ := c.place.record(spare)
 		if !kept.Whole {
 			return r, volumecopy.Refuse(volumecopy.NotWhole, "the node has no complete copy of volume %s", c.req.Volume)

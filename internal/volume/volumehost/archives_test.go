@@ -100,7 +100,7 @@ func TestAFailedImportChangesNothing(t *testing.T) {
 	must(t, os.Symlink("/etc/passwd", filepath.Join(w.a.dir("db"), "link")))
 	must(t, errOf(w.Copy(t.Context(), aToB("c"), nil)))
 	var buffer strings.Builder
-	r, err := w.Export(t.Context(), "b", volumecopy.Export{ID: "e", Volume: "db", Spare: true}, &buffer, nil)
+	r, err := w.Export(t.Context(), "b", volumecopy.Export{ID: "e", Volume: "db", Standby: true}, &buffer, nil)
 	if err != nil || r.OutsideLinks != 1 {
 		t.Fatalf("%+v: %v", r, err)
 	}

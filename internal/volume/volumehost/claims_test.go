@@ -22,7 +22,7 @@ func TestAVolumeIsFreeWhenTheLastAnswerArrives(t *testing.T) {
 	}
 	must(t, errOf(w.Copy(t.Context(), aToB("1"), nil)))
 	var archive bytes.Buffer
-	must(t, errOf(w.Export(t.Context(), "b", volumecopy.Export{ID: "e", Volume: "db", Spare: true}, &archive, nil)))
+	must(t, errOf(w.Export(t.Context(), "b", volumecopy.Export{ID: "e", Volume: "db", Standby: true}, &archive, nil)))
 	must(t, w.importOnB(&archive, volumecopy.Import{}))
 	must(t, errOf(w.Copy(t.Context(), aToB("2"), nil)))
 }

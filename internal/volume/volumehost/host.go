@@ -122,7 +122,7 @@ func (c *conversation) serve() (a volumecopy.Answer, err error) {
 		return a, c.alone(c.serveImport)
 	case volumecopy.OpExport:
 		export := func() (err error) { a.Result, err = c.export(); return err }
-		if c.req.Spare {
+		if c.req.Standby {
 			err = c.alone(export)
 		} else {
 			err = c.beside(export)

@@ -60,7 +60,7 @@ func (c *conversation) serveSource() error {
 		}
 	})
 	defer wakeup.Send(c.untidy)
-	defer done(!c.req.Spare && !c.req.Unused)
+	defer done(!c.req.Standby && !c.req.Unused)
 	var last treecopy.Stats
 	return c.steps(volumecopy.Answer{Info: info}, func(req volumecopy.Request) (a volumecopy.Answer, err error) {
 		switch {
@@ -71,7 +71,7 @@ func (c *conversation) serveSource() error {
 				last, err = e.source.Send(c.ctx, w, c.reporter(volumecopy.Progress{}))
 				return err
 			})
-			if a.Result = resultOf(last); err == nil && c.req.Spare {
+			if a.Result = resultOf(last); err == nil && c.req.Standby {
 				err = c.checkOrigin(dir, info.Origin)
 			}
 		case req.Op == volumecopy.OpCapture:

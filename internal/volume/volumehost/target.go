@@ -19,7 +19,7 @@ func (c *conversation) serveTarget() (err error) {
 		return err
 	}
 	old, _ := c.place.record(spare)
-	renews := c.req.Spare && old.Whole
+	renews := c.req.Standby && old.Whole
 	if renews && old.OfOther(c.req.Source) && !c.req.Replace {
 		return volumecopy.Refuse(volumecopy.OtherVolume,
 			"the copy is of an earlier volume %s, which was deleted or replaced", c.req.Volume)
@@ -49,7 +49,7 @@ func (c *conversation) serveTarget() (err error) {
 			e.target = treecopy.NewTarget(c.place.dir(incoming), c.disk.home)
 		}
 	})
-	defer func() { done(!c.req.Spare && !c.req.Unused && !isFull(err)) }()
+	defer func() { done(!c.req.Standby && !c.req.Unused && !isFull(err)) }()
 	var ready volumecopy.Answer
 	ready.Info.Directory.Known = c.req.Directory != ""
 	return c.steps(ready, func(req volumecopy.Request) (a volumecopy.Answer, err error) {
@@ -74,7 +74,7 @@ func (c *conversation) serveTarget() (err error) {
 }
 
 func (c *conversation) commit(r record, renews bool) error {
-	if !c.req.Spare {
+	if !c.req.Standby {
 		return c.place.write(incoming.file(), r)
 	}
 	if !renews {
@@ -94,7 +94,7 @@ func (c *conversation) prepareIncoming() error {
 	if err != nil {
 		return err
 	}
-	if err := c.checkReplaceable(c.ctx, v); err != nil && !c.req.Spare {
+	if err := c.checkReplaceable(c.ctx, v); err != nil && !c.req.Standby {
 		return err
 	}
 	r, found := c.place.record(incoming)

@@ -38,12 +38,12 @@ type State string
 const (
 	Current  State = "current"
 	Arriving State = "arriving" // a move fills it
-	Spare    State = "spare"    // a spare copy
+	Standby  State = "spare"    // a spare copy
 	Outdated State = "outdated" // the data has moved away
 )
 
 // States are all states.
-var States = []State{Current, Arriving, Spare, Outdated}
+var States = []State{Current, Arriving, Standby, Outdated}
 
 // Doubt says why an entry may not be what the node has now.
 type Doubt string
@@ -200,7 +200,7 @@ func entriesOf(snap *cluster.Snapshot, name string, nodes []string, now time.Tim
 	}
 	for _, c := range copies {
 		e := newEntry(snap, name, c.Node)
-		e.State, e.Size, e.Copy = Spare, c.Size, copyOf(snap, c, now, t.To == c.Node)
+		e.State, e.Size, e.Copy = Standby, c.Size, copyOf(snap, c, now, t.To == c.Node)
 		if c.Taken.IsZero() {
 			e.Size = cluster.UnknownSize
 		}
@@ -208,7 +208,7 @@ func entriesOf(snap *cluster.Snapshot, name string, nodes []string, now time.Tim
 	}
 	for i, e := range entries {
 		if e.NodeID == t.From && e.State == Current || e.State == Arriving ||
-			e.NodeID == t.To && e.State == Spare && t.Kind == cluster.TransferCopy {
+			e.NodeID == t.To && e.State == Standby && t.Kind == cluster.TransferCopy {
 			entries[i].Transfer = &Transfer{
 				ID: t.ID, Kind: t.Kind, Step: t.Step, Began: t.Began,
 				From: nodename.In(snap, t.From), To: nodename.In(snap, t.To),

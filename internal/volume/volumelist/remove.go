@@ -21,7 +21,8 @@ type RemoveRequest struct {
 	// Nodes limits the request to these nodes, by name or id.
 	Nodes []string `json:",omitempty"`
 	// Outdated and Spare limit it to copies of these kinds.
-	Outdated, Spare bool `json:",omitempty"`
+	Outdated bool `json:",omitempty"`
+	Standby  bool `json:"Spare,omitempty"`
 	// Force accepts what [Choose] otherwise refuses with the advice to give --force.
 	Force  bool `json:",omitempty"`
 	DryRun bool `json:",omitempty"`
@@ -103,7 +104,7 @@ func checkNoTransfer(snap *cluster.Snapshot, name string) error {
 
 // meant returns the entries that a request names. It never guesses.
 func meant(l *List, name string, req RemoveRequest) (chosen []Entry, err error) {
-	byKind := req.Outdated || req.Spare
+	byKind := req.Outdated || req.Standby
 	nodes := req.Nodes
 	if len(nodes) == 0 {
 		nodes = []string{""}
@@ -111,7 +112,7 @@ func meant(l *List, name string, req RemoveRequest) (chosen []Entry, err error) 
 	for _, node := range nodes {
 		found := slices.DeleteFunc(slices.Clone(l.Volumes), func(e Entry) bool {
 			return node != "" && !e.IsOn(node) ||
-				byKind && !(req.Outdated && e.State == Outdated || req.Spare && e.State == Spare)
+				byKind && !(req.Outdated && e.State == Outdated || req.Standby && e.State == Standby)
 		})
 		switch {
 		case len(found) == 0:
@@ -183,7 +184,7 @@ func checkUnused(snap *cluster.Snapshot, e Entry, stays []Entry) error {
 		return apierror.New(http.StatusServiceUnavailable,
 			"node %s or its Docker Engine is not responding; try again, and if this repeats, run 'miniswarm doctor'",
 			e.Node)
-	case e.State == Spare || e.Unreachable():
+	case e.State == Standby || e.Unreachable():
 		return nil
 	}
 	for t := range snap.TasksOfNode(e.NodeID) {
@@ -268,7 +269,7 @@ func awayWithOldData(snap *cluster.Snapshot, e Entry, stays []Entry) (nodes []st
 
 func consequences(e Entry, stays []Entry) (notes []string) {
 	switch {
-	case e.Doubt == NodeDown && e.State == Spare:
+	case e.Doubt == NodeDown && e.State == Standby:
 		notes = append(notes, fmt.Sprintf("If %s returns, it deletes the copy.", e.Node))
 	case e.Doubt == NodeDown:
 		notes = append(notes, fmt.Sprintf("If %s returns, it reports the volume again.", e.Node))
@@ -285,7 +286,7 @@ func consequences(e Entry, stays []Entry) (notes []string) {
 		notes = append(notes, fmt.Sprintf("The outdated copy on %s counts as current from then on.", o.Node))
 	}
 	for _, o := range stays {
-		if e.State == Current && o.State == Spare && o.Copy.From == e.Node {
+		if e.State == Current && o.State == Standby && o.Copy.From == e.Node {
 			notes = append(notes,
 				fmt.Sprintf("The standby copy on %s stays, and is not renewed; --spare removes it.", o.Node))
 		}
@@ -299,7 +300,7 @@ func Forget(snap *cluster.Snapshot, e Entry) (changes []cluster.Change, err erro
 	if err := checkNoTransfer(snap, e.Name); err != nil {
 		return nil, err
 	}
-	if n := snap.Node(e.NodeID); n != nil && e.State != Spare {
+	if n := snap.Node(e.NodeID); n != nil && e.State != Standby {
 		if _, has := n.Volume(e.Name); has {
 			next := *n
 			next.Description = cluster.WithVolumes(n.Description,
@@ -323,7 +324,7 @@ func Forget(snap *cluster.Snapshot, e Entry) (changes []cluster.Change, err erro
 func without(snap *cluster.Snapshot, v cluster.Volume, e Entry) cluster.Volume {
 	v.Outdated, v.Copies = slices.Clone(v.Outdated), slices.Clone(v.Copies)
 	switch e.State {
-	case Spare:
+	case Standby:
 		v.Copies = slices.DeleteFunc(v.Copies, func(c cluster.SpareCopy) bool { return c.Node == e.NodeID })
 		if e.Doubt == NodeDown {
 			v.Leftovers = append(slices.Clip(v.Leftovers), cluster.VolumeLeftover{Node: e.NodeID, Copy: true})

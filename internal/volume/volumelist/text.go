@@ -23,7 +23,7 @@ func Bytes(n int64) string {
 
 // SizeText returns the size, with a tilde if it is rough.
 func (e Entry) SizeText() string {
-	if e.Exact || e.State == Spare || e.Size == cluster.UnknownSize {
+	if e.Exact || e.State == Standby || e.Size == cluster.UnknownSize {
 		return Bytes(e.Size)
 	}
 	return "~" + Bytes(e.Size)
@@ -78,7 +78,7 @@ func (e Entry) Status(now time.Time) string {
 	}
 	switch t := e.Transfer; {
 	case t == nil:
-	case e.State == Spare:
+	case e.State == Standby:
 		parts = append(parts, "copying now")
 	case t.Kind == cluster.TransferCopy:
 		parts = append(parts, "copying to "+t.To)
@@ -90,7 +90,7 @@ func (e Entry) Status(now time.Time) string {
 
 // String names the entry in a sentence.
 func (e Entry) String() string {
-	what := map[State]string{Spare: "the standby copy of ", Outdated: "the outdated copy of "}[e.State]
+	what := map[State]string{Standby: "the standby copy of ", Outdated: "the outdated copy of "}[e.State]
 	if e.Size == cluster.UnknownSize {
 		return fmt.Sprintf("%svolume %s on %s", what, e.Name, e.Node)
 	}

@@ -271,7 +271,7 @@ func TestSpareCopyOutlivesItsSourceWithoutRenewals(t *testing.T) {
 	if got, want := lines(Of(s.Snapshot(), now)), "db c (down) 1.0 KiB [] spare copy, taken 2 hours ago"; got != want {
 		t.Fatalf("got %q, %v, want %q", got, err, want)
 	}
-	snap, err := remove(t, s, RemoveRequest{Spare: true, Force: true})
+	snap, err := remove(t, s, RemoveRequest{Standby: true, Force: true})
 	if err != nil {
 		t.Fatal(err)
 	}

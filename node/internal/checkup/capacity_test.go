@@ -40,7 +40,7 @@ func TestSpareCapacity(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := SpareCapacity(out.After, simulate.Start)
+		got := FailoverCapacity(out.After, simulate.Start)
 		if len(got) != 1 || string(got[0].Level)+": "+got[0].Says != want ||
 			got[0].Notable != strings.Contains(want, "pinned") {
 			t.Errorf("got %+v, want %q", got, want)

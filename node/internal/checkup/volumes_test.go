@@ -34,7 +34,7 @@ func TestVolumeFindings(t *testing.T) {
 	}
 	copied := func(c volumelist.Copy) volumelist.Entry {
 		c.Taken = now.Add(-3 * time.Hour)
-		return volumelist.Entry{Name: "db", Node: "b", State: volumelist.Spare, Copy: &c}
+		return volumelist.Entry{Name: "db", Node: "b", State: volumelist.Standby, Copy: &c}
 	}
 	type entries = []volumelist.Entry
 	for _, c := range []struct {

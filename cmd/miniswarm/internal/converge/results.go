@@ -140,7 +140,7 @@ func (w *Waiter) read(
 // evaluate applies the leader's function to what a client sees.
 func (w *Waiter) evaluate(ctx context.Context, svc swarm.Service, tasks []swarm.Task) outcome.Result {
 	r := outcome.Rollout{
-		Options: outcome.Options{Since: w.Since, Patient: timeout.IsSet(ctx), Rollback: w.Rollback},
+		Options: outcome.Options{Since: w.Since, FinalOnly: timeout.IsSet(ctx), Rollback: w.Rollback},
 		Now:     w.ClusterTime(ctx), Service: svc,
 	}
 	r.HistoryLimit = new(int64(0)) // it is unknown, and the wait must end with any

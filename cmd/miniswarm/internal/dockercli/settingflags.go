@@ -45,7 +45,7 @@ func addSettingFlags(cmd *cobra.Command, scope settings.Scope) {
 			case err != nil:
 				return flagError("--"+s.Name, err)
 			case when == settings.AtCreation && strings.TrimSpace(value) == "" &&
-				slices.Contains(domain.Guards, s.Label):
+				slices.Contains(domain.Restrictions, s.Label):
 				return flagError("--"+s.Name, errors.New("it is empty, so it would not restrict access: set the "+
 					"variable that gives it its value, or omit the flag"))
 			case value != "":
@@ -73,7 +73,7 @@ func addSettingFlags(cmd *cobra.Command, scope settings.Scope) {
 func announceRestrictions(cmd *cobra.Command) error {
 	for _, flag := range []string{"label-add", "label-rm"} {
 		for _, item := range cmd.Flags().Lookup(flag).Value.(*opts.ListOpts).GetSlice() {
-			if label, _, _ := strings.Cut(item, "="); slices.Contains(domain.Guards, label) {
+			if label, _, _ := strings.Cut(item, "="); slices.Contains(domain.Restrictions, label) {
 				cmd.SetContext(daemonclient.WithHeader(cmd.Context(), api.HeaderRestrict, label))
 			}
 		}

@@ -39,7 +39,7 @@ func removeCommand(dc CLI) *cobra.Command {
 	f := cmd.Flags()
 	f.StringArrayVar(&req.Nodes, "node", nil, "Remove the volume from this node (repeatable)")
 	f.BoolVar(&req.Outdated, "outdated", false, "Remove only outdated copies left by moves")
-	f.BoolVar(&req.Spare, "spare", false, "Remove only standby copies and their schedules")
+	f.BoolVar(&req.Standby, "spare", false, "Remove only standby copies and their schedules")
 	f.BoolVar(&req.DryRun, "dry-run", false, "Show what would be removed without making changes")
 	f.BoolVarP(&req.Force, "force", "f", false,
 		"Force removal despite a reported risk; forget the volume if its node is gone")
