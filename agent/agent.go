@@ -31,7 +31,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
 	"github.com/miniswarm/miniswarm/internal/image/imageclean"
 	"github.com/miniswarm/miniswarm/internal/network/hostrange"
-	"github.com/miniswarm/miniswarm/internal/service/keptlogs"
+	"github.com/miniswarm/miniswarm/internal/service/logretention"
 	"github.com/miniswarm/miniswarm/internal/stack/projectmounts"
 	"github.com/miniswarm/miniswarm/internal/stream/portforward"
 	"github.com/miniswarm/miniswarm/internal/volume/volumehost"
@@ -234,7 +234,7 @@ func New(cfg Config) (*Agent, error) {
 	}
 	a.inventory = volumereport.NewTracker(cfg.VolumeList, a.Redescribe)
 	a.keeper = &logKeeper{
-		Engine: cfg.Engine, store: keptlogs.New(filepath.Join(cfg.StateDir, keptLogsName)), log: a.log,
+		Engine: cfg.Engine, store: logretention.New(filepath.Join(cfg.StateDir, keptLogsName)), log: a.log,
 		turns: make(chan struct{}, maxSaves),
 	}
 	if cfg.VolumeCopies != nil {

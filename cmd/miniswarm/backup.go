@@ -20,9 +20,9 @@ import (
 	"golang.org/x/term"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/atomicfile"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/fullbackup"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/wholebackup"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/wholefile"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
@@ -91,7 +91,7 @@ func runBackup(ctx context.Context, e *env, c *cli.Context) (err error) {
 	name := c.Args().First()
 	secret, isNew := backup.NewRecoveryKey(), true
 	if path := c.String(flagKeyFile); path != "" {
-		secret, err = wholebackup.ReadKeyFile(path)
+		secret, err = fullbackup.ReadKeyFile(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			if c.Bool("all") {
 				return advice.Add(err, howToMakeKey, path)
@@ -112,7 +112,7 @@ func runBackup(ctx context.Context, e *env, c *cli.Context) (err error) {
 		isNew = false
 	}
 	if name != "-" && name != "" { // a trial, before the daemon makes a backup
-		f, err := wholefile.Create(name, c.Bool("force"), true)
+		f, err := atomicfile.Create(name, c.Bool("force"), true)
 		if err != nil {
 			return err
 		}
@@ -133,7 +133,7 @@ func runBackup(ctx context.Context, e *env, c *cli.Context) (err error) {
 		return runWholeBackup(e, c, cl, secret)
 	}
 	if name == "-" {
-		if _, err := wholebackup.FetchState(ctx, cl, secret, screen.Raw(e.stdout)); err != nil {
+		if _, err := fullbackup.FetchState(ctx, cl, secret, screen.Raw(e.stdout)); err != nil {
 			return withAdvice(err, c)
 		}
 	} else {
@@ -161,7 +161,7 @@ func printProgress(e *env, text string) {
 // backupToFile checks a backup before it writes it. So a file with that name is always complete.
 func backupToFile(c *cli.Context, cl client.APIClient, secret backup.Secret) (*backup.Manifest, int64, error) {
 	var sealed bytes.Buffer
-	size, err := wholebackup.FetchState(c.Context, cl, secret, &sealed)
+	size, err := fullbackup.FetchState(c.Context, cl, secret, &sealed)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -169,7 +169,7 @@ func backupToFile(c *cli.Context, cl client.APIClient, secret backup.Secret) (*b
 	if err != nil {
 		return nil, 0, unverifiedBackup(err)
 	}
-	f, err := wholefile.Create(c.Args().First(), c.Bool("force"), false)
+	f, err := atomicfile.Create(c.Args().First(), c.Bool("force"), false)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -197,7 +197,7 @@ func checkBackup(e *env, c *cli.Context) (err error) {
 		defer f.Close()
 		in = f
 	}
-	input := wholebackup.Until(c.Context, in)
+	input := fullbackup.Until(c.Context, in)
 	defer func() {
 		if input.Close(); err != nil && c.Context.Err() != nil { // the backup is not to blame
 			err = c.Context.Err()
@@ -216,7 +216,7 @@ func checkBackup(e *env, c *cli.Context) (err error) {
 			"The checksums of all %d bytes are correct. To check the content as well, add --key-file.\n", size)
 		return nil
 	}
-	secret, err := wholebackup.ReadKeyToOpen(c.String(flagKeyFile), e.stderr)
+	secret, err := fullbackup.ReadKeyToOpen(c.String(flagKeyFile), e.stderr)
 	if err != nil {
 		return err
 	}

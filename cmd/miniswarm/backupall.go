@@ -11,8 +11,8 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/fullbackup"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/wholebackup"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
@@ -82,7 +82,7 @@ func runWholeBackup(e *env, c *cli.Context, cl client.APIClient, secret backup.S
 	if err != nil {
 		return err
 	}
-	var r wholebackup.Result
+	var r fullbackup.Result
 	turn.Excludes = func() bool { return r.Excludes }
 	err = turn.Do(c.Context, func() (_ api.SavedBackup, err error) {
 		r, err = saveAll(e, c, cl, secret)
@@ -94,8 +94,8 @@ func runWholeBackup(e *env, c *cli.Context, cl client.APIClient, secret backup.S
 	return err
 }
 
-func saveAll(e *env, c *cli.Context, cl client.APIClient, secret backup.Secret) (wholebackup.Result, error) {
-	r, err := wholebackup.All(c.Context, cl, wholebackup.Options{
+func saveAll(e *env, c *cli.Context, cl client.APIClient, secret backup.Secret) (fullbackup.Result, error) {
+	r, err := fullbackup.All(c.Context, cl, fullbackup.Options{
 		Secret: secret, File: c.Args().First(), Force: c.Bool("force"),
 		Command: c.String(flagToCommand), KeepIncomplete: c.Bool("keep-incomplete"),
 		Plain: c.Bool("no-encrypt-data"), MaxPause: c.Duration("max-pause"), Excluded: c.StringSlice("exclude-volume"),
@@ -112,12 +112,12 @@ func saveAll(e *env, c *cli.Context, cl client.APIClient, secret backup.Secret) 
 func checkWholeBackup(e *env, c *cli.Context, in io.Reader) (err error) {
 	var secret backup.Secret
 	if c.IsSet(flagKeyFile) {
-		if secret, err = wholebackup.ReadKeyToOpen(c.String(flagKeyFile), e.stderr); err != nil {
+		if secret, err = fullbackup.ReadKeyToOpen(c.String(flagKeyFile), e.stderr); err != nil {
 			return err
 		}
 	}
 	printProgress(e, "Reading and checking the backup...")
-	r, err := wholebackup.Check(in, secret)
+	r, err := fullbackup.Check(in, secret)
 	switch {
 	case errors.Is(err, archive.ErrNeedsKey):
 		return fmt.Errorf("%w; to check it, add --key-file", err)

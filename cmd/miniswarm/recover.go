@@ -18,8 +18,8 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/fullbackup"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/wholebackup"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
@@ -186,7 +186,7 @@ func runRecover(e *env, c *cli.Context) error {
 // backupSecret returns the recovery key or passphrase from the key file, or asks for it on the terminal.
 func backupSecret(e *env, c *cli.Context) (backup.Secret, error) {
 	if path := c.String(flagKeyFile); path != "" {
-		return wholebackup.ReadKeyToOpen(path, e.stderr)
+		return fullbackup.ReadKeyToOpen(path, e.stderr)
 	}
 	in, ok := e.stdin.(*os.File)
 	if !ok || c.String("from") == "-" || !term.IsTerminal(int(in.Fd())) {

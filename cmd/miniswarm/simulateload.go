@@ -21,8 +21,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
+	"github.com/miniswarm/miniswarm/internal/load/bottleneck"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
-	"github.com/miniswarm/miniswarm/internal/load/verdict"
 	"github.com/miniswarm/miniswarm/internal/study/queueing"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
 	"github.com/miniswarm/miniswarm/internal/study/sizing"
@@ -136,7 +136,7 @@ func measureLoads(e *env, c *cli.Context, s *scenario.Scenario, loads scenario.L
 				"minutes; send it %d requests or more, over %d per second through its domain or over %g per second "+
 				"on new connections, or give the cost with --cost, such as --cost "+
 				"5ms", name, sizing.CostWindow.Minutes(),
-				sizing.MinRequests, sizing.MinRate, sizing.MinRate+verdict.ProbeRate*float64(now.Running))
+				sizing.MinRequests, sizing.MinRate, sizing.MinRate+bottleneck.ProbeRate*float64(now.Running))
 		}
 		loads[name].Cost = &cost.Each
 		fmt.Fprintf(notes, "\nA request to %s costs %s of CPU time, measured over %d %s.\n", svc.Spec.Name,
@@ -145,7 +145,7 @@ func measureLoads(e *env, c *cli.Context, s *scenario.Scenario, loads scenario.L
 		if cost.ByConnections {
 			fmt.Fprintln(notes, "If clients send several requests on one connection, a request costs less: use --cost.")
 		}
-		if !c.IsSet("cores") && now.Verdict.Code == verdict.SingleThreaded {
+		if !c.IsSet("cores") && now.Verdict.Code == bottleneck.SingleThreaded {
 			loads[name].Cores = new(1.0)
 			fmt.Fprintln(notes, "A replica uses one core at most, according to its diagnosed bottleneck.")
 		}
@@ -269,7 +269,7 @@ func (t simulationText) load(l scenario.LoadResult) {
 		return
 	}
 	t.linef("  At the end:  %s. %s", plural.Count(l.Last.Running, "replica"), scenario.DescribeSecond(l.Last))
-	t.linef("  Diagnosis:   %s", verdict.Sentence(l.Verdict))
+	t.linef("  Diagnosis:   %s", bottleneck.Sentence(l.Verdict))
 	if l.Autoscale != "" {
 		t.linef("  Autoscaling: %s", l.Autoscale)
 	}

@@ -3,10 +3,10 @@
 //
 // The way of "miniswarm backup --all", from the command to the disk:
 //
-//	backupturn                                 waits for other backups, and records a complete one
-//	cmd/miniswarm/internal/wholebackup/all.go  fetches the state, the blobs and the volumes
+//	backuplock                                 waits for other backups, and records a complete one
+//	cmd/miniswarm/internal/fullbackup/all.go  fetches the state, the blobs and the volumes
 //	contents                                   finds them in the state, and names what no backup has
 //	internal/volume/volumehost/archives.go     reads the volumes of a service at one moment
 //	archive                                    writes and reads the stream
-//	cmd/miniswarm/internal/wholebackup         hands it to a file or a program, which keeps it only if it is whole
+//	cmd/miniswarm/internal/fullbackup         hands it to a file or a program, which keeps it only if it is whole
 package backup

@@ -5,14 +5,14 @@
 //  1. Package imagepush reads the image from the user's Docker, and uploads the blobs that a manager lacks.
 //  2. Package imagestore writes each blob to a file (disk.go), and the other managers fetch it (fetch.go). When a
 //     majority has all, the leader writes the image's record into raft's log (push.go).
-//  3. Package keptimages decides about records: it moves names (record.go), and gives a spec the digest (pin.go).
+//  3. Package storedimages decides about records: it moves names (record.go), and gives a spec the digest (pin.go).
 //
 // From the disk to a container:
 //
 //  1. Package imageproxy is a registry on the loopback address while the node's engine pulls.
 //  2. Package blobfetch reads the blobs from any manager, and checks them. Managers use it among themselves too.
 //
-// Garbage collection has three steps. keptimages/garbagecollection.go says which records expire, imagestore/upkeep.go
+// Garbage collection has three steps. storedimages/garbagecollection.go says which records expire, imagestore/upkeep.go
 // removes the files that no record names, and package imageclean removes unneeded images from each node's engine.
 //
 // Package imagepin is for images of a registry: it keeps a service's digest while the registry does not answer.

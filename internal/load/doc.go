@@ -12,7 +12,7 @@
 // From the history to a command or a decision:
 //
 //   - "service stats" shows the figures of usage/stats.go, through manager/engineapi/stats.go.
-//   - Package verdict says what limits a service (rules.go).
+//   - Package bottleneck says what limits a service (rules.go).
 //   - Package autoscale turns samples into a situation (observe.go), and that into a number of replicas (decide.go).
 //     manager/autoscaler.go runs it, and stores that number.
 package load

@@ -1,6 +1,6 @@
 // Package service is the room for the life of a service beyond placing its tasks: whether an update works, how a
 // deployment has ended, jobs, and new content for secrets and configs. Its packages decide, and commit nothing.
-// Package keptlogs has what outlasts a task: its log, on its node.
+// Package logretention has what outlasts a task: its log, on its node.
 //
 // An update goes this way:
 //

@@ -12,7 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/image/keptimages"
+	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
 // quorumError refuses a demotion because too few other managers can be reached at present.
@@ -61,7 +61,7 @@ func checkDemotion(ctx context.Context, c Manager, snap *cluster.Snapshot, n *cl
 		return err
 	}
 	answers := func(id string) bool { return c.Reachability(id) == swarm.ReachabilityReachable }
-	if err := keptimages.CheckDemotion(snap, n, answers); err != nil {
+	if err := storedimages.CheckDemotion(snap, n, answers); err != nil {
 		return quorumError{err} // a new leader may be about to hear from another holder
 	}
 	votes := false // a learner, or a manager that has not joined yet, can be demoted at any time

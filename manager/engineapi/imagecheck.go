@@ -14,8 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/image/keptimages"
 	"github.com/miniswarm/miniswarm/internal/image/registryerror"
+	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 )
 
@@ -104,11 +104,11 @@ func (s *Server) refuseMissingImage(ctx context.Context, c Manager, image string
 		return nil // the client got the digest from the registry, and registries limit their requests
 	}
 	snap, _, _ := c.Stale()
-	if kept, _ := keptimages.Find(snap, image); kept != nil {
+	if kept, _ := storedimages.Find(snap, image); kept != nil {
 		return nil
 	}
-	if keptimages.Internal(image) {
-		return keptimages.NotStored(http.StatusUnprocessableEntity, image)
+	if storedimages.Internal(image) {
+		return storedimages.NotStored(http.StatusUnprocessableEntity, image)
 	}
 	ctx, cancel := context.WithTimeout(ctx, imageCheckTimeout)
 	defer cancel()

@@ -10,7 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/miniswarm/miniswarm/internal/image/keptimages"
+	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 )
 
@@ -22,7 +22,7 @@ func imageVolumes(c Manager, w http.ResponseWriter, r *http.Request, images []st
 	var mu sync.Mutex
 	known := make(map[string][]string) // guarded by mu
 	for _, ref := range images {
-		if img, _ := keptimages.Find(snap, ref); img != nil && c.Images() != nil {
+		if img, _ := storedimages.Find(snap, ref); img != nil && c.Images() != nil {
 			if paths, err := c.Images().Volumes(ctx, img); err == nil {
 				known[ref] = paths
 			}

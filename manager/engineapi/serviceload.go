@@ -8,16 +8,16 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
+	"github.com/miniswarm/miniswarm/internal/load/bottleneck"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
-	"github.com/miniswarm/miniswarm/internal/load/verdict"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 // judge returns the verdict about a service. It locks the history only to copy the service's samples.
 func judge(c Manager, snap *cluster.Snapshot, svc *cluster.Service) (usage.Verdict, error) {
-	var in verdict.Input
-	err := readUsage(c, func(h *usage.History) { in = verdict.Gather(h, snap, svc, time.Now()) })
-	return verdict.Of(in), err
+	var in bottleneck.Input
+	err := readUsage(c, func(h *usage.History) { in = bottleneck.Gather(h, snap, svc, time.Now()) })
+	return bottleneck.Of(in), err
 }
 
 // autoscaleState returns what the autoscaler does with a service, "" if the service has none.
@@ -40,7 +40,7 @@ func autoscaleState(c Manager, svc *cluster.Service) string {
 func loadText(v usage.Verdict, state string, svc *cluster.Service) string {
 	var b strings.Builder
 	if v.Text != "" {
-		fmt.Fprintf(&b, "\nLoad (%s): %s.\n", v, verdict.Sentence(v))
+		fmt.Fprintf(&b, "\nLoad (%s): %s.\n", v, bottleneck.Sentence(v))
 	}
 	if state != "" {
 		fmt.Fprintf(&b, "\nAutoscaling (%s) %s.\n", settings.ScalingPolicyOf(&svc.Spec), state)

@@ -18,7 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/https/rules"
-	"github.com/miniswarm/miniswarm/internal/image/keptimages"
+	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 	"github.com/miniswarm/miniswarm/internal/rollout/domaincheck"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -126,7 +126,7 @@ func (s *Server) createService(c Manager, w http.ResponseWriter, r *http.Request
 			return nil, err
 		}
 		ofCluster = slices.Concat(ofCluster, kept, ofSecrets)
-		imageGuards, err := keptimages.Require(snap, &resolved)
+		imageGuards, err := storedimages.Require(snap, &resolved)
 		if err != nil {
 			return nil, err
 		}
@@ -239,7 +239,7 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 		if err := specs.CheckLimits(snap, next.Spec, svc); err != nil { // a rollback may exceed them, too
 			return nil, err
 		}
-		imageGuards, err := keptimages.Require(snap, &next.Spec)
+		imageGuards, err := storedimages.Require(snap, &next.Spec)
 		if err != nil {
 			return nil, err
 		}

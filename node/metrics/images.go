@@ -1,6 +1,6 @@
 package metrics
 
-import "github.com/miniswarm/miniswarm/internal/image/keptimages"
+import "github.com/miniswarm/miniswarm/internal/image/storedimages"
 
 var imageSeries = []series{
 	{
@@ -8,7 +8,7 @@ var imageSeries = []series{
 		help: "Images that the cluster keeps, by whether all managers have a copy (all), only some (some), or none (none).",
 		read: leader(func(l *Leader, emit emit) {
 			var all, some, none float64
-			for _, img := range keptimages.List(l.Snapshot) {
+			for _, img := range storedimages.List(l.Snapshot) {
 				switch len(img.Holders) {
 				case 0:
 					none++
@@ -26,6 +26,6 @@ var imageSeries = []series{
 	{
 		group: "Cluster", name: "miniswarm_cluster_images_bytes",
 		help: "Space that the cluster's images take on each manager.",
-		read: leader(func(l *Leader, emit emit) { emit(float64(keptimages.Size(l.Snapshot))) }),
+		read: leader(func(l *Leader, emit emit) { emit(float64(storedimages.Size(l.Snapshot))) }),
 	},
 }

@@ -15,7 +15,7 @@ func TestGlossaryHasStatesAndVerdicts(t *testing.T) {
 		{"Outcomes of releases", "internal/api/releases.go", "cluster.ReleaseState"},
 		{"States of volumes", "internal/volume/volumelist/list.go", "State|Doubt"},
 		{"States of domains", "internal/api/domains.go", "DomainState"},
-		{"Verdicts", "internal/load/verdict/verdict.go", ""},
+		{"Verdicts", "internal/load/bottleneck/verdict.go", ""},
 		{"Decisions of the autoscaler", "internal/load/autoscale/decide.go", "Code"},
 		{"Findings and results", "internal/health/problems/finding.go", "Level"},
 		{"Findings and results", "cluster/accessentry.go", "AccessResult"},

@@ -16,7 +16,7 @@ var sentenceReaders = map[string]string{
 	"cmd/miniswarm/internal/dockercli": "Paused",
 	"internal/admission/explain":       "EngineLost InProgress NodeDown NodeDrained",
 	"internal/health/problems":         "NoSuitableNode Paused",
-	"internal/load/verdict":            "OverMemoryLimit",
+	"internal/load/bottleneck":         "OverMemoryLimit",
 	"internal/rollout/errorrate":       "UpdateWaits",
 	"internal/rollout/outcome":         "NoDomainPort NotReadyYet ReadyTimeout VolumeExcluded VolumeLost VolumeUndecided",
 	"internal/study/recording":         "Completed Paused RolledBack",

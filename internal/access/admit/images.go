@@ -13,7 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/access/grants"
-	"github.com/miniswarm/miniswarm/internal/image/keptimages"
+	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
 // keptImages refuses images and files that the cluster keeps for others. Those that it lacks are refused later, except
@@ -83,10 +83,10 @@ func Push(snap *cluster.Snapshot, grant *cluster.Grant, img *cluster.Image, name
 	j := &judge{snap: snap, grant: grant}
 	for _, name := range names {
 		stack := StackFor(grant, name)
-		holder, _ := keptimages.Find(snap, name)
+		holder, _ := storedimages.Find(snap, name)
 		usesIt := func(spec *swarm.ServiceSpec) bool {
 			used, _, _ := strings.Cut(containerOf(spec).Image, "@")
-			used, _ = keptimages.Name(used)
+			used, _ = storedimages.Name(used)
 			return used == name
 		}
 		switch {

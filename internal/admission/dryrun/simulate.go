@@ -18,7 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/https/rules"
-	"github.com/miniswarm/miniswarm/internal/image/keptimages"
+	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -241,8 +241,8 @@ func (s *Simulation) applyService(req Service) error {
 			return err
 		}
 	}
-	notes := keptimages.Notes(snap, &req.Spec, old)
-	if err := keptimages.Pin(snap, &req.Spec, old); err != nil {
+	notes := storedimages.Notes(snap, &req.Spec, old)
+	if err := storedimages.Pin(snap, &req.Spec, old); err != nil {
 		return err
 	}
 	if old != nil && !req.Resolved {

@@ -17,7 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
-	"github.com/miniswarm/miniswarm/internal/image/keptimages"
+	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 	"github.com/miniswarm/miniswarm/internal/service/members"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -69,7 +69,7 @@ type use struct {
 // Of returns the plan for a state, without the volumes of the excluded names.
 func Of(snap *cluster.Snapshot, excluded ...string) Plan {
 	p := Plan{Devices: map[string]bool{}, Removed: map[string]bool{}}
-	sizes := keptimages.Blobs(snap)
+	sizes := storedimages.Blobs(snap)
 	for _, digest := range slices.Sorted(maps.Keys(sizes)) {
 		p.Blobs = append(p.Blobs, archive.Blob{Digest: digest, Size: sizes[digest]})
 	}

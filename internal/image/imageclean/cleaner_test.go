@@ -19,7 +19,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/image/keptimages"
+	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
 func digest(n int) string { return fmt.Sprintf("sha256:%064x", n) }
@@ -225,7 +225,7 @@ func TestSharedImageKeepsTheNameOfARetaggedService(t *testing.T) {
 			state.Restore(s)
 		}
 		c.cfg.Needed = func(_ context.Context, refs []string) ([]string, error) {
-			return keptimages.Needed(state.Snapshot(), refs), nil
+			return storedimages.Needed(state.Snapshot(), refs), nil
 		}
 		for _, name := range []string{"app:1", "other:1", "removed:1"} {
 			w.pull(c, ref(name), "1")

@@ -19,7 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
-	"github.com/miniswarm/miniswarm/internal/image/keptimages"
+	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
 const (
@@ -110,8 +110,8 @@ func (e *Engine) pullOnce(ctx context.Context, id, name string, answered func())
 		return fmt.Errorf("%w; the Docker Engine gets such an image from the miniswarm daemon at 127.0.0.1, "+
 			"so both must run in one network namespace, and no firewall may block loopback", err)
 	case p.zstd.Load():
-		if info, infoErr := e.Info(ctx); infoErr == nil && keptimages.LacksZstd(info.ServerVersion) {
-			return fmt.Errorf("%w; Docker Engine %s %s", err, info.ServerVersion, keptimages.NoZstd)
+		if info, infoErr := e.Info(ctx); infoErr == nil && storedimages.LacksZstd(info.ServerVersion) {
+			return fmt.Errorf("%w; Docker Engine %s %s", err, info.ServerVersion, storedimages.NoZstd)
 		}
 	}
 	return err

@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/image/keptimages"
+	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
 // Handler serves [protocol.PathImages]. Its caller must keep workers from the paths that package protocol does not
@@ -94,7 +94,7 @@ func (s *Store) serveNeeded(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	httpapi.WriteJSON(w, http.StatusOK, protocol.Images{Images: keptimages.Needed(snap, asked.Images)})
+	httpapi.WriteJSON(w, http.StatusOK, protocol.Images{Images: storedimages.Needed(snap, asked.Images)})
 	return nil
 }
 

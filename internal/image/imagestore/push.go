@@ -16,7 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/image/keptimages"
+	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
 const (
@@ -134,7 +134,7 @@ func (s *Store) CommitIf(
 	}
 	names := make([]string, len(req.Names))
 	for i, typed := range req.Names {
-		if names[i], err = keptimages.Name(typed); err != nil {
+		if names[i], err = storedimages.Name(typed); err != nil {
 			return answer, err
 		}
 		answer.Refs = append(answer.Refs, cluster.KeptRef(names[i], req.Root.Digest))
@@ -157,7 +157,7 @@ func (s *Store) CommitIf(
 		if err != nil {
 			return nil, err
 		}
-		txn, displaced = keptimages.Record(snap, record, admitted, time.Now())
+		txn, displaced = storedimages.Record(snap, record, admitted, time.Now())
 		return txn, nil
 	})
 	if err != nil {
@@ -167,8 +167,8 @@ func (s *Store) CommitIf(
 		answer.Notes = append(answer.Notes, "A manager has no copy yet, and fetches one when it can: "+failure+".")
 	}
 	answer.Notes = append(answer.Notes, displaced...)
-	answer.Notes = append(answer.Notes, keptimages.EngineNotes(s.cfg.State.Snapshot(), img.Blobs)...)
-	for _, shown := range keptimages.List(s.cfg.State.Snapshot()) {
+	answer.Notes = append(answer.Notes, storedimages.EngineNotes(s.cfg.State.Snapshot(), img.Blobs)...)
+	for _, shown := range storedimages.List(s.cfg.State.Snapshot()) {
 		if shown.ID == img.ID {
 			answer.Image = shown
 		}
@@ -243,11 +243,11 @@ func (s *Store) spread(ctx context.Context, req holdRequest) (holders, failures 
 	return nil, nil, refusal
 }
 
-// Remove removes a name or an image; see [keptimages.Remove]. Only the leader can do that.
+// Remove removes a name or an image; see [storedimages.Remove]. Only the leader can do that.
 func (s *Store) Remove(ctx context.Context, ref string) (removed api.RemovedImage, err error) {
 	defer s.survey.Send()
 	_, err = s.cfg.State.Update(ctx, func(snap *cluster.Snapshot) (txn *cluster.Txn, err error) {
-		txn, removed, err = keptimages.Remove(snap, ref, time.Now())
+		txn, removed, err = storedimages.Remove(snap, ref, time.Now())
 		return txn, err
 	})
 	return removed, err

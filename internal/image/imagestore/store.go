@@ -1,5 +1,5 @@
 // Package imagestore keeps the bytes of the cluster's images on the managers' disks, as one file for each blob, named
-// after its digest. The log has only the records, [cluster.Image]; package keptimages decides about those.
+// after its digest. The log has only the records, [cluster.Image]; package storedimages decides about those.
 //
 // A push uploads blobs to one manager, from which the others fetch each complete one. At its commit the leader asks
 // every manager to hold all blobs, and writes the record when a majority does. Until a manager sees the record, a lease
@@ -24,7 +24,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
-	"github.com/miniswarm/miniswarm/internal/image/keptimages"
+	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
 // State is the part of the replicated store that this package uses.
@@ -91,7 +91,7 @@ func Lacking(dir string, snap *cluster.Snapshot, arriving map[string]bool) (n in
 // is opened.
 func Unrecorded(dir string, snap *cluster.Snapshot) (n int) {
 	files, _ := (&disk{dir: dir}).list() // what cannot be listed is not removed
-	wanted := keptimages.Blobs(snap)
+	wanted := storedimages.Blobs(snap)
 	for digest := range files {
 		if _, ok := wanted[digest]; !ok {
 			n++

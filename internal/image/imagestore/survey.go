@@ -8,7 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
-	"github.com/miniswarm/miniswarm/internal/image/keptimages"
+	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
 // surveyInterval is how often the leader asks the managers for their blobs, and how long it waits for them.
@@ -90,11 +90,11 @@ func review(
 	before, snap *cluster.Snapshot, held map[string]inventory, now time.Time, steady wallclock.Steady,
 ) *cluster.Txn {
 	txn := &cluster.Txn{Time: now}
-	expired := slices.DeleteFunc(keptimages.Expired(snap, now), func(img *cluster.Image) bool {
-		return !steady.AllowsExpiry(keptimages.Grace(img))
+	expired := slices.DeleteFunc(storedimages.Expired(snap, now), func(img *cluster.Image) bool {
+		return !steady.AllowsExpiry(storedimages.Grace(img))
 	})
 	if len(expired) > 0 {
-		txn.Guards = keptimages.RemovalPreconditions(snap)
+		txn.Guards = storedimages.RemovalPreconditions(snap)
 	}
 	for img := range snap.Images() {
 		if slices.Contains(expired, img) {

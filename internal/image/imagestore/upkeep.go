@@ -11,7 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
-	"github.com/miniswarm/miniswarm/internal/image/keptimages"
+	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
 const (
@@ -71,7 +71,7 @@ func (s *Store) tidyOnce(ctx context.Context, files map[string]fs.FileInfo) erro
 		return errors.Join(errs...) // others report that there is no leader
 	}
 	s.leases.settle(snap)
-	wanted := keptimages.Blobs(snap)
+	wanted := storedimages.Blobs(snap)
 	for digest := range files {
 		if _, ok := wanted[digest]; !ok {
 			remove := func() error { return ignoreMissing(os.Remove(s.disk.path(digest))) }
@@ -106,7 +106,7 @@ func (s *Store) repair(ctx context.Context, snap *cluster.Snapshot) (first error
 		for _, b := range img.Blobs {
 			if err := s.fetcher.ensure(ctx, b, img.Holders...); err != nil {
 				if first == nil {
-					first = fmt.Errorf("image %s: %w", keptimages.Title(img), err)
+					first = fmt.Errorf("image %s: %w", storedimages.Title(img), err)
 				}
 				break
 			}

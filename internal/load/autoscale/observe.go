@@ -9,8 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
+	"github.com/miniswarm/miniswarm/internal/load/bottleneck"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
-	"github.com/miniswarm/miniswarm/internal/load/verdict"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -58,9 +58,9 @@ func Observe(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now
 		s.Paused = u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused
 	}
 	starved := false
-	if verdict.OnFullNode(h, snap, svc, now) {
-		v := verdict.Latest(verdict.Gather(h, snap, svc, now))
-		if starved = v.Code == verdict.NodesFull; starved && v.Futile {
+	if bottleneck.OnFullNode(h, snap, svc, now) {
+		v := bottleneck.Latest(bottleneck.Gather(h, snap, svc, now))
+		if starved = v.Code == bottleneck.NodesFull; starved && v.Futile {
 			s.NodesFull = v.Text
 		}
 	}
@@ -150,7 +150,7 @@ func (m *meter) add(samples []usage.Point[usage.Replica], age time.Duration, fai
 	m.measured++
 	m.total.CPU += demand(use)
 	busy := func(p usage.Point[usage.Replica]) bool {
-		return p.Use.Clients().Or(1) > 0 || p.Use.Requests.Or(0) > 0 || p.Use.NewConnections.Or(0) > verdict.ProbeRate ||
+		return p.Use.Clients().Or(1) > 0 || p.Use.Requests.Or(0) > 0 || p.Use.NewConnections.Or(0) > bottleneck.ProbeRate ||
 			m.policy.CPU > 0 && p.Use.CPU.Or(0) > m.policy.CPU/3
 	}
 	if n := len(samples); n >= calmSamples && !slices.ContainsFunc(samples[max(0, n-fastSteps):], busy) {

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/load/bottleneck"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
-	"github.com/miniswarm/miniswarm/internal/load/verdict"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/study/simload"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -43,7 +43,7 @@ func (q Question) answerAboutLoad(f simulate.Frame) (Answer, error) {
 		return Answer{Value: string(d.Code), Why: "Autoscaling " + d.String() + "."}, nil
 	case q.Verdict != "":
 		v := verdictOf(f, s.ID)
-		return Answer{Value: v.Code, Why: verdict.Sentence(v)}, nil
+		return Answer{Value: v.Code, Why: bottleneck.Sentence(v)}, nil
 	case q.FailedInAll != "":
 		t := simload.Sum(f.Traffic.Seconds(s.ID, time.Time{}, f.Time))
 		why := fmt.Sprintf("In %d seconds, %.0f requests succeeded and %.0f failed.", t.Seconds, t.Answered, t.Failed)
@@ -59,7 +59,7 @@ func (q Question) answerAboutLoad(f simulate.Frame) (Answer, error) {
 }
 
 func verdictOf(f simulate.Frame, serviceID string) usage.Verdict {
-	return verdict.Of(verdict.Gather(f.Traffic.History(f.Time), f.Snapshot, f.Snapshot.Service(serviceID), f.Time))
+	return bottleneck.Of(bottleneck.Gather(f.Traffic.History(f.Time), f.Snapshot, f.Snapshot.Service(serviceID), f.Time))
 }
 
 // DescribeSecond tells the figures of a second in a sentence.

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/load/bottleneck"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
-	"github.com/miniswarm/miniswarm/internal/load/verdict"
 	"github.com/miniswarm/miniswarm/internal/study/queueing"
 )
 
@@ -94,7 +94,7 @@ func (s *State) Stats(snap *cluster.Snapshot, now time.Time) usage.Stats {
 	h := s.History(now)
 	stats := h.Stats(snap, now, services)
 	for i, svc := range services {
-		stats.Services[i].Verdict = verdict.Of(verdict.Gather(h, snap, svc, now))
+		stats.Services[i].Verdict = bottleneck.Of(bottleneck.Gather(h, snap, svc, now))
 		if d, ok := s.Decision(svc.ID); ok {
 			stats.Services[i].Autoscale = d.String()
 		}

@@ -3,8 +3,8 @@ package sizing
 import (
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/load/bottleneck"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
-	"github.com/miniswarm/miniswarm/internal/load/verdict"
 	"github.com/miniswarm/miniswarm/internal/study/queueing"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -32,7 +32,7 @@ func CostOf(points []usage.Point[usage.Replica], replicas int) (Cost, bool) {
 	if c, ok := costBy(points, MinRate, func(r usage.Replica) usage.Value { return r.Requests }); ok {
 		return c, true
 	}
-	probes := verdict.ProbeRate * float64(replicas)
+	probes := bottleneck.ProbeRate * float64(replicas)
 	c, ok := costBy(points, MinRate+probes, func(r usage.Replica) usage.Value { return r.NewConnections })
 	c.ByConnections = true
 	return c, ok

@@ -9,7 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
-	"github.com/miniswarm/miniswarm/internal/image/keptimages"
+	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
@@ -22,11 +22,11 @@ const (
 // Images finds the images that no manager has, or not all, and those that nothing uses. It says nothing about a cluster
 // that keeps none.
 func Images(snap *cluster.Snapshot, now time.Time) (found []doctor.Finding) {
-	list := keptimages.List(snap)
+	list := storedimages.List(snap)
 	var lost, few []string
 	reportLost := doctor.Bad
 	for _, img := range list {
-		switch title := keptimages.Title(snap.Image(img.ID)); {
+		switch title := storedimages.Title(snap.Image(img.ID)); {
 		case len(img.Holders) == 0:
 			if lost = append(lost, title); len(img.Services) > 0 {
 				reportLost = doctor.Broken
@@ -48,9 +48,9 @@ func Images(snap *cluster.Snapshot, now time.Time) (found []doctor.Finding) {
 	}
 	if len(list) > 0 && len(found) == 0 {
 		found = append(found, doctor.Good(imagesCheck, "every manager has %s (%s)",
-			plural.Count(len(list), "image"), units.BytesSize(float64(keptimages.Size(snap)))))
+			plural.Count(len(list), "image"), units.BytesSize(float64(storedimages.Size(snap)))))
 	}
-	if unused := keptimages.Unused(snap, now); len(unused) > 0 {
+	if unused := storedimages.Unused(snap, now); len(unused) > 0 {
 		found = append(found, doctor.Note(imagesCheck,
 			"nothing uses %s; 'miniswarm image rm' frees disk space on the managers", someImages(unused)))
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
+	"github.com/miniswarm/miniswarm/internal/load/bottleneck"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
-	"github.com/miniswarm/miniswarm/internal/load/verdict"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
@@ -116,7 +116,7 @@ func adviseOnScale(rc *recordingCLI, cmd *cobra.Command, growing url.Values) {
 			for _, s := range stats.Services {
 				if s.Verdict.Futile {
 					fmt.Fprintf(rc.Err(), "Warning: more replicas will not make %s faster (%s): %s\n",
-						s.Name, s.Verdict, verdict.Sentence(s.Verdict))
+						s.Name, s.Verdict, bottleneck.Sentence(s.Verdict))
 				}
 			}
 		}

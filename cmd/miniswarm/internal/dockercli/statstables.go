@@ -13,8 +13,8 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/load/bottleneck"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
-	"github.com/miniswarm/miniswarm/internal/load/verdict"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -55,7 +55,7 @@ func printServiceStats(w io.Writer, stats *usage.Stats) error {
 		if s.Autoscale != "" {
 			autoscaling = "autoscaling " + s.Autoscale
 		}
-		for _, sentence := range []string{verdict.Sentence(s.Verdict), autoscaling} {
+		for _, sentence := range []string{bottleneck.Sentence(s.Verdict), autoscaling} {
 			if sentence != "" {
 				verdicts = append(verdicts, s.Name+": "+sentence)
 			}

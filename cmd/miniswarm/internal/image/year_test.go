@@ -24,7 +24,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/image/imageclean"
-	"github.com/miniswarm/miniswarm/internal/image/keptimages"
+	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -139,7 +139,7 @@ func (y *year) Write(line []byte) (int, error) {
 func (y *year) needed(_ context.Context, refs []string) ([]string, error) {
 	y.mu.Lock()
 	defer y.mu.Unlock()
-	return keptimages.Needed(y.world.Snapshot(), refs), nil
+	return storedimages.Needed(y.world.Snapshot(), refs), nil
 }
 
 // change takes a tenth of a day.
@@ -179,7 +179,7 @@ func (y *year) change(n int) {
 }
 
 func (y *year) push(id, name string, forDeployment bool) {
-	txn, _ := keptimages.Record(y.world.Snapshot(), cluster.Image{ID: id, ForDeployment: forDeployment},
+	txn, _ := storedimages.Record(y.world.Snapshot(), cluster.Image{ID: id, ForDeployment: forDeployment},
 		[]string{name}, y.world.Now())
 	y.commit(txn)
 }
@@ -200,7 +200,7 @@ func (y *year) deploy(stack, web string) {
 		}
 		refs[stack+"_"+service[0]] = cluster.KeptRef(name, id)
 	}
-	for _, tag := range builder.tags.former(host, keptimages.List(y.world.Snapshot())) {
+	for _, tag := range builder.tags.former(host, storedimages.List(y.world.Snapshot())) {
 		builder.untag(tag)
 	}
 
@@ -245,7 +245,7 @@ func (y *year) pass(d time.Duration) {
 			y.commit(txn)
 		}
 	}
-	for _, img := range keptimages.Expired(y.world.Snapshot(), y.world.Now()) {
+	for _, img := range storedimages.Expired(y.world.Snapshot(), y.world.Now()) {
 		y.must(y.world.Commit(cluster.RemoveSeen(img)))
 	}
 	for task := range y.world.Snapshot().Tasks() {
@@ -261,11 +261,11 @@ func (y *year) checkNothingIsMissing() {
 	snap, builder := y.world.Snapshot(), y.nodes[0]
 	for r := range snap.Releases() {
 		for _, spec := range r.Services {
-			_, err := keptimages.Require(snap, &spec)
+			_, err := storedimages.Require(snap, &spec)
 			y.must(err)
 		}
 	}
-	if img, _ := keptimages.Find(snap, "my_tool"); img == nil {
+	if img, _ := storedimages.Find(snap, "my_tool"); img == nil {
 		y.t.Fatal("the image that was pushed by hand is gone")
 	}
 	for _, tag := range []string{"postgres:17", "mine:1", "shop_web:latest", "shop_worker:latest"} {

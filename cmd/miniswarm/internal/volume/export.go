@@ -13,8 +13,8 @@ import (
 	"github.com/docker/cli/cli"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/atomicfile"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/wholefile"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
@@ -62,16 +62,16 @@ while it reads the last changes. The file appears only when it is complete.`,
 
 func export(ctx context.Context, dc CLI, name string, o exportOptions) error {
 	var out io.Writer = dc.Out()
-	var file *wholefile.File
+	var file *atomicfile.File
 	if o.output != "-" {
 		var err error
-		if file, err = wholefile.Create(o.output, o.force, o.dryRun); err != nil {
+		if file, err = atomicfile.Create(o.output, o.force, o.dryRun); err != nil {
 			return err
 		}
 		defer file.Discard()
 		out = file
 	} else if dc.Out().IsTerminal() && !o.dryRun {
-		return wholefile.ErrTerminal
+		return atomicfile.ErrTerminal
 	}
 	query := url.Values{"node": {o.node}, "spare": {strconv.FormatBool(o.spare)}, "max-pause": {o.maxPause.String()}}
 	plan, link, err := openArchive(ctx, dc, api.ExportVolume, name, query, o.dryRun)

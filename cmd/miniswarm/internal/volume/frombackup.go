@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/fullbackup"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/wholebackup"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
 	_ "github.com/miniswarm/miniswarm/internal/base/protoconflict" // backup and Docker's commands each link a raft
 	"github.com/miniswarm/miniswarm/manager/backup"
@@ -35,7 +35,7 @@ func openBackupVolume(in io.Reader, name string, o backupOptions, warnings io.Wr
 	var secret backup.Secret // the zero one opens only a backup whose data is not encrypted
 	if o.keyFile != "" {
 		var err error
-		if secret, err = wholebackup.ReadKeyToOpen(o.keyFile, warnings); err != nil {
+		if secret, err = fullbackup.ReadKeyToOpen(o.keyFile, warnings); err != nil {
 			return nil, err
 		}
 	}

@@ -1,0 +1,183 @@
+// Package fullbackup makes and checks a backup of a cluster's state, kept images and volumes. It works through the
+// API of any manager, and holds only the state in memory.
+package fullbackup
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/backup/archive"
+	"github.com/miniswarm/miniswarm/internal/backup/contents"
+	"github.com/miniswarm/miniswarm/manager/backup"
+)
+
+// Options say where a backup goes, and how it is made.
+type Options struct {
+	Secret backup.Secret
+	// File is the destination, "-" for Stdout, unless Command is set. Force allows to replace it.
+	File  string
+	Force bool
+	// Command is a line for sh, which reads the backup. It gets an incomplete one only with KeepIncomplete.
+	Command        string
+	KeepIncomplete bool
+	// Plain encrypts only the state.
+	Plain    bool
+	MaxPause time.Duration
+	// Excluded are the names of volumes to leave out.
+	Excluded []string
+	// Stdout and Stderr are not escaped. Stderr gets progress and warnings.
+	Stdout, Stderr io.Writer
+}
+
+// run is one backup.
+type run struct {
+	Options
+	cl     client.APIClient
+	out    *archive.Writer
+	result Result
+	// unreachable has the IDs of the nodes that are not waited for, and anyManager if that holds for the leader.
+	unreachable map[string]bool
+}
+
+func newRun(cl client.APIClient, o Options) *run {
+	return &run{Options: o, cl: cl, unreachable: map[string]bool{}, result: Result{VolumeTimes: map[string]time.Time{}}}
+}
+
+// All makes a backup, and returns when its destination has kept it. The backup may be incomplete: see [Result.Err].
+// After an error there is no backup.
+func All(ctx context.Context, cl client.APIClient, o Options) (Result, error) {
+	dest, err := openDestination(ctx, o)
+	if err != nil {
+		return Result{}, err
+	}
+	defer dest.discard()
+	r := newRun(cl, o)
+	counted := &counter{w: dest}
+	if err = r.write(ctx, counted); err == nil {
+		r.result.Where, err = dest.keep(r.result.Complete())
+	}
+	if err != nil && ctx.Err() != nil {
+		return Result{}, ctx.Err()
+	} else if err != nil {
+		return Result{}, advice.Add(err, "No backup was made.")
+	}
+	r.result.Bytes = counted.bytes
+	return r.result, nil
+}
+
+func (r *run) write(ctx context.Context, dest io.Writer) error {
+	var state bytes.Buffer
+	if _, err := FetchState(ctx, r.cl, r.Secret, &state); err != nil {
+		return err
+	}
+	manifest, salvaged, err := backup.Read(bytes.NewReader(state.Bytes()), r.Secret)
+	if err != nil {
+		return err
+	}
+	snap := salvaged.State.Snapshot()
+	for n := range snap.Nodes() {
+		r.unreachable[n.ID] = n.Status.State == swarm.NodeStateDown
+	}
+	plan := contents.Of(snap, r.Excluded...)
+	r.findImageVolumes(ctx, &plan)
+	for _, text := range plan.Notes {
+		fmt.Fprintln(r.Stderr, screen.Plain(text))
+	}
+	for _, text := range plan.Warnings {
+		r.warn(text)
+	}
+	r.result.Manifest, r.result.Taken = manifest, manifest.Taken
+	r.result.LeftOut, r.result.Missing, r.result.Excludes = plan.LeftOut, plan.Missing, plan.Excludes
+	volumes, batches, err := r.inspect(ctx, plan)
+	if err != nil {
+		return err
+	}
+	if err := r.checkWanted(); err != nil {
+		return err
+	}
+	r.out, err = archive.NewWriter(dest, r.Secret.Text(), archive.Index{
+		ClusterID: manifest.ClusterID, Taken: manifest.Taken, Blobs: plan.Blobs, Volumes: volumes, LeftOut: r.result.LeftOut,
+	}, r.Plain)
+	if err != nil {
+		return err
+	}
+	if err := r.out.State(state.Bytes()); err != nil {
+		return err
+	}
+	// Images come first, which leaves the garbage collection little time to remove one that the state names.
+	for _, b := range plan.Blobs {
+		lost := archive.Omission{What: "file " + b.Digest + " of an image"}
+		if err := r.goOn(ctx, r.saveBlob(ctx, b), lost); err != nil {
+			return err
+		}
+	}
+	if err := r.saveBatches(ctx, batches); err != nil {
+		return err
+	}
+	return r.writeEnd()
+}
+
+func (r *run) findImageVolumes(ctx context.Context, plan *contents.Plan) {
+	declared, err := daemonclient.ImageVolumes(ctx, r.cl, plan.Images())
+	if err != nil {
+		plan.LeftOut = append(plan.LeftOut, archive.Omission{
+			What: "any anonymous volumes that images declare", Why: "cannot list them: " + reason(err),
+		})
+	}
+	plan.LeaveOutImageVolumes(declared)
+}
+
+func (r *run) writeEnd() error {
+	links := r.out.OutsideLinks()
+	r.result.LeftOut = append(r.result.LeftOut, links...)
+	return r.out.Close(archive.End{
+		Missing: r.result.Missing, Inconsistent: r.result.Inconsistent, LeftOut: links, Taken: r.result.VolumeTimes,
+	})
+}
+
+// goOn notes what a failure has cost. It returns an error if the backup cannot go on without that.
+func (r *run) goOn(ctx context.Context, err error, lost ...archive.Omission) error {
+	if err == nil {
+		return nil
+	}
+	if ctx.Err() != nil || r.out.Broken() {
+		return fmt.Errorf("cannot save %s: %w", lost[0].What, err)
+	}
+	for _, o := range lost {
+		o.Why = reason(err)
+		r.result.Missing = append(r.result.Missing, o)
+	}
+	return r.checkWanted()
+}
+
+// checkWanted refuses to give a program an incomplete backup. It would list it like any other, and its retention would
+// remove the last backups that have the missing data.
+func (r *run) checkWanted() error {
+	if r.Command == "" || r.KeepIncomplete || r.result.Complete() {
+		return nil
+	}
+	return advice.Add(r.result.missingErr(),
+		"To pass the rest to the program, add --keep-incomplete. It cannot tell such a backup from a complete one.")
+}
+
+func (r *run) warn(text string) { fmt.Fprintln(r.Stderr, "Warning:", screen.Plain(text)) }
+
+type counter struct {
+	w     io.Writer
+	bytes int64
+}
+
+func (c *counter) Write(p []byte) (int, error) {
+	n, err := c.w.Write(p)
+	c.bytes += int64(n)
+	return n, err
+}

@@ -1,0 +1,75 @@
+package fullbackup
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/backup/archive"
+	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/manager/backup"
+)
+
+// Result describes a backup that was made or checked.
+type Result struct {
+	// Manifest describes the state. It is nil after a check without the key.
+	Manifest *backup.Manifest
+	// Taken is the moment of the state, by the manager's clock. All other data is newer.
+	Taken time.Time
+	// Where names the destination of a new backup, and Bytes is its size.
+	Where      string
+	Bytes      int64
+	ImageBytes int64
+	// Volumes are those that the backup has.
+	Volumes          []archive.Volume
+	LeftOut, Missing []archive.Omission
+	// Inconsistent and VolumeTimes are [archive.End.Inconsistent] and [archive.End.Taken].
+	Inconsistent []archive.Omission
+	VolumeTimes  map[string]time.Time
+	// Excludes says that [Options.Excluded] has left a volume out of a new backup.
+	Excludes bool
+}
+
+// Complete reports whether the backup has all the data that it should have. It may still be inconsistent.
+func (r Result) Complete() bool { return len(r.Missing) == 0 }
+
+// Err says why a backup is incomplete or inconsistent, and is nil otherwise.
+func (r Result) Err() error {
+	return errors.Join(r.missingErr(),
+		listError("the backup is saved, but inconsistent; a database may not start from these volumes", r.Inconsistent))
+}
+
+func (r Result) missingErr() error { return listError("the backup is incomplete; it lacks", r.Missing) }
+
+func listError(heading string, all []archive.Omission) error {
+	if len(all) == 0 {
+		return nil
+	}
+	return errors.New(heading + ":\n" + strings.TrimSuffix(lines("  ", all), "\n"))
+}
+
+// Describe returns lines about the backup's data.
+func (r Result) Describe() string {
+	var text strings.Builder
+	if r.ImageBytes > 0 {
+		fmt.Fprintf(&text, "  Images    %s of stored images and files\n", bytesize.Text(r.ImageBytes))
+	}
+	for _, v := range r.Volumes {
+		fmt.Fprintf(&text, "  Volume    %s (%s)", screen.Plain(v.Name+" on "+v.Node), bytesize.Text(v.Size))
+		if taken, ok := r.VolumeTimes[v.Dir]; ok {
+			text.WriteString(", as of " + taken.Local().Format(time.RFC3339))
+		}
+		text.WriteString("\n")
+	}
+	return text.String() + lines("  Left out  ", r.LeftOut)
+}
+
+func lines(prefix string, all []archive.Omission) string {
+	var text strings.Builder
+	for _, o := range all {
+		text.WriteString(prefix + screen.Plain(o.String()) + "\n")
+	}
+	return text.String()
+}

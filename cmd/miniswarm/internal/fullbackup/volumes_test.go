@@ -1,0 +1,171 @@
+package fullbackup
+
+import (
+	"archive/tar"
+	"bytes"
+	"cmp"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/backup/archive"
+	"github.com/miniswarm/miniswarm/internal/backup/contents"
+	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+	"github.com/miniswarm/miniswarm/manager/backup"
+)
+
+// manager answers for volumes whose names say what is the matter with them.
+func manager() http.Handler {
+	mux := http.NewServeMux()
+	var seen sync.Map
+	failsOnce := func(name, prefix string) bool {
+		_, again := seen.LoadOrStore(prefix+name, true)
+		return strings.HasPrefix(name, prefix) && !again
+	}
+	mux.HandleFunc(string(api.VolumeContents), func(w http.ResponseWriter, r *http.Request) {
+		name := r.PathValue("name")
+		name = strings.TrimPrefix(name, "declared-")
+		info := volumecopy.Info{
+			Exists: name != "gone", Elsewhere: name == "nfs", ExportsTogether: !strings.HasPrefix(name, "old"),
+			Synchronizes: !strings.HasPrefix(name, "old") && r.PathValue("id") != "v0.5",
+		}
+		info.Bytes, info.Free = 1, volumecopy.Headroom+2 // space for copies of two volumes
+		info.Users = []volumecopy.User{{Running: true, Writes: !strings.HasPrefix(name, "static")}}
+		if name == "nfs" || name == "old-nfs" || name == "hidden" {
+			info.Unsupported = "it cannot be read"
+		}
+		if name == "down" || failsOnce(name, "electing") {
+			httpapi.WriteError(w, apierror.Unavailable("node a is down"))
+		} else {
+			httpapi.WriteJSON(w, http.StatusOK, info)
+		}
+	})
+	mux.HandleFunc(string(api.ExportVolume), func(w http.ResponseWriter, r *http.Request) {
+		link, err := volumecopy.Accept(w, r)
+		if err != nil {
+			return
+		}
+		defer link.Close()
+		if failsOnce(r.PathValue("name"), "early") {
+			return
+		}
+		_ = link.Send(api.ArchivePlan{Outdated: r.PathValue("name") == "moved"})
+		for retry := httpapi.Flag(r, "synchronized"); retry; {
+			retry, _ = link.WaitAt(volumecopy.Barrier{Stage: volumecopy.StageCaptured, TooBusy: r.PathValue("name") == "busy"})
+		}
+		for _, name := range append([]string{r.PathValue("name")}, r.URL.Query()["with"]...) {
+			out := tar.NewWriter(link)
+			if name != "busy" {
+				_ = out.WriteHeader(&tar.Header{Name: "./", Typeflag: tar.TypeDir})
+			}
+			if strings.HasSuffix(name, "links") {
+				for _, target := range []string{"../inside", "../..", "/mnt"} {
+					_ = out.WriteHeader(&tar.Header{Name: "./d/l", Typeflag: tar.TypeSymlink, Linkname: target})
+				}
+			}
+			if failsOnce(name, "midway") || name == "flapping" {
+				return
+			}
+			if name == "busy" || name == "cut" {
+				err = volumecopy.Refuse(volumecopy.TooBusy, "it did not keep still")
+				break
+			}
+			_ = out.Close()
+		}
+		_ = link.Reply(volumecopy.Answer{}, err)
+		link.Finish()
+	})
+	return mux
+}
+
+func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
+	server := httptest.NewServer(manager())
+	t.Cleanup(server.Close)
+	cl, err := daemonclient.New("tcp://"+server.Listener.Addr().String(), "test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { cl.Close() })
+	save := func(groups string, o Options) string {
+		plan := contents.Plan{Devices: map[string]bool{}, Removed: map[string]bool{"lost": true}}
+		for group := range strings.FieldsSeq(groups) {
+			var volumes []archive.Volume
+			for volume := range strings.SplitSeq(group, "+") {
+				name, node, _ := strings.Cut(volume, "@")
+				node = cmp.Or(node, "a")
+				volumes = append(volumes, archive.Volume{Name: name, Node: node, NodeID: node})
+				plan.Devices[name] = strings.HasPrefix(name, "declared-")
+			}
+			plan.Groups = append(plan.Groups, volumes)
+		}
+		var file, said bytes.Buffer
+		o.Stderr = &said
+		r := newRun(cl, o)
+		r.unreachable["d"] = true
+		volumes, batches, err := r.inspect(t.Context(), plan)
+		if err == nil {
+			r.out, err = archive.NewWriter(&file, "a passphrase", archive.Index{Volumes: volumes}, true)
+		}
+		if err != nil || r.checkWanted() != nil || r.saveBatches(t.Context(), batches) != nil || r.writeEnd() != nil {
+			return "no backup"
+		}
+		checked, err := Check(&file, backup.Secret{})
+		var missing []string
+		for _, o := range checked.Missing {
+			if missing = append(missing, o.Volume); strings.Contains(o.Why, "upgrade") {
+				missing = append(missing, "(upgrade)")
+			}
+		}
+		text := fmt.Sprint(batches, names(checked.Volumes), missing, err, checked.Complete() && checked.Err() != nil)
+		for _, v := range checked.Volumes {
+			if strings.Contains(v.Dir, "~") {
+				text += " " + v.Dir
+			}
+		}
+		for _, o := range checked.LeftOut {
+			text += " " + o.What
+		}
+		return text
+	}
+	for _, c := range []struct {
+		groups string
+		o      Options
+		want   string
+	}{
+		{"db+log nfs web", Options{}, "[2 1] [db log web] [] <nil> false"},
+		{"db+old", Options{}, "[1 1] [db old] [] <nil> true"},
+		{"down@d gone+db hidden busy+log moved web", Options{},
+			"[1 2 1 1] [db web] [down gone hidden busy log moved] <nil> false"},
+		{"lost@lost old-nfs", Options{}, "[] [] [lost old-nfs (upgrade)] <nil> false"},
+		{"declared-db declared-nfs declared-old-nfs declared-gone declared-hidden", Options{},
+			"[1] [declared-db] [declared-hidden] <nil> false"},
+		{"db1+db2@b+log1 web", Options{}, "[3 1] [db1 log1 db2 web] [] <nil> false"},
+		{"db1+db2@v0.5+log1", Options{}, "[2 1] [db1 log1 db2] [] <nil> true"},
+		{"db1+log1+wal1+db2@b", Options{}, "[3 1] [db1 log1 wal1 db2] [] <nil> true"},
+		{"db1+busy@b+moved@c+down@d+db2@e", Options{}, "[4] [db1 db2] [down busy moved] <nil> false"},
+		{"db1+db2@v0.5", Options{Command: "restic"}, "[1 1] [db1 db2] [] <nil> true"},
+		{"static1+static2@v0.5", Options{}, "[1 1] [static1 static2] [] <nil> false"},
+		{"links+db", Options{}, "[2] [links db] [] <nil> false data behind 2 symbolic links in volume links on a"},
+		{"electing db+early@b", Options{Command: "restic"}, "[1 2] [electing db early] [] <nil> false"},
+		{"web links+midway@b+db@c", Options{Command: "restic"}, "[1 3] [web links midway db] [] <nil> false " +
+			"volumes/links~retry/ volumes/midway~retry/ data behind 2 symbolic links in volume links on a"},
+		{"flapping web", Options{}, "no backup"},
+		{"cut web", Options{}, "no backup"},
+		{"busy web", Options{Command: "restic"}, "no backup"},
+		{"busy web", Options{Command: "restic", KeepIncomplete: true}, "[1 1] [web] [busy] <nil> false"},
+	} {
+		t.Run(c.groups, func(t *testing.T) {
+			t.Parallel()
+			if got := save(c.groups, c.o); got != c.want {
+				t.Errorf("got %s, want %s", got, c.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,136 @@
+// Package bottleneck says what limits a service, from the samples of its replicas and their nodes. It has no I/O, clock or
+// goroutines: [Gather] copies the samples, and [Of] judges them. docs/monitoring.md has the rules in words.
+package bottleneck
+
+import (
+	"time"
+
+	"github.com/miniswarm/miniswarm/internal/load/usage"
+)
+
+// The codes of verdicts. Programs compare them, so they never change.
+const (
+	NodesFull      = "nodes-full"
+	Throttled      = "throttled"
+	SingleThreaded = "single-threaded"
+	Uneven         = "uneven"
+	Waiting        = "waiting"
+	Memory         = "memory"
+	Idle           = "idle"
+	Unknown        = "unknown"
+)
+
+const (
+	// window is the time over which samples are averaged.
+	window = 10 * time.Second
+	// A verdict counts when it has held for steadySteps periods in a row. Until then the one before it stays, for at
+	// most maxSteps periods.
+	steadySteps = 4
+	maxSteps    = 20
+)
+
+// Input is what is known about one service.
+type Input struct {
+	Now time.Time
+	// Period is the time between two samples.
+	Period time.Duration
+	// Replicas are the running ones.
+	Replicas []Replica
+	// Nodes has the nodes of the replicas, by id.
+	Nodes map[string]Node
+	// Spare has the names of the nodes that have processor time and may run the service. It matters only if a replica's
+	// node is full.
+	Spare []string
+	// Volume names a local volume that binds the replicas to their nodes.
+	Volume string
+	// Killed counts the tasks that have just ended for lack of memory.
+	Killed int
+}
+
+// Replica has the samples of a task, the oldest first.
+type Replica struct {
+	NodeID  string
+	Started time.Time
+	Samples []usage.Point[usage.Replica]
+}
+
+// Node has the samples of a node, the oldest first.
+type Node struct {
+	Name    string
+	Samples []usage.Point[usage.Node]
+}
+
+// window returns the time over which samples are averaged, and how many of them are enough.
+func (in *Input) window() (span time.Duration, enough int) {
+	if in.Period <= time.Second {
+		return window, 5
+	}
+	return max(window, 3*in.Period), 2
+}
+
+// Of returns the verdict. A service at the edge between two verdicts keeps the one that it had.
+func Of(in Input) usage.Verdict {
+	present, judged := in.at(in.Now)
+	// Lack of memory is urgent. With longer periods, single samples are means already.
+	if !judged || present.Code == Memory || in.Period > time.Second {
+		return present
+	}
+	newest := map[string]usage.Verdict{present.Code: present}
+	last, run := present.Code, 1
+	for step := 1; step < maxSteps; step++ {
+		v, judged := in.at(in.Now.Add(-time.Duration(step) * time.Second))
+		if !judged {
+			break
+		}
+		if _, seen := newest[v.Code]; !seen {
+			newest[v.Code] = v
+		}
+		if v.Code != last {
+			last, run = v.Code, 0
+		}
+		if run++; run == steadySteps {
+			return newest[last]
+		}
+	}
+	if _, enough := in.at(in.Now.Add(-maxSteps * time.Second)); enough && len(newest) > 1 {
+		return unknown("the load changes too fast to identify a bottleneck", "")
+	}
+	return present // the replicas are new, and have had no steady verdict yet
+}
+
+// Latest returns the verdict of the last seconds alone. It follows a change sooner than [Of], and is less steady.
+func Latest(in Input) usage.Verdict {
+	v, _ := in.at(in.Now)
+	return v
+}
+
+// at returns the verdict of the window that ends at a time, and whether there are enough samples for one.
+func (in *Input) at(end time.Time) (v usage.Verdict, judged bool) {
+	f := in.figures(end)
+	if in.Killed > 0 {
+		return killed(in.Killed), true
+	}
+	if v, lacks := f.tooFewSamples(); lacks {
+		return v, false
+	}
+	rules := []func() (usage.Verdict, bool){f.memory, f.uneven, f.nodesFull, f.throttled, f.singleThreaded, f.unclear}
+	if f.proxied() {
+		rules = append(rules, f.requestsWait, f.requestsFail, f.pending)
+	} else {
+		rules = append(rules, f.waiting, f.behind, f.pending, f.unseen)
+	}
+	for _, rule := range rules {
+		if v, ok := rule(); ok {
+			return f.withUnknown(f.withRequests(v)), true
+		}
+	}
+	return f.withUnknown(f.withRequests(f.idle())), true
+}
+
+// Sentence returns a verdict as one line for people.
+func Sentence(v usage.Verdict) string {
+	if v.Advice == "" {
+		return v.Text
+	}
+	return v.Text + "; " + v.Advice
+}

@@ -1,0 +1,357 @@
+package bottleneck
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+)
+
+var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// use is a replica's sample in plain numbers. A negative one is unknown.
+type use struct {
+	cpu, limit, throttled, waiting, memory, kills, arriving, open float64
+	unanswered                                                    usage.Value
+	// proxied has the figures of the proxies.
+	proxied usage.Replica
+}
+
+func (u use) sample() usage.Replica {
+	k := usage.Known
+	if u.open == 0 { // as the meter says of a replica that listens
+		u.unanswered = k(0)
+	}
+	return usage.Replica{
+		CPU: k(u.cpu), CPULimit: k(u.limit), Throttled: k(u.throttled), Waiting: k(u.waiting), Kills: k(u.kills),
+		Memory: k(u.memory * (1 << 20)), MemoryLimit: k(100 << 20), NewConnections: k(u.arriving),
+		OpenConnections: k(u.open), Unanswered: u.unanswered, Requests: u.proxied.Requests, Errors: u.proxied.Errors,
+		RequestMillis: u.proxied.RequestMillis, OpenRequests: u.proxied.OpenRequests,
+	}
+}
+
+// stage is a service whose replicas are spread over nodes with two cores. Nodes beyond the replicas are empty.
+type stage struct {
+	nodes, replicas int
+	// others is the processor time of other work on each node with a replica, steal the part of it that is stolen.
+	others, steal float64
+	use           func(replica, second int) use
+	// silent reports whether a node sends nothing.
+	silent func(node, second int) bool
+	edit   func(*cluster.State, *cluster.Service)
+}
+
+// absent is a replica that does not run yet.
+var absent = use{cpu: -1}
+
+// from returns replicas that start in a second.
+func from(first int, u use) func(int, int) use {
+	return func(_, second int) use {
+		if second < first {
+			return absent
+		}
+		return u
+	}
+}
+
+func each(u use) func(int, int) use { return func(int, int) use { return u } }
+
+// play returns the verdict after each second.
+func (s stage) play(seconds int) (verdicts []usage.Verdict) {
+	state, svc := cluster.NewState(), &cluster.Service{}
+	svc.ID, svc.Spec.Name, svc.Spec.Mode.Replicated = "web", "web", &swarm.ReplicatedService{}
+	for i := range s.nodes {
+		n := &cluster.Node{}
+		n.ID, n.Description.Hostname = fmt.Sprint("node", i), fmt.Sprint("node", i)
+		n.Status.State, n.Spec.Availability = swarm.NodeStateReady, swarm.NodeAvailabilityActive
+		state.Restore(n)
+	}
+	for i := range s.replicas {
+		t := &cluster.Task{AppliedAt: start}
+		t.ID, t.ServiceID, t.Slot, t.NodeID = fmt.Sprint("task", i), svc.ID, i+1, fmt.Sprint("node", i%s.nodes)
+		t.DesiredState, t.Status.State = swarm.TaskStateRunning, swarm.TaskStateRunning
+		state.Restore(t)
+	}
+	if s.edit != nil {
+		s.edit(state, svc)
+	}
+	state.Restore(svc)
+	snap, h := state.Snapshot(), usage.NewHistory(start)
+	for second := 1; second <= seconds; second++ {
+		now := start.Add(time.Duration(second) * time.Second)
+		for n := range s.nodes {
+			var r usage.Report
+			busy := 0.0
+			for i := n; i < s.replicas; i += s.nodes {
+				u := s.use(i, second)
+				if u == absent {
+					continue
+				}
+				busy += u.cpu
+				r.Tasks = append(r.Tasks, usage.TaskSample{ID: fmt.Sprint("task", i), Use: u.sample()})
+			}
+			if n < s.replicas {
+				busy += s.others
+			}
+			r.Node = usage.Node{CPUs: usage.Known(2), Busy: usage.Known(min(busy, 2)), Steal: usage.Known(s.steal)}
+			if s.silent == nil || !s.silent(n, second) {
+				h.Add(snap, now, fmt.Sprint("node", n), r)
+			}
+		}
+		verdicts = append(verdicts, Of(Gather(h, snap, svc, now)))
+	}
+	return verdicts
+}
+
+func TestVerdicts(t *testing.T) {
+	old := func(busy use) func(int, int) use {
+		return func(replica, _ int) use {
+			if replica < 2 {
+				return busy
+			}
+			return use{cpu: busy.cpu / 10, limit: busy.limit, arriving: 1} // its health check
+		}
+	}
+	for name, c := range map[string]struct {
+		stage
+		code, says string
+		futile     bool
+	}{
+		"the story's twelve replicas on full nodes": {
+			stage{nodes: 3, replicas: 12, use: each(use{cpu: 0.5, waiting: 0.5, open: 100})},
+			NodesFull, "100% of 6 cores are busy, 6.00 with this service; more replicas will not help: add at least 2 ", true},
+		"full nodes without pressure files": {
+			stage{nodes: 3, replicas: 12, use: each(use{cpu: 0.5, waiting: -1})}, NodesFull, "at least 2 machines", true},
+		"nearly full nodes show the demand": {
+			stage{nodes: 3, replicas: 12, use: each(use{cpu: 0.46, waiting: 0.3})}, NodesFull, "add about 1 machine ", true},
+		"stolen time fills a node": {
+			stage{nodes: 1, replicas: 2, others: 1.4, steal: 1.4, use: each(use{cpu: 0.3, waiting: 0.6})},
+			NodesFull, "1.40 are stolen", true},
+		"limits that add up to the node": {
+			stage{nodes: 1, replicas: 4, use: each(use{cpu: 0.49, limit: 0.5, throttled: 0.7, waiting: 0.5})},
+			NodesFull, "node0 is full", true},
+		"a full node beside an empty one": {
+			stage{nodes: 2, replicas: 1, use: each(use{cpu: 2, waiting: 0.5})}, NodesFull, "capacity on node1", false},
+		"an empty node that a constraint excludes": {
+			stage{nodes: 2, replicas: 1, use: each(use{cpu: 2}), edit: func(_ *cluster.State, s *cluster.Service) {
+				s.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==node0"}}
+			}}, NodesFull, "will not help", true},
+		"pressure from the replica's own limit": {
+			stage{nodes: 2, replicas: 2, use: each(use{cpu: 0.25, limit: 0.25, throttled: 1, waiting: 0.75})},
+			Throttled, "0.25 of 0.25 cores, throttled in 100% of periods", false},
+		"a small limit on a node that others fill": {
+			stage{nodes: 1, replicas: 1, others: 2, use: each(use{cpu: 0.1, limit: 0.1, throttled: 1, waiting: 0.9})},
+			Throttled, "saturated by other workloads", false},
+		"single requests that are throttled": {
+			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.08, limit: 0.25, throttled: 0.6, open: 1})},
+			Idle, "0.08", true},
+		"one core each": {
+			stage{nodes: 2, replicas: 2, use: each(use{cpu: 0.99, open: 50, arriving: 50})},
+			SingleThreaded, "each of 2 replicas uses one core (0.99)", false},
+		"one core each, with a limit above it and no pressure files": {
+			stage{nodes: 2, replicas: 2, use: each(use{cpu: 1, limit: 1.5, waiting: -1})},
+			SingleThreaded, "add replicas", false},
+		"one core on average is not one thread": {
+			stage{nodes: 1, replicas: 1, use: func(_, s int) use { return use{cpu: 0.5 + float64(s%2), open: 1} }},
+			Idle, "1.00", true},
+		"two busy workers": {
+			stage{nodes: 2, replicas: 1, others: -1, use: each(use{cpu: 2})}, Unknown, "worker processes", false},
+		"old replicas keep the clients": {
+			stage{nodes: 4, replicas: 4, use: old(use{cpu: 1, open: 20})}, Uneven, "2 of 4 replicas get almost no load", true},
+		"also if they are throttled": {
+			stage{nodes: 4, replicas: 4, use: old(use{cpu: 0.05, limit: 0.05, throttled: 1, open: 20})},
+			Uneven, "20 open", true},
+		"an unused pool on some replicas": {
+			stage{nodes: 4, replicas: 4, use: old(use{cpu: 0.01, open: 20})}, Idle, "40 open", true},
+		"a slow database behind it": {
+			stage{nodes: 2, replicas: 2, use: each(use{cpu: 0.02, open: 40, arriving: 20})}, Waiting, "about 2.0 s", true},
+		"clients that wait in waves": {
+			stage{nodes: 1, replicas: 1, use: func(_, s int) use {
+				return use{open: 40, arriving: 40 * float64(1-min(s%3, 1))}
+			}},
+			Waiting, "40 open", true},
+		"nothing is answered any more": {
+			stage{nodes: 1, replicas: 1, use: func(_, s int) use { return use{open: 10 * float64(s), arriving: 10} }},
+			Waiting, "the backlog is growing", true},
+		"an unused pool and quick requests": {
+			stage{nodes: 1, replicas: 1, use: each(use{open: 20, arriving: 20, unanswered: usage.Known(0)})},
+			Idle, "20 open", true},
+		"an unused pool and slow requests": {
+			stage{nodes: 1, replicas: 1, use: each(use{open: 500, arriving: 10, unanswered: usage.Known(20)})},
+			Waiting, "about 2.0 s", true},
+		"slow answers on kept connections": {
+			stage{nodes: 3, replicas: 12, use: each(use{open: 2, unanswered: usage.Known(1.5)})},
+			Waiting, "18 of 24 open connections await a response", true},
+		"clients that have replied to a ping": {
+			stage{nodes: 1, replicas: 1, use: each(use{open: 1000, arriving: 3, unanswered: usage.Known(250)})},
+			Idle, "1000 open", true},
+		"replicas that have just filled their node": {
+			stage{nodes: 1, replicas: 4, use: from(34, use{cpu: 0.5, waiting: 0.5})},
+			NodesFull, "100% of 2 cores", true},
+		"one thread that gets half a core": {
+			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.54, waiting: 0.45})}, Unknown, "45% of the time", false},
+		"busy, and most requests wait": {
+			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.6, open: 40, unanswered: usage.Known(38)})},
+			Unknown, "38 of 40", false},
+		"no processor on a node that is not full": {
+			stage{nodes: 1, replicas: 2, use: each(use{cpu: 0.2, waiting: 0.8})}, Unknown, "80% of the time", false},
+		"memory has just grown to the limit": {
+			stage{nodes: 1, replicas: 1, use: func(_, s int) use { return use{memory: 11 + 80*float64(s/40)} }},
+			Memory, "91MiB of 100MiB", false},
+		"a database with idle pools": {
+			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.01, open: 200})}, Idle, "200 open", true},
+		"small pools and health checks": {
+			stage{nodes: 3, replicas: 3, use: each(use{cpu: 0.02, open: 5, arriving: 1})}, Idle, "15 open", true},
+		"pools and a few short connections": {
+			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.01, open: 200, arriving: 3})}, Idle, "200 open", true},
+		"a pool that has just been opened": {
+			stage{nodes: 1, replicas: 1, use: func(_, s int) use {
+				return use{open: 50 * float64(min(s/34, 1)), arriving: map[int]float64{34: 50}[s]}
+			}}, Idle, "keeps up", true},
+		"the story's users, who wait between requests": {
+			stage{nodes: 3, replicas: 12, use: each(use{cpu: 0.2, open: 167})}, Idle, "not make it faster", true},
+		"many short connections": {
+			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.3, open: 5, arriving: 600})}, Idle, "600 new", true},
+		"a quiet service on a full node": {
+			stage{nodes: 1, replicas: 2, others: 2, use: each(use{cpu: 0.01, waiting: 0.3, open: 1})},
+			Idle, "keeps up", true},
+		"the same without pressure files": {
+			stage{nodes: 1, replicas: 2, others: 2, use: each(use{cpu: 0.01, waiting: -1, open: 1})},
+			Idle, "keeps up", true},
+		"unknown connections": {
+			stage{nodes: 1, replicas: 1, use: each(use{open: -1, arriving: -1})}, Unknown, "cannot be counted", false},
+		"only health checks": {
+			stage{nodes: 2, replicas: 4, use: each(use{cpu: 0.01, arriving: 1})}, Idle, "almost no traffic", false},
+		"a worker with a port that nobody calls": {
+			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.4})}, Unknown, "with no clients", false},
+		"at the memory limit": {
+			stage{nodes: 1, replicas: 2, use: each(use{memory: 97})}, Memory, "97MiB of 100MiB", false},
+		"workers are killed": {
+			stage{nodes: 1, replicas: 1, use: func(_, s int) use { return use{memory: 50, kills: float64(s / 3)} }},
+			Memory, "killed", false},
+		"a kill long ago": {stage{nodes: 1, replicas: 1, use: each(use{memory: 50, kills: 3})}, Idle, "almost no traffic", false},
+		"tasks die before they are sampled": {
+			stage{nodes: 1, edit: func(state *cluster.State, _ *cluster.Service) {
+				t := &cluster.Task{AppliedAt: start}
+				t.ID, t.ServiceID, t.Status.State = "dead", "web", swarm.TaskStateFailed
+				t.Status.Err = statuscode.OverMemoryLimit.Text("8MiB")
+				state.Restore(t)
+			}}, Memory, "1 task exited", false},
+		"no replica": {stage{nodes: 1}, Unknown, "no running replicas", false},
+		"old nodes": {
+			stage{nodes: 2, replicas: 2, use: each(use{}), silent: func(n, _ int) bool { return n == 1 }},
+			Unknown, "1 of 2 replicas", false},
+		"one old node among three": {
+			stage{nodes: 3, replicas: 3, use: each(use{cpu: 1}), silent: func(n, _ int) bool { return n == 1 }},
+			SingleThreaded, "excluding 1 replica without metrics", false},
+		"stale samples": {
+			stage{nodes: 1, replicas: 1, use: each(use{cpu: 1}), silent: func(_, s int) bool { return s > 33 }},
+			Unknown, "too few recent samples", false},
+		"too few samples": {
+			stage{nodes: 1, replicas: 1, use: each(use{cpu: 1}), silent: func(_, s int) bool { return s < 38 }},
+			Unknown, "too few recent samples", false},
+	} {
+		v := c.play(40)[39]
+		if v.Code != c.code || !strings.Contains(Sentence(v), c.says) || v.Futile != c.futile {
+			t.Errorf("%s: %s (futile: %v): %s\nwant %s (%v): ...%s...", name, v.Code, v.Futile, Sentence(v),
+				c.code, c.futile, c.says)
+		}
+	}
+}
+
+func changes(verdicts []usage.Verdict) (n int) {
+	for i, v := range verdicts[1:] {
+		if v.Code != verdicts[i].Code {
+			n++
+		}
+	}
+	return n
+}
+
+func TestNoiseDoesNotChangeTheVerdict(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 1))
+	// Now and then a second is a pause, and the others vary.
+	noisy := stage{nodes: 1, replicas: 1, use: func(_, second int) use {
+		return use{cpu: (0.97 + 0.06*r.Float64()) * float64(min(second%17, 1))}
+	}}
+	if all := noisy.play(200)[15:]; changes(all) > 0 || all[0].Code != SingleThreaded {
+		t.Errorf("%d changes from %s", changes(all), all[0])
+	}
+}
+
+func TestAVerdictAtAnEdgeLastsSomeSeconds(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	edge := stage{nodes: 1, replicas: 1, use: func(int, int) use { return use{cpu: oneCore - 0.1 + 0.2*r.Float64()} }}
+	all := edge.play(600)[30:]
+	if n := changes(all); n == 0 || n > len(all)/12 {
+		t.Errorf("%d changes in %d seconds", n, len(all))
+	}
+}
+
+func TestTheVerdictFollowsTheLoad(t *testing.T) {
+	busyLater := func(_, s int) use { return use{cpu: float64(min(s/30, 1)), open: 1} }
+	all := stage{nodes: 1, replicas: 1, use: busyLater}.play(45)
+	if all[28].Code != Idle || all[44].Code != SingleThreaded || changes(all[10:]) != 1 {
+		t.Errorf("verdicts: %v", all)
+	}
+}
+
+func TestVerdictsWithRequests(t *testing.T) {
+	// The proxies always keep 100 connections.
+	with := func(cpu, requests, errors, millis, open float64) use {
+		k := usage.Known
+		return use{cpu: cpu, open: 100, unanswered: k(0), proxied: usage.Replica{
+			Requests: k(requests), Errors: k(errors), RequestMillis: k(millis), OpenRequests: k(open),
+		}}
+	}
+	for name, c := range map[string]struct {
+		first, second use
+		code, says    string
+	}{
+		"quick":        {with(0.2, 1000, 1, 5, 5), use{}, Idle, "(2000 requests/s, mean latency 5.0 ms, 0.1% errors)"},
+		"slow":         {with(0.1, 10, 0, 800, 8), use{}, Waiting, "16 requests await"},
+		"slow, busy":   {with(0.6, 10, 0, 800, 8), use{}, Unknown, "try more replicas"},
+		"WebSockets":   {with(0.1, 10, 0, 5, 500), use{}, Idle, "keeps up"},
+		"none ends":    {with(0, 0, 0, -1, 25), use{}, Unknown, "none of 50 open requests has completed"},
+		"errors":       {with(0.1, 10, 5, 2, 0), use{}, Unknown, "50% errors"},
+		"few, all bad": {with(0, 0.1, 0.1, 2, 0), use{}, Unknown, "100% errors"},
+		"one bad":      {with(0, 1, 0.1, 2, 0), use{}, Idle, "10% errors"},
+		"a full core":  {with(1, 10, 0, 800, 8), use{}, SingleThreaded, "latency 800 ms"},
+		"one client":   {with(0.6, 100, 0, 20, 2), with(0, 0, 0, -1, 0), Uneven, "--balance source"},
+	} {
+		v := stage{nodes: 2, replicas: 2, use: func(replica, _ int) use {
+			if replica == 1 && c.second != (use{}) {
+				return c.second
+			}
+			return c.first
+		}}.play(15)[14]
+		if v.Code != c.code || !strings.Contains(Sentence(v), c.says) {
+			t.Errorf("%s: %s: %s\nwant %s: ...%s...", name, v.Code, Sentence(v), c.code, c.says)
+		}
+	}
+}
+
+func TestANewReplicaDoesNotHideItsErrors(t *testing.T) {
+	now, k := time.Unix(1e9, 0), usage.Known
+	old, young, node := Replica{NodeID: "n"}, Replica{NodeID: "n", Started: now.Add(-2 * time.Second)}, Node{}
+	for age := 9 * time.Second; age >= 0; age -= time.Second {
+		at := now.Add(-age)
+		node.Samples = append(node.Samples, usage.Point[usage.Node]{Time: at, Use: usage.Node{CPUs: k(2), Busy: k(0.1)}})
+		p := usage.Point[usage.Replica]{Time: at, Use: usage.Replica{CPU: k(0.03), Requests: k(6), Errors: k(0)}}
+		if old.Samples = append(old.Samples, p); at.After(young.Started) {
+			p.Use.Errors = k(6)
+			young.Samples = append(young.Samples, p)
+		}
+	}
+	v := Latest(Input{Now: now, Period: time.Second, Replicas: []Replica{old, young}, Nodes: map[string]Node{"n": node}})
+	if v.Code != Unknown || !strings.Contains(v.Text, "50% errors") {
+		t.Errorf("%s: %s", v.Code, v.Text)
+	}
+}

@@ -1,0 +1,104 @@
+package bottleneck
+
+import (
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
+	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// killedLately is how long a task that ended for lack of memory decides the verdict.
+const killedLately = time.Minute
+
+// Gather copies what [Of] needs from a history. The result shares nothing with the history.
+func Gather(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now time.Time) Input {
+	in := Input{Now: now, Period: h.Period(), Nodes: map[string]Node{}}
+	span, _ := in.window()
+	after := now.Add(-span - maxSteps*time.Second)
+	if volumeplace.Stays(svc) {
+		in.Volume = volumeplace.First(svc.Spec.TaskTemplate.ContainerSpec)
+	}
+	anyFull := false
+	for t := range snap.TasksOfService(svc.ID) {
+		reported := wallclock.Past(tasktime.Reported(t), now)
+		if t.Status.State == swarm.TaskStateFailed && now.Sub(reported) < killedLately &&
+			t.SpecVersion == svc.SpecVersion && statuscode.OverMemoryLimit.In(t.Status.Err) {
+			in.Killed++
+		}
+		n := snap.Node(t.NodeID)
+		if !t.Running() || n == nil {
+			continue
+		}
+		in.Replicas = append(in.Replicas, Replica{NodeID: n.ID, Started: reported, Samples: h.Replica(t.ID, after)})
+		if _, known := in.Nodes[n.ID]; !known {
+			samples := h.Node(n.ID, after)
+			in.Nodes[n.ID] = Node{Name: n.Description.Hostname, Samples: samples}
+			anyFull = anyFull || slices.ContainsFunc(samples, fullAt)
+		}
+	}
+	if anyFull && svc.Spec.Mode.Replicated != nil {
+		in.Spare = spareNodes(h, snap, svc, now.Add(-span))
+	}
+	return in
+}
+
+// OnFullNode reports whether a node of the service has been full lately. Otherwise [Latest] cannot be [NodesFull], and
+// this costs a small part of [Gather].
+func OnFullNode(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now time.Time) bool {
+	span, _ := (&Input{Period: h.Period()}).window()
+	seen := map[string]bool{}
+	for t := range snap.TasksOfService(svc.ID) {
+		if !t.Running() || seen[t.NodeID] {
+			continue
+		}
+		seen[t.NodeID] = true
+		if slices.ContainsFunc(h.Node(t.NodeID, now.Add(-span)), fullAt) {
+			return true
+		}
+	}
+	return false
+}
+
+func fullAt(p usage.Point[usage.Node]) bool { return full(p.Use) }
+
+const (
+	// roomyBelow leaves a gap to fullFrom: a node that is almost full is no help.
+	roomyBelow = 0.75
+	// maxSpare is how many nodes with room are named.
+	maxSpare = 3
+)
+
+func roomy(samples []usage.Point[usage.Node]) bool {
+	use := usage.Mean(samples)
+	return use.Busy.Per(use.CPUs).Or(1) < roomyBelow
+}
+
+// spareNodes returns some nodes that have processor time and meet the service's constraints.
+func spareNodes(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, after time.Time) (names []string) {
+	var constraints []scheduler.Constraint
+	if p := svc.Spec.TaskTemplate.Placement; p != nil {
+		constraints, _ = scheduler.ParseConstraints(p.Constraints) // the scheduler, too, ignores what does not parse
+	}
+	for n := range snap.Nodes() {
+		if n.Status.State != swarm.NodeStateReady || n.Spec.Availability != swarm.NodeAvailabilityActive ||
+			slices.ContainsFunc(constraints, func(c scheduler.Constraint) bool { return !c.Matches(n) }) {
+			continue
+		}
+		// The last samples alone show a node that has only just become full.
+		if samples := h.Node(n.ID, after); roomy(samples) && roomy(samples[max(0, len(samples)-3):]) {
+			if names = append(names, n.Description.Hostname); len(names) == maxSpare {
+				break
+			}
+		}
+	}
+	slices.SortFunc(names, scheduler.CompareNames)
+	return names
+}

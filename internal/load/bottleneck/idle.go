@@ -1,0 +1,60 @@
+package bottleneck
+
+import (
+	"fmt"
+
+	"github.com/miniswarm/miniswarm/internal/load/usage"
+)
+
+// The rules for a service that meets no limit. It is idle only if its clients can be seen, and have their answers.
+
+// use says what the replicas use.
+func (f *figures) use() string {
+	return fmt.Sprintf("%s %.2f cores", f.subject(f.replicas, "use"), mean(f.replicas, cpuOf))
+}
+
+// pending finds clients that may wait. Those of a locked database look like those of an empty queue.
+func (f *figures) pending() (usage.Verdict, bool) {
+	pending, open := f.total.Pending.Or(0), f.total.OpenConnections.Or(0)
+	all := pending + f.total.Unanswered.Or(0)
+	if most, many := all > open/2, all >= max(3, open/10); pending < 0.5 || !most && !many {
+		return usage.Verdict{}, false
+	}
+	return unknown(fmt.Sprintf("%s, but %.0f of %s have an unanswered message or a partly sent response",
+		f.use(), all, connections(open)),
+		"check for locks or a saturated network, unless these clients wait for messages or download slowly"), true
+}
+
+// unseen finds a service whose work does not come over connections that are counted.
+func (f *figures) unseen() (usage.Verdict, bool) {
+	const queue = "if it is a queue worker, the queue length shows whether it needs more replicas"
+	switch open, counted := f.total.OpenConnections.Get(); {
+	case !counted && !f.total.OpenRequests.Known():
+		return unknown(f.use()+", and its connections cannot be counted", ""), true
+	case !counted || open > 0:
+	case !f.total.Unanswered.Known():
+		return unknown(f.use()+", and no TCP port is open for clients", queue), true
+	case f.total.NewConnections.Or(0) == 0 && mean(f.replicas, cpuOf) >= 0.1:
+		return unknown(f.use()+" with no clients", queue), true
+	}
+	return usage.Verdict{}, false
+}
+
+// unloaded reports whether no more arrives than health checks, or a person who tries the service out.
+func (f *figures) unloaded() bool {
+	_, most := f.those(func(r replica) bool { return r.NewConnections.Or(0) <= ProbeRate })
+	return most && f.total.Clients().Or(0) < 0.5 && f.total.Requests.Or(0) <= ProbeRate
+}
+
+func (f *figures) idle() usage.Verdict {
+	if f.unloaded() {
+		return usage.Verdict{Code: Idle, Text: "almost no traffic; " + f.use()}
+	}
+	text := "keeps up with the load: " + f.use()
+	if open, known := f.total.OpenConnections.Get(); known && !f.proxied() {
+		text += fmt.Sprintf(", with %s and %.0f new per second in total", connections(open), f.total.NewConnections.Or(0))
+	}
+	return usage.Verdict{
+		Code: Idle, Futile: true, Text: text, Advice: "more replicas will not make it faster at this load",
+	}
+}
