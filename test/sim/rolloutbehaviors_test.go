@@ -88,6 +88,13 @@ func withMigration(takes time.Duration, exitCode int) stackVersion {
 	}
 }
 
+// withLoneMigration has a migration that no service waits for.
+func withLoneMigration(takes time.Duration, exitCode int) stackVersion {
+	v := withMigration(takes, exitCode)
+	v["web"] = server(program{})
+	return v
+}
+
 func always(p page) func(*replica, pageRequest) page {
 	return func(*replica, pageRequest) page { return p }
 }
@@ -181,6 +188,7 @@ func goodBehaviors() []*behavior {
 		{name: "errors-until-database-starts", old: plain, new: withDatabase(program{page: forwardsTo("db")}, 50*s),
 			startup: 50 * s, warmsUp: true},
 		{name: "long-migration", old: withMigration(s, 0), new: withMigration(40*s, 0)},
+		{name: "long-lone-migration", old: withLoneMigration(s, 0), new: withLoneMigration(40*s, 0)},
 		{name: "changes-backend", subject: "api",
 			old: stackVersion{"web": frontend, "api": server(program{})},
 			new: stackVersion{"web": frontend, "api": server(program{startup: 8 * s})}},
@@ -227,6 +235,9 @@ func brokenBehaviors() []*behavior {
 			"db":  server(program{startup: 10 * s}),
 		}},
 		{name: "failed-migration", symptom: exits, subject: "migrate", old: withMigration(s, 0), new: withMigration(8*s, 1)},
+		{name: "lone-migration-fails-late", symptom: exits, subject: "migrate",
+			only: func(c rolloutCase) bool { return c.history == afterGood }, // otherwise it may be a worker
+			old:  withLoneMigration(s, 0), new: withLoneMigration(90*s, 1)},
 		{name: "never-listens", symptom: closedPort, old: plain, new: neverListens(program{}), failsCheck: true},
 		{name: "closes-second-port", symptom: closedPort, only: isExposed,
 			old: site(program{ports: []uint16{mainPort, secondPort}}),

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -71,7 +72,8 @@ func (r *rolloutRun) checkServes(ctx context.Context, topic string, v stackVersi
 func (r *rolloutRun) checkFailure(ctx context.Context) {
 	subject := r.subjectName()
 	if subject == "migrate" { // it is never rolled back, but holds up its dependents if the command waits
-		if isUpdate(r.rolloutCase) && r.command == stackDeploy {
+		hasDependent := strings.Contains(r.new["web"].keys, "depends_on")
+		if hasDependent && isUpdate(r.rolloutCase) && r.command == stackDeploy {
 			r.checkServes(ctx, "running", r.old, "web")
 		}
 		return

@@ -52,6 +52,9 @@ type Rollout struct {
 	HistoryLimit *int64
 	// Migrating is set if a task is [Migrating].
 	Migrating bool
+	// AwaitsExit is how long a task must run to count as a server, if the service [IsMigration]. Until then, only its
+	// exit code decides.
+	AwaitsExit time.Duration
 }
 
 // evaluation is a rollout with what follows from its tasks.

@@ -50,7 +50,7 @@ func (r evaluation) count() Counts {
 
 // isSteady reports whether a task has run long enough.
 func (r evaluation) isSteady(t swarm.Task) bool {
-	since, needed := r.latest(t.Status.Timestamp), max(Monitor(r.Service), r.MinUptime)
+	since, needed := r.latest(t.Status.Timestamp), max(Monitor(r.Service), r.MinUptime, r.AwaitsExit)
 	if domainsChanged(r.Service) && t.CreatedAt.Before(r.Since) && !r.Service.UpdatedAt.Before(r.Since) {
 		since = r.latest(since, r.Service.UpdatedAt)
 	}

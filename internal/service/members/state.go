@@ -14,7 +14,7 @@ import (
 )
 
 // HealthWait is how long the others wait for a member that listens but is not healthy, unless its monitor or start
-// period is longer. Some stores, such as MinIO, become healthy only when all members have the same version.
+// period is longer. Some stores, such as MinIO, become healthy only when enough members have the same version.
 const HealthWait = 30 * time.Second
 
 // Member is the state of one member.

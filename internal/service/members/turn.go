@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -98,6 +99,9 @@ func (w Wait) String() string {
 
 // HowToContinue returns the advice for an update or a move that has given up on a member. retry starts it again.
 func HowToContinue(awaited *Member, retry string) string {
+	if awaited.Starting && !outcome.HasHealthCheck(&awaited.Spec.TaskTemplate) {
+		retry += "; if it works only once the others are updated, add a health check and deploy again"
+	}
 	return fmt.Sprintf("; once %[1]s works, %[2]s; to continue without it, at the risk of the store's majority, "+
 		"first run 'miniswarm service scale %[1]s=0'", awaited.Spec.Name, retry)
 }

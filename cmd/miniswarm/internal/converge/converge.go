@@ -63,7 +63,7 @@ func (w Waiter) conclude(
 	if cause := monitor.lastFailure(); cause != "" && !quiet {
 		fmt.Fprintln(w.Out, "last failure:", screen.Plain(cause))
 	}
-	if warning := errorRateWarning(svc); warning != "" {
+	if warning := joinLines(errorRateWarning(svc), stoppedHint(svc)); warning != "" {
 		fmt.Fprintln(w.Err, warning)
 	}
 	w.printWarnings(id, w.nodeWarnings(ctx, id), quiet)

@@ -140,7 +140,7 @@ func (m *serviceMonitor) explain(ctx context.Context, w Waiter, id string, err e
 	if t.Status.Err != "" {
 		lines = append(lines, w.downtimeHint(svc, tasks))
 	}
-	lines = append(lines, m.taskHint(t), w.nextStep(svc, t, err))
+	lines = append(lines, m.taskHint(t), w.nextStep(svc, t, err), stoppedHint(svc))
 	return timeout.Explained{Err: report{text: joinLines(lines...), cause: err}}
 }
 

@@ -96,6 +96,10 @@ func TestFailureIsPrintedOnce(t *testing.T) {
 			svc.UpdateStatus.Message = "rollback completed: update rolled back " + statuscode.TaskFailed.Text("1") + ": " +
 				statuscode.ReadyTimeout.Text("40s", "404")
 		}), time.Hour, []string{"404", output, "repeat the update"}, "due to"},
+		"rolled back to 0 replicas": {edited(paused, func(svc *swarm.Service, _ *swarm.Task) {
+			svc.UpdateStatus.State = swarm.UpdateStateRollbackCompleted
+			svc.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(0))}
+		}), time.Hour, []string{"0 replicas again", "scale web=N"}, "due to"},
 		"not ready at the time limit": {withError(hangs, 7, statuscode.NotReadyYet.Text("closed")), time.Minute,
 			[]string{"timeout off web"}, "repeat"},
 		"not healthy at the time limit": {withError(hangs, 0, statuscode.NotHealthyYet.Text("no")), time.Minute,

@@ -80,6 +80,16 @@ func (w Waiter) nextStep(svc swarm.Service, t swarm.Task, err error) string {
 	return ""
 }
 
+// stoppedHint says that a rollback has also undone the scaling that started a service. Otherwise it returns "".
+func stoppedHint(svc swarm.Service) string {
+	state := cmp.Or(svc.UpdateStatus, &swarm.UpdateStatus{}).State
+	wentBack := state == swarm.UpdateStateRollbackStarted || state == swarm.UpdateStateRollbackCompleted
+	if !wentBack || !outcome.IsStopped(&svc.Spec) {
+		return ""
+	}
+	return "The service has 0 replicas again. To start it, run 'miniswarm service scale " + svc.Spec.Name + "=N'."
+}
+
 // readyTimeoutHint names the setting as the user's command spells it.
 func (w Waiter) readyTimeoutHint(svc swarm.Service, t swarm.Task) string {
 	setting := "--update-ready-timeout"
