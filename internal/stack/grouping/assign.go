@@ -146,7 +146,10 @@ func omittedMembers(snap *cluster.Snapshot, services []*cluster.Service, removed
 	}
 	for s := range snap.Services() {
 		_, isDeployed := slices.BinarySearchFunc(services, s, compareNames)
-		if !isDeployed && stackOf(s) == stackOf(services[0]) && volumeplace.InGroup(s) && !slices.Contains(removed, s.ID) {
+		if isDeployed || stackOf(s) != stackOf(services[0]) {
+			continue
+		}
+		if volumeplace.InGroup(s) && !slices.Contains(removed, s.ID) {
 			omitted = append(omitted, deployedMember(snap, s))
 		}
 	}

@@ -87,9 +87,8 @@ func (c candidate) fallback() (parts []candidate) {
 	var rest []*member
 	for _, m := range c.members {
 		i := slices.IndexFunc(parts, func(p candidate) bool { return p.members[0].was.Name == m.was.Name })
-		keepsGroup := m.was.Name != "" && !c.isDeployed() && (!c.bySocket || m.was.Reason == c.reason)
 		switch {
-		case !keepsGroup:
+		case !c.keepsDeployedGroup(m):
 			rest = append(rest, m)
 		case i < 0:
 			parts = append(parts, candidate{members: []*member{m}, reason: m.was.Reason})
@@ -104,6 +103,18 @@ func (c candidate) fallback() (parts []candidate) {
 		parts = append(parts, alone(m))
 	}
 	return parts
+}
+
+// keepsDeployedGroup reports whether a member stays in its present group if the candidate cannot be formed.
+func (c candidate) keepsDeployedGroup(m *member) bool {
+	if m.was.Name == "" {
+		return false
+	}
+	if c.isDeployed() {
+		return false // its present group is the one that cannot be formed
+	}
+	// Of a candidate for the Docker socket, only a group for that socket stays. The rest is grouped by its data again.
+	return !c.bySocket || m.was.Reason == c.reason
 }
 
 // withDirectories returns those of the nodes that have the directories which the members have not used yet.

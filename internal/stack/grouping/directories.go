@@ -62,10 +62,7 @@ func (a *assigner) locate(m *member, dir api.HostDirectory, shared []string) loc
 func lastNodes(snap *cluster.Snapshot, s *cluster.Service) (nodes []string) {
 	last := make(map[int]*cluster.Task)
 	for t := range snap.TasksOfService(s.ID) {
-		hasStarted := t.Running() || t.Status.ContainerStatus != nil && t.Status.ContainerStatus.ContainerID != ""
-		known := last[t.Slot]
-		isNewer := known == nil || t.Running() || !known.Running() && tasktime.Compare(&t.Task, &known.Task) > 0
-		if hasStarted && isNewer {
+		if hasStarted(t) && supersedes(t, last[t.Slot]) {
 			last[t.Slot] = t
 		}
 	}
@@ -74,4 +71,21 @@ func lastNodes(snap *cluster.Snapshot, s *cluster.Service) (nodes []string) {
 	}
 	slices.Sort(nodes)
 	return slices.Compact(nodes)
+}
+
+// hasStarted reports whether the task runs or has had a container.
+func hasStarted(t *cluster.Task) bool {
+	if t.Running() {
+		return true
+	}
+	return t.Status.ContainerStatus != nil && t.Status.ContainerStatus.ContainerID != ""
+}
+
+// supersedes reports whether t counts as later than another task of its slot, which may be nil. A running task counts
+// as the latest, whatever its age.
+func supersedes(t, other *cluster.Task) bool {
+	if other == nil || t.Running() {
+		return true
+	}
+	return !other.Running() && tasktime.Compare(&t.Task, &other.Task) > 0
 }

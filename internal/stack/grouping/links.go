@@ -22,12 +22,21 @@ func sharedData(a, b *member) string {
 	for _, x := range a.paths {
 		for _, y := range b.paths {
 			outer, inner := min(x, y), max(x, y)
-			if rest, ok := strings.CutPrefix(inner, outer); ok && (rest == "" || rest[0] == '/') {
+			if isWithin(inner, outer) {
 				return "directory " + outer
 			}
 		}
 	}
 	return ""
+}
+
+// isWithin reports whether a path is the directory dir, or is below it.
+func isWithin(path, dir string) bool {
+	rest, ok := strings.CutPrefix(path, dir)
+	if !ok {
+		return false
+	}
+	return rest == "" || rest[0] == '/'
 }
 
 // byData divides members into the sets that share data, transitively, and whose constraints have a node in common.
@@ -104,14 +113,29 @@ func socketUser(services []*cluster.Service, generated map[string]string) (user 
 // isForCluster reports whether a spec shows that its author expected several nodes. generated is a constraint that the
 // author did not write.
 func isForCluster(spec *swarm.ServiceSpec, generated string) bool {
+	return hasWrittenPlacement(spec, generated) || mayRunSeveralTasks(spec) || usesDiscovery(spec)
+}
+
+// hasWrittenPlacement reports whether a spec has placement rules other than the generated constraint.
+func hasWrittenPlacement(spec *swarm.ServiceSpec, generated string) bool {
 	p := placementOf(spec)
 	isWritten := func(constraint string) bool { return constraint != generated }
-	hasPlacement := slices.ContainsFunc(p.Constraints, isWritten) || len(p.Preferences) > 0 || p.MaxReplicas > 0
-	isGlobal := spec.Mode.Global != nil || spec.Mode.GlobalJob != nil
-	isScaled := volumeplace.Concurrency(spec) > 1 || spec.Labels[cluster.LabelAutoscale] != ""
-	usesDiscovery := cluster.OnlyDiscovers(spec.TaskTemplate.ContainerSpec) ||
+	return slices.ContainsFunc(p.Constraints, isWritten) || len(p.Preferences) > 0 || p.MaxReplicas > 0
+}
+
+// mayRunSeveralTasks reports whether a service is global, scaled or autoscaled.
+func mayRunSeveralTasks(spec *swarm.ServiceSpec) bool {
+	if spec.Mode.Global != nil || spec.Mode.GlobalJob != nil {
+		return true
+	}
+	return volumeplace.Concurrency(spec) > 1 || spec.Labels[cluster.LabelAutoscale] != ""
+}
+
+// usesDiscovery reports whether a service only discovers others through the Docker socket, or has labels for a reverse
+// proxy that does.
+func usesDiscovery(spec *swarm.ServiceSpec) bool {
+	return cluster.OnlyDiscovers(spec.TaskTemplate.ContainerSpec) ||
 		slices.ContainsFunc(slices.Collect(maps.Keys(spec.Labels)), isProxyLabel)
-	return hasPlacement || isGlobal || isScaled || usesDiscovery
 }
 
 func isProxyLabel(key string) bool {

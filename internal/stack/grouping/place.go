@@ -58,10 +58,10 @@ func (a *assigner) place(c candidate) (node, obstacle string) {
 	if node := a.book(c, tasks, nodes); node != "" {
 		return node, ""
 	}
-	n := a.snap.Node(nodes[0])
-	isUnknown := len(nodes) == 1 && (n == nil || n.EngineGone())
 	switch {
-	case isUnknown, len(c.members) == 1 && c.members[0].isIndivisible():
+	case len(nodes) == 1 && hasUnknownCapacity(a.snap.Node(nodes[0])):
+		return nodes[0], ""
+	case len(c.members) == 1 && c.members[0].isIndivisible(): // it would need one node without a group too
 		return nodes[0], ""
 	case c.isDeployed():
 		a.warn(c.members[0], "%s no longer fit on %s, so replicas may wait; make room, move the group by draining its "+
@@ -71,6 +71,9 @@ func (a *assigner) place(c candidate) (node, obstacle string) {
 	return "", "together they do not fit on " + a.names(nodes) + ", so they are placed separately, and may not see each " +
 		"other's files or containers; check their reservations, constraints, host ports and 'node update --allow'"
 }
+
+// hasUnknownCapacity reports whether nobody can tell what fits on a node, because it was removed or its engine is down.
+func hasUnknownCapacity(n *cluster.Node) bool { return n == nil || n.EngineGone() }
 
 // dataOf returns the nodes that have data of a candidate, and says which.
 func dataOf(snap *cluster.Snapshot, ix *volumeplace.Index, c candidate) (nodes []string, where string) {

@@ -43,13 +43,19 @@ func BarredNodes(v *cluster.Volume) (nodes []string) {
 
 // Interrupted reports whether the task takes the place of one that was stopped on the node for a move that has failed.
 func Interrupted(snap *cluster.Snapshot, t *cluster.Task, node string) bool {
-	during := func(m cluster.VolumeTransfer) bool {
-		return m.From == node && !m.Held.IsZero() && !t.CreatedAt.Before(m.Held) && !t.CreatedAt.After(m.Ended)
-	}
+	during := func(m cluster.VolumeTransfer) bool { return m.From == node && createdDuringHold(t, m) }
 	return snap.Len(cluster.KindVolume) > 0 && slices.ContainsFunc(Names(t, snap.Node(node)), func(name string) bool {
 		v := snap.Volume(name)
 		return v != nil && slices.ContainsFunc(v.Ended, during)
 	})
+}
+
+// createdDuringHold reports whether the task was created while a transfer kept the volume's replicas stopped.
+func createdDuringHold(t *cluster.Task, m cluster.VolumeTransfer) bool {
+	if m.Held.IsZero() {
+		return false
+	}
+	return !t.CreatedAt.Before(m.Held) && !t.CreatedAt.After(m.Ended)
 }
 
 // nodeName returns a node's hostname, or the beginning of its id if the node was removed.

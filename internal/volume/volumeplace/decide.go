@@ -86,12 +86,21 @@ func (ix *Index) byVolumes(snap *cluster.Snapshot, s *cluster.Service, t *cluste
 			barred = append(barred, id)
 		}
 	}
-	// After a move, a constraint may still name the former node. The task cannot start there, not even without its data.
-	suits := func(n *cluster.Node) bool { return meets(n, d.constraints) && !slices.Contains(barred, n.ID) }
-	if len(barred) > 0 && len(d.left) > 0 && d.excludedByName(d.left[0].Node) && !d.anyNode(suits) {
+	if d.confinedToBarredNodes(barred) {
 		return Destination{Wait: d.excluded(d.left[0])}
 	}
 	return v
+}
+
+// confinedToBarredNodes reports whether the constraints send the task away from its data, and allow no node except
+// barred ones. After a move, a constraint may still name the former node. The task cannot start there, not even
+// without its data.
+func (d *decision) confinedToBarredNodes(barred []string) bool {
+	if len(barred) == 0 || len(d.left) == 0 {
+		return false
+	}
+	suits := func(n *cluster.Node) bool { return meets(n, d.constraints) && !slices.Contains(barred, n.ID) }
+	return d.excludedByName(d.left[0].Node) && !d.anyNode(suits)
 }
 
 // parsed returns the constraints of a spec. As for the scheduler, a list that does not parse is empty.
@@ -111,9 +120,21 @@ func takesTasks(n *cluster.Node) bool {
 
 // severalReplicas reports whether the service has a volume of a name on each of its nodes.
 func severalReplicas(s *cluster.Service) bool {
-	m := s.Spec.Mode
-	isScaled := m.Replicated != nil && Concurrency(&s.Spec) > 1
-	return m.Global != nil || m.GlobalJob != nil || isScaled && !InGroup(s)
+	if isGlobal(&s.Spec) {
+		return true
+	}
+	isScaled := s.Spec.Mode.Replicated != nil && Concurrency(&s.Spec) > 1
+	return isScaled && !InGroup(s) // the replicas in a placement group share one node
+}
+
+// isGlobal reports whether a spec is that of a global service or a global job.
+func isGlobal(spec *swarm.ServiceSpec) bool {
+	return spec.Mode.Global != nil || spec.Mode.GlobalJob != nil
+}
+
+// isJob reports whether a spec is that of a replicated or a global job.
+func isJob(spec *swarm.ServiceSpec) bool {
+	return spec.Mode.ReplicatedJob != nil || spec.Mode.GlobalJob != nil
 }
 
 func whileMoving(volume string) Destination {
@@ -126,7 +147,9 @@ func (d *decision) withMoves() (v Destination) {
 		switch moved := d.snap.Volume(vol.name); {
 		case moved.Held(d.home):
 			return whileMoving(vol.name)
-		case moved != nil && (v.Prefer == "" || moved.OutdatedOn(d.home)):
+		case moved == nil:
+			continue
+		case v.Prefer == "" || moved.OutdatedOn(d.home): // a volume that has left the home node takes precedence
 			v.Prefer = moved.Follow(d.home)
 		}
 	}
@@ -194,8 +217,7 @@ func (d *decision) nodesFor(name string, sole bool) (nodes []string, moving bool
 		switch {
 		case v.Held(home):
 			return nil, true
-		case home == d.home && n != nil && n.ReportsVolumes() && !d.uses[name][home].has(n) &&
-			!(slices.Contains(v.Expected(), home) && WayBack(d.snap, Place{name, home}) != ""):
+		case home == d.home && d.hasNothingAtHome(n, name, v):
 			// The volume is new in the spec, or was removed there.
 		case home == d.home && d.excludedByName(home): // nobody was told that a move would end in an empty volume
 			d.left = append(d.left, Place{name, home})
@@ -212,8 +234,7 @@ func (d *decision) nodesFor(name string, sole bool) (nodes []string, moving bool
 	}
 	var kept []string
 	for _, id := range nodes {
-		// A job runs again long after any warning, and its work is on the data of the service.
-		if d.job && len(d.users(name, id)) > 0 || !d.excludedByName(id) && !d.keptApart(name, id) {
+		if d.mayFollow(name, id) {
 			kept = append(kept, id)
 		}
 	}
@@ -225,6 +246,28 @@ func (d *decision) nodesFor(name string, sole bool) (nodes []string, moving bool
 	return d.inUse(name, kept), false
 }
 
+// hasNothingAtHome reports whether the task's home node n is known to lack a volume, and the task need not wait for
+// that data. v is the cluster's record of the volume. Both n and v may be nil.
+func (d *decision) hasNothingAtHome(n *cluster.Node, name string, v *cluster.Volume) bool {
+	if n == nil || !n.ReportsVolumes() {
+		return false
+	}
+	if d.uses[name][d.home].has(n) {
+		return false
+	}
+	isRecoverable := slices.Contains(v.Expected(), d.home) && WayBack(d.snap, Place{name, d.home}) != ""
+	return !isRecoverable
+}
+
+// mayFollow reports whether the task may treat the volume on a node as its data, instead of leaving it behind.
+func (d *decision) mayFollow(name, node string) bool {
+	// A job runs again long after any warning, and its work is on the data of the service.
+	if d.job && len(d.users(name, node)) > 0 {
+		return true
+	}
+	return !d.excludedByName(node) && !d.keptApart(name, node)
+}
+
 // inUse returns those of the nodes on which a service with one replica uses the volume and the task may run, or all if
 // there are none. What earlier tasks have left under the name elsewhere is not that service's data.
 func (d *decision) inUse(name string, nodes []string) []string {
@@ -233,9 +276,10 @@ func (d *decision) inUse(name string, nodes []string) []string {
 		return nodes[i : i+1]
 	}
 	used := slices.DeleteFunc(slices.Clone(nodes), func(id string) bool {
-		n := d.snap.Node(id)
-		return n != nil && !meets(n, d.constraints) ||
-			!slices.ContainsFunc(d.users(name, id), func(s *cluster.Service) bool { return !severalReplicas(s) })
+		if n := d.snap.Node(id); n != nil && !meets(n, d.constraints) {
+			return true
+		}
+		return !slices.ContainsFunc(d.users(name, id), func(s *cluster.Service) bool { return !severalReplicas(s) })
 	})
 	if len(used) == 0 {
 		return nodes
@@ -248,8 +292,10 @@ func (d *decision) inUse(name string, nodes []string) []string {
 func (d *decision) existing(name string) []string {
 	nodes := d.withoutMissing(name, d.holders(d.snap, name))
 	removed := func(id string) bool { return d.snap.Node(id) == nil }
-	if home := d.snap.Volume(name).Follow(d.home); len(nodes) == 0 && d.job && home != "" && removed(home) {
-		nodes = []string{home}
+	if len(nodes) == 0 && d.job {
+		if home := d.snap.Volume(name).Follow(d.home); home != "" && removed(home) {
+			nodes = []string{home}
+		}
 	}
 	others := slices.ContainsFunc(nodes, func(id string) bool { return !removed(id) })
 	return slices.DeleteFunc(nodes, func(id string) bool {
@@ -267,7 +313,7 @@ func (d *decision) existing(name string) []string {
 func (d *decision) users(name, node string) (users []*cluster.Service) {
 	for _, id := range d.claimants(d.snap, name, node) {
 		s := d.snap.Service(id)
-		if s != nil && id != d.service.ID && s.Spec.Mode.ReplicatedJob == nil && s.Spec.Mode.GlobalJob == nil {
+		if s != nil && id != d.service.ID && !isJob(&s.Spec) {
 			users = append(users, s)
 		}
 	}
@@ -278,8 +324,14 @@ func (d *decision) users(name, node string) (users []*cluster.Service) {
 func (d *decision) excludedByName(id string) bool {
 	n := d.snap.Node(id)
 	return n != nil && slices.ContainsFunc(d.constraints, func(c scheduler.Constraint) bool {
-		return (strings.EqualFold(c.Key, "node.id") || strings.EqualFold(c.Key, "node.hostname")) && !c.Matches(n)
+		return namesNode(c) && !c.Matches(n)
 	})
+}
+
+// namesNode reports whether a constraint is on the id or the hostname of nodes. Only such a constraint sends a task
+// away from its data: labels change without an update of the service, and so without a warning in its response.
+func namesNode(c scheduler.Constraint) bool {
+	return strings.EqualFold(c.Key, "node.id") || strings.EqualFold(c.Key, "node.hostname")
 }
 
 // keptApart reports whether the volume on the node belongs to a service with which the task can share no node, as a
@@ -291,9 +343,11 @@ func (d *decision) keptApart(name, id string) bool {
 	}
 	return slices.ContainsFunc(d.users(name, id), func(s *cluster.Service) bool {
 		theirs := parsed(&s.Spec.TaskTemplate)
-		return len(theirs) > 0 && meets(n, theirs) && !d.anyNode(func(n *cluster.Node) bool {
-			return meets(n, theirs) && meets(n, d.constraints)
-		})
+		if len(theirs) == 0 || !meets(n, theirs) {
+			return false
+		}
+		suitsBoth := func(n *cluster.Node) bool { return meets(n, theirs) && meets(n, d.constraints) }
+		return !d.anyNode(suitsBoth)
 	})
 }
 
@@ -352,8 +406,7 @@ func (d *decision) reports(p Place) bool {
 	return u != nil && u.reported
 }
 
-// empty reports whether a node is known to have no data in the task's volumes. Earlier releases report a size of 0 for
-// minutes after the first write.
+// empty reports whether a node is known to have no data in the task's volumes.
 func (d *decision) empty(id string) bool { return d.unusedWithSize(id, 0) }
 
 // mayTurnOutEmpty reports whether a node has yet to measure the task's volumes, which no task uses.
@@ -361,13 +414,21 @@ func (d *decision) mayTurnOutEmpty(id string) bool { return d.unusedWithSize(id,
 
 func (d *decision) unusedWithSize(id string, size int64) bool {
 	n := d.snap.Node(id)
-	if n == nil || n.FeatureLevel() < 3 || n.Status.State != swarm.NodeStateReady || n.EngineGone() {
+	if !hasReliableSizes(n) {
 		return false
 	}
 	return !slices.ContainsFunc(d.volumes, func(vol volume) bool {
 		v, has := n.Volume(vol.name)
 		return !has || v.Size != size || d.uses[vol.name][id].live > 0
 	})
+}
+
+// hasReliableSizes reports whether the volume sizes in a node's report are current. n may be nil.
+func hasReliableSizes(n *cluster.Node) bool {
+	if n == nil || n.FeatureLevel() < 3 { // earlier releases report a size of 0 for minutes after the first write
+		return false
+	}
+	return n.Status.State == swarm.NodeStateReady && !n.EngineGone()
 }
 
 // size returns the bytes that the task's volumes are known to have on a node.

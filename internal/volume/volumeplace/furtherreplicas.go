@@ -17,7 +17,10 @@ func furtherReplicas(snap *cluster.Snapshot, old, s *cluster.Service) []string {
 	names := commonVolumes(s, old == nil)
 	hadOne := old != nil && Stays(old) && settings.Replicas(&old.Spec) == 1
 	newSite := old == nil && cluster.HasDomain(s.Spec.Labels)
-	if len(names) == 0 || !hadOne && !newSite || !spreads(snap, s) {
+	if !hadOne && !newSite {
+		return nil
+	}
+	if len(names) == 0 || !spreads(snap, s) {
 		return nil
 	}
 	return []string{fmt.Sprintf("each node has its own volume %s: replicas of %s on other nodes do not see the data "+
@@ -30,7 +33,10 @@ func furtherReplicas(snap *cluster.Snapshot, old, s *cluster.Service) []string {
 func SplitSite(snap *cluster.Snapshot, old, s *cluster.Service) string {
 	names := commonVolumes(s, true)
 	grows := old != nil && settings.Replicas(&s.Spec) > settings.Replicas(&old.Spec)
-	if len(names) == 0 || !grows || !Stays(s) || !cluster.HasDomain(s.Spec.Labels) || !spreads(snap, s) {
+	if len(names) == 0 || !grows {
+		return ""
+	}
+	if !Stays(s) || !cluster.HasDomain(s.Spec.Labels) || !spreads(snap, s) {
 		return ""
 	}
 	ix := IndexOf(snap)
@@ -66,10 +72,14 @@ func spreads(snap *cluster.Snapshot, s *cluster.Service) bool {
 func commonVolumes(s *cluster.Service, onlyData bool) (names []string) {
 	t := Sample(s, 1)
 	for _, v := range volumesOf(t, nil) {
-		filled := func(m mount.Mount) bool { id, _ := cluster.Seed(m); return m.Source == v.name && id != "" }
-		if !v.ofSlot && !(onlyData && slices.ContainsFunc(t.Spec.ContainerSpec.Mounts, filled)) {
-			names = append(names, v.name)
+		if v.ofSlot {
+			continue
 		}
+		filled := func(m mount.Mount) bool { id, _ := cluster.Seed(m); return m.Source == v.name && id != "" }
+		if onlyData && slices.ContainsFunc(t.Spec.ContainerSpec.Mounts, filled) {
+			continue
+		}
+		names = append(names, v.name)
 	}
 	return names
 }

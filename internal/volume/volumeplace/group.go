@@ -77,13 +77,22 @@ func InGroup(s *cluster.Service) bool {
 
 // OptsOut reports whether a spec asks for several nodes, or is free of its data.
 func OptsOut(spec *swarm.ServiceSpec) bool {
-	isGlobal := spec.Mode.Global != nil || spec.Mode.GlobalJob != nil
-	c, p := spec.TaskTemplate.ContainerSpec, spec.TaskTemplate.Placement
-	if c == nil || isGlobal || !settings.StayWithVolumes.Bool(spec.Labels) {
+	c := spec.TaskTemplate.ContainerSpec
+	if c == nil || isGlobal(spec) || !settings.StayWithVolumes.Bool(spec.Labels) {
 		return true
 	}
-	asksToSpread := p != nil && (p.MaxReplicas > 0 || len(p.Preferences) > 0)
-	return Concurrency(spec) > 1 && (asksToSpread || slices.ContainsFunc(c.Mounts, HasNameTemplate))
+	if Concurrency(spec) <= 1 {
+		return false
+	}
+	return asksToSpread(spec.TaskTemplate.Placement) || slices.ContainsFunc(c.Mounts, HasNameTemplate)
+}
+
+// asksToSpread reports whether a placement, which may be nil, distributes replicas over nodes.
+func asksToSpread(p *swarm.Placement) bool {
+	if p == nil {
+		return false
+	}
+	return p.MaxReplicas > 0 || len(p.Preferences) > 0
 }
 
 // Concurrency returns how many tasks a replicated service or job runs at a time.

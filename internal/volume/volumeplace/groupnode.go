@@ -120,11 +120,11 @@ func withDirectory(snap *cluster.Snapshot, g Group, dir string, t *cluster.Task,
 }
 
 // TaskNode returns the working node that has the most of these tasks, "" if none has one. They are on several nodes if
-// they are older than their group. A task with constraints may be apart on purpose, and does not count.
+// they are older than their group.
 func TaskNode(snap *cluster.Snapshot, tasks []*cluster.Task) (best string) {
 	counts := make(map[string]int)
 	for _, t := range tasks {
-		if t.Wanted() && t.Live() && len(constraintsOf(&t.Spec)) == 0 && keepsTasks(snap.Node(t.NodeID)) {
+		if attractsGroup(t) && keepsTasks(snap.Node(t.NodeID)) {
 			counts[t.NodeID]++
 		}
 	}
@@ -136,9 +136,19 @@ func TaskNode(snap *cluster.Snapshot, tasks []*cluster.Task) (best string) {
 	return best
 }
 
+// attractsGroup reports whether a task counts in the choice of its group's node. One with constraints does not,
+// because it may be apart on purpose.
+func attractsGroup(t *cluster.Task) bool {
+	return t.Wanted() && t.Live() && len(constraintsOf(&t.Spec)) == 0
+}
+
+// keepsTasks reports whether the tasks on a node stay there. Unlike [takesTasks], it is true for a paused node.
 func keepsTasks(n *cluster.Node) bool {
-	return n != nil && n.Status.State != swarm.NodeStateDown && !n.EngineGone() &&
-		n.Spec.Availability != swarm.NodeAvailabilityDrain
+	if n == nil {
+		return false
+	}
+	isUp := n.Status.State != swarm.NodeStateDown && !n.EngineGone()
+	return isUp && n.Spec.Availability != swarm.NodeAvailabilityDrain
 }
 
 // Demand returns the tasks for which the node of a group needs room.

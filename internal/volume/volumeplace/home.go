@@ -14,8 +14,10 @@ import (
 
 // Stays reports whether the tasks of a service go where their local volumes are.
 func Stays(s *cluster.Service) bool {
-	return (s.Spec.Mode.Global == nil && s.Spec.Mode.GlobalJob == nil) &&
-		First(s.Spec.TaskTemplate.ContainerSpec) != "" && settings.StayWithVolumes.Bool(s.Spec.Labels)
+	if isGlobal(&s.Spec) {
+		return false
+	}
+	return First(s.Spec.TaskTemplate.ContainerSpec) != "" && settings.StayWithVolumes.Bool(s.Spec.Labels)
 }
 
 // Home returns the node on which the task has or expects its data, "" if there is none.
@@ -57,13 +59,18 @@ func Record(slot []*cluster.Task) (record *cluster.Task) {
 		return 0
 	}
 	for _, t := range slot {
-		if (Home(t) != "" || gaveUp(t) || lacksData(t)) &&
-			(record == nil || cmp.Or(rank(t)-rank(record), tasktime.Compare(&t.Task, &record.Task)) > 0) {
+		if !knowsOfData(t) {
+			continue
+		}
+		if record == nil || cmp.Or(rank(t)-rank(record), tasktime.Compare(&t.Task, &record.Task)) > 0 {
 			record = t
 		}
 	}
 	return record
 }
+
+// knowsOfData reports whether the task says where its slot's data is, or that the data was given up or is gone.
+func knowsOfData(t *cluster.Task) bool { return Home(t) != "" || gaveUp(t) || lacksData(t) }
 
 // Labels returns the labels for a new task of a slot that has these tasks. They name the node that has the slot's data.
 func Labels(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task, slot []*cluster.Task) map[string]string {
@@ -73,7 +80,7 @@ func Labels(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task, slot []
 	}
 	home := Home(record)
 	// Only a change that comes after the loss was shown gives up the data.
-	waited := record.NodeID == "" && (lacksData(record) || snap.Node(home) == nil)
+	waited := waitsForLostData(snap, record, home)
 	forced := t.Spec.ForceUpdate > record.Spec.ForceUpdate
 	changed := forced || !slices.Equal(constraintsOf(&t.Spec), constraintsOf(&record.Spec))
 	// Between its runs, a job has no task that waits. A forced run begins at once, so it comes after the loss.
@@ -93,6 +100,14 @@ func Labels(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task, slot []
 		return nil
 	}
 	return map[string]string{cluster.LabelVolumeNode: home}
+}
+
+// waitsForLostData reports whether the task is unassigned, and its data or its home node is gone.
+func waitsForLostData(snap *cluster.Snapshot, t *cluster.Task, home string) bool {
+	if t.NodeID != "" {
+		return false
+	}
+	return lacksData(t) || snap.Node(home) == nil
 }
 
 func constraintsOf(spec *swarm.TaskSpec) []string {

@@ -34,10 +34,13 @@ type use struct {
 
 // evidence is what one task says about its volumes.
 type evidence struct {
-	names                          []string
-	node, service                  string
-	live, withdrawn, ended, claims bool
+	names         []string
+	node, service string
+	taskState
 }
+
+// taskState says in which counters of a [use] a task is included.
+type taskState struct{ live, withdrawn, ended, claims bool }
 
 // NewIndex returns the index of an empty cluster.
 func NewIndex() *Index {
@@ -135,8 +138,7 @@ func (ix *Index) SetTask(id string, t *cluster.Task) (changed bool) {
 	if t != nil && First(t.Spec.ContainerSpec) != "" {
 		is = evidenceOf(t)
 	}
-	if is.node == was.node && is.live == was.live && is.withdrawn == was.withdrawn && is.ended == was.ended &&
-		is.claims == was.claims {
+	if is.node == was.node && is.taskState == was.taskState {
 		return false
 	}
 	if is.names = was.names; !known {
@@ -156,17 +158,27 @@ func evidenceOf(t *cluster.Task) evidence {
 		return evidence{}
 	}
 	if e.node == t.NodeID {
-		e.live = t.Live() && (t.Wanted() || !cluster.Before(t.Status.State, swarm.TaskStateStarting))
+		e.live = usesVolumes(t)
 		e.withdrawn, e.ended = t.Live() && !e.live, cluster.Terminal(t.Status.State)
 	}
 	e.claims = t.Wanted() && t.OneOff == nil && t.Status.State != swarm.TaskStateComplete
 	return e
 }
 
+// usesVolumes reports whether an assigned task uses its volumes or is about to. One that was told to stop does so only
+// if it had begun to start.
+func usesVolumes(t *cluster.Task) bool {
+	if !t.Live() {
+		return false
+	}
+	return t.Wanted() || !cluster.Before(t.Status.State, swarm.TaskStateStarting)
+}
+
 // Assume counts a task as a user of its volumes on a node, until undo is called. It is for decisions that are not
 // stored yet. A task that is not assigned only waits for the node.
 func (ix *Index) Assume(t *cluster.Task, node string, assigned bool) (undo func()) {
-	e := evidence{names: Names(t, nil), node: node, service: t.ServiceID, live: assigned, claims: true}
+	e := evidence{names: Names(t, nil), node: node, service: t.ServiceID}
+	e.live, e.claims = assigned, true
 	ix.count(e, 1)
 	return func() { ix.count(e, -1) }
 }
@@ -203,11 +215,19 @@ func (ix *Index) InUse(names []string, node string) bool {
 	})
 }
 
-// has reports whether the node has or had the volume. Of a node that reports nothing, all tasks are evidence.
-// Nothing waits for a node that is down because of a task that never started there.
+// has reports whether the node has or had the volume. u may be nil, and n is nil for a removed node.
 func (u *use) has(n *cluster.Node) bool {
-	return u != nil && (u.reported || u.live > 0 || n == nil || !n.ReportsVolumes() ||
-		u.withdrawn > 0 && n.Status.State != swarm.NodeStateDown)
+	if u == nil {
+		return false
+	}
+	if u.reported || u.live > 0 {
+		return true
+	}
+	if n == nil || !n.ReportsVolumes() {
+		return true // without a report, every task is evidence
+	}
+	// A withdrawn task may still create the volume. But it never started, so it is no reason to wait for a down node.
+	return u.withdrawn > 0 && n.Status.State != swarm.NodeStateDown
 }
 
 // holders returns the ordered ids of the nodes that have current data under the name. Some may have been removed.

@@ -31,7 +31,10 @@ func WayBack(snap *cluster.Snapshot, p Place) string {
 // givesUp reports whether the task may start without the data that a volume had on a node. A job does not decide that
 // for a service.
 func (d *decision) givesUp(p Place) bool {
-	return gaveUp(d.task) && (!d.job || len(d.users(p.Volume, p.Node)) == 0)
+	if !gaveUp(d.task) {
+		return false
+	}
+	return !d.job || len(d.users(p.Volume, p.Node)) == 0
 }
 
 // missing says why the task must not start on the node: a volume has gone from there, and a copy can bring it back.
@@ -55,10 +58,16 @@ func (d *decision) withoutMissing(name string, nodes []string) []string {
 	several := len(nodes) > 1
 	return slices.DeleteFunc(nodes, func(id string) bool {
 		p, n := Place{name, id}, d.snap.Node(id)
-		return d.snap.VolumeMissing(name, id) && (d.givesUp(p) || WayBack(d.snap, p) == "") &&
-			(several || !takesTasks(n) || !meets(n, d.constraints))
+		if !d.snap.VolumeMissing(name, id) || d.waitsForRestore(p) {
+			return false
+		}
+		mayRestartThere := !several && takesTasks(n) && meets(n, d.constraints)
+		return !mayRestartThere
 	})
 }
+
+// waitsForRestore reports whether the task still needs a missing volume, and a copy can bring that back.
+func (d *decision) waitsForRestore(p Place) bool { return !d.givesUp(p) && WayBack(d.snap, p) != "" }
 
 // vanished returns the warning for a task that starts although one of its volumes is gone, "" if none is.
 func (ix *Index) vanished(snap *cluster.Snapshot, t *cluster.Task, slot []*cluster.Task, v Destination) string {
@@ -86,19 +95,19 @@ func (ix *Index) vanished(snap *cluster.Snapshot, t *cluster.Task, slot []*clust
 // goneFrom returns the node that has had the slot's volume and has it no more, "" if there is none.
 func (ix *Index) goneFrom(snap *cluster.Snapshot, name, home string, slot []*cluster.Task, v Destination) string {
 	decided := snap.Volume(name)
+	hasNoNode := home == "" && v.Node == ""
 	for _, id := range decided.Expected() {
-		if snap.VolumeMissing(name, id) && (home == "" && v.Node == "" || id == v.Node || id == decided.Follow(home)) {
+		if !snap.VolumeMissing(name, id) {
+			continue
+		}
+		if hasNoNode || id == v.Node || id == decided.Follow(home) {
 			return id
 		}
 	}
 	if record := Record(slot); record != nil {
 		last := Home(record)
-		ran := func(t *cluster.Task) bool {
-			c := t.Status.ContainerStatus
-			return t.NodeID == last && c != nil && c.ContainerID != "" && slices.Contains(Names(t, nil), name)
-		}
-		if n := snap.Node(last); n != nil && n.LacksVolume(name) && !ix.InUse([]string{name}, last) &&
-			!decided.OutdatedOn(last) && slices.ContainsFunc(slot, ran) {
+		ran := func(t *cluster.Task) bool { return t.NodeID == last && hasMounted(t, name) }
+		if ix.isAbsent(snap, Place{name, last}) && !decided.OutdatedOn(last) && slices.ContainsFunc(slot, ran) {
 			return last
 		}
 	}
@@ -110,4 +119,17 @@ func (ix *Index) goneFrom(snap *cluster.Snapshot, name, home string, slot []*clu
 		}
 	}
 	return ""
+}
+
+// isAbsent reports whether the node's report lacks the volume, and no task there uses it. A task shows a volume before
+// its node has reported it.
+func (ix *Index) isAbsent(snap *cluster.Snapshot, p Place) bool {
+	n := snap.Node(p.Node)
+	return n != nil && n.LacksVolume(p.Volume) && !ix.InUse([]string{p.Volume}, p.Node)
+}
+
+// hasMounted reports whether the task has had a container with the volume.
+func hasMounted(t *cluster.Task, name string) bool {
+	c := t.Status.ContainerStatus
+	return c != nil && c.ContainerID != "" && slices.Contains(Names(t, nil), name)
 }

@@ -108,7 +108,7 @@ func Sample(s *cluster.Service, slot int) *cluster.Task {
 func OnlyGlobalUsers(snap *cluster.Snapshot, name string) (global bool) {
 	for s := range snap.Services() {
 		if slices.Contains(Names(Sample(s, 1), nil), name) {
-			if global = s.Spec.Mode.Global != nil || s.Spec.Mode.GlobalJob != nil; !global {
+			if global = isGlobal(&s.Spec); !global {
 				return false
 			}
 		}

@@ -32,8 +32,7 @@ func dependents(snap *cluster.Snapshot, n *cluster.Node) (all []dependent) {
 			all[i].replicas = append(all[i].replicas, replicaName(s, slot))
 		}
 		for t := range snap.TasksOfService(s.ID) {
-			if !t.Wanted() || t.Status.State == swarm.TaskStateComplete && t.JobIteration != nil ||
-				t.NodeID != "" && t.NodeID != n.ID {
+			if !mayNeedNode(t, n.ID) {
 				continue
 			}
 			if t.NodeID == "" {
@@ -61,6 +60,17 @@ func dependents(snap *cluster.Snapshot, n *cluster.Node) (all []dependent) {
 	return all
 }
 
+// mayNeedNode reports whether the task is still meant to run, and is assigned to the node or to none yet.
+func mayNeedNode(t *cluster.Task, node string) bool {
+	if !t.Wanted() {
+		return false
+	}
+	if t.Status.State == swarm.TaskStateComplete && t.JobIteration != nil {
+		return false // a job's task that has done its work
+	}
+	return t.NodeID == "" || t.NodeID == node
+}
+
 // DirectoryOf returns the host directory behind a service's volume, "" for other volumes.
 // It has no backup or standby copy.
 func DirectoryOf(s *cluster.Service, volume string) string {
@@ -74,9 +84,7 @@ func DirectoryOf(s *cluster.Service, volume string) string {
 
 // howToStart says how a replica comes to run whose volume is on a node that takes no tasks.
 func howToStart(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
-	n := snap.Node(p.Node)
-	if n == nil || n.Status.State == swarm.NodeStateReady || n.Spec.Availability != swarm.NodeAvailabilityActive ||
-		Heir(snap, p) != nil {
+	if !isOnlyOffline(snap.Node(p.Node)) || Heir(snap, p) != nil {
 		return howToKeep(snap, s, p)
 	}
 	const start = "start that machine, and the replica starts automatically"
@@ -84,6 +92,11 @@ func howToStart(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
 		return start
 	}
 	return start + "; " + howToKeep(snap, s, p)
+}
+
+// isOnlyOffline reports whether a node is not ready, and would take tasks if it were. n may be nil.
+func isOnlyOffline(n *cluster.Node) bool {
+	return n != nil && n.Status.State != swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive
 }
 
 // howToKeep says how the data of a service's volume gets to another node.

@@ -141,8 +141,14 @@ func (ix *Index) afterForce(snap *cluster.Snapshot, s *cluster.Service, p Place)
 func (ix *Index) alternatives(snap *cluster.Snapshot, s *cluster.Service, p Place) []string {
 	return slices.DeleteFunc(ix.holders(snap, p.Volume), func(id string) bool {
 		n := snap.Node(id)
-		return n == nil || id == p.Node || severalReplicas(s) && // as in [decision.unclaimed]
-			(slices.Contains(ix.claimants(snap, p.Volume, id), s.ID) || !meets(n, parsed(&s.Spec.TaskTemplate)))
+		if n == nil || id == p.Node {
+			return true
+		}
+		if !severalReplicas(s) {
+			return false
+		}
+		// As in [decision.unclaimed], one of several replicas takes only a free volume on a node where it may run.
+		return slices.Contains(ix.claimants(snap, p.Volume, id), s.ID) || !meets(n, parsed(&s.Spec.TaskTemplate))
 	})
 }
 
@@ -177,7 +183,11 @@ func fromCopy(snap *cluster.Snapshot, p Place) string {
 	var newest cluster.SpareCopy
 	if v := snap.Volume(p.Volume); v != nil {
 		for _, c := range v.Copies {
-			if v.Follow(c.From) == p.Node && c.Node != p.Node && snap.Node(c.Node) != nil && c.Taken.After(newest.Taken) {
+			if v.Follow(c.From) != p.Node {
+				continue // a copy of another node's volume of that name
+			}
+			isOnOtherNode := c.Node != p.Node && snap.Node(c.Node) != nil
+			if isOnOtherNode && c.Taken.After(newest.Taken) {
 				newest = c
 			}
 		}

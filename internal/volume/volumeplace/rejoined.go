@@ -15,16 +15,22 @@ import (
 // nil if there is none.
 func Successor(snap *cluster.Snapshot, id string) *cluster.Node {
 	old := snap.Node(id)
-	if old == nil || old.Status.State == swarm.NodeStateReady || old.Description.Hostname == "" || old.Status.Addr == "" {
+	if old == nil || old.Status.State == swarm.NodeStateReady {
 		return nil
 	}
+	if old.Description.Hostname == "" || old.Status.Addr == "" {
+		return nil // nothing identifies the machine
+	}
 	for n := range snap.Nodes() {
-		if n.Status.State == swarm.NodeStateReady && n.Description.Hostname == old.Description.Hostname &&
-			n.Status.Addr == old.Status.Addr && !n.CreatedAt.Before(old.CreatedAt) {
+		if n.Status.State == swarm.NodeStateReady && seemsSameMachine(n, old) && !n.CreatedAt.Before(old.CreatedAt) {
 			return n
 		}
 	}
 	return nil
+}
+
+func seemsSameMachine(a, b *cluster.Node) bool {
+	return a.Description.Hostname == b.Description.Hostname && a.Status.Addr == b.Status.Addr
 }
 
 // Heir returns the [Successor] of the place's node if it has current data under that name, and otherwise nil.

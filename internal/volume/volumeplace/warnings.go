@@ -26,11 +26,13 @@ func Warnings(snap *cluster.Snapshot, old, s *cluster.Service) []string {
 		return warnings
 	}
 	warnings = append(warnings, twoWriters(old, s)...)
-	switch m := s.Spec.Mode; {
+	switch {
 	case Stays(s):
 		warnings = append(warnings, furtherReplicas(snap, old, s)...)
 		return append(warnings, predict(snap, s)...)
-	case m.Global == nil && m.GlobalJob == nil && (old == nil || Stays(old)):
+	case isGlobal(&s.Spec):
+		return warnings
+	case old == nil || Stays(old): // this request turns stay-with-volumes off
 		return append(warnings, setFree(snap, s)...)
 	}
 	return warnings
@@ -84,12 +86,12 @@ func predict(snap *cluster.Snapshot, s *cluster.Service) (warnings []string) {
 			text = "will not start: " + v.Wait
 		case vanished != "":
 			text = vanished
-		case gaveUp(t) && !gaveUp(Record(slot)) && statuscode.CauseOf(Record(slot)) == cluster.CauseVolumeMissing:
+		case givesUpNow(t, slot) && statuscode.CauseOf(Record(slot)) == cluster.CauseVolumeMissing:
 			text = "abandons the missing data of volume " + firstName(t) + ", and starts " + with(snap, v)
-		case gaveUp(t) && !gaveUp(Record(slot)) && v.Node != "":
+		case givesUpNow(t, slot) && v.Node != "":
 			text = "no longer waits for the removed node, and starts " + with(snap, v) +
 				", which has its data only if that is the same machine or you have put the data there"
-		case gaveUp(t) && !gaveUp(Record(slot)):
+		case givesUpNow(t, slot):
 			text = "abandons the data " +
 				"that volume " + firstName(t) + " had on a removed node, and starts " + with(snap, v)
 		case len(left) > 0:
@@ -110,6 +112,11 @@ func predict(snap *cluster.Snapshot, s *cluster.Service) (warnings []string) {
 		warnings = append(warnings, list(names)+" "+text)
 	}
 	return fewOf(warnings)
+}
+
+// givesUpNow reports whether a slot's next task is the first one to give up the slot's data.
+func givesUpNow(next *cluster.Task, slot []*cluster.Task) bool {
+	return gaveUp(next) && !gaveUp(Record(slot))
 }
 
 // fewOf sorts warnings, and replaces the last ones of many by their number.
@@ -166,10 +173,11 @@ func startsFirst(s *cluster.Service) bool {
 
 // twoWriters warns of start-first on a volume, when it is set and whenever it replaces tasks.
 func twoWriters(old, s *cluster.Service) []string {
-	m := s.Spec.Mode
-	if !startsFirst(s) || m.ReplicatedJob != nil || m.GlobalJob != nil ||
-		startsFirst(old) && reflect.DeepEqual(old.Spec.TaskTemplate, s.Spec.TaskTemplate) {
+	if !startsFirst(s) || isJob(&s.Spec) {
 		return nil
+	}
+	if startsFirst(old) && reflect.DeepEqual(old.Spec.TaskTemplate, s.Spec.TaskTemplate) {
+		return nil // the order is not new, and no task is replaced
 	}
 	for _, m := range s.Spec.TaskTemplate.ContainerSpec.Mounts {
 		if IsLocal(m) && !m.ReadOnly {
