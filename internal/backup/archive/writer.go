@@ -155,8 +155,8 @@ func (w *Writer) file(name string, size int64, content io.Reader) error {
 
 func (w *Writer) copy(r io.Reader, size int64) error {
 	for w.owed = size; w.owed > 0 && w.err == nil; {
-		room := w.room()
-		n, err := r.Read(room[:min(w.owed, int64(len(room)))])
+		free := w.freeBuffer()
+		n, err := r.Read(free[:min(w.owed, int64(len(free)))])
 		w.buffer = w.buffer[:len(w.buffer)+n]
 		if w.owed -= int64(n); err != nil && (w.owed > 0 || err != io.EOF) {
 			return unexpected(err)
@@ -182,8 +182,8 @@ func (w *Writer) write(p []byte) {
 	w.buffer, w.open = append(w.buffer, p...), true
 }
 
-// room returns the free end of the buffer, which is not empty.
-func (w *Writer) room() []byte {
+// freeBuffer returns the free end of the buffer, which is not empty.
+func (w *Writer) freeBuffer() []byte {
 	if len(w.buffer) == cap(w.buffer) {
 		w.flush()
 	}

@@ -16,8 +16,8 @@ import (
 const (
 	// askLimit limits one request. The leader that it went to may have died.
 	askLimit = 20 * time.Second
-	// patience is how long a command that waits goes without an answer. The machine that it waits for may have led.
-	patience = 2 * time.Minute
+	// leaderTimeout is how long a command that waits goes without an answer. The machine that it waits for may have led.
+	leaderTimeout = 2 * time.Minute
 )
 
 // Run is the command's side of a turn.
@@ -66,18 +66,18 @@ func (r *Run) take(ctx context.Context) (api.BackupTurnAnswer, error) {
 // await returns when the run has the turn, and reports whether a backup is still needed then.
 func (r *Run) await(ctx context.Context) (needed bool, _ error) {
 	began := time.Now()
-	var answered time.Time
+	var lastResponse time.Time
 	for {
 		a, err := r.take(ctx)
 		switch {
-		case err != nil && time.Since(answered) > patience:
+		case err != nil && time.Since(lastResponse) > leaderTimeout:
 			return false, err
 		case err != nil:
 		case !a.Granted:
-			if answered.IsZero() {
+			if lastResponse.IsZero() {
 				fmt.Fprintf(r.Messages, "Waiting for the backup that %s started...\n", a.Host)
 			}
-			answered = time.Now()
+			lastResponse = time.Now()
 		case r.IfOlderThan > 0 && a.Now.Sub(a.Last.Taken) <= r.IfOlderThan+time.Since(began) && !a.Last.Taken.After(a.Now):
 			fmt.Fprintf(r.Messages, "No backup was made, because the last complete one is recent enough: %s.\n",
 				problems.DescribeBackup(a.Last, a.Now))

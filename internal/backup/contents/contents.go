@@ -106,7 +106,7 @@ func (p *Plan) addVolume(snap *cluster.Snapshot, place volumeplace.Place, uses m
 	v := archive.Volume{Name: place.Volume, NodeID: place.Node, Node: nodename.In(snap, place.Node)}
 	n, users := snap.Node(v.NodeID), uses[v.Name]
 	down := n != nil && n.Status.State == swarm.NodeStateDown
-	old, cure := volumeplace.UnrestoredOn(snap, place)
+	old, hint := volumeplace.UnrestoredOn(snap, place)
 	v.Node = cmp.Or(old, v.Node)
 	o := Omit(v, "")
 	switch {
@@ -115,7 +115,7 @@ func (p *Plan) addVolume(snap *cluster.Snapshot, place volumeplace.Place, uses m
 	case len(users) > 0 && !slices.ContainsFunc(users, func(u use) bool { return !u.excluded() }):
 		o.Why, o.Cache = "excluded by the label "+settings.BackupExclude.Label, true
 	case old != "":
-		p.Missing = append(p.Missing, Omit(v, "the recovery has not restored it; "+cure))
+		p.Missing = append(p.Missing, Omit(v, "the recovery has not restored it; "+hint))
 		return
 	case p.Devices[v.Name] && (n == nil || down || !n.ReportsVolumes()):
 		o.Why = "its node is unreachable, and a service declares it as a directory, disk or export"

@@ -13,14 +13,14 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-func TestNoVolumeIsDroppedUnnamed(t *testing.T) {
+func TestEveryOmittedVolumeIsReported(t *testing.T) {
 	type objects = []cluster.Object
 	with := func(name string, d mount.Driver) *cluster.Service {
 		m := volume(name)
 		m.VolumeOptions = &mount.VolumeOptions{DriverConfig: &d}
 		return service("s", "", m)
 	}
-	db, folder := service("s", "", volume("db")), with("db", mount.Driver{Options: map[string]string{"device": "/srv"}})
+	db, hostDir := service("s", "", volume("db")), with("db", mount.Driver{Options: map[string]string{"device": "/srv"}})
 	ended := running(db, "gone")
 	ended.DesiredState, ended.Status.State = swarm.TaskStateComplete, swarm.TaskStateComplete
 	scaledDown := running(db, "")
@@ -101,8 +101,8 @@ func TestNoVolumeIsDroppedUnnamed(t *testing.T) {
 		{"another driver", objects{with("v{{.Task.Slot}}", mount.Driver{Name: "ceph"})}, nil,
 			"without /v{{.Task.Slot}} in service s"},
 		{"of one task", objects{with("v{{.Task.ID}}", mount.Driver{})}, nil, ""},
-		{"declared as a folder", objects{folder, up(1)}, nil, "save db, without /db in service s"},
-		{"a folder of a node that is down", objects{folder, down(1)}, nil,
+		{"declared as a folder", objects{hostDir, up(1)}, nil, "save db, without /db in service s"},
+		{"a folder of a node that is down", objects{hostDir, down(1)}, nil,
 			"without /db in service s, without volume db on a"},
 		{"down, unused and empty", objects{down(0)}, nil, "without volume db on a"},
 		{"down and unused", objects{down(1)}, nil, "save db"},

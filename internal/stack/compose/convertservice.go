@@ -41,7 +41,7 @@ func (c *converter) spec() swarm.ServiceSpec {
 		UpdateConfig: updateConfig(d.UpdateConfig), RollbackConfig: updateConfig(d.RollbackConfig),
 	}
 	spec.Labels[LabelImage] = c.image(c.stackName)
-	c.addAlias(spec.Labels)
+	c.addAliasLabel(spec.Labels)
 	c.moveServiceLabels(spec.Labels, spec.TaskTemplate.ContainerSpec.Labels)
 	if l := c.Logging; l != nil {
 		spec.TaskTemplate.LogDriver = &swarm.Driver{Name: l.Driver, Options: l.Options}

@@ -39,7 +39,7 @@ func (s *Stack) Adjust(service string, spec *swarm.ServiceSpec) {
 		spec.Name = ServiceName(own.stackName, service)
 	}
 	if spec.Labels != nil {
-		svc.addAlias(spec.Labels)
+		svc.addAliasLabel(spec.Labels)
 	}
 	c.Mounts = append(c.Mounts, each(svc.executable, own.mount)...)
 	if slices.ContainsFunc(svc.Ports, func(p model.ServicePortConfig) bool { return p.HostIP != "" }) {

@@ -22,7 +22,7 @@ func (s *Stack) normalize() error {
 		}
 	}
 	first = cmp.Or(first, s.replaceDots())
-	s.addOtherNames()
+	s.resolveAliases()
 	s.noteLongNames()
 	s.noteAssumptions()
 	for _, key := range sortedKeys(s.services) { // the conversion has errors and notes too

@@ -120,7 +120,7 @@ func (s *Stack) addService(in *model.ServiceConfig, raw map[string]any) error {
 	c.applyCPUQuota()
 	c.addHostAccess()
 	c.readRestart()
-	c.readOtherNames()
+	c.readAliasKeys()
 	c.check()
 	s.services[c.Name] = c
 	return c.err

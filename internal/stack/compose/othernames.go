@@ -60,8 +60,8 @@ func (s *Stack) replaceDots() error {
 	return nil
 }
 
-// readOtherNames takes container_name and links as they are written, whatever their type.
-func (c *service) readOtherNames() {
+// readAliasKeys takes container_name and links as they are written, whatever their type.
+func (c *service) readAliasKeys() {
 	if name := c.raw["container_name"]; name != nil {
 		c.ContainerName = fmt.Sprint(name)
 	}
@@ -97,9 +97,9 @@ func (o nameOwners) other(c *service, networks []string, name string) string {
 	return ""
 }
 
-// addOtherNames makes container_name and the aliases in links names of services. Such a name is known to a whole
+// resolveAliases makes container_name and the aliases in links names of services. Such a name is known to a whole
 // network, so it is left out if another service has it: clients would reach either.
-func (s *Stack) addOtherNames() {
+func (s *Stack) resolveAliases() {
 	owners := make(nameOwners)
 	services := each(sortedKeys(s.services), func(key string) *service { return s.services[key] })
 	for _, c := range services {
@@ -185,8 +185,8 @@ func (c *service) aliasesOn(network string) []string {
 	return append(slices.Compact([]string{c.Name, withoutDots(c.Name)}), c.linkedAs[network]...)
 }
 
-// addAlias sets the label for container_name.
-func (c *service) addAlias(labels map[string]string) {
+// addAliasLabel sets the label for container_name.
+func (c *service) addAliasLabel(labels map[string]string) {
 	if c.alias != "" && labels[settings.Alias.Label] == "" {
 		labels[settings.Alias.Label] = c.alias
 	}

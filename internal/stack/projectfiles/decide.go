@@ -48,7 +48,7 @@ type decision struct {
 // holders sorts the nodes that meet the constraints of a service by what they say about a source.
 type holders struct {
 	// lack has no drained nodes, because no task needs the source there.
-	have, lack, silent []*api.NodeSources
+	have, lack, unreachable []*api.NodeSources
 	// old are those of have and silent that can use only a bind mount.
 	old []*api.NodeSources
 	// excluded have the source, and do not meet the constraints.
@@ -83,16 +83,16 @@ func (x *decider) decide(b *bind) decision {
 	_, wasBound := findMount(x.deployed(b.service), isBindOf(b.Source))
 	_, wasSent := cluster.SentFiles(x.deployedMount(b))
 	switch {
-	case b.Source == timezoneFile && len(at.lack) > 0 && (!wasBound || len(at.have)+len(at.silent) == 0):
+	case b.Source == timezoneFile && len(at.lack) > 0 && (!wasBound || len(at.have)+len(at.unreachable) == 0):
 		return decision{fate: skipped}
 	case isContent && x.SendAlways && x.Unsupported == "", isContent && wasSent && !wasBound:
 		return send(b)
-	case wasBound && (!isContent || len(at.have)+len(at.silent) > 0):
+	case wasBound && (!isContent || len(at.have)+len(at.unreachable) > 0):
 		return decision{}
 	case wasSent && b.ofProject && b.local.Kind == Missing && len(at.lack) > 0 && !x.wasSentEmpty(b):
 		return refuse("was sent with the last deployment, and does not exist now; restore it, or remove the mount")
 	}
-	if d, ok := x.earlierVolume(b, at); ok && !wasBound && !(isContent && b.local.Kind != EmptyFolder) {
+	if d, ok := x.earlierVolume(b, at); ok && !wasBound && !(isContent && b.local.Kind != EmptyDirectory) {
 		return d
 	}
 	if len(at.lack) == 0 && !wasSent {
@@ -117,11 +117,11 @@ func (x *decider) decide(b *bind) decision {
 // decideContent decides for a file or a read-only folder that some node lacks.
 func (x *decider) decideContent(b *bind, at holders) decision {
 	switch kind := b.local.Kind; {
-	case kind == Other, (kind == Missing || kind == EmptyFolder) && len(at.have) > 0:
+	case kind == Other, (kind == Missing || kind == EmptyDirectory) && len(at.have) > 0:
 		return decision{}
-	case kind == Missing && !(b.relative && b.mayCreate && mayBeFolder(b.Source)):
+	case kind == Missing && !(b.relative && b.mayCreate && mayBeDirectory(b.Source)):
 		return decision{}
-	case b.local.Err != nil && len(at.have)+len(at.silent) > 0:
+	case b.local.Err != nil && len(at.have)+len(at.unreachable) > 0:
 		return decision{why: "it cannot be sent: " + b.local.Err.Error()}
 	case kind == File && !b.ReadOnly && len(at.have) == 0 && x.hasMoved(b):
 		return refuse("would replace %s, to which the service may have written; write that path as the source, "+
@@ -139,25 +139,25 @@ func send(b *bind) decision {
 
 // decideData decides for a folder that is written to, and that some node lacks.
 func (x *decider) decideData(b *bind, at holders) decision {
-	isHere := b.local.Kind == Folder || b.relative && b.local.Kind == EmptyFolder
+	isHere := b.local.Kind == Directory || b.relative && b.local.Kind == EmptyDirectory
 	switch {
 	case len(at.have) == 1 && !isGlobal(b.service):
 		return decision{node: at.have[0]}
 	case len(at.have) > 0, b.BindOptions != nil: // a volume cannot pass mounts on
 		return decision{}
-	case !isHere && !(b.mayCreate && mayBeFolder(b.Source)), b.outside == File, b.outside == Other:
+	case !isHere && !(b.mayCreate && mayBeDirectory(b.Source)), b.outside == File, b.outside == Other:
 		return decision{}
-	case b.ReadOnly && x.isInBoundFolder(b): // another service may be about to write it, as a file or as a folder
+	case b.ReadOnly && x.isInBoundDirectory(b): // another service may be about to write it, as a file or as a folder
 		return decision{}
-	case len(at.silent) > 0:
+	case len(at.unreachable) > 0:
 		return refuse("may have data on %s, which is not responding; deploy when it is back, "+
-			"or exclude it with the constraint node.hostname!=%s", names(at.silent), at.silent[0].Name)
+			"or exclude it with the constraint node.hostname!=%s", names(at.unreachable), at.unreachable[0].Name)
 	case len(at.excluded) == 0 && x.isBoundNow(b.Source): // its data has vanished
 		return decision{}
 	case x.hasMoved(b):
 		return refuse("is not on any node, and the service has its data in %s now; write that path as the source, "+
 			"or remove the service to start without its data", x.writtenPath(b))
-	case !b.relative && !isHere, x.isInBoundFolder(b):
+	case !b.relative && !isHere, x.isInBoundDirectory(b):
 		return decision{fate: created}
 	}
 	return decision{fate: seeded, root: b.Source}
@@ -193,7 +193,7 @@ func (x *decider) earlierVolume(b *bind, at holders) (decision, bool) {
 	if b.local.Kind == File {
 		return decision{}, false
 	}
-	if exists(x.folderName(b.Source)) {
+	if exists(x.directoryVolumeName(b.Source)) {
 		return decision{fate: created, exists: true}, true
 	}
 	for _, root := range x.parts(b.Source) {
@@ -236,8 +236,8 @@ func (x *decider) overlap(a, b string) bool {
 	return a == b || isBelow(a, b) && !x.isWhole(b) || isBelow(b, a) && !x.isWhole(a)
 }
 
-// isInBoundFolder reports whether the stack mounts a folder above the source that a node has.
-func (x *decider) isInBoundFolder(b *bind) bool {
+// isInBoundDirectory reports whether the stack mounts a folder above the source that a node has.
+func (x *decider) isInBoundDirectory(b *bind) bool {
 	return slices.ContainsFunc(x.binds, func(o *bind) bool {
 		return isBelow(b.Source, o.Source) && !x.isWhole(o.Source) && len(x.holdersOf(o).have) > 0
 	})
@@ -270,7 +270,7 @@ func (x *decider) holdersOf(b *bind) (at holders) {
 			}
 			continue
 		case n.Silent:
-			at.silent = append(at.silent, n)
+			at.unreachable = append(at.unreachable, n)
 		case !lacks:
 			at.have = append(at.have, n)
 		case !n.Drained:

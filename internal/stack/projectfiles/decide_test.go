@@ -16,21 +16,21 @@ import (
 
 // world is a project in /p, and a cluster of vm1, vm2 and vm3.
 type world struct {
-	dir      string
-	local    map[string]Local
-	has      map[string]string // the nodes that have a path or a volume
-	silent   string
-	drained  string
-	old      string
-	oldLead  bool
-	always   bool
-	lost     []string
-	version  string // of all local content
-	deployed map[string]swarm.Service
-	lines    string
-	news     []Line
-	sent     []string
-	changed  string // the nodes on which tasks have changed the volumes
+	dir         string
+	local       map[string]Local
+	has         map[string]string // the nodes that have a path or a volume
+	unreachable string
+	drained     string
+	old         string
+	oldLead     bool
+	always      bool
+	lost        []string
+	version     string // of all local content
+	deployed    map[string]swarm.Service
+	lines       string
+	news        []Line
+	sent        []string
+	changed     string // the nodes on which tasks have changed the volumes
 	// kinds has the kind of all paths for each node. Without it, the cluster has no placement groups.
 	kinds     []api.PathKind
 	placement api.StackPlacement
@@ -38,8 +38,8 @@ type world struct {
 
 func newWorld() *world {
 	return &world{dir: "/p", has: map[string]string{}, version: "1", local: map[string]Local{
-		"/p": {Kind: Folder}, "/p/a.conf": {Kind: File}, "/p/html": {Kind: Folder}, "/p/empty": {Kind: EmptyFolder},
-		"/p/big": {Kind: Folder, Err: ErrTooLarge}, "/shared": {Kind: Folder}, "/home/.gitconfig": {Kind: File},
+		"/p": {Kind: Directory}, "/p/a.conf": {Kind: File}, "/p/html": {Kind: Directory}, "/p/empty": {Kind: EmptyDirectory},
+		"/p/big": {Kind: Directory, Err: ErrTooLarge}, "/shared": {Kind: Directory}, "/home/.gitconfig": {Kind: File},
 	}}
 }
 
@@ -75,12 +75,12 @@ func (w *world) deploy(services ...string) string {
 	}
 	p.FindBinds(func(_ string, m mount.Mount) (bool, bool) { return relative[m.Source], true },
 		func(source string, _ bool, _ ...string) Local { return w.local[source] })
-	plan := p.Decide(w.answer(p.Question()))
+	plan := p.Decide(w.response(p.Question()))
 	ids := make(map[string]string)
 	for _, source := range plan.Archives() {
 		ids[source] = "v" + w.version
 	}
-	plan.HoldBackEdits(w.answer(plan.Identify(ids)))
+	plan.HoldBackEdits(w.response(plan.Identify(ids)))
 	w.lines, w.sent = fmt.Sprint(plan.Lines()), plan.Archives()
 	w.news = slices.DeleteFunc(plan.Lines(), func(l Line) bool { return l.Level == Repeated })
 	if slices.ContainsFunc(plan.Lines(), func(l Line) bool { return l.Level == Refusal }) {
@@ -116,14 +116,14 @@ func describe(s *swarm.ServiceSpec) string {
 	return strings.Join(words, " ")
 }
 
-func (w *world) answer(q api.SourcesRequest) (a api.SourcesAnswer) {
+func (w *world) response(q api.SourcesRequest) (a api.SourcesAnswer) {
 	a.LostImages, a.PlacementGroups = w.lost, w.kinds != nil
 	if w.oldLead {
 		a.Unsupported = "upgrade the managers"
 	}
 	for _, name := range []string{"vm1", "vm2", "vm3"} {
 		in := func(list string) bool { return list == "all" || strings.Contains(list, name) }
-		n := api.NodeSources{ID: name, Name: name, Silent: in(w.silent), Drained: in(w.drained), Old: in(w.old)}
+		n := api.NodeSources{ID: name, Name: name, Silent: in(w.unreachable), Drained: in(w.drained), Old: in(w.old)}
 		for service, constraints := range q.Constraints {
 			if len(constraints) == 0 || in(constraints[0]) {
 				n.Services = append(n.Services, service)
@@ -192,7 +192,7 @@ func TestFirstDeployment(t *testing.T) {
 			w.has[name] = nodes
 		}
 		w.always, w.oldLead = c.state == "always", c.state == "old manager"
-		states := map[string]*string{"silent": &w.silent, "drained": &w.drained, "old worker": &w.old}
+		states := map[string]*string{"silent": &w.unreachable, "drained": &w.drained, "old worker": &w.old}
 		if vm3 := states[c.state]; vm3 != nil {
 			*vm3 = "vm3"
 		}
@@ -217,7 +217,7 @@ func TestLaterDeployments(t *testing.T) {
 	// New content rolls out, but not into the volume of a silent node. Nodes that get the paths change nothing.
 	w = newWorld()
 	expect("./a.conf:ro ./html /srv", "sent:v1 seeded:v1 created", "")
-	w.version, w.silent = "2", "vm2"
+	w.version, w.unreachable = "2", "vm2"
 	w.has = map[string]string{"/p/a.conf": "all", "/p/html": "all", "/srv": "all", nameFor("s", "./html"): "vm2"}
 	expect("./a.conf:ro ./html /srv", "sent:v2 seeded:v1 created", "NOT deployed: vm2 has volume")
 	w.has, w.lost = map[string]string{nameFor("s", "./html"): "vm2"}, []string{"v1"}
@@ -234,7 +234,7 @@ func TestLaterDeployments(t *testing.T) {
 
 	// After 'stack rm', from another directory, and while the node with the data is down. The names are stored data.
 	w = newWorld()
-	w.dir, w.silent = "/elsewhere", "vm2"
+	w.dir, w.unreachable = "/elsewhere", "vm2"
 	w.has = map[string]string{"s_data-c2bbd0": "vm2", "s_srv-a3d9ac": "vm2", "/srv": "vm1"}
 	expect("./data /srv | ./data/sub", "volume created | seeded:/sub", "on vm2")
 
@@ -257,7 +257,7 @@ func TestLaterDeployments(t *testing.T) {
 	for _, w.has["/srv"] = range []string{"all", "vm1"} {
 		expect("/srv", "bind on vm2", "")
 	}
-	w.silent = "vm2"
+	w.unreachable = "vm2"
 	expect("/srv", "bind on vm2", "")
 	expect("/srv @vm1", "bind", "stays behind")
 }
@@ -265,7 +265,7 @@ func TestLaterDeployments(t *testing.T) {
 // Each case changes the world after a first deployment, in a way that would part a service from its data.
 func TestDataIsNotLeftSilently(t *testing.T) {
 	elsewhere := func(w *world) {
-		w.dir, w.local = "/q", map[string]Local{"/q/a.conf": {Kind: File}, "/q/html": {Kind: Folder}}
+		w.dir, w.local = "/q", map[string]Local{"/q/a.conf": {Kind: File}, "/q/html": {Kind: Directory}}
 	}
 	nothing := func(*world) {}
 	for _, c := range []struct {
@@ -284,7 +284,7 @@ func TestDataIsNotLeftSilently(t *testing.T) {
 			"./html", "bind on vm2", "replaces /p/html"},
 		{"./html:ro | ./html", "", nothing, "./html:ro", "seeded:v1", ""}, // the writer's profile is not active
 		{"./html:ro | ./html", "/p/html", nothing, "./html:ro", "bind on vm1", ""},
-		{"/other", "/srv", func(w *world) { w.silent = "vm2" }, "/srv", "bind on vm1", "may also be on vm2"},
+		{"/other", "/srv", func(w *world) { w.unreachable = "vm2" }, "/srv", "bind on vm1", "may also be on vm2"},
 	} {
 		w := newWorld()
 		w.has[c.onVM1] = "vm1"

@@ -79,17 +79,17 @@ func (p *Plan) isEdited(d decision) bool {
 
 // HoldBackEdits finds the volumes that cannot take the edits of their folders. Their services keep their seeds, so that
 // no task is replaced in vain.
-func (p *Plan) HoldBackEdits(answer api.SourcesAnswer) {
+func (p *Plan) HoldBackEdits(response api.SourcesAnswer) {
 	p.heldBack, p.checks = make(map[string]string), make(map[string]api.EditCheck)
 	for _, d := range p.decisions {
 		if !p.isEdited(d) {
 			continue
 		}
 		name := p.volumeOf(d)
-		if p.checks[name] = combinedCheck(name, answer.Nodes); p.changesNothing(d) {
+		if p.checks[name] = combinedCheck(name, response.Nodes); p.changesNothing(d) {
 			continue
 		}
-		if why := cmp.Or(obstacle(name, answer.Nodes), p.leftOutUser(name)); why != "" {
+		if why := cmp.Or(obstacle(name, response.Nodes), p.leftOutUser(name)); why != "" {
 			p.heldBack[name] = why
 		}
 	}
@@ -130,7 +130,7 @@ func (p *Plan) changesNothing(d decision) bool {
 func obstacle(volume string, nodes []api.NodeSources) (why string) {
 	arrives := false
 	for _, n := range nodes {
-		switch text, answered := n.Obstacles[volume]; {
+		switch text, responded := n.Obstacles[volume]; {
 		case !slices.Contains(n.Volumes, volume):
 		case text != "":
 			if n.Edits == nil {
@@ -138,7 +138,7 @@ func obstacle(volume string, nodes []api.NodeSources) (why string) {
 			}
 			return fmt.Sprintf(wasEdited+"volume %s on %s keeps its files, because %s. %s",
 				volume, n.Name, text, WaysOut(volume))
-		case answered:
+		case responded:
 			arrives = true
 		case n.Silent:
 			why = fmt.Sprintf(mayBeEdited+"%s has volume %s, and is not responding; deploy when it is back",
@@ -173,7 +173,7 @@ func (p *Plan) notDeployed(d decision) string {
 		return ""
 	}
 	if d.root != d.Source {
-		if d.local.Kind != Folder || slices.ContainsFunc(p.binds, func(b *bind) bool { return b.Source == d.root }) {
+		if d.local.Kind != Directory || slices.ContainsFunc(p.binds, func(b *bind) bool { return b.Source == d.root }) {
 			return ""
 		}
 		return mayBeEdited + "edits come with the directory " + p.relative(d.root) + ", which no service mounts"
@@ -235,7 +235,7 @@ func (p *Plan) Seeded() (services []string, directories map[string]string) {
 
 // ownCopyNote continues a sentence about a writable directory of the project that a node has too.
 func (p *Plan) ownCopyNote(d decision) string {
-	hasFiles := d.local.Kind == Folder && !d.local.Placeholders
+	hasFiles := d.local.Kind == Directory && !d.local.Placeholders
 	if d.fate != stays || !hasFiles || !p.isData(d.bind) {
 		return ""
 	}

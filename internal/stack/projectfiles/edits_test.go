@@ -13,22 +13,22 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-func TestEditOfAFolder(t *testing.T) {
+func TestEditOfADirectory(t *testing.T) {
 	const both = "./html | ./html:ro"
 	for _, c := range []struct {
 		change             func(*world)
 		second, want, says string
 	}{
 		{func(*world) {}, both, "seeded:v2 | seeded:v2", "is updated to match your directory"},
-		{func(w *world) { w.silent = "vm2" }, both, "seeded:v2 | seeded:v2", "is updated to match your directory"},
+		{func(w *world) { w.unreachable = "vm2" }, both, "seeded:v2 | seeded:v2", "is updated to match your directory"},
 		{func(w *world) { w.deployed = nil }, both, "seeded:v2 | seeded:v2", "is updated to match your directory"},
 		{func(w *world) { w.version, w.changed = "1", "all" }, both, "seeded:v1 | seeded:v1", "is volume"},
-		{func(w *world) { w.local["/p/html"] = Local{Kind: EmptyFolder} }, both, "seeded:v1 | seeded:v1", "is volume"},
-		{func(w *world) { w.local["/p/html"] = Local{Kind: Folder, Placeholders: true} }, both,
+		{func(w *world) { w.local["/p/html"] = Local{Kind: EmptyDirectory} }, both, "seeded:v1 | seeded:v1", "is volume"},
+		{func(w *world) { w.local["/p/html"] = Local{Kind: Directory, Placeholders: true} }, both,
 			"seeded:v1 | seeded:v1", "is volume"},
 		{func(w *world) { w.changed = "vm2" }, both, "seeded:v1 | seeded:v1", "NOT deployed: volume s_html-"},
 		{func(w *world) { w.changed, w.deployed = "vm2", nil }, both, "seeded:v2 | seeded:v2", "NOT deployed: volume"},
-		{func(w *world) { w.silent = "all" }, both, "seeded:v1 | seeded:v1", "NOT deployed: vm2 has volume"},
+		{func(w *world) { w.unreachable = "all" }, both, "seeded:v1 | seeded:v1", "NOT deployed: vm2 has volume"},
 		{func(w *world) { w.old = "vm1" }, both, "seeded:v1 | seeded:v1", "NOT deployed: vm1 does not report"},
 		{func(w *world) { w.local["/p/html"] = w.local["/p/big"] }, both, "seeded:v1 | seeded:v1", "NOT deployed: it"},
 		{func(*world) {}, "./html", "seeded:v1", "NOT deployed: service s_1"},

@@ -41,8 +41,8 @@ type Kind int
 const (
 	Missing Kind = iota
 	File
-	EmptyFolder
-	Folder
+	EmptyDirectory
+	Directory
 	Other
 )
 
@@ -64,13 +64,13 @@ func Inspect(source string, maySend bool, covered ...string) Local {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
 		return Local{}
 	case err != nil:
-		return Local{Kind: Folder, Err: err}
+		return Local{Kind: Directory, Err: err}
 	case !info.IsDir() && !info.Mode().IsRegular():
 		return Local{Kind: Other}
 	}
 	local := Local{Kind: File}
 	if info.IsDir() {
-		local.Kind = EmptyFolder
+		local.Kind = EmptyDirectory
 	}
 	if !maySend {
 		return local
@@ -79,14 +79,14 @@ func Inspect(source string, maySend bool, covered ...string) Local {
 	local.Err = walk(runtime.GOOS, source, covered, func(h *tar.Header, _ io.Reader) error {
 		hasContent = hasContent || h.Typeflag != tar.TypeDir && !slices.Contains(placeholders, filepath.Base(h.Name))
 		if local.Bytes += h.Size; h.Name != Root {
-			local.Kind = Folder
+			local.Kind = Directory
 		}
 		return nil
 	})
 	if local.Err != nil && info.IsDir() {
-		local.Kind = Folder
+		local.Kind = Directory
 	}
-	local.Placeholders = local.Kind == Folder && local.Err == nil && !hasContent
+	local.Placeholders = local.Kind == Directory && local.Err == nil && !hasContent
 	return local
 }
 

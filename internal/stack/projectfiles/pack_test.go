@@ -58,9 +58,9 @@ func TestInspect(t *testing.T) {
 		t.Fatal(err)
 	}
 	for source, want := range map[string]Local{
-		small: {Kind: File, Bytes: 3}, large: {Kind: File, Err: ErrTooLarge}, dir: {Kind: Folder, Err: ErrTooLarge},
-		t.TempDir(): {Kind: EmptyFolder}, small + "/below": {}, dir + "/none": {}, os.DevNull: {Kind: Other},
-		deep: {Kind: Folder, Err: errTooDeep}, deep + "/d": {Kind: Folder, Placeholders: true},
+		small: {Kind: File, Bytes: 3}, large: {Kind: File, Err: ErrTooLarge}, dir: {Kind: Directory, Err: ErrTooLarge},
+		t.TempDir(): {Kind: EmptyDirectory}, small + "/below": {}, dir + "/none": {}, os.DevNull: {Kind: Other},
+		deep: {Kind: Directory, Err: errTooDeep}, deep + "/d": {Kind: Directory, Placeholders: true},
 	} {
 		if got := Inspect(source, true); got != want {
 			t.Errorf("%s: got %+v, want %+v", source, got, want)

@@ -11,11 +11,11 @@ import (
 )
 
 // isBelow reports whether a clean path is inside a folder.
-func isBelow(p, folder string) bool {
-	return p != folder && strings.HasPrefix(p, strings.TrimSuffix(folder, "/")+"/")
+func isBelow(p, directory string) bool {
+	return p != directory && strings.HasPrefix(p, strings.TrimSuffix(directory, "/")+"/")
 }
 
-func isWithin(p, folder string) bool { return p == folder || isBelow(p, folder) }
+func isWithin(p, directory string) bool { return p == directory || isBelow(p, directory) }
 
 // inside reports whether a source is the project's directory, or in it.
 func (p *Project) inside(source string) bool {
@@ -51,8 +51,8 @@ func (p *Project) parts(source string) []string {
 // where the project is.
 func (p *Project) volumeName(source string) string { return nameFor(p.Stack, p.relative(source)) }
 
-// folderName returns the name of the volume that stands for a folder which nodes create.
-func (p *Project) folderName(source string) string { return nameFor(p.Stack, source) }
+// directoryVolumeName returns the name of the volume that stands for a folder which nodes create.
+func (p *Project) directoryVolumeName(source string) string { return nameFor(p.Stack, source) }
 
 // nameFor must never change: stored data is found by it. The hash keeps apart paths that look alike as names.
 func nameFor(stack, path string) string {
@@ -95,10 +95,10 @@ func isSystemDirectory(source string) bool {
 }
 
 // LooksLikeData guesses from its path alone whether a writable source is a data directory.
-func LooksLikeData(source string) bool { return mayBeFolder(source) && !isSystemDirectory(source) }
+func LooksLikeData(source string) bool { return mayBeDirectory(source) && !isSystemDirectory(source) }
 
-// mayBeFolder reports whether a source that exists nowhere may be created as a folder.
-func mayBeFolder(source string) bool {
+// mayBeDirectory reports whether a source that exists nowhere may be created as a folder.
+func mayBeDirectory(source string) bool {
 	return !slices.Contains(fileExtensions, strings.ToLower(path.Ext(source))) &&
 		!slices.ContainsFunc(systemPaths, func(dir string) bool { return isWithin(source, dir) })
 }

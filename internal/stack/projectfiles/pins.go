@@ -56,7 +56,7 @@ func (p *Plan) keepPin(d *decision) {
 		d.refuse("is on a node that was removed or does not meet the constraints; copy it to one that does; "+
 			"to start without the data, run 'miniswarm service rm %s' first", d.service.Name)
 		return
-	case len(copies) == 1 && len(at.have)+len(at.lack)+len(at.silent) > 1:
+	case len(copies) == 1 && len(at.have)+len(at.lack)+len(at.unreachable) > 1:
 		d.node = copies[0]
 	}
 	d.why = "the node with the service's data was removed or does not meet the constraints, so that data stays behind"

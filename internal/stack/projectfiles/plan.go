@@ -60,7 +60,7 @@ func quote(path string) string {
 // volumeOf returns the name of the volume of a mount that is created or seeded.
 func (p *Plan) volumeOf(d decision) string {
 	if d.fate == created {
-		return p.folderName(d.Source)
+		return p.directoryVolumeName(d.Source)
 	}
 	return p.volumeName(d.root)
 }
@@ -90,8 +90,8 @@ func (p *Plan) archiveOf(d decision) (source string, ok bool) {
 		}
 		// An empty folder is no edit: Compose and Git leave one wherever the project's data is not.
 		return d.root, slices.ContainsFunc(p.binds, func(b *bind) bool {
-			isEmpty := b.local.Kind == EmptyFolder || b.local.Placeholders
-			return b.Source == d.root && b.local.Err == nil && (isEmpty && !isFilled || !isEmpty && b.local.Kind == Folder)
+			isEmpty := b.local.Kind == EmptyDirectory || b.local.Placeholders
+			return b.Source == d.root && b.local.Err == nil && (isEmpty && !isFilled || !isEmpty && b.local.Kind == Directory)
 		})
 	}
 	return "", false
@@ -128,7 +128,7 @@ func (p *Plan) Apply(ids map[string]string) {
 			m.Source, m.BindOptions = cluster.SentSource(name, ids[source]), nil
 			continue
 		case created:
-			m.VolumeOptions = p.folderOptions(d)
+			m.VolumeOptions = p.directoryOptions(d)
 		case seeded:
 			seed, _ := p.deployedSeed(d)
 			if hasArchive {
@@ -156,9 +156,9 @@ func (p *Plan) Apply(ids map[string]string) {
 	}
 }
 
-// folderOptions describes a volume that only mounts a folder. Unlike a bind mount, it is reported by its node, and so
+// directoryOptions describes a volume that only mounts a folder. Unlike a bind mount, it is reported by its node, and so
 // holds its replica.
-func (p *Plan) folderOptions(d decision) *mount.VolumeOptions {
+func (p *Plan) directoryOptions(d decision) *mount.VolumeOptions {
 	return &mount.VolumeOptions{
 		NoCopy: true, Labels: map[string]string{stacklabel.Key: p.Stack, cluster.LabelCreateFolder: "true"},
 		DriverConfig: &mount.Driver{

@@ -111,7 +111,7 @@ func (p *Project) Question() api.SourcesRequest {
 	q := api.SourcesRequest{Constraints: make(map[string][]string)}
 	for _, b := range p.binds {
 		q.Paths = append(q.Paths, b.Source)
-		q.Volumes = append(q.Volumes, p.folderName(b.Source))
+		q.Volumes = append(q.Volumes, p.directoryVolumeName(b.Source))
 		for _, part := range p.parts(b.Source) {
 			q.Volumes = append(q.Volumes, p.volumeName(part))
 		}

@@ -110,7 +110,7 @@ func (p *Plan) outcome(d decision) string {
 		return "is on " + d.node.Name + ", so the service runs there" + p.ownCopyNote(d)
 	case d.relative && d.why == "" && len(p.holdersOf(d.bind).have) > 0:
 		text := "stays a bind mount, relative to " + p.Dir + " on the nodes"
-		if !p.isData(d.bind) && p.Unsupported == "" && (d.local.Kind == File || d.local.Kind == Folder) {
+		if !p.isData(d.bind) && p.Unsupported == "" && (d.local.Kind == File || d.local.Kind == Directory) {
 			text += ": their own copies are used, and changes do not roll out; to send yours, add --send-files"
 		}
 		return text + p.ownCopyNote(d)
@@ -134,7 +134,7 @@ func (p *Plan) volumeOutcome(d decision) string {
 		return "is volume " + name + p.where(d)
 	case d.exists:
 		return "is volume " + name + ", which no node has now"
-	case d.local.Kind == Folder:
+	case d.local.Kind == Directory:
 		return fmt.Sprintf("becomes volume %s, with a copy of the directory (%s); if no task writes to it, add :ro",
 			name, bytesize.Text(d.local.Bytes))
 	}
@@ -159,7 +159,7 @@ func (p *Plan) notes(d decision) (texts []string) {
 		if d.why != "" {
 			texts = append(texts, "stays a bind mount: "+d.why)
 		} else if len(at.lack) > 0 && len(at.have) > 0 && !p.isData(d.bind) && d.local.Err == nil &&
-			(d.local.Kind == File || d.local.Kind == Folder) {
+			(d.local.Kind == File || d.local.Kind == Directory) {
 			texts = append(texts, "was deployed as a bind mount; to send it to all nodes, add --send-files")
 		}
 	}
@@ -170,8 +170,8 @@ func (p *Plan) notes(d decision) (texts []string) {
 func (p *Plan) warnings(d decision) (texts []string) {
 	at, old := p.holdersOf(d.bind), p.deployedMount(d.bind)
 	isVolume := d.fate == created || d.fate == seeded
-	if d.node != nil && len(at.silent) > 0 && pinOf(p.deployed(d.service), d.service) != d.node.ID {
-		texts = append(texts, "may also be on "+names(at.silent)+", which is not responding; that data is not used")
+	if d.node != nil && len(at.unreachable) > 0 && pinOf(p.deployed(d.service), d.service) != d.node.ID {
+		texts = append(texts, "may also be on "+names(at.unreachable)+", which is not responding; that data is not used")
 	}
 	switch written := p.writtenPath(d.bind); {
 	case old.Type == mount.TypeVolume && old.Source != "" && (!isVolume || old.Source != p.volumeOf(d)):

@@ -25,7 +25,7 @@ import (
 const asidePrefix = "miniswarm-replaced-"
 
 // BringEdits gives each volume the seed that its mount names. If tasks have written to it, planMerge decides.
-func (s *Store) BringEdits(ctx context.Context, mounts []mount.Mount, adapt Adapt) error {
+func (s *Store) BringEdits(ctx context.Context, mounts []mount.Mount, setAccess SetAccessFunc) error {
 	var errs []error
 	for _, m := range mounts {
 		id, _ := cluster.Seed(m)
@@ -33,7 +33,7 @@ func (s *Store) BringEdits(ctx context.Context, mounts []mount.Mount, adapt Adap
 			continue
 		}
 		err := s.withOtherSeed(ctx, m.Source, id, func(v volume.Volume) error {
-			merged, err := s.bringEdit(ctx, v, id, adapt)
+			merged, err := s.bringEdit(ctx, v, id, setAccess)
 			return errors.Join(err, saveResult(v, id, resultOf(merged, err)))
 		})
 		if err != nil {
@@ -81,7 +81,7 @@ func beside(data, prefix string) []string {
 	return paths
 }
 
-func (s *Store) bringEdit(ctx context.Context, v volume.Volume, id string, adapt Adapt) (m merge, err error) {
+func (s *Store) bringEdit(ctx context.Context, v volume.Volume, id string, setAccess SetAccessFunc) (m merge, err error) {
 	e, err := s.openEdit(ctx, v)
 	if err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func (s *Store) bringEdit(ctx context.Context, v volume.Volume, id string, adapt
 		if e.next, err = saveListing(v.Mountpoint, id, content); err != nil {
 			return err
 		}
-		if err := finish(content, adapt); err != nil {
+		if err := setMetadata(content, setAccess); err != nil {
 			return err
 		}
 		if e.written == nil {
@@ -198,7 +198,7 @@ func (e *edit) apply(paths, seeds []string, id string) error {
 }
 
 // change gives a path what the next seed has there. spare is a free name in the directory aside.
-func (e *edit) change(path, spare string) (isWhole bool, err error) {
+func (e *edit) change(path, asideName string) (isWhole bool, err error) {
 	next, staged := e.next[path], filepath.Join(e.content, path)
 	have, err := e.data.Lstat(path)
 	switch {
@@ -208,7 +208,7 @@ func (e *edit) change(path, spare string) (isWhole bool, err error) {
 		return true, nil
 	case err == nil && have.IsDir() && next.Content == "":
 		return false, nil
-	case err == nil && have.IsDir() && next.Content == isFolder:
+	case err == nil && have.IsDir() && next.Content == isDirectory:
 		var st unix.Stat_t
 		if err := unix.Lstat(staged, &st); err != nil {
 			return false, err
@@ -220,7 +220,7 @@ func (e *edit) change(path, spare string) (isWhole bool, err error) {
 		return false, err
 	}
 	defer dir.Close()
-	fd, name, outside := int(dir.Fd()), filepath.Base(path), filepath.Join(e.aside.Name(), spare)
+	fd, name, outside := int(dir.Fd()), filepath.Base(path), filepath.Join(e.aside.Name(), asideName)
 	moveIn := func(flags uint) error { return unix.Renameat2(unix.AT_FDCWD, outside, fd, name, flags) }
 	how := uint(unix.RENAME_NOREPLACE)
 	if next.Content == "" {
@@ -235,7 +235,7 @@ func (e *edit) change(path, spare string) (isWhole bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("replace %q: %w", path, err)
 	}
-	if err := errors.Join(checkNoWriter(e.aside, spare), e.old.check(e.aside, spare, path)); err != nil {
+	if err := errors.Join(checkNoWriter(e.aside, asideName), e.old.check(e.aside, asideName, path)); err != nil {
 		return false, errors.Join(fmt.Errorf("a task has written to %q during the edit: %w", path, err), moveIn(how))
 	}
 	return true, nil

@@ -72,9 +72,9 @@ func unadapted(string, fs.FileInfo) error { return nil }
 func (n *node) data() string { return filepath.Join(n.volumes, "v", "_data") }
 
 // start does what a task with that seed does before its container starts.
-func (n *node) start(id string, adapt Adapt) error {
+func (n *node) start(id string, setAccess SetAccessFunc) error {
 	n.must(n.Provide(n.t.Context(), "t", seeded(id), unadapted))
-	return n.BringEdits(n.t.Context(), seeded(id), adapt)
+	return n.BringEdits(n.t.Context(), seeded(id), setAccess)
 }
 
 func (n *node) expect(files string) {

@@ -41,7 +41,7 @@ func (d difference) action(hasSource bool) action {
 	both := func(is func(entry) bool) bool { return (!exists || is(d.have)) && (isDeleted || is(d.next)) }
 	isText := kind != stateFile && both(func(e entry) bool { return e.Text })
 	isAsset := kind == assetFile && both(func(e entry) bool { return e.Mode.IsRegular() })
-	isDirectory := both(func(e entry) bool { return e.Content == isFolder })
+	isDirectory := both(func(e entry) bool { return e.Content == isDirectory })
 	isSame := d.have.Content == d.next.Content
 	switch {
 	case isDirectory && !exists && !isDeleted && !d.changed:
@@ -100,7 +100,7 @@ func planMerge(differences []difference, next listing) (merge, error) {
 func (m merge) files(actions ...action) (paths []string) {
 	for _, a := range actions {
 		for _, d := range m[a] {
-			if a != apply || d.next.Content != isFolder {
+			if a != apply || d.next.Content != isDirectory {
 				paths = append(paths, d.path)
 			}
 		}

@@ -60,7 +60,7 @@ type (
 	entry   = api.ListedFile
 )
 
-const isFolder = api.ListedDirectory
+const isDirectory = api.ListedDirectory
 
 // entryAt describes a path, which may not exist. isData is false for what the engine creates as a mount point: a
 // folder, or an empty file with its mode.
@@ -75,7 +75,7 @@ func entryAt(root *os.Root, path string) (e entry, isData bool, err error) {
 	e = entry{Mode: info.Mode(), UID: st.Uid, GID: st.Gid}
 	switch info.Mode().Type() {
 	case fs.ModeDir:
-		e.Content = isFolder
+		e.Content = isDirectory
 	case fs.ModeSymlink:
 		target, err := root.Readlink(path)
 		e.Content = api.ListedLink + target

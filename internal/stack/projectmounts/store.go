@@ -33,8 +33,8 @@ type Blobs interface {
 	Read(ctx context.Context, digest string, use func(io.Reader) error) error
 }
 
-// Adapt gives a new file, folder or link the owner and the label that the engine's containers need.
-type Adapt = func(path string, info fs.FileInfo) error
+// SetAccessFunc gives a new file, folder or link the owner and the label that the engine's containers need.
+type SetAccessFunc = func(path string, info fs.FileInfo) error
 
 // Store has the project files of a node's tasks. It is safe for concurrent use.
 type Store struct {
@@ -42,8 +42,8 @@ type Store struct {
 	blobs   Blobs
 	volumes Volumes // may be nil
 
-	// users is held while the users of an archive are noted, or an archive without users is removed.
-	users sync.Mutex
+	// refsMu is held while the users of an archive are noted, or an archive without users is removed.
+	refsMu sync.Mutex
 
 	mu   sync.Mutex
 	busy map[string]chan struct{} // by the place that is being filled, closed at the end; guarded by mu
@@ -56,13 +56,13 @@ func New(dir string, blobs Blobs, volumes Volumes) *Store {
 
 // Provide prepares the project mounts of a task, and changes their sources to what the engine must mount. It may be
 // repeated.
-func (s *Store) Provide(ctx context.Context, taskID string, mounts []mount.Mount, adapt Adapt) (err error) {
+func (s *Store) Provide(ctx context.Context, taskID string, mounts []mount.Mount, setAccess SetAccessFunc) (err error) {
 	for i := range mounts {
 		m := &mounts[i]
 		if id, ok := cluster.SentFiles(*m); ok {
-			m.Source, err = s.provideFiles(ctx, id, taskID, i, m.ReadOnly, adapt)
+			m.Source, err = s.provideFiles(ctx, id, taskID, i, m.ReadOnly, setAccess)
 		} else if cluster.IsProjectMount(*m) {
-			err = s.provideVolume(ctx, *m, adapt)
+			err = s.provideVolume(ctx, *m, setAccess)
 		}
 		if err != nil {
 			return fmt.Errorf("cannot prepare the mount at %s: %w", m.Target, err)
@@ -72,54 +72,54 @@ func (s *Store) Provide(ctx context.Context, taskID string, mounts []mount.Mount
 }
 
 func (s *Store) provideFiles(
-	ctx context.Context, id, taskID string, index int, readOnly bool, adapt Adapt,
+	ctx context.Context, id, taskID string, index int, readOnly bool, setAccess SetAccessFunc,
 ) (source string, err error) {
 	sum, err := digest.Parse(id)
 	if err != nil {
 		return "", fmt.Errorf("the files %q: %w", id, err)
 	}
 	archive := filepath.Join(s.dir, sum.Encoded())
-	user := filepath.Join(archive, "tasks", taskID)
-	s.users.Lock()
-	err = os.MkdirAll(user, 0o700)
-	s.users.Unlock()
+	taskDir := filepath.Join(archive, "tasks", taskID)
+	s.refsMu.Lock()
+	err = os.MkdirAll(taskDir, 0o700)
+	s.refsMu.Unlock()
 	if err != nil {
 		return "", err
 	}
-	place := filepath.Join(archive, "shared")
+	dest := filepath.Join(archive, "shared")
 	if !readOnly {
-		place = filepath.Join(user, strconv.Itoa(index))
+		dest = filepath.Join(taskDir, strconv.Itoa(index))
 	}
-	unlock, err := s.lock(ctx, place)
+	unlock, err := s.lock(ctx, dest)
 	if err != nil {
 		return "", err
 	}
 	defer unlock()
-	source = filepath.Join(place, projectfiles.Root)
+	source = filepath.Join(dest, projectfiles.Root)
 	if _, err := os.Lstat(source); !errors.Is(err, fs.ErrNotExist) {
 		return source, err
 	}
-	if err := os.MkdirAll(place, 0o700); err != nil {
+	if err := os.MkdirAll(dest, 0o700); err != nil {
 		return "", err
 	}
-	return source, s.unpack(ctx, id, source, func(content string) error { return install(content, source, adapt) })
+	return source, s.unpack(ctx, id, source, func(content string) error { return install(content, source, setAccess) })
 }
 
 // lock waits until nobody else fills a place.
-func (s *Store) lock(ctx context.Context, place string) (unlock func(), err error) {
+func (s *Store) lock(ctx context.Context, dest string) (unlock func(), err error) {
 	for {
 		s.mu.Lock()
-		done, isBusy := s.busy[place]
+		done, isBusy := s.busy[dest]
 		if !isBusy {
 			done = make(chan struct{})
-			s.busy[place] = done
+			s.busy[dest] = done
 		}
 		s.mu.Unlock()
 		if !isBusy {
 			return func() {
 				s.mu.Lock()
 				defer s.mu.Unlock()
-				delete(s.busy, place)
+				delete(s.busy, dest)
 				close(done)
 			}, nil
 		}
@@ -158,8 +158,8 @@ func (s *Store) unpack(ctx context.Context, id, path string, use func(content st
 }
 
 // install moves unpacked content to a path, where there is nothing or an empty folder.
-func install(content, path string, adapt Adapt) error {
-	if err := finish(content, adapt); err != nil {
+func install(content, path string, setAccess SetAccessFunc) error {
+	if err := setMetadata(content, setAccess); err != nil {
 		return err
 	}
 	if err := replace(content, path); err != nil {
@@ -188,9 +188,9 @@ func (s *Store) layerOf(ctx context.Context, id string) (string, error) {
 	return manifest.Layers[0].Digest.String(), nil
 }
 
-// finish adapts unpacked files. They get the present time, because an archive has none, and caches of web servers and
+// setMetadata adapts unpacked files. They get the present time, because an archive has none, and caches of web servers and
 // compilers notice a change by it.
-func finish(root string, adapt Adapt) error {
+func setMetadata(root string, setAccess SetAccessFunc) error {
 	now := time.Now()
 	return filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil {
@@ -200,7 +200,7 @@ func finish(root string, adapt Adapt) error {
 		if err != nil {
 			return err
 		}
-		if err := adapt(path, info); err != nil || info.Mode().Type() == fs.ModeSymlink {
+		if err := setAccess(path, info); err != nil || info.Mode().Type() == fs.ModeSymlink {
 			return err
 		}
 		return os.Chtimes(path, now, now)
@@ -209,28 +209,28 @@ func finish(root string, adapt Adapt) error {
 
 // Tasks returns the ids of the tasks that use files. The same id may occur several times.
 func (s *Store) Tasks() (ids []string) {
-	for _, user := range s.userDirs() {
-		ids = append(ids, filepath.Base(user))
+	for _, taskDir := range s.taskDirs() {
+		ids = append(ids, filepath.Base(taskDir))
 	}
 	return ids
 }
 
-func (s *Store) userDirs() []string {
+func (s *Store) taskDirs() []string {
 	names, _ := fs.Glob(os.DirFS(s.dir), "*/tasks/*") // the pattern is valid
 	return names
 }
 
 // Remove forgets tasks whose containers are gone, and removes the files that no other task uses.
 func (s *Store) Remove(taskIDs ...string) error {
-	s.users.Lock()
-	defer s.users.Unlock()
+	s.refsMu.Lock()
+	defer s.refsMu.Unlock()
 	var errs []error
 	used := make(map[string]bool)
-	for _, user := range s.userDirs() {
-		if slices.Contains(taskIDs, filepath.Base(user)) {
-			errs = append(errs, os.RemoveAll(filepath.Join(s.dir, user)))
+	for _, taskDir := range s.taskDirs() {
+		if slices.Contains(taskIDs, filepath.Base(taskDir)) {
+			errs = append(errs, os.RemoveAll(filepath.Join(s.dir, taskDir)))
 		} else {
-			used[filepath.Dir(filepath.Dir(user))] = true
+			used[filepath.Dir(filepath.Dir(taskDir))] = true
 		}
 	}
 	archives, err := os.ReadDir(s.dir)

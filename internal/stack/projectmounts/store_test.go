@@ -155,15 +155,15 @@ func TestVolumeIsSeededOnce(t *testing.T) {
 	}
 }
 
-func TestFolderIsCreatedOnlyForANewVolume(t *testing.T) {
-	n, folder := newNode(t), filepath.Join(t.TempDir(), "srv", "data")
+func TestDirectoryIsCreatedOnlyForANewVolume(t *testing.T) {
+	n, directory := newNode(t), filepath.Join(t.TempDir(), "srv", "data")
 	m := mount.Mount{Type: mount.TypeVolume, Source: "v", VolumeOptions: &mount.VolumeOptions{
 		Labels:       map[string]string{cluster.LabelCreateFolder: "true"},
-		DriverConfig: &mount.Driver{Options: map[string]string{"device": folder}},
+		DriverConfig: &mount.Driver{Options: map[string]string{"device": directory}},
 	}}
 	_, err := n.provide("t", m)
 	_, createErr := n.CreateVolume(t.Context(), "v", nil)
-	n.must(err, createErr, os.Remove(folder))
+	n.must(err, createErr, os.Remove(directory))
 	if _, err := n.provide("t", m); err == nil {
 		t.Error("an empty folder takes the place of one that has gone")
 	}

@@ -30,7 +30,7 @@ const seededMark = "miniswarm-seeded"
 
 var errNoVolumes = errors.New("this node's daemon cannot access the files of its Docker Engine; use a named volume")
 
-func (s *Store) provideVolume(ctx context.Context, m mount.Mount, adapt Adapt) error {
+func (s *Store) provideVolume(ctx context.Context, m mount.Mount, setAccess SetAccessFunc) error {
 	if s.volumes == nil {
 		return errNoVolumes
 	}
@@ -39,15 +39,15 @@ func (s *Store) provideVolume(ctx context.Context, m mount.Mount, adapt Adapt) e
 		return err
 	}
 	defer unlock()
-	if folder := cluster.CreatedFolder(m); folder != "" {
-		return s.createFolder(ctx, m.Source, folder, adapt)
+	if directory := cluster.CreatedFolder(m); directory != "" {
+		return s.createDirectory(ctx, m.Source, directory, setAccess)
 	}
 	v, err := s.volumes.CreateVolume(ctx, m.Source, m.VolumeOptions.Labels)
 	if err != nil || !isPlain(v) { // then a person has made it, with data elsewhere
 		return err
 	}
 	if id, _ := cluster.Seed(m); id != "" {
-		if err := s.seed(ctx, id, v, adapt); err != nil {
+		if err := s.seed(ctx, id, v, setAccess); err != nil {
 			return fmt.Errorf("fill volume %s: %w", m.Source, err)
 		}
 	} else if !m.VolumeOptions.NoCopy {
@@ -61,41 +61,41 @@ func (s *Store) provideVolume(ctx context.Context, m mount.Mount, adapt Adapt) e
 	return createSubpath(v.Mountpoint, m.VolumeOptions.Subpath)
 }
 
-// createFolder creates the folder of a new volume. The folder of an existing one had data, perhaps on a disk that is
+// createDirectory creates the folder of a new volume. The folder of an existing one had data, perhaps on a disk that is
 // not mounted now.
-func (s *Store) createFolder(ctx context.Context, name, folder string, adapt Adapt) error {
-	if !filepath.IsAbs(folder) {
-		return fmt.Errorf("the directory %q of volume %s is not an absolute path", folder, name)
+func (s *Store) createDirectory(ctx context.Context, name, directory string, setAccess SetAccessFunc) error {
+	if !filepath.IsAbs(directory) {
+		return fmt.Errorf("the directory %q of volume %s is not an absolute path", directory, name)
 	}
-	if _, err := os.Stat(folder); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(directory); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	_, err := s.volumes.InspectVolume(ctx, name)
 	if err == nil {
 		return fmt.Errorf(
 			"the directory %s is missing from this node; restore it, or create it to start without its data",
-			folder)
+			directory)
 	}
 	if !cerrdefs.IsNotFound(err) {
 		return err
 	}
-	if err := safefile.MkdirAll(folder, 0o755); err != nil {
+	if err := safefile.MkdirAll(directory, 0o755); err != nil {
 		return err
 	}
-	return adaptFolder(folder, adapt)
+	return setDirectoryAccess(directory, setAccess)
 }
 
-// adaptFolder gives a new folder the mode that the engine would give it, whatever the daemon's umask is.
-func adaptFolder(path string, adapt Adapt) error {
+// setDirectoryAccess gives a new folder the mode that the engine would give it, whatever the daemon's umask is.
+func setDirectoryAccess(path string, setAccess SetAccessFunc) error {
 	info, err := os.Lstat(path)
 	if err != nil {
 		return err
 	}
-	return errors.Join(os.Chmod(path, 0o755), adapt(path, info))
+	return errors.Join(os.Chmod(path, 0o755), setAccess(path, info))
 }
 
 // seed fills a new volume. A volume that came with data, by a move or an import, counts as filled.
-func (s *Store) seed(ctx context.Context, id string, v volume.Volume, adapt Adapt) error {
+func (s *Store) seed(ctx context.Context, id string, v volume.Volume, setAccess SetAccessFunc) error {
 	data := v.Mountpoint
 	awaits, err := awaitsSeed(v)
 	if awaits {
@@ -103,7 +103,7 @@ func (s *Store) seed(ctx context.Context, id string, v volume.Volume, adapt Adap
 			// Only later edits need these two, and are refused if they cannot be made up for.
 			_, _ = saveListing(data, id, content)
 			_ = setSeeds(content, id)
-			return install(content, data, adapt)
+			return install(content, data, setAccess)
 		})
 	}
 	if err != nil || isMarked(v) {

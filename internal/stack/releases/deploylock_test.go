@@ -24,9 +24,9 @@ func (s *shop) expectOvertaken(id string, by int, refusal string) {
 		s.t.Errorf("its write got %v, want %q", err, refusal)
 	}
 	stack := s.stack()
-	answer, err := stack.Report(id, api.ReleaseReport{State: cluster.ReleaseSucceeded, Written: true})
-	if err != nil || answer.OvertakenBy != by || len(stack.Txn().Changes) > 0 {
-		s.t.Errorf("its report got %+v and %v, want it overtaken by %d", answer, err, by)
+	response, err := stack.Report(id, api.ReleaseReport{State: cluster.ReleaseSucceeded, Written: true})
+	if err != nil || response.OvertakenBy != by || len(stack.Txn().Changes) > 0 {
+		s.t.Errorf("its report got %+v and %v, want it overtaken by %d", response, err, by)
 	}
 }
 

@@ -102,8 +102,8 @@ func (s *Stack) leavesStopped() string {
 // ofOwnDomains returns those of a client's statuses that are about the stack's domains.
 func (s *Stack) ofOwnDomains(statuses map[string]int) map[string]int {
 	own := make(map[string]int)
-	_, answers := s.Domains()
-	for _, a := range answers {
+	_, responses := s.Domains()
+	for _, a := range responses {
 		if status, ok := statuses[a.URL]; ok {
 			own[a.URL] = status
 		}
@@ -114,8 +114,8 @@ func (s *Stack) ofOwnDomains(statuses map[string]int) map[string]int {
 // stillBroken describes a domain that is worse than a release expects, by [Stack.Before]. unchecked is set if a domain
 // was not probed.
 func (s *Stack) stillBroken(r *cluster.Release) (description string, unchecked bool) {
-	_, answers := s.domainCheck(r.Expected).Domains()
-	for _, a := range answers {
+	_, responses := s.domainCheck(r.Expected).Domains()
+	for _, a := range responses {
 		switch status, tried := s.Before[a.URL]; {
 		case !outcome.Worse(a.Expected, status):
 		case !tried, status == outcome.NotProbed:

@@ -267,8 +267,8 @@ func TestAReleaseOfAnOlderCommandOrLeader(t *testing.T) {
 			s.send(id, api.ReleaseReport{State: state, Written: true, Expected: map[string]int{shopURL: 200}})
 			s.pass(120)
 			s.expectHistory("1 succeeded", "2 failed")
-			if _, answers := s.stack().Domains(); answers[0].Expected != 200 {
-				t.Errorf("the next command is told %+v", answers)
+			if _, responses := s.stack().Domains(); responses[0].Expected != 200 {
+				t.Errorf("the next command is told %+v", responses)
 			}
 		}
 	}
@@ -304,10 +304,10 @@ func TestWhichDomainsAreAsked(t *testing.T) {
 	} {
 		s := newShop(t)
 		s.write(service("web", "app:1", withDomain, c.edit))
-		_, answers := s.stack().Domains()
+		_, responses := s.stack().Domains()
 		waits := func(a api.DomainAnswer, d time.Duration) bool { return a.ReadyTimeout == d }
-		if !slices.EqualFunc(answers, c.want, waits) {
-			t.Errorf("%s: got %+v, want %v", name, answers, c.want)
+		if !slices.EqualFunc(responses, c.want, waits) {
+			t.Errorf("%s: got %+v, want %v", name, responses, c.want)
 		}
 	}
 }

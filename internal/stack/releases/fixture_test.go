@@ -210,11 +210,11 @@ func (s *shop) finish(id string, specs ...swarm.ServiceSpec) {
 func (s *shop) rollBack(to int) api.RollbackAnswer {
 	s.t.Helper()
 	stack := s.stack()
-	answer, err := stack.RollBack(api.RollbackRequest{To: to}, s.IDs())
+	response, err := stack.RollBack(api.RollbackRequest{To: to}, s.IDs())
 	s.must(err)
 	s.commit(stack.Txn())
 	s.pass(60)
-	return answer
+	return response
 }
 
 func (s *shop) expectRefusal(req api.RollbackRequest, want string) {

@@ -18,12 +18,12 @@ import (
 const recoveryUptime = time.Minute
 
 // Outcome returns the state of the stack's newest release, given [Stack.Probes]. patient is as in [outcome.Options].
-func (s *Stack) Outcome(patient bool) api.ReleaseOutcome {
+func (s *Stack) Outcome(finalOnly bool) api.ReleaseOutcome {
 	r := s.newest()
 	if r == nil {
 		return api.ReleaseOutcome{State: cluster.ReleaseSuperseded}
 	}
-	result := s.servicesOutcome(r, patient)
+	result := s.servicesOutcome(r, finalOnly)
 	if result.State == cluster.ReleaseSucceeded {
 		warnings := result.Warnings
 		result = s.sitesOutcome(r)
@@ -50,13 +50,13 @@ func (s *Stack) deployed(r *cluster.Release) []*cluster.Service {
 	})
 }
 
-func (s *Stack) servicesOutcome(r *cluster.Release, patient bool) api.ReleaseOutcome {
+func (s *Stack) servicesOutcome(r *cluster.Release, finalOnly bool) api.ReleaseOutcome {
 	for _, name := range r.Deploys {
 		if r.Written && s.snap.ServiceNamed(name) == nil {
 			return api.ReleaseOutcome{State: cluster.ReleaseFailed, Reason: "service " + name + " was removed"}
 		}
 	}
-	options := outcome.Options{Since: r.CreatedAt, FinalOnly: patient}
+	options := outcome.Options{Since: r.CreatedAt, FinalOnly: finalOnly}
 	if r.State == cluster.ReleaseFailed {
 		options.MinUptime = recoveryUptime
 	}

@@ -47,7 +47,7 @@ func (s *Stack) Report(id string, report api.ReleaseReport) (api.Release, error)
 		return api.Release{}, apierror.BadRequest(
 			"invalid state %.40q: use deploying, succeeded, failed or interrupted", report.State)
 	}
-	answer, overtakenBy := api.Release{ID: id, State: report.State}, 0
+	response, overtakenBy := api.Release{ID: id, State: report.State}, 0
 	if last := s.newest(); last != nil && last.ID != id {
 		overtakenBy = last.Number
 	} else if last != nil {
@@ -76,10 +76,10 @@ func (s *Stack) Report(id string, report api.ReleaseReport) (api.Release, error)
 		s.push(r)
 	}
 	if i := indexOf(s.history, id); i >= 0 {
-		answer = viewOf(s.history[i])
+		response = viewOf(s.history[i])
 	}
-	answer.OvertakenBy = overtakenBy
-	return answer, nil
+	response.OvertakenBy = overtakenBy
+	return response, nil
 }
 
 func hasOutcome(r *cluster.Release) bool {

@@ -48,7 +48,7 @@ func (s *Stack) RollBack(req api.RollbackRequest, ids cluster.IDs) (api.Rollback
 	}
 	b, err := s.planRollback(to, ids, nil, false)
 	if err != nil || !b.isRelease() {
-		return b.answer, err
+		return b.response, err
 	}
 	if req.InOrder {
 		b.holdBack()
@@ -61,7 +61,7 @@ func (s *Stack) RollBack(req api.RollbackRequest, ids cluster.IDs) (api.Rollback
 	if req.InOrder { // a command waits, and reports
 		r.State = cluster.ReleaseDeploying
 	}
-	if len(b.answer.Waiting) > 0 {
+	if len(b.response.Waiting) > 0 {
 		r.Written = false
 		if indexOf(s.history, to.ID) < 0 { // it was the oldest, and the later steps need it
 			s.history = slices.Insert(s.history, 0, to)
@@ -71,8 +71,8 @@ func (s *Stack) RollBack(req api.RollbackRequest, ids cluster.IDs) (api.Rollback
 	restored.history = s.history
 	restored.capture(r)
 	s.push(r)
-	b.answer.Release = new(viewOf(r))
-	return b.answer, nil
+	b.response.Release = new(viewOf(r))
+	return b.response, nil
 }
 
 func (s *Stack) checkRollback(req api.RollbackRequest) error {
@@ -138,9 +138,9 @@ func (s *Stack) numbered(n int) *cluster.Release {
 // rollback plans the changes that bring back one release.
 type rollback struct {
 	*Stack
-	to     *cluster.Release
-	ids    cluster.IDs
-	answer api.RollbackAnswer
+	to       *cluster.Release
+	ids      cluster.IDs
+	response api.RollbackAnswer
 	// skips reports whether a service belongs to another step of the rollback. It is nil if there is only one step.
 	skips func(name string) bool
 	// early is set in all steps but the last. Added services stay that long, because newer ones may need them.
@@ -149,8 +149,8 @@ type rollback struct {
 	oldNames map[string]string
 	// retried has the services that are only written because they do not work.
 	retried []string
-	// keepsGuards is set if a service does not get the earlier guards of its domains.
-	keepsGuards bool
+	// keepsRestrictions is set if a service does not get the earlier guards of its domains.
+	keepsRestrictions bool
 	// after is the cluster after the changes, without tasks.
 	after *cluster.Snapshot
 	// networks has the present ids of the release's networks, by the ids that they had then.
@@ -165,7 +165,7 @@ type rollback struct {
 func (s *Stack) planRollback(
 	to *cluster.Release, ids cluster.IDs, skips func(string) bool, early bool,
 ) (b *rollback, err error) {
-	b = &rollback{Stack: s, to: to, ids: ids, skips: skips, early: early, answer: api.RollbackAnswer{To: viewOf(to)}}
+	b = &rollback{Stack: s, to: to, ids: ids, skips: skips, early: early, response: api.RollbackAnswer{To: viewOf(to)}}
 	if b.after, err = b.plan(); err != nil {
 		err = apierror.Conflict(
 			"cannot restore release %d of stack %s: %s", to.Number, s.name, apierror.WithoutRPCCode(err.Error()))
@@ -223,12 +223,12 @@ func (b *rollback) findRenames() {
 func (b *rollback) isRelease() bool {
 	last := b.newest()
 	return len(b.changes) > 0 || last.ID == b.overtaken ||
-		(len(b.answer.Unrestored) > 0 || b.keepsGuards) && last.ID != b.to.ID && last.Restores != b.to.Number
+		(len(b.response.Unrestored) > 0 || b.keepsRestrictions) && last.ID != b.to.ID && last.Restores != b.to.Number
 }
 
 func (b *rollback) notef(format string, args ...any) {
-	if note := fmt.Sprintf(format, args...); !slices.Contains(b.answer.Notes, note) {
-		b.answer.Notes = append(b.answer.Notes, note)
+	if note := fmt.Sprintf(format, args...); !slices.Contains(b.response.Notes, note) {
+		b.response.Notes = append(b.response.Notes, note)
 	}
 }
 
@@ -249,7 +249,7 @@ func (b *rollback) leavesOut(spec swarm.ServiceSpec) bool {
 		keeps = " It keeps its current definition."
 	}
 	if keeps != "" {
-		b.answer.Unrestored = append(b.answer.Unrestored, spec.Name)
+		b.response.Unrestored = append(b.response.Unrestored, spec.Name)
 	}
 	b.notef("%s is not run again, and its changes to the data are not undone.%s", spec.Name, keeps)
 	return true
@@ -269,7 +269,7 @@ func (b *rollback) noteSharedContent(wanted []swarm.ServiceSpec) {
 
 func (b *rollback) remove(svc *cluster.Service) {
 	b.changes = append(b.changes, cluster.RemoveSeen(svc))
-	b.answer.Removed = append(b.answer.Removed, svc.Spec.Name)
+	b.response.Removed = append(b.response.Removed, svc.Spec.Name)
 	if last := b.newest(); slices.Contains(last.Once, svc.Spec.Name) {
 		b.notef("Data changes made by %s are not undone.", svc.Spec.Name)
 	} else if volumeplace.First(svc.Spec.TaskTemplate.ContainerSpec) != "" {
@@ -288,7 +288,7 @@ func (b *rollback) write(spec swarm.ServiceSpec) error {
 		}
 		a.Target = id
 	}
-	if err := b.keepGuards(&spec); err != nil {
+	if err := b.keepRestrictions(&spec); err != nil {
 		return err
 	}
 	old := b.snap.ServiceNamed(spec.Name)
@@ -297,7 +297,7 @@ func (b *rollback) write(spec swarm.ServiceSpec) error {
 		b.notef("%s gets its name %s back.", name, spec.Name)
 	}
 	switch {
-	case old == nil || slices.Contains(b.answer.Removed, spec.Name):
+	case old == nil || slices.Contains(b.response.Removed, spec.Name):
 		svc := &cluster.Service{RegistryAuth: b.to.Logins[spec.Name]}
 		svc.ID, svc.Spec = b.ids.Next(), spec
 		if spec.EndpointSpec != nil {
@@ -320,7 +320,7 @@ func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
 	if isRight {
 		spec = old.Spec
 	} else {
-		b.answer.Notes = append(b.answer.Notes, implicitdata.RollbackWarnings(b.snap, old, spec)...)
+		b.response.Notes = append(b.response.Notes, implicitdata.RollbackWarnings(b.snap, old, spec)...)
 	}
 	spec.TaskTemplate.ForceUpdate = old.Spec.TaskTemplate.ForceUpdate // another value would replace the tasks
 	next := *old
@@ -345,7 +345,7 @@ func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
 	if state == swarm.UpdateStateRollbackStarted || state == swarm.UpdateStateRollbackCompleted {
 		b.resets = append(b.resets, cluster.UpdateOf(&next)) // or the status would look like a failure of the rollback
 	}
-	b.answer.Kept = append(b.answer.Kept, api.StackService{ID: old.ID, Name: spec.Name})
+	b.response.Kept = append(b.response.Kept, api.StackService{ID: old.ID, Name: spec.Name})
 	return nil
 }
 
@@ -362,7 +362,7 @@ func (b *rollback) goesToAnother(p swarm.PortConfig, holder string) bool {
 // record adds the change of a service. old is nil for a new one.
 func (b *rollback) record(svc, old *cluster.Service, change cluster.Change) {
 	b.changes, b.written = append(b.changes, change), append(b.written, svc)
-	b.answer.Changed = append(b.answer.Changed, api.StackService{ID: svc.ID, Name: svc.Spec.Name})
+	b.response.Changed = append(b.response.Changed, api.StackService{ID: svc.ID, Name: svc.Spec.Name})
 	warnings := append(volumeplace.Warnings(b.snap, old, svc), specs.DomainWarnings(b.snap, svc.Spec, old)...)
 	if old != nil {
 		warnings = append(warnings, specs.WidenedPorts(old.Spec.EndpointSpec, svc.Spec.EndpointSpec)...)

@@ -36,8 +36,8 @@ func TestRollbackChoosesItsRelease(t *testing.T) {
 	s.expectRefusal(api.RollbackRequest{}, "no release before 1 that succeeded")
 	s.rollBack(4)
 	s.expectRunning("web app:4")
-	if answer := s.rollBack(4); answer.Release != nil {
-		t.Errorf("a rollback that changes nothing is release %d", answer.Release.Number)
+	if response := s.rollBack(4); response.Release != nil {
+		t.Errorf("a rollback that changes nothing is release %d", response.Release.Number)
 	}
 	s.expectHistory("1", "2", "3 failed", "4", "5 failed",
 		"6 succeeded (rollback to 4) web: image app:4", "7", "8", "9")
@@ -159,11 +159,11 @@ func TestRollbackBringsBackAWorkerThatQuitInAnEarlierRelease(t *testing.T) {
 	for _, byHand := range []bool{false, true} {
 		s := newShop(t)
 		s.deploy(service("worker", "once:1", noRestart))
-		if mended := service("worker", "app:2", noRestart); byHand {
-			s.write(mended)
+		if fixed := service("worker", "app:2", noRestart); byHand {
+			s.write(fixed)
 			s.pass(60)
 		} else {
-			s.deploy(mended)
+			s.deploy(fixed)
 		}
 		s.deploy(service("worker", "bad", noRestart))
 		s.rollBack(0)
@@ -291,10 +291,10 @@ func TestRollbackAfterAFailedOneOffService(t *testing.T) {
 	s.deploy(service("init", "bad", noRestart))
 	before := s.taskIDs("init")
 	for _, to := range []int{0, 1} { // the second one is no news
-		answer := s.rollBack(to)
-		if !slices.Equal(answer.Unrestored, []string{"shop_init"}) || !slices.Equal(before, s.taskIDs("init")) ||
-			!strings.Contains(strings.Join(answer.Notes, " "), "keeps its failed definition") {
-			t.Errorf("the answer is %+v", answer)
+		response := s.rollBack(to)
+		if !slices.Equal(response.Unrestored, []string{"shop_init"}) || !slices.Equal(before, s.taskIDs("init")) ||
+			!strings.Contains(strings.Join(response.Notes, " "), "keeps its failed definition") {
+			t.Errorf("the answer is %+v", response)
 		}
 		s.expectHistory("1 succeeded", "2 failed () init: image bad", "3 succeeded (rollback to 1)  |")
 	}

@@ -13,7 +13,7 @@ import (
 // holdBack takes the services that have to wait for others out of a rollback that has been planned as a whole.
 func (b *rollback) holdBack() {
 	var waiting []cluster.Dependency
-	for _, svc := range b.answer.Changed {
+	for _, svc := range b.response.Changed {
 		waiting = append(waiting, b.awaitedBy(svc.Name)...)
 	}
 	stores := members.Find(slices.Values(b.services))
@@ -34,7 +34,7 @@ func (b *rollback) holdBack() {
 			"because one needs a port or a domain that another releases.")
 		return
 	}
-	b.after, b.answer.Changed, b.answer.Waiting = first.after, first.answer.Changed, waiting
+	b.after, b.response.Changed, b.response.Waiting = first.after, first.response.Changed, waiting
 }
 
 // awaitedBy returns what a service has to wait for. A service that stays as it is passes on what it depends on, as in a
@@ -58,10 +58,10 @@ func (b *rollback) awaitedBy(name string) (awaited []cluster.Dependency) {
 // restarts reports whether a service gets new tasks, from this rollback or from one that was interrupted.
 func (b *rollback) restarts(name string) bool {
 	named := func(svc api.StackService) bool { return svc.Name == name }
-	if slices.ContainsFunc(b.answer.Kept, named) {
+	if slices.ContainsFunc(b.response.Kept, named) {
 		return outcome.IsUpdating(b.after.ServiceNamed(name).Service)
 	}
-	return slices.ContainsFunc(b.answer.Changed, named) && !slices.Contains(b.retried, name) &&
+	return slices.ContainsFunc(b.response.Changed, named) && !slices.Contains(b.retried, name) &&
 		!isScheduled(specNamed(b.to.Services, name))
 }
 
@@ -79,5 +79,5 @@ func (s *Stack) continueRollback(req api.RollbackRequest, ids cluster.IDs) (api.
 	if err != nil { // they may need a port or a domain of a service that still waits
 		b, err = s.planRollback(to, ids, nil, false)
 	}
-	return b.answer, err
+	return b.response, err
 }

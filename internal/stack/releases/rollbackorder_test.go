@@ -30,20 +30,20 @@ func (s *shop) deployInOrder(order string, specs ...swarm.ServiceSpec) {
 func (s *shop) step(req api.RollbackRequest, want string) api.RollbackAnswer {
 	s.t.Helper()
 	stack := s.stack()
-	answer, err := stack.RollBack(req, s.IDs())
+	response, err := stack.RollBack(req, s.IDs())
 	s.must(err)
 	s.commit(stack.Txn())
 	var got []string
-	for _, svc := range answer.Changed {
+	for _, svc := range response.Changed {
 		got = append(got, svc.Name)
 	}
-	for _, dep := range answer.Waiting {
+	for _, dep := range response.Waiting {
 		got = append(got, dep.Service+">"+dep.On)
 	}
 	if got := strings.ReplaceAll(strings.Join(got, " "), "shop_", ""); got != want {
 		s.t.Errorf("the step is %q, want %q", got, want)
 	}
-	return answer
+	return response
 }
 
 func (s *shop) deployVersions(order string, versions int) {
@@ -106,9 +106,9 @@ func TestPortThatMovesEndsTheOrder(t *testing.T) {
 	s.deployInOrder("app>db", service("app", "app:1"), service("db", "db:1", port(81)))
 	s.deployInOrder("app>db", service("db", "db:2"), service("app", "app:2"))
 	s.deployInOrder("app>db", service("app", "app:2", port(81)))
-	answer := s.step(api.RollbackRequest{To: 1, InOrder: true}, "app db")
-	if !strings.Contains(strings.Join(answer.Notes, ""), "ignoring depends_on") {
-		t.Errorf("the notes are %q", answer.Notes)
+	response := s.step(api.RollbackRequest{To: 1, InOrder: true}, "app db")
+	if !strings.Contains(strings.Join(response.Notes, ""), "ignoring depends_on") {
+		t.Errorf("the notes are %q", response.Notes)
 	}
 }
 

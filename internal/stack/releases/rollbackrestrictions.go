@@ -13,9 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// keepGuards gives an earlier spec the guards of its service, and those of the services that serve its domains now.
+// keepRestrictions gives an earlier spec the guards of its service, and those of the services that serve its domains now.
 // It refuses to choose between guards that differ.
-func (b *rollback) keepGuards(spec *swarm.ServiceSpec) error {
+func (b *rollback) keepRestrictions(spec *swarm.ServiceSpec) error {
 	had := domain.Of(spec)
 	owners := domain.Owners(b.snap, "")
 	isTaken := func(now cluster.Domain) bool {
@@ -24,10 +24,10 @@ func (b *rollback) keepGuards(spec *swarm.ServiceSpec) error {
 		})
 	}
 	earlier := spec.Labels
-	for _, guard := range domain.Restrictions {
+	for _, label := range domain.Restrictions {
 		var from *cluster.Service
 		for _, svc := range b.services {
-			if !domain.HasRestriction(svc, guard) ||
+			if !domain.HasRestriction(svc, label) ||
 				svc.Spec.Name != spec.Name && !slices.ContainsFunc(domain.Of(&svc.Spec), isTaken) {
 				continue
 			}
@@ -35,19 +35,19 @@ func (b *rollback) keepGuards(spec *swarm.ServiceSpec) error {
 			if b.ByKey {
 				kept = restriction.Pinned(b.snap, svc, kept)
 			}
-			if from != nil && kept[guard] != spec.Labels[guard] {
+			if from != nil && kept[label] != spec.Labels[label] {
 				return fmt.Errorf("it would replace %s and %s, whose labels %s differ: "+
-					"give both the same value first, or deploy the earlier file", from.Spec.Name, svc.Spec.Name, guard)
+					"give both the same value first, or deploy the earlier file", from.Spec.Name, svc.Spec.Name, label)
 			}
-			spec.Labels, _ = domain.KeepRestrictions(spec.Labels, map[string]string{guard: kept[guard]})
+			spec.Labels, _ = domain.KeepRestrictions(spec.Labels, map[string]string{label: kept[label]})
 			from = svc
 		}
-		if from == nil && earlier[guard] != "" {
-			b.notef("The %s.", rules.Restored(spec.Name, guard))
+		if from == nil && earlier[label] != "" {
+			b.notef("The %s.", rules.Restored(spec.Name, label))
 		}
 	}
 	for _, note := range rules.KeptByRollback(*spec, earlier) {
-		b.keepsGuards = true
+		b.keepsRestrictions = true
 		b.notef("The %s.", note)
 	}
 	return nil

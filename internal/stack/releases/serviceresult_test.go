@@ -143,7 +143,7 @@ func TestWhoIsToBlameForAnUnchangedService(t *testing.T) {
 	})
 }
 
-func TestUnhealthyMigrationIsJudgedByItsExitCode(t *testing.T) {
+func TestExitCodeDecidesForAnUnhealthyMigration(t *testing.T) {
 	for end, want := range map[swarm.TaskState]string{"complete": "2 succeeded", "failed": "2 failed"} {
 		s := newShop(t)
 		s.deploy(service("migrate", "once:1", noRestart, goesBack))

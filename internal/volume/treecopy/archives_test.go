@@ -175,7 +175,7 @@ var outsideCases = []struct {
 func TestArchivesThatLeadOutsideAreRefused(t *testing.T) {
 	for _, c := range outsideCases {
 		for _, keep := range []bool{false, true} {
-			dir := guarded(t, t.TempDir())
+			dir := confinedDir(t, t.TempDir())
 			err := unpack(t, dir, archiveOf(t, c.entries...), keep)
 			outside, _ := errors.AsType[*OutsideError](err)
 			if c.refused == "" || keep && c.symlink {
@@ -246,10 +246,10 @@ func FuzzImport(f *testing.F) {
 		f.Add(archiveOf(f, c.entries...))
 	}
 	f.Fuzz(func(t *testing.T, archive []byte) {
-		dir := guarded(t, fast)
+		dir := confinedDir(t, fast)
 		// The bound ends the reading of a huge sparse file.
 		if _, err := Import(crashAt(t, 1000), dir, bytes.NewReader(archive), ImportOptions{}); err == nil {
-			again := guarded(t, fast)
+			again := confinedDir(t, fast)
 			must(t, unpack(t, again, export(t, dir), false))
 			wantEqual(t, dir, again)
 		}

@@ -403,8 +403,8 @@ func TestFullDiskAndCancellationHaveTheirErrors(t *testing.T) {
 	}
 }
 
-// guarded returns an empty directory, and fails the test if something beside that directory changes.
-func guarded(t testing.TB, parent string) string {
+// confinedDir returns an empty directory, and fails the test if something beside that directory changes.
+func confinedDir(t testing.TB, parent string) string {
 	box := subdir(t, parent)
 	must(t, os.Mkdir(box+"/tree", 0o755))
 	must(t, os.WriteFile(box+"/neighbor", []byte("private"), 0o600))
@@ -448,7 +448,7 @@ func FuzzPass(f *testing.F) {
 				frames = append(frames, frame{part[0], int64(int8(part[1])), []byte(part[2:])})
 			}
 		}
-		s := begin(t, fast, NewTarget(guarded(t, fast), fast))
+		s := begin(t, fast, NewTarget(confinedDir(t, fast), fast))
 		var stream bytes.Buffer
 		w := newFrameWriter(&stream)
 		w.put(frameBegin, formatVersion, []byte(s.target.digest))

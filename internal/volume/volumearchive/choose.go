@@ -21,12 +21,12 @@ import (
 
 // origin is what an export reads.
 type origin struct {
-	node  string
-	spare bool
+	node    string
+	standby bool
 }
 
 // chooseOrigin never takes old data unless its node was named. ref may be empty.
-func chooseOrigin(snap *cluster.Snapshot, name, ref string, spare bool) (origin, error) {
+func chooseOrigin(snap *cluster.Snapshot, name, ref string, standby bool) (origin, error) {
 	v := snap.Volume(name)
 	var copies []string
 	if v != nil {
@@ -42,14 +42,14 @@ func chooseOrigin(snap *cluster.Snapshot, name, ref string, spare bool) (origin,
 			return origin{}, err
 		}
 		_, has := n.Volume(name)
-		return origin{n.ID, spare || !has && slices.Contains(copies, n.ID)}, checkReachable(snap, n.ID)
+		return origin{n.ID, standby || !has && slices.Contains(copies, n.ID)}, checkReachable(snap, n.ID)
 	}
 	nodes, what := snap.VolumeNodes(name), "volume "+name
-	if spare {
+	if standby {
 		nodes, what = copies, "a standby copy of "+what
 	}
 	hint := ""
-	if !spare && len(copies) > 0 {
+	if !standby && len(copies) > 0 {
 		hint = fmt.Sprintf("; to export the standby copy, add --spare --node %s", nodename.In(snap, copies[0]))
 	}
 	switch len(nodes) {
@@ -60,7 +60,7 @@ func chooseOrigin(snap *cluster.Snapshot, name, ref string, spare bool) (origin,
 		if err := checkReachable(snap, nodes[0]); err != nil {
 			return origin{}, apierror.Unavailable("cannot export %s: %v%s", what, err, hint)
 		}
-		return origin{nodes[0], spare}, nil
+		return origin{nodes[0], standby}, nil
 	}
 	return origin{}, apierror.Conflict("%s is on several nodes (%s); choose one with --node", what, names(snap, nodes))
 }

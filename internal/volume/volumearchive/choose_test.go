@@ -57,7 +57,7 @@ func TestAnExportTakesOldDataOnlyWhenAsked(t *testing.T) {
 	for _, c := range []struct {
 		snap    *cluster.Snapshot
 		ref     string
-		spare   bool
+		standby bool
 		want    origin
 		refusal string
 	}{
@@ -68,9 +68,9 @@ func TestAnExportTakesOldDataOnlyWhenAsked(t *testing.T) {
 		{snap: state(t, "ab", "b", v), refusal: "node b is down; to export the standby copy"},
 		{snap: state(t, "ab", "b", v), ref: "a", want: origin{node: "a"}},
 		{snap: state(t, "ab", "b", v), ref: "c", want: origin{"c", true}},
-		{snap: state(t, "ab", "b", v), spare: true, want: origin{"c", true}},
+		{snap: state(t, "ab", "b", v), standby: true, want: origin{"c", true}},
 	} {
-		got, err := chooseOrigin(c.snap, "db", c.ref, c.spare)
+		got, err := chooseOrigin(c.snap, "db", c.ref, c.standby)
 		if got != c.want || (err == nil) != (c.refusal == "") ||
 			err != nil && !strings.Contains(err.Error(), c.refusal) {
 			t.Errorf("got %+v, %v; want %+v, %q", got, err, c.want, c.refusal)
@@ -107,11 +107,11 @@ func TestAnImportBecomesCurrent(t *testing.T) {
 }
 
 func TestAnImportSaysHowToUseItsData(t *testing.T) {
-	spare := &cluster.Volume{Copies: []cluster.SpareCopy{{Node: "b", From: "a"}}}
+	standby := &cluster.Volume{Copies: []cluster.SpareCopy{{Node: "b", From: "a"}}}
 	for want, snap := range map[string]*cluster.Snapshot{
 		"run 'miniswarm volume move db b --from-copy'":         state(t, "a", "a", nil),
 		"run 'miniswarm volume move db b --from-copy --force'": state(t, "a", "", nil),
-		"rm --spare --node b db', and then":                    state(t, "a", "a", spare),
+		"rm --spare --node b db', and then":                    state(t, "a", "a", standby),
 	} {
 		if got := elsewhere(snap, "db", "b"); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)

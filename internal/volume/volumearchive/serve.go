@@ -138,17 +138,17 @@ func Export(l Leader, w http.ResponseWriter, r *http.Request) (err error) {
 	if err != nil {
 		return err
 	}
-	e.Standby = from.spare
+	e.Standby = from.standby
 	j := &job{verb: "export", volume: e.Volume, node: from.node}
 	info, err := j.inspect(r.Context(), l, snap)
 	if err != nil {
 		return err
 	}
-	j.plan.Outdated = from.spare || snap.Volume(e.Volume).OutdatedOn(j.node)
+	j.plan.Outdated = from.standby || snap.Volume(e.Volume).OutdatedOn(j.node)
 	if info, err = j.together(r.Context(), l, snap, info, e.With); err != nil {
 		return err
 	}
-	if err := j.planExport(snap, info, from.spare, cmp.Or(e.MaxPause, volumecopy.DefaultMaxPause)); err != nil {
+	if err := j.planExport(snap, info, from.standby, cmp.Or(e.MaxPause, volumecopy.DefaultMaxPause)); err != nil {
 		return err
 	}
 	return j.run(w, r, func(link *volumecopy.Link) (volumecopy.Result, error) {
@@ -193,11 +193,11 @@ func Inspect(l Leader, w http.ResponseWriter, r *http.Request) error {
 	return err
 }
 
-func (j *job) planExport(snap *cluster.Snapshot, info volumecopy.Info, spare bool, pause time.Duration) error {
+func (j *job) planExport(snap *cluster.Snapshot, info volumecopy.Info, standby bool, pause time.Duration) error {
 	switch {
-	case spare && info.Copy == nil:
+	case standby && info.Copy == nil:
 		return j.refuse("the node has no complete standby copy; 'miniswarm volume ls' shows where copies are")
-	case spare:
+	case standby:
 		j.plan.Bytes = info.Copy.Bytes
 		j.warn("This is the standby copy on %s, with the data of %s.", j.plan.Node,
 			info.Copy.Taken.UTC().Format(time.DateTime+" MST"))

@@ -177,7 +177,7 @@ func (l *Link) Send(message any) error {
 func (l *Link) Write(p []byte) (written int, err error) {
 	for written < len(p) {
 		l.mu.Lock()
-		n := min(l.window.room(), len(p)-written)
+		n := min(l.window.nextFrameSize(), len(p)-written)
 		if n > 0 {
 			l.window.send(n, time.Now())
 		}

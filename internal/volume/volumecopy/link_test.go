@@ -24,7 +24,7 @@ func TestTheWindowKeepsQueuesShort(t *testing.T) {
 		start := time.Unix(0, 0)
 		now, free, sent := start, start, 0
 		for now.Sub(start) < time.Minute {
-			for n := w.room(); n > 0; n = w.room() {
+			for n := w.nextFrameSize(); n > 0; n = w.nextFrameSize() {
 				if free.Before(now) {
 					free = now
 				}

@@ -16,11 +16,11 @@ type Image struct{ Name, Auth string }
 
 // PullImage makes a node get an image as it would for a task.
 func (c Client) PullImage(ctx context.Context, node string, image Image) error {
-	answer, err := nodecall.Open(ctx, c.Dial, node, http.MethodPost, PathPull, image)
+	response, err := nodecall.Open(ctx, c.Dial, node, http.MethodPost, PathPull, image)
 	if refusal, ok := errors.AsType[*nodecall.StatusError](err); ok && refusal.Code == http.StatusUnprocessableEntity {
 		return &Refusal{Node: node, Code: Failed, Message: refusal.Reason}
 	} else if err != nil {
 		return err
 	}
-	return answer.Close()
+	return response.Close()
 }

@@ -113,9 +113,9 @@ func (l *Link) Await(data io.Writer, progress func(Progress)) (Answer, error) {
 // Feed sends the data that produce writes, and returns the answer. If the other side refuses early, the link ends and
 // produce's writes fail.
 func (l *Link) Feed(produce func(io.Writer) error, progress func(Progress)) (a Answer, err error) {
-	answered := make(chan struct{})
+	responded := make(chan struct{})
 	go func() {
-		defer close(answered)
+		defer close(responded)
 		if a, err = l.Await(nil, progress); err != nil {
 			l.cancel(err)
 		}
@@ -127,7 +127,7 @@ func (l *Link) Feed(produce func(io.Writer) error, progress func(Progress)) (a A
 	if failed != nil {
 		l.cancel(failed) // the cause of Await's error, unless the answer came first
 	}
-	<-answered
+	<-responded
 	if err == nil {
 		err = failed
 	}

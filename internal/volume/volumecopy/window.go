@@ -26,8 +26,8 @@ type sentFrame struct {
 	at    time.Time
 }
 
-// room returns the size of the next frame, 0 if the sender must wait.
-func (w *window) room() int {
+// nextFrameSize returns the size of the next frame, 0 if the sender must wait.
+func (w *window) nextFrameSize() int {
 	w.size = max(w.size, minWindow)
 	if frame := min(w.size/4, maxFrame); w.inFlight+frame <= w.size {
 		return frame

@@ -79,14 +79,14 @@ func (c *conversation) activate() error {
 	}
 	s := incoming
 	if c.req.FromCopy {
-		s = spare
+		s = standby
 	}
 	r, _ := c.place.record(s)
 	if !r.Whole || s == incoming && r.ID != c.req.ID {
 		return volumecopy.Refuse(volumecopy.NotWhole, "the node has no complete copy of volume %s", c.req.Volume)
 	}
-	if s == spare {
-		if err := c.recoverSpare(c.ctx, c.disk, c.place); err != nil {
+	if s == standby {
+		if err := c.recoverStandby(c.ctx, c.disk, c.place); err != nil {
 			return err
 		}
 	}
@@ -249,8 +249,8 @@ func (v volume) sync() error {
 	return errors.Join(err, safefile.SyncDir(filepath.Dir(v.dir)))
 }
 
-// recoverSpare finishes or drops a renewal of the spare copy that was interrupted. The record may then give the copy
+// recoverStandby finishes or drops a renewal of the spare copy that was interrupted. The record may then give the copy
 // an earlier moment than it has, but never a later one.
-func (h *Host) recoverSpare(ctx context.Context, d disk, p place) error {
-	return treecopy.Recover(ctx, p.dir(spare), d.home, p.path(journalDir))
+func (h *Host) recoverStandby(ctx context.Context, d disk, p place) error {
+	return treecopy.Recover(ctx, p.dir(standby), d.home, p.path(journalDir))
 }

@@ -17,14 +17,14 @@ import (
 // export sends the spare copy or the volume as a tar archive, and then those that must be of the same moment.
 func (c *conversation) export() (r volumecopy.Result, err error) {
 	if c.req.Standby {
-		kept, _ := c.place.record(spare)
+		kept, _ := c.place.record(standby)
 		if !kept.Whole {
 			return r, volumecopy.Refuse(volumecopy.NotWhole, "the node has no complete copy of volume %s", c.req.Volume)
 		}
-		if err := c.recoverSpare(c.ctx, c.disk, c.place); err != nil {
+		if err := c.recoverStandby(c.ctx, c.disk, c.place); err != nil {
 			return r, err
 		}
-		r, err = c.sendArchive(c.ctx, c.place.dir(spare), nil)
+		r, err = c.sendArchive(c.ctx, c.place.dir(standby), nil)
 		r.Taken = kept.Taken
 		return r, err
 	}
@@ -59,10 +59,10 @@ func (c *conversation) export() (r volumecopy.Result, err error) {
 	if err != nil {
 		return r, err
 	}
-	cure := "choose a time when nothing starts writing to it"
+	hint := "choose a time when nothing starts writing to it"
 	// A writer that has stopped may be a job, which can start again at any time.
 	if slices.ContainsFunc(users, func(u user) bool { return u.Writes }) {
-		switch room, err := c.hasRoomToCopy(dirs); {
+		switch room, err := c.hasSpaceToCopy(dirs); {
 		case err != nil:
 			return r, err
 		case room:
@@ -72,7 +72,7 @@ func (c *conversation) export() (r volumecopy.Result, err error) {
 			watch.stop()
 			return c.exportPaused(volumes, dirs)
 		}
-		cure += ", or make room for a copy on its node's disk"
+		hint += ", or make room for a copy on its node's disk"
 	}
 	if c.req.Synchronized { // there is nothing to pause, and the watch notices a start
 		if err := c.withOtherNodes(func() error { return nil }); err != nil {
@@ -81,7 +81,7 @@ func (c *conversation) export() (r volumecopy.Result, err error) {
 	}
 	if r, err = c.sendArchives(watch.ctx, dirs, watch.confirm); err != nil {
 		if err = cmp.Or(context.Cause(watch.ctx), err); volumecopy.CodeOf(err) == volumecopy.InUse {
-			err = volumecopy.Refuse(volumecopy.InUse, "%v; if that repeats, %s", err, cure)
+			err = volumecopy.Refuse(volumecopy.InUse, "%v; if that repeats, %s", err, hint)
 		}
 		return r, err
 	}
@@ -89,7 +89,7 @@ func (c *conversation) export() (r volumecopy.Result, err error) {
 	return r, nil
 }
 
-func (c *conversation) hasRoomToCopy(dirs []string) (bool, error) {
+func (c *conversation) hasSpaceToCopy(dirs []string) (bool, error) {
 	var need int64
 	for _, dir := range dirs {
 		size, err := treecopy.Measure(c.ctx, dir)
@@ -106,7 +106,7 @@ func (c *conversation) exportInUse(volumes []volume, dirs []string) (r volumecop
 	if err := os.MkdirAll(string(c.place), 0o700); err != nil {
 		return r, err
 	}
-	defer wakeup.Send(c.untidy)
+	defer wakeup.Send(c.needsCleanup)
 	local := &localCopy{c: c, volumes: volumes}
 	var copies []string
 	for _, dir := range dirs {

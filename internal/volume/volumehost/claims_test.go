@@ -14,7 +14,7 @@ type lingeringConn struct{ net.Conn }
 
 func (c lingeringConn) Close() error { return c.SetDeadline(time.Now()) }
 
-func TestAVolumeIsFreeWhenTheLastAnswerArrives(t *testing.T) {
+func TestAVolumeIsFreeWhenTheLastResponseArrives(t *testing.T) {
 	w := newWorld(t)
 	w.wrap = func(_ string, conn net.Conn) net.Conn {
 		t.Cleanup(func() { conn.Close() })

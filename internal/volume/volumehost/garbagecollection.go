@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// tidyEvery is the period of tidying while something is left that may expire. Idle ends are kept as long.
-	tidyEvery = 10 * time.Minute
+	// cleanupInterval is the period of tidying while something is left that may expire. Idle ends are kept as long.
+	cleanupInterval = 10 * time.Minute
 	// engineRetry is the period while the engine is gone.
 	engineRetry = 5 * time.Second
 	// unfinishedLife is how long the files of an interrupted transfer wait for it to go on.
@@ -34,12 +34,12 @@ func (h *Host) Run(ctx context.Context) error {
 			h.log.Warn("cannot tidy copies of volumes", "err", err, "todo", "if this repeats, check the disk")
 			fallthrough
 		case left:
-			again = time.After(tidyEvery)
+			again = time.After(cleanupInterval)
 		}
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-h.untidy:
+		case <-h.needsCleanup:
 		case <-again:
 		}
 	}
@@ -61,7 +61,7 @@ func (d disk) names() (names []string, err error) {
 
 // collectGarbage puts all places in order that are not in use. left says that something may expire later.
 func (h *Host) collectGarbage(ctx context.Context) (left bool, err error) {
-	left = h.ends.forget(func(_ endKey, e *end) bool { return time.Since(e.idle) >= tidyEvery }) > 0
+	left = h.ends.forget(func(_ endKey, e *end) bool { return time.Since(e.idle) >= cleanupInterval }) > 0
 	d, err := findDisk(ctx, h.engine)
 	if err != nil {
 		return left, err
@@ -74,14 +74,14 @@ func (h *Host) collectGarbage(ctx context.Context) (left bool, err error) {
 			left = true
 			continue
 		}
-		err = errors.Join(err, d.place(name).remove(unclaimedFile), h.tidyPlace(ctx, d, d.place(name)))
+		err = errors.Join(err, d.place(name).remove(unclaimedFile), h.cleanUpPlace(ctx, d, d.place(name)))
 		left = left || d.place(name).has(incoming.file())
 		release()
 	}
 	return left, err
 }
 
-func (h *Host) tidyPlace(ctx context.Context, d disk, p place) error {
+func (h *Host) cleanUpPlace(ctx context.Context, d disk, p place) error {
 	if err := h.settle(ctx, p); err != nil {
 		return err
 	}
@@ -92,10 +92,10 @@ func (h *Host) tidyPlace(ctx context.Context, d disk, p place) error {
 		err == nil && !r.Whole && time.Since(st.ModTime()) > unfinishedLife {
 		errs = append(errs, p.clear(incoming))
 	}
-	if p.has(spare.file()) {
-		errs = append(errs, h.recoverSpare(ctx, d, p))
+	if p.has(standby.file()) {
+		errs = append(errs, h.recoverStandby(ctx, d, p))
 	} else {
-		errs = append(errs, p.clear(spare))
+		errs = append(errs, p.clear(standby))
 	}
 	entries, _ := os.ReadDir(string(p))
 	for _, e := range entries {

@@ -32,19 +32,19 @@ type Host struct {
 	// RemoveContainer removes the container of an ended task that has a volume. It is set before any request.
 	RemoveContainer func(ctx context.Context, id string) error
 
-	engine docker.CopyEngine
-	log    *slog.Logger
-	pauser *pauser
-	claims claims
-	ends   ends
-	untidy chan struct{}
+	engine       docker.CopyEngine
+	log          *slog.Logger
+	pauser       *pauser
+	claims       claims
+	ends         ends
+	needsCleanup chan struct{}
 }
 
 // New returns a host that notes paused containers in stateDir.
 func New(engine docker.CopyEngine, stateDir string, log *slog.Logger) *Host {
 	return &Host{
 		Filled: func(string) {}, RemoveContainer: engine.Remove,
-		engine: engine, log: log, pauser: newPauser(engine, stateDir, log), untidy: wakeup.New(),
+		engine: engine, log: log, pauser: newPauser(engine, stateDir, log), needsCleanup: wakeup.New(),
 	}
 }
 
@@ -103,7 +103,7 @@ func (c *conversation) serve() (a volumecopy.Answer, err error) {
 		err = c.alone(func() error { return c.remove(&a) })
 		return a, err
 	case volumecopy.OpRemoveCopy:
-		return a, c.alone(func() error { return c.place.clear(spare) })
+		return a, c.alone(func() error { return c.place.clear(standby) })
 	case volumecopy.OpDiscard:
 		a.Activated, err = c.discard()
 		return a, err
@@ -140,7 +140,7 @@ func (c *conversation) beside(f func() error) error { return c.claimed(false, f)
 
 // alone runs f as the only user of the volume's place, which is then in order.
 func (c *conversation) alone(f func() error) error {
-	defer wakeup.Send(c.untidy)
+	defer wakeup.Send(c.needsCleanup)
 	return c.claimed(true, func() error {
 		if c.req.Op != volumecopy.OpTarget {
 			c.ends.forgetVolume(c.req.Volume, "")

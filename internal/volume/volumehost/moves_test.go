@@ -110,14 +110,14 @@ func TestActivationAfterACrash(t *testing.T) {
 			must(t, errOf(w.Copy(t.Context(), aToB("c"), nil)))
 			w.b.stop()
 			p := w.b.place
-			ino, _ := inode(p.dir(spare))
-			must(t, p.write(activationFile, activation{ID: "m", Slot: spare, Inode: ino, Created: true}))
+			ino, _ := inode(p.dir(standby))
+			must(t, p.write(activationFile, activation{ID: "m", Slot: standby, Inode: ino, Created: true}))
 			w.b.with(func() { w.b.create("db", nil) })
 			switch step {
 			case "aside":
 				must(t, os.Rename(w.b.dir("db"), p.path(asideDir)))
 			case "exchanged":
-				must(t, p.exchange(spare, w.b.dir("db")))
+				must(t, p.exchange(standby, w.b.dir("db")))
 			}
 			w.b.restart()
 			activated, err := w.Discard(t.Context(), "b", "db", "m")
@@ -126,7 +126,7 @@ func TestActivationAfterACrash(t *testing.T) {
 			if activated != want || info.Exists != want || (info.Copy == nil) != want {
 				t.Fatalf("activated %v: %+v", activated, info)
 			}
-			w.expect(map[bool]string{true: w.b.dir("db"), false: p.dir(spare)}[want], first)
+			w.expect(map[bool]string{true: w.b.dir("db"), false: p.dir(standby)}[want], first)
 		})
 	}
 }
@@ -144,7 +144,7 @@ func (c *cutConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-func TestASpareCopyIsAlwaysWhole(t *testing.T) {
+func TestAStandbyCopyIsAlwaysComplete(t *testing.T) {
 	w := newWorld(t)
 	must(t, errOf(w.Copy(t.Context(), aToB("first"), nil)))
 	next := files{"table": noise(200_000)}
@@ -169,7 +169,7 @@ func TestASpareCopyIsAlwaysWhole(t *testing.T) {
 		w.a.restart()
 		w.b.restart()
 		wait.For(t, "the journal is gone", func() bool { return !w.b.place.has(journalDir) })
-		w.expect(w.b.place.dir(spare), first)
+		w.expect(w.b.place.dir(standby), first)
 	}
 	if info := w.info("b"); cuts < 10 || info.Exists || info.Copy.Bytes != 200_000 {
 		t.Errorf("%d cuts: %+v", cuts, info)

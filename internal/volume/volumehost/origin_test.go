@@ -22,20 +22,20 @@ func TestACopyIsNotRenewedFromAVolumeThatWasMadeAgain(t *testing.T) {
 	w.a.with(w.a.remake)
 	w.a.set("db", second)
 	w.refused(errOf(w.Copy(t.Context(), aToB("2"), nil)), volumecopy.OtherVolume)
-	w.expect(w.b.place.dir(spare), first)
+	w.expect(w.b.place.dir(standby), first)
 
 	forced := aToB("3")
 	forced.Replace = true
 	must(t, errOf(w.Copy(t.Context(), forced, nil)))
 	must(t, errOf(w.Copy(t.Context(), aToB("4"), nil)))
-	w.expect(w.b.place.dir(spare), second)
+	w.expect(w.b.place.dir(standby), second)
 
 	w.a.run("db.1")
 	w.a.with(func() { w.a.onPause = func(string) { w.a.remake() } })
 	if _, err := w.Copy(t.Context(), aToB("5"), nil); err == nil {
 		t.Error("a volume that was deleted meanwhile was copied")
 	}
-	w.expect(w.b.place.dir(spare), second)
+	w.expect(w.b.place.dir(standby), second)
 }
 
 func TestMovesRestoresAndImportsKeepTheOrigin(t *testing.T) {

@@ -228,8 +228,8 @@ func writeNote(path string, containers []noted) error {
 }
 
 // resumeNoted resumes the containers of a note, and deletes it.
-func resumeNoted(ctx context.Context, engine docker.CopyEngine, note string, patience time.Duration) error {
-	if err := resumeAll(ctx, engine, note, patience); err != nil {
+func resumeNoted(ctx context.Context, engine docker.CopyEngine, note string, recheckAfter time.Duration) error {
+	if err := resumeAll(ctx, engine, note, recheckAfter); err != nil {
 		return err
 	}
 	if err := os.Remove(note); !errors.Is(err, fs.ErrNotExist) {
@@ -240,7 +240,7 @@ func resumeNoted(ctx context.Context, engine docker.CopyEngine, note string, pat
 
 // resumeAll resumes the containers of a note, if there is one. It tries until ctx ends. A container that is not paused
 // is looked at again after patience, because a dead daemon's request to pause it may still be in the engine.
-func resumeAll(ctx context.Context, engine docker.CopyEngine, note string, patience time.Duration) error {
+func resumeAll(ctx context.Context, engine docker.CopyEngine, note string, recheckAfter time.Duration) error {
 	text, err := os.ReadFile(note)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -254,7 +254,7 @@ func resumeAll(ctx context.Context, engine docker.CopyEngine, note string, patie
 	for i, c := range containers {
 		all.Go(func() {
 			var resumed bool
-			if resumed, errs[i] = resume(ctx, engine, c); !resumed && patience > 0 && retry.Sleep(ctx, patience) {
+			if resumed, errs[i] = resume(ctx, engine, c); !resumed && recheckAfter > 0 && retry.Sleep(ctx, recheckAfter) {
 				_, errs[i] = resume(ctx, engine, c)
 			}
 		})

@@ -33,8 +33,8 @@ func TestACopyHasTheMomentOfOnePause(t *testing.T) {
 	walToB.Volume = "wal"
 	results, err := w.CopyTogether(t.Context(), []volumecopy.Transfer{aToB("c"), walToB}, nil)
 	must(t, err)
-	w.expect(w.b.place.dir(spare), second)
-	w.expect(filepath.Join(w.b.root, homeName, "wal", string(spare)), second)
+	w.expect(w.b.place.dir(standby), second)
+	w.expect(filepath.Join(w.b.root, homeName, "wal", string(standby)), second)
 	if results[0].Paused == 0 || !results[0].Taken.Equal(results[1].Taken) {
 		t.Errorf("%+v", results)
 	}

@@ -105,7 +105,7 @@ func (r *Restore) Activate(ctx context.Context, name string) error {
 func (r *Restore) Close(ctx context.Context) error {
 	names, err := r.disk.names()
 	for _, name := range names {
-		err = errors.Join(err, r.host.tidyPlace(ctx, r.disk, r.disk.place(name)))
+		err = errors.Join(err, r.host.cleanUpPlace(ctx, r.disk, r.disk.place(name)))
 	}
 	_ = os.Remove(r.disk.home) // if it is empty
 	return err

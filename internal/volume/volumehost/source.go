@@ -59,7 +59,7 @@ func (c *conversation) serveSource() error {
 			e.source.MaxCapture = limit
 		}
 	})
-	defer wakeup.Send(c.untidy)
+	defer wakeup.Send(c.needsCleanup)
 	defer done(!c.req.Standby && !c.req.Unused)
 	var last treecopy.Stats
 	return c.steps(volumecopy.Answer{Info: info}, func(req volumecopy.Request) (a volumecopy.Answer, err error) {

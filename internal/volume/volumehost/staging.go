@@ -33,7 +33,7 @@ type stagingDir string
 
 const (
 	incoming stagingDir = "incoming"
-	spare    stagingDir = "spare"
+	standby  stagingDir = "spare"
 
 	journalDir     = "journal"
 	externalLink   = "external"
@@ -119,7 +119,7 @@ func (p place) clear(s stagingDir) error {
 	if err := p.remove(s.file()); err != nil || p == "" {
 		return err
 	}
-	if s == spare {
+	if s == standby {
 		if err := os.RemoveAll(p.path(journalDir)); err != nil {
 			return err
 		}

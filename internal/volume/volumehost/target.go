@@ -18,7 +18,7 @@ func (c *conversation) serveTarget() (err error) {
 	if err := volumecopy.Compatible(c.req.Source, volumecopy.Info{Remap: c.disk.remap()}); err != nil {
 		return err
 	}
-	old, _ := c.place.record(spare)
+	old, _ := c.place.record(standby)
 	renews := c.req.Standby && old.Whole
 	if renews && old.OfOther(c.req.Source) && !c.req.Replace {
 		return volumecopy.Refuse(volumecopy.OtherVolume,
@@ -44,7 +44,7 @@ func (c *conversation) serveTarget() (err error) {
 		switch {
 		case e.target != nil:
 		case renews:
-			e.target = treecopy.NewJournaledTarget(c.place.dir(spare), c.disk.home, c.place.path(journalDir))
+			e.target = treecopy.NewJournaledTarget(c.place.dir(standby), c.disk.home, c.place.path(journalDir))
 		default:
 			e.target = treecopy.NewTarget(c.place.dir(incoming), c.disk.home)
 		}
@@ -78,14 +78,14 @@ func (c *conversation) commit(r record, renews bool) error {
 		return c.place.write(incoming.file(), r)
 	}
 	if !renews {
-		if err := errors.Join(c.place.clear(spare), c.place.remove(incoming.file())); err != nil {
+		if err := errors.Join(c.place.clear(standby), c.place.remove(incoming.file())); err != nil {
 			return err
 		}
-		if err := os.Rename(c.place.dir(incoming), c.place.dir(spare)); err != nil {
+		if err := os.Rename(c.place.dir(incoming), c.place.dir(standby)); err != nil {
 			return err
 		}
 	}
-	return c.place.write(spare.file(), r)
+	return c.place.write(standby.file(), r)
 }
 
 // prepareIncoming makes the staging directory this transfer's. It goes on with the files of an earlier attempt.
@@ -145,8 +145,8 @@ func (c *conversation) newIncoming() error {
 // source is lost, they are all that is left.
 func (c *conversation) seed(v volume) error {
 	dir, err := v.readable()
-	if r, _ := c.place.record(spare); r.Whole {
-		dir, err = c.place.dir(spare), c.recoverSpare(c.ctx, c.disk, c.place)
+	if r, _ := c.place.record(standby); r.Whole {
+		dir, err = c.place.dir(standby), c.recoverStandby(c.ctx, c.disk, c.place)
 	}
 	if volumecopy.CodeOf(err) != "" {
 		return nil // there is nothing to begin with

@@ -209,7 +209,7 @@ func (c *conversation) inspect() (info volumecopy.Info, err error) {
 	if c.disk.unsupported != "" {
 		return info, nil
 	}
-	if r, ok := c.place.record(spare); ok && r.Whole {
+	if r, ok := c.place.record(standby); ok && r.Whole {
 		info.Copy = &r.Copy
 	}
 	if info.Free, err = treecopy.Free(c.disk.staging); err != nil || info.Empty || v.unsupported != "" {

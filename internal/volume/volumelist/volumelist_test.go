@@ -73,7 +73,7 @@ func moved(copies ...cluster.SpareCopy) *cluster.Volume {
 	}
 }
 
-var spare = cluster.SpareCopy{Node: "C", From: "B", Taken: now.Add(-2 * time.Hour), Size: 1024, Schedule: "@daily"}
+var standby = cluster.SpareCopy{Node: "C", From: "B", Taken: now.Add(-2 * time.Hour), Size: 1024, Schedule: "@daily"}
 
 func stateOf(objects []cluster.Object) *cluster.State {
 	s := cluster.NewState()
@@ -94,7 +94,7 @@ func lines(l *List) string {
 func TestList(t *testing.T) {
 	old := &cluster.Node{}
 	old.ID, old.Description.Hostname = "O", "o"
-	hourly, moving := spare, moved()
+	hourly, moving := standby, moved()
 	hourly.Schedule, hourly.Error = "@hourly", "no space"
 	moving.Transfer = &cluster.VolumeTransfer{From: "B", To: "A", Kind: cluster.TransferMove, Step: cluster.StepCopy}
 	for name, c := range map[string]struct {
@@ -137,7 +137,7 @@ func TestList(t *testing.T) {
 	}
 }
 
-func TestNodeThatDoesNotAnswerKeepsItsReport(t *testing.T) {
+func TestUnreachableNodeKeepsItsReport(t *testing.T) {
 	l := Of(stateOf([]cluster.Object{up("a", "db")}).Snapshot(), now)
 	l.Complete(t.Context(), func(context.Context, string) (net.Conn, error) { return nil, errors.New("no session") },
 		volumereport.Question{})
@@ -265,8 +265,8 @@ func remove(t *testing.T, s *cluster.State, req RemoveRequest) (*cluster.Snapsho
 	return s.Snapshot(), nil
 }
 
-func TestSpareCopyOutlivesItsSourceWithoutRenewals(t *testing.T) {
-	s := stateOf([]cluster.Object{up("a"), up("b", "db"), down("c"), moved(spare)})
+func TestStandbyCopyOutlivesItsSourceWithoutRenewals(t *testing.T) {
+	s := stateOf([]cluster.Object{up("a"), up("b", "db"), down("c"), moved(standby)})
 	_, err := remove(t, s, RemoveRequest{Nodes: []string{"b"}})
 	if got, want := lines(Of(s.Snapshot(), now)), "db c (down) 1.0 KiB [] spare copy, taken 2 hours ago"; got != want {
 		t.Fatalf("got %q, %v, want %q", got, err, want)

@@ -10,7 +10,7 @@ import (
 
 // WayBack says how to go on from a copy of a volume that has gone from its node. It returns "" if there is no copy.
 func WayBack(snap *cluster.Snapshot, p Place) string {
-	if restore := fromCopy(snap, p); restore != "" {
+	if restore := failoverCommand(snap, p); restore != "" {
 		return "to recover from its standby copy, run " + restore
 	}
 	v := snap.Volume(p.Volume)
@@ -82,7 +82,7 @@ func (ix *Index) vanished(snap *cluster.Snapshot, t *cluster.Task, slot []*clust
 			start = "the volume " + placesText(snap, []Place{{name, v.Node}})
 		}
 		text := fmt.Sprintf("starts with %s, because node %s no longer has its data", start, nodeName(snap, node))
-		if restore := fromCopy(snap, Place{name, node}); restore != "" {
+		if restore := failoverCommand(snap, Place{name, node}); restore != "" {
 			text += "; the standby copy stays, and is not renewed unless you run 'miniswarm volume copy --force'"
 		} else if snap.Volume(name) == nil { // nodes do not report what a person has created so
 			text += " (unless you created that volume by hand, on NFS or with another driver)"

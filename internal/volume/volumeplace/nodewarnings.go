@@ -88,7 +88,7 @@ func howToStart(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
 		return howToKeep(snap, s, p)
 	}
 	const start = "start that machine, and the replica starts automatically"
-	if fromCopy(snap, p) == "" {
+	if failoverCommand(snap, p) == "" {
 		return start
 	}
 	return start + "; " + howToKeep(snap, s, p)
@@ -105,7 +105,7 @@ func howToKeep(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
 		return how
 	}
 	move := "'miniswarm volume move " + p.Volume + " NODE'"
-	switch n, restore := snap.Node(p.Node), fromCopy(snap, p); {
+	switch n, restore := snap.Node(p.Node), failoverCommand(snap, p); {
 	case n != nil && n.Status.State == swarm.NodeStateReady:
 		return "to move the data to another node, run " + move
 	case restore != "":
@@ -181,7 +181,7 @@ func removalWarnings(snap *cluster.Snapshot, n *cluster.Node) (warnings []string
 		}
 		keep := "the data stays on that machine's disk, and 'miniswarm volume move " + d.Volume +
 			" NODE' can move it only while the machine runs in the cluster"
-		if restore := fromCopy(snap, d.Place); restore != "" {
+		if restore := failoverCommand(snap, d.Place); restore != "" {
 			keep = "to recover from the standby copy, run " + restore
 		} else if DirectoryOf(d.service, d.Volume) == "" {
 			keep += "; to recover from a backup, first run " + FromBackup(d.Volume)

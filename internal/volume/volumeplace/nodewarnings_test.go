@@ -14,11 +14,11 @@ import (
 )
 
 func TestAMoveIsAdvisedOnlyIfItHelps(t *testing.T) {
-	folder := &mount.VolumeOptions{
+	hostDir := &mount.VolumeOptions{
 		Labels:       map[string]string{cluster.LabelCreateFolder: "true"},
 		DriverConfig: &mount.Driver{Options: map[string]string{"type": "none", "o": "bind", "device": "/srv"}},
 	}
-	for _, options := range []*mount.VolumeOptions{nil, folder} {
+	for _, options := range []*mount.VolumeOptions{nil, hostDir} {
 		s := &cluster.Service{}
 		s.ID, s.Spec.Name, s.Spec.Mode.Replicated = "db", "db", &swarm.ReplicatedService{}
 		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{

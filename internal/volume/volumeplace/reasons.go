@@ -156,7 +156,7 @@ func (ix *Index) alternatives(snap *cluster.Snapshot, s *cluster.Service, p Plac
 func (d *decision) lost(p Place) string {
 	advice := fmt.Sprintf("%s, run 'miniswarm service update --force %s'",
 		d.afterForce(d.snap, d.service, p), d.service.Spec.Name)
-	if restore := fromCopy(d.snap, p); restore != "" {
+	if restore := failoverCommand(d.snap, p); restore != "" {
 		advice = "to recover from its standby copy, run " + restore + "; " + advice
 	} else {
 		advice = d.backupFirst(d.snap, d.service, p) + advice
@@ -178,8 +178,8 @@ func (ix *Index) backupFirst(snap *cluster.Snapshot, s *cluster.Service, p Place
 	return "to recover from a backup, first run " + FromBackup(p.Volume) + "; "
 }
 
-// fromCopy returns the command that goes on from the newest spare copy of a volume, "" if there is none.
-func fromCopy(snap *cluster.Snapshot, p Place) string {
+// failoverCommand returns the command that goes on from the newest spare copy of a volume, "" if there is none.
+func failoverCommand(snap *cluster.Snapshot, p Place) string {
 	var newest cluster.SpareCopy
 	if v := snap.Volume(p.Volume); v != nil {
 		for _, c := range v.Copies {

@@ -16,7 +16,7 @@ func Unrestored(o cluster.OutdatedVolume) bool { return o.Unrestored || o.Node =
 
 // UnrestoredOn returns the name of the old node, and what to do, if a recovery has not brought back the volume from
 // there. Otherwise both are "".
-func UnrestoredOn(snap *cluster.Snapshot, p Place) (node, cure string) {
+func UnrestoredOn(snap *cluster.Snapshot, p Place) (node, hint string) {
 	v := cmp.Or(snap.Volume(p.Volume), &cluster.Volume{})
 	for _, o := range v.Outdated {
 		if o.Node == p.Node && Unrestored(o) {

@@ -72,7 +72,7 @@ func (t *Tracker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	q := r.URL.Query()
-	a, err := t.answer(r.Context(), Question{Names: q["name"], Measure: q.Has("measure"), Unnamed: q.Has("unnamed")})
+	a, err := t.respond(r.Context(), Question{Names: q["name"], Measure: q.Has("measure"), Unnamed: q.Has("unnamed")})
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadGateway)
 		return
@@ -80,9 +80,9 @@ func (t *Tracker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(a) // the leader does without an answer
 }
 
-func (t *Tracker) answer(ctx context.Context, q Question) (a Answer, err error) {
+func (t *Tracker) respond(ctx context.Context, q Question) (a Answer, err error) {
 	if q.Unnamed {
-		a.Unnamed, a.Incomplete, err = t.unnamed(ctx)
+		a.Unnamed, a.Incomplete, err = t.findAnonymous(ctx)
 		return a, err
 	}
 	if err := t.Refresh(ctx); err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
-func TestUnnamedVolumesWithData(t *testing.T) {
+func TestAnonymousVolumesWithData(t *testing.T) {
 	wait.WithStoppedClock(t, func(t *testing.T) {
 		created := time.Now().Add(-time.Minute)
 		engine := &fakeEngine{}
@@ -34,7 +34,7 @@ func TestUnnamedVolumesWithData(t *testing.T) {
 		ended, plain := task, task
 		ended.State, plain.Labels = container.StateExited, nil
 		engine.containers = []container.Summary{task, ended, plain}
-		a, err := NewTracker(engine, func() {}).answer(t.Context(), Question{Unnamed: true})
+		a, err := NewTracker(engine, func() {}).respond(t.Context(), Question{Unnamed: true})
 		if err != nil || !slices.Equal(a.Unnamed, []Unnamed{{"t", "/data"}}) {
 			t.Errorf("got %v, %v", a.Unnamed, err)
 		}

@@ -60,7 +60,7 @@ func (c *Carrier) callStep(ctx context.Context, w *work, g group) error {
 	}
 	defer func() { <-c.copies }()
 	if g.Kind == cluster.TransferCopy {
-		return c.copySpare(ctx, w, g)
+		return c.copyToStandby(ctx, w, g)
 	}
 	both, ctx := errgroup.WithContext(ctx)
 	both.Go(func() error { return c.pullImages(ctx, snap, g) })
@@ -113,13 +113,13 @@ func ofVolume(g group, v *cluster.Volume, err error) error {
 	return fmt.Errorf("volume %s: %w", v.Name, err)
 }
 
-func (c *Carrier) copySpare(ctx context.Context, w *work, g group) error {
+func (c *Carrier) copyToStandby(ctx context.Context, w *work, g group) error {
 	var transfers []volumecopy.Transfer
 	for _, v := range g.volumes {
 		t := g.transferOf(v)
 		t.Replace = v.Transfer.Replace
-		if spare := spareOn(v, g.To); spare != nil {
-			t.MaxPause = spare.MaxPause
+		if standby := standbyOn(v, g.To); standby != nil {
+			t.MaxPause = standby.MaxPause
 		}
 		transfers = append(transfers, t)
 	}

@@ -24,7 +24,7 @@ func (c *Carrier) MoveAll(ctx context.Context, node string, dry bool) (api.Trans
 		if err != nil {
 			return err
 		}
-		if err := p.moveAll(from); len(p.answer.Plans) == 0 {
+		if err := p.moveAll(from); len(p.response.Plans) == 0 {
 			return err
 		}
 		return nil
@@ -81,7 +81,7 @@ func (p *preflight) moveAll(from string) error {
 		}
 	}
 	p.noteMembers(slices.DeleteFunc(all, func(u user) bool {
-		return !slices.ContainsFunc(p.answer.Plans, func(t api.TransferPlan) bool { return overlap(t.Volumes, u.volumes) })
+		return !slices.ContainsFunc(p.response.Plans, func(t api.TransferPlan) bool { return overlap(t.Volumes, u.volumes) })
 	}))
 	var unused []string
 	for _, v := range p.snap.Node(from).Volumes() {
@@ -150,17 +150,17 @@ func (p *preflight) candidates(c volumeSet) []string {
 		misfit(p.snap, accounts, t.users, t.to, p.now)
 	}
 	first := max(0, slices.IndexFunc(c.users, func(u user) bool { return u.active }))
-	var nodes, spares []string
+	var nodes, standbys []string
 	for _, row := range accounts.Explain(c.users[first].task, p.now).Table {
 		switch {
 		case row.NodeID == c.from:
-		case spareOn(p.snap.Volume(c.volumes[0]), row.NodeID) != nil:
-			spares = append(spares, row.NodeID)
+		case standbyOn(p.snap.Volume(c.volumes[0]), row.NodeID) != nil:
+			standbys = append(standbys, row.NodeID)
 		default:
 			nodes = append(nodes, row.NodeID)
 		}
 	}
-	nodes = append(nodes, spares...)
+	nodes = append(nodes, standbys...)
 	members := p.membersByNode(c.users)
 	slices.SortStableFunc(nodes, func(a, b string) int { return members[a] - members[b] })
 	return nodes

@@ -27,11 +27,11 @@ func switchVolume(v *cluster.Volume, now time.Time) {
 	t := v.Transfer
 	// A copy may be of a removed node, whose replica has since started with an empty volume on the source.
 	sources := []string{t.From}
-	if spare := spareOn(v, t.To); spare != nil {
-		if t.Kind == cluster.TransferRestore && spare.From != t.From {
-			sources = append(sources, spare.From)
+	if standby := standbyOn(v, t.To); standby != nil {
+		if t.Kind == cluster.TransferRestore && standby.From != t.From {
+			sources = append(sources, standby.From)
 		}
-		dropSpare(v, t.To)
+		dropStandby(v, t.To)
 		v.Leftovers = append(v.Leftovers, cluster.VolumeLeftover{Node: t.To, Transfer: t.ID, Copy: true})
 	}
 	// If the target goes on with data of its own, a whole copy may be the last of the source's, and newer.
@@ -58,11 +58,11 @@ func switchVolume(v *cluster.Volume, now time.Time) {
 func recordCopy(g group, results map[string]volumecopy.Result, now time.Time) []cluster.Change {
 	return g.change(func(v *cluster.Volume) {
 		r := results[v.Name]
-		if spareOn(v, g.To) == nil {
+		if standbyOn(v, g.To) == nil {
 			v.Copies = append(v.Copies, cluster.SpareCopy{Node: g.To})
 		}
-		spare := spareOn(v, g.To)
-		spare.From, spare.Taken, spare.Size, spare.Error = g.From, r.Taken, r.Bytes, ""
+		standby := standbyOn(v, g.To)
+		standby.From, standby.Taken, standby.Size, standby.Error = g.From, r.Taken, r.Bytes, ""
 		v.Transfer.Size, v.Transfer.Paused = r.Bytes, r.Paused
 		end(v, "", now)
 	})
@@ -80,8 +80,8 @@ func abandonVolume(v *cluster.Volume, why string, now time.Time) {
 		// The target may have the volume by now, and will report it. It must not count as current data.
 		left.Marked = true
 		mark := cluster.OutdatedVolume{Node: t.To, MovedTo: t.From, Since: now}
-		if spare := spareOn(v, t.To); left.Restore && spare != nil {
-			mark.Since = spare.Taken
+		if standby := standbyOn(v, t.To); left.Restore && standby != nil {
+			mark.Since = standby.Taken
 		}
 		for i, o := range v.Outdated {
 			if o.MovedTo == t.To {
@@ -92,9 +92,9 @@ func abandonVolume(v *cluster.Volume, why string, now time.Time) {
 		v.Outdated = append(v.Outdated, mark)
 	}
 	v.Leftovers = append(v.Leftovers, left)
-	if spare := spareOn(v, t.To); t.Kind == cluster.TransferCopy && spare != nil {
-		if spare.Error = why; spare.Taken.IsZero() && spare.Schedule == "" {
-			dropSpare(v, t.To)
+	if standby := standbyOn(v, t.To); t.Kind == cluster.TransferCopy && standby != nil {
+		if standby.Error = why; standby.Taken.IsZero() && standby.Schedule == "" {
+			dropStandby(v, t.To)
 		}
 	}
 	end(v, why, now)

@@ -97,12 +97,12 @@ func moveWithFault(w *world, step cluster.TransferStep, at moment, f fault) (out
 			return f.inject(w)
 		}
 	})
-	answer, err := w.move(request{Node: "b"})
+	response, err := w.move(request{Node: "b"})
 	if errors.Is(err, errDeposed) {
-		answer, err = w.move(request{Node: "b"})
+		response, err = w.move(request{Node: "b"})
 	}
 	node, outcome := "b", "target"
-	if w.finish(answer, err).Error != "" {
+	if w.finish(response, err).Error != "" {
 		node, outcome = "a", "source"
 	}
 	alive := false
@@ -143,7 +143,7 @@ func TestRestoreWithFaultsKeepsTheOnlyCopy(t *testing.T) {
 					w.succeed(w.copy(request{Node: "b"}))
 					var copied int
 					w.do(func() {
-						copied, w.mayLose = w.machines["b"].spares["data"].data, true
+						copied, w.mayLose = w.machines["b"].standbys["data"].data, true
 						w.kill("a")
 						hit := false
 						w.at = func(s cluster.TransferStep, m moment) error {
@@ -174,10 +174,10 @@ func TestRestoreWithFaultsKeepsTheOnlyCopy(t *testing.T) {
 func TestHoldEndsIfAReplicaDoesNotStop(t *testing.T) {
 	inWorld(t, []string{"data"}, func(w *world) {
 		w.do(func() { w.deaf = true })
-		answer, err := w.move(request{Node: "b"})
+		response, err := w.move(request{Node: "b"})
 		w.await("the end of the hold", time.Minute, func() bool { return w.Snapshot().Volume("data").Transfer == nil })
 		w.do(func() { w.deaf = false })
-		if end := w.finish(answer, err); !strings.Contains(end.Error, "did not stop within 40s") {
+		if end := w.finish(response, err); !strings.Contains(end.Error, "did not stop within 40s") {
 			t.Errorf("the move ended as %+v", end)
 		}
 		w.expectOn("db", "a")

@@ -29,7 +29,7 @@ func nextForLeftover(
 	v.Leftovers = slices.DeleteFunc(v.Leftovers, func(l cluster.VolumeLeftover) bool { return l == left })
 	switch {
 	case left.Restore && a.activated:
-		dropSpare(v, left.Node) // it has become the outdated volume, from which another restore can go on
+		dropStandby(v, left.Node) // it has become the outdated volume, from which another restore can go on
 	case left.Marked:
 		dropOutdated(v, left.Node)
 	}

@@ -64,8 +64,8 @@ func editable(v *cluster.Volume) *cluster.Volume {
 	return &c
 }
 
-// spareOn returns the entry of the node's spare copy, nil if there is none. v may be nil.
-func spareOn(v *cluster.Volume, node string) *cluster.SpareCopy {
+// standbyOn returns the entry of the node's spare copy, nil if there is none. v may be nil.
+func standbyOn(v *cluster.Volume, node string) *cluster.SpareCopy {
 	for i := 0; v != nil && i < len(v.Copies); i++ {
 		if v.Copies[i].Node == node {
 			return &v.Copies[i]
@@ -74,7 +74,7 @@ func spareOn(v *cluster.Volume, node string) *cluster.SpareCopy {
 	return nil
 }
 
-func dropSpare(v *cluster.Volume, node string) {
+func dropStandby(v *cluster.Volume, node string) {
 	v.Copies = slices.DeleteFunc(v.Copies, func(c cluster.SpareCopy) bool { return c.Node == node })
 }
 

@@ -29,8 +29,8 @@ func TestMoveNamesTheImplicitDataOfItsGroup(t *testing.T) {
 				w.must(cluster.UpdateOf(&task))
 			}
 		})
-		answer, err := w.leader().Move(w.t.Context(), "x", request{Node: "c", DryRun: true})
-		notes := strings.Join(answer.Notes, "\n")
+		response, err := w.leader().Move(w.t.Context(), "x", request{Node: "c", DryRun: true})
+		notes := strings.Join(response.Notes, "\n")
 		if err != nil || !strings.Contains(notes, "redis.1 loses any data in /data") || strings.Contains(notes, "x.1 loses") {
 			w.t.Errorf("the move gives %v, and notes %q", err, notes)
 		}

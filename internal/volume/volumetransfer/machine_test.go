@@ -26,7 +26,7 @@ type machine struct {
 	directoryFree int64
 	images        []string
 	staged        map[staging]*staged
-	spares        map[string]spare
+	standbys      map[string]standby
 	// ended has the transfers that were activated (true) or discarded.
 	ended map[staging]bool
 }
@@ -38,7 +38,7 @@ type staged struct {
 	whole bool
 }
 
-type spare struct {
+type standby struct {
 	volumecopy.Copy
 	data int
 }
@@ -46,7 +46,7 @@ type spare struct {
 func newMachine() *machine {
 	return &machine{
 		free: 1 << 30, volumes: map[string]int{}, containers: map[string][]string{}, staged: map[staging]*staged{},
-		spares: map[string]spare{}, ended: map[staging]bool{},
+		standbys: map[string]standby{}, ended: map[staging]bool{},
 	}
 }
 
@@ -93,7 +93,7 @@ func (w *world) Inspect(ctx context.Context, node, volume string) (info volumeco
 		m := w.machines[node]
 		data, exists := m.volumes[volume]
 		info = volumecopy.Info{Exists: exists, Empty: data == 0, Bytes: volumeSize, Free: m.free, Users: m.users(volume)}
-		if s, ok := m.spares[volume]; ok {
+		if s, ok := m.standbys[volume]; ok {
 			info.Copy = &s.Copy
 		}
 		return nil
@@ -142,7 +142,7 @@ func (w *world) CopyTogether(
 				return err
 			}
 			to, c := w.machines[t.To], volumecopy.Copy{ID: t.ID, Taken: time.Now(), Bytes: volumeSize}
-			to.spares[t.Volume] = spare{c, w.machines[t.From].volumes[t.Volume]}
+			to.standbys[t.Volume] = standby{c, w.machines[t.From].volumes[t.Volume]}
 			delete(to.staged, staging{t.ID, t.Volume})
 			results = append(results, volumecopy.Result{Copy: c, Paused: tick})
 		}
@@ -155,7 +155,7 @@ func (w *world) Activate(ctx context.Context, node string, a volumecopy.Activati
 	return w.call(ctx, cluster.StepActivate, []string{node}, func() error {
 		m, key := w.machines[node], staging{a.ID, a.Volume}
 		s := m.staged[key]
-		if c, ok := m.spares[a.Volume]; ok && a.FromCopy {
+		if c, ok := m.standbys[a.Volume]; ok && a.FromCopy {
 			s = &staged{c.data, true}
 		}
 		switch activated, ended := m.ended[key]; {
@@ -172,7 +172,7 @@ func (w *world) Activate(ctx context.Context, node string, a volumecopy.Activati
 		case m.volumes[a.Volume] > 0 && !a.Replace:
 			return refusal(node, volumecopy.HasData)
 		case a.FromCopy:
-			delete(m.spares, a.Volume)
+			delete(m.standbys, a.Volume)
 		}
 		m.volumes[a.Volume], m.ended[key] = s.data, true
 		delete(m.staged, key)
@@ -196,7 +196,7 @@ func (w *world) RemoveOutdated(ctx context.Context, node, volume string) (bool, 
 }
 
 func (w *world) RemoveCopy(ctx context.Context, node, volume string) error {
-	return w.call(ctx, "", []string{node}, func() error { delete(w.machines[node].spares, volume); return nil })
+	return w.call(ctx, "", []string{node}, func() error { delete(w.machines[node].standbys, volume); return nil })
 }
 
 func (w *world) PullImage(ctx context.Context, node string, image volumecopy.Image) error {

@@ -29,9 +29,9 @@ func TestMembersMoveOneAtATime(t *testing.T) {
 	for _, crashes := range []bool{false, true} {
 		inWorld(t, []string{"data"}, func(w *world) {
 			w.createStore("b", "b", "c")
-			answer, err := w.leader().MoveAll(w.t.Context(), "b", false)
-			if err != nil || !strings.Contains(strings.Join(answer.Notes, ""), "one at a time: m1, m2") {
-				w.t.Fatal(answer, err)
+			response, err := w.leader().MoveAll(w.t.Context(), "b", false)
+			if err != nil || !strings.Contains(strings.Join(response.Notes, ""), "one at a time: m1, m2") {
+				w.t.Fatal(response, err)
 			}
 			w.await("the end of the moves", time.Minute, func() bool {
 				if w.runsOn("m1")+w.runsOn("m2") == "" {

@@ -78,7 +78,7 @@ func (p *preflight) arrived(volume, to string) error {
 			}
 		}
 	}
-	p.answer.Plans = append(p.answer.Plans, plan)
+	p.response.Plans = append(p.response.Plans, plan)
 	return nil
 }
 
@@ -128,8 +128,8 @@ func (p *preflight) takes(c volumeSet, to string) (free int64, err error) {
 			return 0, apierror.Conflict("%[1]s has a volume %[2]s of its own; choose another node, or, if its data "+
 				"is not needed, run 'miniswarm volume rm %[2]s --node %[1]s' first", p.name(to), name)
 		}
-		if spare := spareOn(p.snap.Volume(name), to); spare != nil && spare.From == c.from { // the move ends it
-			if err := p.checkSpare(c, name, to); err != nil {
+		if standby := standbyOn(p.snap.Volume(name), to); standby != nil && standby.From == c.from { // the move ends it
+			if err := p.checkStandby(c, name, to); err != nil {
 				return 0, err
 			}
 		}
@@ -137,7 +137,7 @@ func (p *preflight) takes(c volumeSet, to string) (free int64, err error) {
 	if err := p.runsUsers(c.users, to); err != nil {
 		return 0, err
 	}
-	return p.room(c, to, cluster.TransferMove)
+	return p.checkSpace(c, to, cluster.TransferMove)
 }
 
 // occupied reports whether the node has current data under the name, or a replica that is about to write some.
@@ -172,9 +172,9 @@ func (p *preflight) runsUsers(users []user, to string) error {
 // beginMove is begin for the kinds that end with a switch.
 func (p *preflight) beginMove(c volumeSet, kind cluster.TransferKind, to string, free int64) *api.TransferPlan {
 	for _, name := range c.volumes {
-		if spare := spareOn(p.snap.Volume(name), to); spare != nil {
+		if standby := standbyOn(p.snap.Volume(name), to); standby != nil {
 			schedule := ""
-			if spare.Schedule != "" {
+			if standby.Schedule != "" {
 				schedule = ", and so does its schedule"
 			}
 			p.notef("The standby copy of %s on %s ends with the move%s. To keep one, "+
@@ -194,7 +194,7 @@ func (p *preflight) beginMove(c volumeSet, kind cluster.TransferKind, to string,
 	}
 	for _, u := range c.users {
 		p.noteImplicitData(u, c.from)
-		if note := slowCheckNote(u, p.snap.Node(to)); note != "" && !slices.Contains(p.answer.Notes, note) {
+		if note := slowCheckNote(u, p.snap.Node(to)); note != "" && !slices.Contains(p.response.Notes, note) {
 			p.notef("%s", note)
 		}
 	}

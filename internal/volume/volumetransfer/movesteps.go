@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// patience is how long calls may fail to reach a node, and heldPatience how long while replicas wait.
-	patience     = 30 * time.Second
-	heldPatience = 15 * time.Second
+	// unreachableTimeout is how long calls may fail to reach a node, and heldUnreachableTimeout how long while replicas wait.
+	unreachableTimeout     = 30 * time.Second
+	heldUnreachableTimeout = 15 * time.Second
 	// stopMargin is what tasks get besides their stop grace period, for leaving the routes and for a busy engine.
 	stopMargin   = 30 * time.Second
 	defaultGrace = 10 * time.Second
@@ -56,8 +56,8 @@ func next(snap *cluster.Snapshot, g group, a attempt, now time.Time) decision {
 		away := cmp.Or(absence(snap, g.From), absence(snap, g.To)) != ""
 		return decision{changes: g.change(func(v *cluster.Volume) {
 			abandonVolume(v, why, now)
-			if spare := spareOn(v, g.To); away && g.Kind == cluster.TransferCopy && spare != nil {
-				spare.Tried = cmp.Or(spare.Taken, v.CreatedAt) // a renewal that was due is due again
+			if standby := standbyOn(v, g.To); away && g.Kind == cluster.TransferCopy && standby != nil {
+				standby.Tried = cmp.Or(standby.Taken, v.CreatedAt) // a renewal that was due is due again
 			}
 		})}
 	}
@@ -101,9 +101,9 @@ func failure(snap *cluster.Snapshot, g group, a attempt, now time.Time) string {
 	if g.Kind != cluster.TransferRestore && g.Step != cluster.StepActivate {
 		absent = cmp.Or(absent, absence(snap, g.From))
 	}
-	limit := patience
+	limit := unreachableTimeout
 	if g.Hold {
-		limit = heldPatience
+		limit = heldUnreachableTimeout
 	}
 	switch {
 	case absent != "" && g.Step != cluster.StepCopy: // a long first copy outlasts a short absence

@@ -29,8 +29,8 @@ func (w *world) updateDB(edit func(*cluster.Service)) {
 	time.Sleep(10 * time.Second)
 }
 
-func (w *world) spareData(node string) (data int) {
-	w.do(func() { data = w.machines[node].spares["data"].data })
+func (w *world) standbyData(node string) (data int) {
+	w.do(func() { data = w.machines[node].standbys["data"].data })
 	return data
 }
 
@@ -70,7 +70,7 @@ func TestRestoreGoesOnWithImportedData(t *testing.T) {
 						t.Errorf("b has %v", got)
 					}
 				})
-				if w.spareData("c") >= imported {
+				if w.standbyData("c") >= imported {
 					t.Error("the schedule has overwritten the copy of the data that was given up")
 				}
 				if again, err := w.move(request{Node: "b", FromCopy: true}); err != nil || !again.Plans[0].Done {
@@ -88,7 +88,7 @@ func TestDataThatWasGivenUpIsNotCurrent(t *testing.T) {
 		w.succeed(w.move(request{Node: "b"}))
 		w.succeed(w.copy(request{Node: "a", Schedule: new("* * * * *")}))
 		w.lose("b", true)
-		last := w.spareData("a")
+		last := w.standbyData("a")
 		if got := w.Snapshot().VolumeNodes("data"); !slices.Equal(got, []string{"b"}) {
 			t.Errorf("while the replica waits, the data is on %v", got)
 		}
@@ -98,7 +98,7 @@ func TestDataThatWasGivenUpIsNotCurrent(t *testing.T) {
 		if got := w.Snapshot().VolumeNodes("data"); !slices.Equal(got, []string{"c"}) {
 			t.Errorf("the data is on %v", got)
 		}
-		if w.expectRefusal("--force to overwrite")(w.copy(request{Node: "a"})); w.spareData("a") != last {
+		if w.expectRefusal("--force to overwrite")(w.copy(request{Node: "a"})); w.standbyData("a") != last {
 			t.Error("the copy of the data that was given up was overwritten")
 		}
 	})

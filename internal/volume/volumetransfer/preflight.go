@@ -35,8 +35,8 @@ type preflight struct {
 	// inspect asks a node about a volume, once in a request.
 	inspect func(node, volume string) (volumecopy.Info, error)
 
-	answer  api.TransferPlans
-	changed []*cluster.Volume
+	response api.TransferPlans
+	changed  []*cluster.Volume
 	// planned has the transfers that the request begins, each with its users.
 	planned []plannedTransfer
 }
@@ -101,7 +101,7 @@ func (c *Carrier) request(ctx context.Context, dry bool, plan func(*preflight) e
 	if err != nil {
 		return api.TransferPlans{}, err
 	}
-	return p.answer, nil
+	return p.response, nil
 }
 
 func (p *preflight) txn() *cluster.Txn {
@@ -131,7 +131,7 @@ func (p *preflight) edit(name string) *cluster.Volume {
 }
 
 func (p *preflight) notef(format string, args ...any) {
-	p.answer.Notes = append(p.answer.Notes, fmt.Sprintf(format, args...))
+	p.response.Notes = append(p.response.Notes, fmt.Sprintf(format, args...))
 }
 
 func (p *preflight) name(node string) string { return nodename.In(p.snap, node) }
@@ -245,7 +245,7 @@ func (p *preflight) joinUnderway(v *cluster.Volume, kind cluster.TransferKind, t
 	for _, v := range g.volumes {
 		plan.Bytes += v.Transfer.Size
 	}
-	p.answer.Plans = append(p.answer.Plans, plan)
+	p.response.Plans = append(p.response.Plans, plan)
 	return true
 }
 
@@ -305,8 +305,8 @@ func (p *preflight) measure(volume, from string, all []user) (c volumeSet, err e
 	return c, nil
 }
 
-// room refuses a target that cannot take the files. It returns the free space there.
-func (p *preflight) room(c volumeSet, to string, kind cluster.TransferKind) (free int64, err error) {
+// checkSpace refuses a target that cannot take the files. It returns the free space there.
+func (p *preflight) checkSpace(c volumeSet, to string, kind cluster.TransferKind) (free int64, err error) {
 	needed, left := map[uint64]int64{}, map[uint64]int64{} // by file system
 	for _, name := range c.volumes {
 		if kind == cluster.TransferCopy && directoryOf(p.snap, name) != "" {
@@ -379,8 +379,8 @@ func (p *preflight) begin(c volumeSet, kind cluster.TransferKind, to string, fre
 		p.notef("The %s are transferred together, because %s uses several of them.", volumesText(c.volumes), who)
 	}
 	p.planned = append(p.planned, plannedTransfer{to, c.infos, c.users})
-	p.answer.Plans = append(p.answer.Plans, plan)
-	return &p.answer.Plans[len(p.answer.Plans)-1]
+	p.response.Plans = append(p.response.Plans, plan)
+	return &p.response.Plans[len(p.response.Plans)-1]
 }
 
 func volumesText(names []string) string {

@@ -15,10 +15,10 @@ import (
 )
 
 func (w *world) expectRefusal(text string) func(api.TransferPlans, error) {
-	return func(answer api.TransferPlans, err error) {
+	return func(response api.TransferPlans, err error) {
 		w.t.Helper()
 		if err == nil || !strings.Contains(err.Error(), text) {
-			w.t.Errorf("got %+v and the error %v; want an error with %q", answer, err, text)
+			w.t.Errorf("got %+v and the error %v; want an error with %q", response, err, text)
 		}
 	}
 }
@@ -52,8 +52,8 @@ func TestMovesFollowEachOtherWithoutChains(t *testing.T) {
 				}
 			})
 		}
-		if answer, err := w.move(request{Node: "a"}); err != nil || !answer.Plans[0].Done {
-			t.Errorf("a move to the same node: %+v, %v", answer, err)
+		if response, err := w.move(request{Node: "a"}); err != nil || !response.Plans[0].Done {
+			t.Errorf("a move to the same node: %+v, %v", response, err)
 		}
 	})
 }
@@ -140,15 +140,15 @@ func TestNothingStopsWithoutTheImageOrDuringAJob(t *testing.T) {
 		}
 		w.create("backup", []string{"data"}, asJob)
 		w.expectOn("backup", "a")
-		answer, err := w.move(request{Node: "b"})
+		response, err := w.move(request{Node: "b"})
 		time.Sleep(5 * time.Minute)
-		status, _ := w.leader().Status(w.t.Context(), answer.Plans[0].ID)
+		status, _ := w.leader().Status(w.t.Context(), response.Plans[0].ID)
 		if !strings.Contains(status.Waiting, "backup") || w.runsOn("db") != "a" || w.runsOn("backup") != "a" {
 			t.Errorf("during the job: %+v", status)
 		}
 		w.expectRefusal("volume move data --cancel")(w.move(request{Node: "c"}))
 		w.do(func() { w.jobsEnd = true })
-		w.succeed(answer, err)
+		w.succeed(response, err)
 	})
 }
 
@@ -162,15 +162,15 @@ func TestMoveWaitsForAOneOffTask(t *testing.T) {
 		}
 		w.do(func() { w.must(cluster.CreateOf(task)) })
 		time.Sleep(time.Minute)
-		answer, err := w.move(request{Node: "b"})
+		response, err := w.move(request{Node: "b"})
 		for _, change := range []cluster.Change{oneoff.Start(task), oneoff.Stop(task)} {
 			time.Sleep(5 * time.Minute)
-			if status, _ := w.leader().Status(t.Context(), answer.Plans[0].ID); !strings.Contains(status.Waiting, "db.run") {
+			if status, _ := w.leader().Status(t.Context(), response.Plans[0].ID); !strings.Contains(status.Waiting, "db.run") {
 				t.Errorf("the move does not wait: %+v", status)
 			}
 			w.do(func() { w.must(change) })
 		}
-		w.succeed(answer, err)
+		w.succeed(response, err)
 	})
 }
 
@@ -200,8 +200,8 @@ func TestMoveAllChoosesTargetsWithRoom(t *testing.T) {
 		time.Sleep(time.Second)
 		w.create("broker", []string{"queue"}, nil)
 		w.expectOn("broker", "a")
-		if answer, err := w.leader().MoveAll(w.t.Context(), "a", true); err != nil || len(answer.Plans) != 1 {
-			t.Errorf("with space for one: %+v, %v", answer, err)
+		if response, err := w.leader().MoveAll(w.t.Context(), "a", true); err != nil || len(response.Plans) != 1 {
+			t.Errorf("with space for one: %+v, %v", response, err)
 		}
 		w.do(func() { w.machines["c"].free = volumeSize })
 		if changes, err := w.leader().PreviewAll(w.t.Context(), w.Snapshot(), "a"); err != nil || len(changes) != 2 ||
@@ -328,9 +328,9 @@ func TestRestore(t *testing.T) {
 					}
 				}
 				w.do(func() { w.mayLose = true })
-				answer, err := w.move(request{Node: "b", FromCopy: true, Force: source == "alive"})
-				if end := w.succeed(answer, err); !answer.Plans[0].Taken.Equal(taken) || len(end.Replicas) != 1 {
-					t.Errorf("%+v led to %+v", answer, end)
+				response, err := w.move(request{Node: "b", FromCopy: true, Force: source == "alive"})
+				if end := w.succeed(response, err); !response.Plans[0].Taken.Equal(taken) || len(end.Replicas) != 1 {
+					t.Errorf("%+v led to %+v", response, end)
 				}
 				time.Sleep(time.Second)
 				w.do(func() { w.mayLose = false; w.revive() })

@@ -27,8 +27,8 @@ func (p *preflight) copyOn(volume, node string) (*held, error) {
 	if err != nil || v == nil {
 		return nil, err
 	}
-	if spare := spareOn(v, node); spare != nil && info.Copy != nil {
-		return &held{of: spare.From, transfer: info.Copy.ID, taken: info.Copy.Taken, bytes: info.Copy.Bytes}, nil
+	if standby := standbyOn(v, node); standby != nil && info.Copy != nil {
+		return &held{of: standby.From, transfer: info.Copy.ID, taken: info.Copy.Taken, bytes: info.Copy.Bytes}, nil
 	}
 	doomed := slices.ContainsFunc(v.Leftovers, func(l cluster.VolumeLeftover) bool {
 		return l.Node == node && removesVolume(v, l)

@@ -41,7 +41,7 @@ func renewal(snap *cluster.Snapshot, now time.Time, ids cluster.IDs) []cluster.C
 			var g group
 			names, _ := tied(usersOn(snap, c.From), v.Name)
 			for _, name := range names {
-				if spare := spareOn(snap.Volume(name), c.Node); spare != nil && spare.From == c.From {
+				if standby := standbyOn(snap.Volume(name), c.Node); standby != nil && standby.From == c.From {
 					g.volumes = append(g.volumes, snap.Volume(name))
 				}
 			}
@@ -54,7 +54,7 @@ func renewal(snap *cluster.Snapshot, now time.Time, ids cluster.IDs) []cluster.C
 				return renew(snap, g, c, ids.Next(), now)
 			case c.Error:
 			default:
-				return g.change(func(v *cluster.Volume) { spareOn(v, c.Node).Error = away })
+				return g.change(func(v *cluster.Volume) { standbyOn(v, c.Node).Error = away })
 			}
 		}
 	}
@@ -71,13 +71,13 @@ func renew(snap *cluster.Snapshot, g group, c cluster.SpareCopy, id string, now 
 		}
 	}
 	return g.change(func(v *cluster.Volume) {
-		spare := spareOn(v, c.Node)
-		if spare.Tried = now; why != "" {
-			spare.Error = why
+		standby := standbyOn(v, c.Node)
+		if standby.Tried = now; why != "" {
+			standby.Error = why
 			return
 		}
 		v.Transfer = &cluster.VolumeTransfer{
-			ID: id, Kind: cluster.TransferCopy, Step: cluster.StepCopy, From: c.From, To: c.Node, Size: spare.Size, Began: now,
+			ID: id, Kind: cluster.TransferCopy, Step: cluster.StepCopy, From: c.From, To: c.Node, Size: standby.Size, Began: now,
 		}
 	})
 }

@@ -51,17 +51,17 @@ func (s Simulated) request(plan func(*preflight) error) ([]cluster.Change, error
 func (s Simulated) inspect(node, volume string) (volumecopy.Info, error) {
 	n := s.Snapshot.Node(node)
 	if n == nil || s.Silent[node] {
-		return volumecopy.Info{}, s.noAnswer(node)
+		return volumecopy.Info{}, s.unreachableError(node)
 	}
 	_, has := n.Volume(volume)
 	info := volumecopy.Info{Exists: has, Empty: !has}
-	if spare := spareOn(s.Snapshot.Volume(volume), node); spare != nil && !spare.Taken.IsZero() {
-		info.Copy = &volumecopy.Copy{ID: spare.Taken.String(), Taken: spare.Taken}
+	if standby := standbyOn(s.Snapshot.Volume(volume), node); standby != nil && !standby.Taken.IsZero() {
+		info.Copy = &volumecopy.Copy{ID: standby.Taken.String(), Taken: standby.Taken}
 	}
 	return info, nil
 }
 
-func (s Simulated) noAnswer(node string) error {
+func (s Simulated) unreachableError(node string) error {
 	return fmt.Errorf("%s does not answer", nodename.In(s.Snapshot, node))
 }
 
@@ -106,9 +106,9 @@ func (s Simulated) step(g group) []cluster.Change {
 	}
 	switch done := a.began.Add(takes); {
 	case s.Silent[g.To]:
-		a.err, a.failing = s.noAnswer(g.To), a.began
+		a.err, a.failing = s.unreachableError(g.To), a.began
 	case s.Silent[g.From] && g.Kind != cluster.TransferRestore && g.Step != cluster.StepActivate:
-		a.err, a.failing = s.noAnswer(g.From), a.began
+		a.err, a.failing = s.unreachableError(g.From), a.began
 	case !s.Now.Before(done):
 		a.done = done
 		for _, name := range g.names() {

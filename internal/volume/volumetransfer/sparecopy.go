@@ -37,7 +37,7 @@ func planCopy(volume string, req api.TransferRequest) (func(*preflight) error, e
 		case req.Schedule != nil && schedule == nil:
 			return p.endSchedule(volume, to)
 		}
-		volumes, err := p.spareCopy(volume, to, req)
+		volumes, err := p.planStandbyCopy(volume, to, req)
 		if err == nil && schedule != nil {
 			p.setSchedule(volumes, to, schedule)
 		}
@@ -45,16 +45,16 @@ func planCopy(volume string, req api.TransferRequest) (func(*preflight) error, e
 	}, nil
 }
 
-// spareCopy plans a copy, and returns its volumes.
-func (p *preflight) spareCopy(volume, to string, req api.TransferRequest) ([]string, error) {
+// planStandbyCopy plans a copy, and returns its volumes.
+func (p *preflight) planStandbyCopy(volume, to string, req api.TransferRequest) ([]string, error) {
 	v := p.snap.Volume(volume)
 	if p.joinUnderway(v, cluster.TransferCopy, to) {
 		return groupOf(p.snap, v).names(), nil
 	}
 	ref := req.From
-	if spare := spareOn(v, to); ref == "" && spare != nil && len(p.snap.VolumeNodes(volume)) > 1 &&
-		p.snap.Node(spare.From) != nil {
-		ref = spare.From
+	if standby := standbyOn(v, to); ref == "" && standby != nil && len(p.snap.VolumeNodes(volume)) > 1 &&
+		p.snap.Node(standby.From) != nil {
+		ref = standby.From
 	}
 	from, err := p.source(volume, ref)
 	if err != nil {
@@ -74,37 +74,37 @@ func (p *preflight) spareCopy(volume, to string, req api.TransferRequest) ([]str
 		return nil, err
 	}
 	for _, name := range c.volumes {
-		spare := spareOn(p.snap.Volume(name), to)
-		if spare != nil && spare.From != from && !spare.Taken.IsZero() && !req.Force {
+		standby := standbyOn(p.snap.Volume(name), to)
+		if standby != nil && standby.From != from && !standby.Taken.IsZero() && !req.Force {
 			return nil, apierror.Conflict("the copy of volume %s on %s has the data of %s, not of %s; "+
-				"choose another node, or add --force to overwrite it", name, p.name(to), p.name(spare.From), p.name(from))
+				"choose another node, or add --force to overwrite it", name, p.name(to), p.name(standby.From), p.name(from))
 		}
-		if err := p.checkSpare(c, name, to); err != nil && !req.Force {
+		if err := p.checkStandby(c, name, to); err != nil && !req.Force {
 			return nil, err
 		}
 	}
-	free, err := p.room(c, to, cluster.TransferCopy)
+	free, err := p.checkSpace(c, to, cluster.TransferCopy)
 	if err != nil {
 		return nil, err
 	}
 	p.begin(c, cluster.TransferCopy, to, free)
 	for _, name := range c.volumes {
 		v := p.edit(name)
-		if spareOn(v, to) == nil {
+		if standbyOn(v, to) == nil {
 			v.Copies = append(v.Copies, cluster.SpareCopy{Node: to})
 		}
 		v.Transfer.Replace = req.Force
-		spare := spareOn(v, to)
-		spare.MaxPause = cmp.Or(max(0, req.MaxPause), spare.MaxPause)
-		if spare.Tried = p.now; spare.Taken.IsZero() {
-			spare.From = from // otherwise when the new copy is whole
+		standby := standbyOn(v, to)
+		standby.MaxPause = cmp.Or(max(0, req.MaxPause), standby.MaxPause)
+		if standby.Tried = p.now; standby.Taken.IsZero() {
+			standby.From = from // otherwise when the new copy is whole
 		}
 	}
 	return c.volumes, nil
 }
 
-// checkSpare refuses to overwrite a spare copy with a volume that it was not made of.
-func (p *preflight) checkSpare(c volumeSet, name, to string) error {
+// checkStandby refuses to overwrite a spare copy with a volume that it was not made of.
+func (p *preflight) checkStandby(c volumeSet, name, to string) error {
 	there, err := p.inspect(to, name)
 	if err == nil && there.Copy.OfOther(c.infos[name]) {
 		return apierror.Conflict(
@@ -116,8 +116,8 @@ func (p *preflight) checkSpare(c volumeSet, name, to string) error {
 
 func (p *preflight) setSchedule(volumes []string, to string, s *jobschedule.Schedule) {
 	for _, name := range volumes {
-		if spare := spareOn(p.edit(name), to); spare != nil {
-			spare.Schedule, spare.Timezone, spare.Tried = s.Expression, s.Zone.String(), p.now
+		if standby := standbyOn(p.edit(name), to); standby != nil {
+			standby.Schedule, standby.Timezone, standby.Tried = s.Expression, s.Zone.String(), p.now
 		}
 	}
 	p.notef("The copy is renewed on the schedule %s, next at %s.", s, s.Next(p.now).Format(time.DateTime))
@@ -125,19 +125,19 @@ func (p *preflight) setSchedule(volumes []string, to string, s *jobschedule.Sche
 
 // endSchedule needs neither node, so it also works when one is gone.
 func (p *preflight) endSchedule(volume, to string) error {
-	first := spareOn(p.snap.Volume(volume), to)
+	first := standbyOn(p.snap.Volume(volume), to)
 	if first == nil {
 		return apierror.Conflict("%s has no copy of volume %s; 'miniswarm volume ls' shows the copies", p.name(to), volume)
 	}
 	names, _ := tied(usersOn(p.snap, first.From), volume)
 	for _, name := range names {
-		if spareOn(p.snap.Volume(name), to) == nil {
+		if standbyOn(p.snap.Volume(name), to) == nil {
 			continue
 		}
 		v := p.edit(name)
-		spare := spareOn(v, to)
-		if spare.Schedule, spare.Timezone, spare.Error = "", "", ""; spare.Taken.IsZero() && v.Transfer == nil {
-			dropSpare(v, to)
+		standby := standbyOn(v, to)
+		if standby.Schedule, standby.Timezone, standby.Error = "", "", ""; standby.Taken.IsZero() && v.Transfer == nil {
+			dropStandby(v, to)
 		}
 		p.notef("The copy of volume %s on %s has no schedule from now on. What was copied stays there.", name, p.name(to))
 	}

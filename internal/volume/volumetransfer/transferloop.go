@@ -202,7 +202,7 @@ func (c *Carrier) repeat(ctx context.Context, w *work, insist bool, call func(co
 		}
 		pause := pauses.Next()
 		if !passes(err) {
-			pause = patience
+			pause = unreachableTimeout
 		}
 		if !retry.Sleep(ctx, pause) {
 			return

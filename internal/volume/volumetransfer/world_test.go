@@ -348,12 +348,12 @@ func (w *world) expectOn(service, node string) {
 }
 
 // finish waits for the end of the transfers that a request has begun, and returns the last.
-func (w *world) finish(answer api.TransferPlans, err error) (last api.Transfer) {
+func (w *world) finish(response api.TransferPlans, err error) (last api.Transfer) {
 	w.t.Helper()
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	for _, p := range answer.Plans {
+	for _, p := range response.Plans {
 		w.await("the end of the transfer", 5*time.Minute, func() bool {
 			if last, err = w.leader().Status(w.t.Context(), p.ID); err != nil {
 				w.t.Fatal(err)
@@ -367,9 +367,9 @@ func (w *world) finish(answer api.TransferPlans, err error) (last api.Transfer) 
 }
 
 // succeed is finish for a transfer that must not fail.
-func (w *world) succeed(answer api.TransferPlans, err error) api.Transfer {
+func (w *world) succeed(response api.TransferPlans, err error) api.Transfer {
 	w.t.Helper()
-	t := w.finish(answer, err)
+	t := w.finish(response, err)
 	if t.Error != "" || slices.ContainsFunc(t.Replicas, func(r api.CarriedReplica) bool { return !r.Running }) {
 		w.t.Fatalf("the transfer ended as %+v", t)
 	}
