@@ -1,6 +1,6 @@
-// Package stack is the room of Compose projects and their deployments. It has no code.
+// Package stack is the subsystem for Compose projects and their deployments. It has no code.
 //
-// The way of "miniswarm stack deploy", from the command to the disk:
+// The path of "miniswarm stack deploy", from the command to the disk:
 //
 //	cmd/miniswarm/internal/stack/deploy.go  leads through the steps below
 //	inputfile                               reads YAML and env files within limits
@@ -13,7 +13,7 @@
 //	cmd/miniswarm/internal/stack/write.go   creates and updates the stack's objects through the Engine API
 //	agent/docker/projectmounts.go           asks for a task's mounts before its container is created
 //	projectmounts/store.go, volumes.go      unpack the archives on the node, and fill new volumes with them
-//	projectmounts/edits.go                  brings a folder's later edits to its volume
+//	projectmounts/edits.go                  brings a directory's later edits to its volume
 //
 // releases/outcome.go decides how a release ends, with the probes that siteprobe sends. releases/rollback.go brings
 // back the specs of an earlier release, and needs no Compose file.

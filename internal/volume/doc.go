@@ -1,6 +1,7 @@
-// Package volume is the room of local volumes: where they are, and how their data gets to another node. It has no code.
+// Package volume is the subsystem for local volumes: where they are, and how their data gets to another node. It has no
+// code.
 //
-// The way of "miniswarm volume move", from the command to the disk:
+// The path of "miniswarm volume move", from the command to the disk:
 //
 //	cmd/miniswarm/internal/volume/move.go  sends the request, and follows the transfer
 //	manager/engineapi/volumetransfers.go   hands it to the leader's volumetransfer.Carrier
@@ -13,9 +14,9 @@
 //	treecopy                               finds, writes and verifies the changed blocks
 //	volumehost/activate.go                 makes the staging directory the engine's volume, by one rename
 //
-// A spare copy takes the same way. It stops no task: volumehost/pause.go pauses the writers for the last pass. Exports
-// and imports go from volumearchive straight to volumecopy. What a failed transfer leaves is removed by the files
-// garbagecollection.go, of the leader and of the node.
+// A standby copy takes the same path. It stops no task: volumehost/pause.go pauses the writers for the last pass.
+// Exports and imports go from volumearchive straight to volumecopy. What a failed transfer leaves is removed by the
+// files garbagecollection.go, of the leader and of the node.
 //
 // Knowledge goes the other way. volumereport finds a node's volumes and their sizes, and the agent reports them.
 // volumelist makes "volume ls" and "volume rm" of the reports, and volumeplace keeps a replica where its data is.

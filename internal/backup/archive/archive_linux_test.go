@@ -114,7 +114,7 @@ func TestABackupGivesBackItsParts(t *testing.T) {
 		}
 	}
 	if Detect(bufio.NewReader(strings.NewReader("miniswarm backup 1\n{}"))) {
-		t.Error("a file with only the state is taken for a whole backup")
+		t.Error("a file with only the state is taken for a full backup")
 	}
 }
 

@@ -34,7 +34,7 @@ var (
 	errSeal = errors.New("the data was changed after it was written")
 )
 
-// Detect reports whether r begins like a whole backup, and not like a file with only the state. It consumes nothing.
+// Detect reports whether r begins like a full backup, and not like a file with only the state. It consumes nothing.
 func Detect(r *bufio.Reader) bool { return begins(r, ageMagic) || begins(r, indexName+"\x00") }
 
 func begins(r *bufio.Reader, magic string) bool {
@@ -149,7 +149,7 @@ func (r *Reader) Index() Index { return r.index }
 func (r *Reader) End() End { return r.end }
 
 // Next reads what is left of the current part, and returns the next. The state is the first. The error is io.EOF when
-// the whole backup is read and found right, also if it is incomplete: see [Reader.End].
+// the entire backup is read and verified, also if it is incomplete: see [Reader.End].
 func (r *Reader) Next() (*Part, error) {
 	if r.peeked {
 		r.peeked = false

@@ -16,7 +16,8 @@ import (
 const (
 	// askLimit limits one request. The leader that it went to may have died.
 	askLimit = 20 * time.Second
-	// leaderTimeout is how long a command that waits goes without an answer. The machine that it waits for may have led.
+	// leaderTimeout is how long a waiting command retries without a response. The machine that it waits for may have
+	// been the leader.
 	leaderTimeout = 2 * time.Minute
 )
 

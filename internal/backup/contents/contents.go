@@ -1,4 +1,4 @@
-// Package contents decides from a cluster's state what a whole backup has, and names what it cannot have.
+// Package contents decides from a cluster's state what a full backup has, and names what it cannot have.
 package contents
 
 import (
@@ -35,7 +35,7 @@ type Plan struct {
 	Warnings         []string
 	// Notes name the detected stores.
 	Notes []string
-	// Devices has the names that a service declares as a folder, disk or export. Only a node can tell whether that is
+	// Devices has the names that a service declares as a directory, disk or export. Only a node can tell whether that is
 	// so: its engine keeps a plain volume that had the name before.
 	Devices map[string]bool
 	// Removed has the ids of the nodes in Groups that have left the cluster.
@@ -358,7 +358,7 @@ func (u use) matches(text string) bool {
 	return path.Clean(text) == path.Clean(u.mount.Target) || text == u.mount.Source || inStack == u.mount.Source
 }
 
-// device returns the folder, disk or export behind a volume, "" if it has none.
+// device returns the directory, disk or export behind a volume, "" if it has none.
 func device(m mount.Mount) string { return driver(m).Options["device"] }
 
 func driver(m mount.Mount) mount.Driver {

@@ -75,7 +75,7 @@ func TestEveryOmittedVolumeIsReported(t *testing.T) {
 	}{
 		{"a job's node is removed", objects{db, ended}, nil, "lost db"},
 		{"scaled to 0", objects{db, scaledDown}, nil, "lost db"},
-		{"only a spare copy is left", objects{db, node("a"), copied}, nil, "lost db"},
+		{"only a standby copy is left", objects{db, node("a"), copied}, nil, "lost db"},
 		{"imported or made anew", objects{job, ended, copied, up(1)}, nil, "save db"},
 		// The backup asks the node for each volume to save, and is incomplete if that has gone.
 		{"deleted at scale 0", objects{replicas, bare, ran(1, "b", removed)}, nil, "save db"},
@@ -101,8 +101,8 @@ func TestEveryOmittedVolumeIsReported(t *testing.T) {
 		{"another driver", objects{with("v{{.Task.Slot}}", mount.Driver{Name: "ceph"})}, nil,
 			"without /v{{.Task.Slot}} in service s"},
 		{"of one task", objects{with("v{{.Task.ID}}", mount.Driver{})}, nil, ""},
-		{"declared as a folder", objects{hostDir, up(1)}, nil, "save db, without /db in service s"},
-		{"a folder of a node that is down", objects{hostDir, down(1)}, nil,
+		{"declared as a directory", objects{hostDir, up(1)}, nil, "save db, without /db in service s"},
+		{"a directory of a node that is down", objects{hostDir, down(1)}, nil,
 			"without /db in service s, without volume db on a"},
 		{"down, unused and empty", objects{down(0)}, nil, "without volume db on a"},
 		{"down and unused", objects{down(1)}, nil, "save db"},

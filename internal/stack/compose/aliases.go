@@ -8,7 +8,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// This file has the names of services beside their keys: container_name, links, and the names for keys with dots.
+// This file gives services their DNS aliases. Besides its key in the Compose file, a service is reached by its
+// container_name and by the aliases in the links of other services. Names in a cluster have no dots, so a key such as
+// "db.local" becomes "db-local", and both forms are aliases.
 
 // withoutDots returns a name that the cluster accepts for a service or network.
 func withoutDots(name string) string { return strings.ReplaceAll(name, ".", "-") }
@@ -69,14 +71,14 @@ func (c *service) readAliasKeys() {
 	c.Links = each(links, func(item any) string { return fmt.Sprint(item) })
 }
 
-// hasName reports whether a name leads to the service on a network, without the help of links.
+// hasName reports whether a DNS name resolves to the service on a network, without the help of links.
 func (c *service) hasName(network, name string) bool {
 	names := append([]string{c.Name, withoutDots(c.Name), c.Hostname, c.alias}, orZero(c.Networks[network]).Aliases...)
 	_, isOn := c.networksOrDefault()[network]
 	return isOn && slices.ContainsFunc(names, func(have string) bool { return strings.EqualFold(have, name) })
 }
 
-// nameOwners has the services that a name leads to, by network and name in lower case.
+// nameOwners has the services that a DNS name resolves to, by network and name in lower case.
 type nameOwners map[[2]string][]string
 
 func (o nameOwners) add(c *service, network, name string) {
@@ -97,8 +99,8 @@ func (o nameOwners) other(c *service, networks []string, name string) string {
 	return ""
 }
 
-// resolveAliases makes container_name and the aliases in links names of services. Such a name is known to a whole
-// network, so it is left out if another service has it: clients would reach either.
+// resolveAliases turns container_name and the aliases in links into DNS names. Such a name resolves on a whole network,
+// so it is left out if another service has it: clients would reach either.
 func (s *Stack) resolveAliases() {
 	owners := make(nameOwners)
 	services := each(sortedKeys(s.services), func(key string) *service { return s.services[key] })
@@ -129,8 +131,8 @@ func (s *Stack) resolveAliases() {
 	}
 }
 
-// addContainerName sets alias. That becomes a setting of the service, because a new alias of a network would replace
-// the tasks of half of all deployed files.
+// addContainerName makes container_name the service's alias, unless it is redundant, taken or invalid. It is stored as
+// a label, because a new network alias would replace the tasks of every deployed service that has a container_name.
 func (c *service) addContainerName(owners nameOwners) {
 	networks, name := sortedKeys(c.networksOrDefault()), c.ContainerName
 	if name == "" || !slices.ContainsFunc(networks, func(network string) bool { return !c.hasName(network, name) }) {
@@ -156,6 +158,7 @@ type link struct {
 	at             place
 }
 
+// resolveLinks returns the service's links that need a new alias, and notes those that cannot work.
 func (c *service) resolveLinks() (links []link) {
 	for _, item := range c.Links {
 		key, alias, _ := strings.Cut(item, ":")
@@ -180,7 +183,7 @@ func (c *service) resolveLinks() (links []link) {
 	return links
 }
 
-// aliasesOn returns the names of the service on a network that follow those under the key aliases.
+// aliasesOn returns the aliases that the service gets on a network in addition to those that the file lists.
 func (c *service) aliasesOn(network string) []string {
 	return append(slices.Compact([]string{c.Name, withoutDots(c.Name)}), c.linkedAs[network]...)
 }

@@ -110,7 +110,7 @@ func TestAMistakeInABuildMattersOnlyToTheBuild(t *testing.T) {
 func TestFindFiles(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if _, err := FindFiles(Options{Dir: "."}); err == nil {
-		t.Error("an empty folder has files")
+		t.Error("an empty directory has files")
 	}
 	for _, step := range [][3]string{
 		{"docker-compose.yml", "", "docker-compose.yml"},

@@ -19,7 +19,7 @@ const (
 	Started Condition = "service_started"
 	// Healthy means that all tasks are running. A task with a health check is running only when it is healthy.
 	Healthy Condition = "service_healthy"
-	// Completed means that all tasks have ended with exit code 0.
+	// Completed means that all tasks have exited with code 0.
 	Completed Condition = "service_completed_successfully"
 )
 

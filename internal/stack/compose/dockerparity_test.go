@@ -34,7 +34,7 @@ func checkSameAsDocker(t *testing.T, s *Stack) {
 	}
 }
 
-// namesAsIDs answers what Docker's converter asks the daemon: every secret and config exists, and its id is its name.
+// namesAsIDs fakes the daemon for Docker's converter: every secret and config exists, and its id is its name.
 type namesAsIDs struct{ client.APIClient }
 
 func (namesAsIDs) ClientVersion() string { return api.DefaultVersion }

@@ -100,7 +100,7 @@ func Assign(snap *cluster.Snapshot, d Deployment, now time.Time) Result {
 	a.stores = members.Find(slices.Values(services))
 	user := socketUser(services, d.Generated)
 	if old := snap.ServiceNamed(user); d.Restricted && old != nil && !volumeplace.InGroup(old) {
-		user = "" // a key cannot change that service, so it would not join
+		user = "" // a deploy key cannot change that service, so it would not join
 	}
 	candidates := withSocket(byData(slices.Concat(all, omitted)), user, a.stores)
 	a.openAccounts(services, candidates)

@@ -55,7 +55,7 @@ func (c candidate) howToUnite() string {
 		"'miniswarm volume export', and run 'miniswarm volume rm --node NODE VOLUME'; then deploy again"
 }
 
-// demand returns the tasks for which the candidate needs room.
+// demand returns the tasks for which the candidate needs capacity.
 func (c candidate) demand() []scheduler.Group {
 	var services []*cluster.Service
 	for _, m := range c.members {

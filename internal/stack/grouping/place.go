@@ -134,8 +134,8 @@ func (a *assigner) book(c candidate, tasks []*cluster.Task, nodes []string) stri
 	return ""
 }
 
-// ranking returns the nodes in the scheduler's order. Those whose room other services need come later, and those with
-// other members of a replicated store last.
+// ranking returns the nodes in the scheduler's order. Those whose capacity other services need come later, and those
+// with other members of a replicated store last.
 func (a *assigner) ranking(c candidate) (nodes []string) {
 	penalty, demand := make(map[string]int), c.demand()
 	for _, row := range a.accounts.Explain(demand[0].Task, a.now).Table {

@@ -21,9 +21,9 @@ const (
 	stays fate = iota
 	// sent makes it a bind mount of files that the cluster keeps.
 	sent
-	// created makes it a volume that stands for a folder which the node creates.
+	// created makes it a volume that stands for a directory which the node creates.
 	created
-	// seeded makes it a volume that begins with the content of the project's folder.
+	// seeded makes it a volume that begins with the content of the project's directory.
 	seeded
 	// skipped removes the mount.
 	skipped
@@ -37,7 +37,7 @@ type decision struct {
 	fate fate
 	// node is the only one that has the source of a mount that stays. It may be nil.
 	node *api.NodeSources
-	// root is the folder that a seeded volume takes the place of: the source, or a folder above it.
+	// root is the directory that a seeded volume takes the place of: the source, or a directory above it.
 	root string
 	// exists is set if the volume is from an earlier deployment.
 	exists bool
@@ -49,7 +49,7 @@ type decision struct {
 type holders struct {
 	// lack has no drained nodes, because no task needs the source there.
 	have, lack, unreachable []*api.NodeSources
-	// old are those of have and silent that can use only a bind mount.
+	// old are those of have and unreachable that can use only a bind mount.
 	old []*api.NodeSources
 	// excluded have the source, and do not meet the constraints.
 	excluded []*api.NodeSources
@@ -114,7 +114,7 @@ func (x *decider) decide(b *bind) decision {
 	return d
 }
 
-// decideContent decides for a file or a read-only folder that some node lacks.
+// decideContent decides for a file or a read-only directory that some node lacks.
 func (x *decider) decideContent(b *bind, at holders) decision {
 	switch kind := b.local.Kind; {
 	case kind == Other, (kind == Missing || kind == EmptyDirectory) && len(at.have) > 0:
@@ -137,7 +137,7 @@ func send(b *bind) decision {
 	return decision{fate: sent}
 }
 
-// decideData decides for a folder that is written to, and that some node lacks.
+// decideData decides for a directory that is written to, and that some node lacks.
 func (x *decider) decideData(b *bind, at holders) decision {
 	isHere := b.local.Kind == Directory || b.relative && b.local.Kind == EmptyDirectory
 	switch {
@@ -147,7 +147,7 @@ func (x *decider) decideData(b *bind, at holders) decision {
 		return decision{}
 	case !isHere && !(b.mayCreate && mayBeDirectory(b.Source)), b.outside == File, b.outside == Other:
 		return decision{}
-	case b.ReadOnly && x.isInBoundDirectory(b): // another service may be about to write it, as a file or as a folder
+	case b.ReadOnly && x.isInBoundDirectory(b): // another service may be about to write it, as a file or as a directory
 		return decision{}
 	case len(at.unreachable) > 0:
 		return refuse("may have data on %s, which is not responding; deploy when it is back, "+
@@ -185,7 +185,7 @@ func (x *decider) earlierVolume(b *bind, at holders) (decision, bool) {
 		}
 		nodes := x.nodesWithVolume(name)
 		if len(at.have) > 0 && !slices.ContainsFunc(nodes, meets(b.service.Name)) && len(nodes) > 0 {
-			return false // that volume is for a service on other nodes, and this one has the folder
+			return false // that volume is for a service on other nodes, and this one has the directory
 		}
 		_, isMounted := x.deployedVolume(b.service, name)
 		return isMounted || len(nodes) > 0
@@ -204,7 +204,7 @@ func (x *decider) earlierVolume(b *bind, at holders) (decision, bool) {
 	return decision{}, false
 }
 
-// isData reports whether a source is a folder that services of the stack write to, as a whole or in part.
+// isData reports whether a source is a directory that services of the stack write to, as a whole or in part.
 func (x *decider) isData(b *bind) bool {
 	writes := func(w *bind) bool {
 		return !w.ReadOnly && w.local.Kind != File && w.local.Kind != Other && x.overlap(b.Source, w.Source)
@@ -236,7 +236,7 @@ func (x *decider) overlap(a, b string) bool {
 	return a == b || isBelow(a, b) && !x.isWhole(b) || isBelow(b, a) && !x.isWhole(a)
 }
 
-// isInBoundDirectory reports whether the stack mounts a folder above the source that a node has.
+// isInBoundDirectory reports whether the stack mounts a directory above the source that a node has.
 func (x *decider) isInBoundDirectory(b *bind) bool {
 	return slices.ContainsFunc(x.binds, func(o *bind) bool {
 		return isBelow(b.Source, o.Source) && !x.isWhole(o.Source) && len(x.holdersOf(o).have) > 0
@@ -253,7 +253,7 @@ func (x *decider) isBoundNow(source string) bool {
 	return false
 }
 
-// wasSentEmpty reports whether the last deployment has sent an empty folder for a missing source.
+// wasSentEmpty reports whether the last deployment has sent an empty directory for a missing source.
 func (x *decider) wasSentEmpty(b *bind) bool {
 	id, _ := cluster.SentFiles(x.deployedMount(b))
 	return x.deployedMount(b).Source == cluster.SentSource(emptyName, id)

@@ -156,7 +156,7 @@ func TestFirstDeployment(t *testing.T) {
 		{"./html:ro", "/p/html=vm1,vm2", "drained", "bind", ""},
 		{"./html:ro", "/p/html=all", "always", "sent:v1", ""},
 		{"./html:ro /p/a.conf:ro ../shared:ro", "", "", "sent:v1 sent:v1 sent:v1", "../shared is uploaded"},
-		{"./html:ro", "/p/html=vm1", "silent", "sent:v1", ""},
+		{"./html:ro", "/p/html=vm1", "unreachable", "sent:v1", ""},
 		{"./a.conf", "", "", "sent:v1", "keeps its own writes"},
 		{"./none:ro", "", "", "sent:v1", "empty directory"},
 		{"./empty:ro", "/p/empty=vm1", "", "bind", ""},
@@ -178,8 +178,8 @@ func TestFirstDeployment(t *testing.T) {
 		{"/srv @vm1", "/srv=vm2", "", "created", "is also on vm2"},
 		{"/srv | /srv/in", "/srv=vm2", "", "bind on vm2 | created on vm2", ""},
 		{"/srv | /srv/in:ro", "/srv=all", "", "bind | bind", ""},
-		{"/srv", "", "silent", "refused", "may have data on vm3"},
-		{"./none @vm1", "", "silent", "volume", ""},
+		{"/srv", "", "unreachable", "refused", "may have data on vm3"},
+		{"./none @vm1", "", "unreachable", "volume", ""},
 		{"/a /b", "/a=vm1 /b=vm2", "", "refused", "another directory"},
 		{"/a volume=db", "/a=vm1 db=vm2", "", "refused", "volume move db vm1"},
 		{"./html:ro /srv", "", "old manager", "bind bind", "upgrade the managers"},
@@ -192,7 +192,7 @@ func TestFirstDeployment(t *testing.T) {
 			w.has[name] = nodes
 		}
 		w.always, w.oldLead = c.state == "always", c.state == "old manager"
-		states := map[string]*string{"silent": &w.unreachable, "drained": &w.drained, "old worker": &w.old}
+		states := map[string]*string{"unreachable": &w.unreachable, "drained": &w.drained, "old worker": &w.old}
 		if vm3 := states[c.state]; vm3 != nil {
 			*vm3 = "vm3"
 		}
@@ -214,7 +214,7 @@ func TestLaterDeployments(t *testing.T) {
 		}
 	}
 
-	// New content rolls out, but not into the volume of a silent node. Nodes that get the paths change nothing.
+	// New content rolls out, but not into the volume of an unreachable node. Nodes that get the paths change nothing.
 	w = newWorld()
 	expect("./a.conf:ro ./html /srv", "sent:v1 seeded:v1 created", "")
 	w.version, w.unreachable = "2", "vm2"
@@ -250,7 +250,7 @@ func TestLaterDeployments(t *testing.T) {
 	expect("./html", "refused", "has its data in /p/html")
 	expect("./other", "volume", "replaces /p/html")
 
-	// A service stays with its folder until a constraint sends it away.
+	// A service stays with its directory until a constraint sends it away.
 	w = newWorld()
 	w.has["/srv"] = "vm2"
 	expect("/srv", "bind on vm2", "")

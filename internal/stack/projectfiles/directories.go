@@ -51,7 +51,7 @@ func (p *Plan) hostDirectory(d decision) api.HostDirectory {
 	}
 	at := p.holdersOf(d.bind)
 	dir := api.HostDirectory{Path: d.Source, Nodes: ids(at.have), Filled: ids(filled(at.have, d.Source))}
-	if dir.Only = d.node != nil; !dir.Only { // otherwise the plan's own warning names the silent nodes
+	if dir.Only = d.node != nil; !dir.Only { // otherwise the plan's own warning names the unreachable nodes
 		dir.Silent = ids(at.unreachable)
 	}
 	return dir

@@ -3,13 +3,13 @@
 //
 // A deployment calls [Inspect] for each source of the project, asks the nodes the [Project.Question], lets
 // [Project.Decide] make a [Plan], and packs each of the [Plan.Archives]. With their ids, [Plan.Identify] finds the
-// folders that were edited, and [Plan.HoldBackEdits] those whose volumes cannot take that. The deployment then stores
-// the remaining archives, and applies the plan to its services. Only Inspect and Pack do I/O.
+// directories that were edited, and [Plan.HoldBackEdits] those whose volumes cannot take that. The deployment then
+// stores the remaining archives, and applies the plan to its services. Only Inspect and Pack do I/O.
 //
 // Three rules keep a service from starting without its data:
 //
 //   - What is deployed stays what it is, whatever the nodes have now.
 //   - The name of a volume follows from the stack and the path. So the nodes' reports of their volumes, which outlast
 //     the stack and a node's silence, show what an earlier deployment has decided.
-//   - A folder is created only if every node that may run the service has said that it lacks it.
+//   - A directory is created only if every node that may run the service has said that it lacks it.
 package projectfiles

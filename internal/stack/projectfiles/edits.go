@@ -13,13 +13,13 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
-// The beginnings of the warnings about a folder.
+// The beginnings of the warnings about a directory.
 const (
 	wasEdited   = "was edited, and the edit is NOT deployed: "
 	mayBeEdited = "may have an edit that is NOT deployed: "
 )
 
-// WaysOut says how a folder gets to a service whose volume cannot take it.
+// WaysOut says how a directory gets to a service whose volume cannot take it.
 func WaysOut(volume string) string {
 	return "Mount data separately from source files, " +
 		"or copy files with 'miniswarm service cp'. If the service only reads the directory, add :ro. " +
@@ -27,7 +27,7 @@ func WaysOut(volume string) string {
 }
 
 // DoWithout takes a source that could not be packed out of the [Plan.Archives], if its volume exists. A program on this
-// machine may be writing to the folder. It reports whether the deployment can go on.
+// machine may be writing to the directory. It reports whether the deployment can go on.
 func (p *Plan) DoWithout(source string, err error) bool {
 	for _, d := range p.decisions {
 		if d.Source == source && d.fate == seeded && len(p.nodesWithVolume(p.volumeOf(d))) > 0 {
@@ -67,7 +67,8 @@ func (p *Plan) Listings() map[string]api.Listing {
 	return listings
 }
 
-// isEdited reports whether a node has the volume of a folder, and the service does not have the folder as it is now.
+// isEdited reports whether a node has the volume of a directory, and the service does not have the directory as it is
+// now.
 func (p *Plan) isEdited(d decision) bool {
 	source, ok := p.archiveOf(d)
 	if d.fate != seeded || !ok || len(p.nodesWithVolume(p.volumeOf(d))) == 0 {
@@ -77,8 +78,8 @@ func (p *Plan) isEdited(d decision) bool {
 	return seed != p.ids[source]
 }
 
-// HoldBackEdits finds the volumes that cannot take the edits of their folders. Their services keep their seeds, so that
-// no task is replaced in vain.
+// HoldBackEdits finds the volumes that cannot take the edits of their directories. Their services keep their seeds, so
+// that no task is replaced in vain.
 func (p *Plan) HoldBackEdits(response api.SourcesAnswer) {
 	p.heldBack, p.checks = make(map[string]string), make(map[string]api.EditCheck)
 	for _, d := range p.decisions {
@@ -125,8 +126,8 @@ func (p *Plan) changesNothing(d decision) bool {
 	return seed != "" && p.checks[p.volumeOf(d)].SameAs == seed
 }
 
-// obstacle returns why a volume cannot take an edit, or "". A silent node decides by itself when it is back, provided
-// that the edit arrives somewhere now.
+// obstacle returns why a volume cannot take an edit, or "". An unreachable node decides by itself when it is back,
+// provided that the edit arrives somewhere now.
 func obstacle(volume string, nodes []api.NodeSources) (why string) {
 	arrives := false
 	for _, n := range nodes {
@@ -154,7 +155,7 @@ func obstacle(volume string, nodes []api.NodeSources) (why string) {
 	return why
 }
 
-// leftOutUser names a service that would bring its own version of the folder back at its next start.
+// leftOutUser names a service that would bring its own version of the directory back at its next start.
 func (p *Plan) leftOutUser(volume string) string {
 	for _, name := range slices.Sorted(maps.Keys(p.Deployed)) {
 		old := p.Deployed[name]
@@ -167,7 +168,7 @@ func (p *Plan) leftOutUser(volume string) string {
 	return ""
 }
 
-// notDeployed returns a warning if the edit of a mount's folder does not arrive.
+// notDeployed returns a warning if the edit of a mount's directory does not arrive.
 func (p *Plan) notDeployed(d decision) string {
 	if d.fate != seeded {
 		return ""

@@ -50,14 +50,14 @@ const (
 type Local struct {
 	Kind  Kind
 	Bytes int64
-	// Placeholders is set for a folder that has only the files that keep it in a repository, such as .gitkeep.
+	// Placeholders is set for a directory that has only the files that keep it in a repository, such as .gitkeep.
 	Placeholders bool
 	// Err says why it cannot be sent.
 	Err error
 }
 
 // Inspect looks at a source. It reads no file, and stops at the limits. Unless the source may be sent, it does not look
-// into a folder. covered is as for [Pack].
+// into a directory. covered is as for [Pack].
 func Inspect(source string, maySend bool, covered ...string) Local {
 	info, err := os.Stat(localpath.Local(runtime.GOOS, source))
 	switch {
@@ -93,8 +93,8 @@ func Inspect(source string, maySend bool, covered ...string) Local {
 var placeholders = []string{".gitkeep", ".keep", ".gitignore", ".empty", ".placeholder", ".DS_Store"}
 
 // Pack writes a source as a tar archive. The same names, content, owners and permissions give the same bytes. Links
-// inside a folder stay links, as in a bind mount. Sockets, devices and .git are left out. The source "" is an empty
-// folder. The covered files and folders are empty: they are needed only as mount points.
+// inside a directory stay links, as in a bind mount. Sockets, devices and .git are left out. The source "" is an empty
+// directory. The covered files and directories are empty: they are needed only as mount points.
 func Pack(w io.Writer, source string, covered ...string) error {
 	archive := tar.NewWriter(w)
 	add := func(h *tar.Header, content io.Reader) error {

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// isBelow reports whether a clean path is inside a folder.
+// isBelow reports whether a clean path is inside a directory.
 func isBelow(p, directory string) bool {
 	return p != directory && strings.HasPrefix(p, strings.TrimSuffix(directory, "/")+"/")
 }
@@ -38,7 +38,7 @@ func (p *Project) relative(source string) string {
 	return "./" + rel
 }
 
-// parts returns a source and the folders above it whose volumes it would be a part of, the source first.
+// parts returns a source and the directories above it whose volumes it would be a part of, the source first.
 func (p *Project) parts(source string) []string {
 	all := []string{source}
 	for dir := path.Dir(source); dir != "/" && dir != "." && !p.isWhole(dir); dir = path.Dir(dir) {
@@ -47,11 +47,11 @@ func (p *Project) parts(source string) []string {
 	return all
 }
 
-// volumeName returns the name of the volume that takes the place of a folder of the project. It does not depend on
+// volumeName returns the name of the volume that takes the place of a directory of the project. It does not depend on
 // where the project is.
 func (p *Project) volumeName(source string) string { return nameFor(p.Stack, p.relative(source)) }
 
-// directoryVolumeName returns the name of the volume that stands for a folder which nodes create.
+// directoryVolumeName returns the name of the volume that stands for a directory which nodes create.
 func (p *Project) directoryVolumeName(source string) string { return nameFor(p.Stack, source) }
 
 // nameFor must never change: stored data is found by it. The hash keeps apart paths that look alike as names.
@@ -72,7 +72,7 @@ func plainName(path string) string {
 	return name
 }
 
-// fileExtensions show that a missing source is meant to be a file. A folder in its place would only make the service
+// fileExtensions show that a missing source is meant to be a file. A directory in its place would only make the service
 // fail later.
 var fileExtensions = strings.Fields(".cfg .cnf .conf .crt .db .env .htpasswd .html .ini .js .json .key .log .pem " +
 	".php .properties .py .sh .sock .socket .sql .sqlite .sqlite3 .toml .txt .xml .yaml .yml")
@@ -97,7 +97,7 @@ func isSystemDirectory(source string) bool {
 // LooksLikeData guesses from its path alone whether a writable source is a data directory.
 func LooksLikeData(source string) bool { return mayBeDirectory(source) && !isSystemDirectory(source) }
 
-// mayBeDirectory reports whether a source that exists nowhere may be created as a folder.
+// mayBeDirectory reports whether a source that exists nowhere may be created as a directory.
 func mayBeDirectory(source string) bool {
 	return !slices.Contains(fileExtensions, strings.ToLower(path.Ext(source))) &&
 		!slices.ContainsFunc(systemPaths, func(dir string) bool { return isWithin(source, dir) })

@@ -9,10 +9,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
-// pinPrefix begins the constraint that keeps a service with its folder.
+// pinPrefix begins the constraint that keeps a service with its directory.
 const pinPrefix = "node.id=="
 
-// pinServices decides which services must stay on one node, because only that node has a folder of theirs.
+// pinServices decides which services must stay on one node, because only that node has a directory of theirs.
 func (p *Plan) pinServices() {
 	p.pins = make(map[string]*api.NodeSources)
 	for i := range p.decisions {
@@ -40,7 +40,7 @@ func (p *Plan) pinServices() {
 	}
 }
 
-// keepPin keeps a deployed service on its node, even if other nodes have got a folder of that name since.
+// keepPin keeps a deployed service on its node, even if other nodes have got a directory of that name since.
 func (p *Plan) keepPin(d *decision) {
 	id := pinOf(p.deployed(d.service), d.service)
 	if _, wasBound := findMount(p.deployed(d.service), isBindOf(d.Source)); id == "" || !wasBound {
@@ -80,7 +80,7 @@ func pinOf(deployed, written *swarm.ServiceSpec) string {
 	return ""
 }
 
-// nodeOfOverlap returns the only node with a folder that a created folder is a part of, or nil.
+// nodeOfOverlap returns the only node with a directory that a created directory is a part of, or nil.
 func (p *Plan) nodeOfOverlap(d *decision) *api.NodeSources {
 	if d.exists { // its volume holds the service now, so the constraint only has to stay as it is
 		if n := p.node(pinOf(p.deployed(d.service), d.service)); n != nil && meets(d.service.Name)(n) {

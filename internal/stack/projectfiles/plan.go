@@ -13,7 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
-// emptyName is the name of the files that are sent for a missing folder. No other source has it: see plainName.
+// emptyName is the name of the files that are sent for a missing directory. No other source has it: see plainName.
 const emptyName = "-empty"
 
 // Plan says what becomes of the bind mounts of a project.
@@ -24,13 +24,13 @@ type Plan struct {
 	pins map[string]*api.NodeSources
 	// ids has those of the archives, by source.
 	ids map[string]string
-	// heldBack says why volumes do not get the edits of their folders, by their names.
+	// heldBack says why volumes do not get the edits of their directories, by their names.
 	heldBack map[string]string
 	// checks has what the nodes say about those edits, by volume.
 	checks map[string]api.EditCheck
 }
 
-// nestVolumes makes a new volume a part of the volume of a folder above it, so that services share what they would
+// nestVolumes makes a new volume a part of the volume of a directory above it, so that services share what they would
 // share on one machine. It then refuses the volumes whose content cannot be sent.
 func (p *Plan) nestVolumes() {
 	for i := range p.decisions {
@@ -88,7 +88,7 @@ func (p *Plan) archiveOf(d decision) (source string, ok bool) {
 		if isDeployed && (p.heldBack[p.volumeOf(d)] != "" || p.changesNothing(d)) {
 			return "", false
 		}
-		// An empty folder is no edit: Compose and Git leave one wherever the project's data is not.
+		// An empty directory is no edit: Compose and Git leave one wherever the project's data is not.
 		return d.root, slices.ContainsFunc(p.binds, func(b *bind) bool {
 			isEmpty := b.local.Kind == EmptyDirectory || b.local.Placeholders
 			return b.Source == d.root && b.local.Err == nil && (isEmpty && !isFilled || !isEmpty && b.local.Kind == Directory)
@@ -156,8 +156,8 @@ func (p *Plan) Apply(ids map[string]string) {
 	}
 }
 
-// directoryOptions describes a volume that only mounts a folder. Unlike a bind mount, it is reported by its node, and so
-// holds its replica.
+// directoryOptions describes a volume that only mounts a directory. Unlike a bind mount, it is reported by its node,
+// and so holds its replica.
 func (p *Plan) directoryOptions(d decision) *mount.VolumeOptions {
 	return &mount.VolumeOptions{
 		NoCopy: true, Labels: map[string]string{stacklabel.Key: p.Stack, cluster.LabelCreateFolder: "true"},

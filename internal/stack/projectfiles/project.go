@@ -22,7 +22,7 @@ type Project struct {
 	Services []swarm.ServiceSpec
 	// Deployed has the services that the stack has now, by name.
 	Deployed map[string]swarm.Service
-	// SendAlways sends files and read-only folders also if the nodes have them.
+	// SendAlways sends files and read-only directories also if the nodes have them.
 	SendAlways bool
 	// Prunes is set if the deployment removes the Deployed services that are not among the Services.
 	Prunes bool

@@ -1,6 +1,6 @@
-// Package projectmounts prepares the mounts that "stack deploy" makes of a project's files and folders; see
-// cluster.IsProjectMount. It unpacks the files that the managers keep, fills new volumes with them, brings their
-// edits to those volumes (see planMerge), and creates folders.
+// Package projectmounts prepares the mounts that "stack deploy" makes of a project's files and directories; see
+// cluster.IsProjectMount. It unpacks the files uploaded to the managers, fills new volumes with them, brings their
+// edits to those volumes (see planMerge), and creates directories.
 //
 // The files of one archive are in the directory of its digest:
 //
@@ -8,6 +8,6 @@
 //	DIGEST/tasks/TASK/           says that the task uses the archive
 //	DIGEST/tasks/TASK/N/content  the task's own copy, for its writable mount N
 //
-// Everything is unpacked beside its place and then renamed, so what is there is whole. The package has no goroutine,
+// Everything is unpacked beside its place and then renamed, so what is there is complete. The package has no goroutine,
 // and no directory while no task uses it.
 package projectmounts

@@ -81,7 +81,9 @@ func beside(data, prefix string) []string {
 	return paths
 }
 
-func (s *Store) bringEdit(ctx context.Context, v volume.Volume, id string, setAccess SetAccessFunc) (m merge, err error) {
+func (s *Store) bringEdit(
+	ctx context.Context, v volume.Volume, id string, setAccess SetAccessFunc,
+) (m merge, err error) {
 	e, err := s.openEdit(ctx, v)
 	if err != nil {
 		return nil, err
@@ -120,7 +122,7 @@ func (s *Store) bringEdit(ctx context.Context, v volume.Volume, id string, setAc
 
 // edit changes a volume from one seed to another, file by file, while other tasks may use it. A task's new files stay
 // where they are. A file that the edit replaces is moved aside in one step, and only then compared with what was sent.
-// Folders stay, because containers may have mounts on them or of them.
+// Directories stay, because containers may have mounts on them or of them.
 type edit struct {
 	old     sent
 	next    listing
@@ -138,7 +140,7 @@ func (e *edit) setSeeds(ids ...string) error {
 	return setSeeds(e.data.Name(), ids...)
 }
 
-// paths returns those that differ between the seeds, each folder before its content.
+// paths returns those that differ between the seeds, each directory before its content.
 func (e *edit) paths() []string {
 	differs := make(map[string]bool)
 	for _, old := range e.old {
@@ -197,7 +199,7 @@ func (e *edit) apply(paths, seeds []string, id string) error {
 	return nil
 }
 
-// change gives a path what the next seed has there. spare is a free name in the directory aside.
+// change gives a path what the next seed has there. asideName is a free name in the directory aside.
 func (e *edit) change(path, asideName string) (isWhole bool, err error) {
 	next, staged := e.next[path], filepath.Join(e.content, path)
 	have, err := e.data.Lstat(path)
@@ -279,7 +281,7 @@ func (e *edit) sweep() error {
 			writer := checkNoWriter(root, path)
 			file, isData, err := entryAt(root, path)
 			if writer == nil && err == nil && (!isData || isSent[file.Content]) {
-				_ = os.Remove(filepath.Join(dir, path)) // a folder with files stays
+				_ = os.Remove(filepath.Join(dir, path)) // a directory with files stays
 			}
 		}
 		root.Close()

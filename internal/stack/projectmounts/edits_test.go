@@ -47,7 +47,7 @@ func filesIn(dir string) string {
 	return strings.Join(files, " ")
 }
 
-// send gives the managers a folder.
+// send gives the managers a directory.
 func (n *node) send(files string) (id string) {
 	dir := n.t.TempDir()
 	n.write(dir, files)
@@ -152,7 +152,7 @@ func TestMountPointsAreNoChange(t *testing.T) {
 	}
 }
 
-// The edit adapts its files after it has found the volume unchanged. A task writes at that moment.
+// The edit calls setAccess for its files after it has found the volume unchanged. A task writes at that moment.
 func TestWritesAfterTheCheckStay(t *testing.T) {
 	for written, want := range map[string]string{
 		"own=task":  "a=2 new=2 own=task",

@@ -63,7 +63,7 @@ type (
 const isDirectory = api.ListedDirectory
 
 // entryAt describes a path, which may not exist. isData is false for what the engine creates as a mount point: a
-// folder, or an empty file with its mode.
+// directory, or an empty file with its mode.
 func entryAt(root *os.Root, path string) (e entry, isData bool, err error) {
 	info, err := root.Lstat(path)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
@@ -92,14 +92,14 @@ func entryAt(root *os.Root, path string) (e entry, isData bool, err error) {
 	return e, false, nil
 }
 
-// listingPrefix begins the names of listings beside a volume's data. They outlast the seeds that the managers keep.
+// listingPrefix begins the names of listings beside a volume's data. They outlast the seeds stored on the managers.
 const listingPrefix = "miniswarm-listing-"
 
 func listingFile(data, id string) string {
 	return filepath.Join(filepath.Dir(data), listingPrefix+digest.FromString(id).Encoded())
 }
 
-// saveListing lists the unpacked content of a seed, before its owners are adapted.
+// saveListing lists the unpacked content of a seed, before its owners are remapped.
 func saveListing(data, id, content string) (listing, error) {
 	root, err := os.OpenRoot(content)
 	if err != nil {

@@ -26,27 +26,29 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 )
 
-// Blobs reads what the managers keep; *blobfetch.Fetcher implements it.
+// Blobs downloads the archives of project files that 'stack deploy' has uploaded to the managers. Each is stored like
+// an image, as a manifest with one layer. *blobfetch.Fetcher implements it.
 type Blobs interface {
 	Manifest(ctx context.Context, digest string) ([]byte, error)
-	// Read may call use again, and only its result says that the content was right.
+	// Read passes a blob to use, again if it retries. The content is verified only once Read returns nil.
 	Read(ctx context.Context, digest string, use func(io.Reader) error) error
 }
 
-// SetAccessFunc gives a new file, folder or link the owner and the label that the engine's containers need.
+// SetAccessFunc makes a new file, directory or link accessible to containers: it sets the SELinux label and remaps the
+// owner, if the engine needs that.
 type SetAccessFunc = func(path string, info fs.FileInfo) error
 
-// Store has the project files of a node's tasks. It is safe for concurrent use.
+// Store keeps project files unpacked on a node's disk for as long as tasks mount them. It is safe for concurrent use.
 type Store struct {
 	dir     string
 	blobs   Blobs
 	volumes Volumes // may be nil
 
-	// refsMu is held while the users of an archive are noted, or an archive without users is removed.
+	// refsMu is held while a task registers as a user of an archive, or an unused archive is removed.
 	refsMu sync.Mutex
 
 	mu   sync.Mutex
-	busy map[string]chan struct{} // by the place that is being filled, closed at the end; guarded by mu
+	busy map[string]chan struct{} // by the path that is being filled, closed on unlock; guarded by mu
 }
 
 // New returns the store in dir. It creates nothing. Without volumes, it refuses the mounts of volumes.
@@ -71,6 +73,8 @@ func (s *Store) Provide(ctx context.Context, taskID string, mounts []mount.Mount
 	return nil
 }
 
+// provideFiles unpacks the archive with the digest id, unless that is done, and returns the path to mount. Read-only
+// mounts share one copy, and each writable mount gets its own.
 func (s *Store) provideFiles(
 	ctx context.Context, id, taskID string, index int, readOnly bool, setAccess SetAccessFunc,
 ) (source string, err error) {
@@ -105,7 +109,7 @@ func (s *Store) provideFiles(
 	return source, s.unpack(ctx, id, source, func(content string) error { return install(content, source, setAccess) })
 }
 
-// lock waits until nobody else fills a place.
+// lock waits until nobody else fills dest.
 func (s *Store) lock(ctx context.Context, dest string) (unlock func(), err error) {
 	for {
 		s.mu.Lock()
@@ -131,7 +135,7 @@ func (s *Store) lock(ctx context.Context, dest string) (unlock func(), err error
 	}
 }
 
-// unpack puts the content of an archive beside a path, and removes what use leaves of it.
+// unpack extracts an archive into a staging directory beside path, calls use, and removes that directory.
 func (s *Store) unpack(ctx context.Context, id, path string, use func(content string) error) error {
 	layer, err := s.layerOf(ctx, id)
 	if err != nil {
@@ -157,7 +161,7 @@ func (s *Store) unpack(ctx context.Context, id, path string, use func(content st
 	return use(content)
 }
 
-// install moves unpacked content to a path, where there is nothing or an empty folder.
+// install moves unpacked content to a path, where there is nothing or an empty directory.
 func install(content, path string, setAccess SetAccessFunc) error {
 	if err := setMetadata(content, setAccess); err != nil {
 		return err
@@ -168,7 +172,7 @@ func install(content, path string, setAccess SetAccessFunc) error {
 	return safefile.SyncDir(filepath.Dir(path))
 }
 
-// replace is a rename that also replaces an empty folder, which os.Rename refuses.
+// replace is a rename that also replaces an empty directory, which os.Rename refuses.
 func replace(from, to string) error {
 	if err := syscall.Rename(from, to); err != nil {
 		return &os.LinkError{Op: "rename", Old: from, New: to, Err: err}
@@ -188,8 +192,8 @@ func (s *Store) layerOf(ctx context.Context, id string) (string, error) {
 	return manifest.Layers[0].Digest.String(), nil
 }
 
-// setMetadata adapts unpacked files. They get the present time, because an archive has none, and caches of web servers and
-// compilers notice a change by it.
+// setMetadata calls setAccess for unpacked files, and sets their times to now. An archive has no times, and the caches
+// of web servers and compilers detect a change by them.
 func setMetadata(root string, setAccess SetAccessFunc) error {
 	now := time.Now()
 	return filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
@@ -215,6 +219,7 @@ func (s *Store) Tasks() (ids []string) {
 	return ids
 }
 
+// taskDirs returns the relative paths DIGEST/tasks/TASK, each of which records that a task uses an archive.
 func (s *Store) taskDirs() []string {
 	names, _ := fs.Glob(os.DirFS(s.dir), "*/tasks/*") // the pattern is valid
 	return names
@@ -248,7 +253,7 @@ func (s *Store) Remove(taskIDs ...string) error {
 	return errors.Join(errs...)
 }
 
-// removeArchive renames a directory first, so that a half that a crash leaves is not taken for the whole.
+// removeArchive renames the directory before deleting it, so that a crash leaves no partial archive in its place.
 func (s *Store) removeArchive(name string) error {
 	dir := filepath.Join(s.dir, name)
 	if !strings.HasSuffix(name, ".old") {

@@ -22,7 +22,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
 )
 
-// node is the managers and the engine of a store. The managers keep a folder with a file "a", and what send adds.
+// node is the managers and the engine of a store. The managers keep a directory with a file "a", and what send adds.
 type node struct {
 	*Store
 	t        *testing.T
@@ -165,6 +165,6 @@ func TestDirectoryIsCreatedOnlyForANewVolume(t *testing.T) {
 	_, createErr := n.CreateVolume(t.Context(), "v", nil)
 	n.must(err, createErr, os.Remove(directory))
 	if _, err := n.provide("t", m); err == nil {
-		t.Error("an empty folder takes the place of one that has gone")
+		t.Error("an empty directory takes the place of one that has gone")
 	}
 }

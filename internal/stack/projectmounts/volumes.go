@@ -61,8 +61,8 @@ func (s *Store) provideVolume(ctx context.Context, m mount.Mount, setAccess SetA
 	return createSubpath(v.Mountpoint, m.VolumeOptions.Subpath)
 }
 
-// createDirectory creates the folder of a new volume. The folder of an existing one had data, perhaps on a disk that is
-// not mounted now.
+// createDirectory creates the directory of a new volume. The directory of an existing one had data, perhaps on a disk
+// that is not mounted now.
 func (s *Store) createDirectory(ctx context.Context, name, directory string, setAccess SetAccessFunc) error {
 	if !filepath.IsAbs(directory) {
 		return fmt.Errorf("the directory %q of volume %s is not an absolute path", directory, name)
@@ -85,7 +85,7 @@ func (s *Store) createDirectory(ctx context.Context, name, directory string, set
 	return setDirectoryAccess(directory, setAccess)
 }
 
-// setDirectoryAccess gives a new folder the mode that the engine would give it, whatever the daemon's umask is.
+// setDirectoryAccess gives a new directory the mode that the engine would give it, whatever the daemon's umask is.
 func setDirectoryAccess(path string, setAccess SetAccessFunc) error {
 	info, err := os.Lstat(path)
 	if err != nil {
@@ -137,7 +137,7 @@ func isEmpty(data string) (bool, error) {
 	return false, err
 }
 
-// createSubpath creates a folder in a volume, to which containers may have added links.
+// createSubpath creates a directory in a volume, to which containers may have added links.
 func createSubpath(data, subpath string) error {
 	root, err := os.OpenRoot(data)
 	if err != nil {
@@ -150,7 +150,7 @@ func createSubpath(data, subpath string) error {
 	if err := root.MkdirAll(subpath, 0o755); err != nil {
 		return err
 	}
-	// It belongs to the volume's owner, which has been adapted. Paths below data are used only through the root.
+	// It belongs to the volume's owner, which has been remapped. Paths below data are used only through the root.
 	info, err := root.Stat(".")
 	if err != nil {
 		return err

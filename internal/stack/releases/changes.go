@@ -123,7 +123,7 @@ func changedParts(old, spec swarm.ServiceSpec, list func(noun string, names []st
 	return parts
 }
 
-// editedFiles returns the name of the file or folder that is sent to a target, if only its content differs.
+// editedFiles returns the name of the file or directory that is sent to a target, if only its content differs.
 func editedFiles(before, after []mount.Mount, target string) string {
 	isTarget := func(m mount.Mount) bool { return m.Target == target }
 	i, j := slices.IndexFunc(before, isTarget), slices.IndexFunc(after, isTarget)

@@ -17,7 +17,7 @@ import (
 // recoveryUptime is how long the replicas of a failed release must run before it counts as recovered.
 const recoveryUptime = time.Minute
 
-// Outcome returns the state of the stack's newest release, given [Stack.Probes]. patient is as in [outcome.Options].
+// Outcome returns the state of the stack's newest release, given [Stack.Probes]. finalOnly is as in [outcome.Options].
 func (s *Stack) Outcome(finalOnly bool) api.ReleaseOutcome {
 	r := s.newest()
 	if r == nil {

@@ -149,7 +149,7 @@ type rollback struct {
 	oldNames map[string]string
 	// retried has the services that are only written because they do not work.
 	retried []string
-	// keepsRestrictions is set if a service does not get the earlier guards of its domains.
+	// keepsRestrictions is set if a service does not get the earlier access restrictions of its domains.
 	keepsRestrictions bool
 	// after is the cluster after the changes, without tasks.
 	after *cluster.Snapshot
@@ -218,8 +218,8 @@ func (b *rollback) findRenames() {
 }
 
 // isRelease reports whether the history gets the rollback. One that can change nothing, because the services that
-// differ must not run again or keep their guards, is recorded once. One that overtakes a deployment must be recorded to
-// stop it.
+// differ must not run again or keep their access restrictions, is recorded once. One that overtakes a deployment must
+// be recorded to stop it.
 func (b *rollback) isRelease() bool {
 	last := b.newest()
 	return len(b.changes) > 0 || last.ID == b.overtaken ||

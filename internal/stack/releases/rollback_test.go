@@ -294,7 +294,7 @@ func TestRollbackAfterAFailedOneOffService(t *testing.T) {
 		response := s.rollBack(to)
 		if !slices.Equal(response.Unrestored, []string{"shop_init"}) || !slices.Equal(before, s.taskIDs("init")) ||
 			!strings.Contains(strings.Join(response.Notes, " "), "keeps its failed definition") {
-			t.Errorf("the answer is %+v", response)
+			t.Errorf("the response is %+v", response)
 		}
 		s.expectHistory("1 succeeded", "2 failed () init: image bad", "3 succeeded (rollback to 1)  |")
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// keepRestrictions gives an earlier spec the guards of its service, and those of the services that serve its domains now.
-// It refuses to choose between guards that differ.
+// keepRestrictions gives an earlier spec the access restrictions (basic auth, IP allowlist) of its service, and those
+// of the services that serve its domains now. It refuses to choose between restrictions that differ.
 func (b *rollback) keepRestrictions(spec *swarm.ServiceSpec) error {
 	had := domain.Of(spec)
 	owners := domain.Owners(b.snap, "")

@@ -16,7 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
-// A release answers for what has changed or broken since the last good one, and does so until it ends.
+// A release is responsible for what has changed or broken since the last good one, until it ends.
 
 // conditionStarted is the only condition of depends_on that a failing service can meet.
 const conditionStarted = "service_started"

@@ -298,7 +298,7 @@ func leadsOutside(root *os.Root, e *entry) bool {
 		return true
 	}
 	if !slices.Contains(strings.Split(e.link, "/"), "..") {
-		return false // the link can leave only through another link, which is judged by itself
+		return false // the link can leave only through another link, which is checked by itself
 	}
 	_, err := root.Stat(e.path)
 	return escapes(err) || errors.Is(err, unix.ELOOP) // os.Root gives up on a chain of links sooner than the kernel

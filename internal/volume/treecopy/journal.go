@@ -19,7 +19,7 @@ import (
 // The files of a journal.
 const (
 	passPrefix  = "pass-"
-	reserveFile = "reserve" // holds the room that applying needs
+	reserveFile = "reserve" // holds the space that applying needs
 	wholeFile   = "whole"   // from its creation on, the passes are applied and no longer dropped
 )
 
@@ -31,8 +31,8 @@ type journal struct {
 	entries uint64
 }
 
-// Recover finishes a committed journal of [NewJournaledTarget], and drops any other. A copy is whole only after Recover
-// has succeeded. Recover must not run beside a session with the same journal.
+// Recover finishes a committed journal of [NewJournaledTarget], and drops any other. A copy is complete only after
+// Recover has succeeded. Recover must not run beside a session with the same journal.
 func Recover(ctx context.Context, dir, scratch, journalDir string) (err error) {
 	t := NewJournaledTarget(dir, scratch, journalDir)
 	defer t.Close()
@@ -74,7 +74,7 @@ func (j *journal) commit(ctx context.Context, t *tree) error {
 	if err != nil {
 		return err
 	}
-	// The new index and the file system's own records need room too.
+	// The new index and the file system's own records need space too.
 	if err := j.reserve(j.room + j.room/128 + oldIndex.Size() + 1<<20); err != nil {
 		return errors.Join(err, j.remove())
 	}
@@ -111,8 +111,8 @@ func (j *journal) reserve(size int64) error {
 	return nil
 }
 
-// recover applies the passes of a whole journal, and removes the journal. Only the first remaining pass can be applied
-// in part, because a pass is removed before the next one begins.
+// recover applies the passes of a complete journal, and removes the journal. Only the first remaining pass can be
+// applied in part, because a pass is removed before the next one begins.
 func (j *journal) recover(ctx context.Context, t *tree) error {
 	*j = journal{dir: j.dir}
 	files, err := os.ReadDir(j.dir)
@@ -150,7 +150,7 @@ func applyFile(ctx context.Context, t *tree, path string, verify bool) error {
 	return err
 }
 
-// remove is durable, so that an old mark cannot declare the passes of a later session whole.
+// remove is durable, so that an old mark cannot declare the passes of a later session complete.
 func (j *journal) remove() error {
 	if err := os.RemoveAll(j.dir); err != nil {
 		return err

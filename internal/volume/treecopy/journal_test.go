@@ -24,7 +24,7 @@ func crashAt(t *testing.T, n int) hookedContext {
 	}}
 }
 
-// renewal is a whole copy, and the passes that lead from it to a newer one.
+// renewal is a complete copy, and the passes that lead from it to a newer one.
 type renewal struct {
 	old      string
 	passes   [][]byte

@@ -13,7 +13,7 @@ import (
 type Size struct {
 	Entries int
 	Bytes   int64 // the data of the files
-	Disk    int64 // about the room that a copy needs
+	Disk    int64 // about the space that a copy needs
 }
 
 // Measure walks a tree without reading its files.

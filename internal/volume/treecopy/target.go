@@ -25,9 +25,9 @@ type Target struct {
 // temporary files in scratch, an existing directory outside dir.
 func NewTarget(dir, scratch string) *Target { return &Target{tree: tree{dir: dir, scratch: scratch}} }
 
-// NewJournaledTarget returns a target for a dir that holds a whole copy. Passes wait in the directory journalDir until
-// Commit. The target makes and removes that directory, which must be on the file system of dir. After a crash or an
-// error, [Recover] leaves the old or the new copy in dir.
+// NewJournaledTarget returns a target for a dir that holds a complete copy. Passes wait in the directory journalDir
+// until Commit. The target makes and removes that directory, which must be on the file system of dir. After a crash or
+// an error, [Recover] leaves the old or the new copy in dir.
 func NewJournaledTarget(dir, scratch, journalDir string) *Target {
 	t := NewTarget(dir, scratch)
 	t.journal = &journal{dir: journalDir}
@@ -96,8 +96,8 @@ func (t *Target) Receive(ctx context.Context, r io.Reader, progress Progress) (_
 	return m.Stats, err
 }
 
-// Commit applies the passes in the journal. Without room for them, Commit returns [ErrNoSpace] and leaves the old copy.
-// A target without a journal has nothing to commit.
+// Commit applies the passes in the journal. Without space for them, Commit returns [ErrNoSpace] and leaves the old
+// copy. A target without a journal has nothing to commit.
 func (t *Target) Commit(ctx context.Context) (err error) {
 	t.mu.Lock()
 	defer t.finish(&err)

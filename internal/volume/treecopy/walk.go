@@ -15,7 +15,7 @@ import (
 
 const (
 	blockSize = 16 << 10  // the unit in which a file's changes are found and sent
-	chunkSize = 256 << 10 // the unit of reading; a chunk stays in the processor's cache until it is hashed
+	chunkSize = 256 << 10 // the unit of reading; a chunk stays in the CPU's cache until it is hashed
 	openDir   = unix.O_RDONLY | unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC
 )
 

@@ -94,7 +94,7 @@ func (j *job) refuse(format string, args ...any) error {
 	return j.failed(volumecopy.Refuse(volumecopy.Failed, format, args...))
 }
 
-// run answers a dry run with the plan, and any other request with a link on which work is done.
+// run responds to a dry run with the plan, and to any other request with a link on which work is done.
 func (j *job) run(
 	w http.ResponseWriter, r *http.Request, work func(*volumecopy.Link) (volumecopy.Result, error),
 ) error {
@@ -121,7 +121,7 @@ func (j *job) run(
 	return nil
 }
 
-// Export answers [api.ExportVolume].
+// Export handles [api.ExportVolume].
 func Export(l Leader, w http.ResponseWriter, r *http.Request) (err error) {
 	query := r.URL.Query()
 	e := volumecopy.Export{ID: l.IDs().Next(), Volume: r.PathValue("name"), With: query["with"]}
@@ -176,7 +176,7 @@ func (j *job) together(
 	return sum, nil
 }
 
-// Inspect answers [api.VolumeContents].
+// Inspect handles [api.VolumeContents].
 func Inspect(l Leader, w http.ResponseWriter, r *http.Request) error {
 	snap, err := read(r.Context(), l)
 	if err != nil {
@@ -230,7 +230,7 @@ func (j *job) planExport(snap *cluster.Snapshot, info volumecopy.Info, standby b
 	return nil
 }
 
-// Import answers [api.ImportVolume].
+// Import handles [api.ImportVolume].
 func Import(l Leader, w http.ResponseWriter, r *http.Request) error {
 	query := r.URL.Query()
 	i := volumecopy.Import{ID: l.IDs().Next(), Volume: r.PathValue("name"), Replace: httpapi.Flag(r, "force"),

@@ -11,7 +11,7 @@ type Export struct {
 	ID, Volume string
 	// With are further volumes, which are read at the same moment. Their archives follow that of Volume.
 	With []string
-	// Standby takes the spare copy in place of the volume.
+	// Standby takes the standby copy in place of the volume.
 	Standby bool `json:"Spare"`
 	// MaxPause is 0 for [DefaultMaxPause].
 	MaxPause time.Duration

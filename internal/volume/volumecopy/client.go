@@ -24,14 +24,14 @@ func (c Client) Inspect(ctx context.Context, node, volume string) (Info, error) 
 	return a.Info, err
 }
 
-// Activate makes a whole copy the node's Docker volume, at once or not at all. A repeated call succeeds and changes
+// Activate makes a complete copy the node's Docker volume, at once or not at all. A repeated call succeeds and changes
 // nothing, even if the volume is in use by then.
 func (c Client) Activate(ctx context.Context, node string, a Activation) error {
 	_, err := c.call(ctx, node, Request{Op: OpActivate, Activation: a})
 	return err
 }
 
-// Discard ends a transfer on its target, and deletes what it has staged. It touches neither the volume nor the spare
+// Discard ends a transfer on its target, and deletes what it has staged. It touches neither the volume nor the standby
 // copy. activated reports that the transfer had been activated; otherwise it never will be.
 func (c Client) Discard(ctx context.Context, node, volume, id string) (activated bool, err error) {
 	a, err := c.call(ctx, node, Request{Op: OpDiscard, Activation: Activation{Volume: volume, ID: id}})
@@ -45,7 +45,7 @@ func (c Client) Remove(ctx context.Context, node, volume string) error {
 	return err
 }
 
-// RemoveCopy deletes the spare copy, if there is one.
+// RemoveCopy deletes the standby copy, if there is one.
 func (c Client) RemoveCopy(ctx context.Context, node, volume string) error {
 	_, err := c.call(ctx, node, Request{Op: OpRemoveCopy, Activation: Activation{Volume: volume}})
 	return err
@@ -87,7 +87,7 @@ func (c Client) open(ctx context.Context, node string) (_ *peer, err error) {
 	return nil, err
 }
 
-// ask sends a request and returns its answer, see [Link.Await].
+// ask sends a request and returns its response, see [Link.Await].
 func (p *peer) ask(req Request, data io.Writer, progress func(Progress)) (Answer, error) {
 	if err := p.Send(req); err != nil {
 		return Answer{}, err

@@ -19,8 +19,8 @@ const (
 	NoSpace     Code = "no-space"     // the disk is full, or would be
 	InUse       Code = "in-use"       // containers that use the volume run
 	HasData     Code = "has-data"     // the volume on the target has data
-	NotWhole    Code = "not-whole"    // there is no whole copy to activate
-	OtherVolume Code = "other-volume" // the spare copy was made of another volume of the name
+	NotWhole    Code = "not-whole"    // there is no complete copy to activate
+	OtherVolume Code = "other-volume" // the standby copy was made of another volume of the name
 	TooBusy     Code = "too-busy"     // the volume changes too fast for a short pause
 	Busy        Code = "busy"         // another transfer, export or import has the volume
 	Discarded   Code = "discarded"    // the transfer was discarded on this node
@@ -29,8 +29,8 @@ const (
 	Failed      Code = "failed"       // files cannot be read or written
 )
 
-// Refusal is a node's answer that will be the same if the call is repeated at once. All other errors of a [Client] mean
-// that a node or its engine was not reached, and that the call may or may not have had its effect.
+// Refusal is a node's response that will be the same if the call is repeated at once. All other errors of a [Client]
+// mean that a node or its engine was not reached, and that the call may or may not have had its effect.
 type Refusal struct {
 	// Node is the id of the node that refuses. The message calls it "the node".
 	Node    string `json:"-"`

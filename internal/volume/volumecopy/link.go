@@ -72,7 +72,7 @@ func NewLink(ctx context.Context, conn io.ReadWriteCloser, in io.Reader) *Link {
 	return l
 }
 
-// Accept answers a request for an upgrade to [Protocol].
+// Accept handles a request for an upgrade to [Protocol].
 func Accept(w http.ResponseWriter, r *http.Request) (*Link, error) {
 	conn, err := upgrade.Hijack(w)
 	if err != nil {

@@ -7,13 +7,13 @@ import (
 
 // Transfer names a move or copy.
 type Transfer struct {
-	// ID differs for every transfer, also for every renewal of a spare copy.
+	// ID differs for every transfer, also for every renewal of a standby copy.
 	ID, Volume string
 	// From and To are ids of nodes.
 	From, To string
-	// MaxPause limits the pause of a spare copy. It is 0 for [DefaultMaxPause].
+	// MaxPause limits the pause of a standby copy. It is 0 for [DefaultMaxPause].
 	MaxPause time.Duration
-	// Replace allows to overwrite a spare copy of another origin.
+	// Replace allows to overwrite a standby copy of another origin.
 	Replace bool
 	// Directory is the path on both nodes, for the move of a host directory that miniswarm created.
 	Directory string
@@ -35,15 +35,15 @@ type Info struct {
 	Origin string `json:",omitempty"`
 	// Users are the containers that mount the volume, running or not.
 	Users []User `json:",omitempty"`
-	// Copy is the whole spare copy, nil if there is none.
+	// Copy is the complete standby copy, nil if there is none.
 	Copy *Copy `json:",omitempty"`
 	// Remap is "UID.GID" of root in containers if the engine has --userns-remap.
 	Remap string `json:",omitempty"`
 	// Unsupported says why the volume cannot be copied from or to this node, and what to do. It is empty if it can.
 	Unsupported string `json:",omitempty"`
-	// Elsewhere says that the volume only stands for a folder, NFS or the storage of another driver.
+	// Elsewhere says that the volume only stands for a directory, NFS or the storage of another driver.
 	Elsewhere bool `json:",omitempty"`
-	// Directory answers a request that names one. The sizes and the free space are then those of that path.
+	// Directory is set for a request that names one. The sizes and the free space are then those of that path.
 	Directory DirectoryInfo `json:",omitzero"`
 	// ExportsTogether says that the node's version knows [Export.With].
 	ExportsTogether bool `json:",omitempty"`
@@ -76,7 +76,7 @@ func (i Info) PausesForTransfer() bool {
 	return i.Bytes+Headroom > i.Free && slices.ContainsFunc(i.Running(), func(u User) bool { return u.Writes })
 }
 
-// Copy is a whole copy of a volume.
+// Copy is a complete copy of a volume.
 type Copy struct {
 	// ID is that of the transfer that made it.
 	ID string
@@ -113,11 +113,11 @@ type Result struct {
 	OutsideLinks int `json:",omitempty"`
 }
 
-// Activation asks a node to make a whole copy the Docker volume.
+// Activation asks a node to make a complete copy the Docker volume.
 type Activation struct {
 	// ID is that of the move. It makes a repeated request recognizable.
 	ID, Volume string
-	// FromCopy takes the spare copy, which is then used up, in place of what Finish has brought.
+	// FromCopy takes the standby copy, which is then used up, in place of what Finish has brought.
 	FromCopy bool `json:",omitempty"`
 	// Replace allows to delete data that the volume has. Set it only if that data is outdated.
 	Replace bool `json:",omitempty"`

@@ -8,7 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 )
 
-// PathPull is where a node takes an [Image]. It answers 204 when it has the image, and 422 if it cannot get it.
+// PathPull is where a node takes an [Image]. It responds with 204 when it has the image, and 422 if it cannot get it.
 const PathPull = "/pull-image"
 
 // Image is an image with the credentials of its service.

@@ -36,9 +36,9 @@ func (c Client) Finish(ctx context.Context, t Transfer, progress func(Progress))
 	})
 }
 
-// CopyTogether makes or renews spare copies of one moment on the target. The transfers differ only in the volume. It
-// pauses the writers for the last pass. Whatever happens, the target keeps a whole copy if it had one, and the writers
-// resume. After an error some copies may be renewed and others not, which their ids show.
+// CopyTogether makes or renews standby copies of one moment on the target. The transfers differ only in the volume. It
+// pauses the writers for the last pass. Whatever happens, the target keeps a complete copy if it had one, and the
+// writers resume. After an error some copies may be renewed and others not, which their ids show.
 func (c Client) CopyTogether(ctx context.Context, ts []Transfer, progress func(Progress)) ([]Result, error) {
 	var g group
 	for _, t := range ts {
@@ -182,7 +182,7 @@ func (r *relay) report(p Progress) {
 	}
 }
 
-// pipe passes the data that one request sends to another that reads it. It returns the answer of the first.
+// pipe passes the data that one request sends to another that reads it. It returns the response of the first.
 func pipe(from *peer, sends Op, to *peer, reads Op, progress func(Progress)) (sent Answer, err error) {
 	if err := to.Send(Request{Op: reads}); err != nil {
 		return sent, err

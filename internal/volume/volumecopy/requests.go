@@ -33,7 +33,7 @@ const (
 	OpTarget   Op = "target"
 	OpDescribe Op = "describe" // sends data
 	OpReceive  Op = "receive"  // reads data
-	OpCommit   Op = "commit"   // the copy is whole
+	OpCommit   Op = "commit"   // the copy is complete
 
 	OpImport Op = "import" // OpReceive and OpActivate follow
 
@@ -47,7 +47,7 @@ type Request struct {
 	Activation
 	// Volumes are captured in one pause. Each has a conversation with the same ID. For an export, see [Export.With].
 	Volumes []string `json:",omitempty"`
-	// Standby says that the target or the export is the spare copy.
+	// Standby says that the target or the export is the standby copy.
 	Standby bool `json:"Spare,omitempty"`
 	// Synchronized makes an export wait at each [Stage]. For Retry, see [Link.Continue].
 	Synchronized bool `json:",omitempty"`
@@ -64,7 +64,7 @@ type Request struct {
 	KeepOutsideLinks bool          `json:",omitempty"`
 }
 
-// Answer ends a request, unless it has Progress.
+// Answer is a response on a [Link]. It ends the request, unless it has Progress.
 type Answer struct {
 	Progress *Progress `json:",omitempty"`
 	Refusal  *Refusal  `json:",omitempty"`
@@ -78,7 +78,7 @@ type Answer struct {
 	DirectoryGone bool `json:",omitempty"`
 }
 
-// Reply ends a request with an answer or an error.
+// Reply ends a request with a response or an error.
 func (l *Link) Reply(a Answer, err error) error {
 	if r, ok := errors.AsType[*Refusal](err); ok {
 		a = Answer{Refusal: &Refusal{Code: r.Code, Message: err.Error()}}
@@ -91,7 +91,7 @@ func (l *Link) Reply(a Answer, err error) error {
 // Report sends progress. A link that has failed also fails the work that is reported.
 func (l *Link) Report(p Progress) { _ = l.Send(Answer{Progress: &p}) }
 
-// Await returns the answer to a request. data and progress get what comes before it, and may be nil.
+// Await returns the response to a request. data and progress get what comes before it, and may be nil.
 func (l *Link) Await(data io.Writer, progress func(Progress)) (Answer, error) {
 	for {
 		var a Answer
@@ -110,7 +110,7 @@ func (l *Link) Await(data io.Writer, progress func(Progress)) (Answer, error) {
 	}
 }
 
-// Feed sends the data that produce writes, and returns the answer. If the other side refuses early, the link ends and
+// Feed sends the data that produce writes, and returns the response. If the other side refuses early, the link ends and
 // produce's writes fail.
 func (l *Link) Feed(produce func(io.Writer) error, progress func(Progress)) (a Answer, err error) {
 	responded := make(chan struct{})
@@ -125,7 +125,7 @@ func (l *Link) Feed(produce func(io.Writer) error, progress func(Progress)) (a A
 		failed = l.EndData()
 	}
 	if failed != nil {
-		l.cancel(failed) // the cause of Await's error, unless the answer came first
+		l.cancel(failed) // the cause of Await's error, unless the response came first
 	}
 	<-responded
 	if err == nil {

@@ -72,7 +72,7 @@ func (c *conversation) checkEmpty(dir string) error {
 	return err
 }
 
-// activate makes a whole staging directory the volume. What the volume had is left in its stead, as rubbish.
+// activate makes a complete staging directory the volume. What the volume had is left in its stead, as garbage.
 func (c *conversation) activate() error {
 	if c.place.activated(c.req.ID) {
 		return nil
@@ -106,7 +106,7 @@ func (c *conversation) activate() error {
 	}
 	a := activation{ID: c.req.ID, Slot: s, Origin: r.Origin, Directory: r.Directory, Created: !v.exists}
 	if r.Import && v.exists {
-		a.Origin, _ = c.place.origin(v.dir) // without it, spare copies are renewed only with --force
+		a.Origin, _ = c.place.origin(v.dir) // without it, standby copies are renewed only with --force
 	}
 	if a.Inode, err = inode(c.place.dir(s)); err != nil {
 		return err
@@ -249,8 +249,8 @@ func (v volume) sync() error {
 	return errors.Join(err, safefile.SyncDir(filepath.Dir(v.dir)))
 }
 
-// recoverStandby finishes or drops a renewal of the spare copy that was interrupted. The record may then give the copy
-// an earlier moment than it has, but never a later one.
+// recoverStandby finishes or drops a renewal of the standby copy that was interrupted. The record may then give the
+// copy an earlier moment than it has, but never a later one.
 func (h *Host) recoverStandby(ctx context.Context, d disk, p place) error {
 	return treecopy.Recover(ctx, p.dir(standby), d.home, p.path(journalDir))
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
-// export sends the spare copy or the volume as a tar archive, and then those that must be of the same moment.
+// export sends the standby copy or the volume as a tar archive, and then those that must be of the same moment.
 func (c *conversation) export() (r volumecopy.Result, err error) {
 	if c.req.Standby {
 		kept, _ := c.place.record(standby)
@@ -114,7 +114,7 @@ func (c *conversation) exportInUse(volumes []volume, dirs []string) (r volumecop
 		if err != nil {
 			return r, err
 		}
-		defer os.RemoveAll(staged) // or else tidying does
+		defer os.RemoveAll(staged) // or else garbage collection does
 		defer local.add(dir, staged).close()
 		copies = append(copies, staged)
 	}
@@ -131,7 +131,7 @@ func (c *conversation) exportInUse(volumes []volume, dirs []string) (r volumecop
 	return r, err
 }
 
-// exportPaused is for a disk without room for a copy. The whole archive must be sent within the limit of a pause.
+// exportPaused is for a disk without space for a copy. The whole archive must be sent within the limit of a pause.
 func (c *conversation) exportPaused(volumes []volume, dirs []string) (r volumecopy.Result, err error) {
 	if c.req.Synchronized { // the pause would also have to cover the other nodes' transfers
 		return r, volumecopy.Refuse(volumecopy.NoSpace, "the node no longer has space for a copy; free some space there")

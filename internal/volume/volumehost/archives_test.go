@@ -61,7 +61,7 @@ func TestAStartSpoilsAnExportWithoutPause(t *testing.T) {
 		}
 	}), nil)
 	if w.refused(err, volumecopy.InUse); !strings.Contains(err.Error(), "choose a time") {
-		t.Errorf("no cure in %q", err)
+		t.Errorf("no hint in %q", err)
 	}
 }
 

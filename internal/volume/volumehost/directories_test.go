@@ -38,7 +38,7 @@ func (w directoryWorld) bind(name, dir string) {
 	})
 }
 
-// stage leaves b stopped, with a whole copy whose file contains the id.
+// stage leaves b stopped, with a complete copy whose file contains the id.
 func (w directoryWorld) stage(id string) {
 	w.b.stop()
 	p := w.b.place

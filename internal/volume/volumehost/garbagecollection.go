@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// cleanupInterval is the period of tidying while something is left that may expire. Idle ends are kept as long.
+	// cleanupInterval is the period of garbage collection while something is left that may expire. Idle ends are kept
+	// as long.
 	cleanupInterval = 10 * time.Minute
 	// engineRetry is the period while the engine is gone.
 	engineRetry = 5 * time.Second
@@ -86,7 +87,7 @@ func (h *Host) cleanUpPlace(ctx context.Context, d disk, p place) error {
 		return err
 	}
 	var errs []error
-	// A whole copy never expires: the cluster may have decided for it, and wait for this node.
+	// A complete copy never expires: the cluster may have decided for it, and wait for this node.
 	r, _ := p.record(incoming)
 	if st, err := os.Stat(p.path(incoming.file())); errors.Is(err, fs.ErrNotExist) || r.Import ||
 		err == nil && !r.Whole && time.Since(st.ModTime()) > unfinishedLife {

@@ -1,4 +1,4 @@
-// Package volumehost is a node's side of moves, spare copies, exports and imports of volumes. It answers the requests
+// Package volumehost is a node's side of moves, standby copies, exports and imports of volumes. It handles the requests
 // of package volumecopy, and leaves the files to package treecopy.
 //
 // Data arrives in a place beside the engine's volumes, on the same file system (see [place]), and becomes a volume by
@@ -25,7 +25,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
-// Host answers the leader's requests about the volumes of one engine.
+// Host handles the leader's requests about the volumes of one engine.
 type Host struct {
 	// Filled is told of a volume that has got new data, for which the engine has no event. It is set before any request.
 	Filled func(volume string)
@@ -163,8 +163,8 @@ func (c *conversation) claimed(alone bool, f func() error) error {
 	return f()
 }
 
-// steps confirms the first request, and answers further ones until one fails or is the last, or the link ends. It
-// leaves the last answer to ServeHTTP, which gives it when the volume is free for the leader's next request.
+// steps confirms the first request, and handles further ones until one fails or is the last, or the link ends. It
+// leaves the last response to ServeHTTP, which gives it when the volume is free for the leader's next request.
 func (c *conversation) steps(
 	a volumecopy.Answer, step func(volumecopy.Request) (volumecopy.Answer, error),
 ) (err error) {

@@ -102,7 +102,7 @@ func TestMoveBackReusesTheOutdatedVolume(t *testing.T) {
 	wait.For(t, "the old data is deleted", func() bool { return !w.b.place.has(string(incoming)) })
 }
 
-// The daemon dies in an activation of the spare copy, before or after the exchange.
+// The daemon dies in an activation of the standby copy, before or after the exchange.
 func TestActivationAfterACrash(t *testing.T) {
 	for _, step := range []string{"created", "aside", "exchanged"} {
 		t.Run(step, func(t *testing.T) {

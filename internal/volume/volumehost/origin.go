@@ -52,7 +52,7 @@ func (p place) inherit(dir, origin string) error {
 
 // checkOrigin refuses a volume that was deleted while it was read. The pass would have deleted the copy's files too.
 func (c *conversation) checkOrigin(dir, was string) error {
-	if _, err := c.volume(c.ctx, c.req.Volume); err != nil { // the engine answers when a removal has ended
+	if _, err := c.volume(c.ctx, c.req.Volume); err != nil { // the engine responds when a removal has ended
 		return err
 	}
 	if is, _ := c.place.origin(dir); is != was {

@@ -239,7 +239,7 @@ func resumeNoted(ctx context.Context, engine docker.CopyEngine, note string, rec
 }
 
 // resumeAll resumes the containers of a note, if there is one. It tries until ctx ends. A container that is not paused
-// is looked at again after patience, because a dead daemon's request to pause it may still be in the engine.
+// is checked again after recheckAfter, because a dead daemon's request to pause it may still be in the engine.
 func resumeAll(ctx context.Context, engine docker.CopyEngine, note string, recheckAfter time.Duration) error {
 	text, err := os.ReadFile(note)
 	if errors.Is(err, fs.ErrNotExist) {

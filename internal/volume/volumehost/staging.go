@@ -18,14 +18,14 @@ import (
 //
 //	incoming/, incoming.json   what a transfer or import has brought
 //	external                   a link to where incoming/ is instead, on the file system of a host directory
-//	spare/, spare.json         the spare copy
-//	journal/                   changes of the spare copy that are not applied yet
+//	spare/, spare.json         the standby copy
+//	journal/                   changes of the standby copy that are not applied yet
 //	activation.json            the last activation
 //	origin.json                the origin that the volume has inherited
 //	unclaimed                  the volume comes from a backup, and no cluster has run on the machine since
 //	export-*/                  copies for exports that run
 //
-// A directory without its record is rubbish. The empty place has nothing, and stands for a disk that cannot be seen.
+// A directory without its record is garbage. The empty place has nothing, and stands for a disk that cannot be seen.
 type place string
 
 // stagingDir is a directory of a place that has a record.
@@ -33,7 +33,7 @@ type stagingDir string
 
 const (
 	incoming stagingDir = "incoming"
-	standby  stagingDir = "spare"
+	standby  stagingDir = "spare" // the standby copy keeps its earlier name on disk
 
 	journalDir     = "journal"
 	externalLink   = "external"

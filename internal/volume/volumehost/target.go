@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
-// serveTarget receives passes: into the journal of the spare copy if that is renewed, and otherwise into incoming.
+// serveTarget receives passes: into the journal of the standby copy if that is renewed, and otherwise into incoming.
 func (c *conversation) serveTarget() (err error) {
 	if c.place.activated(c.req.ID) {
 		return volumecopy.Refuse(volumecopy.Discarded, "volume %s has arrived already", c.req.Volume)
@@ -26,7 +26,7 @@ func (c *conversation) serveTarget() (err error) {
 	}
 	c.ends.forgetVolume(c.req.Volume, c.req.ID)
 	if renews {
-		// The growth needs room in the journal, and then in the copy.
+		// The growth needs space in the journal, and then in the copy.
 		if err := c.disk.checkSpace(2*(c.req.Source.Data-old.Bytes), "the renewal of the copy"); err != nil {
 			return err
 		}
@@ -141,8 +141,8 @@ func (c *conversation) newIncoming() error {
 	return c.disk.makeRoot(c.place.dir(incoming))
 }
 
-// seed fills incoming from the spare copy or the outdated volume, so that only changes travel. Both stay whole: if the
-// source is lost, they are all that is left.
+// seed fills incoming from the standby copy or the outdated volume, so that only changes travel. Both stay complete: if
+// the source is lost, they are all that is left.
 func (c *conversation) seed(v volume) error {
 	dir, err := v.readable()
 	if r, _ := c.place.record(standby); r.Whole {

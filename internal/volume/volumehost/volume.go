@@ -22,7 +22,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
-// maxUsers containers are named in an answer, whose size is limited.
+// maxUsers containers are named in a response, whose size is limited.
 const maxUsers = 200
 
 // volume is a name and what the engine has under it.

@@ -143,7 +143,7 @@ func (w *world) info(node string) volumecopy.Info {
 	return info
 }
 
-// Copy makes or renews the spare copy of one volume.
+// Copy makes or renews the standby copy of one volume.
 func (w *world) Copy(
 	ctx context.Context, t volumecopy.Transfer, progress func(volumecopy.Progress),
 ) ([]volumecopy.Result, error) {

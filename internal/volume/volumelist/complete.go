@@ -45,7 +45,7 @@ func (l *List) Complete(ctx context.Context, dial volumereport.Dial, q volumerep
 	_ = g.Wait() // an error shows as a doubt
 }
 
-// take adds a node's answer, which is nil if there was none.
+// take adds a node's response, which is nil if there was none.
 func (e *Entry) take(a *volumereport.Answer) {
 	if a == nil {
 		e.Doubt = NoAnswer

@@ -38,7 +38,7 @@ type State string
 const (
 	Current  State = "current"
 	Arriving State = "arriving" // a move fills it
-	Standby  State = "spare"    // a spare copy
+	Standby  State = "spare"    // a standby copy
 	Outdated State = "outdated" // the data has moved away
 )
 
@@ -90,10 +90,10 @@ type Entry struct {
 // Service uses a volume.
 type Service struct{ ID, Name string }
 
-// Copy describes a spare copy.
+// Copy describes a standby copy.
 type Copy struct {
 	From string
-	// Taken is the moment whose data the copy has, zero until the first copy is whole.
+	// Taken is the moment whose data the copy has, zero until the first copy is complete.
 	Taken    time.Time `json:",omitzero"`
 	Schedule string    `json:",omitempty"`
 	// Due is when the schedule renews a copy of that age. Overdue says that this was long ago.

@@ -20,7 +20,7 @@ import (
 type RemoveRequest struct {
 	// Nodes limits the request to these nodes, by name or id.
 	Nodes []string `json:",omitempty"`
-	// Outdated and Spare limit it to copies of these kinds.
+	// Outdated and Standby limit it to copies of these kinds.
 	Outdated bool `json:",omitempty"`
 	Standby  bool `json:"Spare,omitempty"`
 	// Force accepts what [Choose] otherwise refuses with the advice to give --force.
@@ -28,7 +28,7 @@ type RemoveRequest struct {
 	DryRun bool `json:",omitempty"`
 }
 
-// RemoveAnswer says what was removed, or would be.
+// RemoveAnswer is the response to a [RemoveRequest]: what was removed, or would be.
 type RemoveAnswer struct {
 	Removed []Entry
 	// Notes tell what follows from the removal.

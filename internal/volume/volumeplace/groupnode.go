@@ -151,7 +151,7 @@ func keepsTasks(n *cluster.Node) bool {
 	return isUp && n.Spec.Availability != swarm.NodeAvailabilityDrain
 }
 
-// Demand returns the tasks for which the node of a group needs room.
+// Demand returns the tasks for which the node of a group needs capacity.
 func Demand(members []*cluster.Service) (demand []scheduler.Group) {
 	for _, s := range members {
 		t, n := Sample(s, 1), Concurrency(&s.Spec)
@@ -159,7 +159,7 @@ func Demand(members []*cluster.Service) (demand []scheduler.Group) {
 			t.Endpoint = &swarm.Endpoint{Spec: *e, Ports: e.Ports}
 		}
 		if s.Spec.Mode.ReplicatedJob != nil || n == 0 {
-			t.Spec.Resources, n = nil, 0 // the node may have room when the task is due
+			t.Spec.Resources, n = nil, 0 // the node may have capacity when the task is due
 		}
 		demand = append(demand, scheduler.Group{Task: t, N: n})
 	}

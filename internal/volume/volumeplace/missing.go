@@ -8,7 +8,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
-// WayBack says how to go on from a copy of a volume that has gone from its node. It returns "" if there is no copy.
+// WayBack returns a hint on how to recover a missing volume from a standby or outdated copy. It returns "" if there is
+// no copy.
 func WayBack(snap *cluster.Snapshot, p Place) string {
 	if restore := failoverCommand(snap, p); restore != "" {
 		return "to recover from its standby copy, run " + restore

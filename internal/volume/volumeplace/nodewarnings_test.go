@@ -37,7 +37,7 @@ func TestAMoveIsAdvisedOnlyIfItHelps(t *testing.T) {
 			t.Helper()
 			got := strings.Join(warnings, "\n")
 			if !strings.Contains(got, want) || strings.Contains(got, "volume move") != moves {
-				t.Errorf("folder %t: got %q, want %q", options != nil, got, want)
+				t.Errorf("directory %t: got %q, want %q", options != nil, got, want)
 			}
 		}
 		step(w.Join(make([]simulate.Machine, 2)...))

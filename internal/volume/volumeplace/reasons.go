@@ -118,7 +118,8 @@ func (d *decision) excluded(p Place) string {
 	return statuscode.VolumeExcluded.Text(sized(d.snap, p), p.Volume, advice)
 }
 
-// howToMeet names the first of the task's constraints that the node does not meet, and its cure. There must be one.
+// howToMeet names the first of the task's constraints that the node does not meet, and how to fix that. There must be
+// one.
 func (d *decision) howToMeet(n *cluster.Node) string {
 	c := d.constraints[slices.IndexFunc(d.constraints, func(c scheduler.Constraint) bool { return !c.Matches(n) })]
 	if label, ok := strings.CutPrefix(c.Key, "node.labels."); ok && c.Equal {
@@ -178,7 +179,7 @@ func (ix *Index) backupFirst(snap *cluster.Snapshot, s *cluster.Service, p Place
 	return "to recover from a backup, first run " + FromBackup(p.Volume) + "; "
 }
 
-// failoverCommand returns the command that goes on from the newest spare copy of a volume, "" if there is none.
+// failoverCommand returns the command that fails over to the newest standby copy of a volume, "" if there is none.
 func failoverCommand(snap *cluster.Snapshot, p Place) string {
 	var newest cluster.SpareCopy
 	if v := snap.Volume(p.Volume); v != nil {

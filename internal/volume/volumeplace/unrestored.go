@@ -7,15 +7,18 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// No task of a global service waits for data, or outlasts its node. So where 'recover --all' has not restored such a
-// volume, the volume's record gets an entry for the old node.
+// This file recognizes the volumes of global services that disaster recovery ('recover --all') did not restore.
+//
+// For a replicated service, a waiting task shows that its data is missing. The tasks of a global service never wait for
+// data, and are removed with their node. So the recovery marks the volume instead, with an entry for the old node in
+// [cluster.Volume.Outdated].
 
 // Unrestored reports whether the entry stands for a volume that a recovery has not brought back. Version 0.5
 // had no field for that, and recorded only a move from the node to itself.
 func Unrestored(o cluster.OutdatedVolume) bool { return o.Unrestored || o.Node == o.MovedTo }
 
-// UnrestoredOn returns the name of the old node, and what to do, if a recovery has not brought back the volume from
-// there. Otherwise both are "".
+// UnrestoredOn returns the old node's name and a hint on how to import or discard the data, if disaster recovery did
+// not restore the volume from that node. Otherwise both are "".
 func UnrestoredOn(snap *cluster.Snapshot, p Place) (node, hint string) {
 	v := cmp.Or(snap.Volume(p.Volume), &cluster.Volume{})
 	for _, o := range v.Outdated {

@@ -17,7 +17,8 @@ type Unnamed struct{ TaskID, Target string }
 // IsAnonymousName reports whether the engine has chosen a volume's name.
 func IsAnonymousName(name string) bool { return anonymousName.MatchString(name) }
 
-// findAnonymous returns those that it finds within the measureLimit, and whether that has ended the search.
+// findAnonymous returns the [Unnamed] data that it finds within the measureLimit, and whether that has ended the
+// search.
 func (t *Tracker) findAnonymous(ctx context.Context) (found []Unnamed, incomplete bool, err error) {
 	volumes, err := t.engine.NamedVolumes(ctx) // the list of containers lacks the directories of these volumes
 	if err != nil {

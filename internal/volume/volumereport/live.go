@@ -17,7 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 )
 
-// Path is where an agent answers [Ask].
+// Path is where an agent handles [Ask].
 const Path = "/volume-report"
 
 const (
@@ -32,13 +32,13 @@ const (
 type Question struct {
 	// Names are those of the volumes, none for all.
 	Names []string
-	// Measure asks for exact sizes. Otherwise the answer has the latest ones and costs the node little.
+	// Measure asks for exact sizes. Otherwise the response has the latest ones and costs the node little.
 	Measure bool
-	// Unnamed asks for the volumes without a name instead.
+	// Unnamed asks for anonymous volumes instead.
 	Unnamed bool
 }
 
-// Answer is what a node has now.
+// Answer is a node's response to a [Question]: the volumes that it has now.
 type Answer struct {
 	Volumes []Volume
 	// Omitted is the number of volumes beyond the [Limit].
@@ -52,7 +52,7 @@ type Answer struct {
 type Volume struct {
 	Name, Directory, CreatedAt string
 	Labels, Options            map[string]string `json:",omitempty"`
-	// Size is in bytes, -1 if it is unknown. Exact says that it was measured for this answer.
+	// Size is in bytes, -1 if it is unknown. Exact says that it was measured for this response.
 	Size  int64
 	Exact bool
 	Disk  Disk
@@ -65,7 +65,7 @@ type Volume struct {
 // Disk is the space of a file system in bytes, without the reserve for root. Total is 0 if it is unknown.
 type Disk struct{ Free, Total int64 }
 
-// ServeHTTP answers [Ask].
+// ServeHTTP handles [Ask].
 func (t *Tracker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if t == nil {
 		http.NotFound(w, r)
@@ -77,7 +77,7 @@ func (t *Tracker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadGateway)
 		return
 	}
-	_ = json.NewEncoder(w).Encode(a) // the leader does without an answer
+	_ = json.NewEncoder(w).Encode(a) // the leader does without a response
 }
 
 func (t *Tracker) respond(ctx context.Context, q Question) (a Answer, err error) {

@@ -130,7 +130,7 @@ func within[T any](ctx context.Context, m meter, unknown T, work func() T) T {
 		return unknown
 	}
 	done := make(chan T, 1)
-	go func() { // ends when the file system answers
+	go func() { // ends when the file system responds
 		defer func() { <-m }()
 		done <- work()
 	}()

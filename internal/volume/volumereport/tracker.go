@@ -32,7 +32,7 @@ const (
 	listLimit = 10 * time.Second
 	// listEvery is the period of listings without an event, in case the engine has dropped one.
 	listEvery = time.Minute
-	// eventPause lets one listing answer many events.
+	// eventPause lets one listing cover many events.
 	eventPause = 100 * time.Millisecond
 	// retryPause follows a failure of the engine.
 	retryPause = time.Second
@@ -111,7 +111,7 @@ func NewTracker(e Engine, changed func()) *Tracker {
 	}
 }
 
-// Assume sets the report from before the daemon's restart. It holds until the engine answers.
+// Assume sets the report from before the daemon's restart. It holds until the engine responds.
 func (t *Tracker) Assume(last []cluster.NodeVolume) {
 	if t == nil {
 		return
@@ -268,7 +268,7 @@ func (t *Tracker) replace(all []*volume.Volume, users map[string][]container.Sum
 			e, changed = &entry{reported: cluster.UnknownSize, size: cluster.UnknownSize}, true
 			t.quiet = 0 // a new volume grows fast
 		}
-		// A folder that is bound may be empty because its disk is not mounted.
+		// A directory that is bound may be empty because its disk is not mounted.
 		if users == nil || len(v.Options) > 0 || slices.ContainsFunc(users[v.Name], mayWrite) {
 			changed = e.doubt() || changed
 		} else if e.idleSince.IsZero() {

@@ -8,7 +8,7 @@ import (
 )
 
 // followGivenUp returns the changes that forget the data of a removed node once its users have gone on without it.
-// Outdated data then stays outdated. Spare copies keep their source, so that no schedule overwrites them.
+// Outdated data then stays outdated. Standby copies keep their source, so that no schedule overwrites them.
 func followGivenUp(snap *cluster.Snapshot) (changes []cluster.Change) {
 	for stored := range snap.Volumes() {
 		if stored.Transfer != nil {

@@ -1,4 +1,4 @@
-// Package volumetransfer moves volumes between nodes and keeps spare copies, on the leader; see
+// Package volumetransfer moves volumes between nodes and keeps standby copies, on the leader; see
 // docs/volumes.md.
 //
 // A transfer is a state in raft, see [cluster.VolumeTransfer], so a new leader repeats the step that it finds. A move
@@ -12,7 +12,7 @@
 //
 // One transaction then marks the source as outdated and ends the hold. Until that switch the source has the only
 // current data, and every failure ends the hold. After it, the target has. A move from a copy has no step finish, and
-// a spare copy has only the step copy.
+// a standby copy has only the step copy.
 //
 // The decisions are pure functions: movesteps.go has the steps, ending.go what an end changes, garbagecollection.go the
 // removal of leftovers, and schedule.go the renewals. preflight.go checks requests, with move.go, restore.go,

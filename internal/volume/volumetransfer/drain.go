@@ -16,7 +16,7 @@ import (
 const maxReasons = 5
 
 // MoveAll begins to move the volumes that services use on a node, and chooses the targets.
-// The answer includes the moves from the node that are going on already. Clients of every version repeat the request
+// The response includes the moves from the node that are going on already. Clients of every version repeat the request
 // until it has no moves, so it fails only when all that is left cannot move.
 func (c *Carrier) MoveAll(ctx context.Context, node string, dry bool) (api.TransferPlans, error) {
 	return c.request(ctx, dry, func(p *preflight) error {
@@ -142,7 +142,7 @@ func (p *preflight) moveAway(volumes []string, users []user, from string) error 
 	return nil
 }
 
-// candidates returns the other nodes in the scheduler's order. Nodes with a spare copy come last, to keep that copy.
+// candidates returns the other nodes in the scheduler's order. Nodes with a standby copy come last, to keep that copy.
 // Keeping the members of a replicated store apart matters more than both.
 func (p *preflight) candidates(c volumeSet) []string {
 	accounts := scheduler.FromSnapshot(p.snap)

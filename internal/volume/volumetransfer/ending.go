@@ -34,7 +34,7 @@ func switchVolume(v *cluster.Volume, now time.Time) {
 		dropStandby(v, t.To)
 		v.Leftovers = append(v.Leftovers, cluster.VolumeLeftover{Node: t.To, Transfer: t.ID, Copy: true})
 	}
-	// If the target goes on with data of its own, a whole copy may be the last of the source's, and newer.
+	// If the target goes on with data of its own, a complete copy may be the last of the source's, and newer.
 	unrelated := t.InPlace && !v.OutdatedOn(t.To)
 	dropOutdated(v, t.To)
 	for i, o := range v.Outdated {
@@ -54,7 +54,7 @@ func switchVolume(v *cluster.Volume, now time.Time) {
 	end(v, "", now)
 }
 
-// recordCopy returns the changes that end a transfer whose spare copy is whole.
+// recordCopy returns the changes that end a transfer whose standby copy is complete.
 func recordCopy(g group, results map[string]volumecopy.Result, now time.Time) []cluster.Change {
 	return g.change(func(v *cluster.Volume) {
 		r := results[v.Name]

@@ -134,7 +134,7 @@ func moveWithFault(w *world, step cluster.TransferStep, at moment, f fault) (out
 	return outcome
 }
 
-// The source is dead, so the spare copy is all there is. No fault may lose it.
+// The source is dead, so the standby copy is all there is. No fault may lose it.
 func TestRestoreWithFaultsKeepsTheOnlyCopy(t *testing.T) {
 	for _, f := range faults[1:] {
 		for _, at := range f.moments {

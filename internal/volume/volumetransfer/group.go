@@ -64,7 +64,7 @@ func editable(v *cluster.Volume) *cluster.Volume {
 	return &c
 }
 
-// standbyOn returns the entry of the node's spare copy, nil if there is none. v may be nil.
+// standbyOn returns the entry of the node's standby copy, nil if there is none. v may be nil.
 func standbyOn(v *cluster.Volume, node string) *cluster.SpareCopy {
 	for i := 0; v != nil && i < len(v.Copies); i++ {
 		if v.Copies[i].Node == node {

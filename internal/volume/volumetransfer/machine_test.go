@@ -66,7 +66,7 @@ func refusal(node string, code volumecopy.Code) error {
 	return &volumecopy.Refusal{Node: node, Code: code, Message: string(code)}
 }
 
-// call takes a while, and has its effect unless a node is dead. The answer may get lost.
+// call takes a while, and has its effect unless a node is dead. The response may get lost.
 func (w *world) call(ctx context.Context, step cluster.TransferStep, nodes []string, effect func() error) error {
 	if !retry.Sleep(ctx, 6*tick) {
 		return ctx.Err()

@@ -41,7 +41,7 @@ func missingText(snap *cluster.Snapshot, volume, node string) string {
 	return text
 }
 
-// otherVolumeAdvice is the choice when a spare copy was made of a volume that another of its name has replaced.
+// otherVolumeAdvice is the choice when a standby copy was made of a volume that another of its name has replaced.
 func otherVolumeAdvice(volume, standbyNode string) string {
 	return fmt.Sprintf("to recover from the copy, run 'miniswarm volume move --from-copy --force %[1]s %[2]s'; "+
 		"to overwrite the copy, run 'miniswarm volume copy --force %[1]s %[2]s'", volume, standbyNode)

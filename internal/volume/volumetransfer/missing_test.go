@@ -44,14 +44,14 @@ func (w *world) expectText(text, part string) {
 
 func TestReplicaWaitsForAMissingVolumeThatHasACopy(t *testing.T) {
 	for _, name := range []string{
-		"spare scale restore", "spare redeploy restore", "outdated scale restore", "outdated redeploy restore",
-		"spare scale empty", "spare redeploy empty", "outdated scale empty", "outdated redeploy empty",
+		"standby scale restore", "standby redeploy restore", "outdated scale restore", "outdated redeploy restore",
+		"standby scale empty", "standby redeploy empty", "outdated scale empty", "outdated redeploy empty",
 	} {
 		t.Run(name, func(t *testing.T) {
 			volumes := []string{"data", "wal"}
 			inWorld(t, volumes, func(w *world) {
 				home, other := "a", "b"
-				if strings.Contains(name, "spare") {
+				if strings.Contains(name, "standby") {
 					w.succeed(w.copy(request{Node: "b", Schedule: new("* * * * *")}))
 				} else {
 					w.succeed(w.move(request{Node: "b"}))

@@ -56,7 +56,7 @@ func (p *preflight) move(volume, fromRef, to string) error {
 	return nil
 }
 
-// arrived answers that the data is on the node already. The command then waits for the replicas of the last move.
+// arrived responds that the data is on the node already. The command then waits for the replicas of the last move.
 func (p *preflight) arrived(volume, to string) error {
 	if p.snap.VolumeMissing(volume, to) {
 		return apierror.Conflict("%s", missingText(p.snap, volume, to))

@@ -17,7 +17,8 @@ import (
 )
 
 const (
-	// unreachableTimeout is how long calls may fail to reach a node, and heldUnreachableTimeout how long while replicas wait.
+	// unreachableTimeout is how long calls may fail to reach a node. heldUnreachableTimeout applies instead while
+	// replicas wait.
 	unreachableTimeout     = 30 * time.Second
 	heldUnreachableTimeout = 15 * time.Second
 	// stopMargin is what tasks get besides their stop grace period, for leaving the routes and for a busy engine.
@@ -95,7 +96,7 @@ func failure(snap *cluster.Snapshot, g group, a attempt, now time.Time) string {
 		return "on " + nodename.In(snap, refusal.Node) + ": " + a.err.Error()
 	}
 	if g.Kind == cluster.TransferCopy && !a.done.IsZero() {
-		return "" // the copy is whole, whatever has become of the nodes
+		return "" // the copy is complete, whatever has become of the nodes
 	}
 	absent := absence(snap, g.To)
 	if g.Kind != cluster.TransferRestore && g.Step != cluster.StepActivate {

@@ -94,7 +94,7 @@ func (p *preflight) settled(volume, to string) error {
 	return p.arrived(volume, to)
 }
 
-// noteKeptCopies says what becomes of the spare copies of data that is given up.
+// noteKeptCopies says what becomes of the standby copies of data that is given up.
 func (p *preflight) noteKeptCopies(volume, from string) {
 	for _, c := range p.edit(volume).Copies {
 		if c.From == from && !c.Taken.IsZero() {

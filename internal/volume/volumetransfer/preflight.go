@@ -26,7 +26,7 @@ import (
 // feature is what managers must know to store a transfer.
 var feature = cluster.Feature{Level: 2, Name: "moving or copying a volume"}
 
-// preflight checks one request against one snapshot, and collects the changes and the answer.
+// preflight checks one request against one snapshot, and collects the changes and the response.
 type preflight struct {
 	snap *cluster.Snapshot
 	now  time.Time
@@ -47,7 +47,7 @@ type plannedTransfer struct {
 	users []user
 }
 
-// preflights returns a function that makes the preflights of one request. They share what the nodes have answered.
+// preflights returns a function that makes the preflights of one request. They share the nodes' responses.
 func (c *Carrier) preflights(ctx context.Context, dry bool) func(*cluster.Snapshot) *preflight {
 	type place struct{ node, volume string }
 	type reply struct {
@@ -156,7 +156,7 @@ func (p *preflight) findNode(ref string) (string, error) {
 // source returns the node with the current data. ref is the user's choice, which may be empty.
 func (p *preflight) source(volume, ref string) (string, error) {
 	if ref != "" {
-		// A dead node can be meant too: a move may go on from a copy of its data.
+		// A dead node can be meant too: a move may recover from a copy of its data.
 		from, err := objects.Find[*cluster.Node](p.snap, cluster.KindNode, strings.TrimSpace(ref))
 		if err != nil {
 			return "", err
@@ -184,7 +184,7 @@ func (p *preflight) source(volume, ref string) (string, error) {
 		"volume %s not found; %s", volume, cmp.Or(p.copyAdvice(volume), "'miniswarm volume ls' lists the volumes")))
 }
 
-// copyAdvice names the way to go on from a spare copy, "" if there is none.
+// copyAdvice names the way to recover from a standby copy, "" if there is none.
 func (p *preflight) copyAdvice(volume string) string {
 	if v := p.snap.Volume(volume); v != nil {
 		for _, c := range v.Copies {
@@ -233,7 +233,7 @@ func (p *preflight) usable(node string) error {
 	return nil
 }
 
-// joinUnderway answers with the volume's transfer if that is what the request asks for.
+// joinUnderway responds with the volume's transfer if that is what the request asks for.
 func (p *preflight) joinUnderway(v *cluster.Volume, kind cluster.TransferKind, to string) bool {
 	if v == nil || v.Transfer == nil || v.Transfer.Kind != kind || v.Transfer.To != to {
 		return false
@@ -345,7 +345,7 @@ func (p *preflight) plannedBytes(node string, fileSystem uint64) (bytes int64) {
 			continue
 		}
 		for name, info := range t.infos {
-			if there, _ := p.inspect(node, name); there.Directory.FileSystem == fileSystem { // it has answered before
+			if there, _ := p.inspect(node, name); there.Directory.FileSystem == fileSystem { // it has responded before
 				bytes += info.Bytes
 			}
 		}
@@ -353,7 +353,7 @@ func (p *preflight) plannedBytes(node string, fileSystem uint64) (bytes int64) {
 	return bytes
 }
 
-// begin adds a transfer of the set of volumes to the changes and the answer.
+// begin adds a transfer of the set of volumes to the changes and the response.
 func (p *preflight) begin(c volumeSet, kind cluster.TransferKind, to string, free int64) *api.TransferPlan {
 	id := p.ids.Next()
 	plan := api.TransferPlan{Kind: kind, Volumes: c.volumes, From: p.name(c.from), To: p.name(to), Free: free}

@@ -9,11 +9,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
-// held is a whole copy from which a restore can go on: a spare copy, or else a volume that a move has left behind.
+// held is a complete copy from which a restore can go on: a standby copy, or else a volume that a move has left behind.
 type held struct {
 	// of is the node whose data it is a copy of.
 	of string
-	// transfer has made the spare copy.
+	// transfer has made the standby copy.
 	transfer string
 	taken    time.Time
 	bytes    int64

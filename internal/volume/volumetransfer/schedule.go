@@ -15,7 +15,7 @@ func parseSchedule(expression, zone string) (*jobschedule.Schedule, error) {
 	return jobschedule.Parse(map[string]string{cluster.LabelSchedule: expression, cluster.LabelScheduleTimezone: zone})
 }
 
-// nextRenewal returns when a spare copy is to be renewed, zero for never.
+// nextRenewal returns when a standby copy is to be renewed, zero for never.
 func nextRenewal(c cluster.SpareCopy) time.Time {
 	schedule, _ := parseSchedule(c.Schedule, c.Timezone) // requests with invalid schedules are refused
 	if schedule == nil {
@@ -24,7 +24,7 @@ func nextRenewal(c cluster.SpareCopy) time.Time {
 	return schedule.Next(c.Tried)
 }
 
-// due reports whether a spare copy is to be renewed. However many times were missed, that is so once.
+// due reports whether a standby copy is to be renewed. However many times were missed, that is so once.
 func due(c cluster.SpareCopy, now time.Time) bool {
 	at := nextRenewal(c)
 	return !at.IsZero() && !now.Before(at) || c.Schedule != "" && wallclock.FutureDate(c.Tried, now)

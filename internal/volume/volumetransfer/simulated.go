@@ -22,7 +22,7 @@ type Simulated struct {
 	Snapshot *cluster.Snapshot
 	Now      time.Time
 	IDs      cluster.IDs
-	// Silent has the nodes that answer no call.
+	// Silent has the unreachable nodes.
 	Silent map[string]bool
 }
 

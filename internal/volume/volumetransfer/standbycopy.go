@@ -12,7 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/jobschedule"
 )
 
-// Copy begins to make or renew a spare copy of a volume and all that is tied to it, or ends its schedule.
+// Copy begins to make or renew a standby copy of a volume and all that is tied to it, or ends its schedule.
 func (c *Carrier) Copy(ctx context.Context, volume string, req api.TransferRequest) (api.TransferPlans, error) {
 	plan, err := planCopy(volume, req)
 	if err != nil {
@@ -97,13 +97,13 @@ func (p *preflight) planStandbyCopy(volume, to string, req api.TransferRequest) 
 		standby := standbyOn(v, to)
 		standby.MaxPause = cmp.Or(max(0, req.MaxPause), standby.MaxPause)
 		if standby.Tried = p.now; standby.Taken.IsZero() {
-			standby.From = from // otherwise when the new copy is whole
+			standby.From = from // otherwise when the new copy is complete
 		}
 	}
 	return c.volumes, nil
 }
 
-// checkStandby refuses to overwrite a spare copy with a volume that it was not made of.
+// checkStandby refuses to overwrite a standby copy with a volume that it was not made of.
 func (p *preflight) checkStandby(c volumeSet, name, to string) error {
 	there, err := p.inspect(to, name)
 	if err == nil && there.Copy.OfOther(c.infos[name]) {

@@ -39,7 +39,7 @@ type Config struct {
 	Now    func() time.Time
 }
 
-// Carrier answers requests for transfers, and carries them out while Run runs. It may be used concurrently.
+// Carrier handles requests for transfers, and carries them out while Run runs. It may be used concurrently.
 type Carrier struct {
 	cfg    Config
 	wake   wakeup.Signal

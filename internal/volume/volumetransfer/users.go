@@ -151,7 +151,7 @@ func misfit(
 	for _, u := range users {
 		t := *u.task
 		if !u.active {
-			t.Spec.Resources = nil // the node may have room when the task is due
+			t.Spec.Resources = nil // the node may have capacity when the task is due
 		}
 		if u.pinnedBy != "" {
 			return u.name(), "its placement group stays with the directory " + u.pinnedBy +

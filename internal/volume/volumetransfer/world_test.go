@@ -49,7 +49,7 @@ type moment int
 
 const (
 	entered   moment = iota // the step was committed
-	performed               // a call has had its effect, and is not answered yet
+	performed               // a call has had its effect, and has no response yet
 	leaving                 // the end of the step is about to be committed
 	left                    // the end of the step was committed
 )
