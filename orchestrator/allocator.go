@@ -120,7 +120,8 @@ func (al *allocator) findNetwork(snap *cluster.Snapshot, target string) *network
 // networksOf returns the networks on which tasks of t's spec version need addresses, ingress first.
 func (al *allocator) networksOf(snap *cluster.Snapshot, s *service, t *cluster.Task) []*network {
 	var nets []*network
-	if t.Endpoint != nil && usesMesh(t.Endpoint.Ports) || cluster.HasDomain(t.ServiceAnnotations.Labels) {
+	publishesOnMesh := t.Endpoint != nil && usesMesh(t.Endpoint.Ports)
+	if publishesOnMesh || cluster.HasDomain(t.ServiceAnnotations.Labels) {
 		if n := al.networks[al.ingress]; n != nil {
 			nets = append(nets, n)
 		}

@@ -107,9 +107,17 @@ func withoutVolumes(n *cluster.Node) *cluster.Node {
 // moveFailedSince reports whether a move of the service was canceled, or a moved task has failed, after that time.
 func moveFailedSince(snap *cluster.Snapshot, s *cluster.Service, at time.Time) bool {
 	for t := range snap.TasksOfService(s.ID) {
-		if (t.Labels[cluster.LabelMoveError] != "" && t.Wanted() || moved(t) && hasFailed(t)) && t.UpdatedAt.After(at) {
+		if moveFailed(t) && t.UpdatedAt.After(at) {
 			return true
 		}
 	}
 	return false
+}
+
+// moveFailed reports whether the move of t was canceled, or t was created by a move and has failed.
+func moveFailed(t *cluster.Task) bool {
+	if t.Labels[cluster.LabelMoveError] != "" && t.Wanted() {
+		return true
+	}
+	return moved(t) && hasFailed(t)
 }

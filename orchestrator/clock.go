@@ -54,7 +54,10 @@ func (c *clock) startTime(t *cluster.Task) time.Time {
 
 // earlier returns the earlier of two times. A zero time stands for never.
 func earlier(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
+	if a.IsZero() {
+		return b
+	}
+	if !b.IsZero() && b.Before(a) {
 		return b
 	}
 	return a

@@ -60,10 +60,15 @@ func proxyPortsNote(snap *cluster.Snapshot, s *cluster.Service) string {
 	if !hasPort && !hasDomain {
 		return ""
 	}
+	clashes := func(other *cluster.Service) bool {
+		if hasPort && cluster.HasDomain(other.Spec.Labels) {
+			return true
+		}
+		return hasDomain && publishes(other)
+	}
 	rival := ""
 	for other := range snap.Services() {
-		clashes := hasPort && cluster.HasDomain(other.Spec.Labels) || hasDomain && publishes(other)
-		if clashes && other.ID != s.ID {
+		if clashes(other) && other.ID != s.ID {
 			rival = max(rival, other.Spec.Name) // the same one on every leader
 		}
 	}

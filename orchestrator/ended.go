@@ -14,13 +14,21 @@ import (
 // leaves it at that. A task with published ports or domains is meant to serve them, so it is never done.
 func Done(t *cluster.Task) bool {
 	p := t.Spec.RestartPolicy
-	if !hasCompleted(t) || t.NeedsIngress() || t.Endpoint != nil && len(t.Endpoint.Spec.Ports) > 0 {
+	if !hasCompleted(t) || servesTraffic(t) {
 		return false
 	}
 	if p == nil {
 		return outcome.FinishedInit(t)
 	}
 	return p.Condition == swarm.RestartPolicyConditionNone || p.Condition == swarm.RestartPolicyConditionOnFailure
+}
+
+// servesTraffic reports whether the task has a domain or a published port.
+func servesTraffic(t *cluster.Task) bool {
+	if t.NeedsIngress() {
+		return true
+	}
+	return t.Endpoint != nil && len(t.Endpoint.Spec.Ports) > 0
 }
 
 // Ended has the last task of each replica that is not restarted.
@@ -35,7 +43,10 @@ type Ended struct {
 func EndedReplicas(snap *cluster.Snapshot, s *cluster.Service) (ended Ended) {
 	policy := s.Spec.TaskTemplate.RestartPolicy
 	mayBeInit := policy == nil && s.Spec.Labels[stacklabel.Key] != "" // a finished task outlasts the service's label
-	if modeOf(s).job() || !MayEnd(policy) && !mayBeInit {
+	if modeOf(s).job() {
+		return ended
+	}
+	if !MayEnd(policy) && !mayBeInit {
 		return ended
 	}
 	slots := make(map[string][]*cluster.Task)
@@ -67,8 +78,13 @@ func EndedReplicas(snap *cluster.Snapshot, s *cluster.Service) (ended Ended) {
 
 // MayEnd reports whether a restart policy ever leaves a replica without a task.
 func MayEnd(p *swarm.RestartPolicy) bool {
-	return p != nil && (p.Condition == swarm.RestartPolicyConditionNone ||
-		p.Condition == swarm.RestartPolicyConditionOnFailure || p.MaxAttempts != nil && *p.MaxAttempts > 0)
+	if p == nil {
+		return false
+	}
+	if p.Condition == swarm.RestartPolicyConditionNone || p.Condition == swarm.RestartPolicyConditionOnFailure {
+		return true
+	}
+	return p.MaxAttempts != nil && *p.MaxAttempts > 0
 }
 
 // expectsTask reports whether a global service misses something if it has no task on the node.

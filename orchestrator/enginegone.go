@@ -20,8 +20,11 @@ const engineGrace = 2 * time.Second
 func withdrawUnstarted(tx *draft, sl *slot) {
 	for _, old := range slices.Clone(sl.tasks) {
 		n := tx.nodes[old.NodeID]
-		if !old.Wanted() || !old.Live() || n.lost() || !n.obj.EngineGone() || mayHaveStarted(old) ||
-			volumeplace.Stays(sl.obj) && old.Labels[cluster.LabelVolumeNode] == n.id {
+		if !waitsForEngine(old, n) {
+			continue
+		}
+		if volumeplace.Stays(sl.obj) && old.Labels[cluster.LabelVolumeNode] == n.id {
+			// Its volume is on this node, so a replacement could not start elsewhere.
 			continue
 		}
 		if at := tx.clampTime(n.obj.UpdatedAt).Add(engineGrace); tx.now.Before(at) {
@@ -42,15 +45,30 @@ func withdrawUnstarted(tx *draft, sl *slot) {
 	}
 }
 
+// waitsForEngine reports whether t is to start on n, a node that is up but has lost its Docker Engine.
+func waitsForEngine(t *cluster.Task, n *node) bool {
+	if !t.Wanted() || !t.Live() {
+		return false
+	}
+	return !n.lost() && n.obj.EngineGone() && !mayHaveStarted(t)
+}
+
 // mayHaveStarted reports whether the task's container may run. A job that must not run twice gets the benefit of the
 // doubt: the engine may have started the container without saying so.
 func mayHaveStarted(t *cluster.Task) bool {
 	if t.Status.State != swarm.TaskStateStarting {
 		return cluster.Before(swarm.TaskStateStarting, t.Status.State)
 	}
+	if c := t.Status.ContainerStatus; c != nil && c.PID != 0 {
+		return true
+	}
+	return mustNotRunTwice(t)
+}
+
+// mustNotRunTwice reports whether the task belongs to a job that is never restarted.
+func mustNotRunTwice(t *cluster.Task) bool {
 	policy := t.Spec.RestartPolicy
-	return t.Status.ContainerStatus != nil && t.Status.ContainerStatus.PID != 0 ||
-		t.JobIteration != nil && policy != nil && policy.Condition == swarm.RestartPolicyConditionNone
+	return t.JobIteration != nil && policy != nil && policy.Condition == swarm.RestartPolicyConditionNone
 }
 
 // lostWithEngine reports whether the task has ended with an engine that is still gone. Its replacement needs no restart

@@ -19,7 +19,11 @@ import (
 func evict(tx *draft, n *node, services map[string]*service) (rejected []*cluster.Task) {
 	var tasks []*cluster.Task
 	for t := range tx.snap.TasksOfNode(n.id) {
-		if t = tx.planned(t); t != nil && t.Wanted() && t.Live() && hasNodeRequirements(t, n, services[t.ServiceID]) {
+		t = tx.planned(t)
+		if t == nil || !t.Wanted() || !t.Live() {
+			continue
+		}
+		if hasNodeRequirements(t, n, services[t.ServiceID]) {
 			tasks = append(tasks, t)
 		}
 	}
@@ -45,7 +49,7 @@ func evict(tx *draft, n *node, services map[string]*service) (rejected []*cluste
 			why = "no longer serves published ports and overlay networks, which the task needs; " +
 				"'miniswarm doctor --all' says why"
 			status = "assigned node " + why
-		} else if old := tx.task(t.Replaces); old != nil && old.Wanted() && waitsFor(t, old) && inherits(t, old) {
+		} else if awaitsResourcesOf(t, tx.task(t.Replaces)) {
 			continue // the task gets its resources when the old one stops
 		} else if known {
 			if why = takeResources(t, &cpu, &mem, generic); why != "" {
@@ -63,12 +67,21 @@ func evict(tx *draft, n *node, services map[string]*service) (rejected []*cluste
 	return rejected
 }
 
+// awaitsResourcesOf reports whether t is held back to take over what old still has on their node. old may be nil.
+func awaitsResourcesOf(t, old *cluster.Task) bool {
+	if old == nil || !old.Wanted() {
+		return false
+	}
+	return waitsFor(t, old) && inherits(t, old)
+}
+
 // hasNodeRequirements reports whether the task needs anything of its node that the node may lose.
 func hasNodeRequirements(t *cluster.Task, n *node, s *service) bool {
 	if n.obj.NoDataPlane {
 		return true
 	}
-	if t.Spec.Resources != nil && t.Spec.Resources.Reservations != nil || len(t.GenericResources) > 0 {
+	hasReservations := t.Spec.Resources != nil && t.Spec.Resources.Reservations != nil
+	if hasReservations || len(t.GenericResources) > 0 {
 		return true
 	}
 	return s != nil && s.obj != nil && s.obj.Spec.TaskTemplate.Placement != nil

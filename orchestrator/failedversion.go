@@ -17,9 +17,11 @@ const startAllowance = time.Minute
 
 // lasted reports whether a task has outlived the monitor period for certain. before is the task that it replaces.
 func lasted(t, before *cluster.Task, monitor time.Duration) bool {
-	ended := cluster.Terminal(t.Status.State)
-	if !ended || hasFailed(t) && !statuscode.Started.In(t.Status.Message) {
+	if !cluster.Terminal(t.Status.State) {
 		return false
+	}
+	if hasFailed(t) && !statuscode.Started.In(t.Status.Message) {
+		return false // it never ran, however long it took to fail
 	}
 	start := t.CreatedAt
 	if t.StartAfter.After(start) {
@@ -39,7 +41,10 @@ func endedServing(tx *draft, sl *slot, t *cluster.Task) bool {
 		return false
 	}
 	stopped := old.Status.State == swarm.TaskStateShutdown && stoppedFor(old, t)
-	return (old.Running() || stopped) && !slices.ContainsFunc(sl.tasks, func(o *cluster.Task) bool {
+	if !old.Running() && !stopped {
+		return false
+	}
+	return !slices.ContainsFunc(sl.tasks, func(o *cluster.Task) bool {
 		return Done(o) && sl.diffOf(o).different
 	})
 }
@@ -62,8 +67,15 @@ func NeverWorked(snap *cluster.Snapshot, s *cluster.Service, now time.Time) bool
 		if different && t.Running() {
 			return true
 		}
-		runsOn := t.Running() && wallclock.Age(statusTime(t), now) > monitor
-		worked = worked || !different && (Done(t) || runsOn || lasted(t, snap.Task(t.Replaces), monitor))
+		if !worked && !different {
+			worked = hasWorked(snap, t, monitor, now)
+		}
 	}
 	return !worked
+}
+
+// hasWorked reports whether a task shows that its spec works: it is [Done], or has outlived the monitor period.
+func hasWorked(snap *cluster.Snapshot, t *cluster.Task, monitor time.Duration, now time.Time) bool {
+	runsOn := t.Running() && wallclock.Age(statusTime(t), now) > monitor
+	return Done(t) || runsOn || lasted(t, snap.Task(t.Replaces), monitor)
 }

@@ -110,8 +110,11 @@ func stopOnNode(tx *draft, sl *slot, why string) {
 // that run with the present spec continue; all others stop.
 func stopUnstartedTasks(tx *draft, sl *slot, why string) {
 	for i, t := range sl.tasks {
+		if !t.Wanted() {
+			continue
+		}
 		runs := t.Status.State == swarm.TaskStateRunning || t.Status.State == swarm.TaskStateStarting
-		if t.Wanted() && (!runs || tx.outdated(sl.service, t)) {
+		if !runs || tx.outdated(sl.service, t) {
 			stopTask(tx, sl, i, ScaleDown, why)
 		}
 	}
@@ -121,7 +124,10 @@ func stopUnstartedTasks(tx *draft, sl *slot, why string) {
 func hasDataPlaneFor(
 	tx *draft, n *node, labels map[string]string, networks []swarm.NetworkAttachmentConfig, e *swarm.Endpoint,
 ) bool {
-	return !n.obj.NoDataPlane || !tx.accounts.NeedsDataPlane(networks, e) && !cluster.HasDomain(labels)
+	if !n.obj.NoDataPlane {
+		return true
+	}
+	return !tx.accounts.NeedsDataPlane(networks, e) && !cluster.HasDomain(labels)
 }
 
 // meetsConstraints reports whether the node meets the present constraints of the service.

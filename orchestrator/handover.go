@@ -59,7 +59,7 @@ func stopReplaced(tx *draft, sl *slot) {
 		}
 		outdated := tx.outdated(sl.service, old)
 		switch takesOver := takesOver(tx, sl, next, old); {
-		case takesOver && outdated && old.Running() && !next.Running():
+		case takesOver && outdated && stopCausesDowntime(old, next):
 			sl.leaving = old // that depends on the other slots too, see stopDue
 		case takesOver, !outdated && next.Replaces != old.ID:
 			why := "replaced by an updated task"
@@ -67,10 +67,7 @@ func stopReplaced(tx *draft, sl *slot) {
 				why = "replaced by a task on another node"
 			}
 			stopTask(tx, sl, i, Update, why)
-		case unassigned(next) && !next.CreatedAt.IsZero() &&
-			(!outdated || !sl.startsFirst() && !waitsFor(next, old)):
-			// The reason for the replacement is gone, or the order has changed to stop-first. A task that is to run
-			// cannot be held back again, so the update creates another one.
+		case isObsoleteReplacement(sl, next, old, outdated):
 			stopTask(tx, sl, slices.Index(sl.tasks, next), Update,
 				"this replacement found no node and was withdrawn; the old task keeps running, "+
 					"and gets another replacement if it still needs one")
@@ -79,14 +76,38 @@ func stopReplaced(tx *draft, sl *slot) {
 	}
 }
 
+// stopCausesDowntime reports whether stopping old takes the slot down, because next does not run yet.
+func stopCausesDowntime(old, next *cluster.Task) bool { return old.Running() && !next.Running() }
+
+// isObsoleteReplacement reports whether next has found no node, and is no longer the right way to replace old.
+func isObsoleteReplacement(sl *slot, next, old *cluster.Task, oldIsOutdated bool) bool {
+	if !unassigned(next) {
+		return false
+	}
+	if next.CreatedAt.IsZero() {
+		return false // created in this pass, so the scheduler has yet to try it
+	}
+	if !oldIsOutdated {
+		return true // the reason for the replacement is gone
+	}
+	// The order has changed to stop-first. A task that is to run cannot be held back again, so the update creates
+	// another one.
+	return !sl.startsFirst() && !waitsFor(next, old)
+}
+
 // stopOvertaken stops a replacement that was still held back when the service changed again. It will never run, and a
 // slot that is down may need its address.
 func stopOvertaken(tx *draft, sl *slot) {
 	for i, t := range sl.tasks {
-		if old := tx.task(t.Replaces); old != nil && old.Running() && waitsFor(t, old) && sl.diffOf(t).different {
+		if waitsForRunning(t, tx.task(t.Replaces)) && sl.diffOf(t).different {
 			stopTask(tx, sl, i, Update, "the service was changed again before this task had started")
 		}
 	}
+}
+
+// waitsForRunning reports whether next is held back for old, which runs and was not told to stop. old may be nil.
+func waitsForRunning(next, old *cluster.Task) bool {
+	return old != nil && old.Running() && waitsFor(next, old)
 }
 
 // stopDue stops the running tasks whose stop-first replacements are ready, unless they must wait for retries or
@@ -104,7 +125,10 @@ func stopDue(tx *draft, s *service, open openRetries, parallelism uint64) {
 	nums := slices.Collect(s.dueToStop.All())
 	tx.sortSlots(s, nums)
 	for _, num := range nums {
-		if open.protect(s, num) || s.retries[num].due || parallelism > 0 && down >= parallelism {
+		if open.protect(s, num) || s.retries[num].due {
+			continue
+		}
+		if parallelism > 0 && down >= parallelism { // 0 means no limit
 			continue
 		}
 		down++
@@ -129,7 +153,7 @@ func takesOver(tx *draft, sl *slot, next, old *cluster.Task) bool {
 			}
 		}
 		return true
-	case !waitsFor(next, old) && (sl.startsFirst() || moved(next)):
+	case startsBeside(sl, next, old):
 		return false
 	case old.Status.State != swarm.TaskStateRunning:
 		return true
@@ -137,6 +161,14 @@ func takesOver(tx *draft, sl *slot, next, old *cluster.Task) bool {
 		return false
 	}
 	return hasImage(next) || lacksAddressOf(next, old)
+}
+
+// startsBeside reports whether next must run before old stops, as in a start-first update or a rebalance.
+func startsBeside(sl *slot, next, old *cluster.Task) bool {
+	if waitsFor(next, old) {
+		return false
+	}
+	return sl.startsFirst() || moved(next)
 }
 
 // lacksAddressOf reports whether next waits for an address of a full network on which old has one.
@@ -152,7 +184,15 @@ func inherits(next, old *cluster.Task) bool {
 	if next.NodeID != old.NodeID {
 		return false
 	}
-	return sharedHostPort(next, old) != 0 || reserves(next) && reserves(old) || next.Labels[cluster.LabelVolumeNode] != ""
+	return competeOnNode(next, old) || next.Labels[cluster.LabelVolumeNode] != ""
+}
+
+// competeOnNode reports whether two tasks may not fit on one node: they share a host port, or both reserve resources.
+func competeOnNode(a, b *cluster.Task) bool {
+	if sharedHostPort(a, b) != 0 {
+		return true
+	}
+	return reserves(a) && reserves(b)
 }
 
 // reserves reports whether the task reserves any resources of its node.
@@ -161,7 +201,10 @@ func reserves(t *cluster.Task) bool {
 		return false
 	}
 	r := t.Spec.Resources.Reservations
-	return r != nil && (r.NanoCPUs > 0 || r.MemoryBytes > 0 || len(r.GenericResources) > 0)
+	if r == nil {
+		return false
+	}
+	return r.NanoCPUs > 0 || r.MemoryBytes > 0 || len(r.GenericResources) > 0
 }
 
 // sharedHostPort returns a port that both tasks publish in host mode, 0 if there is none.
@@ -188,7 +231,7 @@ func recordHandover(tx *draft, sl *slot) {
 		sl.dueToStop.Put(sl.num, true)
 		sl.handovers[sl.num] = handover{sl.leaving.ID, next.ID}
 	}
-	if next == nil || next.Replaces == "" && !sl.resumes() {
+	if next == nil || !sl.countsAsReplacement(next) {
 		return
 	}
 	for _, old := range sl.tasks {
@@ -196,28 +239,52 @@ func recordHandover(tx *draft, sl *slot) {
 			sl.handovers[sl.num] = handover{old.ID, next.ID}
 		}
 	}
-	switch old := tx.task(next.Replaces); {
-	case !cluster.Before(next.Status.State, swarm.TaskStateRunning):
-	case restarted(next):
-		// A restart after a failure occupies no worker. Others do if they are about to take over from a task that
-		// served, or if the slot is down during an update because it has lost its node.
-		takesOver := hasImage(next) && old != nil && !endedByItself(old) && tx.outdated(sl.service, old)
-		down := sl.updating() && next.Live() && !followsFailure(next, old)
-		sl.replacing.Put(sl.num, takesOver || down)
-	default:
-		// A slot that had no node before the update must not hold up the others.
-		sl.replacing.Put(sl.num, next.Live() || old != nil && (tx.mayBeRunning(old) || stoppedFor(old, next)))
+	if cluster.Before(next.Status.State, swarm.TaskStateRunning) {
+		sl.replacing.Put(sl.num, occupiesWorker(tx, sl, next))
 	}
+}
+
+// occupiesWorker reports whether a replacement that does not run yet counts against the update's parallelism.
+func occupiesWorker(tx *draft, sl *slot, next *cluster.Task) bool {
+	old := tx.task(next.Replaces)
+	if !restarted(next) {
+		// A slot that had no node before the update must not hold up the others.
+		return next.Live() || displaces(tx, next, old)
+	}
+	// A restart after a failure occupies no worker. Others do if they are about to take over from a task that served,
+	// or if the slot is down during an update because it has lost its node.
+	takesOver := hasImage(next) && servedOutdatedSpec(tx, sl, old)
+	down := sl.updating() && next.Live() && !followsFailure(next, old)
+	return takesOver || down
+}
+
+// servedOutdatedSpec reports whether t is outdated and has not exited by itself. t may be nil.
+func servedOutdatedSpec(tx *draft, sl *slot, t *cluster.Task) bool {
+	return t != nil && !endedByItself(t) && tx.outdated(sl.service, t)
+}
+
+// displaces reports whether next costs old its container: old may still run, or was stopped for next. old may be nil.
+func displaces(tx *draft, next, old *cluster.Task) bool {
+	if old == nil {
+		return false
+	}
+	return tx.mayBeRunning(old) || stoppedFor(old, next)
 }
 
 // stoppedFor reports whether a node has stopped old to make room for next, as for an address of a full network.
 func stoppedFor(old, next *cluster.Task) bool {
-	return cluster.Terminal(old.Status.State) && !old.AppliedAt.IsZero() && !old.AppliedAt.Before(next.CreatedAt) &&
-		!restarted(next) && !isRetry(next)
+	if !cluster.Terminal(old.Status.State) {
+		return false
+	}
+	endedSinceCreation := !old.AppliedAt.IsZero() && !old.AppliedAt.Before(next.CreatedAt)
+	// A restart or a retry is a consequence of the other task's end, not its cause.
+	return endedSinceCreation && !restarted(next) && !isRetry(next)
 }
 
+// endedByItself reports whether the task has completed, or has failed for another reason than the loss of its engine.
 func endedByItself(t *cluster.Task) bool {
-	return hasFailed(t) && !t.EndedWithEngine() || hasCompleted(t)
+	failed := hasFailed(t) && !t.EndedWithEngine()
+	return failed || hasCompleted(t)
 }
 
 // drainStartFirst replaces the task of a start-first service on a drained node, and reports whether the task may still
@@ -228,8 +295,8 @@ func drainStartFirst(tx *draft, sl *slot) bool {
 	}
 	var old, next *cluster.Task
 	for _, t := range sl.tasks {
-		switch n := tx.nodes[t.NodeID]; {
-		case old == nil && t.Running() && !n.lost() && !n.keepsTasks() && tx.barred(t) == "":
+		switch {
+		case old == nil && mayOutlastDrain(tx, t):
 			old = t
 		case t.Wanted():
 			next = t
@@ -240,7 +307,7 @@ func drainStartFirst(tx *draft, sl *slot) bool {
 		return false
 	case next == nil:
 		return restart(tx, sl, old, false, tx.stopReason(old))
-	case !next.Live() || next.Running() || next.DesiredState == swarm.TaskStateReady || tx.stopReason(next) != "":
+	case !isComingUp(tx, next):
 		return false
 	}
 	deadline := tx.clampTime(next.CreatedAt).Add(drainTimeout)
@@ -249,4 +316,22 @@ func drainStartFirst(tx *draft, sl *slot) bool {
 	}
 	sl.wakeAt(deadline)
 	return true
+}
+
+// mayOutlastDrain reports whether t runs on a drained node, and no volume or placement group needs it to stop at once.
+func mayOutlastDrain(tx *draft, t *cluster.Task) bool {
+	if !t.Running() {
+		return false
+	}
+	n := tx.nodes[t.NodeID]
+	isDrained := !n.lost() && !n.keepsTasks()
+	return isDrained && tx.barred(t) == ""
+}
+
+// isComingUp reports whether t has a node and is on its way to RUNNING: it is neither held back nor about to stop.
+func isComingUp(tx *draft, t *cluster.Task) bool {
+	if !t.Live() || t.Running() {
+		return false
+	}
+	return t.DesiredState != swarm.TaskStateReady && tx.stopReason(t) == ""
 }

@@ -45,8 +45,16 @@ func trimHistory(tx *draft, sl *slot, limit int) {
 func (sl *slot) neededByUpdate(t *cluster.Task) bool {
 	created := func(t *cluster.Task) bool { return sl.updating() && sl.createdByUpdate(t) }
 	return created(t) || slices.ContainsFunc(sl.tasks, func(next *cluster.Task) bool {
-		return next.Replaces == t.ID &&
-			(next.CreatedAt.IsZero() || isRetry(next) && created(next) || unassigned(next) && stoppedFor(t, next))
+		if next.Replaces != t.ID {
+			return false
+		}
+		if next.CreatedAt.IsZero() {
+			return true // the replacement is not stored yet
+		}
+		if isRetry(next) && created(next) {
+			return true
+		}
+		return unassigned(next) && stoppedFor(t, next)
 	})
 }
 

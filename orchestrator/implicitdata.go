@@ -27,7 +27,10 @@ const (
 // implicitDataHolder returns the task of a slot whose node has the slot's implicit data, nil if there is none.
 func implicitDataHolder(tx *draft, s *service, tasks []*cluster.Task) (holder *cluster.Task) {
 	for _, t := range tasks {
-		if implicitdata.Holds(t) && (holder == nil || holdsBetter(tx, t, holder)) {
+		if !implicitdata.Holds(t) {
+			continue
+		}
+		if holder == nil || holdsBetter(tx, t, holder) {
 			holder = t
 		}
 	}
@@ -75,7 +78,10 @@ func (pc *placer) withImplicitData(s *service, t *cluster.Task, v volumeplace.De
 	}
 	// If other nodes reject the replica too, the cause is not on this one.
 	onlyNodeThatRejects := slices.Equal(rejectingNodes(pc.tx, t), []string{holder.NodeID})
-	if !n.keepsTasks() || onlyNodeThatRejects && !holder.Running() { // an update alone is no reason to lose the data
+	if !n.keepsTasks() {
+		return v
+	}
+	if onlyNodeThatRejects && !holder.Running() { // an update alone is no reason to lose the data
 		return v
 	}
 	v.Prefer = n.id
@@ -89,7 +95,10 @@ func (pc *placer) withImplicitData(s *service, t *cluster.Task, v volumeplace.De
 // That matters for replicas that no placement group pins.
 func nodeOfBindMounts(tx *draft, s *service, t *cluster.Task) string {
 	isWritable := func(m mount.Mount) bool {
-		return m.Type == mount.TypeBind && !m.ReadOnly && !cluster.IsProjectMount(m) && !cluster.MountsDockerSocket(m)
+		if m.Type != mount.TypeBind || m.ReadOnly {
+			return false
+		}
+		return !cluster.IsProjectMount(m) && !cluster.MountsDockerSocket(m)
 	}
 	c := t.Spec.ContainerSpec
 	if s.mode != replicated || c == nil || !slices.ContainsFunc(c.Mounts, isWritable) {
@@ -131,8 +140,7 @@ func (pc *placer) isBrieflyBlocked(s *service, t *cluster.Task, n *node) bool {
 	}
 	stopping := func(old *cluster.Task) bool {
 		old = pc.tx.planned(old)
-		return old != nil && old.NodeID == n.id && old.Live() && !old.Wanted() &&
-			(sharedHostPort(t, old) != 0 || reserves(t) && reserves(old))
+		return isStoppingOn(old, n) && competeOnNode(t, old)
 	}
 	return slices.ContainsFunc(pc.tx.tasksOf(s, t.Slot, nil), stopping)
 }

@@ -26,7 +26,10 @@ func iteration(s *cluster.Service) uint64 {
 // inCurrentRun reports whether the task belongs to the current run of a job. It is true for all tasks of other
 // services.
 func (s *service) inCurrentRun(t *cluster.Task) bool {
-	return !s.mode.job() || t.JobIteration != nil && t.JobIteration.Index == iteration(s.obj)
+	if !s.mode.job() {
+		return true
+	}
+	return t.JobIteration != nil && t.JobIteration.Index == iteration(s.obj)
 }
 
 // keepEarlierRun remembers a task of an earlier run that has not stopped yet. t may be nil.
@@ -110,7 +113,7 @@ func recordJobSlot(tx *draft, sl *slot) {
 		}
 	}
 	completed := slices.ContainsFunc(sl.tasks, hasCompleted)
-	over := !completed && len(wanted) == 0 && len(sl.tasks) > 0 && !mayRestart(sl.tasks[0], sl.tasks)
+	over := !completed && len(wanted) == 0 && sl.outOfRestarts()
 	done := completed || over
 	s.known.Put(num, len(sl.tasks)+len(sl.earlierRuns) > 0)
 	s.occupied.Put(num, done || len(wanted) > 0)

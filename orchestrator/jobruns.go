@@ -3,8 +3,6 @@ package orchestrator
 import (
 	"time"
 
-	"github.com/docker/docker/api/types/swarm"
-
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/orchestrator/internal/intset"
@@ -30,18 +28,34 @@ func runStart(s *cluster.Service) time.Time {
 // slot: a node that joins at noon must not start the work of the night.
 func (s *service) awaitsRun(n *node, now time.Time) bool {
 	start := runStart(s.obj)
-	return s.scheduled() && (start.IsZero() || n != nil && wallclock.Past(n.obj.CreatedAt, now).After(start))
+	if !s.scheduled() {
+		return false
+	}
+	if start.IsZero() {
+		return true // the first run has not begun
+	}
+	return n != nil && wallclock.Past(n.obj.CreatedAt, now).After(start)
 }
 
 // endEarlierRun ends a task of an earlier run of a job, and reports whether the task was still wanted.
 func endEarlierRun(tx *draft, s *service, t *cluster.Task, historyLimit int) bool {
-	kept := s.scheduled() && t.JobIteration != nil && (t.NodeID == "" || tx.node(t.NodeID).obj != nil) &&
-		(historyLimit < 0 || iteration(s.obj)-t.JobIteration.Index < uint64(historyLimit))
-	if !kept {
+	if !staysInRunHistory(tx, s, t, historyLimit) {
 		return tx.discard(t)
 	}
 	tx.shutdown(t)
 	return t.Wanted() && !cluster.Terminal(t.Status.State)
+}
+
+// staysInRunHistory reports whether the record of a task of an earlier run is retained. Only a scheduled job has such a
+// history, of historyLimit runs. A negative limit retains all.
+func staysInRunHistory(tx *draft, s *service, t *cluster.Task, historyLimit int) bool {
+	if !s.scheduled() || t.JobIteration == nil {
+		return false
+	}
+	if t.NodeID != "" && tx.node(t.NodeID).obj == nil {
+		return false // its node was removed
+	}
+	return historyLimit < 0 || iteration(s.obj)-t.JobIteration.Index < uint64(historyLimit)
 }
 
 // RunState reports whether the current run of a job is still going, and when the status of one of its tasks last
@@ -61,12 +75,19 @@ func RunState(snap *cluster.Snapshot, s *cluster.Service) (going bool, lastChang
 			lastChange = at
 		}
 		n := snap.Node(t.NodeID)
-		lost := job.mode == globalJob && (n == nil || n.Status.State == swarm.NodeStateDown)
-		going = going || t.Wanted() && !hasCompleted(t) && !lost
+		nodeIsLost := n == nil || isDown(n)
+		if job.mode == globalJob && nodeIsLost {
+			continue
+		}
+		if t.Wanted() && !hasCompleted(t) {
+			going = true
+		}
 	}
 	if job.mode == replicatedJob {
 		total, concurrent := job.completions()
-		going = going || concurrent > 0 && started.Len() < total
+		if concurrent > 0 && started.Len() < total {
+			going = true // further slots have yet to start
+		}
 	}
 	return going, lastChange
 }

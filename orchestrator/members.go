@@ -177,8 +177,14 @@ func wakeForStore(tx *draft, s *service, store members.Store, limit time.Time) {
 // awaitsTurn reports whether the outdated task old belongs to a member that is to keep its version until its turn.
 // After a second crash it does not, because the update may be its repair.
 func awaitsTurn(tx *draft, s *service, old *cluster.Task) bool {
-	return updateState(s.obj) == swarm.UpdateStateUpdating && len(tx.members.of(s).stores[s.id]) > 1 &&
-		!(restartedDuringUpdate(s, old) && usesAttempt(old))
+	if updateState(s.obj) != swarm.UpdateStateUpdating {
+		return false
+	}
+	if len(tx.members.of(s).stores[s.id]) <= 1 {
+		return false // there is no other member to wait for
+	}
+	crashedAgain := restartedDuringUpdate(s, old) && usesAttempt(old)
+	return !crashedAgain
 }
 
 // recovers reports whether a member was restarted with its old version while it awaited its turn.
@@ -202,12 +208,26 @@ func updateIsDue(tx *draft, m members.Member) (due bool) {
 		return false
 	}
 	for t := range tx.snap.TasksOfService(m.ID) {
-		if !tx.outdated(s, t) && (t.Wanted() || s.updating() && s.createdByUpdate(t)) {
+		if showsUpdateBegun(tx, s, t) {
 			return false
 		}
 		due = due || t.Wanted()
 	}
-	return due && (s.updating() || m.UpdateStatus == nil)
+	if !due {
+		return false // there is no task to replace
+	}
+	return s.updating() || m.UpdateStatus == nil
+}
+
+// showsUpdateBegun reports whether t has the present spec, and is either wanted or an attempt of the current update.
+func showsUpdateBegun(tx *draft, s *service, t *cluster.Task) bool {
+	if tx.outdated(s, t) {
+		return false
+	}
+	if t.Wanted() {
+		return true
+	}
+	return s.updating() && s.createdByUpdate(t)
 }
 
 // failedInSameRollout reports whether a member's update has failed since another update began, or since the release
@@ -221,7 +241,8 @@ func failedInSameRollout(tx *draft, m members.Member, began time.Time) bool {
 		return false
 	}
 	for r := range tx.snap.Releases() {
-		if r.Stack == stackOf(m.Service) && (r.State == cluster.ReleaseDeploying || r.State == cluster.ReleaseRollingOut) {
+		isUnderWay := r.State == cluster.ReleaseDeploying || r.State == cluster.ReleaseRollingOut
+		if r.Stack == stackOf(m.Service) && isUnderWay {
 			began = earlier(began, r.CreatedAt)
 		}
 	}

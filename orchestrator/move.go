@@ -84,7 +84,7 @@ func (m *mover) advanceMoves(s *service) {
 	if s.toMove.Len() == 0 {
 		return
 	}
-	if m.tx.serviceCopies[s] != nil || s.updating() || paused(s.obj) || s.volume != "" || s.inGroup() {
+	if !m.mayMove(s) {
 		m.cancelMoves(s, "the service was updated")
 		return
 	}
@@ -109,6 +109,16 @@ func (m *mover) advanceMoves(s *service) {
 			}
 		}
 	}
+}
+
+// mayMove reports whether a rebalance may go on moving the service's tasks.
+func (m *mover) mayMove(s *service) bool {
+	changedInThisPass := m.tx.serviceCopies[s] != nil
+	if changedInThisPass || s.updating() || paused(s.obj) {
+		return false // a move would give a slot the new spec, which is for the update to decide
+	}
+	// A local volume or a placement group ties the tasks to their nodes.
+	return s.volume == "" && !s.inGroup()
 }
 
 func (m *mover) startMove(s *service, old *cluster.Task) {

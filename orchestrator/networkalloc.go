@@ -56,8 +56,7 @@ func (al *allocator) setNetwork(old, new *cluster.Network) (id string) {
 		}
 	} else {
 		n := newNetwork(new)
-		if was != nil && len(was.pools) == len(n.pools) && old != nil &&
-			reflect.DeepEqual(old.IPAMOptions, new.IPAMOptions) {
+		if was != nil && len(was.pools) == len(n.pools) && sameIPAM(old, new) {
 			n.pools = was.pools // the addresses in use stay
 		}
 		al.networks[id] = n
@@ -67,6 +66,11 @@ func (al *allocator) setNetwork(old, new *cluster.Network) (id string) {
 	}
 	al.changedNetworks, al.retryAllocation = true, true
 	return id
+}
+
+// sameIPAM reports whether two versions of a network have the same address configuration. old may be nil.
+func sameIPAM(old, new *cluster.Network) bool {
+	return old != nil && reflect.DeepEqual(old.IPAMOptions, new.IPAMOptions)
 }
 
 // reserve marks the subnets and the VXLAN id of an allocated network as used (hold) or free.

@@ -44,6 +44,9 @@ func (n *node) rebooting() bool {
 
 func (n *node) paused() bool { return n.obj.Spec.Availability == swarm.NodeAvailabilityPause }
 
+// refusesNewTasks reports whether a node that is not lost can start no task: it is paused, or its engine is gone.
+func (n *node) refusesNewTasks() bool { return n.paused() || n.obj.EngineGone() }
+
 // nodeIndex has the nodes by id, and by the number that is their slot in global services.
 type nodeIndex struct {
 	nodes map[string]*node
@@ -97,4 +100,12 @@ func (ix *nodeIndex) sortSlots(s *service, nums []int) {
 // mayBeRunning reports whether the task may still have a container that its replacement must wait for.
 func (ix *nodeIndex) mayBeRunning(t *cluster.Task) bool {
 	return t.Live() && !ix.nodes[t.NodeID].lost()
+}
+
+// isStoppingOn reports whether t was told to stop, but may still have a container on n. t may be nil.
+func isStoppingOn(t *cluster.Task, n *node) bool {
+	if t == nil || t.NodeID != n.id {
+		return false
+	}
+	return t.Live() && !t.Wanted()
 }

@@ -30,14 +30,21 @@ func changesOf(old, new *cluster.Node) nodeEvent {
 	if old.State() != new.State() || old.Spec.Availability != new.Spec.Availability {
 		ev |= nodeAvailability
 	}
-	if old.Role != new.Role || old.NoDataPlane != new.NoDataPlane || old.Status.Addr != new.Status.Addr ||
-		!maps.Equal(old.Spec.Labels, new.Spec.Labels) || !reflect.DeepEqual(old.Description, new.Description) {
+	if descriptionChanged(old, new) {
 		ev |= nodeDescription
 	}
 	if !maps.Equal(old.Attachments, new.Attachments) {
 		ev |= nodeAttachments
 	}
 	return ev
+}
+
+// descriptionChanged reports whether anything has changed that constraints and the scheduler's other filters match.
+func descriptionChanged(old, new *cluster.Node) bool {
+	if old.Role != new.Role || old.NoDataPlane != new.NoDataPlane || old.Status.Addr != new.Status.Addr {
+		return true
+	}
+	return !maps.Equal(old.Spec.Labels, new.Spec.Labels) || !reflect.DeepEqual(old.Description, new.Description)
 }
 
 // dropNode removes the entry of a node that has neither an object nor tasks in the store. Global services are marked,

@@ -85,7 +85,10 @@ func (na *attacher) writeAttachments(changedNodes map[string]nodeEvent) {
 			used := id == na.allocator.ingress || n.uses[id] > 0
 			planned := !used && needed[nodeNetwork{n.id, id}]
 			uncommitted = uncommitted || planned
-			return na.allocator.networks[id] == nil || !used && !planned
+			if na.allocator.networks[id] == nil {
+				return true // the network was removed
+			}
+			return !used && !planned
 		})
 		if have[na.allocator.ingress] != "" {
 			delete(na.allocator.nodesWithoutIngressAddr, n)

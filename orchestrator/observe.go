@@ -58,7 +58,10 @@ func (p *Planner) observeNetwork(old, new *cluster.Network) {
 	}
 	// Networks are few and change rarely, so everything that may depend on them is checked again.
 	for _, n := range p.nodes {
-		if n.obj != nil && (new == nil || new.Spec.Ingress || n.uses[id] > 0) {
+		if n.obj == nil {
+			continue
+		}
+		if new == nil || new.Spec.Ingress || n.uses[id] > 0 {
 			p.changedNodes[n.id] |= nodeAttachments
 		}
 	}
@@ -104,7 +107,9 @@ func (p *Planner) requestAllocation(s *service) {
 func (p *Planner) observeTask(old, new *cluster.Task) {
 	p.accounts.SetTask(old, new)
 	was, is := holdsAddresses(old), holdsAddresses(new)
-	if was != is || was && &old.NetworksAttachments[0] != &new.NetworksAttachments[0] {
+	// Stored tasks are never modified, so the same slice means the same addresses.
+	readdressed := was && is && &old.NetworksAttachments[0] != &new.NetworksAttachments[0]
+	if was != is || readdressed {
 		if is {
 			p.holdTaskAddresses(new, true)
 		}
@@ -112,7 +117,7 @@ func (p *Planner) observeTask(old, new *cluster.Task) {
 			p.holdTaskAddresses(old, false)
 		}
 	}
-	if old != nil && old.Live() && (new == nil || !new.Live() || old.Wanted() && !new.Wanted()) {
+	if freesCapacity(old, new) {
 		p.retryScheduling = true
 	}
 	p.countOnNode(old, new)
@@ -166,6 +171,18 @@ func (p *Planner) observeTask(old, new *cluster.Task) {
 	}
 }
 
+// freesCapacity reports whether a change of a task may let a pending task fit: it had a node, and was removed, has
+// ended or was told to stop.
+func freesCapacity(old, new *cluster.Task) bool {
+	if old == nil || !old.Live() {
+		return false
+	}
+	if new == nil || !new.Live() {
+		return true
+	}
+	return old.Wanted() && !new.Wanted()
+}
+
 // holdsAddresses reports whether the task's addresses are in use: until the task has ended.
 func holdsAddresses(t *cluster.Task) bool {
 	return t != nil && len(t.NetworksAttachments) > 0 && !cluster.Terminal(t.Status.State)
@@ -179,22 +196,34 @@ func unassigned(t *cluster.Task) bool {
 // attachmentEnded reports whether a task without a service has ended, so that its record can be removed. Such a task is
 // not restarted and has no history: its container is gone or was disconnected from the network.
 func attachmentEnded(t *cluster.Task) bool {
-	return t != nil && (cluster.Terminal(t.Status.State) || t.DesiredState == swarm.TaskStateRemove && finished(t))
+	if t == nil {
+		return false
+	}
+	if cluster.Terminal(t.Status.State) {
+		return true
+	}
+	return t.DesiredState == swarm.TaskStateRemove && finished(t)
 }
 
 // routineChange reports whether a change of a task needs no pass. Two changes do not, and they are nearly all that
 // happens in a cluster: a task was created with a node in an empty slot, or the only task of a slot came closer to
 // RUNNING.
 func (p *Planner) routineChange(s *service, num int, old, new *cluster.Task) bool {
-	if new == nil || s.obj == nil || new.DesiredState != s.mode.goal() || !new.Live() {
+	if new == nil || s.obj == nil {
+		return false
+	}
+	if new.DesiredState != s.mode.goal() || !new.Live() {
 		return false
 	}
 	if len(new.Labels) > 0 {
 		return false // the task is part of a rebalance, or the new data record of its slot
 	}
 	if old == nil {
-		if s.known.Has(num) || new.SpecVersion != s.obj.SpecVersion || !s.inCurrentRun(new) ||
-			!p.nodes[new.NodeID].keepsTasks() {
+		if s.known.Has(num) {
+			return false // the slot was not empty
+		}
+		isCurrent := new.SpecVersion == s.obj.SpecVersion && s.inCurrentRun(new)
+		if !isCurrent || !p.nodes[new.NodeID].keepsTasks() {
 			return false
 		}
 		if _, dirty := s.dirty[num]; dirty || s.resumes() {

@@ -14,8 +14,7 @@ import (
 func reconcileOneOff(tx *draft, pc *placer, t *cluster.Task) {
 	svc, n := tx.snap.Service(t.Owner()), tx.nodes[t.NodeID]
 	switch {
-	case t.Live() && n.lost() && (n.obj == nil || !t.OneOff.Detached):
-		// Its command cannot reach it any more. The result of a detached task counts when the node is back.
+	case isOrphanedOneOff(t, n):
 		tx.setStatus(t, swarm.TaskStateOrphaned, t.Status.Message, "the node is down or was removed")
 	case svc == nil || t.DesiredState == swarm.TaskStateRemove:
 		if tx.discard(t) && !cluster.Terminal(t.Status.State) {
@@ -30,6 +29,15 @@ func reconcileOneOff(tx *draft, pc *placer, t *cluster.Task) {
 	case tx.barred(t) != "":
 		recordOneOffStop(tx, tx.shutdown(t), tx.barred(t))
 	}
+}
+
+// isOrphanedOneOff reports whether a one-off task is given up because its node n is down or was removed.
+func isOrphanedOneOff(t *cluster.Task, n *node) bool {
+	if !t.Live() || !n.lost() {
+		return false
+	}
+	// Its command cannot reach it any more. The result of a detached task counts when the node is back.
+	return n.obj == nil || !t.OneOff.Detached
 }
 
 // recordOneOffStop keeps the reason, because no command waits for a detached task that could print it.

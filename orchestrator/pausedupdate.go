@@ -19,10 +19,19 @@ func keepsSpecOf(tx *draft, s *service, old *cluster.Task) bool {
 	if s.mode.job() || !s.diffOf(old).different {
 		return false
 	}
-	keeps := updateState(s.obj) == swarm.UpdateStatePaused || paused(s.obj) && !usesAttempt(old) ||
-		awaitsProof(tx.snap, s) || awaitsTurn(tx, s, old)
-	return keeps && !lacksContent(tx.snap, old.Spec.ContainerSpec) &&
+	return withholdsNewSpec(tx, s, old) && !lacksContent(tx.snap, old.Spec.ContainerSpec) &&
 		localVolume(old.Spec.ContainerSpec) == localVolume(s.obj.Spec.TaskTemplate.ContainerSpec)
+}
+
+// withholdsNewSpec reports whether the state of the update keeps the present spec from the slot of old.
+func withholdsNewSpec(tx *draft, s *service, old *cluster.Task) bool {
+	if updateState(s.obj) == swarm.UpdateStatePaused {
+		return true
+	}
+	if paused(s.obj) && !usesAttempt(old) {
+		return true // a rollback is paused, and old has not crashed
+	}
+	return awaitsProof(tx.snap, s) || awaitsTurn(tx, s, old)
 }
 
 // awaitsProof reports whether an update of a service with ports or domains has started a replica, and none runs yet.
@@ -45,7 +54,10 @@ func awaitsProof(snap *cluster.Snapshot, s *service) (started bool) {
 func lacksContent(snap *cluster.Snapshot, c *swarm.ContainerSpec) bool {
 	noSecret := func(r *swarm.SecretReference) bool { return snap.Secret(r.SecretID) == nil }
 	noConfig := func(r *swarm.ConfigReference) bool { return snap.Config(r.ConfigID) == nil }
-	return c != nil && (slices.ContainsFunc(c.Secrets, noSecret) || slices.ContainsFunc(c.Configs, noConfig))
+	if c == nil {
+		return false
+	}
+	return slices.ContainsFunc(c.Secrets, noSecret) || slices.ContainsFunc(c.Configs, noConfig)
 }
 
 // copySpec gives a new task the version of the service that old has.
@@ -71,7 +83,10 @@ func modelForNewSlots(tx *draft, s *service) *cluster.Task {
 // do not run. They would take its place.
 func withdrawPaused(tx *draft, sl *slot) {
 	needsRestart := func(t *cluster.Task) bool {
-		return t.Wanted() && keepsSpecOf(tx, sl.service, t) && tx.stopReason(t) != "" && mayRestart(t, sl.tasks)
+		if !t.Wanted() || !keepsSpecOf(tx, sl.service, t) {
+			return false
+		}
+		return tx.stopReason(t) != "" && mayRestart(t, sl.tasks)
 	}
 	if !paused(sl.obj) || !slices.ContainsFunc(sl.tasks, needsRestart) {
 		return

@@ -104,8 +104,11 @@ func (al *allocator) allocateEndpoint(tx *draft, s *service) (swarm.Endpoint, st
 		k := slices.IndexFunc(old.Ports, func(o swarm.PortConfig) bool {
 			key := alloc.PortOf(o)
 			same := func(have swarm.PortConfig) bool { return alloc.OnMesh(have) && alloc.PortOf(have) == key }
-			return alloc.OnMesh(o) && o.Name == c.Name && o.Protocol == c.Protocol && o.TargetPort == c.TargetPort &&
-				!slices.ContainsFunc(ep.Ports, same) && al.ports[key] == s.id
+			if !alloc.OnMesh(o) || !sameTarget(o, *c) {
+				return false
+			}
+			// A dynamic port keeps its number if the service still holds it and none of its other ports has it.
+			return !slices.ContainsFunc(ep.Ports, same) && al.ports[key] == s.id
 		})
 		if k >= 0 && !slices.Contains(used, k) {
 			used = append(used, k)
@@ -119,6 +122,11 @@ func (al *allocator) allocateEndpoint(tx *draft, s *service) (swarm.Endpoint, st
 		al.bookPort(tx, alloc.PortOf(*c), s.id)
 	}
 	return al.allocateVIPs(tx, s, ep)
+}
+
+// sameTarget reports whether two entries publish the same port of the container under the same name.
+func sameTarget(a, b swarm.PortConfig) bool {
+	return a.Name == b.Name && a.Protocol == b.Protocol && a.TargetPort == b.TargetPort
 }
 
 // bookPort reserves a published port until the end of the pass.

@@ -106,13 +106,19 @@ func hasAttemptsLeft(t *cluster.Task, slot []*cluster.Task, counts func(*cluster
 	}
 	since, count := windowStart(t), 0
 	for _, o := range slot {
+		if o.ID == t.ID || !counts(o) {
+			continue
+		}
 		inWindow := since.IsZero() || wallclock.Past(statusTime(o), statusTime(t)).After(since)
-		if o.ID != t.ID && counts(o) && inWindow && usedAttempt(o, slot) {
+		if inWindow && usedAttempt(o, slot) {
 			count++
 		}
 	}
 	return count < limit
 }
+
+// outOfRestarts reports whether the slot has tasks, and the restart policy does not replace the newest one.
+func (sl *slot) outOfRestarts() bool { return len(sl.tasks) > 0 && !mayRestart(sl.tasks[0], sl.tasks) }
 
 // windowStart returns the time from which on restarts count for the task's policy, zero for all restarts.
 func windowStart(t *cluster.Task) time.Time {
@@ -220,7 +226,10 @@ func restartSlot(tx *draft, sl *slot) {
 
 // continues reports whether t was started with the spec of old to take over from it, as in a start-first drain.
 func continues(t, old *cluster.Task) bool {
-	return old != nil && old.Wanted() && restarted(t) && t.SpecVersion == old.SpecVersion
+	if old == nil || !old.Wanted() {
+		return false
+	}
+	return restarted(t) && t.SpecVersion == old.SpecVersion
 }
 
 // whyNoRestart returns why mayRestart refused a task.
@@ -241,8 +250,7 @@ func whyNoRestart(t *cluster.Task) string {
 // restart creates a task that replaces old, if the policy of old allows it. The task waits for old if old was told to
 // stop. ended is true if old ended by itself.
 func restart(tx *draft, sl *slot, old *cluster.Task, ended bool, why string) bool {
-	// A move of a volume must not end a service. A job that must not run twice still does not.
-	if !mayRestart(old, sl.tasks) && (sl.mode.job() || tx.barred(old) == "") {
+	if !mayRestart(old, sl.tasks) && !restartsDespitePolicy(tx, sl, old) {
 		return false
 	}
 	t := tx.newTask(sl.service, sl.num)
@@ -279,6 +287,12 @@ func restart(tx *draft, sl *slot, old *cluster.Task, ended bool, why string) boo
 	tx.recordFor(Restart, sl.service, t.ID, why)
 	sl.tasks = append([]*cluster.Task{t}, sl.tasks...)
 	return true
+}
+
+// restartsDespitePolicy reports whether t is replaced even if its restart policy forbids that: a move of a volume must
+// not end a service. A job that must not run twice still does not.
+func restartsDespitePolicy(tx *draft, sl *slot, t *cluster.Task) bool {
+	return !sl.mode.job() && tx.barred(t) != ""
 }
 
 // release lets held-back tasks run whose restart delay has passed and whose predecessor has stopped.

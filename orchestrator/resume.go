@@ -48,8 +48,18 @@ func Kept(snap *cluster.Snapshot, t *cluster.Task) bool {
 	}
 	// The next pass finds out whether the task can start elsewhere. Most tasks obviously can.
 	s := snap.Service(t.ServiceID)
-	return s != nil && isDown(snap.Node(t.NodeID)) && !modeOf(s).job() &&
-		(modeOf(s) == global || BindingVolume(s) != "" || volumeplace.InGroup(s) || len(constraints(s)) > 0)
+	if s == nil || !isDown(snap.Node(t.NodeID)) {
+		return false
+	}
+	return !modeOf(s).job() && mayBeTiedToNode(s)
+}
+
+// mayBeTiedToNode reports whether the tasks of a service may be unable to start on any node but their present one.
+func mayBeTiedToNode(s *cluster.Service) bool {
+	if modeOf(s) == global {
+		return true
+	}
+	return BindingVolume(s) != "" || volumeplace.InGroup(s) || len(constraints(s)) > 0
 }
 
 func isDown(n *cluster.Node) bool { return n != nil && n.Status.State == swarm.NodeStateDown }
@@ -58,8 +68,11 @@ func isDown(n *cluster.Node) bool { return n != nil && n.Status.State == swarm.N
 // has taken its place. It returns the replacements that wait for a node.
 func resumable(snap *cluster.Snapshot, t *cluster.Task) (waiting []*cluster.Task, ok bool) {
 	s, n := snap.Service(t.ServiceID), snap.Node(t.NodeID)
-	if t.DesiredState != swarm.TaskStateShutdown || !t.Live() || s == nil || modeOf(s).job() || !isDown(n) ||
-		!belongsOn(snap, t, s, n) {
+	isStopping := t.DesiredState == swarm.TaskStateShutdown && t.Live()
+	if !isStopping || s == nil || modeOf(s).job() {
+		return nil, false
+	}
+	if !isDown(n) || !belongsOn(snap, t, s, n) {
 		return nil, false
 	}
 	slot := snap.TasksOfSlot(s.ID, t.Slot)
@@ -90,8 +103,11 @@ func resumable(snap *cluster.Snapshot, t *cluster.Task) (waiting []*cluster.Task
 
 // belongsOn reports whether the task would stay on its node if the node were Ready.
 func belongsOn(snap *cluster.Snapshot, t *cluster.Task, s *cluster.Service, n *cluster.Node) bool {
-	if n.Spec.Availability == swarm.NodeAvailabilityDrain || diffSpec(t, s).different && !paused(s) {
+	if n.Spec.Availability == swarm.NodeAvailabilityDrain {
 		return false
+	}
+	if diffSpec(t, s).different && !paused(s) {
+		return false // the update would replace it
 	}
 	rules, _ := scheduler.ParseConstraints(constraints(s)) // constraints that do not parse exclude no node
 	if slices.ContainsFunc(rules, func(c scheduler.Constraint) bool { return !c.Matches(n) }) {

@@ -29,7 +29,12 @@ type retry struct {
 
 // isRetry reports whether an update created the task for a slot that had failed. The attempts of the slot begin anew
 // with such a task.
-func isRetry(t *cluster.Task) bool { return !restarted(t) && (t.Retry || !t.AttemptsSince.IsZero()) }
+func isRetry(t *cluster.Task) bool {
+	if restarted(t) {
+		return false
+	}
+	return t.Retry || !t.AttemptsSince.IsZero()
+}
 
 // markRetry makes a new task a retry. Without the field, the mark is an AttemptsSince: no other task of an update has
 // one.
@@ -95,8 +100,7 @@ func recordRetry(tx *draft, sl *slot) {
 	case !created && outcome.Overdue(t):
 		r.due = true
 	case excused, isRetry(t), afterFailure && outdated:
-	case outdated && unassigned(t) && !restarted(t) && old != nil && !old.Wanted() &&
-		(tx.mayBeRunning(old) || stoppedFor(old, t)):
+	case outdated && isStrandedReplacement(tx, t, old):
 		// An earlier update has taken the slot down, and has not brought it up again.
 	case afterFailure:
 		r.due = !t.Running() && !t.CreatedAt.IsZero()
@@ -106,6 +110,14 @@ func recordRetry(tx *draft, sl *slot) {
 		return
 	}
 	sl.retries[sl.num] = r
+}
+
+// isStrandedReplacement reports whether an update has stopped old for t, which has found no node. old may be nil.
+func isStrandedReplacement(tx *draft, t, old *cluster.Task) bool {
+	if !unassigned(t) || restarted(t) {
+		return false
+	}
+	return old != nil && !old.Wanted() && displaces(tx, t, old)
 }
 
 // resumeCutOff makes t a retry if its slot is empty because only a part of a plan was committed: the end of the old
@@ -126,14 +138,21 @@ func resumeCutOff(tx *draft, s *service, t *cluster.Task, stored []*cluster.Task
 // failedWithPresentSpec reports whether an earlier update to the same spec has failed in the slot.
 func (sl *slot) failedWithPresentSpec() bool {
 	return slices.ContainsFunc(sl.tasks, func(t *cluster.Task) bool {
-		return t.Replaces != "" && !restarted(t) && usesAttempt(t) && !Done(t) && !sl.diffOf(t).different
+		if t.Replaces == "" || restarted(t) {
+			return false // no update created it
+		}
+		failed := usesAttempt(t) && !Done(t)
+		return failed && !sl.diffOf(t).different
 	})
 }
 
 // takesTasks reports whether a new task of the slot could get a node. That of a global service has only one.
 func takesTasks(tx *draft, sl *slot) bool {
 	n := sl.node
-	return n == nil || n.keepsTasks() && !n.paused() && !n.obj.EngineGone() && tx.meetsConstraints(sl.obj, n)
+	if n == nil {
+		return true
+	}
+	return n.keepsTasks() && !n.refusesNewTasks() && tx.meetsConstraints(sl.obj, n)
 }
 
 // openRetries are the retries of a service that have not ended.
@@ -149,8 +168,7 @@ type openRetries struct {
 // firstTrialEnd returns when the first new replica will have run for the monitor period, or zero if the update does not
 // wait for that. A queue's worker shows only by running on that it works.
 func firstTrialEnd(tx *draft, s *service, config swarm.UpdateConfig) (end time.Time) {
-	judged := s.checked || outcome.HasPortOrDomain(&s.obj.Spec) || outcome.HasHealthCheck(&s.obj.Spec.TaskTemplate)
-	if judged || s.rollingBack() || !s.servesOutdated() || config.FailureAction == swarm.UpdateFailureActionContinue {
+	if !needsFirstTrial(s, config) {
 		return noTime
 	}
 	for _, since := range s.startEnds {
@@ -159,6 +177,20 @@ func firstTrialEnd(tx *draft, s *service, config swarm.UpdateConfig) (end time.T
 		}
 	}
 	return end
+}
+
+// needsFirstTrial reports whether the update watches its first new replica before it stops further old ones.
+func needsFirstTrial(s *service, config swarm.UpdateConfig) bool {
+	if s.checked || outcome.HasPortOrDomain(&s.obj.Spec) || outcome.HasHealthCheck(&s.obj.Spec.TaskTemplate) {
+		return false // a check shows whether the new version works
+	}
+	if s.rollingBack() {
+		return false
+	}
+	if !s.servesOutdated() {
+		return false // there is no running replica to protect
+	}
+	return config.FailureAction != swarm.UpdateFailureActionContinue
 }
 
 func findOpenRetries(tx *draft, s *service, config swarm.UpdateConfig) (open openRetries) {
@@ -187,8 +219,11 @@ func findOpenRetries(tx *draft, s *service, config swarm.UpdateConfig) (open ope
 		}
 	}
 	open.due = slices.DeleteFunc(open.due, func(num int) bool {
+		if open.protect(s, num) {
+			return true
+		}
 		// The replacement of a running task would wait for the empty slot, and might hold the address that this needs.
-		return open.protect(s, num) || empty && !s.retries[num].since.IsZero()
+		return empty && !s.retries[num].since.IsZero()
 	})
 	tx.sortSlots(s, open.due)
 	return open
@@ -209,19 +244,30 @@ func (open openRetries) waitingWorkers(s *service) (n int) {
 		return 0
 	}
 	for num := range s.replacing.All() {
-		if _, handsOver := s.handovers[num]; s.retries[num].due || s.dueToStop.Has(num) ||
-			handsOver && open.protect(s, num) {
+		if open.workerWaits(s, num) {
 			n++
 		}
 	}
 	return n
 }
 
+// workerWaits reports whether the worker of one slot is among the waitingWorkers.
+func (open openRetries) workerWaits(s *service, num int) bool {
+	if s.retries[num].due || s.dueToStop.Has(num) {
+		return true
+	}
+	_, handsOver := s.handovers[num]
+	return handsOver && open.protect(s, num)
+}
+
 // onlyRetried reports whether the update that t has failed in has only tried again what the service already had. To
 // roll that back would replace healthy replicas, although nothing has changed.
 func onlyRetried(tx *draft, s *service, t *cluster.Task) bool {
+	if s.outdated.Len() > 0 || !isRetry(t) {
+		return false
+	}
 	old := tx.task(t.Replaces)
-	return s.outdated.Len() == 0 && isRetry(t) && old != nil && !s.diffOf(old).different
+	return old != nil && !s.diffOf(old).different
 }
 
 // NeedsRetry reports whether a deployment of the service's present spec has work to do, even if it changes nothing: a
@@ -233,7 +279,11 @@ func NeedsRetry(snap *cluster.Snapshot, s *cluster.Service, wasPaused bool) bool
 	}
 	if wasPaused && !modeOf(s).job() {
 		for t := range snap.TasksOfService(s.ID) {
-			if t.Wanted() && (followsFailure(t, snap.Task(t.Replaces)) || outcome.Overdue(t)) && same(t) {
+			if !t.Wanted() {
+				continue
+			}
+			isFailing := followsFailure(t, snap.Task(t.Replaces)) || outcome.Overdue(t)
+			if isFailing && same(t) {
 				return true
 			}
 		}

@@ -34,7 +34,10 @@ type placer struct {
 // schedule schedules the groups of the draft, that of the oldest service first.
 func (pc *placer) schedule() {
 	for _, s := range membersTogether(slices.SortedFunc(maps.Keys(pc.tx.groups), byAge)) {
-		if g := pc.tx.groups[s]; s.obj != nil && (len(g.tasks) > 0 || g.retry) {
+		if s.obj == nil {
+			continue
+		}
+		if g := pc.tx.groups[s]; len(g.tasks) > 0 || g.retry {
 			pc.scheduleService(s, g)
 		}
 	}
@@ -74,7 +77,7 @@ func lacksAddress(t *cluster.Task) bool { return statuscode.NoAddress.In(t.Statu
 // awaitsAddressOf reports whether t will get the address of old, which has not been told to stop yet. Until then it
 // takes no other one: that may have been freed for another slot.
 func awaitsAddressOf(t, old *cluster.Task) bool {
-	return old != nil && old.Running() && waitsFor(t, old) && lacksAddressOf(t, old)
+	return waitsForRunning(t, old) && lacksAddressOf(t, old)
 }
 
 // scheduleByVersion schedules tasks in their order, those of one spec version at a time.

@@ -66,14 +66,16 @@ func (pc *placer) scheduleReplacements(s *service, tasks []*cluster.Task) (other
 		var v volumeplace.Destination
 		if !alike || len(t.Labels) > 0 {
 			v = destination(pc.tx, s, t)
-			alike = alike || v.Alike && len(v.Avoid) == 0
+			if v.Alike && len(v.Avoid) == 0 {
+				alike = true
+			}
 		}
 		v = pc.withImplicitData(s, t, v)
-		// The first task of a job decides for the others, which need the same volume.
-		byVolumes := v.Node != "" || v.Wait != "" || v.Prefer != "" || len(v.Avoid)+len(v.Suit) > 0 ||
-			s.mode == replicatedJob && volumeplace.Stays(s.obj) || len(nodesOfMembers(pc.tx, s)) > 0
-		switch node, old := requiredNode(pc.tx, s, t), predecessor(pc.tx, s, t); {
-		case byVolumes || avoids(t) || old != nil && node != "":
+		byVolumes := restrictsNodes(v) || placedOneByOne(pc.tx, s)
+		node, old := requiredNode(pc.tx, s, t), predecessor(pc.tx, s, t)
+		isPinnedReplacement := old != nil && node != ""
+		switch {
+		case byVolumes || avoids(t) || isPinnedReplacement:
 			schedule(t, v, v.Prefer, nil)
 		case old == nil:
 			others = append(others, t)
@@ -91,6 +93,21 @@ func (pc *placer) scheduleReplacements(s *service, tasks []*cluster.Task) (other
 	}
 	pc.countAgain(lenders)
 	return others
+}
+
+// restrictsNodes reports whether a task's volumes have any say in where or when it starts.
+func restrictsNodes(v volumeplace.Destination) bool {
+	namesNode := v.Node != "" || v.Prefer != ""
+	addsConstraints := len(v.Avoid)+len(v.Suit) > 0
+	return namesNode || addsConstraints || v.Wait != ""
+}
+
+// placedOneByOne reports whether the node for each task of the service depends on where related tasks are.
+func placedOneByOne(tx *draft, s *service) bool {
+	if s.mode == replicatedJob && volumeplace.Stays(s.obj) {
+		return true // the first task of a job decides for the others, which need the same volume
+	}
+	return len(nodesOfMembers(tx, s)) > 0 // the members of a replicated store are placed apart
 }
 
 // countAgain gives tasks back to the scheduler that were left out of its accounts.

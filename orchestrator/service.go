@@ -266,7 +266,8 @@ func (s *service) setObject(obj *cluster.Service) (recheck bool) {
 	// The state of the update decides which old tasks may stop and which history is kept. To forget a completed update,
 	// as the next change of the replicas does, changes neither.
 	completed := !updating(was) && !paused(was) && obj.UpdateStatus == nil
-	recheck = updateState(was) != updateState(obj) && !completed || iteration(was) != iteration(obj) || volume != s.volume
+	updateChanged := updateState(was) != updateState(obj) && !completed
+	recheck = updateChanged || iteration(was) != iteration(obj) || volume != s.volume
 	if was.SpecVersion == obj.SpecVersion {
 		return recheck
 	}

@@ -82,7 +82,8 @@ func previousHolder(tx *draft, s *service, t *cluster.Task) *cluster.Task {
 // stopped, t must be held back. s is nil for a task without a slot.
 func (pc *placer) addressSource(s *service, t *cluster.Task, n *node, nets []*network) *cluster.Task {
 	inheritable := func(net *network) bool { return !net.local && !net.obj.Spec.Ingress }
-	if t.Attachment() || t.OneOff != nil || s.mode.job() || !slices.ContainsFunc(nets, inheritable) {
+	hasSlot := !t.Attachment() && t.OneOff == nil
+	if !hasSlot || s.mode.job() || !slices.ContainsFunc(nets, inheritable) {
 		return nil
 	}
 	old := previousHolder(pc.tx, s, t)
@@ -93,7 +94,9 @@ func (pc *placer) addressSource(s *service, t *cluster.Task, n *node, nets []*ne
 		return nil
 	case pc.tx.knownStopped(old) && !addressInUse(pc.tx, s, old):
 		return old
-	case pc.tx.mayBeRunning(old) && (waitsFor(t, old) || awaitedNodeOf(t, old, n)):
+	case !pc.tx.mayBeRunning(old):
+		return nil
+	case waitsFor(t, old), awaitedNodeOf(t, old, n):
 		return old
 	}
 	return nil
@@ -110,7 +113,11 @@ func (pc *placer) managersCompareAddresses() bool {
 // awaitedNodeOf reports whether t was pending until n, the node of the task that it restarts, came back. After a
 // reboot, a node is Ready a moment before it reports that its containers have ended.
 func awaitedNodeOf(t, old *cluster.Task, n *node) bool {
-	return !t.CreatedAt.IsZero() && restarted(t) && t.Replaces == old.ID && !old.Wanted() && old.NodeID == n.id
+	if t.CreatedAt.IsZero() {
+		return false // created in this pass, so it was never pending
+	}
+	restartsOld := restarted(t) && t.Replaces == old.ID
+	return restartsOld && !old.Wanted() && old.NodeID == n.id
 }
 
 // bookTaskAddress returns the address of t on a network: the one that it has from a backup, that of source, which may

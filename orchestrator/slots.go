@@ -190,11 +190,11 @@ func recordSlot(tx *draft, sl *slot) {
 	}
 	present := wanted > 0
 	outdated := wanted > 0 && current == 0 && !updateGaveUp(tx, sl)
-	if wanted == 0 && len(sl.tasks) > 0 && !mayRestart(sl.tasks[0], sl.tasks) {
+	if wanted == 0 && sl.outOfRestarts() {
 		present = true // the task stays as it is until the service is deployed again
 		outdated = tx.outdated(sl.service, sl.tasks[0])
 	}
-	if n := sl.node; !n.lost() && (n.paused() || n.obj.EngineGone()) {
+	if n := sl.node; !n.lost() && n.refusesNewTasks() {
 		outdated = false // a new task could not start and would hold up the other nodes; this node follows later
 	}
 	s.known.Put(num, len(sl.tasks) > 0)
@@ -205,7 +205,8 @@ func recordSlot(tx *draft, sl *slot) {
 	recordRetry(tx, sl)
 	sl.recordMove()
 	r, retried := s.retries[num]
-	busy := recordUpdate(tx, sl) || s.replacing.Has(num) || retried && r.since.IsZero()
+	awaitsRetry := retried && r.since.IsZero()
+	busy := recordUpdate(tx, sl) || s.replacing.Has(num) || awaitsRetry
 	if wanted == 1 && current == 1 && !busy {
 		s.steady.Put(num, slices.ContainsFunc(sl.tasks, func(t *cluster.Task) bool {
 			return t.DesiredState == s.mode.goal() && t.Live() && !t.CreatedAt.IsZero()

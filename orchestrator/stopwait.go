@@ -12,8 +12,11 @@ import (
 // allowsOverlap reports whether the user lets two versions of a replica run at once. If updates may, so may the
 // rollback of one.
 func (s *service) allowsOverlap() bool {
+	if s.startsFirst() {
+		return true
+	}
 	update := s.obj.Spec.UpdateConfig
-	return s.startsFirst() || update != nil && update.Order == swarm.UpdateOrderStartFirst
+	return update != nil && update.Order == swarm.UpdateOrderStartFirst
 }
 
 // predecessors returns the tasks that should stop before the held-back task t starts. That is not only the one that it
@@ -27,7 +30,10 @@ func predecessors(tx *draft, sl *slot, t *cluster.Task) (running []*cluster.Task
 		return running
 	}
 	for _, old := range sl.tasks {
-		if old.ID != t.Replaces && !old.Wanted() && tx.mayBeRunning(old) && mayHaveStarted(old) {
+		if old.ID == t.Replaces || old.Wanted() {
+			continue
+		}
+		if tx.mayBeRunning(old) && mayHaveStarted(old) {
 			running = append(running, old)
 		}
 	}
@@ -38,8 +44,14 @@ func predecessors(tx *draft, sl *slot, t *cluster.Task) (running []*cluster.Task
 // proves that a container has stopped: its node may be busy, and a restarted agent begins the grace period again.
 func awaitStop(tx *draft, sl *slot, t, old *cluster.Task) bool {
 	mixesVersions := sl.diffOf(old).different != sl.diffOf(t).different && mayHaveStarted(old)
-	if old.Wanted() || inherits(t, old) || mixesVersions && !sl.allowsOverlap() {
-		return true
+	if old.Wanted() {
+		return true // the timeout begins with the order to stop
+	}
+	if inherits(t, old) {
+		return true // t may need the host port, the resources or the volume of old
+	}
+	if mixesVersions && !sl.allowsOverlap() {
+		return true // with stop-first, two versions of a replica must not run at once
 	}
 	deadline := stopOrdered(tx, t, old).Add(stopLimit(tx, sl.service, &old.Spec))
 	if !tx.now.Before(deadline) {

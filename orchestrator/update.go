@@ -43,7 +43,12 @@ func (tx *draft) outdated(s *service, t *cluster.Task) bool {
 	case v.credentials && !(t.Wanted() && hasImage(t)):
 		return true
 	}
-	return v.placement && (tx.nodes[t.NodeID].lost() || !tx.meetsConstraints(s.obj, tx.nodes[t.NodeID]))
+	if !v.placement {
+		return false
+	}
+	// Only the placement has changed, so the task may stay on a node that meets the new constraints.
+	n := tx.nodes[t.NodeID]
+	return n.lost() || !tx.meetsConstraints(s.obj, n)
 }
 
 func hasImage(t *cluster.Task) bool {
@@ -60,9 +65,18 @@ func updateGaveUp(tx *draft, sl *slot) bool {
 // createdByUpdate reports whether the current update created the task. Such a task replaces another one and, unlike a
 // restarted task, has no StartAfter. The labels of the service may have changed since.
 func (s *service) createdByUpdate(t *cluster.Task) bool {
-	return (t.Replaces != "" || s.resumes()) && !restarted(t) && s.diffOf(t) == specDiff{} &&
-		(t.CreatedAt.IsZero() || !t.CreatedAt.Before(s.updateStarted))
+	if !s.countsAsReplacement(t) || restarted(t) {
+		return false
+	}
+	if s.diffOf(t) != (specDiff{}) {
+		return false
+	}
+	createdInThisPass := t.CreatedAt.IsZero()
+	return createdInThisPass || !t.CreatedAt.Before(s.updateStarted)
 }
+
+// countsAsReplacement reports whether t replaces a task, or is treated so because the update began with 0 replicas.
+func (s *service) countsAsReplacement(t *cluster.Task) bool { return t.Replaces != "" || s.resumes() }
 
 // resumes reports whether the current update follows 0 replicas, so that its tasks replace none.
 func (s *service) resumes() bool {
@@ -123,8 +137,7 @@ func advanceUpdate(tx *draft, s *service, pc *placer) {
 		return
 	}
 	config := updateConfig(s)
-	nothingToDo := s.outdated.Len() == 0 && s.dueToStop.Len() == 0 && !s.updating() && !hasOutdatedHandover(tx, s)
-	if nothingToDo || stopForFailures(tx, s, config) {
+	if !hasUpdateWork(tx, s) || stopForFailures(tx, s, config) {
 		return
 	}
 	retries := findOpenRetries(tx, s, config)
@@ -146,9 +159,10 @@ func advanceUpdate(tx *draft, s *service, pc *placer) {
 			delete(s.busy, num)
 		}
 	}
-	awaitsFirstTask := s.resumes() && s.replicas() > 0 && s.touched.Len() == 0 && s.steady.Len() == 0
-	hasStarted := !s.nothingStarted() && !awaitsFirstTask
-	if s.outdated.Len() == 0 && working == 0 && retries.all == 0 && s.updating() && hasStarted {
+	allReplaced := s.outdated.Len() == 0 && working == 0 && retries.all == 0
+	// An update that has started no task has not shown that the new spec works.
+	hasStarted := !s.nothingStarted() && !s.awaitsFirstTask()
+	if allReplaced && s.updating() && hasStarted {
 		monitor := config.Monitor
 		if config.Delay >= monitor {
 			monitor = config.Delay + time.Second
@@ -180,6 +194,20 @@ func advanceUpdate(tx *draft, s *service, pc *placer) {
 	for _, num := range nextOutdated(tx, s, free, retries.all > 0 || s.dueToStop.Len() > 0) {
 		updateSlot(tx, s, num, s.startsFirst())
 	}
+}
+
+// hasUpdateWork reports whether the service has tasks to replace or an update to complete.
+func hasUpdateWork(tx *draft, s *service) bool {
+	if s.outdated.Len() > 0 || s.dueToStop.Len() > 0 {
+		return true
+	}
+	return s.updating() || hasOutdatedHandover(tx, s)
+}
+
+// awaitsFirstTask reports whether the update scales the service up from 0 replicas, and has recorded no task yet.
+func (s *service) awaitsFirstTask() bool {
+	scalesUpFromZero := s.resumes() && s.replicas() > 0
+	return scalesUpFromZero && s.touched.Len() == 0 && s.steady.Len() == 0
 }
 
 // hasOutdatedHandover reports whether a worker is still replacing an outdated task. Every change of the service clears
@@ -242,7 +270,11 @@ func nextOutdated(tx *draft, s *service, n int, idleOnly bool) []int {
 			break
 		}
 		from := len(nums)
-		for num := set.Next(0); num >= 0 && (s.mode.perNode() || len(nums) < n); num = set.Next(num + 1) {
+		for num := set.Next(0); num >= 0; num = set.Next(num + 1) {
+			// The slots of a global service are ordered by node id, so all are needed to find the first n.
+			if !s.mode.perNode() && len(nums) >= n {
+				break
+			}
 			if set == &s.idle || !s.idle.Has(num) {
 				nums = append(nums, num)
 			}

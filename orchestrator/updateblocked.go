@@ -77,7 +77,8 @@ func pendingTask(tx *draft, s *service, num int) *cluster.Task {
 // nothingStarted reports whether the update has reached every slot, but none of its tasks has found a node. Such an
 // update has not shown that the new spec works, so it is not completed.
 func (s *service) nothingStarted() bool {
-	return s.outdated.Len() == 0 && s.touched.Len() > 0 && len(s.pending) > 0 && len(s.startEnds) == 0
+	reachedEverySlot := s.outdated.Len() == 0 && s.touched.Len() > 0
+	return reachedEverySlot && len(s.pending) > 0 && len(s.startEnds) == 0
 }
 
 // mayFindNode reports whether a pending task fits somewhere now, or may fit on a node that is down.

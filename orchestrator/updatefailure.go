@@ -75,8 +75,13 @@ func earlyExit(tx *draft, sl *slot, t *cluster.Task) outcome.Exit {
 func usedToKeepRunning(tx *draft, sl *slot, t *cluster.Task) bool {
 	didRound := func(o *cluster.Task) bool { return hasCompleted(o) && sl.diffOf(o).different }
 	old := tx.task(t.Replaces)
-	return old != nil && sl.diffOf(old).different && restartDelay(old) == restartDelay(t) && !isRetry(t) &&
-		!slices.ContainsFunc(sl.tasks, didRound)
+	if old == nil || !sl.diffOf(old).different {
+		return false // there is no previous version to compare with
+	}
+	if restartDelay(old) != restartDelay(t) || isRetry(t) {
+		return false
+	}
+	return !slices.ContainsFunc(sl.tasks, didRound)
 }
 
 // onTrial returns the task that decides about one that an update created: that task, or its restart if a starting
@@ -87,8 +92,11 @@ func onTrial(tx *draft, sl *slot, t *cluster.Task) *cluster.Task {
 	}
 	first := t
 	for _, next := range slices.Backward(sl.tasks[:slices.Index(sl.tasks, t)]) {
+		if !restarted(next) || sl.diffOf(next).different {
+			continue
+		}
 		wasInterrupted := t != first && !usesAttempt(t) && !t.Wanted()
-		if restarted(next) && !sl.diffOf(next).different && (wasInterrupted || earlyExit(tx, sl, t) == outcome.Excused) {
+		if wasInterrupted || earlyExit(tx, sl, t) == outcome.Excused {
 			t = next
 		}
 	}
@@ -107,7 +115,8 @@ func failedEarly(tx *draft, sl *slot, t *cluster.Task) bool {
 		return !waits
 	}
 	exit := earlyExit(tx, sl, t) // an excused task is on trial only if it is not restarted
-	return exit != outcome.NoExit && exit != outcome.ByDesign || missedReadyTimeout(t)
+	crashed := exit != outcome.NoExit && exit != outcome.ByDesign
+	return crashed || missedReadyTimeout(t)
 }
 
 // missedReadyTimeout reports whether a task is left running although it was not ready in time.

@@ -28,7 +28,10 @@ func localVolume(c *swarm.ContainerSpec) string { return volumeplace.First(c) }
 // observeVolume marks the nodes on which tasks must give up a volume, or may use it again.
 func (p *Planner) observeVolume(old, new *cluster.Volume) {
 	for _, id := range slices.Concat(volumeplace.BarredNodes(old), volumeplace.BarredNodes(new)) {
-		if p.nodes[id] != nil && (old.Held(id) != new.Held(id) || old.Follow(id) != new.Follow(id)) {
+		if p.nodes[id] == nil {
+			continue
+		}
+		if old.Held(id) != new.Held(id) || old.Follow(id) != new.Follow(id) {
 			p.changedNodes[id] |= nodeDescription
 		}
 	}
@@ -47,8 +50,12 @@ func (s *service) dataRecord(stored []*cluster.Task) *cluster.Task {
 // discardExcept is discard, but the slot's data record stays in the store. A service that is scaled down and up again
 // finds its data by that record.
 func (tx *draft) discardExcept(t, record *cluster.Task) (wanted bool) {
-	if t == nil || record == nil || t.ID != record.ID || t.Live() && tx.node(t.NodeID).obj == nil {
+	isRecord := t != nil && record != nil && t.ID == record.ID
+	if !isRecord {
 		return tx.discard(t)
+	}
+	if t.Live() && tx.node(t.NodeID).obj == nil {
+		return tx.discard(t) // its node was removed, and will never report that it has stopped
 	}
 	if t.DesiredState != swarm.TaskStateRemove {
 		tx.setDesiredState(tx.shutdown(t), swarm.TaskStateRemove)
@@ -144,7 +151,7 @@ func (pc *placer) bookVolumeNode(
 func (pc *placer) check(t *cluster.Task, node string) (scheduler.Placement, string) {
 	n := pc.tx.nodes[node]
 	isPaused := !n.lost() && n.paused()
-	if isPaused && (volumeplace.Interrupted(pc.tx.snap, t, node) || returnsToImplicitData(pc.tx, t, node)) {
+	if isPaused && returnsToItsData(pc.tx, t, node) {
 		active := *n.obj
 		active.Spec.Availability = swarm.NodeAvailabilityActive
 		pc.tx.accounts.SetNode(&active)
@@ -153,11 +160,16 @@ func (pc *placer) check(t *cluster.Task, node string) (scheduler.Placement, stri
 	return pc.tx.accounts.Check(t, node, pc.tx.now)
 }
 
+// returnsToItsData reports whether the node has data of t: a volume whose move has failed, or implicit data.
+func returnsToItsData(tx *draft, t *cluster.Task, node string) bool {
+	return volumeplace.Interrupted(tx.snap, t, node) || returnsToImplicitData(tx, t, node)
+}
+
 // volumeInUse reports whether t would start beside a task that is still stopping: an earlier one of its slot, as on a
 // node that was only cut off, or one of a removed service that has one of its volumes.
 func volumeInUse(tx *draft, s *service, t *cluster.Task, n *node) bool {
 	for old := range tx.snap.TasksOfSlot(s.id, t.Slot) {
-		if old = tx.planned(old); old != nil && old.NodeID == n.id && old.Live() && !old.Wanted() && !waitsFor(t, old) {
+		if old = tx.planned(old); isStoppingOn(old, n) && !waitsFor(t, old) {
 			return true
 		}
 	}

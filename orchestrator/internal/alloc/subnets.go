@@ -143,7 +143,8 @@ func (p *Subnets) nextSubnet(pools []netip.Prefix, taken prefixSet) (found netip
 	for _, pool := range pools {
 		for i := range countSubnets(pool, p.subnetBits) {
 			s := subnetAt(pool, p.subnetBits, i)
-			if (behind || !ok) && !taken.overlaps(s) {
+			isCandidate := behind || !ok // up to lastSubnet, only the first free subnet matters
+			if isCandidate && !taken.overlaps(s) {
 				if behind {
 					return s, true
 				}
@@ -200,5 +201,8 @@ func newPrefixSet(all []netip.Prefix) (set prefixSet) {
 
 func (set prefixSet) overlaps(p netip.Prefix) bool {
 	i, _ := slices.BinarySearchFunc(set, p, netip.Prefix.Compare)
-	return i > 0 && set[i-1].Overlaps(p) || i < len(set) && set[i].Overlaps(p)
+	if i > 0 && set[i-1].Overlaps(p) {
+		return true
+	}
+	return i < len(set) && set[i].Overlaps(p)
 }
