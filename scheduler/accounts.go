@@ -138,7 +138,8 @@ func (a *Accounts) openNode(id string) *node {
 
 // dropNodeIfEmpty removes the entry of a node that has neither an object nor tasks.
 func (a *Accounts) dropNodeIfEmpty(nd *node) {
-	if nd.obj != nil || nd.tasks != 0 || nd.active != 0 || a.byID[nd.id] != nd {
+	isEmpty := nd.obj == nil && nd.tasks == 0 && nd.active == 0
+	if !isEmpty || a.byID[nd.id] != nd {
 		return
 	}
 	delete(a.byID, nd.id)
@@ -294,7 +295,10 @@ func (a *Accounts) SetTask(old, new *cluster.Task) {
 			a.addTask(new, 1)
 		}
 	}
-	if new != nil && failed(new) && (old == nil || !failed(old)) {
+	if new == nil || !failed(new) {
+		return
+	}
+	if old == nil || !failed(old) { // a failure counts once, however often the task changes afterwards
 		a.recordFailure(new)
 	}
 }
@@ -302,9 +306,16 @@ func (a *Accounts) SetTask(old, new *cluster.Task) {
 // sameClaims reports whether both versions of a placed task use the same resources. Tasks are never modified, so it is
 // enough to compare pointers; a difference only costs a little more work.
 func sameClaims(old, new *cluster.Task) bool {
-	return old.NodeID == new.NodeID && old.ServiceID == new.ServiceID && old.Endpoint == new.Endpoint &&
-		old.Spec.Resources == new.Spec.Resources && len(old.GenericResources) == len(new.GenericResources) &&
-		(len(old.GenericResources) == 0 || &old.GenericResources[0] == &new.GenericResources[0])
+	if old.NodeID != new.NodeID || old.ServiceID != new.ServiceID {
+		return false
+	}
+	if old.Endpoint != new.Endpoint || old.Spec.Resources != new.Spec.Resources {
+		return false
+	}
+	if len(old.GenericResources) != len(new.GenericResources) {
+		return false
+	}
+	return len(old.GenericResources) == 0 || &old.GenericResources[0] == &new.GenericResources[0]
 }
 
 func failed(t *cluster.Task) bool {

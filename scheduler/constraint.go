@@ -64,7 +64,10 @@ func asciiDigit(c byte) bool  { return c >= '0' && c <= '9' }
 // validConstraintKey reports whether s has at least two characters: a letter or underscore, then letters, digits, - _
 // or dots.
 func validConstraintKey(s string) bool {
-	if len(s) < 2 || !asciiLetter(s[0]) && s[0] != '_' {
+	if len(s) < 2 {
+		return false
+	}
+	if !asciiLetter(s[0]) && s[0] != '_' {
 		return false
 	}
 	for i := 1; i < len(s); i++ {

@@ -86,7 +86,9 @@ const (
 func eligibleKey(t *cluster.Task, plugins []plugin, dataPlane bool) string {
 	p, needs, feature := t.Spec.Placement, cluster.Needs(t.Spec.ContainerSpec), t.Feature()
 	noPlacement := p == nil || len(p.Constraints)+len(p.Preferences)+len(p.Platforms) == 0
-	if len(plugins) == 0 && !dataPlane && needs == (cluster.Allowance{}) && feature.Level == 0 && noPlacement {
+	noDrivers := len(plugins) == 0 && !dataPlane
+	noCapabilities := needs == (cluster.Allowance{}) && feature.Level == 0
+	if noDrivers && noCapabilities && noPlacement {
 		return ""
 	}
 	b := make([]byte, 0, 128)
@@ -157,9 +159,11 @@ func pluginsOf(t *cluster.Task) []plugin {
 	if c := t.Spec.ContainerSpec; c != nil {
 		for i := range c.Mounts {
 			m := &c.Mounts[i]
-			if m.Type == "volume" && m.VolumeOptions != nil && m.VolumeOptions.DriverConfig != nil &&
-				m.VolumeOptions.DriverConfig.Name != "local" {
-				need(pluginVolume, m.VolumeOptions.DriverConfig.Name)
+			if m.Type != "volume" || m.VolumeOptions == nil {
+				continue
+			}
+			if driver := m.VolumeOptions.DriverConfig; driver != nil && driver.Name != "local" {
+				need(pluginVolume, driver.Name)
 			}
 		}
 	}
@@ -301,7 +305,10 @@ var wireGuardPlugin = plugin{pluginNetwork, "wireguard"}
 func (a *Accounts) withWireGuard(plugins []plugin, t *cluster.Task) []plugin {
 	for id, ingress := range a.encrypted {
 		attached := func(n swarm.NetworkAttachmentConfig) bool { return n.Target == id }
-		if slices.ContainsFunc(t.Spec.Networks, attached) || ingress && t.NeedsIngress() {
+		if slices.ContainsFunc(t.Spec.Networks, attached) {
+			return append(plugins, wireGuardPlugin)
+		}
+		if ingress && t.NeedsIngress() { // a spec does not list the ingress network
 			return append(plugins, wireGuardPlugin)
 		}
 	}

@@ -32,7 +32,10 @@ func (p *groupPlacement) evenRun(b *branch) (best *run) {
 			continue
 		}
 		r := p.evenRun(c)
-		if r != nil && (best == nil || cmp.Or(c.tasks-b.chosen.tasks, r.inUse[0].compare(&best.inUse[0])) < 0) {
+		if r == nil {
+			continue
+		}
+		if best == nil || cmp.Or(c.tasks-b.chosen.tasks, r.inUse[0].compare(&best.inUse[0])) < 0 {
 			best, b.chosen = r, c
 		}
 	}
@@ -41,7 +44,11 @@ func (p *groupPlacement) evenRun(b *branch) (best *run) {
 
 // bestToFront makes the leaf's best node the first of inUse, which is a heap here. It returns false if all are full.
 func (r *run) bestToFront() bool {
-	if c := r.peek(); c != nil && (len(r.inUse) == 0 || c.compareFully(&r.inUse[0]) < 0) {
+	c := r.peek()
+	if c == nil {
+		return len(r.inUse) > 0
+	}
+	if len(r.inUse) == 0 || c.compareFully(&r.inUse[0]) < 0 {
 		r.useNext()
 		for i := len(r.inUse) - 1; i > 0; i = (i - 1) / 2 {
 			r.inUse[i], r.inUse[(i-1)/2] = r.inUse[(i-1)/2], r.inUse[i]

@@ -163,13 +163,14 @@ func (r *run) peek() *candidate {
 	if !r.hasAhead {
 		r.ahead, r.hasAhead = r.ranker.next(unlimited)
 	}
-	switch {
-	case len(r.waiting) > 0 && (!r.hasAhead || r.waiting[0].compareFully(&r.ahead) < 0):
-		return &r.waiting[0]
-	case r.hasAhead:
-		return &r.ahead
+	var best *candidate
+	if r.hasAhead {
+		best = &r.ahead
 	}
-	return nil
+	if len(r.waiting) > 0 && r.waiting[0].outranks(best) {
+		return &r.waiting[0]
+	}
+	return best
 }
 
 // revisit ranks the used nodes again for another visit. Full nodes are left out and counted.
@@ -194,7 +195,7 @@ func (r *run) revisit() {
 func (r *run) best() *candidate {
 	best := r.peek()
 	for i := range r.inUse {
-		if c := &r.inUse[i]; c.capacity > 0 && (best == nil || c.compareFully(best) < 0) {
+		if c := &r.inUse[i]; c.capacity > 0 && c.outranks(best) {
 			best = c
 		}
 	}
@@ -252,3 +253,6 @@ func (c *candidate) compareFully(o *candidate) int {
 	}
 	return cmp.Compare(c.node.id, o.node.id)
 }
+
+// outranks reports whether c is better than the best candidate so far, which is nil if there is none yet.
+func (c *candidate) outranks(best *candidate) bool { return best == nil || c.compareFully(best) < 0 }

@@ -216,8 +216,10 @@ func runs(want, have swarm.Platform) bool {
 	if have == (swarm.Platform{}) {
 		return false
 	}
-	return (want.Architecture == "" || architecture(want.Architecture) == architecture(have.Architecture)) &&
-		(want.OS == "" || want.OS == have.OS)
+	if want.Architecture != "" && architecture(want.Architecture) != architecture(have.Architecture) {
+		return false
+	}
+	return want.OS == "" || want.OS == have.OS
 }
 
 // architecture returns the name that image manifests use for an architecture; kernels use other names for some.

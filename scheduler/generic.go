@@ -47,7 +47,10 @@ func (g *genericAccount) total() int64 {
 }
 
 func (g *genericAccount) empty() bool {
-	return len(g.names) == 0 && g.count == 0 && len(g.takenNames) == 0 && g.taken == 0
+	if len(g.names) > 0 || g.count != 0 {
+		return false
+	}
+	return len(g.takenNames) == 0 && g.taken == 0
 }
 
 func (nd *node) genericOf(kind string) *genericAccount {
@@ -73,7 +76,8 @@ func (nd *node) setGenericCapacity(resources []swarm.GenericResource) {
 		switch {
 		case r.NamedResourceSpec != nil:
 			g := nd.genericOf(r.NamedResourceSpec.Kind)
-			if seen[r.NamedResourceSpec.Kind] && !g.named || slices.Contains(g.names, r.NamedResourceSpec.Value) {
+			reportedAsNumber := seen[r.NamedResourceSpec.Kind] && !g.named
+			if reportedAsNumber || slices.Contains(g.names, r.NamedResourceSpec.Value) {
 				continue
 			}
 			seen[r.NamedResourceSpec.Kind] = true

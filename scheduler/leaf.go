@@ -74,8 +74,7 @@ func (l *leaf) move(rank, from, to int32) {
 	switch next := i + 1; {
 	case to > from && next < len(l.levels) && l.levels[next].active == to:
 		l.levels[next].ranks.add(rank)
-	case b.n == 0 && (to > from && (next == len(l.levels) || to < l.levels[next].active) ||
-		to < from && (i == 0 || to > l.levels[i-1].active)):
+	case b.n == 0 && l.staysSorted(i, from, to):
 		l.levels[i].active = to // the node was alone in its level, and the order of levels stays
 		b.add(rank)
 	default:
@@ -86,6 +85,17 @@ func (l *leaf) move(rank, from, to int32) {
 		l.levels = slices.Delete(l.levels, i, i+1)
 		l.spare = append(l.spare, b)
 	}
+}
+
+// staysSorted reports whether level i can change its number of tasks without reaching that of a neighboring level.
+func (l *leaf) staysSorted(i int, from, to int32) bool {
+	if to > from {
+		return i+1 == len(l.levels) || to < l.levels[i+1].active
+	}
+	if to < from {
+		return i == 0 || to > l.levels[i-1].active
+	}
+	return false
 }
 
 // cursor walks the members of a leaf from the least loaded one on. The leaf must not change meanwhile.

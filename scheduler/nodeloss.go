@@ -49,7 +49,8 @@ func (a *Accounts) withoutNode(
 	groups := make(map[*cluster.Service]Group)
 	for t := range snap.TasksOfNode(n.ID) {
 		s := snap.Service(t.ServiceID)
-		if s == nil || s.Spec.Mode.Replicated == nil || !placed(t) || !wanted(t) {
+		isReplica := s != nil && s.Spec.Mode.Replicated != nil
+		if !isReplica || !placed(t) || !wanted(t) {
 			continue
 		}
 		a.addTask(t, -1)

@@ -81,7 +81,10 @@ func (s *ranker) round() {
 	svc.grow(len(s.p.a.byNumber))
 	for num, count := range svc.many {
 		nd := s.p.a.byNumber[num]
-		if count == n && nd != nil && s.p.eligible.where[num].member() && s.p.bad[nd.num] == 0 {
+		if count != n || nd == nil {
+			continue
+		}
+		if s.p.eligible.where[num].member() && s.p.bad[nd.num] == 0 {
 			s.sorted = append(s.sorted, candidate{node: nd, service: n, total: nd.active})
 		}
 	}

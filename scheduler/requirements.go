@@ -4,6 +4,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
@@ -32,7 +34,7 @@ func (a *Accounts) requirementsOf(t *cluster.Task) *requirements {
 		holder: portHolder{service: t.ServiceAnnotations.Name}, pack: a.strategy.Packs(t),
 	}
 	d.key = pendingKey{versionOf(t), d.eligible.key}
-	if r := reservations(t); r != nil && (r.NanoCPUs != 0 || r.MemoryBytes != 0 || len(r.GenericResources) > 0) {
+	if r := reservations(t); r != nil && reservesAnything(r) {
 		d.resources, d.cpu, d.mem = true, r.NanoCPUs, r.MemoryBytes
 		d.generic, d.bad = genericRequests(r.GenericResources)
 	}
@@ -49,10 +51,19 @@ func (a *Accounts) requirementsOf(t *cluster.Task) *requirements {
 	return d
 }
 
+func reservesAnything(r *swarm.Resources) bool {
+	return r.NanoCPUs != 0 || r.MemoryBytes != 0 || len(r.GenericResources) > 0
+}
+
 // equal reports whether both need the same of a node.
 func (d *requirements) equal(o *requirements) bool {
-	return d.cpu == o.cpu && d.mem == o.mem && d.resources == o.resources && d.bad == o.bad && d.max == o.max &&
-		slices.Equal(d.generic, o.generic) && slices.Equal(d.ports, o.ports)
+	if d.cpu != o.cpu || d.mem != o.mem || d.resources != o.resources {
+		return false
+	}
+	if d.bad != o.bad || d.max != o.max {
+		return false
+	}
+	return slices.Equal(d.generic, o.generic) && slices.Equal(d.ports, o.ports)
 }
 
 // firstFailed returns the first filter that the node fails, filterNone if it passes all.

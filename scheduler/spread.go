@@ -35,7 +35,7 @@ func (p *groupPlacement) best(b *branch) *candidate {
 	}
 	var best *candidate
 	for _, c := range b.children {
-		if x := p.best(c); x != nil && (best == nil || x.compareFully(best) < 0) {
+		if x := p.best(c); x != nil && x.outranks(best) {
 			best = x
 		}
 	}
@@ -94,7 +94,7 @@ func (p *groupPlacement) spread(b *branch, want int) int {
 		p.rankBranches(b.children, order)
 		for _, i := range order {
 			c := b.children[i]
-			if full[i] || c.tasks > share || c.tasks == share && odd == 0 {
+			if full[i] || c.hasShare(share, odd) {
 				continue
 			}
 			progress = true
@@ -115,4 +115,13 @@ func (p *groupPlacement) spread(b *branch, want int) int {
 		}
 	}
 	return took
+}
+
+// hasShare reports whether the branch has all the tasks that are due to it: its share, and one more while a remainder
+// is left to hand out.
+func (b *branch) hasShare(share, remainder int) bool {
+	if remainder == 0 {
+		return b.tasks >= share
+	}
+	return b.tasks > share
 }

@@ -40,7 +40,10 @@ func StrategyOf(c *cluster.Cluster) Strategy {
 // Packs reports whether the strategy packs tasks like t.
 func (s Strategy) Packs(t *cluster.Task) bool {
 	r := reservations(t)
-	return s == Pack && r != nil && (r.NanoCPUs > 0 || r.MemoryBytes > 0)
+	if s != Pack || r == nil {
+		return false
+	}
+	return r.NanoCPUs > 0 || r.MemoryBytes > 0
 }
 
 // SetCluster observes the cluster's settings. c may be nil.

@@ -32,7 +32,8 @@ func findUneven(b *branch, labels []string) (widest *Uneven, placed int, room bo
 		if got > 0 && tasks > here.MostTasks {
 			here.Most, here.MostTasks = name, tasks
 		}
-		if hasRoom && (!room || tasks < here.FewestTasks) {
+		isFewest := !room || tasks < here.FewestTasks
+		if hasRoom && isFewest {
 			here.Fewest, here.FewestTasks = name, tasks
 		}
 		placed, room = placed+got, room || hasRoom
