@@ -38,7 +38,7 @@ func (s *sim) report(t *cluster.Task, state swarm.TaskState, cause cluster.Cause
 	}))
 }
 
-func TestTheFirstReplicaIsTriedIfNothingElseJudgesIt(t *testing.T) {
+func TestTheFirstReplicaIsTriedIfNothingElseChecksIt(t *testing.T) {
 	plain := func(*swarm.ServiceSpec) {}
 	for _, c := range []struct {
 		name, settings string

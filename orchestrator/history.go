@@ -26,7 +26,7 @@ func trimHistory(tx *draft, sl *slot, limit int) {
 	all := len(history)
 	history = slices.DeleteFunc(history, sl.neededByUpdate)
 	limit += all - len(history)
-	history = slices.DeleteFunc(history, sl.guardsAddress)
+	history = slices.DeleteFunc(history, sl.blocksAddress)
 	record := implicitDataRecord(tx, sl)
 	history = slices.DeleteFunc(history, func(t *cluster.Task) bool { return t == record })
 	for _, t := range history {

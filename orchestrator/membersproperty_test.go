@@ -138,7 +138,7 @@ func TestMembersNeverGiveUpAMajority(t *testing.T) {
 				s.setNode(name, swarm.NodeStateReady)
 			}
 			s.finish()
-			s.deploy("app:3") // without faults, a slow release succeeds
+			s.deploy("app:3") // without failures, a slow release succeeds
 			s.finish()
 			for _, name := range s.active {
 				if updateState(s.state.Snapshot().Service(name)) != swarm.UpdateStateCompleted {

@@ -40,7 +40,8 @@ func TestUpdatesKeepReplicasUp(t *testing.T) {
 			do("freeze hangs:1")
 			do("miss missing:1")
 			c.run(time.Second)
-			// Plans are committed in parts. A global slot that this leaves empty looks like that of a node that returns.
+			// Plans are committed in parts. A global slot that this leaves empty looks like that of a node that
+			// returns.
 			c.cut = mode != "global" && seed%2 == 0
 			c.check = func() {
 				up := make(map[string]bool)

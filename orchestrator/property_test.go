@@ -389,7 +389,7 @@ func (c *chaos) invariants() {
 
 func tail(s string) string { return s[max(0, len(s)-7000):] }
 
-// recover ends all faults and lets an hour pass.
+// recover ends all injected failures and lets an hour pass.
 func (c *chaos) recover() {
 	clear(c.crashing)
 	clear(c.frozen)
@@ -626,7 +626,7 @@ func TestIncrementalPlanEqualsPlanFromScratch(t *testing.T) {
 	if testAll {
 		n = 30
 	}
-	// These seeds found faults: an update that waited for the slot of a removed node (158, 406, 504), attachments for
+	// These seeds found bugs: an update that waited for the slot of a removed node (158, 406, 504), attachments for
 	// tasks that were never committed (333, 341), resources booked for tasks without addresses (492), and removed
 	// constraints that had let a task stay (958).
 	seeds := []int{158, 333, 341, 406, 492, 504, 958}

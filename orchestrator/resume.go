@@ -12,15 +12,15 @@ import (
 )
 
 // The tasks of a node that is down are told to stop, and their replacements start wherever they can. But the node may
-// only be silent, and then it does not hear that order. If it returns before a replacement has found a node, the order
-// is taken back: to stop a healthy container and start an equal one in its place would gain nothing.
+// only be unreachable, and then it does not receive that order. If it returns before a replacement has found a node,
+// the order is taken back: to stop a healthy container and start an equal one in its place would gain nothing.
 //
 // So nothing counts such a task as running while nobody can tell, and no rule has to predict whether a replica can
 // start elsewhere. Managers of earlier versions see nothing new; as leaders they restart the task.
 
 // Resume returns the changes that let the tasks of a node that is down continue. running has the ids of the tasks that
 // the node still runs. The changes belong into the transaction that marks the node as Ready, because the node must not
-// hear the order to stop. They conflict with any change that gives a replacement its node.
+// receive the order to stop. They conflict with any change that gives a replacement its node.
 func Resume(snap *cluster.Snapshot, nodeID string, running []string) (changes []cluster.Change) {
 	for t := range snap.TasksOfNode(nodeID) {
 		if !slices.Contains(running, t.ID) {
@@ -64,7 +64,7 @@ func mayBeTiedToNode(s *cluster.Service) bool {
 
 func isDown(n *cluster.Node) bool { return n != nil && n.Status.State == swarm.NodeStateDown }
 
-// resumable reports whether the silence of its node is the only reason for a task to stop, and whether no other task
+// resumable reports whether its unreachable node is the only reason for a task to stop, and whether no other task
 // has taken its place. It returns the replacements that wait for a node.
 func resumable(snap *cluster.Snapshot, t *cluster.Task) (waiting []*cluster.Task, ok bool) {
 	s, n := snap.Service(t.ServiceID), snap.Node(t.NodeID)

@@ -9,7 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// comeBack does what the dispatcher does when a node returns that was only silent.
+// comeBack does what the dispatcher does when a node returns that was only unreachable.
 func (s *sim) comeBack(id string) {
 	delete(s.down, id)
 	snap := s.state.Snapshot()

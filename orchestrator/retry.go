@@ -13,7 +13,8 @@ import (
 
 // An update begins with the slots that have failed, and stops no running task of another slot until these have run for
 // the monitor period. So a deployment that is repeated, or followed by another broken one, fails again in the slots
-// that are down anyway. If nothing else can judge a service, the first slot of any update is tried in the same way.
+// that are down anyway. If no check shows whether a service works, the first slot of any update is tried in the same
+// way.
 
 // retry is the state of a slot that an update tries again: it has failed, and has yet to show that it works.
 type retry struct {

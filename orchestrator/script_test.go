@@ -99,9 +99,9 @@ func (s *sim) command(f []string) (string, error) {
 		var err error
 		s.setService(args[0], func(c *cluster.Service) { err = editService(c, args[1:]) })
 		return "", err
-	case "answers-worse":
+	case "error-rate-rises":
 		snap := s.state.Snapshot()
-		s.commit(cluster.UpdateOf(FailUpdate(snap, snap.ServiceNamed(args[0]), "because of its answers")))
+		s.commit(cluster.UpdateOf(FailUpdate(snap, snap.ServiceNamed(args[0]), "because of its responses")))
 	case "rollback":
 		s.rollBack(args[0])
 	case "history":

@@ -42,7 +42,7 @@ func endedByLeader(t *cluster.Task) bool {
 	return t.Status.State == swarm.TaskStateOrphaned || statuscode.CauseOf(t) == cluster.CauseEvicted
 }
 
-// knownStopped reports whether the task's container is known not to run. An engine that does not answer may still
+// knownStopped reports whether the task's container is known not to run. An engine that does not respond may still
 // start a container that its agent has reported as shut down.
 func (tx *draft) knownStopped(t *cluster.Task) bool {
 	if n := tx.nodes[t.NodeID]; t.Status.State == swarm.TaskStateShutdown && !n.lost() && n.obj.EngineGone() {
@@ -57,8 +57,8 @@ func addressInUse(tx *draft, s *service, t *cluster.Task) bool {
 		func(o *cluster.Task) bool { return shareAddress(t, o) && !tx.knownStopped(o) })
 }
 
-// guardsAddress reports whether the record of t is what keeps another task from using or passing on its address.
-func (sl *slot) guardsAddress(t *cluster.Task) bool {
+// blocksAddress reports whether the record of t is what keeps another task from using or passing on its address.
+func (sl *slot) blocksAddress(t *cluster.Task) bool {
 	return endedByLeader(t) &&
 		slices.ContainsFunc(sl.tasks, func(o *cluster.Task) bool { return shareAddress(t, o) && !endedByLeader(o) })
 }

@@ -146,7 +146,7 @@ func advanceUpdate(tx *draft, s *service, pc *placer) {
 	working := s.replacing.Len() - retries.waitingWorkers(s)
 	pause := config.Delay
 	if !s.rollingBack() {
-		pause = max(pause, errorrate.Watch(&s.obj.Spec)) // requests have to show how the new task answers
+		pause = max(pause, errorrate.Watch(&s.obj.Spec)) // requests have to show how the new task responds
 	}
 	for num, since := range s.busy {
 		end := since.Add(pause)
@@ -345,7 +345,7 @@ func completeUpdate(tx *draft, s *service) {
 			status.Message += ": " + s.obj.UpdateStatus.Message
 		}
 	} else if errorrate.Judging(&s.obj.Service) {
-		details.ErrorRate = cmp.Or(details.ErrorRate, cluster.ErrorRateUnjudged) // no leader may have judged it
+		details.ErrorRate = cmp.Or(details.ErrorRate, cluster.ErrorRateUnjudged) // no leader may have evaluated it
 		status.Message += "; " + statuscode.NoteOn(details.ErrorRate)
 	} else {
 		details.ErrorRate = "" // the limit was taken away during the update

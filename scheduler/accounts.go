@@ -42,8 +42,8 @@ type Accounts struct {
 
 	eligible []*eligibleNodes // the last used one first
 
-	bookings bookings
-	runs     []*run // free for use
+	bookings       bookings
+	freePlacements []*leafPlacement // for reuse by the next group
 
 	// pending has the groups that fit nowhere. changes is a ring buffer with the numbers of the nodes that changed
 	// while pending was not empty; changed is the number of these changes.

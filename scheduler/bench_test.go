@@ -66,7 +66,7 @@ func reserve(t *cluster.Task, _ int) {
 
 func limitReplicas(t *cluster.Task, perNode int) { placementOf(t).MaxReplicas = uint64(perNode) }
 
-// cpuTime is the processor time this process has used, which a busy machine falsifies less than the clock.
+// cpuTime is the CPU time this process has used, which a busy machine distorts less than the clock.
 func cpuTime(b *testing.B) time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {

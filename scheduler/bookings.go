@@ -95,7 +95,7 @@ func (a *Accounts) Unbook(given []Placement) {
 // decisions will be committed or not: SetTask adds the committed ones.
 func (a *Accounts) Rollback() {
 	a.rollbackTo(0)
-	if cap(a.bookings.nodes) > maxSpareBookings {
+	if cap(a.bookings.nodes) > maxReusedBookings {
 		a.bookings = bookings{}
 	}
 }

@@ -157,21 +157,21 @@ func (p *groupPlacement) summarize(d *Decision, g Group, now time.Time) {
 		d.Rejected = p.rejected.list()
 		return
 	}
-	if len(p.bad) > 0 {
-		d.Failing = make(map[string]int, len(p.bad))
-		for num, n := range p.bad {
+	if len(p.failing) > 0 {
+		d.Failing = make(map[string]int, len(p.failing))
+		for num, n := range p.failing {
 			d.Failing[p.a.byNumber[num].id] = int(n)
 		}
 	}
 	// With several branches, the runners-up are chosen from the examined nodes: a search in every branch would cost too
 	// much.
-	if r := p.runs[0]; len(p.runs) == 1 && p.eligible.root.leaf != nil && !r.hasAhead {
+	if r := p.leaves[0]; len(p.leaves) == 1 && p.eligible.root.leaf != nil && !r.hasAhead {
 		r.ahead, r.hasAhead = r.ranker.next(lookAhead)
 	}
 	var won, next [maxWinners]*candidate
 	winners, runners := won[:0], next[:0]
-	ranked := len(p.runs) == 1 && p.runs[0].visits == 1 // the candidates are in the order of their ranks
-	for _, r := range p.runs {
+	ranked := len(p.leaves) == 1 && p.leaves[0].visits == 1 // the candidates are in the order of their ranks
+	for _, r := range p.leaves {
 		r.each(func(c *candidate) {
 			switch {
 			case c.placed > 0:

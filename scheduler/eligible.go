@@ -21,8 +21,8 @@ type eligibleNodes struct {
 	key   string
 	rules rules
 	root  branch
-	// where has the position of each node, by node number.
-	where []position
+	// positions has the position of each node, by node number.
+	positions []position
 	// excluded counts the nodes that are not members, by the first filter that excludes them.
 	excluded [filterCount]int
 	// stale is set when nodes were added or removed or changed their branch. Everything is then built again before use.
@@ -44,10 +44,10 @@ func (p *position) member() bool { return p.leaf != nil && p.fails == filterNone
 
 // position returns the position of the node with that number, an empty one for an unknown node.
 func (v *eligibleNodes) position(num int32) *position {
-	if int(num) >= len(v.where) {
+	if int(num) >= len(v.positions) {
 		return &position{}
 	}
-	return &v.where[num]
+	return &v.positions[num]
 }
 
 // branch has the nodes with one value of a spread preference. The root has all nodes.
@@ -204,11 +204,11 @@ func (a *Accounts) eligibleFor(t *cluster.Task) *eligibleNodes {
 // build computes everything from the present nodes.
 func (v *eligibleNodes) build(a *Accounts) {
 	v.root, v.excluded, v.stale = branch{}, [filterCount]int{}, false
-	v.where = make([]position, len(a.byNumber))
+	v.positions = make([]position, len(a.byNumber))
 	nodes := a.sorted()
 	for _, nd := range nodes {
 		l := v.root.descend(v.rules.spread, nd.obj)
-		v.where[nd.num] = position{leaf: l, rank: int32(len(l.nodes))}
+		v.positions[nd.num] = position{leaf: l, rank: int32(len(l.nodes))}
 		l.nodes = append(l.nodes, nd)
 	}
 	if len(v.rules.spread) == 0 && v.root.leaf == nil {
@@ -258,7 +258,7 @@ func (b *branch) at(spread []string, n *cluster.Node) *leaf {
 
 // admit adds the node if it passes the filters, and counts it as excluded otherwise.
 func (v *eligibleNodes) admit(nd *node) {
-	p := &v.where[nd.num]
+	p := &v.positions[nd.num]
 	p.static = v.rules.firstFailed(nd.obj)
 	if p.fails = p.static; !nd.ready {
 		p.fails = FilterReady
@@ -275,7 +275,7 @@ func (v *eligibleNodes) changed(nd *node) {
 	if v.stale {
 		return
 	}
-	p := &v.where[nd.num]
+	p := &v.positions[nd.num]
 	if v.root.at(v.rules.spread, nd.obj) != p.leaf {
 		v.stale = true
 		return
@@ -290,10 +290,10 @@ func (v *eligibleNodes) changed(nd *node) {
 
 // moved observes that the node's number of active tasks has changed from the given one.
 func (v *eligibleNodes) moved(nd *node, from int32) {
-	if v.stale || int(nd.num) >= len(v.where) {
+	if v.stale || int(nd.num) >= len(v.positions) {
 		return
 	}
-	if p := &v.where[nd.num]; p.member() {
+	if p := &v.positions[nd.num]; p.member() {
 		p.leaf.move(p.rank, from, nd.active)
 	}
 }

@@ -5,7 +5,7 @@ import "cmp"
 // placeEvenly places the group by the strategy Even: one task at a time, each on the best node at that moment.
 func (p *groupPlacement) placeEvenly() {
 	for p.left > 0 {
-		r := p.evenRun(&p.eligible.root)
+		r := p.nextEvenLeaf(&p.eligible.root)
 		if r == nil {
 			return
 		}
@@ -17,12 +17,12 @@ func (p *groupPlacement) placeEvenly() {
 	}
 }
 
-// evenRun returns the run that has the node for the next task of a branch, nil if all nodes are full. The branch with
-// the fewest tasks of the service comes first, and among equal ones that with the best node.
-func (p *groupPlacement) evenRun(b *branch) (best *run) {
+// nextEvenLeaf returns the placement on the leaf that has the node for the next task of a branch, nil if all nodes are
+// full. The branch with the fewest tasks of the service comes first, and among equal ones that with the best node.
+func (p *groupPlacement) nextEvenLeaf(b *branch) (best *leafPlacement) {
 	b.chosen = nil
 	if b.leaf != nil {
-		if r := p.runOf(b.leaf); r.bestToFront() {
+		if r := p.placementOn(b.leaf); r.bestToFront() {
 			return r
 		}
 		return nil
@@ -31,7 +31,7 @@ func (p *groupPlacement) evenRun(b *branch) (best *run) {
 		if best != nil && c.tasks > b.chosen.tasks {
 			continue
 		}
-		r := p.evenRun(c)
+		r := p.nextEvenLeaf(c)
 		if r == nil {
 			continue
 		}
@@ -43,7 +43,7 @@ func (p *groupPlacement) evenRun(b *branch) (best *run) {
 }
 
 // bestToFront makes the leaf's best node the first of inUse, which is a heap here. It returns false if all are full.
-func (r *run) bestToFront() bool {
+func (r *leafPlacement) bestToFront() bool {
 	c := r.peek()
 	if c == nil {
 		return len(r.inUse) > 0
@@ -58,14 +58,14 @@ func (r *run) bestToFront() bool {
 }
 
 // giveToFirst assigns one task to the first candidate, and restores the heap.
-func (r *run) giveToFirst() {
+func (r *leafPlacement) giveToFirst() {
 	r.give(0)
 	heap := candidateHeap(r.inUse)
 	if heap[0].capacity > 0 {
 		heap.down(0)
 		return
 	}
-	r.p.fails[heap[0].first]++
+	r.p.fullNodes[heap[0].limitedBy]++
 	r.full = append(r.full, heap.pop())
 	r.inUse = heap
 }

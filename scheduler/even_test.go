@@ -10,9 +10,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// having returns the accounts of nodes n0, n1 and so on, with these numbers of tasks of the service s. The first two
-// are in the zone a, and each further two in another.
-func having(s Strategy, tasks ...int) *Accounts {
+// accountsWithTasks returns the accounts of nodes n0, n1 and so on, with these numbers of tasks of the service s. The
+// first two are in the zone a, and each further two in another.
+func accountsWithTasks(s Strategy, tasks ...int) *Accounts {
 	a := New()
 	a.strategy = s
 	for i, n := range tasks {
@@ -50,7 +50,7 @@ func TestEvenBesideSwarmsRule(t *testing.T) {
 		for s, want := range map[Strategy][]int{Spread: c.spread, Even: c.even} {
 			task, got, uneven := newTask("s", "t", ""), slices.Clone(c.had), ""
 			task.Spec.Placement = &c.placement
-			res := having(s, c.had...).Place(Group{task, c.n}, t0)
+			res := accountsWithTasks(s, c.had...).Place(Group{task, c.n}, t0)
 			for i := range got {
 				got[i] += perNode(res.Placements)[fmt.Sprint("n", i)]
 			}
@@ -70,7 +70,7 @@ func TestEvenPlacesOneByOne(t *testing.T) {
 	for seed := range uint64(100) {
 		s := newScenario(rand.New(rand.NewPCG(seed, 2)), 14)
 		s.services = append(s.services, s.template("s0"), s.template("s1"))
-		for i := range s.many {
+		for i := range s.maxNodes {
 			s.setNode(s.node(fmt.Sprintf("n%02d", i)))
 		}
 		for range 15 {

@@ -216,10 +216,10 @@ func readyDetail(n *cluster.Node) string {
 func (d *requirements) branchTasks() map[string]int {
 	tasks := make(map[string]int)
 	d.service.each(func(num, count int32) {
-		if int(num) >= len(d.eligible.where) || d.eligible.where[num].leaf == nil {
+		if int(num) >= len(d.eligible.positions) || d.eligible.positions[num].leaf == nil {
 			return
 		}
-		at := d.eligible.where[num]
+		at := d.eligible.positions[num]
 		n := at.leaf.nodes[at.rank].obj
 		var path []string
 		for _, s := range d.eligible.rules.spread {

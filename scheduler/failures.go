@@ -74,18 +74,18 @@ func recentFailures(at []time.Time, now time.Time) int32 {
 	return n
 }
 
-// badNodes returns the nodes on which this spec version of the service has failed too often lately.
-func (a *Accounts) badNodes(t *cluster.Task, now time.Time) map[int32]int32 {
-	var bad map[int32]int32
+// failingNodes returns the nodes on which this spec version of the service has failed too often lately.
+func (a *Accounts) failingNodes(t *cluster.Task, now time.Time) map[int32]int32 {
+	var failing map[int32]int32
 	for num, at := range a.failures[versionOf(t)] {
 		if n := recentFailures(at, now); n >= failureLimit {
-			if bad == nil {
-				bad = make(map[int32]int32)
+			if failing == nil {
+				failing = make(map[int32]int32)
 			}
-			bad[num] = n
+			failing[num] = n
 		}
 	}
-	return bad
+	return failing
 }
 
 // Failures are the times at which one version of a service has failed on a node. A snapshot does not have them all,

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// run is the placement of one group on the nodes of one leaf. It finds candidates from the best on, and only as many as
-// it needs.
-type run struct {
+// leafPlacement is the placement of one group on the nodes of one leaf. It finds candidates from the best on, and only
+// as many as it needs.
+type leafPlacement struct {
 	p    *groupPlacement
 	leaf *leaf
 	// inUse has the candidates in use in the present visit, in the order in which they came into use. waiting has those
@@ -20,54 +20,54 @@ type run struct {
 	ranking  bool // ranker was started
 	// ring has the indexes of the candidates that still take tasks in round robin.
 	ring []int32
-	// visits counts how often the leaf got tasks.
+	// visits counts the calls of fill. spread visits a leaf again if another branch could not take its share.
 	visits int
 }
 
-// runOf returns the run of a leaf and creates it if needed.
-func (p *groupPlacement) runOf(l *leaf) *run {
-	if l.run == nil {
-		l.run = p.a.takeRun()
-		l.run.p, l.run.leaf = p, l
-		l.run.ranker.p, l.run.ranker.leaf = p, l
-		p.runs = append(p.runs, l.run)
+// placementOn returns the placement on a leaf and creates it if needed.
+func (p *groupPlacement) placementOn(l *leaf) *leafPlacement {
+	if l.placement == nil {
+		l.placement = p.a.takeLeafPlacement()
+		l.placement.p, l.placement.leaf = p, l
+		l.placement.ranker.p, l.placement.ranker.leaf = p, l
+		p.leaves = append(p.leaves, l.placement)
 	}
-	return l.run
+	return l.placement
 }
 
-// takeRun returns a run with slices that can be used again.
-func (a *Accounts) takeRun() *run {
-	if k := len(a.runs); k > 0 {
-		r := a.runs[k-1]
-		a.runs = a.runs[:k-1]
+// takeLeafPlacement returns an empty leafPlacement, if possible one whose slices are already allocated.
+func (a *Accounts) takeLeafPlacement() *leafPlacement {
+	if k := len(a.freePlacements); k > 0 {
+		r := a.freePlacements[k-1]
+		a.freePlacements = a.freePlacements[:k-1]
 		return r
 	}
-	return &run{}
+	return &leafPlacement{}
 }
 
 // Limits of the memory that is kept for the next group or pass.
 const (
-	maxSpareRuns       = 64
-	maxSpareCandidates = 1 << 14
-	maxSpareBookings   = 1 << 16
+	maxReusedPlacements = 64
+	maxReusedCandidates = 1 << 14
+	maxReusedBookings   = 1 << 16
 )
 
-// putRun keeps a run for takeRun.
-func (a *Accounts) putRun(r *run) {
-	if len(a.runs) >= maxSpareRuns || cap(r.inUse) > maxSpareCandidates || cap(r.ranker.own) > maxSpareCandidates {
+// putLeafPlacement keeps a finished leafPlacement for takeLeafPlacement.
+func (a *Accounts) putLeafPlacement(r *leafPlacement) {
+	if len(a.freePlacements) >= maxReusedPlacements || cap(r.inUse) > maxReusedCandidates || cap(r.ranker.withService) > maxReusedCandidates {
 		return
 	}
 	clear(r.inUse)
-	*r = run{inUse: r.inUse[:0], ring: r.ring[:0], ranker: ranker{rounds: r.ranker.rounds[:0]}}
-	a.runs = append(a.runs, r)
+	*r = leafPlacement{inUse: r.inUse[:0], ring: r.ring[:0], ranker: ranker{rounds: r.ranker.rounds[:0]}}
+	a.freePlacements = append(a.freePlacements, r)
 }
 
 // fill assigns up to want tasks to nodes of the leaf and returns how many it assigned.
 //
 // The best node gets tasks until the next one is strictly better, then that one, and so on. When the last node has had
-// its turn, the tasks go round robin over all nodes. Only neighbours are compared, so a large group may end unevenly on
+// its turn, the tasks go round robin over all nodes. Only neighbors are compared, so a large group may end unevenly on
 // nodes that were very uneven before. Swarm does the same.
-func (r *run) fill(want int) int {
+func (r *leafPlacement) fill(want int) int {
 	p := r.p
 	want = min(want, p.left)
 	if r.visits++; r.visits > 1 {
@@ -94,7 +94,7 @@ func (r *run) fill(want int) int {
 			cur.countedFull = true
 			i++
 		}
-		p.fails = filterCounts{}
+		p.fullNodes = filterCounts{}
 	}
 	for i := range r.inUse {
 		if !r.inUse[i].countedFull {
@@ -106,12 +106,12 @@ func (r *run) fill(want int) int {
 		for _, i := range r.ring {
 			c := &r.inUse[i]
 			if c.capacity == 0 {
-				p.fails[c.first]++
+				p.fullNodes[c.limitedBy]++
 				continue
 			}
 			r.ring[kept] = i
 			kept++
-			p.fails = filterCounts{}
+			p.fullNodes = filterCounts{}
 			r.give(int(i))
 			if done++; done == want {
 				return done
@@ -123,7 +123,7 @@ func (r *run) fill(want int) int {
 }
 
 // give assigns one task to a candidate.
-func (r *run) give(i int) {
+func (r *leafPlacement) give(i int) {
 	c := &r.inUse[i]
 	c.service++
 	c.total++
@@ -133,7 +133,7 @@ func (r *run) give(i int) {
 }
 
 // useNext starts to use the next best node. It returns false if there is none.
-func (r *run) useNext() bool {
+func (r *leafPlacement) useNext() bool {
 	if r.ranking && !r.hasAhead && len(r.waiting) == 0 { // the usual case
 		c, ok := r.ranker.next(unlimited)
 		if ok {
@@ -155,7 +155,7 @@ func (r *run) useNext() bool {
 }
 
 // peek returns the best node that is not in use in this visit, nil if there is none.
-func (r *run) peek() *candidate {
+func (r *leafPlacement) peek() *candidate {
 	if !r.ranking {
 		r.ranking = true
 		r.ranker.start()
@@ -174,7 +174,7 @@ func (r *run) peek() *candidate {
 }
 
 // revisit ranks the used nodes again for another visit. Full nodes are left out and counted.
-func (r *run) revisit() {
+func (r *leafPlacement) revisit() {
 	used := slices.Concat(r.inUse, r.waiting)
 	r.inUse, r.waiting, r.ring = r.inUse[:0], nil, r.ring[:0]
 	for i := range used {
@@ -182,17 +182,17 @@ func (r *run) revisit() {
 			r.waiting = append(r.waiting, used[i])
 			continue
 		}
-		r.p.fails[used[i].first]++
+		r.p.fullNodes[used[i].limitedBy]++
 		r.full = append(r.full, used[i])
 	}
 	slices.SortFunc(r.waiting, func(a, b candidate) int { return a.compareFully(&b) })
 	if r.peek() != nil {
-		r.p.fails = filterCounts{}
+		r.p.fullNodes = filterCounts{}
 	}
 }
 
 // best returns the best node of the leaf at this moment, nil if all are full.
-func (r *run) best() *candidate {
+func (r *leafPlacement) best() *candidate {
 	best := r.peek()
 	for i := range r.inUse {
 		if c := &r.inUse[i]; c.capacity > 0 && c.outranks(best) {
@@ -203,7 +203,7 @@ func (r *run) best() *candidate {
 }
 
 // each calls f for all candidates that were found.
-func (r *run) each(f func(*candidate)) {
+func (r *leafPlacement) each(f func(*candidate)) {
 	for _, cs := range [][]candidate{r.inUse, r.waiting, r.full} {
 		for i := range cs {
 			f(&cs[i])
@@ -220,15 +220,15 @@ type candidate struct {
 	// failures are the recent failures, 0 below failureLimit. service counts the active tasks of this service on the
 	// node, total all active tasks.
 	failures, service, total int32
-	// capacity is how many further tasks the node takes; first is the filter that excludes it after that.
-	capacity int32
-	first    Filter
+	// capacity is how many further tasks the node takes; limitedBy is the filter that excludes it after that.
+	capacity  int32
+	limitedBy Filter
 	// pack is set if reserved ranks the node instead of its tasks. reserved is its share before the group was placed.
 	pack     bool
 	reserved int32
 	// placed is how many tasks of the group the node got.
 	placed int32
-	// countedFull is set when the full node was counted in groupPlacement.fails.
+	// countedFull is set when the full node was counted in groupPlacement.fullNodes.
 	countedFull bool
 }
 

@@ -155,7 +155,7 @@ func (r *rules) firstFailed(n *cluster.Node) Filter {
 		return FilterConstraint
 	}
 	if len(r.platforms) > 0 && !slices.ContainsFunc(r.platforms, func(p swarm.Platform) bool {
-		return runs(p, n.Description.Platform)
+		return platformMatches(p, n.Description.Platform)
 	}) {
 		return FilterPlatform
 	}
@@ -210,9 +210,9 @@ func hasPlugin(want plugin, n *cluster.Node) bool {
 	return want.kind == pluginLog && !reports
 }
 
-// runs reports whether a node of platform have can run an image for platform want. Empty parts of want match
+// platformMatches reports whether a node of platform have can run an image for platform want. Empty parts of want match
 // everything. A node that has not reported its platform can run no image.
-func runs(want, have swarm.Platform) bool {
+func platformMatches(want, have swarm.Platform) bool {
 	if have == (swarm.Platform{}) {
 		return false
 	}

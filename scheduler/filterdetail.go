@@ -17,7 +17,7 @@ import (
 
 func (d *requirements) resourceResult(nd *node) (Filter, bool, string) {
 	parts := map[bool][]string{} // by whether the node has enough
-	judge := func(free, need int64, format func(int64) string, what, exactly string) {
+	compare := func(free, need int64, format func(int64) string, what, exactly string) {
 		ok := pieces(free, need) > 0
 		if need != 0 || !ok {
 			n, f := format(need), format(free)
@@ -27,15 +27,15 @@ func (d *requirements) resourceResult(nd *node) (Filter, bool, string) {
 			parts[ok] = append(parts[ok], fmt.Sprintf("needs %s%s, %s free", n, what, f))
 		}
 	}
-	judge(nd.cpu-nd.usedCPU, d.cpu, cpus, " CPU", " NanoCPUs")
-	judge(nd.mem-nd.usedMem, d.mem, bytesize.Text, " of memory", " bytes of memory")
+	compare(nd.cpu-nd.usedCPU, d.cpu, cpus, " CPU", " NanoCPUs")
+	compare(nd.mem-nd.usedMem, d.mem, bytesize.Text, " of memory", " bytes of memory")
 	for _, q := range d.generic {
 		g := nd.generic[q.kind]
 		left := g.left()
 		ok := left > 0 && q.n <= left
 		parts[ok] = append(parts[ok], fmt.Sprintf("needs %d %s, %d of %d free", q.n, q.kind, left, g.total()))
 	}
-	if d.bad {
+	if d.unsatisfiable {
 		parts[false] = append(parts[false], "the service reserves a generic resource with a value that is not "+
 			"a number; give a count instead, such as --generic-resource gpu=2")
 	}
@@ -81,7 +81,7 @@ func (r *rules) platformResult(n *cluster.Node) (Filter, bool, string) {
 	have := n.Description.Platform
 	names := make([]string, len(r.platforms))
 	for i, p := range r.platforms {
-		if runs(p, have) {
+		if platformMatches(p, have) {
 			return FilterPlatform, true, "is " + platformName(have)
 		}
 		names[i] = platformName(p)

@@ -9,12 +9,12 @@ type leaf struct {
 	// filters of eligibleNodes.
 	nodes []*node
 	// levels has the numbers of active tasks that members have, ascending, each with the ranks of these members.
-	levels []level
-	spare  []*bitset
+	levels   []level
+	freeSets []*bitset
 	// tasks is used while a group is placed: the number of its service's tasks on the nodes.
 	tasks int
-	// run is set while a group is placed, nil otherwise.
-	run *run
+	// placement is set while a group is placed, nil otherwise.
+	placement *leafPlacement
 }
 
 type level struct {
@@ -37,15 +37,15 @@ func (l *leaf) find(active int32) (int, bool) {
 func (l *leaf) add(rank, active int32) {
 	i, found := l.find(active)
 	if !found {
-		l.levels = slices.Insert(l.levels, i, level{active, l.empty()})
+		l.levels = slices.Insert(l.levels, i, level{active, l.emptySet()})
 	}
 	l.levels[i].ranks.add(rank)
 }
 
-func (l *leaf) empty() *bitset {
-	if k := len(l.spare); k > 0 {
-		b := l.spare[k-1]
-		l.spare = l.spare[:k-1]
+func (l *leaf) emptySet() *bitset {
+	if k := len(l.freeSets); k > 0 {
+		b := l.freeSets[k-1]
+		l.freeSets = l.freeSets[:k-1]
 		return b
 	}
 	return newBitset(len(l.nodes))
@@ -59,7 +59,7 @@ func (l *leaf) remove(rank, active int32) {
 	b := l.levels[i].ranks
 	if b.remove(rank); b.n == 0 {
 		l.levels = slices.Delete(l.levels, i, i+1)
-		l.spare = append(l.spare, b)
+		l.freeSets = append(l.freeSets, b)
 	}
 }
 
@@ -83,7 +83,7 @@ func (l *leaf) move(rank, from, to int32) {
 	if b.n == 0 {
 		i, _ = l.find(from)
 		l.levels = slices.Delete(l.levels, i, i+1)
-		l.spare = append(l.spare, b)
+		l.freeSets = append(l.freeSets, b)
 	}
 }
 

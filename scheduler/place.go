@@ -43,7 +43,7 @@ func (a *Accounts) Place(g Group, now time.Time) Result {
 	}
 	p := groupPlacement{a: a, requirements: a.requirementsOf(g.Task), left: max(g.N, 0)}
 	if p.left > 0 && !a.stillPending(p.requirements, &p.rejected) {
-		p.bad = a.badNodes(g.Task, now)
+		p.failing = a.failingNodes(g.Task, now)
 		p.prepare()
 		if a.strategy == Even {
 			p.placeEvenly()
@@ -87,28 +87,28 @@ func (a *Accounts) Check(t *cluster.Task, nodeID string, _ time.Time) (Placement
 type groupPlacement struct {
 	*requirements
 	a *Accounts
-	// bad has the recent failures of this service and spec version by node number, where they reach failureLimit.
-	bad map[int32]int32
+	// failing has the recent failures of this service and spec version by node number, where they reach failureLimit.
+	failing map[int32]int32
 
 	left       int
 	placements []Placement
-	// runs has the runs of the leaves, in the order in which they were started.
-	runs []*run
+	// leaves has the placements on the leaves, in the order in which they were started.
+	leaves []*leafPlacement
 
-	// passed is set when a node has passed all filters. fails counts, as Swarm does, the full nodes since a node last
-	// passed.
-	passed bool
-	fails  filterCounts
+	// passed is set when a node has passed all filters. fullNodes counts, as Swarm does, the full nodes since a node
+	// last passed.
+	passed    bool
+	fullNodes filterCounts
 	// examined counts the nodes that the search has checked, rejected those of them that a filter excluded.
 	examined int
 	rejected filterCounts
 }
 
-// prepare counts the service's tasks in each branch, and starts the runs of the leaves in which some nodes rank lower
-// than their number of tasks says.
+// prepare counts the service's tasks in each branch, and tells the rankers which nodes rank lower than their load says:
+// those with tasks or recent failures of the service.
 func (p *groupPlacement) prepare() {
 	root := &p.eligible.root
-	dense := p.service != nil && p.service.many != nil
+	dense := p.service != nil && p.service.dense != nil
 	if root.leaf == nil || !dense {
 		root.reset()
 		p.service.each(func(num, count int32) {
@@ -117,18 +117,18 @@ func (p *groupPlacement) prepare() {
 				return // the node was removed
 			}
 			at.leaf.tasks += int(count)
-			if !dense && at.fails == filterNone && p.bad[num] == 0 {
+			if !dense && at.fails == filterNone && p.failing[num] == 0 {
 				nd := p.a.byNumber[num]
-				s := &p.runOf(at.leaf).ranker
-				s.own = append(s.own, candidate{node: nd, service: count, total: nd.active})
+				s := &p.placementOn(at.leaf).ranker
+				s.withService = append(s.withService, candidate{node: nd, service: count, total: nd.active})
 			}
 		})
 		root.sum()
 	}
-	for num, n := range p.bad {
+	for num, n := range p.failing {
 		if at := p.eligible.position(num); at.member() {
 			nd := p.a.byNumber[num]
-			s := &p.runOf(at.leaf).ranker
+			s := &p.placementOn(at.leaf).ranker
 			s.failing = append(s.failing,
 				candidate{node: nd, failures: n, service: p.service.count(num), total: nd.active})
 		}
@@ -162,19 +162,19 @@ func (p *groupPlacement) book(c *candidate) {
 	p.a.bookTasks(c.node, p.requirements, p.service, c.placed)
 }
 
-// finish books all tasks and ends the runs.
+// finish books all tasks and releases the placements on the leaves.
 func (p *groupPlacement) finish() {
-	for _, r := range p.runs {
+	for _, r := range p.leaves {
 		r.each(p.book)
-		r.leaf.run = nil
-		p.a.putRun(r)
+		r.leaf.placement = nil
+		p.a.putLeafPlacement(r)
 	}
 	p.a.bookings.end(p.requirements)
 }
 
 // explanation returns why the remaining tasks fit nowhere.
 func (p *groupPlacement) explanation() string {
-	count := &p.fails
+	count := &p.fullNodes
 	if !p.passed {
 		count = &p.rejected
 	}

@@ -20,7 +20,7 @@ func UnfitPlatforms(snap *cluster.Snapshot, p swarm.Placement) (names []string) 
 		if have == (swarm.Platform{}) || !meetsAll(constraints, n) {
 			continue
 		}
-		if slices.ContainsFunc(p.Platforms, func(want swarm.Platform) bool { return runs(want, have) }) {
+		if slices.ContainsFunc(p.Platforms, func(want swarm.Platform) bool { return platformMatches(want, have) }) {
 			return nil
 		}
 		names = append(names, platformName(have))

@@ -75,7 +75,7 @@ func (a *Accounts) verify(t *testing.T) {
 	leaves = func(br *branch, path string, out map[string]string) {
 		if br.leaf != nil {
 			out[path] = members(br.leaf)
-			if br.leaf.run != nil {
+			if br.leaf.placement != nil {
 				t.Errorf("leaf %s has a run left over", path)
 			}
 		}
@@ -115,12 +115,12 @@ type scenario struct {
 	services []*cluster.Task // templates
 	now      time.Time
 	ids      int
-	// many is the largest number of nodes.
-	many int
+	// maxNodes is the largest number of nodes.
+	maxNodes int
 }
 
-func newScenario(r *rand.Rand, many int) *scenario {
-	s := &scenario{r: r, a: New(), w: newReference(), now: t0, many: many}
+func newScenario(r *rand.Rand, maxNodes int) *scenario {
+	s := &scenario{r: r, a: New(), w: newReference(), now: t0, maxNodes: maxNodes}
 	for _, driver := range []string{"overlay", "local"} { // networks are called by their drivers
 		s.a.SetNetwork(
 			&cluster.Network{
@@ -131,7 +131,7 @@ func newScenario(r *rand.Rand, many int) *scenario {
 	return s
 }
 
-func (s *scenario) anyNode() string { return fmt.Sprintf("n%02d", s.r.IntN(s.many)) }
+func (s *scenario) anyNode() string { return fmt.Sprintf("n%02d", s.r.IntN(s.maxNodes)) }
 
 func pick[T any](r *rand.Rand, xs ...T) T { return xs[r.IntN(len(xs))] }
 
@@ -321,7 +321,7 @@ func (s *scenario) pass(t *testing.T) {
 		}
 		n := s.r.IntN(12)
 		if s.r.IntN(10) == 0 {
-			n = s.r.IntN(4 * s.many)
+			n = s.r.IntN(4 * s.maxNodes)
 		}
 		want, why := s.w.place(tmpl, n, s.now)
 		res := s.a.Place(Group{tmpl, n}, s.now)
@@ -413,13 +413,13 @@ func TestPlacesLikeReference(t *testing.T) {
 	for seed := *fromSeed; seed < *fromSeed+uint64(n); seed++ {
 		s := newScenario(rand.New(rand.NewPCG(seed, 1)), 14)
 		if seed%20 == 0 {
-			s.many = 80 // services on most nodes are kept differently
+			s.maxNodes = 80 // services on most nodes are kept differently
 		}
 		ok := t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			for i := range 2 + s.r.IntN(5) {
 				s.services = append(s.services, s.template(fmt.Sprint("s", i)))
 			}
-			for i := range s.r.IntN(s.many) {
+			for i := range s.r.IntN(s.maxNodes) {
 				s.setNode(s.node(fmt.Sprintf("n%02d", i)))
 			}
 			for range 25 {

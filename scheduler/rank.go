@@ -19,72 +19,73 @@ type ranker struct {
 	// sorted has candidates that were collected without walking: the nodes of one round, those with tasks of the
 	// service, or those with failures.
 	sorted candidateHeap
-	// own and failing are moved to sorted after the last round.
-	own, failing candidateHeap
+	// withService and failing are moved to sorted after the last round.
+	withService, failing candidateHeap
 }
 
 // maxRounds is the number of rounds from which on it is cheaper to collect all nodes with tasks and sort them.
 const maxRounds = 8
 
-// rare is how many members there must be for each node of a round to collect the nodes instead of walking the leaf.
-const rare = 16
+// collectRatio is how many members there must be for each node of a round to collect the nodes instead of walking the
+// leaf.
+const collectRatio = 16
 
-// start prepares the search. own and failing must have been filled before.
+// start prepares the search. withService and failing must have been filled before.
 func (s *ranker) start() {
 	s.rounds, s.at = append(s.rounds[:0], 0), 0
 	if s.p.pack {
 		s.startPacking()
 		return
 	}
-	if svc := s.p.service; svc != nil && svc.many != nil {
-		for n, nodes := range svc.having {
+	if svc := s.p.service; svc != nil && svc.dense != nil {
+		for n, nodes := range svc.histogram {
 			if nodes > 0 {
 				s.rounds = append(s.rounds, int32(n))
 			}
 		}
 		if len(s.rounds) > maxRounds {
 			s.rounds = s.rounds[:1]
-			s.gather()
+			s.collectWithService()
 		}
 	}
-	s.round()
+	s.startRound()
 }
 
-// gather collects the leaf's nodes that run tasks of the service.
-func (s *ranker) gather() {
+// collectWithService collects the leaf's nodes that run tasks of the service.
+func (s *ranker) collectWithService() {
 	for c := (cursor{leaf: s.leaf}); ; {
 		nd := c.next()
 		if nd == nil {
 			break
 		}
-		if n := s.p.service.count(nd.num); n > 0 && s.p.bad[nd.num] == 0 {
-			s.own = append(s.own, candidate{node: nd, service: n, total: nd.active})
+		if n := s.p.service.count(nd.num); n > 0 && s.p.failing[nd.num] == 0 {
+			s.withService = append(s.withService, candidate{node: nd, service: n, total: nd.active})
 		}
 	}
 }
 
-// round begins the present round.
-func (s *ranker) round() {
+// startRound begins the present round.
+func (s *ranker) startRound() {
 	s.walk = cursor{leaf: s.leaf}
 	svc, n := s.p.service, s.rounds[s.at]
-	if svc == nil || svc.many == nil || s.p.eligible.root.leaf == nil {
+	if svc == nil || svc.dense == nil || s.p.eligible.root.leaf == nil {
 		return
 	}
 	nodes := len(s.p.a.order) - svc.nodes
 	if n > 0 {
-		nodes = int(svc.having[n])
+		nodes = int(svc.histogram[n])
 	}
-	if nodes*rare > len(s.leaf.nodes) {
+	if nodes*collectRatio > len(s.leaf.nodes) {
 		return
 	}
 	s.walk.leaf = nil
 	svc.grow(len(s.p.a.byNumber))
-	for num, count := range svc.many {
+	for num, count := range svc.dense {
 		nd := s.p.a.byNumber[num]
 		if count != n || nd == nil {
 			continue
 		}
-		if s.p.eligible.where[num].member() && s.p.bad[nd.num] == 0 {
+		if s.p.eligible.positions[num].member() && s.p.failing[nd.num] == 0 {
 			s.sorted = append(s.sorted, candidate{node: nd, service: n, total: nd.active})
 		}
 	}
@@ -100,16 +101,16 @@ func (s *ranker) step() (candidate, bool) {
 	case s.walk.leaf != nil:
 		if nd := s.walk.next(); nd == nil {
 			s.walk.leaf = nil
-		} else if n := s.rounds[s.at]; s.p.service.count(nd.num) == n && s.p.bad[nd.num] == 0 {
+		} else if n := s.rounds[s.at]; s.p.service.count(nd.num) == n && s.p.failing[nd.num] == 0 {
 			return candidate{node: nd, service: n, total: nd.active}, true
 		}
 		return candidate{}, true
 	case s.at+1 < len(s.rounds):
 		s.at++
-		s.round()
+		s.startRound()
 		return candidate{}, true
-	case len(s.own) > 0:
-		s.sorted, s.own = s.own, nil
+	case len(s.withService) > 0:
+		s.sorted, s.withService = s.withService, nil
 	case len(s.failing) > 0:
 		s.sorted, s.failing = s.failing, nil
 	default:
@@ -130,10 +131,10 @@ func (s *ranker) next(limit int) (candidate, bool) {
 			continue
 		}
 		s.p.examined++
-		if c.capacity, c.first = s.p.capacity(c.node, c.service); c.capacity > 0 {
+		if c.capacity, c.limitedBy = s.p.capacity(c.node, c.service); c.capacity > 0 {
 			return c, true
 		}
-		s.p.rejected[c.first]++
+		s.p.rejected[c.limitedBy]++
 	}
 	return candidate{}, false
 }

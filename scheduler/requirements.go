@@ -15,13 +15,13 @@ type requirements struct {
 	service   *taskCounts // nil if it has no active task
 	eligible  *eligibleNodes
 
-	pack      bool // nodes are ranked by the strategy Pack
-	resources bool // the task reserves something
-	cpu, mem  int64
-	generic   []genericRequest
-	bad       bool // no node can satisfy the request for generic resources
-	ports     []hostPort
-	max       int64 // limit per node, 0 for none
+	pack          bool // nodes are ranked by the strategy Pack
+	resources     bool // the task reserves something
+	cpu, mem      int64
+	generic       []genericRequest
+	unsatisfiable bool // no node can satisfy the request for generic resources
+	ports         []hostPort
+	max           int64 // limit per node, 0 for none
 	// holder is the user of the booked host ports.
 	holder portHolder
 	// key identifies the group in Accounts.pending.
@@ -36,7 +36,7 @@ func (a *Accounts) requirementsOf(t *cluster.Task) *requirements {
 	d.key = pendingKey{versionOf(t), d.eligible.key}
 	if r := reservations(t); r != nil && reservesAnything(r) {
 		d.resources, d.cpu, d.mem = true, r.NanoCPUs, r.MemoryBytes
-		d.generic, d.bad = genericRequests(r.GenericResources)
+		d.generic, d.unsatisfiable = genericRequests(r.GenericResources)
 	}
 	if t.Endpoint != nil {
 		for _, p := range t.Endpoint.Ports {
@@ -60,7 +60,7 @@ func (d *requirements) equal(o *requirements) bool {
 	if d.cpu != o.cpu || d.mem != o.mem || d.resources != o.resources {
 		return false
 	}
-	if d.bad != o.bad || d.max != o.max {
+	if d.unsatisfiable != o.unsatisfiable || d.max != o.max {
 		return false
 	}
 	return slices.Equal(d.generic, o.generic) && slices.Equal(d.ports, o.ports)
@@ -76,7 +76,7 @@ func (d *requirements) firstFailed(nd *node) Filter {
 		first = filterNone
 	}
 	// The filters that eligibleNodes has checked are between resource and host port.
-	if static := d.eligible.where[nd.num].static; static != filterNone && first != FilterResource {
+	if static := d.eligible.positions[nd.num].static; static != filterNone && first != FilterResource {
 		return static
 	}
 	return first
@@ -101,7 +101,7 @@ func (d *requirements) capacity(nd *node, serviceTasks int32) (int32, Filter) {
 			}
 			limit(FilterResource, pieces(left, q.n))
 		}
-		if d.bad {
+		if d.unsatisfiable {
 			limit(FilterResource, 0)
 		}
 	}

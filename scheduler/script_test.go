@@ -42,7 +42,7 @@ func TestScripts(t *testing.T) {
 				return
 			}
 			if diff := cmp.Diff(string(text), got); diff != "" {
-				t.Errorf("the story changed; if that is right, run with -rewrite (-file +now):\n%s", diff)
+				t.Errorf("the output changed; if that is right, run with -rewrite (-file +now):\n%s", diff)
 			}
 		})
 	}

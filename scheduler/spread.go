@@ -31,7 +31,7 @@ func (b *branch) sum() int {
 // best returns the best node of a branch at this moment, nil if all are full.
 func (p *groupPlacement) best(b *branch) *candidate {
 	if b.leaf != nil {
-		return p.runOf(b.leaf).best()
+		return p.placementOn(b.leaf).best()
 	}
 	var best *candidate
 	for _, c := range b.children {
@@ -80,7 +80,7 @@ func boolInt(b bool) int {
 // filled up to the share and the last ones may get fewer. Swarm does the same.
 func (p *groupPlacement) spread(b *branch, want int) int {
 	if b.leaf != nil {
-		return p.runOf(b.leaf).fill(want)
+		return p.placementOn(b.leaf).fill(want)
 	}
 	took, usable, tasks := 0, len(b.children), b.tasks
 	full := make([]bool, len(b.children))
@@ -89,17 +89,17 @@ func (p *groupPlacement) spread(b *branch, want int) int {
 		order[i] = i
 	}
 	for progress := true; took != want && usable > 0 && progress; {
-		share, odd := (tasks+want-took)/usable, (tasks+want-took)%usable
+		share, remainder := (tasks+want-took)/usable, (tasks+want-took)%usable
 		progress = false
 		p.rankBranches(b.children, order)
 		for _, i := range order {
 			c := b.children[i]
-			if full[i] || c.hasShare(share, odd) {
+			if full[i] || c.hasShare(share, remainder) {
 				continue
 			}
 			progress = true
 			part := share - c.tasks
-			if odd > 0 {
+			if remainder > 0 {
 				part++
 			}
 			n := p.spread(c, part)
@@ -108,8 +108,8 @@ func (p *groupPlacement) spread(b *branch, want int) int {
 				full[i] = true
 				tasks -= c.tasks
 				usable--
-			case odd > 0:
-				odd--
+			case remainder > 0:
+				remainder--
 			}
 			took += n
 		}

@@ -68,7 +68,7 @@ func percent(share int32) float64 { return float64(share) / (wholeShare / 100) }
 // startPacking ranks all members of the leaf that have room. No index has this order, so the cost grows with the number
 // of nodes.
 func (s *ranker) startPacking() {
-	s.own, s.failing = nil, nil
+	s.withService, s.failing = nil, nil
 	walk := cursor{leaf: s.leaf}
 	for nd := walk.next(); nd != nil; nd = walk.next() {
 		service := s.p.service.count(nd.num)
@@ -78,7 +78,7 @@ func (s *ranker) startPacking() {
 			continue
 		}
 		s.sorted = append(s.sorted, candidate{
-			node: nd, failures: s.p.bad[nd.num], service: service, total: nd.active,
+			node: nd, failures: s.p.failing[nd.num], service: service, total: nd.active,
 			pack: true, reserved: nd.reservedShare(),
 		})
 	}

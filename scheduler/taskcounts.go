@@ -6,11 +6,11 @@ import "slices"
 // them a sorted list is small and fast. For a service that runs on many nodes it uses an array, and also counts how
 // many nodes have how many tasks, which finds the least used nodes without sorting.
 type taskCounts struct {
-	few   []nodeCount // by node number; empty if many is used
-	many  []int32
-	nodes int // nodes with tasks
-	// having[n] is the number of nodes with n tasks, for n >= 1. It is used together with many only.
-	having []int32
+	sparse []nodeCount // by node number; empty if dense is used
+	dense  []int32     // indexed by node number; nil if sparse is used
+	nodes  int         // nodes with tasks
+	// histogram[n] is the number of nodes with n tasks, for n >= 1. It is used together with dense only.
+	histogram []int32
 }
 
 type nodeCount struct{ num, count int32 }
@@ -20,81 +20,81 @@ func denseFrom(numbers int) int { return max(32, numbers/16) }
 
 // find returns the index of the node in the list.
 func (s *taskCounts) find(num int32) (int, bool) {
-	lo, hi := 0, len(s.few)
+	lo, hi := 0, len(s.sparse)
 	for lo < hi {
-		if mid := (lo + hi) / 2; s.few[mid].num < num {
+		if mid := (lo + hi) / 2; s.sparse[mid].num < num {
 			lo = mid + 1
 		} else {
 			hi = mid
 		}
 	}
-	return lo, lo < len(s.few) && s.few[lo].num == num
+	return lo, lo < len(s.sparse) && s.sparse[lo].num == num
 }
 
 func (s *taskCounts) count(num int32) int32 {
 	switch {
 	case s == nil:
 		return 0
-	case s.many != nil:
-		if int(num) < len(s.many) {
-			return s.many[num]
+	case s.dense != nil:
+		if int(num) < len(s.dense) {
+			return s.dense[num]
 		}
 		return 0
 	}
 	if i, found := s.find(num); found {
-		return s.few[i].count
+		return s.sparse[i].count
 	}
 	return 0
 }
 
 // add changes the count of a node. numbers is how many node numbers exist.
 func (s *taskCounts) add(num, delta int32, numbers int) {
-	if s.many != nil {
-		s.addMany(num, delta)
+	if s.dense != nil {
+		s.addDense(num, delta)
 		return
 	}
 	i, found := s.find(num)
 	switch {
 	case !found:
-		s.few = slices.Insert(s.few, i, nodeCount{num, delta})
+		s.sparse = slices.Insert(s.sparse, i, nodeCount{num, delta})
 		s.nodes++
-	case s.few[i].count+delta == 0:
-		s.few = slices.Delete(s.few, i, i+1)
+	case s.sparse[i].count+delta == 0:
+		s.sparse = slices.Delete(s.sparse, i, i+1)
 		s.nodes--
 	default:
-		s.few[i].count += delta
+		s.sparse[i].count += delta
 	}
 	if s.nodes > denseFrom(numbers) {
-		few := s.few
-		s.few, s.many, s.nodes = nil, make([]int32, numbers), 0
-		for _, c := range few {
-			s.addMany(c.num, c.count)
+		sparse := s.sparse
+		s.sparse, s.dense, s.nodes = nil, make([]int32, numbers), 0
+		for _, c := range sparse {
+			s.addDense(c.num, c.count)
 		}
 	}
 }
 
-func (s *taskCounts) addMany(num, delta int32) {
+func (s *taskCounts) addDense(num, delta int32) {
 	s.grow(int(num) + 1)
-	before := s.many[num]
+	before := s.dense[num]
 	after := before + delta
-	s.many[num] = after
+	s.dense[num] = after
 	if before > 0 {
-		s.having[before]--
+		s.histogram[before]--
 		s.nodes--
 	}
 	if after > 0 {
-		for int(after) >= len(s.having) {
-			s.having = append(s.having, 0)
+		for int(after) >= len(s.histogram) {
+			s.histogram = append(s.histogram, 0)
 		}
-		s.having[after]++
+		s.histogram[after]++
 		s.nodes++
 	}
 }
 
 // grow makes the array large enough for that many node numbers.
 func (s *taskCounts) grow(numbers int) {
-	for len(s.many) < numbers {
-		s.many = append(s.many, 0)
+	for len(s.dense) < numbers {
+		s.dense = append(s.dense, 0)
 	}
 }
 
@@ -103,10 +103,10 @@ func (s *taskCounts) each(f func(num, count int32)) {
 	if s == nil {
 		return
 	}
-	for _, c := range s.few {
+	for _, c := range s.sparse {
 		f(c.num, c.count)
 	}
-	for num, n := range s.many {
+	for num, n := range s.dense {
 		if n != 0 {
 			f(int32(num), n)
 		}

@@ -38,8 +38,8 @@ func findUneven(b *branch, labels []string) (widest *Uneven, placed int, room bo
 		}
 		placed, room = placed+got, room || hasRoom
 	}
-	if b.leaf != nil && b.leaf.run != nil {
-		b.leaf.run.each(func(c *candidate) {
+	if b.leaf != nil && b.leaf.placement != nil {
+		b.leaf.placement.each(func(c *candidate) {
 			add(c.node.name(), int(c.service), int(c.placed), c.capacity > 0 && c.failures == 0)
 		})
 	}

@@ -7,7 +7,7 @@
 //	cd scheduler/swarmkit && go test -seeds 10000
 //
 // If nodes or branches tie, swarmkit's choice depends on the order of Go's maps. So the names of nodes in the same
-// branch are not compared, and a scenario with a different answer is repeated: swarmkit must give miniswarm's answer
-// sometimes. Some orders never occur, however. If repeating does not help, both answers must be possible by swarmkit's
+// branch are not compared, and a scenario with a different result is repeated: swarmkit must give miniswarm's result
+// sometimes. Some orders never occur, however. If repeating does not help, both results must be possible by swarmkit's
 // rules for ties, which ties_test.go has.
 package swarmkit

@@ -30,15 +30,15 @@ var (
 	fromSeed = flag.Uint64("seed", 1, "first seed of the random scenarios")
 )
 
-// chances is how often a scenario is repeated until swarmkit, which decides ties by chance, gives miniswarm's answer.
-// After patience repetitions, the answer may also be one that swarmkit's rules allow.
+// chances is how often a scenario is repeated until swarmkit, which decides ties by chance, gives miniswarm's result.
+// After exactTries repetitions, the result may also be one that swarmkit's rules allow.
 const (
-	chances  = 300
-	patience = 30
+	chances    = 300
+	exactTries = 30
 )
 
-// answer is the result of placing a group of tasks.
-type answer struct {
+// result is the outcome of placing a group of tasks.
+type result struct {
 	perNode map[string]int
 	why     string // for the tasks that fit nowhere
 }
@@ -66,14 +66,14 @@ func TestPlacesAsSwarmkit(t *testing.T) {
 			t.Parallel()
 			s := newScenario(seed)
 			ours := s.miniswarm()
-			var theirs answer
+			var theirs result
 			var allowed map[string]bool
 			for i := range chances {
 				theirs = s.swarmkit(t)
 				if s.canonical(theirs) == s.canonical(ours) {
 					return
 				}
-				if i < patience {
+				if i < exactTries {
 					continue
 				}
 				if allowed == nil {
@@ -96,7 +96,7 @@ func TestPlacesAsSwarmkit(t *testing.T) {
 }
 
 // miniswarm places the group with the scheduler under test.
-func (s *scenario) miniswarm() answer {
+func (s *scenario) miniswarm() result {
 	a, now := scheduler.New(), time.Now()
 	for _, n := range s.nodes {
 		a.SetNode(n)
@@ -110,7 +110,7 @@ func (s *scenario) miniswarm() answer {
 		a.SetTask(t, &failed)
 	}
 	res := a.Place(scheduler.Group{Task: s.group, N: s.n}, now)
-	out := answer{perNode: map[string]int{}, why: res.Explanation}
+	out := result{perNode: map[string]int{}, why: res.Explanation}
 	for _, p := range res.Placements {
 		out.perNode[p.NodeID]++
 	}
@@ -118,7 +118,7 @@ func (s *scenario) miniswarm() answer {
 }
 
 // swarmkit places the group with swarmkit's scheduler, which reads everything from its store.
-func (s *scenario) swarmkit(t *testing.T) answer {
+func (s *scenario) swarmkit(t *testing.T) result {
 	t.Helper()
 	st := store.NewMemoryStore(nil)
 	defer st.Close()
@@ -170,7 +170,7 @@ func (s *scenario) swarmkit(t *testing.T) answer {
 		}
 		return nil
 	}))
-	out := answer{perNode: map[string]int{}}
+	out := result{perNode: map[string]int{}}
 	for _, o := range await(t, st, ids...) {
 		if o.NodeID != "" {
 			out.perNode[o.NodeID]++
@@ -217,9 +217,9 @@ func await(t *testing.T, st *store.MemoryStore, ids ...string) []*api.Task {
 	}
 }
 
-// canonical returns an answer as text without the names of nodes: for each branch, how many tasks its nodes had and
+// canonical returns a result as text without the names of nodes: for each branch, how many tasks its nodes had and
 // got. The explanation is only compared if no task fits; otherwise it depends on which nodes were checked last.
-func (s *scenario) canonical(a answer) string {
+func (s *scenario) canonical(a result) string {
 	branches := map[string][]string{}
 	for _, n := range s.nodes {
 		had, failed := s.had(n.ID)

@@ -12,7 +12,7 @@ import (
 // draws is how often the rules are applied with random decisions of ties.
 const draws = 5000
 
-// allowed returns the answers that swarmkit's rules allow for any order of nodes that tie, as canonical writes them.
+// allowed returns the results that swarmkit's rules allow for any order of nodes that tie, as canonical writes them.
 //
 // Swarmkit uses nodes that tie in the order of its heap, which was filled from a map. With few nodes, some of these
 // orders never occur, so repeating a scenario does not help. Which node comes first can make a difference: the last
@@ -21,7 +21,7 @@ func (s *scenario) allowed(t *testing.T) map[string]bool {
 	t.Helper()
 	rules, r, out := s.rules(t), rand.New(rand.NewPCG(1, 1)), map[string]bool{}
 	for range draws {
-		out[s.canonical(answer{perNode: rules.follow(s.n, r)})] = true
+		out[s.canonical(result{perNode: rules.follow(s.n, r)})] = true
 	}
 	return out
 }

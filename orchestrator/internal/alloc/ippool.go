@@ -21,7 +21,7 @@ type IPPool struct {
 	// used has the held addresses and, permanently, the gateway's address.
 	used intset.Set
 	// extra counts the second and further holders of an address. An address may have two holders while a batch of
-	// events is observed, while a task waits to inherit it, and after a fault. It is free when it has none.
+	// events is observed, while a task waits to inherit it, and after a failure. It is free when it has none.
 	extra map[uint32]int
 	// cursor is where the next search begins: after the last allocated address (swarm-semantics.md, 5.3), so that a
 	// freed address is not used again at once.

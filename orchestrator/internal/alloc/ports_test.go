@@ -14,11 +14,11 @@ func TestPortsWithHostAddressesAreTaken(t *testing.T) {
 	for protocol, want := range map[swarm.PortConfigProtocol]string{
 		"tcp": "db", "tcp@127.0.0.1": "db", "tcp@::1": "", "udp": "",
 	} {
-		asked := []swarm.PortConfig{{Protocol: protocol, PublishedPort: FirstDynamicPort}}
-		if _, other := held.FirstTaken(asked, "web"); other != want {
+		requested := []swarm.PortConfig{{Protocol: protocol, PublishedPort: FirstDynamicPort}}
+		if _, other := held.FirstTaken(requested, "web"); other != want {
 			t.Errorf("%s is held by %q, want %q", protocol, other, want)
 		}
-		if _, other := held.FirstTaken(asked, "db"); other != "" {
+		if _, other := held.FirstTaken(requested, "db"); other != "" {
 			t.Errorf("%s conflicts with the service's own port", protocol)
 		}
 	}

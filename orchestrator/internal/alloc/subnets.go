@@ -15,9 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// sparePools are used if the nodes' own routes leave no room in the cluster's pools. Engines and clouds rarely use
+// fallbackPools are used if the nodes' own routes leave no room in the cluster's pools. Engines and clouds rarely use
 // these addresses.
-var sparePools = []netip.Prefix{netip.MustParsePrefix("172.24.0.0/14"), netip.MustParsePrefix("198.18.0.0/15")}
+var fallbackPools = []netip.Prefix{netip.MustParsePrefix("172.24.0.0/14"), netip.MustParsePrefix("198.18.0.0/15")}
 
 const (
 	// ingressBits is the size of a new ingress network. Every node has an address there, and so has every task with a
@@ -89,9 +89,9 @@ func (p *Subnets) Reserve(n *cluster.Network, hold bool) {
 
 // noteSubnet remembers the subnet of a network whose user chose none, see lastSubnet.
 func (p *Subnets) noteSubnet(n *cluster.Network) {
-	asked := n.Spec.IPAMOptions
-	chosen := asked != nil &&
-		slices.ContainsFunc(asked.Configs, func(c swarm.IPAMConfig) bool { return c.Subnet != "" && !IsIPv6(c) })
+	requested := n.Spec.IPAMOptions
+	chosen := requested != nil &&
+		slices.ContainsFunc(requested.Configs, func(c swarm.IPAMConfig) bool { return c.Subnet != "" && !IsIPv6(c) })
 	if n.VXLANID() < p.lastSubnetVNI || n.IPAMOptions == nil || chosen {
 		return
 	}
@@ -121,7 +121,7 @@ func (p *Subnets) Free(ingress bool, nodes iter.Seq[*cluster.Node]) (netip.Prefi
 			used, sites = append(used, r.Prefix), append(sites, hostrange.Widen(r.Prefix, siteBits))
 		}
 	}
-	for _, pools := range [][]netip.Prefix{p.addressPools, sparePools} {
+	for _, pools := range [][]netip.Prefix{p.addressPools, fallbackPools} {
 		for _, avoid := range [][]netip.Prefix{sites, used} {
 			taken := newPrefixSet(avoid)
 			if ingress {
