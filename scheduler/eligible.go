@@ -3,9 +3,6 @@ package scheduler
 import (
 	"slices"
 	"strconv"
-	"strings"
-
-	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 )
@@ -49,38 +46,6 @@ func (v *eligibleNodes) position(num int32) *position {
 	}
 	return &v.positions[num]
 }
-
-// branch has the nodes with one value of a spread preference. The root has all nodes.
-type branch struct {
-	value    string
-	children []*branch // by value; none in a leaf
-	leaf     *leaf     // nil if there are children
-	// tasks is used while a group is placed: the number of its service's tasks in the branch.
-	tasks int
-	// chosen is the child that gets the next task by the strategy Even.
-	chosen *branch
-}
-
-// rules are the parts of a task that decide which nodes are eligible.
-type rules struct {
-	constraints []Constraint
-	platforms   []swarm.Platform
-	plugins     []plugin
-	dataPlane   bool // the task needs a data plane
-	needs       cluster.Allowance
-	feature     cluster.Feature
-	spread      []string // the descriptors of the spread preferences that apply
-}
-
-// plugin is a driver that a task needs on its node.
-type plugin struct{ kind, name string }
-
-// The kinds of plugins, as engines report them.
-const (
-	pluginVolume  = "Volume"
-	pluginNetwork = "Network"
-	pluginLog     = "Log"
-)
 
 // eligibleKey returns the rules of a task as a string. It does not parse them, because every group needs the key.
 func eligibleKey(t *cluster.Task, plugins []plugin, dataPlane bool) string {
@@ -126,59 +91,6 @@ func eligibleKey(t *cluster.Task, plugins []plugin, dataPlane bool) string {
 	return string(b)
 }
 
-// rulesOf parses the rules of a task. As in Swarm, constraints that do not parse exclude no node.
-func rulesOf(t *cluster.Task, plugins []plugin, dataPlane bool) rules {
-	r := rules{plugins: plugins, dataPlane: dataPlane, needs: cluster.Needs(t.Spec.ContainerSpec), feature: t.Feature()}
-	p := t.Spec.Placement
-	if p == nil {
-		return r
-	}
-	if cs, err := ParseConstraints(p.Constraints); err == nil {
-		r.constraints = cs
-	}
-	r.platforms = p.Platforms
-	for _, s := range p.Preferences {
-		if s.Spread == nil {
-			continue
-		}
-		if d := s.Spread.SpreadDescriptor; hasLabelPrefix(d, nodeLabelPrefix) || hasLabelPrefix(d, engineLabelPrefix) {
-			r.spread = append(r.spread, d)
-		}
-	}
-	return r
-}
-
-// pluginsOf returns the drivers that the task needs, in the order in which Swarm checks them: volumes, networks, logs.
-func pluginsOf(t *cluster.Task) []plugin {
-	var ps []plugin
-	need := func(kind, name string) {
-		if p := (plugin{kind, name}); name != "" && !slices.Contains(ps, p) {
-			ps = append(ps, p)
-		}
-	}
-	if c := t.Spec.ContainerSpec; c != nil {
-		for i := range c.Mounts {
-			m := &c.Mounts[i]
-			if m.Type != "volume" || m.VolumeOptions == nil {
-				continue
-			}
-			if driver := m.VolumeOptions.DriverConfig; driver != nil && driver.Name != "local" {
-				need(pluginVolume, driver.Name)
-			}
-		}
-	}
-	for i := range t.NetworksAttachments {
-		// Overlay networks need no plugin: the cluster provides them on every node.
-		if name := t.NetworksAttachments[i].Network.DriverState.Name; name != "overlay" {
-			need(pluginNetwork, name)
-		}
-	}
-	if d := t.Spec.LogDriver; d != nil && d.Name != "none" {
-		need(pluginLog, d.Name)
-	}
-	return ps
-}
-
 // eligibleFor returns the eligible nodes for a task and updates them if needed.
 func (a *Accounts) eligibleFor(t *cluster.Task) *eligibleNodes {
 	plugins := a.withWireGuard(pluginsOf(t), t)
@@ -217,43 +129,6 @@ func (v *eligibleNodes) build(a *Accounts) {
 	for _, nd := range nodes {
 		v.admit(nd)
 	}
-}
-
-// descend returns the leaf for the node and creates branches where needed. A node without the label is in the branch
-// with the empty value.
-func (b *branch) descend(spread []string, n *cluster.Node) *leaf {
-	for _, d := range spread {
-		value, _ := label(d, n)
-		i, found := b.child(value)
-		if !found {
-			b.children = slices.Insert(b.children, i, &branch{value: value})
-		}
-		b = b.children[i]
-	}
-	if b.leaf == nil {
-		b.leaf = &leaf{}
-	}
-	return b.leaf
-}
-
-// child returns the index in children at which the branch with that value is, or belongs.
-func (b *branch) child(value string) (int, bool) {
-	return slices.BinarySearchFunc(b.children, value, func(c *branch, v string) int {
-		return strings.Compare(c.value, v)
-	})
-}
-
-// at returns the leaf for the node, nil if there is none yet.
-func (b *branch) at(spread []string, n *cluster.Node) *leaf {
-	for _, d := range spread {
-		value, _ := label(d, n)
-		i, found := b.child(value)
-		if !found {
-			return nil
-		}
-		b = b.children[i]
-	}
-	return b.leaf
 }
 
 // admit adds the node if it passes the filters, and counts it as excluded otherwise.
@@ -296,21 +171,4 @@ func (v *eligibleNodes) moved(nd *node, from int32) {
 	if p := &v.positions[nd.num]; p.member() {
 		p.leaf.move(p.rank, from, nd.active)
 	}
-}
-
-// wireGuardPlugin is what tasks on encrypted networks need. Every node has it, unless its miniswarm is too old.
-var wireGuardPlugin = plugin{pluginNetwork, "wireguard"}
-
-// withWireGuard adds wireGuardPlugin if the task needs it.
-func (a *Accounts) withWireGuard(plugins []plugin, t *cluster.Task) []plugin {
-	for id, ingress := range a.encrypted {
-		attached := func(n swarm.NetworkAttachmentConfig) bool { return n.Target == id }
-		if slices.ContainsFunc(t.Spec.Networks, attached) {
-			return append(plugins, wireGuardPlugin)
-		}
-		if ingress && t.NeedsIngress() { // a spec does not list the ingress network
-			return append(plugins, wireGuardPlugin)
-		}
-	}
-	return plugins
 }

@@ -5,69 +5,6 @@ import (
 	"slices"
 )
 
-// reset clears the counts of the branch and of the branches below it.
-func (b *branch) reset() {
-	if b.leaf != nil {
-		b.leaf.tasks = 0
-	}
-	for _, c := range b.children {
-		c.reset()
-	}
-}
-
-// sum adds up the service's tasks in the branch.
-func (b *branch) sum() int {
-	if b.leaf != nil {
-		b.tasks = b.leaf.tasks
-		return b.tasks
-	}
-	b.tasks = 0
-	for _, c := range b.children {
-		b.tasks += c.sum()
-	}
-	return b.tasks
-}
-
-// best returns the best node of a branch at this moment, nil if all are full.
-func (p *groupPlacement) best(b *branch) *candidate {
-	if b.leaf != nil {
-		return p.placementOn(b.leaf).best()
-	}
-	var best *candidate
-	for _, c := range b.children {
-		if x := p.best(c); x != nil && x.outranks(best) {
-			best = x
-		}
-	}
-	return best
-}
-
-// rankBranches sorts order, which has indexes of branches, by the best node of each branch. Full branches come last.
-func (p *groupPlacement) rankBranches(branches []*branch, order []int) {
-	best := make([]*candidate, len(branches))
-	for i, b := range branches {
-		best[i] = p.best(b)
-	}
-	slices.SortFunc(order, func(i, j int) int {
-		switch x, y := best[i], best[j]; {
-		case x == nil || y == nil:
-			if (x == nil) != (y == nil) {
-				return cmp.Compare(boolInt(x == nil), boolInt(y == nil))
-			}
-			return cmp.Compare(i, j)
-		default:
-			return cmp.Or(x.compare(y), cmp.Compare(i, j))
-		}
-	})
-}
-
-func boolInt(b bool) int {
-	if b {
-		return 1
-	}
-	return 0
-}
-
 // spread assigns up to want tasks to nodes of a branch and returns how many it assigned. want may be more than are
 // left.
 //
@@ -124,4 +61,44 @@ func (b *branch) hasShare(share, remainder int) bool {
 		return b.tasks >= share
 	}
 	return b.tasks > share
+}
+
+// rankBranches sorts order, which has indexes of branches, by the best node of each branch. Full branches come last.
+func (p *groupPlacement) rankBranches(branches []*branch, order []int) {
+	best := make([]*candidate, len(branches))
+	for i, b := range branches {
+		best[i] = p.best(b)
+	}
+	slices.SortFunc(order, func(i, j int) int {
+		switch x, y := best[i], best[j]; {
+		case x == nil || y == nil:
+			if (x == nil) != (y == nil) {
+				return cmp.Compare(boolInt(x == nil), boolInt(y == nil))
+			}
+			return cmp.Compare(i, j)
+		default:
+			return cmp.Or(x.compare(y), cmp.Compare(i, j))
+		}
+	})
+}
+
+// best returns the best node of a branch at this moment, nil if all are full.
+func (p *groupPlacement) best(b *branch) *candidate {
+	if b.leaf != nil {
+		return p.placementOn(b.leaf).best()
+	}
+	var best *candidate
+	for _, c := range b.children {
+		if x := p.best(c); x != nil && x.outranks(best) {
+			best = x
+		}
+	}
+	return best
+}
+
+func boolInt(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
 }

@@ -1,0 +1,48 @@
+package scheduler
+
+import (
+	"cmp"
+)
+
+// candidate is a node that passes all filters, with the values that rank it. They change while the group is placed.
+type candidate struct {
+	node *node
+	// failures are the recent failures, 0 below failureLimit. service counts the active tasks of this service on the
+	// node, total all active tasks.
+	failures, service, total int32
+	// capacity is how many further tasks the node takes; limitedBy is the filter that excludes it after that.
+	capacity  int32
+	limitedBy Filter
+	// pack is set if reserved ranks the node instead of its tasks. reserved is its share before the group was placed.
+	pack     bool
+	reserved int32
+	// placed is how many tasks of the group the node got.
+	placed int32
+	// countedFull is set when the full node was counted in groupPlacement.fullNodes.
+	countedFull bool
+}
+
+// compare ranks two nodes. It returns 0 where Swarm leaves the order to chance.
+func (c *candidate) compare(o *candidate) int {
+	if c.failures != o.failures {
+		return cmp.Compare(c.failures, o.failures)
+	}
+	if c.pack {
+		return cmp.Compare(o.reserved, c.reserved)
+	}
+	if c.service != o.service {
+		return cmp.Compare(c.service, o.service)
+	}
+	return cmp.Compare(c.total, o.total)
+}
+
+// compareFully ranks two nodes; the lower id wins a tie.
+func (c *candidate) compareFully(o *candidate) int {
+	if r := c.compare(o); r != 0 {
+		return r
+	}
+	return cmp.Compare(c.node.id, o.node.id)
+}
+
+// outranks reports whether c is better than the best candidate so far, which is nil if there is none yet.
+func (c *candidate) outranks(best *candidate) bool { return best == nil || c.compareFully(best) < 0 }
