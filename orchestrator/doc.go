@@ -12,6 +12,14 @@
 //
 // The package function [Next] does the same for a cluster that was not observed before, for dry runs and simulations.
 //
+// # Terms
+//
+//   - A slot is one replica of a service, with the tasks that it has had. A task never restarts: a new one replaces it.
+//   - A task is wanted until it is told to stop. It is live from its assignment to a node until it ends.
+//   - A task is outdated if an update must replace it, and held back while its desired state is READY.
+//   - A task without a CreatedAt was created in the present pass, and is not stored yet.
+//   - A worker of an update is one unit of its parallelism, not a node or a goroutine.
+//
 // # A pass
 //
 // One call of [Planner.Next] is a pass (pass.go). Its steps write into a draft of the transaction (draft.go), which

@@ -11,6 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// A node can be up while its Docker Engine is down. Its containers may still run, but no new one can start there.
+
 // engineGrace is how long tasks that have not started wait for their node's engine. In that time the node reports
 // which of its starting tasks have a process.
 const engineGrace = 2 * time.Second

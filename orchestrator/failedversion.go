@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
+// These rules decide whether a version of a service has ever worked. The usual evidence is a task that has outlived the
+// monitor period of the update.
+
 // startAllowance is how long a task is assumed to have been starting. The store does not say when it began to run.
 const startAllowance = time.Minute
 

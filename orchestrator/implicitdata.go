@@ -14,7 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// A replica prefers the node that has its implicit data (see package implicitdata), but does not depend on it.
+// A replica prefers the node that has its implicit data, such as anonymous volumes (see package implicitdata), but does
+// not depend on it.
 
 // How long a replica waits for the node with its implicit data. It never waits for one that has failed or is drained.
 const (

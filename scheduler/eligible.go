@@ -7,6 +7,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// Optimization: most filters depend only on the description of a node, which rarely changes. Their results are cached
+// for each set of placement rules, and updated when a node changes.
+
 // maxEligible limits how many eligibleNodes are kept. Each costs a few instructions with every change of a task, and
 // about 100 KiB with 10,000 nodes. If they were dropped, they are built again when they are needed.
 const maxEligible = 16

@@ -1,6 +1,7 @@
 package scheduler
 
-// fill assigns up to want tasks to nodes of the leaf and returns how many it assigned.
+// fill assigns up to want tasks to the nodes of one leaf of the preference tree (tree.go), and returns how many it
+// assigned.
 //
 // The best node gets tasks until the next one is strictly better, then that one, and so on. When the last node has had
 // its turn, the tasks go round robin over all nodes. Only neighbors are compared, so a large group may end unevenly on
@@ -16,6 +17,7 @@ func (r *leafPlacement) fill(want int) int {
 	}
 	p.passed = true
 	done := 0
+	// First go down the ranking. inUse has the nodes reached so far, best first, and useNext appends the next one.
 	for i := 0; ; {
 		r.give(i)
 		if done++; done == want {
@@ -34,6 +36,7 @@ func (r *leafPlacement) fill(want int) int {
 		}
 		p.fullNodes = filterCounts{}
 	}
+	// Then go round robin, and drop the nodes that are full. They are counted to explain why tasks stay pending.
 	for i := range r.inUse {
 		if !r.inUse[i].countedFull {
 			r.ring = append(r.ring, int32(i))

@@ -1,5 +1,9 @@
 package scheduler
 
+// Optimization: most groups need only the few best nodes, so these are found one at a time, without sorting the
+// cluster. The order is that of candidate.compareFully. A member is a node of the leaf that is ready and meets the
+// placement rules of the task.
+
 // ranker finds the members of a leaf that pass all filters, best first, by their state before the group was placed. It
 // searches no further than it is asked to.
 //

@@ -4,6 +4,9 @@ import (
 	"slices"
 )
 
+// Optimization: fill works as if it had a sorted list of all suitable nodes in a leaf of the preference tree (tree.go).
+// This file builds that list only as far as it is read.
+
 // leafPlacement is the placement of one group on the nodes of one leaf. It finds candidates from the best on, and only
 // as many as it needs.
 type leafPlacement struct {

@@ -2,27 +2,28 @@ package scheduler
 
 import "slices"
 
-// leaf has nodes ordered by their number of active tasks, then by id. When a node's number changes by one, which is
-// what nearly every change of the cluster comes down to, that costs a few instructions.
-type leaf struct {
-	// nodes has all nodes of the branch by id; the index of a node is its rank. Members are the nodes that pass the
+// Optimization: nodes are kept ordered by load, so that the least loaded one is found without a search.
+
+// loadIndex has the nodes of a leaf ordered by their number of active tasks, then by id. When a node's number changes
+// by one, which is what nearly every change of the cluster comes down to, that costs a few instructions.
+type loadIndex struct {
+	// nodes has all nodes of the leaf by id; the index of a node is its rank. Members are the nodes that pass the
 	// filters of eligibleNodes.
 	nodes []*node
-	// levels has the numbers of active tasks that members have, ascending, each with the ranks of these members.
-	levels   []level
+	// levels has the numbers of active tasks that members have, ascending.
+	levels []level
+	// freeSets has the sets of removed levels, for reuse.
 	freeSets []*bitset
-	// tasks is used while a group is placed: the number of its service's tasks on the nodes.
-	tasks int
-	// placement is set while a group is placed, nil otherwise.
-	placement *leafPlacement
 }
 
+// level has the ranks of the members that have the same number of active tasks.
 type level struct {
 	active int32
 	ranks  *bitset
 }
 
-func (l *leaf) find(active int32) (int, bool) {
+// find returns the index in levels at which that number of tasks is, or belongs.
+func (l *loadIndex) find(active int32) (int, bool) {
 	lo, hi := 0, len(l.levels)
 	for lo < hi {
 		if mid := (lo + hi) / 2; l.levels[mid].active < active {
@@ -34,7 +35,7 @@ func (l *leaf) find(active int32) (int, bool) {
 	return lo, lo < len(l.levels) && l.levels[lo].active == active
 }
 
-func (l *leaf) add(rank, active int32) {
+func (l *loadIndex) add(rank, active int32) {
 	i, found := l.find(active)
 	if !found {
 		l.levels = slices.Insert(l.levels, i, level{active, l.emptySet()})
@@ -42,7 +43,7 @@ func (l *leaf) add(rank, active int32) {
 	l.levels[i].ranks.add(rank)
 }
 
-func (l *leaf) emptySet() *bitset {
+func (l *loadIndex) emptySet() *bitset {
 	if k := len(l.freeSets); k > 0 {
 		b := l.freeSets[k-1]
 		l.freeSets = l.freeSets[:k-1]
@@ -51,7 +52,7 @@ func (l *leaf) emptySet() *bitset {
 	return newBitset(len(l.nodes))
 }
 
-func (l *leaf) remove(rank, active int32) {
+func (l *loadIndex) remove(rank, active int32) {
 	i, found := l.find(active)
 	if !found {
 		return
@@ -64,7 +65,7 @@ func (l *leaf) remove(rank, active int32) {
 }
 
 // move observes that a member's number of active tasks has changed.
-func (l *leaf) move(rank, from, to int32) {
+func (l *loadIndex) move(rank, from, to int32) {
 	i, found := l.find(from)
 	if !found {
 		return
@@ -88,7 +89,7 @@ func (l *leaf) move(rank, from, to int32) {
 }
 
 // staysSorted reports whether level i can change its number of tasks without reaching that of a neighboring level.
-func (l *leaf) staysSorted(i int, from, to int32) bool {
+func (l *loadIndex) staysSorted(i int, from, to int32) bool {
 	if to > from {
 		return i+1 == len(l.levels) || to < l.levels[i+1].active
 	}

@@ -1,8 +1,8 @@
 package scheduler
 
-// Every pass tries again to place the groups that fit nowhere. In a large cluster it would cost too much to check all
-// nodes after every event. So the results of the filters are remembered, and only the nodes that have changed are
-// checked again. The result is the same.
+// Optimization: every pass tries again to place the groups that fit nowhere. In a large cluster it would cost too much
+// to check all nodes after every event. So the results of the filters are remembered, and only the nodes that have
+// changed are checked again. The result is the same.
 
 const (
 	// maxPending limits how many groups are remembered. Each takes one byte for each node.

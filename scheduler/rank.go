@@ -4,6 +4,9 @@ import (
 	"cmp"
 )
 
+// This file defines which of two nodes is better for a task. To sort all nodes by compareFully would be correct, but
+// slow in a large cluster; lazyrank.go yields the same order on demand.
+
 // candidate is a node that passes all filters, with the values that rank it. They change while the group is placed.
 type candidate struct {
 	node *node
@@ -22,7 +25,10 @@ type candidate struct {
 	countedFull bool
 }
 
-// compare ranks two nodes. It returns 0 where Swarm leaves the order to chance.
+// compare ranks two nodes: it is negative if c is better, and 0 where Swarm leaves the order to chance.
+//
+// Failures count first, because a node on which tasks keep failing has few tasks, and would attract every restart. The
+// service's own tasks count before the total, so that the loss of a node takes few replicas of any one service.
 func (c *candidate) compare(o *candidate) int {
 	if c.failures != o.failures {
 		return cmp.Compare(c.failures, o.failures)

@@ -1,5 +1,7 @@
 package scheduler
 
+// Optimization: a pass may place many groups, so each reuses the memory of the one before.
+
 // Limits of the memory that is kept for the next group or pass.
 const (
 	maxReusedPlacements = 64
@@ -19,7 +21,10 @@ func (a *Accounts) takeLeafPlacement() *leafPlacement {
 
 // putLeafPlacement keeps a finished leafPlacement for takeLeafPlacement.
 func (a *Accounts) putLeafPlacement(r *leafPlacement) {
-	if len(a.freePlacements) >= maxReusedPlacements || cap(r.inUse) > maxReusedCandidates || cap(r.ranker.withService) > maxReusedCandidates {
+	if len(a.freePlacements) >= maxReusedPlacements {
+		return
+	}
+	if cap(r.inUse) > maxReusedCandidates || cap(r.ranker.withService) > maxReusedCandidates {
 		return
 	}
 	clear(r.inUse)

@@ -7,6 +7,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// Placement preferences arrange the nodes in a tree, with one level for each preference. To spread over zones and then
+// racks gives a branch for each zone, and below it a leaf for each rack. Without preferences, all nodes are in one
+// leaf.
+
 // branch has the nodes with one value of a spread preference. The root has all nodes.
 type branch struct {
 	value    string
@@ -16,6 +20,15 @@ type branch struct {
 	tasks int
 	// chosen is the child that gets the next task by the strategy Even.
 	chosen *branch
+}
+
+// leaf has the nodes of a branch without children: they agree in every label that the placement preferences name.
+type leaf struct {
+	loadIndex
+	// tasks is used while a group is placed: the number of its service's tasks on the nodes.
+	tasks int
+	// placement is set while a group is placed, nil otherwise.
+	placement *leafPlacement
 }
 
 // descend returns the leaf for the node and creates branches where needed. A node without the label is in the branch
