@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
@@ -19,6 +18,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/namespaces"
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
@@ -103,7 +103,7 @@ func (s *DaemonSocket) Renew(c container.InspectResponse) (renewed bool, err err
 	defer s.mu.Unlock()
 	dead := s.deadMounts(c)
 	for _, m := range dead {
-		err = errors.Join(err, replaceSocket(c, s.Path, m))
+		err = errors.Join(err, namespaces.ReplaceSocket(c, s.Path, m))
 	}
 	return len(dead) > 0 && err == nil, err
 }
@@ -117,20 +117,15 @@ func (s *DaemonSocket) deadMounts(c container.InspectResponse) (dead []container
 		if !s.isSourceOf(m) {
 			continue
 		}
-		has, err := statInContainer(c, m.Destination)
+		has, err := namespaces.Stat(c, m.Destination)
 		if err == nil && os.SameFile(has, socket) {
 			continue
 		}
-		if err == nil && isDeleted(has) || startedBefore(c, socket) {
+		if err == nil && namespaces.IsDeleted(has) || startedBefore(c, socket) {
 			dead = append(dead, m)
 		}
 	}
 	return dead
-}
-
-func isDeleted(file fs.FileInfo) bool {
-	st, ok := file.Sys().(*syscall.Stat_t)
-	return ok && st.Nlink == 0
 }
 
 // startedBefore reports whether a container is older than a socket. Only its creation sets a socket's ModTime.

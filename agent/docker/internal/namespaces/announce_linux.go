@@ -1,4 +1,4 @@
-package docker
+package namespaces
 
 import (
 	"encoding/binary"
@@ -14,7 +14,7 @@ import (
 // Announce tells a running container's neighbors the addresses of each device that has one of these IPv4 addresses.
 // Neighbors learn its MAC address from that, and bridges and VXLAN devices learn where it is.
 func Announce(containerID string, pid int, addrs []netip.Addr) error {
-	return inNetworkNamespace(containerID, pid, func() error {
+	return InNetwork(containerID, pid, func() error {
 		devices, err := net.Interfaces()
 		if err != nil {
 			return fmt.Errorf("list the container's devices: %w", err)
