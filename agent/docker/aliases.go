@@ -6,6 +6,7 @@ import (
 	"net/netip"
 
 	"github.com/miniswarm/miniswarm/agent/docker/internal/namespaces"
+	"github.com/miniswarm/miniswarm/agent/docker/internal/procinfo"
 )
 
 // This file has the public names whose implementation is in a package below internal/. See there for their methods.
@@ -20,4 +21,21 @@ func Announce(containerID string, pid int, addrs []netip.Addr) error {
 // that listens on localhost only. It tries no other addresses than the container's own.
 func DialInside(ctx context.Context, containerID string, pid int, port uint16) (conn *net.TCPConn, err error) {
 	return namespaces.DialInside(ctx, containerID, pid, port)
+}
+
+// Processes finds the main processes of containers without the engine. Calls may be made concurrently.
+type Processes = procinfo.Processes
+
+// LocalProcesses returns the processes of this machine. It keeps a file in stateDir.
+func LocalProcesses(stateDir string) Processes { return procinfo.LocalProcesses(stateDir) }
+
+// Listeners returns the TCP ports on which a process listens, each with the number of connections that it has not
+// accepted. Ports on loopback addresses are left out. It asks the kernel, because the program would see a test
+// connection, and some programs serve only one.
+func Listeners(pid int) (map[uint16]int, error) { return procinfo.Listeners(pid) }
+
+// ListenAddresses returns the addresses on which a process listens, by TCP port. Unlike [Listeners], it includes
+// loopback addresses.
+func ListenAddresses(pid int) (map[uint16][]netip.Addr, error) {
+	return procinfo.ListenAddresses(pid)
 }

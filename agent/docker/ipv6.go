@@ -3,18 +3,15 @@ package docker
 import (
 	"context"
 	"fmt"
-	"net"
 	"net/netip"
-	"path"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
-	"github.com/prometheus/procfs"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/procinfo"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/ingress/plan"
@@ -180,7 +177,7 @@ func (c *Controller) withIPv6Ports(known protocol.IPv6, pid int) (protocol.IPv6,
 			continue
 		}
 		if open[proto] == nil {
-			if open[proto], err = listeners6(pid, proto); err != nil {
+			if open[proto], err = procinfo.IPv6Listeners(pid, proto); err != nil {
 				return known, fmt.Errorf("look for IPv6 listeners: %w", err)
 			}
 		}
@@ -199,28 +196,3 @@ func (c *Controller) withIPv6Ports(known protocol.IPv6, pid int) (protocol.IPv6,
 // maxIPv6Text limits what a task adds to its status and to the routing table. It has room for 100 ports. The proxy
 // serves the others.
 const maxIPv6Text = 1000
-
-// listeners6 returns the ports on which a process listens on all IPv6 addresses.
-func listeners6(pid int, proto plan.Protocol) (map[uint16]bool, error) {
-	open := map[uint16]bool{}
-	if proto == plan.TCP {
-		sockets, err := listeningSockets(pid)
-		for _, s := range sockets {
-			if s.Local.Addr() == netip.IPv6Unspecified() {
-				open[s.Local.Port()] = true
-			}
-		}
-		return open, err
-	}
-	fs, err := procfs.NewFS(path.Join(procfs.DefaultMountPoint, strconv.Itoa(pid)))
-	if err != nil {
-		return nil, err
-	}
-	sockets, err := fs.NetUDP6()
-	for _, s := range sockets {
-		if s.LocalAddr.Equal(net.IPv6unspecified) {
-			open[uint16(s.LocalPort)] = true
-		}
-	}
-	return open, err
-}

@@ -6,17 +6,6 @@ import (
 	"slices"
 )
 
-// ListenAddresses returns the addresses on which a process listens, by TCP port. Unlike [Listeners], it includes
-// loopback addresses.
-func ListenAddresses(pid int) (map[uint16][]netip.Addr, error) {
-	sockets, err := listeningSockets(pid)
-	bound := make(map[uint16][]netip.Addr)
-	for _, s := range sockets {
-		bound[s.Local.Port()] = append(bound[s.Local.Port()], s.Local.Addr().Unmap())
-	}
-	return bound, err
-}
-
 // misboundPorts describes, with the fix, each TCP port on which the container listens only where the routing mesh and
 // the proxy do not deliver. The texts are equal for all replicas.
 func (c *Controller) misboundPorts() map[uint16]string {

@@ -1,10 +1,7 @@
 package docker
 
 import (
-	"net"
 	"net/netip"
-	"os"
-	"slices"
 	"strings"
 	"testing"
 
@@ -12,21 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
-
-func TestListenAddressesIncludeLoopback(t *testing.T) {
-	ln, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	want := netip.MustParseAddrPort(ln.Addr().String())
-	wait.For(t, "the listener is listed", func() bool { // the kernel's table can skip a line
-		bound, _ := ListenAddresses(os.Getpid())
-		return slices.Contains(bound[want.Port()], want.Addr())
-	})
-}
 
 func TestMessagesNameAWrongListenAddress(t *testing.T) {
 	task := &cluster.Task{Endpoint: &swarm.Endpoint{Ports: []swarm.PortConfig{{TargetPort: 81, PublishedPort: 80}}}}

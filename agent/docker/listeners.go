@@ -5,16 +5,15 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/procinfo"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
-	"github.com/miniswarm/miniswarm/internal/network/sockdiag"
 )
 
 const (
@@ -24,32 +23,6 @@ const (
 	minCheckPause = 5 * time.Millisecond
 	maxCheckPause = 50 * time.Millisecond
 )
-
-// Listeners returns the TCP ports on which a process listens, each with the number of connections that it has not
-// accepted. Ports on loopback addresses are left out. It asks the kernel, because the program would see a test
-// connection, and some programs serve only one.
-func Listeners(pid int) (map[uint16]int, error) {
-	sockets, err := listeningSockets(pid)
-	if err != nil {
-		return nil, err
-	}
-	open := map[uint16]int{}
-	for _, s := range sockets {
-		if !s.Local.Addr().IsLoopback() {
-			open[s.Local.Port()] += s.Backlog
-		}
-	}
-	return open, nil
-}
-
-// listeningSockets returns the listening TCP sockets in the network namespace of a process.
-func listeningSockets(pid int) ([]sockdiag.Socket, error) {
-	sockets, err := sockdiag.Listeners("/proc/" + strconv.Itoa(pid))
-	if err != nil {
-		return nil, fmt.Errorf("find the listening ports of process %d: %w", pid, err)
-	}
-	return sockets, nil
-}
 
 // waitForListeners gives a container without a health check time to open the ports of the routing mesh and of domains
 // that are in no baseline, as at a first start. That is a moment, or longer while all are closed and there is reason to
@@ -64,7 +37,7 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 	pauses := retry.Pauses{Min: minCheckPause, Max: maxCheckPause}
 	for {
 		open, err := c.rt.Listeners(have.State.Pid)
-		if unlessEnded(err) != nil { // a process that has ended listens on nothing, and the engine will report it
+		if procinfo.IgnoreExited(err) != nil { // a process that has ended listens on nothing, and the engine will report it
 			c.log.Debug("cannot read container's listening ports", "err", err)
 			return nil
 		}

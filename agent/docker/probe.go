@@ -6,15 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/prometheus/procfs"
-
+	"github.com/miniswarm/miniswarm/agent/docker/internal/procinfo"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
@@ -158,7 +156,7 @@ func (c *Controller) newProbe() probe {
 		})
 	}
 	return probe{
-		tcp: read(c.rt.Listeners), udp: read(udpListeners), exposed: c.ExposedPorts(),
+		tcp: read(c.rt.Listeners), udp: read(procinfo.UDPListeners), exposed: c.ExposedPorts(),
 		misbound: sync.OnceValue(c.misboundPorts), published: meshPorts(c.task),
 		dial: func(ctx context.Context, port uint16) (net.Conn, error) {
 			return c.rt.Dial(ctx, st.ContainerID, st.PID, port)
@@ -220,21 +218,4 @@ func (p probe) describe(e protocol.Expectation, status int) string {
 			tried, status, outcome.AsHTTP(e.Status))
 	}
 	return fmt.Sprintf("%s returned status %d", tried, status)
-}
-
-// udpListeners is like [Listeners] for UDP. A socket with a peer is a client's.
-func udpListeners(pid int) (map[uint16]int, error) {
-	fs, err := procfs.NewFS(path.Join(procfs.DefaultMountPoint, strconv.Itoa(pid)))
-	if err != nil {
-		return nil, err
-	}
-	four, err := fs.NetUDP()
-	six, _ := fs.NetUDP6() // a kernel without IPv6 has no such table
-	open := map[uint16]int{}
-	for _, s := range slices.Concat(four, six) {
-		if s.RemPort == 0 && !s.LocalAddr.IsLoopback() {
-			open[uint16(s.LocalPort)] = 0
-		}
-	}
-	return open, err
 }

@@ -5,14 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
-	"golang.org/x/sys/unix"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/procinfo"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
@@ -89,7 +87,7 @@ func (c *Controller) stopWithoutEngine(ctx context.Context) error {
 	if spec.StopGracePeriod != nil {
 		grace = *spec.StopGracePeriod
 	}
-	signals := []syscall.Signal{signalNamed(cmp.Or(c.process.stopSignal, spec.StopSignal)), syscall.SIGKILL}
+	signals := []syscall.Signal{procinfo.SignalNamed(cmp.Or(c.process.stopSignal, spec.StopSignal)), syscall.SIGKILL}
 	next, signaled := time.Now().Add(engineStopWait), false
 	for {
 		runs, known := c.processRuns()
@@ -134,18 +132,4 @@ func (c *Controller) ConfirmStop(ctx context.Context) error {
 	err := c.rt.Presence.during(ctx, c.stop)
 	c.process.unconfirmed = err != nil
 	return err
-}
-
-// signalNamed returns the signal that the engine knows by a name or number, SIGTERM by default.
-func signalNamed(name string) syscall.Signal {
-	const firstRealTime = 34 // SIGRTMIN of the C library; images with systemd stop at SIGRTMIN+3
-	name = strings.TrimPrefix(strings.ToUpper(name), "SIG")
-	offset, realTime := strings.CutPrefix(name, "RTMIN+")
-	switch n, err := strconv.Atoi(offset); {
-	case err == nil && realTime:
-		return syscall.Signal(firstRealTime + n)
-	case err == nil && n > 0:
-		return syscall.Signal(n)
-	}
-	return cmp.Or(unix.SignalNum("SIG"+name), syscall.SIGTERM)
 }

@@ -1,17 +1,20 @@
-package docker
+package procinfo
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 
 	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
 )
 
 // Processes finds the main processes of containers without the engine. Calls may be made concurrently.
@@ -101,11 +104,11 @@ func (p *localProcesses) look(containerID string, pid int) (runs bool, err error
 	}
 	process, err := all.Proc(pid)
 	if err != nil {
-		return false, unlessEnded(err)
+		return false, IgnoreExited(err)
 	}
 	stat, err := process.Stat()
 	if err != nil {
-		return false, unlessEnded(err)
+		return false, IgnoreExited(err)
 	}
 	in, err := p.inContainer(containerID, pid)
 	switch {
@@ -120,11 +123,11 @@ func (p *localProcesses) look(containerID string, pid int) (runs bool, err error
 
 func (p *localProcesses) inContainer(containerID string, pid int) (bool, error) {
 	groups, err := os.ReadFile(filepath.Join(p.proc, strconv.Itoa(pid), "cgroup"))
-	return containerID != "" && bytes.Contains(groups, []byte(containerID)), unlessEnded(err)
+	return containerID != "" && bytes.Contains(groups, []byte(containerID)), IgnoreExited(err)
 }
 
-// unlessEnded returns nil for an error that only says that a process has ended.
-func unlessEnded(err error) error {
+// IgnoreExited returns nil for an error that only says that a process has ended.
+func IgnoreExited(err error) error {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ESRCH) || errors.Is(err, os.ErrProcessDone) {
 		return nil
 	}
@@ -141,5 +144,19 @@ func (p *localProcesses) Signal(containerID string, pid int, sig syscall.Signal)
 	if runs, err := p.look(containerID, pid); !runs {
 		return err
 	}
-	return unlessEnded(process.Signal(sig))
+	return IgnoreExited(process.Signal(sig))
+}
+
+// SignalNamed returns the signal that the engine knows by a name or number, SIGTERM by default.
+func SignalNamed(name string) syscall.Signal {
+	const firstRealTime = 34 // SIGRTMIN of the C library; images with systemd stop at SIGRTMIN+3
+	name = strings.TrimPrefix(strings.ToUpper(name), "SIG")
+	offset, realTime := strings.CutPrefix(name, "RTMIN+")
+	switch n, err := strconv.Atoi(offset); {
+	case err == nil && realTime:
+		return syscall.Signal(firstRealTime + n)
+	case err == nil && n > 0:
+		return syscall.Signal(n)
+	}
+	return cmp.Or(unix.SignalNum("SIG"+name), syscall.SIGTERM)
 }

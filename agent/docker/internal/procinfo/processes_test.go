@@ -1,4 +1,4 @@
-package docker
+package procinfo
 
 import (
 	"fmt"
@@ -70,14 +70,14 @@ func TestSignalsReachOnlyTheContainer(t *testing.T) {
 	if err := p.Signal("other", pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	if err := p.Signal("mine", pid, signalNamed("")); err != nil {
+	if err := p.Signal("mine", pid, SignalNamed("")); err != nil {
 		t.Fatal(err)
 	}
 	if err := child.Wait(); err == nil || child.ProcessState.Sys().(syscall.WaitStatus).Signal() != syscall.SIGTERM {
 		t.Errorf("the process ended with %v", err)
 	}
 	for name, want := range map[string]syscall.Signal{"SIGQUIT": 3, "int": 2, "9": 9, "SIGRTMIN+3": 37} {
-		if got := signalNamed(name); got != want {
+		if got := SignalNamed(name); got != want {
 			t.Errorf("%s is signal %d", name, got)
 		}
 	}
