@@ -7,6 +7,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker/internal/namespaces"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/procinfo"
+	"github.com/miniswarm/miniswarm/agent/docker/internal/taskfiles"
 )
 
 // This file has the public names whose implementation is in a package below internal/. See there for their methods.
@@ -39,3 +40,23 @@ func Listeners(pid int) (map[uint16]int, error) { return procinfo.Listeners(pid)
 func ListenAddresses(pid int) (map[uint16][]netip.Addr, error) {
 	return procinfo.ListenAddresses(pid)
 }
+
+// File is a file made for one task.
+type File = taskfiles.File
+
+// Files stores the secrets and configs of tasks, where the engine can mount them into containers: in one directory
+// in memory, with a subdirectory for each task. The files of a task are written once, all together, and do not
+// change until its container has stopped. They outlast the daemon, because running containers use them. Methods may
+// be called concurrently, but for each task one at a time.
+type Files = taskfiles.Files
+
+// NewFiles returns the files in dir. It creates nothing: dir is created for the first file. mount then mounts a file
+// system in memory there; it may be nil. It is called before the files of each task, and must do nothing if dir is
+// mounted.
+func NewFiles(dir string, mount func(dir string) error) *Files {
+	return taskfiles.NewFiles(dir, mount)
+}
+
+// MountMemory mounts a tmpfs on dir, unless there is one. Since Linux 6.4 its pages are never swapped. A process
+// that may not mount can use a directory that is on a tmpfs already.
+func MountMemory(dir string) error { return taskfiles.MountMemory(dir) }

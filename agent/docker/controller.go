@@ -556,7 +556,7 @@ func (c *Controller) Remove(ctx context.Context) error {
 		return err
 	}
 	if c.rt.Hosts != nil { // not in Discard: the engine needs the file to copy from a stopped container
-		return errors.Join(c.rt.Hosts.remove(c.task.ID), c.Discard())
+		return errors.Join(c.rt.Hosts.Remove(c.task.ID), c.Discard())
 	}
 	return c.Discard()
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/taskfiles"
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
@@ -81,7 +82,7 @@ func (c *Controller) createWithHosts(ctx context.Context, want *Container, n Nod
 
 // prepareHosts fills the file right after the creation, because after a downgrade an older agent starts the container.
 func (c *Controller) prepareHosts(ctx context.Context) error {
-	if c.rt.Hosts == nil || !c.rt.Hosts.made(c.task.ID) {
+	if c.rt.Hosts == nil || !taskfiles.Exist(c.rt.Hosts, c.task.ID) {
 		return nil
 	}
 	have, err := c.inspect(ctx)
@@ -93,7 +94,7 @@ func (c *Controller) prepareHosts(ctx context.Context) error {
 
 // fillHosts writes the hosts file of a container that has not been started, if it has one of the agent.
 func (c *Controller) fillHosts(ctx context.Context, have container.InspectResponse) error {
-	if c.rt.Hosts == nil || !c.rt.Hosts.made(c.task.ID) {
+	if c.rt.Hosts == nil || !taskfiles.Exist(c.rt.Hosts, c.task.ID) {
 		return nil
 	}
 	_, err := os.Stat("/proc/net/if_inet6")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/taskfiles"
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
@@ -63,7 +64,7 @@ func fileAdapter(ctx context.Context, rt *Runtime) (func(string, fs.FileInfo) er
 	uid, gid := remapped(info)
 	return func(path string, file fs.FileInfo) error {
 		if hasSecurityOption(info, "selinux") && file.Mode().Type() != fs.ModeSymlink {
-			if err := labelForContainers(path); err != nil {
+			if err := taskfiles.LabelForContainers(path); err != nil {
 				return err
 			}
 		}

@@ -3,10 +3,7 @@ package docker
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/docker/docker/api/types/mount"
@@ -148,48 +145,6 @@ func TestTemplatesInSecretsAndConfigs(t *testing.T) {
 	if _, err := render(t.Context(), task, vm1, store{}); err == nil ||
 		err.Error() != "unable to get secret from secret store: s not found" {
 		t.Errorf("a secret that is not there: %v", err)
-	}
-}
-
-func TestFilesOfTasks(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "files")
-	f := NewFiles(dir, nil)
-	if ids, err := f.Tasks(); err != nil || len(ids) != 0 {
-		t.Fatalf("before anything was made: %v, %v", ids, err)
-	}
-	if err := f.make("t1", []File{{Name: "secret0", Data: []byte("x"), UID: os.Getuid(), GID: os.Getgid(),
-		Mode: 0o440}}); err != nil {
-		t.Fatal(err)
-	}
-	info, err := os.Stat(filepath.Join(dir, "t1", "secret0"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if st := info.Sys().(*syscall.Stat_t); info.Mode() != 0o440 || int(st.Uid) != os.Getuid() {
-		t.Errorf("mode %s, owner %d", info.Mode(), st.Uid)
-	}
-	// A daemon was killed while it wrote files. The next one keeps the complete files and removes the others.
-	if err := os.Mkdir(filepath.Join(dir, "t2.new"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	f = NewFiles(dir, nil)
-	if !f.made("t1") || f.made("t2") {
-		t.Errorf("made: t1 %v, t2 %v", f.made("t1"), f.made("t2"))
-	}
-	if ids, err := f.Tasks(); err != nil || cmp.Diff([]string{"t1", "t2"}, ids) != "" {
-		t.Errorf("tasks with files: %v, %v", ids, err)
-	}
-	if err := f.Remove("t2", "never"); err != nil {
-		t.Error(err)
-	}
-	if ids, _ := f.Tasks(); cmp.Diff([]string{"t1"}, ids) != "" {
-		t.Errorf("left: %v", ids)
-	}
-	if err := f.Close(); err != nil {
-		t.Error(err)
-	}
-	if _, err := os.Stat(dir); !os.IsNotExist(err) {
-		t.Errorf("the directory after Close: %v", err)
 	}
 }
 

@@ -1,4 +1,4 @@
-package docker
+package taskfiles
 
 import (
 	"path/filepath"
@@ -11,8 +11,8 @@ import (
 // Whether the label can be set depends on the machine. A file without it must never be handed to the engine.
 func TestFilesUnderSELinuxHaveALabelOrAreRefused(t *testing.T) {
 	files := NewFiles(t.TempDir(), nil)
-	if err := files.make("task", []File{{Name: "secret0", UID: -1, GID: -1, SELinux: true}}); err != nil {
-		if !strings.Contains(err.Error(), "SELinux") || files.made("task") {
+	if err := Write(files, "task", []File{{Name: "secret0", UID: -1, GID: -1, SELinux: true}}); err != nil {
+		if !strings.Contains(err.Error(), "SELinux") || Exist(files, "task") {
 			t.Fatal(err)
 		}
 		t.Skip(err)

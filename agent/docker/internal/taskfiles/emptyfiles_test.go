@@ -1,4 +1,4 @@
-package docker
+package taskfiles
 
 import (
 	"os"
@@ -8,7 +8,7 @@ import (
 
 func TestEmptyFilesOfAnEndedTask(t *testing.T) {
 	f := NewFiles(filepath.Join(t.TempDir(), "files"), nil)
-	if err := f.make("t1", []File{{Name: "secret0", Data: []byte("x"), UID: -1, GID: -1, Mode: 0o400}}); err != nil {
+	if err := Write(f, "t1", []File{{Name: "secret0", Data: []byte("x"), UID: -1, GID: -1, Mode: 0o400}}); err != nil {
 		t.Fatal(err)
 	}
 	kept, gone := filepath.Join(f.Dir(), "t1", "secret0"), filepath.Join(f.Dir(), "t2", "secret0")

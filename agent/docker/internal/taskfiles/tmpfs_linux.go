@@ -1,4 +1,4 @@
-package docker
+package taskfiles
 
 import (
 	"errors"

@@ -1,4 +1,4 @@
-package docker
+package taskfiles
 
 import (
 	"errors"
@@ -39,8 +39,8 @@ func NewFiles(dir string, mount func(dir string) error) *Files { return &Files{d
 // Dir returns the directory.
 func (f *Files) Dir() string { return f.dir }
 
-// made reports whether the files of a task exist.
-func (f *Files) made(taskID string) bool {
+// Exist reports whether the files of a task exist.
+func Exist(f *Files, taskID string) bool {
 	_, err := os.Stat(filepath.Join(f.dir, taskID))
 	return err == nil
 }
@@ -51,8 +51,8 @@ const unfinished = ".new"
 // adviceDirectory follows an error about the directory of one task. Its argument is the directory of all tasks.
 const adviceDirectory = "; on this node, make sure that %s is writable and that no other program changes it"
 
-// make writes the files of a task. It replaces files of an earlier attempt.
-func (f *Files) make(taskID string, files []File) error {
+// Write writes the files of a task. It replaces files of an earlier attempt.
+func Write(f *Files, taskID string, files []File) error {
 	if err := f.open(); err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func writeAll(dir string, files []File) error {
 			return err
 		}
 		if file.SELinux {
-			if err := labelForContainers(path); err != nil {
+			if err := LabelForContainers(path); err != nil {
 				return err
 			}
 		}
