@@ -27,6 +27,7 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/jsonmessage"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/healthcheck"
 	"github.com/miniswarm/miniswarm/internal/base/enginedial"
 	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 )
@@ -235,7 +236,7 @@ func (a *Adapter) create(ctx context.Context, cli *client.Client, c *Container) 
 		if im.Config != nil {
 			ofImage = im.Config.Healthcheck
 		}
-		config = withEarlyChecks(config, ofImage)
+		config = healthcheck.WithEarlyChecks(config, ofImage)
 	} else if config.Healthcheck != nil && config.Healthcheck.StartInterval != 0 {
 		// Engines before 25 do not support it. Swarm drops it for them as well.
 		h := *config.Healthcheck

@@ -17,6 +17,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-connections/nat"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/healthcheck"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/ingress/nft"
@@ -148,10 +149,10 @@ type Controller struct {
 	ipv6    protocol.IPv6         // guarded by mu
 	exposed protocol.ExposedPorts // guarded by mu
 
-	early       earlyFailures // guarded by mu
-	checkOrigin string        // see inheritedCheck; guarded by mu
-	wasHealthy  bool          // see withoutHeldChecks; guarded by mu
-	shownHealth string        // see showHealth; guarded by mu
+	early       healthcheck.EarlyFailures // guarded by mu
+	checkOrigin string                    // see inheritedCheck; guarded by mu
+	wasHealthy  bool                      // see withoutHeldChecks; guarded by mu
+	shownHealth string                    // see showHealth; guarded by mu
 
 	hasExited        bool   // guarded by mu
 	hasIPv6Addresses bool   // guarded by mu
@@ -373,7 +374,7 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 		}
 		c.runningEpoch = epoch
 		setUpNetwork()
-		switch health(have) {
+		switch healthcheck.Status(have) {
 		case container.NoHealthcheck:
 			if waited {
 				if ended, err := c.awaitUnnoticedExit(ctx, sub, have); ended || err != nil {
@@ -509,7 +510,7 @@ func (c *Controller) waitForExit(ctx context.Context) error {
 		if c.IPv6Changed != nil && !slices.Equal(reported, c.ExposedPorts()) { // an older agent has started the container
 			c.IPv6Changed()
 		}
-		if health(have) == container.Unhealthy && c.mustStayHealthy() || c.wasUnhealthy() {
+		if healthcheck.Status(have) == container.Unhealthy && c.mustStayHealthy() || c.wasUnhealthy() {
 			return c.drainAndStop(ctx)
 		}
 		if err := waitForHealth(ctx, sub, have); err != nil {
@@ -604,10 +605,10 @@ func (c *Controller) inspect(ctx context.Context) (have container.InspectRespons
 	defer c.mu.Unlock()
 	c.status = swarm.ContainerStatus{ContainerID: have.ID, PID: have.State.Pid, ExitCode: have.State.ExitCode}
 	c.exposed, c.hasExited = exposedPorts(have), have.State.Status == container.StateExited
-	have.State.Health = c.early.observe(have)
+	have.State.Health = c.early.Observe(have)
 	have.State.Health = c.withoutHeldChecks(have)
-	if c.failedCheck == "" && health(have) == container.Unhealthy {
-		c.failedCheck = lastCheck(have.State.Health)
+	if c.failedCheck == "" && healthcheck.Status(have) == container.Unhealthy {
+		c.failedCheck = healthcheck.LastOutput(have.State.Health)
 	}
 	if have.State.Running {
 		c.ports, c.hasIPv6Addresses = portStatus(c.task, have), hasIPv6Addresses(c.task, have)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/healthcheck"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
@@ -17,17 +18,17 @@ import (
 // has used up both its retries and the time that the leader allows.
 func (c *Controller) awaitFirstHealth(ctx context.Context, sub *Subscription, have container.InspectResponse) error {
 	told, _ := c.Readiness.Get()
-	left := told.HealthTimeout - time.Since(startedAt(have))
+	left := told.HealthTimeout - time.Since(healthcheck.StartedAt(have))
 	var again <-chan time.Time
 	switch {
 	case c.isJudgedByExitCode():
-	case health(have) != container.Unhealthy:
-		if interval := lateFirstCheck(have); interval > 0 && told.HealthTimeout > 0 {
+	case healthcheck.Status(have) != container.Unhealthy:
+		if interval := healthcheck.LateFirstCheck(have); interval > 0 && told.HealthTimeout > 0 {
 			c.showHealth(cluster.CauseAwaitsHealth, statuscode.NotHealthyYet.Text(fmt.Sprintf(
 				"it is checked only every %s, and gets no traffic "+
 					"until then; shorten healthcheck.interval, or upgrade its node to Docker Engine 25", interval)))
 		}
-		again = probeTimer(have)
+		again = healthcheck.PollTimer(have)
 	case told.HealthTimeout == 0:
 		return fmt.Errorf("%w%s", c.stopUnhealthy(ctx), c.inheritedCheck(have))
 	case left <= 0:
@@ -36,7 +37,7 @@ func (c *Controller) awaitFirstHealth(ctx context.Context, sub *Subscription, ha
 	default:
 		why := fmt.Sprintf("%d checks failed%s; it keeps running for up to %s; "+
 			"if it only starts slowly, raise healthcheck.start_period",
-			retriesOf(have), c.checkOutput(), told.HealthTimeout) + c.inheritedCheck(have)
+			healthcheck.Retries(have), c.checkOutput(), told.HealthTimeout) + c.inheritedCheck(have)
 		c.mu.Lock()
 		c.checkOrigin = c.inheritedCheck(have)
 		c.mu.Unlock()
@@ -89,7 +90,7 @@ const setupPoll = 250 * time.Millisecond
 // mayBeInSetup reports whether an early check may have passed too soon. Databases initialize with a temporary server
 // that opens no TCP port, but satisfies pg_isready or mysqladmin. The declared check would have come after it.
 func (c *Controller) mayBeInSetup(have container.InspectResponse) bool {
-	if c.rt.Listeners == nil || len(c.allExposedPorts()) == 0 || time.Since(startedAt(have)) >= firstDeclaredCheck(have) {
+	if c.rt.Listeners == nil || len(c.allExposedPorts()) == 0 || time.Since(healthcheck.StartedAt(have)) >= healthcheck.FirstDeclaredCheck(have) {
 		return false
 	}
 	open, err := c.rt.Listeners(have.State.Pid)

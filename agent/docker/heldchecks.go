@@ -1,11 +1,12 @@
 package docker
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
+
+	"github.com/miniswarm/miniswarm/agent/docker/internal/healthcheck"
 )
 
 const (
@@ -18,19 +19,19 @@ const (
 )
 
 // withoutHeldChecks returns a container's health, with its failures counted from the last one that a held connection
-// may have caused. With too few failures left, the container [awaitsProbe]. The caller holds c.mu.
+// may have caused. With too few failures left, the container counts as starting. The caller holds c.mu.
 func (c *Controller) withoutHeldChecks(have container.InspectResponse) *container.Health {
 	h, check := have.State.Health, have.Config.Healthcheck
-	c.wasHealthy = c.wasHealthy || c.task.Running() || health(have) == container.Healthy
-	if c.rt.Held == nil || check == nil || health(have) != container.Unhealthy {
+	c.wasHealthy = c.wasHealthy || c.task.Running() || healthcheck.Status(have) == container.Healthy
+	if c.rt.Held == nil || check == nil || healthcheck.Status(have) != container.Unhealthy {
 		return h
 	}
 	for i, result := range slices.Backward(h.Log) {
 		if result == nil || !c.mayHaveBeenHeld(result) {
 			continue
 		}
-		period := cmp.Or(check.Interval, defaultInterval) + max(0, result.End.Sub(result.Start))
-		if extraFailures := h.FailingStreak - retriesOf(have); extraFailures > int(maxHeldFailure/period) {
+		period := healthcheck.Interval(check) + max(0, result.End.Sub(result.Start))
+		if extraFailures := h.FailingStreak - healthcheck.Retries(have); extraFailures > int(maxHeldFailure/period) {
 			break
 		}
 		return &container.Health{Status: h.Status, FailingStreak: len(h.Log) - 1 - i, Log: h.Log}

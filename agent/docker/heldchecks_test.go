@@ -6,6 +6,7 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/healthcheck"
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
@@ -34,7 +35,7 @@ func TestFailuresDuringAHoldDoNotCount(t *testing.T) {
 			Config:            &container.Config{Healthcheck: &container.HealthConfig{Interval: 10*s - c.takes}},
 			ContainerJSONBase: &container.ContainerJSONBase{State: &container.State{}},
 		}
-		for at := start.Add(10 * s); health(have) != container.Unhealthy; at = at.Add(10 * s) {
+		for at := start.Add(10 * s); healthcheck.Status(have) != container.Unhealthy; at = at.Add(10 * s) {
 			result := &container.HealthcheckResult{Start: at, End: at.Add(c.takes), ExitCode: 1}
 			h.Log, h.FailingStreak = append(h.Log[max(0, len(h.Log)-4):], result), h.FailingStreak+1
 			have.State.Health = h

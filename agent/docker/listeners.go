@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/healthcheck"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/procinfo"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
@@ -33,7 +34,7 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 	if c.rt.Listeners == nil || len(ports) == 0 || have.State.Pid == 0 {
 		return nil
 	}
-	started, patience := startedAt(have), tasktime.ListenGrace
+	started, patience := healthcheck.StartedAt(have), tasktime.ListenGrace
 	pauses := retry.Pauses{Min: minCheckPause, Max: maxCheckPause}
 	for {
 		open, err := c.rt.Listeners(have.State.Pid)
@@ -73,14 +74,6 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 			return context.Cause(ctx)
 		}
 	}
-}
-
-// startedAt returns when a running container was started. The agent may have been restarted since.
-func startedAt(have container.InspectResponse) time.Time {
-	if at, err := time.Parse(time.RFC3339Nano, have.State.StartedAt); err == nil && at.Before(time.Now()) {
-		return at
-	}
-	return time.Now()
 }
 
 // waitForAccepts waits until the container has accepted all waiting connections. The routing mesh sends no new ones

@@ -12,6 +12,7 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/healthcheck"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
@@ -185,15 +186,15 @@ type baselineWait struct {
 // In an update, it returns an error if the container exits, or if the time is up and other replicas serve. Otherwise it
 // only stops waiting.
 func (c *Controller) awaitReadiness(ctx context.Context, sub *Subscription, have container.InspectResponse) error {
-	w, passed := baselineWait{began: startedAt(have), limit: lenientTimeout}, cluster.Cause("")
-	if health(have) == container.Healthy {
+	w, passed := baselineWait{began: healthcheck.StartedAt(have), limit: lenientTimeout}, cluster.Cause("")
+	if healthcheck.Status(have) == container.Healthy {
 		c.Readiness.setCause("")
 		w.began, w.limit, passed = time.Now(), lenientErrorTimeout, cluster.CauseChecked
 	}
 	w.strict = c.mustMeetBaseline()
 	pauses := retry.Pauses{Min: minCheckPause}
 	for {
-		if health(have) == container.Healthy { // each time, because the leader may revise the list
+		if healthcheck.Status(have) == container.Healthy { // each time, because the leader may revise the list
 			c.Readiness.forgetImagePorts()
 		}
 		expected, timeout := c.expected()

@@ -1,4 +1,4 @@
-package docker
+package healthcheck
 
 import (
 	"testing"
@@ -18,7 +18,7 @@ func TestCheckOutputOmitsCurlsProgressMeter(t *testing.T) {
 		"12:00:01 0 of 3 peers\r\n":                    "12:00:01 0 of 3 peers",
 	} {
 		h := &container.Health{Log: []*container.HealthcheckResult{{ExitCode: 1, Output: output}}}
-		if got := lastCheck(h); got != want {
+		if got := LastOutput(h); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

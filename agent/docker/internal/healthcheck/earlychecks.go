@@ -1,4 +1,4 @@
-package docker
+package healthcheck
 
 import (
 	"cmp"
@@ -25,8 +25,8 @@ const (
 	labelCountsAfter = "miniswarm.health.counts-after"
 )
 
-// withEarlyChecks returns config with early checks, if it or its image has a health check. It needs Docker Engine 25.
-func withEarlyChecks(config container.Config, ofImage *container.HealthConfig) container.Config {
+// WithEarlyChecks returns config with early checks, if it or its image has a health check. It needs Docker Engine 25.
+func WithEarlyChecks(config container.Config, ofImage *container.HealthConfig) container.Config {
 	check := *cmp.Or(config.Healthcheck, &container.HealthConfig{})
 	ofImage = cmp.Or(ofImage, &container.HealthConfig{})
 	test := check.Test
@@ -53,23 +53,23 @@ func withEarlyChecks(config container.Config, ofImage *container.HealthConfig) c
 	return config
 }
 
-// earlyFailures counts one failed early check for each interval. After a restart of the agent, it begins again with the
+// EarlyFailures counts one failed early check for each interval. After a restart of the agent, it begins again with the
 // five results that the engine keeps.
-type earlyFailures struct {
+type EarlyFailures struct {
 	count int
 	seen  time.Time // when the last known check ended
 	next  time.Time // a check that starts earlier is an extra one
 }
 
-// observe returns the health that the container would have without the longer start period. With live-restore, a
+// Observe returns the health that the container would have without the longer start period. With live-restore, a
 // restart of the engine also puts a healthy container back into that period.
-func (f *earlyFailures) observe(have container.InspectResponse) *container.Health {
+func (f *EarlyFailures) Observe(have container.InspectResponse) *container.Health {
 	h, check := have.State.Health, have.Config.Healthcheck
 	countsAfter, err := time.ParseDuration(have.Config.Labels[labelCountsAfter])
 	if h == nil || check == nil || err != nil {
 		return h
 	}
-	first := startedAt(have).Add(countsAfter)
+	first := StartedAt(have).Add(countsAfter)
 	for _, result := range h.Log {
 		if result == nil || !result.End.After(f.seen) {
 			continue
@@ -80,10 +80,10 @@ func (f *earlyFailures) observe(have container.InspectResponse) *container.Healt
 			f.count = 0
 		case !result.Start.Before(first) && !result.Start.Before(f.next):
 			f.count++
-			f.next = result.End.Add(cmp.Or(check.Interval, defaultInterval))
+			f.next = result.End.Add(Interval(check))
 		}
 	}
-	if h.Status != container.Starting || f.count < retriesOf(have) {
+	if h.Status != container.Starting || f.count < Retries(have) {
 		return h
 	}
 	return &container.Health{Status: container.Unhealthy, FailingStreak: f.count, Log: h.Log}
@@ -92,27 +92,27 @@ func (f *earlyFailures) observe(have container.InspectResponse) *container.Healt
 // maxSetupWait keeps a long interval from using up the ready timeout of a worker that has a server's image.
 const maxSetupWait = time.Minute
 
-// firstDeclaredCheck returns about how long after its start a container would have been checked without early checks,
+// FirstDeclaredCheck returns about how long after its start a container would have been checked without early checks,
 // or 0 if it has none.
-func firstDeclaredCheck(have container.InspectResponse) time.Duration {
+func FirstDeclaredCheck(have container.InspectResponse) time.Duration {
 	countsAfter, err := time.ParseDuration(have.Config.Labels[labelCountsAfter])
 	if err != nil {
 		return 0
 	}
-	if check := have.Config.Healthcheck; check != nil && countsAfter != cmp.Or(check.Interval, defaultInterval) {
+	if check := have.Config.Healthcheck; check != nil && countsAfter != Interval(check) {
 		// It has a start period of its own, in which Docker Engine 25 and 26 still wait for a whole interval.
-		return max(min(countsAfter, defaultStartInterval), min(cmp.Or(check.Interval, defaultInterval), maxSetupWait))
+		return max(min(countsAfter, defaultStartInterval), min(Interval(check), maxSetupWait))
 	}
 	return countsAfter
 }
 
-// lateFirstCheck returns the interval of a container without early checks, 0 if that delays its traffic very little.
-func lateFirstCheck(have container.InspectResponse) time.Duration {
+// LateFirstCheck returns the interval of a container without early checks, 0 if that delays its traffic very little.
+func LateFirstCheck(have container.InspectResponse) time.Duration {
 	check := have.Config.Healthcheck
 	if check == nil || have.Config.Labels[labelCountsAfter] != "" {
 		return 0
 	}
-	if interval := cmp.Or(check.Interval, defaultInterval); interval > defaultStartInterval {
+	if interval := Interval(check); interval > defaultStartInterval {
 		return interval
 	}
 	return 0

@@ -1,4 +1,4 @@
-package docker
+package healthcheck
 
 import (
 	"testing"
@@ -30,7 +30,7 @@ func TestEarlyChecksKeepTheTimeOfFailure(t *testing.T) {
 			every: 2 * s, fails: 82 * s,
 		},
 	} {
-		config := withEarlyChecks(container.Config{Healthcheck: c.own}, c.image)
+		config := WithEarlyChecks(container.Config{Healthcheck: c.own}, c.image)
 		if got := config.Healthcheck.StartInterval; got != c.every {
 			t.Fatalf("%s: checks every %s, want %s", name, got, c.every)
 		}
@@ -44,9 +44,9 @@ func TestEarlyChecksKeepTheTimeOfFailure(t *testing.T) {
 		have := container.InspectResponse{Config: &config, ContainerJSONBase: &container.ContainerJSONBase{
 			State: &container.State{StartedAt: start.Format(time.RFC3339), Health: h},
 		}}
-		var failures earlyFailures
+		var failures EarlyFailures
 		var age time.Duration
-		for age < time.Hour && failures.observe(have).Status == container.Starting {
+		for age < time.Hour && failures.Observe(have).Status == container.Starting {
 			age += c.every + c.takes
 			result := &container.HealthcheckResult{Start: start.Add(age - c.takes), End: start.Add(age)}
 			if age > c.passes {
@@ -64,8 +64,8 @@ func TestTheFirstDeclaredCheckInAStartPeriod(t *testing.T) {
 	const s = time.Second
 	for interval, want := range map[time.Duration]time.Duration{0: 30 * s, s: 5 * s, 10 * s: 10 * s, time.Hour: 60 * s} {
 		check := &container.HealthConfig{Test: []string{"CMD", "pg_isready"}, Interval: interval, StartPeriod: 60 * s}
-		config := withEarlyChecks(container.Config{Healthcheck: check}, nil)
-		if got := firstDeclaredCheck(container.InspectResponse{Config: &config}); got != want {
+		config := WithEarlyChecks(container.Config{Healthcheck: check}, nil)
+		if got := FirstDeclaredCheck(container.InspectResponse{Config: &config}); got != want {
 			t.Errorf("with interval %s: after %s, want %s", interval, got, want)
 		}
 	}
