@@ -5,6 +5,9 @@ import (
 	"net"
 	"net/netip"
 
+	"github.com/docker/docker/api/types/system"
+
+	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/namespaces"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/procinfo"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/taskfiles"
@@ -60,3 +63,77 @@ func NewFiles(dir string, mount func(dir string) error) *Files {
 // MountMemory mounts a tmpfs on dir, unless there is one. Since Linux 6.4 its pages are never swapped. A process
 // that may not mount can use a directory that is on a tmpfs already.
 func MountMemory(dir string) error { return taskfiles.MountMemory(dir) }
+
+// Labels of task containers, as in Docker Swarm (swarm-semantics.md, 11.8). They replace labels of the same name in
+// a service's spec.
+const (
+	LabelNodeID      = engineclient.LabelNodeID
+	LabelServiceID   = engineclient.LabelServiceID
+	LabelServiceName = engineclient.LabelServiceName
+	LabelTask        = engineclient.LabelTask
+	LabelTaskID      = engineclient.LabelTaskID
+	LabelTaskName    = engineclient.LabelTaskName
+)
+
+// Engine is a container engine. Calls may be made concurrently and repeated. Errors match [ErrUnavailable],
+// errdefs.ErrNotFound or errdefs.ErrConflict where one of them applies. Arguments are not kept or modified.
+type Engine = engineclient.Engine
+
+// ErrUnavailable matches all errors that mean that the engine did not answer: it is down, starting or stopping. The
+// call may or may not have had an effect. Repeat it when the engine is back.
+var ErrUnavailable = engineclient.ErrUnavailable
+
+// Container is the configuration of a container to create.
+type Container = engineclient.Container
+
+// Connection connects a container to a network.
+type Connection = engineclient.Connection
+
+// Endpoint is the connection of a container to a network.
+type Endpoint = engineclient.Endpoint
+
+// Adapter is the [Engine] for a real Docker Engine. It is safe for concurrent use.
+type Adapter = engineclient.Adapter
+
+// Open returns an adapter for the engine at host, such as unix:///var/run/docker.sock or tcp://10.0.0.1:2375. It
+// does not connect, so the engine need not run yet.
+func Open(host string) (*Adapter, error) { return engineclient.Open(host) }
+
+// ValidAddress reports whether host is an address at which [Open] can reach an engine: unix, tcp or http.
+func ValidAddress(host string) bool { return engineclient.ValidAddress(host) }
+
+// CopyEngine adds the calls that copying volumes needs to an adapter. Their errors are as those of [Engine].
+type CopyEngine = engineclient.CopyEngine
+
+// ImageStore names, lists and removes the images of an engine. Its errors are as those of [Engine].
+type ImageStore = engineclient.ImageStore
+
+// StoredImage is an image of an engine.
+type StoredImage = engineclient.StoredImage
+
+// NewImageStore returns the images of a real engine. dirs returns the directories of an engine on this machine.
+func NewImageStore(a *Adapter, dirs func(system.Info) []string) ImageStore {
+	return engineclient.NewImageStore(a, dirs)
+}
+
+// ImageVolumes returns the paths that an image declares as a VOLUME.
+func ImageVolumes(ctx context.Context, a *Adapter, ref string) ([]string, error) {
+	return engineclient.ImageVolumes(ctx, a, ref)
+}
+
+// LimitLogs returns an engine whose new containers have logs of a limited size, unless the container or the engine's
+// settings choose a size or another driver. epoch is [Watcher.Epoch].
+//
+// An engine does not tell its log options, except in a container that it has created. So the first container after
+// each start of the engine or the agent is inspected, and created again if it needs the limit.
+func LimitLogs(e Engine, epoch func() uint64) Engine { return engineclient.LimitLogs(e, epoch) }
+
+// Rootless reports whether the engine runs without root. Its bridges are then in another network namespace.
+func Rootless(info system.Info) bool { return engineclient.Rootless(info) }
+
+// ErrRootless is the reason why a node with a data plane cannot use a rootless engine.
+var ErrRootless = engineclient.ErrRootless
+
+// RemappedRoot returns the user and group id on the machine that are root in containers. An engine with --userns-remap
+// appends UID.GID to the name of its data directory.
+func RemappedRoot(info system.Info) (uid, gid int) { return engineclient.RemappedRoot(info) }

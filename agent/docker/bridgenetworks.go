@@ -20,6 +20,7 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 	"github.com/miniswarm/miniswarm/internal/network/dualstack"
@@ -184,9 +185,7 @@ func (ns *Networks) lock(ctx context.Context) (unlock func(), err error) {
 	case ns.busy <- struct{}{}:
 		return func() { <-ns.busy }, nil
 	case <-ctx.Done():
-		return nil, &engineError{
-			text: "the Docker Engine is still busy with an earlier network change", err: context.Cause(ctx),
-		}
+		return nil, engineclient.WithText("the Docker Engine is still busy with an earlier network change", context.Cause(ctx))
 	}
 }
 
@@ -224,7 +223,7 @@ func HasDevice(name string) bool {
 }
 
 // Ensure implements ingress.Networks. It waits for networkLimit at most, but the work goes on and keeps the lock, until
-// ctx ends or for callLimit. The engine would finish an abandoned request anyway, and a second one would collide with
+// ctx ends or for engineclient.CallTimeout. The engine would finish an abandoned request anyway, and a second one would collide with
 // it.
 func (ns *Networks) Ensure(ctx context.Context, b ingress.BridgeNetwork) error {
 	expired := time.After(networkLimit)
@@ -237,7 +236,7 @@ func (ns *Networks) Ensure(ctx context.Context, b ingress.BridgeNetwork) error {
 	done := make(chan error, 1)
 	go func() {
 		defer unlock()
-		ctx, cancel := context.WithTimeout(ctx, callLimit)
+		ctx, cancel := context.WithTimeout(ctx, engineclient.CallTimeout)
 		defer cancel()
 		_, err := ns.makeLocked(ctx, b)
 		done <- err
@@ -246,7 +245,7 @@ func (ns *Networks) Ensure(ctx context.Context, b ingress.BridgeNetwork) error {
 	case err := <-done:
 		return err
 	case <-expired:
-		return &engineError{text: "the Docker Engine is still creating the network", err: context.DeadlineExceeded}
+		return engineclient.WithText("the Docker Engine is still creating the network", context.DeadlineExceeded)
 	}
 }
 
@@ -409,7 +408,7 @@ func (ns *Networks) explainOccupied(ctx context.Context, network, advice string,
 		return err
 	}
 	// The engine's text says the same in other words.
-	err = &engineError{text: ErrOccupied.Error(), err: errors.Join(ErrOccupied, err)}
+	err = engineclient.WithText(ErrOccupied.Error(), errors.Join(ErrOccupied, err))
 	all, listErr := ns.engine.Endpoints(ctx)
 	if listErr != nil {
 		return err // the next attempt asks again

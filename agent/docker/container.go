@@ -21,17 +21,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/template"
 )
 
-// Labels of task containers, as in Docker Swarm (swarm-semantics.md, 11.8). They replace labels of the same name in
-// a service's spec.
-const (
-	LabelNodeID      = "com.docker.swarm.node.id"
-	LabelServiceID   = "com.docker.swarm.service.id"
-	LabelServiceName = "com.docker.swarm.service.name"
-	LabelTask        = "com.docker.swarm.task"
-	LabelTaskID      = "com.docker.swarm.task.id"
-	LabelTaskName    = "com.docker.swarm.task.name"
-)
-
 // Node has the properties of a node that the configuration of its containers depends on.
 type Node struct {
 	// ID is the node's id.
@@ -53,23 +42,6 @@ type Node struct {
 	Names bool
 	// Resolver is the address of that DNS server for this container; invalid if its networks have no names.
 	Resolver netip.Addr
-}
-
-// Container is the configuration of a container to create.
-type Container struct {
-	Name   string
-	Config container.Config
-	Host   container.HostConfig
-	// Networks has the container's networks. The first one is that of HostConfig.NetworkMode. It is empty for the
-	// engine's default network and for predefined networks.
-	Networks []Connection
-}
-
-// Connection connects a container to a network.
-type Connection struct {
-	// Network is the engine's name of the network.
-	Network  string
-	Endpoint network.EndpointSettings
 }
 
 // Translate returns the container of a task (swarm-semantics.md, 12.5). networks has the engine's name of every
@@ -152,7 +124,7 @@ func Translate(t *cluster.Task, n Node, networks map[string]string) (*Container,
 	if d := spec.DNSConfig; d != nil {
 		c.Host.DNS, c.Host.DNSSearch, c.Host.DNSOptions = d.Nameservers, d.Search, d.Options
 	}
-	if err := c.connect(t, n, networks); err != nil {
+	if err := connect(c, t, n, networks); err != nil {
 		return nil, err
 	}
 	if n.Resolver.IsValid() && len(c.Networks) > 0 {
@@ -391,7 +363,7 @@ func containerPort(p swarm.PortConfig) nat.Port {
 }
 
 // connect sets the container's networks.
-func (c *Container) connect(t *cluster.Task, n Node, networks map[string]string) error {
+func connect(c *Container, t *cluster.Task, n Node, networks map[string]string) error {
 	for _, a := range t.NetworksAttachments {
 		if name, ok := predefined(a.Network); ok {
 			// As in Swarm, the task is on this network and on no other.
@@ -432,9 +404,9 @@ func (c *Container) connect(t *cluster.Task, n Node, networks map[string]string)
 		c.Host.NetworkMode = container.NetworkMode(c.Networks[0].Network)
 	}
 	if len(c.Networks) > 1 {
-		c.relaxSourceCheck()
+		relaxSourceCheck(c)
 	}
-	c.orderInterfaces(t.NetworksAttachments)
+	orderInterfaces(c, t.NetworksAttachments)
 	return nil
 }
 
@@ -443,7 +415,7 @@ func (c *Container) connect(t *cluster.Task, n Node, networks map[string]string)
 // gatewayPriority). If the container inherits the host's strict source check (rp_filter=1), the kernel
 // would drop such packets. Value 2 accepts a source that is reachable through any interface. The kernel uses the
 // larger of the values for "all" and for the interface.
-func (c *Container) relaxSourceCheck() {
+func relaxSourceCheck(c *Container) {
 	const key = "net.ipv4.conf.all.rp_filter"
 	if _, set := c.Host.Sysctls[key]; set {
 		return
@@ -480,4 +452,16 @@ func expand(t *cluster.Task, n Node) (expanded, error) {
 	}
 	mounts, err := withDaemonSocket(f.Mounts, t.Spec.ContainerSpec, n)
 	return expanded{f.Env, f.Hostname, mounts}, err
+}
+
+// EngineName returns the engine's name for the image of a spec. An engine knows a digest only together with the
+// registry that it pulled from, and for an image that the cluster keeps that is a port which changes. So the digest of
+// such an image becomes its tag.
+func EngineName(ref string) string {
+	id, kept := cluster.KeptImage(ref)
+	if !kept {
+		return ref
+	}
+	repository := ref[:strings.IndexAny(ref, ":@")]
+	return repository + ":" + strings.TrimPrefix(id, "sha256:")
 }

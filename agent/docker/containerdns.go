@@ -26,7 +26,7 @@ func (c *Controller) adaptDNS(want *Container, n Node) {
 	}
 	host := &want.Host
 	host.DNSOptions = resolvconf.Local().ContainerOptions(host.DNSOptions)
-	if want.hasMount(resolvConfPath) || c.rt.Files == nil || !onlyInternal(c.task.NetworksAttachments) ||
+	if hasMount(want, resolvConfPath) || c.rt.Files == nil || !onlyInternal(c.task.NetworksAttachments) ||
 		!resolvconf.HidesInternalNames(n.Description.Engine.EngineVersion) {
 		return
 	}

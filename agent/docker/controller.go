@@ -17,6 +17,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-connections/nat"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/healthcheck"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
@@ -24,10 +25,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
-
-// callLimit limits calls to the engine that must not be interrupted. If creating a container was interrupted, the
-// container could appear after the controller has looked for it.
-const callLimit = 2 * time.Minute
 
 // removedError is the name of a container that no longer exists.
 type removedError string
@@ -274,7 +271,7 @@ func (c *Controller) create(ctx context.Context, want *Container) error {
 		return err
 	}
 	defer done()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callLimit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), engineclient.CallTimeout)
 	defer cancel()
 	id, err := c.rt.Engine.Create(ctx, want)
 	if !cerrdefs.IsConflict(err) {
@@ -285,7 +282,7 @@ func (c *Controller) create(ctx context.Context, want *Container) error {
 	// The name is in use. Normally an earlier attempt has created this task's container.
 	have, inspectErr := c.rt.Engine.Inspect(ctx, want.Name)
 	if c.createTimedOut && cerrdefs.IsNotFound(inspectErr) { // the engine reserves the name first
-		return &engineError{text: "the Docker Engine is still creating the container", err: context.DeadlineExceeded}
+		return engineclient.WithText("the Docker Engine is still creating the container", context.DeadlineExceeded)
 	}
 	if inspectErr != nil || have.Config.Labels[LabelTaskID] != c.task.ID {
 		return errors.Join(err, inspectErr)
@@ -461,7 +458,7 @@ func (c *Controller) start(ctx context.Context, id string) error {
 	}
 	defer done()
 	c.runningEpoch = c.rt.Watcher.Epoch()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callLimit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), engineclient.CallTimeout)
 	defer cancel()
 	err = c.rt.Engine.Start(ctx, id)
 	c.process.mayRun = !cerrdefs.IsNotFound(err)

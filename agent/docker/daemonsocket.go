@@ -16,7 +16,6 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
-	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/agent/docker/internal/namespaces"
 	"github.com/miniswarm/miniswarm/cluster"
@@ -54,9 +53,7 @@ type DaemonSocket struct {
 
 // Holders returns the containers that mount the socket, running or not, of tasks or not.
 func (s *DaemonSocket) Holders(ctx context.Context, a *Adapter) ([]container.InspectResponse, error) {
-	list, err := call(ctx, a, func(cli *client.Client) ([]container.Summary, error) {
-		return cli.ContainerList(ctx, container.ListOptions{All: true})
-	})
+	list, err := a.AllContainers(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list containers: %w", err)
 	}

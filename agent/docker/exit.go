@@ -6,10 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/network"
-	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
@@ -123,17 +120,4 @@ func (c *Controller) ending(ctx context.Context, state *container.State) (end en
 		return end, err
 	}
 	return end, nil // a refusal leaves the time unknown
-}
-
-// Started returns when the engine started, zero if it has no default bridge network. The API has no such time, but an
-// engine makes that network anew at each start, after it has recorded the ends of old containers. It keeps the network
-// only for containers that live-restore has kept running, and then its restart has stopped none.
-func (a *Adapter) Started(ctx context.Context) (time.Time, error) {
-	bridge, err := call(ctx, a, func(cli *client.Client) (network.Inspect, error) {
-		return cli.NetworkInspect(ctx, network.NetworkBridge, network.InspectOptions{})
-	})
-	if err != nil && !cerrdefs.IsNotFound(err) {
-		return time.Time{}, fmt.Errorf("find out when the Docker Engine started: %w", err)
-	}
-	return bridge.Created, nil
 }

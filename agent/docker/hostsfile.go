@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/taskfiles"
 	"github.com/miniswarm/miniswarm/cluster"
 )
@@ -32,7 +33,7 @@ const (
 
 func isIngress(a swarm.NetworkAttachment) bool { return a.Network.Spec.Ingress }
 
-func (c *Container) hasMount(target string) bool {
+func hasMount(c *Container, target string) bool {
 	return slices.ContainsFunc(c.Host.Mounts, func(m mount.Mount) bool { return path.Clean(m.Target) == target })
 }
 
@@ -51,7 +52,7 @@ func ownAddresses(t *cluster.Task) (all []netip.Addr) {
 func (c *Controller) createWithHosts(ctx context.Context, want *Container, n Node) error {
 	own := ownAddresses(c.task)
 	if c.rt.Hosts == nil || !n.FixedAddresses || len(want.Networks) == 0 || len(own) == 0 ||
-		!slices.ContainsFunc(c.task.NetworksAttachments, isIngress) || want.hasMount(hostsPath) {
+		!slices.ContainsFunc(c.task.NetworksAttachments, isIngress) || hasMount(want, hostsPath) {
 		return c.create(ctx, want)
 	}
 	info, err := c.rt.info.get(ctx, c.rt.Engine, c.rt.Watcher.Epoch())
@@ -61,7 +62,7 @@ func (c *Controller) createWithHosts(ctx context.Context, want *Container, n Nod
 	// The engine's API does not tell the address of host-gateway. In a user namespace, runc before 1.1 cannot mount
 	// from a directory that only root may enter.
 	isGateway := func(extra string) bool { return strings.HasSuffix(extra, ":host-gateway") }
-	if !slices.ContainsFunc(want.Host.ExtraHosts, isGateway) && !hasSecurityOption(info, "userns") {
+	if !slices.ContainsFunc(want.Host.ExtraHosts, isGateway) && !engineclient.HasSecurityOption(info, "userns") {
 		source := filepath.Join(c.rt.Hosts.Dir(), c.task.ID, hostsName)
 		if err := c.rt.Hosts.MakeEmpty(c.task.ID, []string{source}); err != nil {
 			return fmt.Errorf("create the container's %s: %w", hostsPath, err)

@@ -16,7 +16,7 @@ const interfaceNameOption = "com.docker.network.endpoint.ifname"
 // the engine's resolver prefer a local peer's own address. c.Networks is in the order of the attachments.
 //
 // Engines before 28 ignore names and priorities. They order both by the names of the networks.
-func (c *Container) orderInterfaces(attachments []swarm.NetworkAttachment) {
+func orderInterfaces(c *Container, attachments []swarm.NetworkAttachment) {
 	ingress := slices.IndexFunc(attachments, isIngress)
 	if ingress < 0 {
 		return

@@ -34,7 +34,7 @@ func TestOrderOfInterfaces(t *testing.T) {
 			}
 			c.Networks = append(c.Networks, to)
 		}
-		c.orderInterfaces(attachments)
+		orderInterfaces(c, attachments)
 		var got []string
 		for _, to := range c.Networks {
 			got = append(got, fmt.Sprint(to.Endpoint.DriverOpts[interfaceNameOption], "/", to.Endpoint.GwPriority))

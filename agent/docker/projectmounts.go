@@ -10,6 +10,7 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/taskfiles"
 	"github.com/miniswarm/miniswarm/cluster"
 )
@@ -61,9 +62,9 @@ func fileAdapter(ctx context.Context, rt *Runtime) (func(string, fs.FileInfo) er
 	if err != nil {
 		return nil, err
 	}
-	uid, gid := remapped(info)
+	uid, gid := engineclient.RemappedRoot(info)
 	return func(path string, file fs.FileInfo) error {
-		if hasSecurityOption(info, "selinux") && file.Mode().Type() != fs.ModeSymlink {
+		if engineclient.HasSecurityOption(info, "selinux") && file.Mode().Type() != fs.ModeSymlink {
 			if err := taskfiles.LabelForContainers(path); err != nil {
 				return err
 			}

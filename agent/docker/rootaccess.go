@@ -8,6 +8,7 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
@@ -31,7 +32,7 @@ func (c *Controller) grantRootAccess(ctx context.Context, have container.Inspect
 		if err != nil {
 			return err
 		}
-		uid, gid := remapped(info)
+		uid, gid := engineclient.RemappedRoot(info)
 		limited := isLimitedRoot(have.Config.User, have.HostConfig)
 		if err := project.FirstUse(ctx, m.Source, limited, uid, gid); err != nil {
 			return fmt.Errorf("cannot prepare the mount at %s: %w", m.Target, err)

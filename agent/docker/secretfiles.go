@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/taskfiles"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/template"
@@ -291,9 +292,9 @@ func (c *Controller) writeFiles(ctx context.Context, to *Files, files []File) er
 	if err != nil {
 		return err
 	}
-	uid, gid := remapped(info)
+	uid, gid := engineclient.RemappedRoot(info)
 	for i := range files {
-		files[i].SELinux = hasSecurityOption(info, "selinux")
+		files[i].SELinux = engineclient.HasSecurityOption(info, "selinux")
 		files[i].UID += uid
 		files[i].GID += gid
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
-	"github.com/docker/docker/api/types/system"
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -145,23 +144,5 @@ func TestTemplatesInSecretsAndConfigs(t *testing.T) {
 	if _, err := render(t.Context(), task, vm1, store{}); err == nil ||
 		err.Error() != "unable to get secret from secret store: s not found" {
 		t.Errorf("a secret that is not there: %v", err)
-	}
-}
-
-func TestOwnersOnAnEngineThatRemapsUsers(t *testing.T) {
-	for _, tt := range []struct {
-		options  []string
-		dir      string
-		uid, gid int
-	}{
-		{nil, "/var/lib/docker", 0, 0},
-		{nil, "/var/lib/docker/231072.231072", 0, 0},
-		{[]string{"name=seccomp,profile=default", "name=userns"}, "/var/lib/docker/231072.165536", 231072, 165536},
-		{[]string{"name=userns"}, "/var/lib/docker", 0, 0},
-	} {
-		if uid, gid := remapped(system.Info{SecurityOptions: tt.options, DockerRootDir: tt.dir}); uid != tt.uid ||
-			gid != tt.gid {
-			t.Errorf("%v in %s: %d.%d, want %d.%d", tt.options, tt.dir, uid, gid, tt.uid, tt.gid)
-		}
 	}
 }

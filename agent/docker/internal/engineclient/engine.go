@@ -1,4 +1,4 @@
-package docker
+package engineclient
 
 import (
 	"context"
@@ -74,3 +74,7 @@ type Engine interface {
 	// RemoveNetwork removes a network without containers. It is no error if there is no such network.
 	RemoveNetwork(ctx context.Context, id string) error
 }
+
+// CallTimeout limits calls to the engine that must not be interrupted. If creating a container was interrupted, the
+// container could appear after the controller has looked for it.
+const CallTimeout = 2 * time.Minute

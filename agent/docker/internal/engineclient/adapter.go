@@ -1,4 +1,4 @@
-package docker
+package engineclient
 
 import (
 	"context"
@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
@@ -99,57 +98,6 @@ func Open(host string) (*Adapter, error) {
 func (a *Adapter) Close() error { return a.base.Close() }
 
 var _ Engine = (*Adapter)(nil)
-
-// engineError is an error of the engine without the client's prefix.
-type engineError struct {
-	text string
-	kind error // ErrUnavailable, or nil
-	err  error
-}
-
-func (e *engineError) Error() string { return e.text }
-
-func (e *engineError) Unwrap() []error {
-	if e.kind == nil {
-		return []error{e.err}
-	}
-	return []error{e.kind, e.err}
-}
-
-// classify converts an error of the client to the errors that [Engine] promises.
-func (a *Adapter) classify(ctx context.Context, err error) error {
-	if err == nil || ctx.Err() != nil || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
-		return err
-	}
-	e := &engineError{text: engineText(err), err: err}
-	switch {
-	case errors.Is(err, enginedial.ErrStopped):
-		e.kind, e.text = ErrUnavailable, enginedial.ErrStopped.Error()
-	case client.IsErrConnectionFailed(err), brokenConnection(err), refusesVersion(err):
-		e.kind = ErrUnavailable
-	case cerrdefs.IsNotFound(err), cerrdefs.IsConflict(err), cerrdefs.IsInvalidArgument(err),
-		cerrdefs.IsPermissionDenied(err), cerrdefs.IsUnauthorized(err):
-		// These are refusals.
-	default:
-		// While an engine shuts down, it returns many kinds of internal errors. The task has not failed.
-		if !a.Alive(ctx) {
-			e.kind = ErrUnavailable
-		}
-	}
-	if e.kind != nil {
-		e.text = ErrUnavailable.Error() + ": " + e.text
-	}
-	return e
-}
-
-func engineText(err error) string {
-	return strings.TrimPrefix(err.Error(), "Error response from daemon: ")
-}
-
-func brokenConnection(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) ||
-		errors.Is(err, syscall.EPIPE) || errors.Is(err, net.ErrClosed)
-}
 
 // Alive implements Engine.
 func (a *Adapter) Alive(ctx context.Context) bool {
@@ -418,7 +366,7 @@ func (a *Adapter) CreateNetwork(ctx context.Context, name string, o network.Crea
 		// The engine finishes a canceled request. The network would appear after a leaving node has removed the others.
 		deadline, ok := ctx.Deadline()
 		if !ok {
-			deadline = time.Now().Add(callLimit)
+			deadline = time.Now().Add(CallTimeout)
 		}
 		ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
 		defer cancel()
@@ -434,4 +382,17 @@ func (a *Adapter) RemoveNetwork(ctx context.Context, id string) error {
 		return err
 	}
 	return nil
+}
+
+// Started returns when the engine started, zero if it has no default bridge network. The API has no such time, but an
+// engine makes that network anew at each start, after it has recorded the ends of old containers. It keeps the network
+// only for containers that live-restore has kept running, and then its restart has stopped none.
+func (a *Adapter) Started(ctx context.Context) (time.Time, error) {
+	bridge, err := call(ctx, a, func(cli *client.Client) (network.Inspect, error) {
+		return cli.NetworkInspect(ctx, network.NetworkBridge, network.InspectOptions{})
+	})
+	if err != nil && !cerrdefs.IsNotFound(err) {
+		return time.Time{}, fmt.Errorf("find out when the Docker Engine started: %w", err)
+	}
+	return bridge.Created, nil
 }

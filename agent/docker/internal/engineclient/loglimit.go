@@ -1,4 +1,4 @@
-package docker
+package engineclient
 
 import (
 	"context"
@@ -15,7 +15,7 @@ const jsonFile = "json-file"
 var logLimit = map[string]string{"max-size": "20m", "max-file": "5"}
 
 // LimitLogs returns an engine whose new containers have logs of a limited size, unless the container or the engine's
-// settings choose a size or another driver. epoch is [Watcher.Epoch].
+// settings choose a size or another driver. epoch numbers the engine's event streams; see docker.Watcher.Epoch.
 //
 // An engine does not tell its log options, except in a container that it has created. So the first container after
 // each start of the engine or the agent is inspected, and created again if it needs the limit.

@@ -1,4 +1,4 @@
-package docker
+package engineclient
 
 import (
 	"context"
@@ -7,7 +7,6 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/events"
 	"github.com/docker/docker/api/types/filters"
-	"github.com/docker/docker/api/types/system"
 	"github.com/docker/docker/api/types/volume"
 	"github.com/docker/docker/client"
 )
@@ -70,6 +69,3 @@ func (e CopyEngine) MountsAndUnpauses(ctx context.Context, opened func(), each f
 	return e.follow(ctx, filters.NewArgs(filters.Arg("event", string(events.ActionMount)),
 		filters.Arg("event", string(events.ActionUnPause))), opened, each)
 }
-
-// RemappedRoot returns the user and group id on the machine that are root in the engine's containers.
-func RemappedRoot(info system.Info) (uid, gid int) { return remapped(info) }

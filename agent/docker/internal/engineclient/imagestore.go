@@ -1,4 +1,4 @@
-package docker
+package engineclient
 
 import (
 	"context"
@@ -9,8 +9,6 @@ import (
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/system"
 	"github.com/docker/docker/client"
-
-	"github.com/miniswarm/miniswarm/cluster"
 )
 
 // ImageStore names, lists and removes the images of an engine. Its errors are as those of [Engine].
@@ -33,18 +31,6 @@ type StoredImage struct {
 	Names []string
 	// InUse is set if a container has the image, running or not.
 	InUse bool
-}
-
-// EngineName returns the engine's name for the image of a spec. An engine knows a digest only together with the
-// registry that it pulled from, and for an image that the cluster keeps that is a port which changes. So the digest of
-// such an image becomes its tag.
-func EngineName(ref string) string {
-	id, kept := cluster.KeptImage(ref)
-	if !kept {
-		return ref
-	}
-	repository := ref[:strings.IndexAny(ref, ":@")]
-	return repository + ":" + strings.TrimPrefix(id, "sha256:")
 }
 
 // NewImageStore returns the images of a real engine. dirs returns the directories of an engine on this machine.

@@ -1,4 +1,4 @@
-package docker
+package engineclient
 
 import (
 	"context"

@@ -2,8 +2,6 @@ package docker
 
 import (
 	"context"
-	"fmt"
-	"path/filepath"
 	"sync"
 
 	"github.com/docker/docker/api/types/system"
@@ -35,16 +33,4 @@ func (r *cachedInfo) get(ctx context.Context, e Engine, epoch uint64) (system.In
 	defer r.mu.Unlock()
 	r.known, r.epoch, r.info = true, epoch, info
 	return info, nil
-}
-
-// remapped returns the user and group id on the machine that are root in containers. An engine with --userns-remap
-// appends UID.GID to the name of its data directory.
-func remapped(info system.Info) (uid, gid int) {
-	if !hasSecurityOption(info, "userns") {
-		return 0, 0
-	}
-	if n, err := fmt.Sscanf(filepath.Base(info.DockerRootDir), "%d.%d", &uid, &gid); n != 2 || err != nil {
-		return 0, 0
-	}
-	return uid, gid
 }

@@ -1,0 +1,69 @@
+package engineclient
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"strings"
+	"syscall"
+
+	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/docker/client"
+
+	"github.com/miniswarm/miniswarm/internal/base/enginedial"
+)
+
+// engineError is an error of the engine without the client's prefix.
+type engineError struct {
+	text string
+	kind error // ErrUnavailable, or nil
+	err  error
+}
+
+func (e *engineError) Error() string { return e.text }
+
+func (e *engineError) Unwrap() []error {
+	if e.kind == nil {
+		return []error{e.err}
+	}
+	return []error{e.kind, e.err}
+}
+
+// classify converts an error of the client to the errors that [Engine] promises.
+func (a *Adapter) classify(ctx context.Context, err error) error {
+	if err == nil || ctx.Err() != nil || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	e := &engineError{text: engineText(err), err: err}
+	switch {
+	case errors.Is(err, enginedial.ErrStopped):
+		e.kind, e.text = ErrUnavailable, enginedial.ErrStopped.Error()
+	case client.IsErrConnectionFailed(err), brokenConnection(err), refusesVersion(err):
+		e.kind = ErrUnavailable
+	case cerrdefs.IsNotFound(err), cerrdefs.IsConflict(err), cerrdefs.IsInvalidArgument(err),
+		cerrdefs.IsPermissionDenied(err), cerrdefs.IsUnauthorized(err):
+		// These are refusals.
+	default:
+		// While an engine shuts down, it returns many kinds of internal errors. The task has not failed.
+		if !a.Alive(ctx) {
+			e.kind = ErrUnavailable
+		}
+	}
+	if e.kind != nil {
+		e.text = ErrUnavailable.Error() + ": " + e.text
+	}
+	return e
+}
+
+func engineText(err error) string {
+	return strings.TrimPrefix(err.Error(), "Error response from daemon: ")
+}
+
+func brokenConnection(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) ||
+		errors.Is(err, syscall.EPIPE) || errors.Is(err, net.ErrClosed)
+}
+
+// WithText returns an error that matches err, but has its own text.
+func WithText(text string, err error) error { return &engineError{text: text, err: err} }
