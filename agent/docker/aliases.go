@@ -5,12 +5,15 @@ import (
 	"net"
 	"net/netip"
 
+	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/system"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/namespaces"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/procinfo"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/taskfiles"
+	"github.com/miniswarm/miniswarm/ingress"
 )
 
 // This file has the public names whose implementation is in a package below internal/. See there for their methods.
@@ -137,3 +140,37 @@ var ErrRootless = engineclient.ErrRootless
 // RemappedRoot returns the user and group id on the machine that are root in containers. An engine with --userns-remap
 // appends UID.GID to the name of its data directory.
 func RemappedRoot(info system.Info) (uid, gid int) { return engineclient.RemappedRoot(info) }
+
+// Labels of the engine's networks that belong to networks of the cluster.
+const (
+	LabelNetworkNode = bridges.LabelNetworkNode
+	LabelNetworkID   = bridges.LabelNetworkID
+	LabelNetworkName = bridges.LabelNetworkName
+)
+
+// Networks makes and removes the engine's networks for the cluster's networks, on one node. Tasks use it when they
+// are prepared, and the data plane uses it as ingress.Networks. It is safe for concurrent use.
+type Networks = bridges.Networks
+
+// NewNetworks returns the networks of a node on an engine.
+func NewNetworks(e Engine, nodeID string) *Networks { return bridges.NewNetworks(e, nodeID) }
+
+// IPv6 is the part of the data plane that serves IPv6; see ingress.IPv6, which implements it.
+type IPv6 = bridges.IPv6
+
+// ErrOccupied matches errors that mean that an old network must be removed first, and still has containers. Repeat the
+// step.
+var ErrOccupied = bridges.ErrOccupied
+
+// Bridge returns the bridge network that the engine needs for a network of the cluster. gateway is this node's
+// address in the network, with the prefix length. Without a data plane gateway is invalid, and the engine chooses
+// bridge and subnet.
+func Bridge(n swarm.Network, gateway netip.Prefix) ingress.BridgeNetwork {
+	return bridges.Bridge(n, gateway)
+}
+
+// NetworkMTU returns the MTU inside containers: the driver option's value less the overhead of VXLAN, as in Swarm.
+func NetworkMTU(n swarm.Network) int { return bridges.NetworkMTU(n) }
+
+// HasDevice reports whether this machine has a network device of that name. In doubt it has.
+func HasDevice(name string) bool { return bridges.HasDevice(name) }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
@@ -18,7 +19,7 @@ const announcements = 3
 func (c *Controller) announce() {
 	var addrs []netip.Addr
 	for _, a := range c.task.NetworksAttachments {
-		if addr := addressOf(a); addr.IsValid() && !a.Network.Spec.Ingress {
+		if addr := bridges.AddressOf(a); addr.IsValid() && !a.Network.Spec.Ingress {
 			addrs = append(addrs, addr)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
 	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
@@ -12,7 +13,7 @@ import (
 func (c *Controller) forgetClosed(ctx context.Context) {
 	var addrs []netip.Addr
 	for _, a := range c.task.NetworksAttachments {
-		for _, addr := range []netip.Addr{addressOf(a), dualstack.Of(&a.Network).To6(addressOf(a))} {
+		for _, addr := range []netip.Addr{bridges.AddressOf(a), dualstack.Of(&a.Network).To6(bridges.AddressOf(a))} {
 			if addr.IsValid() {
 				addrs = append(addrs, addr)
 			}

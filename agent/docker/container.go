@@ -17,6 +17,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-connections/nat"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/template"
 )
@@ -365,7 +366,7 @@ func containerPort(p swarm.PortConfig) nat.Port {
 // connect sets the container's networks.
 func connect(c *Container, t *cluster.Task, n Node, networks map[string]string) error {
 	for _, a := range t.NetworksAttachments {
-		if name, ok := predefined(a.Network); ok {
+		if name, ok := bridges.Predefined(a.Network); ok {
 			// As in Swarm, the task is on this network and on no other.
 			c.Host.NetworkMode = container.NetworkMode(name)
 			c.Networks = nil
@@ -380,7 +381,7 @@ func connect(c *Container, t *cluster.Task, n Node, networks map[string]string) 
 		for _, cfg := range t.Spec.Networks {
 			if cfg.Target == a.Network.ID || cfg.Target == a.Network.Spec.Name {
 				// With a DNS server for the network, the engine's answer would have the local replica only.
-				if !n.Names || isLocal(a.Network) {
+				if !n.Names || bridges.IsLocal(a.Network) {
 					e.Aliases = slices.Clone(cfg.Aliases)
 				}
 				e.DriverOpts = maps.Clone(cfg.DriverOpts)

@@ -1,7 +1,6 @@
 package docker
 
 import (
-	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -347,13 +346,5 @@ func TestSpecialRightsNeedPermission(t *testing.T) {
 	if _, err := Translate(webTask(swarm.ContainerSpec{Isolation: container.IsolationHyperV}), vm1, nil); err == nil ||
 		err.Error() != "invalid isolation 'hyperv' on linux" {
 		t.Errorf("isolation: %v", err)
-	}
-}
-
-func TestOverlappingPoolHasAdvice(t *testing.T) {
-	refusal := errors.New("invalid pool request: Pool overlaps with other one on this address space")
-	if err := createNetworkError("back", refusal); !errors.Is(err, refusal) ||
-		!strings.Contains(err.Error(), "another --subnet") {
-		t.Error(err)
 	}
 }

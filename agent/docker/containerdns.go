@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"net/netip"
 	"path/filepath"
 	"slices"
 
@@ -38,4 +39,22 @@ func (c *Controller) adaptDNS(want *Container, n Node) {
 		Target:   resolvConfPath,
 		ReadOnly: true,
 	})
+}
+
+// resolver returns the address of the DNS server for a container on these networks. gateways has the node's own
+// address on each network. A network that is not internal is preferred, because its DNS server can forward
+// questions.
+func resolver(attachments []swarm.NetworkAttachment, gateways map[string]netip.Addr) netip.Addr {
+	var found netip.Addr
+	for _, a := range attachments {
+		gateway, ok := gateways[a.Network.ID]
+		switch {
+		case !ok || a.Network.Spec.Ingress: // the ingress network has no names
+		case !a.Network.Spec.Internal:
+			return gateway
+		case !found.IsValid():
+			found = gateway
+		}
+	}
+	return found
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-connections/nat"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/healthcheck"
 	"github.com/miniswarm/miniswarm/cluster"
@@ -202,8 +204,8 @@ func (c *Controller) Prepare(ctx context.Context) error {
 		return err
 	}
 	for _, n := range networksOf(c.task.NetworksAttachments) {
-		if isLocal(n) {
-			name, err := c.rt.Networks.makeLocal(ctx, n)
+		if bridges.IsLocal(n) {
+			name, err := bridges.MakeLocal(ctx, c.rt.Networks, n)
 			if err != nil {
 				return err
 			}
@@ -634,6 +636,21 @@ func portStatus(t *cluster.Task, have container.InspectResponse) swarm.PortStatu
 			out.Ports = append(out.Ports, swarm.PortConfig{Protocol: p.Protocol, TargetPort: p.TargetPort,
 				PublishedPort: uint32(n), PublishMode: swarm.PortConfigPublishModeHost})
 		}
+	}
+	return out
+}
+
+// networksOf returns the networks that the engine needs for a task, without predefined ones.
+func networksOf(attachments []swarm.NetworkAttachment) []swarm.Network {
+	byID := map[string]swarm.Network{}
+	for _, a := range attachments {
+		if _, ok := bridges.Predefined(a.Network); !ok {
+			byID[a.Network.ID] = a.Network
+		}
+	}
+	var out []swarm.Network
+	for _, id := range slices.Sorted(maps.Keys(byID)) {
+		out = append(out, byID[id])
 	}
 	return out
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/taskfiles"
 	"github.com/miniswarm/miniswarm/cluster"
@@ -40,7 +41,7 @@ func hasMount(c *Container, target string) bool {
 // ownAddresses returns the task's IPv4 addresses on overlay networks other than ingress.
 func ownAddresses(t *cluster.Task) (all []netip.Addr) {
 	for _, a := range t.NetworksAttachments {
-		if addr := addressOf(a); addr.IsValid() && !isIngress(a) {
+		if addr := bridges.AddressOf(a); addr.IsValid() && !isIngress(a) {
 			all = append(all, addr)
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"strconv"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
 )
 
 // interfaceNameOption names the interface of an endpoint.
@@ -61,7 +63,7 @@ func gatewayPriority(a, ingress swarm.NetworkAttachment) int {
 	switch {
 	case isIngress(a):
 		return priorityIngress
-	case isLocal(a.Network):
+	case bridges.IsLocal(a.Network):
 		return priorityNoReplies
 	case NetworkMTU(a.Network) > NetworkMTU(ingress.Network):
 		return priorityNoReplies // the container would ask its clients for segments that do not fit through ingress

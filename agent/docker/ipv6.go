@@ -1,9 +1,7 @@
 package docker
 
 import (
-	"context"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/procinfo"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
@@ -19,44 +18,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
-// IPv6 is the part of the data plane that serves IPv6; see ingress.IPv6, which implements it.
-type IPv6 interface {
-	Prepare(ctx context.Context) error
-	Off() bool
-	Attach(pid int, addr netip.Addr, ports []plan.PortKey) error
-}
-
 // A program may begin to listen at any time. The pause between two checks grows from minIPv6Pause to maxIPv6Pause.
 const (
 	minIPv6Pause = 250 * time.Millisecond
 	maxIPv6Pause = 30 * time.Second
 )
-
-// Address6 returns the IPv6 address of an attachment whose network was made by Make. The address is invalid if the
-// engine's network has no IPv6.
-func (ns *Networks) Address6(a swarm.NetworkAttachment) netip.Addr {
-	if _, ok := ns.withIPv6.Load(a.Network.ID); !ok {
-		return netip.Addr{}
-	}
-	return dualstack.Of(&a.Network).To6(addressOf(a))
-}
-
-// noteIPv6 records whether the engine's network really has its IPv6 subnet.
-func (ns *Networks) noteIPv6(networkID string, has bool) {
-	if has {
-		ns.withIPv6.Store(networkID, true)
-	} else {
-		ns.withIPv6.Delete(networkID)
-	}
-}
-
-func addressOf(a swarm.NetworkAttachment) netip.Addr {
-	if len(a.Addresses) == 0 {
-		return netip.Addr{}
-	}
-	p, _ := netip.ParsePrefix(a.Addresses[0])
-	return p.Addr()
-}
 
 // askForIPv6 adds the task's IPv6 addresses to a container. names has the engine's networks by id.
 func (c *Controller) askForIPv6(want *Container, names map[string]string) {
@@ -145,10 +111,10 @@ func (c *Controller) checkIPv6() (changed bool) {
 // address on all of them.
 func hasIPv6Addresses(t *cluster.Task, have container.InspectResponse) (all bool) {
 	for _, a := range t.NetworksAttachments {
-		if !a.Network.Spec.IPv6Enabled || a.Network.Spec.Ingress || isLocal(a.Network) || have.NetworkSettings == nil {
+		if !a.Network.Spec.IPv6Enabled || a.Network.Spec.Ingress || bridges.IsLocal(a.Network) || have.NetworkSettings == nil {
 			continue
 		}
-		want := dualstack.Of(&a.Network).To6(addressOf(a)).String()
+		want := dualstack.Of(&a.Network).To6(bridges.AddressOf(a)).String()
 		all = false
 		for _, e := range have.NetworkSettings.Networks {
 			all = all || e != nil && e.GlobalIPv6Address == want
@@ -186,7 +152,7 @@ func (c *Controller) withIPv6Ports(known protocol.IPv6, pid int) (protocol.IPv6,
 		}
 	}
 	if len(fresh) > 0 {
-		if err := c.rt.Networks.IPv6.Attach(pid, addressOf(c.task.NetworksAttachments[i]), fresh); err != nil {
+		if err := c.rt.Networks.IPv6.Attach(pid, bridges.AddressOf(c.task.NetworksAttachments[i]), fresh); err != nil {
 			return known, err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/healthcheck"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/procinfo"
 	"github.com/miniswarm/miniswarm/cluster"
@@ -82,7 +83,7 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 func (c *Controller) waitForAccepts(ctx context.Context) {
 	st, _ := c.Status()
 	shared := slices.ContainsFunc(c.task.NetworksAttachments, func(a swarm.NetworkAttachment) bool {
-		name, ok := predefined(a.Network)
+		name, ok := bridges.Predefined(a.Network)
 		return ok && container.NetworkMode(name).IsHost() // the table has listeners of other programs too
 	})
 	if c.rt.Listeners == nil || st.PID == 0 || shared {

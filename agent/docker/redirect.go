@@ -9,6 +9,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress/nft"
 	"github.com/miniswarm/miniswarm/ingress/plan"
@@ -25,11 +26,11 @@ const (
 // redirectOf returns the addresses of a task's redirect, and whether it needs one.
 func redirectOf(t *cluster.Task) (r nft.Redirect, needed bool) {
 	for _, a := range t.NetworksAttachments {
-		if _, ok := predefined(a.Network); ok {
+		if _, ok := bridges.Predefined(a.Network); ok {
 			return nft.Redirect{}, false // the container has no other network, and may share the node's namespace
 		}
 		if isIngress(a) {
-			r.Ingress = addressOf(a)
+			r.Ingress = bridges.AddressOf(a)
 		}
 	}
 	if own := ownAddresses(t); len(own) > 0 {

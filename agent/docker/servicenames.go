@@ -3,6 +3,8 @@ package docker
 import (
 	"slices"
 	"strings"
+
+	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
 )
 
 // noContainer is the target of links that lead nowhere. A container's name cannot begin with a hyphen.
@@ -30,7 +32,7 @@ func (c *Controller) forwardServiceNames(want *Container, n Node, networks map[s
 	names = slices.Compact(names)
 	for _, a := range c.task.NetworksAttachments {
 		i := slices.IndexFunc(want.Networks, func(to Connection) bool { return to.Network == networks[a.Network.ID] })
-		if i < 0 || isLocal(a.Network) {
+		if i < 0 || bridges.IsLocal(a.Network) {
 			continue
 		}
 		endpoint := &want.Networks[i].Endpoint

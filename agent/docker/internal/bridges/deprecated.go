@@ -1,4 +1,4 @@
-package docker
+package bridges
 
 // Heed calls ProtectNeeded.
 //

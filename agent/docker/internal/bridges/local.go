@@ -1,4 +1,4 @@
-package docker
+package bridges
 
 import (
 	"context"
@@ -14,15 +14,15 @@ import (
 // labelLocalNode takes the place of [LabelNetworkNode] on local networks, so that the data plane leaves them alone.
 const labelLocalNode = "miniswarm.local.node.id"
 
-// isLocal reports whether a network is a bridge network with the scope swarm. Each node has its own copy, which
+// IsLocal reports whether a network is a bridge network with the scope swarm. Each node has its own copy, which
 // connects only its own containers.
-func isLocal(n swarm.Network) bool {
+func IsLocal(n swarm.Network) bool {
 	d := n.Spec.DriverConfiguration
 	return n.Spec.Scope == "swarm" && d != nil && d.Name == network.NetworkBridge
 }
 
-// makeLocal makes this node's copy of a local network, if there is none, and returns its name.
-func (ns *Networks) makeLocal(ctx context.Context, n swarm.Network) (name string, err error) {
+// MakeLocal makes this node's copy of a local network, if there is none, and returns its name.
+func MakeLocal(ctx context.Context, ns *Networks, n swarm.Network) (name string, err error) {
 	unlock, err := ns.lock(ctx)
 	if err != nil {
 		return "", err
