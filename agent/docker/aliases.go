@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
+	"github.com/miniswarm/miniswarm/agent/docker/internal/imagepull"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/namespaces"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/procinfo"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/taskfiles"
@@ -174,3 +175,10 @@ func NetworkMTU(n swarm.Network) int { return bridges.NetworkMTU(n) }
 
 // HasDevice reports whether this machine has a network device of that name. In doubt it has.
 func HasDevice(name string) bool { return bridges.HasDevice(name) }
+
+// Images pulls images. Tasks that need the same image at the same time share one pull. It is safe for concurrent
+// use.
+type Images = imagepull.Images
+
+// NewImages returns the images of an engine.
+func NewImages(e Engine) *Images { return imagepull.NewImages(e) }

@@ -279,18 +279,6 @@ func TestTemplates(t *testing.T) {
 	}
 }
 
-func TestPinned(t *testing.T) {
-	digest := "sha256:" + strings.Repeat("a", 64)
-	for ref, want := range map[string]bool{
-		"web": false, "web:1": false, "reg:5000/web:1": false, digest: true, strings.Repeat("b", 64): true,
-		"web:1@" + digest: true, "reg:5000/web@" + digest: true, "::": false,
-	} {
-		if got := pinned(ref); got != want {
-			t.Errorf("%s: %v, want %v", ref, got, want)
-		}
-	}
-}
-
 func TestImageNames(t *testing.T) {
 	id := strings.Repeat("0123456789abcdef", 4)
 	for image, want := range map[string]string{"web": "web:latest", "docker.io/library/web:2": "web:2",

@@ -21,6 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/healthcheck"
+	"github.com/miniswarm/miniswarm/agent/docker/internal/imagepull"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/ingress/nft"
@@ -229,7 +230,7 @@ func (c *Controller) Prepare(ctx context.Context) error {
 		node.Resolver = resolver(c.task.NetworksAttachments, gateways)
 	}
 	spec := c.task.Spec.ContainerSpec
-	warning, err := c.rt.Images.ensure(ctx, c.task, c.rt.Offline)
+	warning, err := imagepull.Ensure(ctx, c.rt.Images, c.task, c.rt.Offline)
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package docker
+package imagepull
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/distribution/reference"
 
+	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
@@ -41,14 +42,14 @@ func pinned(ref string) bool {
 // Images pulls images. Tasks that need the same image at the same time share one pull. It is safe for concurrent
 // use.
 type Images struct {
-	engine Engine
+	engine engineclient.Engine
 
 	mu    sync.Mutex
 	pulls map[pullKey]*pull // guarded by mu
 }
 
 // NewImages returns the images of an engine.
-func NewImages(e Engine) *Images {
+func NewImages(e engineclient.Engine) *Images {
 	return &Images{engine: e, pulls: map[pullKey]*pull{}}
 }
 
@@ -138,10 +139,10 @@ func (im *Images) leave(p *pull) {
 	}
 }
 
-// ensure makes sure that the node has a task's image (swarm-semantics.md, 12.2). A pinned image that exists is used
+// Ensure makes sure that the node has a task's image (swarm-semantics.md, 12.2). A pinned image that exists is used
 // as it is. Any other image is pulled, because the registry may have a newer one. If that fails and the node has an
 // image of this name, the image is used, and the error is returned as warning.
-func (im *Images) ensure(ctx context.Context, t *cluster.Task, offline bool) (warning, err error) {
+func Ensure(ctx context.Context, im *Images, t *cluster.Task, offline bool) (warning, err error) {
 	return im.get(ctx, t.Spec.ContainerSpec.Image, t.RegistryAuth, offline, !t.StartAfter.IsZero())
 }
 
@@ -153,7 +154,7 @@ func (im *Images) Prefetch(ctx context.Context, ref, auth string, offline bool) 
 
 func (im *Images) get(ctx context.Context, ref, auth string, offline, isRestart bool) (warning, err error) {
 	_, missing := im.engine.Image(ctx, ref)
-	if errors.Is(missing, ErrUnavailable) || ctx.Err() != nil {
+	if errors.Is(missing, engineclient.ErrUnavailable) || ctx.Err() != nil {
 		return nil, missing
 	}
 	if missing == nil && (offline || pinned(ref)) {
@@ -168,7 +169,7 @@ func (im *Images) get(ctx context.Context, ref, auth string, offline, isRestart 
 	switch {
 	case pullErr == nil:
 		return nil, nil
-	case errors.Is(pullErr, ErrUnavailable) || ctx.Err() != nil:
+	case errors.Is(pullErr, engineclient.ErrUnavailable) || ctx.Err() != nil:
 		return nil, pullErr
 	case missing == nil:
 		return pullErr, nil
