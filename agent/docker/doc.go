@@ -2,19 +2,27 @@
 //
 // # Parts
 //
-//   - container.go and bridgenetworks.go translate a task to the engine's configuration of containers and networks.
-//   - adapter.go calls the engine's API and classifies its errors.
-//   - controller.go moves one task through its life: [Controller.Prepare], Start, Wait, Shutdown, Remove. Every step
-//     may be repeated, because an object that exists already counts as success. So the agent and the engine may restart
-//     at any time.
-//   - earlychecks.go and firsthealth.go have the rules for a container that has not yet passed its health check.
+// A [Controller] moves one task through its life, with one file for each step: prepare.go, start.go, wait.go and
+// stop.go. Every step may be repeated, because an object that exists already counts as success. So the agent and the
+// engine may restart at any time.
+//
+//   - runtime.go has what the controllers of a node share, and inspect.go records the state of a container.
+//   - container.go translates a task to the engine's configuration of a container.
+//   - firsthealth.go and readiness.go decide when a new container counts as running.
 //
 // [Engine] lists what controllers need from an engine. [Adapter] implements it for a real one, and package fake for
 // tests.
 //
+// The parts that do not depend on a controller are packages below internal/, and aliases.go has their public names:
+//
+//   - engineclient calls the engine's API and classifies its errors.
+//   - bridges creates the engine's networks, imagepull pulls images, and taskfiles stores secrets and configs.
+//   - healthcheck configures health checks and interprets their results.
+//   - procinfo finds a container's processes and listening ports, and namespaces acts inside its namespaces.
+//
 // # Secrets and configs
 //
-// The secrets and configs of a task are files. secretfiles.go expands their templates, and taskfiles.go writes them to
+// The secrets and configs of a task are files. secretfiles.go expands their templates, and taskfiles writes them to
 // a directory in memory, [Files], before the container is created. The engine mounts them into the container.
 //
 // # Errors

@@ -10,7 +10,6 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/healthcheck"
 	"github.com/miniswarm/miniswarm/agent/docker/internal/procinfo"
 	"github.com/miniswarm/miniswarm/cluster"
@@ -73,43 +72,6 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 			}
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		}
-	}
-}
-
-// waitForAccepts waits until the container has accepted all waiting connections. The routing mesh sends no new ones
-// to a container that is being stopped. But a busy program may have some left, and closing the listener would reset
-// them. waitForAccepts returns early when ctx ends, and if the kernel does not tell.
-func (c *Controller) waitForAccepts(ctx context.Context) {
-	st, _ := c.Status()
-	shared := slices.ContainsFunc(c.task.NetworksAttachments, func(a swarm.NetworkAttachment) bool {
-		name, ok := bridges.Predefined(a.Network)
-		return ok && container.NetworkMode(name).IsHost() // the table has listeners of other programs too
-	})
-	if c.rt.Listeners == nil || st.PID == 0 || shared {
-		return
-	}
-	limit := time.NewTimer(acceptLimit)
-	defer limit.Stop()
-	pauses := retry.Pauses{Min: minCheckPause, Max: maxCheckPause}
-	for {
-		open, err := c.rt.Listeners(st.PID)
-		waiting := 0
-		for _, n := range open {
-			waiting += n
-		}
-		if err != nil || waiting == 0 {
-			return
-		}
-		select {
-		case <-time.After(pauses.Next()):
-		case <-limit.C:
-			c.log.Info("stopping container with waiting connections", "waiting", waiting, "after", acceptLimit,
-				"effect", "connections that the program does not accept before it ends are reset",
-				"todo", "if this repeats, check whether the program hangs or the service needs more replicas")
-			return
-		case <-ctx.Done():
-			return
 		}
 	}
 }

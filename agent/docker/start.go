@@ -1,0 +1,165 @@
+package docker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/container"
+
+	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
+	"github.com/miniswarm/miniswarm/agent/docker/internal/healthcheck"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+)
+
+// Start starts the container. It returns when the container runs and, if it has a health check, is healthy. Without
+// a health check it returns when the container listens on its ports in the routing mesh, or after a few seconds. In
+// an update, it must also meet the baseline. A container that was started before is not started again. If
+// it has ended with exit code 0 and nothing was expected of it, Start succeeds.
+func (c *Controller) Start(ctx context.Context) error {
+	defer c.watchForServer(ctx)()
+	err := c.rt.Presence.during(ctx, c.startAndAwaitHealth)
+	if errors.Is(err, ErrUnavailable) && c.rt.Presence.Gone() && c.endedUnseen() {
+		return errEndedUnseen
+	}
+	return err
+}
+
+func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
+	sub := c.rt.Watcher.Subscribe(c.task.ID)
+	defer sub.Close()
+	err := c.startIfCreated(ctx)
+	if !c.process.mayRun && (cerrdefs.IsNotFound(err) || errors.As(err, new(removedError))) {
+		// A prepared task may wait for long. 'docker system prune' then takes its container, image or networks.
+		if err = c.prepareAgain(ctx); err == nil {
+			err = c.startIfCreated(ctx)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	c.setShownHealth("") // the error of an earlier attempt has replaced it
+
+	stopRedirect := func() {}
+	defer func() { stopRedirect() }()
+	setUpNetwork := sync.OnceFunc(func() {
+		c.announce() // to become healthy, the container may need its peers
+		stopRedirect = c.keepRedirect(ctx)
+	})
+
+	watchListener, stopWatching := c.watchUnhealthyListener(ctx)
+	defer stopWatching()
+
+	waited := false // for the container's listeners
+	for {
+		epoch := c.rt.Watcher.Epoch()
+		have, err := c.inspect(ctx)
+		if err != nil {
+			return err
+		}
+		if !have.State.Running && !waited && c.mustMeetBaseline() {
+			return endedUnready(c.exit(ctx, have), "")
+		}
+		if !have.State.Running {
+			return c.exit(ctx, have)
+		}
+		c.runningEpoch = epoch
+		setUpNetwork()
+		switch healthcheck.Status(have) {
+		case container.NoHealthcheck:
+			if waited {
+				if ended, err := c.awaitUnnoticedExit(ctx, sub, have); ended || err != nil {
+					return err
+				}
+				c.checkIPv6()
+				return nil
+			}
+			if err := c.awaitReadiness(ctx, sub, have); err != nil {
+				return err
+			}
+			if st, _ := c.Status(); st.PID == 0 { // it has exited with 0 during that wait
+				return nil
+			}
+			if err := c.waitForListeners(ctx, sub, have); err != nil {
+				return err
+			}
+			c.noteIfNotListening()
+			waited = true
+			continue // the container may have ended in the meantime
+		case container.Healthy:
+			stopWatching()
+			if c.mayBeInSetup(have) {
+				if !retry.Sleep(ctx, setupPoll) {
+					return context.Cause(ctx)
+				}
+				continue
+			}
+			c.forgetFailedCheck()
+			if err := c.awaitReadiness(ctx, sub, have); err != nil {
+				return err
+			}
+			c.checkIPv6()
+			return nil
+		}
+		watchListener()
+		if err := c.awaitFirstHealth(ctx, sub, have); err != nil {
+			return err
+		}
+	}
+}
+
+func (c *Controller) startIfCreated(ctx context.Context) error {
+	have, err := c.inspect(ctx)
+	if err != nil {
+		return err
+	}
+	if c.process.mayRun = have.State.Status != container.StateCreated; c.process.mayRun {
+		return nil
+	}
+	// The files exist, unless the machine was restarted since Prepare.
+	if err := c.makeFiles(ctx); err != nil {
+		return err
+	}
+	if err := c.fillHosts(ctx, have); err != nil {
+		return err
+	}
+	if c.BeforeStart != nil {
+		if err := c.BeforeStart(ctx, have); err != nil {
+			return err
+		}
+	}
+	if err := c.grantRootAccess(ctx, have); err != nil {
+		return err
+	}
+	BringEdits(ctx, c.rt, c.task) // not in Prepare: the task before this one may write until it has stopped
+	return c.start(ctx, have.ID)
+}
+
+// prepareAgain replaces a container that was never started.
+func (c *Controller) prepareAgain(ctx context.Context) error {
+	if st, _ := c.Status(); st.ContainerID != "" {
+		if err := c.rt.Engine.Remove(ctx, st.ContainerID); err != nil {
+			return err
+		}
+	}
+	return c.Prepare(ctx)
+}
+
+func (c *Controller) start(ctx context.Context, id string) error {
+	done, err := c.rt.slot(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	c.runningEpoch = c.rt.Watcher.Epoch()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), engineclient.CallTimeout)
+	defer cancel()
+	err = c.rt.Engine.Start(ctx, id)
+	c.process.mayRun = !cerrdefs.IsNotFound(err)
+	if err != nil && !errors.Is(err, ErrUnavailable) {
+		err = fmt.Errorf("starting container failed: %w", err)
+	}
+	return err
+}

@@ -1,0 +1,117 @@
+package docker
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"time"
+
+	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/agent/docker/internal/bridges"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/network/dualstack"
+)
+
+// Shutdown stops the container with the grace period of its spec. It first waits until the container has accepted
+// all waiting connections. It does nothing if the container does not run or does not exist.
+func (c *Controller) Shutdown(ctx context.Context) error {
+	c.waitForAccepts(ctx)
+	c.forgetClosed(ctx)
+	err := c.rt.Presence.during(ctx, c.stop)
+	if errors.Is(err, ErrUnavailable) && c.rt.Presence.Gone() {
+		return c.stopWithoutEngine(ctx)
+	}
+	return err
+}
+
+func (c *Controller) stop(ctx context.Context) error {
+	id, err := c.find(ctx)
+	if id == "" || err != nil {
+		return err
+	}
+	err = c.rt.Engine.Stop(ctx, id, c.task.Spec.ContainerSpec.StopGracePeriod)
+	if cerrdefs.IsNotFound(err) {
+		return nil
+	}
+	if err == nil {
+		// This records the exit code for the last status. The container may be gone, which is no error.
+		_, _ = c.inspect(ctx)
+	}
+	return err
+}
+
+// waitForAccepts waits until the container has accepted all waiting connections. The routing mesh sends no new ones
+// to a container that is being stopped. But a busy program may have some left, and closing the listener would reset
+// them. waitForAccepts returns early when ctx ends, and if the kernel does not tell.
+func (c *Controller) waitForAccepts(ctx context.Context) {
+	st, _ := c.Status()
+	shared := slices.ContainsFunc(c.task.NetworksAttachments, func(a swarm.NetworkAttachment) bool {
+		name, ok := bridges.Predefined(a.Network)
+		return ok && container.NetworkMode(name).IsHost() // the table has listeners of other programs too
+	})
+	if c.rt.Listeners == nil || st.PID == 0 || shared {
+		return
+	}
+	limit := time.NewTimer(acceptLimit)
+	defer limit.Stop()
+	pauses := retry.Pauses{Min: minCheckPause, Max: maxCheckPause}
+	for {
+		open, err := c.rt.Listeners(st.PID)
+		waiting := 0
+		for _, n := range open {
+			waiting += n
+		}
+		if err != nil || waiting == 0 {
+			return
+		}
+		select {
+		case <-time.After(pauses.Next()):
+		case <-limit.C:
+			c.log.Info("stopping container with waiting connections", "waiting", waiting, "after", acceptLimit,
+				"effect", "connections that the program does not accept before it ends are reset",
+				"todo", "if this repeats, check whether the program hangs or the service needs more replicas")
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// forgetClosed removes the closed connections to a running container from conntrack. After a failure the engine
+// removes them.
+func (c *Controller) forgetClosed(ctx context.Context) {
+	var addrs []netip.Addr
+	for _, a := range c.task.NetworksAttachments {
+		for _, addr := range []netip.Addr{bridges.AddressOf(a), dualstack.Of(&a.Network).To6(bridges.AddressOf(a))} {
+			if addr.IsValid() {
+				addrs = append(addrs, addr)
+			}
+		}
+	}
+	if st, _ := c.Status(); c.rt.ForgetClosed == nil || st.PID == 0 || len(addrs) == 0 {
+		return
+	}
+	if err := c.rt.ForgetClosed(ctx, addrs); err != nil {
+		c.log.Debug("cannot clear container's conntrack entries early", "err", err,
+			"effect", "Docker Engine clears them when the container has stopped; no action is needed")
+	}
+}
+
+// Remove removes the container, running or not, with its anonymous volumes and its files.
+func (c *Controller) Remove(ctx context.Context) error {
+	id, err := c.find(ctx)
+	if err == nil && id != "" {
+		err = c.rt.Engine.Remove(ctx, id)
+	}
+	if err != nil {
+		return err
+	}
+	if c.rt.Hosts != nil { // not in Discard: the engine needs the file to copy from a stopped container
+		return errors.Join(c.rt.Hosts.Remove(c.task.ID), c.Discard())
+	}
+	return c.Discard()
+}

@@ -1,0 +1,60 @@
+package docker
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/docker/docker/api/types/container"
+
+	"github.com/miniswarm/miniswarm/agent/docker/internal/healthcheck"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+)
+
+// Wait waits until the container has ended. It returns nil for exit code 0, and an [ExitError] otherwise. It stops a
+// container that becomes unhealthy. While the engine is gone, it watches the container's process.
+func (c *Controller) Wait(ctx context.Context) error {
+	defer c.keepRedirect(ctx)()
+	defer c.watchIPv6()()
+	defer c.repeatAnnouncement(ctx)()
+	defer c.watchPorts(ctx)()
+	defer c.watchForServer(ctx)()
+	err := c.rt.Presence.during(ctx, c.waitForExit)
+	for errors.Is(err, ErrUnavailable) && c.rt.Presence.Gone() {
+		if c.endedUnseen() {
+			return errEndedUnseen
+		}
+		if !retry.Sleep(ctx, processPoll) {
+			return context.Cause(ctx)
+		}
+	}
+	return err
+}
+
+func (c *Controller) waitForExit(ctx context.Context) error {
+	if err := c.keepDaemonSocket(ctx); err != nil {
+		return err
+	}
+	sub := c.rt.Watcher.Subscribe(c.task.ID)
+	defer sub.Close()
+	for {
+		epoch, reported := c.rt.Watcher.Epoch(), c.ExposedPorts()
+		have, err := c.inspect(ctx)
+		if err != nil {
+			return err
+		}
+		if !have.State.Running {
+			return c.exit(ctx, have)
+		}
+		c.runningEpoch = epoch
+		if c.IPv6Changed != nil && !slices.Equal(reported, c.ExposedPorts()) { // an older agent has started the container
+			c.IPv6Changed()
+		}
+		if healthcheck.Status(have) == container.Unhealthy && c.mustStayHealthy() || c.wasUnhealthy() {
+			return c.drainAndStop(ctx)
+		}
+		if err := waitForHealth(ctx, sub, have); err != nil {
+			return err
+		}
+	}
+}
