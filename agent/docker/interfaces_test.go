@@ -13,7 +13,7 @@ func TestOrderOfInterfaces(t *testing.T) {
 		"ingress":  {Ingress: true},
 		"internal": {Internal: true},
 		"local":    {Scope: "swarm", DriverConfiguration: &swarm.Driver{Name: "bridge"}},
-		"jumbo":    {DriverConfiguration: &swarm.Driver{Options: map[string]string{optionMTU: "9000"}}},
+		"jumbo":    {DriverConfiguration: &swarm.Driver{Options: map[string]string{"com.docker.network.driver.mtu": "9000"}}},
 	}
 	for networks, want := range map[string]string{ // NAME/PRIORITY
 		"front back":             "/0 /0",
@@ -34,7 +34,7 @@ func TestOrderOfInterfaces(t *testing.T) {
 			}
 			c.Networks = append(c.Networks, to)
 		}
-		orderInterfaces(c, attachments)
+		orderInterfaces(&c, attachments)
 		var got []string
 		for _, to := range c.Networks {
 			got = append(got, fmt.Sprint(to.Endpoint.DriverOpts[interfaceNameOption], "/", to.Endpoint.GwPriority))

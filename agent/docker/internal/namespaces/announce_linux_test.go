@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
-// No test may run on the main thread: its network namespace is the one that other tests find in /proc/PID/net.
+// No test may run on the main thread: it never exits, and /proc/PID/net shows its network namespace.
 func init() { runtime.LockOSThread() }
 
 func TestAnnouncementUpdatesNeighborsInBothFamilies(t *testing.T) {
