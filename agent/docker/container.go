@@ -137,8 +137,9 @@ func Translate(t *cluster.Task, n Node, networks map[string]string) (*Container,
 // Validate returns an error if this package can never run the task. Such a task is rejected. The errors have Swarm's
 // texts.
 func Validate(t *cluster.Task) error {
+	hasOtherRuntime := t.Spec.Runtime != "" && t.Spec.Runtime != swarm.RuntimeContainer
 	switch {
-	case t.Spec.Runtime != "" && t.Spec.Runtime != swarm.RuntimeContainer, t.Spec.ContainerSpec == nil:
+	case hasOtherRuntime, t.Spec.ContainerSpec == nil:
 		return fmt.Errorf("unsupported runtime %q: nodes run tasks of type container", t.Spec.Runtime)
 	case t.Spec.ContainerSpec.Image == "":
 		return errors.New("ContainerSpec: image reference must be provided")
@@ -168,7 +169,7 @@ func imageName(image string) string {
 }
 
 func validateMount(m mount.Mount) error {
-	if m.Target == "" || m.Type != mount.TypeNamedPipe && !filepath.IsAbs(m.Target) {
+	if !hasValidTarget(m) {
 		return fmt.Errorf("invalid mount target, must be an absolute path: %s", m.Target)
 	}
 	switch m.Type {
@@ -193,6 +194,13 @@ func validateMount(m mount.Mount) error {
 		return fmt.Errorf("invalid mount type: %s; miniswarm supports the types volume, bind and tmpfs", m.Type)
 	}
 	return nil
+}
+
+func hasValidTarget(m mount.Mount) bool {
+	if m.Target == "" {
+		return false
+	}
+	return m.Type == mount.TypeNamedPipe || filepath.IsAbs(m.Target)
 }
 
 func labels(t *cluster.Task, nodeID string) map[string]string {

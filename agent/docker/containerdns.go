@@ -27,8 +27,7 @@ func (c *Controller) adaptDNS(want *Container, n Node) {
 	}
 	host := &want.Host
 	host.DNSOptions = resolvconf.Local().ContainerOptions(host.DNSOptions)
-	if hasMount(want, resolvConfPath) || c.rt.Files == nil || !onlyInternal(c.task.NetworksAttachments) ||
-		!resolvconf.HidesInternalNames(n.Description.Engine.EngineVersion) {
+	if hasMount(want, resolvConfPath) || c.rt.Files == nil || c.engineForwardsDNS(n) {
 		return
 	}
 	file := File{Name: "resolv.conf", Data: resolvconf.Text(n.Resolver, host.DNSOptions, host.DNSSearch), Mode: 0o444}
@@ -39,6 +38,15 @@ func (c *Controller) adaptDNS(want *Container, n Node) {
 		Target:   resolvConfPath,
 		ReadOnly: true,
 	})
+}
+
+// engineForwardsDNS reports whether the engine's resolver forwards the container's queries. Some versions do not if all
+// its networks are internal.
+func (c *Controller) engineForwardsDNS(n Node) bool {
+	if !onlyInternal(c.task.NetworksAttachments) {
+		return true
+	}
+	return !resolvconf.HidesInternalNames(n.Description.Engine.EngineVersion)
 }
 
 // resolver returns the address of the DNS server for a container on these networks. gateways has the node's own

@@ -118,7 +118,8 @@ func (s *DaemonSocket) deadMounts(c container.InspectResponse) (dead []container
 		if err == nil && os.SameFile(has, socket) {
 			continue
 		}
-		if err == nil && namespaces.IsDeleted(has) || startedBefore(c, socket) {
+		hasDeletedSocket := err == nil && namespaces.IsDeleted(has)
+		if hasDeletedSocket || startedBefore(c, socket) {
 			dead = append(dead, m)
 		}
 	}

@@ -64,7 +64,9 @@ type ending struct {
 // Nothing repeats a one-off task, so its 0 also counts if the engine has run since before its end.
 func (e ending) cutShort() bool {
 	switch {
-	case e.watched, e.oomKilled && e.code == exitCodeOfKill:
+	case e.watched:
+		return false
+	case e.oomKilled && e.code == exitCodeOfKill: // the kernel has killed it, not the engine
 		return false
 	case e.code == 0 && e.oneOff:
 		return e.engineStarted.IsZero() || e.finished.Before(e.engineStarted)

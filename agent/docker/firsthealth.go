@@ -62,8 +62,10 @@ func (c *Controller) awaitFirstHealth(ctx context.Context, sub *Subscription, ha
 // image's check.
 func (c *Controller) isJudgedByExitCode() bool {
 	told, _ := c.Readiness.Get()
-	return told.HealthTimeout == outcome.NoHealthTimeout ||
-		c.task.JobIteration != nil && !outcome.HasHealthCheck(&c.task.Spec)
+	if told.HealthTimeout == outcome.NoHealthTimeout {
+		return true
+	}
+	return c.task.JobIteration != nil && !outcome.HasHealthCheck(&c.task.Spec)
 }
 
 // mustStayHealthy reports whether a check that has passed stops the container when it fails. A scheduled job is no
@@ -77,7 +79,10 @@ func (c *Controller) mustStayHealthy() bool {
 func (c *Controller) inheritedCheck(have container.InspectResponse) string {
 	check := have.Config.Healthcheck
 	isPublished := c.task.NeedsIngress() || len(endpointPorts(c.task)) > 0
-	if outcome.HasHealthCheck(&c.task.Spec) || isPublished || check == nil || len(check.Test) == 0 {
+	if outcome.HasHealthCheck(&c.task.Spec) || isPublished {
+		return ""
+	}
+	if check == nil || len(check.Test) == 0 {
 		return ""
 	}
 	return fmt.Sprintf("; the check is the image's HEALTHCHECK %.80q; if it does not apply to this service, "+

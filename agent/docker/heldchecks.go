@@ -45,5 +45,8 @@ func (c *Controller) withoutHeldChecks(have container.InspectResponse) *containe
 func (c *Controller) mayHaveBeenHeld(result *container.HealthcheckResult) bool {
 	anywhere, onNetwork := c.rt.Held(c.task, result.Start, result.End)
 	hung := result.ExitCode == exitTimedOut || result.End.Sub(result.Start) >= heldCheckTime
-	return anywhere && hung || onNetwork && c.wasHealthy
+	if anywhere && hung {
+		return true
+	}
+	return onNetwork && c.wasHealthy
 }

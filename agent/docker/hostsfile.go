@@ -51,9 +51,7 @@ func ownAddresses(t *cluster.Task) (all []netip.Addr) {
 // createWithHosts creates the container, with a hosts file of the agent if it needs one. The file is empty until
 // fillHosts, because the default host name comes from the container's id.
 func (c *Controller) createWithHosts(ctx context.Context, want *Container, n Node) error {
-	own := ownAddresses(c.task)
-	if c.rt.Hosts == nil || !n.FixedAddresses || len(want.Networks) == 0 || len(own) == 0 ||
-		!slices.ContainsFunc(c.task.NetworksAttachments, isIngress) || hasMount(want, hostsPath) {
+	if c.rt.Hosts == nil || !c.hasIngressAndOwnAddress(want, n) || hasMount(want, hostsPath) {
 		return c.create(ctx, want)
 	}
 	info, err := c.rt.info.get(ctx, c.rt.Engine, c.rt.Watcher.Epoch())
@@ -77,9 +75,18 @@ func (c *Controller) createWithHosts(ctx context.Context, want *Container, n Nod
 		}
 	}
 	if name := want.Config.Hostname; name != "" { // in the engine's file, extra hosts come before the own addresses
-		want.Host.ExtraHosts = append(want.Host.ExtraHosts, name+":"+own[0].String())
+		want.Host.ExtraHosts = append(want.Host.ExtraHosts, name+":"+ownAddresses(c.task)[0].String())
 	}
 	return c.create(ctx, want)
+}
+
+// hasIngressAndOwnAddress reports whether the container gets fixed addresses both on the ingress network and on another
+// overlay network. Only then is there a better address for its host name than the ingress address.
+func (c *Controller) hasIngressAndOwnAddress(want *Container, n Node) bool {
+	if !n.FixedAddresses || len(want.Networks) == 0 {
+		return false
+	}
+	return len(ownAddresses(c.task)) > 0 && slices.ContainsFunc(c.task.NetworksAttachments, isIngress)
 }
 
 // prepareHosts fills the file right after the creation, because after a downgrade an older agent starts the container.

@@ -65,8 +65,8 @@ func (c *Controller) mayBeInit() bool {
 	t := c.task
 	isReplica := t.OneOff == nil && t.JobIteration == nil
 	serves := c.hasListened || t.NeedsIngress() || len(endpointPorts(t)) > 0
-	return t.ServiceAnnotations.Labels[cluster.LabelMaybeInit] == "true" && t.Spec.RestartPolicy == nil &&
-		isReplica && !serves
+	isCandidate := t.ServiceAnnotations.Labels[cluster.LabelMaybeInit] == "true" && t.Spec.RestartPolicy == nil
+	return isCandidate && isReplica && !serves
 }
 
 // watchForServer sets hasListened, which may be read after stop. Exposed ports would not tell, because an init service

@@ -88,8 +88,7 @@ func portStatus(t *cluster.Task, have container.InspectResponse) swarm.PortStatu
 		seen := map[string]bool{} // engines list a port twice, for IPv4 and IPv6
 		for _, b := range have.NetworkSettings.Ports[nat.Port(containerPort(p))] {
 			n, err := strconv.ParseUint(b.HostPort, 10, 16)
-			addr := cluster.HostAddress(p)
-			if err != nil || seen[b.HostPort] || addr.IsValid() && addr.String() != b.HostIP {
+			if err != nil || seen[b.HostPort] || !isAtRequestedAddress(b, p) {
 				continue
 			}
 			seen[b.HostPort] = true
@@ -98,4 +97,10 @@ func portStatus(t *cluster.Task, have container.InspectResponse) swarm.PortStatu
 		}
 	}
 	return out
+}
+
+// isAtRequestedAddress reports whether a binding has the host address that the port names, if it names one.
+func isAtRequestedAddress(b nat.PortBinding, p swarm.PortConfig) bool {
+	addr := cluster.HostAddress(p)
+	return !addr.IsValid() || addr.String() == b.HostIP
 }

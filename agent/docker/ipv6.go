@@ -2,6 +2,7 @@ package docker
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -111,19 +112,29 @@ func (c *Controller) checkIPv6() (changed bool) {
 // address on all of them.
 func hasIPv6Addresses(t *cluster.Task, have container.InspectResponse) (all bool) {
 	for _, a := range t.NetworksAttachments {
-		if !a.Network.Spec.IPv6Enabled || a.Network.Spec.Ingress || bridges.IsLocal(a.Network) || have.NetworkSettings == nil {
+		if !isIPv6Overlay(a.Network) || have.NetworkSettings == nil {
 			continue
 		}
-		want := dualstack.Of(&a.Network).To6(bridges.AddressOf(a)).String()
-		all = false
-		for _, e := range have.NetworkSettings.Networks {
-			all = all || e != nil && e.GlobalIPv6Address == want
+		if !hasIPv6Address(have, dualstack.Of(&a.Network).To6(bridges.AddressOf(a))) {
+			return false
 		}
-		if !all {
-			break
-		}
+		all = true
 	}
 	return all
+}
+
+// isIPv6Overlay reports whether a network is an overlay network other than ingress that was created with IPv6.
+func isIPv6Overlay(n swarm.Network) bool {
+	return n.Spec.IPv6Enabled && !n.Spec.Ingress && !bridges.IsLocal(n)
+}
+
+func hasIPv6Address(have container.InspectResponse, addr netip.Addr) bool {
+	for _, e := range have.NetworkSettings.Networks {
+		if e != nil && e.GlobalIPv6Address == addr.String() {
+			return true
+		}
+	}
+	return false
 }
 
 // withIPv6Ports adds the target ports on which the process has begun to listen on IPv6, and makes them reachable.

@@ -35,9 +35,13 @@ func Leftovers(ctx context.Context, e Engine, nodeID string) ([]container.Summar
 // ofOtherNode reports whether a container runs a task of another node. The name is checked, because 'docker commit'
 // passes a task's labels on to an image and its containers.
 func ofOtherNode(c container.Summary, nodeID string) bool {
-	return (c.State == container.StateRunning || c.State == container.StatePaused) &&
-		c.Labels[LabelNodeID] != "" && c.Labels[LabelNodeID] != nodeID &&
-		slices.Contains(c.Names, "/"+c.Labels[LabelTaskName])
+	if c.State != container.StateRunning && c.State != container.StatePaused {
+		return false
+	}
+	if owner := c.Labels[LabelNodeID]; owner == "" || owner == nodeID {
+		return false
+	}
+	return slices.Contains(c.Names, "/"+c.Labels[LabelTaskName])
 }
 
 // ofDockerSwarm reports whether a task's container may belong to the engine's own swarm, whose labels are the same. An

@@ -49,7 +49,9 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 		}
 		now, _ := c.Readiness.Get()
 		age, longest := time.Since(started), max(tasktime.ListenGrace, min(now.Timeout, lenientTimeout))
-		if promised && len(closed) == len(ports) || now.Rollback && len(open) == 0 {
+		awaitsExposedPort := promised && len(closed) == len(ports)
+		awaitsKnownVersion := now.Rollback && len(open) == 0
+		if awaitsExposedPort || awaitsKnownVersion {
 			patience = min(age+tasktime.ListenGrace, longest) // a program does not open all its ports at one moment
 		}
 		switch {

@@ -24,22 +24,29 @@ type VolumeInspector interface {
 func (c *Controller) checkOwnVolumes(ctx context.Context, mounts []mount.Mount) error {
 	own := strings.Split(c.task.Labels[cluster.LabelOwnVolumes], ",")
 	for _, m := range mounts {
-		o := m.VolumeOptions
-		if m.Source == "" || !slices.Contains(own, m.Source) || c.rt.Volumes == nil ||
-			o != nil && o.DriverConfig != nil && len(o.DriverConfig.Options) > 0 { // only administrators deploy options
+		if m.Source == "" || !slices.Contains(own, m.Source) || c.rt.Volumes == nil {
+			continue
+		}
+		if setsDriverOptions(m.VolumeOptions) { // only administrators deploy options
 			continue
 		}
 		v, err := c.rt.Volumes.InspectVolume(ctx, m.Source)
-		stack := v.Labels[stacklabel.Key]
 		switch {
 		case cerrdefs.IsNotFound(err):
 		case err != nil:
 			return fmt.Errorf("inspect volume %s: %w", m.Source, err)
-		case v.Driver != "local" || len(v.Options) > 0 ||
-			stack != "" && stack != c.task.ServiceAnnotations.Labels[stacklabel.Key]:
+		case !isPlainVolume(v), c.isOfOtherStack(v):
 			return fmt.Errorf("volume %s on this node has a driver, options or another stack, and a restricted key "+
 				"may not use it; give the stack's volume another name", m.Source)
 		}
 	}
 	return nil
+}
+
+// isPlainVolume reports whether a volume is only a directory that the engine manages.
+func isPlainVolume(v volume.Volume) bool { return v.Driver == "local" && len(v.Options) == 0 }
+
+func (c *Controller) isOfOtherStack(v volume.Volume) bool {
+	stack := v.Labels[stacklabel.Key]
+	return stack != "" && stack != c.task.ServiceAnnotations.Labels[stacklabel.Key]
 }

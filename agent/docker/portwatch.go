@@ -76,10 +76,15 @@ func (c *Controller) closedPort(ctx context.Context) string {
 // the crashes of its clients meanwhile. Waiting instead would hold up every worker that has the image of a server.
 func (c *Controller) noteIfNotListening() {
 	told, _ := c.Readiness.Get()
-	if told.HealthTimeout > 0 && c.task.Replaces == "" && c.Readiness.Cause() == "" && c.rt.Listeners != nil &&
-		len(c.allExposedPorts()) > 0 && len(c.newProbe().tcp()) == 0 {
+	isNewInStack := told.HealthTimeout > 0 && c.task.Replaces == ""
+	if isNewInStack && c.Readiness.Cause() == "" && c.exposesWithoutListening() {
 		c.Readiness.setCause(cluster.CauseNotListening)
 	}
+}
+
+// exposesWithoutListening reports whether the container exposes a port, but listens on no TCP port at all.
+func (c *Controller) exposesWithoutListening() bool {
+	return c.rt.Listeners != nil && len(c.allExposedPorts()) > 0 && len(c.newProbe().tcp()) == 0
 }
 
 // reportFirstListener takes back that mark.

@@ -96,7 +96,8 @@ func (p *Presence) Run(ctx context.Context) error {
 // answers reports whether the engine answers. While engine 20.10 shuts down, it still answers on old connections, so
 // only a new one shows that an engine is back. New connections are rare otherwise: each needs a question to systemd.
 func (p *Presence) answers(ctx context.Context, wasGone bool) bool {
-	if (wasGone || p.ping == nil) && !p.engine.Alive(ctx) {
+	needsNewConnection := wasGone || p.ping == nil
+	if needsNewConnection && !p.engine.Alive(ctx) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, hangLimit)

@@ -173,8 +173,9 @@ func (p probe) whyClosed(target protocol.Target) string {
 	}
 	_, open := listeners()[port]
 	needsIngress := target.Name != "" || slices.Contains(p.published, port)
+	addressMatters := !open || needsIngress // other services can reach an open port without the ingress network
 	switch {
-	case !target.UDP && (!open || needsIngress) && p.misbound()[port] != "":
+	case !target.UDP && addressMatters && p.misbound()[port] != "":
 		return p.misbound()[port]
 	case open:
 		return ""
@@ -194,12 +195,17 @@ func (p probe) get(ctx context.Context, e protocol.Expectation, limit time.Durat
 	}
 	redirected := false
 	return httpprobe.Get(ctx, e.Target.Domain, func(path string) []httpprobe.Dial {
-		if redirected && (e.Shared || !strings.HasPrefix(path+"/", e.Target.Path+"/")) {
+		if redirected && !followsRedirect(e, path) {
 			return nil
 		}
 		redirected = true
 		return []httpprobe.Dial{dial}
 	})
+}
+
+// followsRedirect reports whether a probe follows a redirect to path. It does so only within the target's own route.
+func followsRedirect(e protocol.Expectation, path string) bool {
+	return !e.Shared && strings.HasPrefix(path+"/", e.Target.Path+"/")
 }
 
 // describe says what was requested and what came back.

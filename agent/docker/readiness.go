@@ -148,7 +148,10 @@ func (r *Readiness) expected() (list []protocol.Expectation, timeout time.Durati
 func (c *Controller) expected() ([]protocol.Expectation, time.Duration) {
 	list, timeout := c.Readiness.expected()
 	return slices.DeleteFunc(list, func(e protocol.Expectation) bool {
-		return c.rt.Listeners == nil || e.Exposed && !slices.Contains(c.allExposedPorts(), e.Target.Port)
+		if c.rt.Listeners == nil {
+			return true // without a data plane, nothing is checked
+		}
+		return e.Exposed && !slices.Contains(c.allExposedPorts(), e.Target.Port)
 	}), timeout
 }
 
@@ -262,7 +265,8 @@ func (c *Controller) reportShortfall(
 		w.limit = min(w.limit, age+lenientErrorTimeout)
 	}
 	limit := min(timeout, w.limit)
-	if replacesWorking := told.Rollback && !told.Lenient; replacesWorking && !keepsFailing && !lacksSomePorts {
+	replacesWorking := told.Rollback && !told.Lenient
+	if replacesWorking && !keepsFailing && !lacksSomePorts {
 		limit = timeout // the leader has excused what the running replicas fail, so nothing is urgent
 	}
 	switch runsAnyway := !w.strict && age >= limit; {

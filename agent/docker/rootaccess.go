@@ -50,6 +50,11 @@ func isLimitedRoot(user string, host *container.HostConfig) bool {
 	}
 	name, _, _ := strings.Cut(user, ":")
 	isRoot := name == "" || name == "root" || name == "0"
-	drops := has(host.CapDrop, "DAC_OVERRIDE") || has(host.CapDrop, "ALL") && !has(host.CapAdd, "ALL")
-	return isRoot && drops && !has(host.CapAdd, "DAC_OVERRIDE") && !host.Privileged
+	switch {
+	case !isRoot, host.Privileged, has(host.CapAdd, "DAC_OVERRIDE"):
+		return false
+	case has(host.CapDrop, "DAC_OVERRIDE"):
+		return true
+	}
+	return has(host.CapDrop, "ALL") && !has(host.CapAdd, "ALL")
 }

@@ -303,8 +303,11 @@ func (c *Controller) writeFiles(ctx context.Context, to *Files, files []File) er
 
 // explainMissingFiles explains the engine's error if it does not find files that exist.
 func (c *Controller) explainMissingFiles(err error) error {
-	if err != nil && c.rt.Files != nil && strings.Contains(err.Error(), "does not exist: "+c.rt.Files.Dir()) &&
-		taskfiles.Exist(c.rt.Files, c.task.ID) {
+	if err == nil || c.rt.Files == nil {
+		return err
+	}
+	engineMissesFiles := strings.Contains(err.Error(), "does not exist: "+c.rt.Files.Dir())
+	if engineMissesFiles && taskfiles.Exist(c.rt.Files, c.task.ID) {
 		return fmt.Errorf(
 			"%w: the engine does not see what the miniswarm daemon mounts; "+
 				"run the daemon in the engine's mount namespace ('miniswarm doctor' on the node says how)",

@@ -31,7 +31,7 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 	sub := c.rt.Watcher.Subscribe(c.task.ID)
 	defer sub.Close()
 	err := c.startIfCreated(ctx)
-	if !c.process.mayRun && (cerrdefs.IsNotFound(err) || errors.As(err, new(removedError))) {
+	if !c.process.mayRun && isMissingObject(err) {
 		// A prepared task may wait for long. 'docker system prune' then takes its container, image or networks.
 		if err = c.prepareAgain(ctx); err == nil {
 			err = c.startIfCreated(ctx)
@@ -108,6 +108,11 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// isMissingObject reports whether err says that the container, or something that it needs, no longer exists.
+func isMissingObject(err error) bool {
+	return cerrdefs.IsNotFound(err) || errors.As(err, new(removedError))
 }
 
 func (c *Controller) startIfCreated(ctx context.Context) error {

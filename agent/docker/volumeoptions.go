@@ -29,8 +29,11 @@ func (c *Controller) VolumeWarnings(volumes func() []*volume.Volume) []string {
 }
 
 func hasDriverOptions(m mount.Mount) bool {
-	o := m.VolumeOptions
-	return m.Type == mount.TypeVolume && o != nil && o.DriverConfig != nil && len(o.DriverConfig.Options) > 0
+	return m.Type == mount.TypeVolume && setsDriverOptions(m.VolumeOptions)
+}
+
+func setsDriverOptions(o *mount.VolumeOptions) bool {
+	return o != nil && o.DriverConfig != nil && len(o.DriverConfig.Options) > 0
 }
 
 // staleOptions names the options in which volumes differ from their mounts. Their values may be passwords.

@@ -50,7 +50,8 @@ func (c *Controller) waitForExit(ctx context.Context) error {
 		if c.IPv6Changed != nil && !slices.Equal(reported, c.ExposedPorts()) { // an older agent has started the container
 			c.IPv6Changed()
 		}
-		if healthcheck.Status(have) == container.Unhealthy && c.mustStayHealthy() || c.wasUnhealthy() {
+		failsRequiredCheck := healthcheck.Status(have) == container.Unhealthy && c.mustStayHealthy()
+		if failsRequiredCheck || c.wasUnhealthy() {
 			return c.drainAndStop(ctx)
 		}
 		if err := waitForHealth(ctx, sub, have); err != nil {

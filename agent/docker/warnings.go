@@ -41,10 +41,7 @@ func (c *Controller) Warnings() (warnings []string) {
 	misbound := c.misboundPorts()
 	for _, port := range slices.Sorted(maps.Keys(misbound)) {
 		_, reachable := open[port]
-		// An image may expose an administrative port that is deliberately local.
-		needed := readiness.InExpose(c.task.ServiceAnnotations.Labels, port) ||
-			len(open) == 0 && slices.Contains(c.allExposedPorts(), port)
-		if needed && !reachable && !slices.Contains(c.servedPorts(), port) {
+		if c.isForOtherServices(port, open) && !reachable && !slices.Contains(c.servedPorts(), port) {
 			warnings = append(warnings, "a replica refuses connections from other services: "+misbound[port])
 		}
 	}
@@ -58,6 +55,15 @@ func (c *Controller) Warnings() (warnings []string) {
 			"give a slow program a health check, or check that it listens there on 0.0.0.0")
 	}
 	return warnings
+}
+
+// isForOtherServices reports whether other services probably connect to a port. The image's EXPOSE counts only if no
+// port is open, because an image may expose an administrative port that is deliberately local.
+func (c *Controller) isForOtherServices(port uint16, open map[uint16]int) bool {
+	if readiness.InExpose(c.task.ServiceAnnotations.Labels, port) {
+		return true
+	}
+	return len(open) == 0 && slices.Contains(c.allExposedPorts(), port)
 }
 
 // Notes is like Warnings, for what may be intended: published ports that a working container does not use.

@@ -95,7 +95,9 @@ func (c *Controller) stopWithoutEngine(ctx context.Context) error {
 		case known && !runs:
 			c.noteUnconfirmedEnd()
 			return nil
-		case !known, c.process.pid == 0, !signaled && !c.rt.Presence.Gone():
+		case !known, c.process.pid == 0:
+			return ErrUnavailable
+		case !signaled && !c.rt.Presence.Gone(): // the engine is back, and can stop the container itself
 			return ErrUnavailable
 		case time.Now().Before(next):
 		case len(signals) == 0:

@@ -346,15 +346,21 @@ func (e *Engine) emitLocked(c *instance, action events.Action) {
 		Actor:  events.Actor{ID: c.id, Attributes: c.want.Config.Labels},
 	}
 	for l := range e.listeners {
-		gone := action == events.ActionDestroy || action == events.ActionDisconnect
-		if l.label == "" && gone ||
-			l.label != "" && action != events.ActionDisconnect && c.want.Config.Labels[l.label] == l.value {
+		if l.wants(c, action) {
 			select {
 			case l.c <- m:
 			default: // a slow listener misses events, as with the real engine
 			}
 		}
 	}
+}
+
+// wants reports whether the listener gets an event. One without a label follows the departures of all containers.
+func (l *listener) wants(c *instance, action events.Action) bool {
+	if l.label == "" {
+		return action == events.ActionDestroy || action == events.ActionDisconnect
+	}
+	return action != events.ActionDisconnect && c.want.Config.Labels[l.label] == l.value
 }
 
 // Endpoints implements docker.Engine.
@@ -408,7 +414,11 @@ func (e *Engine) Networks(ctx context.Context, label, value string) ([]network.I
 	defer e.mu.Unlock()
 	var out []network.Inspect
 	for _, n := range e.networks {
-		if has, ok := n.Labels[label]; ok && (value == "" || has == value) {
+		has, ok := n.Labels[label]
+		if !ok {
+			continue
+		}
+		if value == "" || has == value {
 			out = append(out, n.Inspect)
 		}
 	}

@@ -170,11 +170,19 @@ func (ns *Networks) makeLocked(ctx context.Context, b ingress.BridgeNetwork) (na
 	if err != nil {
 		return "", fmt.Errorf("cannot create network %s: %w", b.Name, err)
 	}
-	if b.Subnet6.IsValid() && (ns.IPv6 == nil || b.MTU < dualstack.MinMTU || ns.IPv6.Prepare(ctx) != nil) {
+	if b.Subnet6.IsValid() && !ns.prepareIPv6(ctx, b.MTU) {
 		b.Subnet6 = netip.Prefix{} // on this machine, the network's containers work with IPv4 alone
 	}
 	ns.noteIPv6(b.ID, b.Subnet6.IsValid())
 	return ns.create(ctx, b, networkOptions(b, ns.nodeID, info.ServerVersion))
+}
+
+// prepareIPv6 sets this machine up for IPv6, and reports whether a network with this MTU can use it.
+func (ns *Networks) prepareIPv6(ctx context.Context, mtu int) bool {
+	if ns.IPv6 == nil || mtu < dualstack.MinMTU {
+		return false
+	}
+	return ns.IPv6.Prepare(ctx) == nil
 }
 
 // create creates a network under the first free name, and returns that name. If the engine refuses because it has just

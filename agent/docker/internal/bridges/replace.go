@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/network"
 
 	"github.com/miniswarm/miniswarm/agent/docker/internal/engineclient"
@@ -21,7 +22,8 @@ func (ns *Networks) reuseOrRemove(
 	want ingress.BridgeNetwork,
 ) (string, error) {
 	was, owner := bridgeOf(have), have.Labels[LabelNetworkNode]
-	overlaps := want.Subnet.IsValid() && was.Subnet.Overlaps(want.Subnet) || was.Subnet6.Overlaps(want.Subnet6)
+	overlapsIPv4 := want.Subnet.IsValid() && was.Subnet.Overlaps(want.Subnet)
+	overlaps := overlapsIPv4 || was.Subnet6.Overlaps(want.Subnet6)
 	var reason string
 	advice := "miniswarm waits for their tasks to end"
 	switch {
@@ -47,7 +49,7 @@ func (ns *Networks) reuseOrRemove(
 	case ns.lost(was):
 		reason = fmt.Sprintf("cannot replace network %s, whose bridge %s is missing", have.Name, was.Bridge)
 		advice = "drain this node, then make it active again"
-	case want.Bridge != "" && was.Same(want), want.Bridge == "" && have.Options[optionBridgeName] == "":
+	case isReusable(was, want):
 		ns.noteIPv6(want.ID, want.Subnet6.IsValid() && was.Subnet6 == want.Subnet6)
 		return have.Name, nil
 	default:
@@ -57,6 +59,14 @@ func (ns *Networks) reuseOrRemove(
 		return "", fmt.Errorf("%s: %w", reason, ns.explainOccupied(ctx, have.Name, advice, err))
 	}
 	return "", nil
+}
+
+// isReusable reports whether an existing network has the wanted bridge and addresses.
+func isReusable(was, want ingress.BridgeNetwork) bool {
+	if want.Bridge == "" { // without a data plane, the engine chooses both
+		return was.Bridge == ""
+	}
+	return was.Same(want)
 }
 
 // blocksOtherNodes reports whether the engine drops the packets that other nodes send into an ingress network. Engines
@@ -94,8 +104,7 @@ func (ns *Networks) explainOccupied(ctx context.Context, network, advice string,
 			continue
 		}
 		c, inspectErr := ns.engine.Inspect(ctx, e.ContainerID)
-		if inspectErr != nil || c.ContainerJSONBase == nil || c.State == nil || !c.State.Running ||
-			c.Config == nil || c.Config.Labels[engineclient.LabelNodeID] != "" {
+		if inspectErr != nil || !runsWithoutTask(c) {
 			continue // the container has ended, or will end with its task
 		}
 		name := strings.TrimPrefix(c.Name, "/")
@@ -105,4 +114,12 @@ func (ns *Networks) explainOccupied(ctx context.Context, network, advice string,
 		advice = "on this node, run " + strings.Join(commands, " and ")
 	}
 	return fmt.Errorf("%w; %s", err, advice)
+}
+
+// runsWithoutTask reports whether a container is running and belongs to no task, so that the agent will not stop it.
+func runsWithoutTask(c container.InspectResponse) bool {
+	if c.ContainerJSONBase == nil || c.State == nil || c.Config == nil {
+		return false
+	}
+	return c.State.Running && c.Config.Labels[engineclient.LabelNodeID] == ""
 }

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httputil"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -57,7 +58,7 @@ type Adapter struct {
 // ValidAddress reports whether host is an address at which [Open] can reach an engine: unix, tcp or http.
 func ValidAddress(host string) bool {
 	at, err := client.ParseHostURL(host)
-	return err == nil && (at.Scheme == "unix" || at.Scheme == "tcp" || at.Scheme == "http")
+	return err == nil && slices.Contains([]string{"unix", "tcp", "http"}, at.Scheme)
 }
 
 // Open returns an adapter for the engine at host, such as unix:///var/run/docker.sock or tcp://10.0.0.1:2375. It
@@ -249,11 +250,16 @@ func (a *Adapter) Inspect(ctx context.Context, id string) (container.InspectResp
 	c, err := call(ctx, a, func(cli *client.Client) (container.InspectResponse, error) {
 		return cli.ContainerInspect(ctx, id)
 	})
-	if err == nil && (c.ContainerJSONBase == nil || c.State == nil || c.Config == nil) {
+	if err == nil && isIncomplete(c) {
 		err = errors.New("the engine's description of the container is incomplete; " +
 			"if this repeats, read the engine's log: 'journalctl -u docker'")
 	}
 	return c, err
+}
+
+// isIncomplete reports whether a description lacks a part that the callers of Inspect use without a check.
+func isIncomplete(c container.InspectResponse) bool {
+	return c.ContainerJSONBase == nil || c.State == nil || c.Config == nil
 }
 
 // Stop implements Engine.
@@ -281,10 +287,14 @@ func (a *Adapter) Remove(ctx context.Context, id string) error {
 
 func removeContainer(ctx context.Context, cli *client.Client, id string) error {
 	err := cli.ContainerRemove(ctx, id, container.RemoveOptions{Force: true, RemoveVolumes: true})
-	if cerrdefs.IsNotFound(err) || cerrdefs.IsConflict(err) && strings.Contains(err.Error(), "already in progress") {
+	if cerrdefs.IsNotFound(err) || isBeingRemoved(err) {
 		return nil
 	}
 	return err
+}
+
+func isBeingRemoved(err error) bool {
+	return cerrdefs.IsConflict(err) && strings.Contains(err.Error(), "already in progress")
 }
 
 // List implements Engine.

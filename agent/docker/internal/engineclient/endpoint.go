@@ -61,8 +61,12 @@ func (a *Adapter) Disconnect(ctx context.Context, network, containerID string) e
 	err := a.do(ctx, func(cli *client.Client) error {
 		return cli.NetworkDisconnect(ctx, network, containerID, true)
 	})
-	if cerrdefs.IsNotFound(err) || err != nil && strings.Contains(err.Error(), "is not connected to") {
+	if cerrdefs.IsNotFound(err) || isNotConnected(err) {
 		return nil
 	}
 	return err
+}
+
+func isNotConnected(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "is not connected to")
 }

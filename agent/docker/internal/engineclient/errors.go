@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -32,7 +33,7 @@ func (e *engineError) Unwrap() []error {
 
 // classify converts an error of the client to the errors that [Engine] promises.
 func (a *Adapter) classify(ctx context.Context, err error) error {
-	if err == nil || ctx.Err() != nil || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+	if err == nil || wasInterrupted(ctx, err) {
 		return err
 	}
 	e := &engineError{text: engineText(err), err: err}
@@ -56,13 +57,18 @@ func (a *Adapter) classify(ctx context.Context, err error) error {
 	return e
 }
 
+// wasInterrupted reports whether a call was canceled or has timed out.
+func wasInterrupted(ctx context.Context, err error) bool {
+	return ctx.Err() != nil || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+}
+
 func engineText(err error) string {
 	return strings.TrimPrefix(err.Error(), "Error response from daemon: ")
 }
 
 func brokenConnection(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) ||
-		errors.Is(err, syscall.EPIPE) || errors.Is(err, net.ErrClosed)
+	causes := []error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.EPIPE, net.ErrClosed}
+	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
 // WithText returns an error that matches err, but has its own text.

@@ -41,7 +41,8 @@ type logAnswer struct {
 
 func (l *logLimiter) Create(ctx context.Context, c *Container) (string, error) {
 	asked := c.Host.LogConfig
-	if asked.Type != "" && asked.Type != jsonFile || choosesSize(asked) {
+	choosesOtherDriver := asked.Type != "" && asked.Type != jsonFile
+	if choosesOtherDriver || choosesSize(asked) {
 		return l.Engine.Create(ctx, c)
 	}
 	epoch := l.epoch()

@@ -157,7 +157,7 @@ func (im *Images) get(ctx context.Context, ref, auth string, offline, isRestart 
 	if errors.Is(missing, engineclient.ErrUnavailable) || ctx.Err() != nil {
 		return nil, missing
 	}
-	if missing == nil && (offline || pinned(ref)) {
+	if missing == nil && prefersLocalImage(ref, offline) {
 		return nil, nil
 	}
 	var pullErr error
@@ -177,3 +177,6 @@ func (im *Images) get(ctx context.Context, ref, auth string, offline, isRestart 
 	//lint:ignore ST1005 the engine's words, which clients match on
 	return nil, fmt.Errorf("No such image: %s (%w)", ref, pullErr)
 }
+
+// prefersLocalImage reports whether an image that the node has is used without asking the registry.
+func prefersLocalImage(ref string, offline bool) bool { return offline || pinned(ref) }

@@ -74,8 +74,13 @@ func (p *localProcesses) Runs(containerID string, pid int) (runs, known bool) {
 	visible, seen := p.visible, p.seen
 	p.mu.Unlock()
 	if pid != 0 {
-		if runs, err := p.look(containerID, pid); runs || err != nil || seen {
-			return runs, runs || visible && err == nil
+		switch runs, err := p.look(containerID, pid); {
+		case runs:
+			return true, true
+		case err != nil:
+			return false, false
+		case seen:
+			return false, visible
 		}
 	}
 	if !visible {
