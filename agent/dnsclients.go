@@ -28,7 +28,7 @@ func (w *worker) dnsClients() map[netip.Addr]names.Client {
 		if a, ok := r.ctl.(*attachmentTask); ok {
 			_, _, containerID := a.endpoint()
 			attached[containerID] = append(attached[containerID], t)
-		} else if t.DesiredState == swarm.TaskStateReady || !t.Wanted() && cluster.Before(st.State, swarm.TaskStateStarting) {
+		} else if staysUnstarted(t, st.State) {
 			addClient(unstarted, t)
 		} else {
 			addClient(all, t)
@@ -48,6 +48,14 @@ func (w *worker) dnsClients() map[netip.Addr]names.Client {
 		}
 	}
 	return all
+}
+
+// staysUnstarted reports whether a task is held back before its start, or was shut down before it started.
+func staysUnstarted(t *cluster.Task, state swarm.TaskState) bool {
+	if t.DesiredState == swarm.TaskStateReady {
+		return true
+	}
+	return !t.Wanted() && cluster.Before(state, swarm.TaskStateStarting)
 }
 
 // liveTasks returns the tasks that have not ended, sorted by id. A task connects to others before it is healthy.

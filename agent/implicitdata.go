@@ -56,16 +56,23 @@ func implicitMounts(t *cluster.Task, have container.InspectResponse) (mounts []i
 				spec = s
 			}
 		}
-		o := spec.VolumeOptions
-		hasOptions := o != nil && o.DriverConfig != nil && len(o.DriverConfig.Options) > 0
-		isAnonymous := m.Driver == "local" && spec.Source == "" && !hasOptions && volumereport.IsAnonymousName(m.Name)
-		if _, isUploaded := cluster.SentFiles(spec); m.RW && (isAnonymous || isUploaded) {
+		_, isUploaded := cluster.SentFiles(spec)
+		isImplicit := isAnonymousVolume(m, spec) || isUploaded
+		if m.RW && isImplicit {
 			mounts = append(mounts, implicitstore.Mount{
 				Task: t.ID, Replica: replicaOf(t), Target: m.Destination, Source: m.Source, Created: created,
 			})
 		}
 	}
 	return mounts
+}
+
+// isAnonymousVolume reports whether a mount is a local volume without driver options that the engine has named.
+func isAnonymousVolume(m container.MountPoint, spec mount.Mount) bool {
+	if o := spec.VolumeOptions; o != nil && o.DriverConfig != nil && len(o.DriverConfig.Options) > 0 {
+		return false
+	}
+	return m.Driver == "local" && spec.Source == "" && volumereport.IsAnonymousName(m.Name)
 }
 
 // passOnImplicitData makes a task take over its replica's data, and keep it for the next task.
@@ -129,7 +136,9 @@ func (w *worker) holdsAwaitedData(t *cluster.Task) (awaited bool) {
 			if state.Running {
 				return false
 			}
-			awaited = awaited || state.Inherits && !state.Stale
+			if state.Inherits && !state.Stale {
+				awaited = true
+			}
 		}
 	}
 	return awaited

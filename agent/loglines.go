@@ -52,7 +52,8 @@ func splitEntries(data []byte, atEOF bool) (n int, entry []byte, err error) {
 			n = len(stamp) + i
 		}
 	}
-	if n == 0 && (atEOF || len(data) >= maxLogEntry) {
+	cannotGrow := atEOF || len(data) >= maxLogEntry
+	if n == 0 && cannotGrow {
 		n = len(data)
 	}
 	if n == 0 {

@@ -19,6 +19,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 	"github.com/miniswarm/miniswarm/internal/service/logretention"
@@ -113,10 +114,17 @@ func (k *logKeeper) describe(c container.InspectResponse) logretention.Task {
 		t, st := r.current()
 		spec, _ := json.Marshal(t.Spec.ContainerSpec) // it came as JSON
 		kept.Release, kept.Ended = fmt.Sprintf("%.8x", sha256.Sum256(spec)), st.Timestamp
-		kept.Crashed = st.State == swarm.TaskStateFailed || st.State == swarm.TaskStateComplete && t.JobIteration == nil
-		kept.Crashed = kept.Crashed && !kept.OneOff
+		kept.Crashed = exitedUnexpectedly(t, st.State) && !kept.OneOff
 	}
 	return kept
+}
+
+// exitedUnexpectedly reports whether a task has failed, or has exited with code 0 although it is no job.
+func exitedUnexpectedly(t *cluster.Task, state swarm.TaskState) bool {
+	if state == swarm.TaskStateComplete {
+		return t.JobIteration == nil
+	}
+	return state == swarm.TaskStateFailed
 }
 
 // services returns the ids of the services of which this node has logs or tasks. If the list is not complete, the

@@ -201,7 +201,8 @@ func (a *Agent) requestAttachment(ctx context.Context, req protocol.AttachReques
 				return err
 			}
 			other, ok := errors.AsType[*leaderconn.NotLeaderError](err)
-			if ok && other.Leader != "" && other.Leader != addrs[i] && i < maxManagersAsked {
+			namesOtherLeader := ok && other.Leader != "" && other.Leader != addrs[i]
+			if namesOtherLeader && i < maxManagersAsked {
 				addrs = append(addrs, other.Leader)
 			}
 			lastErr = err

@@ -70,14 +70,18 @@ func (s *nodeState) update(a *protocol.Assignments) (routesChanged, networkRemov
 	}
 	routesChanged = len(a.Networks)+len(remove) > 0
 	if a.Node != nil {
-		routesChanged = routesChanged || s.node == nil || s.node.DataAddr != a.Node.DataAddr ||
-			!maps.Equal(s.node.Attachments, a.Node.Attachments)
+		routesChanged = routesChanged || addressesChanged(s.node, a.Node)
 		s.node = a.Node
 		s.recorder.PutNode(a.Node)
 		close(s.changed)
 		s.changed = make(chan struct{})
 	}
 	return routesChanged, len(remove) > 0
+}
+
+// addressesChanged reports whether the node's addresses in the data plane have changed. old may be nil.
+func addressesChanged(old, next *cluster.Node) bool {
+	return old == nil || old.DataAddr != next.DataAddr || !maps.Equal(old.Attachments, next.Attachments)
 }
 
 // get returns the node and its networks. The node is nil until it is known.

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/docker/docker/api/types/swarm"
-
 	"github.com/miniswarm/miniswarm/agent/docker"
 )
 
@@ -19,7 +17,7 @@ func (w *worker) dialTask(ctx context.Context, taskID string, port uint16) (*net
 	}
 	_, st := r.current()
 	c := st.ContainerStatus
-	if st.State != swarm.TaskStateRunning && st.State != swarm.TaskStateStarting || c == nil || c.PID == 0 {
+	if !isStartingOrRunning(st.State) || c == nil || c.PID == 0 {
 		return nil, fmt.Errorf("it is %s, and has no running container; see 'miniswarm service ps'", st.State)
 	}
 	return docker.DialInside(ctx, c.ContainerID, c.PID, port)

@@ -68,8 +68,10 @@ func startedTasks(w *worker, serviceID string) (tasks []*cluster.Task) {
 	defer w.mu.Unlock()
 	for _, r := range w.tasks {
 		t, st := r.current()
-		if t.ServiceID == serviceID && t.Wanted() && t.Spec.ContainerSpec != nil &&
-			(st.State == swarm.TaskStateStarting || st.State == swarm.TaskStateRunning) {
+		if t.ServiceID != serviceID || !t.Wanted() {
+			continue
+		}
+		if t.Spec.ContainerSpec != nil && isStartingOrRunning(st.State) {
 			tasks = append(tasks, t)
 		}
 	}

@@ -84,7 +84,9 @@ func (r *runner) readiness() *protocol.Readiness {
 // that says nothing in its complete list is not finding out anything.
 func (r *runner) setReadiness(a *protocol.Assignments, taskID string) bool {
 	next, said := a.Readiness[taskID]
-	if before := r.readiness(); !said && a.Complete && before != nil && before.Pending {
+	before := r.readiness()
+	awaitsLeader := before != nil && before.Pending
+	if a.Complete && awaitsLeader {
 		said = true
 	}
 	c := r.container()
@@ -103,7 +105,8 @@ func (r *runner) showProblem(text string) {
 	})
 	shows := func(st swarm.TaskStatus) bool {
 		unlisted := named && st.State == swarm.TaskStateStarting && !outcome.Held(&swarm.Task{Status: st})
-		return (st.Err != text || unlisted) && !cluster.Terminal(st.State) && !protocol.Unhealthy(st)
+		isOutdated := st.Err != text || unlisted
+		return isOutdated && !cluster.Terminal(st.State) && !protocol.Unhealthy(st)
 	}
 	if _, st := r.current(); shows(st) {
 		r.update(func(st *swarm.TaskStatus) {

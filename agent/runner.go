@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -211,19 +212,9 @@ func (r *runner) run(ctx context.Context) (containerRemoved bool) {
 // take performs one step and records its result. It returns false if the step must be retried after a pause.
 func (r *runner) take(ctx context.Context, s step) bool {
 	err := r.perform(ctx, s)
-	if err == nil && s == stepStart && r.container() != nil && r.container().HasExited() {
-		s = stepWait // if the task counted as running for a moment, an update would stop an old replica
-	}
-	state, message := s.done()
 	switch {
-	case err == nil && s == stepStop && r.container() != nil && r.container().Overdue() != nil:
-		r.fail(r.container().Overdue()) // later deployments must know that this version has failed
-	case err == nil && s == stepWait && r.container() != nil && r.container().FinishedInit(ctx):
-		r.update(func(st *swarm.TaskStatus) {
-			st.State, st.Message, st.Err, r.cause = state, statuscode.InitFinished.Text(), "", cluster.CauseInitFinished
-		})
 	case err == nil:
-		r.advance(state, message)
+		r.recordSuccess(ctx, s)
 	case errors.Is(err, errDesiredChanged):
 	case ctx.Err() != nil:
 	case retryable(err):
@@ -244,18 +235,45 @@ func (r *runner) take(ctx context.Context, s step) bool {
 	return true
 }
 
+// recordSuccess sets the task's status after a step that has returned no error.
+func (r *runner) recordSuccess(ctx context.Context, s step) {
+	c := r.container()
+	if c == nil {
+		r.advance(s.done())
+		return
+	}
+	if s == stepStart && c.HasExited() {
+		s = stepWait // if the task counted as running for a moment, an update would stop an old replica
+	}
+	state, message := s.done()
+	switch {
+	case s == stepStop && c.Overdue() != nil:
+		r.fail(c.Overdue()) // later deployments must know that this version has failed
+	case s == stepWait && c.FinishedInit(ctx):
+		r.update(func(st *swarm.TaskStatus) {
+			st.State, st.Message, st.Err = state, statuscode.InitFinished.Text(), ""
+			r.cause = cluster.CauseInitFinished
+		})
+	default:
+		r.advance(state, message)
+	}
+}
+
 // retryable reports whether a step that failed with err may succeed later.
 func retryable(err error) bool {
-	return errors.Is(err, docker.ErrUnavailable) || errors.Is(err, docker.ErrOccupied) ||
-		errors.Is(err, docker.ErrVolumeInUse) || errors.Is(err, blobfetch.ErrUnreachable) ||
-		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) ||
-		errors.Is(err, implicitstore.ErrInUse)
+	temporary := []error{
+		docker.ErrUnavailable, blobfetch.ErrUnreachable, // something is down
+		docker.ErrOccupied, docker.ErrVolumeInUse, implicitstore.ErrInUse, // another container must stop first
+		context.DeadlineExceeded, context.Canceled, // the step was interrupted
+	}
+	return slices.ContainsFunc(temporary, func(cause error) bool { return errors.Is(err, cause) })
 }
 
 // ensureStopped stops the container of a task whose step has failed with err, because the task will be replaced: an
 // engine that cannot describe a container has not stopped it. It returns false if ctx ended first.
 func (r *runner) ensureStopped(ctx context.Context, s step, err error) bool {
-	if _, exited := errors.AsType[*docker.ExitError](err); exited || s != stepStart && s != stepWait {
+	mayHaveStarted := s == stepStart || s == stepWait
+	if _, exited := errors.AsType[*docker.ExitError](err); exited || !mayHaveStarted {
 		return true
 	}
 	return r.retry(ctx, "stop", r.ctl.Shutdown)
@@ -351,15 +369,12 @@ func (r *runner) update(change func(*swarm.TaskStatus)) {
 	}
 	var exposed protocol.ExposedPorts
 	cause := r.cause
-	unproven := st.State == swarm.TaskStateStarting && st.Err != "" // it may get traffic, see readiness.Unproven
-	if ctl, ok := r.ctl.(*docker.Controller); ok && (st.State == swarm.TaskStateRunning || unproven) {
+	if ctl, ok := r.ctl.(*docker.Controller); ok && mayGetTraffic(st) {
 		exposed, cause = ctl.ExposedPorts(), ctl.Readiness.Cause()
 	}
 	st.Message = ipv6.Message(exposed.Message(st.Message))
 	st.Timestamp = time.Now().UTC()
-	attachable := r.task.OneOff != nil && st.State == swarm.TaskStateReady
-	if r.ctl != nil && (attachable || !cluster.Before(st.State, swarm.TaskStateStarting)) &&
-		st.State != swarm.TaskStateRejected {
+	if r.ctl != nil && reportsContainer(r.task, st.State) {
 		cs, ports := r.ctl.Status()
 		if c := r.container(); c != nil && st.State == swarm.TaskStateStarting && r.awaitsHealth(c, st) {
 			cs.PID = 0 // with a process, the task could get traffic; see outcome.Held
@@ -379,6 +394,26 @@ func (r *runner) update(change func(*swarm.TaskStatus)) {
 	if cluster.Terminal(st.State) {
 		r.discard()
 	}
+}
+
+// mayGetTraffic reports whether the leader may route to a task. That includes a starting task whose status says what it
+// lacks; see readiness.Unproven.
+func mayGetTraffic(st swarm.TaskStatus) bool {
+	if st.State == swarm.TaskStateStarting {
+		return st.Err != ""
+	}
+	return st.State == swarm.TaskStateRunning
+}
+
+// reportsContainer reports whether the status of a task in this state describes its container.
+func reportsContainer(t *cluster.Task, state swarm.TaskState) bool {
+	if state == swarm.TaskStateRejected {
+		return false
+	}
+	if t.OneOff != nil && state == swarm.TaskStateReady {
+		return true // the client attaches before the container starts
+	}
+	return !cluster.Before(state, swarm.TaskStateStarting)
 }
 
 // discard removes what only a running container needs. After a failure it is tried again when the task is removed.

@@ -31,13 +31,17 @@ func (rt *runningTasks) list(ctx context.Context, w *worker, engine docker.Engin
 	w.mu.Unlock()
 	for _, r := range runners {
 		t, st := r.current()
-		started := st.State == swarm.TaskStateRunning || st.State == swarm.TaskStateStarting
-		if started && t.Wanted() && !t.Attachment() && !r.isRemoved() {
+		hasStartedContainer := isStartingOrRunning(st.State) && !t.Attachment()
+		if hasStartedContainer && t.Wanted() && !r.isRemoved() {
 			ids = append(ids, t.ID)
 		}
 	}
 	rt.once.Do(func() { rt.lost = withoutContainer(ctx, engine, nodeID, ids) })
 	return slices.DeleteFunc(ids, func(id string) bool { return rt.lost[id] })
+}
+
+func isStartingOrRunning(state swarm.TaskState) bool {
+	return state == swarm.TaskStateStarting || state == swarm.TaskStateRunning
 }
 
 // withoutContainer returns those of the tasks that have no running container. It returns none if the engine does not

@@ -91,7 +91,10 @@ func (w *worker) runningContainers(serviceID string) (running []*docker.Controll
 	for _, r := range w.tasks {
 		t, st := r.current()
 		c, ok := r.ctl.(*docker.Controller)
-		if ok && t.ServiceID == serviceID && t.Wanted() && st.State == swarm.TaskStateRunning {
+		if !ok || t.ServiceID != serviceID {
+			continue
+		}
+		if t.Wanted() && st.State == swarm.TaskStateRunning {
 			running = append(running, c)
 		}
 	}

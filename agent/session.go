@@ -383,8 +383,7 @@ func (s *session) handleAssignments(as *protocol.Assignments) error {
 		return fmt.Errorf("a task update from the leader was lost: got number %d after %d; "+
 			"this node reconnects automatically", as.Seq, s.assignmentsSeq)
 	}
-	if slices.Contains(as.Tasks, nil) || slices.Contains(as.Networks, nil) ||
-		slices.Contains(as.Secrets, nil) || slices.Contains(as.Configs, nil) {
+	if hasEmptyEntries(as) {
 		return fmt.Errorf("the leader's task update number %d is invalid: it has empty entries; "+
 			"this node reconnects automatically", as.Seq)
 	}
@@ -396,14 +395,21 @@ func (s *session) handleAssignments(as *protocol.Assignments) error {
 	return nil
 }
 
+func hasEmptyEntries(as *protocol.Assignments) bool {
+	if slices.Contains(as.Tasks, nil) || slices.Contains(as.Networks, nil) {
+		return true
+	}
+	return slices.Contains(as.Secrets, nil) || slices.Contains(as.Configs, nil)
+}
+
 // handleMesh applies a routing update. Numbers may be skipped: the leader merges updates that follow each other
 // quickly.
 func (s *session) handleMesh(m *protocol.Mesh) error {
-	if m.Resumed && (m.Digest == 0 || m.Digest != s.a.dataPlane.Digest()) {
+	if m.Resumed && !s.canResume(m) {
 		return fmt.Errorf("the leader's routing update %d builds on earlier routes that this node does not have; "+
 			"this node reconnects automatically", m.Seq)
 	}
-	if !m.Complete && !m.Resumed && (m.Seq <= s.meshSeq || s.meshSeq == 0) {
+	if !s.isInOrder(m) {
 		return fmt.Errorf("the leader's routing updates are out of order: got number %d after %d; "+
 			"this node reconnects automatically", m.Seq, s.meshSeq)
 	}
@@ -412,4 +418,17 @@ func (s *session) handleMesh(m *protocol.Mesh) error {
 		_ = s.send(protocol.FromAgent{MeshAck: &ack}) // needless if the session has ended
 	})
 	return nil
+}
+
+// canResume reports whether this node has the routing table on which a resumed update builds.
+func (s *session) canResume(m *protocol.Mesh) bool {
+	return m.Digest != 0 && m.Digest == s.a.dataPlane.Digest()
+}
+
+// isInOrder reports whether a routing update may come now. An incremental one needs an earlier update in this session.
+func (s *session) isInOrder(m *protocol.Mesh) bool {
+	if m.Complete || m.Resumed {
+		return true
+	}
+	return s.meshSeq != 0 && m.Seq > s.meshSeq
 }

@@ -22,7 +22,10 @@ func (c *attachedContainers) share(req protocol.AttachRequest) *attachmentTask {
 	defer c.mu.Unlock()
 	for t := range c.waiting {
 		n := t.task.NetworksAttachments[0].Network
-		if (req.Network == n.ID || req.Network == n.Spec.Name) && (addr == t.address() || addr == t.address6()) {
+		if req.Network != n.ID && req.Network != n.Spec.Name {
+			continue
+		}
+		if addr == t.address() || addr == t.address6() {
 			c.creating[t.task.ID]++
 			t.shares.Add(1)
 			return t

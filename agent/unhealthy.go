@@ -40,8 +40,9 @@ func (w *worker) drainUnhealthy(ctx context.Context, r *runner) error {
 
 // withdrawIfFailed removes a task from this node's own routes if it is unhealthy or has ended by itself.
 func (w *worker) withdrawIfFailed(t *cluster.Task, st swarm.TaskStatus) {
-	ended := st.State == swarm.TaskStateFailed || st.State == swarm.TaskStateComplete
-	if (ended || protocol.Unhealthy(st)) && w.routed(t) {
+	exited := st.State == swarm.TaskStateFailed || st.State == swarm.TaskStateComplete
+	cannotServe := exited || protocol.Unhealthy(st)
+	if cannotServe && w.routed(t) {
 		w.routes.Withdraw(t.ServiceID, t.ID)
 	}
 }

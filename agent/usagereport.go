@@ -55,7 +55,10 @@ func (w *worker) containersToSample() (running []meter.Container) {
 	defer w.mu.Unlock()
 	for id, r := range w.tasks {
 		_, st := r.current()
-		if c := st.ContainerStatus; st.State == swarm.TaskStateRunning && c != nil && c.PID > 0 && c.ContainerID != "" {
+		if st.State != swarm.TaskStateRunning {
+			continue
+		}
+		if c := st.ContainerStatus; c != nil && c.PID > 0 && c.ContainerID != "" {
 			running = append(running, meter.Container{TaskID: id, ID: c.ContainerID, PID: c.PID})
 		}
 	}

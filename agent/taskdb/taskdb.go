@@ -111,8 +111,10 @@ type Changes struct {
 
 // Empty reports whether there is nothing to write.
 func (c *Changes) Empty() bool {
-	return len(c.Tasks)+len(c.RemoveTasks)+len(c.Networks)+len(c.RemoveNetworks) == 0 &&
-		c.Node == nil && c.Managers == nil && c.Mesh == nil
+	if len(c.Tasks)+len(c.RemoveTasks)+len(c.Networks)+len(c.RemoveNetworks) > 0 {
+		return false
+	}
+	return c.Node == nil && c.Managers == nil && c.Mesh == nil
 }
 
 // Write stores changes. It returns when they are on disk.

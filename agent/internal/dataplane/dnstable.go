@@ -45,7 +45,8 @@ func nameTable(node *cluster.Node, networks []*cluster.Network, services []proto
 			}
 			service.Tasks = slices.Grow(service.Tasks, len(s.Backends))
 			for _, b := range s.Backends {
-				if addr := addrOn(b, n.NetworkID); addr.IsValid() && (!b.Draining || b.Listed) {
+				hasRecords := !b.Draining || b.Listed // a starting replica is Draining, but may be listed in tasks.NAME
+				if addr := addrOn(b, n.NetworkID); addr.IsValid() && hasRecords {
 					service.Tasks = append(service.Tasks, names.Task{
 						Names: b.Names, Addr: addr, Lacks: lacks(&b, n), IPv6: b.IPv6.Has(protocol.IPv6Networks),
 						OnlyListed: b.Draining && !b.Inside,

@@ -49,8 +49,14 @@ func (l *holdLog) record(services []protocol.MeshService, held []string, now tim
 // overlaps reports whether a client may have been waiting between from and to. It waits until its next SYN, which can
 // take as long again as the hold.
 func (p holdPeriod) overlaps(from, to time.Time) bool {
+	if to.Before(p.start) {
+		return false
+	}
+	if p.end.IsZero() {
+		return true // the hold continues
+	}
 	lastSYN := p.end.Add(min(p.end.Sub(p.start)+firstSYNGap, lastSYNGap))
-	return !to.Before(p.start) && (p.end.IsZero() || from.Before(lastSYN))
+	return from.Before(lastSYN)
 }
 
 // Held reports whether connections to a service other than the task's may have been waiting between from and to, and

@@ -35,9 +35,7 @@ func (h *holds) update(services []protocol.MeshService, now time.Time) (held []s
 				next.tasks = append(next.tasks, b.TaskID)
 			}
 		}
-		// A replica that gets traffic as a last resort is no further step: it may never listen.
-		lastResort := len(next.tasks) < len(s.Backends)
-		if old, ok := before[s.ServiceID]; ok && (lastResort || slices.Equal(old.tasks, next.tasks)) {
+		if old, ok := before[s.ServiceID]; ok && isSameStep(old, next, len(s.Backends)) {
 			next.end = old.end
 		}
 		h.byService[s.ServiceID] = next
@@ -51,6 +49,13 @@ func (h *holds) update(services []protocol.MeshService, now time.Time) (held []s
 	}
 	slices.Sort(held)
 	return held
+}
+
+// isSameStep reports whether the handover of a service with that many backends has not advanced since old.
+func isSameStep(old, next hold, backends int) bool {
+	// A replica that gets traffic only because there is no other is no further step: it may never listen.
+	hasFallbackReplica := len(next.tasks) < backends
+	return hasFallbackReplica || slices.Equal(old.tasks, next.tasks)
 }
 
 // queuedServices returns the ids of the held services that have no running replica.

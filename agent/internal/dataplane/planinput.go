@@ -131,8 +131,12 @@ func (c *parsedPeers) of(peers []protocol.Peer) []plan.Node {
 
 // sameEntry reports whether two tables share the entry of a peer. Entries are never modified.
 func sameEntry(a, b *protocol.Peer) bool {
-	return a.Addr == b.Addr && a.Down == b.Down && a.Suspect == b.Suspect && a.WireGuard == b.WireGuard &&
-		reflect.ValueOf(a.Attachments).Pointer() == reflect.ValueOf(b.Attachments).Pointer()
+	sameEndpoint := a.Addr == b.Addr && a.WireGuard == b.WireGuard
+	sameLiveness := a.Down == b.Down && a.Suspect == b.Suspect
+	if !sameEndpoint || !sameLiveness {
+		return false
+	}
+	return reflect.ValueOf(a.Attachments).Pointer() == reflect.ValueOf(b.Attachments).Pointer()
 }
 
 func peer(p protocol.Peer, addr netip.Addr) plan.Node {

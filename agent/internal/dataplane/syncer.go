@@ -248,7 +248,8 @@ func (s *Syncer) Run(ctx context.Context) error {
 		}
 		attempts++
 		// A network may wait for a long time until its last container has stopped. That is no failure.
-		if attempts >= quietAttempts && !ingress.Waiting(err) && err.Error() != logged && ctx.Err() == nil {
+		keepsFailing := attempts >= quietAttempts && !ingress.Waiting(err)
+		if keepsFailing && err.Error() != logged && ctx.Err() == nil {
 			logged = err.Error()
 			s.cfg.Logger.Warn("cannot configure container networking, retrying", "err", err,
 				"todo", "if this persists, run 'miniswarm doctor' on this node")
@@ -360,7 +361,11 @@ func (s *Syncer) finish(applied bool, err error) {
 	defer s.mu.Unlock()
 	s.began = time.Time{}
 	s.status.Err = err
-	s.status.Applied = err == nil && (applied || s.status.Applied)
+	if err != nil {
+		s.status.Applied = false
+	} else if applied {
+		s.status.Applied = true
+	}
 }
 
 // nameServices makes the DNS server answer with these services from now on.

@@ -119,7 +119,8 @@ func original(versions []record, states map[string]State) (record, bool) {
 // has stopped counts only if there is no other version: it may have handed its data over already.
 func (s *Store) Adopt(m Mount, running bool) error {
 	versions, recorded := s.versions(m)
-	if recorded || len(versions) > 0 && !running || isMissing(m.Source) {
+	mayHaveHandedOver := len(versions) > 0 && !running
+	if recorded || mayHaveHandedOver || isMissing(m.Source) {
 		return nil
 	}
 	return s.add(record{Mount: m}, versions)

@@ -74,8 +74,11 @@ func (m *merger) isShippedDatabase(name string, _ fs.FileInfo) bool {
 	database := strings.TrimSuffix(name, "-wal")
 	_, wasShipped := m.from.shipped[database]
 	_, isShipped := m.to.shipped[database]
+	if !wasShipped && !isShipped {
+		return false
+	}
 	isCache := filepath.Ext(name) == ".pyc" || strings.Contains("/"+name, "/.cache/")
-	return (wasShipped || isShipped) && !isCache && m.from.isBinary(name)
+	return !isCache && m.from.isBinary(name)
 }
 
 // mergeEntry merges a name whose parent is a directory in the new mount.
@@ -85,13 +88,15 @@ func (m *merger) mergeEntry(ctx context.Context, name string) error {
 	}
 	was, wasShipped := m.from.shipped[name]
 	is, isShipped := m.to.shipped[name]
-	isDatabaseFile := m.keepsBinaries && (m.from.isBinary(name) || m.to.isBinary(name))
+	isDatabaseFile := m.keepsBinaries && m.isBinaryInEither(name)
+	mayBeLeftover := name != top && !wasShipped && !isDatabaseFile
 	// Without a list, an old file may also be one that a task has unpacked.
 	mayBeData := m.from.shipped == nil && !isShipped
 	info, err := m.from.lstat(name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && name != top:
-		if isNewInImage := isShipped && !wasShipped; isNewInImage && !isDatabaseFile {
+		isNewInImage := isShipped && !wasShipped
+		if isNewInImage && !isDatabaseFile {
 			return nil
 		}
 		return m.to.remove(name)
@@ -99,7 +104,7 @@ func (m *merger) mergeEntry(ctx context.Context, name string) error {
 		return err
 	case info.IsDir():
 		return m.mergeDirectory(ctx, name, info)
-	case name != top && !wasShipped && !isDatabaseFile && m.isLeftover(name, info):
+	case mayBeLeftover && m.isLeftover(name, info):
 		return nil
 	case isDatabaseFile, mayBeData, m.from.written(name, info):
 		return m.carry(ctx, name, info)
@@ -110,6 +115,11 @@ func (m *merger) mergeEntry(ctx context.Context, name string) error {
 		return m.to.setAccess(name, now)
 	}
 	return nil
+}
+
+// isBinaryInEither reports whether a name is a binary file in the old mount or in the new one.
+func (m *merger) isBinaryInEither(name string) bool {
+	return m.from.isBinary(name) || m.to.isBinary(name)
 }
 
 // isLeftover reports whether a file only made sense in the old container. A stale socket or PID file keeps many servers

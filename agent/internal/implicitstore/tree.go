@@ -105,11 +105,13 @@ func (t *tree) open(name string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if info, err := f.Stat(); err != nil || !info.IsDir() && !info.Mode().IsRegular() {
+	if info, err := f.Stat(); err != nil || isSpecialFile(info) {
 		return nil, errors.Join(fmt.Errorf("%s was replaced while it was read", name), err, f.Close())
 	}
 	return f, nil
 }
+
+func isSpecialFile(info fs.FileInfo) bool { return !info.IsDir() && !info.Mode().IsRegular() }
 
 // children returns the names of a directory's entries.
 func (t *tree) children(dir string) ([]string, error) {
