@@ -155,28 +155,28 @@ type Config struct {
 
 // Agent is the worker of one node.
 type Agent struct {
-	cfg       Config
-	log       *slog.Logger
-	watcher   *docker.Watcher
-	presence  *docker.Presence
-	networks  *docker.Networks
-	recorder  *taskdb.Recorder
-	reporter  *statusReporter
-	node      *nodeState
-	describer *describer
-	inventory *volumereport.Tracker
-	copies    *volumehost.Host // may be nil
-	blobs     *blobfetch.Fetcher
-	pulled    *imageclean.Cleaner // may be nil
-	project   *projectmounts.Store
-	attached  *attachedContainers
-	worker    *worker
-	survivors runningTasks
-	forwards  *portforward.Handler
-	dataPlane *dataplane.Syncer
-	cleaner   *cleaner
-	keeper    *logKeeper
-	noSession logthrottle.Failure
+	cfg         Config
+	log         *slog.Logger
+	watcher     *docker.Watcher
+	presence    *docker.Presence
+	networks    *docker.Networks
+	recorder    *taskdb.Recorder
+	reporter    *statusReporter
+	node        *nodeState
+	describer   *describer
+	inventory   *volumereport.Tracker
+	copies      *volumehost.Host // may be nil
+	blobs       *blobfetch.Fetcher
+	pulled      *imageclean.Cleaner // may be nil
+	project     *projectmounts.Store
+	attached    *attachedContainers
+	worker      *worker
+	survivors   runningTasks
+	forwards    *portforward.Handler
+	dataPlane   *dataplane.Syncer
+	cleaner     *cleaner
+	logRetainer *logRetainer
+	noSession   logthrottle.Failure
 	// rebooting is set by AnnounceReboot.
 	rebooting atomic.Bool
 	// descriptionChanges counts the calls of Redescribe.
@@ -233,13 +233,13 @@ func New(cfg Config) (*Agent, error) {
 		a.describer.fileLimit = openfiles.Own()
 	}
 	a.inventory = volumereport.NewTracker(cfg.VolumeList, a.Redescribe)
-	a.keeper = &logKeeper{
-		Engine: cfg.Engine, store: logretention.New(filepath.Join(cfg.StateDir, keptLogsName)), log: a.log,
+	a.logRetainer = &logRetainer{
+		Engine: cfg.Engine, store: logretention.New(filepath.Join(cfg.StateDir, retainedLogsDir)), log: a.log,
 		turns: make(chan struct{}, maxSaves),
 	}
 	if cfg.VolumeCopies != nil {
 		a.copies = volumehost.New(docker.CopyEngine{Adapter: cfg.VolumeCopies}, cfg.StateDir, a.log)
-		a.copies.Filled, a.copies.RemoveContainer = a.inventory.Filled, a.keeper.Remove
+		a.copies.Filled, a.copies.RemoveContainer = a.inventory.Filled, a.logRetainer.Remove
 	}
 	a.watcher = docker.NewWatcher(cfg.Engine, cfg.NodeID, a.log)
 	a.presence = docker.NewPresence(cfg.Engine, cfg.Ping, a.engineChanged)
@@ -263,7 +263,7 @@ func New(cfg Config) (*Agent, error) {
 		cleanup:  cleanup,
 	})
 	a.openImplicitStore()
-	a.keeper.worker = a.worker
+	a.logRetainer.worker = a.worker
 	a.networks.ProtectNeeded(a.worker.needsNetwork)
 	planeConfig := dataplane.Config{
 		NodeID:   cfg.NodeID,
@@ -287,7 +287,7 @@ func New(cfg Config) (*Agent, error) {
 	}
 	a.cleaner = &cleaner{
 		nodeID:   cfg.NodeID,
-		engine:   a.keeper,
+		engine:   a.logRetainer,
 		files:    cfg.Files,
 		hosts:    runtime.Hosts,
 		project:  a.project,
@@ -335,7 +335,7 @@ func (a *Agent) newRuntime(secrets *secretStore) *docker.Runtime {
 		volumes = docker.CopyEngine{Adapter: a.cfg.VolumeCopies}
 	}
 	return &docker.Runtime{
-		Engine:        reportingEngine{docker.LimitLogs(a.keeper, a.watcher.Epoch), a.inventory},
+		Engine:        reportingEngine{docker.LimitLogs(a.logRetainer, a.watcher.Epoch), a.inventory},
 		Watcher:       a.watcher,
 		Presence:      a.presence,
 		Processes:     a.cfg.Processes,
@@ -418,7 +418,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.inventory.Run(ctx) })
 	g.Go(func() error { return a.dataPlane.Run(ctx) })
 	g.Go(func() error { return a.cleaner.run(ctx) })
-	g.Go(func() error { return a.keeper.store.Run(ctx, a.keeper.failed) })
+	g.Go(func() error { return a.logRetainer.store.Run(ctx, a.logRetainer.failed) })
 	g.Go(func() error { return a.attached.run(ctx) })
 	g.Go(func() error { return a.reportUsage(ctx) })
 	g.Go(func() error { return a.runSessions(ctx) })

@@ -46,8 +46,8 @@ type attachedContainers struct {
 	waiting  map[*attachmentTask]wakeup.Signal // attachments that wait for the removal of their containers
 	changes  int                               // events after which the engine may have other containers
 
-	asking chan struct{} // capacity 1; full while the engine is asked, so that one answer serves all who wait
-	answer *endpoints    // guarded by asking
+	asking   chan struct{} // capacity 1; full while the engine is asked, so that one answer serves all who wait
+	response *endpoints    // guarded by asking
 }
 
 // endpoints is an answer of the engine: the containers on its networks.
@@ -86,15 +86,15 @@ func (c *attachedContainers) on(ctx context.Context, networkID string) ([]docker
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	if last := c.answer; last == nil || last.changes < changes || time.Since(last.at) > endpointsMaxAge {
+	if last := c.response; last == nil || last.changes < changes || time.Since(last.at) > endpointsMaxAge {
 		next := &endpoints{changes: changes, at: time.Now(), names: map[string][]string{}}
 		var err error
 		if next.all, err = c.engine.Endpoints(ctx); err != nil {
 			return nil, fmt.Errorf("list containers on networks: %w", err)
 		}
-		c.answer = next
+		c.response = next
 	}
-	names, known := c.answer.names[networkID]
+	names, known := c.response.names[networkID]
 	if !known {
 		networks, err := c.engine.Networks(ctx, docker.LabelNetworkID, networkID)
 		if err != nil {
@@ -103,10 +103,10 @@ func (c *attachedContainers) on(ctx context.Context, networkID string) ([]docker
 		for _, n := range networks {
 			names = append(names, n.Name)
 		}
-		c.answer.names[networkID] = names
+		c.response.names[networkID] = names
 	}
 	var on []docker.Endpoint
-	for _, e := range c.answer.all {
+	for _, e := range c.response.all {
 		if slices.Contains(names, e.Network) {
 			on = append(on, e)
 		}

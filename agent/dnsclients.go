@@ -100,14 +100,14 @@ func addClient(all map[netip.Addr]names.Client, t *cluster.Task) {
 		}
 	}
 	c.Service, c.Repository = t.ServiceAnnotations.Name, members.Repository(t.Spec.ContainerSpec)
-	c.Upstreams = nameservers(t.Spec.ContainerSpec)
+	c.Upstreams = dnsServers(t.Spec.ContainerSpec)
 	for _, addr := range addrs {
 		all[addr] = c
 	}
 }
 
-// nameservers returns the name servers in the service's spec.
-func nameservers(spec *swarm.ContainerSpec) (servers []netip.Addr) {
+// dnsServers returns the name servers in the service's spec.
+func dnsServers(spec *swarm.ContainerSpec) (servers []netip.Addr) {
 	if spec == nil || spec.DNSConfig == nil {
 		return nil
 	}

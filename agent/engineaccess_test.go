@@ -180,7 +180,7 @@ func TestOnlyTheTasksContainerIsAccessible(t *testing.T) {
 		return resp.StatusCode, string(b)
 	}
 	// This is a command in the other container, made directly on the engine.
-	_, made := answerOf(g.engine.Pass, "POST", "/containers/"+g.foreign+"/exec", `{"Cmd":["echo"]}`)
+	_, made := responseOf(g.engine.Pass, "POST", "/containers/"+g.foreign+"/exec", `{"Cmd":["echo"]}`)
 	var foreign container.ExecCreateResponse
 	if err := json.Unmarshal([]byte(made), &foreign); err != nil || foreign.ID == "" {
 		t.Fatalf("%s %v", made, err)
@@ -226,8 +226,8 @@ func TestOnlyTheTasksContainerIsAccessible(t *testing.T) {
 	}
 }
 
-// answerOf returns a handler's response to a request.
-func answerOf(h http.HandlerFunc, method, path, body string) (int, string) {
+// responseOf returns a handler's response to a request.
+func responseOf(h http.HandlerFunc, method, path, body string) (int, string) {
 	rec := httptest.NewRecorder()
 	h(rec, httptest.NewRequest(method, path, strings.NewReader(body)))
 	return rec.Code, rec.Body.String()

@@ -266,8 +266,8 @@ func (m *manager) serve(conn net.Conn) {
 		if err := dec.Decode(&f); err != nil {
 			return
 		}
-		if answer := m.hear(f); answer != nil {
-			m.write(conn, *answer)
+		if response := m.hear(f); response != nil {
+			m.write(conn, *response)
 		}
 	}
 }

@@ -113,21 +113,21 @@ func (a *Agent) streamHandler() http.Handler {
 func serveConn(ctx context.Context, conn net.Conn, h http.Handler, log *slog.Logger) {
 	l := &connListener{conn: make(chan net.Conn, 1), closed: make(chan struct{}), addr: conn.LocalAddr()}
 	l.conn <- &notifyingConn{Conn: conn, closed: sync.OnceFunc(func() { close(l.closed) })}
-	var answering sync.RWMutex // HTTP/2 may start a handler at any time, which a WaitGroup does not allow
+	var serving sync.RWMutex // HTTP/2 may start a handler at any time, which a WaitGroup does not allow
 	server := &http.Server{
 		ReadHeaderTimeout: streamRequestLimit,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		BaseContext:       func(net.Listener) context.Context { return ctx },
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if answering.TryRLock() {
-				defer answering.RUnlock()
+			if serving.TryRLock() {
+				defer serving.RUnlock()
 				h.ServeHTTP(w, r)
 			}
 		}),
 	}
 	tasklog.Configure(server)
 	_ = server.Serve(l) // returns when the connection is closed
-	answering.Lock()    // waits for the handlers, and keeps later ones out
+	serving.Lock()      // waits for the handlers, and keeps later ones out
 }
 
 // connListener is a listener with a single connection. Accept fails when that connection is closed.

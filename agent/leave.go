@@ -35,7 +35,7 @@ func (a *Agent) Leave(ctx context.Context) error {
 	if a.cfg.Files != nil {
 		err = errors.Join(err, a.cfg.Files.Close())
 	}
-	if rmErr := a.keeper.store.RemoveAll(); rmErr != nil {
+	if rmErr := a.logRetainer.store.RemoveAll(); rmErr != nil {
 		err = errors.Join(err, fmt.Errorf("remove the logs of removed tasks: %w", rmErr))
 	}
 	rmErr := os.Remove(filepath.Join(a.cfg.StateDir, databaseName))

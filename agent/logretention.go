@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	keptLogsName = "logs"
+	retainedLogsDir = "logs"
 	// maxSaves logs are saved at a time. A container waits at most saveWait for its turn, and then saveLimit for its
 	// last maxSavedEntries.
 	maxSaves, saveWait, saveLimit = 4, 5 * time.Minute, time.Minute
@@ -35,8 +35,8 @@ const (
 	removalWait = 5 * time.Second
 )
 
-// logKeeper is an engine that saves the log of a task's container before it removes the container.
-type logKeeper struct {
+// logRetainer is an engine that saves the log of a task's container before it removes the container.
+type logRetainer struct {
 	docker.Engine
 	store   *logretention.Store
 	worker  *worker
@@ -47,43 +47,43 @@ type logKeeper struct {
 }
 
 // Remove implements docker.Engine. A log that cannot be saved does not keep the container. If ctx ends, it stays.
-func (k *logKeeper) Remove(ctx context.Context, id string) error {
+func (lr *logRetainer) Remove(ctx context.Context, id string) error {
 	var saveErr error
-	if _, done := k.saved.Load(id); !done && k.store.Limits().Age > 0 {
-		saveErr = k.save(ctx, id)
+	if _, done := lr.saved.Load(id); !done && lr.store.Limits().Age > 0 {
+		saveErr = lr.save(ctx, id)
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	err := k.Engine.Remove(ctx, id)
+	err := lr.Engine.Remove(ctx, id)
 	if saveErr != nil && errors.Is(err, docker.ErrUnavailable) {
 		return err // the next attempt reads the log again
 	}
 	if saveErr != nil && !cerrdefs.IsNotFound(saveErr) && !cerrdefs.IsNotImplemented(saveErr) {
-		k.failed(fmt.Errorf("save the log of container %.12s: %w", id, saveErr))
+		lr.failed(fmt.Errorf("save the log of container %.12s: %w", id, saveErr))
 	}
-	if k.saved.Delete(id); err != nil {
-		k.saved.Store(id, true)
+	if lr.saved.Delete(id); err != nil {
+		lr.saved.Store(id, true)
 	}
 	return err
 }
 
-func (k *logKeeper) failed(err error) {
-	if due, _ := k.failure.Failed(time.Now(), ""); due {
-		k.log.Warn("cannot keep removed tasks' logs", "err", err, "effect", "'service logs --since' may lack lines",
+func (lr *logRetainer) failed(err error) {
+	if due, _ := lr.failure.Failed(time.Now(), ""); due {
+		lr.log.Warn("cannot keep removed tasks' logs", "err", err, "effect", "'service logs --since' may lack lines",
 			"todo", "if this repeats, run 'miniswarm doctor' on this node")
 	}
 }
 
-func (k *logKeeper) save(ctx context.Context, id string) error {
-	c, err := k.Inspect(ctx, id)
-	limits := k.store.Limits()
+func (lr *logRetainer) save(ctx context.Context, id string) error {
+	c, err := lr.Inspect(ctx, id)
+	limits := lr.store.Limits()
 	if err != nil || c.State.Status == container.StateCreated || !limits.Keeps(c.Config.Labels[docker.LabelServiceID]) {
 		return err
 	}
 	select {
-	case k.turns <- struct{}{}:
-		defer func() { <-k.turns }()
+	case lr.turns <- struct{}{}:
+		defer func() { <-lr.turns }()
 	case <-time.After(saveWait):
 		return fmt.Errorf("other logs were being saved for %s", saveWait)
 	case <-ctx.Done():
@@ -95,28 +95,28 @@ func (k *logKeeper) save(ctx context.Context, id string) error {
 		Stdout: true, Stderr: true, Details: true, Tail: maxSavedEntries,
 		Since: strconv.FormatInt(max(0, time.Now().Add(-limits.Age).Unix()), 10),
 	}
-	return k.store.Save(k.describe(c), func(each func(protocol.LogMessage) error) error {
-		_, err := readEngineLog(ctx, k.Engine, c, req, each)
+	return lr.store.Save(lr.describe(c), func(each func(protocol.LogMessage) error) error {
+		_, err := readEngineLog(ctx, lr.Engine, c, req, each)
 		return cmp.Or(context.Cause(ctx), err)
 	})
 }
 
 // describe returns what is kept about a container's task. The agent may have forgotten the task.
-func (k *logKeeper) describe(c container.InspectResponse) logretention.Task {
+func (lr *logRetainer) describe(c container.InspectResponse) logretention.Task {
 	labels := c.Config.Labels
-	kept := logretention.Task{Container: c.ID}
-	kept.ID, kept.ServiceID = labels[docker.LabelTaskID], labels[docker.LabelServiceID]
-	name := strings.TrimSuffix(labels[docker.LabelTaskName], "."+kept.ID)
+	retained := logretention.Task{Container: c.ID}
+	retained.ID, retained.ServiceID = labels[docker.LabelTaskID], labels[docker.LabelServiceID]
+	name := strings.TrimSuffix(labels[docker.LabelTaskName], "."+retained.ID)
 	slot := name[strings.LastIndexByte(name, '.')+1:]
-	kept.Slot, _ = strconv.Atoi(slot) // 0 for the id of a node
-	kept.OneOff = slot == "run"
-	if r := k.worker.runnerOf(kept.ID); r != nil {
+	retained.Slot, _ = strconv.Atoi(slot) // 0 for the id of a node
+	retained.OneOff = slot == "run"
+	if r := lr.worker.runnerOf(retained.ID); r != nil {
 		t, st := r.current()
 		spec, _ := json.Marshal(t.Spec.ContainerSpec) // it came as JSON
-		kept.Release, kept.Ended = fmt.Sprintf("%.8x", sha256.Sum256(spec)), st.Timestamp
-		kept.Crashed = exitedUnexpectedly(t, st.State) && !kept.OneOff
+		retained.Release, retained.Ended = fmt.Sprintf("%.8x", sha256.Sum256(spec)), st.Timestamp
+		retained.Crashed = exitedUnexpectedly(t, st.State) && !retained.OneOff
 	}
-	return kept
+	return retained
 }
 
 // exitedUnexpectedly reports whether a task has failed, or has exited with code 0 although it is no job.
@@ -129,33 +129,33 @@ func exitedUnexpectedly(t *cluster.Task, state swarm.TaskState) bool {
 
 // services returns the ids of the services of which this node has logs or tasks. If the list is not complete, the
 // leader must not get it: its answer would remove the logs of the other services.
-func (k *logKeeper) services() (ids []string, complete bool) {
-	for _, r := range k.worker.allRunners() { // first, because a task is forgotten after its log was saved
+func (lr *logRetainer) services() (ids []string, complete bool) {
+	for _, r := range lr.worker.allRunners() { // first, because a task is forgotten after its log was saved
 		t, _ := r.current()
 		ids = append(ids, t.Owner())
 	}
-	stored, err := k.store.Services()
+	stored, err := lr.store.Services()
 	if err != nil {
-		k.failed(err)
+		lr.failed(err)
 	}
 	return slices.Compact(slices.Sorted(slices.Values(append(ids, stored...)))), err == nil
 }
 
 // read answers a request for kept logs. It first waits for the tasks that the managers have just removed.
-func (k *logKeeper) read(ctx context.Context, req protocol.LogRequest, each func(protocol.LogMessage) error) error {
+func (lr *logRetainer) read(ctx context.Context, req protocol.LogRequest, each func(protocol.LogMessage) error) error {
 	ctx, cancel := context.WithTimeout(ctx, removalWait)
 	defer cancel()
 	var unsaved error
-	for _, r := range k.worker.allRunners() {
+	for _, r := range lr.worker.allRunners() {
 		if t, _ := r.current(); r.isRemoved() && req.Kept.Includes(t.Owner()) {
 			select {
 			case <-r.done:
 			case <-ctx.Done():
-				if k.worker.runnerOf(t.ID) != nil {
+				if lr.worker.runnerOf(t.ID) != nil {
 					unsaved = fmt.Errorf("the log of task %.12s is still being saved; try again in a minute", t.ID)
 				}
 			}
 		}
 	}
-	return cmp.Or(k.store.Read(req, each), unsaved)
+	return cmp.Or(lr.store.Read(req, each), unsaved)
 }

@@ -50,7 +50,7 @@ func (w *world) crashAndRemove(m *manager) {
 	m.assign(protocol.Assignments{RemoveTasks: []string{"t1"}})
 }
 
-func TestLogIsKeptAcrossARestartUntilTheNodeLeaves(t *testing.T) {
+func TestLogIsRetainedAcrossARestartUntilTheNodeLeaves(t *testing.T) {
 	withWorld(t, func(w *world) {
 		w.crashAndRemove(w.restartWith(brokenLogs{Engine: w.engine}))
 		m := w.restartWith(w.engine) // while the log is being read
@@ -69,7 +69,7 @@ func TestLogIsKeptAcrossARestartUntilTheNodeLeaves(t *testing.T) {
 		if err != nil || !slices.Equal(got, []string{"boom\n"}) {
 			t.Errorf("kept %q, %v", got, err)
 		}
-		dir := filepath.Join(w.dir, keptLogsName)
+		dir := filepath.Join(w.dir, retainedLogsDir)
 		if files, _ := filepath.Glob(dir + "/svc1.first.*"); len(files) != 1 {
 			t.Errorf("the files of first crashes: %q", files)
 		}
@@ -89,14 +89,14 @@ func TestLogIsKeptAcrossARestartUntilTheNodeLeaves(t *testing.T) {
 	})
 }
 
-func TestLogOfAOneOffTaskIsKeptUnderItsService(t *testing.T) {
+func TestLogOfAOneOffTaskIsRetainedUnderItsService(t *testing.T) {
 	withWorld(t, func(w *world) {
 		m := w.restartWith(w.engine)
 		w.engine.SetImage("web:1", fake.Program{Exits: time.Millisecond, ExitCode: 3})
 		task := w.task("t1", running)
 		task.ServiceID, task.OneOff = "", &cluster.OneOff{ServiceID: "svc1", Detached: true}
 		m.complete(task)
-		if got, _ := w.agent.keeper.services(); !slices.Equal(got, []string{"svc1"}) {
+		if got, _ := w.agent.logRetainer.services(); !slices.Equal(got, []string{"svc1"}) {
 			t.Errorf("the services are %q", got)
 		}
 		w.engine.Print(w.engine.Ids()[0], "stderr", time.Now(), "boom")
@@ -107,7 +107,7 @@ func TestLogOfAOneOffTaskIsKeptUnderItsService(t *testing.T) {
 		if err != nil || got != (protocol.RemovedTask{ID: "t1", ServiceID: "svc1", OneOff: true}) {
 			t.Errorf("kept %+v, %v", got, err)
 		}
-		if files, _ := filepath.Glob(filepath.Join(w.dir, keptLogsName, "svc1.ordinary.*")); len(files) != 1 {
+		if files, _ := filepath.Glob(filepath.Join(w.dir, retainedLogsDir, "svc1.ordinary.*")); len(files) != 1 {
 			t.Errorf("the files without crashes: %q", files)
 		}
 	})
@@ -125,7 +125,7 @@ func TestReaderLearnsOfALogThatIsStillBeingSaved(t *testing.T) {
 
 func TestNodeThatCannotListItsLogsAsksForNoLimits(t *testing.T) {
 	withWorld(t, func(w *world) {
-		if err := os.WriteFile(filepath.Join(w.dir, keptLogsName), nil, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(w.dir, retainedLogsDir), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if hellos := w.restartWith(w.engine).heard().hellos; hellos[len(hellos)-1].KeepsLogs {

@@ -243,14 +243,14 @@ func (a *Agent) postAttachment(ctx context.Context, addr string, body []byte) er
 	}
 	defer resp.Body.Close()
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, leaderconn.MaxErrorBody))
-	answer := apierror.Read(resp.StatusCode, text, "")
+	response := apierror.Read(resp.StatusCode, text, "")
 	switch resp.StatusCode {
 	case http.StatusNoContent:
 		return nil
 	case http.StatusMisdirectedRequest:
 		return &leaderconn.NotLeaderError{Addr: addr, Leader: resp.Header.Get(protocol.HeaderLeader)}
 	case http.StatusServiceUnavailable:
-		return fmt.Errorf("manager %s answered: %s", addr, answer.Message)
+		return fmt.Errorf("manager %s answered: %s", addr, response.Message)
 	}
-	return &AttachError{resp.StatusCode, answer.Message}
+	return &AttachError{resp.StatusCode, response.Message}
 }

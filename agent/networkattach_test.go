@@ -418,7 +418,7 @@ func (c *counting) Endpoints(ctx context.Context) ([]docker.Endpoint, error) {
 }
 
 // One event makes all attachments check their containers, but the engine is asked once.
-func TestAttachmentsShareOneAnswerOfTheEngine(t *testing.T) {
+func TestAttachmentsShareOneResponseOfTheEngine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		engine := &counting{Engine: fake.New()}
 		engine.SetImage("app", fake.Program{})

@@ -19,12 +19,12 @@ func servePaths[T any](inspect func(paths []string) T) http.HandlerFunc {
 			http.Error(w, "cannot read the list of bind mount sources: "+err.Error(), http.StatusBadRequest)
 			return
 		}
-		answers := make(chan T, 1)
+		responses := make(chan T, 1)
 		// This ends when the file system answers. A network mount that hangs must not keep the session open.
-		go func() { answers <- inspect(paths) }()
+		go func() { responses <- inspect(paths) }()
 		select {
-		case answer := <-answers:
-			_ = json.NewEncoder(w).Encode(answer) // the leader does without an answer
+		case response := <-responses:
+			_ = json.NewEncoder(w).Encode(response) // the leader does without an answer
 		case <-r.Context().Done():
 		}
 	}

@@ -53,11 +53,11 @@ func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 		warnings = append(warnings, a.project.Warnings(r.Context(), name, mounts)...)
 	}
 	distinct := func(texts []string) []string { return slices.Compact(slices.Sorted(slices.Values(texts))) }
-	var answer any = distinct(slices.Concat(warnings, notes))
+	var response any = distinct(slices.Concat(warnings, notes))
 	if r.URL.Query().Get("notes") == "apart" {
-		answer = api.ReplicaWarnings{Warnings: distinct(warnings), Notes: distinct(notes)}
+		response = api.ReplicaWarnings{Warnings: distinct(warnings), Notes: distinct(notes)}
 	}
-	_ = json.NewEncoder(w).Encode(answer) // the leader does without an answer
+	_ = json.NewEncoder(w).Encode(response) // the leader does without an answer
 }
 
 // portWarnings returns warnings about the ports of a service that the data plane's error reports as closed.

@@ -65,8 +65,8 @@ type session struct {
 	streams *leaderStreams
 	periods chan time.Duration // capacity 1; a new heartbeat period
 
-	leaderSilent atomic.Bool   // the leader has timed out, and has sent nothing since
-	searchDue    wakeup.Signal // leaderSilent was set
+	leaderUnresponsive atomic.Bool   // the leader has timed out, and has sent nothing since
+	searchDue          wakeup.Signal // leaderUnresponsive was set
 
 	describing sync.Mutex // held while a hello is made and sent, so that an older one cannot overtake it
 	sending    sync.Mutex // held while a message is written
@@ -75,9 +75,9 @@ type session struct {
 	assignmentsSeq uint64 // number of the last assignments, 0 before the first
 	meshSeq        uint64 // number of the last routing update, 0 before the first
 
-	mu       sync.Mutex
-	heard    time.Time // guarded by mu; time of the leader's last message
-	answered bool      // guarded by mu; this leader answers heartbeats
+	mu             sync.Mutex
+	heard          time.Time // guarded by mu; time of the leader's last message
+	acksHeartbeats bool      // guarded by mu; this leader answers heartbeats
 }
 
 func newSession(a *Agent, conn net.Conn, leader string, seeks uint64) *session {
@@ -136,7 +136,7 @@ func (a *Agent) serve(ctx context.Context, conn net.Conn, leader string, seeks u
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.read(ctx) })
 	g.Go(func() error { return s.sendHeartbeats(ctx, a.heartbeatPeriod(welcome)) })
-	g.Go(func() error { return s.replaceSilentLeader(ctx) })
+	g.Go(func() error { return s.replaceUnresponsiveLeader(ctx) })
 	g.Go(func() error { return a.reporter.run(ctx, s.send) })
 	g.Go(func() error {
 		// After the first failure, closing the connection ends the other goroutines.
@@ -215,7 +215,7 @@ func (s *session) sendHello(running ...string) error {
 	defer s.describing.Unlock()
 	cfg := s.a.cfg
 	description := cluster.WithVolumes(s.a.describer.description(), s.a.inventory.Report())
-	logServices, keepsLogs := s.a.keeper.services()
+	logServices, retainsLogs := s.a.logRetainer.services()
 	return s.send(protocol.FromAgent{Hello: &protocol.Hello{
 		Description: cluster.WithFeatureLevel(description, cluster.CurrentFeatureLevel),
 		DataAddr:    cfg.DataAddr,
@@ -235,7 +235,7 @@ func (s *session) sendHello(running ...string) error {
 		Proxy:            cfg.Proxy != nil,
 		MeshDigest:       s.a.dataPlane.Digest(),
 		Running:          running,
-		KeepsLogs:        keepsLogs,
+		KeepsLogs:        retainsLogs,
 		LogServices:      logServices,
 	}})
 }
@@ -273,8 +273,8 @@ func (s *session) setHeard(heartbeat bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.heard = time.Now()
-	s.leaderSilent.Store(false)
-	s.answered = s.answered || heartbeat
+	s.leaderUnresponsive.Store(false)
+	s.acksHeartbeats = s.acksHeartbeats || heartbeat
 }
 
 func (s *session) lastHeard() time.Time {
@@ -287,7 +287,7 @@ func (s *session) lastHeard() time.Time {
 func (s *session) silence() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.answered {
+	if !s.acksHeartbeats {
 		return 0
 	}
 	return time.Since(s.heard)
@@ -313,7 +313,7 @@ func (s *session) sendHeartbeats(ctx context.Context, period time.Duration) erro
 		}
 		if silence, limit := s.silence(), leaderTimeout(period); silence > giveUpFactor*limit {
 			return errLeaderTimeout
-		} else if silence > limit && !s.leaderSilent.Swap(true) {
+		} else if silence > limit && !s.leaderUnresponsive.Swap(true) {
 			s.searchDue.Send()
 		}
 		if err := s.send(protocol.FromAgent{Heartbeat: &protocol.Heartbeat{Clock: time.Now()}}); err != nil {
@@ -348,7 +348,7 @@ func (s *session) handle(ctx context.Context, m *protocol.ToAgent) error {
 			_ = s.send(protocol.FromAgent{Proxy: &st}) // needless if the session has ended
 		})
 	case m.LogKeeping != nil:
-		s.a.keeper.store.SetLimits(*m.LogKeeping)
+		s.a.logRetainer.store.SetLimits(*m.LogKeeping)
 	case m.StatusAck != nil:
 		s.a.reporter.ack(m.StatusAck.Seq)
 	case m.LogRequest != nil:

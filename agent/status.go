@@ -34,7 +34,7 @@ func (a *Agent) Status() Status {
 	s := a.session
 	a.mu.Unlock()
 	if s != nil {
-		if !s.leaderSilent.Load() {
+		if !s.leaderUnresponsive.Load() {
 			st.Leader = s.leader
 		}
 		st.Heard = s.lastHeard()

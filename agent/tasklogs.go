@@ -76,7 +76,7 @@ func (l *logRequests) cancel(id string) {
 // readLog reads the log of a task line by line. A request that follows the log waits until the task was started.
 func (a *Agent) readLog(ctx context.Context, req protocol.LogRequest, each func(protocol.LogMessage) error) error {
 	if req.Kept != nil {
-		return a.keeper.read(ctx, req, each)
+		return a.logRetainer.read(ctx, req, each)
 	}
 	r := a.worker.runnerOf(req.TaskID)
 	if r == nil {

@@ -467,8 +467,8 @@ func expand(t *cluster.Task, n Node) (expanded, error) {
 // registry that it pulled from, and for an image that the cluster keeps that is a port which changes. So the digest of
 // such an image becomes its tag.
 func EngineName(ref string) string {
-	id, kept := cluster.KeptImage(ref)
-	if !kept {
+	id, isStored := cluster.KeptImage(ref)
+	if !isStored {
 		return ref
 	}
 	repository := ref[:strings.IndexAny(ref, ":@")]

@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-func TestQuestionsReachTheNodesNameServer(t *testing.T) {
+func TestQueriesReachTheNodesDNSServer(t *testing.T) {
 	for _, tc := range []struct {
 		engine, network string
 		ownFile         bool

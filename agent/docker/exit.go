@@ -45,8 +45,8 @@ func (e *ExitError) Error() string {
 
 func (e *ExitError) Unwrap() error { return e.Cause }
 
-// ending has what is known about the end of a container.
-type ending struct {
+// exitInfo has what is known about the end of a container.
+type exitInfo struct {
 	code      int
 	oomKilled bool // the kernel has killed one of its processes, at any time
 	// watched is set if the daemon has followed the engine's events since it saw the container run.
@@ -62,7 +62,7 @@ type ending struct {
 //
 // Exit code 0 counts only if it was watched. Otherwise a service with restart condition on-failure might not come back.
 // Nothing repeats a one-off task, so its 0 also counts if the engine has run since before its end.
-func (e ending) cutShort() bool {
+func (e exitInfo) cutShort() bool {
 	switch {
 	case e.watched:
 		return false
@@ -93,7 +93,7 @@ func (c *Controller) exit(ctx context.Context, have container.InspectResponse) e
 		c.rt.Presence.Lose() // before the task is reported, or its replacement would come here
 		return &ExitError{Code: code, Cause: errUnseen}
 	}
-	end, err := c.ending(ctx, have.State)
+	end, err := c.exitInfo(ctx, have.State)
 	switch {
 	case err != nil:
 		return err
@@ -112,9 +112,9 @@ func (c *Controller) exit(ctx context.Context, have container.InspectResponse) e
 	return exit
 }
 
-func (c *Controller) ending(ctx context.Context, state *container.State) (end ending, err error) {
+func (c *Controller) exitInfo(ctx context.Context, state *container.State) (end exitInfo, err error) {
 	epoch := c.rt.Watcher.Epoch()
-	end = ending{code: state.ExitCode, oomKilled: state.OOMKilled, watched: epoch != 0 && c.runningEpoch == epoch}
+	end = exitInfo{code: state.ExitCode, oomKilled: state.OOMKilled, watched: epoch != 0 && c.runningEpoch == epoch}
 	end.oneOff = c.task.OneOff != nil
 	end.finished, _ = time.Parse(time.RFC3339Nano, state.FinishedAt)
 	if !end.watched && c.rt.EngineStarted != nil {

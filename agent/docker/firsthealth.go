@@ -21,7 +21,7 @@ func (c *Controller) awaitFirstHealth(ctx context.Context, sub *Subscription, ha
 	left := told.HealthTimeout - time.Since(healthcheck.StartedAt(have))
 	var again <-chan time.Time
 	switch {
-	case c.isJudgedByExitCode():
+	case c.onlyExitCodeCounts():
 	case healthcheck.Status(have) != container.Unhealthy:
 		if interval := healthcheck.LateFirstCheck(have); interval > 0 && told.HealthTimeout > 0 {
 			c.showHealth(cluster.CauseAwaitsHealth, statuscode.NotHealthyYet.Text(fmt.Sprintf(
@@ -58,9 +58,9 @@ func (c *Controller) awaitFirstHealth(ctx context.Context, sub *Subscription, ha
 	return nil
 }
 
-// isJudgedByExitCode reports whether the task need not become healthy: it is a migration, or a job that has only its
+// onlyExitCodeCounts reports whether the task need not become healthy: it is a migration, or a job that has only its
 // image's check.
-func (c *Controller) isJudgedByExitCode() bool {
+func (c *Controller) onlyExitCodeCounts() bool {
 	told, _ := c.Readiness.Get()
 	if told.HealthTimeout == outcome.NoHealthTimeout {
 		return true
@@ -71,7 +71,7 @@ func (c *Controller) isJudgedByExitCode() bool {
 // mustStayHealthy reports whether a check that has passed stops the container when it fails. A scheduled job is no
 // migration, and nobody would notice that it hangs.
 func (c *Controller) mustStayHealthy() bool {
-	return !c.isJudgedByExitCode() || c.task.ServiceAnnotations.Labels[cluster.LabelSchedule] != ""
+	return !c.onlyExitCodeCounts() || c.task.ServiceAnnotations.Labels[cluster.LabelSchedule] != ""
 }
 
 // inheritedCheck returns a clause about a health check that comes from the image, or "". A worker often shares the

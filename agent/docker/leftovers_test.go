@@ -16,13 +16,13 @@ func TestWhichContainersKeepATaskFromItsVolume(t *testing.T) {
 	active := func(id string) swarm.Info { return swarm.Info{LocalNodeState: swarm.LocalNodeStateActive, NodeID: id} }
 	for name, c := range map[string]struct {
 		node, name, volume string
-		ended              bool
+		exited             bool
 		engine             swarm.Info
 		left, waits        bool
 	}{
 		"of an earlier node":         {node: "old", name: "db.1.x", volume: "web-1", left: true, waits: true},
 		"with another volume":        {node: "old", name: "db.1.x", volume: "other", left: true},
-		"that has ended":             {node: "old", name: "db.1.x", volume: "web-1", ended: true},
+		"that has ended":             {node: "old", name: "db.1.x", volume: "web-1", exited: true},
 		"of this node":               {node: node1, name: "db.1.x", volume: "web-1"},
 		"of no task":                 {name: "db.1.x", volume: "web-1"},
 		"with labels from its image": {node: "old", name: "mine", volume: "web-1"},
@@ -44,7 +44,7 @@ func TestWhichContainersKeepATaskFromItsVolume(t *testing.T) {
 				old.Host.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: c.volume, Target: "/d"}}
 				id, err := b.e.Create(b.Context(), old)
 				b.must(errors.Join(err, b.e.Start(b.Context(), id)))
-				if c.ended {
+				if c.exited {
 					b.e.Kill(id)
 				}
 				if left, err := docker.Leftovers(b.Context(), b.e, node1); err != nil || (len(left) > 0) != c.left {

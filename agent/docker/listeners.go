@@ -34,7 +34,7 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 	if c.rt.Listeners == nil || len(ports) == 0 || have.State.Pid == 0 {
 		return nil
 	}
-	started, patience := healthcheck.StartedAt(have), tasktime.ListenGrace
+	started, timeout := healthcheck.StartedAt(have), tasktime.ListenGrace
 	pauses := retry.Pauses{Min: minCheckPause, Max: maxCheckPause}
 	for {
 		open, err := c.rt.Listeners(have.State.Pid)
@@ -52,11 +52,11 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 		awaitsExposedPort := promised && len(closed) == len(ports)
 		awaitsKnownVersion := now.Rollback && len(open) == 0
 		if awaitsExposedPort || awaitsKnownVersion {
-			patience = min(age+tasktime.ListenGrace, longest) // a program does not open all its ports at one moment
+			timeout = min(age+tasktime.ListenGrace, longest) // a program does not open all its ports at one moment
 		}
 		switch {
-		case age >= patience:
-			c.log.Info("container is not listening", "ports", ports, "after", patience,
+		case age >= timeout:
+			c.log.Info("container is not listening", "ports", ports, "after", timeout,
 				"effect", "the task counts as running, but connections to at least one of these ports fail",
 				"todo", "check the target ports, and that the program listens on 0.0.0.0; "+
 					"give a slow program a health check")
@@ -67,7 +67,7 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 			c.showProblem("")
 		}
 		select {
-		case <-time.After(min(pauses.Next(), patience-age)):
+		case <-time.After(min(pauses.Next(), timeout-age)):
 		case <-sub.C:
 			if have, err := c.inspect(ctx); err != nil || !have.State.Running {
 				return err

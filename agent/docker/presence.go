@@ -73,12 +73,12 @@ func (p *Presence) set(gone bool) (changed bool) {
 func (p *Presence) Run(ctx context.Context) error {
 	for {
 		wasGone := p.Gone()
-		answers := p.answers(ctx, wasGone)
+		responds := p.responds(ctx, wasGone)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if answers == wasGone { // an answer does not undo a loss that came after the question
-			p.set(!answers)
+		if responds == wasGone { // an answer does not undo a loss that came after the question
+			p.set(!responds)
 		}
 		pause := pingEvery
 		if p.Gone() {
@@ -93,9 +93,9 @@ func (p *Presence) Run(ctx context.Context) error {
 	}
 }
 
-// answers reports whether the engine answers. While engine 20.10 shuts down, it still answers on old connections, so
+// responds reports whether the engine answers. While engine 20.10 shuts down, it still answers on old connections, so
 // only a new one shows that an engine is back. New connections are rare otherwise: each needs a question to systemd.
-func (p *Presence) answers(ctx context.Context, wasGone bool) bool {
+func (p *Presence) responds(ctx context.Context, wasGone bool) bool {
 	needsNewConnection := wasGone || p.ping == nil
 	if needsNewConnection && !p.engine.Alive(ctx) {
 		return false

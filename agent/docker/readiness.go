@@ -214,7 +214,7 @@ func (c *Controller) awaitReadiness(ctx context.Context, sub *Subscription, have
 		case err != nil:
 			return err
 		case !have.State.Running && w.strict:
-			return endedUnready(c.exit(ctx, have), cmp.Or(w.lack.text, lack.text))
+			return exitedUnready(c.exit(ctx, have), cmp.Or(w.lack.text, lack.text))
 		case !have.State.Running:
 			return c.exit(ctx, have)
 		}
@@ -324,8 +324,8 @@ func (c *Controller) showProblem(text string) {
 	}
 }
 
-// endedUnready adds to the result of a container what it had not done. Exit code 0 is no success then.
-func endedUnready(err error, lack string) error {
+// exitedUnready adds to the result of a container what it had not done. Exit code 0 is no success then.
+func exitedUnready(err error, lack string) error {
 	if err == nil {
 		err = &ExitError{}
 	} else if _, exited := errors.AsType[*ExitError](err); !exited {

@@ -243,8 +243,8 @@ func TestARunningReplicaSaysThatItsDomainsPortIsClosed(t *testing.T) {
 		c.Problem = r.c.Problem
 		c.Readiness.Set(protocol.Readiness{Timeout: time.Minute, Domains: []cluster.Domain{shopDomain}})
 		b.up(c)
-		ended := make(chan error, 1)
-		go func() { ended <- c.Wait(b.Context()) }()
+		exited := make(chan error, 1)
+		go func() { exited <- c.Wait(b.Context()) }()
 		time.Sleep(time.Hour - time.Second)
 		r.wantProblem("a replica is not listening on port 8000, so requests for its domain fail: " +
 			"it listens on 80; name the right port, as in NAME:80")
@@ -253,8 +253,8 @@ func TestARunningReplicaSaysThatItsDomainsPortIsClosed(t *testing.T) {
 		c.Readiness.Set(protocol.Readiness{Timeout: time.Minute, Domains: []cluster.Domain{{Name: "shop.test", Port: 1}}})
 		r.wantProblem("a replica is not listening on port 1, so requests for its domain fail: " +
 			"it listens on 8000; name the right port, as in NAME:8000")
-		if len(ended) > 0 {
-			b.Errorf("it has ended: %v", <-ended)
+		if len(exited) > 0 {
+			b.Errorf("it has ended: %v", <-exited)
 		}
 	})
 }
@@ -397,14 +397,14 @@ func TestRestartsAndRollbacksWaitForTheBaselineButDoNotFail(t *testing.T) {
 				if took := time.Since(began); took < c.takes || took > c.takes+s {
 					b.Errorf("%s: it runs after %s, want %s", c.name, took, c.takes)
 				}
-				ended := make(chan error, 1)
-				go func() { ended <- ctl.Wait(b.Context()) }()
+				exited := make(chan error, 1)
+				go func() { exited <- ctl.Wait(b.Context()) }()
 				time.Sleep(time.Hour)
 				r.mu.Lock()
 				problem, _, _ := strings.Cut(r.problem, ",")
 				r.mu.Unlock()
-				if cause := ctl.Readiness.Cause(); cause != c.cause || problem != c.problem || len(ended) > 0 {
-					b.Errorf("%s: cause %q, problem %q, ended: %t", c.name, cause, problem, len(ended) > 0)
+				if cause := ctl.Readiness.Cause(); cause != c.cause || problem != c.problem || len(exited) > 0 {
+					b.Errorf("%s: cause %q, problem %q, ended: %t", c.name, cause, problem, len(exited) > 0)
 				}
 				ctl.Readiness.Set(protocol.Readiness{}) // the ready timeout is off
 				r.wantProblem("")

@@ -21,8 +21,8 @@ import (
 func (c *Controller) Start(ctx context.Context) error {
 	defer c.watchForServer(ctx)()
 	err := c.rt.Presence.during(ctx, c.startAndAwaitHealth)
-	if errors.Is(err, ErrUnavailable) && c.rt.Presence.Gone() && c.endedUnseen() {
-		return errEndedUnseen
+	if errors.Is(err, ErrUnavailable) && c.rt.Presence.Gone() && c.exitedUnseen() {
+		return errExitedUnseen
 	}
 	return err
 }
@@ -60,7 +60,7 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 			return err
 		}
 		if !have.State.Running && !waited && c.mustMeetBaseline() {
-			return endedUnready(c.exit(ctx, have), "")
+			return exitedUnready(c.exit(ctx, have), "")
 		}
 		if !have.State.Running {
 			return c.exit(ctx, have)
@@ -70,7 +70,7 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 		switch healthcheck.Status(have) {
 		case container.NoHealthcheck:
 			if waited {
-				if ended, err := c.awaitUnnoticedExit(ctx, sub, have); ended || err != nil {
+				if exited, err := c.awaitUnnoticedExit(ctx, sub, have); exited || err != nil {
 					return err
 				}
 				c.checkIPv6()

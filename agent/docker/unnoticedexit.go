@@ -16,7 +16,7 @@ const exitNoticeLimit = 10 * time.Second
 // go on and stop the next healthy replica.
 func (c *Controller) awaitUnnoticedExit(
 	ctx context.Context, sub *Subscription, have container.InspectResponse,
-) (ended bool, err error) {
+) (exited bool, err error) {
 	if c.rt.Processes == nil {
 		return false, nil
 	}

@@ -21,8 +21,8 @@ func (c *Controller) Wait(ctx context.Context) error {
 	defer c.watchForServer(ctx)()
 	err := c.rt.Presence.during(ctx, c.waitForExit)
 	for errors.Is(err, ErrUnavailable) && c.rt.Presence.Gone() {
-		if c.endedUnseen() {
-			return errEndedUnseen
+		if c.exitedUnseen() {
+			return errExitedUnseen
 		}
 		if !retry.Sleep(ctx, processPoll) {
 			return context.Cause(ctx)

@@ -27,8 +27,8 @@ const (
 	defaultStopGrace = 10 * time.Second
 )
 
-// errEndedUnseen fails a task whose process has ended while the engine is gone.
-var errEndedUnseen = errors.New(cluster.EndedWithEngineText + "; 'miniswarm doctor' shows whether the engine is back")
+// errExitedUnseen fails a task whose process has ended while the engine is gone.
+var errExitedUnseen = errors.New(cluster.EndedWithEngineText + "; 'miniswarm doctor' shows whether the engine is back")
 
 // mainProcess is what a controller needs to follow and stop its container while the engine is gone. Only steps use it.
 type mainProcess struct {
@@ -37,7 +37,7 @@ type mainProcess struct {
 	hidden     bool      // the engine's pid is not the container's process for this daemon
 	mayRun     bool      // the container was or may have been started
 	stopSignal string    // as the engine has it; it may come from the image
-	ended      time.Time // when the process was first missed
+	exited     time.Time // when the process was first missed
 	// unconfirmed is set if the task has ended without the engine's word that the container has.
 	unconfirmed bool
 }
@@ -49,7 +49,7 @@ func (c *Controller) noteProcess(have container.InspectResponse) {
 		p.seen = c.rt.Processes.Sees(have.ID, have.State.Pid)
 		p.hidden = !p.seen
 	}
-	p.pid, p.mayRun, p.stopSignal, p.ended = have.State.Pid, true, have.Config.StopSignal, time.Time{}
+	p.pid, p.mayRun, p.stopSignal, p.exited = have.State.Pid, true, have.Config.StopSignal, time.Time{}
 }
 
 // processRuns reports whether the container runs, without asking the engine.
@@ -64,19 +64,19 @@ func (c *Controller) processRuns() (runs, known bool) {
 	return c.rt.Processes.Runs(st.ContainerID, c.process.pid)
 }
 
-// endedUnseen reports whether the task must fail although the engine cannot be asked: its process has ended.
-func (c *Controller) endedUnseen() bool {
+// exitedUnseen reports whether the task must fail although the engine cannot be asked: its process has ended.
+func (c *Controller) exitedUnseen() bool {
 	p := &c.process
 	if p.pid == 0 {
 		return false // the container may never have started
 	}
-	if p.ended.IsZero() {
+	if p.exited.IsZero() {
 		if runs, known := c.processRuns(); runs || !known {
 			return false
 		}
-		p.ended = time.Now()
+		p.exited = time.Now()
 	}
-	return c.task.JobIteration == nil || time.Since(p.ended) >= resultWait
+	return c.task.JobIteration == nil || time.Since(p.exited) >= resultWait
 }
 
 // stopWithoutEngine stops the container's process as the engine would. It returns [ErrUnavailable] if it cannot, or if
@@ -93,7 +93,7 @@ func (c *Controller) stopWithoutEngine(ctx context.Context) error {
 		runs, known := c.processRuns()
 		switch {
 		case known && !runs:
-			c.noteUnconfirmedEnd()
+			c.noteUnconfirmedExit()
 			return nil
 		case !known, c.process.pid == 0:
 			return ErrUnavailable
@@ -115,8 +115,8 @@ func (c *Controller) stopWithoutEngine(ctx context.Context) error {
 	}
 }
 
-// noteUnconfirmedEnd records that the container has ended. Its exit code is -1, which Swarm uses for an unknown one.
-func (c *Controller) noteUnconfirmedEnd() {
+// noteUnconfirmedExit records that the container has ended. Its exit code is -1, which Swarm uses for an unknown one.
+func (c *Controller) noteUnconfirmedExit() {
 	c.process.unconfirmed = c.process.mayRun
 	c.mu.Lock()
 	defer c.mu.Unlock()

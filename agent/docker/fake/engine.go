@@ -275,7 +275,7 @@ func (e *Engine) Image(ctx context.Context, ref string) (string, error) {
 }
 
 // Pull implements docker.Engine.
-func (e *Engine) Pull(ctx context.Context, ref, _ string, answered func()) error {
+func (e *Engine) Pull(ctx context.Context, ref, _ string, responded func()) error {
 	if err := e.enter(ctx); err != nil {
 		return err
 	}
@@ -291,7 +291,7 @@ func (e *Engine) Pull(ctx context.Context, ref, _ string, answered func()) error
 	}
 	var done <-chan time.Time
 	if !r.Silent {
-		answered()
+		responded()
 		done = time.After(r.Takes)
 	}
 	select {

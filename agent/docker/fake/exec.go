@@ -72,7 +72,7 @@ func (e *Engine) Pass(w http.ResponseWriter, r *http.Request) {
 			refuse(w, http.StatusNotFound, err.Error())
 			return
 		}
-		answer(w, http.StatusOK, container.InspectResponse{
+		respond(w, http.StatusOK, container.InspectResponse{
 			ContainerJSONBase: &container.ContainerJSONBase{ID: c.id, Name: "/" + c.want.Name},
 		})
 	case "PUT containers archive":
@@ -96,7 +96,7 @@ func (e *Engine) Pass(w http.ResponseWriter, r *http.Request) {
 	case "GET exec json":
 		c := *e.commands[words[1]]
 		e.mu.Unlock()
-		answer(w, http.StatusOK,
+		respond(w, http.StatusOK,
 			container.ExecInspect{ExecID: c.id, ContainerID: c.container, Running: c.running, ExitCode: c.code})
 	default:
 		e.mu.Unlock()
@@ -104,14 +104,14 @@ func (e *Engine) Pass(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func answer(w http.ResponseWriter, status int, v any) {
+func respond(w http.ResponseWriter, status int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(v)
 }
 
 func refuse(w http.ResponseWriter, status int, text string) {
-	answer(w, status, types.ErrorResponse{Message: text})
+	respond(w, status, types.ErrorResponse{Message: text})
 }
 
 // createCommand creates a command. The caller has locked mu; createCommand unlocks it.
@@ -131,7 +131,7 @@ func (e *Engine) createCommand(w http.ResponseWriter, r *http.Request, id string
 	default:
 		x := &command{id: e.idLocked(), container: c.id, words: o.Cmd, tty: o.Tty}
 		e.commands[x.id] = x
-		answer(w, http.StatusCreated, container.ExecCreateResponse{ID: x.id})
+		respond(w, http.StatusCreated, container.ExecCreateResponse{ID: x.id})
 	}
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// onlyGuarded returns the services that are confined for a guarded domain alone. A host address has no exemptions.
-func onlyGuarded(in *plan.Input) []string {
+// onlyRestricted returns the services that are confined for a guarded domain alone. A host address has no exemptions.
+func onlyRestricted(in *plan.Input) []string {
 	bound := plan.ConfinedServices(in.Ports)
 	return slices.DeleteFunc(in.ToConfine(), func(id string) bool { return slices.Contains(bound, id) })
 }
@@ -19,10 +19,10 @@ func onlyGuarded(in *plan.Input) []string {
 // exempt returns the connections on the ingress network to tasks of guarded services from tasks that share another
 // network with them, and so reach them anyway. They must pass, because the engine answers the host name of a container
 // on the same node with its address on the ingress network.
-func exempt(guarded []string, tasks []*cluster.Task) (pairs []plan.Loop) {
+func exempt(restricted []string, tasks []*cluster.Task) (pairs []plan.Loop) {
 	tasks = slices.DeleteFunc(slices.Clone(tasks), func(t *cluster.Task) bool { return !ingressAddr(t).IsValid() })
 	for _, to := range tasks {
-		if !slices.Contains(guarded, to.ServiceID) {
+		if !slices.Contains(restricted, to.ServiceID) {
 			continue
 		}
 		shared := func(a swarm.NetworkAttachment) bool {

@@ -11,7 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-func TestOnlyASharedNetworkExemptsFromAGuard(t *testing.T) {
+func TestOnlyASharedNetworkExemptsFromARestriction(t *testing.T) {
 	task := func(service, addr string, networks ...string) *cluster.Task {
 		task := &cluster.Task{}
 		task.ServiceID = service
@@ -28,7 +28,7 @@ func TestOnlyASharedNetworkExemptsFromAGuard(t *testing.T) {
 		Proxied: []plan.Proxied{{ServiceID: "api", Guarded: true}, {ServiceID: "bound", Guarded: true}, {ServiceID: "web"}},
 		Ports:   []plan.PublishedPort{{ServiceID: "bound", Addr: netip.MustParseAddr("127.0.0.1")}},
 	}
-	got := exempt(onlyGuarded(&in), []*cluster.Task{
+	got := exempt(onlyRestricted(&in), []*cluster.Task{
 		task("api", "10.0.0.1", "a", "ingress"), task("web", "10.0.0.2", "ingress", "b", "a"),
 		task("bound", "10.0.0.3", "ingress", "b"), task("worker", "", "a"),
 	})

@@ -63,7 +63,7 @@ func planInput(nodeID, dataAddr string, node *cluster.Node, networks []*cluster.
 		}
 	}
 	for _, s := range services {
-		in.Virtuals = append(in.Virtuals, virtualAddresses(s)...)
+		in.Virtuals = append(in.Virtuals, virtualIPs(s)...)
 		if len(s.Domains) > 0 {
 			in.Proxied = append(in.Proxied, proxied(s))
 		}
@@ -227,8 +227,8 @@ func withTargets(backends []plan.Backend, own map[int]*protocol.Backend, p swarm
 	return backends
 }
 
-// virtualAddresses returns the virtual addresses of a service, each with the replicas on its network.
-func virtualAddresses(s protocol.MeshService) (out []plan.Virtual) {
+// virtualIPs returns the virtual addresses of a service, each with the replicas on its network.
+func virtualIPs(s protocol.MeshService) (out []plan.Virtual) {
 	for _, n := range s.Networks {
 		vip, err := netip.ParseAddr(n.VIP)
 		if err != nil {

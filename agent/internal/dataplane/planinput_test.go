@@ -14,9 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-func TestKeptPeersAgreeWithParsedOnes(t *testing.T) {
+func TestCachedPeersAgreeWithParsedOnes(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 0))
-	kept := parsedPeers{self: "3"}
+	cached := parsedPeers{self: "3"}
 	table := &protocol.Mesh{}
 	for step := range 500 {
 		update := &protocol.Mesh{Peers: []protocol.Peer{{NodeID: fmt.Sprint(r.IntN(6)), Addr: "192.0.2.1"}}}
@@ -39,8 +39,8 @@ func TestKeptPeersAgreeWithParsedOnes(t *testing.T) {
 			update.RemovePeers = []string{p.NodeID}
 		}
 		table = table.Apply(update)
-		want := slices.DeleteFunc(new(parsedPeers).of(table.Peers), func(n plan.Node) bool { return n.ID == kept.self })
-		if got := kept.of(table.Peers); !reflect.DeepEqual(got, want) {
+		want := slices.DeleteFunc(new(parsedPeers).of(table.Peers), func(n plan.Node) bool { return n.ID == cached.self })
+		if got := cached.of(table.Peers); !reflect.DeepEqual(got, want) {
 			t.Fatalf("step %d: got %v, want %v", step, got, want)
 		}
 	}

@@ -15,12 +15,12 @@ func TestRoutesAreAcknowledgedWhenTheProxyHasThem(t *testing.T) {
 		Node:  func() (*cluster.Node, []*cluster.Network) { return &cluster.Node{DataAddr: "192.0.2.1"}, nil },
 		Proxy: func(_ []protocol.MeshService, done func()) { proxyHasThem = done },
 	})
-	var answers []protocol.MeshAck
-	s.Update(&protocol.Mesh{Seq: 7}, func(a protocol.MeshAck) { answers = append(answers, a) })
-	if err := s.Sync(t.Context()); err != nil || len(answers) > 0 || !s.Status().Applied {
-		t.Fatalf("before the proxy has answered: %v, answers %v, status %+v", err, answers, s.Status())
+	var acks []protocol.MeshAck
+	s.Update(&protocol.Mesh{Seq: 7}, func(a protocol.MeshAck) { acks = append(acks, a) })
+	if err := s.Sync(t.Context()); err != nil || len(acks) > 0 || !s.Status().Applied {
+		t.Fatalf("before the proxy has answered: %v, answers %v, status %+v", err, acks, s.Status())
 	}
-	if proxyHasThem(); len(answers) != 1 || answers[0] != (protocol.MeshAck{Seq: 7}) {
-		t.Errorf("the answers are %v", answers)
+	if proxyHasThem(); len(acks) != 1 || acks[0] != (protocol.MeshAck{Seq: 7}) {
+		t.Errorf("the answers are %v", acks)
 	}
 }

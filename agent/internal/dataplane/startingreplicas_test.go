@@ -22,7 +22,7 @@ func TestHowFarAStartingReplicaIsReached(t *testing.T) {
 		if (len(tasks) == 1) != c.listed || c.listed && tasks[0].OnlyListed == c.inside {
 			t.Errorf("%+v: the names have %+v", c, tasks)
 		}
-		if b := virtualAddresses(s)[0].Backends[0]; b.Draining == c.inside {
+		if b := virtualIPs(s)[0].Backends[0]; b.Draining == c.inside {
 			t.Errorf("%+v: the virtual address has %+v", c, b)
 		}
 	}

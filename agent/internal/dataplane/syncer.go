@@ -91,8 +91,8 @@ type Config struct {
 // waits only for the kernel. Updates that arrive meanwhile are applied together.
 type Syncer struct {
 	cfg Config
-	// guarding is set while the data plane depends on the node's tasks, see exempt.
-	guarding atomic.Bool
+	// hasRestrictions is set while the data plane depends on the node's tasks, see exempt.
+	hasRestrictions atomic.Bool
 
 	mu    sync.Mutex     // guards all fields below
 	table *protocol.Mesh // complete, from a leader or from disk; nil if there is none
@@ -227,7 +227,7 @@ func (s *Syncer) Run(ctx context.Context) error {
 		select {
 		case <-s.cfg.Triggers.Clients:
 			s.updateNames()
-			if !s.guarding.Load() {
+			if !s.hasRestrictions.Load() {
 				continue
 			}
 		case <-ctx.Done():
@@ -299,7 +299,7 @@ func (s *Syncer) Sync(ctx context.Context) (err error) {
 		return nil
 	}
 	table, services, peers, fromDisk := s.table, s.servicesLocked(), s.peers.of(s.table.Peers), s.fromDisk
-	session, answerable := s.sessions, s.ack != nil
+	session, canAcknowledge := s.sessions, s.ack != nil
 	if s.leaderless {
 		peers = slices.Clone(peers)
 		for i := range peers {
@@ -322,9 +322,9 @@ func (s *Syncer) Sync(ctx context.Context) (err error) {
 		in, inErr := planInput(s.cfg.NodeID, s.cfg.DataAddr, node, networks, services, peers, table.Peer(s.cfg.NodeID))
 		in.VXLANPort, in.ProbeKey = table.DataPathPort, table.Key
 		in.Held, in.Queued = awaited, queuedServices(services, awaited)
-		guarded := onlyGuarded(&in)
-		if s.guarding.Store(len(guarded) > 0); len(guarded) > 0 && s.cfg.Tasks != nil {
-			in.Exempt = exempt(guarded, s.cfg.Tasks())
+		restricted := onlyRestricted(&in)
+		if s.hasRestrictions.Store(len(restricted) > 0); len(restricted) > 0 && s.cfg.Tasks != nil {
+			in.Exempt = exempt(restricted, s.cfg.Tasks())
 		}
 		if in.Self.Underlay.IsValid() {
 			err = s.cfg.Mesh.Apply(ctx, in)
@@ -339,15 +339,15 @@ func (s *Syncer) Sync(ctx context.Context) (err error) {
 	if ingress.RoutesApplied(err) {
 		failure = nil // stopping replicas on other nodes must not wait for the rest
 	}
-	answer := func() {
-		if answerable {
-			s.answer(session, table.Seq, failure)
+	acknowledge := func() {
+		if canAcknowledge {
+			s.acknowledge(session, table.Seq, failure)
 		}
 	}
 	if s.cfg.Proxy == nil {
-		answer()
+		acknowledge()
 	} else {
-		s.cfg.Proxy(services, answer) // after the kernel, which needs the routes to new replicas first
+		s.cfg.Proxy(services, acknowledge) // after the kernel, which needs the routes to new replicas first
 	}
 	return err
 }
@@ -397,8 +397,8 @@ func (s *Syncer) updateNames() {
 	}
 }
 
-// answer reports the result of update seq to the leader: an error once, and success once.
-func (s *Syncer) answer(session, seq uint64, err error) {
+// acknowledge reports the result of update seq to the leader: an error once, and success once.
+func (s *Syncer) acknowledge(session, seq uint64, err error) {
 	s.mu.Lock()
 	ack := s.ack
 	a := protocol.MeshAck{Seq: seq}

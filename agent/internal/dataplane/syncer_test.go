@@ -102,13 +102,13 @@ func TestRoutesAreAcknowledgedAlthoughAPortIsInUse(t *testing.T) {
 			NodeID: "n1", Mesh: failingMesh{err: tc.err}, Triggers: NewTriggers(), Record: func(*protocol.Mesh) {},
 			Node: func() (*cluster.Node, []*cluster.Network) { return &cluster.Node{DataAddr: "192.0.2.1"}, nil },
 		})
-		var answers []protocol.MeshAck
-		s.Update(&protocol.Mesh{}, func(a protocol.MeshAck) { answers = append(answers, a) })
+		var acks []protocol.MeshAck
+		s.Update(&protocol.Mesh{}, func(a protocol.MeshAck) { acks = append(acks, a) })
 		if err := s.Sync(t.Context()); !errors.Is(err, tc.err) || !errors.Is(s.Status().Err, tc.err) {
 			t.Errorf("%v: Sync returned %v with the status %v, want the error in both", tc.err, err, s.Status().Err)
 		}
-		if len(answers) != 1 || (answers[0].Err == "") != tc.acknowledged {
-			t.Errorf("%v: answers %+v, want one with acknowledged = %v", tc.err, answers, tc.acknowledged)
+		if len(acks) != 1 || (acks[0].Err == "") != tc.acknowledged {
+			t.Errorf("%v: answers %+v, want one with acknowledged = %v", tc.err, acks, tc.acknowledged)
 		}
 	}
 }

@@ -135,7 +135,7 @@ func (a *Adapter) Image(ctx context.Context, ref string) (string, error) {
 }
 
 // Pull implements Engine.
-func (a *Adapter) Pull(ctx context.Context, ref, auth string, answered func()) error {
+func (a *Adapter) Pull(ctx context.Context, ref, auth string, responded func()) error {
 	release, err := acquire(ctx, a.pulls)
 	if err != nil {
 		return err
@@ -160,7 +160,7 @@ func (a *Adapter) Pull(ctx context.Context, ref, auth string, answered func()) e
 			return fmt.Errorf("pull %s: %s", ref, m.Error.Message)
 		}
 		if first {
-			answered()
+			responded()
 		}
 	}
 }

@@ -29,10 +29,10 @@ func TestEngineThatHangs(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer a.Close()
-	patient, stop := context.WithCancel(t.Context())
+	noDeadline, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() {
-		_, err := a.Info(patient)
+		_, err := a.Info(noDeadline)
 		ended <- err
 	}()
 	for len(a.negotiating) == 0 {

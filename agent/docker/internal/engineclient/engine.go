@@ -30,7 +30,7 @@ type Engine interface {
 	Image(ctx context.Context, ref string) (id string, err error)
 	// Pull pulls an image. auth is an X-Registry-Auth value or empty. answered is called as soon as the registry has
 	// answered.
-	Pull(ctx context.Context, ref, auth string, answered func()) error
+	Pull(ctx context.Context, ref, auth string, responded func()) error
 
 	// Create creates a container and connects it to its networks. It returns ErrConflict if the name is in use.
 	Create(ctx context.Context, c *Container) (id string, err error)

@@ -20,7 +20,7 @@ var logLimit = map[string]string{"max-size": "20m", "max-file": "5"}
 // An engine does not tell its log options, except in a container that it has created. So the first container after
 // each start of the engine or the agent is inspected, and created again if it needs the limit.
 func LimitLogs(e Engine, epoch func() uint64) Engine {
-	return &logLimiter{Engine: e, epoch: epoch, answers: map[string]logAnswer{}, trials: map[string]string{}}
+	return &logLimiter{Engine: e, epoch: epoch, results: map[string]trialResult{}, trials: map[string]string{}}
 }
 
 type logLimiter struct {
@@ -28,13 +28,13 @@ type logLimiter struct {
 	epoch func() uint64
 
 	mu      sync.Mutex
-	answers map[string]logAnswer // by the driver that a container names, "" for none; guarded by mu
+	results map[string]trialResult // by the driver that a container names, "" for none; guarded by mu
 	// trials has the ids of containers that may lack the limit and could not be removed, by name; guarded by mu.
 	trials map[string]string
 }
 
-// logAnswer is what an engine did with a container that chose no size.
-type logAnswer struct {
+// trialResult is what an engine did with a container that chose no size.
+type trialResult struct {
 	epoch     uint64
 	unlimited bool
 }
@@ -47,27 +47,27 @@ func (l *logLimiter) Create(ctx context.Context, c *Container) (string, error) {
 	}
 	epoch := l.epoch()
 	l.mu.Lock()
-	answer, left := l.answers[asked.Type], l.trials[c.Name]
+	result, left := l.results[asked.Type], l.trials[c.Name]
 	l.mu.Unlock()
 	if left != "" {
 		if err := l.discard(ctx, c.Name, left); err != nil {
 			return "", err
 		}
 	}
-	if epoch == 0 || answer.epoch != epoch {
+	if epoch == 0 || result.epoch != epoch {
 		id, unlimited, err := l.try(ctx, c)
 		if err != nil {
 			return "", err
 		}
-		answer = logAnswer{epoch, unlimited}
+		result = trialResult{epoch, unlimited}
 		l.mu.Lock()
-		l.answers[asked.Type] = answer
+		l.results[asked.Type] = result
 		l.mu.Unlock()
 		if !unlimited {
 			return id, nil
 		}
 	}
-	if answer.unlimited {
+	if result.unlimited {
 		c = withLogLimit(c)
 	}
 	return l.Engine.Create(ctx, c)

@@ -36,7 +36,7 @@ func (a *Adapter) client(ctx context.Context) (*client.Client, error) {
 		return nil, err
 	}
 	cli, err := client.NewClientWithOpts(client.WithHost(a.base.DaemonHost()),
-		client.WithHTTPClient(&http.Client{Transport: answerObserver{a}, CheckRedirect: client.CheckRedirect}))
+		client.WithHTTPClient(&http.Client{Transport: responseObserver{a}, CheckRedirect: client.CheckRedirect}))
 	if err != nil {
 		return nil, err
 	}
@@ -48,12 +48,12 @@ func (a *Adapter) client(ctx context.Context) (*client.Client, error) {
 // acceptedKey is the context key of a *bool, which is set when the engine answers the request with status 200.
 type acceptedKey struct{}
 
-// answerObserver is the transport of versioned clients. Every answer names the engine's newest API version, so the
+// responseObserver is the transport of versioned clients. Every answer names the engine's newest API version, so the
 // first answer after an upgrade or a downgrade starts a new negotiation.
-type answerObserver struct{ a *Adapter }
+type responseObserver struct{ a *Adapter }
 
 // RoundTrip implements http.RoundTripper.
-func (o answerObserver) RoundTrip(r *http.Request) (*http.Response, error) {
+func (o responseObserver) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := o.a.transport.RoundTrip(r)
 	if err != nil {
 		return nil, err

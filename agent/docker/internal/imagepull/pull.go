@@ -17,11 +17,11 @@ import (
 // These limits say how long a task whose image is on the node waits for the registry's first answer. The engine
 // reports that answer only after TLS, a token and several requests.
 const (
-	// restartAnswerLimit is for a replica that is missing. The engine's own limits are 10 s and more, and would delay
+	// restartResponseTimeout is for a replica that is missing. The engine's own limits are 10 s and more, and would delay
 	// every restart while the registry is down.
-	restartAnswerLimit = 2 * time.Second
-	// answerLimit is for all other tasks: somebody has asked for them, and expects the registry's image.
-	answerLimit = 30 * time.Second
+	restartResponseTimeout = 2 * time.Second
+	// responseTimeout is for all other tasks: somebody has asked for them, and expects the registry's image.
+	responseTimeout = 30 * time.Second
 )
 
 var imageID = regexp.MustCompile(`^(sha256:)?[0-9a-f]{64}$`)
@@ -57,18 +57,18 @@ type pullKey struct{ ref, auth string }
 
 // pull is one running pull. It is canceled when no task waits for it.
 type pull struct {
-	cancel   context.CancelFunc
-	answered chan struct{} // closed when the registry has answered
-	done     chan struct{} // closed after err is set
-	err      error
-	waiting  int // guarded by Images.mu
+	cancel    context.CancelFunc
+	responded chan struct{} // closed when the registry has answered
+	done      chan struct{} // closed after err is set
+	err       error
+	waiting   int // guarded by Images.mu
 }
 
 // Fetch pulls an image. present means that the node has an image of this name. Then Fetch returns an error if the
-// registry does not answer within restartAnswerLimit.
+// registry does not answer within restartResponseTimeout.
 func (im *Images) Fetch(ctx context.Context, ref, auth string, present bool) error {
 	if present {
-		return im.fetch(ctx, pullKey{ref, auth}, restartAnswerLimit)
+		return im.fetch(ctx, pullKey{ref, auth}, restartResponseTimeout)
 	}
 	return im.fetch(ctx, pullKey{ref, auth}, 0)
 }
@@ -77,19 +77,19 @@ func (im *Images) Fetch(ctx context.Context, ref, auth string, present bool) err
 func (im *Images) fetch(ctx context.Context, key pullKey, limit time.Duration) error {
 	p := im.join(ctx, key)
 	defer im.leave(p)
-	var noAnswer <-chan time.Time
+	var timedOut <-chan time.Time
 	if limit > 0 {
 		t := time.NewTimer(limit)
 		defer t.Stop()
-		noAnswer = t.C
+		timedOut = t.C
 	}
-	for answered := p.answered; ; {
+	for responded := p.responded; ; {
 		select {
 		case <-p.done:
 			return p.err
-		case <-answered:
-			answered, noAnswer = nil, nil
-		case <-noAnswer:
+		case <-responded:
+			responded, timedOut = nil, nil
+		case <-timedOut:
 			return fmt.Errorf("the registry did not answer within %s", limit)
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -106,10 +106,10 @@ func (im *Images) join(ctx context.Context, key pullKey) *pull {
 	}
 	// The pull must not end with ctx, because other tasks may wait for it.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	p := &pull{cancel: cancel, answered: make(chan struct{}), done: make(chan struct{}), waiting: 1}
+	p := &pull{cancel: cancel, responded: make(chan struct{}), done: make(chan struct{}), waiting: 1}
 	im.pulls[key] = p
 	go func() {
-		p.err = im.engine.Pull(ctx, key.ref, key.auth, sync.OnceFunc(func() { close(p.answered) }))
+		p.err = im.engine.Pull(ctx, key.ref, key.auth, sync.OnceFunc(func() { close(p.responded) }))
 		im.mu.Lock()
 		if im.pulls[key] == p {
 			delete(im.pulls, key)
@@ -162,7 +162,7 @@ func (im *Images) get(ctx context.Context, ref, auth string, offline, isRestart 
 	}
 	var pullErr error
 	if missing == nil && !isRestart {
-		pullErr = im.fetch(ctx, pullKey{ref, auth}, answerLimit)
+		pullErr = im.fetch(ctx, pullKey{ref, auth}, responseTimeout)
 	} else {
 		pullErr = im.Fetch(ctx, ref, auth, missing == nil)
 	}

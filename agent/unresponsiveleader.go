@@ -10,9 +10,9 @@ import (
 // searchPause is the least time between two searches for a successor of a silent leader.
 const searchPause = 200 * time.Millisecond
 
-// replaceSilentLeader looks for a new session whenever the leader is silent, and returns errLeaderTimeout when it has
+// replaceUnresponsiveLeader looks for a new session whenever the leader is silent, and returns errLeaderTimeout when it has
 // one. Until then the present session continues: the leader may only be busy, and a new session would add to its work.
-func (s *session) replaceSilentLeader(ctx context.Context) error {
+func (s *session) replaceUnresponsiveLeader(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -23,7 +23,7 @@ func (s *session) replaceSilentLeader(ctx context.Context) error {
 			"effect", "containers keep running",
 			"todo", "if this repeats, check the leader's load and network")
 		s.a.dataPlane.SetLeaderless(true)
-		if conn := s.searchWhileSilent(ctx); conn != nil {
+		if conn := s.searchWhileUnresponsive(ctx); conn != nil {
 			s.a.next.Store(conn)
 			return errLeaderTimeout
 		}
@@ -33,12 +33,12 @@ func (s *session) replaceSilentLeader(ctx context.Context) error {
 	}
 }
 
-// searchWhileSilent returns a connection to a leader, or nil when the present leader is heard again or ctx ends. The
+// searchWhileUnresponsive returns a connection to a leader, or nil when the present leader is heard again or ctx ends. The
 // present leader is asked too, because only the connection may be broken.
-func (s *session) searchWhileSilent(ctx context.Context) *leaderConn {
-	for pause := s.a.reconnectDelay(); retry.Sleep(ctx, pause) && s.leaderSilent.Load(); {
+func (s *session) searchWhileUnresponsive(ctx context.Context) *leaderConn {
+	for pause := s.a.reconnectDelay(); retry.Sleep(ctx, pause) && s.leaderUnresponsive.Load(); {
 		if conn, err := s.a.connect(ctx); err == nil {
-			if conn.addr != s.leader || s.leaderSilent.Load() {
+			if conn.addr != s.leader || s.leaderUnresponsive.Load() {
 				return conn
 			}
 			_ = conn.Close()
