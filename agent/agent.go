@@ -39,7 +39,7 @@ import (
 )
 
 const (
-	// Containers are created and started a few at a time. On two processors, four to six at a time were as fast overall
+	// Containers are created and started a few at a time. On two CPUs, four to six at a time were as fast overall
 	// as eight, and the first container was ready sooner.
 	minSlots, slotsPerCPU = 6, 2
 	databaseName          = "tasks.db"
@@ -59,7 +59,7 @@ type Config struct {
 	StateDir string
 	// Engine runs the containers. Required.
 	Engine docker.Engine
-	// Ping asks the engine for an answer, see docker.Adapter.Ping. Nil: an engine that hangs is not noticed.
+	// Ping asks the engine for a response, see docker.Adapter.Ping. Nil: an engine that hangs is not noticed.
 	Ping func(context.Context) error
 	// EngineStarted is normally [docker.Adapter.Started]. It may be nil.
 	EngineStarted func(context.Context) (time.Time, error)
@@ -136,7 +136,7 @@ type Config struct {
 	Heartbeat time.Duration
 	// Offline skips pulls of images that the node has (DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1).
 	Offline bool
-	// About answers the leader's requests about this node, below /node/; nil: not found.
+	// About serves the leader's requests about this node, below /node/; nil: not found.
 	About http.Handler
 	// OnNode is called with this node's object whenever the leader sends it, OnManagers with the list of managers.
 	// OnRefused is called when the leader refuses a session because another machine has the same node id. OnAlone is

@@ -23,15 +23,15 @@ const (
 	startupGrace = 5 * time.Second
 	// recheckEvery is the period after which attachments are checked without an event, in case the engine dropped one.
 	recheckEvery = time.Minute
-	// endpointsMaxAge is how long an answer of the engine is used for other attachments too, if no event has arrived.
+	// endpointsMaxAge is how long a response of the engine is used for other attachments too, if no event has arrived.
 	// One event makes all attachments check their containers.
 	endpointsMaxAge = time.Second
 )
 
 // attachedContainers watches the containers that people have attached to networks of the cluster. Every attachment is a
 // task of its own kind, see [attachmentTask]. It holds the container's address as long as the engine has a container
-// with that address on the network, running or not. Only the engine's answer counts. So changes that people make while
-// the agent does not run are noticed too.
+// with that address on the network, running or not. Only the engine's response counts. So changes that people make
+// while the agent does not run are noticed too.
 type attachedContainers struct {
 	engine   docker.Engine
 	networks *docker.Networks
@@ -46,11 +46,11 @@ type attachedContainers struct {
 	waiting  map[*attachmentTask]wakeup.Signal // attachments that wait for the removal of their containers
 	changes  int                               // events after which the engine may have other containers
 
-	asking   chan struct{} // capacity 1; full while the engine is asked, so that one answer serves all who wait
+	asking   chan struct{} // capacity 1; full while the engine is asked, so that one response serves all who wait
 	response *endpoints    // guarded by asking
 }
 
-// endpoints is an answer of the engine: the containers on its networks.
+// endpoints is a response of the engine: the containers on its networks.
 type endpoints struct {
 	changes int       // value of attachedContainers.changes when the engine was asked
 	at      time.Time // when the engine was asked
@@ -183,7 +183,7 @@ func (c *attachedContainers) run(ctx context.Context) error {
 		}
 		for c.hasAttachments() {
 			_ = c.engine.Departures(ctx, c.checkAll, c.checkAll)
-			if !retry.Sleep(ctx, maxRetry) { // the engine does not answer
+			if !retry.Sleep(ctx, maxRetry) { // the engine does not respond
 				return context.Cause(ctx)
 			}
 		}

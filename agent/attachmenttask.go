@@ -119,7 +119,7 @@ func (t *attachmentTask) Wait(ctx context.Context) error {
 
 // containerGone reports whether no container has the address and none is being created.
 func (t *attachmentTask) containerGone(ctx context.Context) (bool, error) {
-	// This must be read before the engine is asked: a container that is finished in between is then in the answer.
+	// This must be read before the engine is asked: a container that is finished in between is then in the response.
 	creating := t.all.isCreating(t.task.ID)
 	on, err := t.endpoints(ctx)
 	if err != nil {

@@ -106,7 +106,7 @@ func addClient(all map[netip.Addr]names.Client, t *cluster.Task) {
 	}
 }
 
-// dnsServers returns the name servers in the service's spec.
+// dnsServers returns the DNS servers in the service's spec.
 func dnsServers(spec *swarm.ContainerSpec) (servers []netip.Addr) {
 	if spec == nil || spec.DNSConfig == nil {
 		return nil

@@ -6,7 +6,7 @@
 // [Agent.Run] starts all parts and waits for them.
 //
 //   - findleader.go finds the leader and opens the next session when one ends. Package leaderconn opens the
-//     connections. silentleader.go keeps the session with a silent leader until there is a new one.
+//     connections. unresponsiveleader.go keeps the session with an unresponsive leader until there is a new one.
 //   - session.go exchanges messages with the leader. It never waits for the engine: heartbeats, acknowledgements and
 //     incoming messages continue while the engine is slow.
 //   - nodestate.go has this node's object and networks, secrets.go the secrets and configs of its tasks. Secrets are
@@ -19,7 +19,7 @@
 //   - Package taskdb saves what the agent needs after a restart.
 //   - networkattach.go attaches containers that belong to no service to networks of the cluster, for example those of
 //     docker run. attachedcontainers.go and attachmenttask.go remove the attachment when the container is gone.
-//   - leaderstreams.go opens streams on which the leader sends HTTP requests. engineaccess.go answers them: commands in
+//   - leaderstreams.go opens streams on which the leader sends HTTP requests. engineaccess.go serves them: commands in
 //     a task's container, and copying files.
 //   - implicitdata.go passes anonymous volumes and writable files to a replica's next task, with package implicitstore.
 //   - cleanup.go removes containers, files and networks that are no longer needed.
@@ -27,17 +27,17 @@
 // # Independence from the managers
 //
 // The agent stops no container because a manager cannot be reached. It saves its tasks on disk. After a restart it
-// finds their containers by name and label and continues, with or without managers. A container ends only if its task
-// is to be shut down, or if a complete list of this node's tasks does not contain the task. Before the first such list
-// the agent removes no unknown container. It never touches containers without this node's label.
+// finds their containers by name and label and continues, with or without managers. A container is stopped only if its
+// task is to be shut down, or if a complete list of this node's tasks does not contain the task. Before the first such
+// list the agent removes no unknown container. It never touches containers without this node's label.
 //
-// If the engine does not answer, the agent tells the leader, and follows the processes of its containers itself. A task
-// fails only if its process has ended.
+// If the engine does not respond, the agent tells the leader, and follows the processes of its containers itself. A
+// task fails only if its process has exited.
 //
 // # Differences to Docker Swarm
 //
 //   - Stopping the agent stops no container.
-//   - If a service's container ended with exit code 0 while the engine or the machine was shutting down, the task
+//   - If a service's container exited with code 0 while the engine or the machine was shutting down, the task
 //     counts as failed. So the restart condition on-failure starts it again. For jobs exit code 0 always counts as
 //     success.
 //   - If a container cannot be stopped, its task keeps running until it can. Swarm marks such a task as failed, and may

@@ -115,7 +115,7 @@ func (w *world) dial(ctx context.Context, addr string) (net.Conn, error) {
 	m := w.managers[addr]
 	w.mu.Unlock()
 	if m == nil || m.isDead() {
-		<-ctx.Done() // a machine without power does not answer at all
+		<-ctx.Done() // a machine without power does not respond at all
 		return nil, ctx.Err()
 	}
 	ours, theirs := net.Pipe()
@@ -139,9 +139,9 @@ type manager struct {
 	mu         sync.Mutex
 	dead       bool     // guarded by mu, like all below
 	leader     string   // the leader's address that a follower returns; "" if this manager is the leader
-	mute       bool     // does not answer heartbeats
+	mute       bool     // does not respond to heartbeats
 	conn       net.Conn // of the newest session
-	dismissing bool     // answers that the node was removed
+	dismissing bool     // responds that the node was removed
 	epoch      uint64   // of its cluster
 	attach     func(protocol.AttachRequest) (status int, text string)
 	seq        uint64 // number of the last assignments
@@ -189,7 +189,7 @@ func (m *manager) die() {
 	m.hangUpLocked()
 }
 
-// freeze makes the manager stop answering. Its connections stay open.
+// freeze makes the manager stop responding. Its connections stay open.
 func (m *manager) freeze() { m.set(func() { m.mute, m.dead = true, true }) }
 
 // hangUp ends the session, as when a leader steps down.

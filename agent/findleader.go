@@ -81,7 +81,7 @@ func (a *Agent) runSessions(ctx context.Context) error {
 			wait -= time.Since(began) // an attempt that has timed out was pause enough
 		}
 		if after := leaderconn.RetryAfter(err); after > 0 {
-			// Later attempts may time out without an answer.
+			// Later attempts may time out without a response.
 			a.reconnectWindow.Store(max(a.reconnectWindow.Load(), int64(2*after)))
 			wait = after + rand.N(after)
 		}

@@ -41,7 +41,7 @@ func newLeaderStreams() *leaderStreams { return &leaderStreams{slots: make(chan 
 // wait waits until all streams have ended. Their context must have ended.
 func (s *leaderStreams) wait() { s.wg.Wait() }
 
-// open opens a stream and answers requests on it until ctx ends. It does not wait for that.
+// open opens a stream and serves requests on it until ctx ends. It does not wait for that.
 func (s *leaderStreams) open(ctx context.Context, a *Agent, leader, id string) {
 	select {
 	case s.slots <- struct{}{}:
@@ -74,7 +74,7 @@ func openStream(ctx context.Context, cfg *Config, leader, id string) (net.Conn, 
 	return leaderconn.Open(ctx, cfg.Dial, leader, protocol.PathStreams+"/"+url.PathEscape(id))
 }
 
-// streamHandler answers the leader's requests: for containers of tasks, and for the node itself.
+// streamHandler serves the leader's requests: for containers of tasks, and for the node itself.
 func (a *Agent) streamHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("POST "+tasklog.Path, tasklog.Source(a.readLog))
@@ -109,7 +109,7 @@ func (a *Agent) streamHandler() http.Handler {
 	return mux
 }
 
-// serveConn answers HTTP requests on one connection. It closes the connection, and returns after the last answer.
+// serveConn serves HTTP requests on one connection. It closes the connection, and returns after the last response.
 func serveConn(ctx context.Context, conn net.Conn, h http.Handler, log *slog.Logger) {
 	l := &connListener{conn: make(chan net.Conn, 1), closed: make(chan struct{}), addr: conn.LocalAddr()}
 	l.conn <- &notifyingConn{Conn: conn, closed: sync.OnceFunc(func() { close(l.closed) })}

@@ -101,7 +101,7 @@ func (lr *logRetainer) save(ctx context.Context, id string) error {
 	})
 }
 
-// describe returns what is kept about a container's task. The agent may have forgotten the task.
+// describe returns what is retained about a container's task. The agent may have forgotten the task.
 func (lr *logRetainer) describe(c container.InspectResponse) logretention.Task {
 	labels := c.Config.Labels
 	retained := logretention.Task{Container: c.ID}
@@ -128,7 +128,7 @@ func exitedUnexpectedly(t *cluster.Task, state swarm.TaskState) bool {
 }
 
 // services returns the ids of the services of which this node has logs or tasks. If the list is not complete, the
-// leader must not get it: its answer would remove the logs of the other services.
+// leader must not get it: its response would remove the logs of the other services.
 func (lr *logRetainer) services() (ids []string, complete bool) {
 	for _, r := range lr.worker.allRunners() { // first, because a task is forgotten after its log was saved
 		t, _ := r.current()
@@ -141,7 +141,7 @@ func (lr *logRetainer) services() (ids []string, complete bool) {
 	return slices.Compact(slices.Sorted(slices.Values(append(ids, stored...)))), err == nil
 }
 
-// read answers a request for kept logs. It first waits for the tasks that the managers have just removed.
+// read serves a request for retained logs. It first waits for the tasks that the managers have just removed.
 func (lr *logRetainer) read(ctx context.Context, req protocol.LogRequest, each func(protocol.LogMessage) error) error {
 	ctx, cancel := context.WithTimeout(ctx, removalWait)
 	defer cancel()

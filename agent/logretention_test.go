@@ -67,7 +67,7 @@ func TestLogIsRetainedAcrossARestartUntilTheNodeLeaves(t *testing.T) {
 				return nil
 			})
 		if err != nil || !slices.Equal(got, []string{"boom\n"}) {
-			t.Errorf("kept %q, %v", got, err)
+			t.Errorf("retained %q, %v", got, err)
 		}
 		dir := filepath.Join(w.dir, retainedLogsDir)
 		if files, _ := filepath.Glob(dir + "/svc1.first.*"); len(files) != 1 {
@@ -105,7 +105,7 @@ func TestLogOfAOneOffTaskIsRetainedUnderItsService(t *testing.T) {
 		err := w.agent.readLog(w.life, protocol.LogRequest{Stderr: true, Kept: &protocol.KeptLogs{}},
 			func(m protocol.LogMessage) error { got = *m.Task; return nil })
 		if err != nil || got != (protocol.RemovedTask{ID: "t1", ServiceID: "svc1", OneOff: true}) {
-			t.Errorf("kept %+v, %v", got, err)
+			t.Errorf("retained %+v, %v", got, err)
 		}
 		if files, _ := filepath.Glob(filepath.Join(w.dir, retainedLogsDir, "svc1.ordinary.*")); len(files) != 1 {
 			t.Errorf("the files without crashes: %q", files)

@@ -127,7 +127,7 @@ func (a *Agent) attach(ctx context.Context, req protocol.AttachRequest) (*Attach
 	}
 	const text = "attaching to network failed, make sure your network options are correct and check manager logs"
 	if errors.Is(err, context.DeadlineExceeded) {
-		// The managers have answered. The API would blame them for an error that wraps the timeout.
+		// The managers have responded. The API would blame them for an error that wraps the timeout.
 		return nil, networkNotMadeError(text + ": the managers accepted the container, " +
 			"but this node did not get the network ready in time")
 	}
@@ -185,7 +185,7 @@ func (w *worker) waitForAttachment(ctx context.Context, taskID string) (*runner,
 	}
 }
 
-// requestAttachment asks the managers until the leader has answered. Repeating the same request has no effect.
+// requestAttachment asks the managers until the leader has responded. Repeating the same request has no effect.
 func (a *Agent) requestAttachment(ctx context.Context, req protocol.AttachRequest) error {
 	body, err := json.Marshal(req)
 	if err != nil {

@@ -367,7 +367,7 @@ func TestAttachmentEndsAfterItsContainerIsDisconnected(t *testing.T) {
 	}
 }
 
-// If the managers have answered and the node's own wait ends, the error must not look like a timeout of the managers.
+// If the managers have responded and the node's own wait ends, the error must not look like a timeout of the managers.
 func TestAttachTimeoutNamesThisNode(t *testing.T) {
 	withWorld(t, func(w *world) {
 		t := w.T

@@ -76,7 +76,7 @@ type describer struct {
 
 	mu      sync.Mutex
 	current swarm.NodeDescription // guarded by mu
-	known   chan struct{}         // closed when the engine has answered
+	known   chan struct{}         // closed when the engine has responded
 	once    sync.Once
 }
 
@@ -108,7 +108,7 @@ func (d *describer) description() swarm.NodeDescription {
 	return now
 }
 
-// assume sets the description that was saved before the agent's restart. It is used until the engine answers: a node
+// assume sets the description that was saved before the agent's restart. It is used until the engine responds: a node
 // whose engine is away for a moment must not seem to have no resources.
 func (d *describer) assume(last swarm.NodeDescription) {
 	d.mu.Lock()
@@ -118,7 +118,7 @@ func (d *describer) assume(last swarm.NodeDescription) {
 	}
 }
 
-// wait waits for the engine's first answer, but not longer than limit.
+// wait waits for the engine's first response, but not longer than limit.
 func (d *describer) wait(ctx context.Context, limit time.Duration) {
 	select {
 	case <-d.known:

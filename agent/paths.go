@@ -10,7 +10,7 @@ import (
 	"syscall"
 )
 
-// servePaths answers the leader's question about some sources of bind mounts. The daemon sees the same files as the
+// servePaths serves the leader's request about some sources of bind mounts. The daemon sees the same files as the
 // engine: secrets need that, too.
 func servePaths[T any](inspect func(paths []string) T) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
@@ -20,11 +20,11 @@ func servePaths[T any](inspect func(paths []string) T) http.HandlerFunc {
 			return
 		}
 		responses := make(chan T, 1)
-		// This ends when the file system answers. A network mount that hangs must not keep the session open.
+		// This ends when the file system responds. A network mount that hangs must not keep the session open.
 		go func() { responses <- inspect(paths) }()
 		select {
 		case response := <-responses:
-			_ = json.NewEncoder(w).Encode(response) // the leader does without an answer
+			_ = json.NewEncoder(w).Encode(response) // the leader does without a response
 		case <-r.Context().Done():
 		}
 	}

@@ -39,12 +39,12 @@ func serveSeedObstacles(project *projectmounts.Store) http.HandlerFunc {
 				obstacles[name] = err.Error()
 			}
 		}
-		_ = json.NewEncoder(w).Encode(obstacles) // the leader does without an answer
+		_ = json.NewEncoder(w).Encode(obstacles) // the leader does without a response
 	}
 }
 
-// takeBackEdits gives the tasks that outlast one of another version their own version of the project's folders again.
-// After a start-first update has failed, no task starts that would do so.
+// takeBackEdits gives the tasks that outlast one of another version their own version of the project's directories
+// again. After a start-first update has failed, no task starts that would do so.
 func takeBackEdits(w *worker, ended *cluster.Task, st swarm.TaskStatus) {
 	c := ended.Spec.ContainerSpec
 	if !cluster.Terminal(st.State) || c == nil || !slices.ContainsFunc(c.Mounts, cluster.IsProjectMount) {

@@ -108,7 +108,7 @@ func newNode(t *testing.T) *node {
 		Mesh:     w.mesh,
 		Version:  "test",
 		Managers: []protocol.ManagerAddr{{Addr: "a"}},
-		// No session is to be replaced for a silent leader: messages to a replaced session are lost.
+		// No session is to be replaced for an unresponsive leader: messages to a replaced session are lost.
 		Heartbeat: wait.Limit,
 	}
 	n := &node{world: w, lab: l, engine: engine, image: image, log: logged}
@@ -335,7 +335,7 @@ func TestOnAnEngine(t *testing.T) {
 	})
 
 	part("pulls", func(t *testing.T) {
-		// This registry never answers.
+		// This registry never responds.
 		n.onHost("iptables", "-A", "INPUT", "-p", "tcp", "--dport", "5999", "-j", "DROP")
 		n.onHost("docker", "tag", n.image, "127.0.0.1:5999/probe:1")
 		local := n.probe("local")

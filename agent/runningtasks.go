@@ -45,7 +45,7 @@ func isStartingOrRunning(state swarm.TaskState) bool {
 }
 
 // withoutContainer returns those of the tasks that have no running container. It returns none if the engine does not
-// answer: containers may run without it.
+// respond: containers may run without it.
 func withoutContainer(ctx context.Context, engine docker.Engine, nodeID string, tasks []string) map[string]bool {
 	if len(tasks) == 0 {
 		return nil

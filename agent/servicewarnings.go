@@ -57,7 +57,7 @@ func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Query().Get("notes") == "apart" {
 		response = api.ReplicaWarnings{Warnings: distinct(warnings), Notes: distinct(notes)}
 	}
-	_ = json.NewEncoder(w).Encode(response) // the leader does without an answer
+	_ = json.NewEncoder(w).Encode(response) // the leader does without a response
 }
 
 // portWarnings returns warnings about the ports of a service that the data plane's error reports as closed.

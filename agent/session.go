@@ -77,7 +77,7 @@ type session struct {
 
 	mu             sync.Mutex
 	heard          time.Time // guarded by mu; time of the leader's last message
-	acksHeartbeats bool      // guarded by mu; this leader answers heartbeats
+	acksHeartbeats bool      // guarded by mu; this leader responds to heartbeats
 }
 
 func newSession(a *Agent, conn net.Conn, leader string, seeks uint64) *session {
@@ -268,7 +268,7 @@ func (r reader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// setHeard records that the leader has sent something. heartbeat says that it was the answer to a heartbeat.
+// setHeard records that the leader has sent something. heartbeat says that it was the response to a heartbeat.
 func (s *session) setHeard(heartbeat bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -283,7 +283,7 @@ func (s *session) lastHeard() time.Time {
 	return s.heard
 }
 
-// silence returns for how long the leader has sent nothing. It is 0 for leaders that do not answer heartbeats.
+// silence returns for how long the leader has sent nothing. It is 0 for leaders that do not respond to heartbeats.
 func (s *session) silence() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -293,7 +293,7 @@ func (s *session) silence() time.Duration {
 	return time.Since(s.heard)
 }
 
-// sendHeartbeats sends a heartbeat in every period, and notices when the leader is silent.
+// sendHeartbeats sends a heartbeat in every period, and notices when the leader is unresponsive.
 func (s *session) sendHeartbeats(ctx context.Context, period time.Duration) error {
 	t := time.NewTimer(period)
 	defer t.Stop()

@@ -10,7 +10,8 @@ import (
 
 // Status is the state of an agent at one moment.
 type Status struct {
-	// Leader is the address of the leader of the present session, "" without a session or if the leader is silent.
+	// Leader is the address of the leader of the present session, "" without a session or if the leader is
+	// unresponsive.
 	Leader string
 	// Heard is the time of the leader's last message. Without a session it is the end of the last one, and zero if
 	// there was none.

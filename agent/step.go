@@ -17,7 +17,7 @@ const (
 	stepPrepare                 // make networks, image and container; to READY
 	stepToStarting              // from READY to STARTING
 	stepStart                   // start the container and wait until it is healthy; to RUNNING
-	stepWait                    // wait until the container ends; to COMPLETE or FAILED
+	stepWait                    // wait until the container exits; to COMPLETE or FAILED
 	stepStop                    // to SHUTDOWN
 )
 

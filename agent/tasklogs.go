@@ -37,7 +37,7 @@ func newLogRequests() *logRequests { return &logRequests{running: map[string]con
 // wait waits until all requests have ended. Their context must have ended.
 func (l *logRequests) wait() { l.wg.Wait() }
 
-// start answers a request until it is complete or canceled, or ctx ends. It does not wait for that.
+// start serves a request until it is complete or canceled, or ctx ends. It does not wait for that.
 func (l *logRequests) start(ctx context.Context, a *Agent, send sendFunc, req protocol.LogRequest) {
 	ctx, cancel := context.WithCancel(ctx)
 	l.mu.Lock()

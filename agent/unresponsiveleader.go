@@ -7,11 +7,12 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
-// searchPause is the least time between two searches for a successor of a silent leader.
+// searchPause is the least time between two searches for a successor of an unresponsive leader.
 const searchPause = 200 * time.Millisecond
 
-// replaceUnresponsiveLeader looks for a new session whenever the leader is silent, and returns errLeaderTimeout when it has
-// one. Until then the present session continues: the leader may only be busy, and a new session would add to its work.
+// replaceUnresponsiveLeader looks for a new session whenever the leader is unresponsive, and returns errLeaderTimeout
+// when it has one. Until then the present session continues: the leader may only be busy, and a new session would add
+// to its work.
 func (s *session) replaceUnresponsiveLeader(ctx context.Context) error {
 	for {
 		select {
@@ -33,8 +34,8 @@ func (s *session) replaceUnresponsiveLeader(ctx context.Context) error {
 	}
 }
 
-// searchWhileUnresponsive returns a connection to a leader, or nil when the present leader is heard again or ctx ends. The
-// present leader is asked too, because only the connection may be broken.
+// searchWhileUnresponsive returns a connection to a leader, or nil when the present leader is heard again or ctx ends.
+// The present leader is asked too, because only the connection may be broken.
 func (s *session) searchWhileUnresponsive(ctx context.Context) *leaderConn {
 	for pause := s.a.reconnectDelay(); retry.Sleep(ctx, pause) && s.leaderUnresponsive.Load(); {
 		if conn, err := s.a.connect(ctx); err == nil {

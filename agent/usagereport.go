@@ -20,7 +20,7 @@ type Meter interface {
 }
 
 // reportUsage sends samples to leaders that ask for them, until ctx ends. It is no part of a session, so that a
-// kernel that is slow to answer holds up nothing else.
+// kernel that is slow to respond holds up nothing else.
 func (a *Agent) reportUsage(ctx context.Context) error {
 	m := a.cfg.Meter
 	if m == nil {

@@ -195,7 +195,7 @@ func (w *worker) runLocked(saved taskdb.Task) {
 		var ctl *docker.Controller
 		if ctl, err = docker.NewController(w.runtime, &known); err == nil {
 			ctl.Drain = func(ctx context.Context) error { return w.drainUnhealthy(ctx, r) }
-			ctl.IPv6Changed = func() { r.update(func(*swarm.TaskStatus) {}) }
+			ctl.IPv6Changed = func() { r.update(func(*swarm.TaskStatus) {}) } // also for readiness and exposed ports
 			ctl.Problem = r.showProblem
 			ctl.ListensUnhealthy = r.showListensUnhealthy
 			if saved.Readiness != nil {

@@ -83,7 +83,7 @@ const (
 // errdefs.ErrNotFound or errdefs.ErrConflict where one of them applies. Arguments are not kept or modified.
 type Engine = engineclient.Engine
 
-// ErrUnavailable matches all errors that mean that the engine did not answer: it is down, starting or stopping. The
+// ErrUnavailable matches all errors that mean that the engine did not respond: it is down, starting or stopping. The
 // call may or may not have had an effect. Repeat it when the engine is back.
 var ErrUnavailable = engineclient.ErrUnavailable
 

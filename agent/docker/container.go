@@ -129,7 +129,7 @@ func Translate(t *cluster.Task, n Node, networks map[string]string) (*Container,
 		return nil, err
 	}
 	if n.Resolver.IsValid() && len(c.Networks) > 0 {
-		c.Host.DNS = []string{n.Resolver.String()} // it forwards other questions to the servers in the spec
+		c.Host.DNS = []string{n.Resolver.String()} // it forwards other queries to the servers in the spec
 	}
 	return c, nil
 }
@@ -388,7 +388,7 @@ func connect(c *Container, t *cluster.Task, n Node, networks map[string]string) 
 		var e network.EndpointSettings
 		for _, cfg := range t.Spec.Networks {
 			if cfg.Target == a.Network.ID || cfg.Target == a.Network.Spec.Name {
-				// With a DNS server for the network, the engine's answer would have the local replica only.
+				// With a DNS server for the network, the engine's response would have the local replica only.
 				if !n.Names || bridges.IsLocal(a.Network) {
 					e.Aliases = slices.Clone(cfg.Aliases)
 				}
@@ -464,7 +464,7 @@ func expand(t *cluster.Task, n Node) (expanded, error) {
 }
 
 // EngineName returns the engine's name for the image of a spec. An engine knows a digest only together with the
-// registry that it pulled from, and for an image that the cluster keeps that is a port which changes. So the digest of
+// registry that it pulled from, and for an image stored in the cluster that is a port which changes. So the digest of
 // such an image becomes its tag.
 func EngineName(ref string) string {
 	id, isStored := cluster.KeptImage(ref)

@@ -19,7 +19,7 @@ func onlyInternal(attachments []swarm.NetworkAttachment) bool {
 		!slices.ContainsFunc(attachments, func(a swarm.NetworkAttachment) bool { return !a.Network.Spec.Internal })
 }
 
-// adaptDNS makes sure that the container's questions reach the node's name server. Where the engine would not forward
+// adaptDNS makes sure that the container's queries reach the node's DNS server. Where the engine would not forward
 // them, the container gets a resolv.conf that names that server instead of the engine's resolver.
 func (c *Controller) adaptDNS(want *Container, n Node) {
 	if !n.Resolver.IsValid() || len(want.Networks) == 0 {
@@ -51,7 +51,7 @@ func (c *Controller) engineForwardsDNS(n Node) bool {
 
 // resolver returns the address of the DNS server for a container on these networks. gateways has the node's own
 // address on each network. A network that is not internal is preferred, because its DNS server can forward
-// questions.
+// queries.
 func resolver(attachments []swarm.NetworkAttachment, gateways map[string]netip.Addr) netip.Addr {
 	var found netip.Addr
 	for _, a := range attachments {

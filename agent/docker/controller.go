@@ -20,7 +20,8 @@ type Controller struct {
 	// Drain is called before Wait stops an unhealthy container. It returns when the container gets no new connections.
 	// It may be nil.
 	Drain func(context.Context) error
-	// IPv6Changed is called during Wait when IPv6, ExposedPorts or the cause in Readiness has changed. It may be nil.
+	// IPv6Changed means "status changed": it is called during Wait when the cause in Readiness, ExposedPorts or IPv6
+	// has changed. It keeps its name because that was released. It may be nil.
 	IPv6Changed func()
 	// ListensUnhealthy, if set, is called when the starting container has listened for a while without being healthy.
 	ListensUnhealthy func()
@@ -101,3 +102,8 @@ func (c *Controller) HasExited() bool {
 	defer c.mu.Unlock()
 	return c.hasExited
 }
+
+// reportStatus has the agent send the task's status to the leader again. Check canReportStatus first.
+func (c *Controller) reportStatus() { c.IPv6Changed() }
+
+func (c *Controller) canReportStatus() bool { return c.IPv6Changed != nil }

@@ -542,7 +542,7 @@ func TestExitCode255(t *testing.T) {
 					b.Fatal(err)
 				}
 				b.e.Exit(b.e.Ids()[0], 255)
-				if powerCut { // the next run of the daemon finds the container ended
+				if powerCut { // the next run of the daemon finds the container exited
 					status, _ := c.Status()
 					task.Status = swarm.TaskStatus{State: swarm.TaskStateRunning, ContainerStatus: &status}
 					c = b.controller(task)
@@ -556,7 +556,7 @@ func TestExitCode255(t *testing.T) {
 	}
 }
 
-// A program may answer the stop signal of a reboot with exit code 0.
+// A program may respond to the stop signal of a reboot with exit code 0.
 func TestAOneOffTaskIsNotCompletedByAReboot(t *testing.T) {
 	withBench(t, func(b *bench) {
 		b.rt.EngineStarted = func(context.Context) (time.Time, error) { return time.Now().Add(time.Minute), nil }
@@ -573,7 +573,7 @@ func TestAOneOffTaskIsNotCompletedByAReboot(t *testing.T) {
 	})
 }
 
-// At a reboot the daemon stops first. Its next run finds that the container has ended.
+// At a reboot the daemon stops first. Its next run finds that the container has exited.
 func TestAShutdownIsNoFailureOfTheTask(t *testing.T) {
 	for name, reboot := range map[string]bool{"a reboot": true, "a crash while only the daemon is away": false} {
 		t.Run(name, func(t *testing.T) {

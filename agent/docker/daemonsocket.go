@@ -150,7 +150,7 @@ func (c *Controller) keepDaemonSocket(ctx context.Context) error {
 	if cause == nil || c.task.JobIteration != nil { // a job would do its work twice
 		return nil
 	}
-	if have, err = c.inspect(ctx); err != nil || !have.State.Running { // it may have ended by itself meanwhile
+	if have, err = c.inspect(ctx); err != nil || !have.State.Running { // it may have exited by itself meanwhile
 		return err
 	}
 	c.log.Warn("restarting container to renew socket", "err", cause,

@@ -22,12 +22,12 @@
 //
 // # Secrets and configs
 //
-// The secrets and configs of a task are files. secretfiles.go expands their templates, and taskfiles writes them to
-// a directory in memory, [Files], before the container is created. The engine mounts them into the container.
+// The secrets and configs of a task are files. secretfiles.go expands their templates, and package taskfiles writes
+// them to a directory in memory, [Files], before the container is created. The engine mounts them into the container.
 //
 // # Errors
 //
-// If the engine does not answer, the task has not failed: the error matches [ErrUnavailable], and the caller repeats
+// If the engine does not respond, the task has not failed: the error matches [ErrUnavailable], and the caller repeats
 // the step. The same is true for [ErrOccupied] and [ErrVolumeInUse], which mean that an old network or container must
 // go first. Missing objects match errdefs.ErrNotFound, and names in use errdefs.ErrConflict
 // (github.com/containerd/errdefs). All other errors are refusals in the engine's own words, and end the task.

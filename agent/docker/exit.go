@@ -17,16 +17,16 @@ import (
 const (
 	exitCodeOfTerm = 143
 	exitCodeOfKill = 137
-	// exitCodeOfLost is what a starting engine records for a container that ended without it, as in a power cut.
+	// exitCodeOfLost is what a starting engine records for a container that exited without it, as in a power cut.
 	exitCodeOfLost = 255
 )
 
-// errUnseen means that a container ended at about the time when the engine went away. The engine has
+// errUnseen means that a container exited at about the time when the engine went away. The engine has
 // probably stopped it, so a service's task does not count as complete.
 var errUnseen = errors.New(cluster.EndedWithEngineText + "; " +
 	"it was probably cut short, so the task counts as failed")
 
-// ExitError means that a container ended in a way that fails its task.
+// ExitError means that a container exited in a way that fails its task.
 type ExitError struct {
 	Code  int
 	Cause error // may be nil
@@ -45,20 +45,21 @@ func (e *ExitError) Error() string {
 
 func (e *ExitError) Unwrap() error { return e.Cause }
 
-// exitInfo has what is known about the end of a container.
+// exitInfo has what is known about the exit of a container.
 type exitInfo struct {
 	code      int
 	oomKilled bool // the kernel has killed one of its processes, at any time
 	// watched is set if the daemon has followed the engine's events since it saw the container run.
 	watched bool
 	oneOff  bool
-	// finished is when the container ended, engineStarted when the engine last started. Each is zero if it is not known.
+	// finished is when the container exited, engineStarted when the engine last started. Each is zero if it is not
+	// known.
 	finished, engineStarted time.Time
 }
 
 // cutShort reports whether a shutdown of the engine or the machine has probably ended the container. At a reboot the
 // daemon stops before the engine, so it sees only afterwards what the engine's stop signal has caused. A program may
-// answer that signal with any exit code.
+// respond to that signal with any exit code.
 //
 // Exit code 0 counts only if it was watched. Otherwise a service with restart condition on-failure might not come back.
 // Nothing repeats a one-off task, so its 0 also counts if the engine has run since before its end.
@@ -78,7 +79,7 @@ func (e exitInfo) cutShort() bool {
 	return e.finished.Before(e.engineStarted)
 }
 
-// exit returns the result of a container that has ended. For a job, exit code 0 always counts.
+// exit returns the result of a container that has exited. For a job, exit code 0 always counts.
 func (c *Controller) exit(ctx context.Context, have container.InspectResponse) error {
 	code := have.State.ExitCode
 	switch {

@@ -14,7 +14,7 @@ func TestWhichEndsAShutdownHasCaused(t *testing.T) {
 		want bool
 	}{
 		{"a reboot", exitInfo{code: 143, finished: before, engineStarted: boot}, true},
-		{"a reboot, answered with an error", exitInfo{code: 1, finished: before, engineStarted: boot}, true},
+		{"a reboot that causes an error", exitInfo{code: 1, finished: before, engineStarted: boot}, true},
 		{"a reboot, after the grace period", exitInfo{code: 137, finished: before, engineStarted: boot}, true},
 		{"a reboot, long after a child was killed",
 			exitInfo{code: 143, oomKilled: true, finished: before, engineStarted: boot}, true},
@@ -25,7 +25,7 @@ func TestWhichEndsAShutdownHasCaused(t *testing.T) {
 		{"a signal while only the daemon was away", exitInfo{code: 143, finished: after, engineStarted: boot}, false},
 		{"a signal that was watched", exitInfo{code: 143, watched: true}, false},
 		{"success that was watched", exitInfo{watched: true}, false},
-		{"a one-off task answers a reboot with 0", exitInfo{oneOff: true, finished: before, engineStarted: boot}, true},
+		{"a one-off task responds to a reboot with 0", exitInfo{oneOff: true, finished: before, engineStarted: boot}, true},
 		{"a one-off task ends without the daemon", exitInfo{oneOff: true, finished: after, engineStarted: boot}, false},
 		{"a one-off task, and an engine of unknown age", exitInfo{oneOff: true, finished: after}, true},
 		{"a signal, and an engine of unknown age", exitInfo{code: 143, finished: before}, true},

@@ -81,7 +81,7 @@ func (c *Controller) DomainWarnings(ports []uint16) (warnings []string) {
 	}
 	open, err := c.rt.Listeners(st.PID)
 	if err != nil {
-		return nil // the container has just ended, or the kernel does not tell
+		return nil // the container has just exited, or the kernel does not tell
 	}
 	misbound := c.misboundPorts()
 	for _, port := range ports {

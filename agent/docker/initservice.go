@@ -81,7 +81,7 @@ func (c *Controller) watchForServer(ctx context.Context) (stop func()) {
 		pauses := retry.Pauses{Min: 100 * time.Millisecond, Max: 2 * time.Second}
 		for {
 			if st, _ := c.Status(); st.PID != 0 {
-				open, _ := c.rt.Listeners(st.PID) // a process that has ended listens on nothing
+				open, _ := c.rt.Listeners(st.PID) // a process that has exited listens on nothing
 				c.hasListened = len(open) > 0
 			}
 			if c.hasListened || !retry.Sleep(ctx, pauses.Next()) {

@@ -64,7 +64,7 @@ func disablesIPv6(t *cluster.Task) bool {
 
 // watchIPv6 repeats checkIPv6 until stop is called.
 func (c *Controller) watchIPv6() (stop func()) {
-	if c.IPv6Changed == nil || !c.mayHaveIPv6() {
+	if !c.canReportStatus() || !c.mayHaveIPv6() {
 		return func() {}
 	}
 	quit, done := make(chan struct{}), make(chan struct{})
@@ -78,7 +78,7 @@ func (c *Controller) watchIPv6() (stop func()) {
 			case <-time.After(pauses.Next()):
 			}
 			if c.checkIPv6() {
-				c.IPv6Changed()
+				c.reportStatus()
 			}
 		}
 	}()

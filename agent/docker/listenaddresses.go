@@ -16,7 +16,7 @@ func (c *Controller) misboundPorts() map[uint16]string {
 	redirect, _ := redirectOf(c.task)
 	isDirect := func(a netip.Addr) bool { return a == redirect.Ingress || a.IsUnspecified() }
 	isExternal := func(a netip.Addr) bool { return !a.IsLoopback() }
-	bound, _ := c.rt.ListenAddresses(st.PID) // a process that has ended listens on nothing
+	bound, _ := c.rt.ListenAddresses(st.PID) // a process that has exited listens on nothing
 	problems := make(map[uint16]string)
 	for port, addrs := range bound {
 		where := "a secondary address"

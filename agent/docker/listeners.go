@@ -18,8 +18,6 @@ import (
 )
 
 const (
-	// acceptLimit is how long a container that is being stopped may take to accept waiting connections.
-	acceptLimit = 2 * time.Second
 	// The pause between two checks grows from minCheckPause to maxCheckPause.
 	minCheckPause = 5 * time.Millisecond
 	maxCheckPause = 50 * time.Millisecond
@@ -38,7 +36,7 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 	pauses := retry.Pauses{Min: minCheckPause, Max: maxCheckPause}
 	for {
 		open, err := c.rt.Listeners(have.State.Pid)
-		if procinfo.IgnoreExited(err) != nil { // a process that has ended listens on nothing, and the engine will report it
+		if procinfo.IgnoreExited(err) != nil { // a process that has exited listens on nothing, and the engine will report it
 			c.log.Debug("cannot read container's listening ports", "err", err)
 			return nil
 		}

@@ -37,7 +37,7 @@ func (c *Controller) listensForClients() bool {
 	if c.rt.Listeners == nil || st.PID == 0 {
 		return false
 	}
-	open, _ := c.rt.Listeners(st.PID) // a process that has ended listens on nothing
+	open, _ := c.rt.Listeners(st.PID) // a process that has exited listens on nothing
 	declared := append(c.servedPorts(), c.allExposedPorts()...)
 	for port := range open {
 		if len(declared) == 0 || slices.Contains(declared, port) {

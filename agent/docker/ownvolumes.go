@@ -19,7 +19,7 @@ type VolumeInspector interface {
 	InspectVolume(ctx context.Context, name string) (volume.Volume, error)
 }
 
-// checkOwnVolumes refuses a volume of a restricted key if this node has something else under that name. The engine
+// checkOwnVolumes refuses a volume of a deploy key if this node has something else under that name. The engine
 // would mount it as it is, and its options may lead to the host's files or to a server.
 func (c *Controller) checkOwnVolumes(ctx context.Context, mounts []mount.Mount) error {
 	own := strings.Split(c.task.Labels[cluster.LabelOwnVolumes], ",")

@@ -26,8 +26,8 @@ func (c *Controller) watchPorts(ctx context.Context) (stop func()) {
 			cause := c.Readiness.Cause()
 			problem := c.closedPort(ctx)
 			c.showProblem(problem)
-			if c.Readiness.Cause() != cause && c.IPv6Changed != nil {
-				c.IPv6Changed()
+			if c.Readiness.Cause() != cause && c.canReportStatus() {
+				c.reportStatus()
 			}
 			if problem != "" {
 				again = time.After(pauses.Next())
@@ -93,9 +93,9 @@ func (c *Controller) reportFirstListener(ctx context.Context) {
 	defer cancel()
 	pauses := retry.Pauses{Min: maxCheckPause, Max: maxReadyPause}
 	for c.Readiness.Cause() == cluster.CauseNotListening && retry.Sleep(ctx, pauses.Next()) {
-		if len(c.newProbe().tcp()) > 0 && c.IPv6Changed != nil {
+		if len(c.newProbe().tcp()) > 0 && c.canReportStatus() {
 			c.Readiness.setCause(cluster.CauseListening)
-			c.IPv6Changed()
+			c.reportStatus()
 		}
 	}
 }

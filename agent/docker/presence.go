@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// pingEvery is the pause between two pings of an engine that answers, lookEvery of one that is gone.
+	// pingEvery is the pause between two pings of an engine that responds, lookEvery of one that is gone.
 	pingEvery, lookEvery = 2 * time.Second, 500 * time.Millisecond
-	// hangLimit is how long an engine may take to answer a ping. An overloaded machine needs seconds.
+	// hangLimit is how long an engine may take to respond to a ping. An overloaded machine needs seconds.
 	hangLimit = 15 * time.Second
 )
 
@@ -30,8 +30,8 @@ type Presence struct {
 	end     context.CancelCauseFunc // guarded by mu; ends present
 }
 
-// NewPresence returns the presence of an engine, which is up to date while Run runs. ping asks the engine for an
-// answer; if it is nil, an engine that hangs is not noticed. changed is called after each change.
+// NewPresence returns the presence of an engine, which is up to date while Run runs. ping asks the engine for a
+// response; if it is nil, an engine that hangs is not noticed. changed is called after each change.
 func NewPresence(e Engine, ping func(context.Context) error, changed func(gone bool)) *Presence {
 	p := &Presence{engine: e, ping: ping, changed: changed, lost: make(chan struct{}, 1)}
 	p.present, p.end = context.WithCancelCause(context.Background())
@@ -77,7 +77,7 @@ func (p *Presence) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if responds == wasGone { // an answer does not undo a loss that came after the question
+		if responds == wasGone { // a response does not undo a loss that came after the ping
 			p.set(!responds)
 		}
 		pause := pingEvery
@@ -93,8 +93,8 @@ func (p *Presence) Run(ctx context.Context) error {
 	}
 }
 
-// responds reports whether the engine answers. While engine 20.10 shuts down, it still answers on old connections, so
-// only a new one shows that an engine is back. New connections are rare otherwise: each needs a question to systemd.
+// responds reports whether the engine responds. While engine 20.10 shuts down, it still responds on old connections, so
+// only a new one shows that an engine is back. New connections are rare otherwise: each needs a request to systemd.
 func (p *Presence) responds(ctx context.Context, wasGone bool) bool {
 	needsNewConnection := wasGone || p.ping == nil
 	if needsNewConnection && !p.engine.Alive(ctx) {

@@ -150,7 +150,7 @@ func (c *Controller) newProbe() probe {
 	read := func(listeners func(int) (map[uint16]int, error)) func() map[uint16]int {
 		return sync.OnceValue(func() (open map[uint16]int) {
 			if listeners != nil && st.PID != 0 {
-				open, _ = listeners(st.PID) // a process that has ended listens on nothing
+				open, _ = listeners(st.PID) // a process that has exited listens on nothing
 			}
 			return open
 		})

@@ -15,7 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// ProjectMounts prepares the mounts that "stack deploy" makes of a project's files and folders.
+// ProjectMounts prepares the mounts that "stack deploy" makes of a project's files and directories.
 type ProjectMounts interface {
 	// Provide changes the sources of mounts to what the engine must mount. It calls adapt for all that it creates.
 	Provide(ctx context.Context, taskID string, mounts []mount.Mount, adapt func(string, fs.FileInfo) error) error
@@ -35,13 +35,13 @@ func (c *Controller) provideProjectMounts(ctx context.Context, want *Container) 
 	return c.rt.Project.Provide(ctx, c.task.ID, want.Host.Mounts, adapt)
 }
 
-// ProjectEdits brings the edits of a project's folders to the volumes that were made of them.
+// ProjectEdits brings the edits of a project's directories to the volumes that were made of them.
 type ProjectEdits interface {
 	BringEdits(ctx context.Context, mounts []mount.Mount, adapt func(string, fs.FileInfo) error) error
 }
 
-// BringEdits gives a task's volumes the version of the project's folders that its spec names. If that fails, the task
-// runs with what they have, and the deployment warns.
+// BringEdits gives a task's volumes the version of the project's directories that its spec names. If that fails, the
+// task runs with what they have, and the deployment warns.
 func BringEdits(ctx context.Context, rt *Runtime, t *cluster.Task) {
 	if c := t.Spec.ContainerSpec; rt.Edits == nil || c == nil || !slices.ContainsFunc(c.Mounts, cluster.IsProjectMount) {
 		return

@@ -279,7 +279,7 @@ func (c *Controller) reportShortfall(
 	case age >= timeout, told.Rejected:
 		w.late = cmp.Or(w.late, min(timeout, age.Round(time.Second)))
 		text := statuscode.ReadyTimeout.Text(w.late, w.lack.text)
-		if !told.Spared {
+		if !told.Spared { // Spared: no other replica runs, so this one keeps running
 			return true, readyTimeoutError(text)
 		}
 		c.Readiness.setCause(cluster.CauseReadyTimeout)

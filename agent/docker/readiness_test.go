@@ -22,13 +22,13 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 )
 
-// site says what a container does at an age: on which port it listens, and with which status it answers. With the
+// site says what a container does at an age: on which port it listens, and with which status it responds. With the
 // status 0 it hangs.
 type site func(age time.Duration) (port uint16, status int)
 
 var shopDomain = cluster.Domain{Name: "shop.test", Path: "/api", Port: 8000}
 
-// readyBench has the controller of a new replica that must answer at shopDomain.
+// readyBench has the controller of a new replica that must respond at shopDomain.
 type readyBench struct {
 	*bench
 	c *docker.Controller

@@ -19,7 +19,7 @@ func onNetworks(kinds ...string) (attached []swarm.NetworkAttachment) {
 	return attached
 }
 
-// A container asks where its questions can be passed on, if it has such a network.
+// A container asks where its queries can be passed on, if it has such a network.
 func TestResolver(t *testing.T) {
 	gateways := map[string]netip.Addr{}
 	for i, k := range []string{"ingress", "inner", "front", "back"} {
@@ -39,7 +39,7 @@ func TestResolver(t *testing.T) {
 	}
 }
 
-// Where the node has a name server, the engine is told neither other servers nor the names of services.
+// Where the node has a DNS server, the engine is told neither other servers nor the names of services.
 func TestContainersUseTheNodesDNSServer(t *testing.T) {
 	task := &cluster.Task{}
 	task.ID, task.Spec.ContainerSpec = "t1", &swarm.ContainerSpec{
@@ -56,7 +56,7 @@ func TestContainersUseTheNodesDNSServer(t *testing.T) {
 	if !slices.Equal(with.Host.DNS, []string{"10.0.2.1"}) ||
 		!slices.Equal(with.Host.DNSSearch, []string{"example.org"}) ||
 		len(with.Networks[0].Endpoint.Aliases) != 0 {
-		t.Errorf("with a name server: asks %v, searches %v, is called %v", with.Host.DNS, with.Host.DNSSearch,
+		t.Errorf("with a DNS server: asks %v, searches %v, is called %v", with.Host.DNS, with.Host.DNSSearch,
 			with.Networks[0].Endpoint.Aliases)
 	}
 	without, err := Translate(task, Node{}, names)

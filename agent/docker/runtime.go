@@ -23,7 +23,8 @@ type Runtime struct {
 	// Presence and Processes let tasks end while the engine is gone. If one is nil, tasks wait for the engine.
 	Presence  *Presence
 	Processes Processes
-	// EngineStarted is normally [Adapter.Started]. Nil: only the exit code tells whether a shutdown has ended a container.
+	// EngineStarted is normally [Adapter.Started]. Nil: only the exit code tells whether a shutdown has ended a
+	// container.
 	EngineStarted func(context.Context) (time.Time, error)
 	// Node returns the node's present properties.
 	Node func() Node
@@ -33,7 +34,8 @@ type Runtime struct {
 	// rejected.
 	Payloads Payloads
 	Files    *Files
-	// Hosts holds the /etc/hosts of containers. It is on disk, because they may write to it. Nil: they get the engine's.
+	// Hosts holds the /etc/hosts of containers. It is on disk, because they may write to it. Nil: they get the
+	// engine's.
 	Hosts *Files
 	// ServiceNames returns the names and aliases of the services on a network. It may be nil.
 	ServiceNames func(networkID string) []string

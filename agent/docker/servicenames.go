@@ -10,8 +10,8 @@ import (
 // noContainer is the target of links that lead nowhere. A container's name cannot begin with a hyphen.
 const noContainer = "-"
 
-// forwardServiceNames makes the engine's resolver forward the names of services to the node's name server. Otherwise
-// it answers the host name of a local container with that container's address, which the next release changes.
+// forwardServiceNames makes the engine's resolver forward the names of services to the node's DNS server. Otherwise
+// it resolves the host name of a local container to that container's address, which the next release changes.
 //
 // The engine does not look up the alias of a link among a network's containers, and forwards it if the link's target
 // does not exist (Sandbox.resolveName in libnetwork). The links of a running container cannot be changed, so this

@@ -17,7 +17,7 @@ import (
 // Start starts the container. It returns when the container runs and, if it has a health check, is healthy. Without
 // a health check it returns when the container listens on its ports in the routing mesh, or after a few seconds. In
 // an update, it must also meet the baseline. A container that was started before is not started again. If
-// it has ended with exit code 0 and nothing was expected of it, Start succeeds.
+// it has exited with code 0 and nothing was expected of it, Start succeeds.
 func (c *Controller) Start(ctx context.Context) error {
 	defer c.watchForServer(ctx)()
 	err := c.rt.Presence.during(ctx, c.startAndAwaitHealth)
@@ -87,7 +87,7 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 			}
 			c.noteIfNotListening()
 			waited = true
-			continue // the container may have ended in the meantime
+			continue // the container may have exited in the meantime
 		case container.Healthy:
 			stopWatching()
 			if c.mayBeInSetup(have) {

@@ -44,6 +44,9 @@ func (c *Controller) stop(ctx context.Context) error {
 	return err
 }
 
+// acceptLimit is how long a container that is being stopped may take to accept waiting connections.
+const acceptLimit = 2 * time.Second
+
 // waitForAccepts waits until the container has accepted all waiting connections. The routing mesh sends no new ones
 // to a container that is being stopped. But a busy program may have some left, and closing the listener would reset
 // them. waitForAccepts returns early when ctx ends, and if the kernel does not tell.

@@ -7,11 +7,11 @@ import (
 	"github.com/docker/docker/api/types/container"
 )
 
-// exitNoticeLimit is how long the engine may take to notice that a container's process has ended. The limit matters
+// exitNoticeLimit is how long the engine may take to notice that a container's process has exited. The limit matters
 // only for a runtime whose processes this daemon does not recognize.
 const exitNoticeLimit = 10 * time.Second
 
-// awaitUnnoticedExit returns the result of a container whose process has ended although the engine says that it runs.
+// awaitUnnoticedExit returns the result of a container whose process has exited although the engine says that it runs.
 // The engine first cleans up, which takes seconds on a busy machine. If such a task counted as running, an update would
 // go on and stop the next healthy replica.
 func (c *Controller) awaitUnnoticedExit(

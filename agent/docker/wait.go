@@ -11,7 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
-// Wait waits until the container has ended. It returns nil for exit code 0, and an [ExitError] otherwise. It stops a
+// Wait waits until the container has exited. It returns nil for exit code 0, and an [ExitError] otherwise. It stops a
 // container that becomes unhealthy. While the engine is gone, it watches the container's process.
 func (c *Controller) Wait(ctx context.Context) error {
 	defer c.keepRedirect(ctx)()
@@ -47,8 +47,8 @@ func (c *Controller) waitForExit(ctx context.Context) error {
 			return c.exit(ctx, have)
 		}
 		c.runningEpoch = epoch
-		if c.IPv6Changed != nil && !slices.Equal(reported, c.ExposedPorts()) { // an older agent has started the container
-			c.IPv6Changed()
+		if c.canReportStatus() && !slices.Equal(reported, c.ExposedPorts()) {
+			c.reportStatus() // an older agent has started the container
 		}
 		failsRequiredCheck := healthcheck.Status(have) == container.Unhealthy && c.mustStayHealthy()
 		if failsRequiredCheck || c.wasUnhealthy() {

@@ -31,7 +31,7 @@ func (c *Controller) Warnings() (warnings []string) {
 	}
 	open, err := c.rt.Listeners(pid)
 	if err != nil {
-		return warnings // the container has just ended, or the kernel does not tell
+		return warnings // the container has just exited, or the kernel does not tell
 	}
 	isUDP := func(p plan.PortKey) bool { return p.Protocol == plan.UDP }
 	if err := c.redirectError(); err != nil && slices.ContainsFunc(c.redirectedPorts(), isUDP) {

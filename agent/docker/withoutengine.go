@@ -27,7 +27,7 @@ const (
 	defaultStopGrace = 10 * time.Second
 )
 
-// errExitedUnseen fails a task whose process has ended while the engine is gone.
+// errExitedUnseen fails a task whose process has exited while the engine is gone.
 var errExitedUnseen = errors.New(cluster.EndedWithEngineText + "; 'miniswarm doctor' shows whether the engine is back")
 
 // mainProcess is what a controller needs to follow and stop its container while the engine is gone. Only steps use it.
@@ -64,7 +64,7 @@ func (c *Controller) processRuns() (runs, known bool) {
 	return c.rt.Processes.Runs(st.ContainerID, c.process.pid)
 }
 
-// exitedUnseen reports whether the task must fail although the engine cannot be asked: its process has ended.
+// exitedUnseen reports whether the task must fail although the engine cannot be asked: its process has exited.
 func (c *Controller) exitedUnseen() bool {
 	p := &c.process
 	if p.pid == 0 {
@@ -115,7 +115,7 @@ func (c *Controller) stopWithoutEngine(ctx context.Context) error {
 	}
 }
 
-// noteUnconfirmedExit records that the container has ended. Its exit code is -1, which Swarm uses for an unknown one.
+// noteUnconfirmedExit records that the container has exited. Its exit code is -1, which Swarm uses for an unknown one.
 func (c *Controller) noteUnconfirmedExit() {
 	c.process.unconfirmed = c.process.mayRun
 	c.mu.Lock()

@@ -348,7 +348,7 @@ func (e *Engine) Print(id, stream string, at time.Time, line string) {
 // Kill ends a container as kill -9 does.
 func (e *Engine) Kill(id string) { e.Exit(id, 137) }
 
-// Exit ends a container with an exit code, as if its process had ended.
+// Exit ends a container with an exit code, as if its process had exited.
 func (e *Engine) Exit(id string, code int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -25,7 +25,7 @@ import (
 
 // Program is the behaviour of an image's containers.
 type Program struct {
-	// Exits is the time after which the container ends by itself, with ExitCode. 0: it runs until it is stopped.
+	// Exits is the time after which the container exits by itself, with ExitCode. 0: it runs until it is stopped.
 	Exits    time.Duration
 	ExitCode int
 	// Term is the exit code after a stop signal. Deaf containers ignore the signal and must be killed.
@@ -48,9 +48,9 @@ type Program struct {
 
 // Registry is the behaviour of a registry for one image.
 type Registry struct {
-	// Silent: the registry never answers.
+	// Silent: the registry never responds.
 	Silent bool
-	// Takes is the duration of the pull after the registry has answered.
+	// Takes is the duration of the pull after the registry has responded.
 	Takes time.Duration
 	// Err is the error with which the pull fails at once.
 	Err string
@@ -60,7 +60,7 @@ type Registry struct {
 type Engine struct {
 	mu         sync.Mutex
 	down       bool                      // guarded by mu
-	stopping   bool                      // guarded by mu; refuses new connections, but still answers
+	stopping   bool                      // guarded by mu; refuses new connections, but still responds
 	gone       chan struct{}             // guarded by mu; closed when the engine goes down
 	images     map[string]string         // guarded by mu; ref -> id
 	programs   map[string]Program        // guarded by mu; by ref
@@ -91,7 +91,7 @@ type listener struct {
 
 var _ docker.Engine = (*Engine)(nil)
 
-// New returns an engine without images, on a machine with two processors and 2 GiB of memory.
+// New returns an engine without images, on a machine with two CPUs and 2 GiB of memory.
 func New() *Engine {
 	return &Engine{
 		gone:       make(chan struct{}),

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Instance is the real state of a container, whether or not the engine answers.
+// Instance is the real state of a container, whether or not the engine responds.
 type Instance struct {
 	ID, Name, Image string
 	Labels          map[string]string

@@ -10,15 +10,16 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// onlyRestricted returns the services that are confined for a guarded domain alone. A host address has no exemptions.
+// onlyRestricted returns the services that are confined only for a domain's access restriction. A host address has no
+// exemptions.
 func onlyRestricted(in *plan.Input) []string {
 	bound := plan.ConfinedServices(in.Ports)
 	return slices.DeleteFunc(in.ToConfine(), func(id string) bool { return slices.Contains(bound, id) })
 }
 
-// exempt returns the connections on the ingress network to tasks of guarded services from tasks that share another
-// network with them, and so reach them anyway. They must pass, because the engine answers the host name of a container
-// on the same node with its address on the ingress network.
+// exempt returns the connections on the ingress network to tasks of restricted services from tasks that share another
+// network with them, and so reach them anyway. They must pass, because the engine resolves the host name of a container
+// on the same node to its address on the ingress network.
 func exempt(restricted []string, tasks []*cluster.Task) (pairs []plan.Loop) {
 	tasks = slices.DeleteFunc(slices.Clone(tasks), func(t *cluster.Task) bool { return !ingressAddr(t).IsValid() })
 	for _, to := range tasks {

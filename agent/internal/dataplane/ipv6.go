@@ -8,7 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// markIPv6 marks the backends of a service's ports that answer IPv6 clients. Each port has one backend for each replica
+// markIPv6 marks the backends of a service's ports that serve IPv6 clients. Each port has one backend for each replica
 // with a valid address, in the order of the replicas.
 func markIPv6(ports []plan.PublishedPort, replicas []protocol.Backend) {
 	if !slices.ContainsFunc(replicas, func(b protocol.Backend) bool { return b.IPv6 != "" }) {

@@ -227,7 +227,7 @@ func withTargets(backends []plan.Backend, own map[int]*protocol.Backend, p swarm
 	return backends
 }
 
-// virtualIPs returns the virtual addresses of a service, each with the replicas on its network.
+// virtualIPs returns the virtual IPs of a service, each with the replicas on its network.
 func virtualIPs(s protocol.MeshService) (out []plan.Virtual) {
 	for _, n := range s.Networks {
 		vip, err := netip.ParseAddr(n.VIP)

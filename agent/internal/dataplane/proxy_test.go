@@ -18,9 +18,9 @@ func TestRoutesAreAcknowledgedWhenTheProxyHasThem(t *testing.T) {
 	var acks []protocol.MeshAck
 	s.Update(&protocol.Mesh{Seq: 7}, func(a protocol.MeshAck) { acks = append(acks, a) })
 	if err := s.Sync(t.Context()); err != nil || len(acks) > 0 || !s.Status().Applied {
-		t.Fatalf("before the proxy has answered: %v, answers %v, status %+v", err, acks, s.Status())
+		t.Fatalf("before the proxy has responded: %v, acks %v, status %+v", err, acks, s.Status())
 	}
 	if proxyHasThem(); len(acks) != 1 || acks[0] != (protocol.MeshAck{Seq: 7}) {
-		t.Errorf("the answers are %v", acks)
+		t.Errorf("the acks are %v", acks)
 	}
 }

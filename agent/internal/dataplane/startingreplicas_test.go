@@ -23,7 +23,7 @@ func TestHowFarAStartingReplicaIsReached(t *testing.T) {
 			t.Errorf("%+v: the names have %+v", c, tasks)
 		}
 		if b := virtualIPs(s)[0].Backends[0]; b.Draining == c.inside {
-			t.Errorf("%+v: the virtual address has %+v", c, b)
+			t.Errorf("%+v: the virtual IP has %+v", c, b)
 		}
 	}
 }

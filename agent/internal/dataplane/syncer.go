@@ -32,7 +32,7 @@ type Mesh interface {
 
 // Names is the DNS server of the node's containers; *names.Server implements it.
 type Names interface {
-	// Set replaces the table from which questions are answered.
+	// Set replaces the table with which DNS queries are resolved.
 	Set(t names.Table) error
 }
 
@@ -107,14 +107,14 @@ type Syncer struct {
 	leaderless bool
 	// fromDisk is set while the table is the one from disk. Routes that the kernel still has are newer.
 	fromDisk bool
-	// ack answers updates of the present session. ackDue is set while the leader waits for an answer. failed is set
-	// after an error was sent as answer.
+	// ack acknowledges updates of the present session. ackDue is set while the leader waits for a response. failed is
+	// set after an error was sent as the response.
 	ack      func(protocol.MeshAck)
 	ackDue   bool
 	failed   bool
 	sessions uint64 // that have ended; the number of a table means nothing to the next leader
 	status   Status
-	// named has the services with which the DNS server answers. hasNamed is set once there was a table.
+	// named has the services with which the DNS server responds. hasNamed is set once there was a table.
 	named    []protocol.MeshService
 	hasNamed bool
 	began    time.Time // of the present attempt to apply the table; zero between attempts
@@ -368,7 +368,7 @@ func (s *Syncer) finish(applied bool, err error) {
 	}
 }
 
-// nameServices makes the DNS server answer with these services from now on.
+// nameServices makes the DNS server respond with these services from now on.
 func (s *Syncer) nameServices(services []protocol.MeshService) {
 	s.mu.Lock()
 	s.named, s.hasNamed = services, true

@@ -34,7 +34,7 @@ func (c *replicaCounts) Set(t names.Table) error {
 	return nil
 }
 
-// The number of replicas on each network decides to which virtual address a name leads. Only for a service with
+// The number of replicas on each network decides to which virtual IP a name leads. Only for a service with
 // replicas on different networks does the DNS server wait for the kernel.
 func TestNamesOfAMovingServiceFollowTheKernel(t *testing.T) {
 	for _, tc := range []struct {
@@ -73,7 +73,7 @@ func TestNamesOfAMovingServiceFollowTheKernel(t *testing.T) {
 			}
 		}
 		if want := [][2]int{{0, 0}, {0, 0}, {0, tc.early}, {1, 1}}; !slices.Equal(got, want) {
-			t.Errorf("%s: routed and named replicas before each change of the kernel and at its answer: "+
+			t.Errorf("%s: routed and named replicas before each change of the kernel and at its ack: "+
 				"got %v, want %v", tc.name, got, want)
 		}
 	}
@@ -87,7 +87,7 @@ type failingMesh struct {
 
 func (m failingMesh) Apply(context.Context, plan.Input) error { return m.err }
 
-// Every stopping replica of the cluster waits for the answer. One occupied port must not delay them all.
+// Every stopping replica of the cluster waits for the response. One occupied port must not delay them all.
 func TestRoutesAreAcknowledgedAlthoughAPortIsInUse(t *testing.T) {
 	inUse := fmt.Errorf("service web: %w", &ports.InUseError{Process: "nginx"})
 	for _, tc := range []struct {
@@ -108,7 +108,7 @@ func TestRoutesAreAcknowledgedAlthoughAPortIsInUse(t *testing.T) {
 			t.Errorf("%v: Sync returned %v with the status %v, want the error in both", tc.err, err, s.Status().Err)
 		}
 		if len(acks) != 1 || (acks[0].Err == "") != tc.acknowledged {
-			t.Errorf("%v: answers %+v, want one with acknowledged = %v", tc.err, acks, tc.acknowledged)
+			t.Errorf("%v: acks %+v, want one with acknowledged = %v", tc.err, acks, tc.acknowledged)
 		}
 	}
 }

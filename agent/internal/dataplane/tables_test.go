@@ -145,7 +145,7 @@ func TestNameTable(t *testing.T) {
 		{ServiceID: "s2", Name: "db", NetworkID: "x", Addr: addr("10.0.9.2")},
 	}
 	if d := cmp.Diff(virtuals, in.Virtuals, addresses); d != "" {
-		t.Errorf("virtual addresses (-want +got):\n%s", d)
+		t.Errorf("virtual IPs (-want +got):\n%s", d)
 	}
 }
 

@@ -208,7 +208,7 @@ func (t *tree) head(name string) []byte {
 		return nil
 	}
 	defer f.Close()
-	start, _ := io.ReadAll(io.LimitReader(f, 8000)) // judge what can be read
+	start, _ := io.ReadAll(io.LimitReader(f, 8000)) // use what can be read
 	return start
 }
 

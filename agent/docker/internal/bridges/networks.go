@@ -109,8 +109,8 @@ func HasDevice(name string) bool {
 }
 
 // Ensure implements ingress.Networks. It waits for networkLimit at most, but the work goes on and keeps the lock, until
-// ctx ends or for engineclient.CallTimeout. The engine would finish an abandoned request anyway, and a second one would collide with
-// it.
+// ctx ends or for engineclient.CallTimeout. The engine would finish an abandoned request anyway, and a second one would
+// collide with it.
 func (ns *Networks) Ensure(ctx context.Context, b ingress.BridgeNetwork) error {
 	expired := time.After(networkLimit)
 	locking, cancel := context.WithTimeout(ctx, networkLimit)

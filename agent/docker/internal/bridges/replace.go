@@ -105,7 +105,7 @@ func (ns *Networks) explainOccupied(ctx context.Context, network, advice string,
 		}
 		c, inspectErr := ns.engine.Inspect(ctx, e.ContainerID)
 		if inspectErr != nil || !runsWithoutTask(c) {
-			continue // the container has ended, or will end with its task
+			continue // the container has exited, or will end with its task
 		}
 		name := strings.TrimPrefix(c.Name, "/")
 		commands = append(commands, fmt.Sprintf("'docker network disconnect %s %s'", network, name))

@@ -32,7 +32,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 )
 
-// aliveTimeout limits the check whether the engine accepts connections. It includes a question to systemd.
+// aliveTimeout limits the check whether the engine accepts connections. It includes a request to systemd.
 const aliveTimeout = 3 * time.Second
 
 // eventOverlap is how far back the event stream begins. The engine confirms the stream shortly before it subscribes
@@ -112,7 +112,7 @@ func (a *Adapter) Alive(ctx context.Context) bool {
 	return true
 }
 
-// Ping asks the engine for an answer until ctx ends. It fails for an engine that hangs, whose socket still accepts
+// Ping asks the engine for a response until ctx ends. It fails for an engine that hangs, whose socket still accepts
 // connections.
 func (a *Adapter) Ping(ctx context.Context) error {
 	_, err := a.base.Ping(ctx)

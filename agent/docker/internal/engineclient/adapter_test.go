@@ -16,7 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/testkit/enginemock"
 )
 
-// The engine accepts connections and never answers. A call with a deadline must end at its deadline.
+// The engine accepts connections and never responds. A call with a deadline must end at its deadline.
 func TestEngineThatHangs(t *testing.T) {
 	sock := filepath.Join(t.TempDir(), "engine.sock")
 	l, err := net.Listen("unix", sock)
@@ -99,7 +99,7 @@ func TestCanceledCreationOfANetworkIsAwaited(t *testing.T) {
 	}
 	defer a.Close()
 	if id, err := a.CreateNetwork(ctx, "ingress", network.CreateOptions{}); id != "made" {
-		t.Errorf("the call ended before the engine had answered: %v", err)
+		t.Errorf("the call ended before the engine had responded: %v", err)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/docker/docker/api/types/system"
 )
 
-// ErrUnavailable matches all errors that mean that the engine did not answer: it is down, starting or stopping. The
+// ErrUnavailable matches all errors that mean that the engine did not respond: it is down, starting or stopping. The
 // call may or may not have had an effect. Repeat it when the engine is back.
 var ErrUnavailable = errors.New("the Docker Engine does not answer")
 
@@ -28,8 +28,8 @@ type Engine interface {
 
 	// Image returns the id of a local image, or ErrNotFound.
 	Image(ctx context.Context, ref string) (id string, err error)
-	// Pull pulls an image. auth is an X-Registry-Auth value or empty. answered is called as soon as the registry has
-	// answered.
+	// Pull pulls an image. auth is an X-Registry-Auth value or empty. responded is called as soon as the registry has
+	// responded.
 	Pull(ctx context.Context, ref, auth string, responded func()) error
 
 	// Create creates a container and connects it to its networks. It returns ErrConflict if the name is in use.
@@ -47,7 +47,7 @@ type Engine interface {
 	List(ctx context.Context, label, value string) ([]container.Summary, error)
 	// Logs opens a container's log.
 	Logs(ctx context.Context, id string, o container.LogsOptions) (io.ReadCloser, error)
-	// Pass answers a request with the engine's own response. It supports streams and hijacked connections.
+	// Pass responds to a request with the engine's own response. It supports streams and hijacked connections.
 	Pass(w http.ResponseWriter, r *http.Request)
 	// ExecContainer returns the container of a command (exec instance).
 	ExecContainer(ctx context.Context, execID string) (containerID string, err error)

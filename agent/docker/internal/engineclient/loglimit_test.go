@@ -36,7 +36,7 @@ func (e *loggingEngine) Create(_ context.Context, c *Container) (string, error) 
 
 func (e *loggingEngine) Inspect(context.Context, string) (container.InspectResponse, error) {
 	if e.failures--; e.failures >= 0 {
-		return container.InspectResponse{}, errors.New("no answer")
+		return container.InspectResponse{}, errors.New("no response")
 	}
 	base := &container.ContainerJSONBase{HostConfig: &container.HostConfig{LogConfig: *e.has}}
 	return container.InspectResponse{ContainerJSONBase: base}, nil
@@ -44,7 +44,7 @@ func (e *loggingEngine) Inspect(context.Context, string) (container.InspectRespo
 
 func (e *loggingEngine) Remove(context.Context, string) error {
 	if e.failures--; e.failures >= 0 {
-		return errors.New("no answer")
+		return errors.New("no response")
 	}
 	e.has = nil
 	return nil

@@ -45,11 +45,11 @@ func (a *Adapter) client(ctx context.Context) (*client.Client, error) {
 	return cli, nil
 }
 
-// acceptedKey is the context key of a *bool, which is set when the engine answers the request with status 200.
+// acceptedKey is the context key of a *bool, which is set when the engine responds to the request with status 200.
 type acceptedKey struct{}
 
-// responseObserver is the transport of versioned clients. Every answer names the engine's newest API version, so the
-// first answer after an upgrade or a downgrade starts a new negotiation.
+// responseObserver is the transport of versioned clients. Every response names the engine's newest API version, so the
+// first response after an upgrade or a downgrade starts a new negotiation.
 type responseObserver struct{ a *Adapter }
 
 // RoundTrip implements http.RoundTripper.

@@ -11,7 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/testkit/enginemock"
 )
 
-// openMock returns an adapter for an engine that answers with the request's path as an id.
+// openMock returns an adapter for an engine that responds with the request's path as an id.
 func openMock(t *testing.T) (*Adapter, *enginemock.Server) {
 	engine := enginemock.Start(t, enginemock.Engine20, func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, `{"Id":%q}`, r.URL.Path)

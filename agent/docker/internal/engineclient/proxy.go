@@ -39,7 +39,7 @@ func newProxy(cli *client.Client) *httputil.ReverseProxy {
 	}
 }
 
-// Pass implements Engine. The engine may answer before the whole body of the request was sent.
+// Pass implements Engine. The engine may respond before the whole body of the request was sent.
 func (a *Adapter) Pass(w http.ResponseWriter, r *http.Request) {
 	_ = http.NewResponseController(w).EnableFullDuplex() // fails for test recorders, which do not need it
 	a.proxy.ServeHTTP(w, r)

@@ -14,11 +14,11 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// These limits say how long a task whose image is on the node waits for the registry's first answer. The engine
-// reports that answer only after TLS, a token and several requests.
+// These limits say how long a task whose image is on the node waits for the registry's first response. The engine
+// reports that response only after TLS, a token and several requests.
 const (
-	// restartResponseTimeout is for a replica that is missing. The engine's own limits are 10 s and more, and would delay
-	// every restart while the registry is down.
+	// restartResponseTimeout is for a replica that is missing. The engine's own limits are 10 s and more, and would
+	// delay every restart while the registry is down.
 	restartResponseTimeout = 2 * time.Second
 	// responseTimeout is for all other tasks: somebody has asked for them, and expects the registry's image.
 	responseTimeout = 30 * time.Second
@@ -58,14 +58,14 @@ type pullKey struct{ ref, auth string }
 // pull is one running pull. It is canceled when no task waits for it.
 type pull struct {
 	cancel    context.CancelFunc
-	responded chan struct{} // closed when the registry has answered
+	responded chan struct{} // closed when the registry has responded
 	done      chan struct{} // closed after err is set
 	err       error
 	waiting   int // guarded by Images.mu
 }
 
 // Fetch pulls an image. present means that the node has an image of this name. Then Fetch returns an error if the
-// registry does not answer within restartResponseTimeout.
+// registry does not respond within restartResponseTimeout.
 func (im *Images) Fetch(ctx context.Context, ref, auth string, present bool) error {
 	if present {
 		return im.fetch(ctx, pullKey{ref, auth}, restartResponseTimeout)
@@ -73,7 +73,7 @@ func (im *Images) Fetch(ctx context.Context, ref, auth string, present bool) err
 	return im.fetch(ctx, pullKey{ref, auth}, 0)
 }
 
-// fetch pulls an image. It returns an error if the registry does not answer within limit; 0 is no limit.
+// fetch pulls an image. It returns an error if the registry does not respond within limit; 0 is no limit.
 func (im *Images) fetch(ctx context.Context, key pullKey, limit time.Duration) error {
 	p := im.join(ctx, key)
 	defer im.leave(p)

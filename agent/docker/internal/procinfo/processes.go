@@ -24,7 +24,7 @@ type Processes interface {
 	// Runs reports whether the container still runs. pid is 0 if the engine has not told it. known is false if there is
 	// no way to find out.
 	Runs(containerID string, pid int) (runs, known bool)
-	// Signal sends a signal to the process, unless the container has ended.
+	// Signal sends a signal to the process, unless the container has exited.
 	Signal(containerID string, pid int, sig syscall.Signal) error
 }
 
@@ -131,7 +131,7 @@ func (p *localProcesses) inContainer(containerID string, pid int) (bool, error) 
 	return containerID != "" && bytes.Contains(groups, []byte(containerID)), IgnoreExited(err)
 }
 
-// IgnoreExited returns nil for an error that only says that a process has ended.
+// IgnoreExited returns nil for an error that only says that a process has exited.
 func IgnoreExited(err error) error {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ESRCH) || errors.Is(err, os.ErrProcessDone) {
 		return nil
