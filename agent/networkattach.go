@@ -165,8 +165,9 @@ func (w *worker) waitForAttachment(ctx context.Context, taskID string) (*runner,
 			st, removed := r.status, r.removed
 			changed, lastErr = r.moved, st.Err
 			r.mu.Unlock()
+			endedWithoutError := cluster.Terminal(st.State) && st.Err == ""
 			switch {
-			case removed, cluster.Terminal(st.State) && st.Err == "":
+			case removed, endedWithoutError:
 				return nil, errAttachmentRemoved
 			case cluster.Terminal(st.State):
 				return nil, networkNotMadeError(st.Err)

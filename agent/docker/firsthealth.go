@@ -95,7 +95,10 @@ const setupPoll = 250 * time.Millisecond
 // mayBeInSetup reports whether an early check may have passed too soon. Databases initialize with a temporary server
 // that opens no TCP port, but satisfies pg_isready or mysqladmin. The declared check would have come after it.
 func (c *Controller) mayBeInSetup(have container.InspectResponse) bool {
-	if c.rt.Listeners == nil || len(c.allExposedPorts()) == 0 || time.Since(healthcheck.StartedAt(have)) >= healthcheck.FirstDeclaredCheck(have) {
+	if c.rt.Listeners == nil || len(c.allExposedPorts()) == 0 {
+		return false
+	}
+	if time.Since(healthcheck.StartedAt(have)) >= healthcheck.FirstDeclaredCheck(have) {
 		return false
 	}
 	open, err := c.rt.Listeners(have.State.Pid)

@@ -403,7 +403,7 @@ func (s *Syncer) acknowledge(session, seq uint64, err error) {
 	ack := s.ack
 	a := protocol.MeshAck{Seq: seq}
 	switch {
-	case session != s.sessions, err != nil && s.failed, err == nil && !s.ackDue:
+	case session != s.sessions, s.isReportedLocked(err):
 		s.mu.Unlock()
 		return
 	case err != nil:
@@ -413,4 +413,12 @@ func (s *Syncer) acknowledge(session, seq uint64, err error) {
 	}
 	s.mu.Unlock()
 	ack(a)
+}
+
+// isReportedLocked reports whether the leader has already been sent this kind of result: an error, or success.
+func (s *Syncer) isReportedLocked(err error) bool {
+	if err != nil {
+		return s.failed
+	}
+	return !s.ackDue
 }

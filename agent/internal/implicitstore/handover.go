@@ -141,11 +141,12 @@ func (s *Store) collect(m Mount) error {
 	states := s.statesOf(versions)
 	usable := len(withoutStale(versions, states))
 	running := slices.IndexFunc(versions, func(r record) bool { return states[r.Task].Running })
+	runningTaskInherits := running >= 0 && states[versions[running].Task].Inherits
 	for i, r := range slices.Backward(versions) { // an interruption must not leave only an older version
 		var err error
 		switch {
 		case states[r.Task].Live:
-		case i >= usable, running >= 0 && states[versions[running].Task].Inherits:
+		case i >= usable, runningTaskInherits:
 			err = s.discard(r)
 		case running >= 0:
 			err = s.forget(r) // as in Swarm, the data stays with the stopped container
