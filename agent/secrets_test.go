@@ -250,7 +250,7 @@ func TestLargeMessageOnASlowConnection(t *testing.T) {
 		m.complete()
 		before := m.heard().sessions
 		var conn net.Conn
-		m.set(func() { m.mute, conn = true, m.conn }) // the leader cannot respond to heartbeats until the message is sent
+		m.set(func() { m.mute, conn = true, m.conn }) // no heartbeat gets a response until the message is sent
 		for part := range slices.Chunk(append(line, '\n'), 60000) {
 			if _, err := conn.Write(part); err != nil {
 				t.Fatal(err)

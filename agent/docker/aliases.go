@@ -112,7 +112,7 @@ type CopyEngine = engineclient.CopyEngine
 // ImageStore names, lists and removes the images of an engine. Its errors are as those of [Engine].
 type ImageStore = engineclient.ImageStore
 
-// StoredImage is an image of an engine.
+// StoredImage is an image in one engine, as opposed to one that the cluster stores.
 type StoredImage = engineclient.StoredImage
 
 // NewImageStore returns the images of a real engine. dirs returns the directories of an engine on this machine.

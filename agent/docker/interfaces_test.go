@@ -9,11 +9,12 @@ import (
 )
 
 func TestOrderOfInterfaces(t *testing.T) {
+	const optionMTU = "com.docker.network.driver.mtu"
 	specs := map[string]swarm.NetworkSpec{
 		"ingress":  {Ingress: true},
 		"internal": {Internal: true},
 		"local":    {Scope: "swarm", DriverConfiguration: &swarm.Driver{Name: "bridge"}},
-		"jumbo":    {DriverConfiguration: &swarm.Driver{Options: map[string]string{"com.docker.network.driver.mtu": "9000"}}},
+		"jumbo":    {DriverConfiguration: &swarm.Driver{Options: map[string]string{optionMTU: "9000"}}},
 	}
 	for networks, want := range map[string]string{ // NAME/PRIORITY
 		"front back":             "/0 /0",

@@ -36,7 +36,8 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 	pauses := retry.Pauses{Min: minCheckPause, Max: maxCheckPause}
 	for {
 		open, err := c.rt.Listeners(have.State.Pid)
-		if procinfo.IgnoreExited(err) != nil { // a process that has exited listens on nothing, and the engine will report it
+		// A process that has exited listens on nothing, and the engine will report its exit.
+		if procinfo.IgnoreExited(err) != nil {
 			c.log.Debug("cannot read container's listening ports", "err", err)
 			return nil
 		}

@@ -39,7 +39,8 @@ func TestCachedPeersAgreeWithParsedOnes(t *testing.T) {
 			update.RemovePeers = []string{p.NodeID}
 		}
 		table = table.Apply(update)
-		want := slices.DeleteFunc(new(parsedPeers).of(table.Peers), func(n plan.Node) bool { return n.ID == cached.self })
+		want := slices.DeleteFunc(new(parsedPeers).of(table.Peers),
+			func(n plan.Node) bool { return n.ID == cached.self })
 		if got := cached.of(table.Peers); !reflect.DeepEqual(got, want) {
 			t.Fatalf("step %d: got %v, want %v", step, got, want)
 		}

@@ -71,7 +71,8 @@ func (ns *Networks) lock(ctx context.Context) (unlock func(), err error) {
 	case ns.busy <- struct{}{}:
 		return func() { <-ns.busy }, nil
 	case <-ctx.Done():
-		return nil, engineclient.WithText("the Docker Engine is still busy with an earlier network change", context.Cause(ctx))
+		return nil, engineclient.WithText("the Docker Engine is still busy with an earlier network change",
+			context.Cause(ctx))
 	}
 }
 
