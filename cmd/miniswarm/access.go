@@ -15,6 +15,8 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/access/grants"
 	"github.com/miniswarm/miniswarm/internal/access/relay"
@@ -24,24 +26,24 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
 
-func accessCommand(e *env) *cli.Command {
+func accessCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
-		Name: "access", Usage: "Manage deploy keys and read-only keys for SSH access", Category: groupCluster,
+		Name: "access", Usage: "Manage deploy keys and read-only keys for SSH access", Category: cmdenv.GroupCluster,
 		Subcommands: []*cli.Command{
 			{
 				Name:  "create",
 				Usage: "Create a grant (key permissions) and print its authorized_keys line", ArgsUsage: "NAME",
 				UsageText: "miniswarm access create ci --deploy shop-staging --ssh-key ci.pub\n" +
 					"miniswarm access create viewer --read --ssh-key viewer.pub",
-				Flags: grantFlags(), Action: withClient(e, createGrant),
+				Flags: grantFlags(), Action: cmdenv.WithClient(e, createGrant),
 			},
 			{
 				Name: "ls", Aliases: []string{"list"}, Usage: "List grants", UsageText: "miniswarm access ls",
-				Action: withClient(e, listGrants),
+				Action: cmdenv.WithClient(e, listGrants),
 			},
 			{
 				Name: "rm", Aliases: []string{"remove"}, Usage: "Remove grants and close their connections",
-				ArgsUsage: "NAME...", UsageText: "miniswarm access rm ci", Action: withClient(e, removeGrants),
+				ArgsUsage: "NAME...", UsageText: "miniswarm access rm ci", Action: cmdenv.WithClient(e, removeGrants),
 			},
 			accessLogCommand(e),
 			{
@@ -78,7 +80,7 @@ func grantFlags() []cli.Flag {
 // grantOfFlags returns the grant that the command line asks for.
 func grantOfFlags(c *cli.Context) (g cluster.Grant, err error) {
 	if c.NArg() != 1 {
-		return g, usageError("miniswarm access create needs one name, such as ci; separate stacks by commas.\n" +
+		return g, clikit.UsageError("miniswarm access create needs one name, such as ci; separate stacks by commas.\n" +
 			"See 'miniswarm access create --help'.")
 	}
 	g = cluster.Grant{
@@ -87,32 +89,32 @@ func grantOfFlags(c *cli.Context) (g cluster.Grant, err error) {
 	}
 	if c.IsSet("max-replicas") {
 		if g.MaxReplicas = uint64(c.Uint("max-replicas")); g.MaxReplicas == 0 {
-			return g, usageError("--max-replicas is 0: specify the maximum number of replicas per stack")
+			return g, clikit.UsageError("--max-replicas is 0: specify the maximum number of replicas per stack")
 		}
 	}
 	if text := c.String("max-bytes"); c.IsSet("max-bytes") {
 		g.MaxBytes, err = units.RAMInBytes(strings.TrimRight(strings.TrimSpace(text), "iI"))
 		if err != nil || g.MaxBytes <= 0 {
-			return g, usageError("--max-bytes %q: give a size such as 500MiB or 10GiB", text)
+			return g, clikit.UsageError("--max-bytes %q: give a size such as 500MiB or 10GiB", text)
 		}
 	}
 	if g, err = grants.Clean(g); err != nil {
-		return g, usageError("%v", err)
+		return g, clikit.UsageError("%v", err)
 	}
 	return g, nil
 }
 
 // keyOfFlags returns the key that --ssh-key names. It is nil if only the rights of a grant are to be changed.
-func keyOfFlags(e *env, c *cli.Context) (key ssh.PublicKey, err error) {
+func keyOfFlags(e *cmdenv.Env, c *cli.Context) (key ssh.PublicKey, err error) {
 	var data []byte
 	file := c.String("ssh-key")
 	switch {
 	case !c.IsSet("ssh-key") && c.Bool("replace"):
 		return nil, nil
 	case file == "":
-		return nil, usageError("specify the public key with --ssh-key FILE; 'ssh-keygen -f ci' creates ci.pub")
+		return nil, clikit.UsageError("specify the public key with --ssh-key FILE; 'ssh-keygen -f ci' creates ci.pub")
 	case file == "-":
-		data, err = inputfile.Read(e.stdin)
+		data, err = inputfile.Read(e.Stdin)
 	case strings.Contains(file, " AAAA"), strings.Contains(file, "\n"): // the key itself, which an error must not repeat
 		data, file = []byte(file), "KEY"
 	default:
@@ -127,7 +129,7 @@ func keyOfFlags(e *env, c *cli.Context) (key ssh.PublicKey, err error) {
 	return key, nil
 }
 
-func createGrant(e *env, c *cli.Context, cl *client.Client) error {
+func createGrant(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 	g, err := grantOfFlags(c)
 	if err != nil {
 		return err
@@ -147,37 +149,37 @@ func createGrant(e *env, c *cli.Context, cl *client.Client) error {
 	}
 	switch {
 	case a.Before == nil:
-		fmt.Fprintf(e.stderr, "Created the grant %s: %s\n", g.Name, grants.Flags(a.Grant))
+		fmt.Fprintf(e.Stderr, "Created the grant %s: %s\n", g.Name, grants.Flags(a.Grant))
 	case a.Before.ID == a.Grant.ID:
-		fmt.Fprintf(e.stderr, "The grant %s already exists: %s\n", g.Name, grants.Flags(a.Grant))
+		fmt.Fprintf(e.Stderr, "The grant %s already exists: %s\n", g.Name, grants.Flags(a.Grant))
 	default:
-		fmt.Fprintf(e.stderr, "Changed the grant %s and closed its connections.\n  before: %s\n  now:    %s\n",
+		fmt.Fprintf(e.Stderr, "Changed the grant %s and closed its connections.\n  before: %s\n  now:    %s\n",
 			g.Name, grants.Flags(*a.Before), grants.Flags(a.Grant))
 	}
 	if key == nil {
 		return nil
 	}
-	fmt.Fprintln(e.stderr, "On a manager, add this line to ~/.ssh/authorized_keys of a user who may use the daemon.\n"+
+	fmt.Fprintln(e.Stderr, "On a manager, add this line to ~/.ssh/authorized_keys of a user who may use the daemon.\n"+
 		"Remove any other line with the same key: sshd takes the first.")
-	_, err = fmt.Fprintln(e.stdout, sshkey.Line(key, serveCommand(a), "miniswarm-access-"+g.Name))
+	_, err = fmt.Fprintln(e.Stdout, sshkey.Line(key, serveCommand(a), "miniswarm-access-"+g.Name))
 	return err
 }
 
 // serveCommand returns the forced command of a grant. It depends neither on PATH nor on variables.
 func serveCommand(a api.GrantAnswer) string {
-	command := shellWord(cmp.Or(a.Program, "/usr/bin/miniswarm")) + " access serve " + a.Grant.Name
+	command := clikit.ShellWord(cmp.Or(a.Program, "/usr/bin/miniswarm")) + " access serve " + a.Grant.Name
 	if a.Socket != "" && "unix://"+a.Socket != daemonclient.DefaultHost {
-		command += " --socket " + shellWord(a.Socket)
+		command += " --socket " + clikit.ShellWord(a.Socket)
 	}
 	return command
 }
 
-func listGrants(e *env, c *cli.Context, cl *client.Client) error {
+func listGrants(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 	all, err := daemonclient.Read[[]cluster.Grant](c.Context, cl, api.Grants, nil)
 	if err != nil {
 		return err
 	}
-	table := tabwriter.NewWriter(e.stdout, 0, 8, 3, ' ', 0)
+	table := tabwriter.NewWriter(e.Stdout, 0, 8, 3, ' ', 0)
 	fmt.Fprintln(table, "NAME\tSINCE\tALLOWS")
 	for _, g := range all {
 		fmt.Fprintf(table, "%s\t%s\t%s\n", g.Name, g.Created.Local().Format("2006-01-02 15:04"), grants.Flags(g))
@@ -185,9 +187,9 @@ func listGrants(e *env, c *cli.Context, cl *client.Client) error {
 	return table.Flush()
 }
 
-func removeGrants(e *env, c *cli.Context, cl *client.Client) error {
+func removeGrants(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 	if c.NArg() == 0 {
-		return usageError("miniswarm access rm needs the name of a grant; 'miniswarm access ls' lists them")
+		return clikit.UsageError("miniswarm access rm needs the name of a grant; 'miniswarm access ls' lists them")
 	}
 	var failed []error
 	for _, name := range c.Args().Slice() {
@@ -195,21 +197,24 @@ func removeGrants(e *env, c *cli.Context, cl *client.Client) error {
 			failed = append(failed, err)
 			continue
 		}
-		fmt.Fprintln(e.stdout, name)
-		fmt.Fprintf(e.stderr, "Delete its lines from authorized_keys too: they would work for a new grant named %s.\n", name)
+		fmt.Fprintln(e.Stdout, name)
+		fmt.Fprintf(e.Stderr, "Delete its lines from authorized_keys too: they would work for a new grant named %s.\n",
+			name)
 	}
 	return errors.Join(failed...)
 }
 
 // serveGrant obeys nothing that the holder of the key could set: neither its command nor MINISWARM_HOST.
-func serveGrant(e *env, c *cli.Context) error {
+func serveGrant(e *cmdenv.Env, c *cli.Context) error {
 	if c.NArg() != 1 {
-		return usageError("miniswarm access serve needs the name of a grant, as in the line that 'access create' prints")
+		return clikit.UsageError(
+			"miniswarm access serve needs the name of a grant, as in the line that 'access create' prints",
+		)
 	}
 	if asked := os.Getenv("SSH_ORIGINAL_COMMAND"); asked != "" && !strings.Contains(asked, "dial-stdio") {
 		return errors.New("this key has no shell access; from your own machine, run 'miniswarm -H " +
 			"ssh://USER@HOST COMMAND'")
 	}
 	socket := cmp.Or(c.String("socket"), strings.TrimPrefix(daemonclient.DefaultHost, "unix://"))
-	return relay.Run(c.Context, socket, c.Args().First(), e.stdin, screen.Raw(e.stdout))
+	return relay.Run(c.Context, socket, c.Args().First(), e.Stdin, screen.Raw(e.Stdout))
 }

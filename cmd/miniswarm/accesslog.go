@@ -11,11 +11,13 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
-func accessLogCommand(e *env) *cli.Command {
+func accessLogCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
 		Name: "log", Aliases: []string{"logs"},
 		Usage:     "Show the audit log: changes, commands, exports and denied requests",
@@ -26,20 +28,20 @@ func accessLogCommand(e *env) *cli.Command {
 				Usage: "Number of lines to show from the end of the log", DefaultText: "all"},
 			&cli.BoolFlag{Name: "json", Usage: "Print one JSON object per line"},
 		},
-		Action: withClient(e, printAccessLog),
+		Action: cmdenv.WithClient(e, printAccessLog),
 	}
 }
 
-func printAccessLog(e *env, c *cli.Context, cl *client.Client) error {
+func printAccessLog(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 	if c.NArg() > 0 {
-		return usageError("miniswarm access log takes no argument; choose a grant or login with --who NAME")
+		return clikit.UsageError("miniswarm access log takes no argument; choose a grant or login with --who NAME")
 	}
 	log, err := daemonclient.Read[api.AccessLogAnswer](c.Context, cl, api.AccessLog, nil)
 	if err != nil {
 		return err
 	}
 	if !log.On {
-		fmt.Fprintln(e.stderr,
+		fmt.Fprintln(e.Stderr,
 			"This cluster has no grants, so the audit log is disabled. 'miniswarm access create' enables it.")
 		if len(log.Entries) == 0 {
 			return nil
@@ -53,13 +55,13 @@ func printAccessLog(e *env, c *cli.Context, cl *client.Client) error {
 	}
 	if c.Bool("json") {
 		for _, l := range lines {
-			if err := json.NewEncoder(e.stdout).Encode(l); err != nil {
+			if err := json.NewEncoder(e.Stdout).Encode(l); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
-	table := tabwriter.NewWriter(e.stdout, 0, 8, 3, ' ', 0)
+	table := tabwriter.NewWriter(e.Stdout, 0, 8, 3, ' ', 0)
 	fmt.Fprintln(table, "WHEN\tWHO\tRESULT\tWHAT")
 	for _, l := range lines {
 		what := l.What

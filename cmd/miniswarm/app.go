@@ -1,59 +1,51 @@
 package main
 
 import (
-	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/backupcmd"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/errortext"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/labcmd"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/simulation"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/top"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
-const (
-	flagHost  = "host"
-	flagStale = "stale"
-)
-
-// The groups in the list of commands.
-const (
-	groupServices = "Services"
-	groupCluster  = "Cluster"
-	groupHealth   = "Health and recovery"
-	groupTools    = "Tools"
-)
-
 // newApp returns the tree of commands.
-func newApp(e *env) *cli.App {
+func newApp(e *cmdenv.Env) *cli.App {
 	app := cli.NewApp()
 	app.Name, app.Version = "miniswarm", version
 	app.Usage = "Turn machines that run Docker Engine into one cluster"
-	app.Description = choose(clientOnly,
+	app.Description = clikit.Choose(cmdenv.ClientOnly,
 		"This is a client. Specify a manager with --host ssh://USER@HOST or MINISWARM_HOST.",
 		"To start a cluster on this machine, run 'miniswarm init'. It prints the command\nthat adds other machines.")
-	app.UsageText = choose(clientOnly,
+	app.UsageText = clikit.Choose(cmdenv.ClientOnly,
 		"miniswarm --host ssh://deploy@vm1 node ls", "miniswarm init --advertise-addr 192.168.1.10") + `
 miniswarm stack deploy -c compose.yml shop
 miniswarm service ls
 miniswarm service scale shop_web=12`
-	app.Reader, app.Writer, app.ErrWriter = e.stdin, e.stdout, e.stderr
+	app.Reader, app.Writer, app.ErrWriter = e.Stdin, e.Stdout, e.Stderr
 	app.ExitErrHandler = func(*cli.Context, error) {} // run returns the exit code
 	app.Flags = []cli.Flag{
 		&cli.StringFlag{
-			Name: flagHost, Aliases: []string{"H"}, EnvVars: []string{"MINISWARM_HOST"},
-			Value: choose(clientOnly, "", daemonclient.DefaultHost),
+			Name: cmdenv.FlagHost, Aliases: []string{"H"}, EnvVars: []string{"MINISWARM_HOST"},
+			Value: clikit.Choose(cmdenv.ClientOnly, "", daemonclient.DefaultHost),
 			Usage: "Daemon socket to connect to, or ssh://USER@HOST",
 		},
 		&cli.BoolFlag{
-			Name:  flagStale,
+			Name:  cmdenv.FlagStale,
 			Usage: "Allow ls, ps, inspect and explain without a leader; results may be out of date",
 		},
 	}
 	app.Before = func(c *cli.Context) error {
-		if (!c.IsSet(flagHost) || c.String(flagHost) == "") && !clientOnly {
-			return c.Set(flagHost, localHost())
+		if (!c.IsSet(cmdenv.FlagHost) || c.String(cmdenv.FlagHost) == "") && !cmdenv.ClientOnly {
+			return c.Set(cmdenv.FlagHost, cmdenv.LocalHost())
 		}
-		if host := c.String(flagHost); host != daemonclient.URL(host) {
-			return c.Set(flagHost, daemonclient.URL(host))
+		if host := c.String(cmdenv.FlagHost); host != daemonclient.URL(host) {
+			return c.Set(cmdenv.FlagHost, daemonclient.URL(host))
 		}
 		return nil
 	}
@@ -73,76 +65,52 @@ miniswarm service scale shop_web=12`
 		unlockKeyCommand(e),
 		infoCommand(e),
 		doctorCommand(e),
-		topCommand(e),
+		top.Command(e),
 		eventsCommand(e),
 		metricsCommand(e),
-		backupCommand(e),
-		recoverCommand(e),
-		rejoinCommand(e),
-		simulateCommand(e),
-		recordCommand(e),
+		backupcmd.BackupCommand(e),
+		backupcmd.RecoverCommand(e),
+		backupcmd.RejoinCommand(e),
+		simulation.Command(e),
+		simulation.RecordCommand(e),
 		daemonCommand(e),
 		lbCommand(e),
-		labCommand(e),
+		labcmd.Command(e),
 		uiCommand(e),
 		completionCommand(e),
 		versionCommand(e),
 		completeCommand(e),
 		supportFilesCommand(),
 	)
-	if clientOnly {
+	if cmdenv.ClientOnly {
 		refuseWhatNeedsLinux(app.Commands)
 	}
-	clikit.Finish(app, groupServices, groupCluster, groupHealth, groupTools)
+	clikit.Finish(app, cmdenv.GroupServices, cmdenv.GroupCluster, cmdenv.GroupHealth, cmdenv.GroupTools)
 	return app
 }
 
 // nounCommands returns Docker's commands. Docker's code parses everything after the noun.
-func nounCommands(e *env) []*cli.Command {
+func nounCommands(e *cmdenv.Env) []*cli.Command {
 	var out []*cli.Command
 	for _, noun := range dockercli.Nouns() {
-		group := groupServices
+		group := cmdenv.GroupServices
 		if noun.Name == "node" {
-			group = groupCluster
+			group = cmdenv.GroupCluster
 		}
 		out = append(out, &cli.Command{
 			Name: noun.Name, Usage: noun.Usage, Category: group, SkipFlagParsing: true, HideHelp: true,
 			Action: func(c *cli.Context) error {
-				return noun.Run(c.Context, e.docker(c.String(flagHost), c.Bool(flagStale)), c.Args().Slice())
+				return noun.Run(c.Context, dockerEnv(e, c.String(cmdenv.FlagHost), c.Bool(cmdenv.FlagStale)), c.Args().Slice())
 			},
 		})
 	}
 	return out
 }
 
-// docker returns the environment for one of Docker's commands.
-func (e *env) docker(host string, stale bool) dockercli.Env {
+// dockerEnv returns the environment for one of Docker's commands.
+func dockerEnv(e *cmdenv.Env, host string, stale bool) dockercli.Env {
 	return dockercli.Env{
-		Stdin: e.stdin, Stdout: e.stdout, Stderr: e.stderr, Host: host, Version: version, Stale: stale,
-		ErrorText: errorText,
+		Stdin: e.Stdin, Stdout: e.Stdout, Stderr: e.Stderr, Host: host, Version: version, Stale: stale,
+		ErrorText: errortext.Rewrite,
 	}
 }
-
-// newClient returns a client of the daemon that the command line names.
-func newClient(c *cli.Context) (*client.Client, error) {
-	return daemonclient.New(c.String(flagHost), version)
-}
-
-// withClient returns the action of a command that needs a client of the daemon from its start.
-func withClient(e *env, run func(*env, *cli.Context, *client.Client) error) cli.ActionFunc {
-	return func(c *cli.Context) error {
-		cl, err := newClient(c)
-		if err != nil {
-			return err
-		}
-		defer cl.Close()
-		return withAdvice(run(e, c, cl), c)
-	}
-}
-
-// withAdvice adds what to do if err says that the daemon cannot be reached.
-func withAdvice(err error, c *cli.Context) error {
-	return daemonclient.WithAdvice(err, c.String(flagHost))
-}
-
-func usageError(format string, args ...any) error { return clikit.UsageError(format, args...) }

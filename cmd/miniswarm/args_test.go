@@ -7,10 +7,11 @@ import (
 	"testing"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 )
 
 func TestFlagsMayFollowArguments(t *testing.T) {
-	app := newApp(&env{stdout: io.Discard, stderr: io.Discard})
+	app := newApp(&cmdenv.Env{Stdout: io.Discard, Stderr: io.Discard})
 	for _, tc := range []struct{ typed, want string }{
 		{"join 10.0.0.1:2377 --token T", "join --token T 10.0.0.1:2377"},
 		{"join 10.0.0.1:2377 --token=T --availability drain", "join --token=T --availability drain 10.0.0.1:2377"},

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 )
 
 func TestAnInterruptedBackupOrRecoverySaysSo(t *testing.T) {
@@ -22,7 +24,7 @@ func TestAnInterruptedBackupOrRecoverySaysSo(t *testing.T) {
 	} {
 		var said strings.Builder
 		args = append([]string{"miniswarm", "--host", daemon.host()}, args...)
-		code := run(ctx, &env{args: args, stdout: &said, stderr: &said})
+		code := run(ctx, &cmdenv.Env{Args: args, Stdout: &said, Stderr: &said})
 		if code != exitInterrupted || !strings.Contains(said.String(), want) {
 			t.Errorf("%v: code %d, %q", args, code, said.String())
 		}

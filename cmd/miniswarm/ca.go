@@ -20,14 +20,16 @@ import (
 	"github.com/docker/docker/pkg/jsonmessage"
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 )
 
-func caCommand(e *env) *cli.Command {
+func caCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
-		Name: "ca", Usage: "Display or rotate the root CA certificate", Category: groupCluster,
+		Name: "ca", Usage: "Display or rotate the root CA certificate", Category: cmdenv.GroupCluster,
 		Description: `Nodes trust each other through certificates that this root certificate signs.
 Replacing it (a rotation) changes the join tokens; containers keep running.
 Make a new backup afterward: if you recover from an older backup, the nodes
@@ -55,16 +57,16 @@ miniswarm ca --rotate --ca-cert root.pem \
 			&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "Suppress progress output"},
 			&cli.BoolFlag{Name: "rotate", Usage: "Rotate the root CA certificate"},
 		},
-		Action: withClient(e, runCA),
+		Action: cmdenv.WithClient(e, runCA),
 	}
 }
 
-func runCA(e *env, c *cli.Context, cl *client.Client) error {
+func runCA(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 	ctx := c.Context
 	if !c.Bool("rotate") {
 		for _, f := range []string{"ca-cert", "ca-key", "cert-expiry", "external-ca"} {
 			if c.IsSet(f) {
-				return usageError("--%s needs --rotate, which replaces the root certificate\n"+
+				return clikit.UsageError("--%s needs --rotate, which replaces the root certificate\n"+
 					"To keep that certificate, set --cert-expiry or --external-ca with 'miniswarm update'.", f)
 			}
 		}
@@ -86,7 +88,7 @@ func runCA(e *env, c *cli.Context, cl *client.Client) error {
 	}
 	err = waitForRotation(ctx, e, cl, c.Bool("quiet"))
 	if ctx.Err() != nil {
-		fmt.Fprintln(e.stderr, "Stopped waiting. The rotation continues in the background; to follow it, run:\n"+
+		fmt.Fprintln(e.Stderr, "Stopped waiting. The rotation continues in the background; to follow it, run:\n"+
 			"    miniswarm node ls --format '{{.Hostname}} {{.TLSStatus}}'")
 		return explainTimeout(ctx, context.Canceled, "do not repeat the command: that would start a second rotation")
 	}
@@ -97,12 +99,12 @@ func runCA(e *env, c *cli.Context, cl *client.Client) error {
 	if c.Bool("quiet") {
 		return nil
 	}
-	fmt.Fprintln(e.stderr, "Make a new backup now ('miniswarm backup'): older ones have the old root CA.")
+	fmt.Fprintln(e.Stderr, "Make a new backup now ('miniswarm backup'): older ones have the old root CA.")
 	return printNewRoot(ctx, e, cl)
 }
 
 // printNewRoot prints the root certificate after a rotation. Its error says that the rotation is complete.
-func printNewRoot(ctx context.Context, e *env, cl *client.Client) error {
+func printNewRoot(ctx context.Context, e *cmdenv.Env, cl *client.Client) error {
 	err := printRoot(ctx, e, cl, true)
 	if err == nil {
 		return nil
@@ -137,9 +139,9 @@ func requestRoot(c *cli.Context, to *swarm.CAConfig) error {
 	}
 	switch {
 	case len(external) > 0 && cert == "":
-		return usageError("--external-ca needs --ca-cert: the certificate of the external CA")
+		return clikit.UsageError("--external-ca needs --ca-cert: the certificate of the external CA")
 	case cert != "" && key == "" && len(external) == 0:
-		return usageError("--ca-cert needs --ca-key, or --external-ca if an external CA has the key")
+		return clikit.UsageError("--ca-cert needs --ca-key, or --external-ca if an external CA has the key")
 	}
 	if c.IsSet("cert-expiry") {
 		to.NodeCertExpiry = c.Duration("cert-expiry")
@@ -171,7 +173,7 @@ func readPEM(path string) (string, error) {
 
 // printRoot prints the root certificate as Docker does. To standard error it prints how long the certificate is valid
 // and, after the wait for a rotation, that the rotation is complete.
-func printRoot(ctx context.Context, e *env, cl *client.Client, rotated bool) error {
+func printRoot(ctx context.Context, e *cmdenv.Env, cl *client.Client, rotated bool) error {
 	sw, err := cl.SwarmInspect(ctx)
 	if err != nil {
 		return err
@@ -180,27 +182,27 @@ func printRoot(ctx context.Context, e *env, cl *client.Client, rotated bool) err
 	if text == "" {
 		return errors.New("the daemon returned no root certificate; 'miniswarm doctor' checks this manager")
 	}
-	fmt.Fprintln(e.stdout, text)
+	fmt.Fprintln(e.Stdout, text)
 	if rotated && !sw.RootRotationInProgress {
-		fmt.Fprintln(e.stderr, "The rotation is complete: the cluster now uses this root certificate.")
+		fmt.Fprintln(e.Stderr, "The rotation is complete: the cluster now uses this root certificate.")
 	}
 	if block, _ := pem.Decode([]byte(text)); block != nil {
 		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
-			fmt.Fprintf(e.stderr, "Valid until %s (%d days).\n", cert.NotAfter.UTC().Format(time.DateOnly),
+			fmt.Fprintf(e.Stderr, "Valid until %s (%d days).\n", cert.NotAfter.UTC().Format(time.DateOnly),
 				int(time.Until(cert.NotAfter).Hours()/24))
 		}
 	}
 	if sw.RootRotationInProgress {
-		fmt.Fprintln(e.stderr, "This root certificate is being replaced. To see the progress of each node, run:\n"+
+		fmt.Fprintln(e.Stderr, "This root certificate is being replaced. To see the progress of each node, run:\n"+
 			"    miniswarm node ls --format '{{.Hostname}} {{.TLSStatus}}'")
 	}
 	return nil
 }
 
 // waitForRotation waits until all nodes trust the new root certificate, with Docker's progress display.
-func waitForRotation(ctx context.Context, e *env, cl *client.Client, quiet bool) error {
+func waitForRotation(ctx context.Context, e *cmdenv.Env, cl *client.Client, quiet bool) error {
 	reader, writer := io.Pipe()
-	out := streams.NewOut(screen.Raw(e.stdout))
+	out := streams.NewOut(screen.Raw(e.Stdout))
 	var display sync.WaitGroup
 	display.Go(func() {
 		switch {
@@ -208,7 +210,7 @@ func waitForRotation(ctx context.Context, e *env, cl *client.Client, quiet bool)
 		case out.IsTerminal():
 			converge.DisplayProgress(reader, out)
 		default:
-			printRotation(e.stdout, reader)
+			printRotation(e.Stdout, reader)
 		}
 		_, _ = io.Copy(io.Discard, reader) // so that the writer never blocks
 	})

@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 )
 
@@ -92,9 +93,9 @@ func TestRotationThatTimesOutMustNotBeRepeated(t *testing.T) {
 	ctx, expire := context.WithCancelCause(t.Context())
 	defer expire(nil)
 	var errs strings.Builder
-	code := run(ctx, &env{
-		args:   []string{"miniswarm", "--host", f.host(), "ca", "--rotate"},
-		stdout: expiringWriter(expire), stderr: &errs,
+	code := run(ctx, &cmdenv.Env{
+		Args:   []string{"miniswarm", "--host", f.host(), "ca", "--rotate"},
+		Stdout: expiringWriter(expire), Stderr: &errs,
 	})
 	if code != exitFailed || !strings.Contains(errs.String(), "timed out; do not repeat the command") {
 		t.Errorf("code %d, %q", code, errs.String())
@@ -110,7 +111,7 @@ func TestCompleteRotationMustNotBeRepeated(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	err = printNewRoot(t.Context(), &env{stdout: io.Discard, stderr: io.Discard}, cl)
+	err = printNewRoot(t.Context(), &cmdenv.Env{Stdout: io.Discard, Stderr: io.Discard}, cl)
 	if err == nil || !strings.Contains(err.Error(), "the rotation is complete, so do not repeat it") {
 		t.Errorf("the error is %v", err)
 	}

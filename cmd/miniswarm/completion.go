@@ -9,7 +9,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/labcmd"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
@@ -17,27 +19,27 @@ import (
 // without the program's name, and the beginning of the word at the cursor, which may be empty.
 const completeName = "__complete"
 
-func completionCommand(e *env) *cli.Command {
+func completionCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
 		Name:      "completion",
 		Usage:     "Print the completion script for a shell",
 		ArgsUsage: "bash|zsh|fish",
-		Category:  groupTools,
+		Category:  cmdenv.GroupTools,
 		UsageText: `source <(miniswarm completion bash)
 miniswarm completion zsh > ~/.zfunc/_miniswarm
 miniswarm completion fish > ~/.config/fish/completions/miniswarm.fish`,
 		Action: func(c *cli.Context) error {
 			script, ok := clikit.CompletionScripts[c.Args().First()]
 			if !ok || c.NArg() != 1 {
-				return usageError("miniswarm completion: name your shell: bash, zsh or fish")
+				return clikit.UsageError("miniswarm completion: name your shell: bash, zsh or fish")
 			}
-			_, err := fmt.Fprint(e.stdout, script)
+			_, err := fmt.Fprint(e.Stdout, script)
 			return err
 		},
 	}
 }
 
-func completeCommand(e *env) *cli.Command {
+func completeCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
 		Name: completeName, Hidden: true, SkipFlagParsing: true, HideHelp: true,
 		Action: func(c *cli.Context) error {
@@ -46,9 +48,9 @@ func completeCommand(e *env) *cli.Command {
 				return nil
 			}
 			last := len(words) - 1
-			for _, found := range complete(c.Context, e, c.App, c.String(flagHost), words[:last], words[last]) {
+			for _, found := range complete(c.Context, e, c.App, c.String(cmdenv.FlagHost), words[:last], words[last]) {
 				if strings.HasPrefix(found, words[last]) {
-					fmt.Fprintln(e.stdout, found)
+					fmt.Fprintln(e.Stdout, found)
 				}
 			}
 			return nil
@@ -57,7 +59,7 @@ func completeCommand(e *env) *cli.Command {
 }
 
 // complete returns the words that may follow words; current is the beginning of the one at the cursor.
-func complete(ctx context.Context, e *env, app *cli.App, host string, words []string, current string) []string {
+func complete(ctx context.Context, e *cmdenv.Env, app *cli.App, host string, words []string, current string) []string {
 	cmd, n := clikit.FindCommand(app, words)
 	if cmd != nil && cmd.SkipFlagParsing {
 		nouns := dockercli.Nouns()
@@ -65,16 +67,16 @@ func complete(ctx context.Context, e *env, app *cli.App, host string, words []st
 		if i < 0 {
 			return nil
 		}
-		host = daemonclient.URL(clikit.FlagValue(words[:n], host, flagHost, "H"))
-		return nouns[i].Complete(ctx, e.docker(host, false), words[n:], current)
+		host = daemonclient.URL(clikit.FlagValue(words[:n], host, cmdenv.FlagHost, "H"))
+		return nouns[i].Complete(ctx, dockerEnv(e, host, false), words[n:], current)
 	}
 	inLab := slices.Contains(words, "lab")
 	if inLab && words[len(words)-1] == "--to" {
-		return labHosts(words)
+		return labcmd.Hosts(words)
 	}
 	return clikit.Complete(app, words, current, func(cmd *cli.Command) []string {
 		if inLab {
-			return labHosts(words)
+			return labcmd.Hosts(words)
 		}
 		return fixedArguments[cmd.Name]
 	})

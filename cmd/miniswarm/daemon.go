@@ -9,15 +9,16 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/base/systemd"
 	"github.com/miniswarm/miniswarm/node"
 )
 
-func daemonCommand(e *env) *cli.Command {
+func daemonCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
-		Name: "daemon", Usage: "Run the daemon of this node in the foreground", Category: groupTools,
+		Name: "daemon", Usage: "Run the daemon of this node in the foreground", Category: cmdenv.GroupTools,
 		Description: `'miniswarm start', 'init' and 'join' run the daemon in the background, as the
 systemd service miniswarm if the machine has systemd. To set an option of that
 service, put its variable into /etc/default/miniswarm, as in
@@ -73,7 +74,7 @@ restart the daemon with a new value for the option.`,
 		Action: func(c *cli.Context) error {
 			logs := *e
 			if systemd.LogsToJournal() {
-				logs.stderr = systemd.Journal{To: e.stderr}
+				logs.Stderr = systemd.Journal{To: e.Stderr}
 			}
 			logger, err := newLogger(&logs, c)
 			if err != nil {

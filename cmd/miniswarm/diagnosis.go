@@ -8,6 +8,8 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/errortext"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
@@ -76,17 +78,17 @@ func (d *diagnosis) print(w io.Writer, all, colored bool) {
 			if f.Level == problems.Ok && !f.Notable && !all {
 				continue
 			}
-			level := fmt.Sprintf("%-7s", choose(f.Level == problems.Ok && f.Notable, "note", f.Level))
+			level := fmt.Sprintf("%-7s", clikit.Choose(f.Level == problems.Ok && f.Notable, "note", f.Level))
 			if colored {
 				level = colors[f.Level] + level + colorReset
 			}
 			text := strings.Join(strings.Fields(f.Says), " ")
 			if f.Check != "engine" { // there "Docker daemon" is the right name
-				text = plainWords(text)
+				text = errortext.PlainWords(text)
 			}
 			fmt.Fprintf(table, "%s\t%s\n", level, screen.Escape(where+"\t"+f.Check+"\t"+text))
 			if f.Cure != "" {
-				problem := choose(where == f.Check, where, where+", "+f.Check)
+				problem := clikit.Choose(where == f.Check, where, where+", "+f.Check)
 				cures[f.Level] = append(cures[f.Level], cure{problem, f.Cure})
 			}
 		}

@@ -15,6 +15,9 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/labcmd"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
@@ -35,9 +38,9 @@ const (
 	exitFailures = 2
 )
 
-func doctorCommand(e *env) *cli.Command {
+func doctorCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
-		Name: "doctor", Usage: "Diagnose node and cluster problems, and suggest fixes", Category: groupHealth,
+		Name: "doctor", Usage: "Diagnose node and cluster problems, and suggest fixes", Category: cmdenv.GroupHealth,
 		Description: `On a manager it checks all nodes and the cluster. On a worker, or if the daemon
 is not running, it checks this machine only.
 
@@ -60,8 +63,8 @@ The exit code is 0 if all checks pass, 1 for warnings and 2 for failures.`,
 	}
 }
 
-func runDoctor(e *env, c *cli.Context) error {
-	result, err := diagnose(c.Context, c, cmp.Or(e.pingTimeout, timedcheck.ResponseLimit))
+func runDoctor(e *cmdenv.Env, c *cli.Context) error {
+	result, err := diagnose(c.Context, c, cmp.Or(e.PingTimeout, timedcheck.ResponseLimit))
 	if err != nil && c.Context.Err() == nil {
 		return cli.Exit(err.Error(), exitFailures)
 	}
@@ -69,12 +72,12 @@ func runDoctor(e *env, c *cli.Context) error {
 		return err
 	}
 	if f := c.String("format"); f != "" {
-		if err := printFormatted(e.stdout, f, result); err != nil {
+		if err := clikit.PrintFormatted(e.Stdout, f, result); err != nil {
 			return err
 		}
 	} else {
-		colored := screen.New(e.stdout).Terminal() && os.Getenv("NO_COLOR") == ""
-		result.print(e.stdout, c.Bool("all"), colored)
+		colored := screen.New(e.Stdout).Terminal() && os.Getenv("NO_COLOR") == ""
+		result.print(e.Stdout, c.Bool("all"), colored)
 	}
 	switch result.worst() {
 	case problems.Failure:
@@ -88,12 +91,12 @@ func runDoctor(e *env, c *cli.Context) error {
 // diagnose asks the daemon for its report and, on a manager, for the cluster's. If the daemon does not answer, it
 // checks this machine without it.
 func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*diagnosis, error) {
-	cl, err := newClient(c)
+	cl, err := cmdenv.NewClient(c)
 	if err != nil {
 		return nil, err
 	}
 	defer cl.Close()
-	host := c.String(flagHost)
+	host := c.String(cmdenv.FlagHost)
 	result := &diagnosis{}
 	hangs, waited := false, pingTimeout
 	if !strings.HasPrefix(host, "ssh://") { // ssh may take long, for example to ask for a password
@@ -109,9 +112,9 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 		where := "at " + host + ", on another machine,"
 		cure := "If the address is right and the machine is not just overloaded, " +
 			"run 'systemctl restart miniswarm' on that machine; its containers keep running."
-		if name := labHostOf(host); name != "" {
+		if name := labcmd.HostOf(host); name != "" {
 			where = "of the lab host " + name
-			cure = "If the host is paused or slowed down, run 'miniswarm lab resume " + name + labNameFlag(host) + "'."
+			cure = "If the host is paused or slowed down, run 'miniswarm lab resume " + name + labcmd.NameFlag(host) + "'."
 		}
 		result.unreached = true
 		result.Node = newReport(problems.Broken(
@@ -130,12 +133,12 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 		))
 		return result, nil
 	case unreachable && errors.Is(err, fs.ErrPermission):
-		return nil, withAdvice(err, c)
+		return nil, cmdenv.WithAdvice(err, c)
 	case unreachable && isOtherMachine(c):
 		where := "at " + host + ", on another machine,"
 		cure := "If the address is right, run 'miniswarm start' on that machine."
-		if name := labHostOf(host); name != "" {
-			where, cure = "of the lab host "+name, "Run 'miniswarm lab start "+name+labNameFlag(host)+"'."
+		if name := labcmd.HostOf(host); name != "" {
+			where, cure = "of the lab host "+name, "Run 'miniswarm lab start "+name+labcmd.NameFlag(host)+"'."
 		}
 		result.unreached = true
 		result.Node = newReport(problems.Broken(
@@ -152,7 +155,7 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 		))
 		return result, nil
 	case err != nil:
-		return nil, withAdvice(err, c)
+		return nil, cmdenv.WithAdvice(err, c)
 	}
 	if c.Bool("local") || result.Node.Role == "" {
 		return result, nil
@@ -215,13 +218,13 @@ func newReport(findings ...problems.Finding) problems.Report {
 // isOtherMachine reports whether --host is the daemon of another machine or of a lab's host. With --state-dir, the
 // command line says that it is this machine.
 func isOtherMachine(c *cli.Context) bool {
-	host := c.String(flagHost)
-	return !c.IsSet("state-dir") && (!strings.HasPrefix(host, "unix://") || labHostOf(host) != "")
+	host := c.String(cmdenv.FlagHost)
+	return !c.IsSet("state-dir") && (!strings.HasPrefix(host, "unix://") || labcmd.HostOf(host) != "")
 }
 
 // printHostWarnings prints the firewall rules and routes of a new node that are in the cluster's way. The node is a
 // member in any case, so a check that fails is only announced.
-func printHostWarnings(ctx context.Context, e *env, cl *client.Client) {
+func printHostWarnings(ctx context.Context, e *cmdenv.Env, cl *client.Client) {
 	findings, err := readWithin[[]problems.Finding](ctx, cl, api.DoctorNetwork, timedcheck.ReportLimit)
 	if errors.Is(err, context.DeadlineExceeded) {
 		err = errors.New("the check timed out")
@@ -234,9 +237,9 @@ func printHostWarnings(ctx context.Context, e *env, cl *client.Client) {
 	for _, f := range findings {
 		switch {
 		case f.Level != problems.Ok:
-			fmt.Fprintf(e.stderr, "\nWarning: %s.\n%s\n", f.Says, f.Cure)
+			fmt.Fprintf(e.Stderr, "\nWarning: %s.\n%s\n", f.Says, f.Cure)
 		case f.Notable:
-			fmt.Fprintf(e.stderr, "\nNote: %s: %s.\n", f.Check, f.Says)
+			fmt.Fprintf(e.Stderr, "\nNote: %s: %s.\n", f.Check, f.Says)
 		}
 	}
 }

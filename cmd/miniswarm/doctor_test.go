@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/labcmd"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
@@ -168,9 +170,9 @@ func TestDoctorWithoutADaemon(t *testing.T) {
 
 // If --host is another machine's daemon, doctor does not check this machine instead.
 func TestDoctorOfAnotherMachine(t *testing.T) {
-	t.Setenv(envLabRoot, t.TempDir())
+	t.Setenv(labcmd.EnvRoot, t.TempDir())
 	code, out, _ := call(
-		t.Context(), "--host", "unix://"+os.Getenv(envLabRoot)+"/lab/vm1/miniswarm.sock", "doctor", "--all",
+		t.Context(), "--host", "unix://"+os.Getenv(labcmd.EnvRoot)+"/lab/vm1/miniswarm.sock", "doctor", "--all",
 	)
 	if code != 2 || !strings.Contains(out, "of the lab host vm1 cannot be reached; nothing was checked") ||
 		!strings.Contains(out, "'miniswarm lab start vm1'") ||
@@ -189,10 +191,10 @@ func TestDoctorWithAHangingDaemon(t *testing.T) {
 	}
 	defer ln.Close()
 	var out, errs bytes.Buffer
-	code := run(t.Context(), &env{
-		args: []string{"miniswarm", "--host", "unix://" + dir + "/d.sock", "doctor", "--all",
+	code := run(t.Context(), &cmdenv.Env{
+		Args: []string{"miniswarm", "--host", "unix://" + dir + "/d.sock", "doctor", "--all",
 			"--state-dir", dir, "--engine", "unix://" + dir + "/engine.sock"},
-		stdout: &out, stderr: &errs, pingTimeout: 10 * time.Millisecond,
+		Stdout: &out, Stderr: &errs, PingTimeout: 10 * time.Millisecond,
 	})
 	if code != 2 || errs.Len() > 0 {
 		t.Errorf("code %d, %q", code, errs.String())
@@ -213,7 +215,7 @@ func TestDoctorWithAHangingDaemonOfAnotherMachine(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	t.Setenv(envLabRoot, dir)
+	t.Setenv(labcmd.EnvRoot, dir)
 	hostDir := filepath.Join(dir, "b", "vm1")
 	if err := os.MkdirAll(hostDir, 0o700); err != nil {
 		t.Fatal(err)
@@ -229,9 +231,9 @@ func TestDoctorWithAHangingDaemonOfAnotherMachine(t *testing.T) {
 			}
 			defer ln.Close()
 			var out bytes.Buffer
-			code := run(t.Context(), &env{
-				args:   []string{"miniswarm", "--host", c.network + "://" + ln.Addr().String(), "doctor", "--all"},
-				stdout: &out, stderr: &out, pingTimeout: 10 * time.Millisecond,
+			code := run(t.Context(), &cmdenv.Env{
+				Args:   []string{"miniswarm", "--host", c.network + "://" + ln.Addr().String(), "doctor", "--all"},
+				Stdout: &out, Stderr: &out, PingTimeout: 10 * time.Millisecond,
 			})
 			text := out.String()
 			if code != 2 || !strings.Contains(text, c.want) || !strings.Contains(text, "Checked 0 nodes") {

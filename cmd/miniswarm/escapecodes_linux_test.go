@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 )
 
 // On a terminal, a command's own escape codes arrive, and no others.
@@ -18,9 +20,9 @@ func TestEscapeCodesOnATerminal(t *testing.T) {
 			all, _ := io.ReadAll(person) // it ends with an error when the terminal is closed
 			shown <- string(all)
 		}()
-		run(t.Context(), &env{
-			args:  append([]string{"miniswarm", "--host", serveEscapeCodes(t)}, strings.Fields(line)...),
-			stdin: io.NopCloser(strings.NewReader("")), stdout: terminal, stderr: terminal,
+		run(t.Context(), &cmdenv.Env{
+			Args:  append([]string{"miniswarm", "--host", serveEscapeCodes(t)}, strings.Fields(line)...),
+			Stdin: io.NopCloser(strings.NewReader("")), Stdout: terminal, Stderr: terminal,
 		})
 		terminal.Close()
 		out := <-shown

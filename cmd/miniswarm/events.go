@@ -14,11 +14,15 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 )
 
-func eventsCommand(e *env) *cli.Command {
+func eventsCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
-		Name: "events", Usage: "Stream events from the cluster and the local Docker Engine", Category: groupHealth,
+		Name: "events", Usage: "Stream events from the cluster and the local Docker Engine",
+		Category:  cmdenv.GroupHealth,
 		UsageText: "miniswarm events --filter scope=swarm\nminiswarm events --since 10m --until 0s",
 		Flags: []cli.Flag{
 			&cli.StringSliceFlag{
@@ -32,16 +36,16 @@ func eventsCommand(e *env) *cli.Command {
 			},
 			&cli.StringFlag{Name: "until", Usage: `Stream events until a timestamp or relative time; "0s" is now`},
 		},
-		Action: withClient(e, runEvents),
+		Action: cmdenv.WithClient(e, runEvents),
 	}
 }
 
-func runEvents(e *env, c *cli.Context, cl *client.Client) error {
+func runEvents(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 	args := filters.NewArgs()
 	for _, f := range c.StringSlice("filter") {
 		key, value, ok := strings.Cut(f, "=")
 		if !ok {
-			return usageError("invalid --filter %q: use KEY=VALUE", f)
+			return clikit.UsageError("invalid --filter %q: use KEY=VALUE", f)
 		}
 		args.Add(key, value)
 	}
@@ -51,12 +55,12 @@ func runEvents(e *env, c *cli.Context, cl *client.Client) error {
 		select {
 		case m := <-messages:
 			if f := c.String("format"); f != "" {
-				if err := printFormatted(e.stdout, f, m); err != nil {
+				if err := clikit.PrintFormatted(e.Stdout, f, m); err != nil {
 					return err
 				}
 				continue
 			}
-			fmt.Fprintln(e.stdout, eventLine(m))
+			fmt.Fprintln(e.Stdout, eventLine(m))
 		case err := <-errs:
 			if errors.Is(err, io.EOF) || errors.Is(err, context.Canceled) || c.Context.Err() != nil {
 				return nil

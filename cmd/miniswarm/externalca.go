@@ -7,6 +7,8 @@ import (
 	dockerswarm "github.com/docker/cli/cli/command/swarm"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/urfave/cli/v2"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 )
 
 // externalCAFlag is the flag for CAs that sign the certificates of nodes instead of the managers.
@@ -25,7 +27,7 @@ func parseExternalCAs(c *cli.Context, cert string) ([]*swarm.ExternalCA, error) 
 			continue // --external-ca '' removes all
 		}
 		if err := all.Set(spec); err != nil {
-			return nil, usageError("invalid --external-ca %s: %v", spec, err)
+			return nil, clikit.UsageError("invalid --external-ca %s: %v", spec, err)
 		}
 	}
 	for _, ca := range all.Value() {
@@ -42,7 +44,7 @@ func initialExternalCAs(c *cli.Context, config *swarm.CAConfig) error {
 	}
 	for _, ca := range external {
 		if ca.CACert == "" || ca.CACert != external[0].CACert {
-			return usageError(
+			return clikit.UsageError(
 				"--external-ca needs cacert=FILE, the root certificate of the new cluster; " +
 					"if you name several CAs, give all the same certificate",
 			)

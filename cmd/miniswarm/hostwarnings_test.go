@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/docker/docker/client"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 )
 
 func TestSkippedFirewallCheckIsAnnounced(t *testing.T) {
@@ -31,7 +33,7 @@ func TestSkippedFirewallCheckIsAnnounced(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out strings.Builder
-		if printHostWarnings(c.ctx, &env{stderr: &out}, cl); !strings.Contains(out.String(), c.want) {
+		if printHostWarnings(c.ctx, &cmdenv.Env{Stderr: &out}, cl); !strings.Contains(out.String(), c.want) {
 			t.Errorf("%q is missing in %q", c.want, out.String())
 		}
 	}

@@ -13,19 +13,22 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/errortext"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-func infoCommand(e *env) *cli.Command {
+func infoCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
-		Name: "info", Usage: "Display node and cluster information", Category: groupHealth,
+		Name: "info", Usage: "Display node and cluster information", Category: cmdenv.GroupHealth,
 		UsageText: "miniswarm info\nminiswarm info --format '{{.Swarm.NodeID}}'",
 		Flags:     []cli.Flag{formatFlag()},
-		Action:    withClient(e, runInfo),
+		Action:    cmdenv.WithClient(e, runInfo),
 	}
 }
 
@@ -33,26 +36,26 @@ func formatFlag() cli.Flag {
 	return &cli.StringFlag{Name: "format", Aliases: []string{"f"}, Usage: `Format output using a Go template or "json"`}
 }
 
-func runInfo(e *env, c *cli.Context, cl *client.Client) error {
+func runInfo(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 	info, err := cl.Info(c.Context)
 	if err != nil {
 		return err
 	}
 	if f := c.String("format"); f != "" {
-		return printFormatted(e.stdout, f, info)
+		return clikit.PrintFormatted(e.Stdout, f, info)
 	}
-	printSwarmInfo(e.stdout, info.Swarm)
+	printSwarmInfo(e.Stdout, info.Swarm)
 	if info.Swarm.Cluster != nil {
-		printLastBackup(c.Context, e.stdout, cl)
+		printLastBackup(c.Context, e.Stdout, cl)
 	}
-	fmt.Fprintf(e.stdout,
+	fmt.Fprintf(e.Stdout,
 		"Engine:\n Name: %s\n Version: %s\n Containers: %d (running %d)\n CPUs: %d\n Memory: %.1f GiB\n", info.Name,
 		info.ServerVersion, info.Containers, info.ContainersRunning, info.NCPU, float64(info.MemTotal)/(1<<30))
 	for _, w := range info.Warnings {
 		if strings.Contains(w, "two-manager configuration") {
 			w = dockercli.TwoManagersWarning
 		}
-		fmt.Fprintln(e.stderr, w)
+		fmt.Fprintln(e.Stderr, w)
 	}
 	return nil
 }
@@ -74,7 +77,7 @@ func printSwarmInfo(w io.Writer, s swarm.Info) {
 	}
 	fmt.Fprintf(w, " NodeID: %s\n", s.NodeID)
 	if s.Error != "" {
-		fmt.Fprintf(w, " Error: %s\n", plainWords(s.Error))
+		fmt.Fprintf(w, " Error: %s\n", errortext.PlainWords(s.Error))
 	}
 	fmt.Fprintf(w, " Is Manager: %v\n", s.ControlAvailable)
 	if s.Cluster != nil {

@@ -13,15 +13,17 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 // The first lines that init and join print are worded as Docker's, because scripts look for them.
 
-func initCommand(e *env) *cli.Command {
+func initCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
-		Name: "init", Usage: "Initialize a cluster on this machine", Category: groupCluster,
+		Name: "init", Usage: "Initialize a cluster on this machine", Category: cmdenv.GroupCluster,
 		Description: `Starts the miniswarm daemon if it is not running, and prints the command that
 adds other machines. To restore a cluster that has lost half or more of its
 managers, use 'miniswarm recover' instead.`,
@@ -30,7 +32,7 @@ miniswarm init --advertise-addr 192.168.1.10
 miniswarm init --advertise-addr eth1 --autolock
 miniswarm init --external-ca protocol=cfssl,url=https://ca:8888,cacert=ca.pem`,
 		Flags: append(
-			append(addressFlags(), settingFlags(settings.AtCreation)...),
+			append(cmdenv.AddressFlags(), settingFlags(settings.AtCreation)...),
 			availabilityFlag(),
 			externalCAFlag(),
 			&cli.BoolFlag{
@@ -39,24 +41,6 @@ miniswarm init --external-ca protocol=cfssl,url=https://ca:8888,cacert=ca.pem`,
 			},
 		),
 		Action: func(c *cli.Context) error { return runInit(c.Context, e, c) },
-	}
-}
-
-// addressFlags are the flags for commands that make this machine a node.
-func addressFlags() []cli.Flag {
-	return []cli.Flag{
-		&cli.StringFlag{
-			Name: "advertise-addr", DefaultText: "found automatically",
-			Usage: "Address or interface advertised to other nodes",
-		},
-		&cli.StringFlag{
-			Name: "data-path-addr", DefaultText: "--advertise-addr",
-			Usage: "Address or interface for traffic between containers",
-		},
-		&cli.StringFlag{
-			Name: "listen-addr", DefaultText: "0.0.0.0:2377", Usage: "Listen address for cluster traffic",
-		},
-		logFileFlag(),
 	}
 }
 
@@ -73,11 +57,11 @@ func parseAvailability(c *cli.Context) (swarm.NodeAvailability, error) {
 	case swarm.NodeAvailabilityActive, swarm.NodeAvailabilityPause, swarm.NodeAvailabilityDrain:
 		return a, nil
 	default:
-		return "", usageError("invalid --availability %q: use active, pause or drain", c.String("availability"))
+		return "", clikit.UsageError("invalid --availability %q: use active, pause or drain", c.String("availability"))
 	}
 }
 
-func runInit(ctx context.Context, e *env, c *cli.Context) error {
+func runInit(ctx context.Context, e *cmdenv.Env, c *cli.Context) error {
 	availability, err := parseAvailability(c)
 	if err != nil {
 		return err
@@ -89,7 +73,7 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 	if err := initialExternalCAs(c, &asked.Spec.CAConfig); err != nil {
 		return err
 	}
-	cl, started, err := connectOrStart(ctx, e, c)
+	cl, started, err := cmdenv.ConnectOrStart(ctx, e, c)
 	if err != nil {
 		return err
 	}
@@ -115,7 +99,7 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 	req.AutoLockManagers = c.Bool("autolock")
 	id, err := cl.SwarmInit(ctx, req)
 	if err != nil {
-		return withAdvice(err, c)
+		return cmdenv.WithAdvice(err, c)
 	}
 	if err := confirmEncryption(ctx, c, cl, req.ForceNewCluster); err != nil {
 		if req.AutoLockManagers {
@@ -124,7 +108,7 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 		return err
 	}
 	defer printHostWarnings(ctx, e, cl)
-	fmt.Fprintf(e.stdout, "Swarm initialized: current node (%s) is now a manager.\n\n", id)
+	fmt.Fprintf(e.Stdout, "Swarm initialized: current node (%s) is now a manager.\n\n", id)
 	if err := printJoinCommand(ctx, e, cl, swarm.NodeRoleWorker); err != nil {
 		err = unreadJoinCommand(err, req.AutoLockManagers && !req.ForceNewCluster)
 		if req.AutoLockManagers && req.ForceNewCluster {
@@ -132,13 +116,13 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 		}
 		return err
 	}
-	fmt.Fprintln(e.stdout, "To add a manager to this cluster, run 'miniswarm token manager'.")
+	fmt.Fprintln(e.Stdout, "To add a manager to this cluster, run 'miniswarm token manager'.")
 	if req.ForceNewCluster {
 		nodes, _ := cl.NodeList(ctx, swarm.NodeListOptions{}) // 'node ls' says the same later
-		dockercli.PrintAwaited(e.stdout, nodes)
+		dockercli.PrintAwaited(e.Stdout, nodes)
 	}
 	if req.AutoLockManagers {
-		fmt.Fprintln(e.stdout)
+		fmt.Fprintln(e.Stdout)
 		return printUnlockKey(ctx, e, cl)
 	}
 	return nil
@@ -187,17 +171,17 @@ func unreadJoinCommand(err error, hasNewKey bool) error {
 
 // printResumed reports whether this machine is part of a cluster already, and says so. Then only its daemon was
 // missing.
-func printResumed(ctx context.Context, e *env, cl *client.Client) (bool, error) {
+func printResumed(ctx context.Context, e *cmdenv.Env, cl *client.Client) (bool, error) {
 	member, err := isMember(ctx, cl)
 	if member {
-		fmt.Fprintln(e.stdout, "This machine is already part of a cluster; only its daemon had to be started.\n"+
+		fmt.Fprintln(e.Stdout, "This machine is already part of a cluster; only its daemon had to be started.\n"+
 			"No new cluster was created, and no setting was changed; 'miniswarm info' shows the cluster.")
 	}
 	return member, err
 }
 
 // printJoinCommand prints the command that adds a node with the role.
-func printJoinCommand(ctx context.Context, e *env, cl *client.Client, role swarm.NodeRole) error {
+func printJoinCommand(ctx context.Context, e *cmdenv.Env, cl *client.Client, role swarm.NodeRole) error {
 	sw, err := cl.SwarmInspect(ctx)
 	if err != nil {
 		return err
@@ -212,7 +196,7 @@ func printJoinCommand(ctx context.Context, e *env, cl *client.Client, role swarm
 			addr = m.Addr
 		}
 	}
-	fmt.Fprintf(e.stdout,
+	fmt.Fprintf(e.Stdout,
 		"To add a %s to this cluster, run the following command:\n\n    miniswarm join --token %s %s\n\n", role,
 		joinToken(sw, role), addr)
 	return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
@@ -25,7 +26,7 @@ func TestInitAfterTheDaemonWasStopped(t *testing.T) {
 	for _, member := range []bool{false, true} {
 		f.member = member
 		var out strings.Builder
-		resumed, err := printResumed(t.Context(), &env{stdout: &out}, cl)
+		resumed, err := printResumed(t.Context(), &cmdenv.Env{Stdout: &out}, cl)
 		if err != nil || resumed != member || strings.Contains(out.String(), "already part of a cluster") != member {
 			t.Errorf("part of a cluster: %v; resumed %v, %v, %q", member, resumed, err, out.String())
 		}

@@ -7,17 +7,19 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/manager/identity"
 )
 
-func joinCommand(e *env) *cli.Command {
+func joinCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
-		Name: "join", Usage: "Join this machine to a cluster", ArgsUsage: "HOST[:PORT]", Category: groupCluster,
+		Name: "join", Usage: "Join this machine to a cluster", ArgsUsage: "HOST[:PORT]", Category: cmdenv.GroupCluster,
 		Description: `HOST is any manager of the cluster. 'miniswarm token worker' on a manager prints
 the whole command.`,
 		UsageText: "miniswarm join --token SWMTKN-1-... 192.168.1.10:2377",
-		Flags: append(addressFlags(),
+		Flags: append(cmdenv.AddressFlags(),
 			availabilityFlag(),
 			&cli.StringFlag{Name: "token", Usage: "Join token of the cluster (required)"},
 		),
@@ -25,12 +27,14 @@ the whole command.`,
 	}
 }
 
-func runJoin(e *env, c *cli.Context) error {
+func runJoin(e *cmdenv.Env, c *cli.Context) error {
 	if c.NArg() != 1 {
-		return usageError("miniswarm join: name one manager as HOST[:PORT]\nSee 'miniswarm join --help'.")
+		return clikit.UsageError("miniswarm join: name one manager as HOST[:PORT]\nSee 'miniswarm join --help'.")
 	}
 	if c.String("token") == "" {
-		return usageError("miniswarm join: --token is missing\n'miniswarm token worker' on a manager prints the token.")
+		return clikit.UsageError(
+			"miniswarm join: --token is missing\n'miniswarm token worker' on a manager prints the token.",
+		)
 	}
 	availability, err := parseAvailability(c)
 	if err != nil {
@@ -39,7 +43,7 @@ func runJoin(e *env, c *cli.Context) error {
 	if _, err := identity.ParseToken(c.String("token")); err != nil {
 		return err
 	}
-	cl, started, err := connectOrStart(c.Context, e, c)
+	cl, started, err := cmdenv.ConnectOrStart(c.Context, e, c)
 	if err != nil {
 		return err
 	}
@@ -63,7 +67,7 @@ func runJoin(e *env, c *cli.Context) error {
 		Availability:  availability,
 	})
 	if err != nil {
-		return withAdvice(err, c)
+		return cmdenv.WithAdvice(err, c)
 	}
 	info, err := cl.Info(c.Context)
 	if err != nil {
@@ -74,7 +78,7 @@ func runJoin(e *env, c *cli.Context) error {
 	if info.Swarm.ControlAvailable {
 		role = swarm.NodeRoleManager
 	}
-	fmt.Fprintf(e.stdout, "This node joined a swarm as a %s.\n", role)
+	fmt.Fprintf(e.Stdout, "This node joined a swarm as a %s.\n", role)
 	printHostWarnings(c.Context, e, cl)
 	return nil
 }

@@ -5,12 +5,14 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/ingress/lb"
 )
 
-func lbCommand(e *env) *cli.Command {
+func lbCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
-		Name: "lb", Usage: "Run a load balancer in front of the nodes", Category: groupTools,
+		Name: "lb", Usage: "Run a load balancer in front of the nodes", Category: cmdenv.GroupTools,
 		Description: `Published ports work on every node, but a client that knows only one node's
 address is cut off when that node fails. Run the load balancer on a machine in
 front of the nodes: it sends connections only to healthy nodes.`,
@@ -64,14 +66,14 @@ miniswarm lb --listen :443 --to vm1,vm2,vm3 --proxy-protocol`,
 	}
 }
 
-func runLB(e *env, c *cli.Context) error {
+func runLB(e *cmdenv.Env, c *cli.Context) error {
 	logger, err := newLogger(e, c)
 	if err != nil {
 		return err
 	}
 	policy, err := lb.ParsePolicy(c.String("policy"))
 	if err != nil {
-		return usageError("invalid --policy: %v", err)
+		return clikit.UsageError("invalid --policy: %v", err)
 	}
 	source, err := newNodeSource(c, logger)
 	if err != nil {

@@ -16,6 +16,9 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/errortext"
 	"github.com/miniswarm/miniswarm/ingress/lb"
 )
 
@@ -31,7 +34,7 @@ func newNodeSource(c *cli.Context, logger *slog.Logger) (lb.Source, error) {
 	listen := c.String("listen")
 	host, port, err := net.SplitHostPort(listen)
 	if err != nil {
-		return nil, usageError("invalid --listen %q: use an address such as :80", listen)
+		return nil, clikit.UsageError("invalid --listen %q: use an address such as :80", listen)
 	}
 	own := ownAddress{host, port}
 	if c.IsSet("port") {
@@ -40,7 +43,7 @@ func newNodeSource(c *cli.Context, logger *slog.Logger) (lb.Source, error) {
 	nodes := c.StringSlice("to")
 	switch {
 	case len(nodes) > 0 && c.Bool("from-managers"):
-		return nil, usageError("miniswarm lb: use either --to or --from-managers")
+		return nil, clikit.UsageError("miniswarm lb: use either --to or --from-managers")
 	case len(nodes) > 0:
 		for i, node := range nodes {
 			if _, _, err := net.SplitHostPort(node); err != nil {
@@ -49,7 +52,7 @@ func newNodeSource(c *cli.Context, logger *slog.Logger) (lb.Source, error) {
 		}
 		for _, node := range nodes {
 			if own.matches(c.Context, node) {
-				return nil, usageError(
+				return nil, clikit.UsageError(
 					"invalid --to %s: this is the address of the load balancer itself, which listens on %s\n"+
 						"Leave this node out, or use different ports, as in --listen :80 --to vm1:8080.",
 					node,
@@ -59,13 +62,15 @@ func newNodeSource(c *cli.Context, logger *slog.Logger) (lb.Source, error) {
 		}
 		return lb.Static(nodes), checkHosts(c.Context, nodes)
 	case c.Bool("from-managers"):
-		cl, err := newClient(c)
+		cl, err := cmdenv.NewClient(c)
 		if err != nil {
 			return nil, err
 		}
 		return &clusterNodes{client: cl, port: port, own: own, log: logger}, nil
 	}
-	return nil, usageError("miniswarm lb: name the nodes, for example with --to vm1:80,vm2:80, or use --from-managers")
+	return nil, clikit.UsageError(
+		"miniswarm lb: name the nodes, for example with --to vm1:80,vm2:80, or use --from-managers",
+	)
 }
 
 // ownAddress is where the balancer listens. On a node, it must not send connections to itself: they would go round
@@ -154,7 +159,7 @@ func (n *clusterNodes) Follow(ctx context.Context, set func([]string) error) err
 			if !failing {
 				n.log.Warn("cannot find nodes to forward to", "err", err,
 					"effect", "the load balancer keeps the nodes that it knows, if any, and keeps trying",
-					"todo", choose(errors.Is(err, errOnlyOwnNode),
+					"todo", clikit.Choose(errors.Is(err, errOnlyOwnNode),
 						"set --port to the service's published port, and --listen to a different port",
 						"check that --host (default: this machine) is a manager, and run 'miniswarm doctor' there"))
 			}
@@ -181,7 +186,7 @@ func (n *clusterNodes) ready(ctx context.Context) ([]string, error) {
 	defer cancel()
 	all, err := n.client.NodeList(ctx, swarm.NodeListOptions{})
 	if err != nil {
-		return nil, errors.New(plainWords(err.Error())) // Docker's client calls every daemon Docker's
+		return nil, errors.New(errortext.PlainWords(err.Error())) // Docker's client calls every daemon Docker's
 	}
 	// Nodes that are neither Ready nor Down still count: after an election, they are about to return.
 	all = slices.DeleteFunc(all, func(node swarm.Node) bool { return node.Status.State == swarm.NodeStateDown })

@@ -15,14 +15,16 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 )
 
 // queryTimeout limits the optional requests of leave and stop. The daemon waits less than that for its engine.
 const queryTimeout = 5 * time.Second
 
-func leaveCommand(e *env) *cli.Command {
+func leaveCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
-		Name: "leave", Usage: "Remove this machine from its cluster", Category: groupCluster,
+		Name: "leave", Usage: "Remove this machine from its cluster", Category: cmdenv.GroupCluster,
 		Description: `The containers and networks of the cluster are removed from this machine. The
 daemon keeps running. On a machine that is not in a cluster, --force removes
 leftovers from an earlier membership, such as after a reinstallation.`,
@@ -33,7 +35,7 @@ leftovers from an earlier membership, such as after a reinstallation.`,
 				Usage: "Leave even if this node is a manager; this deletes its copy of the cluster's state",
 			},
 		},
-		Action: withClient(e, func(e *env, c *cli.Context, cl *client.Client) error {
+		Action: cmdenv.WithClient(e, func(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 			info := infoBeforeLeaving(c.Context, cl)
 			var containers []container.Summary
 			if lastManager := info.ControlAvailable && info.Managers == 1; info.NodeID != "" && !lastManager {
@@ -43,13 +45,13 @@ leftovers from an earlier membership, such as after a reinstallation.`,
 				return err
 			}
 			if info.LocalNodeState == swarm.LocalNodeStateInactive {
-				fmt.Fprintln(e.stdout, "This machine was not in a cluster. "+
+				fmt.Fprintln(e.Stdout, "This machine was not in a cluster. "+
 					"Removed the running containers, networks and\n"+
 					"firewall rules left by an earlier membership. Named volumes were kept.")
 				return nil
 			}
-			fmt.Fprintln(e.stdout, "Node left the cluster.")
-			fmt.Fprint(e.stderr, volumesLeftBehind(containers), leftToRemove(info))
+			fmt.Fprintln(e.Stdout, "Node left the cluster.")
+			fmt.Fprint(e.Stderr, volumesLeftBehind(containers), leftToRemove(info))
 			return nil
 		}),
 	}

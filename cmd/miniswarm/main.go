@@ -2,10 +2,12 @@
 //
 // The commands are clients of the Engine API, which the daemon serves on its unix socket. The commands that Docker
 // has as well (service, stack, node, secret, config, network) are Docker's own, with additions: see
-// internal/dockercli. Each other command has a file here with its name.
+// internal/dockercli. Simulation, top, the lab, and backup and recovery are in internal/simulation, internal/top,
+// internal/labcmd and internal/backupcmd. Each other command has a file here with its name. app.go has the command
+// tree, and internal/cmdenv what the commands share.
 //
 // For macOS and Windows, and for Linux with the tag "client", the binary has no daemon and no lab: see
-// withoutdaemon.go.
+// withoutdaemon.go and internal/labcmd/client.go.
 package main
 
 import (
@@ -17,40 +19,21 @@ import (
 	"os/signal"
 	"runtime/debug"
 	"syscall"
-	"time"
 
 	docker "github.com/docker/cli/cli"
 	"github.com/moby/term"
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/errortext"
 	"github.com/miniswarm/miniswarm/internal/base/protoconflict"
 	"github.com/miniswarm/miniswarm/internal/base/release"
 )
 
 // version gets its commit from the Makefile. In other builds, main adds what Go has recorded.
 var version = release.Number
-
-// env is everything that the process gets from outside.
-type env struct {
-	args   []string
-	stdin  io.ReadCloser
-	stdout io.Writer
-	stderr io.Writer
-	// executable is the path of this binary, for starting the daemon.
-	executable string
-	// pingTimeout is how long doctor waits for the daemon's answer; 0 means timedcheck.ResponseLimit.
-	pingTimeout time.Duration
-}
-
-// escaping returns the environment with streams that show escape codes as text, because labels, errors and host names
-// may contain any. A command that prints data or its own escape codes uses screen.Raw.
-func (e env) escaping() *env {
-	e.stdout, e.stderr = screen.Escaping(e.stdout), screen.Escaping(e.stderr)
-	return &e
-}
 
 // Exit codes, as Docker has them.
 const (
@@ -74,21 +57,21 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)               // a second signal ends the process at once
 	stdin, stdout, stderr := term.StdStreams() // on Windows, this makes the console act on escape codes
-	os.Exit(run(ctx, &env{args: os.Args, stdin: stdin, stdout: stdout, stderr: stderr, executable: exe}))
+	os.Exit(run(ctx, &cmdenv.Env{Args: os.Args, Stdin: stdin, Stdout: stdout, Stderr: stderr, Executable: exe}))
 }
 
 // run executes the command line and returns the exit code. It prints the error, if any, to standard error.
-func run(ctx context.Context, e *env) int {
-	e = e.escaping()
+func run(ctx context.Context, e *cmdenv.Env) int {
+	e = e.Escaping()
 	app := newApp(e)
-	err := app.RunContext(ctx, clikit.FlagsFirst(app, e.args))
+	err := app.RunContext(ctx, clikit.FlagsFirst(app, e.Args))
 	if err == nil {
 		return 0
 	}
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		return exitInterrupted
 	}
-	return printError(e.stderr, err)
+	return printError(e.Stderr, err)
 }
 
 // printError prints the error of a command and returns the exit code.
@@ -105,7 +88,7 @@ func printError(stderr io.Writer, err error) int {
 		code = coder.ExitCode()
 	}
 	if text := err.Error(); text != "" {
-		fmt.Fprintln(stderr, errorText(text))
+		fmt.Fprintln(stderr, errortext.Rewrite(text))
 	}
 	return code
 }

@@ -14,16 +14,18 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
-func metricsCommand(e *env) *cli.Command {
+func metricsCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
 		Name:      "metrics",
 		Usage:     "Print a node's metrics, or serve them to Prometheus",
 		ArgsUsage: "[NODE]",
-		Category:  groupHealth,
+		Category:  cmdenv.GroupHealth,
 		Description: `With --listen, the command serves until you press Ctrl-C:
   /metrics, /healthz and /readyz   of this node
   /nodes/NODE/metrics and so on    of any node, if this one is a manager
@@ -39,9 +41,9 @@ miniswarm metrics --listen 127.0.0.1:9323`,
 		},
 		Action: func(c *cli.Context) error {
 			if c.NArg() > 1 || c.NArg() == 1 && c.IsSet("listen") {
-				return usageError("miniswarm metrics: name one node at most; with --listen, do not name a node")
+				return clikit.UsageError("miniswarm metrics: name one node at most; with --listen, do not name a node")
 			}
-			cl, err := newClient(c)
+			cl, err := cmdenv.NewClient(c)
 			if err != nil {
 				return err
 			}
@@ -55,25 +57,25 @@ miniswarm metrics --listen 127.0.0.1:9323`,
 			}
 			text, err := daemonclient.Get(c.Context, cl, path)
 			if err != nil {
-				return withAdvice(err, c)
+				return cmdenv.WithAdvice(err, c)
 			}
-			_, err = e.stdout.Write(text)
+			_, err = e.Stdout.Write(text)
 			return err
 		},
 	}
 }
 
 // serveMetrics serves the metrics at a loopback address until the command is interrupted.
-func serveMetrics(c *cli.Context, e *env, cl *client.Client, addr string) error {
+func serveMetrics(c *cli.Context, e *cmdenv.Env, cl *client.Client, addr string) error {
 	host, _, err := net.SplitHostPort(addr)
 	if ip := net.ParseIP(host); err != nil || host != "localhost" && (ip == nil || !ip.IsLoopback()) {
-		return usageError(
+		return clikit.UsageError(
 			"invalid --listen %s: metrics have no access control, so use a loopback address such as 127.0.0.1:9323",
 			addr,
 		)
 	}
 	if _, err := cl.Ping(c.Context); err != nil {
-		return withAdvice(err, c)
+		return cmdenv.WithAdvice(err, c)
 	}
 	ln, err := net.Listen("tcp", addr)
 	if err != nil {
@@ -82,7 +84,7 @@ func serveMetrics(c *cli.Context, e *env, cl *client.Client, addr string) error 
 	server := metricsServer(cl.HTTPClient().Transport)
 	stop := context.AfterFunc(c.Context, func() { _ = server.Close() })
 	defer stop()
-	fmt.Fprintf(e.stderr, "Serving metrics at http://%s/metrics. Press Ctrl-C to stop.\n", ln.Addr())
+	fmt.Fprintf(e.Stderr, "Serving metrics at http://%s/metrics. Press Ctrl-C to stop.\n", ln.Addr())
 	if err := server.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("stopped serving metrics: %w; run this command again", err)
 	}

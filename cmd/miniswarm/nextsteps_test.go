@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
@@ -20,7 +21,7 @@ func TestAdviceSurvivesRewording(t *testing.T) {
 		defer daemon.Close()
 		var out strings.Builder
 		args := strings.Fields("miniswarm --host tcp://" + daemon.Listener.Addr().String() + " " + command)
-		run(t.Context(), &env{args: args, stdin: http.NoBody, stdout: &out, stderr: &out})
+		run(t.Context(), &cmdenv.Env{Args: args, Stdin: http.NoBody, Stdout: &out, Stderr: &out})
 		want := "other words for " + command + "\n'miniswarm info' shows the addresses of the managers.\n"
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("got %q, want %q", out.String(), want)

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/health/notify"
@@ -27,7 +28,7 @@ func notifyFlags() []cli.Flag {
 }
 
 // notifyURL returns the URL that --notify names, "" for none.
-func notifyURL(e *env, c *cli.Context) (string, error) {
+func notifyURL(e *cmdenv.Env, c *cli.Context) (string, error) {
 	text := strings.TrimSpace(c.String("notify"))
 	switch {
 	case text == "" && c.IsSet("notify"): // more often a variable that is not set than a wish
@@ -35,7 +36,7 @@ func notifyURL(e *env, c *cli.Context) (string, error) {
 	case text == "", strings.EqualFold(text, "off"):
 		return "", nil
 	case text == "-":
-		read, err := inputfile.Read(e.stdin)
+		read, err := inputfile.Read(e.Stdin)
 		if err == nil {
 			text, err = inputfile.Text(read)
 		}
@@ -47,32 +48,33 @@ func notifyURL(e *env, c *cli.Context) (string, error) {
 }
 
 // updateNotify does what the flags ask for.
-func updateNotify(e *env, c *cli.Context, cl client.APIClient, url string) error {
+func updateNotify(e *cmdenv.Env, c *cli.Context, cl client.APIClient, url string) error {
 	if c.IsSet("notify") {
 		a, err := daemonclient.Notify(c.Context, cl, url)
 		switch {
 		case err != nil:
-			return withAdvice(err, c)
+			return cmdenv.WithAdvice(err, c)
 		case url == "":
-			fmt.Fprintln(e.stdout, "Failure notifications are disabled.")
+			fmt.Fprintln(e.Stdout, "Failure notifications are disabled.")
 		case c.Bool("notify-test"):
-			fmt.Fprintf(e.stdout, "Failures are reported to %s.\n", a.Receiver)
+			fmt.Fprintf(e.Stdout, "Failures are reported to %s.\n", a.Receiver)
 		default:
-			fmt.Fprintf(e.stdout, "Failures are reported to %s. To try it: miniswarm update --notify-test\n", a.Receiver)
+			fmt.Fprintf(e.Stdout, "Failures are reported to %s. To try it: miniswarm update --notify-test\n",
+				a.Receiver)
 		}
 		if a.Form == "json" {
-			fmt.Fprintln(e.stdout, "Messages are plain JSON. For a chat service, end the URL with "+
+			fmt.Fprintln(e.Stdout, "Messages are plain JSON. For a chat service, end the URL with "+
 				"#slack, #mattermost, #discord, #google-chat, #teams or #ntfy.")
 		} else if a.Form != "" {
-			fmt.Fprintf(e.stdout, "Messages are formatted for %s.\n", a.Form)
+			fmt.Fprintf(e.Stdout, "Messages are formatted for %s.\n", a.Form)
 		}
 	}
 	if c.Bool("notify-test") {
 		a, err := daemonclient.Read[api.NotifyAnswer](c.Context, cl, api.NotifyTest, nil)
 		if err != nil {
-			return withAdvice(err, c)
+			return cmdenv.WithAdvice(err, c)
 		}
-		fmt.Fprintf(e.stdout, "%s has accepted a test message.\n", a.Receiver)
+		fmt.Fprintf(e.Stdout, "%s has accepted a test message.\n", a.Receiver)
 	}
 	return nil
 }

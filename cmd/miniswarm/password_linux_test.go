@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 )
 
 // openTerminal gives both ends of a terminal: where a person types, and what a program reads from.
@@ -46,12 +48,12 @@ func shows(t *testing.T, terminal *os.File) bool {
 // A password is not shown while it is typed. Ctrl-C ends the question at once. Afterwards the terminal shows typed
 // text again.
 func TestReadPassword(t *testing.T) {
-	e := &env{stderr: io.Discard}
+	e := &cmdenv.Env{Stderr: io.Discard}
 	person, terminal := openTerminal(t)
 	asked := func(ctx context.Context) <-chan error {
 		ended := make(chan error, 1)
 		go func() {
-			text, err := readPassword(ctx, e, terminal, "key: ")
+			text, err := cmdenv.ReadPassword(ctx, e, terminal, "key: ")
 			if err == nil && text != "SWMKEY-1-x" {
 				err = fmt.Errorf("it read %q", text)
 			}

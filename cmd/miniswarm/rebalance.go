@@ -17,6 +17,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
@@ -24,9 +25,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 )
 
-func rebalanceCommand(e *env) *cli.Command {
+func rebalanceCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
-		Name: "rebalance", Usage: "Redistribute replicas evenly across nodes", Category: groupServices,
+		Name: "rebalance", Usage: "Redistribute replicas evenly across nodes", Category: cmdenv.GroupServices,
 		ArgsUsage: "[SERVICE...]",
 		Description: `Moves as few replicas as possible, for example after a node has returned. Each
 new task runs before the old one stops. Replicas with a local volume stay. To
@@ -37,7 +38,7 @@ miniswarm rebalance web api`,
 			&cli.BoolFlag{Name: "dry-run", Usage: "Show the moves without making changes"},
 			&cli.BoolFlag{Name: "detach", Aliases: []string{"d"}, Usage: "Do not wait for the moves to finish"},
 		},
-		Action: func(c *cli.Context) error { return withAdvice(runRebalance(e, c), c) },
+		Action: func(c *cli.Context) error { return cmdenv.WithAdvice(runRebalance(e, c), c) },
 	}
 }
 
@@ -47,8 +48,8 @@ func createdBy(m api.ReplicaMove, t swarm.Task) bool {
 		t.DesiredState == swarm.TaskStateRunning && t.Labels[cluster.LabelMovedTo] != ""
 }
 
-func runRebalance(e *env, c *cli.Context) error {
-	cl, err := newClient(c)
+func runRebalance(e *cmdenv.Env, c *cli.Context) error {
+	cl, err := cmdenv.NewClient(c)
 	if err != nil {
 		return err
 	}
@@ -58,17 +59,17 @@ func runRebalance(e *env, c *cli.Context) error {
 		return err
 	}
 	for _, s := range plan.Skipped {
-		fmt.Fprintf(e.stdout, "Service %s is not rebalanced: %s.\n", s.Service, s.Reason)
+		fmt.Fprintf(e.Stdout, "Service %s is not rebalanced: %s.\n", s.Service, s.Reason)
 	}
 	if len(plan.Moves) == 0 {
 		if len(plan.Skipped) > 0 { // those services may well be uneven
-			fmt.Fprintln(e.stdout, "Nothing was moved.")
+			fmt.Fprintln(e.Stdout, "Nothing was moved.")
 		} else {
-			fmt.Fprintln(e.stdout, "Nothing to move: no move would spread the replicas more evenly.")
+			fmt.Fprintln(e.Stdout, "Nothing to move: no move would spread the replicas more evenly.")
 		}
 		return nil
 	}
-	table := tabwriter.NewWriter(e.stdout, 0, 0, 3, ' ', 0)
+	table := tabwriter.NewWriter(e.Stdout, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(table, "REPLICA\tFROM\tTO")
 	for _, m := range plan.Moves {
 		fmt.Fprintf(table, "%s\t%s\t%s\n", m.Replica, m.From, m.To)
@@ -77,19 +78,19 @@ func runRebalance(e *env, c *cli.Context) error {
 		return fmt.Errorf("cannot print the moves: %w", err)
 	}
 	if c.Bool("dry-run") {
-		fmt.Fprintf(e.stdout, "%s would move. Nothing was changed.\n", plural.Count(len(plan.Moves), "replica"))
+		fmt.Fprintf(e.Stdout, "%s would move. Nothing was changed.\n", plural.Count(len(plan.Moves), "replica"))
 	}
 	if c.Bool("dry-run") || c.Bool("detach") {
 		return nil
 	}
-	if err := waitForMoves(c.Context, e.stdout, cl, plan.Moves); err == nil || c.Context.Err() == nil {
+	if err := waitForMoves(c.Context, e.Stdout, cl, plan.Moves); err == nil || c.Context.Err() == nil {
 		return err
 	}
 	const continues = "The moves continue in the background; 'miniswarm task ls' shows where the replicas run."
 	if cause := context.Cause(c.Context); errors.Is(cause, timeout.ErrExpired) {
 		return timeout.Explained{Err: advice.Add(cause, continues)}
 	}
-	fmt.Fprintln(e.stderr, "Stopped waiting.", continues) // after Ctrl-C, no error is printed
+	fmt.Fprintln(e.Stderr, "Stopped waiting.", continues) // after Ctrl-C, no error is printed
 	return c.Context.Err()
 }
 

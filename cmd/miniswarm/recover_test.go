@@ -183,13 +183,4 @@ func TestRecoverSaysToPutBackAuthorizedKeys(t *testing.T) {
 	if !strings.Contains(out, "authorized_keys") || !strings.Contains(out, "viewer") {
 		t.Errorf("recover says\n%s%s", out, errs)
 	}
-	for report, want := range map[string]bool{
-		`{"Grants": ["ci"], "All": {}}`: true, `{"All": {}}`: false, `{"Grants": ["ci"], "Trial": true}`: false,
-	} {
-		var r backup.Report
-		err := json.Unmarshal([]byte(report), &r)
-		if steps := strings.Join(recoverySteps(&r), "\n"); err != nil || strings.Contains(steps, "authorized_keys") != want {
-			t.Errorf("%s: %v\n%s", report, err, steps)
-		}
-	}
 }

@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 )
 
 func TestMain(m *testing.M) { testscript.Main(m, map[string]func(){"miniswarm": main}) }
@@ -58,12 +60,12 @@ func call(ctx context.Context, args ...string) (code int, stdout, stderr string)
 	var out, err bytes.Buffer
 	code = run(
 		ctx,
-		&env{
-			args:       append([]string{"miniswarm"}, args...),
-			stdin:      io.NopCloser(strings.NewReader("")),
-			stdout:     &out,
-			stderr:     &err,
-			executable: "miniswarm",
+		&cmdenv.Env{
+			Args:       append([]string{"miniswarm"}, args...),
+			Stdin:      io.NopCloser(strings.NewReader("")),
+			Stdout:     &out,
+			Stderr:     &err,
+			Executable: "miniswarm",
 		},
 	)
 	return code, out.String(), err.String()

@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
@@ -65,7 +66,7 @@ func applySettings(c *cli.Context, info *swarm.ClusterInfo) error {
 			continue
 		}
 		if err := s.Set(info, value); err != nil {
-			return usageError("%v", err)
+			return clikit.UsageError("%v", err)
 		}
 	}
 	return nil
@@ -89,7 +90,7 @@ func valueOfFlag(s *settings.Setting, text string) (string, error) {
 		}
 	}
 	if found == nil {
-		return "", usageError("invalid --%s: %s has no certificate in PEM", s.Name, text)
+		return "", clikit.UsageError("invalid --%s: %s has no certificate in PEM", s.Name, text)
 	}
 	return s.ValueOfFlag(string(found), time.Now())
 }

@@ -9,12 +9,14 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/localdaemon"
 )
 
-func stopCommand(e *env) *cli.Command {
+func stopCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
-		Name: "stop", Usage: "Stop the daemon on this machine", Category: groupCluster,
+		Name: "stop", Usage: "Stop the daemon on this machine", Category: cmdenv.GroupCluster,
 		Description: `Containers keep running, and so does the reverse proxy. After a few seconds
 the node is marked Down, and the cluster starts replacements for its tasks.`,
 		UsageText: "miniswarm stop && miniswarm start",
@@ -26,11 +28,11 @@ the node is marked Down, and the cluster starts replacements for its tasks.`,
 			if err != nil {
 				return fmt.Errorf("cannot stop the daemon: %w", err)
 			}
-			fmt.Fprintln(e.stdout,
-				choose(stopped, "Stopped the daemon. Containers keep running.", "The daemon is not running."))
+			fmt.Fprintln(e.Stdout,
+				clikit.Choose(stopped, "Stopped the daemon. Containers keep running.", "The daemon is not running."))
 			settings, _ := localdaemon.ReadSettings() // without them, the default holds
 			if localdaemon.ProxyRuns(cmp.Or(settings["MINISWARM_RUN_DIR"], defaultRunDir)) {
-				fmt.Fprintln(e.stdout,
+				fmt.Fprintln(e.Stdout,
 					"The reverse proxy still holds ports 80 and 443. To free them, stop the process miniswarm-proxy.")
 			}
 			return nil
@@ -41,7 +43,7 @@ the node is marked Down, and the cluster starts replacements for its tasks.`,
 // stopDaemon stops the daemon in the way in which it was started, and reports whether it was running.
 func stopDaemon(c *cli.Context) (stopped bool, err error) {
 	if os.Geteuid() != 0 {
-		return false, errNeedsRoot
+		return false, cmdenv.ErrNeedsRoot
 	}
 	if pid := localdaemon.BackgroundPID(); pid != 0 {
 		return true, localdaemon.StopInBackground(c.Context, pid)
@@ -49,7 +51,7 @@ func stopDaemon(c *cli.Context) (stopped bool, err error) {
 	if stopped, err = localdaemon.StopWithSystemd(c.Context); err != nil {
 		return false, err
 	}
-	cl, err := newClient(c)
+	cl, err := cmdenv.NewClient(c)
 	if err != nil {
 		return false, err
 	}

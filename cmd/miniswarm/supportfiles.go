@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/localdaemon"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
@@ -26,7 +27,7 @@ pages to DIR/share. The service runs PREFIX/bin/miniswarm; PREFIX is usually
 /usr/local. 'make install' runs this command for you.`,
 		Action: func(c *cli.Context) error {
 			if c.NArg() != 2 {
-				return usageError("miniswarm __files: name DIR and PREFIX. It writes the systemd unit, completions " +
+				return clikit.UsageError("miniswarm __files: name DIR and PREFIX. It writes the systemd unit, completions " +
 					"and manual pages\nbelow DIR, for a binary in PREFIX/bin. 'make install' runs it for you.")
 			}
 			binary := filepath.Join(c.Args().Get(1), "bin", "miniswarm")
@@ -63,7 +64,7 @@ pages to DIR/share. The service runs PREFIX/bin/miniswarm; PREFIX is usually
 func helpTexts(ctx context.Context) ([]clikit.Help, error) {
 	const host = "unix:///nowhere" // no help needs a daemon
 	var out strings.Builder
-	e := &env{stdin: io.NopCloser(strings.NewReader("")), stdout: &out, stderr: &out}
+	e := &cmdenv.Env{Stdin: io.NopCloser(strings.NewReader("")), Stdout: &out, Stderr: &out}
 	nouns := make(map[string]dockercli.Noun)
 	for _, n := range dockercli.Nouns() {
 		nouns[n.Name] = n
@@ -78,7 +79,7 @@ func helpTexts(ctx context.Context) ([]clikit.Help, error) {
 		if !ok {
 			continue
 		}
-		root, err := noun.Root(ctx, e.docker(host, false))
+		root, err := noun.Root(ctx, dockerEnv(e, host, false))
 		if err != nil {
 			return nil, err
 		}
@@ -91,7 +92,7 @@ func helpTexts(ctx context.Context) ([]clikit.Help, error) {
 	var all []clikit.Help
 	for _, path := range paths {
 		out.Reset()
-		e.args = strings.Fields("miniswarm --host " + host + " " + path + " --help")
+		e.Args = strings.Fields("miniswarm --host " + host + " " + path + " --help")
 		if run(ctx, e) != 0 {
 			return nil, fmt.Errorf("cannot write the manual pages, because 'miniswarm %s --help' failed: %s; "+
 				advice.ReportBug, path, strings.TrimSpace(out.String()))

@@ -7,14 +7,17 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 )
 
-func tokenCommand(e *env) *cli.Command {
+func tokenCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
 		Name:      "token",
 		Aliases:   []string{"join-token"},
 		Usage:     "Display or rotate join tokens",
-		Category:  groupCluster,
+		Category:  cmdenv.GroupCluster,
 		ArgsUsage: "worker|manager",
 		UsageText: `miniswarm token worker
 miniswarm token -q manager
@@ -23,16 +26,16 @@ miniswarm token --rotate worker`,
 			&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "Only print the token"},
 			&cli.BoolFlag{Name: "rotate", Usage: "Rotate the join token; the old one becomes invalid"},
 		},
-		Action: func(c *cli.Context) error { return withAdvice(runToken(e, c), c) },
+		Action: func(c *cli.Context) error { return cmdenv.WithAdvice(runToken(e, c), c) },
 	}
 }
 
-func runToken(e *env, c *cli.Context) error {
+func runToken(e *cmdenv.Env, c *cli.Context) error {
 	role := swarm.NodeRole(c.Args().First())
 	if c.NArg() != 1 || role != swarm.NodeRoleWorker && role != swarm.NodeRoleManager {
-		return usageError("miniswarm token: specify a role: worker or manager")
+		return clikit.UsageError("miniswarm token: specify a role: worker or manager")
 	}
-	cl, err := newClient(c)
+	cl, err := cmdenv.NewClient(c)
 	if err != nil {
 		return err
 	}
@@ -42,7 +45,7 @@ func runToken(e *env, c *cli.Context) error {
 			return err
 		}
 		if !c.Bool("quiet") {
-			fmt.Fprintf(e.stdout, "Successfully rotated %s join token.\n\n", role)
+			fmt.Fprintf(e.Stdout, "Successfully rotated %s join token.\n\n", role)
 		}
 	}
 	if !c.Bool("quiet") {
@@ -52,7 +55,7 @@ func runToken(e *env, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(e.stdout, joinToken(sw, role))
+	fmt.Fprintln(e.Stdout, joinToken(sw, role))
 	return nil
 }
 

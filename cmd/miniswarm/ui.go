@@ -12,6 +12,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/study/recording"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -21,12 +23,12 @@ import (
 // defaultSandboxNodes is the size of the sandbox that the web UI offers beside a cluster or a recording.
 const defaultSandboxNodes = 5
 
-func uiCommand(e *env) *cli.Command {
+func uiCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
 		Name:      "ui",
 		Usage:     "Monitor and explore a cluster in a web browser",
 		ArgsUsage: "[RECORDING]",
-		Category:  groupTools,
+		Category:  cmdenv.GroupTools,
 		Description: `The web UI shows where tasks run and why, previews changes, and has ten lessons.
 It shows the cluster of this manager, a file from "miniswarm record", or a
 sandbox: a simulated cluster that needs neither root nor Docker.
@@ -47,31 +49,33 @@ miniswarm ui monday.jsonl.gz`,
 			}
 			switch live := !c.IsSet("sandbox") && c.NArg() == 0; {
 			case c.NArg() > 1:
-				return usageError("miniswarm ui: name one recording at most")
+				return clikit.UsageError("miniswarm ui: name one recording at most")
 			case opts.SandboxNodes < 1 || opts.SandboxNodes > simulate.MaxNodes:
-				return usageError("miniswarm ui: --sandbox must be from 1 to %d nodes", simulate.MaxNodes)
+				return clikit.UsageError("miniswarm ui: --sandbox must be from 1 to %d nodes", simulate.MaxNodes)
 			case c.Uint("port") > math.MaxUint16:
-				return usageError("miniswarm ui: --port takes a number up to %d", math.MaxUint16)
+				return clikit.UsageError("miniswarm ui: --port takes a number up to %d", math.MaxUint16)
 			case live:
 				return serveLiveUI(c, e, opts)
 			case c.Bool("allow-changes"):
-				return usageError("miniswarm ui: --allow-changes is for a live cluster, not a sandbox or a recording")
+				return clikit.UsageError(
+					"miniswarm ui: --allow-changes is for a live cluster, not a sandbox or a recording",
+				)
 			}
 			return serveUI(c, e, opts)
 		},
 	}
 }
 
-func serveLiveUI(c *cli.Context, e *env, opts ui.Options) error {
+func serveLiveUI(c *cli.Context, e *cmdenv.Env, opts ui.Options) error {
 	const trySandbox = "To try the web UI without a cluster, run: miniswarm ui --sandbox 5"
-	cl, err := newClient(c)
+	cl, err := cmdenv.NewClient(c)
 	if err != nil {
 		return fmt.Errorf("%w\n%s", err, trySandbox)
 	}
 	defer cl.Close()
 	info, err := cl.Info(c.Context)
 	if err != nil {
-		return fmt.Errorf("%w\n%s", withAdvice(err, c), trySandbox)
+		return fmt.Errorf("%w\n%s", cmdenv.WithAdvice(err, c), trySandbox)
 	}
 	if !info.Swarm.ControlAvailable {
 		return fmt.Errorf("cannot show the cluster: this node is not a manager, or is locked or not ready; "+
@@ -85,7 +89,7 @@ func serveLiveUI(c *cli.Context, e *env, opts ui.Options) error {
 }
 
 // serveUI prints the address of the web UI and serves it until the command is interrupted.
-func serveUI(c *cli.Context, e *env, opts ui.Options) error {
+func serveUI(c *cli.Context, e *cmdenv.Env, opts ui.Options) error {
 	ln, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", c.Uint("port")))
 	if err != nil {
 		return fmt.Errorf("cannot serve the web UI: %w; choose another --port", err)
@@ -105,7 +109,7 @@ func serveUI(c *cli.Context, e *env, opts ui.Options) error {
 			return err
 		}
 	}
-	fmt.Fprintln(e.stderr, "Open this address in a browser on this machine. Press Ctrl-C to stop.")
-	fmt.Fprintln(e.stdout, server.URL(ln))
+	fmt.Fprintln(e.Stderr, "Open this address in a browser on this machine. Press Ctrl-C to stop.")
+	fmt.Fprintln(e.Stdout, server.URL(ln))
 	return server.Serve(c.Context, ln)
 }

@@ -14,20 +14,21 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 )
 
-func unlockCommand(e *env) *cli.Command {
+func unlockCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
-		Name: "unlock", Usage: "Unlock the manager on this machine after a restart", Category: groupCluster,
+		Name: "unlock", Usage: "Unlock the manager on this machine after a restart", Category: cmdenv.GroupCluster,
 		Description: `Prompts for the unlock key, which was printed when autolock was turned on or the
 key was rotated. 'miniswarm unlock-key' on an unlocked manager shows it too.`,
 		UsageText: "miniswarm unlock\nminiswarm unlock < key-file",
-		Action:    withClient(e, runUnlock),
+		Action:    cmdenv.WithClient(e, runUnlock),
 	}
 }
 
-func runUnlock(e *env, c *cli.Context, cl *client.Client) error {
+func runUnlock(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 	info, err := cl.Info(c.Context)
 	if err != nil {
 		return err
@@ -54,20 +55,20 @@ func runUnlock(e *env, c *cli.Context, cl *client.Client) error {
 }
 
 // readUnlockKey asks for the key on a terminal, or reads the first line of standard input.
-func readUnlockKey(ctx context.Context, e *env) (string, error) {
-	if f, ok := e.stdin.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-		return readPassword(ctx, e, f, "Enter unlock key: ")
+func readUnlockKey(ctx context.Context, e *cmdenv.Env) (string, error) {
+	if f, ok := e.Stdin.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+		return cmdenv.ReadPassword(ctx, e, f, "Enter unlock key: ")
 	}
-	key, err := bufio.NewReader(e.stdin).ReadString('\n')
+	key, err := bufio.NewReader(e.Stdin).ReadString('\n')
 	if errors.Is(err, io.EOF) {
 		err = nil
 	}
 	return strings.TrimSpace(key), err
 }
 
-func unlockKeyCommand(e *env) *cli.Command {
+func unlockKeyCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
-		Name: "unlock-key", Usage: "Display or rotate the manager unlock key", Category: groupCluster,
+		Name: "unlock-key", Usage: "Display or rotate the manager unlock key", Category: cmdenv.GroupCluster,
 		UsageText: "miniswarm unlock-key\nminiswarm unlock-key --rotate",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "Only print the key"},
@@ -76,11 +77,11 @@ func unlockKeyCommand(e *env) *cli.Command {
 				Usage: "Rotate the unlock key. Keep the old one: managers that are offline need it at their next start",
 			},
 		},
-		Action: withClient(e, runUnlockKey),
+		Action: cmdenv.WithClient(e, runUnlockKey),
 	}
 }
 
-func runUnlockKey(e *env, c *cli.Context, cl *client.Client) error {
+func runUnlockKey(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 	if c.Bool("rotate") {
 		sw, err := cl.SwarmInspect(c.Context)
 		if err != nil {
@@ -96,7 +97,7 @@ func runUnlockKey(e *env, c *cli.Context, cl *client.Client) error {
 			return err
 		}
 		if !c.Bool("quiet") {
-			fmt.Fprintln(e.stdout, "Successfully rotated manager unlock key.")
+			fmt.Fprintln(e.Stdout, "Successfully rotated manager unlock key.")
 		}
 	}
 	key, err := fetchUnlockKey(c.Context, cl)
@@ -108,7 +109,7 @@ func runUnlockKey(e *env, c *cli.Context, cl *client.Client) error {
 	case !c.Bool("quiet"):
 		return explainUnlockKey(e, key)
 	}
-	fmt.Fprintln(e.stdout, key)
+	fmt.Fprintln(e.Stdout, key)
 	return nil
 }
 
@@ -126,7 +127,7 @@ func fetchUnlockKey(ctx context.Context, cl *client.Client) (string, error) {
 }
 
 // printUnlockKey prints the key after a command has turned autolock on.
-func printUnlockKey(ctx context.Context, e *env, cl *client.Client) error {
+func printUnlockKey(ctx context.Context, e *cmdenv.Env, cl *client.Client) error {
 	key, err := fetchUnlockKey(ctx, cl)
 	if err != nil {
 		return advice.Add(err, "Get the key with 'miniswarm unlock-key' before a manager restarts.")
@@ -135,8 +136,8 @@ func printUnlockKey(ctx context.Context, e *env, cl *client.Client) error {
 }
 
 // explainUnlockKey prints the key with Docker's explanation.
-func explainUnlockKey(e *env, key string) error {
-	fmt.Fprintf(e.stdout, "To unlock a manager after it restarts, run the `miniswarm unlock`\n"+
+func explainUnlockKey(e *cmdenv.Env, key string) error {
+	fmt.Fprintf(e.Stdout, "To unlock a manager after it restarts, run the `miniswarm unlock`\n"+
 		"command and provide the following key:\n\n    %s\n\n"+
 		"Remember to store this key in a password manager, since without it you\n"+
 		"will not be able to restart the manager.\n", key)

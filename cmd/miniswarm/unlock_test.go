@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 )
 
 // The unlock key is read from standard input, never from the command line.
@@ -17,11 +19,11 @@ func TestUnlock(t *testing.T) {
 		var out, errs bytes.Buffer
 		code := run(
 			t.Context(),
-			&env{
-				args:   []string{"miniswarm", "--host", "unix://" + f.socket, "unlock"},
-				stdin:  io.NopCloser(strings.NewReader(stdin)),
-				stdout: &out,
-				stderr: &errs,
+			&cmdenv.Env{
+				Args:   []string{"miniswarm", "--host", "unix://" + f.socket, "unlock"},
+				Stdin:  io.NopCloser(strings.NewReader(stdin)),
+				Stdout: &out,
+				Stderr: &errs,
 			},
 		)
 		return code, out.String() + errs.String()

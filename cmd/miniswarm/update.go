@@ -9,12 +9,14 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-func updateCommand(e *env) *cli.Command {
+func updateCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
-		Name: "update", Usage: "Update cluster settings", Category: groupCluster,
+		Name: "update", Usage: "Update cluster settings", Category: cmdenv.GroupCluster,
 		Description: `Settings that you do not specify are unchanged. To update a service, run
 'miniswarm service update'.`,
 		UsageText: `miniswarm update --task-history-limit 10
@@ -27,15 +29,15 @@ miniswarm update --external-ca ''                  # stop using an external CA`,
 	}
 }
 
-func runUpdate(e *env, c *cli.Context) error {
+func runUpdate(e *cmdenv.Env, c *cli.Context) error {
 	if c.NumFlags() == 0 {
 		return cli.ShowSubcommandHelp(c)
 	}
 	url, err := notifyURL(e, c)
 	if err != nil {
-		return usageError("%v", err)
+		return clikit.UsageError("%v", err)
 	}
-	cl, err := newClient(c)
+	cl, err := cmdenv.NewClient(c)
 	if err != nil {
 		return err
 	}
@@ -48,10 +50,10 @@ func runUpdate(e *env, c *cli.Context) error {
 	return updateNotify(e, c, cl, url)
 }
 
-func updateSettings(e *env, c *cli.Context, cl *client.Client) error {
+func updateSettings(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 	sw, err := cl.SwarmInspect(c.Context)
 	if err != nil {
-		return withAdvice(err, c)
+		return cmdenv.WithAdvice(err, c)
 	}
 	wasLocked := sw.Spec.EncryptionConfig.AutoLockManagers
 	if err := applySettings(c, &sw.ClusterInfo); err != nil {
@@ -63,14 +65,14 @@ func updateSettings(e *env, c *cli.Context, cl *client.Client) error {
 		}
 	}
 	if err := cl.SwarmUpdate(c.Context, sw.Version, sw.Spec, swarm.UpdateFlags{}); err != nil {
-		return withAdvice(err, c)
+		return cmdenv.WithAdvice(err, c)
 	}
-	fmt.Fprintln(e.stdout, "Cluster updated.")
+	fmt.Fprintln(e.Stdout, "Cluster updated.")
 	if c.IsSet("task-history-limit") && c.Int64("task-history-limit") < 0 {
-		fmt.Fprintln(e.stdout, "A negative task history limit means no limit: finished tasks are kept forever.")
+		fmt.Fprintln(e.Stdout, "A negative task history limit means no limit: finished tasks are kept forever.")
 	}
 	if c.IsSet("dispatcher-heartbeat") && c.Duration("dispatcher-heartbeat") == 0 {
-		fmt.Fprintf(e.stdout, "A heartbeat period of 0s means the default, %s.\n", settings.Heartbeat.Default)
+		fmt.Fprintf(e.Stdout, "A heartbeat period of 0s means the default, %s.\n", settings.Heartbeat.Default)
 	}
 	if sw.Spec.EncryptionConfig.AutoLockManagers && !wasLocked {
 		return printUnlockKey(c.Context, e, cl)

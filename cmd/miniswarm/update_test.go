@@ -2,7 +2,6 @@ package main
 
 import (
 	"testing"
-	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -23,14 +22,6 @@ func TestUpdateExplainsSpecialValues(t *testing.T) {
 		code, out, errs := callAt(t, host, "update", c.flag+"="+c.value)
 		if code != 0 || out != "Cluster updated.\n"+c.want {
 			t.Errorf("%s %s: code %d, %q, %s", c.flag, c.value, code, out, errs)
-		}
-	}
-}
-
-func TestClockText(t *testing.T) {
-	for d, want := range map[time.Duration]string{-time.Second: "1s behind", 0: "correct", time.Second: "1s ahead"} {
-		if got := clockText(d); got != want {
-			t.Errorf("%s: %s", d, got)
 		}
 	}
 }

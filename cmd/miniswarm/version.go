@@ -12,32 +12,35 @@ import (
 	"github.com/docker/docker/api/types"
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/cmdenv"
 )
 
-func versionCommand(e *env) *cli.Command {
+func versionCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
-		Name: "version", Usage: "Show the client, daemon and Docker Engine versions", Category: groupTools,
+		Name: "version", Usage: "Show the client, daemon and Docker Engine versions", Category: cmdenv.GroupTools,
 		UsageText: "miniswarm version\nminiswarm version --format json",
 		Flags:     []cli.Flag{formatFlag()},
 		Before: func(c *cli.Context) error {
-			if c.String(flagHost) == "" && c.String("format") == "" { // the action only asks for a host
-				printClientVersion(e.stdout, api.DefaultVersion)
+			if c.String(cmdenv.FlagHost) == "" && c.String("format") == "" { // the action only asks for a host
+				printClientVersion(e.Stdout, api.DefaultVersion)
 			}
 			return nil
 		},
-		Action: withClient(e, func(e *env, c *cli.Context, cl *client.Client) error {
+		Action: cmdenv.WithClient(e, func(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 			server, err := cl.ServerVersion(c.Context)
 			format := c.String("format")
 			if err == nil && format != "" {
-				return printFormatted(e.stdout, format, map[string]any{"Client": version, "Server": server})
+				return clikit.PrintFormatted(e.Stdout, format, map[string]any{"Client": version, "Server": server})
 			}
 			if format == "" {
-				printClientVersion(e.stdout, cl.ClientVersion())
+				printClientVersion(e.Stdout, cl.ClientVersion())
 			}
 			if err != nil {
 				return err
 			}
-			return printServerVersion(e.stdout, server)
+			return printServerVersion(e.Stdout, server)
 		}),
 	}
 }

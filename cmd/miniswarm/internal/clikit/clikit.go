@@ -1,7 +1,7 @@
 // Package clikit makes our own commands behave like Docker's, although they are made with another library.
 //
 // It orders flags and arguments, words the errors of a wrong command line, and writes the help, the completions and the
-// manual pages.
+// manual pages. It also implements --format, and quotes words for a shell.
 package clikit
 
 import (

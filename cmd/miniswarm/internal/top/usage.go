@@ -1,0 +1,80 @@
+package top
+
+import (
+	"context"
+	"time"
+
+	"github.com/docker/docker/client"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/errortext"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
+	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// topUseTimeout is how long top keeps showing the last figures when the leader does not answer.
+const topUseTimeout = 5 * time.Second
+
+// topUse is what only the leader knows: what the nodes use, and what is wrong. In the zero value all is unknown.
+type topUse struct {
+	nodes map[string]usage.Node // by id
+	// problems is the leader's whole list if listed is set. An older leader only tells what has run out.
+	problems []problems.Finding
+	listed   bool
+	// err says why nothing is known.
+	err error
+}
+
+func readTopUse(ctx context.Context, cl client.APIClient) topUse {
+	ctx, cancel := context.WithTimeout(ctx, topUseTimeout)
+	defer cancel()
+	stats, err := dockercli.ReadNodeStats(ctx, cl)
+	if err != nil {
+		return topUse{err: err}
+	}
+	u := newTopUse(stats)
+	switch list, err := daemonclient.Read[[]problems.Finding](ctx, cl, api.Problems, nil); {
+	case err == nil:
+		u.problems, u.listed = list, true
+	case !apierror.NoSuchRoute.Caused(err):
+		return topUse{err: err}
+	}
+	return u
+}
+
+func newTopUse(stats usage.Stats) topUse {
+	u := topUse{nodes: map[string]usage.Node{}}
+	for _, p := range stats.Problems {
+		u.problems = append(u.problems, problems.Shortage(p))
+	}
+	for _, n := range stats.Nodes {
+		u.nodes[n.ID] = n.Node
+	}
+	return u
+}
+
+func (u topUse) whyUnknown() string {
+	if apierror.NoSuchRoute.Caused(u.err) {
+		return "The load is unknown until miniswarm is upgraded on the managers."
+	}
+	return "The load is unknown, and there may be more problems: " + errortext.FirstLine(u.err)
+}
+
+// shares returns the used shares of the processors and of the memory of those nodes in a group that tell them.
+func (u topUse) shares(group []scheduler.NodeUsage) (cpus, memory usage.Value) {
+	var busy, allCPUs, used, allMemory float64
+	for _, member := range group {
+		n := u.nodes[member.NodeID]
+		if n.Busy.Known() {
+			busy, allCPUs = busy+n.Busy.Or(0), allCPUs+n.CPUs.Or(0)
+		}
+		if n.Memory.Known() {
+			used, allMemory = used+n.Memory.Or(0), allMemory+n.MemoryTotal.Or(0)
+		}
+	}
+	return usage.Known(busy / allCPUs), usage.Known(used / allMemory)
+}
