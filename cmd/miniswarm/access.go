@@ -45,7 +45,7 @@ func accessCommand(e *cmdenv.Env) *cli.Command {
 				Name: "rm", Aliases: []string{"remove"}, Usage: "Remove grants and close their connections",
 				ArgsUsage: "NAME...", UsageText: "miniswarm access rm ci", Action: cmdenv.WithClient(e, removeGrants),
 			},
-			accessLogCommand(e),
+			auditLogCommand(e),
 			{
 				Name: "serve", Usage: "Proxy the API with a grant's permissions (run by sshd)", ArgsUsage: "NAME",
 				UsageText: "miniswarm access serve ci",

@@ -16,8 +16,8 @@ func TestTheForcedCommandNamesProgramAndSocket(t *testing.T) {
 
 		"/srv/a b.sock": "'/my bin/miniswarm' access serve ci --socket '/srv/a b.sock'",
 	} {
-		answer := api.GrantAnswer{Grant: cluster.Grant{Name: "ci"}, Program: "/my bin/miniswarm", Socket: socket}
-		if got := serveCommand(answer); got != want {
+		response := api.GrantAnswer{Grant: cluster.Grant{Name: "ci"}, Program: "/my bin/miniswarm", Socket: socket}
+		if got := serveCommand(response); got != want {
 			t.Errorf("%s:\n got %s\nwant %s", socket, got, want)
 		}
 	}

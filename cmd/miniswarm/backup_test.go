@@ -52,7 +52,7 @@ func TestABackupDoesNotReplaceItsKey(t *testing.T) {
 	}
 }
 
-func TestAWholeBackupRefusesFlagsThatDoNotFit(t *testing.T) {
+func TestAFullBackupRefusesFlagsThatDoNotFit(t *testing.T) {
 	for args, want := range map[string]string{
 		"--all file":                               "needs --key-file",
 		"--no-encrypt-data file":                   "needs --all",

@@ -70,7 +70,7 @@ const colorReset = "\x1b[0m"
 // that found no problem.
 func (d *diagnosis) print(w io.Writer, all, colored bool) {
 	counts := map[problems.Level]int{}
-	cures := map[problems.Level][]cure{}
+	hints := map[problems.Level][]hint{}
 	table := tabwriter.NewWriter(screen.Raw(w), 0, 8, 3, ' ', 0) // for the colors
 	list := func(where string, findings []problems.Finding) {
 		for _, f := range findings {
@@ -89,7 +89,7 @@ func (d *diagnosis) print(w io.Writer, all, colored bool) {
 			fmt.Fprintf(table, "%s\t%s\n", level, screen.Escape(where+"\t"+f.Check+"\t"+text))
 			if f.Cure != "" {
 				problem := clikit.Choose(where == f.Check, where, where+", "+f.Check)
-				cures[f.Level] = append(cures[f.Level], cure{problem, f.Cure})
+				hints[f.Level] = append(hints[f.Level], hint{problem, f.Cure})
 			}
 		}
 	}
@@ -103,31 +103,31 @@ func (d *diagnosis) print(w io.Writer, all, colored bool) {
 		list(r.Hostname, r.Findings)
 	}
 	_ = table.Flush()
-	printCures(w, slices.Concat(cures[problems.Failure], cures[problems.Warning], cures[problems.Ok]))
+	printHints(w, slices.Concat(hints[problems.Failure], hints[problems.Warning], hints[problems.Ok]))
 	fmt.Fprintf(w, "Checked %s: %s, %s, %d ok\n", plural.Count(len(nodes), "node"),
 		plural.Count(counts[problems.Failure], "failure"), plural.Count(counts[problems.Warning], "warning"),
 		counts[problems.Ok])
 }
 
-// cure is what to do about a problem.
-type cure struct{ problem, text string }
+// hint is what to do about a problem.
+type hint struct{ problem, text string }
 
 // nextStep matches the space before a numbered step in the text of a cure, such as "1. Do this. 2. Do that."
 var nextStep = regexp.MustCompile(` (\d\. )`)
 
-// printCures prints what to do about each problem, one numbered step a line. It prints the same text only once.
-func printCures(w io.Writer, cures []cure) {
-	if len(cures) == 0 {
+// printHints prints what to do about each problem, one numbered step a line. It prints the same text only once.
+func printHints(w io.Writer, hints []hint) {
+	if len(hints) == 0 {
 		return
 	}
 	fmt.Fprint(w, "\nWhat to do:\n")
 	problems := map[string][]string{} // by text
-	for _, c := range cures {
+	for _, c := range hints {
 		if !slices.Contains(problems[c.text], c.problem) {
 			problems[c.text] = append(problems[c.text], c.problem)
 		}
 	}
-	for _, c := range cures {
+	for _, c := range hints {
 		if len(problems[c.text]) == 0 {
 			continue // printed
 		}

@@ -110,15 +110,15 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 	switch {
 	case hangs && isOtherMachine(c):
 		where := "at " + host + ", on another machine,"
-		cure := "If the address is right and the machine is not just overloaded, " +
+		hint := "If the address is right and the machine is not just overloaded, " +
 			"run 'systemctl restart miniswarm' on that machine; its containers keep running."
 		if name := labcmd.HostOf(host); name != "" {
 			where = "of the lab host " + name
-			cure = "If the host is paused or slowed down, run 'miniswarm lab resume " + name + labcmd.NameFlag(host) + "'."
+			hint = "If the host is paused or slowed down, run 'miniswarm lab resume " + name + labcmd.NameFlag(host) + "'."
 		}
 		result.unreached = true
 		result.Node = newReport(problems.Broken(
-			"daemon", cure, "the daemon %s is not responding (waited %s); nothing was checked", where, waited,
+			"daemon", hint, "the daemon %s is not responding (waited %s); nothing was checked", where, waited,
 		))
 		return result, nil
 	case hangs:
@@ -136,13 +136,13 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 		return nil, cmdenv.WithAdvice(err, c)
 	case unreachable && isOtherMachine(c):
 		where := "at " + host + ", on another machine,"
-		cure := "If the address is right, run 'miniswarm start' on that machine."
+		hint := "If the address is right, run 'miniswarm start' on that machine."
 		if name := labcmd.HostOf(host); name != "" {
-			where, cure = "of the lab host "+name, "Run 'miniswarm lab start "+name+labcmd.NameFlag(host)+"'."
+			where, hint = "of the lab host "+name, "Run 'miniswarm lab start "+name+labcmd.NameFlag(host)+"'."
 		}
 		result.unreached = true
 		result.Node = newReport(problems.Broken(
-			"daemon", cure+" To check this machine instead, omit --host and unset MINISWARM_HOST.",
+			"daemon", hint+" To check this machine instead, omit --host and unset MINISWARM_HOST.",
 			"the daemon %s cannot be reached; nothing was checked", where,
 		))
 		return result, nil
@@ -199,14 +199,14 @@ func clusterUnavailable(own problems.Report, err error) problems.Finding {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return timedcheck.TimedOut("cluster", "the cluster was not checked: the request to its leader timed out")
 	}
-	cure := "Check again in a moment. If this persists, start managers until more than half of them run and reach " +
+	hint := "Check again in a moment. If this persists, start managers until more than half of them run and reach " +
 		"each other. If they are permanently lost, see 'miniswarm recover --help'."
 	failed := func(f problems.Finding) bool { return f.Check == "swarm" && f.Level == problems.Failure }
 	if slices.ContainsFunc(own.Findings, failed) {
-		cure = "Fix this manager first (see its check \"swarm\"), or run 'miniswarm doctor' on another manager."
+		hint = "Fix this manager first (see its check \"swarm\"), or run 'miniswarm doctor' on another manager."
 	}
 	reason := strings.TrimPrefix(err.Error(), "Error response from daemon: ")
-	return problems.Broken("cluster", cure, "the cluster cannot be checked: %s", reason)
+	return problems.Broken("cluster", hint, "the cluster cannot be checked: %s", reason)
 }
 
 // newReport returns a report of this command instead of the daemon.

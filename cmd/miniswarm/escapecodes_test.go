@@ -49,16 +49,16 @@ func serveEscapeCodes(t *testing.T) (host string) {
 	rest := f.routes()
 	quoted, _ := json.Marshal(escapeCodes)
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		answer := json.NewEncoder(w).Encode
+		response := json.NewEncoder(w).Encode
 		switch path := r.URL.Path; {
 		case strings.HasSuffix(path, "/events"):
-			_ = answer(events.Message{Actor: events.Actor{Attributes: labels}})
+			_ = response(events.Message{Actor: events.Actor{Attributes: labels}})
 		case strings.HasSuffix(path, "/doctor"):
-			_ = answer(doctor.Report{Hostname: escapeCodes, Findings: []doctor.Finding{
+			_ = response(doctor.Report{Hostname: escapeCodes, Findings: []doctor.Finding{
 				doctor.Bad("tasks", escapeCodes, "%s", escapeCodes),
 			}})
 		case strings.HasSuffix(path, "/explain"), strings.HasSuffix(path, "/plan"):
-			_ = answer(map[string]string{"Text": escapeCodes})
+			_ = response(map[string]string{"Text": escapeCodes})
 		case strings.HasSuffix(path, "/logs"):
 			details := "com.docker.swarm.node.id=n,com.docker.swarm.service.id=s,com.docker.swarm.task.id=t "
 			fmt.Fprintln(stdcopy.NewStdWriter(w, stdcopy.Stdout), details+escapeCodes)

@@ -36,7 +36,7 @@ esac
 type project struct {
 	*fakeDaemon
 	address             string
-	kept                []api.Image
+	stored              []api.Image
 	inRegistry, onNodes string
 	asked               []string // of the registry
 }
@@ -63,8 +63,8 @@ func newProject(t *testing.T, composeFile string) *project {
 func (p *project) imageRoutes(others http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		p.mu.Lock()
-		answer, status := p.answer(r)
-		body, _ := json.Marshal(answer)
+		response, status := p.response(r)
+		body, _ := json.Marshal(response)
 		p.mu.Unlock()
 		if status == 0 {
 			others.ServeHTTP(w, r)
@@ -75,24 +75,24 @@ func (p *project) imageRoutes(others http.Handler) http.Handler {
 	})
 }
 
-func (p *project) answer(r *http.Request) (any, int) {
+func (p *project) response(r *http.Request) (any, int) {
 	_, image, isDistribution := strings.Cut(strings.TrimSuffix(r.URL.Path, "/json"), "/distribution/")
 	switch {
 	case r.URL.Path == api.Images.Path():
-		return p.kept, http.StatusOK
+		return p.stored, http.StatusOK
 	case strings.HasSuffix(r.URL.Path, "/missing"):
 		return api.Blobs{}, http.StatusOK
 	case strings.HasSuffix(r.URL.Path, "/commit"):
 		var req api.CommitRequest
 		_ = json.NewDecoder(r.Body).Decode(&req)
-		answer := api.CommitAnswer{Image: api.Image{
+		response := api.CommitAnswer{Image: api.Image{
 			ID: req.Root.Digest, Names: req.Names, Pushed: time.Now(), Platforms: make([]swarm.Platform, 1),
 		}}
 		for _, name := range req.Names {
-			answer.Refs = append(answer.Refs, cluster.KeptRef(name, req.Root.Digest))
+			response.Refs = append(response.Refs, cluster.KeptRef(name, req.Root.Digest))
 		}
-		p.kept = append(p.kept, answer.Image)
-		return answer, http.StatusOK
+		p.stored = append(p.stored, response.Image)
+		return response, http.StatusOK
 	case r.URL.Query().Has("on-all-nodes") && r.URL.Query().Get("image") == p.onNodes:
 		return nil, http.StatusOK
 	case isDistribution && (image == p.inRegistry || strings.HasPrefix(image, cluster.ImageHost)):
@@ -154,9 +154,9 @@ func (p *project) change(f func()) {
 
 func TestDeployBuildsWhatHasNoName(t *testing.T) {
 	p := newProject(t, "services: {web: {build: app}, worker: {build: app}}")
-	if out, builds := p.deploy(t, 0, "--dry-run"); len(builds)+len(p.kept)+len(p.asked) > 0 ||
+	if out, builds := p.deploy(t, 0, "--dry-run"); len(builds)+len(p.stored)+len(p.asked) > 0 ||
 		!strings.Contains(out, "Would build shop_web:latest, shop_worker:latest from ./app for linux/amd64") {
-		t.Errorf("a dry run has built %q, pushed %v, asked for %q, and says:\n%s", builds, p.kept, p.asked, out)
+		t.Errorf("a dry run has built %q, pushed %v, asked for %q, and says:\n%s", builds, p.stored, p.asked, out)
 	}
 	_, builds := p.deploy(t, 0)
 	first := p.images()
@@ -230,7 +230,7 @@ func TestDeployBuildsANamedImageOnlyIfItMust(t *testing.T) {
 		{"in its registry", func(p *project) { p.inRegistry = "app:1" }, "-d", "from its registry"},
 		{"with --build", func(p *project) { p.inRegistry = "app:1" }, "--build", ""},
 		{"on the nodes", func(p *project) { p.onNodes = "app:1" }, "-d", "which every node has"},
-		{"kept", func(p *project) { p.kept = []api.Image{{Names: []string{"app:1"}}} }, "-d", "pushed to the cluster"},
+		{"kept", func(p *project) { p.stored = []api.Image{{Names: []string{"app:1"}}} }, "-d", "pushed to the cluster"},
 		{"no source", func(*project) { _ = os.Remove("app") }, "-d", "the directory ./app does not exist"},
 		{"not resolved", func(*project) {}, "--resolve-image=never", "--resolve-image never"},
 	} {
@@ -277,7 +277,7 @@ func TestPullPolicyDecidesWhetherToBuild(t *testing.T) {
 			p.change(func() { p.inRegistry = "app:1" })
 			switch c.state {
 			case "pushed":
-				p.change(func() { p.kept = []api.Image{{Names: []string{"app:1"}}} })
+				p.change(func() { p.stored = []api.Image{{Names: []string{"app:1"}}} })
 			case "pulled":
 				p.deploy(t, 0)
 			}
@@ -339,7 +339,7 @@ func TestImagesBesideAnOldManager(t *testing.T) {
 func TestImageListSurvivesAnyPlatform(t *testing.T) {
 	p := newProject(t, "")
 	odd := swarm.Platform{OS: "a\nb", Architecture: strings.Repeat("c", 1<<20)}
-	p.change(func() { p.kept = []api.Image{{Names: []string{"app:1"}, Platforms: []swarm.Platform{odd}}} })
+	p.change(func() { p.stored = []api.Image{{Names: []string{"app:1"}, Platforms: []swarm.Platform{odd}}} })
 	if _, out, _ := callAt(t, p.address, "image", "ls"); strings.Count(out, "\n") != 2 || len(out) > 400 {
 		t.Errorf("image ls prints %d bytes:\n%.400s", len(out), out)
 	}
@@ -361,10 +361,10 @@ func TestImagePushAndList(t *testing.T) {
 }
 
 // intercept lets a function see each request first. It returns whether it has answered.
-func (p *project) intercept(t *testing.T, answered func(http.ResponseWriter, *http.Request) bool) {
+func (p *project) intercept(t *testing.T, handled func(http.ResponseWriter, *http.Request) bool) {
 	others := p.imageRoutes(p.routes())
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !answered(w, r) {
+		if !handled(w, r) {
 			others.ServeHTTP(w, r)
 		}
 	}))

@@ -50,7 +50,7 @@ func TestMetricsPortServesOnlyMetrics(t *testing.T) {
 	}
 }
 
-func TestMetricsPortLimitsRequestsButNotAnswers(t *testing.T) {
+func TestMetricsPortLimitsRequestsButNotResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		socket, port := pipenet.Listen(), pipenet.Listen()
 		daemon := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -114,16 +114,16 @@ func runUnlockKey(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 }
 
 func fetchUnlockKey(ctx context.Context, cl *client.Client) (string, error) {
-	answer, err := cl.SwarmGetUnlockKey(ctx)
+	response, err := cl.SwarmGetUnlockKey(ctx)
 	if err != nil {
 		return "", fmt.Errorf("cannot fetch the unlock key: %w", err)
 	}
-	if answer.UnlockKey == "" {
+	if response.UnlockKey == "" {
 		return "", errors.New(
 			"no unlock key is set, because autolock is off; to turn it on, run 'miniswarm update --autolock=true'",
 		)
 	}
-	return answer.UnlockKey, nil
+	return response.UnlockKey, nil
 }
 
 // printUnlockKey prints the key after a command has turned autolock on.

@@ -27,15 +27,15 @@ func serveMove(t *testing.T, state func(n int) *api.Transfer) (host string) {
 	var asked atomic.Int32
 	volumes := []string{"data"}
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var answer any = struct{}{}
+		var response any = struct{}{}
 		switch path := r.URL.Path; {
 		case strings.HasSuffix(path, "/move"), strings.HasSuffix(path, "/move-volumes"):
-			answer = api.TransferPlans{Plans: []api.TransferPlan{
+			response = api.TransferPlans{Plans: []api.TransferPlan{
 				{ID: "t", Kind: cluster.TransferMove, Volumes: volumes, From: "vm1", To: "vm2"},
 			}}
 		case path == api.InspectTransfer.Path("t"):
 			s := state(int(asked.Add(1)))
-			if answer = s; s == nil {
+			if response = s; s == nil {
 				http.Error(w, "no leader", http.StatusServiceUnavailable)
 				return
 			}
@@ -43,7 +43,7 @@ func serveMove(t *testing.T, state func(n int) *api.Transfer) (host string) {
 		case strings.HasSuffix(path, "/update"):
 			t.Errorf("the command sent %s", path)
 		}
-		_ = json.NewEncoder(w).Encode(answer)
+		_ = json.NewEncoder(w).Encode(response)
 	})}
 	go func() { _ = server.Serve(ln) }()
 	t.Cleanup(func() { _ = server.Close() })

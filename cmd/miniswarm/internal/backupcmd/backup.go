@@ -63,7 +63,7 @@ miniswarm backup --check --key-file /root/backup.key /srv/backup/monday`,
 				Name: flagKeyFile, DefaultText: "generate a key and print it",
 				Usage: "File with the key or passphrase that encrypts the backup",
 			},
-		}, wholeBackupFlags()...),
+		}, fullBackupFlags()...),
 		Action: func(c *cli.Context) error {
 			if err := checkBackupUsage(c); err != nil {
 				return err
@@ -133,7 +133,7 @@ func runBackup(ctx context.Context, e *cmdenv.Env, c *cli.Context) (err error) {
 	defer cl.Close()
 	printProgress(e, "Creating the backup...")
 	if c.Bool("all") {
-		return runWholeBackup(e, c, cl, secret)
+		return runFullBackup(e, c, cl, secret)
 	}
 	if name == "-" {
 		if _, err := fullbackup.FetchState(ctx, cl, secret, screen.Raw(e.Stdout)); err != nil {
@@ -208,7 +208,7 @@ func checkBackup(e *cmdenv.Env, c *cli.Context) (err error) {
 	}()
 	buffered := bufio.NewReader(input)
 	if in = buffered; archive.Detect(buffered) {
-		return checkWholeBackup(e, c, in)
+		return checkFullBackup(e, c, in)
 	}
 	if !c.IsSet(flagKeyFile) {
 		size, err := backup.Check(in)

@@ -28,8 +28,8 @@ const (
 		"Keep a copy of it outside the cluster."
 )
 
-// wholeBackupFlags returns --all, and the flags that need it.
-func wholeBackupFlags() []cli.Flag {
+// fullBackupFlags returns --all, and the flags that need it.
+func fullBackupFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.BoolFlag{Name: "all", Usage: "Include stored images and files, and all volumes"},
 		&cli.BoolFlag{
@@ -55,7 +55,7 @@ func checkBackupUsage(c *cli.Context) error {
 	wrong := func(text string) error {
 		return clikit.UsageError("miniswarm backup: %s\nSee 'miniswarm backup --help'.", text)
 	}
-	for _, f := range wholeBackupFlags()[1:] {
+	for _, f := range fullBackupFlags()[1:] {
 		if name := f.Names()[0]; c.IsSet(name) && c.Bool("check") {
 			return wrong("--" + name + " is for a new backup, not for --check")
 		} else if c.IsSet(name) && !c.Bool("all") {
@@ -79,15 +79,15 @@ func checkBackupUsage(c *cli.Context) error {
 	return nil
 }
 
-func runWholeBackup(e *cmdenv.Env, c *cli.Context, cl client.APIClient, secret backup.Secret) error {
-	turn, err := backupTurn(e, c, cl)
+func runFullBackup(e *cmdenv.Env, c *cli.Context, cl client.APIClient, secret backup.Secret) error {
+	lock, err := newBackupLock(e, c, cl)
 	if err != nil {
 		return err
 	}
 	var r fullbackup.Result
-	turn.Excludes = func() bool { return r.Excludes }
-	err = turn.Do(c.Context, func() (_ api.SavedBackup, err error) {
-		r, err = saveAll(e, c, cl, secret)
+	lock.Excludes = func() bool { return r.Excludes }
+	err = lock.Do(c.Context, func() (_ api.SavedBackup, err error) {
+		r, err = saveFullBackup(e, c, cl, secret)
 		return api.SavedBackup{Bytes: r.Bytes, Volumes: len(r.Volumes)}, err
 	})
 	if errors.Is(err, context.Canceled) {
@@ -96,7 +96,7 @@ func runWholeBackup(e *cmdenv.Env, c *cli.Context, cl client.APIClient, secret b
 	return err
 }
 
-func saveAll(e *cmdenv.Env, c *cli.Context, cl client.APIClient, secret backup.Secret) (fullbackup.Result, error) {
+func saveFullBackup(e *cmdenv.Env, c *cli.Context, cl client.APIClient, secret backup.Secret) (fullbackup.Result, error) {
 	r, err := fullbackup.All(c.Context, cl, fullbackup.Options{
 		Secret: secret, File: c.Args().First(), Force: c.Bool("force"),
 		Command: c.String(flagToCommand), KeepIncomplete: c.Bool("keep-incomplete"),
@@ -111,7 +111,7 @@ func saveAll(e *cmdenv.Env, c *cli.Context, cl client.APIClient, secret backup.S
 	return r, r.Err()
 }
 
-func checkWholeBackup(e *cmdenv.Env, c *cli.Context, in io.Reader) (err error) {
+func checkFullBackup(e *cmdenv.Env, c *cli.Context, in io.Reader) (err error) {
 	var secret backup.Secret
 	if c.IsSet(flagKeyFile) {
 		if secret, err = fullbackup.ReadKeyToOpen(c.String(flagKeyFile), e.Stderr); err != nil {

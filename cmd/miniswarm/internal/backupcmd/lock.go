@@ -18,8 +18,8 @@ import (
 
 const flagIfOlderThan = "if-older-than"
 
-// backupTurn returns what makes this command wait for other backups, and tell the cluster of its own.
-func backupTurn(e *cmdenv.Env, c *cli.Context, cl client.APIClient) (backuplock.Run, error) {
+// newBackupLock returns what makes this command wait for other backups, and tell the cluster of its own.
+func newBackupLock(e *cmdenv.Env, c *cli.Context, cl client.APIClient) (backuplock.Run, error) {
 	host, _ := os.Hostname() // it is only shown
 	run := backuplock.Run{
 		BackupRun: api.BackupRun{ID: rand.Text(), Host: host}, Messages: e.Stderr,

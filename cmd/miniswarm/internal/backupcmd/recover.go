@@ -159,14 +159,14 @@ func runRecover(e *cmdenv.Env, c *cli.Context) error {
 		return err
 	}
 	defer cl.Close()
-	answer, err := daemonclient.Open(c.Context, cl, route.Method(), route.Path(),
+	response, err := daemonclient.Open(c.Context, cl, route.Method(), route.Path(),
 		http.Header{backup.RecoverHeader: {base64.URLEncoding.EncodeToString(header)}}, body)
 	if err != nil {
 		return cmdenv.WithAdvice(err, c)
 	}
-	defer answer.Close()
+	defer response.Close()
 	var report backup.Report
-	if err := json.NewDecoder(answer).Decode(&report); err != nil {
+	if err := json.NewDecoder(response).Decode(&report); err != nil {
 		return fmt.Errorf("the result of the recovery did not arrive: %w; "+
 			"check whether 'miniswarm info' shows this machine as the only manager; if not, try again", err)
 	}

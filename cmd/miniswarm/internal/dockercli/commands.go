@@ -114,7 +114,7 @@ func adaptService(rc *recordingCLI, cmd *cobra.Command) {
 			showDomains(rc, sub)
 			listPausedUpdates(rc, sub)
 		case "rm":
-			tellKeptVolumes(rc, sub)
+			reportKeptVolumes(rc, sub)
 			adaptRemove(rc, sub, waitForServices)
 		}
 	}
@@ -137,7 +137,7 @@ func adaptStack(rc *recordingCLI, cmd *cobra.Command) {
 			listPausedUpdates(rc, sub)
 		case "rm":
 			describeFailedRemovals(rc, sub)
-			tellKeptVolumes(rc, sub)
+			reportKeptVolumes(rc, sub)
 			adaptRemove(rc, sub, waitForStacks)
 		}
 	}

@@ -199,7 +199,7 @@ func TestCopyFromAReplicaWritesOnlyAtItsDestination(t *testing.T) {
 	}
 }
 
-func TestCopyFromAReplicaFollowsTheUsersOwnLinkToAFolder(t *testing.T) {
+func TestCopyFromAReplicaFollowsTheUsersOwnLinkToADirectory(t *testing.T) {
 	dir := t.TempDir()
 	t.Chdir(t.TempDir())
 	check(t, os.Symlink(dir, "backups"))

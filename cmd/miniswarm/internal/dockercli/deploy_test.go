@@ -53,47 +53,47 @@ func (d *oneService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer d.mu.Unlock()
 	w.Header().Set("Api-Version", "1.51")
 	w.Header().Set("Content-Type", "application/json")
-	var answer any = struct{}{}
+	var response any = struct{}{}
 	switch path := strings.TrimPrefix(r.URL.Path, "/v1.51"); {
 	case strings.HasPrefix(path, "/distribution/"):
 		w.WriteHeader(http.StatusGatewayTimeout)
-		answer = map[string]string{"message": "no answer"}
+		response = map[string]string{"message": "no answer"}
 	case path == "/miniswarm/images/check" && d.imageCheck == 0:
 		panic(http.ErrAbortHandler)
 	case path == "/miniswarm/images/check":
 		w.WriteHeader(d.imageCheck)
-		answer = map[string]string{"message": "no such image"}
+		response = map[string]string{"message": "no such image"}
 	case path == api.AnonymousData.URL(nil, "id"):
 		d.searches++
-		answer = d.written
+		response = d.written
 	case path == api.Check.Path():
-		answer = d.checked
+		response = d.checked
 	case path == "/miniswarm/plan":
 		var plan dryrun.Request
 		_ = json.NewDecoder(r.Body).Decode(&plan)
 		d.planned = plan.Services[0].Spec
 	case path == "/miniswarm/rollouts":
-		answer = json.RawMessage(`{"id":{"State":"succeeded"}}`)
+		response = json.RawMessage(`{"id":{"State":"succeeded"}}`)
 	case path == "/info":
-		answer = json.RawMessage(`{"Swarm":{"ControlAvailable":true}}`)
+		response = json.RawMessage(`{"Swarm":{"ControlAvailable":true}}`)
 	case path == "/networks", path == "/nodes", path == "/miniswarm/images", path == "/services" && d.service.ID == "":
-		answer = []any{}
+		response = []any{}
 	case path == "/services":
-		answer = []swarm.Service{d.service}
+		response = []swarm.Service{d.service}
 	case path == "/services/create", strings.HasSuffix(path, "/update"):
 		d.updates++
 		d.service.ID, d.service.Spec = "id", swarm.ServiceSpec{}
 		_ = json.NewDecoder(r.Body).Decode(&d.service.Spec)
-		answer = d.service
+		response = d.service
 	case strings.HasSuffix(path, "/warnings"):
-		answer = json.RawMessage(`{"Warnings":[{"Nodes":["vm1","vm3"],"Message":"port \u001b[2Jin use"}]}`)
+		response = json.RawMessage(`{"Warnings":[{"Nodes":["vm1","vm3"],"Message":"port \u001b[2Jin use"}]}`)
 	case strings.HasPrefix(path, "/services/"):
-		answer = d.service
+		response = d.service
 	case path == "/tasks":
 		status := swarm.TaskStatus{State: swarm.TaskStateRunning, Timestamp: time.Now().Add(-time.Hour)}
-		answer = []swarm.Task{{ID: "task", ServiceID: "id", Slot: 1, DesiredState: status.State, Status: status}}
+		response = []swarm.Task{{ID: "task", ServiceID: "id", Slot: 1, DesiredState: status.State, Status: status}}
 	}
-	_ = json.NewEncoder(w).Encode(answer)
+	_ = json.NewEncoder(w).Encode(response)
 }
 
 func (d *oneService) edit(change func()) {
@@ -129,7 +129,7 @@ func (d *oneService) deployPinned() {
 	})
 }
 
-func TestSilentRegistryLeavesTheDigest(t *testing.T) {
+func TestUnreachableRegistryLeavesTheDigest(t *testing.T) {
 	for _, c := range []struct{ line, image, says string }{
 		{"stack deploy -d -c - s", pinnedImage, "keeps the digest"},
 		{"stack deploy --dry-run -c - s", pinnedImage, "keeps the digest"},

@@ -19,7 +19,7 @@ func TestTheTableOfDomainsShowsOtherScripts(t *testing.T) {
 	}
 }
 
-func TestTheLogsExplainBadAnswers(t *testing.T) {
+func TestTheLogsExplainBadResponses(t *testing.T) {
 	var out strings.Builder
 	status := swarm.UpdateStatus{State: swarm.UpdateStatePaused, Message: statuscode.AnswersWorse.Text("all fail")}
 	if printPausedUpdate(&out, swarm.Service{UpdateStatus: &status}); !strings.Contains(out.String(), "service logs") {

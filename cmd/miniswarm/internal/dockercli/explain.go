@@ -95,11 +95,11 @@ func printExplanation(ctx context.Context, dc command.Cli, path, format string) 
 		_, err = fmt.Fprintln(dc.Out(), strings.TrimSpace(string(body)))
 		return err
 	}
-	var answer api.Summary
-	if err := json.Unmarshal(body, &answer); err != nil {
+	var response api.Summary
+	if err := json.Unmarshal(body, &response); err != nil {
 		return daemonclient.AdviseVersions(fmt.Errorf("cannot read the daemon's response: %w", err))
 	}
-	_, err = fmt.Fprintln(dc.Out(), strings.TrimRight(answer.Text, "\n"))
+	_, err = fmt.Fprintln(dc.Out(), strings.TrimRight(response.Text, "\n"))
 	return err
 }
 

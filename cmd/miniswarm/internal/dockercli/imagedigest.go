@@ -20,12 +20,12 @@ import (
 // imageResolver gives images their tag, digest and platforms, for real requests and dry runs alike. Docker's client
 // would do that too, but drops a service's digest if the registry does not answer.
 type imageResolver struct {
-	// answers has one answer for each image and login: the services of a stack get the same digest, and wait only once
+	// responses has one answer for each image and login: the services of a stack get the same digest, and wait only once
 	// for a silent registry.
-	answers sync.Map // registryAnswer by [2]string
+	responses sync.Map // registryResponse by [2]string
 }
 
-type registryAnswer struct {
+type registryResponse struct {
 	found registry.DistributionInspect
 	err   error
 }
@@ -97,12 +97,12 @@ func (r *imageResolver) ask(
 	ctx context.Context, cl client.APIClient, image, auth string,
 ) (registry.DistributionInspect, error) {
 	key := [2]string{image, auth}
-	if known, ok := r.answers.Load(key); ok {
-		a := known.(registryAnswer)
+	if known, ok := r.responses.Load(key); ok {
+		a := known.(registryResponse)
 		return a.found, a.err
 	}
 	found, err := cl.DistributionInspect(ctx, image, auth)
-	r.answers.Store(key, registryAnswer{found, err})
+	r.responses.Store(key, registryResponse{found, err})
 	return found, err
 }
 

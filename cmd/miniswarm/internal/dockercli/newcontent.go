@@ -26,18 +26,18 @@ func (c *recordingCLI) SetContent(
 ) (api.ContentAnswer, error) {
 	rec := c.recorder()
 	req.DryRun = rec.plan != nil
-	answer, err := daemonclient.SetContent(ctx, rec.APIClient, kind, name, req)
-	if err == nil && req.DryRun && answer.Changed {
+	response, err := daemonclient.SetContent(ctx, rec.APIClient, kind, name, req)
+	if err == nil && req.DryRun && response.Changed {
 		planned := &rec.plan.Secrets
 		if kind == "config" {
 			planned = &rec.plan.Configs
 		}
-		answer.ID = cmp.Or(answer.ID, plannedID(answer.Name))
-		if o := (dryrun.Object{ID: answer.ID, Name: answer.Name}); !slices.Contains(*planned, o) {
+		response.ID = cmp.Or(response.ID, plannedID(response.Name))
+		if o := (dryrun.Object{ID: response.ID, Name: response.Name}); !slices.Contains(*planned, o) {
 			*planned = append(*planned, o)
 		}
 	}
-	return answer, err
+	return response, err
 }
 
 // addContentUpdate adds "update" to the noun "secret" or "config".
@@ -130,8 +130,8 @@ func useVersion(ctx context.Context, rc *recordingCLI, service string, to conten
 		return nil
 	}
 	fmt.Fprintln(rc.Out(), "Updating service", service)
-	answer, err := rc.Client().ServiceUpdate(ctx, svc.ID, svc.Version, svc.Spec, swarm.ServiceUpdateOptions{})
-	for _, warning := range answer.Warnings {
+	response, err := rc.Client().ServiceUpdate(ctx, svc.ID, svc.Version, svc.Spec, swarm.ServiceUpdateOptions{})
+	for _, warning := range response.Warnings {
 		fmt.Fprintln(rc.Err(), warning)
 	}
 	return err

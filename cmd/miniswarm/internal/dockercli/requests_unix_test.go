@@ -44,7 +44,7 @@ func TestCustomHeadersAreSentOverSSH(t *testing.T) {
 	}
 }
 
-func TestAnEmptyGuardIsRefusedAtCreation(t *testing.T) {
+func TestAnEmptyRestrictionIsRefusedAtCreation(t *testing.T) {
 	for line, refused := range map[string]bool{
 		"create --domain=x.test --domain-password= image": true,
 		"create --domain=x.test --domain-allow= image":    true,

@@ -19,15 +19,15 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
-// serveVerdicts serves services of two replicas whose verdict is their name. The service auto has autoscaling.
-func serveVerdicts(t *testing.T, updates *atomic.Int32) (host string) {
+// serveBottlenecks serves services of two replicas whose verdict is their name. The service auto has autoscaling.
+func serveBottlenecks(t *testing.T, updates *atomic.Int32) (host string) {
 	socket := filepath.Join(t.TempDir(), "d.sock")
 	ln, err := net.Listen("unix", socket)
 	if err != nil {
 		t.Fatal(err)
 	}
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var answer any = struct{}{}
+		var response any = struct{}{}
 		switch name := path.Base(r.URL.Path); {
 		case name == "update":
 			updates.Add(1)
@@ -37,16 +37,16 @@ func serveVerdicts(t *testing.T, updates *atomic.Int32) (host string) {
 				v := usage.Verdict{Code: id, Text: "why", Futile: id != "throttled"}
 				stats.Services = append(stats.Services, usage.ServiceStats{Name: id, Verdict: v})
 			}
-			answer = stats
+			response = stats
 		case strings.Contains(r.URL.Path, "/services/"):
 			svc := swarm.Service{ID: name}
 			svc.Spec.Name, svc.Spec.Mode.Replicated = name, &swarm.ReplicatedService{Replicas: new(uint64(2))}
 			if name == "auto" {
 				svc.Spec.Labels = map[string]string{cluster.LabelAutoscale: "max=4,cpu=1"}
 			}
-			answer = svc
+			response = svc
 		}
-		_ = json.NewEncoder(w).Encode(answer)
+		_ = json.NewEncoder(w).Encode(response)
 	})}
 	go func() { _ = server.Serve(ln) }()
 	t.Cleanup(func() { _ = server.Close() })
@@ -55,7 +55,7 @@ func serveVerdicts(t *testing.T, updates *atomic.Int32) (host string) {
 
 func TestScaleWarnsOfEachServiceThatMoreReplicasCannotHelp(t *testing.T) {
 	var updates atomic.Int32
-	host := serveVerdicts(t, &updates)
+	host := serveBottlenecks(t, &updates)
 	for _, c := range []struct {
 		args              string
 		warnings, updates int

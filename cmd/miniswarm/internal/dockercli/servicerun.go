@@ -26,8 +26,8 @@ import (
 )
 
 const (
-	// silentFor is how long "service run" waits for a node without saying so.
-	silentFor = 5 * time.Second
+	// waitNoticeDelay is how long "service run" waits for a node without saying so.
+	waitNoticeDelay = 5 * time.Second
 	// cleanupLimit is how long it tries to remove its task. After that the leader does.
 	cleanupLimit = 3 * time.Second
 )
@@ -156,7 +156,7 @@ func requestOneOff(
 	if err != nil {
 		return nil, fmt.Errorf("encode the request: %w", err)
 	}
-	answer, err := daemonclient.Open(ctx, dc.Client(), api.RunTask.Method(), api.RunTask.Path(service),
+	response, err := daemonclient.Open(ctx, dc.Client(), api.RunTask.Method(), api.RunTask.Path(service),
 		http.Header{"Content-Type": {"application/json"}}, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
@@ -164,8 +164,8 @@ func requestOneOff(
 	statuses := make(chan api.RunStatus)
 	reader.Go(func() {
 		defer close(statuses)
-		defer answer.Close()
-		for lines := json.NewDecoder(answer); ; {
+		defer response.Close()
+		for lines := json.NewDecoder(response); ; {
 			var st api.RunStatus
 			if lines.Decode(&st) != nil {
 				return
@@ -189,7 +189,7 @@ func awaitState(dc command.Cli, statuses <-chan api.RunStatus, goal swarm.TaskSt
 			fmt.Fprintln(dc.Err(), screen.WithoutControls(text))
 		}
 	}
-	for slow := time.After(silentFor); !st.Ended && (cluster.Before(st.State, goal) || st.Stopping != ""); {
+	for slow := time.After(waitNoticeDelay); !st.Ended && (cluster.Before(st.State, goal) || st.Stopping != ""); {
 		select {
 		case <-slow:
 			if st.Node != "" && st.Waiting == "" {

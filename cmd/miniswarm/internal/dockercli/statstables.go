@@ -18,8 +18,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// unknownFigure stands for a figure that was not measured.
-const unknownFigure = "?"
+// unknownMetric stands for a figure that was not measured.
+const unknownMetric = "?"
 
 // printServiceStats prints a table of services, one of their replicas if there are any, and the verdicts.
 func printServiceStats(w io.Writer, stats *usage.Stats) error {
@@ -29,23 +29,23 @@ func printServiceStats(w io.Writer, stats *usage.Stats) error {
 		titles += "\tREQ/S\tERRORS\tTIME\tLONGEST\tOPEN"
 	}
 	services, replicas := []string{"NAME\tREPLICAS\t" + titles + "\tVERDICT"}, []string{"REPLICA\tNODE\t" + titles}
-	var verdicts, notes []string
+	var diagnoses, notes []string
 	for _, s := range stats.Services {
 		requests := func(r usage.Replica) string {
 			if !anyDomain {
 				return ""
 			}
-			return requestFigures(r, s.HasDomain)
+			return requestCells(r, s.HasDomain)
 		}
-		name, figures := screen.Plain(s.Name), replicaFigures(s.Replica, s.AgeSeconds)
+		name, cells := screen.Plain(s.Name), replicaCells(s.Replica, s.AgeSeconds)
 		if s.Running == 0 {
-			figures = "-" + strings.Repeat("\t-", strings.Count(figures, "\t"))
+			cells = "-" + strings.Repeat("\t-", strings.Count(cells, "\t"))
 		}
-		figures += requests(s.Replica) // also those that find no replica
-		services = append(services, fmt.Sprintf("%s\t%d\t%s\t%s", name, s.Running, figures, s.Verdict))
+		cells += requests(s.Replica) // also those that find no replica
+		services = append(services, fmt.Sprintf("%s\t%d\t%s\t%s", name, s.Running, cells, s.Verdict))
 		for _, r := range s.Replicas {
 			replicas = append(replicas, fmt.Sprintf("%s\t%s\t%s", screen.Plain(r.Name), screen.Plain(r.Hostname),
-				replicaFigures(r.Replica, r.AgeSeconds)+requests(r.Replica)))
+				replicaCells(r.Replica, r.AgeSeconds)+requests(r.Replica)))
 			if kills := r.Kills.Or(0); kills > 0 {
 				notes = append(notes, fmt.Sprintf("%s: the kernel killed %.0f of its processes (out of memory).",
 					r.Name, kills))
@@ -57,7 +57,7 @@ func printServiceStats(w io.Writer, stats *usage.Stats) error {
 		}
 		for _, sentence := range []string{bottleneck.Sentence(s.Verdict), autoscaling} {
 			if sentence != "" {
-				verdicts = append(verdicts, s.Name+": "+sentence)
+				diagnoses = append(diagnoses, s.Name+": "+sentence)
 			}
 		}
 		if 0 < s.Sampled && s.Sampled < s.Running {
@@ -68,27 +68,27 @@ func printServiceStats(w io.Writer, stats *usage.Stats) error {
 	if len(replicas) == 1 {
 		replicas = nil
 	}
-	return printBlocks(w, [][]string{services, replicas}, verdicts, append(notes, sampleNotes(stats)...))
+	return printBlocks(w, [][]string{services, replicas}, diagnoses, append(notes, sampleNotes(stats)...))
 }
 
-// replicaFigures returns the cells of a replica or a service.
-func replicaFigures(r usage.Replica, age usage.Value) string {
+// replicaCells returns the cells of a replica or a service.
+func replicaCells(r usage.Replica, age usage.Value) string {
 	return strings.Join([]string{
-		ofLimit(r.CPU, r.CPULimit, cores), figure(r.Throttled, percent), figure(r.Waiting, percent),
-		ofLimit(r.Memory, r.MemoryLimit, byteSize), figure(r.OpenConnections, wholeNumber),
-		figure(r.NewConnections, rate), figure(age, seconds),
+		ofLimit(r.CPU, r.CPULimit, cores), metricText(r.Throttled, percent), metricText(r.Waiting, percent),
+		ofLimit(r.Memory, r.MemoryLimit, byteSize), metricText(r.OpenConnections, wholeNumber),
+		metricText(r.NewConnections, rate), metricText(age, seconds),
 	}, "\t")
 }
 
-// requestFigures returns the further cells of a table with domains.
-func requestFigures(r usage.Replica, hasDomain bool) string {
+// requestCells returns the further cells of a table with domains.
+func requestCells(r usage.Replica, hasDomain bool) string {
 	cells := []string{"", "-", "-", "-", "-", "-"}
 	if hasDomain {
-		cells[1], cells[5] = figure(r.Requests, rate), figure(r.OpenRequests, wholeNumber)
+		cells[1], cells[5] = metricText(r.Requests, rate), metricText(r.OpenRequests, wholeNumber)
 	}
 	if hasDomain && r.Requests != usage.Known(0) {
-		cells[2] = figure(r.Errors.Per(r.Requests), errorShare)
-		cells[3], cells[4] = figure(r.RequestMillis, millis), figure(r.LongestMillis, millis)
+		cells[2] = metricText(r.Errors.Per(r.Requests), errorShare)
+		cells[3], cells[4] = metricText(r.RequestMillis, millis), metricText(r.LongestMillis, millis)
 	}
 	return strings.Join(cells, "\t")
 }
@@ -103,9 +103,9 @@ func printNodeStats(w io.Writer, stats *usage.Stats) error {
 		}
 		rows = append(rows, strings.Join([]string{
 			screen.Plain(cmp.Or(n.Hostname, n.ID)), screen.Plain(n.State), fmt.Sprint(n.Running),
-			ofLimit(n.Busy, n.CPUs, cores), figure(n.ReplicaCPU, cores), figure(n.Steal.Per(n.CPUs), percent),
-			figure(n.Waiting, percent), ofLimit(n.Memory, n.MemoryTotal, byteSize), figure(free, byteSize),
-			figure(n.AgeSeconds, seconds),
+			ofLimit(n.Busy, n.CPUs, cores), metricText(n.ReplicaCPU, cores), metricText(n.Steal.Per(n.CPUs), percent),
+			metricText(n.Waiting, percent), ofLimit(n.Memory, n.MemoryTotal, byteSize), metricText(free, byteSize),
+			metricText(n.AgeSeconds, seconds),
 		}, "\t"))
 	}
 	var problems []string
@@ -122,14 +122,14 @@ func sampleNotes(stats *usage.Stats) (notes []string) {
 		notes = append(notes, fmt.Sprintf("Metrics cover the %s since the last leader election.",
 			history.Round(time.Second)))
 	}
-	var silent []string
+	var withoutSamples []string
 	for _, n := range stats.Nodes {
 		if n.State == string(swarm.NodeStateReady) && !n.AgeSeconds.Known() {
-			silent = append(silent, cmp.Or(n.Hostname, n.ID))
+			withoutSamples = append(withoutSamples, cmp.Or(n.Hostname, n.ID))
 		}
 	}
-	if len(silent) > 0 && history.Seconds() > 3*stats.PeriodSeconds {
-		notes = append(notes, "No samples from "+simulate.List(silent)+
+	if len(withoutSamples) > 0 && history.Seconds() > 3*stats.PeriodSeconds {
+		notes = append(notes, "No samples from "+simulate.List(withoutSamples)+
 			", so usage is unknown. A node sends none while it runs an older version of miniswarm.")
 	}
 	return notes
@@ -152,19 +152,19 @@ func printBlocks(w io.Writer, tables [][]string, paragraphs ...[]string) error {
 	return t.Flush()
 }
 
-func figure(v usage.Value, format func(float64) string) string {
+func metricText(v usage.Value, format func(float64) string) string {
 	if x, known := v.Get(); known {
 		return format(x)
 	}
-	return unknownFigure
+	return unknownMetric
 }
 
 // ofLimit returns a figure with its limit, if it has one.
 func ofLimit(v, limit usage.Value, format func(float64) string) string {
 	if limit.Or(0) == 0 {
-		return figure(v, format)
+		return metricText(v, format)
 	}
-	return figure(v, format) + " of " + figure(limit, format)
+	return metricText(v, format) + " of " + metricText(limit, format)
 }
 
 func cores(x float64) string       { return fmt.Sprintf("%.2f", x) }

@@ -7,11 +7,11 @@ import (
 	"testing"
 )
 
-func TestAnInterruptEndsTheReadingOfASilentInput(t *testing.T) {
-	silent, w := io.Pipe()
+func TestAnInterruptEndsTheReadingOfAStalledInput(t *testing.T) {
+	stalled, w := io.Pipe()
 	defer w.Close()
 	ctx, cancel := context.WithCancel(t.Context())
-	in := Until(ctx, silent)
+	in := Until(ctx, stalled)
 	defer in.Close()
 	cancel()
 	if _, err := io.ReadAll(in); !errors.Is(err, context.Canceled) {

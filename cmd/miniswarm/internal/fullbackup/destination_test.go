@@ -14,7 +14,7 @@ import (
 // snapshotter prints what it has read only at the end of its input, as restic saves a snapshot.
 const snapshotter = `cat | { data=$(cat); echo "saved $data"; }`
 
-func TestAProgramKeepsOnlyAWholeBackup(t *testing.T) {
+func TestAProgramKeepsOnlyAFinishedBackup(t *testing.T) {
 	for _, c := range []struct {
 		name, line, want string
 		keep, interrupt  bool

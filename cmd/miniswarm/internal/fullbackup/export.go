@@ -114,12 +114,12 @@ func (r *run) readExport(e *export) {
 		return
 	}
 	pipe, data := io.Pipe()
-	answered := make(chan struct{})
-	var answer volumecopy.Answer
+	responded := make(chan struct{})
+	var response volumecopy.Answer
 	var failure error
 	go func() {
-		defer close(answered)
-		answer, failure = e.link.Await(data, nil)
+		defer close(responded)
+		response, failure = e.link.Await(data, nil)
 		data.CloseWithError(failure)
 	}()
 	for in := bufio.NewReaderSize(pipe, 32<<10); e.saved < len(e.volumes); e.saved++ {
@@ -129,8 +129,8 @@ func (r *run) readExport(e *export) {
 		}
 	}
 	pipe.Close()
-	if <-answered; e.err == nil && failure != nil { // the data is whole, but its containers may still be paused
+	if <-responded; e.err == nil && failure != nil { // the data is whole, but its containers may still be paused
 		r.warn(failure.Error())
 	}
-	e.result = answer.Result
+	e.result = response.Result
 }

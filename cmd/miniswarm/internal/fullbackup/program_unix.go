@@ -13,11 +13,11 @@ import (
 	"time"
 )
 
-// guarded runs the command line $1 beside a guard. A program such as restic takes the end of its input for success, so
+// watchdogScript runs the command line $1 beside a guard. A program such as restic takes the end of its input for success, so
 // that end must never come by accident, not even if this process is killed. The guard holds the input open as file 4,
 // and reads file 3: at the first line it lets go, and at the second it leaves. If file 3 ends sooner, it kills the
 // process group.
-const guarded = `(
+const watchdogScript = `(
 	trap '' HUP INT TERM
 	{ read -r line <&3 && exec 4>&- && read -r line <&3 || kill -s KILL 0; } </dev/null >/dev/null 2>&1 &
 )
@@ -25,7 +25,7 @@ exec sh -c "$1" 3<&- 4>&-`
 
 // program is a command line that reads the backup.
 type program struct {
-	input, guard *os.File
+	input, watchdog *os.File
 	// ended is closed when the program has ended, with err. drained is closed when unread is known.
 	ended, drained chan struct{}
 	err            error
@@ -38,20 +38,20 @@ func startProgram(ctx context.Context, line string, stdout, stderr io.Writer) (d
 	if err != nil {
 		return nil, err
 	}
-	orders, guard, err := os.Pipe()
+	orders, watchdog, err := os.Pipe()
 	if err != nil {
 		return nil, errors.Join(err, stdin.Close(), input.Close())
 	}
 	defer orders.Close()
-	cmd := exec.Command("sh", "-c", guarded, "sh", line)
+	cmd := exec.Command("sh", "-c", watchdogScript, "sh", line)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.ExtraFiles = stdin, stdout, stderr, []*os.File{orders, input}
 	// In a mere group of its own, a program that asks the terminal for a password would be stopped for ever.
 	cmd.SysProcAttr, cmd.WaitDelay = &syscall.SysProcAttr{Setsid: true}, time.Second
 	if err := cmd.Start(); err != nil {
-		return nil, errors.Join(fmt.Errorf("cannot start %q: %w", line, err), stdin.Close(), input.Close(), guard.Close())
+		return nil, errors.Join(fmt.Errorf("cannot start %q: %w", line, err), stdin.Close(), input.Close(), watchdog.Close())
 	}
-	p := &program{input: input, guard: guard, ended: make(chan struct{}), drained: make(chan struct{})}
-	p.unwatch = context.AfterFunc(ctx, func() { _ = guard.Close() })
+	p := &program{input: input, watchdog: watchdog, ended: make(chan struct{}), drained: make(chan struct{})}
+	p.unwatch = context.AfterFunc(ctx, func() { _ = watchdog.Close() })
 	go func() {
 		defer close(p.drained)
 		defer stdin.Close()
@@ -79,20 +79,20 @@ func (p *program) failure() error {
 }
 
 func (p *program) keep(bool) (string, error) {
-	if _, err := p.guard.WriteString("\n"); err != nil {
+	if _, err := p.watchdog.WriteString("\n"); err != nil {
 		return "", fmt.Errorf("the --to-command process was killed: %w", err)
 	}
 	_ = p.input.Close() // a pipe has nothing to flush
 	if <-p.drained; p.err != nil || p.unread > 0 {
 		return "", p.failure()
 	}
-	_, _ = p.guard.WriteString("\n") // the program has succeeded, whatever became of the guard
+	_, _ = p.watchdog.WriteString("\n") // the program has succeeded, whatever became of the guard
 	return "the --to-command process", nil
 }
 
 func (p *program) discard() {
 	p.unwatch()
-	_ = p.guard.Close()
+	_ = p.watchdog.Close()
 	<-p.ended
 	_ = p.input.Close()
 	<-p.drained

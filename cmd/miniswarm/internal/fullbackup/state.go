@@ -24,12 +24,12 @@ func FetchState(ctx context.Context, cl client.APIClient, secret backup.Secret, 
 		return 0, err
 	}
 	header := http.Header{"Content-Type": {"application/json"}}
-	answer, err := daemonclient.Open(ctx, cl, api.Backup.Method(), api.Backup.Path(), header, bytes.NewReader(body))
+	response, err := daemonclient.Open(ctx, cl, api.Backup.Method(), api.Backup.Path(), header, bytes.NewReader(body))
 	if err != nil {
 		return 0, err
 	}
-	defer answer.Close()
-	size, err := io.Copy(w, answer)
+	defer response.Close()
+	size, err := io.Copy(w, response)
 	if file, ok := errors.AsType[*fs.PathError](err); ok && file.Op == "write" {
 		return size, fmt.Errorf("cannot save the backup: %w", err)
 	}

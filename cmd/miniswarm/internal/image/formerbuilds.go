@@ -84,12 +84,12 @@ func (b finishedBuild) marks(host string, names []string, pushed api.Image) loca
 }
 
 // former returns the tags, and then the marks, of the builds whose tag has moved on or whose name the cluster has lost.
-func (local localTags) former(host string, kept []api.Image) []string {
-	isKept, tagOf, stays := map[string]bool{}, map[string]string{}, map[string]bool{}
-	for _, img := range kept {
-		isKept[shortHash(img.ID)] = true
+func (local localTags) former(host string, stored []api.Image) []string {
+	isStored, tagOf, stays := map[string]bool{}, map[string]string{}, map[string]bool{}
+	for _, img := range stored {
+		isStored[shortHash(img.ID)] = true
 		for _, name := range img.Names {
-			isKept[shortHash(name)] = true
+			isStored[shortHash(name)] = true
 		}
 	}
 	onNode := map[string]bool{}
@@ -103,7 +103,7 @@ func (local localTags) former(host string, kept []api.Image) []string {
 		if !isOwn || len(parts) < 3 {
 			continue
 		}
-		if tag := tagOf[parts[2]]; tag != "" && (parts[0] != shortHash(host) || isKept[parts[1]]) {
+		if tag := tagOf[parts[2]]; tag != "" && (parts[0] != shortHash(host) || isStored[parts[1]]) {
 			stays[tag], onNode[local[mark]] = true, false
 		} else if marks = append(marks, mark); tag != "" && len(parts) == 3 {
 			tags = append(tags, tag)
@@ -186,11 +186,11 @@ func pairs(out []byte) iter.Seq2[string, string] {
 // removed, as an image that a container has, keeps its mark for the next deployment.
 func (p Pusher) RemoveFormerBuilds(ctx context.Context) {
 	local := listTags(ctx) // first, because another deployment marks its builds after their push
-	kept, err := Kept(ctx, p.CLI.Client())
+	stored, err := Stored(ctx, p.CLI.Client())
 	if err != nil {
 		return
 	}
-	former := local.withoutUsed(ctx, local.former(p.Owner, kept))
+	former := local.withoutUsed(ctx, local.former(p.Owner, stored))
 	if len(former) == 0 {
 		return
 	}

@@ -13,8 +13,8 @@ import (
 func TestFormerBuilds(t *testing.T) {
 	// A step is "HOST ID TAG...": a build for the cluster's name that is the last tag. The user is a host too.
 	for name, c := range map[string]struct {
-		steps      []string
-		kept, want string // want has the tags and ids that are left after a deployment to the host a
+		steps        []string
+		stored, want string // want has the tags and ids that are left after a deployment to the host a
 	}{
 		"replaced":             {[]string{"a 1 web:1", "a 2 web:1"}, "web:1", "2 web:1"},
 		"its stack has gone":   {[]string{"a 1 web:1", "a 1 web:1"}, "", ""},
@@ -42,7 +42,7 @@ func TestFormerBuilds(t *testing.T) {
 				}
 			}
 		}
-		for _, tag := range engine.tags.former("a", []api.Image{{Names: strings.Fields(c.kept)}}) {
+		for _, tag := range engine.tags.former("a", []api.Image{{Names: strings.Fields(c.stored)}}) {
 			engine.untag(tag)
 		}
 		left := slices.Concat(slices.Sorted(maps.Keys(engine.images)), slices.Sorted(maps.Keys(engine.tags)))
@@ -53,7 +53,7 @@ func TestFormerBuilds(t *testing.T) {
 	}
 }
 
-func TestBuildsOfAKeyStayWhileTheClusterKeepsThem(t *testing.T) {
+func TestBuildsOfAKeyStayWhileTheClusterStoresThem(t *testing.T) {
 	key := func(grant string) string { return owner("ssh://vm1", []string{"disk=ssd", caller.GrantLabel + grant}) }
 	nameless := api.Image{ID: "sha256:1"} // the key may not have the name
 	b := finishedBuild{id: "1", tags: []string{"myapp:1"}, stages: []string{"stage"}, before: localTags{}}

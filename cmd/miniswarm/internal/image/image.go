@@ -40,8 +40,8 @@ func Command(dc CLI) *cobra.Command {
 var ErrOldManager = errors.New("this manager or the leader runs an older miniswarm, which cannot store images; " +
 	"upgrade the managers, or use a registry")
 
-// Kept returns the images that the cluster keeps.
-func Kept(ctx context.Context, cl client.APIClient) ([]api.Image, error) {
+// Stored returns the images that the cluster keeps.
+func Stored(ctx context.Context, cl client.APIClient) ([]api.Image, error) {
 	images, err := daemonclient.Images(ctx, cl)
 	if refusal, ok := errors.AsType[*daemonclient.RefusalError](err); ok && refusal.Status == http.StatusNotFound {
 		return nil, ErrOldManager

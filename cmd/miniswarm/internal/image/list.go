@@ -28,7 +28,7 @@ func listCommand(dc CLI) *cobra.Command {
 		Args: cli.NoArgs, ValidArgsFunction: cobra.NoFileCompletions,
 		Example: "  miniswarm image ls\n  miniswarm image ls --all --format '{{.Digest}} {{.Bytes}} {{.Holders}}'",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			images, err := Kept(cmd.Context(), dc.Client())
+			images, err := Stored(cmd.Context(), dc.Client())
 			if err != nil {
 				return err
 			}

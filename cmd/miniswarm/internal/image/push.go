@@ -34,12 +34,12 @@ uploaded.`,
 					return err
 				}
 			}
-			kept, err := Kept(cmd.Context(), dc.Client())
+			stored, err := Stored(cmd.Context(), dc.Client())
 			if err != nil {
 				return err
 			}
 			for _, name := range names {
-				pusher := Pusher{CLI: dc, Kept: kept, Quiet: quiet}
+				pusher := Pusher{CLI: dc, Stored: stored, Quiet: quiet}
 				pushed, err := pusher.Push(cmd.Context(), []string{name}, []string{name})
 				if err != nil {
 					return err
@@ -58,8 +58,8 @@ uploaded.`,
 // Pusher builds and pushes images, and shows how far it is.
 type Pusher struct {
 	CLI CLI
-	// Kept are the images of the cluster.
-	Kept []api.Image
+	// Stored are the images of the cluster.
+	Stored []api.Image
 	// Quiet leaves only notes.
 	Quiet bool
 	// ForDeployment is as in [api.CommitRequest].
@@ -81,7 +81,7 @@ func (p Pusher) Push(ctx context.Context, images, names []string) (api.CommitAns
 	to.ForDeployment = p.ForDeployment
 	to.Compress = strings.HasPrefix(p.CLI.DockerEndpoint().Host, "ssh://")
 	pushed, err := imagepush.Push(ctx, imagepush.Docker{}, to, imagepush.Request{
-		Images: images, Names: names, Kept: p.Kept,
+		Images: images, Names: names, Kept: p.Stored,
 		Reading: func(done, _ int64) { line.show("Reading %s: %s", names[0], bytesize.Text(done)) },
 		Sending: func(done, total int64) { line.show("Pushing %s %s", names[0], bar(done, total)) },
 	})

@@ -19,7 +19,7 @@ tag. If a service or a rollback needs it, it is untagged now and deleted later.`
 		Args:    cli.RequiresMinArgs(1),
 		Example: "  miniswarm image rm myapp:1",
 		ValidArgsFunction: func(cmd *cobra.Command, _ []string, _ string) (names []string, _ cobra.ShellCompDirective) {
-			images, _ := Kept(cmd.Context(), dc.Client()) // a completion shows no errors
+			images, _ := Stored(cmd.Context(), dc.Client()) // a completion shows no errors
 			for _, image := range images {
 				names = append(names, image.Names...)
 			}

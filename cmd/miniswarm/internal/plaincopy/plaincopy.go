@@ -67,13 +67,13 @@ type unpacker struct {
 
 // place returns the path for a name in the archive, and whether it may be written. Its folder must be of this copy.
 func (u *unpacker) place(name string) (string, bool) {
-	rest, inside := strings.CutPrefix(asFolder(name), asFolder(u.from))
+	rest, inside := strings.CutPrefix(asDir(name), asDir(u.from))
 	local, err := filepath.Localize(path.Join(".", u.to, rest))
-	_, hasFolder := u.made[strings.ToLower(filepath.Dir(local))]
-	return local, inside && err == nil && (rest == "" || hasFolder)
+	_, hasParent := u.made[strings.ToLower(filepath.Dir(local))]
+	return local, inside && err == nil && (rest == "" || hasParent)
 }
 
-func asFolder(name string) string { return strings.TrimSuffix(path.Join("/", name), "/") + "/" }
+func asDir(name string) string { return strings.TrimSuffix(path.Join("/", name), "/") + "/" }
 
 func (u *unpacker) unpack(h *tar.Header) (err error) {
 	name, ok := u.place(h.Name)

@@ -211,11 +211,11 @@ func comparePolicies(e *cmdenv.Env, c *cli.Context, s *scenario.Scenario, then s
 	return out.Flush()
 }
 
-func failedShare(answered, failed float64) string {
+func failedShare(served, failed float64) string {
 	if failed < 0.5 {
 		return "0"
 	}
-	return fmt.Sprintf("%.0f (%.1f %%)", failed, 100*failed/(answered+failed))
+	return fmt.Sprintf("%.0f (%.1f %%)", failed, 100*failed/(served+failed))
 }
 
 // sizedResult is a result with what each load of the flags needs, by the name of its service.

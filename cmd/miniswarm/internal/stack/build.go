@@ -66,13 +66,13 @@ func buildImages(ctx context.Context, d *deployment, waves [][]string, dry bool)
 			fmt.Fprintf(d.dc.Err(), "Would build %s from %s for %s; if the image changes, its replicas are replaced\n",
 				strings.Join(job.names, ", "), shownPath(job.Context), strings.Join(job.Platforms, ", "))
 		}
-		answer, err := b.run(ctx, job)
+		response, err := b.run(ctx, job)
 		if err != nil {
 			return nil, b.locate(job.keys[0], err)
 		}
 		for i, name := range job.names {
-			if refs[name] = ""; i < len(answer.Refs) {
-				refs[name], d.pushed = answer.Refs[i], append(d.pushed, name)
+			if refs[name] = ""; i < len(response.Refs) {
+				refs[name], d.pushed = response.Refs[i], append(d.pushed, name)
 			}
 		}
 	}
@@ -85,11 +85,11 @@ func buildImages(ctx context.Context, d *deployment, waves [][]string, dry bool)
 // plan decides which services are built, and for which platforms.
 func (b *builder) plan(ctx context.Context, keys []string) (jobs []*buildJob, err error) {
 	d := b.d
-	sources, err := askSources(ctx, d)
+	sources, err := querySources(ctx, d)
 	if err != nil {
 		return nil, err
 	}
-	b.push = image.Pusher{CLI: d.dc, Kept: sources.kept, Quiet: d.quiet, ForDeployment: true}
+	b.push = image.Pusher{CLI: d.dc, Stored: sources.stored, Quiet: d.quiet, ForDeployment: true}
 	var nodes []swarm.Node
 	for _, key := range keys {
 		name, err := b.choose(ctx, sources, key)
@@ -198,15 +198,15 @@ func isAbsent(context string) bool {
 }
 
 // run builds each platform on its own, because Docker's classic store has no images of several platforms.
-func (b *builder) run(ctx context.Context, job *buildJob) (answer api.CommitAnswer, err error) {
+func (b *builder) run(ctx context.Context, job *buildJob) (response api.CommitAnswer, err error) {
 	if b.dry {
-		return answer, nil
+		return response, nil
 	}
 	var out io.Writer = b.d.dc.Out()
 	if b.d.quiet {
 		out = io.Discard
 	}
-	defer func() { b.push.Release(ctx, job.names, answer.Image) }()
+	defer func() { b.push.Release(ctx, job.names, response.Image) }()
 	var images []string
 	for _, platform := range job.Platforms {
 		fmt.Fprintf(out, "Building %s from %s for %s\n", strings.Join(job.names, ", "), shownPath(job.Context),
@@ -220,7 +220,7 @@ func (b *builder) run(ctx context.Context, job *buildJob) (answer api.CommitAnsw
 			if len(job.Platforms) > 1 && ctx.Err() == nil {
 				err = advice.Add(err, "To build for fewer platforms, list them in build.platforms.")
 			}
-			return answer, err
+			return response, err
 		}
 		images = append(images, id)
 	}
@@ -257,7 +257,7 @@ func (b *builder) setImages(refs map[string]string) (unbuilt []string) {
 		if !isBuilt {
 			continue
 		}
-		if old := imageOf(b.d.deployed[spec.Name]); ref == "" && isKept(old) {
+		if old := imageOf(b.d.deployed[spec.Name]); ref == "" && isStoredImage(old) {
 			ref = old
 		}
 		if c.Image = cmp.Or(ref, c.Image); ref == "" {
@@ -271,7 +271,7 @@ func imageOf(svc swarm.Service) string {
 	return cmp.Or(svc.Spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{}).Image
 }
 
-func isKept(ref string) bool {
+func isStoredImage(ref string) bool {
 	_, ok := cluster.KeptImage(ref)
 	return ok
 }

@@ -29,7 +29,7 @@ import (
 func (d *deployment) check(ctx context.Context, steps []deployStep) error {
 	d.noteOldEngine(d.specs.Services)
 	d.noteHealthCheckHosts()
-	problems, err := d.askCluster(ctx, steps)
+	problems, err := d.checkWithLeader(ctx, steps)
 	if advice.ManagersTimedOut(err) {
 		return advice.Add(fmt.Errorf("cannot check the stack: %w", advice.FailedRead(err)),
 			"%s Run 'miniswarm doctor', then deploy again.", d.leftBehind())
@@ -37,7 +37,7 @@ func (d *deployment) check(ctx context.Context, steps []deployStep) error {
 	if err != nil {
 		return advice.Add(err, "%s", d.leftBehind())
 	}
-	found := d.askRegistries(ctx)
+	found := d.queryRegistries(ctx)
 	var errs []error
 	for _, p := range append(problems, d.missingImages(ctx, found)...) {
 		switch {
@@ -59,7 +59,7 @@ const maxObjectBytes, maxCheckBytes = 4 << 20, 64 << 20
 // sizeProblem says why an object is too large to be sent, or returns "".
 func sizeProblem(spec any) string {
 	size := func(v any) int {
-		body, _ := json.Marshal(v) // askCluster reports an error
+		body, _ := json.Marshal(v) // checkWithLeader reports an error
 		return len(body)
 	}
 	if size(spec) <= maxObjectBytes {
@@ -110,7 +110,7 @@ func (d *deployment) checkRequests(steps []deployStep) (requests []api.CheckRequ
 	return requests, problems
 }
 
-func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]api.Problem, error) {
+func (d *deployment) checkWithLeader(ctx context.Context, steps []deployStep) ([]api.Problem, error) {
 	requests, problems := d.checkRequests(steps)
 	var leader cluster.FeatureLevel
 	for _, req := range requests {
@@ -123,18 +123,18 @@ func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]api.
 			return nil, fmt.Errorf("%s: services: the definitions total more than %d MiB; split the stack",
 				d.stack.Position("services"), maxCheckBytes>>20)
 		}
-		answer, err := daemonclient.Check(ctx, d.dc.Client(), req)
+		response, err := daemonclient.Check(ctx, d.dc.Client(), req)
 		if refusal, ok := errors.AsType[*daemonclient.RefusalError](err); ok && refusal.Status == http.StatusNotFound {
 			break // an earlier release checks each object when it is created
 		}
 		if err != nil {
 			return nil, fmt.Errorf("cannot check the stack: %w", err)
 		}
-		problems, leader = append(problems, answer.Problems...), answer.FeatureLevel
-		d.hasBaselines, d.keepsImplicitData = answer.Baselines, answer.ImplicitData
-		d.hasInitServices = answer.InitServices
+		problems, leader = append(problems, response.Problems...), response.FeatureLevel
+		d.hasBaselines, d.keepsImplicitData = response.Baselines, response.ImplicitData
+		d.hasInitServices = response.InitServices
 		if req.Placement != nil {
-			d.setGroups(answer.Groups)
+			d.setGroups(response.Groups)
 		}
 	}
 	if leader <= cluster.BaseFeatureLevel && versions.LessThan(d.dc.Client().ClientVersion(), "1.44") {
@@ -266,11 +266,11 @@ func checkImage(
 		header.Set(registry.AuthHeader, auth)
 	}
 	path := api.CheckImage.URL(query)
-	answer, err := daemonclient.Open(ctx, cl, http.MethodGet, path, header, nil)
+	response, err := daemonclient.Open(ctx, cl, http.MethodGet, path, header, nil)
 	refusal, refused := errors.AsType[*daemonclient.RefusalError](err)
 	switch {
 	case err == nil:
-		return nil, answer.Close()
+		return nil, response.Close()
 	case refused && refusal.Status == http.StatusUnprocessableEntity:
 		return refusal, nil
 	case refused && refusal.Status == http.StatusNotFound: // an earlier release has no such check

@@ -22,8 +22,8 @@ func RequireDiscovery(ctx context.Context, cl client.APIClient, labels []string)
 	if !cluster.OnlyDiscovers(&swarm.ContainerSpec{Labels: opts.ConvertKVStringsToMap(labels)}) {
 		return nil
 	}
-	answer, err := daemonclient.Check(ctx, cl, api.CheckRequest{})
-	if apierror.NoSuchRoute.Caused(err) || err == nil && answer.FeatureLevel < cluster.FeatureDiscover.Level {
+	response, err := daemonclient.Check(ctx, cl, api.CheckRequest{})
+	if apierror.NoSuchRoute.Caused(err) || err == nil && response.FeatureLevel < cluster.FeatureDiscover.Level {
 		return errNoDiscovery
 	}
 	return err

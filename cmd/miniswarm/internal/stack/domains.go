@@ -36,10 +36,10 @@ func RequireDomains(ctx context.Context, cl client.APIClient, labels map[string]
 	if ignoredBy(cluster.BaseFeatureLevel, labels) == nil {
 		return nil
 	}
-	answer, err := daemonclient.Check(ctx, cl, api.CheckRequest{})
+	response, err := daemonclient.Check(ctx, cl, api.CheckRequest{})
 	if refusal, ok := errors.AsType[*daemonclient.RefusalError](err); err == nil ||
 		ok && refusal.Status == http.StatusNotFound {
-		return ignoredBy(answer.FeatureLevel, labels)
+		return ignoredBy(response.FeatureLevel, labels)
 	}
 	if cluster.SetsDomainRule(labels) {
 		return err // an old leader may be back in time for the next request

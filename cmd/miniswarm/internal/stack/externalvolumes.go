@@ -70,7 +70,7 @@ func (d *deployment) findMissingVolume(
 	s.ID, s.Spec = d.deployed[spec.Name].ID, spec
 	s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{m}}
 	constraints := cmp.Or(spec.TaskTemplate.Placement, &swarm.Placement{}).Constraints
-	answer, err := daemonclient.BindSources(ctx, d.dc.Client(),
+	response, err := daemonclient.BindSources(ctx, d.dc.Client(),
 		api.SourcesRequest{Constraints: map[string][]string{spec.Name: constraints}})
 	if err != nil {
 		return nil, err
@@ -81,7 +81,7 @@ func (d *deployment) findMissingVolume(
 	}
 	for _, slot := range slots {
 		var places []volumePlace
-		for _, n := range answer.Nodes {
+		for _, n := range response.Nodes {
 			for _, name := range volumeplace.Names(volumeplace.Sample(s, slot), nodes[n.ID]) {
 				places = append(places, volumePlace{node: n, volume: name})
 			}

@@ -47,7 +47,7 @@ func (d *deployment) regroup(ctx context.Context, checked map[string]swarm.Servi
 	if maps.EqualFunc(checked, d.deployed, sameGroup) {
 		return nil
 	}
-	problems, err := d.askCluster(ctx, d.steps(d.waves))
+	problems, err := d.checkWithLeader(ctx, d.steps(d.waves))
 	for _, p := range problems {
 		if !p.Warning {
 			err = errors.Join(err, d.locate(p))

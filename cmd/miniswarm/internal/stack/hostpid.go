@@ -22,7 +22,7 @@ func (d *deployment) withholdHostPID(ctx context.Context) error {
 		if !cluster.HasHostPID(c) || cluster.HasHostPID(old.Spec.TaskTemplate.ContainerSpec) {
 			continue
 		}
-		answer, err := daemonclient.Check(ctx, d.dc.Client(), api.CheckRequest{})
+		response, err := daemonclient.Check(ctx, d.dc.Client(), api.CheckRequest{})
 		if err != nil && !apierror.NoSuchRoute.Caused(err) {
 			return fmt.Errorf("cannot check whether the nodes allow pid: host: %w", err)
 		}
@@ -32,7 +32,7 @@ func (d *deployment) withholdHostPID(ctx context.Context) error {
 				return fmt.Errorf("cannot list the tasks of service %s: %w", spec.Name, err)
 			}
 		}
-		if why := hostPIDObstacle(answer.HostPID, old.ID != "", tasks); why != "" {
+		if why := hostPIDObstacle(response.HostPID, old.ID != "", tasks); why != "" {
 			delete(c.Labels, cluster.LabelPID)
 			d.note(spec, "pid", "ignored: "+why)
 		}

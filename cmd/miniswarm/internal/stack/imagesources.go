@@ -26,16 +26,16 @@ import (
 
 // imageSources finds out whether the image that a service names beside its key build is to be had without a build.
 type imageSources struct {
-	d    *deployment
-	kept []api.Image
+	d      *deployment
+	stored []api.Image
 	// refusal says why the cluster takes no images; nil if it does.
 	refusal error
 }
 
-func askSources(ctx context.Context, d *deployment) (*imageSources, error) {
+func querySources(ctx context.Context, d *deployment) (*imageSources, error) {
 	s := &imageSources{d: d}
 	var err error
-	if s.kept, err = image.Kept(ctx, d.dc.Client()); errors.Is(err, image.ErrOldManager) {
+	if s.stored, err = image.Stored(ctx, d.dc.Client()); errors.Is(err, image.ErrOldManager) {
 		s.refusal = err
 		return s, nil
 	} else if err != nil {
@@ -56,15 +56,15 @@ func (s *imageSources) find(ctx context.Context, service, written, buildContext 
 	if policy == compose.PullBuild && canBuild {
 		return ""
 	}
-	for _, kept := range s.kept {
-		if slices.Contains(kept.Names, name) {
-			return "as it was pushed to the cluster " + image.Age(kept.Pushed)
+	for _, stored := range s.stored {
+		if slices.Contains(stored.Names, name) {
+			return "as it was pushed to the cluster " + image.Age(stored.Pushed)
 		}
 	}
 	switch had := imageOf(old); {
 	case s.d.resolveImage == "never":
 		return "because of --resolve-image never"
-	case had != "" && !isKept(had) && old.Spec.Labels[compose.LabelImage] == written:
+	case had != "" && !isStoredImage(had) && old.Spec.Labels[compose.LabelImage] == written:
 		return "as before"
 	case policy == compose.PullNever && canBuild && !runsTag(old, written):
 		return ""

@@ -95,7 +95,7 @@ func (d *deployment) checkProject(dry bool) error {
 // checkClaims refuses domains and ports that are taken, before images are built and pushed under a name that may be a
 // slip. All other problems may depend on the images, and are left to the check that follows.
 func (d *deployment) checkClaims(ctx context.Context) error {
-	problems, _ := d.askCluster(ctx, d.steps(d.waves))
+	problems, _ := d.checkWithLeader(ctx, d.steps(d.waves))
 	var errs []error
 	for _, p := range problems {
 		e := &apierror.Error{Message: p.Message, Code: p.Code}

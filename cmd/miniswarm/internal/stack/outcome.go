@@ -141,8 +141,8 @@ func (r *release) warnOfOldLeader(ctx context.Context) {
 // checkUnchanged returns an error if a command has had nothing to change, and the newest release still breaks a domain.
 func (r *release) checkUnchanged(ctx context.Context) error {
 	// Older leaders cannot probe. visitorsGet then says nothing either.
-	answers, _ := daemonclient.Read[[]api.DomainAnswer](ctx, r.dc.Client(), api.ProbeStack, nil, r.stack)
-	for _, a := range answers {
+	responses, _ := daemonclient.Read[[]api.DomainAnswer](ctx, r.dc.Client(), api.ProbeStack, nil, r.stack)
+	for _, a := range responses {
 		if outcome.Worse(a.Expected, a.Status) {
 			return advice.Add(errors.New(a.Comparison()),
 				"Deploy a fix, or choose another release from 'miniswarm stack history %s'.", r.stack)
@@ -155,13 +155,13 @@ func (r *release) checkUnchanged(ctx context.Context) error {
 func (r *release) visitorsGet(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*reportTimeout)
 	defer cancel()
-	answers, err := daemonclient.Read[[]api.DomainAnswer](ctx, r.dc.Client(), api.ProbeStack, nil, r.stack)
-	if err != nil || len(answers) == 0 {
+	responses, err := daemonclient.Read[[]api.DomainAnswer](ctx, r.dc.Client(), api.ProbeStack, nil, r.stack)
+	if err != nil || len(responses) == 0 {
 		return ""
 	}
 	var sites []string
 	when := ", as before." // an API's 404 is no damage
-	for _, a := range answers[:min(len(answers), maxAddresses)] {
+	for _, a := range responses[:min(len(responses), maxAddresses)] {
 		sites = append(sites, a.String())
 		if outcome.IsDown(a.Status) || a.Status != a.Expected && (a.Expected != 0 || r.number == 1) {
 			when = " now."

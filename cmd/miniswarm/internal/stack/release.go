@@ -118,18 +118,18 @@ func (r *release) run(
 	report = outcomeOf(ctx, err, detached)
 	report.Unchecked = r.outcome.Unchecked
 	// Also without an error: the replicas that it has seen running may be those of the newer release.
-	kept := r.end(ctx, report)
+	recorded := r.end(ctx, report)
 	if r.overtakenBy != 0 {
 		err = fmt.Errorf("overtaken by release %d of stack %s, started by another command", r.overtakenBy, r.stack)
 		err = advice.Add(timeout.Explained{Err: err},
 			"This command made no further changes. For that release, see 'miniswarm stack history %s'.", r.stack)
 	}
-	if err == nil && r.outcome.State == cluster.ReleaseSuperseded && kept.OvertakenBy == 0 {
+	if err == nil && r.outcome.State == cluster.ReleaseSuperseded && recorded.OvertakenBy == 0 {
 		err = fmt.Errorf("another command has changed or removed stack %s before this release was checked; "+
 			"'miniswarm stack history %[1]s' shows its state", r.stack)
 	}
-	if kept.ID != "" { // one that has changed nothing is part of the release before it
-		r.number = cmp.Or(kept.Number, r.number-1)
+	if recorded.ID != "" { // one that has changed nothing is part of the release before it
+		r.number = cmp.Or(recorded.Number, r.number-1)
 	}
 	return report, err
 }
@@ -171,16 +171,16 @@ func (r *release) begin(ctx context.Context, req api.BeginRequest) error {
 // keepReporting tells the cluster that the command still works, until ctx ends or the release is overtaken.
 func (r *release) keepReporting(ctx context.Context) {
 	for r.overtakenBy == 0 && retry.Sleep(ctx, api.ReportInterval) {
-		answer, _ := r.send(ctx, api.ReleaseReport{State: cluster.ReleaseDeploying}) // the next report makes up for it
-		r.noteOvertaken(answer)
+		response, _ := r.send(ctx, api.ReleaseReport{State: cluster.ReleaseDeploying}) // the next report makes up for it
+		r.noteOvertaken(response)
 	}
 }
 
 // noteOvertaken reads the answer to a report. A lower number is no newer release: the history has forgotten this one,
 // and any that followed, because they had changed nothing.
-func (r *release) noteOvertaken(answer api.Release) {
-	if answer.OvertakenBy >= r.number {
-		r.overtakenBy = answer.OvertakenBy
+func (r *release) noteOvertaken(response api.Release) {
+	if response.OvertakenBy >= r.number {
+		r.overtakenBy = response.OvertakenBy
 	}
 }
 
@@ -215,19 +215,19 @@ func outcomeOf(ctx context.Context, err error, detached bool) api.ReleaseReport 
 // end sends the last report, and returns the release as the history has it.
 func (r *release) end(ctx context.Context, report api.ReleaseReport) api.Release {
 	report.Written, report.Notes = r.written, r.notes.current
-	kept, err := r.send(context.WithoutCancel(ctx), report)
+	recorded, err := r.send(context.WithoutCancel(ctx), report)
 	// Only the answer tells whether the replicas that run are this release's, so it is worth waiting for an election.
 	for range 2 {
 		if err != nil && report.State == cluster.ReleaseSucceeded && retry.Sleep(ctx, time.Second) {
-			kept, err = r.send(ctx, report)
+			recorded, err = r.send(ctx, report)
 		}
 	}
 	if err != nil {
 		fmt.Fprintf(r.dc.Err(), "The cluster has not confirmed the end of the release; "+
 			"'miniswarm stack history %s' will show what the leader finds: %s\n", r.stack, r.dc.Describe(err))
 	}
-	r.noteOvertaken(kept)
-	return kept
+	r.noteOvertaken(recorded)
+	return recorded
 }
 
 // undo prints a failure, rolls back, and returns what has become of the stack.
@@ -252,7 +252,7 @@ func (r *release) undo(ctx context.Context, failure error, quiet bool) error {
 	}
 	b := rollback{dc: r.dc, stack: r.stack, request: api.RollbackRequest{Undo: r.id}, quiet: quiet}
 	err = r.limit.Run(ctx, b.run)
-	switch to := b.answer.To.Number; {
+	switch to := b.response.To.Number; {
 	case err == nil:
 		r.outcome.Broken = nil
 		err = fmt.Errorf("the deployment failed; stack %s was rolled back to release %d%s", r.stack, to, b.exceptions())

@@ -40,7 +40,7 @@ func (d *deployment) findPushed(ctx context.Context) (err error) {
 	if !slices.ContainsFunc(d.specs.Services, d.keepsTag) {
 		return nil
 	}
-	if d.clusterImages, err = image.Kept(ctx, d.dc.Client()); err != nil && !errors.Is(err, image.ErrOldManager) {
+	if d.clusterImages, err = image.Stored(ctx, d.dc.Client()); err != nil && !errors.Is(err, image.ErrOldManager) {
 		return fmt.Errorf("cannot list the cluster's images: %w", err)
 	}
 	return nil
@@ -76,9 +76,9 @@ func (d *deployment) needsLookup(spec swarm.ServiceSpec) bool {
 	return d.resolveImage != "never" && !isUnbuilt && !d.keepsImage(spec)
 }
 
-// askRegistries looks up the digests that writeService will need, side by side. A distant registry takes about a second
+// queryRegistries looks up the digests that writeService will need, side by side. A distant registry takes about a second
 // for each image, which would otherwise be most of an unchanged deployment.
-func (d *deployment) askRegistries(ctx context.Context) (found map[string]bool) {
+func (d *deployment) queryRegistries(ctx context.Context) (found map[string]bool) {
 	logins := make(map[string]string) // by image
 	for _, spec := range d.specs.Services {
 		if d.needsLookup(spec) {

@@ -60,50 +60,50 @@ type rollback struct {
 	request       api.RollbackRequest
 	detach, quiet bool
 
-	// answer is set once the leader has accepted the request.
-	answer api.RollbackAnswer
+	// response is set once the leader has accepted the request.
+	response api.RollbackAnswer
 }
 
 func (b *rollback) run(ctx context.Context) (err error) {
 	began := time.Now()
 	b.request.InOrder = !b.detach && !b.request.DryRun
-	if b.answer, err = daemonclient.RollBackStack(ctx, b.dc.Client(), b.stack, b.request); err != nil {
+	if b.response, err = daemonclient.RollBackStack(ctx, b.dc.Client(), b.stack, b.request); err != nil {
 		return err
 	}
-	out, to := b.dc.Out(), fmt.Sprintf("release %d (%s)", b.answer.To.Number, when(b.answer.To))
+	out, to := b.dc.Out(), fmt.Sprintf("release %d (%s)", b.response.To.Number, when(b.response.To))
 	switch {
 	case b.request.DryRun:
 		fmt.Fprintf(out, "Stack %s would roll back to %s.\n", b.stack, to)
-	case b.answer.Release == nil:
+	case b.response.Release == nil:
 		fmt.Fprintf(out, "Nothing to change: stack %s has the services of %s%s.\n", b.stack, to, b.exceptions())
 	default:
 		fmt.Fprintf(out, "Rolling back stack %s to %s\n", b.stack, to)
 	}
-	for _, note := range b.answer.Notes {
+	for _, note := range b.response.Notes {
 		fmt.Fprintln(b.dc.Err(), note)
 	}
 	if b.request.DryRun {
-		_, err := fmt.Fprintln(out, strings.TrimRight(b.answer.Plan, "\n"))
+		_, err := fmt.Fprintln(out, strings.TrimRight(b.response.Plan, "\n"))
 		return err
 	}
-	for _, name := range b.answer.Removed {
+	for _, name := range b.response.Removed {
 		fmt.Fprintln(out, "Removing service", name)
 	}
-	r := &release{dc: b.dc, stack: b.stack, written: len(b.answer.Waiting) == 0, began: began}
-	if b.answer.Release == nil && b.detach {
+	r := &release{dc: b.dc, stack: b.stack, written: len(b.response.Waiting) == 0, began: began}
+	if b.response.Release == nil && b.detach {
 		return nil
-	} else if b.answer.Release == nil {
+	} else if b.response.Release == nil {
 		return b.wait(ctx, r)
 	}
-	r.id, r.number, r.since = b.answer.Release.ID, b.answer.Release.Number, b.answer.Release.Time
-	for _, svc := range b.answer.Changed {
+	r.id, r.number, r.since = b.response.Release.ID, b.response.Release.Number, b.response.Release.Time
+	for _, svc := range b.response.Changed {
 		r.edits.services = append(r.edits.services, svc.Name)
 	}
-	for _, dep := range b.answer.Waiting {
+	for _, dep := range b.response.Waiting {
 		r.edits.services = append(r.edits.services, dep.Service)
 	}
 	if b.detach {
-		for _, svc := range b.answer.Changed {
+		for _, svc := range b.response.Changed {
 			fmt.Fprintln(out, "Rolling back service", svc.Name)
 		}
 		if r.edits.check(ctx, b.dc); len(r.edits.withheld) > 0 {
@@ -129,10 +129,10 @@ func (b *rollback) run(ctx context.Context) (err error) {
 
 // exceptions continues a sentence which says that the stack is as in the release.
 func (b *rollback) exceptions() string {
-	if len(b.answer.Unrestored) == 0 {
+	if len(b.response.Unrestored) == 0 {
 		return ""
 	}
-	return ", except for the definition of " + strings.Join(b.answer.Unrestored, ", ")
+	return ", except for the definition of " + strings.Join(b.response.Unrestored, ", ")
 }
 
 // wait has each service changed as soon as what it depends on is ready, and waits until all run.
@@ -140,12 +140,12 @@ func (b *rollback) wait(ctx context.Context, r *release) error {
 	w := r.waiter(ctx)
 	w.OfRelease = true
 	// If nothing was changed, a service may have gone back by itself. That is what was asked for.
-	w.Changes = converge.Changes{Rollback: b.answer.Release == nil}
+	w.Changes = converge.Changes{Rollback: b.response.Release == nil}
 	rollout := w.Rollout(b.quiet, daemonclient.ParallelRequests(b.dc.DockerEndpoint().Host))
 	defer rollout.Close()
 	waiting := make(map[string][]cluster.Dependency)
 	awaited := make(map[string][]compose.Dependency) // by the name of the service that others wait for
-	for _, dep := range b.answer.Waiting {
+	for _, dep := range b.response.Waiting {
 		waiting[dep.Service] = append(waiting[dep.Service], dep)
 		awaited[dep.On] = append(awaited[dep.On],
 			compose.Dependency{Condition: compose.Condition(dep.Condition), Position: "depends_on of " + dep.Service})
@@ -158,10 +158,10 @@ func (b *rollback) wait(ctx context.Context, r *release) error {
 		}
 		rollout.Add(written)
 	}
-	for _, svc := range b.answer.Kept {
+	for _, svc := range b.response.Kept {
 		follow(svc, true)
 	}
-	for _, svc := range b.answer.Changed {
+	for _, svc := range b.response.Changed {
 		follow(svc, false)
 	}
 	for len(waiting) > 0 {
@@ -169,7 +169,7 @@ func (b *rollback) wait(ctx context.Context, r *release) error {
 		if err != nil {
 			return timeout.Advise(ctx, err, "These services were not rolled back: %s. To roll them back without "+
 				"waiting for others, run 'miniswarm stack rollback --detach %s %d'.",
-				strings.Join(slices.Sorted(maps.Keys(waiting)), ", "), b.stack, b.answer.To.Number)
+				strings.Join(slices.Sorted(maps.Keys(waiting)), ", "), b.stack, b.response.To.Number)
 		}
 		for _, svc := range slices.Concat(step.Changed, step.Kept) {
 			if waiting[svc.Name] != nil {
@@ -199,7 +199,7 @@ func (b *rollback) wait(ctx context.Context, r *release) error {
 func (b *rollback) nextStep(
 	ctx context.Context, rollout *converge.Rollout, waiting map[string][]cluster.Dependency, id string,
 ) (api.RollbackAnswer, error) {
-	req := api.RollbackRequest{To: b.answer.To.Number, Continue: id}
+	req := api.RollbackRequest{To: b.response.To.Number, Continue: id}
 	isUnmet := func(dep cluster.Dependency) bool { return !rollout.Met(dep.On, compose.Condition(dep.Condition)) }
 	_, err := rollout.Until(ctx, func() bool {
 		for name, deps := range waiting {

@@ -92,9 +92,9 @@ func (s *volumeSearch) readReports(ctx context.Context, places []volumePlace) er
 	for _, p := range places {
 		names = append(names, p.volume)
 	}
-	answer, err := daemonclient.BindSources(ctx, s.dc.Client(), api.SourcesRequest{Volumes: slices.Compact(names)})
+	response, err := daemonclient.BindSources(ctx, s.dc.Client(), api.SourcesRequest{Volumes: slices.Compact(names)})
 	reported := make(map[string][]string)
-	for _, n := range answer.Nodes {
+	for _, n := range response.Nodes {
 		reported[n.ID] = n.Volumes
 	}
 	for i, p := range places {

@@ -29,11 +29,11 @@ func (e *edits) check(ctx context.Context, dc CLI) {
 	if len(e.services) == 0 {
 		return
 	}
-	answer, err := daemonclient.BindSources(ctx, dc.Client(), api.SourcesRequest{SeedsOf: e.services})
+	response, err := daemonclient.BindSources(ctx, dc.Client(), api.SourcesRequest{SeedsOf: e.services})
 	if err != nil {
 		fmt.Fprintf(dc.Err(), "Warning: cannot check whether mounted directories were updated: %s\n", dc.Describe(err))
 	}
-	e.add(answer.Nodes)
+	e.add(response.Nodes)
 }
 
 func (e *edits) add(nodes []api.NodeSources) {

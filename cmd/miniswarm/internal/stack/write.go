@@ -241,9 +241,9 @@ func (d *deployment) updateService(
 			return fmt.Errorf("cannot look up service %s: %w", spec.Name, err)
 		}
 		spec.TaskTemplate.ForceUpdate = current.Spec.TaskTemplate.ForceUpdate // another value would replace the tasks
-		answer, err := d.dc.Client().ServiceUpdate(ctx, id, current.Version, spec, opts)
+		response, err := d.dc.Client().ServiceUpdate(ctx, id, current.Version, spec, opts)
 		if err == nil {
-			d.printWriteWarnings(spec, answer.Warnings)
+			d.printWriteWarnings(spec, response.Warnings)
 			return nil
 		}
 		if attempt == maxAttempts || !advice.OutOfSequence(err) {

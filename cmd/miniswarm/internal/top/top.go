@@ -16,8 +16,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// topInterval is the shortest pause between two pictures.
-const topInterval = 250 * time.Millisecond
+// redrawInterval is the shortest pause between two pictures.
+const redrawInterval = 250 * time.Millisecond
 
 // Command returns the command "miniswarm top".
 func Command(e *cmdenv.Env) *cli.Command {
@@ -52,7 +52,7 @@ func runTop(e *cmdenv.Env, c *cli.Context) error {
 	}
 	defer cl.Close()
 	width, _ := s.Size()
-	view := topView{frame: f, use: readTopUse(c.Context, cl)}
+	view := clusterView{frame: f, usage: readUsage(c.Context, cl)}
 	_, err = io.WriteString(e.Stdout, view.text(f.Time, width, math.MaxInt32))
 	return err
 }
@@ -68,7 +68,7 @@ func followTop(c *cli.Context, s *screen.Screen) error {
 	}
 	defer cl.Close()
 	ctx, stop := context.WithCancel(c.Context)
-	updates, uses := make(chan update), make(chan topUse)
+	updates, usageUpdates := make(chan update), make(chan clusterUsage)
 	var reader sync.WaitGroup
 	defer reader.Wait()
 	defer stop()
@@ -83,19 +83,19 @@ func followTop(c *cli.Context, s *screen.Screen) error {
 	reader.Go(func() {
 		for more := true; more; more = retry.Sleep(ctx, time.Second) {
 			select {
-			case uses <- readTopUse(ctx, cl):
+			case usageUpdates <- readUsage(ctx, cl):
 			case <-ctx.Done():
 			}
 		}
 	})
-	var view topView
+	var view clusterView
 	var received time.Time
 	var draw <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case view.use = <-uses:
+		case view.usage = <-usageUpdates:
 		case u := <-updates:
 			if view.lost = u.err; u.err == nil {
 				view.observe(u.frame)
@@ -113,7 +113,7 @@ func followTop(c *cli.Context, s *screen.Screen) error {
 			if err := s.Show(view.text(now, width, height-1)); err != nil {
 				return err
 			}
-			draw = time.After(max(topInterval, 10*time.Since(began)))
+			draw = time.After(max(redrawInterval, 10*time.Since(began)))
 		}
 	}
 }

@@ -35,7 +35,7 @@ events: [tasks: {image: c, do: crash}, {at: 5s, fail: node4}]`, nodes))
 		if err != nil {
 			t.Fatal(err)
 		}
-		var view topView
+		var view clusterView
 		for f := range w.Until(w.Now().Add(time.Hour)) {
 			view.observe(f)
 		}
@@ -71,7 +71,7 @@ events: [`+events+"]"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		var view topView
+		var view clusterView
 		for second := range 80 {
 			for f := range w.Until(w.Now().Add(time.Second)) {
 				view.observe(f)
@@ -83,7 +83,7 @@ events: [`+events+"]"))
 	}
 }
 
-func TestTopShowsUseBeforeReservations(t *testing.T) {
+func TestTopShowsUsageBeforeReservations(t *testing.T) {
 	s, err := scenario.Parse("top", []byte("nodes: 2\nstack: {services: {web: {image: a}}}"))
 	if err != nil {
 		t.Fatal(err)
@@ -92,7 +92,7 @@ func TestTopShowsUseBeforeReservations(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var view topView
+	var view clusterView
 	for f := range w.Until(w.Now().Add(time.Minute)) {
 		view.observe(f)
 	}
@@ -104,7 +104,7 @@ func TestTopShowsUseBeforeReservations(t *testing.T) {
 			CPUs: known(2), Busy: known(2), ReplicaCPU: known(1.9), Memory: known(1), MemoryTotal: known(2),
 		}})
 	}
-	view.use = newTopUse(history.Stats(snap, now, nil))
+	view.usage = newClusterUsage(history.Stats(snap, now, nil))
 	text := view.text(now, 80, 23)
 	for _, want := range []string{
 		`node1 \* +ready +###### 100% ###--- +50% +0% +0% `, `node2 +ready +unknown +unknown +0% +0% `,
@@ -128,7 +128,7 @@ func TestTopSaysThatAnOlderLeaderKnowsNoLoad(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	if why := readTopUse(t.Context(), cl).whyUnknown(); !strings.Contains(why, "upgraded") {
+	if why := readUsage(t.Context(), cl).whyUnknown(); !strings.Contains(why, "upgraded") {
 		t.Errorf("got %q", why)
 	}
 }
@@ -147,7 +147,7 @@ func TestTopTellsCompletedFromGivenUp(t *testing.T) {
 		if _, err := store.Apply(&cluster.Txn{Changes: changes}, 1); err != nil {
 			t.Fatal(err)
 		}
-		var view topView
+		var view clusterView
 		view.frame.Snapshot = store.Snapshot()
 		for _, part := range want {
 			if text := view.text(time.Now(), 120, 23); !strings.Contains(text, part) {

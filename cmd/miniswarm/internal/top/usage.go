@@ -16,11 +16,11 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// topUseTimeout is how long top keeps showing the last figures when the leader does not answer.
-const topUseTimeout = 5 * time.Second
+// usageTimeout is how long top keeps showing the last figures when the leader does not answer.
+const usageTimeout = 5 * time.Second
 
-// topUse is what only the leader knows: what the nodes use, and what is wrong. In the zero value all is unknown.
-type topUse struct {
+// clusterUsage is what only the leader knows: what the nodes use, and what is wrong. In the zero value all is unknown.
+type clusterUsage struct {
 	nodes map[string]usage.Node // by id
 	// problems is the leader's whole list if listed is set. An older leader only tells what has run out.
 	problems []problems.Finding
@@ -29,25 +29,25 @@ type topUse struct {
 	err error
 }
 
-func readTopUse(ctx context.Context, cl client.APIClient) topUse {
-	ctx, cancel := context.WithTimeout(ctx, topUseTimeout)
+func readUsage(ctx context.Context, cl client.APIClient) clusterUsage {
+	ctx, cancel := context.WithTimeout(ctx, usageTimeout)
 	defer cancel()
 	stats, err := dockercli.ReadNodeStats(ctx, cl)
 	if err != nil {
-		return topUse{err: err}
+		return clusterUsage{err: err}
 	}
-	u := newTopUse(stats)
+	u := newClusterUsage(stats)
 	switch list, err := daemonclient.Read[[]problems.Finding](ctx, cl, api.Problems, nil); {
 	case err == nil:
 		u.problems, u.listed = list, true
 	case !apierror.NoSuchRoute.Caused(err):
-		return topUse{err: err}
+		return clusterUsage{err: err}
 	}
 	return u
 }
 
-func newTopUse(stats usage.Stats) topUse {
-	u := topUse{nodes: map[string]usage.Node{}}
+func newClusterUsage(stats usage.Stats) clusterUsage {
+	u := clusterUsage{nodes: map[string]usage.Node{}}
 	for _, p := range stats.Problems {
 		u.problems = append(u.problems, problems.Shortage(p))
 	}
@@ -57,7 +57,7 @@ func newTopUse(stats usage.Stats) topUse {
 	return u
 }
 
-func (u topUse) whyUnknown() string {
+func (u clusterUsage) whyUnknown() string {
 	if apierror.NoSuchRoute.Caused(u.err) {
 		return "The load is unknown until miniswarm is upgraded on the managers."
 	}
@@ -65,7 +65,7 @@ func (u topUse) whyUnknown() string {
 }
 
 // shares returns the used shares of the processors and of the memory of those nodes in a group that tell them.
-func (u topUse) shares(group []scheduler.NodeUsage) (cpus, memory usage.Value) {
+func (u clusterUsage) shares(group []scheduler.NodeUsage) (cpus, memory usage.Value) {
 	var busy, allCPUs, used, allMemory float64
 	for _, member := range group {
 		n := u.nodes[member.NodeID]

@@ -31,16 +31,16 @@ const (
 	topKey = "(bars: used; reserved: CPUs, memory; letters: tasks; * leader, + manager)"
 )
 
-// topView is the picture of "miniswarm top".
-type topView struct {
+// clusterView is the picture of "miniswarm top".
+type clusterView struct {
 	frame  simulate.Frame
-	use    topUse
+	usage  clusterUsage
 	recent []string
 	// lost says why the frame may be out of date, nil while frames arrive.
 	lost error
 }
 
-func (v *topView) observe(f simulate.Frame) {
+func (v *clusterView) observe(f simulate.Frame) {
 	v.frame = f
 	for _, l := range f.Lines() {
 		v.recent = append(v.recent, f.Time.Local().Format(time.TimeOnly)+" "+l.Text)
@@ -49,7 +49,7 @@ func (v *topView) observe(f simulate.Frame) {
 }
 
 // text returns the picture for a screen of that size.
-func (v *topView) text(now time.Time, width, height int) string {
+func (v *clusterView) text(now time.Time, width, height int) string {
 	snap := v.frame.Snapshot
 	nodes := scheduler.Usage(snap)
 	// The oldest service is A, so that a new service changes no letter.
@@ -73,14 +73,14 @@ func (v *topView) text(now time.Time, width, height int) string {
 			wrong = append(wrong, fillLines(strings.Fields(cutMiddle(p.Says, 7*width/4)), " ", "  ", width)...)
 		}
 	}
-	if v.use.err != nil {
-		wrong = append(wrong, fillLines(strings.Fields(v.use.whyUnknown()), " ", "  ", width)...)
+	if v.usage.err != nil {
+		wrong = append(wrong, fillLines(strings.Fields(v.usage.whyUnknown()), " ", "  ", width)...)
 	}
 	below := slices.Concat([]string{topKey, ""}, firstLines(v.legend(services, letters, width), height/6),
 		[]string{""}, firstLines(wrong, height/3))
 	lines := slices.Concat([]string{head, ""}, v.nodeRows(nodes, letters, width, max(1, height-len(below)-3)), below)
-	if room := min(height-len(lines)-2, len(v.recent)); room > 0 {
-		lines = slices.Concat(lines, []string{"", "RECENT"}, v.recent[len(v.recent)-room:])
+	if rowsLeft := min(height-len(lines)-2, len(v.recent)); rowsLeft > 0 {
+		lines = slices.Concat(lines, []string{"", "RECENT"}, v.recent[len(v.recent)-rowsLeft:])
 	}
 	var b strings.Builder
 	for _, line := range lines {
@@ -122,7 +122,7 @@ func fillLines(items []string, separator, indent string, width int) (lines []str
 }
 
 // legend returns each service with its letter, its running tasks and its wanted ones.
-func (v *topView) legend(services []*cluster.Service, letters map[string]byte, width int) []string {
+func (v *clusterView) legend(services []*cluster.Service, letters map[string]byte, width int) []string {
 	if len(services) == 0 {
 		return []string{"There are no services."}
 	}
@@ -153,7 +153,7 @@ func (v *topView) legend(services []*cluster.Service, letters map[string]byte, w
 }
 
 // nodeRows returns a header and at most that many rows, each for a node or a group of nodes.
-func (v *topView) nodeRows(nodes []scheduler.NodeUsage, letters map[string]byte, width, most int) []string {
+func (v *clusterView) nodeRows(nodes []scheduler.NodeUsage, letters map[string]byte, width, most int) []string {
 	groups := slices.Collect(slices.Chunk(nodes, max(0, len(nodes)-1)/most+1))
 	names, nameWidth := make([]string, len(groups)), len("NODE")
 	for i, g := range groups {
@@ -181,7 +181,7 @@ func (v *topView) nodeRows(nodes []scheduler.NodeUsage, letters map[string]byte,
 				state = fmt.Sprint(states[worse], " ", worse)
 			}
 		}
-		cpus, memory := v.use.shares(g)
+		cpus, memory := v.usage.shares(g)
 		rows = append(rows, fmt.Sprintf(topRow, screen.Fit(names[i], nameWidth), state,
 			shareBar(cpus), shareBar(memory),
 			sharePercent(reserved.NanoCPUs, total.NanoCPUs)+sharePercent(reserved.MemoryBytes, total.MemoryBytes),
@@ -190,7 +190,7 @@ func (v *topView) nodeRows(nodes []scheduler.NodeUsage, letters map[string]byte,
 	return rows
 }
 
-func (v *topView) groupName(g []scheduler.NodeUsage) string {
+func (v *clusterView) groupName(g []scheduler.NodeUsage) string {
 	name := cmp.Or(g[0].Hostname, g[0].NodeID)
 	switch i := slices.IndexFunc(v.frame.Managers, func(m simulate.Manager) bool { return m.NodeID == g[0].NodeID }); {
 	case len(g) > 1:
@@ -204,7 +204,7 @@ func (v *topView) groupName(g []scheduler.NodeUsage) string {
 }
 
 // appendMarks appends a character for each task of a node.
-func (v *topView) appendMarks(marks []byte, u *scheduler.NodeUsage, letters map[string]byte) []byte {
+func (v *clusterView) appendMarks(marks []byte, u *scheduler.NodeUsage, letters map[string]byte) []byte {
 	for t := range v.frame.Snapshot.TasksOfNode(u.NodeID) {
 		switch letter, known := letters[t.ServiceID]; {
 		case !t.Live() || t.Attachment():
@@ -253,9 +253,9 @@ func shareBar(used usage.Value) string {
 }
 
 // problems returns the leader's list, or without one what the frame and the load show.
-func (v *topView) problems(now time.Time) []problems.Finding {
-	if v.use.listed {
-		return v.use.problems
+func (v *clusterView) problems(now time.Time) []problems.Finding {
+	if v.usage.listed {
+		return v.usage.problems
 	}
-	return append(problems.Stored(v.frame.Snapshot, v.frame.Managers, now), v.use.problems...)
+	return append(problems.Stored(v.frame.Snapshot, v.frame.Managers, now), v.usage.problems...)
 }

@@ -23,9 +23,9 @@ import (
 )
 
 type exportOptions struct {
-	output, node         string
-	spare, force, dryRun bool
-	maxPause             time.Duration
+	output, node           string
+	standby, force, dryRun bool
+	maxPause               time.Duration
 }
 
 func exportCommand(dc CLI) *cobra.Command {
@@ -53,7 +53,7 @@ while it reads the last changes. The file appears only when it is complete.`,
 	f := cmd.Flags()
 	f.StringVarP(&o.output, "output", "o", "-", `Write to a file, or "-" for stdout`)
 	f.StringVar(&o.node, "node", "", "Export from this node, even if its data is outdated or a standby copy")
-	f.BoolVar(&o.spare, "spare", false, "Export the standby copy")
+	f.BoolVar(&o.standby, "spare", false, "Export the standby copy")
 	f.BoolVarP(&o.force, "force", "f", false, "Overwrite the file if it exists")
 	f.DurationVar(&o.maxPause, "max-pause", volumecopy.DefaultMaxPause, "Maximum time to pause the volume's containers")
 	f.BoolVar(&o.dryRun, "dry-run", false, "Show the size and which containers would be paused, without exporting")
@@ -73,7 +73,7 @@ func export(ctx context.Context, dc CLI, name string, o exportOptions) error {
 	} else if dc.Out().IsTerminal() && !o.dryRun {
 		return atomicfile.ErrTerminal
 	}
-	query := url.Values{"node": {o.node}, "spare": {strconv.FormatBool(o.spare)}, "max-pause": {o.maxPause.String()}}
+	query := url.Values{"node": {o.node}, "spare": {strconv.FormatBool(o.standby)}, "max-pause": {o.maxPause.String()}}
 	plan, link, err := openArchive(ctx, dc, api.ExportVolume, name, query, o.dryRun)
 	if err != nil {
 		return err

@@ -24,8 +24,8 @@ import (
 
 const (
 	transferPoll = 200 * time.Millisecond
-	// managerPatience is how long the command outlasts an election, or a restart of its daemon.
-	managerPatience = time.Minute
+	// managerTimeout is how long the command outlasts an election, or a restart of its daemon.
+	managerTimeout = time.Minute
 )
 
 // followPlans shows the progress of transfers, and reports their ends.
@@ -54,16 +54,16 @@ func followPlans(ctx context.Context, dc CLI, plans []api.TransferPlan, quiet bo
 // awaitTransfer returns the transfer when it has ended, and its replicas run or are stuck.
 func awaitTransfer(ctx context.Context, dc CLI, id string, show func(api.Transfer)) (api.Transfer, error) {
 	starting := func(r api.CarriedReplica) bool { return !r.Running && !r.Stuck }
-	for answered := time.Now(); ; {
+	for lastResponse := time.Now(); ; {
 		t, err := daemonclient.Read[api.Transfer](ctx, dc.Client(), api.InspectTransfer, nil, id)
 		refusal, refused := errors.AsType[*daemonclient.RefusalError](err)
 		switch {
 		case err == nil && t.Ended && !slices.ContainsFunc(t.Replicas, starting):
 			return t, nil
 		case err == nil:
-			answered = time.Now()
+			lastResponse = time.Now()
 			show(t)
-		case refused && refusal.Status == http.StatusNotFound, time.Since(answered) > managerPatience:
+		case refused && refusal.Status == http.StatusNotFound, time.Since(lastResponse) > managerTimeout:
 			return t, err
 		}
 		if !retry.Sleep(ctx, transferPoll) {

@@ -144,14 +144,14 @@ func sendArchive(ctx context.Context, dc CLI, name, node string, in importSource
 		return err
 	}, nil)
 	status.clear()
-	switch answered := a.Refusal != nil || a.Error != ""; {
+	switch responded := a.Refusal != nil || a.Error != ""; {
 	case err == nil:
 		fmt.Fprintf(dc.Out(), "Imported volume %s on %s (%s)%s.\n", name, plan.Node, bytesize.Text(a.Result.Bytes),
 			replaced)
 		return nil
 	case volumecopy.CodeOf(err) == volumecopy.OutsideLink:
 		return advice.Add(err, "If the volume's containers need such links, add --keep-outside-links.")
-	case answered:
+	case responded:
 		return err
 	case sent:
 		return fmt.Errorf("the import did not report a result: %v; the volume has either its old data or the "+

@@ -90,11 +90,11 @@ func (o *transferOptions) run(ctx context.Context, dc CLI, route api.Route, args
 	if o.Node = args[1]; strings.TrimSpace(o.Node) == "" {
 		return errors.New("NODE is empty; specify a node name or ID")
 	}
-	answer, err := daemonclient.Transfer(ctx, dc.Client(), route, name, o.TransferRequest)
+	response, err := daemonclient.Transfer(ctx, dc.Client(), route, name, o.TransferRequest)
 	if err != nil {
 		return err
 	}
-	printPlans(dc.Out(), answer, o.DryRun)
+	printPlans(dc.Out(), response, o.DryRun)
 	if o.DryRun {
 		fmt.Fprintln(dc.Out(), "Dry run: nothing was changed.")
 		return nil
@@ -102,7 +102,7 @@ func (o *transferOptions) run(ctx context.Context, dc CLI, route api.Route, args
 	if o.detach {
 		return nil
 	}
-	return followPlans(ctx, dc, answer.Plans, o.quiet)
+	return followPlans(ctx, dc, response.Plans, o.quiet)
 }
 
 func cancelTransfer(ctx context.Context, dc CLI, name string, detach bool) error {
@@ -125,21 +125,21 @@ func cancelTransfer(ctx context.Context, dc CLI, name string, detach bool) error
 // left there.
 func MoveAll(ctx context.Context, dc CLI, node string, dryRun bool) error {
 	for first := true; ; first = false { // a replica may have come to the node during the moves
-		answer, err := daemonclient.Transfer(ctx, dc.Client(), api.MoveNodeVolumes, node,
+		response, err := daemonclient.Transfer(ctx, dc.Client(), api.MoveNodeVolumes, node,
 			api.TransferRequest{DryRun: dryRun})
 		if err != nil {
 			return err
 		}
-		if first && len(answer.Plans) == 0 {
+		if first && len(response.Plans) == 0 {
 			fmt.Fprintf(dc.Out(), "No volume has to move from %s.\n", node)
 		}
-		if first || len(answer.Plans) > 0 {
-			printPlans(dc.Out(), answer, dryRun)
+		if first || len(response.Plans) > 0 {
+			printPlans(dc.Out(), response, dryRun)
 		}
-		if dryRun || len(answer.Plans) == 0 {
+		if dryRun || len(response.Plans) == 0 {
 			return nil
 		}
-		if err := followPlans(ctx, dc, answer.Plans, false); err != nil {
+		if err := followPlans(ctx, dc, response.Plans, false); err != nil {
 			return err
 		}
 	}

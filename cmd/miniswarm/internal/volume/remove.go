@@ -54,18 +54,18 @@ func remove(ctx context.Context, dc CLI, name string, req volumelist.RemoveReque
 	if err != nil {
 		return err
 	}
-	var answer volumelist.RemoveAnswer
-	if err := json.Unmarshal(body, &answer); err != nil {
+	var response volumelist.RemoveAnswer
+	if err := json.Unmarshal(body, &response); err != nil {
 		return daemonclient.AdviseVersions(fmt.Errorf("cannot read what was removed of volume %s: %w", name, err))
 	}
-	for _, e := range answer.Removed {
+	for _, e := range response.Removed {
 		fmt.Fprintln(dc.Out(), removalText(e, req.DryRun))
 	}
-	for _, note := range answer.Notes {
+	for _, note := range response.Notes {
 		fmt.Fprintln(dc.Out(), note)
 	}
-	if answer.Error != "" {
-		return errors.New(answer.Error)
+	if response.Error != "" {
+		return errors.New(response.Error)
 	}
 	return nil
 }

@@ -13,11 +13,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 )
 
-func printPlans(out io.Writer, answer api.TransferPlans, dryRun bool) {
-	for _, p := range answer.Plans {
+func printPlans(out io.Writer, response api.TransferPlans, dryRun bool) {
+	for _, p := range response.Plans {
 		fmt.Fprintln(out, planText(p, dryRun, time.Now()))
 	}
-	for _, note := range answer.Notes {
+	for _, note := range response.Notes {
 		fmt.Fprintln(out, note)
 	}
 }

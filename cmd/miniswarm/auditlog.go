@@ -17,7 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
-func accessLogCommand(e *cmdenv.Env) *cli.Command {
+func auditLogCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
 		Name: "log", Aliases: []string{"logs"},
 		Usage:     "Show the audit log: changes, commands, exports and denied requests",
@@ -28,11 +28,11 @@ func accessLogCommand(e *cmdenv.Env) *cli.Command {
 				Usage: "Number of lines to show from the end of the log", DefaultText: "all"},
 			&cli.BoolFlag{Name: "json", Usage: "Print one JSON object per line"},
 		},
-		Action: cmdenv.WithClient(e, printAccessLog),
+		Action: cmdenv.WithClient(e, printAuditLog),
 	}
 }
 
-func printAccessLog(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
+func printAuditLog(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 	if c.NArg() > 0 {
 		return clikit.UsageError("miniswarm access log takes no argument; choose a grant or login with --who NAME")
 	}
