@@ -26,6 +26,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
 
+// accessCommand returns "access", which manages deploy keys and read-only keys. A grant holds one key's permissions.
 func accessCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
 		Name: "access", Usage: "Manage deploy keys and read-only keys for SSH access", Category: cmdenv.GroupCluster,
@@ -77,7 +78,7 @@ func grantFlags() []cli.Flag {
 	}
 }
 
-// grantOfFlags returns the grant that the command line asks for.
+// grantOfFlags returns the permissions (the grant) that the flags give a deploy key or a read-only key.
 func grantOfFlags(c *cli.Context) (g cluster.Grant, err error) {
 	if c.NArg() != 1 {
 		return g, clikit.UsageError("miniswarm access create needs one name, such as ci; separate stacks by commas.\n" +
@@ -104,7 +105,7 @@ func grantOfFlags(c *cli.Context) (g cluster.Grant, err error) {
 	return g, nil
 }
 
-// keyOfFlags returns the key that --ssh-key names. It is nil if only the rights of a grant are to be changed.
+// keyOfFlags returns the SSH key that --ssh-key names. It is nil if only a key's permissions are to be changed.
 func keyOfFlags(e *cmdenv.Env, c *cli.Context) (key ssh.PublicKey, err error) {
 	var data []byte
 	file := c.String("ssh-key")
@@ -165,7 +166,8 @@ func createGrant(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 	return err
 }
 
-// serveCommand returns the forced command of a grant. It depends neither on PATH nor on variables.
+// serveCommand returns the forced command for a key's line in authorized_keys. It depends neither on PATH nor on
+// environment variables.
 func serveCommand(a api.GrantAnswer) string {
 	command := clikit.ShellWord(cmp.Or(a.Program, "/usr/bin/miniswarm")) + " access serve " + a.Grant.Name
 	if a.Socket != "" && "unix://"+a.Socket != daemonclient.DefaultHost {
@@ -204,7 +206,8 @@ func removeGrants(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 	return errors.Join(failed...)
 }
 
-// serveGrant obeys nothing that the holder of the key could set: neither its command nor MINISWARM_HOST.
+// serveGrant serves the SSH session of a deploy key or read-only key. It ignores everything that the key's holder could
+// set: both the SSH command and MINISWARM_HOST.
 func serveGrant(e *cmdenv.Env, c *cli.Context) error {
 	if c.NArg() != 1 {
 		return clikit.UsageError(

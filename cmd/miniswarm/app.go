@@ -100,7 +100,8 @@ func nounCommands(e *cmdenv.Env) []*cli.Command {
 		out = append(out, &cli.Command{
 			Name: noun.Name, Usage: noun.Usage, Category: group, SkipFlagParsing: true, HideHelp: true,
 			Action: func(c *cli.Context) error {
-				return noun.Run(c.Context, dockerEnv(e, c.String(cmdenv.FlagHost), c.Bool(cmdenv.FlagStale)), c.Args().Slice())
+				env := dockerEnv(e, c.String(cmdenv.FlagHost), c.Bool(cmdenv.FlagStale))
+				return noun.Run(c.Context, env, c.Args().Slice())
 			},
 		})
 	}

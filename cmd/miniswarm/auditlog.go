@@ -17,6 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
+// auditLogCommand returns "access log", which prints the audit log: who did what.
 func auditLogCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
 		Name: "log", Aliases: []string{"logs"},

@@ -8,7 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// With several managers, the one that answers the command is demoted last. Side effects of the first demotions are no
+// With several managers, the one that serves the command is demoted last. Side effects of the first demotions are no
 // errors.
 func TestDemoteSeveralManagers(t *testing.T) {
 	lost := refusal{
@@ -26,10 +26,10 @@ func TestDemoteSeveralManagers(t *testing.T) {
 		"the version changes": {
 			disturb: func(n *swarm.Node, nth int) error { n.Version.Index += uint64(nth % 2); return nil },
 		},
-		"no answer, not done": {
+		"no response, not done": {
 			disturb: func(_ *swarm.Node, nth int) error { return map[bool]error{true: lost}[nth == 2] },
 		},
-		"no answer, but done": {
+		"no response, but done": {
 			disturb: func(n *swarm.Node, nth int) error {
 				if nth != 2 {
 					return nil
@@ -45,7 +45,7 @@ func TestDemoteSeveralManagers(t *testing.T) {
 			},
 			code: exitFailed, stderr: "update out of sequence",
 		},
-		"never an answer": {
+		"never a response": {
 			disturb: func(*swarm.Node, int) error { return lost },
 			code:    exitFailed, stderr: "the leader changed",
 		},

@@ -23,7 +23,7 @@ type diagnosis struct {
 	Cluster *problems.Cluster `json:",omitempty"`
 	Unasked *problems.Finding `json:",omitempty"`
 
-	// unreached means that Node only says that the daemon of another machine does not answer.
+	// unreached means that Node only says that the daemon of another machine does not respond.
 	unreached bool
 }
 
@@ -109,10 +109,10 @@ func (d *diagnosis) print(w io.Writer, all, colored bool) {
 		counts[problems.Ok])
 }
 
-// hint is what to do about a problem.
+// hint says how to fix a problem. Its text is a finding's Cure.
 type hint struct{ problem, text string }
 
-// nextStep matches the space before a numbered step in the text of a cure, such as "1. Do this. 2. Do that."
+// nextStep matches the space before a numbered step in a hint, such as "1. Do this. 2. Do that."
 var nextStep = regexp.MustCompile(` (\d\. )`)
 
 // printHints prints what to do about each problem, one numbered step a line. It prints the same text only once.

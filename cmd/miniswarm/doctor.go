@@ -88,7 +88,7 @@ func runDoctor(e *cmdenv.Env, c *cli.Context) error {
 	return nil
 }
 
-// diagnose asks the daemon for its report and, on a manager, for the cluster's. If the daemon does not answer, it
+// diagnose asks the daemon for its report and, on a manager, for the cluster's. If the daemon does not respond, it
 // checks this machine without it.
 func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*diagnosis, error) {
 	cl, err := cmdenv.NewClient(c)
@@ -114,7 +114,8 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 			"run 'systemctl restart miniswarm' on that machine; its containers keep running."
 		if name := labcmd.HostOf(host); name != "" {
 			where = "of the lab host " + name
-			hint = "If the host is paused or slowed down, run 'miniswarm lab resume " + name + labcmd.NameFlag(host) + "'."
+			hint = "If the host is paused or slowed down, run 'miniswarm lab resume " +
+				name + labcmd.NameFlag(host) + "'."
 		}
 		result.unreached = true
 		result.Node = newReport(problems.Broken(
@@ -186,7 +187,7 @@ func readWithin[T any](ctx context.Context, cl *client.Client, route api.Route, 
 	return result, nil
 }
 
-// isHanging reports whether the daemon accepts connections but does not answer.
+// isHanging reports whether the daemon accepts connections but does not respond.
 func isHanging(ctx context.Context, cl *client.Client, timeout time.Duration) (bool, error) {
 	ping, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -182,7 +182,7 @@ func TestDoctorOfAnotherMachine(t *testing.T) {
 	}
 }
 
-// A frozen daemon accepts connections and does not answer.
+// A frozen daemon accepts connections and does not respond.
 func TestDoctorWithAHangingDaemon(t *testing.T) {
 	dir := t.TempDir()
 	ln, err := net.Listen("unix", filepath.Join(dir, "d.sock"))

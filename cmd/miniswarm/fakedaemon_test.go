@@ -46,7 +46,7 @@ type fakeDaemon struct {
 	tokens   swarm.JoinTokens
 	spec     swarm.Spec
 	root     swarm.TLSInfo
-	rotating int // answers until a rotation is over
+	rotating int // responses until a rotation is over
 	nodes    []swarm.Node
 	disturb  func(*swarm.Node) error // before each update of a node
 	engine   *fake.Engine            // of all nodes; has the one container that every task is seen to have
@@ -58,7 +58,7 @@ type fakeDaemon struct {
 	history   *fakeHistory
 }
 
-// check answers as a leader without the route does, unless the leader is new.
+// check responds as a leader without the route does, unless the leader is new.
 func (f *fakeDaemon) check(*http.Request) (any, error) {
 	if !f.newLeader {
 		return nil, refusal{http.StatusNotFound, "page not found"}
@@ -139,7 +139,7 @@ var fakeVersion = types.Version{
 	},
 }
 
-// refusal is an error with the status it is answered with.
+// refusal is an error with the HTTP status of its response.
 type refusal struct {
 	code int
 	text string

@@ -32,7 +32,7 @@ case "$1 $2" in
 esac
 `
 
-// project is a folder "shop" with a docker command, and a cluster that keeps images. The fields are guarded by mu.
+// project is a directory "shop" with a docker command, and a cluster that stores images. The fields are guarded by mu.
 type project struct {
 	*fakeDaemon
 	address             string
@@ -230,7 +230,7 @@ func TestDeployBuildsANamedImageOnlyIfItMust(t *testing.T) {
 		{"in its registry", func(p *project) { p.inRegistry = "app:1" }, "-d", "from its registry"},
 		{"with --build", func(p *project) { p.inRegistry = "app:1" }, "--build", ""},
 		{"on the nodes", func(p *project) { p.onNodes = "app:1" }, "-d", "which every node has"},
-		{"kept", func(p *project) { p.stored = []api.Image{{Names: []string{"app:1"}}} }, "-d", "pushed to the cluster"},
+		{"stored", func(p *project) { p.stored = []api.Image{{Names: []string{"app:1"}}} }, "-d", "pushed to the cluster"},
 		{"no source", func(*project) { _ = os.Remove("app") }, "-d", "the directory ./app does not exist"},
 		{"not resolved", func(*project) {}, "--resolve-image=never", "--resolve-image never"},
 	} {
@@ -360,7 +360,7 @@ func TestImagePushAndList(t *testing.T) {
 	}
 }
 
-// intercept lets a function see each request first. It returns whether it has answered.
+// intercept lets a function see each request first. It returns whether it has responded.
 func (p *project) intercept(t *testing.T, handled func(http.ResponseWriter, *http.Request) bool) {
 	others := p.imageRoutes(p.routes())
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -59,7 +59,7 @@ func TestInitRefusesALockThatAResumedClusterLacks(t *testing.T) {
 func TestInitSaysWhatToDoAfterALostConnection(t *testing.T) {
 	daemon := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost {
-			panic(http.ErrAbortHandler) // closes the connection without an answer
+			panic(http.ErrAbortHandler) // closes the connection without a response
 		}
 	}))
 	defer daemon.Close()

@@ -116,8 +116,8 @@ func isLocal(ip netip.Addr) bool {
 	})
 }
 
-// checkHosts returns an error for nodes whose host names do not exist. It ignores other failures of the name server,
-// which may pass.
+// checkHosts returns an error for nodes whose host names do not exist. It ignores other DNS failures, which may be
+// temporary.
 func checkHosts(ctx context.Context, nodes []string) error {
 	ctx, cancel := context.WithTimeout(ctx, nodesTimeout)
 	defer cancel()
@@ -144,7 +144,7 @@ type clusterNodes struct {
 	log    *slog.Logger
 }
 
-// Follow implements lb.Source. While the manager does not answer, the last list stays in use.
+// Follow implements lb.Source. While the manager does not respond, the last list stays in use.
 func (n *clusterNodes) Follow(ctx context.Context, set func([]string) error) error {
 	var last []string
 	failing := false

@@ -91,7 +91,7 @@ func serveMetrics(c *cli.Context, e *cmdenv.Env, cl *client.Client, addr string)
 	return nil
 }
 
-// metricsServer limits the time to send a request. The daemon's answer may take longer.
+// metricsServer limits the time to send a request. The daemon's response may take longer.
 func metricsServer(socket http.RoundTripper) *http.Server {
 	return &http.Server{Handler: metricsProxy(socket), ReadTimeout: 10 * time.Second}
 }

@@ -20,7 +20,7 @@ func TestMetricsPortServesOnlyMetrics(t *testing.T) {
 	var asked []string
 	socket := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		asked = append(asked, r.Method+" "+r.URL.Path)
-		fmt.Fprint(w, "answer")
+		fmt.Fprint(w, "response")
 	}))
 	defer socket.Close()
 	transport := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -55,7 +55,7 @@ func TestMetricsPortLimitsRequestsButNotResponses(t *testing.T) {
 		socket, port := pipenet.Listen(), pipenet.Listen()
 		daemon := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			time.Sleep(time.Minute)
-			fmt.Fprint(w, "slow answer")
+			fmt.Fprint(w, "slow response")
 		})}
 		for ln, server := range map[net.Listener]*http.Server{
 			socket: daemon, port: metricsServer(&http.Transport{DialContext: socket.Dial}),
@@ -65,7 +65,7 @@ func TestMetricsPortLimitsRequestsButNotResponses(t *testing.T) {
 		}
 		for request, want := range map[string]string{
 			"POST /metrics HTTP/1.1\r\nHost: x\r\nContent-Length: 4\r\n\r\n": " 405 ",
-			"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n":                       "slow answer",
+			"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n":                       "slow response",
 		} {
 			if got, err := port.Talk(t.Context(), 2*time.Minute, request); err != nil || !strings.Contains(got, want) {
 				t.Errorf("got %q (%v), want %q and a closed connection", got, err, want)

@@ -15,7 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
 
-// notifyFlags are flags of update. The URL is no row of package settings, because labels are not secret.
+// notifyFlags returns the flags of "update" for alerts. The URL is not in package settings, because settings are stored
+// in labels, which are not secret.
 func notifyFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{
@@ -31,7 +32,7 @@ func notifyFlags() []cli.Flag {
 func notifyURL(e *cmdenv.Env, c *cli.Context) (string, error) {
 	text := strings.TrimSpace(c.String("notify"))
 	switch {
-	case text == "" && c.IsSet("notify"): // more often a variable that is not set than a wish
+	case text == "" && c.IsSet("notify"): // more likely an unset shell variable than intended
 		return "", errors.New(`--notify is empty: give a URL, or "off" to stop notifications`)
 	case text == "", strings.EqualFold(text, "off"):
 		return "", nil

@@ -20,7 +20,7 @@ func TestDeploymentIsRefusedIfTheLeaderWouldDropSecurityOptions(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
-		version, check string // the answer to the check; "" for a leader without that route
+		version, check string // the response to the check; "" for a leader without that route
 		refused        bool
 	}{
 		{"1.41", "", true},

@@ -16,8 +16,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
-// serveRebalance serves a daemon that answers a rebalance with plan. It calls onTasks when it is asked for the tasks,
-// and never lists them.
+// serveRebalance serves a daemon that responds to a rebalance with plan. It calls onTasks when it is asked for the
+// tasks, and never lists them.
 func serveRebalance(t *testing.T, plan string, onTasks func()) (host string) {
 	t.Helper()
 	socket := filepath.Join(t.TempDir(), "d.sock")

@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
-// With --stale, all requests of a reading command accept stale answers, and the command prints how old they are.
+// With --stale, all requests of a reading command accept stale responses, and the command prints how old they are.
 func TestStaleReads(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "d.sock")
 	l, err := net.Listen("unix", socket)

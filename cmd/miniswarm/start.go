@@ -60,8 +60,7 @@ func requireLocalDaemon(c *cli.Context) error {
 	return nil
 }
 
-// isMember reports whether this machine is part of a cluster. A daemon that was started again takes up its part by
-// itself.
+// isMember reports whether this machine is part of a cluster. A restarted daemon resumes its membership automatically.
 func isMember(ctx context.Context, cl *client.Client) (bool, error) {
 	info, err := cl.Info(ctx)
 	if err != nil {

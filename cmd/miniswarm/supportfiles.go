@@ -27,8 +27,9 @@ pages to DIR/share. The service runs PREFIX/bin/miniswarm; PREFIX is usually
 /usr/local. 'make install' runs this command for you.`,
 		Action: func(c *cli.Context) error {
 			if c.NArg() != 2 {
-				return clikit.UsageError("miniswarm __files: name DIR and PREFIX. It writes the systemd unit, completions " +
-					"and manual pages\nbelow DIR, for a binary in PREFIX/bin. 'make install' runs it for you.")
+				return clikit.UsageError("miniswarm __files: name DIR and PREFIX. It writes the systemd unit, " +
+					"completions and manual pages\nbelow DIR, for a binary in PREFIX/bin. " +
+					"'make install' runs it for you.")
 			}
 			binary := filepath.Join(c.Args().Get(1), "bin", "miniswarm")
 			files := map[string]string{

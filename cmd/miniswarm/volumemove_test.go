@@ -15,7 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
-// serveMove serves a daemon that begins a move of the volume data. state answers the nth question about it; nil stands
+// serveMove serves a daemon that begins a move of the volume data. state responds to the nth request for it; nil stands
 // for an election. A change of a node fails the test.
 func serveMove(t *testing.T, state func(n int) *api.Transfer) (host string) {
 	t.Helper()

@@ -1,4 +1,4 @@
-// Package atomicfile writes an archive to a file that gets its name only when it is whole.
+// Package atomicfile writes an archive to a file that gets its final name only when it is complete.
 package atomicfile
 
 import (
@@ -28,7 +28,7 @@ const (
 	syncEvery      = 32 << 20
 )
 
-// File is a file that gets its name when it is whole.
+// File is a file that gets its final name when it is complete.
 type File struct {
 	*os.File
 	// partial is empty for a device or pipe, which is written as it is.

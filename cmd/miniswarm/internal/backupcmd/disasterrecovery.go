@@ -40,7 +40,8 @@ func printRestored(r *backup.Restored, line func(label, format string, args ...a
 	list("Waiting", r.Waiting)
 }
 
-// incomplete lets a script notice that the backup lacks data or is inconsistent. r is nil without --all.
+// incomplete returns an error if the backup lacks data or is inconsistent, so that a script notices. r is nil without
+// --all.
 func incomplete(r *backup.Restored) error {
 	switch {
 	case r == nil:

@@ -96,7 +96,9 @@ func runFullBackup(e *cmdenv.Env, c *cli.Context, cl client.APIClient, secret ba
 	return err
 }
 
-func saveFullBackup(e *cmdenv.Env, c *cli.Context, cl client.APIClient, secret backup.Secret) (fullbackup.Result, error) {
+func saveFullBackup(
+	e *cmdenv.Env, c *cli.Context, cl client.APIClient, secret backup.Secret,
+) (fullbackup.Result, error) {
 	r, err := fullbackup.All(c.Context, cl, fullbackup.Options{
 		Secret: secret, File: c.Args().First(), Force: c.Bool("force"),
 		Command: c.String(flagToCommand), KeepIncomplete: c.Bool("keep-incomplete"),

@@ -18,7 +18,8 @@ import (
 
 const flagIfOlderThan = "if-older-than"
 
-// newBackupLock returns what makes this command wait for other backups, and tell the cluster of its own.
+// newBackupLock returns this command's handle on the cluster's backup lock (a "turn" in the API). With it, the command
+// waits for other backups and reports its own.
 func newBackupLock(e *cmdenv.Env, c *cli.Context, cl client.APIClient) (backuplock.Run, error) {
 	host, _ := os.Hostname() // it is only shown
 	run := backuplock.Run{

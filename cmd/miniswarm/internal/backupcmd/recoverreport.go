@@ -49,8 +49,8 @@ func printReport(w io.Writer, r *backup.Report) {
 	}
 	// A backup does not record when objects were removed.
 	line(
-		"Data", "%s at %s (%s ago)", clikit.Choose(r.Backup != nil, "an object was last created or updated",
-			"last changed"),
+		"Data", "%s at %s (%s ago)",
+		clikit.Choose(r.Backup != nil, "an object was last created or updated", "last changed"),
 		r.LastChange.Local().Format(time.RFC3339), age(r.LastChange),
 	)
 	line("Kept", "%s, the CA, join tokens", countObjects(r.Objects))
@@ -74,8 +74,8 @@ func printReport(w io.Writer, r *backup.Report) {
 		line("Awaited", "%s", screen.Plain(strings.Join(r.Awaited, ", ")))
 	}
 	if len(r.ExternalCAs) > 0 {
-		line("CA", "this manager's certificate %s signed by %s", clikit.Choose(r.DryRun, "would be",
-			"is"), signerText(r))
+		line("CA", "this manager's certificate %s signed by %s",
+			clikit.Choose(r.DryRun, "would be", "is"), signerText(r))
 	}
 	for _, text := range r.Warnings {
 		line("Warning", "%s", text)

@@ -38,7 +38,7 @@ var fullCommands = map[string]string{
 	"join-token": "token",
 }
 
-// otherTools answers words for which miniswarm has no command.
+// otherTools has hints for words for which miniswarm has no command.
 var otherTools = map[string]string{
 	"swarm":  "Leave out the word swarm: 'miniswarm init', 'miniswarm join' and so on.",
 	"login":  "Run 'docker login', then add --with-registry-auth to 'miniswarm service create' or 'stack deploy'.",

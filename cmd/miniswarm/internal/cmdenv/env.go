@@ -15,7 +15,7 @@ type Env struct {
 	Stderr io.Writer
 	// Executable is the path of this binary, for starting the daemon.
 	Executable string
-	// PingTimeout is how long doctor waits for the daemon's answer; 0 means timedcheck.ResponseLimit.
+	// PingTimeout is how long doctor waits for the daemon's response; 0 means timedcheck.ResponseLimit.
 	PingTimeout time.Duration
 }
 

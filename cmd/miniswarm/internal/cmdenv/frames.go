@@ -13,7 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// FollowCluster yields the frames of the cluster that the command line names. follow is [recording.Follow] or its like.
+// FollowCluster yields a frame, a snapshot of the state, as the cluster at --host changes. follow is [recording.Follow]
+// or a variant of it.
 func FollowCluster(
 	ctx context.Context, c *cli.Context, follow func(context.Context, recording.Opener) iter.Seq2[simulate.Frame, error],
 ) iter.Seq2[simulate.Frame, error] {

@@ -9,9 +9,8 @@ import (
 	"golang.org/x/term"
 )
 
-// ReadPassword asks a question on a terminal and returns the answer, which is not shown while it is typed. When ctx
-// ends, the terminal shows typed text again. The goroutine that reads from the terminal cannot be stopped; it ends
-// with the process.
+// ReadPassword shows a prompt on a terminal and reads a line with echo turned off. When ctx ends, it restores the echo.
+// The goroutine that reads from the terminal cannot be stopped; it ends with the process.
 func ReadPassword(ctx context.Context, e *Env, terminal *os.File, question string) (string, error) {
 	fd := int(terminal.Fd())
 	before, err := term.GetState(fd)

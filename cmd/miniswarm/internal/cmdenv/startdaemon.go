@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// startTimeout is how long a daemon may take to answer after it was started.
+	// startTimeout is how long a daemon may take to respond after it was started.
 	startTimeout = 30 * time.Second
 	startPoll    = 50 * time.Millisecond
 )
@@ -28,7 +28,7 @@ const (
 var ErrNeedsRoot = errors.New("only root can do that; run the command with sudo")
 
 // ConnectOrStart returns a client of the daemon, and whether it has started the daemon. If this machine's daemon does
-// not answer, it starts it first. Either way, systemd starts it at every boot from then on. A daemon at another socket
+// not respond, it starts it first. Either way, systemd starts it at every boot from then on. A daemon at another socket
 // needs flags that only its administrator knows.
 func ConnectOrStart(ctx context.Context, e *Env, c *cli.Context) (cl *client.Client, started bool, err error) {
 	cl, err = NewClient(c)
@@ -53,7 +53,7 @@ func ConnectOrStart(ctx context.Context, e *Env, c *cli.Context) (cl *client.Cli
 	return nil, false, err
 }
 
-// startDaemon starts the daemon, with systemd if the machine has it, and waits until it answers.
+// startDaemon starts the daemon, with systemd if the machine has it, and waits until it responds.
 func startDaemon(ctx context.Context, e *Env, c *cli.Context, cl *client.Client) error {
 	if os.Geteuid() != 0 {
 		return ErrNeedsRoot

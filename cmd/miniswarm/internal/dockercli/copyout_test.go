@@ -68,7 +68,7 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// serveArchives stands in for the daemon. It answers a path in the task with a tree, whose first entry is that path.
+// serveArchives fakes the daemon. For a path in the task, it returns a tree whose first entry is that path.
 func serveArchives(t *testing.T, trees map[string]string) (host string) {
 	ln, err := net.Listen("unix", fmt.Sprintf("@copy-test-%d-%p", os.Getpid(), &trees)) // open to every user
 	check(t, err)
@@ -159,24 +159,24 @@ func TestCopyFromAReplicaHasDockersForms(t *testing.T) {
 }
 
 func TestCopyFromAReplicaWritesOnlyAtItsDestination(t *testing.T) {
-	// Each step is what the replica sends for /r, and the destination. OUT is the folder beside the destination.
+	// Each step is what the replica sends for /r, and the destination. OUT is the directory beside the destination.
 	for name, steps := range map[string][][2]string{
-		"a folder becomes a link during the copy": {{"r/ r/z->OUT r/z/keep=x", "dest"}},
-		"the same with a relative link":           {{"r/ r/z->../outside r/z/keep=x", "new"}},
-		"a link and then a folder":                {{"r/ r/z->OUT r/z/:700 r/z/keep=x", "dest"}},
-		"the copy itself is a link":               {{"r->OUT r/keep=x", "new"}},
-		"dots":                                    {{"r/ r/../../outside/keep=x", "dest"}},
-		"an absolute name":                        {{"r/ OUT/keep=x", "dest"}},
-		"a name that nobody asked for":            {{"r=1 outside/keep=x", "."}},
-		"the same beside a new name":              {{"r=1 outside/keep=x", "new"}},
-		"a hard link to a neighbour":              {{"r/ r/h=>outside/keep", "."}},
-		"a hard link through a link":              {{"r/ r/z->../outside r/h=>r/z/keep", "."}},
-		"an earlier link in the tree":             {{"r/ r/z->OUT", "dest"}, {"r/ r/z/keep=x", "dest"}},
-		"an earlier link as the file":             {{"r->OUT/keep", "dest/r"}, {"r=x", "dest/r"}},
-		"an earlier link to nothing":              {{"r->OUT/new", "dest/r"}, {"r=x", "dest/r"}},
-		"an earlier link as the folder":           {{"r->OUT", "dest/r"}, {"r/ r/keep=x", "dest/r"}},
-		"the same with a slash":                   {{"r->OUT", "dest/r"}, {"r=x", "dest/r/"}},
-		"an earlier link on the way":              {{"r/ r/z->OUT", "dest"}, {"r=x", "dest/r/z/keep"}},
+		"a directory becomes a link during the copy": {{"r/ r/z->OUT r/z/keep=x", "dest"}},
+		"the same with a relative link":              {{"r/ r/z->../outside r/z/keep=x", "new"}},
+		"a link and then a directory":                {{"r/ r/z->OUT r/z/:700 r/z/keep=x", "dest"}},
+		"the copy itself is a link":                  {{"r->OUT r/keep=x", "new"}},
+		"dots":                                       {{"r/ r/../../outside/keep=x", "dest"}},
+		"an absolute name":                           {{"r/ OUT/keep=x", "dest"}},
+		"a name that nobody asked for":               {{"r=1 outside/keep=x", "."}},
+		"the same beside a new name":                 {{"r=1 outside/keep=x", "new"}},
+		"a hard link to a neighbour":                 {{"r/ r/h=>outside/keep", "."}},
+		"a hard link through a link":                 {{"r/ r/z->../outside r/h=>r/z/keep", "."}},
+		"an earlier link in the tree":                {{"r/ r/z->OUT", "dest"}, {"r/ r/z/keep=x", "dest"}},
+		"an earlier link as the file":                {{"r->OUT/keep", "dest/r"}, {"r=x", "dest/r"}},
+		"an earlier link to nothing":                 {{"r->OUT/new", "dest/r"}, {"r=x", "dest/r"}},
+		"an earlier link as the directory":           {{"r->OUT", "dest/r"}, {"r/ r/keep=x", "dest/r"}},
+		"the same with a slash":                      {{"r->OUT", "dest/r"}, {"r=x", "dest/r/"}},
+		"an earlier link on the way":                 {{"r/ r/z->OUT", "dest"}, {"r=x", "dest/r/z/keep"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

@@ -36,7 +36,7 @@ type oneService struct {
 	written    []string // the paths with implicit data
 	searches   int      // for those paths
 	checked    api.CheckAnswer
-	imageCheck int // the status of the answer; 0 drops the connection
+	imageCheck int // the status of the response; 0 drops the connection
 }
 
 func startOneService(t *testing.T) *oneService {
@@ -120,7 +120,7 @@ func (d *oneService) run(line string) string {
 	return out.String()
 }
 
-// deployPinned deploys the stack as if the registry had answered.
+// deployPinned deploys the stack as if the registry had responded.
 func (d *oneService) deployPinned() {
 	d.run("stack deploy -d -c - s")
 	d.edit(func() {

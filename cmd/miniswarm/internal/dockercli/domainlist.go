@@ -95,7 +95,7 @@ func printDomains(w io.Writer, domains []api.Domain, format string) error {
 	return screen.PrintRows(w, format, header, domains, func(d api.Domain) *domainRow { return &domainRow{d: d} })
 }
 
-// explainDomains says what to do, once for all names that have the same trouble.
+// explainDomains prints a hint for each problem, once for all domains that share it.
 func explainDomains(w io.Writer, list api.DomainList, now time.Time) {
 	var texts []string
 	names := map[string][]string{}
@@ -118,7 +118,8 @@ func explainDomains(w io.Writer, list api.DomainList, now time.Time) {
 	}
 }
 
-// domainRow has the fields of --format as its methods.
+// domainRow has the fields of --format as its methods, so their names are fixed. Says is the message, and Cure the
+// hint.
 type domainRow struct {
 	formatter.HeaderContext
 	d api.Domain

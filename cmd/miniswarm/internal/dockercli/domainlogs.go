@@ -99,7 +99,8 @@ func printDomainLogs(ctx context.Context, dc command.Cli, q requestlog.Query, as
 	return err
 }
 
-// requestLine quotes what the visitor has written, so that it can neither end the field nor command a terminal.
+// requestLine formats an entry of the HTTP access log. It quotes what the client sent, which could otherwise end the
+// field or inject terminal escape codes.
 func requestLine(e requestlog.Entry) string {
 	return fmt.Sprintf("%s %s %s %q %d %.1fms %s %s\n", e.Time.Local().Format("2006-01-02T15:04:05.000Z07:00"), e.Client,
 		cmp.Or(e.User, "-"), e.Method+" "+e.Host+e.Target, e.Status, 1000*e.Seconds, cmp.Or(e.Replica, "-"), e.Node)

@@ -11,8 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
-// addDrainLosses makes a drain name the implicit data that it loses. That comes first, as --move-volumes already moves
-// replicas.
+// addDrainLosses makes a drain list the implicit data (anonymous volumes and writable files) that it loses. That comes
+// first, because --move-volumes already moves replicas.
 func addDrainLosses(rc *recordingCLI, update *cobra.Command) {
 	run := update.RunE
 	update.RunE = func(cmd *cobra.Command, args []string) error {

@@ -67,11 +67,11 @@ func (r *replicaCLI) connectTask(task string) error {
 	return nil
 }
 
-// execClient tells the end of a command from a broken connection. Docker's exec does not, because on one machine
+// execClient distinguishes a command's exit from a broken connection. Docker's exec does not, because on one machine
 // connections do not break.
 type execClient struct{ client.APIClient }
 
-// exitCodeTimeout is how long the engine may take to record the end of a command after its output has ended.
+// exitCodeTimeout is how long the engine may take to record a command's exit after its output has ended.
 const (
 	exitCodeTimeout = 2 * time.Second
 	exitCodePoll    = 50 * time.Millisecond

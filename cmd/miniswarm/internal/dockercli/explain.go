@@ -81,7 +81,7 @@ func addExplainFormat(cmd *cobra.Command) *string {
 	return cmd.Flags().String("format", "", `Output format: "json" prints all details`)
 }
 
-// printExplanation prints the daemon's answer as text or JSON.
+// printExplanation prints the daemon's response as text or JSON.
 func printExplanation(ctx context.Context, dc command.Cli, path, format string) error {
 	if format != "" && format != "json" {
 		text := fmt.Sprintf(`invalid --format %q: use "json", or leave it out for text`, format)

@@ -18,10 +18,10 @@ import (
 )
 
 // imageResolver gives images their tag, digest and platforms, for real requests and dry runs alike. Docker's client
-// would do that too, but drops a service's digest if the registry does not answer.
+// would do that too, but drops a service's digest if the registry does not respond.
 type imageResolver struct {
-	// responses has one answer for each image and login: the services of a stack get the same digest, and wait only once
-	// for a silent registry.
+	// responses caches one response for each image and login: the services of a stack get the same digest, and wait
+	// only once for an unreachable registry.
 	responses sync.Map // registryResponse by [2]string
 }
 
@@ -44,8 +44,8 @@ func addTag(t *swarm.TaskSpec) reference.Named {
 	return named
 }
 
-// resolve asks the registry about the image of t. old is what the service has now; it is empty for a new service. If
-// the registry does not tell, resolve returns a warning.
+// resolve looks up the image of t in its registry. old is what the service has now; it is empty for a new service. If
+// the lookup fails, resolve returns a warning.
 func (r *imageResolver) resolve(
 	ctx context.Context, cl client.APIClient, t *swarm.TaskSpec, old swarm.TaskSpec, auth string,
 ) (warnings []string) {
@@ -106,8 +106,8 @@ func (r *imageResolver) ask(
 	return found, err
 }
 
-// ResolveImages asks about several images at a time, so that the writes of their services find the answers. It
-// returns the images that were found.
+// ResolveImages looks up several images concurrently, so that the responses are cached when their services are written.
+// It returns the images that were found.
 func (c *recordingCLI) ResolveImages(ctx context.Context, logins map[string]string) map[string]bool {
 	rec := c.recorder()
 	var mu sync.Mutex // guards found

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// The registry answers only when it has been asked about both images.
+// The registry responds only when it has been asked about both images.
 func TestImagesOfAStackAreResolvedSideBySide(t *testing.T) {
 	d := startOneService(t)
 	var asked atomic.Int32

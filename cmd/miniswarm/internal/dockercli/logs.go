@@ -51,7 +51,7 @@ func adaptLogs(dc command.Cli, cmd *cobra.Command) {
 		if _, _, err = cl.ServiceInspectWithRaw(ctx, ref, swarm.ServiceInspectOptions{}); cerrdefs.IsNotFound(err) {
 			route = api.TaskLogs
 			if _, _, err = cl.TaskInspectWithRaw(ctx, ref); cerrdefs.IsNotFound(err) {
-				if taskName.MatchString(args[0]) && !cmd.Flag("since").Changed { // kept logs need a time
+				if taskName.MatchString(args[0]) && !cmd.Flag("since").Changed { // retained logs need --since
 					_ = cmd.Flags().Set("since", "1970-01-02") // the flag takes any text
 				}
 				if cmd.Flag("since").Changed || cmd.Flag("until").Changed { // the task may have been removed

@@ -20,7 +20,8 @@ func TestLogsTakeTheNameThatALineShows(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch p := r.URL.Path; {
 		case path.Base(p) == "logs":
-			fmt.Fprintf(stdcopy.NewStdWriter(w, stdcopy.Stdout), " %s, kept: %t", path.Dir(p), r.URL.Query().Has("since"))
+			fmt.Fprintf(stdcopy.NewStdWriter(w, stdcopy.Stdout), " %s, retained: %t",
+				path.Dir(p), r.URL.Query().Has("since"))
 		case strings.HasSuffix(p, "/tasks/running00000"):
 			fmt.Fprint(w, "{}")
 		default:
@@ -33,12 +34,12 @@ func TestLogsTakeTheNameThatALineShows(t *testing.T) {
 		t.Fatal(err)
 	}
 	for args, want := range map[string]string{
-		"shop_web.1.removed00000@vm3":          "/tasks/removed00000, kept: true",
-		"shop_web.run.removed00000@rack.7":     "/tasks/removed00000, kept: true",
-		"shop_web.1.removed000000000000000000": "/tasks/removed000000000000000000, kept: true",
-		"--since 1w shop_web.1.removed00000":   "/tasks/removed00000, kept: true",
-		"--since 1w removed00000":              "/tasks/removed00000, kept: true",
-		"shop_web.1.running00000@vm3":          "/tasks/running00000, kept: false",
+		"shop_web.1.removed00000@vm3":          "/tasks/removed00000, retained: true",
+		"shop_web.run.removed00000@rack.7":     "/tasks/removed00000, retained: true",
+		"shop_web.1.removed000000000000000000": "/tasks/removed000000000000000000, retained: true",
+		"--since 1w shop_web.1.removed00000":   "/tasks/removed00000, retained: true",
+		"--since 1w removed00000":              "/tasks/removed00000, retained: true",
+		"shop_web.1.running00000@vm3":          "/tasks/running00000, retained: false",
 		"shopfrontend":                         "no such task or service: shopfrontend",
 	} {
 		var out strings.Builder

@@ -141,7 +141,8 @@ func addNodeNotes(rc *recordingCLI, list *cobra.Command) {
 	}
 }
 
-// printVersions names each node's version if they differ. It is silent if the daemon is too old, or a key may not ask.
+// printVersions names each node's version if they differ. It prints nothing if the daemon is too old, or the caller's
+// key lacks permission.
 func printVersions(ctx context.Context, w io.Writer, cl client.APIClient) {
 	mixed, err := daemonclient.Read[map[string][]string](ctx, cl, api.Versions, nil)
 	if err != nil { // an older leader lacks the route, but this manager may have it

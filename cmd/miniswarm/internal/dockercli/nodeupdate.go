@@ -22,8 +22,8 @@ import (
 // nodeUpdateAttempts limits how often the update of a node is tried.
 const nodeUpdateAttempts = 4
 
-// demoteOwnLast changes "node demote" with several managers: the manager that answers the command is demoted last,
-// because it answers no further requests as a worker.
+// demoteOwnLast changes "node demote" with several managers: the manager that serves the command is demoted last,
+// because as a worker it cannot serve the remaining requests.
 func demoteOwnLast(rc *recordingCLI, cmd *cobra.Command) {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -62,7 +62,7 @@ func (r *recordingClient) NodeInspectWithRaw(ctx context.Context, id string) (sw
 }
 
 // NodeUpdate retries two failures that are normal while several nodes change their roles: the node's version has
-// changed because its role has, or the demoted leader did not answer. It does not retry if somebody else has changed
+// changed because its role has, or the demoted leader did not respond. It does not retry if somebody else has changed
 // the node's spec since the command read it.
 func (r *recordingClient) NodeUpdate(ctx context.Context, id string, version swarm.Version, spec swarm.NodeSpec) error {
 	err := r.APIClient.NodeUpdate(ctx, id, version, spec)
@@ -74,7 +74,7 @@ func (r *recordingClient) NodeUpdate(ctx context.Context, id string, version swa
 		switch current := encodeSpec(node.Spec); {
 		case inspectErr != nil:
 			return err
-		case bytes.Equal(current, encodeSpec(spec)): // the lost answer was a success
+		case bytes.Equal(current, encodeSpec(spec)): // the lost response was a success
 			return nil
 		case !bytes.Equal(current, r.nodeSpecs[id]):
 			return err
@@ -90,10 +90,11 @@ func encodeSpec(spec swarm.NodeSpec) json.RawMessage {
 	return text
 }
 
-// nodeWarningsTimeout keeps managers that do not answer from doubling the time until a command fails.
+// nodeWarningsTimeout keeps managers that do not respond from doubling the time until a command fails.
 const nodeWarningsTimeout = 5 * time.Second
 
-// nodeWarner prints which replicas a change of a node parts from their volumes. Docker's answers have no place for it.
+// nodeWarner prints which replicas a change of a node separates from their volumes. Docker's responses have no field
+// for such warnings.
 type nodeWarner struct {
 	client.APIClient
 	out io.Writer
@@ -117,7 +118,7 @@ func (w nodeWarner) NodeRemove(ctx context.Context, id string, opts swarm.NodeRe
 func (w nodeWarner) warn(ctx context.Context, node api.PlannedNode, change func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, nodeWarningsTimeout)
 	defer cancel()
-	warnings, _ := daemonclient.NodeWarnings(ctx, w.APIClient, node) // leaders of earlier releases do not answer
+	warnings, _ := daemonclient.NodeWarnings(ctx, w.APIClient, node) // leaders of earlier releases have none
 	if err := change(); err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/docker/cli/cli/config"
 )
 
-// requestsOf runs a command "service" over an ssh that notes the head of each request and answers none.
+// requestsOf runs a "service" command over a fake ssh that records the head of each request and never responds.
 func requestsOf(t *testing.T, args ...string) (string, error) {
 	dir := t.TempDir()
 	for name, content := range map[string]string{

@@ -36,7 +36,7 @@ type Env struct {
 	Host string
 	// Version of this program, for the daemon's log.
 	Version string
-	// Stale accepts outdated answers, which a manager without a leader can still give.
+	// Stale accepts outdated responses, which a manager without a leader can still give.
 	Stale bool
 	// ErrorText words the errors that a command prints instead of returning them; nil leaves them.
 	ErrorText func(string) string
@@ -93,7 +93,7 @@ func (n Noun) Run(ctx context.Context, e Env, args []string) error {
 		}
 	}
 	if exit, ok := errors.AsType[oneOffExit](err); ok {
-		return exit.StatusError // also after Ctrl-C, which the task's command has answered
+		return exit.StatusError // also after Ctrl-C, which the task's command has handled
 	}
 	if err != nil && (ctx.Err() != nil || errors.Is(err, context.Canceled)) {
 		return fmt.Errorf("%s: %w", n.Name, context.Canceled)
@@ -241,7 +241,7 @@ func objectNames(cmd *cobra.Command) string {
 // readingCommands are the subcommands that accept --stale among their own flags, because they change nothing.
 var readingCommands = []string{"ls", "list", "ps", "inspect", "services", "explain", "history"}
 
-// takeStaleFlag returns whether stale answers are accepted, and the arguments without --stale.
+// takeStaleFlag returns whether stale responses are accepted, and the arguments without --stale.
 func takeStaleFlag(stale bool, args []string) (bool, []string) {
 	if !slices.Contains(readingCommands, firstWord(args)) {
 		return stale, args

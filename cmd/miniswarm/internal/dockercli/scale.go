@@ -112,7 +112,7 @@ func adviseOnScale(rc *recordingCLI, cmd *cobra.Command, growing url.Values) {
 			}
 		}
 		if len(growing) > 0 {
-			stats, _ := daemonclient.Read[usage.Stats](ctx, cl, api.Stats, growing) // an older leader has no verdicts
+			stats, _ := daemonclient.Read[usage.Stats](ctx, cl, api.Stats, growing) // an older leader diagnoses nothing
 			for _, s := range stats.Services {
 				if s.Verdict.Futile {
 					fmt.Fprintf(rc.Err(), "Warning: more replicas will not make %s faster (%s): %s\n",

@@ -19,7 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
-// serveBottlenecks serves services of two replicas whose verdict is their name. The service auto has autoscaling.
+// serveBottlenecks serves services of two replicas, each named after its bottleneck. The service auto has autoscaling.
 func serveBottlenecks(t *testing.T, updates *atomic.Int32) (host string) {
 	socket := filepath.Join(t.TempDir(), "d.sock")
 	ln, err := net.Listen("unix", socket)

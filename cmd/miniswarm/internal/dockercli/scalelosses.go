@@ -14,7 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// replicasKeepingData returns how many replicas of a service pass their implicit data on to their next tasks.
+// replicasKeepingData returns how many replicas of a service pass their implicit data (anonymous volumes and writable
+// files) on to their next tasks.
 func replicasKeepingData(spec *swarm.ServiceSpec) int {
 	if spec.Mode.Replicated == nil || spec.Labels[stacklabel.Key] == "" || !settings.StayWithVolumes.Bool(spec.Labels) {
 		return 0

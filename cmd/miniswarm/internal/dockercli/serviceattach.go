@@ -21,13 +21,13 @@ import (
 )
 
 const (
-	// maxInterrupts is after how many signals to end "service run" gives up on its command, as "docker run" does.
+	// maxInterrupts is the number of termination signals after which "service run" stops waiting, as "docker run" does.
 	maxInterrupts = 3
 	// reasonLimit is how long it waits for the leader to say why the task's output has broken off.
 	reasonLimit = time.Second
 )
 
-// attachAndStart connects the command's streams and signals to a prepared task, starts the task, and waits for its end.
+// attachAndStart connects the command's streams and signals to a prepared task, starts it, and waits until it exits.
 func attachAndStart(
 	ctx context.Context, dc *replicaCLI, task string, req api.RunRequest, statuses <-chan api.RunStatus,
 ) (st api.RunStatus, err error) {
@@ -102,7 +102,7 @@ func attachAndStart(
 	return st, nil
 }
 
-// copyStreams copies input and output. It returns nil if the output has ended because the container has.
+// copyStreams copies input and output. It returns nil if the output has ended because the container has exited.
 func copyStreams(
 	ctx context.Context, dc *replicaCLI, conn types.HijackedResponse, task string, req api.RunRequest,
 ) (err error) {

@@ -99,7 +99,8 @@ func checkRunInput(dc command.Cli, req api.RunRequest) error {
 
 // runOneOff runs a task to its end, or a detached one to its start, and returns its last status.
 func runOneOff(ctx context.Context, dc *replicaCLI, service string, req api.RunRequest) (st api.RunStatus, err error) {
-	// The request holds the task. It outlasts Ctrl-C once the task's command is there to answer that.
+	// The task lives as long as this request. The request survives Ctrl-C once the task's command can handle the
+	// signal.
 	holding, release := context.WithCancel(context.WithoutCancel(ctx))
 	var reader sync.WaitGroup
 	defer reader.Wait()

@@ -58,7 +58,7 @@ func addSettingFlags(cmd *cobra.Command, scope settings.Scope) {
 			return nil
 		})
 	}
-	if scope == settings.Node { // the daemon's answer has warnings only for services
+	if scope == settings.Node { // the daemon's response has warnings only for services
 		runBefore(cmd, func(cmd *cobra.Command) error {
 			labels := opts.ConvertKVStringsToMap(f.Lookup(label + add).Value.(*opts.ListOpts).GetSlice())
 			for _, warning := range settings.Warnings(scope, labels) {

@@ -18,10 +18,11 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// unknownMetric stands for a figure that was not measured.
+// unknownMetric stands for a value that was not measured.
 const unknownMetric = "?"
 
-// printServiceStats prints a table of services, one of their replicas if there are any, and the verdicts.
+// printServiceStats prints a table of services, one of their replicas if there are any, and the diagnosis of each
+// service's bottleneck. The column and the field for the bottleneck keep their released name, Verdict.
 func printServiceStats(w io.Writer, stats *usage.Stats) error {
 	titles := "CPUS\tTHROTTLED\tWAITING\tMEMORY\tCONNS\tNEW/S\tAGE"
 	anyDomain := slices.ContainsFunc(stats.Services, func(s usage.ServiceStats) bool { return s.HasDomain })
@@ -159,7 +160,7 @@ func metricText(v usage.Value, format func(float64) string) string {
 	return unknownMetric
 }
 
-// ofLimit returns a figure with its limit, if it has one.
+// ofLimit formats a metric with its limit, if it has one.
 func ofLimit(v, limit usage.Value, format func(float64) string) string {
 	if limit.Or(0) == 0 {
 		return metricText(v, format)

@@ -1,4 +1,4 @@
-// Package fullbackup makes and checks a backup of a cluster's state, kept images and volumes. It works through the
+// Package fullbackup makes and checks a full backup: a cluster's state, stored images and volumes. It works through the
 // API of any manager, and holds only the state in memory.
 package fullbackup
 
@@ -52,8 +52,8 @@ func newRun(cl client.APIClient, o Options) *run {
 	return &run{Options: o, cl: cl, unreachable: map[string]bool{}, result: Result{VolumeTimes: map[string]time.Time{}}}
 }
 
-// All makes a backup, and returns when its destination has kept it. The backup may be incomplete: see [Result.Err].
-// After an error there is no backup.
+// All makes a full backup, and returns when its destination has stored it. The backup may be incomplete: see
+// [Result.Err]. After an error there is no backup.
 func All(ctx context.Context, cl client.APIClient, o Options) (Result, error) {
 	dest, err := openDestination(ctx, o)
 	if err != nil {

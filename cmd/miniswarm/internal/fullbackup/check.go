@@ -8,8 +8,8 @@ import (
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
 
-// Until returns a reader that fails when ctx ends, even while in is silent. After that or Close, its goroutine ends
-// with the next read of in, or with the process.
+// Until returns a reader that fails when ctx ends, even while a read of in blocks. After that or Close, its goroutine
+// ends with the next read of in, or with the process.
 func Until(ctx context.Context, in io.Reader) io.ReadCloser {
 	r, pipe := io.Pipe()
 	stop := context.AfterFunc(ctx, func() { pipe.CloseWithError(ctx.Err()) })

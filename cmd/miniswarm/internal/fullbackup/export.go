@@ -129,7 +129,7 @@ func (r *run) readExport(e *export) {
 		}
 	}
 	pipe.Close()
-	if <-responded; e.err == nil && failure != nil { // the data is whole, but its containers may still be paused
+	if <-responded; e.err == nil && failure != nil { // the data is complete, but containers may still be paused
 		r.warn(failure.Error())
 	}
 	e.result = response.Result

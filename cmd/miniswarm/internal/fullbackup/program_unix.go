@@ -13,10 +13,10 @@ import (
 	"time"
 )
 
-// watchdogScript runs the command line $1 beside a guard. A program such as restic takes the end of its input for success, so
-// that end must never come by accident, not even if this process is killed. The guard holds the input open as file 4,
-// and reads file 3: at the first line it lets go, and at the second it leaves. If file 3 ends sooner, it kills the
-// process group.
+// watchdogScript runs the command line $1 beside a watchdog process. A program such as restic takes EOF on its input
+// for success, so EOF must never come by accident, not even if this process is killed. The watchdog holds the input
+// open as descriptor 4, and reads descriptor 3: at the first line it closes the input, and at the second it exits. If
+// descriptor 3 is closed sooner, it kills the process group.
 const watchdogScript = `(
 	trap '' HUP INT TERM
 	{ read -r line <&3 && exec 4>&- && read -r line <&3 || kill -s KILL 0; } </dev/null >/dev/null 2>&1 &
@@ -26,7 +26,7 @@ exec sh -c "$1" 3<&- 4>&-`
 // program is a command line that reads the backup.
 type program struct {
 	input, watchdog *os.File
-	// ended is closed when the program has ended, with err. drained is closed when unread is known.
+	// ended is closed when the program has exited, with err. drained is closed when unread is known.
 	ended, drained chan struct{}
 	err            error
 	unread         int64
@@ -48,7 +48,8 @@ func startProgram(ctx context.Context, line string, stdout, stderr io.Writer) (d
 	// In a mere group of its own, a program that asks the terminal for a password would be stopped for ever.
 	cmd.SysProcAttr, cmd.WaitDelay = &syscall.SysProcAttr{Setsid: true}, time.Second
 	if err := cmd.Start(); err != nil {
-		return nil, errors.Join(fmt.Errorf("cannot start %q: %w", line, err), stdin.Close(), input.Close(), watchdog.Close())
+		return nil, errors.Join(fmt.Errorf("cannot start %q: %w", line, err),
+			stdin.Close(), input.Close(), watchdog.Close())
 	}
 	p := &program{input: input, watchdog: watchdog, ended: make(chan struct{}), drained: make(chan struct{})}
 	p.unwatch = context.AfterFunc(ctx, func() { _ = watchdog.Close() })
@@ -86,7 +87,7 @@ func (p *program) keep(bool) (string, error) {
 	if <-p.drained; p.err != nil || p.unread > 0 {
 		return "", p.failure()
 	}
-	_, _ = p.watchdog.WriteString("\n") // the program has succeeded, whatever became of the guard
+	_, _ = p.watchdog.WriteString("\n") // the program has succeeded, whatever became of the watchdog
 	return "the --to-command process", nil
 }
 

@@ -201,7 +201,7 @@ func names(volumes []archive.Volume) (all []string) {
 	return all
 }
 
-// reason returns the text of an error without the words that introduce a daemon's answer.
+// reason returns the text of an error without the prefix that marks a daemon's response.
 func reason(err error) string {
 	if refusal, ok := errors.AsType[*daemonclient.RefusalError](err); ok {
 		return refusal.Message

@@ -21,7 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
 
-// manager answers for volumes whose names say what is the matter with them.
+// manager is a fake that serves volumes whose names say what is wrong with them.
 func manager() http.Handler {
 	mux := http.NewServeMux()
 	var seen sync.Map

@@ -120,7 +120,7 @@ type buildLog struct {
 	line *statusLine
 	tail []byte
 
-	// The old builder leaves an image without a name for each stage but the last, and only its output has the ids.
+	// The old builder leaves an untagged image for each stage but the last, and only its output has the ids.
 	stages, last []string // last has the newest image of the present stage, if it has made one
 	inFrom       bool
 }

@@ -27,7 +27,7 @@ const ownRepository = "miniswarm-build:"
 // build is removed only when the tag has moved on.
 const listedOwner = "build.tags"
 
-// Owner returns the CLUSTER of the marks: the host, and the grant of a key.
+// Owner returns the CLUSTER of the marks: the host, and the name of the deploy key if one is used.
 func Owner(ctx context.Context, dc CLI) (string, error) {
 	info, err := dc.Client().Info(ctx)
 	if err != nil {
@@ -43,7 +43,7 @@ func owner(host string, labels []string) string {
 	return host
 }
 
-// localTags has the ids of the images in the user's Docker, by their tags. An image without a name is under its id.
+// localTags has the ids of the images in the user's Docker, by their tags. An untagged image is under its id.
 type localTags map[string]string
 
 // finishedBuild is what a build has left in the user's Docker. One that has failed has no id.
@@ -117,8 +117,8 @@ func (local localTags) former(host string, stored []api.Image) []string {
 	return append(slices.DeleteFunc(tags, func(tag string) bool { return stays[tag] }), marks...)
 }
 
-// withoutUsed drops the names of images that a container uses, or may use because Docker does not answer. Docker itself
-// protects only the last name of such an image, which is its mark.
+// withoutUsed drops the names of images that a container uses, or may use because Docker does not respond. Docker
+// itself protects only the last name of such an image, which is its mark.
 func (local localTags) withoutUsed(ctx context.Context, names []string) []string {
 	isUsed := map[string]bool{}
 	return slices.DeleteFunc(names, func(name string) bool {
@@ -155,7 +155,7 @@ func (local localTags) withSteps(former []string, parent map[string]string) (rem
 	return slices.DeleteFunc(remove, func(name string) bool { return hasChild[local[name]] })
 }
 
-// listTags returns nil if Docker does not answer.
+// listTags returns nil if Docker does not respond.
 func listTags(ctx context.Context) localTags {
 	out, err := runDocker(ctx, "image", "ls", "--all", "--no-trunc", "--format", "{{.Repository}}:{{.Tag}} {{.ID}}")
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package image has the command "miniswarm image", for the images that the cluster keeps, and builds and pushes the
+// Package image has the command "miniswarm image", for the images stored in the cluster, and builds and pushes the
 // images of a deployment.
 package image
 
@@ -40,7 +40,7 @@ func Command(dc CLI) *cobra.Command {
 var ErrOldManager = errors.New("this manager or the leader runs an older miniswarm, which cannot store images; " +
 	"upgrade the managers, or use a registry")
 
-// Stored returns the images that the cluster keeps.
+// Stored returns the images stored in the cluster.
 func Stored(ctx context.Context, cl client.APIClient) ([]api.Image, error) {
 	images, err := daemonclient.Images(ctx, cl)
 	if refusal, ok := errors.AsType[*daemonclient.RefusalError](err); ok && refusal.Status == http.StatusNotFound {

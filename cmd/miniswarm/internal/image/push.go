@@ -58,7 +58,7 @@ uploaded.`,
 // Pusher builds and pushes images, and shows how far it is.
 type Pusher struct {
 	CLI CLI
-	// Stored are the images of the cluster.
+	// Stored are the images that the cluster already has.
 	Stored []api.Image
 	// Quiet leaves only notes.
 	Quiet bool

@@ -47,7 +47,7 @@ func TestYearLeavesNothingBehind(t *testing.T) {
 		images = 2 * (releases.Kept + 2 + stacks)
 	)
 	bounds := map[string]int{
-		"kept images": images + 1, "names of one kept image": 2 * stacks, "releases": releases.Kept + 2*stacks,
+		"stored images": images + 1, "names of one stored image": 2 * stacks, "releases": releases.Kept + 2*stacks,
 		"tasks": 2 * 2 * 6 * stacks, "images on a node": images + 4*stacks + 2, "lines in the log": 0,
 		// A build has a tag and two marks.
 		"tags where it builds": images + 3*2*(2*stacks) + 2, "tags on another node": images + 1,
@@ -152,7 +152,7 @@ func (y *year) change(n int) {
 	y.deploy(preview, imageID(preview))
 	y.pass(2 * time.Minute)
 	if y.random.IntN(3) == 0 {
-		y.deploy(preview, imageID(preview, "mended"))
+		y.deploy(preview, imageID(preview, "fixed"))
 	}
 	y.pass(2 * time.Minute)
 	y.deploy("shop", imageID("shop", n))
@@ -281,12 +281,12 @@ func (y *year) checkNothingIsMissing() {
 func (y *year) count() map[string]int {
 	snap := y.world.Snapshot()
 	counts := map[string]int{
-		"kept images": snap.Len(cluster.KindImage), "releases": snap.Len(cluster.KindRelease),
+		"stored images": snap.Len(cluster.KindImage), "releases": snap.Len(cluster.KindRelease),
 		"tasks": snap.Len(cluster.KindTask), "lines in the log": strings.Count(y.log.String(), "\n"),
 	}
 	raise := func(what string, n int) { counts[what] = max(counts[what], n) }
 	for img := range snap.Images() {
-		raise("names of one kept image", len(img.Names))
+		raise("names of one stored image", len(img.Names))
 	}
 	for _, n := range y.nodes {
 		raise("images on a node", len(n.images))

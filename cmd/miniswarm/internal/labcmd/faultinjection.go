@@ -42,7 +42,7 @@ func hostCommand(
 	}
 }
 
-// undoneBy adds to the help of a fault the lab command that ends it.
+// undoneBy adds to the help of a fault injection command the lab command that undoes it.
 func undoneBy(undo string, c *cli.Command) *cli.Command {
 	c.Description = "To undo this, run 'miniswarm lab " + undo + " HOST'."
 	return c
@@ -194,8 +194,8 @@ func labPause(e *cmdenv.Env) *cli.Command {
 					if err := p.pause(l, c.Context, host); err != nil {
 						return err
 					}
-					fmt.Fprintln(e.Stdout, p.text, clikit.Choose(p.runs, "is frozen",
-						"is not running; nothing was frozen"))
+					fmt.Fprintln(e.Stdout, p.text,
+						clikit.Choose(p.runs, "is frozen", "is not running; nothing was frozen"))
 				}
 			}
 			return nil

@@ -340,8 +340,9 @@ func labExec(e *cmdenv.Env) *cli.Command {
 				argv = argv[1:]
 			}
 			if len(argv) == 0 {
-				return clikit.UsageError("miniswarm lab exec: name a command, for example: miniswarm lab exec %s -- docker ps",
-					host)
+				return clikit.UsageError(
+					"miniswarm lab exec: name a command, for example: miniswarm lab exec %s -- docker ps", host,
+				)
 			}
 			// On the host, "miniswarm" is to be this binary, like the daemon there.
 			path := filepath.Dir(e.Executable) + string(os.PathListSeparator) + os.Getenv("PATH")

@@ -36,7 +36,7 @@ func ReadSettings() (map[string]string, error) {
 	return settings, nil
 }
 
-// StartInBackground starts the daemon and returns its process id. It calls exited if the daemon ends before this
+// StartInBackground starts the daemon and returns its process id. It calls exited if the daemon exits before this
 // command does.
 func StartInBackground(executable, logPath string, exited func(error)) (int, error) {
 	if pid := BackgroundPID(); pid != 0 {
@@ -90,7 +90,7 @@ func lastLogLine(path string) []byte {
 	return end[bytes.LastIndexByte(end, '\n')+1:]
 }
 
-// BackgroundPID returns the process id of the daemon that StartInBackground started, or 0 if it has ended.
+// BackgroundPID returns the process id of the daemon that StartInBackground started, or 0 if it has exited.
 func BackgroundPID() int {
 	text, _ := os.ReadFile(pidPath)
 	pid, _ := strconv.Atoi(strings.TrimSpace(string(text)))
@@ -101,7 +101,7 @@ func BackgroundPID() int {
 	return pid
 }
 
-// ProxyRuns reports whether a proxy of domains runs. Its control socket in runDir is named after its process id.
+// ProxyRuns reports whether the reverse proxy runs. Its control socket in runDir is named after its process id.
 func ProxyRuns(runDir string) bool {
 	sockets, _ := os.ReadDir(runDir + "/proxy") // there is no directory without a proxy
 	return slices.ContainsFunc(sockets, func(s fs.DirEntry) bool {
@@ -110,9 +110,9 @@ func ProxyRuns(runDir string) bool {
 	})
 }
 
-// StopInBackground asks the daemon to stop and waits for its end.
+// StopInBackground signals the daemon to stop and waits until it exits.
 func StopInBackground(ctx context.Context, pid int) error {
-	// ESRCH means that the daemon has just ended by itself.
+	// ESRCH means that the daemon has just exited by itself.
 	if err := terminate(pid); err != nil && !errors.Is(err, syscall.ESRCH) {
 		return fmt.Errorf("send SIGTERM to its process %d: %w\n"+
 			"A container or a security policy can forbid that even for root. "+

@@ -111,7 +111,7 @@ func EnableAtBoot(ctx context.Context, stderr io.Writer) {
 	fmt.Fprintln(stderr, "Enabled the systemd service miniswarm: the daemon now starts at every boot.")
 }
 
-// AwaitFailure returns when the daemon that systemd has started ends, with its last words, or when ctx ends.
+// AwaitFailure returns when the daemon that systemd has started exits, with its last log line, or when ctx ends.
 func AwaitFailure(ctx context.Context) error {
 	for retry.Sleep(ctx, 200*time.Millisecond) { // the unit waits a second before it starts the daemon again
 		if u := systemd.Show(ctx, unitName); u.Restarting {

@@ -1,5 +1,5 @@
-// Package plaincopy unpacks what "service cp" gets from a replica, on any system. It makes only files and folders, so
-// that no container can choose where this copy or a later one is written.
+// Package plaincopy unpacks what "service cp" gets from a replica, on any system. It makes only files and directories,
+// so that no container can choose where this copy or a later one is written.
 package plaincopy
 
 import (
@@ -65,7 +65,8 @@ type unpacker struct {
 	made     map[string]string // the paths of this copy, by their lower case
 }
 
-// place returns the path for a name in the archive, and whether it may be written. Its folder must be of this copy.
+// place returns the path for a name in the archive, and whether it may be written. Its parent directory must be part of
+// this copy.
 func (u *unpacker) place(name string) (string, bool) {
 	rest, inside := strings.CutPrefix(asDir(name), asDir(u.from))
 	local, err := filepath.Localize(path.Join(".", u.to, rest))

@@ -13,8 +13,8 @@ import (
 // commands reports whether a terminal may act on a character instead of showing it.
 func commands(r rune) bool { return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) }
 
-// Escape spells out control characters, except tabs and the ends of lines, so that a label or an error cannot command
-// the terminal. The spelling, \u001b, is that of JSON: a JSON text stays valid and keeps its values.
+// Escape spells out control characters, except tabs and line ends, so that a label or an error cannot inject terminal
+// escape codes. The spelling, \u001b, is that of JSON: a JSON text stays valid and keeps its values.
 func Escape(text string) string {
 	var b strings.Builder
 	for len(text) > 0 {

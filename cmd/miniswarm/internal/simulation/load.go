@@ -104,7 +104,7 @@ func missing(path string) bool {
 }
 
 // measureLoads completes the loads by what the live cluster has measured, and says so. Other services go on using the
-// processor time that they use now.
+// CPU time that they use now.
 func measureLoads(e *cmdenv.Env, c *cli.Context, s *scenario.Scenario, loads scenario.Loads, notes io.Writer) error {
 	cl, err := cmdenv.NewClient(c)
 	if err != nil {
@@ -200,8 +200,8 @@ func comparePolicies(e *cmdenv.Env, c *cli.Context, s *scenario.Scenario, then s
 		if i == 0 || o.Service != outcomes[i-1].Service {
 			fmt.Fprintf(out, "This is for %s with %.6g CPUs in all, and %s of CPU time for a request to %s (--cost).\n",
 				plural.Count(o.Nodes, "node"), o.CPUs, scenario.Took(o.CostSeconds), o.Service)
-			fmt.Fprintln(out, clikit.Choose(o.Cores > 0, fmt.Sprintf("A replica uses at most %g of them (--cores).",
-				o.Cores),
+			fmt.Fprintln(out, clikit.Choose(o.Cores > 0,
+				fmt.Sprintf("A replica uses at most %g of them (--cores).", o.Cores),
 				"A replica can use all cores of its node, up to its limit. If the program is "+
 					"single-threaded, add --cores 1."))
 		}
@@ -287,9 +287,8 @@ func (t simulationText) need(r *scenario.Result, l scenario.LoadResult, need siz
 		t.linef("If they need not wait, %.0f users send %.0f requests per second.", load.Curve.Peak(), need.Rate)
 	}
 	t.linef("%s%.0f requests per second at %s each take %.2f cores. To be at most %.0f %% busy, %s needs:",
-		clikit.Choose(load.Curve.End() > 0, "At the peak, ",
-			""), need.Rate, scenario.Took(load.Cost.Seconds()), need.Cores,
-		100*sizing.Comfortable, l.Service)
+		clikit.Choose(load.Curve.End() > 0, "At the peak, ", ""), need.Rate, scenario.Took(load.Cost.Seconds()),
+		need.Cores, 100*sizing.Comfortable, l.Service)
 	for i, size := range []sizing.Size{need.Whole, need.OneLost} {
 		text := fmt.Sprintf("%s on the %s that the cluster has", plural.Count(size.Replicas, "replica"),
 			plural.Count(size.Machines, "machine"))

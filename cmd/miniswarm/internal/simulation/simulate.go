@@ -160,7 +160,7 @@ func runSimulate(e *cmdenv.Env, c *cli.Context) error {
 	if err == nil && then.Load != nil && c.Bool("from-cluster") {
 		var notes strings.Builder
 		err = measureLoads(e, c, s, then.Load, &notes)
-		// They belong beside the answer, which comes last.
+		// They belong beside the result, which comes last.
 		defer fmt.Fprint(clikit.Choose[io.Writer](c.IsSet("format"), e.Stderr, e.Stdout), notes.String())
 	}
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// shortList is how many nodes or moves are shown without --all. The time line gets four times as many lines.
+// shortList is how many nodes or moves are shown without --all. The timeline gets four times as many lines.
 const shortList = 15
 
 // simulationText writes the result of a simulation for people to read.

@@ -7,7 +7,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// lostAliases warns of the services whose container_name an old leader stores, and does not make a name.
+// lostAliases warns of the services whose container_name an old leader would store without making it a DNS alias.
 func lostAliases(services []swarm.ServiceSpec) (problems []api.Problem) {
 	for _, spec := range services {
 		if alias := spec.Labels[settings.Alias.Label]; alias != "" {

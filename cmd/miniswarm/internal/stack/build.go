@@ -123,7 +123,7 @@ func (b *builder) locate(key string, err error) error {
 	return fmt.Errorf("%s: services.%s.build: %w", b.d.stack.Position("services", key, "build"), key, err)
 }
 
-// choose returns the name under which a service's image is built, or "" if it is to be had elsewhere.
+// choose returns the name under which a service's image is built, or "" if an existing image is used.
 func (b *builder) choose(ctx context.Context, sources *imageSources, key string) (name string, err error) {
 	d, written := b.d, b.specs[key].TaskTemplate.ContainerSpec.Image
 	if _, isNamed := d.stack.HasBuild(key); isNamed && !d.rebuilds {
@@ -144,7 +144,7 @@ func (b *builder) choose(ctx context.Context, sources *imageSources, key string)
 	return image.Tagged(written)
 }
 
-// adviseBuild adds to the failure of a deployment that a mended source alone will not reach some services.
+// adviseBuild adds a hint to a failed deployment: some services reuse an image, so fixing their source is not enough.
 func adviseBuild(err error, reused []string) error {
 	if len(reused) == 0 {
 		return err
@@ -191,7 +191,7 @@ func appendNew(list []string, items ...string) []string {
 	return list
 }
 
-// isAbsent reports whether a context is a folder that does not exist.
+// isAbsent reports whether a context is a directory that does not exist.
 func isAbsent(context string) bool {
 	_, err := os.Stat(context)
 	return filepath.IsAbs(context) && os.IsNotExist(err)
@@ -276,7 +276,7 @@ func isStoredImage(ref string) bool {
 	return ok
 }
 
-// shownPath returns a folder below the working directory as a relative path. A URL may have a password.
+// shownPath returns a directory below the working directory as a relative path. A URL may have a password.
 func shownPath(context string) string {
 	if scheme, rest, isURL := strings.Cut(context, "://"); isURL {
 		return scheme + "://" + rest[strings.LastIndex(rest, "@")+1:]

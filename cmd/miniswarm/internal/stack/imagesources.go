@@ -24,7 +24,7 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// imageSources finds out whether the image that a service names beside its key build is to be had without a build.
+// imageSources finds out whether the image of a service with both "image" and "build" is available without a build.
 type imageSources struct {
 	d      *deployment
 	stored []api.Image

@@ -23,7 +23,7 @@ func warnOfImplicitData(ctx context.Context, d *deployment) {
 		}
 		sameMounts := reflect.DeepEqual(old.Spec.TaskTemplate.ContainerSpec.Mounts, spec.TaskTemplate.ContainerSpec.Mounts)
 		if sameMounts && implicitdata.ReplacementRisk(old.Spec, spec, hasOldNode) == "" {
-			continue // spare the nodes the search
+			continue // avoid a search on the nodes
 		}
 		written, err := daemonclient.Read[[]string](ctx, d.dc.Client(), api.AnonymousData, nil, old.ID)
 		has := "has"

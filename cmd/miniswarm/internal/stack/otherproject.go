@@ -17,8 +17,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
-// signs are the hints that the files belong to another project than the stack, as after a wrong name or folder. Each
-// has ordinary causes too, so one alone is only named.
+// signs are indications that the Compose files belong to another project than the deployed stack, as after using the
+// wrong stack name or directory. Each has ordinary causes too, so one alone is only reported.
 type signs struct {
 	// lacking has the stack's services that the deployment does not have.
 	lacking []string

@@ -171,12 +171,12 @@ func (r *release) begin(ctx context.Context, req api.BeginRequest) error {
 // keepReporting tells the cluster that the command still works, until ctx ends or the release is overtaken.
 func (r *release) keepReporting(ctx context.Context) {
 	for r.overtakenBy == 0 && retry.Sleep(ctx, api.ReportInterval) {
-		response, _ := r.send(ctx, api.ReleaseReport{State: cluster.ReleaseDeploying}) // the next report makes up for it
+		response, _ := r.send(ctx, api.ReleaseReport{State: cluster.ReleaseDeploying}) // the next report retries
 		r.noteOvertaken(response)
 	}
 }
 
-// noteOvertaken reads the answer to a report. A lower number is no newer release: the history has forgotten this one,
+// noteOvertaken reads the response to a report. A lower number is no newer release: the history has forgotten this one,
 // and any that followed, because they had changed nothing.
 func (r *release) noteOvertaken(response api.Release) {
 	if response.OvertakenBy >= r.number {
@@ -216,7 +216,7 @@ func outcomeOf(ctx context.Context, err error, detached bool) api.ReleaseReport 
 func (r *release) end(ctx context.Context, report api.ReleaseReport) api.Release {
 	report.Written, report.Notes = r.written, r.notes.current
 	recorded, err := r.send(context.WithoutCancel(ctx), report)
-	// Only the answer tells whether the replicas that run are this release's, so it is worth waiting for an election.
+	// Only the response tells whether the replicas that run are this release's, so it is worth waiting for an election.
 	for range 2 {
 		if err != nil && report.State == cluster.ReleaseSucceeded && retry.Sleep(ctx, time.Second) {
 			recorded, err = r.send(ctx, report)

@@ -46,7 +46,7 @@ func (d *deployment) findPushed(ctx context.Context) (err error) {
 	return nil
 }
 
-// isPushed reports whether the cluster keeps an image under the name that a service has in the file.
+// isPushed reports whether the cluster stores an image under the name that a service has in the file.
 func (d *deployment) isPushed(spec swarm.ServiceSpec) bool {
 	name, _ := image.Tagged(spec.TaskTemplate.ContainerSpec.Image) // an invalid name matches none
 	return slices.ContainsFunc(d.clusterImages, func(img api.Image) bool { return slices.Contains(img.Names, name) })
@@ -60,8 +60,8 @@ func (d *deployment) pullPolicy(service string) compose.PullPolicy {
 	return compose.PullPolicyOf(d.stack, d.key(service))
 }
 
-// runsTag reports whether a service has the tag that a file names, with any digest. An image that the cluster keeps has
-// another name in the service, so a push is deployed under every pull policy, like a local build under Compose.
+// runsTag reports whether a service has the tag that a file names, with any digest. A stored image has another name in
+// the service, so a push is deployed under every pull policy, like a local build under Compose.
 func runsTag(svc swarm.Service, written string) bool {
 	running, _, _ := strings.Cut(imageOf(svc), "@")
 	has, _ := image.Tagged(running) // an invalid name matches none
@@ -76,8 +76,8 @@ func (d *deployment) needsLookup(spec swarm.ServiceSpec) bool {
 	return d.resolveImage != "never" && !isUnbuilt && !d.keepsImage(spec)
 }
 
-// queryRegistries looks up the digests that writeService will need, side by side. A distant registry takes about a second
-// for each image, which would otherwise be most of an unchanged deployment.
+// queryRegistries concurrently looks up the digests that writeService will need. A distant registry takes about a
+// second for each image, which would otherwise be most of an unchanged deployment.
 func (d *deployment) queryRegistries(ctx context.Context) (found map[string]bool) {
 	logins := make(map[string]string) // by image
 	for _, spec := range d.specs.Services {

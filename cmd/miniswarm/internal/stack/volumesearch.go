@@ -119,7 +119,7 @@ func (s *volumeSearch) queryEngine(ctx context.Context, p *volumePlace) {
 		_, err := query()
 		s.restricted = hasStatus(err, http.StatusForbidden)
 	})
-	if s.restricted { // a key can add only its stack's local volumes, and nodes report those
+	if s.restricted { // a deploy key can add only its stack's local volumes, and nodes report those
 		p.state = volumeAbsent
 		return
 	}

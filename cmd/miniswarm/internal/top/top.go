@@ -16,7 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// redrawInterval is the shortest pause between two pictures.
+// redrawInterval is the shortest pause between two redraws of the screen.
 const redrawInterval = 250 * time.Millisecond
 
 // Command returns the command "miniswarm top".

@@ -16,13 +16,14 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// usageTimeout is how long top keeps showing the last figures when the leader does not answer.
+// usageTimeout is how long top keeps showing the last metrics when the leader does not respond.
 const usageTimeout = 5 * time.Second
 
-// clusterUsage is what only the leader knows: what the nodes use, and what is wrong. In the zero value all is unknown.
+// clusterUsage is what only the leader knows: the nodes' CPU and memory usage, and the cluster's problems. In the zero
+// value all is unknown.
 type clusterUsage struct {
 	nodes map[string]usage.Node // by id
-	// problems is the leader's whole list if listed is set. An older leader only tells what has run out.
+	// problems is the leader's full list if listed is set. An older leader only reports exhausted resources.
 	problems []problems.Finding
 	listed   bool
 	// err says why nothing is known.
@@ -64,7 +65,7 @@ func (u clusterUsage) whyUnknown() string {
 	return "The load is unknown, and there may be more problems: " + errortext.FirstLine(u.err)
 }
 
-// shares returns the used shares of the processors and of the memory of those nodes in a group that tell them.
+// shares returns the fractions of CPU and memory in use, over those nodes of a group that report them.
 func (u clusterUsage) shares(group []scheduler.NodeUsage) (cpus, memory usage.Value) {
 	var busy, allCPUs, used, allMemory float64
 	for _, member := range group {

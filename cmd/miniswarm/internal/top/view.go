@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// topRecent is how many lines of the time line top keeps.
+	// topRecent is how many lines of the timeline top keeps.
 	topRecent = 10
 	// topRow has the columns of a node. topRowWidth is their width without the name and the tasks.
 	topRow      = "%s %-9s %-11s %-11s %10s %5s %s"
@@ -31,7 +31,7 @@ const (
 	topKey = "(bars: used; reserved: CPUs, memory; letters: tasks; * leader, + manager)"
 )
 
-// clusterView is the picture of "miniswarm top".
+// clusterView is the state that "miniswarm top" displays.
 type clusterView struct {
 	frame  simulate.Frame
 	usage  clusterUsage
@@ -48,7 +48,7 @@ func (v *clusterView) observe(f simulate.Frame) {
 	v.recent = v.recent[max(0, len(v.recent)-topRecent):]
 }
 
-// text returns the picture for a screen of that size.
+// text renders the view for a screen of that size.
 func (v *clusterView) text(now time.Time, width, height int) string {
 	snap := v.frame.Snapshot
 	nodes := scheduler.Usage(snap)

@@ -24,7 +24,7 @@ import (
 
 const (
 	transferPoll = 200 * time.Millisecond
-	// managerTimeout is how long the command outlasts an election, or a restart of its daemon.
+	// managerTimeout is how long the command retries without a response, as during an election or a daemon restart.
 	managerTimeout = time.Minute
 )
 

@@ -162,8 +162,8 @@ func sendArchive(ctx context.Context, dc CLI, name, node string, in importSource
 	return fmt.Errorf("cannot import volume %s: %w; nothing was changed", name, err)
 }
 
-// sendInput returns when ctx ends, even while the input is silent. The goroutine then ends with the next read, or with
-// the process.
+// sendInput returns when ctx ends, even while a read of the input blocks. The goroutine then ends with the next read,
+// or with the process.
 func sendInput(ctx context.Context, w io.Writer, in io.Reader, progress func(done int64)) error {
 	r, pipe := io.Pipe()
 	defer r.Close()
