@@ -18,15 +18,15 @@ const (
 type GuardAuthors map[string]GuardAuthor
 
 // With returns a copy with one more author, if the cluster can store that. Without keys it raises no feature level.
-func (a GuardAuthors) With(snap *Snapshot, guard string, author GuardAuthor) GuardAuthors {
+func (a GuardAuthors) With(snap *Snapshot, restriction string, author GuardAuthor) GuardAuthors {
 	hasKeys := snap.Cluster() != nil && len(snap.Cluster().Grants) > 0
 	mayStore := snap.FeatureLevel() >= FeatureGuardAuthors.Level ||
 		hasKeys && snap.CheckFeature(FeatureGuardAuthors) == nil
-	if a[guard] == author || a[guard] == "" && !mayStore { // an existing record must never go stale
+	if a[restriction] == author || a[restriction] == "" && !mayStore { // an existing record must never go stale
 		return a
 	}
 	with := GuardAuthors{}
 	maps.Copy(with, a)
-	with[guard] = author
+	with[restriction] = author
 	return with
 }

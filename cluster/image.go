@@ -81,7 +81,7 @@ func KeptImages(spec *swarm.TaskSpec) (ids []string) {
 			ids = append(ids, id)
 		}
 		for _, m := range c.Mounts {
-			if id := keptFiles(m); id != "" {
+			if id := storedFiles(m); id != "" {
 				ids = append(ids, id)
 			}
 		}

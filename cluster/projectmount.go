@@ -54,8 +54,8 @@ func IsProjectMount(m mount.Mount) bool {
 	return isSent || isSeeded || CreatedFolder(m) != ""
 }
 
-// keptFiles returns the [Image.ID] of the files that a mount needs from the managers, "" if it needs none.
-func keptFiles(m mount.Mount) string {
+// storedFiles returns the [Image.ID] of the files that a mount needs from the managers, "" if it needs none.
+func storedFiles(m mount.Mount) string {
 	if id, ok := SentFiles(m); ok {
 		return id
 	}
