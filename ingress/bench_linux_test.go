@@ -144,7 +144,7 @@ func BenchmarkPaths(b *testing.B) {
 // This compares a virtual address with the replica's own address, which needs only layer 2:
 //
 //	go test -run xxx -bench VirtualAddress -benchtime 5x ./ingress
-func BenchmarkVirtualAddress(b *testing.B) {
+func BenchmarkVirtualIP(b *testing.B) {
 	if _, err := exec.LookPath("wrk"); err != nil {
 		b.Skip("wrk is not installed (apt-get install wrk)")
 	}
@@ -203,13 +203,13 @@ func wrk(b *testing.B, from *space, to string, args ...string) (rate, cost float
 	b.Helper()
 	seconds := *wrkSeconds
 	cmd := exec.Command("wrk", append(args, fmt.Sprintf("-d%ds", seconds), "http://"+to)...)
-	before := processorTime()
+	before := cpuTime()
 	var out []byte
 	from.must(func() (err error) {
 		out, err = cmd.CombinedOutput()
 		return err
 	})
-	used := processorTime() - before + cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+	used := cpuTime() - before + cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 	m := wrkRate.FindSubmatch(out)
 	if m == nil || strings.Contains(string(out), "Socket errors") || strings.Contains(string(out), "Non-2xx") {
 		b.Fatalf("%s: %s", to, out)
@@ -221,8 +221,8 @@ func wrk(b *testing.B, from *space, to string, args ...string) (rate, cost float
 	return float64(n) / float64(seconds), float64(used.Microseconds()) / float64(n)
 }
 
-// processorTime is what this process has used.
-func processorTime() time.Duration {
+// cpuTime is what this process has used.
+func cpuTime() time.Duration {
 	var u unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {
 		return 0

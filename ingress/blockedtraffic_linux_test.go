@@ -44,9 +44,9 @@ func TestFirewallCheckNamesTheMissingRules(t *testing.T) {
 	if still := check(); len(still) > 0 {
 		t.Fatalf("still blocked: %v", still)
 	}
-	client.survey("tcp", c.hosts[0].at(80), "192.0.2.100", 1)
-	ct.survey("udp", at(h.gateway(backSubnet), 53), ct.back.String(), 1)
-	c.hosts[0].survey("tcp", h.at(2377), "192.0.2.1", 1)
+	client.countResponses("tcp", c.hosts[0].at(80), "192.0.2.100", 1)
+	ct.countResponses("udp", at(h.gateway(backSubnet), 53), ct.back.String(), 1)
+	c.hosts[0].countResponses("tcp", h.at(2377), "192.0.2.1", 1)
 }
 
 func TestOverlapsWithTheMachinesNetwork(t *testing.T) {

@@ -19,26 +19,26 @@ var sourcePorts atomic.Uint32
 // same one over TCP and UDP and through all targets.
 func (s *space) replicasOf(clients []netip.Addr, targets ...string) map[netip.Addr]string {
 	s.t.Helper()
-	answers := map[netip.Addr]string{}
+	responses := map[netip.Addr]string{}
 	for _, client := range clients {
 		for _, to := range targets {
 			from := netip.AddrPortFrom(client, uint16(10000+sourcePorts.Add(1)%20000))
 			for _, local := range []net.Addr{net.TCPAddrFromAddrPort(from), net.UDPAddrFromAddrPort(from)} {
 				var conn net.Conn
 				s.must(func() (err error) {
-					conn, err = (&net.Dialer{LocalAddr: local, Timeout: patience}).Dial(local.Network(), to)
+					conn, err = (&net.Dialer{LocalAddr: local, Timeout: testTimeout}).Dial(local.Network(), to)
 					return err
 				})
 				server, _, err := ask(conn)
 				conn.Close()
-				if before := answers[client]; err != nil || before != "" && before != server {
+				if before := responses[client]; err != nil || before != "" && before != server {
 					s.t.Fatalf("%s to %s %s: answered by %q, before by %q: %v", client, local.Network(), to, server, before, err)
 				}
-				answers[client] = server
+				responses[client] = server
 			}
 		}
 	}
-	return answers
+	return responses
 }
 
 // addClients gives a device 40 more addresses, from first on.
@@ -84,26 +84,26 @@ func TestBalanceBySource(t *testing.T) {
 		"IPv6":    func() map[netip.Addr]string { return c.client.replicasOf(six, "[2001:db8::1]:80", "[2001:db8::2]:80") },
 		"virtual": func() map[netip.Addr]string { return inside.replicasOf(containers, at(virtual, 8000)) },
 	}
-	survey := func(want int) map[netip.Addr]string {
+	replicaByClient := func(want int) map[netip.Addr]string {
 		t.Helper()
 		all := map[netip.Addr]string{}
 		for way, ask := range ways {
-			answers, used := ask(), map[string]bool{}
-			for _, server := range answers {
+			responses, used := ask(), map[string]bool{}
+			for _, server := range responses {
 				used[server] = true
 			}
 			if len(used) != want {
 				t.Errorf("%s: answered by %v, want %d replicas", way, used, want)
 			}
-			maps.Copy(all, answers)
+			maps.Copy(all, responses)
 		}
 		return all
 	}
 
 	publish(replicas)
-	before := survey(3)
+	before := replicaByClient(3)
 	publish(replicas[:2])
-	for client, now := range survey(2) {
+	for client, now := range replicaByClient(2) {
 		if was := before[client]; was != now && was != replicas[2].name {
 			t.Errorf("%s has moved from %s to %s", client, was, now)
 		}
@@ -120,11 +120,11 @@ func TestBalanceBySource(t *testing.T) {
 	// Replicas without IPv6 get such clients through the proxy.
 	ipv6 = false
 	publish(replicas)
-	survey(3)
+	replicaByClient(3)
 
 	bySource = false
 	publish(replicas)
-	if got := c.client.survey("tcp", c.hosts[0].at(80), "192.0.2.99", 9); len(got) != 3 {
+	if got := c.client.countResponses("tcp", c.hosts[0].at(80), "192.0.2.99", 9); len(got) != 3 {
 		t.Errorf("in turn again, one client is answered by %v", got)
 	}
 }

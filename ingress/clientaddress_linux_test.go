@@ -49,10 +49,10 @@ func TestVirtualIPKeepsClientAddress(t *testing.T) {
 		port := func(a netip.Addr) string { return netip.AddrPortFrom(family(a), 8000).String() }
 		for _, network := range []string{"tcp", "udp"} {
 			for _, client := range []*container{near, far} {
-				client.survey(network, port(virtual), family(client.back).String(), 2)
-				server.survey(network, port(client.back), family(server.back).String(), 1)
+				client.countResponses(network, port(virtual), family(client.back).String(), 2)
+				server.countResponses(network, port(client.back), family(server.back).String(), 1)
 			}
-			server.survey(network, port(virtual), family(server.host.gateway(backSubnet)).String(), 2)
+			server.countResponses(network, port(virtual), family(server.host.gateway(backSubnet)).String(), 2)
 		}
 		idle = append(idle, far.openConnection("tcp", port(virtual)))
 	}
@@ -76,7 +76,7 @@ func TestFirewallAppliesOnceAConnectionLeavesItsNetwork(t *testing.T) {
 	client.run("ip", "route", "replace", "default", "via", router.back.String())
 	client.openConnection("tcp", "192.0.2.100:8000")
 	h.run("iptables", "-w", "-I", "DOCKER-USER", "-j", "DROP")
-	client.survey("tcp", at(router.back, 8000), client.back.String(), 1)
+	client.countResponses("tcp", at(router.back, 8000), client.back.String(), 1)
 	client.cannotReach("192.0.2.100:8000")
 }
 
@@ -101,7 +101,7 @@ func TestVirtualIPMasqueradesSourcesOfOtherNetworks(t *testing.T) {
 	server, client := c.container(1, backID), c.container(2, backID)
 	c.virtual(server)
 	client.run("ip", "route", "add", virtual.String(), "dev", "eth1", "src", client.addr.String())
-	client.survey("tcp", at(virtual, 8000), client.host.gateway(backSubnet).String(), 1)
+	client.countResponses("tcp", at(virtual, 8000), client.host.gateway(backSubnet).String(), 1)
 }
 
 func TestConnectionsOutliveTheEndOfMasquerading(t *testing.T) {
@@ -122,11 +122,11 @@ func TestConnectionsOutliveTheEndOfMasquerading(t *testing.T) {
 	}
 	for _, client := range clients {
 		h := client.host
-		client.survey("tcp", at(virtual, 8000), h.gateway(backSubnet).String(), 1)
+		client.countResponses("tcp", at(virtual, 8000), h.gateway(backSubnet).String(), 1)
 		h.close()
 		h.start()
 		c.applyTo(h)
-		client.survey("tcp", at(virtual, 8000), client.back.String(), 1)
+		client.countResponses("tcp", at(virtual, 8000), client.back.String(), 1)
 		open = append(open, client.openConnection("tcp", at(virtual, 8000)))
 		for _, conn := range open {
 			if _, _, err := ask(conn); err != nil {
@@ -216,7 +216,7 @@ func TestRepliesWithinANetworkAreNotRoutedAsIngressReplies(t *testing.T) {
 	server, client := c.container(1, backID), c.container(2, backID)
 	server.host.run("ip", "rule", "add", "pref", "5000",
 		"fwmark", fmt.Sprintf("%#x/%#x", plan.MarkServing, plan.MarkSideMask), "blackhole")
-	client.survey("tcp", at(server.back, 8000), client.back.String(), 1)
+	client.countResponses("tcp", at(server.back, 8000), client.back.String(), 1)
 }
 
 // A replica is in the routing table before its container exists, and may call its own service to become healthy.
@@ -239,5 +239,5 @@ func TestANewContainerReachesItsOwnService(t *testing.T) {
 		}
 		return strings.Contains(h.run("ip", "-d", "link", "show", port), "hairpin on")
 	})
-	server.survey("tcp", at(virtual, 8000), h.gateway(backSubnet).String(), 1)
+	server.countResponses("tcp", at(virtual, 8000), h.gateway(backSubnet).String(), 1)
 }

@@ -23,20 +23,20 @@ const (
 	suspectInterval        = 200 * time.Millisecond
 	suspectRounds          = 50
 	lastingSuspectInterval = time.Second
-	// firstAnswerRounds is the number of pings in which a suspect peer may answer for the first time.
-	firstAnswerRounds = 5
+	// firstResponseRounds is the number of pings in which a suspect peer may answer for the first time.
+	firstResponseRounds = 5
 )
 
 // deadPeers finds out which suspect peers are dead machines, long before the managers mark them as down. Connections
 // to their replicas are then closed at once, so that clients connect again and reach other replicas.
 type deadPeers struct {
-	m        *Mesh
-	answered map[netip.Addr]bool // peers that have answered at least once
-	all      []netip.Addr        // peers when all were pinged last
-	pinged   time.Time           // when all were pinged last
-	pause    time.Duration       // until all are pinged again
-	suspect  []netip.Addr        // suspect peers at the last check
-	rounds   int                 // checks since suspect has changed
+	m         *Mesh
+	responded map[netip.Addr]bool // peers that have answered at least once
+	all       []netip.Addr        // peers when all were pinged last
+	pinged    time.Time           // when all were pinged last
+	pause     time.Duration       // until all are pinged again
+	suspect   []netip.Addr        // suspect peers at the last check
+	rounds    int                 // checks since suspect has changed
 }
 
 // check pings the peers, if that is due, and applies the result. It returns the pause until the next check.
@@ -71,19 +71,19 @@ func (s *deadPeers) check(ctx context.Context, now time.Time) (time.Duration, er
 		return lastingSuspectInterval, err
 	}
 	for a := range alive {
-		s.answered[a] = true
+		s.responded[a] = true
 	}
 	var unknown []netip.Addr // peers that have never answered, perhaps because of a firewall
 	for _, a := range suspect {
 		switch {
 		case alive[a]:
-		case s.answered[a], kept[a]:
+		case s.responded[a], kept[a]:
 			dead[a] = true
 		default:
 			unknown = append(unknown, a)
 		}
 	}
-	if s.rounds > firstAnswerRounds {
+	if s.rounds > firstResponseRounds {
 		s.addUnresolved(unknown, dead)
 	}
 	return next, s.m.setDeadPeers(ctx, dead)
@@ -124,19 +124,19 @@ func (s *deadPeers) interval(suspect []netip.Addr) time.Duration {
 func (s *deadPeers) allDue(all []netip.Addr, now time.Time) bool {
 	if !slices.Equal(all, s.all) {
 		s.all, s.pause = all, 0
-		answered := map[netip.Addr]bool{}
+		responded := map[netip.Addr]bool{}
 		for _, a := range all {
-			if s.answered[a] {
-				answered[a] = true
+			if s.responded[a] {
+				responded[a] = true
 			}
 		}
-		s.answered = answered
+		s.responded = responded
 	}
 	if now.Sub(s.pinged) < max(s.pause, pingNewInterval) {
 		return false
 	}
 	s.pinged, s.pause = now, min(max(2*s.pause, pingNewInterval), pingAllInterval)
-	if len(s.answered) == len(all) {
+	if len(s.responded) == len(all) {
 		s.pause = pingAllInterval
 	}
 	return true

@@ -13,8 +13,8 @@ import (
 func TestFailedPingIsRepeatedSoon(t *testing.T) {
 	peer := netip.MustParseAddr("192.0.2.1")
 	s := &deadPeers{
-		m:        &Mesh{input: plan.Input{Peers: []plan.Node{{Underlay: peer, Suspect: true, Alive: true}}}},
-		answered: map[netip.Addr]bool{},
+		m:         &Mesh{input: plan.Input{Peers: []plan.Node{{Underlay: peer, Suspect: true, Alive: true}}}},
+		responded: map[netip.Addr]bool{},
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -23,9 +23,9 @@ func TestFailedPingIsRepeatedSoon(t *testing.T) {
 	}
 }
 
-func TestPeersThatNeverAnswerArePingedLessOften(t *testing.T) {
+func TestPeersThatNeverRespondArePingedLessOften(t *testing.T) {
 	here, firewalled := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
-	s := &deadPeers{answered: map[netip.Addr]bool{}}
+	s := &deadPeers{responded: map[netip.Addr]bool{}}
 	now := time.Unix(1000, 0)
 	count := func(all []netip.Addr, long time.Duration) int {
 		n := 0
@@ -33,7 +33,7 @@ func TestPeersThatNeverAnswerArePingedLessOften(t *testing.T) {
 			if s.allDue(all, now) {
 				n++
 				if len(all) > 0 {
-					s.answered[here] = true
+					s.responded[here] = true
 				}
 			}
 		}
@@ -46,8 +46,8 @@ func TestPeersThatNeverAnswerArePingedLessOften(t *testing.T) {
 	if n := count(all, time.Minute); n != 6 {
 		t.Errorf("asked %d times in a later minute, want 6", n)
 	}
-	if n := count(all[:1], time.Second); n != 1 || s.answered[firewalled] || !s.answered[here] {
-		t.Errorf("asked %d times within 1 s after the peers changed, want 1; have answered: %v", n, s.answered)
+	if n := count(all[:1], time.Second); n != 1 || s.responded[firewalled] || !s.responded[here] {
+		t.Errorf("asked %d times within 1 s after the peers changed, want 1; have answered: %v", n, s.responded)
 	}
 	if n := count(all[:1], time.Minute); n != 6 {
 		t.Errorf("asked %d times in a minute, want 6 where all answer", n)

@@ -47,9 +47,9 @@ func TestDirectRoutesBetweenNeighbours(t *testing.T) {
 			before := carried(t, c)
 			for _, h := range c.hosts {
 				for _, network := range []string{"tcp", "udp"} {
-					even(t, client.survey(network, h.at(80), "192.0.2.100", 4), all, 2)
-					even(t, h.survey(network, h.at(80), h.underlay.String(), 4), all, 2)
-					even(t, h.survey(network, "127.0.0.1:80", h.underlay.String(), 4), all, 2)
+					even(t, client.countResponses(network, h.at(80), "192.0.2.100", 4), all, 2)
+					even(t, h.countResponses(network, h.at(80), h.underlay.String(), 4), all, 2)
+					even(t, h.countResponses(network, "127.0.0.1:80", h.underlay.String(), 4), all, 2)
 				}
 				for _, ct := range all {
 					got := map[string]int{}
@@ -124,7 +124,7 @@ func TestWithoutProofItIsVXLANAgain(t *testing.T) {
 		if server, seen, err := ask(conn); err != nil || server != all[0].name || seen != "192.0.2.100" {
 			t.Errorf("%s: connection: %s saw %s, %v", when, server, seen, err)
 		}
-		even(t, client.survey("tcp", c.hosts[0].at(80), "192.0.2.100", 2), all, 2)
+		even(t, client.countResponses("tcp", c.hosts[0].at(80), "192.0.2.100", 2), all, 2)
 	}
 	check("with a direct route")
 	// The segment now drops packets with addresses of the ingress network.
@@ -185,7 +185,7 @@ func TestRunRepairsRulesAtOnce(t *testing.T) {
 			_, _, err := client.get("tcp", h.at(80))
 			return h.hasIptablesRules() && err == nil
 		})
-		even(t, client.survey("tcp", h.at(80), "192.0.2.100", 1), all, 1)
+		even(t, client.countResponses("tcp", h.at(80), "192.0.2.100", 1), all, 1)
 	}
 }
 
@@ -237,5 +237,5 @@ func TestNodeWithTheAddressOfADeadNode(t *testing.T) {
 	c.hosts = c.hosts[1:]
 	c.apply()
 	check("it is removed")
-	even(t, client.survey("tcp", entry.at(80), "192.0.2.100", 2), all, 2)
+	even(t, client.countResponses("tcp", entry.at(80), "192.0.2.100", 2), all, 2)
 }

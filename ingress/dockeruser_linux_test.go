@@ -75,9 +75,9 @@ func TestDockerUserDecidesOnTheEntryNode(t *testing.T) {
 				h.expectRestrictions(PortRestricted)
 				stranger.isBlocked(h.at(80))
 				for _, network := range []string{"tcp", "udp"} {
-					even(t, friend.survey(network, h.at(80), "192.0.2.100", 2), all, 1)
-					even(t, stranger.survey(network, c.hosts[1].at(80), "192.0.2.101", 2), all, 1)
-					all[1].survey(network, at(virtual, 8000), all[1].back.String(), 1)
+					even(t, friend.countResponses(network, h.at(80), "192.0.2.100", 2), all, 1)
+					even(t, stranger.countResponses(network, c.hosts[1].at(80), "192.0.2.101", 2), all, 1)
+					all[1].countResponses(network, at(virtual, 8000), all[1].back.String(), 1)
 				}
 				c.hosts[1].openConnection("tcp", at(all[0].addr, 8000)) // as the reverse proxy does
 			})
@@ -104,7 +104,7 @@ func TestDockerUserHoldsWhileTheEngineMovesItsJump(t *testing.T) {
 	for _, action := range []string{"-D", "-I"} {
 		h.run("iptables", "-w", action, forward, "-j", dockerUser)
 		client.isBlocked(h.at(80))
-		even(t, client.survey("tcp", c.hosts[1].at(80), "192.0.2.100", 2), all, 1)
+		even(t, client.countResponses("tcp", c.hosts[1].at(80), "192.0.2.100", 2), all, 1)
 	}
 }
 
@@ -118,7 +118,7 @@ func TestRestoredRulesOf06AreReplaced(t *testing.T) {
 		done
 		ip6tables -w -I INPUT -m connmark --mark 0x6d800000 -m comment --comment miniswarm-managed -j ACCEPT`,
 		acceptRuleOf06)
-	c.client.survey("tcp", h.at(80), "192.0.2.99", 1)
+	c.client.countResponses("tcp", h.at(80), "192.0.2.99", 1)
 	h.verifyNow()
 	for _, to := range []string{h.at(80), "[2001:db8::1]:80", c.client.linkLocal(1)} {
 		c.client.isBlocked(to)

@@ -35,7 +35,10 @@ func TestRuleWorksWhileDockerReplacesItsJump(t *testing.T) {
 		t.Helper()
 		h.must(func() error { _, err := h.mesh.Verify(t.Context()); return err })
 	}
-	passes := func() { t.Helper(); even(t, client.survey("tcp", h.at(80), "192.0.2.100", 4), []*container{ct}, 4) }
+	passes := func() {
+		t.Helper()
+		even(t, client.countResponses("tcp", h.at(80), "192.0.2.100", 4), []*container{ct}, 4)
+	}
 	out := func() { t.Helper(); h.run("iptables", "-w", "-D", "FORWARD", "-j", "DOCKER-USER"); passes() }
 	in := func() { t.Helper(); h.run("iptables", "-w", "-I", "FORWARD", "-j", "DOCKER-USER"); passes() }
 

@@ -30,11 +30,11 @@ const (
 // other machines: that is the administrator's decision.
 func exceptions(ingress netip.Prefix) []exception {
 	// Docker's own name server is inside the container, so no firewall that was written for Docker allows this one.
-	const toNameServer = "--dport 53 -m addrtype --dst-type LOCAL --limit-iface-in"
+	const toDNSServer = "--dport 53 -m addrtype --dst-type LOCAL --limit-iface-in"
 	fromContainers := "-i " + plan.BridgeName("") + "+"
 	all := []exception{
-		{inputChain, fromContainers + " -p udp", toNameServer, accept},
-		{inputChain, fromContainers + " -p tcp", toNameServer, accept},
+		{inputChain, fromContainers + " -p udp", toDNSServer, accept},
+		{inputChain, fromContainers + " -p tcp", toDNSServer, accept},
 	}
 	if !ingress.IsValid() {
 		return all

@@ -15,11 +15,11 @@ func TestIPv6LocalhostBehindClosedFirewall(t *testing.T) {
 	}
 	c.publish6()
 	c.publish6(c.replica6(1).task)
-	c.hosts[0].survey("tcp", "[::1]:80", "fd00::1", 1)
-	c.hosts[1].survey("tcp", "[::1]:80", "fd00::2", 1)
+	c.hosts[0].countResponses("tcp", "[::1]:80", "fd00::1", 1)
+	c.hosts[1].countResponses("tcp", "[::1]:80", "fd00::2", 1)
 }
 
-func TestIPv6PolicySparesEngineWithNftablesBackend(t *testing.T) {
+func TestIPv6PolicySkipsEngineWithNftablesBackend(t *testing.T) {
 	c := newDualCluster(t, 1)
 	c.publish6()
 	h := c.hosts[0]
@@ -35,7 +35,7 @@ func TestIPv6PolicySparesEngineWithNftablesBackend(t *testing.T) {
 	c.client.run("ip", "route", "add", "fd00::/8", "via", "2001:db8::1")
 	h.run("nft", "add table ip6 docker-bridges; add chain ip6 docker-bridges filter-forward-in__br-engine")
 	h.must(func() error { _, err := h.mesh.Verify(t.Context()); return err })
-	c.client.survey("tcp", "[fd01::2]:8000", client6, 1)
+	c.client.countResponses("tcp", "[fd01::2]:8000", client6, 1)
 	c.client.cannotReach("[fd02::2]:8000")
 }
 

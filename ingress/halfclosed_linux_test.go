@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestHalfClosedConnectionGetsLateAnswer(t *testing.T) {
+func TestHalfClosedConnectionGetsLateResponse(t *testing.T) {
 	c := newCluster(t, options{hosts: 1})
 	h, client := c.hosts[0], c.plug("client", addr("192.0.2.100"))
 	const limits = "net.netfilter.nf_conntrack_tcp_timeout_"

@@ -21,7 +21,7 @@ import (
 func (s *space) heldConnection(to string) (retransmitted func() bool, result <-chan string) {
 	ended := make(chan string, 1)
 	s.t.Cleanup(s.background(func(ctx context.Context) error {
-		dialer := net.Dialer{Timeout: patience, Control: markAsClient}
+		dialer := net.Dialer{Timeout: testTimeout, Control: markAsClient}
 		conn, err := dialer.DialContext(ctx, "tcp", to)
 		server := ""
 		if err == nil {

@@ -77,7 +77,7 @@ func TestPortIsOpenOnItsHostAddressOnly(t *testing.T) {
 
 	c.publishOn(db.task, "192.0.2.1", "::1", "2001:db8::2")
 	c.client.reaches(db, h1.at(80))
-	c.client.survey("tcp", "[2001:db8::2]:80", client6, 1)
+	c.client.countResponses("tcp", "[2001:db8::2]:80", client6, 1)
 	h1.reaches(db, "[::1]:80")
 	c.client.findsClosed(h2.at(80), "[2001:db8::1]:80")
 	h1.findsClosed("127.0.0.1:80")
@@ -130,7 +130,7 @@ func TestOnlyConfinedReplicasAreShutOffOnIngress(t *testing.T) {
 				other.reaches(web, h.at(80))
 				other.reaches(db, at(db.back, 8000))
 				other.findsClosed(at(db.addr, 8000))
-				db.survey("tcp", at(web.addr, 8000), db.addr.String(), 1)
+				db.countResponses("tcp", at(web.addr, 8000), db.addr.String(), 1)
 			}
 			other.reaches(db, at(db.addr, 8000))
 			publish("0.0.0.0", db.task)

@@ -407,18 +407,18 @@ type connTo struct {
 
 func (c connTo) Write(b []byte) (int, error) { return c.p.WriteTo(b, c.to) }
 
-// patience limits what must happen anyway.
-const patience = wait.Limit
+// testTimeout limits what must happen anyway.
+const testTimeout = wait.Limit
 
 // dial connects from a namespace.
 func (s *space) dial(network string, to string) (net.Conn, error) {
 	var conn net.Conn
 	err := s.do(func() (err error) {
-		conn, err = net.DialTimeout(network, to, patience)
+		conn, err = net.DialTimeout(network, to, testTimeout)
 		return err
 	})
 	if err == nil {
-		conn.SetDeadline(time.Now().Add(patience))
+		conn.SetDeadline(time.Now().Add(testTimeout))
 	}
 	return conn, err
 }
@@ -426,7 +426,7 @@ func (s *space) dial(network string, to string) (net.Conn, error) {
 // ask sends a line or datagram. It returns the name of the server that answered, and the client's address as the
 // server saw it.
 func ask(conn net.Conn) (server, client string, err error) {
-	conn.SetDeadline(time.Now().Add(patience))
+	conn.SetDeadline(time.Now().Add(testTimeout))
 	if _, err := io.WriteString(conn, "hello\n"); err != nil {
 		return "", "", err
 	}
@@ -444,7 +444,7 @@ func listenOnly(conn net.Conn) error {
 	if err := conn.(*net.TCPConn).SetKeepAlive(false); err != nil { // Go's default would ask after 15 s
 		return err
 	}
-	conn.SetDeadline(time.Now().Add(patience))
+	conn.SetDeadline(time.Now().Add(testTimeout))
 	_, err := conn.Read(make([]byte, 1))
 	return err
 }
@@ -459,11 +459,11 @@ func (s *space) get(network, to string) (server, client string, err error) {
 	return ask(conn)
 }
 
-// survey makes n connections and returns how many each server answered. All must
+// countResponses makes n connections and returns how many each server answered. All must
 // have seen the client as seen.
-func (s *space) survey(network, to, seen string, n int) map[string]int {
+func (s *space) countResponses(network, to, seen string, n int) map[string]int {
 	s.t.Helper()
-	answers := map[string]int{}
+	responses := map[string]int{}
 	for range n {
 		server, client, err := s.get(network, to)
 		if err != nil {
@@ -472,9 +472,9 @@ func (s *space) survey(network, to, seen string, n int) map[string]int {
 		if client != seen {
 			s.t.Fatalf("from %s to %s %s: %s saw client %s, want %s", s.name, network, to, server, client, seen)
 		}
-		answers[server]++
+		responses[server]++
 	}
-	return answers
+	return responses
 }
 
 // bridges is a fake engine that makes bridges as Docker does.

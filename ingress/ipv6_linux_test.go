@@ -80,7 +80,7 @@ func TestIPv6KeepsClientAddress(t *testing.T) {
 	both := func(from *space, network, to, seen string) {
 		t.Helper()
 		// A repeated first packet takes another slot, so the shares need not be equal.
-		if got := from.survey(network, to, seen, 8); len(got) != 2 || got[only4.name] > 0 {
+		if got := from.countResponses(network, to, seen, 8); len(got) != 2 || got[only4.name] > 0 {
 			t.Errorf("from %s to %s %s: answers %v, want those of %s and %s", from.name, network, to, got, a.name, b.name)
 		}
 	}
@@ -130,7 +130,7 @@ func TestIPv6KeepsClientAddress(t *testing.T) {
 	if server, _, err := ask(conn); server != b.name {
 		t.Errorf("connection to a draining replica: %q, %v", server, err)
 	}
-	if got := c.client.survey("tcp", "[2001:db8::1]:80", client6, 4); got[a.name] != 4 {
+	if got := c.client.countResponses("tcp", "[2001:db8::1]:80", client6, 4); got[a.name] != 4 {
 		t.Errorf("new connections while %s drains: %v", b.name, got)
 	}
 	c.publish6(a.task)
@@ -138,8 +138,8 @@ func TestIPv6KeepsClientAddress(t *testing.T) {
 		t.Errorf("connection to a removed replica: %v, want a reset", err)
 	}
 	h.close()
-	h.survey("tcp", "[::1]:80", "fd00::1", 1)
-	c.client.survey("tcp", "[2001:db8::1]:80", client6, 1)
+	h.countResponses("tcp", "[::1]:80", "fd00::1", 1)
+	c.client.countResponses("tcp", "[2001:db8::1]:80", client6, 1)
 }
 
 // Host 1 has a firewall like ufw's. On host 2, only the LAN's device has IPv6.
@@ -159,11 +159,11 @@ func TestIPv6ProxiesToIPv4Replicas(t *testing.T) {
 	}
 	c.publish6(ct.task)
 	for _, network := range []string{"tcp", "udp"} {
-		c.client.survey(network, "[2001:db8::1]:80", "192.0.2.1", 2)
-		c.client.survey(network, "[2001:db8::11]:80", "192.0.2.1", 2)
-		c.client.survey(network, "[2001:db8::2]:80", "192.0.2.2", 2)
+		c.client.countResponses(network, "[2001:db8::1]:80", "192.0.2.1", 2)
+		c.client.countResponses(network, "[2001:db8::11]:80", "192.0.2.1", 2)
+		c.client.countResponses(network, "[2001:db8::2]:80", "192.0.2.2", 2)
 	}
-	h.survey("udp", "[::1]:80", "192.0.2.1", 1)
+	h.countResponses("udp", "[::1]:80", "192.0.2.1", 1)
 	if _, err := h.dial("tcp", "[::1]:80"); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("::1: %v, want a refusal, after which clients of localhost try 127.0.0.1", err)
 	}
@@ -174,8 +174,8 @@ func TestIPv6ProxiesToIPv4Replicas(t *testing.T) {
 	defer conn.Close()
 	io.WriteString(conn, "no line end")
 	conn.(*net.TCPConn).CloseWrite()
-	if answer, err := io.ReadAll(conn); err != nil || !strings.HasPrefix(string(answer), ct.name) {
-		t.Errorf("answer after the client's end: %q, %v", answer, err)
+	if response, err := io.ReadAll(conn); err != nil || !strings.HasPrefix(string(response), ct.name) {
+		t.Errorf("answer after the client's end: %q, %v", response, err)
 	}
 }
 
@@ -219,7 +219,7 @@ func TestIPv6ForwardingIsForContainersOnly(t *testing.T) {
 		t.Errorf("default route: %t; settings:\n%s", hasDefault(), now)
 	}
 	c.publish6(c.replica6(1).task)
-	c.client.survey("tcp", "[2001:db8::1]:80", client6, 1)
+	c.client.countResponses("tcp", "[2001:db8::1]:80", client6, 1)
 	c.client.run("ip", "route", "add", "fd00::/8", "via", "2001:db8::1")
 	for _, to := range []string{"[fd00::65]:8000", "[" + plan.Loopback6.String() + "]:80"} {
 		c.client.must(func() error {

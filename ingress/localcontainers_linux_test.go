@@ -16,7 +16,7 @@ func TestClientsOnLocalBridgesReachReplicasThroughVXLAN(t *testing.T) {
 	for i, b := range []struct{ name, seen string }{
 		{"named", "10.0.0.2"}, {"br-0123456789ab", h.underlay.String()}, {"br-lan", "172.17.2.2"},
 	} {
-		h.clientOnBridge(t, b.name, i).survey("tcp", h.at(80), b.seen, 1)
+		h.clientOnBridge(t, b.name, i).countResponses("tcp", h.at(80), b.seen, 1)
 	}
 }
 

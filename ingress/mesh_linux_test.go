@@ -76,18 +76,18 @@ func eachFilter(t *testing.T, f func(t *testing.T, c *cluster)) {
 	}
 }
 
-func TestEveryNodeAnswersAndKeepsTheClientsAddress(t *testing.T) {
+func TestEveryNodeRespondsAndKeepsTheClientIP(t *testing.T) {
 	for _, via := range variants(ingressID, backID) {
 		t.Run("default route by "+via, func(t *testing.T) {
 			eachFilter(t, func(t *testing.T, c *cluster) {
 				client := c.plug("client", addr("192.0.2.100"))
 				all := c.replicas(via, 1, 2)
 				for _, h := range c.hosts {
-					even(t, client.survey("tcp", h.at(80), "192.0.2.100", 4), all, 2)
+					even(t, client.countResponses("tcp", h.at(80), "192.0.2.100", 4), all, 2)
 					// A simple UDP server answers with the address of its default route, which must therefore use
 					// the ingress network.
 					if via == ingressID {
-						even(t, client.survey("udp", h.at(80), "192.0.2.100", 4), all, 2)
+						even(t, client.countResponses("udp", h.at(80), "192.0.2.100", 4), all, 2)
 					}
 				}
 			})
@@ -103,9 +103,9 @@ func TestNodeReachesItsOwnPorts(t *testing.T) {
 				for _, h := range c.hosts {
 					// 127.0.0.1 has no meaning on another node, so the replica sees the node's address.
 					for _, to := range []string{h.at(80), "127.0.0.1:80"} {
-						even(t, h.survey("tcp", to, h.underlay.String(), 4), all, 2)
+						even(t, h.countResponses("tcp", to, h.underlay.String(), 4), all, 2)
 						if via == ingressID {
-							even(t, h.survey("udp", to, h.underlay.String(), 4), all, 2)
+							even(t, h.countResponses("udp", to, h.underlay.String(), 4), all, 2)
 						}
 					}
 				}
@@ -223,7 +223,7 @@ func TestDrainingReplicaKeepsItsConnections(t *testing.T) {
 	leaving := all[1].task
 	leaving.Draining = true
 	c.publish(all[0].task, leaving)
-	even(t, client.survey("tcp", c.hosts[0].at(80), "192.0.2.100", 3), all[:1], 3)
+	even(t, client.countResponses("tcp", c.hosts[0].at(80), "192.0.2.100", 3), all[:1], 3)
 	if server, _, err := ask(conns[all[1].name]); err != nil || server != all[1].name {
 		t.Errorf("the draining replica's connection: %q, %v", server, err)
 	}
@@ -291,13 +291,13 @@ func TestConnectionsToADeadPeerAreReset(t *testing.T) {
 	c.hosts[2].run("ip", "link", "set", "eth0", "down") // the node loses power
 	c.dead[3] = true
 	c.apply()
-	even(t, client.survey("tcp", c.hosts[0].at(80), "192.0.2.100", 4), all[:2], 2)
+	even(t, client.countResponses("tcp", c.hosts[0].at(80), "192.0.2.100", 4), all[:2], 2)
 	if err := listenOnly(lost); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("connection to the dead node: %v, want a reset", err)
 	}
 	lost.Close()
 	client.must(func() error { // as a router with NAT may, the client uses its port again
-		again, err := (&net.Dialer{LocalAddr: lost.LocalAddr(), Timeout: patience}).Dial("tcp", c.hosts[0].at(80))
+		again, err := (&net.Dialer{LocalAddr: lost.LocalAddr(), Timeout: testTimeout}).Dial("tcp", c.hosts[0].at(80))
 		if err == nil {
 			defer again.Close()
 			_, _, err = ask(again)
@@ -308,7 +308,7 @@ func TestConnectionsToADeadPeerAreReset(t *testing.T) {
 	c.hosts[2].run("ip", "link", "set", "eth0", "up")
 	c.dead[3] = false
 	c.apply()
-	even(t, client.survey("tcp", c.hosts[0].at(80), "192.0.2.100", 6), all, 2)
+	even(t, client.countResponses("tcp", c.hosts[0].at(80), "192.0.2.100", 6), all, 2)
 }
 
 func TestChangesOfOtherProgramsAreRepaired(t *testing.T) {
@@ -361,8 +361,8 @@ func TestChangesOfOtherProgramsAreRepaired(t *testing.T) {
 			h.engine.dockerFirewall(h.space, true)
 			verify()
 		}
-		even(t, client.survey("tcp", h.at(80), "192.0.2.100", 4), all, 2)
-		even(t, client.survey("tcp", c.hosts[1].at(80), "192.0.2.100", 4), all, 2)
+		even(t, client.countResponses("tcp", h.at(80), "192.0.2.100", 4), all, 2)
+		even(t, client.countResponses("tcp", c.hosts[1].at(80), "192.0.2.100", 4), all, 2)
 		if t.Failed() {
 			t.Fatalf("after %q", broken.command)
 		}
@@ -422,7 +422,7 @@ func TestPortOfAnotherProcessIsNotTaken(t *testing.T) {
 	wait.For(t, "the mesh has reserved the port", func() bool {
 		return h.do(func() error { return h.mesh.Apply(t.Context(), c.input(h)) }) == nil
 	})
-	even(t, client.survey("tcp", h.at(80), "192.0.2.100", 2), []*container{ct}, 2)
+	even(t, client.countResponses("tcp", h.at(80), "192.0.2.100", 2), []*container{ct}, 2)
 	err = h.do(func() error { _, err := net.Listen("tcp4", ":80"); return err })
 	if !errors.Is(err, syscall.EADDRINUSE) {
 		t.Errorf("another socket could listen on the published port: %v", err)
@@ -474,7 +474,7 @@ func TestRoutesChangeWhileTheEngineHangs(t *testing.T) {
 	asked := 0
 	h.engine.hangs = func() {
 		asked++
-		even(t, client.survey("tcp", h.at(80), "192.0.2.100", 4), all[1:], 4)
+		even(t, client.countResponses("tcp", h.at(80), "192.0.2.100", 4), all[1:], 4)
 	}
 	h.start()
 	change := func(backends ...plan.Backend) {
@@ -490,14 +490,14 @@ func TestRoutesChangeWhileTheEngineHangs(t *testing.T) {
 		t.Fatalf("the engine was asked %d times, want once, after the change", asked)
 	}
 	change(all[0].task)
-	even(t, client.survey("tcp", h.at(80), "192.0.2.100", 4), all[:1], 4)
+	even(t, client.countResponses("tcp", h.at(80), "192.0.2.100", 4), all[:1], 4)
 	if asked != 1 {
 		t.Errorf("an engine that hangs was asked again for a change that does not need it")
 	}
 	h.engine.hangs = nil
 	h.must(func() error { _, err := h.mesh.Verify(t.Context()); return err })
 	c.publish(all[0].task, all[1].task)
-	even(t, client.survey("tcp", h.at(80), "192.0.2.100", 4), all, 2)
+	even(t, client.countResponses("tcp", h.at(80), "192.0.2.100", 4), all, 2)
 }
 
 func TestOnlyOneProcessHasTheDataPlane(t *testing.T) {
@@ -550,7 +550,7 @@ func TestRemoveLeavesNothing(t *testing.T) {
 	h := c.hosts[0]
 	before := h.snapshot()
 	all := c.replicas(ingressID, 1, 2)
-	client.survey("tcp", h.at(80), "192.0.2.100", 2)
+	client.countResponses("tcp", h.at(80), "192.0.2.100", 2)
 	for i := range 2 {
 		h.run("ip", "link", "del", fmt.Sprintf("veth%s-%d", all[0].name, i)) // the containers stop first
 	}

@@ -35,18 +35,18 @@ func TestOnlyPublishedPortsAreReachable(t *testing.T) {
 		"iptables -w -t nat -A PREROUTING -p tcp --dport 82 -j DNAT --to "+at(all[0].addr, 8000))
 
 	for _, port := range []int{80, 81, 82} {
-		outside.survey("tcp", h.at(port), "192.0.2.100", 2)
+		outside.countResponses("tcp", h.at(port), "192.0.2.100", 2)
 	}
-	all[1].survey("tcp", at(db.back, 8000), all[1].back.String(), 1)
-	nameServer := at(h.gateway(backSubnet), 53)
-	for _, to := range []string{at(db.back, 8000), at(all[0].addr, 8000), at(all[1].addr, 8000), nameServer} {
+	all[1].countResponses("tcp", at(db.back, 8000), all[1].back.String(), 1)
+	dnsServer := at(h.gateway(backSubnet), 53)
+	for _, to := range []string{at(db.back, 8000), at(all[0].addr, 8000), at(all[1].addr, 8000), dnsServer} {
 		outside.cannotReach(to)
 	}
 	stranger.cannotReach(at(db.back, 8000))
 
 	h.run("nft", "delete table ip miniswarm") // nothing else was in the way
-	outside.survey("tcp", at(db.back, 8000), "192.0.2.100", 1)
-	outside.survey("tcp", nameServer, "192.0.2.100", 1)
+	outside.countResponses("tcp", at(db.back, 8000), "192.0.2.100", 1)
+	outside.countResponses("tcp", dnsServer, "192.0.2.100", 1)
 }
 
 func TestMeshWorksBesideOtherSettings(t *testing.T) {
@@ -64,9 +64,9 @@ func TestMeshWorksBesideOtherSettings(t *testing.T) {
 		t.Log(command)
 		h.run("sh", "-ec", command)
 		h.must(func() error { _, err := h.mesh.Verify(t.Context()); return err })
-		client.survey("tcp", c.hosts[0].at(80), "192.0.2.100", 1)
+		client.countResponses("tcp", c.hosts[0].at(80), "192.0.2.100", 1)
 		for _, network := range []string{"tcp", "udp"} {
-			ct.survey(network, at(h.gateway(backSubnet), 53), ct.back.String(), 1)
+			ct.countResponses(network, at(h.gateway(backSubnet), 53), ct.back.String(), 1)
 		}
 	}
 	ct.cannotReach(h.at(53))
@@ -76,7 +76,7 @@ func TestMeshWorksBesideOtherSettings(t *testing.T) {
 	}
 }
 
-func TestPublishedPort53LeavesNameServersAlone(t *testing.T) {
+func TestPublishedPort53LeavesDNSServersAlone(t *testing.T) {
 	c := newCluster(t, options{hosts: 1})
 	ct, h := c.replicas(ingressID, 1)[0], c.hosts[0]
 	ours, resolved := at(h.gateway(backSubnet), 53), "127.0.0.53:53"

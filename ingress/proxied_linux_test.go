@@ -18,7 +18,7 @@ func TestNodesReachTheReplicasOfDomains(t *testing.T) {
 	c.adjust = func(in *plan.Input) { in.Proxied = []plan.Proxied{{ServiceID: "s", Backends: []plan.Backend{ct.task}}} }
 	c.apply()
 	for _, h := range c.hosts {
-		h.survey("tcp", at(ct.addr, 8000), ct.host.gateway(ingressSubnet).String(), 1)
+		h.countResponses("tcp", at(ct.addr, 8000), ct.host.gateway(ingressSubnet).String(), 1)
 	}
 
 	entry.run("iptables", "-w", "-A", "INPUT", "-p", "tcp", "--dport", "443", "-j", "DROP")

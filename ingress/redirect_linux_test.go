@@ -143,7 +143,7 @@ func TestRedirectServesAClientThatReusesItsPort(t *testing.T) {
 			return errors.Join(err, ApplyRedirect(r))
 		})
 		defer l.Close()
-		dialer := net.Dialer{LocalAddr: &net.TCPAddr{Port: 20000 + i}, Timeout: patience}
+		dialer := net.Dialer{LocalAddr: &net.TCPAddr{Port: 20000 + i}, Timeout: testTimeout}
 		for range 3 {
 			var conn net.Conn
 			var err error

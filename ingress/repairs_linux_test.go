@@ -41,7 +41,7 @@ func TestOwnChangesAreNoRepairs(t *testing.T) {
 	wait.For(t, "the mesh has reserved the port", func() bool {
 		return h.do(func() error { _, err := h.mesh.Verify(t.Context()); return err }) == nil
 	})
-	h.survey("tcp", h.at(81), h.underlay.String(), 1)
+	h.countResponses("tcp", h.at(81), h.underlay.String(), 1)
 
 	// udev has set the defaults of a new device.
 	h.run("sysctl", "-w", "net.ipv4.conf."+plan.BridgeName(backID)+".send_redirects=1")

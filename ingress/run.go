@@ -53,7 +53,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 	defer verify.Stop()
 	probing := time.NewTimer(0)
 	defer probing.Stop()
-	dead := &deadPeers{m: m, answered: map[netip.Addr]bool{}}
+	dead := &deadPeers{m: m, responded: map[netip.Addr]bool{}}
 	pinging := time.NewTimer(0)
 	defer pinging.Stop()
 	legacy := &legacyWatch{m: m}
@@ -166,9 +166,9 @@ func (m *Mesh) list(ctx context.Context) listed {
 // startListing lists the engine's networks in a goroutine, because the engine may be slow. The channel receives the
 // answer, at the latest when ctx ends.
 func (m *Mesh) startListing(ctx context.Context) chan listed {
-	answer := make(chan listed, 1)
-	go func() { answer <- m.list(ctx) }()
-	return answer
+	response := make(chan listed, 1)
+	go func() { response <- m.list(ctx) }()
+	return response
 }
 
 // verifyRoutes is the part of Verify for routes, devices and settings. It reads only what the events make necessary.

@@ -60,12 +60,12 @@ func TestVXLANWorksWithReversePathFilters(t *testing.T) {
 	client := c.plug("client", addr("192.0.2.100"))
 	all := c.replicas(backID, 1, 2)
 	for i, h := range c.hosts {
-		even(t, client.survey("tcp", h.at(80), "192.0.2.100", 2), all, 1)
+		even(t, client.countResponses("tcp", h.at(80), "192.0.2.100", 2), all, 1)
 		peer := c.hosts[1-i].gateway(ingressSubnet)
 		wait.For(t, "an answer to the ping of 'miniswarm doctor'", func() bool {
-			var answered map[netip.Addr]bool
-			h.must(func() (err error) { answered, err = ping.Answering(t.Context(), []netip.Addr{peer}); return err })
-			return answered[peer]
+			var responded map[netip.Addr]bool
+			h.must(func() (err error) { responded, err = ping.Answering(t.Context(), []netip.Addr{peer}); return err })
+			return responded[peer]
 		})
 	}
 }

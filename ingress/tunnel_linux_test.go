@@ -50,7 +50,7 @@ func TestOnTheWire(t *testing.T) {
 					c.awaitTunnels()
 				}
 				all[0].run("ip", "neigh", "flush", "all")
-				all[0].survey("tcp", at(all[1].back, 8000), all[0].back.String(), 2)
+				all[0].countResponses("tcp", at(all[1].back, 8000), all[0].back.String(), 2)
 			}
 			check("without keys", false)
 			works()
@@ -123,7 +123,7 @@ func TestKeysChangeUnderLoad(t *testing.T) {
 	}
 	for i, ct := range all {
 		stops[i]()
-		even(t, ct.host.survey("tcp", "127.0.0.1:80", "192.0.0.8", 3), all, 1)
+		even(t, ct.host.countResponses("tcp", "127.0.0.1:80", "192.0.0.8", 3), all, 1)
 	}
 	if onWire(knownText) {
 		t.Error("the text was on the wire")
@@ -136,7 +136,7 @@ func TestRemovedNodeReadsNothing(t *testing.T) {
 	stays := c.replicas(ingressID, 1)[0]
 	witness, gone := c.container(2, backID), c.container(3, backID)
 	c.awaitTunnels()
-	stays.survey("tcp", at(gone.back, 8000), stays.back.String(), 1)
+	stays.countResponses("tcp", at(gone.back, 8000), stays.back.String(), 1)
 	var server net.PacketConn
 	stays.must(func() (err error) {
 		server, err = net.ListenPacket("udp4", ":9000")
@@ -147,7 +147,7 @@ func TestRemovedNodeReadsNothing(t *testing.T) {
 	c.ports[0].Target = 9000
 	c.apply()
 	gone.host.sendUDP("127.0.0.1:80", "subscribe")
-	server.SetDeadline(time.Now().Add(patience))
+	server.SetDeadline(time.Now().Add(testTimeout))
 	_, subscriber, err := server.ReadFrom(make([]byte, 100))
 	if err != nil {
 		t.Fatal(err)
@@ -163,7 +163,7 @@ func TestRemovedNodeReadsNothing(t *testing.T) {
 	stays.sendUDP("10.0.1.255:9", "secret")
 	gone.sendUDP(at(stays.back, 9), "intrusion")
 	wait.For(t, "the broadcast", func() bool { return atWitness("secret") })
-	stays.survey("tcp", at(witness.back, 8000), stays.back.String(), 10)
+	stays.countResponses("tcp", at(witness.back, 8000), stays.back.String(), 10)
 	if read, wrote := onRemoved("secret"), atStays("intrusion"); read || wrote {
 		t.Errorf("the removed host has read: %v, has written: %v", read, wrote)
 	}
@@ -225,11 +225,11 @@ func TestBehindAddressTranslation(t *testing.T) {
 				return len(s.Peers) == 3
 			})
 			all := c.replicas(ingressID, 1, 2, 3, 4)
-			even(t, client.survey("tcp", c.hosts[1].at(80), "192.0.2.100", 4), all, 1)
-			even(t, c.hosts[2].survey("tcp", "127.0.0.1:80", "192.0.0.8", 4), all, 1)
+			even(t, client.countResponses("tcp", c.hosts[1].at(80), "192.0.2.100", 4), all, 1)
+			even(t, c.hosts[2].countResponses("tcp", "127.0.0.1:80", "192.0.0.8", 4), all, 1)
 			for i, from := range all {
 				for _, to := range all[:i] {
-					from.survey("tcp", at(to.back, 8000), from.back.String(), 1)
+					from.countResponses("tcp", at(to.back, 8000), from.back.String(), 1)
 				}
 			}
 			c.publishHTTP(all[3])
@@ -257,7 +257,7 @@ func TestNodesWithOnlyIPv6(t *testing.T) {
 			if encrypted != nil {
 				c.awaitTunnels()
 			}
-			even(t, c.hosts[0].survey("tcp", "127.0.0.1:80", "192.0.0.8", 2), all, 1)
+			even(t, c.hosts[0].countResponses("tcp", "127.0.0.1:80", "192.0.0.8", 2), all, 1)
 			c.publishHTTP(all[1])
 			all[0].transfer(at(all[1].back, 8080))
 		})
@@ -273,6 +273,6 @@ func TestNodesWithDifferentIPVersions(t *testing.T) {
 	c.hosts[2].run("ip", "-4", "addr", "flush", "dev", "eth0")
 	all := c.replicas(ingressID, 1, 2, 3)
 	c.awaitTunnels()
-	even(t, c.hosts[1].survey("tcp", "127.0.0.1:80", "192.0.2.2", 3), all, 1)
-	all[2].survey("tcp", at(all[1].back, 8000), all[2].back.String(), 1)
+	even(t, c.hosts[1].countResponses("tcp", "127.0.0.1:80", "192.0.2.2", 3), all, 1)
+	all[2].countResponses("tcp", at(all[1].back, 8000), all[2].back.String(), 1)
 }

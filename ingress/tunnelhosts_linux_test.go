@@ -63,7 +63,7 @@ func newTunnelCluster(t testing.TB, o options, encrypted ...string) *tunnelClust
 // spreadUntil spreads the hosts' keys until ok returns true for all hosts.
 func (c *tunnelCluster) spreadUntil(what string, ok func(*host, TunnelStatus) bool) {
 	c.t.Helper()
-	for end := time.Now().Add(3 * patience); ; time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(3 * testTimeout); ; time.Sleep(20 * time.Millisecond) {
 		changed, waiting := false, ""
 		for _, h := range c.hosts {
 			s := h.mesh.Stats().Tunnel

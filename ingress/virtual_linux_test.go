@@ -31,7 +31,7 @@ func at(a netip.Addr, port int) string { return fmt.Sprintf("%v:%d", a, port) }
 
 // Containers on every node reach a virtual address, also the service's own replicas, over TCP and UDP. Its replicas
 // get the connections in turn, on whatever node they run.
-func TestVirtualAddress(t *testing.T) {
+func TestVirtualIP(t *testing.T) {
 	for _, filter := range variants(true, false) {
 		t.Run(fmt.Sprintf("bridge filter %v", filter), func(t *testing.T) {
 			c := newCluster(t, options{hosts: 3, bridgeFilter: filter})
@@ -60,7 +60,7 @@ func TestVirtualAddress(t *testing.T) {
 				}
 			}
 			// The node itself may ask as well.
-			c.hosts[2].survey("tcp", at(virtual, 8000), c.hosts[2].gateway(backSubnet).String(), 2)
+			c.hosts[2].countResponses("tcp", at(virtual, 8000), c.hosts[2].gateway(backSubnet).String(), 2)
 			// A published port of the same number belongs to another service.
 			c.ports = []plan.PublishedPort{
 				{
@@ -73,7 +73,7 @@ func TestVirtualAddress(t *testing.T) {
 				},
 			}
 			c.apply()
-			got := client.survey("tcp", at(virtual, 8000), client.back.String(), 4)
+			got := client.countResponses("tcp", at(virtual, 8000), client.back.String(), 4)
 			if got[far.name] != 0 {
 				t.Errorf("a published port of another service answered: %v", got)
 			}
@@ -102,7 +102,7 @@ func macOf(t *testing.T, h *host, device string) string {
 
 // A virtual address works only on its own network: not for containers on other networks, and not for machines that
 // send packets for it to a node.
-func TestVirtualAddressWorksOnlyOnItsNetwork(t *testing.T) {
+func TestVirtualIPWorksOnlyOnItsNetwork(t *testing.T) {
 	c := newCluster(t, options{hosts: 1, bridgeFilter: true})
 	c.apply()
 	h := c.hosts[0]
@@ -120,7 +120,7 @@ func TestVirtualAddressWorksOnlyOnItsNetwork(t *testing.T) {
 
 // Every node has the virtual address. ARP packets for it must never leave their node, not even while connections use
 // it.
-func TestVirtualAddressStaysOnItsNode(t *testing.T) {
+func TestVirtualIPStaysOnItsNode(t *testing.T) {
 	c := newCluster(t, options{hosts: 2, bridgeFilter: true})
 	c.apply()
 	one, two := c.container(1, backID), c.container(2, backID)
@@ -150,7 +150,7 @@ func TestVirtualAddressStaysOnItsNode(t *testing.T) {
 }
 
 // A draining replica keeps its connections and gets no new ones. When it is removed, its connections are reset.
-func TestVirtualAddressFollowsItsReplicas(t *testing.T) {
+func TestVirtualIPFollowsItsReplicas(t *testing.T) {
 	c := newCluster(t, options{hosts: 2, bridgeFilter: true})
 	c.apply()
 	one, two, client := c.container(1, backID), c.container(2, backID), c.container(1, backID)
@@ -171,7 +171,7 @@ func TestVirtualAddressFollowsItsReplicas(t *testing.T) {
 	c.virtuals[0].Backends[1].Draining = true
 	c.apply()
 	seen := client.back.String()
-	if got := client.survey("tcp", at(virtual, 8000), seen, 4); got[one.name] != 4 {
+	if got := client.countResponses("tcp", at(virtual, 8000), seen, 4); got[one.name] != 4 {
 		t.Errorf("while one replica drains: %v", got)
 	}
 	if _, _, err := ask(kept[two.name]); err != nil {
@@ -186,7 +186,7 @@ func TestVirtualAddressFollowsItsReplicas(t *testing.T) {
 			t.Errorf("while no process has the data plane: %v", err)
 		}
 	}
-	client.survey("tcp", at(virtual, 8000), seen, 2)
+	client.countResponses("tcp", at(virtual, 8000), seen, 2)
 	for _, h := range c.hosts {
 		h.start()
 	}
@@ -213,7 +213,7 @@ func TestVirtualAddressFollowsItsReplicas(t *testing.T) {
 }
 
 // Removed objects are restored.
-func TestVirtualAddressIsRepaired(t *testing.T) {
+func TestVirtualIPIsRepaired(t *testing.T) {
 	c := newCluster(t, options{hosts: 1, bridgeFilter: true})
 	c.apply()
 	one, client := c.container(1, backID), c.container(1, backID)
@@ -228,7 +228,7 @@ func TestVirtualAddressIsRepaired(t *testing.T) {
 		}
 		return err
 	})
-	client.survey("tcp", at(virtual, 8000), client.back.String(), 2)
+	client.countResponses("tcp", at(virtual, 8000), client.back.String(), 2)
 	if out := h.run("nft", "list", "table", "bridge", "miniswarm"); !strings.Contains(out, virtual.String()) {
 		t.Errorf("the bridge's table: %s", out)
 	}

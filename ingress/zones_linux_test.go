@@ -13,7 +13,7 @@ import (
 // dialFrom connects from a local port that other connections may use too.
 func (s *space) dialFrom(port uint16, to string) (conn net.Conn, err error) {
 	d := net.Dialer{
-		Timeout:   patience,
+		Timeout:   testTimeout,
 		LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(netip.IPv4Unspecified(), port)),
 		Control: func(_, _ string, c syscall.RawConn) error {
 			var err error

@@ -112,11 +112,11 @@ func (c *Conn) Close() error {
 // execute sends one request. After an error it closes the socket, because the rest of the answer may still arrive,
 // and must not be read as the answer to the next request. The error "no such connection" is a complete answer.
 func (c *Conn) execute(m netlink.Message) ([]netlink.Message, error) {
-	answer, err := c.nl.Execute(m)
+	response, err := c.nl.Execute(m)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		err = errors.Join(err, c.Close())
 	}
-	return answer, err
+	return response, err
 }
 
 // Retain removes the connections that this node has translated to other addresses than backends. It returns how many

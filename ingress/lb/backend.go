@@ -165,8 +165,8 @@ func (be *backend) dial(ctx context.Context, timeout time.Duration, dial dialFun
 	return conn, nil
 }
 
-// answered records that the backend has sent something.
-func (be *backend) answered() {
+// responded records that the backend has sent something.
+func (be *backend) responded() {
 	be.mu.Lock()
 	defer be.mu.Unlock()
 	be.health.connected(time.Now())

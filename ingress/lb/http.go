@@ -142,7 +142,7 @@ func (b *Balancer) attempt(ctx context.Context, req *upstream.Request, be *backe
 	defer cancel(nil)
 	wait := func() bool { return true }
 	if mayGiveUp {
-		wait = be.answerWithin(b.cfg.FirstByteTimeout, cancel)
+		wait = be.respondWithin(b.cfg.FirstByteTimeout, cancel)
 	}
 	req.Last = be.total.Load()%int64(b.cfg.Reuse) == 0
 	err := req.Send(ctx, be.kept)
@@ -153,15 +153,15 @@ func (b *Balancer) attempt(ctx context.Context, req *upstream.Request, be *backe
 	if err != nil {
 		return err
 	}
-	be.answered()
+	be.responded()
 	defer be.release()
 	req.Answer()
 	return nil
 }
 
-// answerWithin calls cancel with the reason when the backend is marked down, or when limit is over, if it is not
+// respondWithin calls cancel with the reason when the backend is marked down, or when limit is over, if it is not
 // zero. stop ends that, and reports whether cancel was not called and will not be.
-func (be *backend) answerWithin(limit time.Duration, cancel context.CancelCauseFunc) (stop func() bool) {
+func (be *backend) respondWithin(limit time.Duration, cancel context.CancelCauseFunc) (stop func() bool) {
 	stopWait := be.whenMarkedDown(func() { cancel(errMarkedDown) })
 	if limit == 0 {
 		return stopWait

@@ -86,7 +86,7 @@ func client(t *testing.T) *http.Client {
 }
 
 // fetch makes a request and reads its answer.
-func fetch(ctx context.Context, c *http.Client, method, url, body string) (status int, answer string, err error) {
+func fetch(ctx context.Context, c *http.Client, method, url, body string) (status int, response string, err error) {
 	var reader io.Reader
 	if body != "" {
 		reader = strings.NewReader(body)
@@ -105,13 +105,13 @@ func fetch(ctx context.Context, c *http.Client, method, url, body string) (statu
 }
 
 // request calls fetch and ends the test if there is no answer. Use it only in the test's own goroutine.
-func request(t *testing.T, c *http.Client, method, url, body string) (status int, answer string) {
+func request(t *testing.T, c *http.Client, method, url, body string) (status int, response string) {
 	t.Helper()
-	status, answer, err := fetch(t.Context(), c, method, url, body)
+	status, response, err := fetch(t.Context(), c, method, url, body)
 	if err != nil {
 		t.Fatalf("%s %s: %v", method, url, err)
 	}
-	return status, answer
+	return status, response
 }
 
 func TestHTTPPassesThrough(t *testing.T) {
@@ -181,9 +181,9 @@ func TestHTTPUnsentRequestsUseAnotherBackend(t *testing.T) {
 		Check: Check{Interval: time.Hour}, Dial: onlyTimesOut(hole),
 	})
 	for range 20 {
-		if status, answer := request(t, client(t), "POST", "http://"+address+"/", "order"); status != 200 ||
-			answer != "good POST order" {
-			t.Errorf("got %d %q", status, answer)
+		if status, response := request(t, client(t), "POST", "http://"+address+"/", "order"); status != 200 ||
+			response != "good POST order" {
+			t.Errorf("got %d %q", status, response)
 		}
 	}
 }
@@ -222,18 +222,18 @@ func TestHTTPMarkedDownMidRequest(t *testing.T) {
 	wait.For(t, "both are up", func() bool {
 		return stateOf(b, bad.address()) == "up" && stateOf(b, good.address()) == "up"
 	})
-	type answer struct {
+	type response struct {
 		status int
 		body   string
 		err    error
 	}
-	answers := make(chan answer, 10)
+	responses := make(chan response, 10)
 	var clients sync.WaitGroup
 	for range 10 {
 		c := client(t)
 		clients.Go(func() {
 			status, body, err := fetch(t.Context(), c, "GET", "http://"+address+"/slow", "")
-			answers <- answer{status, body, err}
+			responses <- response{status, body, err}
 		})
 	}
 	for range 5 {
@@ -242,7 +242,7 @@ func TestHTTPMarkedDownMidRequest(t *testing.T) {
 	bad.Close()
 	clients.Wait()
 	for range 10 {
-		if got := <-answers; got.err != nil || got.status != 200 || got.body != "good GET " {
+		if got := <-responses; got.err != nil || got.status != 200 || got.body != "good GET " {
 			t.Errorf("got %+v", got)
 		}
 	}
@@ -264,16 +264,16 @@ func TestHTTPPostIsNotRepeated(t *testing.T) {
 	b, address, _ := start(t,
 		Config{Mode: HTTP, Source: Static{slow.address()}, Check: Check{Interval: 20 * time.Millisecond}})
 	c := client(t)
-	answered := make(chan string, 1)
+	responded := make(chan string, 1)
 	go func() {
 		_, body, err := fetch(t.Context(), c, "POST", "http://"+address+"/", "order")
-		answered <- fmt.Sprint(body, err)
+		responded <- fmt.Sprint(body, err)
 	}()
 	<-arrived
 	slow.Listener.Close()
 	wait.For(t, "the backend is down", func() bool { return stateOf(b, slow.address()) == "down" })
 	close(release)
-	if got := <-answered; got != "done order<nil>" {
+	if got := <-responded; got != "done order<nil>" {
 		t.Errorf("got %q", got)
 	}
 }
@@ -365,10 +365,10 @@ func TestHTTPDrain(t *testing.T) {
 	})
 	_, address, stop := start(t, Config{Mode: HTTP, Source: Static{server.address()}, Grace: time.Hour})
 	c := client(t)
-	answered := make(chan string, 1)
+	responded := make(chan string, 1)
 	go func() {
 		_, body, err := fetch(t.Context(), c, "GET", "http://"+address+"/", "")
-		answered <- fmt.Sprint(body, err)
+		responded <- fmt.Sprint(body, err)
 	}()
 	<-arrived
 	ended := make(chan error, 1)
@@ -381,7 +381,7 @@ func TestHTTPDrain(t *testing.T) {
 		return err != nil
 	})
 	close(release)
-	if got := <-answered; got != "late<nil>" {
+	if got := <-responded; got != "late<nil>" {
 		t.Errorf("got %q", got)
 	}
 	if err := <-ended; err != nil {
@@ -431,7 +431,7 @@ func TestHTTPRollingRestartUnderLoad(t *testing.T) {
 	b, address, _ := start(t, Config{Mode: HTTP, Source: addresses, Check: Check{Interval: 20 * time.Millisecond}})
 	ctx, cancel := context.WithCancel(t.Context())
 	var clients sync.WaitGroup
-	var answered atomic.Int64
+	var responded atomic.Int64
 	for range 8 {
 		c := client(t)
 		clients.Go(func() {
@@ -440,7 +440,7 @@ func TestHTTPRollingRestartUnderLoad(t *testing.T) {
 				if err != nil || status != 200 || body != "ok" {
 					t.Errorf("got %d %q, %v", status, body, err)
 				}
-				answered.Add(1)
+				responded.Add(1)
 			}
 		})
 	}
@@ -454,8 +454,8 @@ func TestHTTPRollingRestartUnderLoad(t *testing.T) {
 				}
 				return true
 			})
-			before := answered.Load()
-			wait.For(t, "clients are served", func() bool { return answered.Load() > before+50 })
+			before := responded.Load()
+			wait.For(t, "clients are served", func() bool { return responded.Load() > before+50 })
 			servers[i].Close() // also ends its requests
 			wait.For(t, "its death is known", func() bool { return stateOf(b, address) == "down" })
 			serve(i, address)
@@ -467,7 +467,7 @@ func TestHTTPRollingRestartUnderLoad(t *testing.T) {
 		s.Close()
 	}
 	s := b.Stats()
-	t.Logf("%d answered, %d of them sent again, %d turned away", answered.Load(), s.Resent, s.TurnedAway)
+	t.Logf("%d answered, %d of them sent again, %d turned away", responded.Load(), s.Resent, s.TurnedAway)
 	if s.TurnedAway != 0 {
 		t.Errorf("%d requests were lost", s.TurnedAway)
 	}
@@ -483,7 +483,7 @@ func TestListChangesUnderLoad(t *testing.T) {
 				Config{Mode: mode, Source: Static(lists[0]), Check: Check{Interval: 5 * time.Millisecond}})
 			ctx, cancel := context.WithCancel(t.Context())
 			var clients sync.WaitGroup
-			var answered atomic.Int64
+			var responded atomic.Int64
 			for i := range 4 {
 				c := client(t)
 				c.Transport.(*http.Transport).DisableKeepAlives = i%2 == 0
@@ -494,16 +494,16 @@ func TestListChangesUnderLoad(t *testing.T) {
 							body != "ok POST x" {
 							t.Errorf("got %d %q, %v", status, body, err)
 						}
-						answered.Add(1)
+						responded.Add(1)
 					}
 				})
 			}
 			for i := range 100 {
-				before := answered.Load()
+				before := responded.Load()
 				if err := b.SetBackends(lists[i%2]); err != nil {
 					t.Error(err)
 				}
-				wait.For(t, "clients are served", func() bool { return answered.Load() > before+3 })
+				wait.For(t, "clients are served", func() bool { return responded.Load() > before+3 })
 			}
 			cancel()
 			clients.Wait()
@@ -515,7 +515,7 @@ func TestListChangesUnderLoad(t *testing.T) {
 }
 
 // A request whose answer is incomplete is repeated. The client has seen nothing of the short answer.
-func TestHTTPIncompleteAnswerIsRepeated(t *testing.T) {
+func TestHTTPIncompleteResponseIsRetried(t *testing.T) {
 	broken := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Length", "10")
 		_, _ = io.WriteString(w, "half ")

@@ -118,14 +118,16 @@ func (p *pool) chooseLocked(may func(*backend) bool) *backend {
 
 // search is one client's search for a backend that works.
 type search struct {
-	pool     *pool
-	patience time.Duration
-	tried    map[*backend]bool // in this round
-	giveUp   time.Time         // zero before the first failure
-	lastErr  error
+	pool         *pool
+	retryTimeout time.Duration
+	tried        map[*backend]bool // in this round
+	giveUp       time.Time         // zero before the first failure
+	lastErr      error
 }
 
-func (p *pool) search(patience time.Duration) *search { return &search{pool: p, patience: patience} }
+func (p *pool) search(retryTimeout time.Duration) *search {
+	return &search{pool: p, retryTimeout: retryTimeout}
+}
 
 // next returns the next backend to try. It waits between rounds. It fails when ctx ends or patience is over.
 func (s *search) next(ctx context.Context) (*backend, error) {
@@ -134,7 +136,7 @@ func (s *search) next(ctx context.Context) (*backend, error) {
 			return nil, context.Cause(ctx)
 		}
 		if !s.giveUp.IsZero() && !time.Now().Before(s.giveUp) {
-			return nil, fmt.Errorf("no backend answered within %s: %w", s.patience, s.lastErr)
+			return nil, fmt.Errorf("no backend answered within %s: %w", s.retryTimeout, s.lastErr)
 		}
 		if be := s.pool.pick(s.tried); be != nil {
 			return be, nil
@@ -155,7 +157,7 @@ func (s *search) next(ctx context.Context) (*backend, error) {
 // failed records that a backend has failed, and releases it.
 func (s *search) failed(be *backend, err error) {
 	if s.giveUp.IsZero() {
-		s.giveUp = time.Now().Add(s.patience)
+		s.giveUp = time.Now().Add(s.retryTimeout)
 	}
 	s.lastErr = err
 	if be == nil {

@@ -54,7 +54,7 @@ func TestLeastOfTwoIsEven(t *testing.T) {
 }
 
 // A slow backend gets fewer connections.
-func TestLeastOfTwoSparesTheBusy(t *testing.T) {
+func TestLeastOfTwoAvoidsTheBusy(t *testing.T) {
 	p := testPool(LeastOfTwo, "slow:1", "a:1", "b:1")
 	counts := map[string]int{}
 	for range 300 {

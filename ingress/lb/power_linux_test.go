@@ -105,7 +105,7 @@ func TestHTTPBackendLosesPower(t *testing.T) {
 	b, address, _ := start(t, Config{Mode: HTTP, Source: list})
 	ctx, cancel := context.WithCancel(t.Context())
 	var clients sync.WaitGroup
-	var answered, elsewhere atomic.Int64
+	var responded, elsewhere atomic.Int64
 	for i := range 20 {
 		c := client(t)
 		c.Transport.(*http.Transport).DisableKeepAlives = i%2 == 0
@@ -118,11 +118,11 @@ func TestHTTPBackendLosesPower(t *testing.T) {
 				if body != ips[0] {
 					elsewhere.Add(1)
 				}
-				answered.Add(1)
+				responded.Add(1)
 			}
 		})
 	}
-	wait.For(t, "clients are served", func() bool { return answered.Load() > 500 })
+	wait.For(t, "clients are served", func() bool { return responded.Load() > 500 })
 	dying.Store(true)
 	wait.For(t, "a request is at the first backend", func() bool { return kept.Load() > 0 })
 	pullCord(t, ips[0])
@@ -132,7 +132,7 @@ func TestHTTPBackendLosesPower(t *testing.T) {
 	cancel()
 	clients.Wait()
 	if b.Stats().Resent == 0 {
-		t.Errorf("none of %d requests was sent again", answered.Load())
+		t.Errorf("none of %d requests was sent again", responded.Load())
 	}
 }
 

@@ -82,7 +82,7 @@ func TestHTTPFirstByteTimeout(t *testing.T) {
 }
 
 // An answer that has begun is not interrupted, even if it takes long or its backend is marked down.
-func TestHTTPStartedAnswerIsNotInterrupted(t *testing.T) {
+func TestHTTPStartedResponseIsNotInterrupted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		goOn := make(chan struct{})
 		server := serveInMemory(t, func(w http.ResponseWriter, _ *http.Request) {

@@ -175,7 +175,7 @@ func TestTCPResets(t *testing.T) {
 
 // A backend answers before it has read the whole upload, and closes the connection. The client still gets the
 // answer.
-func TestTCPAnswerBeforeReset(t *testing.T) {
+func TestTCPResponseBeforeReset(t *testing.T) {
 	words := strings.Repeat("too large ", 3000) // less than one TCP window: a reset discards what is not sent yet
 	server := serveTCP(t, func(conn *net.TCPConn) {
 		_, _ = conn.Read(make([]byte, 1024))

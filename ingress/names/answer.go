@@ -17,8 +17,8 @@ import (
 // that no longer exist.
 const TTL = 5 * time.Second
 
-// answer answers one question, from the table or by forwarding it, until ctx ends.
-func (s *Server) answer(ctx context.Context, listen netip.Addr, w dns.ResponseWriter, q *dns.Msg) {
+// respond answers one question, from the table or by forwarding it, until ctx ends.
+func (s *Server) respond(ctx context.Context, listen netip.Addr, w dns.ResponseWriter, q *dns.Msg) {
 	table := s.table.Load()
 	overTCP := w.RemoteAddr().Network() == "tcp"
 	client := table.client(addrOf(w.RemoteAddr()), listen)

@@ -49,7 +49,7 @@ func FuzzQuestions(f *testing.F) {
 			return
 		}
 		w := &written{from: &net.UDPAddr{IP: net.ParseIP("127.0.60.2"), Port: 5353}} // confined, on back alone
-		server.answer(context.Background(), addr("127.0.50.2"), w, q)
+		server.respond(context.Background(), addr("127.0.50.2"), w, q)
 		raw, err := w.reply.Pack()
 		if err != nil {
 			t.Fatalf("the answer to %v cannot be sent: %v", q, err)

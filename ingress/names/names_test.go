@@ -170,7 +170,7 @@ func (w *world) ask(from, at, name string, kind uint16) string {
 	return strings.Join(all, " ")
 }
 
-func TestAnswers(t *testing.T) {
+func TestResponses(t *testing.T) {
 	wait.WithStoppedClock(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.upstream("127.0.70.1", "192.0.2.1")
@@ -320,7 +320,7 @@ func TestSetAgain(t *testing.T) {
 }
 
 // Changes of routes wait for Set. So Set must not wait for a name server that does not answer.
-func TestSetDoesNotWaitForNameServers(t *testing.T) {
+func TestSetDoesNotWaitForDNSServers(t *testing.T) {
 	wait.WithStoppedClock(t, func(t *testing.T) {
 		w := newWorld(t)
 		silent, err := net.ListenPacket("udp4", fmt.Sprintf("127.0.70.1:%d", w.port))
@@ -328,10 +328,10 @@ func TestSetDoesNotWaitForNameServers(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer silent.Close()
-		answered := make(chan error, 1)
+		responded := make(chan error, 1)
 		go func() {
 			_, err := w.question("udp", "127.0.60.1", "127.0.50.1", "example.org", dns.TypeA)
-			answered <- err
+			responded <- err
 		}()
 		if _, _, err := silent.ReadFrom(make([]byte, 512)); err != nil { // it has been asked
 			t.Fatal(err)
@@ -339,7 +339,7 @@ func TestSetDoesNotWaitForNameServers(t *testing.T) {
 		if err := w.server.Set(Table{}); err != nil { // it hangs if it waits for the limit of the question
 			t.Fatal(err)
 		}
-		<-answered
+		<-responded
 	})
 }
 

@@ -151,7 +151,7 @@ func (s *Server) listen(addr netip.Addr) (*listener, error) {
 		return nil, errors.Join(inUse(err), packets.Close())
 	}
 	l := &listener{cancel: cancel}
-	handler := dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) { s.answer(ctx, addr, w, q) })
+	handler := dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) { s.respond(ctx, addr, w, q) })
 	for _, server := range []*dns.Server{
 		{PacketConn: packets, Handler: handler},
 		{Listener: streams, Handler: handler},

@@ -19,10 +19,10 @@ import (
 const (
 	// maxUpstreams is the number of name servers that are asked, one after the other, as in Swarm.
 	maxUpstreams = 3
-	// oneAnswer limits the time for one of them, allAnswers for all. The engine's resolver gives up after four
+	// serverTimeout limits the time for one of them, forwardTimeout for all. The engine's resolver gives up after four
 	// seconds. An error is better for the client than its own timeout.
-	oneAnswer  = 1500 * time.Millisecond
-	allAnswers = 3500 * time.Millisecond
+	serverTimeout  = 1500 * time.Millisecond
+	forwardTimeout = 3500 * time.Millisecond
 	// maxForwards limits the questions that are being forwarded. More are refused.
 	maxForwards = 1024
 )
@@ -63,7 +63,7 @@ func (u *upstreams) ask(
 	if len(servers) == 0 {
 		servers = u.nodeServers()
 	}
-	ctx, cancel := context.WithTimeout(ctx, allAnswers)
+	ctx, cancel := context.WithTimeout(ctx, forwardTimeout)
 	defer cancel()
 	failed := new(dns.Msg).SetRcode(q, dns.RcodeServerFailure)
 	asked := 0
@@ -99,7 +99,7 @@ func (u *upstreams) ask(
 
 // exchange asks one server. Like the engine's resolver, it accepts an answer that is longer than the question allows.
 func exchange(ctx context.Context, network string, q *dns.Msg, server netip.AddrPort) (*dns.Msg, error) {
-	ctx, cancel := context.WithTimeout(ctx, oneAnswer)
+	ctx, cancel := context.WithTimeout(ctx, serverTimeout)
 	defer cancel()
 	client := dns.Client{Net: network, UDPSize: dns.MaxMsgSize}
 	conn, err := client.DialContext(ctx, server.String())

@@ -14,7 +14,7 @@ import (
 )
 
 // Some routers have no TCP, and answer over UDP with more bytes than the question allows.
-func TestLongAnswersArrive(t *testing.T) {
+func TestLongResponsesArrive(t *testing.T) {
 	wait.WithStoppedClock(t, func(t *testing.T) {
 		w := newWorld(t)
 		packets, err := net.ListenPacket("udp4", fmt.Sprintf("127.0.70.1:%d", w.port))

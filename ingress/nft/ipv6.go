@@ -67,7 +67,7 @@ func (f *family) toProxy() []rule {
 // loopbackChains let TCP clients of ::1 reach replicas. The kernel routes no packet of ::1 to another device. So both
 // addresses are replaced before the connection is tracked, and restored in the replies.
 func loopbackChains() []baseChain {
-	standIn, loopback := plan.Loopback6, netip.IPv6Loopback()
+	substitute, loopback := plan.Loopback6, netip.IPv6Loopback()
 	source, destination := ipv6.loadSource(reg), ipv6.loadDestination(reg)
 	tcp, drop := protocol(unix.IPPROTO_TCP), verdict(expr.VerdictDrop)
 	chain := func(name string, hook *nftables.ChainHook, at nftables.ChainPriority, rules ...rule) baseChain {
@@ -76,12 +76,12 @@ func loopbackChains() []baseChain {
 	return []baseChain{
 		chain("loopback-out", nftables.ChainHookOutput, -310, rule{"replace ::1", match(
 			isAddr(destination, loopback), isAddr(source, loopback), tcp, loadPort(), []expr.Any{inSet(setPublished)},
-			setAddresses(standIn))}),
+			setAddresses(substitute))}),
 		chain("loopback-in", nftables.ChainHookInput, 310,
-			rule{"restore ::1", match(isAddr(destination, standIn), tcp, setAddresses(loopback))}),
+			rule{"restore ::1", match(isAddr(destination, substitute), tcp, setAddresses(loopback))}),
 		chain("loopback-guard", nftables.ChainHookPrerouting, -310,
-			rule{"::1 is not reached from outside", match(isAddr(destination, standIn), notFrom("lo"), drop)},
-			rule{"::1 does not come from outside", match(isAddr(source, standIn), notFrom("lo"), drop)}),
+			rule{"::1 is not reached from outside", match(isAddr(destination, substitute), notFrom("lo"), drop)},
+			rule{"::1 does not come from outside", match(isAddr(source, substitute), notFrom("lo"), drop)}),
 	}
 }
 

@@ -51,7 +51,7 @@ func loadDevices() []expr.Any {
 // was disconnected from its overlay network keeps its name server, and asks through another bridge.
 func protectNames(proto byte) rule {
 	return rule{"the name server is for containers only", match(
-		protocol(proto), toNameServer(),
+		protocol(proto), toDNSServer(),
 		[]expr.Any{
 			// The machine's own address may be in an overlay subnet, and have another name server.
 			&expr.Fib{Register: reg, ResultADDRTYPE: true, FlagDADDR: true, FlagIIF: true},
@@ -63,7 +63,7 @@ func protectNames(proto byte) rule {
 
 // keepNames returns the rule that keeps a published port 53 from taking the questions for the node's name servers.
 func keepNames() rule {
-	return rule{"name servers keep their port", match(toNameServer(), verdict(expr.VerdictAccept))}
+	return rule{"name servers keep their port", match(toDNSServer(), verdict(expr.VerdictAccept))}
 }
 
 // awaitNames returns the rule that makes a lookup wait while the daemon restarts. A resolver asks again after silence,
@@ -80,8 +80,8 @@ func awaitNames() rule {
 	)}
 }
 
-// toNameServer matches packets to port 53 on an overlay network, or on a loopback address other than 127.0.0.1.
-func toNameServer() []expr.Any {
+// toDNSServer matches packets to port 53 on an overlay network, or on a loopback address other than 127.0.0.1.
+func toDNSServer() []expr.Any {
 	const port = 53
 	return []expr.Any{
 		&expr.Payload{DestRegister: reg, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},

@@ -89,11 +89,11 @@ func (t *Table) request(m netlink.Message) ([]netlink.Message, error) {
 			return nil, err
 		}
 	}
-	answer, err := t.query.Execute(m)
+	response, err := t.query.Execute(m)
 	if err != nil {
 		return nil, errors.Join(err, t.reopenQuery())
 	}
-	return answer, nil
+	return response, nil
 }
 
 // hasBridge tests whether the kernel supports the mesh's chain of family bridge. The same transaction creates and

@@ -76,11 +76,11 @@ func (t *Table) transact(messages []netlink.Message) error {
 		}
 	}
 	for waiting > 0 {
-		answers, err := t.wire.Receive()
+		responses, err := t.wire.Receive()
 		if err != nil {
 			return err
 		}
-		for _, a := range answers {
+		for _, a := range responses {
 			if a.Header.Type == netlink.Error { // an acknowledgement; Receive returns real errors
 				waiting--
 			}

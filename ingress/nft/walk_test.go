@@ -153,15 +153,15 @@ func TestEveryConnectionFindsABackendAndTheWayBack(t *testing.T) {
 			w := newWorld(t, r, nodes, replicas)
 			outside := netip.MustParseAddr("203.0.113.9")
 			for _, entry := range w.nodes {
-				answered := map[netip.Addr]int{}
+				responded := map[netip.Addr]int{}
 				for range 3 * replicas {
 					backend, seen := w.connect(outside, entry)
 					if seen != outside {
 						t.Fatalf("the client's address was lost through %s", entry.ID)
 					}
-					answered[backend]++
+					responded[backend]++
 				}
-				for b, n := range answered {
+				for b, n := range responded {
 					if n != 3 {
 						t.Errorf("through %s: %v answered %d of %d, want 3 each", entry.ID, b, n, 3*replicas)
 					}

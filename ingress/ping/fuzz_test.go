@@ -27,7 +27,7 @@ func FuzzPackets(f *testing.F) {
 	}
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, packet []byte) {
-		if isAnswer(packet, ipv4.ICMPTypeEchoReply, id) && packet[0] != byte(ipv4.ICMPTypeEchoReply) {
+		if isReply(packet, ipv4.ICMPTypeEchoReply, id) && packet[0] != byte(ipv4.ICMPTypeEchoReply) {
 			t.Errorf("%x counts as an answer", packet)
 		}
 	})

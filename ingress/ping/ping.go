@@ -33,18 +33,18 @@ const (
 // Answering pings all addrs at once and returns those that answered. It takes a third of a second at most for
 // each IP version, and less if all answer. It needs permission to open raw sockets.
 func Answering(ctx context.Context, addrs []netip.Addr) (map[netip.Addr]bool, error) {
-	alive, err := answering(ctx, slices.DeleteFunc(slices.Clone(addrs), netip.Addr.Is6), "ip4:icmp", ipv4.ICMPTypeEcho)
+	alive, err := responding(ctx, slices.DeleteFunc(slices.Clone(addrs), netip.Addr.Is6), "ip4:icmp", ipv4.ICMPTypeEcho)
 	if err != nil || !slices.ContainsFunc(addrs, netip.Addr.Is6) {
 		return alive, err
 	}
 	six := slices.DeleteFunc(slices.Clone(addrs), netip.Addr.Is4)
-	more, err := answering(ctx, six, "ip6:ipv6-icmp", ipv6.ICMPTypeEchoRequest)
+	more, err := responding(ctx, six, "ip6:ipv6-icmp", ipv6.ICMPTypeEchoRequest)
 	maps.Copy(alive, more)
 	return alive, err
 }
 
-// answering is Answering for one IP version.
-func answering(ctx context.Context, addrs []netip.Addr, network string, echo icmp.Type) (map[netip.Addr]bool, error) {
+// responding is Answering for one IP version.
+func responding(ctx context.Context, addrs []netip.Addr, network string, echo icmp.Type) (map[netip.Addr]bool, error) {
 	// Only these addresses count. A late answer to an earlier ping must not end the wait.
 	alive := make(map[netip.Addr]bool, len(addrs))
 	waiting := make(map[netip.Addr]bool, len(addrs))
@@ -113,7 +113,7 @@ func collect(
 		if err != nil {
 			return fmt.Errorf("wait for ping answers: %w", err)
 		}
-		if !isAnswer(buf[:n], reply, id) {
+		if !isReply(buf[:n], reply, id) {
 			continue
 		}
 		if ip, ok := from.(*net.IPAddr); ok {
@@ -126,8 +126,8 @@ func collect(
 	return nil
 }
 
-// isAnswer reports whether a packet is the answer to a ping with that id.
-func isAnswer(packet []byte, reply icmp.Type, id int) bool {
+// isReply reports whether a packet is the answer to a ping with that id.
+func isReply(packet []byte, reply icmp.Type, id int) bool {
 	m, err := icmp.ParseMessage(reply.Protocol(), packet)
 	if err != nil || m.Type != reply {
 		return false

@@ -39,7 +39,7 @@ func ownNetwork(t *testing.T) {
 	}
 }
 
-func TestOnlyLiveMachinesAnswer(t *testing.T) {
+func TestOnlyLiveMachinesReply(t *testing.T) {
 	ownNetwork(t)
 	here, silent := netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("192.0.2.2")
 	got, err := Answering(t.Context(), []netip.Addr{here, silent})
@@ -52,7 +52,7 @@ func TestOnlyLiveMachinesAnswer(t *testing.T) {
 }
 
 // Answers to other pings must not end the wait: a live machine that has not answered yet would count as dead.
-func TestAnswersOfOthers(t *testing.T) {
+func TestRepliesToOthers(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("raw sockets need root")
 	}
@@ -83,7 +83,7 @@ func TestAnswersOfOthers(t *testing.T) {
 }
 
 // On a busy machine, answers are read long after they have arrived.
-func TestAnswersReadLateCount(t *testing.T) {
+func TestRepliesReadLateCount(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("raw sockets need root")
 	}

@@ -11,7 +11,7 @@ import (
 // encoded in the same way again.
 func FuzzPackets(f *testing.F) {
 	key := []byte("cluster")
-	f.Add(message{kind: answer, recognises: true, nonce: 42}.marshal(key, a, b))
+	f.Add(message{kind: response, recognises: true, nonce: 42}.marshal(key, a, b))
 	f.Add(message{kind: question, nonce: 1}.marshal(key, b, a))
 	f.Add([]byte(magic + "\x09\x02nonsense"))
 	f.Add([]byte{})

@@ -31,7 +31,7 @@ type kind byte
 
 const (
 	question kind = 1
-	answer   kind = 2
+	response kind = 2
 )
 
 // message is a probe or its answer. A datagram has magic, version, kind, flag, nonce and authentication code.
@@ -74,7 +74,7 @@ func unmarshal(b, key []byte, from, to netip.Addr) (message, error) {
 		return message{}, errNotOurs
 	}
 	m := message{kind: kind(b[4]), recognises: b[5] == 1, nonce: binary.BigEndian.Uint64(b[6:])}
-	if m.kind != question && m.kind != answer {
+	if m.kind != question && m.kind != response {
 		return message{}, errNotOurs
 	}
 	return m, nil
@@ -87,9 +87,9 @@ type Tracker struct {
 }
 
 type record struct {
-	asked    [4]uint64 // nonces of the last probes
-	next     int
-	answered time.Time // time of the last answer with recognises set
+	asked     [4]uint64 // nonces of the last probes
+	next      int
+	responded time.Time // time of the last answer with recognises set
 }
 
 // ask records a probe.
@@ -114,7 +114,7 @@ func (t *Tracker) hear(peer netip.Addr, m message, now time.Time) {
 	}
 	for i := range min(r.next, len(r.asked)) {
 		if r.asked[i] == m.nonce {
-			r.answered = now
+			r.responded = now
 		}
 	}
 }
@@ -122,7 +122,7 @@ func (t *Tracker) hear(peer netip.Addr, m message, now time.Time) {
 // Proven reports whether the direct route to the peer is proven at now.
 func (t *Tracker) Proven(peer netip.Addr, now time.Time) bool {
 	r := t.peers[peer]
-	return r != nil && !r.answered.IsZero() && now.Sub(r.answered) < Patience
+	return r != nil && !r.responded.IsZero() && now.Sub(r.responded) < Patience
 }
 
 // keep removes all other peers.

@@ -14,7 +14,7 @@ var (
 
 func TestMessagesAreValidForOneReceiver(t *testing.T) {
 	key := []byte("cluster")
-	m := message{kind: answer, recognises: true, nonce: 42}
+	m := message{kind: response, recognises: true, nonce: 42}
 	packet := m.marshal(key, a, b)
 	if got, err := unmarshal(packet, key, a, b); err != nil || got != m {
 		t.Errorf("got %+v, %v, want %+v", got, err, m)
@@ -42,7 +42,7 @@ func TestMessagesAreValidForOneReceiver(t *testing.T) {
 
 func TestTracker(t *testing.T) {
 	now := time.Unix(1000, 0)
-	yes := func(nonce uint64) message { return message{kind: answer, recognises: true, nonce: nonce} }
+	yes := func(nonce uint64) message { return message{kind: response, recognises: true, nonce: nonce} }
 	var tr Tracker
 	expect := func(want bool, at time.Time, why string) {
 		t.Helper()
@@ -56,7 +56,7 @@ func TestTracker(t *testing.T) {
 	tr.ask(b, 1)
 	tr.hear(b, yes(2), now)
 	expect(false, now, "an answer to something else")
-	tr.hear(b, message{kind: answer, nonce: 1}, now)
+	tr.hear(b, message{kind: response, nonce: 1}, now)
 	expect(false, now, "the peer would not lead replies back")
 	tr.hear(b, yes(1), now)
 	expect(true, now, "answered")

@@ -140,7 +140,7 @@ func (p *Prober) receive(b []byte, from netip.Addr, device int) {
 		p.log.Debug("ignoring invalid connectivity test packet", "peer", from, "err", err,
 			"effect", "harmless: at worst, traffic to this peer uses VXLAN instead of a direct route")
 	case m.kind == question:
-		p.sendLocked(from, message{kind: answer, recognises: peer.Recognised, nonce: m.nonce})
+		p.sendLocked(from, message{kind: response, recognises: peer.Recognised, nonce: m.nonce})
 	default:
 		p.tracker.hear(from, m, time.Now())
 	}

@@ -98,7 +98,7 @@ type purpose int
 const (
 	clusterPort purpose = iota
 	dataPath
-	nameServer
+	dnsServer
 	toReplica
 	toProxy
 )
@@ -123,7 +123,7 @@ func (f flow) String() string {
 		return fmt.Sprintf("%s from %v, which carries traffic between containers on different nodes", f.port(), f.from)
 	case toProxy:
 		return f.port() + ", on which clients reach the domains"
-	case nameServer:
+	case dnsServer:
 		return fmt.Sprintf("%s on %s, where containers look up names", f.port(), f.device)
 	}
 	return "connections that other nodes forward to replicas on this one"
@@ -168,7 +168,7 @@ func (n Node) flows(h host) (all []flow) {
 		// The ingress network has no names. On a new node it stands for the networks to come.
 		if i < maxNetworks && (!o.Ingress || len(n.Overlays) == 1) {
 			for _, protocol := range []plan.Protocol{plan.UDP, plan.TCP} {
-				all = append(all, flow{nameServer, protocol, o.Bridge, container, netip.AddrPortFrom(o.Gateway, 53), o})
+				all = append(all, flow{dnsServer, protocol, o.Bridge, container, netip.AddrPortFrom(o.Gateway, 53), o})
 			}
 		}
 	}

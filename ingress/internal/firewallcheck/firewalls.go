@@ -112,7 +112,7 @@ var ownerFlag = regexp.MustCompile(`(?m)^\s*flags owner.*$`)
 
 func allowInIptables(f flow) string {
 	switch f.purpose {
-	case nameServer:
+	case dnsServer:
 		return fmt.Sprintf("iptables -I INPUT -i %s+ -p %v --dport 53 -j ACCEPT", plan.BridgeName(""), f.protocol)
 	case toReplica:
 		return fmt.Sprintf("iptables -I FORWARD -m connmark --mark %#x/%#x -j MINISWARM", plan.MarkOurs, plan.MarkMask)
@@ -122,7 +122,7 @@ func allowInIptables(f flow) string {
 
 func allowInUfw(f flow) string {
 	switch f.purpose {
-	case nameServer:
+	case dnsServer:
 		return fmt.Sprintf("ufw prepend allow in on %s+ to any port 53", plan.BridgeName(""))
 	case toReplica:
 		return fmt.Sprintf("ufw route prepend allow to %v", f.network.Subnet)
@@ -149,7 +149,7 @@ func allowInFirewalld(rules string) func(flow) string {
 	return func(f flow) string {
 		options := []string{zoneOption(rules, f.device) + "--add-port=" + f.port()}
 		switch f.purpose {
-		case nameServer:
+		case dnsServer:
 			options = []string{"--zone=docker --add-interface=" + plan.BridgeName("") + "+"}
 		case toReplica:
 			// Engines from 27 on add such a policy themselves. The mesh's own rules admit only published ports.
@@ -169,7 +169,7 @@ func allowInNftables(table string, chains map[nftables.ChainHook]string) func(fl
 	return func(f flow) string {
 		hook, match := nftables.ChainHookInput, fmt.Sprintf("%v dport %d", f.protocol, f.to.Port())
 		switch f.purpose {
-		case nameServer:
+		case dnsServer:
 			match = fmt.Sprintf(`iifname "%s*" %s`, plan.BridgeName(""), match)
 		case toReplica:
 			hook, match = nftables.ChainHookForward, fmt.Sprintf("ct mark and %#x == %#x", plan.MarkMask, plan.MarkOurs)

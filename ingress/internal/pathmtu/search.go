@@ -2,8 +2,8 @@
 // answers them, so the peer may run any release.
 package pathmtu
 
-// patience is how many rounds must agree before a search ends below its maximum. Packets are also lost by chance.
-const patience = 6
+// confirmRounds is how many rounds must agree before a search ends below its maximum. Packets are also lost by chance.
+const confirmRounds = 6
 
 // ping is an echo request in an IP packet of this size. A control has a size that should pass, and follows the larger
 // pings of its round. Its reply shows that those were dropped for their size, and that the path is not just slow or down.
@@ -42,6 +42,6 @@ func (s *search) replied(p ping) {
 }
 
 // narrow reports whether the path has proved to drop all that is larger than s.passed.
-func (s *search) narrow() bool { return s.passed < s.most && s.controls >= patience }
+func (s *search) narrow() bool { return s.passed < s.most && s.controls >= confirmRounds }
 
-func (s *search) done() bool { return s.passed >= s.most || s.narrow() || s.silent >= patience }
+func (s *search) done() bool { return s.passed >= s.most || s.narrow() || s.silent >= confirmRounds }

@@ -61,7 +61,7 @@ func (h Host) checkPort(port Port, six []Port) (found []group) {
 	reportOpen := func(k Kind, rules Rules, packets []packet) {
 		found = append(found, group{k, packets[0].in, port.Protocol, rules.closingTable(packets)})
 	}
-	dropsStrangers := map[string]answer{} // by interface
+	dropsStrangers := map[string]tristate{} // by interface
 	strictest, dropsEveryone := no, yes
 	for _, in := range h.Interfaces {
 		packets := port.packets(in, netip.Addr.Is4)
@@ -117,7 +117,7 @@ func (r Rules) closingTable(packets []packet) string {
 	return "raw"
 }
 
-func (r Rules) dropsAll(packets []packet, listed answer) answer {
+func (r Rules) dropsAll(packets []packet, listed tristate) tristate {
 	all := yes
 	for _, p := range packets {
 		p.listed = listed

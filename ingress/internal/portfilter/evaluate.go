@@ -10,28 +10,28 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// answer is a value of three-valued logic, in which min is "and" and max is "or".
-type answer int
+// tristate is a value of three-valued logic, in which min is "and" and max is "or".
+type tristate int
 
 const (
-	no answer = iota
+	no tristate = iota
 	maybe
 	yes
 )
 
-func known(b bool) answer {
+func known(b bool) tristate {
 	if b {
 		return yes
 	}
 	return no
 }
 
-func (a answer) not() answer { return yes - a }
+func (a tristate) not() tristate { return yes - a }
 
 // packet is the first packet of a connection to a published port.
 type packet struct {
 	// listed is whether the client is among the sources that a rule names: no for a stranger, maybe for any client.
-	listed   answer
+	listed   tristate
 	protocol plan.Protocol
 	in       string
 	// mark is the connection mark.
@@ -44,7 +44,7 @@ type packet struct {
 var dockerUser = chain{"filter", "DOCKER-USER"}
 
 // drops reports whether the raw table or the filter table drops a packet.
-func (r Rules) drops(p packet) answer {
+func (r Rules) drops(p packet) tristate {
 	beforeNAT, hook := p, "FORWARD"
 	beforeNAT.Path = Path{To: p.published}
 	if p.Out == "" {
@@ -64,7 +64,7 @@ const (
 	returned
 )
 
-func (o outcomes) drops() answer {
+func (o outcomes) drops() tristate {
 	switch {
 	case o == dropped:
 		return yes
@@ -106,7 +106,7 @@ func (r Rules) evaluate(c chain, p packet, callers []chain) (possible outcomes) 
 	return possible | returned
 }
 
-func (r rule) matches(p packet) answer {
+func (r rule) matches(p packet) tristate {
 	all := yes
 	for _, c := range r.conditions {
 		holds := c.holds(p)
@@ -124,7 +124,7 @@ var knownModules = []string{
 }
 
 // holds evaluates a condition without its negation. An unknown one, such as a rate limit, may hold.
-func (c condition) holds(p packet) answer {
+func (c condition) holds(p packet) tristate {
 	translated := p.To != p.published
 	switch c.option {
 	case "-m":
@@ -172,7 +172,7 @@ func (c condition) holds(p packet) answer {
 
 func hasWord(list, word string) bool { return slices.Contains(strings.Split(list, ","), word) }
 
-func isInterface(pattern, name string) answer {
+func isInterface(pattern, name string) tristate {
 	if prefix, ok := strings.CutSuffix(pattern, "+"); ok {
 		return known(strings.HasPrefix(name, prefix))
 	}
@@ -180,7 +180,7 @@ func isInterface(pattern, name string) answer {
 }
 
 // hasMark compares a mark with "value" or "value/mask".
-func hasMark(text string, mark uint32) answer {
+func hasMark(text string, mark uint32) tristate {
 	value, mask := uint32(0), ^uint32(0)
 	if n, _ := fmt.Sscanf(text, "%v/%v", &value, &mask); n == 0 {
 		return maybe
@@ -188,7 +188,7 @@ func hasMark(text string, mark uint32) answer {
 	return known(mark&mask == value)
 }
 
-func hasAddress(subnet string, a netip.Addr) answer {
+func hasAddress(subnet string, a netip.Addr) tristate {
 	if one, err := netip.ParseAddr(subnet); err == nil {
 		return known(one == a)
 	}
@@ -199,7 +199,7 @@ func hasAddress(subnet string, a netip.Addr) answer {
 }
 
 // hasPort looks for a port in a list such as "80,8000:8080".
-func hasPort(list string, port uint16) answer {
+func hasPort(list string, port uint16) tristate {
 	for item := range strings.SplitSeq(list, ",") {
 		bounds := strings.Split(item, ":")
 		first, firstErr := strconv.Atoi(bounds[0])

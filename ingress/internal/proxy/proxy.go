@@ -30,9 +30,9 @@ func DialFrom(ctx context.Context, network string, from netip.Addr, to netip.Add
 	return d.DialContext(ctx, network, to.String())
 }
 
-// standIn returns the loopback address from which a client is passed on, the same on every node. If all clients had one
+// substituteAddr returns the loopback address from which a client is passed on, the same on every node. If all clients had one
 // address, a port that balances by source would send them all to one replica.
-func standIn(client netip.Addr) netip.Addr {
+func substituteAddr(client netip.Addr) netip.Addr {
 	h := fnv.New32a()
 	h.Write(client.AsSlice())
 	n := h.Sum32()
@@ -68,7 +68,7 @@ func Listen(protocol string, at, to netip.AddrPort, dial Dial) (*Proxy, error) {
 		}
 		ctx, cancel := context.WithTimeout(ctx, dialLimit)
 		defer cancel()
-		return dial(ctx, protocol+"4", standIn(client), to)
+		return dial(ctx, protocol+"4", substituteAddr(client), to)
 	}
 	listen := p.listenTCP
 	if protocol == "udp" {

@@ -15,7 +15,7 @@ func TestKeyOfFormerProcessIsReplacedIfPeersIgnoreIt(t *testing.T) {
 	if _, err := former.rotate(now, nil); err != nil || former.save(file) != nil {
 		t.Fatal("cannot make a key:", err)
 	}
-	silent, answering := &peer{alive: true, path: path{misses: 2 * endpointRounds}}, &peer{alive: true}
+	silent, responding := &peer{alive: true, path: path{misses: 2 * endpointRounds}}, &peer{alive: true}
 	for _, c := range []struct {
 		name    string
 		state   state
@@ -23,8 +23,8 @@ func TestKeyOfFormerProcessIsReplacedIfPeersIgnoreIt(t *testing.T) {
 		rotates bool
 	}{
 		{"nobody answers", loadState(file), map[string]*peer{"a": silent, "dead": {}}, true},
-		{"the relay does not answer", loadState(file), map[string]*peer{"relay": silent, "a": answering}, true},
-		{"one peer does not answer", loadState(file), map[string]*peer{"a": silent, "b": answering}, false},
+		{"the relay does not answer", loadState(file), map[string]*peer{"relay": silent, "a": responding}, true},
+		{"one peer does not answer", loadState(file), map[string]*peer{"a": silent, "b": responding}, false},
 		{"no peers", loadState(file), nil, false},
 		{"a key of this process", former, map[string]*peer{"a": silent}, false},
 	} {

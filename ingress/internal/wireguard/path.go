@@ -30,8 +30,8 @@ type path struct {
 	endpoints []netip.AddrPort
 	try       netip.AddrPort
 
-	answers bool
-	misses  int // rounds without an answer
+	responds bool
+	misses   int // rounds without an answer
 
 	// mtu is the size of the largest packet that fits into the tunnel. limit follows from the machine's route.
 	mtu, limit int
@@ -49,7 +49,7 @@ func (p *path) setEndpoints(all []netip.AddrPort) {
 	if slices.Equal(all, p.endpoints) {
 		return
 	}
-	if !p.answers || len(all) == 1 {
+	if !p.responds || len(all) == 1 {
 		p.try = all[0]
 	}
 	p.endpoints, p.due = all, time.Time{}
@@ -85,7 +85,7 @@ func (p *path) finish(now time.Time) bool {
 	p.sent, p.due = time.Time{}, now
 	if p.largest == 0 {
 		p.misses++
-		p.answers = p.answers && p.misses < silentAfter
+		p.responds = p.responds && p.misses < silentAfter
 		if p.misses%endpointRounds == 0 {
 			p.try = p.endpoints[p.misses/endpointRounds%len(p.endpoints)]
 		}
@@ -100,7 +100,7 @@ func (p *path) finish(now time.Time) bool {
 	case p.largest < p.mtu:
 		p.searching, p.found = searchRounds, 0
 	}
-	if p.answers, p.misses = true, 0; p.searching == 0 {
+	if p.responds, p.misses = true, 0; p.searching == 0 {
 		p.due = now.Add(pingInterval)
 	}
 	return true

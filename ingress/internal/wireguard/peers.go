@@ -82,7 +82,7 @@ func (t *Tunnel) setPeers() {
 		endpoints, p := t.endpointsOf(n, relay), before[n.ID]
 		if p == nil {
 			last := t.state.Endpoints[n.ID]
-			p = &peer{endpoint: cmp.Or(last, endpoints[0]), path: path{answers: last.IsValid()}}
+			p = &peer{endpoint: cmp.Or(last, endpoints[0]), path: path{responds: last.IsValid()}}
 			p.setLimit(routeLimit(p.endpoint))
 		}
 		p.key, p.generation, p.number = key, n.WireGuard.Generation, t.numbers[n.ID]
@@ -111,7 +111,7 @@ func (t *Tunnel) endpointsOf(n, relay plan.Node) (all []netip.AddrPort) {
 
 // via returns the peer that gets the packets for p: the relay, or p itself.
 func (t *Tunnel) via(p *peer) *peer {
-	if relay := t.peers[t.relay]; relay != nil && p.indirect && !p.answers {
+	if relay := t.peers[t.relay]; relay != nil && p.indirect && !p.responds {
 		return relay
 	}
 	return p
@@ -132,7 +132,7 @@ func (t *Tunnel) entries() map[wgtypes.Key]entry {
 	for _, id := range slices.Sorted(maps.Keys(t.peers)) {
 		p := t.peers[id]
 		via := t.via(p)
-		if p.indirect && p.answers {
+		if p.indirect && p.responds {
 			all[p.key] = entry{all[p.key].allowed, keepalive}
 		}
 		allow(p.key, p.number.ping())

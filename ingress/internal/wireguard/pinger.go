@@ -45,8 +45,8 @@ func (p *pinger) send(to netip.Addr, size int) {
 	}
 }
 
-// answers returns the size of the largest answer from each address since the last call.
-func (p *pinger) answers() map[netip.Addr]int {
+// responses returns the size of the largest answer from each address since the last call.
+func (p *pinger) responses() map[netip.Addr]int {
 	largest := map[netip.Addr]int{}
 	var head [ipv4.HeaderLen + 1]byte
 	for range 1 << 16 { // a flood must not hold up the caller

@@ -60,7 +60,7 @@ func (t *Tunnel) publish() {
 	for id, p := range t.peers {
 		via := t.via(p)
 		status := PeerStatus{
-			Endpoint: via.endpoint, Answers: via.answers, Silent: via.misses >= silentAfter, MTU: via.mtu - vxlanOverhead,
+			Endpoint: via.endpoint, Answers: via.responds, Silent: via.misses >= silentAfter, MTU: via.mtu - vxlanOverhead,
 		}
 		if via != p {
 			status.Relay = t.relay

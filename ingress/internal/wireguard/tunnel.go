@@ -132,13 +132,13 @@ func (t *Tunnel) rotate(now time.Time) (changed bool) {
 
 // collect reads the answers to pings. It reports whether the device may need a change.
 func (t *Tunnel) collect(now time.Time) (changed bool) {
-	answers := t.pinger.answers()
+	responses := t.pinger.responses()
 	for _, p := range t.peers {
-		p.largest = max(p.largest, answers[p.number.ping()])
-		answered, mtu := p.answers, p.mtu
+		p.largest = max(p.largest, responses[p.number.ping()])
+		responded, mtu := p.responds, p.mtu
 		if p.finish(now) {
 			p.setLimit(routeLimit(p.endpoint))
-			changed = changed || p.answers != answered || p.mtu != mtu || p.try.IsValid() || p.misses == silentAfter
+			changed = changed || p.responds != responded || p.mtu != mtu || p.try.IsValid() || p.misses == silentAfter
 		}
 		changed = changed || p.alive && p.next != wgtypes.Key{}
 	}
@@ -160,7 +160,7 @@ func (t *Tunnel) rememberEndpoints() (changed bool) {
 		t.state.Endpoints = map[string]netip.AddrPort{}
 	}
 	for id, p := range t.peers {
-		if (p.indirect || id == t.relay) && p.answers && t.state.Endpoints[id] != p.endpoint {
+		if (p.indirect || id == t.relay) && p.responds && t.state.Endpoints[id] != p.endpoint {
 			t.state.Endpoints[id], t.unsaved, changed = p.endpoint, true, true
 		}
 	}

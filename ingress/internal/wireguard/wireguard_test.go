@@ -79,8 +79,8 @@ func TestPathFollowsTheNetwork(t *testing.T) {
 				}
 			}
 		}
-		if p.answers != step.works.IsValid() || p.mtu != step.wantMTU {
-			t.Errorf("%s: answers %v with MTU %d, want MTU %d", step.name, p.answers, p.mtu, step.wantMTU)
+		if p.responds != step.works.IsValid() || p.mtu != step.wantMTU {
+			t.Errorf("%s: answers %v with MTU %d, want MTU %d", step.name, p.responds, p.mtu, step.wantMTU)
 		}
 	}
 }
