@@ -25,7 +25,7 @@ func (l *Lab) boot(ctx context.Context, h hostRecord) (_ hostRecord, err error) 
 	ctx, cancel := context.WithTimeoutCause(ctx, bootTimeout, tooSlow(bootTimeout))
 	defer cancel()
 	if err := l.fabric().check(); err != nil {
-		return h, advisedError{fmt.Errorf("host %s did not boot: %w; "+
+		return h, hintedError{fmt.Errorf("host %s did not boot: %w; "+
 			"`miniswarm lab up %s` replaces the lab with a new, empty one", h.Name, err, flagsOf(l.dir))}
 	}
 	if err := errors.Join(l.writeHostFiles(h), l.prepareDisk(ctx, h)); err != nil {
@@ -54,7 +54,7 @@ func (l *Lab) boot(ctx context.Context, h hostRecord) (_ hostRecord, err error) 
 		log := l.path(h.Name, bootLog)
 		failure := withLog(fmt.Errorf("host %s did not boot: its init process did not become ready", h.Name), log)
 		if strings.Contains(tail(log, 2), "overlay") {
-			failure = withStep(failure, needsOverlay)
+			failure = withHint(failure, hintOverlay)
 		}
 		return h, failure
 	}
@@ -97,7 +97,7 @@ func (l *Lab) startInit(ctx context.Context, h *hostRecord) (*os.File, error) {
 			return nil, saveErr
 		}
 		if errors.Is(err, fs.ErrPermission) {
-			err = withStep(err, needsRights)
+			err = withHint(err, hintPrivileges)
 		}
 		return nil, fmt.Errorf("start the host's first process in new namespaces: %w", err)
 	}
@@ -212,7 +212,7 @@ func (l *Lab) daemonUp(ctx context.Context, h hostRecord) error {
 			"--state-dir", l.path(h.Name, stateDir),
 		}
 		if _, err := os.Stat(l.opts.MiniswarmBinary); err != nil {
-			return withStep(fmt.Errorf("cannot start the miniswarm daemon on %s: %w", h.Name, err),
+			return withHint(fmt.Errorf("cannot start the miniswarm daemon on %s: %w", h.Name, err),
 				"The lab was created with the miniswarm binary at that path. Put it back, then try again.")
 		}
 		if err := l.awaitStateLock(ctx, h); err != nil {
@@ -247,7 +247,7 @@ func (l *Lab) awaitStateLock(ctx context.Context, h hostRecord) error {
 		return nil // there was none yet
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, endTimeout,
-		advisedError{fmt.Errorf("the host's previous daemon is still running after %s; "+
+		hintedError{fmt.Errorf("the host's previous daemon is still running after %s; "+
 			"turn the host off with 'miniswarm lab fail %s %s', then start it again",
 			endTimeout, h.Name, flagsOf(l.dir))})
 	defer cancel()

@@ -65,5 +65,5 @@ func lookTool(name string) (string, error) {
 			return path, nil
 		}
 	}
-	return "", advisedError{fmt.Errorf("%s not found in %s; run scripts/setup.sh", name, searchPath)}
+	return "", hintedError{fmt.Errorf("%s not found in %s; run scripts/setup.sh", name, searchPath)}
 }

@@ -30,18 +30,18 @@ func (l *Lab) setClock(ctx context.Context, host string, to time.Duration) error
 	if h.Daemon.alive() {
 		cause := tooSlow(clockTimeout)
 		if i := slices.IndexFunc(h.Faults, endsWithResume); i >= 0 {
-			cause = advisedError{fmt.Errorf("%w; first end the fault %q with 'miniswarm lab resume %s %s'",
+			cause = hintedError{fmt.Errorf("%w; first end the fault %q with 'miniswarm lab resume %s %s'",
 				gaveUp(clockTimeout), h.Faults[i], host, flagsOf(l.dir))}
 		}
 		ctx, cancel := context.WithTimeoutCause(ctx, clockTimeout, cause)
 		defer cancel()
 		// A daemon that has ended meanwhile gets the clock at its next start.
 		if err := shiftClock(ctx, h.Daemon, to, true); err != nil && h.Daemon.alive() {
-			step := "'miniswarm lab clock' does not work on this machine. The rest of the lab does not need it."
+			hint := "'miniswarm lab clock' does not work on this machine. The rest of the lab does not need it."
 			if !errors.Is(err, errors.ErrUnsupported) {
-				step = "If this error repeats, " + step
+				hint = "If this error repeats, " + hint
 			}
-			return withStep(fmt.Errorf("cannot set the clock of the daemon on %s: %w", host, err), step)
+			return withHint(fmt.Errorf("cannot set the clock of the daemon on %s: %w", host, err), hint)
 		}
 	}
 	return l.updateHost(ctx, host, func(h *hostRecord) { h.Ahead = to })
@@ -63,7 +63,7 @@ func (l *Lab) spawnWithClock(ctx context.Context, h hostRecord, log string, argv
 	ctx, cancel := context.WithTimeoutCause(ctx, clockTimeout, tooSlow(clockTimeout))
 	defer cancel()
 	if err := atExec(ctx, p, func() error { return shiftClock(ctx, p, h.Ahead, false) }); err != nil {
-		err = withStep(fmt.Errorf("shifting its clock by %s (set with 'miniswarm lab clock') failed: %w",
+		err = withHint(fmt.Errorf("shifting its clock by %s (set with 'miniswarm lab clock') failed: %w",
 			ahead(h.Ahead), err),
 			fmt.Sprintf("To start it with the real time, first run 'miniswarm lab clock %s --ahead 0s %s'.",
 				h.Name, flagsOf(l.dir)))

@@ -35,7 +35,7 @@ func (l *Lab) Copy(ctx context.Context, host string) (string, error) {
 	}
 	if err := l.startHost(ctx, name); err != nil {
 		return name, fmt.Errorf("host %s was copied to %s (do not copy it again), but %s did not start: %w",
-			host, name, name, l.withStartStep(err, name))
+			host, name, name, l.withStartHint(err, name))
 	}
 	return name, nil
 }

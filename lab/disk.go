@@ -55,7 +55,7 @@ func (l *Lab) prepareDisk(ctx context.Context, h hostRecord) error {
 	}
 	// No blocks are reserved for root: the daemon is root.
 	if _, err := run(ctx, "", "mkfs.ext4", "-q", "-F", "-m", "0", "-d", content, path+".new"); err != nil {
-		return withStep(fmt.Errorf("cannot format its disk of %d MiB: %w", l.opts.DiskMiB, err),
+		return withHint(fmt.Errorf("cannot format its disk of %d MiB: %w", l.opts.DiskMiB, err),
 			fmt.Sprintf("Check that %s has that much free space for each host, or use a smaller --disk.",
 				filepath.Dir(l.dir)))
 	}
@@ -101,8 +101,8 @@ func (l *Lab) FreeDisk(ctx context.Context, host string) error {
 			return fmt.Errorf("nothing to free: 'miniswarm lab fill' has not filled the disk of %s (%w)",
 				host, os.ErrNotExist)
 		} else if err != nil {
-			return withStep(fmt.Errorf("cannot free the space on the disk of %s: %w", host, err),
-				l.restartStep(host)+" That mounts its disk again; then repeat this command.")
+			return withHint(fmt.Errorf("cannot free the space on the disk of %s: %w", host, err),
+				l.restartHint(host)+" That mounts its disk again; then repeat this command.")
 		}
 		if err := safefile.SyncDir(innerPath(h, l.path(host, stateDir))); err != nil { // or Fail would undo it
 			return err

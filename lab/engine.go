@@ -72,8 +72,8 @@ func usesContainerdStore(version, dataRoot string, args []string) bool {
 	})
 }
 
-// brokenEngineStep is the next step for a host whose dockerd does not run at all.
-func (l *Lab) brokenEngineStep(h hostRecord) string {
+// brokenEngineHint is the next step for a host whose dockerd does not run at all.
+func (l *Lab) brokenEngineHint(h hostRecord) string {
 	return fmt.Sprintf("If %s is broken, switch to another engine: 'miniswarm lab start %s --engine VERSION %s'.",
 		dockerdIn(h.EngineDir), h.Name, flagsOf(l.dir))
 }
@@ -105,12 +105,12 @@ func (l *Lab) StartWithEngine(ctx context.Context, host, engine string) error {
 	if err = l.startHost(ctx, host); err == nil || errors.Is(err, ErrUnsupported) {
 		return err
 	}
-	step := l.restartStep(host)
+	hint := l.restartHint(host)
 	if h, err := l.running(host); err == nil && !h.Engine.alive() {
-		step = fmt.Sprintf("To switch to another engine, run 'miniswarm lab start %s --engine VERSION %s'.",
+		hint = fmt.Sprintf("To switch to another engine, run 'miniswarm lab start %s --engine VERSION %s'.",
 			host, flagsOf(l.dir))
 	}
-	return withStep(fmt.Errorf("host %s now has engine %q, but did not start: %w", host, engine, err), step)
+	return withHint(fmt.Errorf("host %s now has engine %q, but did not start: %w", host, engine, err), hint)
 }
 
 // findEngines replaces the names of engines in the options by their directories.

@@ -88,24 +88,24 @@ func (l *Lab) path(elem ...string) string { return filepath.Join(append([]string
 // Start boots a host with the disk and address that it had. On a host that runs it starts the engine and the daemon if
 // they do not run. Start returns when both answer.
 func (l *Lab) Start(ctx context.Context, host string) error {
-	return l.withStartStep(l.startHost(ctx, host), host)
+	return l.withStartHint(l.startHost(ctx, host), host)
 }
 
-// withStartStep adds the next step to an error of startHost.
-func (l *Lab) withStartStep(err error, host string) error {
+// withStartHint adds the next step to an error of startHost.
+func (l *Lab) withStartHint(err error, host string) error {
 	h, unknown := l.host(host)
 	start := fmt.Sprintf("then run 'miniswarm lab start %s %s'.", host, flagsOf(l.dir))
 	switch {
 	case err == nil || unknown != nil || errors.Is(err, ErrUnsupported):
 		return err
 	case !h.Init.alive():
-		return withStep(err, "Fix this on the machine that runs the lab, "+start)
+		return withHint(err, "Fix this on the machine that runs the lab, "+start)
 	case errors.Is(err, errExitedAtOnce) && !h.Engine.alive():
-		return withStep(err, l.brokenEngineStep(h))
+		return withHint(err, l.brokenEngineHint(h))
 	case errors.Is(err, errExited):
-		return withStep(err, "Fix the problem that the log shows, "+start)
+		return withHint(err, "Fix the problem that the log shows, "+start)
 	}
-	return withStep(err, l.restartStep(host))
+	return withHint(err, l.restartHint(host))
 }
 
 // startHost is Start for callers that have their own next step.
@@ -141,12 +141,12 @@ func (l *Lab) Fail(ctx context.Context, host string) error {
 		}
 		// The network port goes first: the kernel would close the sockets of dying processes, and peers would notice.
 		if err := l.fabric().unplug(ctx, host); err != nil {
-			return withStep(fmt.Errorf("host %s was not turned off: %w", host, err), "Repeat the command.")
+			return withHint(fmt.Errorf("host %s was not turned off: %w", host, err), "Repeat the command.")
 		}
 		thawed := endFaults(ctx, l.dir, h, 0)
 		kept := l.loseUnsynced(h)
 		if err := errors.Join(thawed, thawContainers(l.dir, h), h.Init.kill(ctx)); err != nil {
-			return withStep(fmt.Errorf("host %s is disconnected, but may still be running: %w", host, err),
+			return withHint(fmt.Errorf("host %s is disconnected, but may still be running: %w", host, err),
 				"Repeat the command.")
 		}
 		if err := removeCgroups(ctx, hostGroup(l.dir, host)); err != nil {
@@ -167,7 +167,7 @@ func (l *Lab) Fail(ctx context.Context, host string) error {
 
 // notRecorded is the error for a change that was made, but could not be saved.
 func notRecorded(change string, err error) error {
-	return withStep(fmt.Errorf("%s, but the lab has not recorded that: %w", change, err), "Repeat the command.")
+	return withHint(fmt.Errorf("%s, but the lab has not recorded that: %w", change, err), "Repeat the command.")
 }
 
 // Cut switches the host's network port off. The host keeps running.
@@ -194,7 +194,7 @@ func (l *Lab) setLink(ctx context.Context, host string, cut bool) error {
 			state = "down"
 		}
 		if err := l.fabric().link(ctx, host, state); err != nil {
-			return withStep(err, l.restartStep(host))
+			return withHint(err, l.restartHint(host))
 		}
 		if err := l.updateHost(ctx, host, func(h *hostRecord) { h.Cut = cut }); err != nil {
 			return notRecorded("the network link of "+host+" is now "+state, err)
@@ -259,7 +259,7 @@ func (l *Lab) endOne(
 			return err
 		}
 		if err := end(*which(&h), ctx); err != nil {
-			return withStep(fmt.Errorf("cannot stop the %s on %s: %w", what, host, err), l.restartStep(host))
+			return withHint(fmt.Errorf("cannot stop the %s on %s: %w", what, host, err), l.restartHint(host))
 		}
 		return l.updateHost(ctx, host, func(h *hostRecord) {
 			*which(h) = process{}

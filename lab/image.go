@@ -60,7 +60,7 @@ func (l *Lab) blameRegistry(err error) error {
 	if r.Registry.alive() {
 		return withLog(err, l.path(registryLog))
 	}
-	return withStep(withLog(fmt.Errorf("%w; the lab's own registry has exited", err), l.path(registryLog)),
+	return withHint(withLog(fmt.Errorf("%w; the lab's own registry has exited", err), l.path(registryLog)),
 		"The registry starts only with a new lab, so start over.")
 }
 

@@ -76,7 +76,7 @@ func Up(ctx context.Context, opts Options, w io.Writer) (*Lab, error) {
 		if ctx.Err() != nil {
 			return nil, err
 		}
-		return nil, withStep(err, "Try again. If a process was killed or too slow, "+
+		return nil, withHint(err, "Try again. If a process was killed or too slow, "+
 			"this machine may be short of memory or CPUs: use fewer --nodes.")
 	}
 	return l, nil
@@ -136,7 +136,7 @@ func Remove(ctx context.Context, root, name string) error {
 	}
 	unlock, err := lock(ctx, filepath.Join(dir, lockFile))
 	if err != nil {
-		return withStep(fmt.Errorf("cannot remove lab %q: %w", name, err),
+		return withHint(fmt.Errorf("cannot remove lab %q: %w", name, err),
 			"If another 'miniswarm lab' command is working on this lab, wait for it or stop it. Then try again.")
 	}
 	defer unlock()
@@ -368,7 +368,7 @@ func removeAll(ctx context.Context, dir string) error {
 	errs = append(errs, newFabric(dir, netip.Prefix{}).remove(ctx))
 	errs = append(errs, removeCgroups(ctx, labGroup(dir)))
 	if err := errors.Join(errs...); err != nil {
-		return withStep(fmt.Errorf("lab %q could not be removed completely: %w", filepath.Base(dir), err),
+		return withHint(fmt.Errorf("lab %q could not be removed completely: %w", filepath.Base(dir), err),
 			fmt.Sprintf("To try again, run 'miniswarm lab down %s'.", flagsOf(dir)))
 	}
 	// Gone in one step, too. Deleting images and layers takes longer, and a later sweep finishes it if need be.

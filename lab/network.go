@@ -67,11 +67,11 @@ addr add %s/%d dev br0
 link set br0 up
 `, mac(f.switchIP()), f.switchIP(), f.subnet.Bits())
 	if _, err := run(ctx, script, "ip", "-n", f.space, "-batch", "-"); err != nil {
-		return withStep(fmt.Errorf("configure the switch: %w", err), needsModules)
+		return withHint(fmt.Errorf("configure the switch: %w", err), hintModules)
 	}
 	if _, err := run(ctx, "", "ip", "link", "add", f.uplink, "address", mac(f.machine()), "type", "veth",
 		"peer", "name", "machine", "netns", f.space); err != nil {
-		return withStep(fmt.Errorf("connect this machine to the switch: %w", err), needsModules)
+		return withHint(fmt.Errorf("connect this machine to the switch: %w", err), hintModules)
 	}
 	if _, err := run(ctx, "", "ip", "-n", f.space, "link", "set", "machine", "master", "br0", "up"); err != nil {
 		return fmt.Errorf("connect this machine to the switch: %w", err)
@@ -79,7 +79,7 @@ link set br0 up
 	script = fmt.Sprintf("addr add %s/%d dev %s\nlink set %s up\n", f.machine(), f.subnet.Bits(), f.uplink, f.uplink)
 	script += ifIPv6("addr add %s/64 dev %s nodad\n", ipv6Of(f.machine()), f.uplink)
 	if _, err := run(ctx, script, "ip", "-batch", "-"); err != nil {
-		return withStep(fmt.Errorf("give this machine an address in the lab's network: %w", err),
+		return withHint(fmt.Errorf("give this machine an address in the lab's network: %w", err),
 			fmt.Sprintf("Check with 'ip address' that nothing else uses %s, then try again.", f.subnet))
 	}
 	return f.tune(ctx)
@@ -173,7 +173,7 @@ func (f fabric) remove(ctx context.Context) error {
 func freeSubnet(ctx context.Context, taken []netip.Prefix) (netip.Prefix, error) {
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {
-		return netip.Prefix{}, withStep(fmt.Errorf("list the addresses of this machine: %w", err), needsNetlink)
+		return netip.Prefix{}, withHint(fmt.Errorf("list the addresses of this machine: %w", err), hintNetlink)
 	}
 	for _, a := range addrs {
 		if p, err := netip.ParsePrefix(a.String()); err == nil {
@@ -182,7 +182,7 @@ func freeSubnet(ctx context.Context, taken []netip.Prefix) (netip.Prefix, error)
 	}
 	routes, err := run(ctx, "", "ip", "-4", "route", "show", "table", "all")
 	if err != nil {
-		return netip.Prefix{}, withStep(fmt.Errorf("list the routes of this machine: %w", err), needsNetlink)
+		return netip.Prefix{}, withHint(fmt.Errorf("list the routes of this machine: %w", err), hintNetlink)
 	}
 	for line := range strings.Lines(routes) {
 		for _, word := range strings.Fields(line) {

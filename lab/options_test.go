@@ -135,25 +135,25 @@ func TestOpenMakesTheDirectoryAbsolute(t *testing.T) {
 	}
 }
 
-func TestAShortageChoosesTheStep(t *testing.T) {
-	for cause, step := range map[syscall.Errno]string{syscall.ENOSPC: needsSpace, syscall.EMFILE: needsFiles} {
-		if err := withStep(cause, "other"); err.Error() != cause.Error()+"\n"+step {
-			t.Errorf("got %q, want the step %q", err, step)
+func TestAShortageChoosesTheHint(t *testing.T) {
+	for cause, hint := range map[syscall.Errno]string{syscall.ENOSPC: hintDiskSpace, syscall.EMFILE: hintOpenFiles} {
+		if err := withHint(cause, "other"); err.Error() != cause.Error()+"\n"+hint {
+			t.Errorf("got %q, want the step %q", err, hint)
 		}
 	}
 }
 
-func TestAnErrorGetsOneStep(t *testing.T) {
-	for text, step := range map[string]string{
+func TestAnErrorGetsOneHint(t *testing.T) {
+	for text, hint := range map[string]string{
 		"File exists": "first",
-		"RTNETLINK answers: Operation not permitted":            needsRights,
-		"open /sys/fs/cgroup/x: read-only file system":          needsRights,
+		"RTNETLINK answers: Operation not permitted":            hintPrivileges,
+		"open /sys/fs/cgroup/x: read-only file system":          hintPrivileges,
 		"has exited" + logIntro + "x.log: y: permission denied": "first",
 	} {
 		cause := errors.New(text)
-		err := withStep(withStep(cause, "first"), "second")
-		if !errors.Is(err, cause) || err.Error() != text+"\n"+step {
-			t.Errorf("got %q, want the step %q", err, step)
+		err := withHint(withHint(cause, "first"), "second")
+		if !errors.Is(err, cause) || err.Error() != text+"\n"+hint {
+			t.Errorf("got %q, want the step %q", err, hint)
 		}
 	}
 }

@@ -95,7 +95,7 @@ func (l *Lab) Resume(ctx context.Context, host string) error {
 		}
 		if err := errors.Join(endFaults(ctx, l.dir, h, l.opts.CPUs), signalProcess(h.Daemon, sigCont),
 			signalProcess(h.Engine, sigCont)); err != nil {
-			return withStep(fmt.Errorf("cannot resume host %s, so some faults may remain: %w", host, err),
+			return withHint(fmt.Errorf("cannot resume host %s, so some faults may remain: %w", host, err),
 				"Repeat the command.")
 		}
 		if err := l.updateHost(ctx, host, func(h *hostRecord) {
@@ -131,7 +131,7 @@ func (l *Lab) injectFault(ctx context.Context, host, fault string, do func(conte
 			return fmt.Errorf("nothing was done to host %s: %w", host, err)
 		}
 		trying, cancel := context.WithTimeoutCause(ctx, cgroupMoveTimeout,
-			advisedError{fmt.Errorf("%w; run 'miniswarm lab resume %s %s', then try again",
+			hintedError{fmt.Errorf("%w; run 'miniswarm lab resume %s %s', then try again",
 				gaveUp(cgroupMoveTimeout), host, flagsOf(l.dir))})
 		defer cancel()
 		if err := do(trying, h); err != nil {
@@ -209,16 +209,16 @@ func (l *Lab) makeCgroup(h hostRecord, controller string) (at string, unified bo
 	root, unified := hierarchy(controller)
 	at = filepath.Join(root, hostGroup(l.dir, h.Name))
 	if err := os.MkdirAll(filepath.Join(at, ownGroup), 0o755); err != nil {
-		step := "This needs writable cgroups in " + cgroupRoot + "."
+		hint := "This needs writable cgroups in " + cgroupRoot + "."
 		if errors.Is(err, syscall.EAGAIN) {
-			step = "This machine allows no more cgroups. Raise cgroup.max.descendants or cgroup.max.depth."
+			hint = "This machine allows no more cgroups. Raise cgroup.max.descendants or cgroup.max.depth."
 		}
-		return "", false, withStep(fmt.Errorf("create the cgroup of the host: %w", err), step)
+		return "", false, withHint(fmt.Errorf("create the cgroup of the host: %w", err), hint)
 	}
 	if unified && controller == "cpu" { // the freezer is always there
 		for _, parent := range []string{root, filepath.Join(root, groupsRoot), filepath.Dir(at)} {
 			if err := os.WriteFile(filepath.Join(parent, "cgroup.subtree_control"), []byte("+cpu"), 0); err != nil {
-				return "", false, withStep(fmt.Errorf("enable the cgroup CPU controller: %w", err),
+				return "", false, withHint(fmt.Errorf("enable the cgroup CPU controller: %w", err),
 					"Containers often do not allow that; a CPU limit then needs a virtual or real machine.")
 			}
 		}

@@ -62,7 +62,7 @@ http:
 	})
 	failure = withLog(failure, l.path(registryLog))
 	if p.alive() {
-		return withStep(failure, fmt.Sprintf("Check that this machine's firewall allows %s, then try again.", l.subnet))
+		return withHint(failure, fmt.Sprintf("Check that this machine's firewall allows %s, then try again.", l.subnet))
 	}
 	return failure
 }

@@ -10,10 +10,10 @@ import (
 	"testing"
 )
 
-func TestMissingSystemCallReplacesTheStep(t *testing.T) {
-	err := withStep(fmt.Errorf("signal: %w", syscall.ENOSYS), "Repeat the command.")
-	if _, step, _ := strings.Cut(err.Error(), "\n"); step != needsKernel {
-		t.Errorf("got %q, want the step %q", err, needsKernel)
+func TestMissingSystemCallReplacesTheHint(t *testing.T) {
+	err := withHint(fmt.Errorf("signal: %w", syscall.ENOSYS), "Repeat the command.")
+	if _, hint, _ := strings.Cut(err.Error(), "\n"); hint != hintKernel {
+		t.Errorf("got %q, want the step %q", err, hintKernel)
 	}
 }
 
@@ -42,7 +42,7 @@ func TestRestartIsAdvisedOnlyIfItCanHelp(t *testing.T) {
 	for _, c := range []struct {
 		host  hostRecord
 		cause error
-		step  string
+		hint  string
 	}{
 		{hostRecord{}, syscall.EROFS, "Fix this on the machine"},
 		{hostRecord{Init: self}, errExitedAtOnce, "switch to another engine"},
@@ -55,8 +55,8 @@ func TestRestartIsAdvisedOnlyIfItCanHelp(t *testing.T) {
 		if err := writeRecord(l.dir, &record{BootID: bootID(), Hosts: []hostRecord{c.host}}); err != nil {
 			t.Fatal(err)
 		}
-		if err := l.withStartStep(c.cause, "vm1"); !strings.Contains(err.Error(), c.step) {
-			t.Errorf("got %q, want the step %q", err, c.step)
+		if err := l.withStartHint(c.cause, "vm1"); !strings.Contains(err.Error(), c.hint) {
+			t.Errorf("got %q, want the step %q", err, c.hint)
 		}
 	}
 }

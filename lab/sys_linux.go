@@ -75,7 +75,7 @@ func tryLock(f *os.File) (bool, error) {
 // hideLower marks a directory of an overlay's upper layer as replacing the one below it instead of joining it.
 func hideLower(dir string) error {
 	if err := unix.Setxattr(dir, "trusted.overlay.opaque", []byte("y"), 0); err != nil {
-		return withStep(fmt.Errorf("mark %s as opaque for overlayfs: %w", dir, err), needsOverlay)
+		return withHint(fmt.Errorf("mark %s as opaque for overlayfs: %w", dir, err), hintOverlay)
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func holdWrites(dir string, hold bool) error {
 		req, already = fiFreeze, unix.EBUSY
 	}
 	if err := unix.IoctlSetInt(int(f.Fd()), req, 0); err != nil && !errors.Is(err, already) {
-		return withStep(fmt.Errorf("freeze or thaw the host's disk: %w", err),
+		return withHint(fmt.Errorf("freeze or thaw the host's disk: %w", err),
 			"'miniswarm lab hang' works only on a machine whose kernel can freeze ext4 file systems.")
 	}
 	return nil
