@@ -181,17 +181,17 @@ func (s *solo) session(creds *identity.Store) net.Conn {
 		s.t.Error(err)
 		return nil
 	}
-	answer := make([]byte, 0, 512)
-	for !bytes.HasSuffix(answer, []byte("\r\n\r\n")) {
+	response := make([]byte, 0, 512)
+	for !bytes.HasSuffix(response, []byte("\r\n\r\n")) {
 		var b [1]byte
 		if _, err := io.ReadFull(conn, b[:]); err != nil {
-			s.t.Errorf("answer to the upgrade: %v after %q", err, answer)
+			s.t.Errorf("answer to the upgrade: %v after %q", err, response)
 			return nil
 		}
-		answer = append(answer, b[0])
+		response = append(response, b[0])
 	}
-	if !strings.HasPrefix(string(answer), "HTTP/1.1 101") {
-		s.t.Errorf("the upgrade was answered with %q", answer)
+	if !strings.HasPrefix(string(response), "HTTP/1.1 101") {
+		s.t.Errorf("the upgrade was answered with %q", response)
 		return nil
 	}
 	return conn

@@ -151,9 +151,9 @@ func TestAttachIsRepeatable(t *testing.T) {
 	s.commit(cluster.CreateOf(front), cluster.CreateOf(node))
 	req := protocol.AttachRequest{ID: cluster.NewID(rand.Reader), Network: "front"}
 	ask := func(ctx context.Context) chan error {
-		answer := make(chan error, 1)
-		go func() { answer <- m.attach(ctx, soloNode, req) }()
-		return answer
+		response := make(chan error, 1)
+		go func() { response <- m.attach(ctx, soloNode, req) }()
+		return response
 	}
 	ctx, broken := context.WithCancel(t.Context())
 	first := ask(ctx)

@@ -41,12 +41,12 @@ func (m *Manager) serveRaftJoin(w http.ResponseWriter, r *http.Request) {
 		writeError(w, status, err.Error())
 		return
 	}
-	answer := protocol.JoinResponse{RaftID: member.RaftID, Members: m.cfg.Store.Members()}
+	response := protocol.JoinResponse{RaftID: member.RaftID, Members: m.cfg.Store.Members()}
 	if c := m.cfg.Store.Snapshot().Cluster(); c != nil && req.Fresh {
-		answer.UnlockKey, answer.LockVersion = c.UnlockKeys, c.Version.Index
+		response.UnlockKey, response.LockVersion = c.UnlockKeys, c.Version.Index
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(answer)
+	_ = json.NewEncoder(w).Encode(response)
 }
 
 // joinRaft makes a node a member of the raft group, if its spec says that it is a manager.

@@ -57,7 +57,7 @@ func (m *Manager) runTimedWork(ctx context.Context) error {
 				m.cfg.Logger.Warn("one-off tasks not removed", "err", err, "todo", todo)
 			}
 		}
-		for _, svc := range judgeUpdates(snap, m.Usage, now) {
+		for _, svc := range evaluateErrorRates(snap, m.Usage, now) {
 			if err := commit(cluster.UpdateOf(svc)); err == nil {
 				m.cfg.Logger.Info("update judged by requests", "service", svc.Spec.Name, "result", svc.UpdateStatus.Message)
 			} else if worthWarning(err) {

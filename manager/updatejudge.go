@@ -11,9 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
-// judgeUpdates returns the services whose updates the requests have something new to say about, as they are to be
+// evaluateErrorRates returns the services whose updates the requests have something new to say about, as they are to be
 // stored. The requests themselves stay out of the log.
-func judgeUpdates(
+func evaluateErrorRates(
 	snap *cluster.Snapshot, readUsage func(func(*usage.History)) bool, now time.Time,
 ) (changed []*cluster.Service) {
 	for svc := range snap.Services() {
@@ -23,14 +23,14 @@ func judgeUpdates(
 		var tallies map[uint64][]usage.Tally
 		readUsage(func(h *usage.History) { tallies = h.Tallies(svc.ID) })
 		if j := errorrate.Judge(snap, svc, tallies, now); j.Result != "" {
-			changed = append(changed, withJudgement(snap, svc, j))
+			changed = append(changed, withErrorRateResult(snap, svc, j))
 		}
 	}
 	return changed
 }
 
-// withJudgement returns a copy of the service whose update has the judgement.
-func withJudgement(snap *cluster.Snapshot, svc *cluster.Service, j errorrate.Judgement) *cluster.Service {
+// withErrorRateResult returns a copy of the service whose update has the judgement.
+func withErrorRateResult(snap *cluster.Snapshot, svc *cluster.Service, j errorrate.Judgement) *cluster.Service {
 	next := new(*svc)
 	if j.Failure != "" {
 		next = orchestrator.FailUpdate(snap, svc, j.Failure)

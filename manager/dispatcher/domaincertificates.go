@@ -166,7 +166,7 @@ func (p *sessionProxy) receive(st *protocol.ProxyStatus) {
 	p.status.Store(st)
 }
 
-func (p *sessionProxy) hasAnswered(check uint64) bool {
+func (p *sessionProxy) hasResponded(check uint64) bool {
 	st := p.status.Load()
 	return st != nil && st.Check >= check
 }
@@ -199,7 +199,7 @@ func (d *Dispatcher) CheckProxies(ctx context.Context) []ProxyProblem {
 	for {
 		d.mu.Lock()
 		waiting = slices.DeleteFunc(waiting, func(s *session) bool {
-			return s.proxy.hasAnswered(check) || d.sessions[s.nodeID] != s
+			return s.proxy.hasResponded(check) || d.sessions[s.nodeID] != s
 		})
 		d.mu.Unlock()
 		if len(waiting) == 0 || !retry.Sleep(ctx, checkPause) {
@@ -221,7 +221,7 @@ func (d *Dispatcher) proxyProblems(check uint64) (all []ProxyProblem) {
 			p.Text, p.NoProxy = "its daemon runs without the routing mesh, and so without a reverse proxy", true
 		case s != nil && !s.proxy.exists:
 			p.Text, p.NoProxy = "its version of miniswarm has no reverse proxy: upgrade it", true
-		case s == nil || !s.proxy.hasAnswered(check):
+		case s == nil || !s.proxy.hasResponded(check):
 			p.Text, p.Silent = "it has not answered in time", true
 		default:
 			st := s.proxy.status.Load()

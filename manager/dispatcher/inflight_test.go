@@ -37,8 +37,8 @@ func TestLargeUpdatesTakeTurns(t *testing.T) {
 					t.Error("want the update on exactly one node")
 				}
 				second.locked(func() {
-					if second.acks = true; second.answers != 3 {
-						t.Errorf("%d of 3 heartbeats of the waiting node were answered", second.answers)
+					if second.acks = true; second.responses != 3 {
+						t.Errorf("%d of 3 heartbeats of the waiting node were answered", second.responses)
 					}
 				})
 				endTurn(first)

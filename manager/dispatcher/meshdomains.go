@@ -13,19 +13,19 @@ import (
 type serviceDomains struct {
 	obj  *cluster.Service
 	list []cluster.Domain
-	// guarded is as in protocol.MeshService.
-	guarded bool
+	// restricted is as in protocol.MeshService.
+	restricted bool
 	// own has the result of otherPorts by the spec version of a task.
 	own map[uint64][]cluster.Domain
 }
 
 func domainsOf(s *cluster.Service) serviceDomains {
-	return serviceDomains{obj: s, list: domain.Of(&s.Spec), guarded: cluster.HasGuardedDomain(s.Spec.Labels)}
+	return serviceDomains{obj: s, list: domain.Of(&s.Spec), restricted: cluster.HasGuardedDomain(s.Spec.Labels)}
 }
 
 // addDomains completes the entry of the service.
 func (d *serviceDomains) addDomains(s *protocol.MeshService) {
-	if s.Domains, s.Guarded = d.list, d.guarded; d.guarded {
+	if s.Domains, s.Guarded = d.list, d.restricted; d.restricted {
 		s.Domains = nil
 		for _, listed := range d.list {
 			s.Domains = append(s.Domains, domain.Route(listed))
@@ -47,7 +47,7 @@ func (d *serviceDomains) addPorts(b *protocol.Backend, t *cluster.Task) {
 		d.own[t.SpecVersion.Index] = own
 	}
 	b.ExposedPort, b.OwnDomains = exposed.Only(), own
-	if d.guarded {
+	if d.restricted {
 		for _, listed := range d.list {
 			b.GuardedPorts = append(b.GuardedPorts, b.DomainPort(listed))
 		}

@@ -11,9 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
-// followsHandover reports whether the service's entry depends on inHandover.
-func (s *meshService) followsHandover() bool {
-	return len(s.domains.list) > 0 || s.lastResort || s.serving == 1 && isUpdating(s.obj)
+// dependsOnHandover reports whether the service's entry depends on inHandover.
+func (s *meshService) dependsOnHandover() bool {
+	return len(s.domains.list) > 0 || s.noneServing || s.serving == 1 && isUpdating(s.obj)
 }
 
 func isUpdating(svc *cluster.Service) bool {
@@ -22,7 +22,7 @@ func isUpdating(svc *cluster.Service) bool {
 
 // addHandover tells the nodes whether requests and connections wait.
 func (s *meshService) addHandover(entry *protocol.MeshService, snap *cluster.Snapshot) {
-	if !s.followsHandover() || !inHandover(snap, s.obj) {
+	if !s.dependsOnHandover() || !inHandover(snap, s.obj) {
 		return
 	}
 	entry.Handover = len(s.domains.list) > 0

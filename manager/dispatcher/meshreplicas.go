@@ -97,8 +97,8 @@ func (s *meshService) backend(taskID string, all *protocol.Endpoints) *protocol.
 		return nil
 	}
 	b := r.backend
-	b.Draining = r.stopping || r.starting || s.early[taskID] || r.suspect && !s.lastResort
-	b.Inside = r.starting && s.lastResort
+	b.Draining = r.stopping || r.starting || s.early[taskID] || r.suspect && !s.noneServing
+	b.Inside = r.starting && s.noneServing
 	b.Listed = r.founding || b.Draining && !r.stopping && outcome.Held(&r.task.Task)
 	if s.bySource {
 		b.Slot = r.slot

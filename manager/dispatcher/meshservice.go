@@ -23,10 +23,10 @@ type meshService struct {
 	replicas map[string]*replica // by task id
 	groups   []*replicaGroup
 	kept     []publishedPort // the service's entries in portClaims.kept
-	// serving counts the replicas that are neither stopping nor suspect. If there are none, lastResort is set and
+	// serving counts the replicas that are neither stopping nor suspect. If there are none, noneServing is set and
 	// suspect replicas get new connections: the containers of a silent daemon may still work.
-	serving    int
-	lastResort bool
+	serving     int
+	noneServing bool
 
 	replaces map[string]string // id of the old task by id of the replacement that is being prepared
 	early    map[string]bool   // ids of the tasks that are drained early
@@ -99,14 +99,14 @@ func (s *meshService) addChanges(u *meshUpdate, snap *cluster.Snapshot, all prot
 		return
 	}
 	changed = append(changed, s.chooseEarly()...)
-	if lastResort := s.serving == 0; lastResort != s.lastResort {
-		s.lastResort = lastResort
+	if noneServing := s.serving == 0; noneServing != s.noneServing {
+		s.noneServing = noneServing
 		changed = slices.AppendSeq(changed, maps.Keys(s.replicas))
 	}
 	slices.Sort(changed)
 	changed = slices.Compact(changed)
 	for _, taskID := range changed {
-		if r := s.replicas[taskID]; r != nil && r.starting && s.lastResort {
+		if r := s.replicas[taskID]; r != nil && r.starting && s.noneServing {
 			r.founding = true
 		}
 	}

@@ -90,7 +90,7 @@ func (m *meshTable) observe(ev cluster.Event) {
 		if preparing(before) && preparing(after) {
 			return // the steps of a preparation change no route
 		}
-		if s := m.services[cmp.Or(after, before).ServiceID]; s != nil && s.followsHandover() {
+		if s := m.services[cmp.Or(after, before).ServiceID]; s != nil && s.dependsOnHandover() {
 			m.changedServices[s.obj.ID] = true // inHandover also reads tasks that are no replicas
 		}
 		m.countReplacement(ev.ID(), before, after)
@@ -134,7 +134,7 @@ func (m *meshTable) harmless(before, after *cluster.Task) bool {
 	case before == nil || before.ServiceID == "":
 		return false
 	case isStarting(after) && !isReplica(before) && m.services[after.ServiceID] != nil:
-		return !m.services[after.ServiceID].lastResort
+		return !m.services[after.ServiceID].noneServing
 	case preparing(before):
 		return after != nil && after.DesiredState == swarm.TaskStateRunning && after.Status.State == before.Status.State
 	}

@@ -195,8 +195,8 @@ func TestHeartbeatsAreAnsweredWhileTheStoreIsBusy(t *testing.T) {
 		w.d.RemindOfTrust([]string{"n1"}) // makes the writer read the store
 		time.Sleep(2100 * time.Millisecond)
 		a.locked(func() {
-			if a.answers != 8 {
-				t.Errorf("%d of 8 heartbeats were answered", a.answers)
+			if a.responses != 8 {
+				t.Errorf("%d of 8 heartbeats were answered", a.responses)
 			}
 		})
 	})
@@ -265,8 +265,8 @@ func TestUpdatesAnswerHeartbeatsInALargeCluster(t *testing.T) {
 			}
 			time.Sleep(250 * time.Millisecond)
 			a.locked(func() {
-				if a.answers != want {
-					t.Errorf("%d nodes: %d of 4 heartbeats were answered, want %d", nodes, a.answers, want)
+				if a.responses != want {
+					t.Errorf("%d nodes: %d of 4 heartbeats were answered, want %d", nodes, a.responses, want)
 				}
 			})
 		})

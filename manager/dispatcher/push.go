@@ -46,7 +46,7 @@ func (s *session) write(ctx context.Context) error {
 				if err := s.sendMesh(ctx); err != nil {
 					return err
 				}
-				s.skipAnswer.Store(settings.timing.nodes >= nodesPerStep && s.meshSent != before)
+				s.skipResponse.Store(settings.timing.nodes >= nodesPerStep && s.meshSent != before)
 				continue
 			}
 		case <-s.wake:
@@ -95,16 +95,16 @@ func (s *session) write(ctx context.Context) error {
 	}
 }
 
-// answerHeartbeats has a goroutine of its own, because the writer may wait for the store or the dispatcher's mutex.
+// respondToHeartbeats has a goroutine of its own, because the writer may wait for the store or the dispatcher's mutex.
 // In a large cluster, a routing update since the last heartbeat is answer enough: agents count every message.
-func (s *session) answerHeartbeats(ctx context.Context) error {
+func (s *session) respondToHeartbeats(ctx context.Context) error {
 	answer, err := encode(protocol.ToAgent{Heartbeat: &protocol.Heartbeat{}})
 	for first := true; err == nil; first = false {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-s.heartbeatDue:
-			if !s.skipAnswer.Swap(false) || first {
+			if !s.skipResponse.Swap(false) || first {
 				err = s.sendLine(answer)
 			}
 		}

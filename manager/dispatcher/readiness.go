@@ -62,8 +62,8 @@ func (r *sessionReadiness) changes(ctx context.Context, snap *cluster.Snapshot) 
 			before.reviewed = true
 			r.comparisons.Go(func() { r.review(ctx, t.ID) })
 		}
-		spared := readiness.SurvivesTimeout(snap, svc, t)
-		if before.about == svc && !compared && spared == before.Spared {
+		survivesTimeout := readiness.SurvivesTimeout(snap, svc, t)
+		if before.about == svc && !compared && survivesTimeout == before.Spared {
 			open[t.ID] = before
 			continue
 		}
@@ -71,7 +71,7 @@ func (r *sessionReadiness) changes(ctx context.Context, snap *cluster.Snapshot) 
 		if !current && before.about != nil {
 			now = before.Readiness
 		}
-		now.Spared = spared
+		now.Spared = survivesTimeout
 		switch {
 		case compared:
 			now.Pending, now.Expected = false, result.expected
@@ -84,7 +84,7 @@ func (r *sessionReadiness) changes(ctx context.Context, snap *cluster.Snapshot) 
 		now.Expected = r.understood(snap, now)
 		open[t.ID] = sentReadiness{now, svc, before.reviewed}
 		if now.Timeout == before.Timeout && slices.Equal(now.Domains, before.Domains) && !compared &&
-			spared == before.Spared && now.HealthTimeout == before.HealthTimeout {
+			survivesTimeout == before.Spared && now.HealthTimeout == before.HealthTimeout {
 			continue
 		}
 		if t.NeedsIngress() || len(now.Domains)+len(now.Expected) > 0 || svc.UpdateStatus != nil || before.about != nil ||

@@ -61,9 +61,9 @@ type session struct {
 	ackAwaited      atomic.Bool  // drains wait for the next acknowledgement of this node
 	meshAcked       atomic.Uint64
 	reportsStored   atomic.Uint64 // sequence number of the last stored report
-	heartbeatDue    chan struct{} // capacity 1; wakes answerHeartbeats
+	heartbeatDue    chan struct{} // capacity 1; wakes respondToHeartbeats
 	sending         chan struct{} // capacity 1; full while a message is written
-	skipAnswer      atomic.Bool   // see answerHeartbeats
+	skipResponse    atomic.Bool   // see respondToHeartbeats
 	resendRoots     atomic.Bool   // the writer has to send the trusted roots again
 	clock           clockOffset
 	wake            chan struct{} // capacity 1; wakes the writer
@@ -215,7 +215,7 @@ func (s *session) serve(ctx context.Context) error {
 	g.Go(func() error { return s.read(gctx) })
 	g.Go(func() error { return s.write(gctx) })
 	g.Go(func() error { return s.storeReports(gctx) })
-	g.Go(func() error { return s.answerHeartbeats(gctx) })
+	g.Go(func() error { return s.respondToHeartbeats(gctx) })
 	return causeOr(ctx, g.Wait())
 }
 

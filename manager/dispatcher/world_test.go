@@ -188,7 +188,7 @@ type fakeAgent struct {
 	table        *protocol.Mesh
 	updates      []*protocol.Mesh
 	drained      []string
-	answers      int // to heartbeats
+	responses    int // to heartbeats
 	refused      string
 	period       time.Duration
 	managers     []protocol.ManagerAddr
@@ -296,7 +296,7 @@ func (a *fakeAgent) read(in *bufio.Reader) {
 		case m.Welcome != nil:
 			a.period, a.managers = m.Welcome.HeartbeatPeriod, m.Welcome.Managers
 		case m.Heartbeat != nil:
-			a.answers++
+			a.responses++
 		case m.Trust != nil:
 			a.trust = append(a.trust, *m.Trust)
 		case m.Sites != nil:

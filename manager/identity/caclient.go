@@ -60,11 +60,11 @@ func (c *Client) FetchRoot(ctx context.Context, addr string, token Token) (*Root
 }
 
 func (c *Client) fetchRoot(ctx context.Context, addr string, token Token) (*Root, error) {
-	answer, err := c.exchange(ctx, addr, c.anonymousTLS(), http.MethodGet, RootPath, nil)
+	reply, err := c.exchange(ctx, addr, c.anonymousTLS(), http.MethodGet, RootPath, nil)
 	if err != nil {
 		return nil, err
 	}
-	root, err := ParseRoot(answer.body)
+	root, err := ParseRoot(reply.body)
 	if err != nil {
 		return nil, fmt.Errorf("%w: the response to GET %s is not a certificate"+adviceAddress, ErrNotManager, RootPath)
 	}
@@ -135,10 +135,10 @@ func (c *Client) ForwardIssue(ctx context.Context, addr, leaderID string, store 
 	req IssueRequest, peer *Identity, from string,
 ) (IssueResponse, error) {
 	req.Forwarded = &Forwarded{Peer: peer, Addr: from}
-	answer, err := c.post(ctx, addr, ClientTLS(store, Manager, leaderID, "http/1.1"), req)
+	reply, err := c.post(ctx, addr, ClientTLS(store, Manager, leaderID, "http/1.1"), req)
 	var resp IssueResponse
 	if err == nil {
-		resp, err = decodeIssued(answer)
+		resp, err = decodeIssued(reply)
 	}
 	if refusal, ok := errors.AsType[*StatusError](err); ok {
 		return IssueResponse{}, refusal // without a prefix: the text is the same from every manager
@@ -174,11 +174,11 @@ func explainForward(err error) error {
 func (c *Client) issue(ctx context.Context, addr string, conf *tls.Config,
 	req IssueRequest, root *Root, issuer *Identity,
 ) (IssueResponse, error) {
-	answer, err := c.post(ctx, addr, conf, req)
+	reply, err := c.post(ctx, addr, conf, req)
 	if err != nil {
 		return IssueResponse{}, err
 	}
-	resp, err := decodeIssued(answer)
+	resp, err := decodeIssued(reply)
 	if err != nil {
 		return IssueResponse{}, err
 	}
@@ -188,7 +188,7 @@ func (c *Client) issue(ctx context.Context, addr string, conf *tls.Config,
 	}
 	id, err := verifyChain(chain, root, c.cfg.Now(), x509.ExtKeyUsageClientAuth)
 	if clock, ok := errors.AsType[*ClockError](err); ok {
-		clock.Addr, clock.Remote = addr, answer.date
+		clock.Addr, clock.Remote = addr, reply.date
 		return IssueResponse{}, fmt.Errorf("the issued certificate cannot be used: %w", err)
 	}
 	if err != nil {
@@ -283,9 +283,9 @@ func (c *Client) roundTrip(
 		return response{}, &exchangeError{err}
 	}
 	defer resp.Body.Close()
-	const maxAnswerBytes = 1 << 20
+	const maxResponseBytes = 1 << 20
 	got := response{}
-	got.body, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes))
+	got.body, err = io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	if err != nil {
 		return response{}, &exchangeError{err}
 	}

@@ -70,7 +70,7 @@ type (
 		Critical bool   `json:"critical"`
 		Value    string `json:"value"` // hex
 	}
-	cfsslAnswer struct {
+	cfsslResponse struct {
 		Success bool `json:"success"`
 		Result  struct {
 			Certificate string `json:"certificate"`
@@ -327,7 +327,7 @@ func askCFSSL(ctx context.Context, client *http.Client, target string, body []by
 	if err != nil {
 		return nil, err
 	}
-	var got cfsslAnswer
+	var got cfsslResponse
 	switch err := json.Unmarshal(raw, &got); {
 	case err == nil && !got.Success && len(got.Errors) > 0: // CFSSL refuses with status 400
 		return nil, fmt.Errorf("%w: %s", errSignRefused, got.Errors[0].Message)

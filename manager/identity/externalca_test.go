@@ -30,10 +30,10 @@ type cfssl struct {
 	t  *testing.T
 	ca *CA
 
-	mu     sync.Mutex
-	forge  func(*x509.Certificate)          // guarded by mu; changes what is signed
-	answer func(w http.ResponseWriter) bool // guarded by mu; answers itself if it returns true
-	asked  []cfsslRequest                   // guarded by mu
+	mu      sync.Mutex
+	forge   func(*x509.Certificate)          // guarded by mu; changes what is signed
+	respond func(w http.ResponseWriter) bool // guarded by mu; answers itself if it returns true
+	asked   []cfsslRequest                   // guarded by mu
 	// clients is the root of the clients' certificates; nil accepts any certificate. With anybody, clients need none. Both
 	// are guarded by mu.
 	clients *Root
@@ -101,7 +101,7 @@ func (e *cfssl) sign(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	e.asked = append(e.asked, req)
-	if e.answer != nil && e.answer(w) {
+	if e.respond != nil && e.respond(w) {
 		return
 	}
 	block, _ := pem.Decode([]byte(req.Request))
@@ -133,15 +133,15 @@ func (e *cfssl) sign(w http.ResponseWriter, r *http.Request) {
 	if template.PublicKey != nil {
 		key = template.PublicKey
 	}
-	var answer cfsslAnswer
-	answer.Success, answer.Result.Certificate = true, string(e.issue(template, key))
-	_ = json.NewEncoder(w).Encode(answer)
+	var respond cfsslResponse
+	respond.Success, respond.Result.Certificate = true, string(e.issue(template, key))
+	_ = json.NewEncoder(w).Encode(respond)
 }
 
-func (e *cfssl) set(forge func(*x509.Certificate), answer func(http.ResponseWriter) bool) {
+func (e *cfssl) set(forge func(*x509.Certificate), respond func(http.ResponseWriter) bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.forge, e.answer = forge, answer
+	e.forge, e.respond = forge, respond
 }
 
 // accept makes the external CA accept only clients with certificates of that root; nil means any.
@@ -376,9 +376,9 @@ func TestExternalCASignsAndIsChecked(t *testing.T) {
 		return func(w http.ResponseWriter) bool { _, _ = io.WriteString(w, text); return true }
 	}
 	for name, tc := range map[string]struct {
-		forge  func(*x509.Certificate)
-		answer func(http.ResponseWriter) bool
-		words  string
+		forge   func(*x509.Certificate)
+		respond func(http.ResponseWriter) bool
+		words   string
 	}{
 		"another node": {func(c *x509.Certificate) { c.Subject.CommonName = "x" }, nil, "for worker x of cluster"},
 		"another role": {func(c *x509.Certificate) { c.Subject.OrganizationalUnit = []string{managerUnit} }, nil,
@@ -410,7 +410,7 @@ func TestExternalCASignsAndIsChecked(t *testing.T) {
 			return true
 		}, "429 Too Many Requests: busy"},
 	} {
-		e.set(tc.forge, tc.answer)
+		e.set(tc.forge, tc.respond)
 		if cert, err := a.Sign(t.Context(), a.c, csr, testIdentity); err == nil || !strings.Contains(err.Error(), tc.words) {
 			t.Errorf("%s: %v, want %q; signed:\n%s", name, err, tc.words, cert)
 		}

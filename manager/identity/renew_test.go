@@ -177,13 +177,13 @@ func TestRenewNow(t *testing.T) {
 
 func TestRequestsDuringARenewalCountAsOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		answer := make(chan error)
-		v := startRenewal(t, 99*time.Hour, 0, func(int) error { return <-answer })
+		respond := make(chan error)
+		v := startRenewal(t, 99*time.Hour, 0, func(int) error { return <-respond })
 		for range 4 {
 			v.r.RenewNow()
 			synctest.Wait()
 		}
-		close(answer)
+		close(respond)
 		synctest.Wait()
 		if len(v.at) != 2 {
 			t.Errorf("%d renewals, want the first one and one more", len(v.at))
@@ -353,8 +353,8 @@ func TestRenewerKeepsCredentialsAfterAnInvalidResponse(t *testing.T) {
 		return func(csr []byte) ([]byte, error) { return ca.Issue(csr, id, 0) }
 	}
 	for name, c := range map[string]struct {
-		answer func(csr []byte) ([]byte, error)
-		words  string
+		respond func(csr []byte) ([]byte, error)
+		words   string
 	}{
 		"other node":    {issue(ca, Identity{"x", testClusterID, Worker}), "instead of node"},
 		"other cluster": {issue(ca, Identity{testIdentity.NodeID, "x", Worker}), "instead of node"},
@@ -368,7 +368,7 @@ func TestRenewerKeepsCredentialsAfterAnInvalidResponse(t *testing.T) {
 			before := must(Found(ca, store, testIdentity, 0))
 			r := must(NewRenewer(RenewerConfig{Store: store,
 				Request: func(_ context.Context, csr []byte) (IssueResponse, error) {
-					cert, err := c.answer(csr)
+					cert, err := c.respond(csr)
 					return IssueResponse{Certificate: string(cert)}, err
 				}}))
 			if err := r.renew(t.Context()); err == nil || !strings.Contains(err.Error(), c.words) {
