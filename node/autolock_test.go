@@ -309,10 +309,10 @@ func TestUnlockKeyReachesEveryManager(t *testing.T) {
 	awaitState(t, second, swarm.LocalNodeStateLocked)
 	refused(t, "the new key before the manager knows it",
 		second.Unlock(t.Context(), keyB.Text()), http.StatusUnauthorized, invalidKey)
-	answers := watchControl(second)
+	responses := watchControl(second)
 	must(t, second.Unlock(t.Context(), keyA.Text()))
 	awaitSealed(t, second, keyB)
-	for text := range answers() {
+	for text := range responses() {
 		if text != apierror.IsLocked && text != apierror.NotReady {
 			t.Errorf("while a manager is unlocked it says %q", text)
 		}

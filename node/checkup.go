@@ -32,7 +32,7 @@ func Machine(cfg Config) doctor.Machine {
 		StateDir:   cfg.StateDir,
 		DataPlane:  cfg.DataPlane,
 		EngineHost: cfg.Engine,
-		Leftovers:  func(ctx context.Context) []doctor.Finding { return checkUnjoined(ctx, cfg, cureWithoutDaemon) },
+		Leftovers:  func(ctx context.Context) []doctor.Finding { return checkUnjoined(ctx, cfg, hintWithoutDaemon) },
 		Engine: func(ctx context.Context) (system.Info, error) {
 			engine, err := docker.Open(cfg.Engine)
 			if err != nil {
@@ -53,7 +53,7 @@ func (n *Node) checkup(ctx context.Context) doctor.Report {
 	machine := Machine(n.cfg)
 	switch {
 	case state == swarm.LocalNodeStateInactive:
-		machine.Leftovers = func(ctx context.Context) []doctor.Finding { return checkUnjoined(ctx, n.cfg, cureByLeaving) }
+		machine.Leftovers = func(ctx context.Context) []doctor.Finding { return checkUnjoined(ctx, n.cfg, hintByLeaving) }
 	case m != nil && failed == nil && state != swarm.LocalNodeStateLocked:
 		machine.Leftovers = m.checkLeftovers
 	default:
@@ -103,7 +103,7 @@ func checkState(state swarm.LocalNodeState, failed error, m *membership) doctor.
 	case state == swarm.LocalNodeStatePending, m == nil:
 		return doctor.Bad(check, "Run 'miniswarm doctor' again in a moment.", "the daemon is still starting")
 	case m.lostLog.Load():
-		return doctor.Broken(check, cureLostLog, "%s from %s", logIsLost, m.raftDir())
+		return doctor.Broken(check, hintLostLog, "%s from %s", logIsLost, m.raftDir())
 	}
 	return doctor.Good(check, "%s", state)
 }
@@ -127,7 +127,7 @@ func (m *membership) checkup(ctx context.Context, state swarm.LocalNodeState, fa
 	var out []doctor.Finding
 	if _, isRemoved := errors.AsType[*agent.RemovedError](failed); !isRemoved {
 		out = slices.Concat(checkup.Certificates(m.node.credentials.Current(), time.Now()), m.checkAddress(),
-			checkup.Managers(m.askManagers(ctx), cureUntrusted))
+			checkup.Managers(m.askManagers(ctx), doctorHintUntrusted))
 	}
 	if failed == nil {
 		out = slices.Concat(out, m.checkSession(), m.checkDataPlane(ctx))
@@ -159,7 +159,7 @@ func (m *membership) checkSession() []doctor.Finding {
 			"On the machine that is the copy: 1. Run 'miniswarm leave --force'. 2. Join again.", "%s", why)}
 	}
 	if why := m.untrustedReason(); why != "" {
-		return []doctor.Finding{doctor.Broken(check, cureUntrusted, "%s", why)}
+		return []doctor.Finding{doctor.Broken(check, doctorHintUntrusted, "%s", why)}
 	}
 	st := m.agent.Status()
 	if st.Leader == "" {
@@ -187,23 +187,23 @@ func (m *membership) checkDataPlane(ctx context.Context) []doctor.Finding {
 }
 
 // askManagers asks the cluster ports of all other managers, at the same time.
-func (m *membership) askManagers(ctx context.Context) []checkup.ManagerAnswer {
+func (m *membership) askManagers(ctx context.Context) []checkup.ManagerResponse {
 	all := slices.DeleteFunc(m.otherManagers(), func(a protocol.ManagerAddr) bool { return a.Addr == "" })
 	leaderID, leaderAddr := "", m.agent.Status().Leader
 	if lm := m.manager(); lm != nil {
 		_, leaderID, _ = lm.manager.Leader()
 	}
-	answers := make(chan checkup.ManagerAnswer, len(all))
+	responses := make(chan checkup.ManagerResponse, len(all))
 	for _, a := range all {
 		go func() {
 			ahead, err := m.askClock(ctx, a)
 			isLeader := a.NodeID == leaderID || leaderID == "" && a.Addr == leaderAddr
-			answers <- checkup.ManagerAnswer{Addr: a.Addr, Err: err, IsLeader: isLeader, Ahead: ahead}
+			responses <- checkup.ManagerResponse{Addr: a.Addr, Err: err, IsLeader: isLeader, Ahead: ahead}
 		}()
 	}
-	out := make([]checkup.ManagerAnswer, 0, len(all))
+	out := make([]checkup.ManagerResponse, 0, len(all))
 	for range all {
-		out = append(out, <-answers)
+		out = append(out, <-responses)
 	}
 	return out
 }

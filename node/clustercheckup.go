@@ -72,7 +72,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 			return nil
 		})
 		g.Go(func() error {
-			r, err := lm.surveyor.ask(gctx, snap, n.ID)
+			r, err := lm.problemCollector.ask(gctx, snap, n.ID)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
@@ -90,7 +90,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 	volumes := volumelist.Of(snap, time.Now())
 	volumes.Complete(ctx, lm.manager.Dial, volumereport.Question{})
 	now := time.Now()
-	standing, _ := lm.surveyor.findings(snap, volumes, now)
+	standing, _ := lm.problemCollector.findings(snap, volumes, now)
 	c.Findings = slices.Concat(
 		checkup.Shortened(standing),
 		checkup.Subnets(snap),

@@ -11,7 +11,7 @@ import (
 )
 
 func TestRejoinThatTimesOutSaysSo(t *testing.T) {
-	if err := explainNoAnswer(context.DeadlineExceeded); !strings.HasPrefix(err.Error(), "timed out; check") {
+	if err := explainNoResponse(context.DeadlineExceeded); !strings.HasPrefix(err.Error(), "timed out; check") {
 		t.Error(err)
 	}
 }

@@ -114,16 +114,16 @@ func (n *Node) joinAsManager(ctx context.Context, state *statedir.State) ([]prot
 		return nil, err
 	}
 	managers := func() []protocol.ManagerAddr { return state.Managers }
-	answer, err := n.joinRaft(ctx, managers,
+	response, err := n.joinRaft(ctx, managers,
 		newJoinRequest(state.AdvertiseAddr, n.instance, true))
 	if err != nil {
 		return nil, err
 	}
-	if _, err := n.keys.Follow(answer.UnlockKey, answer.LockVersion); err != nil {
+	if _, err := n.keys.Follow(response.UnlockKey, response.LockVersion); err != nil {
 		return nil, err
 	}
-	state.RaftID = answer.RaftID
-	return answer.Members, nil
+	state.RaftID = response.RaftID
+	return response.Members, nil
 }
 
 // newJoinRequest asks for a place in the raft group, and says what this version can do.

@@ -30,10 +30,10 @@ import (
 type recorder struct {
 	t *testing.T
 
-	mu      sync.Mutex
-	log     bytes.Buffer      // guarded by mu
-	answers map[string]string // guarded by mu; by request
-	secrets map[string]string // what each secret text is
+	mu        sync.Mutex
+	log       bytes.Buffer      // guarded by mu
+	responses map[string]string // guarded by mu; by request
+	secrets   map[string]string // what each secret text is
 }
 
 func (r *recorder) Write(p []byte) (int, error) {
@@ -106,22 +106,22 @@ func (r *recorder) ask(n *Node, method, path string, body any, header ...string)
 	for i := 0; i < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
 	}
-	status, headers, answer := 0, "", ""
+	status, headers, response := 0, "", ""
 	if resp, err := (&http.Client{Transport: socketTransport(n)}).Do(req); err == nil {
 		if strings.HasPrefix(path, "/events") || strings.Contains(path, "/logs") || path == "/miniswarm/record" {
 			defer time.AfterFunc(300*time.Millisecond, cancel).Stop()
 		}
 		all, _ := io.ReadAll(resp.Body)
 		resp.Body.Close()
-		status, headers, answer = resp.StatusCode, fmt.Sprint(resp.Header), string(all)
+		status, headers, response = resp.StatusCode, fmt.Sprint(resp.Header), string(all)
 	} else {
-		answer = err.Error()
+		response = err.Error()
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	request := fmt.Sprintf("%s %s of %s, number %d", method, path, n.cfg.StateDir, len(r.answers))
-	r.answers[request] = headers + answer
-	return status, answer
+	request := fmt.Sprintf("%s %s of %s, number %d", method, path, n.cfg.StateDir, len(r.responses))
+	r.responses[request] = headers + response
+	return status, response
 }
 
 // want is like ask, and checks the status.
@@ -137,10 +137,10 @@ func (r *recorder) want(status int, n *Node, method, path string, body any, head
 // create returns the id of the object that a request creates.
 func (r *recorder) create(n *Node, path string, body any, header ...string) string {
 	r.t.Helper()
-	var answer struct{ ID string }
+	var response struct{ ID string }
 	text := r.want(http.StatusCreated, n, http.MethodPost, path, body, header...)
-	must(r.t, json.Unmarshal([]byte(text), &answer))
-	return answer.ID
+	must(r.t, json.Unmarshal([]byte(text), &response))
+	return response.ID
 }
 
 // join sends a request to join the cluster of a manager. It returns the status.
@@ -159,7 +159,7 @@ func (r *recorder) join(n *Node, manager, token string) int {
 // then searches everything for every secret.
 func TestSecretsNeverLeak(t *testing.T) {
 	t.Parallel()
-	r := &recorder{t: t, answers: map[string]string{}, secrets: map[string]string{}}
+	r := &recorder{t: t, responses: map[string]string{}, secrets: map[string]string{}}
 	first := r.node(withoutEngine)
 	run(t, first)
 	r.want(http.StatusOK, first, http.MethodPost, "/swarm/init",
@@ -359,8 +359,8 @@ func (r *recorder) searchSecrets() {
 	r.t.Helper()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.log.Len() == 0 || len(r.secrets) < 40 || len(r.answers) < 100 {
-		r.t.Fatalf("only %d bytes of log, %d secrets and %d answers", r.log.Len(), len(r.secrets), len(r.answers))
+	if r.log.Len() == 0 || len(r.secrets) < 40 || len(r.responses) < 100 {
+		r.t.Fatalf("only %d bytes of log, %d secrets and %d answers", r.log.Len(), len(r.secrets), len(r.responses))
 	}
 	log, shown := r.log.String(), map[string]bool{}
 	for value, what := range r.secrets {
@@ -370,15 +370,15 @@ func (r *recorder) searchSecrets() {
 		if at := strings.Index(log, value); at >= 0 {
 			r.t.Errorf("%s is in the log: %s", what, log[max(0, at-200):min(len(log), at+200)])
 		}
-		for request, answer := range r.answers {
-			if !strings.Contains(answer, value) {
+		for request, response := range r.responses {
+			if !strings.Contains(response, value) {
 				continue
 			}
-			if path := intendedAnswer(request, what); path != "" {
+			if path := intendedResponse(request, what); path != "" {
 				shown[path] = true
 				continue
 			}
-			r.t.Errorf("%s is in the answer to %s: %s", what, request, answer)
+			r.t.Errorf("%s is in the answer to %s: %s", what, request, response)
 		}
 	}
 	if len(shown) != len(intended) {
@@ -386,7 +386,7 @@ func (r *recorder) searchSecrets() {
 	}
 }
 
-func intendedAnswer(request, secret string) string {
+func intendedResponse(request, secret string) string {
 	for path, what := range intended {
 		if strings.HasPrefix(request, path) && strings.HasPrefix(secret, what) {
 			return path

@@ -79,7 +79,7 @@ func (lm *localManager) countManagers(ctx context.Context) (reachable, unreachab
 }
 
 // askLeader sends a request of the Engine API to the leader, which may be this manager.
-func (lm *localManager) askLeader(ctx context.Context, method, path string, body, answer any) error {
+func (lm *localManager) askLeader(ctx context.Context, method, path string, body, response any) error {
 	_, leaderID, addr := lm.manager.Leader()
 	if addr == "" {
 		return errors.New("the cluster has no leader at the moment")
@@ -106,10 +106,10 @@ func (lm *localManager) askLeader(ctx context.Context, method, path string, body
 			Message: fmt.Sprintf("the leader at %s answered: %s", addr, apierror.Text(resp.Status, text)),
 		}
 	}
-	if answer == nil {
+	if response == nil {
 		return nil
 	}
-	return json.NewDecoder(resp.Body).Decode(answer)
+	return json.NewDecoder(resp.Body).Decode(response)
 }
 
 // demoteSelf demotes this manager before it leaves, so that the quorum is counted without it. It returns when that is

@@ -27,23 +27,23 @@ import (
 const (
 	checkLeftovers = "leftovers"
 
-	cureByLeaving = "Run 'miniswarm leave --force' on that machine. It removes these leftovers, and keeps named volumes."
+	hintByLeaving = "Run 'miniswarm leave --force' on that machine. It removes these leftovers, and keeps named volumes."
 	// A daemon that does not run may have another state directory, and leaving would then erase a real membership.
-	cureWithoutDaemon = "Run 'miniswarm start', then 'miniswarm doctor' again: " +
+	hintWithoutDaemon = "Run 'miniswarm start', then 'miniswarm doctor' again: " +
 		"the daemon knows whether these are its own, and how to remove them."
 )
 
 // checkUnjoined finds the leftovers on a machine that is in no cluster. It needs no daemon.
-func checkUnjoined(ctx context.Context, cfg Config, cure string) []doctor.Finding {
+func checkUnjoined(ctx context.Context, cfg Config, hint string) []doctor.Finding {
 	if _, err := os.Stat(filepath.Join(cfg.StateDir, statedir.StateFile)); !errors.Is(err, fs.ErrNotExist) ||
 		!cfg.DataPlane || ingress.Taken() || hasLog(cfg.StateDir) { // a recovery from the log adopts the containers
 		return nil
 	}
 	if left, _, _ := findLeftovers(ctx, cfg.Engine, ""); len(left) > 0 { // the engine has a check of its own
-		return []doctor.Finding{doctor.Bad(checkLeftovers, cure, "%s", stillRunning(left))}
+		return []doctor.Finding{doctor.Bad(checkLeftovers, hint, "%s", stillRunning(left))}
 	}
 	if ingress.HasRules() {
-		return []doctor.Finding{doctor.Bad(checkLeftovers, cure,
+		return []doctor.Finding{doctor.Bad(checkLeftovers, hint,
 			"this machine still has the firewall rules of an earlier membership in a cluster")}
 	}
 	return nil

@@ -36,14 +36,14 @@ const announceInterval = time.Second
 // localManager is what a machine runs beside its agent while it is a manager: the replica of the store, the manager
 // and the cluster port. Package role starts and stops it. The agent, the data plane and containers are not affected.
 type localManager struct {
-	membership *membership
-	store      *raftstore.Store
-	manager    *manager.Manager
-	transport  raftstore.Transport // of store
-	opened     time.Time
-	reporter   *notify.Reporter
-	surveyor   *surveyor
-	images     *imagestore.Store
+	membership       *membership
+	store            *raftstore.Store
+	manager          *manager.Manager
+	transport        raftstore.Transport // of store
+	opened           time.Time
+	reporter         *notify.Reporter
+	problemCollector *problemCollector
+	images           *imagestore.Store
 }
 
 // openManager opens the store and prepares the manager. first returns the first objects of a new cluster, nil if the
@@ -106,7 +106,7 @@ func (m *membership) openManager(raftID uint64, first func() *cluster.Txn, peers
 	lm := &localManager{
 		membership: m, store: store, manager: mgr, transport: transport, opened: time.Now(), images: images,
 	}
-	lm.surveyor = newSurveyor(lm)
+	lm.problemCollector = newProblemCollector(lm)
 	lm.reporter = newReporter(lm)
 	return lm, nil
 }
@@ -144,7 +144,7 @@ func (lm *localManager) Run(ctx context.Context) error {
 	parts.Go(func() error { return lm.serve(pctx, listener) })
 	parts.Go(func() error { return lm.manager.Run(pctx) })
 	parts.Go(func() error { return lm.followUnlockKey(pctx) })
-	parts.Go(func() error { lm.surveyor.run(pctx); return nil })
+	parts.Go(func() error { lm.problemCollector.run(pctx); return nil })
 	parts.Go(func() error { lm.reporter.Run(pctx); return nil })
 	parts.Go(func() error { lm.images.Run(pctx); return nil })
 	parts.Go(func() error { lm.announceAddress(pctx); return nil })

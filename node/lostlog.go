@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// logIsLost describes a manager that has started without its raft directory, and cureLostLog says what to do.
+	// logIsLost describes a manager that has started without its raft directory, and hintLostLog says what to do.
 	logIsLost   = "this manager's copy of the cluster's data is missing"
-	cureLostLog = "Start all other managers: once they have a leader, this one gets a new copy automatically. " +
+	hintLostLog = "Start all other managers: once they have a leader, this one gets a new copy automatically. " +
 		"If they cannot elect one without it, run 'miniswarm recover' on one of them. " +
 		"If no other manager is left, use a backup: 'miniswarm recover --from FILE' (docs/recovery.md)."
 )

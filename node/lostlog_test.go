@@ -48,7 +48,7 @@ func TestOnlyManagerWithoutItsLogSaysSo(t *testing.T) {
 	n := c.restart(0)
 	wait.For(t, "the node starts", func() bool { return n.current() != nil })
 	state, failed := n.localState()
-	if f := checkState(state, failed, n.current()); f.Cure != cureLostLog {
+	if f := checkState(state, failed, n.current()); f.Cure != hintLostLog {
 		t.Errorf("doctor finds %+v", f)
 	}
 	if _, err := n.Recover(t.Context(), backup.RecoverRequest{}, nil); errorWith(err, logIsLost) == nil {

@@ -94,7 +94,7 @@ func newMembership(n *Node, state *statedir.State, first func() *cluster.Txn, pe
 		m.roles.StartWith(lm)
 	} else if creds.Identity.Role == identity.Manager && wasMember(state, m.nodeID) {
 		m.lostLog.Store(true)
-		m.logger.Warn("manager's cluster data is missing", "dir", m.raftDir(), "todo", cureLostLog)
+		m.logger.Warn("manager's cluster data is missing", "dir", m.raftDir(), "todo", hintLostLog)
 	}
 	if err := m.prepareAgent(); err != nil {
 		return nil, errors.Join(err, m.manager().Close())

@@ -16,7 +16,7 @@ func newReporter(lm *localManager) *notify.Reporter {
 		Survey: func(ctx context.Context) notify.Survey {
 			ctx, cancel := context.WithTimeout(ctx, alertTimeout)
 			defer cancel()
-			_, survey := lm.surveyor.survey(ctx)
+			_, survey := lm.problemCollector.survey(ctx)
 			return survey
 		},
 	}

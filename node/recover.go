@@ -85,7 +85,7 @@ func (n *Node) recoverLocked(ctx context.Context, req backup.RecoverRequest, fro
 	*backup.Report, error,
 ) {
 	if m := n.current(); from == nil && m != nil && m.lostLog.Load() && !raftstore.Exists(m.raftDir()) {
-		return nil, apierror.Unavailable("%s. %s", logIsLost, cureLostLog)
+		return nil, apierror.Unavailable("%s. %s", logIsLost, hintLostLog)
 	}
 	survivors := &recovery.Survivors{Dial: n.dialSurvivor}
 	plan, err := n.recoveryMachine(survivors).Plan(ctx, req, from)

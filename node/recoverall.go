@@ -23,7 +23,7 @@ import (
 func (n *Node) recoverAll(ctx context.Context, req backup.RecoverRequest, from *recovery.Source) (
 	*backup.Report, error,
 ) {
-	if !from.Whole() {
+	if !from.IsFullBackup() {
 		return nil, apierror.BadRequest(recovery.NotBegun + "this backup has only the cluster's state, and no volumes " +
 			"or images. Leave out --all to restore that state, or use a backup that 'miniswarm backup --all' wrote")
 	}

@@ -25,12 +25,12 @@ func TestLostSYNCostsNoSecond(t *testing.T) {
 			defer cancel()
 			began := time.Now()
 			_, err := dialRepeatedly(ctx, func(ctx context.Context) (net.Conn, error) {
-				var answer <-chan time.Time
+				var response <-chan time.Time
 				if time.Since(began) >= c.outage {
-					answer = time.After(c.roundTrip)
+					response = time.After(c.roundTrip)
 				}
 				select {
-				case <-answer:
+				case <-response:
 					conn, _ := net.Pipe()
 					return conn, nil
 				case <-ctx.Done():

@@ -79,7 +79,7 @@ func (n *Node) rejoin(ctx context.Context, m *membership, addr string, keep bool
 	}
 	conn, err := m.dial(ctx, addr) // only to see whether a manager is there
 	if err != nil {
-		return apierror.Unavailable("no manager of this node's cluster answers at %s: %v", addr, explainNoAnswer(err))
+		return apierror.Unavailable("no manager of this node's cluster answers at %s: %v", addr, explainNoResponse(err))
 	}
 	_ = conn.Close()
 	// Whether the manager trusts this node shows only with a request.
@@ -97,8 +97,8 @@ func (n *Node) rejoin(ctx context.Context, m *membership, addr string, keep bool
 	}
 }
 
-// explainNoAnswer adds the next step to the error of a request to the address that rejoin was given.
-func explainNoAnswer(err error) error {
+// explainNoResponse adds the next step to the error of a request to the address that rejoin was given.
+func explainNoResponse(err error) error {
 	const hint = "check the address, that the manager there runs and is unlocked, and that no firewall blocks the port"
 	switch op, isNetwork := errors.AsType[*net.OpError](err); {
 	case isNetwork && op.Op == "dial":
@@ -117,7 +117,7 @@ func (n *Node) rejoinManager(
 ) (*membership, error) {
 	epoch, err := n.askEpoch(ctx, "", addr)
 	if err != nil {
-		return nil, apierror.Unavailable("cannot rejoin through the manager at %s: %v", addr, explainNoAnswer(err))
+		return nil, apierror.Unavailable("cannot rejoin through the manager at %s: %v", addr, explainNoResponse(err))
 	}
 	own, known := lm.store.Epoch()
 	if known && epoch == own {
@@ -178,7 +178,7 @@ func (lm *localManager) connectTo(ctx context.Context, addr string) error {
 	m := lm.membership
 	id, err := m.managerAt(ctx, addr)
 	if err != nil {
-		return apierror.Unavailable("cannot rejoin through the manager at %s: %v", addr, explainNoAnswer(err))
+		return apierror.Unavailable("cannot rejoin through the manager at %s: %v", addr, explainNoResponse(err))
 	}
 	if id == m.nodeID {
 		return apierror.BadRequest("%s is this manager's own address. Use the address of another manager, "+
@@ -241,10 +241,10 @@ func (n *Node) askEpoch(ctx context.Context, nodeID, addr string) (uint64, error
 	if resp.StatusCode != http.StatusOK {
 		return 0, fmt.Errorf("the manager answered: %s", apierror.Text(resp.Status, body))
 	}
-	var answer protocol.EpochAnswer
-	if err := json.Unmarshal(body, &answer); err != nil {
+	var response protocol.EpochAnswer
+	if err := json.Unmarshal(body, &response); err != nil {
 		return 0, fmt.Errorf("the manager's answer is unreadable: %w; "+
 			"check that both machines run the same version", err)
 	}
-	return answer.Epoch, nil
+	return response.Epoch, nil
 }

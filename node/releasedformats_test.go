@@ -135,11 +135,11 @@ func checkReleasedCluster(t *testing.T, n *Node, stop func() error) {
 
 func getObject(t *testing.T, n *Node, path string) (object map[string]any) {
 	t.Helper()
-	answer := httptest.NewRecorder()
-	n.api.Socket().ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil))
-	if answer.Code != http.StatusOK {
-		t.Fatalf("GET %s: %s", path, answer.Body)
+	response := httptest.NewRecorder()
+	n.api.Socket().ServeHTTP(response, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil))
+	if response.Code != http.StatusOK {
+		t.Fatalf("GET %s: %s", path, response.Body)
 	}
-	must(t, json.Unmarshal(answer.Body.Bytes(), &object))
+	must(t, json.Unmarshal(response.Body.Bytes(), &object))
 	return object
 }

@@ -54,26 +54,26 @@ func (m machine) Join(ctx context.Context) (*protocol.JoinResponse, error) {
 	if err := hostaddr.ProbePort(m.state.ListenAddr, m.node.listenSetting()); err != nil {
 		return nil, err
 	}
-	answer, err := m.node.joinRaft(ctx, m.otherManagers, m.joinRequest(true))
+	response, err := m.node.joinRaft(ctx, m.otherManagers, m.joinRequest(true))
 	if err != nil {
 		return nil, fmt.Errorf("cannot join the other managers: %w", err)
 	}
-	return answer, nil
+	return response, nil
 }
 
 func (m machine) Forget() error { return m.deleteReplica() }
 
 // Note seals the data keys with the cluster's unlock key, and then saves the raft id.
-func (m machine) Note(answer *protocol.JoinResponse) error {
+func (m machine) Note(response *protocol.JoinResponse) error {
 	m.lostLog.Store(false)
-	if _, err := m.node.keys.Follow(answer.UnlockKey, answer.LockVersion); err != nil {
+	if _, err := m.node.keys.Follow(response.UnlockKey, response.LockVersion); err != nil {
 		return err
 	}
-	return m.updateState(func(s *statedir.State) { s.RaftID, s.Managed = answer.RaftID, nil })
+	return m.updateState(func(s *statedir.State) { s.RaftID, s.Managed = response.RaftID, nil })
 }
 
-func (m machine) Open(answer *protocol.JoinResponse) (*localManager, error) {
-	return m.openManager(answer.RaftID, nil, answer.Members)
+func (m machine) Open(response *protocol.JoinResponse) (*localManager, error) {
+	return m.openManager(response.RaftID, nil, response.Members)
 }
 
 func (m machine) Removed(lm *localManager) {

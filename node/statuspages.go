@@ -21,14 +21,14 @@ func (n *Node) statusPages() http.Handler {
 	mux.HandleFunc("GET /doctor/network", func(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, n.checkNewNode(r.Context()))
 	})
-	onLeader := func(answer func(context.Context, *localManager) any) http.HandlerFunc {
+	onLeader := func(respond func(context.Context, *localManager) any) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			lm := n.manager()
 			if lm == nil || lm.manager.Dispatcher() == nil {
 				apierror.Write(w, apierror.New(http.StatusMisdirectedRequest, "the cluster's leader is changing right now"))
 				return
 			}
-			writeJSON(w, answer(r.Context(), lm))
+			writeJSON(w, respond(r.Context(), lm))
 		}
 	}
 	mux.Handle("GET /doctor/cluster", onLeader(func(ctx context.Context, lm *localManager) any {
@@ -37,7 +37,7 @@ func (n *Node) statusPages() http.Handler {
 	mux.Handle("GET /problems", onLeader(func(ctx context.Context, lm *localManager) any {
 		ctx, cancel := context.WithTimeout(ctx, listTimeout)
 		defer cancel()
-		list, _ := lm.surveyor.survey(ctx)
+		list, _ := lm.problemCollector.survey(ctx)
 		return append([]doctor.Finding{}, list...)
 	}))
 	mux.HandleFunc("GET /versions", func(w http.ResponseWriter, _ *http.Request) {

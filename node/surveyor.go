@@ -30,8 +30,8 @@ const (
 	alertTimeout = 15 * time.Second
 )
 
-// surveyor makes the leader's list of what is wrong. It does nothing while nobody asks.
-type surveyor struct {
+// problemCollector makes the leader's list of what is wrong. It does nothing while nobody asks.
+type problemCollector struct {
 	lm *localManager
 	// rounds asks run to renew the reports, and to close the channel then.
 	rounds chan chan struct{}
@@ -44,8 +44,8 @@ type surveyor struct {
 	ofCAs    []doctor.Finding
 }
 
-func newSurveyor(lm *localManager) *surveyor {
-	return &surveyor{
+func newProblemCollector(lm *localManager) *problemCollector {
+	return &problemCollector{
 		lm: lm, rounds: make(chan chan struct{}), pending: map[string]bool{},
 		reports: map[string]doctor.Report{}, asked: map[string]time.Time{}, changing: map[string]bool{},
 	}
@@ -53,7 +53,7 @@ func newSurveyor(lm *localManager) *surveyor {
 
 // findings runs all checks of the cluster that can find a problem without asking anybody. unknown has the subjects that
 // cannot be judged.
-func (s *surveyor) findings(
+func (s *problemCollector) findings(
 	snap *cluster.Snapshot, volumes *volumelist.List, now time.Time,
 ) (found []doctor.Finding, unknown []string) {
 	var failing, load []doctor.Finding
@@ -76,7 +76,7 @@ func (s *surveyor) findings(
 }
 
 // survey returns the list, also as the notifications need it. It waits for the reports that are due until ctx ends.
-func (s *surveyor) survey(ctx context.Context) ([]doctor.Finding, notify.Survey) {
+func (s *problemCollector) survey(ctx context.Context) ([]doctor.Finding, notify.Survey) {
 	done := make(chan struct{})
 	select {
 	case s.rounds <- done:
@@ -102,7 +102,7 @@ func (s *surveyor) survey(ctx context.Context) ([]doctor.Finding, notify.Survey)
 }
 
 // run asks nodes and external CAs for the surveys, until ctx ends.
-func (s *surveyor) run(ctx context.Context) {
+func (s *problemCollector) run(ctx context.Context) {
 	var probed time.Time
 	var rounds sync.WaitGroup
 	defer rounds.Wait()
@@ -141,7 +141,7 @@ func (s *surveyor) run(ctx context.Context) {
 
 // due returns the nodes whose reports are oldest, and marks them as pending. Only so many may be pending, so a large
 // cluster takes longer.
-func (s *surveyor) due(snap *cluster.Snapshot) (ids []string) {
+func (s *problemCollector) due(snap *cluster.Snapshot) (ids []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	ready := func(id string) bool { n := snap.Node(id); return n != nil && n.Status.State == swarm.NodeStateReady }
@@ -167,7 +167,7 @@ func (s *surveyor) due(snap *cluster.Snapshot) (ids []string) {
 }
 
 // ask returns a new report of a node, and keeps it for the list.
-func (s *surveyor) ask(ctx context.Context, snap *cluster.Snapshot, id string) (doctor.Report, error) {
+func (s *problemCollector) ask(ctx context.Context, snap *cluster.Snapshot, id string) (doctor.Report, error) {
 	r, err := s.lm.nodeReport(ctx, id)
 	if errors.Is(ctx.Err(), context.Canceled) { // that says nothing about the node
 		return r, err

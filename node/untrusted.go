@@ -20,8 +20,8 @@ const (
 		"root CA was changed, or these managers belong to another cluster"
 	hintUntrusted = "run 'miniswarm node ls' on a manager; if this node is missing there, run 'miniswarm leave --force' " +
 		"here and then 'miniswarm join' with a new token ('miniswarm token worker' on a manager)"
-	// cureUntrusted is hintUntrusted in the form of doctor's advice.
-	cureUntrusted = "1. Run 'miniswarm node ls' on a manager. " +
+	// doctorHintUntrusted is hintUntrusted in the form of doctor's advice.
+	doctorHintUntrusted = "1. Run 'miniswarm node ls' on a manager. " +
 		"2. If this node is missing there, run 'miniswarm leave --force' here. " +
 		"3. Then run 'miniswarm join' here with a new token ('miniswarm token worker' on a manager). " +
 		"4. If this node is listed, do not leave yet: run 'miniswarm doctor' on the manager that refuses it, " +

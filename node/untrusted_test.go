@@ -43,7 +43,7 @@ func TestNodeRemovedDuringARootRotationSaysSo(t *testing.T) {
 			advice[f.Check] = f.Cure
 		}
 	}
-	if advice["managers"] != cureUntrusted || advice["session"] != cureUntrusted {
+	if advice["managers"] != doctorHintUntrusted || advice["session"] != doctorHintUntrusted {
 		t.Errorf("doctor advises %v", advice)
 	}
 	err := n.Rejoin(t.Context(), addr)

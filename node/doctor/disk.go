@@ -124,10 +124,10 @@ func (m Machine) latency(ctx context.Context) Finding {
 			"the check timed out before it could measure the disk's speed")
 	}
 	slices.Sort(took)
-	return judgeLatency(check, took[len(took)/2].Round(10*time.Microsecond))
+	return latencyFinding(check, took[len(took)/2].Round(10*time.Microsecond))
 }
 
-func judgeLatency(check string, median time.Duration) Finding {
+func latencyFinding(check string, median time.Duration) Finding {
 	const advice = "Find out what keeps the disk busy: every cluster change waits for it. Or, on that node: 1. " +
 		"Run 'miniswarm stop'. 2. Move the state directory to a faster disk. 3. " +
 		"Set MINISWARM_STATE_DIR in /etc/default/miniswarm. 4. Run 'miniswarm start'."

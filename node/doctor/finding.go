@@ -39,13 +39,13 @@ func Good(check, says string, args ...any) Finding { return problems.Good(check,
 func Note(check, says string, args ...any) Finding { return problems.Note(check, says, args...) }
 
 // Bad returns a warning. cure says what to do.
-func Bad(check, cure, says string, args ...any) Finding {
-	return problems.Bad(check, cure, says, args...)
+func Bad(check, hint, says string, args ...any) Finding {
+	return problems.Bad(check, hint, says, args...)
 }
 
 // Broken returns a failure. cure says what to do.
-func Broken(check, cure, says string, args ...any) Finding {
-	return problems.Broken(check, cure, says, args...)
+func Broken(check, hint, says string, args ...any) Finding {
+	return problems.Broken(check, hint, says, args...)
 }
 
 // Sort puts the worst findings first. Findings of one level keep their order.

@@ -12,7 +12,7 @@ func TestNeighborTables(t *testing.T) {
 		entries, limit, overflowsPerCPU int
 		level                           Level
 		note                            bool
-		says, cure                      string
+		says, hint                      string
 	}{
 		{600, 1024, 0, Ok, false, "600 of at most 1024", ""},
 		{20, 1024, 755, Warning, false, "overflowed 1510 times", "gc_thresh3=65536"},
@@ -26,7 +26,7 @@ func TestNeighborTables(t *testing.T) {
 				"sys/net/" + family + "/neigh/default/gc_thresh3": {Data: fmt.Appendln(nil, c.limit)},
 			})
 			if len(got) != 1 || got[0].Level != c.level || got[0].Notable != c.note ||
-				!strings.Contains(got[0].Says, c.says) || !strings.Contains(got[0].Cure, c.cure) {
+				!strings.Contains(got[0].Says, c.says) || !strings.Contains(got[0].Cure, c.hint) {
 				t.Errorf("%s, %+v: %+v", family, c, got)
 			}
 		}

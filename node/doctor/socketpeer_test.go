@@ -8,7 +8,7 @@ import (
 )
 
 // This process opens the socket, as systemd does, and another one answers.
-func TestSocketServerIsTheProcessThatAnswers(t *testing.T) {
+func TestSocketServerIsTheProcessThatResponds(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path})
 	if err != nil {

@@ -69,20 +69,20 @@ func (p *Page) ask(ctx context.Context, c Check) error {
 		return fmt.Errorf("no response since %s%s", time.Unix(0, since).UTC().Format(time.RFC3339), hanging)
 	}
 	isFirst := asked.CompareAndSwap(0, time.Now().UnixNano())
-	answer := make(chan error, 1)
+	response := make(chan error, 1)
 	go func() {
-		answer <- c.Ask(ctx)
+		response <- c.Ask(ctx)
 		if isFirst {
 			asked.Store(0)
 		}
 	}()
 	select {
-	case err := <-answer:
+	case err := <-response:
 		return err
 	case <-ctx.Done():
 	}
 	select {
-	case err := <-answer:
+	case err := <-response:
 		return err
 	case <-time.After(extraTime):
 		return fmt.Errorf("no response within %s%s", timeout, hanging)

@@ -42,12 +42,12 @@ func Join(
 	var last error
 	for {
 		for _, m := range managers() {
-			answer, leader, err := requestMembership(ctx, client, m.Addr, body)
-			if answer == nil && leader != "" {
-				answer, _, err = requestMembership(ctx, client, leader, body)
+			response, leader, err := requestMembership(ctx, client, m.Addr, body)
+			if response == nil && leader != "" {
+				response, _, err = requestMembership(ctx, client, leader, body)
 			}
-			if answer != nil {
-				return answer, nil
+			if response != nil {
+				return response, nil
 			}
 			if refusal, ok := errors.AsType[*identity.StatusError](err); ok && refusal.Status < 500 {
 				return nil, err
@@ -71,7 +71,7 @@ func Join(
 // requestMembership sends one request. A manager that does not lead returns the leader's address instead of an
 // answer.
 func requestMembership(ctx context.Context, client *http.Client, addr string, body []byte) (
-	answer *protocol.JoinResponse, leader string, err error,
+	response *protocol.JoinResponse, leader string, err error,
 ) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
@@ -94,12 +94,12 @@ func requestMembership(ctx context.Context, client *http.Client, addr string, bo
 	defer resp.Body.Close()
 	switch resp.StatusCode {
 	case http.StatusOK:
-		answer = new(protocol.JoinResponse)
-		if err := json.NewDecoder(resp.Body).Decode(answer); err != nil {
+		response = new(protocol.JoinResponse)
+		if err := json.NewDecoder(resp.Body).Decode(response); err != nil {
 			return nil, "", fmt.Errorf("unreadable answer from manager %s: %w "+
 				"(the connection broke, or the machines run different versions)", addr, err)
 		}
-		return answer, "", nil
+		return response, "", nil
 	case http.StatusMisdirectedRequest:
 		return nil, resp.Header.Get(protocol.HeaderLeader), fmt.Errorf(
 			"found no leader: manager %s is not the leader; more than half of the managers must run "+

@@ -87,12 +87,12 @@ func accept(w http.ResponseWriter, r *http.Request) {
 type handlers map[string]http.HandlerFunc
 
 func (h handlers) RoundTrip(r *http.Request) (*http.Response, error) {
-	answer := h[r.URL.Host]
-	if answer == nil {
+	response := h[r.URL.Host]
+	if response == nil {
 		return nil, errors.New("connection refused")
 	}
 	w := httptest.NewRecorder()
-	answer(w, r)
+	response(w, r)
 	if err := r.Context().Err(); err != nil {
 		return nil, err
 	}
@@ -139,7 +139,7 @@ func TestJoinFindsTheLeader(t *testing.T) {
 					"leaderless": refuse(http.StatusServiceUnavailable, "no leader at present"),
 				}}
 				began := time.Now()
-				answer, err := Join(t.Context(), client, known(c.managers...), protocol.JoinRequest{Addr: "192.0.2.9:2377"})
+				response, err := Join(t.Context(), client, known(c.managers...), protocol.JoinRequest{Addr: "192.0.2.9:2377"})
 				if took := time.Since(began); took != c.took {
 					t.Errorf("took %s, want %s", took, c.took)
 				}
@@ -151,8 +151,8 @@ func TestJoinFindsTheLeader(t *testing.T) {
 					}
 				case err != nil:
 					t.Error(err)
-				case answer.RaftID != 42 || len(answer.Members) != 1:
-					t.Errorf("answer %+v", answer)
+				case response.RaftID != 42 || len(response.Members) != 1:
+					t.Errorf("answer %+v", response)
 				}
 			})
 		})

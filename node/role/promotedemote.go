@@ -48,9 +48,9 @@ type Machine[P Parts] interface {
 	// Forget deletes the replica on disk, if there is one.
 	Forget() error
 	// Note saves the answer of the raft group on disk.
-	Note(answer *protocol.JoinResponse) error
+	Note(response *protocol.JoinResponse) error
 	// Open opens a new replica and prepares the parts that use it.
-	Open(answer *protocol.JoinResponse) (P, error)
+	Open(response *protocol.JoinResponse) (P, error)
 
 	// Removed is called after the raft group has removed the member of these parts. They have ended.
 	Removed(parts P)
@@ -212,17 +212,17 @@ func (s *Supervisor[P]) awaitChange(ctx context.Context, timeout time.Duration) 
 // becomeManager joins the raft group and opens a replica. It may be repeated: the group gives the same answer until
 // the member has caught up.
 func (s *Supervisor[P]) becomeManager(ctx context.Context) (none P, err error) {
-	answer, err := s.cfg.Machine.Join(ctx)
+	response, err := s.cfg.Machine.Join(ctx)
 	if err != nil {
 		return none, err
 	}
 	if err := s.cfg.Machine.Forget(); err != nil {
 		return none, err
 	}
-	if err := s.cfg.Machine.Note(answer); err != nil {
+	if err := s.cfg.Machine.Note(response); err != nil {
 		return none, err
 	}
-	return s.cfg.Machine.Open(answer)
+	return s.cfg.Machine.Open(response)
 }
 
 // runParts runs the parts until ctx ends, the role changes, or they fail.

@@ -79,8 +79,8 @@ func (r Renewal) ask(ctx context.Context, csrPEM []byte) (identity.IssueResponse
 }
 
 func isRefusal(err error) bool {
-	answer, ok := errors.AsType[*identity.StatusError](err)
-	return ok && answer.Status < 500
+	response, ok := errors.AsType[*identity.StatusError](err)
+	return ok && response.Status < 500
 }
 
 // managersToAsk returns the other managers, the leader first: it answers without asking others, and another manager

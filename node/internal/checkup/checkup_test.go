@@ -53,9 +53,9 @@ var oneManagerSilent = raftstore.Status{
 func TestQuorum(t *testing.T) {
 	empty := cluster.NewState().Snapshot()
 	for _, c := range []struct {
-		voters, learners, answer int
-		level                    doctor.Level
-		says                     string
+		voters, learners, response int
+		level                      doctor.Level
+		says                       string
 	}{
 		{1, 0, 1, doctor.Ok, "one manager"},
 		{2, 0, 2, doctor.Warning, "2 of 2 managers are reachable; quorum is 2, with none to spare"},
@@ -74,10 +74,10 @@ func TestQuorum(t *testing.T) {
 				Addr:    fmt.Sprintf("10.0.0.%d:2377", i),
 				Learner: i >= c.voters,
 			})
-			st.Reachable[uint64(i)] = i < c.answer
+			st.Reachable[uint64(i)] = i < c.response
 		}
 		if fs := Quorum(st, empty); !has(fs, "quorum", c.level, c.says) {
-			t.Errorf("%d voters, %d answer: %+v, want %s %q", c.voters, c.answer, fs, c.level, c.says)
+			t.Errorf("%d voters, %d answer: %+v, want %s %q", c.voters, c.response, fs, c.level, c.says)
 		}
 	}
 }
@@ -192,7 +192,7 @@ func TestClock(t *testing.T) {
 func TestCertificateThatIsNotValidNow(t *testing.T) {
 	now := time.Date(2030, 1, 3, 0, 0, 0, 0, time.UTC)
 	expired := &identity.ClockError{Local: now, NotBefore: now.AddDate(0, 0, -2), NotAfter: now.AddDate(0, 0, -1)}
-	f := Managers([]ManagerAnswer{{Addr: "vm2:2377", Err: expired}}, "")[0]
+	f := Managers([]ManagerResponse{{Addr: "vm2:2377", Err: expired}}, "")[0]
 	const want = "the certificate of manager vm2:2377 is valid from 2030-01-01T00:00:00Z to 2030-01-02T00:00:00Z, " +
 		"but this machine's clock says 2030-01-03T00:00:00Z"
 	if f.Says != want || !strings.Contains(f.Cure, "NTP") || !strings.Contains(f.Cure, "on that manager") {
@@ -202,8 +202,8 @@ func TestCertificateThatIsNotValidNow(t *testing.T) {
 
 func TestCounts(t *testing.T) {
 	for _, c := range [][2]string{
-		{allAnswer(1, 0, 1, 0), "the other node is reachable through a VXLAN tunnel"},
-		{allAnswer(3, 2, 0, 1), "all 3 other nodes are reachable (2 without a tunnel, 1 through a WireGuard tunnel)"},
+		{allRespond(1, 0, 1, 0), "the other node is reachable through a VXLAN tunnel"},
+		{allRespond(3, 2, 0, 1), "all 3 other nodes are reachable (2 without a tunnel, 1 through a WireGuard tunnel)"},
 		{roughly(214 * time.Hour), "8 days"},
 	} {
 		if c[0] != c[1] {

@@ -34,8 +34,8 @@ func Load(h *usage.History, snap *cluster.Snapshot, now time.Time) (found []doct
 	return found
 }
 
-// autoscaleCures has the advice for each decision that is hindered.
-var autoscaleCures = map[autoscale.Code]string{
+// autoscaleHints has the advice for each decision that is hindered.
+var autoscaleHints = map[autoscale.Code]string{
 	autoscale.AtMax:  "Raise max with 'miniswarm service update --autoscale ... SERVICE'.",
 	autoscale.NoNode: "Add a node, or see what the nodes lack: 'miniswarm service explain SERVICE'.",
 	autoscale.NoCPU:  "Add machines: 'miniswarm service stats SERVICE' says how many.",
@@ -54,8 +54,8 @@ func Autoscaling(snap *cluster.Snapshot, decision func(serviceID string) (autosc
 		switch d, ok := decision(s.ID); {
 		case !ok:
 		case d.Hindered():
-			cure := strings.ReplaceAll(autoscaleCures[d.Code], "SERVICE", s.Spec.Name)
-			hindered = append(hindered, doctor.Bad(check, cure, "%s %s", s.Spec.Name, d))
+			hint := strings.ReplaceAll(autoscaleHints[d.Code], "SERVICE", s.Spec.Name)
+			hindered = append(hindered, doctor.Bad(check, hint, "%s %s", s.Spec.Name, d))
 		case len(others) == maxServices:
 		case d.Code == autoscale.NoSamples:
 			others = append(others, doctor.Note(check, "%s %s; nodes with an older miniswarm report no metrics",

@@ -23,7 +23,7 @@ const nodesForThree = 3
 func Quorum(st raftstore.Status, snap *cluster.Snapshot) []doctor.Finding {
 	const check = "quorum"
 	var out []doctor.Finding
-	voters, answer := 0, 0
+	voters, responsive := 0, 0
 	for _, m := range st.Members {
 		if m.Learner {
 			out = append(out, doctor.Bad(check,
@@ -33,19 +33,19 @@ func Quorum(st raftstore.Status, snap *cluster.Snapshot) []doctor.Finding {
 		}
 		voters++
 		if st.Reachable[m.RaftID] {
-			answer++
+			responsive++
 			continue
 		}
 		out = append(out, problems.SilentManager(snap, m.NodeID, m.Addr))
 	}
 	majority := voters/2 + 1
-	spare := answer - majority
+	spare := responsive - majority
 	toSpare := "none"
 	if spare > 0 {
 		toSpare = fmt.Sprint(spare)
 	}
 	says := fmt.Sprintf("%d of %d managers are reachable; quorum is %d, with %s to spare",
-		answer, voters, majority, toSpare)
+		responsive, voters, majority, toSpare)
 	switch nodes := snap.Len(cluster.KindNode); {
 	case voters == 1 && nodes >= nodesForThree:
 		out = append(out, doctor.Bad(check, "Promote two workers: 'miniswarm node promote NODE NODE'.",
@@ -53,7 +53,7 @@ func Quorum(st raftstore.Status, snap *cluster.Snapshot) []doctor.Finding {
 	case voters == 1:
 		out = append(out, doctor.Good(check, "one manager: while it is down, the cluster cannot be changed. "+
 			"'miniswarm token manager' shows how to add two more"))
-	case answer < voters && spare <= 0:
+	case responsive < voters && spare <= 0:
 		out = append(out, doctor.Broken(check, "Bring the missing managers back first. "+
 			"If one more fails, the cluster cannot be changed.", "%s", says))
 	case voters%2 == 0:
@@ -75,15 +75,15 @@ func ExternalCAs(probes []identity.Probe, snap *cluster.Snapshot, members []prot
 	const advice = "Start the CA, and make sure that the managers reach it. " +
 		"If it is lost, see docs/certificates.md, External CA."
 	var out []doctor.Finding
-	answering := 0
+	responding := 0
 	for _, p := range probes {
 		if p.Err == nil {
-			answering++
+			responding++
 			out = append(out, doctor.Good(check, "%s answers", p.URL))
 		}
 	}
 	consequence := "another external CA still signs certificates"
-	if answering == 0 {
+	if responding == 0 {
 		consequence = "no node can join, renew its certificate or change its role"
 		if waiting := waitingForPromotion(snap, members); len(waiting) > 0 {
 			consequence += "; the promotion of " + strings.Join(waiting, ", ") + " waits for it"
@@ -92,7 +92,7 @@ func ExternalCAs(probes []identity.Probe, snap *cluster.Snapshot, members []prot
 	for _, p := range probes {
 		switch {
 		case p.Err == nil:
-		case answering > 0:
+		case responding > 0:
 			out = append(out, doctor.Bad(check, advice, "external CA %s is not responding: %v; %s",
 				p.URL, p.Err, consequence))
 		default:

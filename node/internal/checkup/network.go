@@ -68,10 +68,10 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 		f = timedcheck.TimedOut(checkDataPlane, "the data plane check timed out%s: %v",
 			timedcheck.Load(), cmp.Or(err, routing.Err))
 	case err != nil && !ingress.Waiting(err):
-		f = doctor.Broken(checkDataPlane, dataPlaneCure(err),
+		f = doctor.Broken(checkDataPlane, dataPlaneHint(err),
 			"cannot check or repair this node's published ports and overlay networks: %v", err)
 	case routing.Err != nil:
-		f = doctor.Broken(checkDataPlane, dataPlaneCure(routing.Err),
+		f = doctor.Broken(checkDataPlane, dataPlaneHint(routing.Err),
 			"cannot set up container networking on this node: %v", routing.Err)
 	case !routing.Applied && routing.Known && routing.Working > 0:
 		f = timedcheck.TimedOut(checkDataPlane, "this node has been setting up its networks for %s%s",
@@ -127,8 +127,8 @@ func strangers(senders []netip.Addr, err error) []doctor.Finding {
 		strings.Trim(fmt.Sprint(senders), "[]"))}
 }
 
-// dataPlaneCure says what to do about an error of the data plane.
-func dataPlaneCure(err error) string {
+// dataPlaneHint says what to do about an error of the data plane.
+func dataPlaneHint(err error) string {
 	file, ok := errors.AsType[*fs.PathError](err)
 	if ok && strings.HasPrefix(file.Path, "/proc/sys/") &&
 		(errors.Is(file, syscall.EROFS) || errors.Is(file, fs.ErrPermission)) {
@@ -151,7 +151,7 @@ func peers(ctx context.Context, stats ingress.Stats) []doctor.Finding {
 	for _, a := range stats.Gateways {
 		addrs = append(addrs, a)
 	}
-	answered, err := pingWithRetries(ctx, addrs)
+	responded, err := pingWithRetries(ctx, addrs)
 	if err != nil {
 		return []doctor.Finding{doctor.Bad(checkPeers,
 			"If permission was denied, run the daemon as root. Otherwise run 'miniswarm doctor' again.",
@@ -159,7 +159,7 @@ func peers(ctx context.Context, stats ingress.Stats) []doctor.Finding {
 	}
 	var silent []string
 	for id, a := range stats.Gateways {
-		if !answered[a] {
+		if !responded[a] {
 			silent = append(silent, id)
 		}
 	}
@@ -177,26 +177,26 @@ func peers(ctx context.Context, stats ingress.Stats) []doctor.Finding {
 	if tunneled > 0 {
 		vxlan = stats.Peers[ingress.WayVXLAN]
 	}
-	return []doctor.Finding{doctor.Good(checkPeers, "%s", allAnswer(len(addrs), direct, vxlan, tunneled))}
+	return []doctor.Finding{doctor.Good(checkPeers, "%s", allRespond(len(addrs), direct, vxlan, tunneled))}
 }
 
 // pingWithRetries returns the addresses that respond. An overloaded machine may miss an attempt, which lasts 0.3 s.
 func pingWithRetries(ctx context.Context, addrs []netip.Addr) (map[netip.Addr]bool, error) {
 	const attempts = 6
-	answered, silent := map[netip.Addr]bool{}, slices.Clone(addrs)
+	responded, silent := map[netip.Addr]bool{}, slices.Clone(addrs)
 	for i := 0; i < attempts && len(silent) > 0; i++ {
 		more, err := ping.Answering(ctx, silent)
 		if err != nil {
 			return nil, err
 		}
-		maps.Copy(answered, more)
-		silent = slices.DeleteFunc(silent, func(a netip.Addr) bool { return answered[a] })
+		maps.Copy(responded, more)
+		silent = slices.DeleteFunc(silent, func(a netip.Addr) bool { return responded[a] })
 	}
-	return answered, nil
+	return responded, nil
 }
 
-// allAnswer says that all other nodes answer, and how many of them on each way that is in use.
-func allAnswer(total, direct, vxlan, tunneled int) string {
+// allRespond says that all other nodes answer, and how many of them on each way that is in use.
+func allRespond(total, direct, vxlan, tunneled int) string {
 	names := []string{"without a tunnel", "through a VXLAN tunnel", "through a WireGuard tunnel"}
 	var ways []string
 	for i, n := range []int{direct, vxlan, tunneled} {
@@ -232,11 +232,11 @@ func Firewalls(ctx context.Context, mesh *ingress.Mesh, manager netip.AddrPort) 
 func firewalls(blocked []ingress.Blocked, err error) (out []doctor.Finding) {
 	const check = "firewall"
 	for _, b := range blocked {
-		cure := "Run '" + b.Command + "'."
+		hint := "Run '" + b.Command + "'."
 		if strings.Contains(b.Traffic, " from ") {
-			cure += " If untrusted hosts can reach this machine, limit the rule to the nodes' addresses."
+			hint += " If untrusted hosts can reach this machine, limit the rule to the nodes' addresses."
 		}
-		out = append(out, doctor.Bad(check, cure, "%s blocks %s", b.Firewall, b.Traffic))
+		out = append(out, doctor.Bad(check, hint, "%s blocks %s", b.Firewall, b.Traffic))
 	}
 	switch {
 	case err != nil: // rules that use an ipset cannot be copied, and that is no fault of theirs
@@ -254,10 +254,10 @@ func firewalls(blocked []ingress.Blocked, err error) (out []doctor.Finding) {
 func Balancing(snap *cluster.Snapshot) (found []doctor.Finding) {
 	for s := range snap.Services() {
 		for _, warning := range specs.BalanceWarnings(snap, s.Spec) {
-			cure := "Until then, sessions are not sticky. To accept that: " +
+			hint := "Until then, sessions are not sticky. To accept that: " +
 				"'miniswarm service update --balance round-robin " +
 				s.Spec.Name + "'."
-			found = append(found, doctor.Bad("balancing", cure, "%s: %s", s.Spec.Name, warning))
+			found = append(found, doctor.Bad("balancing", hint, "%s: %s", s.Spec.Name, warning))
 		}
 	}
 	return limit(found)

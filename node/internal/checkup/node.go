@@ -145,8 +145,8 @@ func invalidCertificate(addr string, e *identity.ClockError) doctor.Finding {
 		addr, format(e.NotBefore), format(e.NotAfter), format(e.Local))
 }
 
-// ManagerAnswer is what came of asking a manager's cluster port.
-type ManagerAnswer struct {
+// ManagerResponse is what came of asking a manager's cluster port.
+type ManagerResponse struct {
 	Addr string
 	Err  error
 	// IsLeader says that the clock of this manager counts. Ahead is how far this machine's clock is ahead of it.
@@ -155,14 +155,14 @@ type ManagerAnswer struct {
 }
 
 // Managers checks whether the other managers answer, and this machine's clock.
-func Managers(answers []ManagerAnswer, untrustedAdvice string) (out []doctor.Finding) {
-	if len(answers) == 0 {
+func Managers(responses []ManagerResponse, untrustedAdvice string) (out []doctor.Finding) {
+	if len(responses) == 0 {
 		return nil
 	}
 	const check = checkManagers
 	var reached []string
 	var invalid *doctor.Finding // for one manager only: the cause is usually the same for all
-	for _, a := range answers {
+	for _, a := range responses {
 		_, noTime := errors.AsType[*time.ParseError](a.Err)
 		switch clockErr, ok := errors.AsType[*identity.ClockError](a.Err); {
 		case ok:

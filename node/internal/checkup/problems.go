@@ -58,8 +58,8 @@ func Survey(
 	}
 	s.Unknown = func(key string) bool {
 		if id, ok := ReportingNode(key); ok {
-			report, answered := reports[id]
-			complete := answered && !slices.ContainsFunc(report.Findings, func(f doctor.Finding) bool { return f.TimedOut })
+			report, responded := reports[id]
+			complete := responded && !slices.ContainsFunc(report.Findings, func(f doctor.Finding) bool { return f.TimedOut })
 			return snap.Node(id) != nil && (!complete || hasSubject(list, problems.NodeSubject(id)))
 		}
 		return slices.Contains(unknown, key) || hasSubject(list, key)

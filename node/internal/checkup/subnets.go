@@ -70,11 +70,11 @@ func Subnets(snap *cluster.Snapshot) (out []doctor.Finding) {
 		if err != nil || !subnet.Addr().Is4() {
 			continue
 		}
-		cure := moveNetwork(net.Spec.Name, net.Spec.Ingress, avoidsRoutes, "")
+		hint := moveNetwork(net.Spec.Name, net.Spec.Ingress, avoidsRoutes, "")
 		for n := range snap.Nodes() {
 			found := hostrange.Overlapping(ranges[n], subnet)
 			if len(found) > 0 && (n.Attachments[net.ID] == "" || !hostrange.Reported(n)) {
-				out = append(out, doctor.Bad(checkSubnets, cure, "subnet %v of network %s overlaps with %v of node %s",
+				out = append(out, doctor.Bad(checkSubnets, hint, "subnet %v of network %s overlaps with %v of node %s",
 					subnet, net.Spec.Name, found[0], nodename.Of(n)))
 				break
 			}

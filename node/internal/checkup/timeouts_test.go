@@ -19,7 +19,7 @@ func TestSlowManagerIsNotStopped(t *testing.T) {
 		&net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded}: false,
 		&net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}:   false,
 	} {
-		f := Managers([]ManagerAnswer{{Addr: "vm2:2377", Err: err}}, "")[0]
+		f := Managers([]ManagerResponse{{Addr: "vm2:2377", Err: err}}, "")[0]
 		if f.TimedOut != slow || (f.Level == doctor.Failure) == slow || strings.Contains(f.Cure, "Start") == slow {
 			t.Errorf("%v: %+v", err, f)
 		}

@@ -68,7 +68,7 @@ func fullDisks(l *volumelist.List) (found []doctor.Finding) {
 		if largest.Disk.Free < failureFree {
 			report = doctor.Broken
 		}
-		cure := fmt.Sprintf("Free space on %s or enlarge the disk, or run 'miniswarm volume move %s NODE'.",
+		hint := fmt.Sprintf("Free space on %s or enlarge the disk, or run 'miniswarm volume move %s NODE'.",
 			largest.Node, largest.Name)
 		outdated := func(e volumelist.Entry) bool { // and not all that may be left
 			return e.State == volumelist.Outdated && !slices.ContainsFunc(l.Volumes, func(o volumelist.Entry) bool {
@@ -76,9 +76,9 @@ func fullDisks(l *volumelist.List) (found []doctor.Finding) {
 			})
 		}
 		if i := slices.IndexFunc(entries, outdated); i >= 0 {
-			cure = fmt.Sprintf("Run 'miniswarm volume rm --outdated %s', or enlarge the disk.", entries[i].Name)
+			hint = fmt.Sprintf("Run 'miniswarm volume rm --outdated %s', or enlarge the disk.", entries[i].Name)
 		}
-		found = append(found, report(volumesCheck, cure, "a disk of %s has %s free of %s; it holds %s", largest.Node,
+		found = append(found, report(volumesCheck, hint, "a disk of %s has %s free of %s; it holds %s", largest.Node,
 			volumelist.Bytes(largest.Disk.Free), volumelist.Bytes(largest.Disk.Total),
 			someOf(entries, func(e volumelist.Entry) string { return "volume " + e.Name + " (" + e.SizeText() + ")" })))
 	}
@@ -146,11 +146,11 @@ func listedTwice(snap *cluster.Snapshot, e volumelist.Entry) doctor.Finding {
 	if len(e.Services) > 0 {
 		user = snap.Service(e.Services[0].ID)
 	}
-	cure := "Do not remove the volume: " + volumeplace.HowToGoOn(snap, user, placeOf(e)) + "."
+	hint := "Do not remove the volume: " + volumeplace.HowToGoOn(snap, user, placeOf(e)) + "."
 	if len(e.Services) > 1 {
-		cure += " Update its other services likewise."
+		hint += " Update its other services likewise."
 	}
-	return doctor.Bad(volumesCheck, cure, "volume %s is listed twice on %s, but is probably one volume", e.Name, e.Node)
+	return doctor.Bad(volumesCheck, hint, "volume %s is listed twice on %s, but is probably one volume", e.Name, e.Node)
 }
 
 func placeText(e volumelist.Entry) string {
@@ -222,7 +222,7 @@ func UnnamedVolumes(snap *cluster.Snapshot, unnamed []volumereport.Unnamed) (fou
 			!settings.StayWithVolumes.Bool(s.Spec.Labels) {
 			continue
 		}
-		cure := fmt.Sprintf("Save it with 'miniswarm service cp %s:%s DIR', mount a named volume for it, "+
+		hint := fmt.Sprintf("Save it with 'miniswarm service cp %s:%s DIR', mount a named volume for it, "+
 			"and copy it back. If the data is disposable, mount a tmpfs there.", s.Spec.Name, v.Target)
 		when := "is replaced"
 		n := snap.Node(t.NodeID)
@@ -232,7 +232,7 @@ func UnnamedVolumes(snap *cluster.Snapshot, unnamed []volumereport.Unnamed) (fou
 				when = "is removed"
 			}
 		}
-		byName[s.Spec.Name+" "+v.Target] = doctor.Bad(volumesCheck, cure, "service %s has data at %s in an anonymous "+
+		byName[s.Spec.Name+" "+v.Target] = doctor.Bad(volumesCheck, hint, "service %s has data at %s in an anonymous "+
 			"volume or a writable file; it has no backup, and is lost when the replica %s", s.Spec.Name, v.Target, when)
 	}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {

@@ -48,8 +48,8 @@ func (m *Machine) Write(p *Plan) error {
 			return err
 		}
 	}
-	if p.whole != nil {
-		if err := p.whole.images.Commit(); err != nil {
+	if p.full != nil {
+		if err := p.full.images.Commit(); err != nil {
 			return fmt.Errorf("cannot move the backup's images into place: %w", err)
 		}
 	}

@@ -32,9 +32,9 @@ type Volumes interface {
 	Activate(ctx context.Context, name string) error
 }
 
-// wholeBackup is what a backup of 'backup --all' has besides the cluster's state. It may come from a pipe, so it is
+// fullBackup is what a backup of 'backup --all' has besides the cluster's state. It may come from a pipe, so it is
 // read once.
-type wholeBackup struct {
+type fullBackup struct {
 	in *archive.Reader
 	// readState returns a new copy of the state: a plan changes the one that it gets.
 	readState func() (*Source, error)
@@ -68,31 +68,31 @@ func OpenBackup(r io.Reader, secret backup.Secret, stateDir string) (*Source, er
 	if err != nil {
 		return nil, err
 	}
-	w := &wholeBackup{in: in, index: in.Index(), blobs: map[string]bool{}}
+	w := &fullBackup{in: in, index: in.Index(), blobs: map[string]bool{}}
 	w.images = imagestore.NewStaging(filepath.Join(stateDir, statedir.ImagesDir))
 	w.readState = func() (*Source, error) {
 		s, err := ReadBackup(bytes.NewReader(sealed), secret)
 		if err == nil {
-			s.whole = w
+			s.full = w
 		}
 		return s, err
 	}
 	return w.readState()
 }
 
-// Whole reports whether the source is a backup of 'backup --all'.
-func (s *Source) Whole() bool { return s.whole != nil }
+// IsFullBackup reports whether the source is a backup of 'backup --all'.
+func (s *Source) IsFullBackup() bool { return s.full != nil }
 
 // Close deletes the images that were unpacked and not used.
 func (s *Source) Close() {
-	if s.whole != nil {
-		s.whole.images.Close()
+	if s.full != nil {
+		s.full.images.Close()
 	}
 }
 
 // chooseVolumes makes Unpack restore volumes. It refuses if they would replace data or do not fit.
 func (s *Source) chooseVolumes(ctx context.Context, to Volumes, stateDir string) error {
-	w := s.whole
+	w := s.full
 	w.volumes = oneOfEachName(s.Salvaged.State.Snapshot(), w.index.Volumes)
 	var size int64
 	var withData []string
@@ -114,7 +114,7 @@ func (s *Source) chooseVolumes(ctx context.Context, to Volumes, stateDir string)
 	return to.CheckSpace(size, stateDir, w.imageBytes()+logBytes)
 }
 
-func (w *wholeBackup) imageBytes() (size int64) {
+func (w *fullBackup) imageBytes() (size int64) {
 	for _, b := range w.index.Blobs {
 		size += b.Size
 	}
@@ -123,15 +123,15 @@ func (w *wholeBackup) imageBytes() (size int64) {
 
 // CheckImageSpace refuses a backup whose images do not fit.
 func (s *Source) CheckImageSpace() error {
-	if s.whole == nil || len(s.whole.index.Blobs) == 0 {
+	if s.full == nil || len(s.full.index.Blobs) == 0 {
 		return nil
 	}
-	return s.whole.images.CheckRoom(s.whole.imageBytes())
+	return s.full.images.CheckRoom(s.full.imageBytes())
 }
 
 // Unpack reads and verifies the rest of the backup. Unless dryRun is set, it stages the images and the chosen volumes.
 func (s *Source) Unpack(ctx context.Context, to Volumes, dryRun bool) error {
-	w := s.whole
+	w := s.full
 	if w == nil {
 		return nil
 	}
@@ -170,7 +170,7 @@ func hasVolume(volumes []archive.Volume, name, node string) bool {
 // only when the whole backup is verified. A dry run reads it too, and writes nothing.
 func (m *Machine) RestoreAll(ctx context.Context, req backup.RecoverRequest, from *Source, to Volumes) (*Plan, error) {
 	// Reading may take hours, so whatever can be refused is refused before.
-	copied, err := from.whole.readState()
+	copied, err := from.full.readState()
 	if err != nil {
 		return nil, Unchanged(err)
 	}
@@ -196,7 +196,7 @@ func (m *Machine) RestoreAll(ctx context.Context, req backup.RecoverRequest, fro
 	if plan.Report.Refused = refusal; req.DryRun {
 		return plan, nil
 	}
-	for _, v := range from.whole.volumes {
+	for _, v := range from.full.volumes {
 		if err := to.Activate(ctx, v.Name); err != nil {
 			return nil, fmt.Errorf("the recovery did not finish: cannot create volume %s: %w\n"+
 				"Fix the cause, then run the command again; an unfinished recovery is safe to repeat", v.Name, err)

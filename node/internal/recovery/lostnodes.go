@@ -106,7 +106,7 @@ func unassigned(t *cluster.Task, now time.Time) *cluster.Task {
 
 // arrivals returns the places whose users go on on this machine: those that are restored, and those without data to
 // wait for. Those that are unrestored have false.
-func (w *wholeBackup) arrivals(snap *cluster.Snapshot) map[volumeplace.Place]bool {
+func (w *fullBackup) arrivals(snap *cluster.Snapshot) map[volumeplace.Place]bool {
 	places := map[volumeplace.Place]bool{}
 	for _, p := range w.unrestored(snap) {
 		places[p] = false
@@ -132,7 +132,7 @@ func (w *wholeBackup) arrivals(snap *cluster.Snapshot) map[volumeplace.Place]boo
 }
 
 // unrestored returns the places of global services whose data is skipped or missing. See [volumeplace.Unrestored].
-func (w *wholeBackup) unrestored(snap *cluster.Snapshot) (places []volumeplace.Place) {
+func (w *fullBackup) unrestored(snap *cluster.Snapshot) (places []volumeplace.Place) {
 	for _, v := range w.index.Volumes {
 		places = append(places, volumeplace.Place{Volume: v.Name, Node: v.NodeID})
 	}
@@ -206,7 +206,7 @@ func (p *Plan) refuseSurvivors(snap *cluster.Snapshot) error {
 
 // replaceNodes returns the changes for 'recover --all', and edits c.
 func (p *Plan) replaceNodes(snap *cluster.Snapshot, c *cluster.Cluster, now time.Time) []cluster.Change {
-	volumes, warnings := moveVolumes(snap, p.whole.arrivals(snap), p.Report.NodeID, now)
+	volumes, warnings := moveVolumes(snap, p.full.arrivals(snap), p.Report.NodeID, now)
 	p.Report.Warnings = append(p.Report.Warnings, warnings...)
 	for _, change := range volumes { // the store raises the level only for changes that pass through the log
 		c.FeatureLevel = max(c.FeatureLevel, volumeLevel)

@@ -45,9 +45,9 @@ func TestReplicasFollowTheirRestoredVolumes(t *testing.T) {
 			if tc.record != nil {
 				state.Restore(tc.record)
 			}
-			w := &wholeBackup{index: archive.Index{Volumes: tc.volumes, LeftOut: tc.leftOut}}
+			w := &fullBackup{index: archive.Index{Volumes: tc.volumes, LeftOut: tc.leftOut}}
 			w.volumes = oneOfEachName(state.Snapshot(), tc.volumes)
-			p := &Plan{salvaged: &raftstore.Salvaged{State: state}, state: &statedir.State{}, whole: w, all: true}
+			p := &Plan{salvaged: &raftstore.Salvaged{State: state}, state: &statedir.State{}, full: w, all: true}
 			p.self.NodeID, p.Report.NodeID = "new", "new"
 			must(t, (&Machine{Now: time.Now}).makeOnlyManager(p, nil, state.Snapshot()))
 
@@ -100,8 +100,8 @@ func TestRestoredReplicaKeepsItsAddress(t *testing.T) {
 
 	var got []swarm.NetworkAttachment
 	for _, c := range orchestrator.Next(state.Snapshot(), time.Now(), cluster.SeededIDs(1)).Changes {
-		if whole, ok := c.Object.(*cluster.Task); ok && whole.ID == task.ID && whole.NodeID == n.ID {
-			got = whole.NetworksAttachments
+		if full, ok := c.Object.(*cluster.Task); ok && full.ID == task.ID && full.NodeID == n.ID {
+			got = full.NetworksAttachments
 		} else if c.ID == task.ID && c.Task != nil {
 			got = c.Task.NetworksAttachments
 		}

@@ -65,9 +65,9 @@ type Plan struct {
 	newKeys bool
 	// survivors are the other managers that are alive, by node id.
 	survivors map[string]bool
-	// whole is as in [Source]. all says that its volumes are restored, and its nodes forgotten.
-	whole *wholeBackup
-	all   bool
+	// full is as in [Source]. all says that its volumes are restored, and its nodes forgotten.
+	full *fullBackup
+	all  bool
 }
 
 // Plan works out the recovered cluster from a backup, or from this machine's disk if from is nil. It writes nothing.
@@ -84,7 +84,7 @@ func (m *Machine) Plan(ctx context.Context, req backup.RecoverRequest, from *Sou
 	}
 	p := &Plan{
 		Report: backup.Report{DryRun: req.DryRun, Trial: req.Trial}, salvaged: from.Salvaged, newKeys: !own.hasKeys,
-		whole: from.whole, all: req.All,
+		full: from.full, all: req.All,
 	}
 	p.describeSource(from)
 	snap := p.salvaged.State.Snapshot()
@@ -172,7 +172,7 @@ func (p *Plan) describeSource(from *Source) {
 		r.Known = append(r.Known, m.Addr)
 	}
 	slices.Sort(r.Known)
-	if w := from.whole; w != nil && !p.all && len(w.index.Volumes) > 0 {
+	if w := from.full; w != nil && !p.all && len(w.index.Volumes) > 0 {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("the backup also has %s, which only --all restores; "+
 			"'miniswarm volume import VOLUME NODE --from-backup FILE' takes one", plural.Count(len(w.index.Volumes), "volume")))
 	}
@@ -235,12 +235,12 @@ func (m *Machine) makeOnlyManager(p *Plan, former *statedir.State, snap *cluster
 		txn.Changes = append(txn.Changes, p.stopWaitingOneOffs(snap)...)
 	}
 	txn.Changes = append(txn.Changes, cluster.UpdateOf(&c), p.ownNode(snap.Node(r.NodeID), m.Description))
-	r.Warnings = append(r.Warnings, imageWarnings(snap, m.StateDir, p.whole)...)
+	r.Warnings = append(r.Warnings, imageWarnings(snap, m.StateDir, p.full)...)
 	if _, err := p.salvaged.State.Apply(txn, p.salvaged.Index+1); err != nil {
 		return fmt.Errorf("make this machine the only manager: %w", err)
 	}
 	if p.all {
-		r.All = p.whole.describe(snap, p.salvaged.State.Snapshot(), r.NodeID)
+		r.All = p.full.describe(snap, p.salvaged.State.Snapshot(), r.NodeID)
 	}
 	r.Addr, r.Epoch, r.Objects = state.AdvertiseAddr, c.Epoch, backup.Count(p.salvaged.State.Snapshot())
 	for _, g := range c.Grants {
@@ -340,10 +340,10 @@ func (m *Machine) checkTrial(p *Plan, own *remains) error {
 }
 
 // imageWarnings says how many of the cluster's images this machine lacks, and what it has of others.
-func imageWarnings(snap *cluster.Snapshot, stateDir string, whole *wholeBackup) (warnings []string) {
+func imageWarnings(snap *cluster.Snapshot, stateDir string, full *fullBackup) (warnings []string) {
 	var arriving map[string]bool
-	if whole != nil {
-		arriving = whole.blobs
+	if full != nil {
+		arriving = full.blobs
 	}
 	dir := filepath.Join(stateDir, statedir.ImagesDir)
 	if n := imagestore.Lacking(dir, snap, arriving); n > 0 {

@@ -52,7 +52,7 @@ func TestRecoveryFromABackupStartsNoOneOffTask(t *testing.T) {
 		for _, o := range []cluster.Object{cl, n, task} {
 			state.Restore(o)
 		}
-		p := &Plan{salvaged: &raftstore.Salvaged{State: state}, state: &statedir.State{}, all: c.all, whole: &wholeBackup{}}
+		p := &Plan{salvaged: &raftstore.Salvaged{State: state}, state: &statedir.State{}, all: c.all, full: &fullBackup{}}
 		if p.self.NodeID = "vm1"; c.backup {
 			p.Report.Backup = &backup.Manifest{}
 		}

@@ -22,7 +22,7 @@ import (
 const reportFile = "recovered.json"
 
 // describe says what 'recover --all' makes of the backup's state.
-func (w *wholeBackup) describe(before, after *cluster.Snapshot, self string) *backup.Restored {
+func (w *fullBackup) describe(before, after *cluster.Snapshot, self string) *backup.Restored {
 	r := &backup.Restored{}
 	for n := range before.Nodes() {
 		r.Forgotten = append(r.Forgotten, nodename.Of(n))
@@ -137,12 +137,12 @@ func obstacles(snap *cluster.Snapshot, s *cluster.Service, n *cluster.Node, lack
 		if c, _ := scheduler.ParseConstraints([]string{text}); len(c) == 0 || c[0].Matches(n) {
 			continue
 		}
-		cure := fmt.Sprintf("make this node meet it, or run 'miniswarm service update --constraint-rm %q %s'", text,
+		hint := fmt.Sprintf("make this node meet it, or run 'miniswarm service update --constraint-rm %q %s'", text,
 			s.Spec.Name)
 		if lacksData {
-			cure = "import its data before you change that, or it starts without"
+			hint = "import its data before you change that, or it starts without"
 		}
-		whys = append(whys, fmt.Sprintf("no node meets its constraint %s; %s", text, cure))
+		whys = append(whys, fmt.Sprintf("no node meets its constraint %s; %s", text, hint))
 	}
 	if unfit := scheduler.UnfitPlatforms(snap, *p); len(unfit) > 0 {
 		whys = append(whys, "its image is not built for "+strings.Join(unfit, ", "))

@@ -64,16 +64,16 @@ func TestTheReportDoesNotAdviseToGiveUpData(t *testing.T) {
 		for _, o := range []cluster.Object{c, s, n, task} {
 			state.Restore(o)
 		}
-		w := &wholeBackup{index: archive.Index{Volumes: volumes}, volumes: volumes}
-		p := &Plan{salvaged: &raftstore.Salvaged{State: state}, state: &statedir.State{}, whole: w, all: true}
+		w := &fullBackup{index: archive.Index{Volumes: volumes}, volumes: volumes}
+		p := &Plan{salvaged: &raftstore.Salvaged{State: state}, state: &statedir.State{}, full: w, all: true}
 		p.self.NodeID, p.Report.NodeID = "new", "new"
 		must(t, (&Machine{Now: time.Now}).makeOnlyManager(p, nil, state.Snapshot()))
 
-		said, whole := strings.Join(p.Report.All.Waiting, "\n"), len(volumes) == 2
-		if strings.Contains(said, "--constraint-rm") != whole || strings.Contains(said, "--from-backup") == whole {
+		said, full := strings.Join(p.Report.All.Waiting, "\n"), len(volumes) == 2
+		if strings.Contains(said, "--constraint-rm") != full || strings.Contains(said, "--from-backup") == full {
 			t.Errorf("with %d volumes, the report says:\n%s", len(volumes), said)
 		}
-		if !whole && !strings.Contains(said, "wal from a, which this backup lacks") || len(p.Report.All.Resume) > 0 {
+		if !full && !strings.Contains(said, "wal from a, which this backup lacks") || len(p.Report.All.Resume) > 0 {
 			t.Errorf("with %d volumes, the report forces %v, and says:\n%s", len(volumes), p.Report.All.Resume, said)
 		}
 	}
@@ -108,8 +108,8 @@ func TestTheReportNamesVolumesThatItsStepsDoNotBringBack(t *testing.T) {
 			state.Restore(n)
 			state.Restore(task)
 		}
-		w := &wholeBackup{index: archive.Index{Volumes: volumes}, volumes: oneOfEachName(state.Snapshot(), volumes)}
-		p := &Plan{salvaged: &raftstore.Salvaged{State: state}, state: &statedir.State{}, whole: w, all: true}
+		w := &fullBackup{index: archive.Index{Volumes: volumes}, volumes: oneOfEachName(state.Snapshot(), volumes)}
+		p := &Plan{salvaged: &raftstore.Salvaged{State: state}, state: &statedir.State{}, full: w, all: true}
 		p.self.NodeID, p.Report.NodeID = "new", "new"
 		must(t, (&Machine{Now: time.Now}).makeOnlyManager(p, nil, state.Snapshot()))
 		if said := strings.Join(p.Report.All.Waiting, "\n"); !strings.Contains(said, want) || p.Report.All.Resume != nil {
@@ -123,7 +123,7 @@ func TestBackupsLackASkippedVolumeOfAGlobalServiceUntilItIsGivenUp(t *testing.T)
 	s.ID, s.Spec.Name, s.Spec.Mode.Global = "service", "agent", &swarm.GlobalService{}
 	s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: "volume", Source: "logs"}}}
 	state.Restore(s)
-	w, self := &wholeBackup{}, &cluster.Node{}
+	w, self := &fullBackup{}, &cluster.Node{}
 	for _, id := range []string{"1", "2"} {
 		n := &cluster.Node{}
 		n.ID, n.Description.Hostname = id, "vm"+id
@@ -136,7 +136,7 @@ func TestBackupsLackASkippedVolumeOfAGlobalServiceUntilItIsGivenUp(t *testing.T)
 		must(t, err)
 		return state.Snapshot()
 	}
-	p := &Plan{whole: w}
+	p := &Plan{full: w}
 	p.Report.NodeID = self.ID
 	snap := apply(1, append(p.replaceNodes(state.Snapshot(), &cluster.Cluster{}, time.Now()), cluster.CreateOf(self)))
 	if entries := snap.Volume("logs").Outdated; entries[0].Unrestored || !entries[1].Unrestored {
@@ -171,7 +171,7 @@ func TestOnlyAnUnrestoredVolumeRaisesTheFeatureLevelTo5(t *testing.T) {
 	} {
 		state, c := cluster.NewState(), &cluster.Cluster{}
 		state.Restore(&cluster.Volume{Name: "logs", Outdated: []cluster.OutdatedVolume{tc.entry}})
-		changes := (&Plan{whole: &wholeBackup{}}).replaceNodes(state.Snapshot(), c, time.Now())
+		changes := (&Plan{full: &fullBackup{}}).replaceNodes(state.Snapshot(), c, time.Now())
 		got := changes[0].Object.(*cluster.Volume).Outdated[0]
 		if c.FeatureLevel != tc.want || c.PastLevel2 != (tc.want > 2) || got.Unrestored != (tc.want == 5) {
 			t.Errorf("%s: level %d, PastLevel2 %t, entry %+v", name, c.FeatureLevel, c.PastLevel2, got)

@@ -34,8 +34,8 @@ type Source struct {
 	// Backup describes the backup, nil if the data are from this machine's own disk.
 	Backup   *backup.Manifest
 	Salvaged *raftstore.Salvaged
-	// whole is nil unless the source is a backup of 'backup --all'.
-	whole *wholeBackup
+	// full is nil unless the source is a backup of 'backup --all'.
+	full *fullBackup
 }
 
 // ReadBackup reads a backup to its end, so that nothing of a damaged backup is used. Errors name the offset.

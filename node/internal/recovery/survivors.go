@@ -13,8 +13,8 @@ import (
 const (
 	// connectTimeout is short, because every recovery from machines that are off takes that much longer.
 	connectTimeout = time.Second
-	// answerTimeout leaves time for the daemon of a busy machine.
-	answerTimeout = 5 * time.Second
+	// responseTimeout leaves time for the daemon of a busy machine.
+	responseTimeout = 5 * time.Second
 )
 
 // Survivors finds the other managers that are still alive. Their containers run, so a recovery must not start these a
@@ -35,7 +35,7 @@ func (s *Survivors) find(ctx context.Context, snap *cluster.Snapshot, self strin
 		return s.alive
 	}
 	s.alive = map[string]bool{}
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var asking sync.WaitGroup
@@ -44,7 +44,7 @@ func (s *Survivors) find(ctx context.Context, snap *cluster.Snapshot, self strin
 			continue
 		}
 		asking.Go(func() {
-			alive := s.answers(ctx, n)
+			alive := s.responds(ctx, n)
 			mu.Lock()
 			defer mu.Unlock()
 			s.alive[n.ID] = alive
@@ -54,9 +54,9 @@ func (s *Survivors) find(ctx context.Context, snap *cluster.Snapshot, self strin
 	return s.alive
 }
 
-// answers reports whether the manager is at its address. Its certificate is not verified, because the root CA may have
+// responds reports whether the manager is at its address. Its certificate is not verified, because the root CA may have
 // changed since a backup. Nothing is sent, and a false answer causes only a wait that a person can end.
-func (s *Survivors) answers(ctx context.Context, n *cluster.Node) bool {
+func (s *Survivors) responds(ctx context.Context, n *cluster.Node) bool {
 	connecting, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	raw, err := s.Dial(connecting, "tcp", n.ManagerAddr)

@@ -103,18 +103,18 @@ func (h Holders) Check(ctx context.Context) []doctor.Finding {
 	var out []doctor.Finding
 	var served []string
 	for _, c := range all {
-		cure := "Run 'docker restart " + name(c) + "' on that node."
+		hint := "Run 'docker restart " + name(c) + "' on that node."
 		if service := c.Config.Labels[docker.LabelServiceName]; service != "" {
-			cure = "Run 'miniswarm service update --force " + service + "' on a manager."
+			hint = "Run 'miniswarm service update --force " + service + "' on a manager."
 		}
 		switch {
 		case h.Socket.IsDead(c):
-			out = append(out, doctor.Bad(check, cure, "container %s holds a stale socket in place of %s, "+
+			out = append(out, doctor.Bad(check, hint, "container %s holds a stale socket in place of %s, "+
 				"so it cannot reach the daemon", name(c), h.Socket.Path))
 		case c.State.Running:
 			served = append(served, name(c))
 		case c.State.Error != "" && c.HostConfig != nil && !c.HostConfig.RestartPolicy.IsNone():
-			out = append(out, doctor.Bad(check, cure, "container %s mounts %s and did not start, "+
+			out = append(out, doctor.Bad(check, hint, "container %s mounts %s and did not start, "+
 				"perhaps because the engine tried that before the daemon ran", name(c), h.Socket.Path))
 		}
 	}
