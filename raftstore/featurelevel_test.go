@@ -103,7 +103,7 @@ func TestALongStepInAScheduleRaisesTheLevel(t *testing.T) {
 	}
 }
 
-func TestAGuardOfADomainKeepsOlderManagersOut(t *testing.T) {
+func TestARestrictedDomainKeepsOlderManagersOut(t *testing.T) {
 	svc := &cluster.Service{}
 	svc.ID, svc.Spec.Name = "id", "web"
 	svc.Spec.Labels = map[string]string{cluster.LabelDomain: "a.test", cluster.LabelDomainPassword: "logins"}

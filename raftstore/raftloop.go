@@ -180,7 +180,7 @@ func (l *loop) processReady() {
 	for l.node.HasReady() {
 		rd := l.node.Ready()
 		l.noteRole(rd)
-		l.reads.answer(rd.ReadStates)
+		l.reads.complete(rd.ReadStates)
 		l.reads.next(l.node)
 		var out []*raftpb.Message
 		for _, m := range rd.Messages {

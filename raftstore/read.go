@@ -94,8 +94,8 @@ func (r *readRounds) ask(node *raft.RawNode) {
 	node.ReadIndex(codec.ProposalID{Boot: r.boot, Seq: r.seq}.Append(nil))
 }
 
-// answer ends the reads that the leader has responded to.
-func (r *readRounds) answer(states []raft.ReadState) {
+// complete ends the reads that the leader has responded to.
+func (r *readRounds) complete(states []raft.ReadState) {
 	for _, st := range states {
 		id, ok := codec.ParseProposalID(st.RequestCtx)
 		if !ok || id.Boot != r.boot {

@@ -13,23 +13,23 @@ import (
 // refusalGrace is how long a refusal must last to be worth a warning. Short ones are normal while a role changes.
 const refusalGrace = 10 * time.Second
 
-// answerError is a response without success.
-type answerError struct {
+// statusError is a response without success.
+type statusError struct {
 	status int
 	reason string
 }
 
-func (e *answerError) Error() string { return "the manager answered: " + e.reason }
+func (e *statusError) Error() string { return "the manager answered: " + e.reason }
 
 // Is matches [ErrRemoved] for status 410. Its text is left out: a demoted node is still in the cluster.
-func (e *answerError) Is(target error) bool {
+func (e *statusError) Is(target error) bool {
 	return target == ErrRemoved && e.status == http.StatusGone
 }
 
 // responseError returns the error that a response without success means.
 func responseError(resp *http.Response) error {
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1024))
-	return &answerError{resp.StatusCode, apierror.Text(resp.Status, text)}
+	return &statusError{resp.StatusCode, apierror.Text(resp.Status, text)}
 }
 
 // refusals decides which failed attempts to connect to one peer a person must hear of.
@@ -41,11 +41,11 @@ type refusals struct {
 // note records a failed attempt. It reports whether to warn, and for how long the peer has refused. A peer that is down
 // or starting does not refuse.
 func (r *refusals) note(now time.Time, err error) (warn bool, lasting time.Duration) {
-	answer, ok := errors.AsType[*answerError](err)
+	response, ok := errors.AsType[*statusError](err)
 	if !ok {
 		return false, 0
 	}
-	switch answer.status {
+	switch response.status {
 	case http.StatusForbidden, http.StatusConflict, http.StatusMisdirectedRequest:
 	default:
 		return false, 0
@@ -55,7 +55,7 @@ func (r *refusals) note(now time.Time, err error) (warn bool, lasting time.Durat
 	}
 	r.last = now
 	if lasting = now.Sub(r.began); lasting >= refusalGrace {
-		warn, _ = r.throttle.Failed(now, answer.reason)
+		warn, _ = r.throttle.Failed(now, response.reason)
 	}
 	return warn, lasting
 }

@@ -39,7 +39,7 @@ func TestOnlyLastingRefusalsAreWarnedOf(t *testing.T) {
 func TestRefusalsBeforeAndAfterAnOutageAreNotOne(t *testing.T) {
 	var r refusals
 	for _, at := range []time.Time{time.Unix(0, 0), time.Unix(3600, 0)} {
-		if warn, lasting := r.note(at, &answerError{http.StatusForbidden, "why"}); warn || lasting != 0 {
+		if warn, lasting := r.note(at, &statusError{http.StatusForbidden, "why"}); warn || lasting != 0 {
 			t.Errorf("at %s: warns %v after %s, want no warning after 0s", at, warn, lasting)
 		}
 	}
