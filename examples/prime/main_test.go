@@ -182,8 +182,8 @@ func TestStopCutsOffAfterGrace(t *testing.T) {
 	if err := <-ended; err == nil || !strings.Contains(err.Error(), "cut off") {
 		t.Errorf("serve = %v; want an error saying requests were cut off", err)
 	}
-	if answer, _ := io.ReadAll(conn); len(answer) > 0 {
-		t.Errorf("the request cut off was answered: %q", answer)
+	if response, _ := io.ReadAll(conn); len(response) > 0 {
+		t.Errorf("the request cut off was answered: %q", response)
 	}
 }
 

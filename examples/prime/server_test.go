@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestAnswers(t *testing.T) {
+func TestResponses(t *testing.T) {
 	for _, tc := range []struct {
 		method, target string
 		status         int

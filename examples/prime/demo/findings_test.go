@@ -72,7 +72,7 @@ func TestExplainLimit(t *testing.T) {
 		{"nodes-full", 100, "the CPUs are the limit"},
 		{"unknown", 0, "the diagnosis is unknown"},
 	} {
-		got := explainLimit(phase{Answered: 100, Failures: tc.failed, Verdict: verdict{Code: tc.code}}, 300)
+		got := explainLimit(phase{Answered: 100, Failures: tc.failed, Bottleneck: bottleneck{Code: tc.code}}, 300)
 		if !strings.Contains(got, tc.says) {
 			t.Errorf("%s with %d failures: %q; want %q", tc.code, tc.failed, got, tc.says)
 		}

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// verdictTime is how long a load must last until the verdict is about that load alone.
-	verdictTime = 14 * time.Second
+	// diagnosisTime is how long a load must last until the verdict is about that load alone.
+	diagnosisTime = 14 * time.Second
 	// scaling is the policy of step 13. Without shrink-after, the service would wait five minutes before it shrinks.
 	scaling = "min=2,max=12,cpu=0.04,shrink-after=10s"
 	// fewest is the policy's minimum.
@@ -22,29 +22,29 @@ const (
 	watchTime = 40 * time.Second
 )
 
-// verdict is what miniswarm says limits the service.
-type verdict struct {
+// bottleneck is what miniswarm says limits the service.
+type bottleneck struct {
 	Code string `json:"code"`
 	Text string `json:"text"`
 }
 
-// askVerdict shows "service stats", and returns its verdict.
-func (s *demo) askVerdict(ctx context.Context) (verdict, error) {
+// showBottleneck shows "service stats", and returns its verdict.
+func (s *demo) showBottleneck(ctx context.Context) (bottleneck, error) {
 	if _, err := s.runShown(ctx, "vm1", "miniswarm", "service", "stats"); err != nil {
-		return verdict{}, err
+		return bottleneck{}, err
 	}
 	line, err := s.runQuietly(ctx, "vm1", "miniswarm", "service", "stats", "--format",
 		"{{.Verdict}} {{.Verdict.Text}}; {{.Verdict.Advice}}", serviceName)
 	code, text, _ := strings.Cut(line, " ")
-	return verdict{code, strings.TrimSuffix(text, ";")}, err
+	return bottleneck{code, strings.TrimSuffix(text, ";")}, err
 }
 
-// answerRiddle is step 11.
-func (s *demo) answerRiddle(context.Context) error {
+// explainScalingLimit is step 11.
+func (s *demo) explainScalingLimit(context.Context) error {
 	s.out.step("11. Why are twelve replicas not three times as fast as four?",
 		"miniswarm diagnosed the bottleneck during each load test.")
 	for _, p := range []phase{s.four, s.twelve} {
-		s.out.note("   %s, %.0f requests/s: %s (%s)", p.Name, p.RequestsPerSecond, p.Verdict.Code, p.Verdict.Text)
+		s.out.note("   %s, %.0f requests/s: %s (%s)", p.Name, p.RequestsPerSecond, p.Bottleneck.Code, p.Bottleneck.Text)
 	}
 	s.out.note("   With twelve replicas %s.", explainLimit(s.twelve, s.report.Users))
 	return nil
@@ -53,7 +53,7 @@ func (s *demo) answerRiddle(context.Context) error {
 // explainLimit says what the verdict for twelve replicas means in this demo. Which one it is depends on the machine and
 // the number of users.
 func explainLimit(twelve phase, users int) string {
-	if twelve.Verdict.Code == "idle" && twelve.failureRate() > fewFailures {
+	if twelve.Bottleneck.Code == "idle" && twelve.failureRate() > fewFailures {
 		return "requests fail although the replicas look idle: this machine does not give them enough CPU time"
 	}
 	return cmp.Or(map[string]string{
@@ -61,7 +61,7 @@ func explainLimit(twelve phase, users int) string {
 			strconv.Itoa(users/int(userPause.Seconds())) + " per second, however many replicas there are",
 		"nodes-full": "the CPUs are the limit: all replicas share those of this machine",
 		"throttled":  "the limit of " + limit + " cores per replica is still too low for these users",
-	}[twelve.Verdict.Code], "the diagnosis is "+twelve.Verdict.Code)
+	}[twelve.Bottleneck.Code], "the diagnosis is "+twelve.Bottleneck.Code)
 }
 
 // autoscale is step 13: the service grows with its load, and shrinks after it. That is reported and not checked,

@@ -42,7 +42,7 @@ func (s *demo) putLoad(ctx context.Context, name string, targets ...string) (pha
 		return phase{}, loadgen.Phase{}, err
 	}
 	s.out.note("%d users request primes from %s, with pauses", users, strings.Join(targets, ", "))
-	var v verdict
+	var v bottleneck
 	result, err := during(ctx, g, func() (err error) {
 		if err := sleep(ctx, spawnTime); err != nil {
 			return err
@@ -53,11 +53,11 @@ func (s *demo) putLoad(ctx context.Context, name string, targets ...string) (pha
 		if err != nil || s.firstContainers == nil { // no service, no verdict
 			return err
 		}
-		if err := sleep(ctx, verdictTime-s.set.steady); err != nil {
+		if err := sleep(ctx, diagnosisTime-s.set.steady); err != nil {
 			return err
 		}
 		s.out.endLive()
-		v, err = s.askVerdict(ctx)
+		v, err = s.showBottleneck(ctx)
 		return err
 	})
 	s.out.endLive()
@@ -65,7 +65,7 @@ func (s *demo) putLoad(ctx context.Context, name string, targets ...string) (pha
 		return phase{}, loadgen.Phase{}, err
 	}
 	p := s.report.phase(name, phaseNamed(result, name))
-	p.Verdict = v
+	p.Bottleneck = v
 	s.report.Phases[len(s.report.Phases)-1] = p
 	s.out.note("   %.0f responses/s from %d replicas, %d of %d requests failed, p50 %.0f ms, p95 %.0f ms",
 		p.RequestsPerSecond, p.Replicas, p.Failures, p.Answered+p.Failures, p.P50, p.P95)

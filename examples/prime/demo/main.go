@@ -97,7 +97,7 @@ func (s *demo) runAll(ctx context.Context) (err error) {
 		}
 	}()
 	for _, step := range []func(context.Context) error{
-		s.oneContainer, s.formCluster, s.deployFour, s.loadFour, s.deployTwelve, s.loadTwelve, s.answerRiddle,
+		s.oneContainer, s.formCluster, s.deployFour, s.loadFour, s.deployTwelve, s.loadTwelve, s.explainScalingLimit,
 		s.loseNode, s.autoscale,
 	} {
 		if err := step(ctx); err != nil {

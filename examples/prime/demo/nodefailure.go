@@ -95,7 +95,7 @@ func (s *demo) startBalancer(ctx context.Context, listen string) (func(), error)
 		_ = cmd.Wait() // returns the error of the kill
 		end()
 	}
-	if err := waitForAnswer(ctx, "http://"+listen+"/healthz"); err != nil {
+	if err := waitForResponse(ctx, "http://"+listen+"/healthz"); err != nil {
 		stop()
 		return nil, err
 	}

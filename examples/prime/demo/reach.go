@@ -38,8 +38,8 @@ func (s *demo) checkReach(ctx context.Context, containers map[string]string, nod
 	return nil
 }
 
-// waitForAnswer waits until an address responds.
-func waitForAnswer(ctx context.Context, u string) error {
+// waitForResponse waits until an address responds.
+func waitForResponse(ctx context.Context, u string) error {
 	return await(ctx, func() error {
 		_, err := fetch(ctx, u)
 		return expect(err == nil, "%s does not respond: %v", u, err)

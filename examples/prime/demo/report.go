@@ -52,7 +52,7 @@ type phase struct {
 	P50               float64          `json:"p50_ms"`
 	P95               float64          `json:"p95_ms"`
 	Replicas          int              `json:"replicas"` // that responded
-	Verdict           verdict          `json:"verdict,omitzero"`
+	Bottleneck        bottleneck       `json:"verdict,omitzero"`
 }
 
 type timings struct {

@@ -19,7 +19,7 @@ func (s *demo) oneContainer(ctx context.Context) error {
 		return err
 	}
 	base := "http://" + s.address("vm1") + ":8000"
-	if err := waitForAnswer(ctx, base+"/docs"); err != nil {
+	if err := waitForResponse(ctx, base+"/docs"); err != nil {
 		return err
 	}
 	s.out.ok("%s/docs shows its page", base)

@@ -27,10 +27,10 @@ const (
 	Other       Class = "other"              // see the example in Phase.Examples
 )
 
-// wrongAnswerError is a 200 with something else in it than the primes of the range.
-type wrongAnswerError struct{ text string }
+// wrongResponseError is a 200 with something else in it than the primes of the range.
+type wrongResponseError struct{ text string }
 
-func (e *wrongAnswerError) Error() string { return e.text }
+func (e *wrongResponseError) Error() string { return e.text }
 
 var errOverloaded = errors.New("the replica answers 503 Service Unavailable")
 
@@ -46,7 +46,7 @@ func example(err error) string {
 
 // classify finds the kind of a request's error.
 func classify(err error) Class {
-	if _, ok := errors.AsType[*wrongAnswerError](err); ok {
+	if _, ok := errors.AsType[*wrongResponseError](err); ok {
 		return WrongAnswer
 	}
 	if status, ok := errors.AsType[statusError](err); ok {

@@ -21,10 +21,10 @@ func TestFinish(t *testing.T) {
 		service *fakeService
 		want    map[Class]int64
 	}{
-		"answered":              {&fakeService{takes: 2 * time.Second, answer: correct}, nil},
-		"hanging":               {&fakeService{takes: time.Hour, answer: correct}, map[Class]int64{Timeout: 3}},
-		"refused by a replica":  {&fakeService{answer: unavailable("r")}, map[Class]int64{Overloaded: 3}},
-		"refused by a balancer": {&fakeService{answer: unavailable("")}, map[Class]int64{"http 503": 3}},
+		"answered":              {&fakeService{takes: 2 * time.Second, respond: correct}, nil},
+		"hanging":               {&fakeService{takes: time.Hour, respond: correct}, map[Class]int64{Timeout: 3}},
+		"refused by a replica":  {&fakeService{respond: unavailable("r")}, map[Class]int64{Overloaded: 3}},
+		"refused by a balancer": {&fakeService{respond: unavailable("")}, map[Class]int64{"http 503": 3}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -28,8 +28,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // fakeService answers in virtual time: each request takes `takes`, and what it says comes from answer.
 type fakeService struct {
-	takes  time.Duration
-	answer func(req *http.Request, nth int) (*http.Response, error)
+	takes   time.Duration
+	respond func(req *http.Request, nth int) (*http.Response, error)
 
 	mu   sync.Mutex // guards asked
 	seen []string
@@ -43,7 +43,7 @@ func (f *fakeService) RoundTrip(req *http.Request) (*http.Response, error) {
 	if !sleep(req.Context(), f.takes) {
 		return nil, context.Cause(req.Context())
 	}
-	return f.answer(req, nth)
+	return f.respond(req, nth)
 }
 
 // correct is what a prime service would say, as replica "r".
@@ -78,7 +78,7 @@ func runFor(t *testing.T, d time.Duration, cfg Config) Result {
 // 300 users who wait exactly 3 s and whose answers take 1 s ask 75 times a second once all are there.
 func TestClosedLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		service := &fakeService{takes: time.Second, answer: correct}
+		service := &fakeService{takes: time.Second, respond: correct}
 		result := runFor(t, 100*time.Second+time.Millisecond, Config{
 			Targets: []string{"http://a"}, Users: 300, ThinkMin: 3 * time.Second, ThinkMax: 3 * time.Second,
 			Transport: func(int) http.RoundTripper { return service },
@@ -103,7 +103,7 @@ func TestClosedLoop(t *testing.T) {
 func TestSpawnRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var users []int
-		service := &fakeService{takes: time.Millisecond, answer: correct}
+		service := &fakeService{takes: time.Millisecond, respond: correct}
 		runFor(t, 12500*time.Millisecond, Config{
 			Targets: []string{"http://a"}, Users: 2000, SpawnRate: 200, LiveInterval: 2 * time.Second,
 			Live:      func(l Live) { users = append(users, l.Users) },
@@ -122,7 +122,7 @@ func TestSeed(t *testing.T) {
 	questions := func(seed uint64) []string {
 		var seen []string
 		synctest.Test(t, func(t *testing.T) {
-			service := &fakeService{takes: time.Second, answer: correct}
+			service := &fakeService{takes: time.Second, respond: correct}
 			runFor(t, time.Minute, Config{
 				Targets: []string{"http://a"}, Users: 1, Seed: seed, Transport: func(int) http.RoundTripper { return service },
 			})
@@ -154,7 +154,7 @@ func TestBalance(t *testing.T) {
 		{RoundRobin, "b c a b"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			services := []*fakeService{{answer: correct}, {answer: correct}}
+			services := []*fakeService{{respond: correct}, {respond: correct}}
 			runFor(t, 3500*time.Millisecond, Config{
 				Targets: []string{"http://a", "http://b/", "http://c"}, Users: 2, Balance: tc.balance,
 				ThinkMin: time.Second, ThinkMax: time.Second, Transport: func(user int) http.RoundTripper { return services[user] },
@@ -173,7 +173,7 @@ func TestBalance(t *testing.T) {
 func TestPhases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var broken atomic.Bool
-		service := &fakeService{takes: 100 * time.Millisecond, answer: func(req *http.Request, nth int) (*http.Response,
+		service := &fakeService{takes: 100 * time.Millisecond, respond: func(req *http.Request, nth int) (*http.Response,
 			error) {
 			if broken.Load() {
 				return response(502, "busy"), nil

@@ -53,10 +53,10 @@ func (q question) check(body io.Reader) error {
 	}
 	want := primesUpTo()[q.end] - primesUpTo()[q.start-1]
 	if !seen.list() {
-		return &wrongAnswerError{"the answer is not a JSON list; load works only with the example service prime"}
+		return &wrongResponseError{"the answer is not a JSON list; load works only with the example service prime"}
 	}
 	if got := seen.len(); got != want {
-		return &wrongAnswerError{fmt.Sprintf("the answer has %d numbers, but the range has %d primes", got, want)}
+		return &wrongResponseError{fmt.Sprintf("the answer has %d numbers, but the range has %d primes", got, want)}
 	}
 	return nil
 }
