@@ -149,7 +149,7 @@ func (t *clusterBenchmark) measurePortLatency(ctx context.Context) error {
 		failures := make(chan error, len(s.hosts))
 		for _, h := range s.hosts {
 			go func() {
-				at, err := firstAnswer(ctx, fmt.Sprintf("http://%s:8084/primes?start=2&end=100", h.Addr))
+				at, err := firstResponse(ctx, fmt.Sprintf("http://%s:8084/primes?start=2&end=100", h.Addr))
 				answered <- at
 				failures <- err
 			}()
@@ -182,8 +182,8 @@ func (t *clusterBenchmark) measurePortLatency(ctx context.Context) error {
 	return nil
 }
 
-// firstAnswer asks over new connections until there is an answer.
-func firstAnswer(ctx context.Context, url string) (time.Time, error) {
+// firstResponse asks over new connections until there is an answer.
+func firstResponse(ctx context.Context, url string) (time.Time, error) {
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 200 * time.Millisecond}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()

@@ -45,8 +45,8 @@ func decodeOutput(cmd *exec.Cmd, result any) error {
 	return json.Unmarshal(out.Bytes(), result)
 }
 
-// processorTime is what this process has used.
-func processorTime() time.Duration {
+// cpuTime is what this process has used.
+func cpuTime() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		return 0

@@ -86,7 +86,7 @@ func millionChild(ctx context.Context, args []byte) (_ any, err error) {
 		defer pprof.StopCPUProfile()
 	}
 	var r millionResult
-	begun, cpu := time.Now(), processorTime()
+	begun, cpu := time.Now(), cpuTime()
 	if err := c.put(ctx, services); err != nil {
 		return nil, err
 	}
@@ -100,7 +100,7 @@ func millionChild(ctx context.Context, args []byte) (_ any, err error) {
 			break
 		}
 	}
-	r.Wall, r.CPU = time.Since(begun), processorTime()-cpu
+	r.Wall, r.CPU = time.Since(begun), cpuTime()-cpu
 	if r.Peak, err = statusBytes("self", "VmHWM"); err != nil {
 		return nil, err
 	}

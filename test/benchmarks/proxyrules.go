@@ -10,7 +10,7 @@ import (
 )
 
 // The domains of the services with rules.
-const loggedName, guardedName = "logged.test", "guarded.test"
+const loggedName, restrictedName = "logged.test", "guarded.test"
 
 // measureRules adds the processor time for a request to domains with rules. Ours includes the daemon's, which writes
 // the log.
@@ -25,7 +25,7 @@ func (p *proxyBenchmark) measureRules(ctx context.Context) error {
 	login := "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte("ann:secret"))
 	for _, row := range []struct{ name, domain, peer string }{
 		{"no rule, with the daemon", siteName, "caddy"},
-		{"password, list of clients, compression", guardedName, ""},
+		{"password, list of clients, compression", restrictedName, ""},
 		{"log", loggedName, "caddy"},
 	} {
 		var figures []string
@@ -68,7 +68,7 @@ func (p *proxyBenchmark) startRuled(ctx context.Context) error {
 		{"secret", "create", "logins", logins},
 		{"service", "create", "--name", "logged", "--domain", loggedName + ":8000", "--domain-log", p.image},
 		{
-			"service", "create", "--name", "guarded", "--domain", guardedName + ":8000", "--domain-password", "logins",
+			"service", "create", "--name", "guarded", "--domain", restrictedName + ":8000", "--domain-password", "logins",
 			"--domain-allow", "127.0.0.0/8", "--domain-compress", p.image,
 		},
 	} {
@@ -76,6 +76,6 @@ func (p *proxyBenchmark) startRuled(ctx context.Context) error {
 			return err
 		}
 	}
-	_, err = p.ours.Output(ctx, host.Name, "sh", "-c", "echo 127.0.0.1 "+loggedName+" "+guardedName+" >>/etc/hosts")
+	_, err = p.ours.Output(ctx, host.Name, "sh", "-c", "echo 127.0.0.1 "+loggedName+" "+restrictedName+" >>/etc/hosts")
 	return err
 }

@@ -130,7 +130,7 @@ func (b *replaceBenchmark) deploy(ctx context.Context, d deployer, delay time.Du
 	if _, err := typed(ctx, h.EngineSocket, h.DaemonSocket, d.program, d.args(file)...); err != nil {
 		return err
 	}
-	_, err = firstAnswer(ctx, b.url(d))
+	_, err = firstResponse(ctx, b.url(d))
 	return err
 }
 

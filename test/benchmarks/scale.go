@@ -85,7 +85,7 @@ func scaleChild(ctx context.Context, args []byte) (_ any, err error) {
 	runtime.GC()
 	var r scaleResult
 	for range s.Rounds {
-		begun, cpu := time.Now(), processorTime()
+		begun, cpu := time.Now(), cpuTime()
 		if err := c.scaleTo(ctx, web.ID, 12); err != nil {
 			return nil, err
 		}
@@ -100,7 +100,7 @@ func scaleChild(ctx context.Context, args []byte) (_ any, err error) {
 		if n, err := c.pass(ctx); n != 0 || err != nil {
 			return nil, fmt.Errorf("the loop does not rest: %d changes, %w", n, err)
 		}
-		r.CPU = append(r.CPU, processorTime()-cpu)
+		r.CPU = append(r.CPU, cpuTime()-cpu)
 		if err := c.scaleTo(ctx, web.ID, 4); err != nil {
 			return nil, err
 		}
@@ -110,7 +110,7 @@ func scaleChild(ctx context.Context, args []byte) (_ any, err error) {
 		if err := c.removeStopped(ctx, web.ID); err != nil {
 			return nil, err
 		}
-		begun, cpu = time.Now(), processorTime()
+		begun, cpu = time.Now(), cpuTime()
 		for range 2 {
 			other := &cluster.Config{}
 			other.ID = c.ids.Next()
@@ -119,7 +119,7 @@ func scaleChild(ctx context.Context, args []byte) (_ any, err error) {
 				return nil, err
 			}
 		}
-		r.WriteWall, r.WriteCPU = append(r.WriteWall, time.Since(begun)), append(r.WriteCPU, processorTime()-cpu)
+		r.WriteWall, r.WriteCPU = append(r.WriteWall, time.Since(begun)), append(r.WriteCPU, cpuTime()-cpu)
 		if err := c.settle(ctx); err != nil {
 			return nil, err
 		}

@@ -171,7 +171,7 @@ func measureWrites(ctx context.Context, leader *raftstore.Store, n int, length t
 	}
 	latencies, failures := make([][]time.Duration, n), make([]error, n)
 	var work sync.WaitGroup
-	begun, cpu := time.Now(), processorTime()
+	begun, cpu := time.Now(), cpuTime()
 	for i, c := range changes {
 		work.Go(func() {
 			for t := time.Now(); t.Sub(begun) < length; {
@@ -186,7 +186,7 @@ func measureWrites(ctx context.Context, leader *raftstore.Store, n int, length t
 		})
 	}
 	work.Wait()
-	took, used := time.Since(begun), processorTime()-cpu
+	took, used := time.Since(begun), cpuTime()-cpu
 	if err := errors.Join(failures...); err != nil {
 		return point{}, err
 	}

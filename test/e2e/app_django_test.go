@@ -47,13 +47,13 @@ class Migration(migrations.Migration):
 // djangoClient stores a note for each record.
 type djangoClient struct{ http *http.Client }
 
-type djangoAnswer struct {
+type djangoResponse struct {
 	Text    string
 	Words   int
 	Numbers []int
 }
 
-func (c djangoClient) call(ctx context.Context, method, note, text string) (answer djangoAnswer, err error) {
+func (c djangoClient) call(ctx context.Context, method, note, text string) (answer djangoResponse, err error) {
 	body, err := fetchBody(ctx, c.http, method, "https://notes.internal/notes/"+note, strings.NewReader(text))
 	if err == nil {
 		err = json.Unmarshal(body, &answer)

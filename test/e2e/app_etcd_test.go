@@ -44,7 +44,7 @@ func init() {
 
 // etcdMembersServe reads through every member, because the client would not notice that one is missing. A member
 // responds to a read only when it has caught up with the leader.
-func etcdMembersServe(t *testing.T, w *week) error {
+func etcdMembersServe(t *testing.T, w *lifecycle) error {
 	ctx, cancel := context.WithTimeout(t.Context(), askLimit)
 	defer cancel()
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}

@@ -47,7 +47,7 @@ func init() {
 
 // redisMaster returns the service of the only master. It fails unless every running Sentinel reaches the other running
 // servers and Sentinels, because writes also work while no failover would.
-func redisMaster(t *testing.T, w *week) (string, error) {
+func redisMaster(t *testing.T, w *lifecycle) (string, error) {
 	var masters []string
 	var servers, sentinels []replica
 	for _, n := range []string{"1", "2", "3"} {
@@ -77,7 +77,7 @@ func redisMaster(t *testing.T, w *week) (string, error) {
 	return masters[0], nil
 }
 
-func checkSentinelPeers(t *testing.T, w *week, sentinel replica, kind string, want int) error {
+func checkSentinelPeers(t *testing.T, w *lifecycle, sentinel replica, kind string, want int) error {
 	peers, err := sentinelPeers(t, w, sentinel, kind)
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func checkSentinelPeers(t *testing.T, w *week, sentinel replica, kind string, wa
 
 // checkReplicaAddresses compares a Sentinel's replicas with the master's. If Sentinel promotes a server that it knows
 // by two addresses, it tells that server to replicate itself, which leaves no master.
-func checkReplicaAddresses(t *testing.T, w *week) error {
+func checkReplicaAddresses(t *testing.T, w *lifecycle) error {
 	var replicas [][]string // address, port and offset
 	role := []any{nil, nil, &replicas}
 	if err := askRedis(t, w, w.waitRunning(t, w.writingService(t), 1)[0], &role, "role"); err != nil {
@@ -110,7 +110,7 @@ func checkReplicaAddresses(t *testing.T, w *week) error {
 }
 
 // sentinelPeers returns the run IDs of a Sentinel's working peers of one kind, by address.
-func sentinelPeers(t *testing.T, w *week, sentinel replica, kind string) (map[string]string, error) {
+func sentinelPeers(t *testing.T, w *lifecycle, sentinel replica, kind string) (map[string]string, error) {
 	var peers []struct {
 		IP, RunID, Flags string
 		Link             string `json:"master-link-status"`
@@ -127,7 +127,7 @@ func sentinelPeers(t *testing.T, w *week, sentinel replica, kind string) (map[st
 	return working, nil
 }
 
-func askRedis(t *testing.T, w *week, r replica, response any, args ...string) error {
+func askRedis(t *testing.T, w *lifecycle, r replica, response any, args ...string) error {
 	out, err := w.Output(t.Context(), r.host, append([]string{"docker", "exec", r.id, "redis-cli", "--json"}, args...)...)
 	if err == nil {
 		err = json.Unmarshal([]byte(out), response)

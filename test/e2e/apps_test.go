@@ -52,9 +52,9 @@ type application struct {
 
 	// master is set if the application fails over. It returns the service that takes the writes, once all running
 	// members agree.
-	master func(*testing.T, *week) (string, error)
+	master func(*testing.T, *lifecycle) (string, error)
 	// rejoined checks that every member, including a former master, is part of the store again.
-	rejoined func(*testing.T, *week) error
+	rejoined func(*testing.T, *lifecycle) error
 
 	// visit is the request of a client that has just arrived. It changes no record, and many run at once.
 	visit func(context.Context, *appAccess) error

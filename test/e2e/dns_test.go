@@ -154,7 +154,7 @@ func TestNames(t *testing.T) {
 		}
 	})
 	t.Run("outside the cluster", func(t *testing.T) {
-		server := c.nameServer(t, "203.0.113.7")
+		server := c.dnsServer(t, "203.0.113.7")
 		c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "out", "--network", "front",
 			"--hostname", "herald", "--dns", server, c.witness+":1")
 		c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "in", "--network", "back", "--dns", server,
@@ -223,9 +223,9 @@ func taskAddr(t *testing.T, c *testCluster, r replica, networkName string) strin
 	return d.NetworkSettings.Networks[networkName].IPAddress
 }
 
-// nameServer runs a name server on this machine that answers every query with the address given. It returns the
+// dnsServer runs a name server on this machine that answers every query with the address given. It returns the
 // server's address.
-func (c *testCluster) nameServer(t *testing.T, with string) string {
+func (c *testCluster) dnsServer(t *testing.T, with string) string {
 	t.Helper()
 	addr := c.MachineAddr().String()
 	p, err := net.ListenPacket("udp4", addr+":53")

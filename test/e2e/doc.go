@@ -1,6 +1,6 @@
 // Package e2e holds the end-to-end tests: real hosts, real engines and the real command.
 //
-// They need MINISWARM_LAB=1 and root on Linux, and are skipped otherwise. `make test` runs TestStory, `make test-gate`
+// They need MINISWARM_LAB=1 and root on Linux, and are skipped otherwise. `make test` runs TestSmoke, `make test-gate`
 // those in gate.txt, and `make test-all` all of them. A test fails if the machine lacks a program that it needs.
 //
 // Most tests borrow a cluster from a pool: vm1 is its manager, vm2 and vm3 are workers, and vm4 belongs to no cluster.

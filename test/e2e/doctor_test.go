@@ -167,27 +167,27 @@ func TestDoctor(t *testing.T) {
 		}
 	}
 	for _, step := range []struct {
-		name       string
-		hurt, cure func() error
-		code       int
-		ask        []string
-		wants      []wantFinding
-		remembered bool // doctor reports the fault for a while after its repair
+		name         string
+		hurt, repair func() error
+		code         int
+		ask          []string
+		wants        []wantFinding
+		remembered   bool // doctor reports the fault for a while after its repair
 	}{
 		{
-			name:  "an engine is stopped",
-			hurt:  func() error { return c.StopEngine(ctx, "vm4") },
-			cure:  func() error { return c.StartEngine(ctx, "vm4") },
-			code:  2,
-			ask:   []string{"vm1"},
-			wants: []wantFinding{{"vm4", "engine", "failure", "is not responding"}},
+			name:   "an engine is stopped",
+			hurt:   func() error { return c.StopEngine(ctx, "vm4") },
+			repair: func() error { return c.StartEngine(ctx, "vm4") },
+			code:   2,
+			ask:    []string{"vm1"},
+			wants:  []wantFinding{{"vm4", "engine", "failure", "is not responding"}},
 		},
 		{
-			name: "a manager is cut off",
-			hurt: func() error { return c.Cut(ctx, "vm3") },
-			cure: func() error { return c.Heal(ctx, "vm3") },
-			code: 2,
-			ask:  []string{"vm1", "vm3"},
+			name:   "a manager is cut off",
+			hurt:   func() error { return c.Cut(ctx, "vm3") },
+			repair: func() error { return c.Heal(ctx, "vm3") },
+			code:   2,
+			ask:    []string{"vm1", "vm3"},
 			wants: []wantFinding{
 				{"cluster", "quorum", "failure", "has lost contact with manager vm3"},
 				{"cluster", "quorum", "failure", "with none to spare"},
@@ -199,20 +199,20 @@ func TestDoctor(t *testing.T) {
 			},
 		},
 		{
-			name:  "a disk is full",
-			hurt:  func() error { return c.FillDisk(ctx, "vm4") },
-			cure:  func() error { return c.FreeDisk(ctx, "vm4") },
-			code:  2,
-			ask:   []string{"vm1"},
-			wants: []wantFinding{{"vm4", "disk", "failure", "MiB free"}},
+			name:   "a disk is full",
+			hurt:   func() error { return c.FillDisk(ctx, "vm4") },
+			repair: func() error { return c.FreeDisk(ctx, "vm4") },
+			code:   2,
+			ask:    []string{"vm1"},
+			wants:  []wantFinding{{"vm4", "disk", "failure", "MiB free"}},
 		},
 		{
-			name:  "a daemon is stopped",
-			hurt:  func() error { return c.StopDaemon(ctx, "vm4") },
-			cure:  func() error { return c.StartDaemon(ctx, "vm4") },
-			code:  2,
-			ask:   []string{"vm4"},
-			wants: []wantFinding{{"vm4", "daemon", "failure", "is not running"}},
+			name:   "a daemon is stopped",
+			hurt:   func() error { return c.StopDaemon(ctx, "vm4") },
+			repair: func() error { return c.StartDaemon(ctx, "vm4") },
+			code:   2,
+			ask:    []string{"vm4"},
+			wants:  []wantFinding{{"vm4", "daemon", "failure", "is not running"}},
 		},
 		{
 			name: "no node is suitable for a service",
@@ -221,7 +221,7 @@ func TestDoctor(t *testing.T) {
 					"--constraint", "node.hostname==none", c.witness+":1")
 				return err
 			},
-			cure: func() error {
+			repair: func() error {
 				_, err := c.tryMiniswarm(t, "vm1", "service", "rm", "nowhere")
 				return err
 			},
@@ -240,7 +240,7 @@ func TestDoctor(t *testing.T) {
 				_, err := c.Output(ctx, "vm2", "nft", "delete", "table", "ip", "miniswarm")
 				return err
 			},
-			cure:       func() error { return nil },
+			repair:     func() error { return nil },
 			code:       1,
 			ask:        []string{"vm1"},
 			wants:      []wantFinding{{"vm2", "data plane", "warning", "repaired"}},
@@ -252,7 +252,7 @@ func TestDoctor(t *testing.T) {
 			eventually(t, "doctor reports the fault with a remedy", stepTimeout, func() error {
 				return c.waitForFindings(t, step.ask, step.code, step.wants)
 			})
-			must(t, step.cure())
+			must(t, step.repair())
 			if !step.remembered {
 				healthy(t)
 			}

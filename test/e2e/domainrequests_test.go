@@ -14,8 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
-// badAnswers updates the only replica of a service, so that no old one is left to compare with.
-func (c *domainLab) badAnswers(t *testing.T) {
+// badResponses updates the only replica of a service, so that no old one is left to compare with.
+func (c *domainLab) badResponses(t *testing.T) {
 	c.allowSilence(t)
 	c.miniswarm(t, "vm1", "service", "create", "-d", "--name", "till", "--domain", "till.test:8000",
 		"--update-max-error-rate", "2%", "--update-failure-action", "rollback", "--update-monitor", "1ms",
@@ -66,8 +66,8 @@ func (d domainClient) visit(ctx context.Context, method, path string, limit time
 	return errors.Join(err, resp.Body.Close())
 }
 
-// hangingAnswers updates to a version whose front page works, so that only the visitors' requests can show the fault.
-func (c *domainLab) hangingAnswers(t *testing.T) {
+// hangingResponses updates to a version whose front page works, so that only the visitors' requests can show the fault.
+func (c *domainLab) hangingResponses(t *testing.T) {
 	c.allowSilence(t)
 	c.miniswarm(t, "vm1", "service", "create", "-d", "--name", "cart", "--domain", "cart.test:8000",
 		"--update-max-error-rate", "2%", "--update-failure-action", "rollback", "--update-monitor", "1ms",

@@ -18,7 +18,7 @@ func TestEngineDNSSettingAndLostBridge(t *testing.T) {
 	c.managers = []string{"vm1"}
 	ctx := t.Context()
 	const answer = "192.0.2.7"
-	setting := fmt.Appendf(nil, `{"dns": [%q]}`, c.nameServer(t, answer))
+	setting := fmt.Appendf(nil, `{"dns": [%q]}`, c.dnsServer(t, answer))
 	if err := os.WriteFile(config, setting, 0o644); err != nil {
 		t.Fatal(err)
 	}

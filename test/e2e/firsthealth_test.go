@@ -70,10 +70,10 @@ func TestFirstHealthCheck(t *testing.T) {
 	})
 
 	t.Run("a bad update fails before the timeout", func(t *testing.T) {
-		const patient = brief + ", labels: [miniswarm.update.ready-timeout=1h]"
-		c.printed(t, deploy(t, "bad", checked, `ports: ["8090:8000"]`, patient)...)
+		const longTimeout = brief + ", labels: [miniswarm.update.ready-timeout=1h]"
+		c.printed(t, deploy(t, "bad", checked, `ports: ["8090:8000"]`, longTimeout)...)
 		// The image's check asks a port on which this version does not listen.
-		bad := deploy(t, "bad", checked, `ports: ["8090:9000"], command: "hold :9000"`, patient)
+		bad := deploy(t, "bad", checked, `ports: ["8090:9000"], command: "hold :9000"`, longTimeout)
 		for range 2 {
 			c.failure(t, bad, "paused", "not healthy in time", "start_period", "connection refused")
 		}

@@ -51,7 +51,7 @@ func testForward(t *testing.T, c *testCluster, follower string) {
 	c.waitRunning(t, "bare", 1)
 	defer c.miniswarm(t, "vm1", "service", "rm", "db", "bare")
 	addrs, printed := c.startForward(t, follower, "db", ":5432", ":8001", ":2377")
-	expectAnswer := func(from replica) {
+	expectResponse := func(from replica) {
 		t.Helper()
 		eventually(t, from.name+" answers on its localhost", stepTimeout, func() error {
 			if a, err := ask(t.Context(), addrs[0]); err != nil || !strings.HasPrefix(from.id, a.Replica) {
@@ -72,7 +72,7 @@ func testForward(t *testing.T, c *testCluster, follower string) {
 		}
 		t.Errorf("the command has not said %q", want)
 	}
-	expectAnswer(first)
+	expectResponse(first)
 	expectRefusal(addrs[2], printed, "nothing listens on port 2377")
 	ofNode, printedForNode := c.startForward(t, follower, "bare", ":2377")
 	expectRefusal(ofNode[0], printedForNode, "uses the network of its node")
@@ -95,7 +95,7 @@ func testForward(t *testing.T, c *testCluster, follower string) {
 		}
 		return nil
 	})
-	expectAnswer(c.waitRunning(t, "db", 1)[0])
+	expectResponse(c.waitRunning(t, "db", 1)[0])
 }
 
 // testForwardOverSSH needs the sshd and the service of testSSH.

@@ -9,7 +9,7 @@ import (
 )
 
 // go test runs nothing for a name that no test has, so a renamed test would leave the gate unnoticed.
-func TestTheGateTouchesEveryRoom(t *testing.T) {
+func TestTheGateTouchesEverySubsystem(t *testing.T) {
 	files, err := filepath.Glob("*_test.go")
 	if err != nil {
 		t.Fatal(err)
@@ -29,13 +29,13 @@ func TestTheGateTouchesEveryRoom(t *testing.T) {
 		}
 		touched = append(touched, words[1:]...)
 	}
-	rooms, err := os.ReadDir("../../internal")
+	subsystems, err := os.ReadDir("../../internal")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, room := range rooms {
-		if room.IsDir() && !slices.Contains(touched, room.Name()) {
-			t.Errorf("no test in gate.txt stands for internal/%s", room.Name())
+	for _, subsystem := range subsystems {
+		if subsystem.IsDir() && !slices.Contains(touched, subsystem.Name()) {
+			t.Errorf("no test in gate.txt stands for internal/%s", subsystem.Name())
 		}
 	}
 }

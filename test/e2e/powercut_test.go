@@ -14,8 +14,8 @@ import (
 // user's machine, on whose disk nothing else syncs.
 type diskCluster struct {
 	*testCluster
-	// folder is outside of these disks.
-	folder string
+	// directory is outside of these disks.
+	directory string
 }
 
 // sh runs a script in a host. $M is miniswarm there, $C miniswarm for the manager, $W the image of the witness, $DISK a
@@ -24,7 +24,7 @@ func (c *diskCluster) sh(t *testing.T, host, script string) (string, error) {
 	own := c.Dir() + "/" + host
 	return c.withEnv("M="+c.binary, "C="+c.binary+" -H unix://"+c.hosts[0].DaemonSocket, "W="+c.witness+":1",
 		"DISK="+own+"/disk", "V="+own+"/docker/volumes").
-		Output(t.Context(), host, "sh", "-ec", "cd "+c.folder+"; "+script)
+		Output(t.Context(), host, "sh", "-ec", "cd "+c.directory+"; "+script)
 }
 
 func (c *diskCluster) run(t *testing.T, host, script string) string {

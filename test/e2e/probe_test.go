@@ -20,8 +20,8 @@ type probe struct {
 	mu       sync.Mutex
 	asked    int
 	failures []failure
-	// answered counts, by address, the requests in a row that were answered before the next one began.
-	answered map[string]int
+	// responded counts, by address, the requests in a row that were answered before the next one began.
+	responded map[string]int
 }
 
 // overtakeAfter is how long an open request holds up the next one. The request stays open: a slow answer is no failure.
@@ -37,25 +37,25 @@ type failure struct {
 func startProbe(t *testing.T, addrs ...string) *probe {
 	requests, abandon := context.WithCancel(context.WithoutCancel(t.Context()))
 	sending, stopSending := context.WithCancel(requests)
-	p := &probe{stopSending: stopSending, abandon: abandon, answered: map[string]int{}}
+	p := &probe{stopSending: stopSending, abandon: abandon, responded: map[string]int{}}
 	for _, addr := range addrs {
-		p.answered[addr] = 0
+		p.responded[addr] = 0
 	}
 	for _, addr := range addrs {
 		p.wg.Go(func() {
 			tick := time.NewTicker(20 * time.Millisecond)
 			defer tick.Stop()
 			for ; sending.Err() == nil; <-tick.C {
-				answered := make(chan bool, 1)
-				p.wg.Go(func() { answered <- p.ask(requests, addr) })
+				responded := make(chan bool, 1)
+				p.wg.Go(func() { responded <- p.ask(requests, addr) })
 				ok := false
 				select {
-				case ok = <-answered:
+				case ok = <-responded:
 				case <-time.After(overtakeAfter):
 				}
 				p.mu.Lock()
-				if p.answered[addr]++; !ok {
-					p.answered[addr] = 0
+				if p.responded[addr]++; !ok {
+					p.responded[addr] = 0
 				}
 				p.mu.Unlock()
 			}
@@ -110,7 +110,7 @@ func (p *probe) expectRecovered(t *testing.T, who string, fault time.Time) {
 	eventually(t, who+" are answered again", stepTimeout, func() error {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		for addr, n := range p.answered {
+		for addr, n := range p.responded {
 			if n < inARow {
 				return fmt.Errorf("%s has answered only %d requests in a row", addr, n)
 			}

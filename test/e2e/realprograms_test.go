@@ -22,9 +22,9 @@ type realStack struct {
 // newRealStack puts stand-ins for public images into the registry, which a Compose file calls ${HUB}.
 func newRealStack(t *testing.T, name string, images ...string) *realStack {
 	c := sharedCluster(t)
-	standIns := exec.CommandContext(t.Context(), "../../scripts/stand-ins.sh", c.Registry())
-	standIns.Args = append(standIns.Args, images...)
-	if out, err := standIns.CombinedOutput(); err != nil {
+	buildImages := exec.CommandContext(t.Context(), "../../scripts/stand-ins.sh", c.Registry())
+	buildImages.Args = append(buildImages.Args, images...)
+	if out, err := buildImages.CombinedOutput(); err != nil {
 		t.Fatalf("scripts/stand-ins.sh: %v\n%s", err, out)
 	}
 	t.Cleanup(func() {

@@ -104,7 +104,7 @@ func testUpgradeFrom(t *testing.T, commit, number string) {
 			"--network", "back", "--secret", "key", "--update-parallelism", "0", "--update-monitor", "1ms",
 			c.witness+":1")
 	}
-	allAnswer := func(service string, port int) []replica {
+	allRespond := func(service string, port int) []replica {
 		t.Helper()
 		all, names := c.waitRunning(t, service, len(nodes)), map[string]string{}
 		for _, r := range all {
@@ -118,7 +118,7 @@ func testUpgradeFrom(t *testing.T, commit, number string) {
 		}
 		return all
 	}
-	before := allAnswer("web", 80)
+	before := allRespond("web", 80)
 
 	p, older := startProbe(t, addrs...), slices.Clone(nodes)
 	// vm1 leads at first. Once the third manager has restarted, a new leader has an old worker.
@@ -136,7 +136,7 @@ func testUpgradeFrom(t *testing.T, commit, number string) {
 			return c.checkVersions(t, number, older)
 		})
 		c.miniswarm(t, "vm2", "service", "restart", "--quiet", "changing")
-		allAnswer("changing", 81)
+		allRespond("changing", 81)
 		eventually(t, host+" answers over IPv6", stepTimeout, func() (err error) {
 			for i := 0; i < 2*len(nodes) && err == nil; i++ {
 				_, err = ask(t.Context(), c.addr6(host, 80))
@@ -147,7 +147,7 @@ func testUpgradeFrom(t *testing.T, commit, number string) {
 		c.miniswarm(t, "vm2", "service", "exec", before[3].task, "/witness", "get", "http://changing:8000/")
 	}
 	p.expectNoFailures(t, "the upgrade")
-	expectSameContainers(t, before, allAnswer("web", 80))
+	expectSameContainers(t, before, allRespond("web", 80))
 	eventually(t, "replicas that the release has started see IPv6 clients", stepTimeout, func() error {
 		request := func() (response, error) { return ask(t.Context(), c.addr6("vm1", 80)) }
 		return askAllReplicas(byShortID(before), 10, request, c.MachineAddr6().String())

@@ -10,7 +10,7 @@ import (
 )
 
 // The broken version passes its health check, has no visitors, and its domain lets no address of the lab in.
-func TestReleaseIsJudgedByItsDomain(t *testing.T) {
+func TestReleaseOutcomeFollowsItsDomain(t *testing.T) {
 	c := ownCluster(t, "judged", lab.Options{Nodes: 2})
 	c.managers, c.workers = []string{"vm1"}, []string{"vm2"}
 	c.createCluster(t)

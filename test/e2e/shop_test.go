@@ -34,10 +34,10 @@ type shop struct {
 	orders   []string // acknowledged in earlier chapters, as "ID|ITEM"
 	dumps    []string // the files that backups have written
 	benched  []pgbenchRun
-	spare    spareCopy
+	standby  standbyCopy
 	deadHost string // has lost power
 
-	story            *testing.T // outlasts the chapters
+	scenario         *testing.T // outlasts the chapters
 	repository, keys string     // the folders of restic's data, and of the backup's key
 	newHosts         []lab.Host // stay empty until all others are lost
 }
@@ -48,11 +48,11 @@ func newShop(t *testing.T) *shop {
 	client := buildClient(t)
 	c := ownCluster(t, "shop", lab.Options{Nodes: 4})
 	c.managers = []string{"vm1", "vm2", "vm3"}
-	standIns := exec.CommandContext(t.Context(), "../../scripts/stand-ins.sh", c.Registry())
-	if out, err := standIns.CombinedOutput(); err != nil {
+	buildImages := exec.CommandContext(t.Context(), "../../scripts/stand-ins.sh", c.Registry())
+	if out, err := buildImages.CombinedOutput(); err != nil {
 		t.Fatalf("scripts/stand-ins.sh: %v\n%s", err, out)
 	}
-	s := &shop{testCluster: c.withEnv("HUB=" + c.Registry()), dir: t.TempDir(), client: client, story: t}
+	s := &shop{testCluster: c.withEnv("HUB=" + c.Registry()), dir: t.TempDir(), client: client, scenario: t}
 	s.hosts, s.newHosts, s.repository, s.keys = c.hosts[:3], c.hosts[3:], t.TempDir(), t.TempDir()
 	if err := os.CopyFS(s.dir, os.DirFS("../../examples/shop")); err != nil {
 		t.Fatal(err)

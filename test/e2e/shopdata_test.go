@@ -13,8 +13,8 @@ import (
 
 // The chapters of the shop's story that are about its data.
 
-// spareCopy is a copy of the database. It must have what was acknowledged before its last renewal began.
-type spareCopy struct {
+// standbyCopy is a copy of the database. It must have what was acknowledged before its last renewal began.
+type standbyCopy struct {
 	host            string
 	orders, benched int // lengths of shop.orders and shop.benched
 }
@@ -116,13 +116,13 @@ func (s *shop) drainDatabase(t *testing.T) {
 }
 
 // The copy is made and renewed under load. The pauses fail no transaction, and restart nothing.
-func (s *shop) keepSpareCopy(t *testing.T) {
+func (s *shop) keepStandbyCopy(t *testing.T) {
 	db := s.waitRunning(t, "shop_db", 1)
 	to := s.hostBut(db[0].host)
 	bench := s.startPgbench(t, to)
 	s.owner(t, "volume copy shop_data "+to, "paused for")
 	bench.waitForRun(t)
-	s.spare = spareCopy{to, len(s.orders) + len(s.customer.peek().acknowledged), len(s.benched) + len(bench.ended())}
+	s.standby = standbyCopy{to, len(s.orders) + len(s.customer.peek().acknowledged), len(s.benched) + len(bench.ended())}
 	s.owner(t, "volume copy shop_data "+to, "paused for")
 	runs := bench.stop()
 	for _, run := range runs[slices.IndexFunc(runs, func(r pgbenchRun) bool { return r.err == nil }):] {
@@ -139,14 +139,14 @@ func (s *shop) powerLoss(t *testing.T) {
 	s.deadHost = s.dataHost(t)
 	inject(t, s.Fail, s.deadHost)
 	s.waitDown(t, s.deadHost)
-	restore := "volume move --from-copy shop_data " + s.spare.host
+	restore := "volume move --from-copy shop_data " + s.standby.host
 	s.owner(t, restore+" --dry-run", " ago.")
 	if started := s.replicas(t, "shop_db"); len(started) > 0 {
 		t.Fatalf("a database has started by itself: %+v", started)
 	}
 	s.customer.take()
-	s.orders, s.benched = s.orders[:s.spare.orders], s.benched[:s.spare.benched]
-	s.owner(t, restore, "shop_db.1 runs on "+s.spare.host)
+	s.orders, s.benched = s.orders[:s.standby.orders], s.benched[:s.standby.benched]
+	s.owner(t, restore, "shop_db.1 runs on "+s.standby.host)
 	s.audit(t, nil)
 }
 

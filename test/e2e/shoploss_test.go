@@ -81,5 +81,5 @@ func (s *shop) recoverAll(t *testing.T) {
 		filepath.Base(s.dumps[0])) {
 		t.Errorf("the job's volume has %q, and not %s", dumps, s.dumps[0])
 	}
-	s.customer = startCustomer(s.story, s.sites())
+	s.customer = startCustomer(s.scenario, s.sites())
 }

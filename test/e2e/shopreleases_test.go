@@ -74,7 +74,7 @@ func (s *shop) neverListens(t *testing.T) {
 }
 
 // Without a rollback, the update stays paused, and its replica is tried again and again. It gets no request.
-func (s *shop) answersOnly500(t *testing.T) {
+func (s *shop) respondsOnly500(t *testing.T) {
 	defer s.visit(t)()
 	s.edit(t, "app/web.py", func(text string) string {
 		return text + "@app.middleware('http')\nasync def broken(request, call_next):\n    raise KeyError('SECRET_KEY')\n"

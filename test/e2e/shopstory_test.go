@@ -39,7 +39,7 @@ var shopChapters = []struct {
 	{"rollback", (*shop).rollback, failedRequests},
 	{"no health check", (*shop).withoutHealthCheck, failedRequests},
 	{"a release that never listens", (*shop).neverListens, noHarm},
-	{"a release that answers only 500", (*shop).answersOnly500, noHarm},
+	{"a release that answers only 500", (*shop).respondsOnly500, noHarm},
 	{"two deployments at once", (*shop).twoAtOnce, failedRequests},
 	{"another carrier", (*shop).anotherCarrier, failedRequests},
 	{"a staging copy crashes", (*shop).stagingCrashes, noHarm},
@@ -53,7 +53,7 @@ var shopChapters = []struct {
 	{"silent daemon", (*shop).silentDaemon, noHarm},
 	{"move", (*shop).moveDatabase, databaseAway},
 	{"drain", (*shop).drainDatabase, databaseAway},
-	{"spare copy", (*shop).keepSpareCopy, noHarm},
+	{"spare copy", (*shop).keepStandbyCopy, noHarm},
 	{"power loss", (*shop).powerLoss, databaseAway},
 	{"the node returns", (*shop).nodeReturns, failedRequests},
 	{"load", (*shop).load, noHarm},
@@ -267,11 +267,11 @@ func (s *shop) load(t *testing.T) {
 	expectSameContainers(t, grown, s.waitRunning(t, "shop_web", 3))
 	s.expectOutput(t, "Autoscaling (min=2,max=4,connections=100) holds at 3", "service", "explain", "shop_web")
 
-	verdicts := []string{"memory", "uneven", "nodes-full", "throttled", "single-threaded", "waiting", "idle"}
+	bottlenecks := []string{"memory", "uneven", "nodes-full", "throttled", "single-threaded", "waiting", "idle"}
 	for _, service := range []string{"shop_db", "shop_web"} {
 		eventually(t, service+" has a verdict", stepTimeout, func() error {
 			got := s.miniswarm(t, "vm1", "service", "stats", "--format", "{{.Verdict}}", service)
-			if !slices.Contains(verdicts, strings.TrimSpace(got)) {
+			if !slices.Contains(bottlenecks, strings.TrimSpace(got)) {
 				return fmt.Errorf("it is %q", got)
 			}
 			return nil

@@ -14,7 +14,7 @@ import (
 
 // A user deploys the prime example, and its four replicas run on three nodes. Every node answers. The user scales to
 // twelve replicas, and the first four keep running.
-func TestStory(t *testing.T) {
+func TestSmoke(t *testing.T) {
 	c := sharedCluster(t)
 	c = c.withEnv("IMAGE=" + c.prime + ":1")
 	const service = "fastapi_fastapi-app"
@@ -57,7 +57,7 @@ func TestStory(t *testing.T) {
 			return err
 		})
 	}
-	c.expectAllReplicasAnswer(t, service, 80, 4)
+	c.expectAllReplicasRespond(t, service, 80, 4)
 
 	// Scaling up adds containers and never replaces any (I6).
 	compose := strings.Replace(readFile(t, "../../examples/prime/compose.yml"), "replicas: 4", "replicas: 12", 1)
@@ -72,7 +72,7 @@ func TestStory(t *testing.T) {
 		t.Errorf("twelve replicas are spread as %v", got)
 	}
 	expectSameContainers(t, old, now)
-	c.expectAllReplicasAnswer(t, service, 80, 12)
+	c.expectAllReplicasRespond(t, service, 80, 12)
 
 	// Scaling down removes containers and leaves the others running.
 	c.miniswarm(t, "vm1", "service", "scale", service+"=5")
@@ -88,8 +88,8 @@ func TestStory(t *testing.T) {
 	eventually(t, "nothing of the stack is left", stepTimeout, func() error { return c.removeServices(t.Context()) })
 }
 
-// expectAllReplicasAnswer sends requests to the published port of every node until every replica has answered there.
-func (c *testCluster) expectAllReplicasAnswer(t *testing.T, service string, port, n int) {
+// expectAllReplicasRespond sends requests to the published port of every node until every replica has answered there.
+func (c *testCluster) expectAllReplicasRespond(t *testing.T, service string, port, n int) {
 	t.Helper()
 	for _, host := range append(slices.Clone(c.managers), c.workers...) {
 		seen := map[string]int{}

@@ -40,8 +40,8 @@ const (
 func TestTraefik(t *testing.T) {
 	c := ownCluster(t, "traefik", lab.Options{Nodes: 3})
 	c.managers, c.workers = []string{"vm1"}, []string{"vm2", "vm3"}
-	standIn := exec.CommandContext(t.Context(), "../../scripts/stand-ins.sh", c.Registry(), "traefik:v3.7")
-	if out, err := standIn.CombinedOutput(); err != nil {
+	buildImage := exec.CommandContext(t.Context(), "../../scripts/stand-ins.sh", c.Registry(), "traefik:v3.7")
+	if out, err := buildImage.CombinedOutput(); err != nil {
 		t.Fatalf("scripts/stand-ins.sh: %v\n%s", err, out)
 	}
 	c.createCluster(t)

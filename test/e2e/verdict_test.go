@@ -17,16 +17,16 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// verdictLag is the time within which a verdict follows a change (docs/monitoring.md). Before that, "idle" may be
+// diagnosisLag is the time within which a verdict follows a change (docs/monitoring.md). Before that, "idle" may be
 // the verdict from before the load, and proves nothing.
-const verdictLag = 15 * time.Second
+const diagnosisLag = 15 * time.Second
 
 // situation is a service under some load, and the verdict that it deserves.
-type situation struct{ what, service, verdict string }
+type situation struct{ what, service, bottleneck string }
 
 // Each verdict is staged with real programs. A host has little more than one core, so that one thread does not fill it
 // and two do. The test needs that core, so no other runs beside it.
-func TestVerdicts(t *testing.T) {
+func TestBottlenecks(t *testing.T) {
 	c := soleCluster(t, "verdicts", lab.Options{Nodes: 2, CPUs: 1.2}, "witness", "prime")
 	c.managers, c.workers = []string{"vm1"}, []string{"vm2"}
 	c.createCluster(t)
@@ -48,7 +48,7 @@ func TestVerdicts(t *testing.T) {
 		return base
 	}
 	// The story's users keep their connections, and wait 1 to 5 s between requests.
-	storyUsers := func(t *testing.T, replicas int) {
+	demoUsers := func(t *testing.T, replicas int) {
 		startLoadTest(t, loadgen.Config{Targets: []string{url(t, "story", replicas, 80)}, Users: 120, SpawnRate: 120})
 	}
 	const heavy = "/primes?start=1&end=1000000"
@@ -68,13 +68,13 @@ func TestVerdicts(t *testing.T) {
 		keepAsking(t, url(t, "grown", 1, 82)+heavy, 4, keptConnections, 0)
 		awaitStats(t, c, "service", "grown", func(s usage.ServiceStats) bool { return s.OpenConnections.Or(0) >= 4 })
 		run(t, "service scale -d grown=2")
-		storyUsers(t, 4)
+		demoUsers(t, 4)
 		keepAsking(t, url(t, "limited", 1, 81)+heavy, 2, newConnections, 0)
 		keepAsking(t, url(t, "slow", 1, 83)+"/slow/", 20, newConnections, 0)
 		keepAsking(t, url(t, "slowkept", 1, 84)+"/slow/", 20, keptConnections, 0)
 		keepAsking(t, url(t, "quick", 1, 85), 1, newConnections, 50*time.Millisecond)
 		dialOpenAll(t, 20, c.addr("vm1", 86))
-		c.expectVerdicts(t, rows,
+		c.expectBottlenecks(t, rows,
 			situation{"the story's users, 4 replicas", "story", "idle"},
 			situation{"more requests than its limit allows", "limited", "throttled"},
 			situation{"scaled up while clients keep their connections", "grown", "uneven"},
@@ -90,9 +90,9 @@ func TestVerdicts(t *testing.T) {
 	t.Run("one core", func(t *testing.T) {
 		run(t, "service scale -d story=12")
 		create(t, "single ON vm1 -e GOMAXPROCS=1 -p 87:8000 PRIME")
-		storyUsers(t, 12)
+		demoUsers(t, 12)
 		keepAsking(t, url(t, "single", 1, 87)+heavy, 4, newConnections, 0)
-		c.expectVerdicts(t, rows,
+		c.expectBottlenecks(t, rows,
 			situation{"the story's users, 12 replicas", "story", "idle"},
 			situation{"a server with one thread", "single", "single-threaded"})
 		c.expectScaleWarning(t, "single=2", "")
@@ -102,7 +102,7 @@ func TestVerdicts(t *testing.T) {
 		create(t, "primes ON vm2 --replicas 4 -p 88:8000 PRIME")
 		keepAsking(t, url(t, "primes", 4, 88)+heavy, 40, keptConnections, 0)
 		keepAsking(t, url(t, "quick", 1, 85), 1, newConnections, 200*time.Millisecond)
-		c.expectVerdicts(t, rows,
+		c.expectBottlenecks(t, rows,
 			situation{"40 users who do not wait", "primes", "nodes-full"},
 			situation{"a quiet service on that node", "quick", "idle"})
 		c.expectScaleWarning(t, "primes=12", "nodes-full")
@@ -112,8 +112,8 @@ func TestVerdicts(t *testing.T) {
 	})
 }
 
-// expectVerdicts waits until all services have their verdicts at the same time, and writes a row for each.
-func (c *testCluster) expectVerdicts(t *testing.T, rows io.Writer, all ...situation) {
+// expectBottlenecks waits until all services have their verdicts at the same time, and writes a row for each.
+func (c *testCluster) expectBottlenecks(t *testing.T, rows io.Writer, all ...situation) {
 	t.Helper()
 	began := time.Now()
 	args := []string{"service", "stats", "--format", "{{.Name}} {{.Verdict}} {{.Verdict.Text}}; {{.Verdict.Advice}}"}
@@ -123,7 +123,7 @@ func (c *testCluster) expectVerdicts(t *testing.T, rows io.Writer, all ...situat
 	var table string
 	defer func() { fmt.Fprint(rows, table) }()
 	eventually(t, "the verdicts", stepTimeout, func() error {
-		if time.Since(began) < verdictLag {
+		if time.Since(began) < diagnosisLag {
 			return errors.New("the load is too new")
 		}
 		out, err := c.tryMiniswarm(t, "vm1", args...)
@@ -131,8 +131,8 @@ func (c *testCluster) expectVerdicts(t *testing.T, rows io.Writer, all ...situat
 		for _, s := range all {
 			code, sentence, _ := strings.Cut(between("\n"+out+"\n", "\n"+s.service+" ", "\n"), " ")
 			table += fmt.Sprintf("%s\t%s\t%s\n", s.what, code, strings.TrimSuffix(sentence, "; "))
-			if code != s.verdict {
-				err = errors.Join(err, fmt.Errorf("%s: want %s, got %s: %s", s.what, s.verdict, code, sentence))
+			if code != s.bottleneck {
+				err = errors.Join(err, fmt.Errorf("%s: want %s, got %s: %s", s.what, s.bottleneck, code, sentence))
 			}
 		}
 		return err
@@ -140,11 +140,11 @@ func (c *testCluster) expectVerdicts(t *testing.T, rows io.Writer, all ...situat
 }
 
 // expectScaleWarning checks for which verdict a dry run of "service scale" warns, "" for none.
-func (c *testCluster) expectScaleWarning(t *testing.T, scale, verdict string) {
+func (c *testCluster) expectScaleWarning(t *testing.T, scale, bottleneck string) {
 	t.Helper()
 	out, err := c.Output(t.Context(), "vm1", "sh", "-c", `"$0" service scale --dry-run "$1" 2>&1`, c.binary, scale)
-	if got := between(out, " faster (", ")"); err != nil || got != verdict {
-		t.Errorf("service scale %s: want a warning for %q, got (%v):\n%s", scale, verdict, err, out)
+	if got := between(out, " faster (", ")"); err != nil || got != bottleneck {
+		t.Errorf("service scale %s: want a warning for %q, got (%v):\n%s", scale, bottleneck, err, out)
 	}
 }
 

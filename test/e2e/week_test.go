@@ -22,21 +22,21 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// appsVariable chooses the applications of TestWeek: "all", or the name of one. `make apps` sets it.
+// appsVariable chooses the applications of TestLifecycle: "all", or the name of one. `make apps` sets it.
 const appsVariable = "MINISWARM_APPS"
 
 // appLimit only ends a wait for an application that never comes back.
 const appLimit = 5 * time.Minute
 
-// Every application of examples/apps lives through weekSteps on three managers of its own, and through its good release
+// Every application of examples/apps lives through lifecycleSteps on three managers of its own, and through its good release
 // under Docker Compose. The test prints the tables of docs/applications.md.
-func TestWeek(t *testing.T) {
-	var rows []weekRow
-	t.Cleanup(func() { printWeekTables(rows) })
+func TestLifecycle(t *testing.T) {
+	var rows []lifecycleRow
+	t.Cleanup(func() { printLifecycleTables(rows) })
 	for _, name := range chosenApplications(t) {
-		row := weekRow{name: name, steps: map[string]stepCells{}, compose: new(stepCells)}
+		row := lifecycleRow{name: name, steps: map[string]stepCells{}, compose: new(stepCells)}
 		rows = append(rows, row)
-		t.Run(name, func(t *testing.T) { newWeek(t, name).live(t, row.steps) })
+		t.Run(name, func(t *testing.T) { newLifecycle(t, name).live(t, row.steps) })
 		t.Run(name+" under Compose", func(t *testing.T) { measureUnderCompose(t, name, row.compose) })
 	}
 }
@@ -57,9 +57,11 @@ func chosenApplications(t *testing.T) []string {
 }
 
 // The gate has time for the quickest application.
-func TestMosquittosWeek(t *testing.T) { newWeek(t, "mosquitto").live(t, map[string]stepCells{}) }
+func TestMosquittoLifecycle(t *testing.T) {
+	newLifecycle(t, "mosquitto").live(t, map[string]stepCells{})
+}
 
-func TestEveryApplicationHasItsWeek(t *testing.T) {
+func TestEveryApplicationHasALifecycleTest(t *testing.T) {
 	files, err := filepath.Glob("../../examples/apps/*/compose.yml")
 	if err != nil || len(files) != len(applications) {
 		t.Errorf("%d applications have a week, but there are %q: %v", len(applications), files, err)
@@ -71,8 +73,8 @@ func TestEveryApplicationHasItsWeek(t *testing.T) {
 	}
 }
 
-// week is one application on a cluster of its own. A fourth machine stays empty until the others are lost.
-type week struct {
+// lifecycle is one application on a cluster of its own. A fourth machine stays empty until the others are lost.
+type lifecycle struct {
 	*testCluster
 	app       application
 	name, dir string     // of the stack, and of the owner's copy
@@ -84,14 +86,14 @@ type week struct {
 	unsavedFrom, unsavedUntil time.Time
 }
 
-func newWeek(t *testing.T, name string) *week {
+func newLifecycle(t *testing.T, name string) *lifecycle {
 	c := ownCluster(t, "week", lab.Options{Nodes: 4, DiskMiB: 16 << 10, EngineOnDisk: true})
 	c.managers = []string{"vm1", "vm2", "vm3"}
-	return newWeekOn(t, c, name)
+	return newLifecycleOn(t, c, name)
 }
 
-func newWeekOn(t *testing.T, c *testCluster, name string) *week {
-	w := &week{testCluster: c, app: applications[name], name: name, dir: filepath.Join(t.TempDir(), name), whole: t}
+func newLifecycleOn(t *testing.T, c *testCluster, name string) *lifecycle {
+	w := &lifecycle{testCluster: c, app: applications[name], name: name, dir: filepath.Join(t.TempDir(), name), whole: t}
 	w.access = &appAccess{miniswarm: w.command}
 	w.useNodes(c.managers...)
 	if err := os.CopyFS(w.dir, os.DirFS("../../examples/apps/"+name)); err != nil {
@@ -107,7 +109,7 @@ func newWeekOn(t *testing.T, c *testCluster, name string) *week {
 var publicImage = regexp.MustCompile(`(?m)^( +image: |FROM )(\S+)`)
 
 // useLabRegistry puts the application's images into the lab's registry, and that registry's name into its files.
-func (w *week) useLabRegistry(t *testing.T) {
+func (w *lifecycle) useLabRegistry(t *testing.T) {
 	images := map[string]bool{}
 	err := filepath.WalkDir(w.dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.Name() != "compose.yml" && d.Name() != "Dockerfile" {
@@ -122,21 +124,21 @@ func (w *week) useLabRegistry(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	standIns := exec.CommandContext(t.Context(), "../../scripts/stand-ins.sh", w.Registry())
-	standIns.Args = slices.AppendSeq(standIns.Args, maps.Keys(images))
-	if out, err := standIns.CombinedOutput(); err != nil {
+	buildImages := exec.CommandContext(t.Context(), "../../scripts/stand-ins.sh", w.Registry())
+	buildImages.Args = slices.AppendSeq(buildImages.Args, maps.Keys(images))
+	if out, err := buildImages.CombinedOutput(); err != nil {
 		t.Fatalf("scripts/stand-ins.sh: %v\n%s", err, out)
 	}
 }
 
 // live plays the steps, and adds their cells to the row. It goes on after a failure as long as the client works.
-func (w *week) live(t *testing.T, row map[string]stepCells) {
+func (w *lifecycle) live(t *testing.T, row map[string]stepCells) {
 	defer func() {
 		if w.records != nil {
 			w.records.stop()
 		}
 	}()
-	for _, step := range weekSteps {
+	for _, step := range lifecycleSteps {
 		cells, alive := stepCells{}, true
 		passed := t.Run(step.name, func(t *testing.T) {
 			if step.name == "scale" && w.app.scales == "" || step.name == "failover" && w.app.master == nil {
@@ -180,8 +182,8 @@ func (w *week) live(t *testing.T, row map[string]stepCells) {
 
 // takeStock ends a step. The application works again and has its records, the client has seen no more than the step
 // allows, and doctor and the alerts say the same. It returns what the client has seen.
-func (w *week) takeStock(t *testing.T, step weekStep, told int) clientView {
-	w.records.impatient.Store(false)
+func (w *lifecycle) takeStock(t *testing.T, step lifecycleStep, told int) clientView {
+	w.records.shortTimeout.Store(false)
 	limit := appLimit
 	if step.quiet || step.planned { // the step's commands have waited for the application
 		limit = stepTimeout
@@ -225,7 +227,7 @@ func (w *week) takeStock(t *testing.T, step weekStep, told int) clientView {
 }
 
 // expectExplained checks that a planned change has failed no request on a new connection. It returns the table's cell.
-func (w *week) expectExplained(t *testing.T, seen clientView, stops []containerStop) string {
+func (w *lifecycle) expectExplained(t *testing.T, seen clientView, stops []containerStop) string {
 	causes := w.app.explain(seen.failed, stops)
 	for _, f := range causes.unexplained {
 		t.Errorf("neither in flight nor within the limits of an exception: %v", f)
@@ -242,12 +244,12 @@ func (w *week) expectExplained(t *testing.T, seen clientView, stops []containerS
 }
 
 // waitForRecords waits until a record has gone through every node, and one more.
-func (w *week) waitForRecords(t *testing.T) {
+func (w *lifecycle) waitForRecords(t *testing.T) {
 	t.Helper()
 	eventually(t, "the client works", appLimit, w.records.works(len(w.managers)+1))
 }
 
-func (w *week) expectRecords(t *testing.T) {
+func (w *lifecycle) expectRecords(t *testing.T) {
 	lost, err := w.records.missing(t.Context())
 	if err != nil {
 		t.Errorf("the client cannot list its records: %v", err)
@@ -270,7 +272,7 @@ func isProblem(f finding) bool {
 }
 
 // findings returns what doctor says of the cluster and its nodes.
-func (w *week) findings(t *testing.T, counts func(finding) bool) (says []string, err error) {
+func (w *lifecycle) findings(t *testing.T, counts func(finding) bool) (says []string, err error) {
 	d, err := w.doctor(t, w.leader())
 	for _, where := range append([]string{"cluster"}, w.managers...) {
 		for _, f := range d.findings(where) {
@@ -282,7 +284,7 @@ func (w *week) findings(t *testing.T, counts func(finding) bool) (says []string,
 	return says, err
 }
 
-func (w *week) alertsSince(n int) []struct{ Text, State, Key string } {
+func (w *lifecycle) alertsSince(n int) []struct{ Text, State, Key string } {
 	if w.alerts == nil {
 		return nil
 	}
@@ -293,7 +295,7 @@ func (w *week) alertsSince(n int) []struct{ Text, State, Key string } {
 
 // openAlerts returns the texts of the alerts that have not ended, by their keys. Those about saturated CPUs are left
 // out: they describe the machine that runs the test.
-func (w *week) openAlerts() map[string]string {
+func (w *lifecycle) openAlerts() map[string]string {
 	open := map[string]string{}
 	for _, alert := range w.alertsSince(0) {
 		if delete(open, alert.Key); alert.State == "began" && alert.Key != "load/nodes-full" {
@@ -305,7 +307,7 @@ func (w *week) openAlerts() map[string]string {
 
 // command runs miniswarm on a manager, in the owner's folder, and returns all that it has printed. A lab's hosts share
 // the machine's files, so the folder gets a path that only the command sees, as on a laptop.
-func (w *week) command(ctx context.Context, args ...string) (string, error) {
+func (w *lifecycle) command(ctx context.Context, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*appLimit)
 	defer cancel()
 	const script = `mount --bind "$1" /mnt; cd "/mnt/$2"; shift 2; DOCKER_BUILDKIT=0 exec "$@" 2>&1`
@@ -313,7 +315,7 @@ func (w *week) command(ctx context.Context, args ...string) (string, error) {
 	return w.Output(ctx, w.leader(), append(argv, args...)...)
 }
 
-func (w *week) try(t *testing.T, args ...string) (string, error) {
+func (w *lifecycle) try(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	began := time.Now()
 	out, err := w.command(t.Context(), args...)
@@ -323,7 +325,7 @@ func (w *week) try(t *testing.T, args ...string) (string, error) {
 }
 
 // must runs a command that has to succeed. If it fails, the step goes on, to show what else is wrong.
-func (w *week) must(t *testing.T, args ...string) string {
+func (w *lifecycle) must(t *testing.T, args ...string) string {
 	t.Helper()
 	out, err := w.try(t, args...)
 	if err != nil {
@@ -333,7 +335,7 @@ func (w *week) must(t *testing.T, args ...string) string {
 }
 
 // change edits the owner's copy.
-func (w *week) change(t *testing.T, e edit) (undo func() error) {
+func (w *lifecycle) change(t *testing.T, e edit) (undo func() error) {
 	t.Helper()
 	path, text := filepath.Join(w.dir, e.file), e.new
 	before, _ := os.ReadFile(path) // a new file has no text
@@ -355,7 +357,7 @@ func (w *week) change(t *testing.T, e edit) (undo func() error) {
 }
 
 // useNodes tells the client which nodes have power.
-func (w *week) useNodes(names ...string) {
+func (w *lifecycle) useNodes(names ...string) {
 	var addrs []netip.Addr
 	for _, h := range w.hosts {
 		if slices.Contains(names, h.Name) {
@@ -365,7 +367,7 @@ func (w *week) useNodes(names ...string) {
 	w.access.setNodes(addrs)
 }
 
-func (w *week) startCluster(t *testing.T) {
+func (w *lifecycle) startCluster(t *testing.T) {
 	w.onAll(t, func(ctx context.Context, host string) error { // a lab's resolvers ask only once, unlike real machines'
 		_, err := w.Output(ctx, host, "sed", "-i", "/^options /d", "/etc/resolv.conf")
 		return err
@@ -382,7 +384,7 @@ func (w *week) startCluster(t *testing.T) {
 
 // open deploys the application for the first time, and starts its client. Success has been reported by then, so the
 // first attempt must work, unless an earlier release has reported it.
-func (w *week) open(t *testing.T, earlierRelease bool) {
+func (w *lifecycle) open(t *testing.T, earlierRelease bool) {
 	if _, err := w.try(t, "stack", "deploy"); err != nil {
 		t.Fatalf("the first deployment: %v", err)
 	}
@@ -392,7 +394,7 @@ func (w *week) open(t *testing.T, earlierRelease bool) {
 	w.startClient(t, earlierRelease)
 }
 
-func (w *week) startClient(t *testing.T, retries bool) {
+func (w *lifecycle) startClient(t *testing.T, retries bool) {
 	ctx, cancel := context.WithTimeout(t.Context(), appLimit)
 	defer cancel()
 	client, err := w.app.connect(ctx, w.access)
@@ -406,7 +408,7 @@ func (w *week) startClient(t *testing.T, retries bool) {
 }
 
 // onAll does the same to all managers at once.
-func (w *week) onAll(t *testing.T, do func(context.Context, string) error) {
+func (w *lifecycle) onAll(t *testing.T, do func(context.Context, string) error) {
 	t.Helper()
 	errs := make([]error, len(w.managers))
 	var all sync.WaitGroup

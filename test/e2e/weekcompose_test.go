@@ -14,7 +14,7 @@ func measureUnderCompose(t *testing.T, name string, cells *stepCells) {
 	c := ownCluster(t, "compose", lab.Options{Nodes: 1, DiskMiB: 16 << 10, EngineOnDisk: true})
 	c.managers = []string{"vm1"}
 	*cells = failedCells
-	if measured := newWeekOn(t, c, name).releaseUnderCompose(t); !t.Failed() {
+	if measured := newLifecycleOn(t, c, name).releaseUnderCompose(t); !t.Failed() {
 		*cells = measured
 	}
 }
@@ -32,7 +32,7 @@ var domainServices = map[string]struct {
 	"wordpress": {"wordpress", 80},
 }
 
-func (w *week) releaseUnderCompose(t *testing.T) stepCells {
+func (w *lifecycle) releaseUnderCompose(t *testing.T) stepCells {
 	defer func() {
 		if t.Failed() {
 			t.Log(w.compose(t, "logs", "--tail", "30"))
@@ -50,7 +50,7 @@ func (w *week) releaseUnderCompose(t *testing.T) stepCells {
 	defer w.records.stop()
 	records := 4
 	if w.app.replicated {
-		records = 30 // peers have found each other by then, as they have before the release in TestWeek
+		records = 30 // peers have found each other by then, as they have before the release in TestLifecycle
 	}
 	eventually(t, "the client works", appLimit, w.records.works(records))
 	w.records.take()
@@ -69,7 +69,7 @@ func (w *week) releaseUnderCompose(t *testing.T) stepCells {
 	return stepCells{downtime: w.records.take().cell(), visitors: failedVisits}
 }
 
-func (w *week) compose(t *testing.T, args ...string) string {
+func (w *lifecycle) compose(t *testing.T, args ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), appLimit)
 	defer cancel()

@@ -118,7 +118,7 @@ func (app application) explain(failed []failedRequest, stops []containerStop) fa
 
 // watchStops follows the engines until the returned function is called. That returns when each container got its first
 // signal.
-func (w *week) watchStops(t *testing.T) func() []containerStop {
+func (w *lifecycle) watchStops(t *testing.T) func() []containerStop {
 	ctx, cancel := context.WithCancel(t.Context())
 	var watchers sync.WaitGroup
 	t.Cleanup(watchers.Wait)

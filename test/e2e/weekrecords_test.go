@@ -14,10 +14,10 @@ const recordPause = 500 * time.Millisecond
 
 // recordWriter writes numbered records all the time, and remembers what the application has acknowledged.
 type recordWriter struct {
-	// impatient is set while a machine or the application is down. An unanswered request then ends after askLimit.
-	impatient atomic.Bool
-	stop      func()
-	access    *appAccess
+	// shortTimeout is set while a machine or the application is down. An unanswered request then ends after askLimit.
+	shortTimeout atomic.Bool
+	stop         func()
+	access       *appAccess
 
 	using  sync.Mutex // of client and number
 	client recordClient
@@ -74,7 +74,7 @@ func (r *recordWriter) write(ctx context.Context) error {
 	r.number++
 	n := r.number
 	limit := stepTimeout
-	if r.impatient.Load() {
+	if r.shortTimeout.Load() {
 		limit = askLimit
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -107,7 +107,7 @@ func (r *recordWriter) lastResult() error {
 func (r *recordWriter) expectFaults() {
 	r.using.Lock()
 	defer r.using.Unlock()
-	r.impatient.Store(true)
+	r.shortTimeout.Store(true)
 }
 
 // works returns a check that passes once so many records in a row were acknowledged, from now on.

@@ -19,9 +19,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
-type weekStep struct {
+type lifecycleStep struct {
 	name string
-	play func(*week, *testing.T)
+	play func(*lifecycle, *testing.T)
 	// In a quiet step, no request of any application may fail.
 	quiet bool
 	// A planned step stops containers. A request may fail only if it is in flight to one, or by an exception.
@@ -30,27 +30,27 @@ type weekStep struct {
 	harmless bool
 }
 
-// weekSteps begins with the upgrade, because a cluster of today cannot go back to the latest release. From the first
+// lifecycleSteps begins with the upgrade, because a cluster of today cannot go back to the latest release. From the first
 // deployment on, each step begins where the one before has ended.
-var weekSteps = []weekStep{
-	{name: "upgrade", play: (*week).upgradeCluster, quiet: true, harmless: true},
-	{name: "failover", play: (*week).failover},
-	{name: "first", play: (*week).firstDeployment, quiet: true, harmless: true},
-	{name: "again", play: (*week).sameAgain, quiet: true, harmless: true},
-	{name: "release", play: (*week).goodRelease, planned: true, harmless: true},
-	{name: "crash", play: (*week).crashingRelease, planned: true},
-	{name: "broken", play: (*week).brokenReleases},
-	{name: "one-off", play: (*week).oneOff, quiet: true, harmless: true},
-	{name: "scale", play: (*week).scale, planned: true, harmless: true},
-	{name: "drain", play: (*week).drain, planned: true, harmless: true},
-	{name: "other off", play: (*week).otherNodeFails},
-	{name: "data off", play: (*week).dataNodeFails},
-	{name: "reboot", play: (*week).reboot},
-	{name: "recovery", play: (*week).recovery},
+var lifecycleSteps = []lifecycleStep{
+	{name: "upgrade", play: (*lifecycle).upgradeCluster, quiet: true, harmless: true},
+	{name: "failover", play: (*lifecycle).failover},
+	{name: "first", play: (*lifecycle).firstDeployment, quiet: true, harmless: true},
+	{name: "again", play: (*lifecycle).sameAgain, quiet: true, harmless: true},
+	{name: "release", play: (*lifecycle).goodRelease, planned: true, harmless: true},
+	{name: "crash", play: (*lifecycle).crashingRelease, planned: true},
+	{name: "broken", play: (*lifecycle).brokenReleases},
+	{name: "one-off", play: (*lifecycle).oneOff, quiet: true, harmless: true},
+	{name: "scale", play: (*lifecycle).scale, planned: true, harmless: true},
+	{name: "drain", play: (*lifecycle).drain, planned: true, harmless: true},
+	{name: "other off", play: (*lifecycle).otherNodeFails},
+	{name: "data off", play: (*lifecycle).dataNodeFails},
+	{name: "reboot", play: (*lifecycle).reboot},
+	{name: "recovery", play: (*lifecycle).recovery},
 }
 
 // The latest release deploys the application. Neither the upgrade nor today's deployment of the same files restarts it.
-func (w *week) upgradeCluster(t *testing.T) {
+func (w *lifecycle) upgradeCluster(t *testing.T) {
 	old := releasedBinary(t, latestRelease)
 	for _, host := range w.managers {
 		w.downgrade(t, host, old, latestRelease)
@@ -66,7 +66,7 @@ func (w *week) upgradeCluster(t *testing.T) {
 	expectSameContainers(t, before, w.containers(t))
 }
 
-func (w *week) nodeByNode(t *testing.T, restart func(host string)) {
+func (w *lifecycle) nodeByNode(t *testing.T, restart func(host string)) {
 	for _, host := range w.managers {
 		restart(host)
 		eventually(t, host+" is back", stepTimeout, func() error {
@@ -78,7 +78,7 @@ func (w *week) nodeByNode(t *testing.T, restart func(host string)) {
 }
 
 // A new deployment fails over twice, and takes each former master back. "data off" fails over after releases.
-func (w *week) failover(t *testing.T) {
+func (w *lifecycle) failover(t *testing.T) {
 	w.firstDeployment(t)
 	for range 2 {
 		w.dataNodeFails(t)
@@ -90,7 +90,7 @@ func (w *week) failover(t *testing.T) {
 	}
 }
 
-func (w *week) firstDeployment(t *testing.T) {
+func (w *lifecycle) firstDeployment(t *testing.T) {
 	if w.records == nil { // go test -run has left out the upgrade
 		w.startCluster(t)
 	} else {
@@ -101,13 +101,13 @@ func (w *week) firstDeployment(t *testing.T) {
 	w.open(t, false)
 }
 
-func (w *week) sameAgain(t *testing.T) {
+func (w *lifecycle) sameAgain(t *testing.T) {
 	before := w.containers(t)
 	w.must(t, "stack", "deploy")
 	expectSameContainers(t, before, w.containers(t))
 }
 
-func (w *week) goodRelease(t *testing.T) {
+func (w *lifecycle) goodRelease(t *testing.T) {
 	before := w.containers(t)
 	w.change(t, w.app.good)
 	w.must(t, "stack", "deploy")
@@ -117,14 +117,14 @@ func (w *week) goodRelease(t *testing.T) {
 	}
 }
 
-func (w *week) crashingRelease(t *testing.T) {
+func (w *lifecycle) crashingRelease(t *testing.T) {
 	w.deployMistake(t, w.app.crash, regexp.QuoteMeta(w.app.crashPrints), "--rollback-on-failure")
 	w.expectServing(t)
 	w.must(t, "stack", "deploy") // doctor warns of the rollback until a deployment succeeds
 }
 
 // The second release is no worse than the first. It must fail too, and the rollback must skip both.
-func (w *week) brokenReleases(t *testing.T) {
+func (w *lifecycle) brokenReleases(t *testing.T) {
 	if !w.app.survivesBroken {
 		w.records.expectFaults() // a held request would delay the comparison with doctor
 	}
@@ -140,14 +140,14 @@ func (w *week) brokenReleases(t *testing.T) {
 		}
 		return err
 	})
-	w.records.impatient.Store(false)
+	w.records.shortTimeout.Store(false)
 	w.must(t, "stack", "rollback", w.name)
 	w.expectServing(t)
 }
 
 // deployMistake deploys a broken release, and restores the files. The command must exit with 1, which it does not if
 // the test's timeout kills it. Its output must match the cause, because a failed build also exits with 1.
-func (w *week) deployMistake(t *testing.T, mistake edit, cause string, flags ...string) {
+func (w *lifecycle) deployMistake(t *testing.T, mistake edit, cause string, flags ...string) {
 	undo := w.change(t, mistake)
 	out, err := w.try(t, append([]string{"stack", "deploy"}, flags...)...)
 	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 1 {
@@ -161,7 +161,7 @@ func (w *week) deployMistake(t *testing.T, mistake edit, cause string, flags ...
 	}
 }
 
-func (w *week) oneOff(t *testing.T) {
+func (w *lifecycle) oneOff(t *testing.T) {
 	before := w.containers(t)
 	expectParts(t, w.must(t, append([]string{"service", "run"}, w.app.oneOff...)...), w.app.oneOffPrints)
 	eventually(t, "the one-off task is gone", stepTimeout, func() error {
@@ -172,7 +172,7 @@ func (w *week) oneOff(t *testing.T) {
 	})
 }
 
-func (w *week) scale(t *testing.T) {
+func (w *lifecycle) scale(t *testing.T) {
 	service := w.name + "_" + w.app.scales
 	before := len(w.replicas(t, service))
 	for _, n := range []int{before + 2, before} {
@@ -184,7 +184,7 @@ func (w *week) scale(t *testing.T) {
 	}
 }
 
-func (w *week) drain(t *testing.T) {
+func (w *lifecycle) drain(t *testing.T) {
 	host := w.dataHost(t)
 	w.must(t, "node", "update", "--availability", "drain", "--move-volumes", "--wait", host)
 	w.expectServing(t)
@@ -203,7 +203,7 @@ func (w *week) drain(t *testing.T) {
 }
 
 // The application works while a node without data is off, or in a store another member's than in the next step.
-func (w *week) otherNodeFails(t *testing.T) {
+func (w *lifecycle) otherNodeFails(t *testing.T) {
 	withData := strings.Fields(w.must(t, "volume", "ls", "--format", `{{if eq .State "current"}}{{.Hostname}}{{end}}`))
 	if w.app.replicated {
 		withData = []string{w.waitRunning(t, w.writingService(t), 1)[0].host}
@@ -219,14 +219,14 @@ func (w *week) otherNodeFails(t *testing.T) {
 		}
 	}
 	w.cutPower(t, host)
-	w.records.impatient.Store(false)
+	w.records.shortTimeout.Store(false)
 	w.waitForRecords(t)
 	w.waitForAlert(t, " is down")
 	w.restorePower(t, host)
 }
 
 // The service waits for its data, and the owner is told. If it is a master, another member takes over.
-func (w *week) dataNodeFails(t *testing.T) {
+func (w *lifecycle) dataNodeFails(t *testing.T) {
 	service := w.writingService(t)
 	host := w.waitRunning(t, service, 1)[0].host
 	saved := w.savedUntil(t)
@@ -253,7 +253,7 @@ func (w *week) dataNodeFails(t *testing.T) {
 }
 
 // writingService returns the service that stores new records. It waits for a running master, if there are masters.
-func (w *week) writingService(t *testing.T) string {
+func (w *lifecycle) writingService(t *testing.T) string {
 	t.Helper()
 	service := w.app.data
 	if w.app.master != nil {
@@ -266,7 +266,7 @@ func (w *week) writingService(t *testing.T) string {
 }
 
 // All machines shut down in the order that systemd has for the units, and start again.
-func (w *week) reboot(t *testing.T) {
+func (w *lifecycle) reboot(t *testing.T) {
 	w.records.expectFaults()
 	w.onAll(t, w.StopDaemon)
 	w.onAll(t, w.StopEngine)
@@ -277,7 +277,7 @@ func (w *week) reboot(t *testing.T) {
 }
 
 // The client goes on during the backup. Then the three machines are lost, and the fourth gets the backup and its key.
-func (w *week) recovery(t *testing.T) {
+func (w *lifecycle) recovery(t *testing.T) {
 	w.change(t, edit{file: "../backup.key", new: "a key that is as long as the manual's: 44 B\n"})
 	w.unsavedFrom = w.savedUntil(t)
 	w.must(t, "backup", "--all", "--key-file", "../backup.key", "../monday")
@@ -293,7 +293,7 @@ func (w *week) recovery(t *testing.T) {
 }
 
 // savedUntil returns a time before which all acknowledged records are in files, where a sync or a backup finds them.
-func (w *week) savedUntil(t *testing.T) time.Time {
+func (w *lifecycle) savedUntil(t *testing.T) time.Time {
 	if w.app.snapshot == "" {
 		return time.Now()
 	}
@@ -310,7 +310,7 @@ func (w *week) savedUntil(t *testing.T) time.Time {
 }
 
 // expectServing checks a command's report that the application runs: the next request fails only by an exception.
-func (w *week) expectServing(t *testing.T) {
+func (w *lifecycle) expectServing(t *testing.T) {
 	t.Helper()
 	err := w.records.write(t.Context())
 	if err != nil && w.app.exceptionFor(failedRequest{err: err}) == nil {
@@ -318,14 +318,14 @@ func (w *week) expectServing(t *testing.T) {
 	}
 }
 
-func (w *week) syncDisk(ctx context.Context, host string) error {
+func (w *lifecycle) syncDisk(ctx context.Context, host string) error {
 	_, err := w.Output(ctx, host, "sync", "--file-system", filepath.Join(w.Dir(), host, "disk"))
 	return err
 }
 
 // cutPower waits until the other managers have given up the host, and returns when it has lost power. What earlier
 // steps wrote is on its disk, as it would be a day later. The last records are only there if the program syncs them.
-func (w *week) cutPower(t *testing.T, host string) (cut time.Time) {
+func (w *lifecycle) cutPower(t *testing.T, host string) (cut time.Time) {
 	inject(t, w.syncDisk, host)
 	w.waitForRecords(t)
 	t.Logf("%s: %s loses power", time.Now().Format(time.TimeOnly), host)
@@ -344,14 +344,14 @@ func (w *week) cutPower(t *testing.T, host string) (cut time.Time) {
 	return cut
 }
 
-func (w *week) restorePower(t *testing.T, host string) {
+func (w *lifecycle) restorePower(t *testing.T, host string) {
 	t.Logf("%s: %s has power", time.Now().Format(time.TimeOnly), host)
 	inject(t, w.Start, host)
 	w.waitAllReady(t)
 	w.useNodes(w.managers...)
 }
 
-func (w *week) waitForAlert(t *testing.T, about string) {
+func (w *lifecycle) waitForAlert(t *testing.T, about string) {
 	t.Helper()
 	eventually(t, "an alert about "+about, appLimit, func() error {
 		if open := slices.Collect(maps.Values(w.openAlerts())); !strings.Contains(fmt.Sprint(open), about) {
@@ -361,13 +361,13 @@ func (w *week) waitForAlert(t *testing.T, about string) {
 	})
 }
 
-func (w *week) dataHost(t *testing.T) string {
+func (w *lifecycle) dataHost(t *testing.T) string {
 	t.Helper()
 	return w.waitRunning(t, w.name+"_"+w.app.data, 1)[0].host
 }
 
 // containers returns the running containers of all services.
-func (w *week) containers(t *testing.T) (all []replica) {
+func (w *lifecycle) containers(t *testing.T) (all []replica) {
 	t.Helper()
 	for service := range strings.FieldsSeq(w.miniswarm(t, w.leader(), "service", "ls", "--format", "{{.Name}}")) {
 		all = append(all, w.replicas(t, service)...)

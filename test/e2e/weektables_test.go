@@ -11,36 +11,36 @@ type stepCells struct{ downtime, visitors string }
 
 var failedCells = stepCells{"FAILED", "FAILED"}
 
-// weekRow has the results of one application.
-type weekRow struct {
+// lifecycleRow has the results of one application.
+type lifecycleRow struct {
 	name    string
 	steps   map[string]stepCells
 	compose *stepCells // of the release
 }
 
-// printWeekTables prints the measured tables of docs/applications.md, in that page's order and format.
-func printWeekTables(rows []weekRow) {
+// printLifecycleTables prints the measured tables of docs/applications.md, in that page's order and format.
+func printLifecycleTables(rows []lifecycleRow) {
 	var steps []string
-	for _, step := range weekSteps {
+	for _, step := range lifecycleSteps {
 		steps = append(steps, strings.ToUpper(step.name[:1])+step.name[1:])
 	}
-	printWeekTable(rows, steps, func(r weekRow) (cells []string) {
-		for _, step := range weekSteps {
+	printLifecycleTable(rows, steps, func(r lifecycleRow) (cells []string) {
+		for _, step := range lifecycleSteps {
 			cells = append(cells, r.steps[step.name].downtime)
 		}
 		return cells
 	})
-	printWeekTable(rows, []string{"miniswarm", "Compose"}, func(r weekRow) []string {
+	printLifecycleTable(rows, []string{"miniswarm", "Compose"}, func(r lifecycleRow) []string {
 		return []string{r.steps["release"].downtime, r.compose.downtime}
 	})
-	printWeekTable(rows, []string{"Release", "Release under Compose", "Crash", "Scale", "Drain"},
-		func(r weekRow) []string {
+	printLifecycleTable(rows, []string{"Release", "Release under Compose", "Crash", "Scale", "Drain"},
+		func(r lifecycleRow) []string {
 			return []string{r.steps["release"].visitors, r.compose.visitors,
 				r.steps["crash"].visitors, r.steps["scale"].visitors, r.steps["drain"].visitors}
 		})
 }
 
-func printWeekTable(rows []weekRow, columns []string, cellsOf func(weekRow) []string) {
+func printLifecycleTable(rows []lifecycleRow, columns []string, cellsOf func(lifecycleRow) []string) {
 	var body strings.Builder
 	for _, row := range rows {
 		cells := cellsOf(row)

@@ -75,7 +75,7 @@ func visitPage(url string) func(context.Context, *appAccess) error {
 
 // countVisits sends visitors to the application until the returned function is called, which returns the table's cell.
 // Visits must work at both ends, so that the count covers the whole outage and nothing else.
-func (w *week) countVisits(t *testing.T) func() string {
+func (w *lifecycle) countVisits(t *testing.T) func() string {
 	visit := func(ctx context.Context, turn int) error { return w.app.visit(ctx, w.access.forVisitor(turn)) }
 	served := func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), visitorTimeout)
