@@ -7,7 +7,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// AccessEntry is a line of the access log. Nothing depends on these lines, so storing one makes no [Event].
+// AccessEntry is an entry of the audit log, which records who did what. Nothing depends on these entries, so storing
+// one makes no [Event].
 type AccessEntry struct {
 	ID         string
 	swarm.Meta `json:"-"`
@@ -21,19 +22,19 @@ type AccessEntry struct {
 	Count int
 }
 
-// AccessResult says how a request was answered. The values are stored, and shown to users.
+// AccessResult says how a request ended. The values are stored, and shown to users.
 type AccessResult string
 
 // The results of a request.
 const (
 	AccessDone AccessResult = "done"
-	// AccessStarted is the result of a request whose work goes on after the answer has begun.
+	// AccessStarted is the result of a request whose work goes on after the response has begun.
 	AccessStarted AccessResult = "started"
 	AccessRefused AccessResult = "refused"
 	AccessFailed  AccessResult = "failed"
 )
 
-// AccessEntries yields the lines of the access log, in no useful order.
+// AccessEntries yields the entries of the audit log, in no useful order.
 func (s *Snapshot) AccessEntries() iter.Seq[*AccessEntry] { return all[*AccessEntry](s, KindAccess) }
 
 // Kind implements Object.

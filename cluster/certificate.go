@@ -7,7 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// Certificate is what the proxy presents for one name, and how far the next one is.
+// Certificate is the TLS certificate that the reverse proxy presents for one name, with the state of its renewal.
 type Certificate struct {
 	// ID is the name.
 	ID string
@@ -48,7 +48,8 @@ const (
 	SourceSecret  CertificateSource = "secret"
 )
 
-// CertificateProblem says what is wrong and what to do. Programs compare Code.
+// CertificateProblem describes a problem with a certificate. Says is the message and Cure the hint. Programs compare
+// Code.
 type CertificateProblem struct{ Code, Says, Cure string }
 
 // Ordering is all that a new leader needs to continue an order, or to continue waiting.
@@ -60,7 +61,7 @@ type Ordering struct {
 	URL string `json:",omitempty"`
 	// Doubted is when the leader's own check of the name first failed.
 	Doubted time.Time `json:",omitzero"`
-	// Refusals counts the attempts in a row that the CA has refused, Outages those that it has not answered.
+	// Refusals counts the attempts in a row that the CA has refused, Outages those to which it has not responded.
 	Refusals, Outages int `json:",omitempty"`
 	// Failure describes the last attempt, and Circumstances is a digest of the settings and DNS records that it had.
 	Failure       CertificateProblem `json:",omitzero"`

@@ -10,13 +10,13 @@
 //   - node: one machine in the cluster. A worker runs tasks; a manager also has a copy of the store.
 //   - service: what the user wants to run: an image, a number of replicas, ports, networks, policies.
 //   - replica: one of the containers that a service is to have.
-//   - task: one attempt to run one replica. A task runs at most once. If it ends, a new task with a new id replaces it.
+//   - task: one attempt to run one replica. A task runs at most once. If it exits, a task with a new id replaces it.
 //   - slot: the number of a replica in a replicated service (1, 2, 3 ...). The tasks that replace each other have the
 //     same slot. In a global service, each node is a slot.
 //   - job: a service whose tasks run until they complete: a number of times (slots 0, 1, 2 ...), or once on each node.
 //     Each change of its spec starts another run, a job iteration.
 //   - desired state: the state that managers want a task to reach. State: the state that was observed. Both only move
-//     forward, except that an order to stop is taken back if a silent node returns before its task was replaced.
+//     forward, except that a stop is canceled if an unreachable node returns before its task was replaced.
 //   - spec version: the version of the service's spec that a task was created from. Tasks with the same spec version
 //     share one template.
 //   - ingress: the network that connects the published ports of every node with the tasks on all nodes.
@@ -28,11 +28,22 @@
 // These are miniswarm's own:
 //
 //   - domain: a host name, perhaps with a path, at which a service is served over HTTPS. It is a label of the service.
-//   - proxy: the process on each node that serves the domains.
+//   - proxy: the reverse proxy, a process on each node that serves the domains.
 //   - certificate: as an object, that of one host name, with its key and the state of its order. Nodes have their own
 //     certificates, which are not in the tables.
-//   - release: one deployment of a stack, to which it can go back.
+//   - release: one deployment of a stack, to which it can be rolled back.
 //   - feature level: a number that says what a version of miniswarm can store and run.
+//
+// # Older names
+//
+// Some released or stored names predate the manual's terms:
+//
+//   - [SpareCopy] is a standby copy of a volume.
+//   - [AccessEntry] is an entry of the audit log.
+//   - [Grant] has the permissions of a deploy key or read-only key.
+//   - [KeptImage] finds a stored image: one that the managers store in place of a registry.
+//   - [GuardAuthor] and [HasGuardedDomain] concern access restrictions: basic auth and IP allowlists. [Guard] is
+//     unrelated: it is a precondition of a transaction.
 //
 // # Tables
 //

@@ -6,7 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// EngineGoneMessage is the status message of a node whose daemon is connected while its Docker Engine does not answer.
+// EngineGoneMessage is the status message of a node whose daemon is connected while its Docker Engine does not respond.
 // It is stored and compared, so it must never be reworded.
 //
 // The stored state of such a node is Ready, because it sends heartbeats and routes connections. Managers of earlier

@@ -8,24 +8,25 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// ImageHost stands in the place of a registry in the name of an image that the cluster keeps itself, as in
+// ImageHost stands in the place of a registry in the name of a stored image, as in
 // "miniswarm.internal/shop_web:latest@sha256:...". Nobody looks it up: a node gets such an image from the managers.
 const ImageHost = "miniswarm.internal"
 
-// FeatureImages is needed of managers that keep images, and of nodes that run them.
+// FeatureImages is needed of managers that store images, and of nodes that run them.
 var FeatureImages = Feature{Level: 2, Name: "an image that the cluster keeps"}
 
 // FeatureDeploymentImages is needed of managers that keep an image for a deployment after it has lost its name.
 var FeatureDeploymentImages = Feature{Level: 3, Name: "keeping an image for a deployment"}
 
-// Image is an image that the managers keep. Its bytes are on their disks, beside the log.
+// Image is a stored image: one that the managers store, so that no registry is needed. Its bytes are on their disks,
+// beside the log.
 type Image struct {
 	// ID is the digest of its manifest or index, as "sha256:...".
 	ID string
 	swarm.Meta
 	// Names are without [ImageHost], as "shop_web:latest". A name stands for the image that was pushed under it last.
 	Names []ImageName
-	// Platforms is empty for a project's files, which are kept like an image.
+	// Platforms is empty for a project's files, which are stored like an image.
 	Platforms []swarm.Platform `json:",omitempty"`
 	// Blobs has all its parts, beginning with the one that ID names: index, manifests, configurations and layers.
 	Blobs []Blob
@@ -55,8 +56,8 @@ type Blob struct {
 	Size      int64
 }
 
-// KeptRef returns what a spec calls the image with that id. name has a tag. A registry in the name becomes a part of
-// the path, where neither a port's colon nor capitals are allowed.
+// KeptRef returns the reference that a spec uses for the stored image with that id. name has a tag. A registry in the
+// name becomes a part of the path, where neither a port's colon nor capitals are allowed.
 func KeptRef(name, id string) string {
 	if host, rest, ok := strings.Cut(name, "/"); ok {
 		parts := strings.FieldsFunc(strings.ToLower(host), func(r rune) bool { return strings.ContainsRune(":[]", r) })
@@ -65,7 +66,7 @@ func KeptRef(name, id string) string {
 	return ImageHost + "/" + name + "@" + id
 }
 
-// KeptImage returns the [Image.ID] that the image of a spec names, if it is one that the cluster keeps.
+// KeptImage returns the [Image.ID] that the image of a spec names, if it is a stored image.
 func KeptImage(ref string) (id string, ok bool) {
 	if !strings.HasPrefix(ref, ImageHost+"/") {
 		return "", false
@@ -74,7 +75,7 @@ func KeptImage(ref string) (id string, ok bool) {
 	return id, ok
 }
 
-// KeptImages returns the ids of the images that a task needs from the managers.
+// KeptImages returns the ids of the stored images that a task needs from the managers.
 func KeptImages(spec *swarm.TaskSpec) (ids []string) {
 	if c := spec.ContainerSpec; c != nil {
 		if id, ok := KeptImage(c.Image); ok {
@@ -92,7 +93,7 @@ func KeptImages(spec *swarm.TaskSpec) (ids []string) {
 // Image returns the image with that digest, nil if there is none.
 func (s *Snapshot) Image(id string) *Image { return get[*Image](s, KindImage, id) }
 
-// Images yields the images that the cluster keeps.
+// Images yields the stored images.
 func (s *Snapshot) Images() iter.Seq[*Image] { return all[*Image](s, KindImage) }
 
 // Kind implements Object.

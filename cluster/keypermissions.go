@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// FeatureAccess is needed of managers that enforce grants and keep the access log.
+// FeatureAccess is needed of managers that enforce the permissions of keys and keep the audit log.
 var FeatureAccess = Feature{Level: 3, Name: "keys with restricted access"}
 
-// Grant says what the holder of an ssh key may do. It is immutable.
+// Grant has the permissions of a deploy key or read-only key: what the holder of that ssh key may do. It is immutable.
 type Grant struct {
 	// ID tells a grant from an earlier one of the same name. That of a changed grant is "ORIGIN.NEW".
 	ID      string    `json:",omitempty"`
@@ -27,7 +27,7 @@ type Grant struct {
 	MaxBytes    int64  `json:",omitempty"`
 }
 
-// Origin returns the id that the grant had when it was created. It outlasts changes of the rights.
+// Origin returns the id that the grant had when it was created. It outlasts changes of the permissions.
 func (g *Grant) Origin() string {
 	origin, _, _ := strings.Cut(g.ID, ".")
 	return origin

@@ -23,7 +23,7 @@ type Notifier struct {
 type Alert struct {
 	// Key says what has failed. It stays the same while numbers in the text change.
 	Key string
-	// Says and Cure are the texts of doctor at the beginning.
+	// Says and Cure are doctor's message and hint from when the problem began.
 	Says, Cure string
 	Began      time.Time
 	Ended      time.Time `json:",omitzero"`

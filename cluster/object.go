@@ -148,7 +148,7 @@ type Cluster struct {
 	FeatureLevel FeatureLevel `json:",omitempty"`
 	// LastBackup is the last complete backup of everything.
 	LastBackup Backup `json:",omitzero"`
-	// Grants are the keys with restricted access, ordered by name.
+	// Grants has the permissions of the deploy keys and read-only keys, ordered by name.
 	Grants []Grant `json:",omitempty"`
 	// VolumeOwners has the stack of each volume that a restricted key has deployed, by the volume's name.
 	VolumeOwners map[string]string `json:",omitempty"`
@@ -216,7 +216,8 @@ type Service struct {
 	UpdateDetails *UpdateDetails `json:",omitempty"`
 	// DomainCheck is nil unless the check of an update is open or has failed.
 	DomainCheck *DomainCheck `json:",omitempty"`
-	// GuardAuthors outlasts a guard that is removed, because a rollback may bring the guard back.
+	// GuardAuthors says who has set each access restriction. An entry outlasts its restriction, because a rollback may
+	// bring the restriction back.
 	GuardAuthors GuardAuthors `json:",omitempty"`
 }
 

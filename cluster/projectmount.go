@@ -14,11 +14,11 @@ const (
 	// LabelSeed has the [Image.ID] of the files that a new volume begins with, or is empty. With this label, the node
 	// also creates the mount's subpath.
 	LabelSeed = "miniswarm.seed"
-	// LabelCreateFolder is "true" if the node creates the folder that the volume's option "device" names.
+	// LabelCreateFolder is "true" if the node creates the directory that the volume's option "device" names.
 	LabelCreateFolder = "miniswarm.create-folder"
 )
 
-// SentSource returns the source of a bind mount that gets files which the cluster keeps. No node has this path.
+// SentSource returns the source of a bind mount that gets project files stored in the cluster. No node has this path.
 func SentSource(name, id string) string { return "/" + KeptRef(name, id) }
 
 // SentFiles returns the [Image.ID] of the files that a bind mount gets, if its source is a [SentSource].
@@ -38,7 +38,7 @@ func Seed(m mount.Mount) (id string, ok bool) {
 	return id, ok
 }
 
-// CreatedFolder returns the path of the folder behind a volume with [LabelCreateFolder], "" for other mounts.
+// CreatedFolder returns the path of the directory behind a volume with [LabelCreateFolder], "" for other mounts.
 func CreatedFolder(m mount.Mount) string {
 	o := m.VolumeOptions
 	if m.Type != mount.TypeVolume || o == nil || o.DriverConfig == nil || o.Labels[LabelCreateFolder] != "true" {

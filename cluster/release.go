@@ -40,7 +40,7 @@ type Release struct {
 	Restores int
 	// OnFailure is set if --rollback-on-failure has made that rollback, until a deployment asks for the same services.
 	OnFailure bool `json:",omitempty"`
-	// Author is who has begun it, as the access log names them. It is empty while the cluster keeps no such log.
+	// Author is who has begun it, as the audit log names them. It is empty while the cluster keeps no such log.
 	Author string `json:",omitempty"`
 
 	State ReleaseState

@@ -5,16 +5,17 @@ import "maps"
 // FeatureGuardAuthors is what [Service.GuardAuthors] needs.
 var FeatureGuardAuthors = Feature{4, "recording who has set a guard"}
 
-// GuardAuthor says who has set a guard: a domain's password or list of clients. Empty means an administrator.
+// GuardAuthor says who has set an access restriction ("guard" in stored names): a domain's basic auth or IP allowlist.
+// Empty means an administrator.
 type GuardAuthor string
 
-// The authors of guards.
+// The authors of access restrictions.
 const (
 	GuardByKey           GuardAuthor = "key"
 	GuardByAdministrator GuardAuthor = "administrator"
 )
 
-// GuardAuthors has the authors of a service's guards, by the labels of the guards.
+// GuardAuthors has the authors of a service's access restrictions, by the label of each restriction.
 type GuardAuthors map[string]GuardAuthor
 
 // With returns a copy with one more author, if the cluster can store that. Without keys it raises no feature level.

@@ -9,7 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// LabelAutoscale is a label of a service. It lets the leader set the number of replicas: "min=2,max=12,cpu=0.5".
+// LabelAutoscale is a label of a service. It enables autoscaling: "min=2,max=12,cpu=0.5".
 const LabelAutoscale = "miniswarm.autoscale"
 
 // FeatureAutoscale is needed of the managers only: an older leader would reset the number of replicas with every

@@ -135,7 +135,7 @@ type NodePatch struct {
 	Rebooting bool `json:",omitempty"`
 }
 
-// Guard refuses a transaction if the table of Kind has changed after the log index Index.
+// Guard is a precondition. It rejects a transaction if the table of Kind has changed after the log index Index.
 type Guard struct {
 	Kind  Kind
 	Index uint64

@@ -8,8 +8,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// Volume is what users have decided about the volumes of one name: moves and spare copies. It exists only after such a
-// request. Which nodes have a volume of the name is in their reports, see [Node.Volumes].
+// Volume is what users have decided about the volumes of one name: moves and standby copies. It exists only after such
+// a request. Which nodes have a volume of the name is in their reports, see [Node.Volumes].
 //
 // Its methods can be called on nil, which stands for a name about which nothing was decided.
 type Volume struct {
@@ -18,7 +18,7 @@ type Volume struct {
 	swarm.Meta
 	// Outdated has the nodes from which the data has moved. No task may use what is left there.
 	Outdated []OutdatedVolume `json:",omitempty"`
-	// Copies are spare copies. A node does not report them as volumes, and no task uses them.
+	// Copies are standby copies. A node does not report them as volumes, and no task uses them.
 	Copies []SpareCopy `json:",omitempty"`
 	// Hostnames has the names of the nodes in Outdated and of the sources of Copies, by id, because nodes are removed.
 	// A name is empty once a machine of that name has joined again.
@@ -45,7 +45,7 @@ type OutdatedVolume struct {
 // FeatureUnrestored keeps out older managers, which would treat an unrestored volume as moved and forget it.
 var FeatureUnrestored = Feature{Level: 5, Name: "recording a volume that was not restored"}
 
-// SpareCopy is a copy on Node of the volume on From.
+// SpareCopy is a standby copy, on Node, of the volume on From.
 type SpareCopy struct {
 	Node, From string
 	// Taken is the moment whose data the copy has, zero until the first copy is whole.
@@ -68,14 +68,14 @@ type TransferKind string
 // The kinds of transfers.
 const (
 	TransferMove    TransferKind = "move"
-	TransferCopy    TransferKind = "copy"    // makes or renews a spare copy
+	TransferCopy    TransferKind = "copy"    // makes or renews a standby copy
 	TransferRestore TransferKind = "restore" // a move that goes on from a copy, and needs nothing of the source
 )
 
 // TransferStep says how far a transfer has come. The values are stored.
 type TransferStep string
 
-// The steps, in their order. A spare copy has only the first.
+// The steps, in their order. A standby copy has only the first.
 const (
 	StepCopy     TransferStep = "copy"     // the data travels while it is in use, and the target pulls images
 	StepWait     TransferStep = "wait"     // jobs that use the volume end
@@ -122,9 +122,10 @@ type VolumeLeftover struct {
 	Node, Transfer string
 	// Marked is set if the transfer may have become the node's volume, which is listed as outdated for that reason.
 	Marked bool `json:",omitempty"`
-	// Restore is set if the transfer may have used up the spare copy. The volume is then all that is left of the data.
+	// Restore is set if the transfer may have used up the standby copy. The volume is then all that is left of the
+	// data.
 	Restore bool `json:",omitempty"`
-	// Copy is set if the leftover is the node's spare copy.
+	// Copy is set if the leftover is the node's standby copy.
 	Copy bool `json:",omitempty"`
 }
 
@@ -148,7 +149,7 @@ func (v *Volume) Follow(node string) string {
 	return node
 }
 
-// Originals returns the ordered ids of the nodes of whose data there are spare or outdated copies.
+// Originals returns the ordered ids of the nodes of whose data there are standby or outdated copies.
 func (v *Volume) Originals() (nodes []string) {
 	if v == nil {
 		return nil

@@ -12,7 +12,7 @@ type IPv6 string
 // IPv6Networks is the word for a task that has its IPv6 addresses on the networks that were created with IPv6.
 const IPv6Networks = "networks"
 
-// IPv6Port returns the word for a target port on which a task answers IPv6 clients of the routing mesh.
+// IPv6Port returns the word for a target port on which a task responds to IPv6 clients of the routing mesh.
 func IPv6Port(port uint16, protocol string) string { return strconv.Itoa(int(port)) + "/" + protocol }
 
 // Has reports whether the list has a word.

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// LogKeeping tells an agent which logs of removed tasks it keeps. It replaces the one before, and precedes the
-// assignments that it concerns.
+// LogKeeping configures log retention: which logs of removed tasks an agent retains. It replaces the one before, and
+// precedes the assignments that it concerns.
 type LogKeeping struct {
 	// Age and Size limit the logs of the node. Both are 0 if it keeps none.
 	Age  time.Duration
@@ -16,13 +16,13 @@ type LogKeeping struct {
 	Services []string
 }
 
-// Keeps reports whether the logs of a service are kept.
+// Keeps reports whether the logs of a service are retained.
 func (k LogKeeping) Keeps(serviceID string) bool {
 	_, found := slices.BinarySearch(k.Services, serviceID)
 	return found && k.Age > 0
 }
 
-// KeptLogs selects logs of removed tasks.
+// KeptLogs selects retained logs, which are those of removed tasks.
 type KeptLogs struct {
 	// Services has ids, and is empty for all services. Task is the beginning of an id.
 	Services []string `json:",omitempty"`
@@ -38,7 +38,7 @@ func (k *KeptLogs) Includes(serviceID string) bool {
 	return len(k.Services) == 0 || slices.Contains(k.Services, serviceID)
 }
 
-// RemovedTask is what a node remembers of a task whose log it keeps.
+// RemovedTask is what a node remembers of a task whose log it retains.
 type RemovedTask struct {
 	ID, ServiceID string
 	Slot          int

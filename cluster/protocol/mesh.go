@@ -59,8 +59,9 @@ type MeshService struct {
 	BySource bool `json:",omitempty"`
 	// Domains lead to the replicas that have an address on the ingress network.
 	Domains []cluster.Domain `json:",omitempty"`
-	// Guarded is set if the domains may be served only with the [DomainRules] that guard them. Then the only ports of
-	// domains are in [Backend.GuardedPorts]. So a version that knows no rules has the routes, and no replica for them.
+	// Guarded is set if the domains may be served only with the [DomainRules] that restrict access to them (basic auth,
+	// IP allowlist). Then the only ports of domains are in [Backend.GuardedPorts]. So a version that knows no rules has
+	// the routes, and no replica for them.
 	Guarded bool `json:",omitempty"`
 	// Handover is set if the service has domains, and the cluster has chosen to replace or move its only replica. It
 	// stays set while the successor runs, because only a proxy finds out when that begins to listen.
@@ -110,7 +111,7 @@ type Backend struct {
 	Draining bool `json:",omitempty"`
 	// Listed and Inside are for a replica that is starting, and so is Draining: published ports, domains and nodes of
 	// earlier releases leave it out. Listed puts it into tasks.NAME and gives it its own names. With Inside, the names
-	// and virtual addresses of its service lead to it too.
+	// and virtual IPs of its service lead to it too.
 	Listed bool `json:",omitempty"`
 	Inside bool `json:",omitempty"`
 	// Own has what the replica was started with, or is nil if that is what its MeshService has.
@@ -205,7 +206,7 @@ type Peer struct {
 	// WireGuard is nil if the node has no key and is not behind address translation.
 	WireGuard *cluster.WireGuard `json:",omitempty"`
 	// Down is set if the node must not get traffic. The table keeps those of its replicas that have no other place to
-	// run. They are the exception for as long as the machine answers pings.
+	// run. They are the exception for as long as the machine responds to pings.
 	Down bool `json:",omitempty"`
 	// Suspect is set if heartbeats of the node's daemon are missing. The nodes that send it traffic then probe its
 	// kernel to find out whether the machine is still running.

@@ -101,8 +101,8 @@ type ToAgent struct {
 	LogKeeping  *LogKeeping    `json:",omitempty"`
 	// Refused refuses a session.
 	Refused *Refused `json:",omitempty"`
-	// Heartbeat answers a heartbeat at once. A leader that answers the first one must answer all. If the answers stop
-	// for several periods, the agent looks for another leader before its own node becomes DOWN.
+	// Heartbeat responds to a heartbeat at once. A leader that responds to the first one must respond to all. If the
+	// responses stop for several periods, the agent looks for another leader before its own node becomes DOWN.
 	Heartbeat *Heartbeat `json:",omitempty"`
 }
 
@@ -119,7 +119,7 @@ type Hello struct {
 	// DataPlane says whether this node runs a data plane. The leader does not wait for a node without one when it
 	// drains a replica.
 	DataPlane bool
-	// EngineGone says that the node's Docker Engine does not answer.
+	// EngineGone says that the node's Docker Engine does not respond.
 	EngineGone bool `json:",omitempty"`
 	// Rebooting says that the node's machine is about to reboot.
 	Rebooting bool `json:",omitempty"`
@@ -140,7 +140,7 @@ type Hello struct {
 	BackendChanges bool `json:",omitempty"`
 	// Proxy says that the agent runs a proxy if there are domains. Other agents are sent no [Sites].
 	Proxy bool `json:",omitempty"`
-	// Readiness says that the agent checks Assignments.Readiness, and answers at [PathReadiness].
+	// Readiness says that the agent checks Assignments.Readiness, and responds at [PathReadiness].
 	Readiness bool `json:",omitempty"`
 	// ExposedReadiness is set if it also knows [Expectation.Exposed] and [Readiness.Rollback].
 	ExposedReadiness bool `json:",omitempty"`
@@ -266,7 +266,7 @@ type LogRequest struct {
 	// Since is a time in RFC 3339 or Unix seconds, as Docker takes it. Tail is "all" or a number.
 	Since string
 	Tail  string
-	// Kept asks for the logs of removed tasks instead of that of TaskID.
+	// Kept asks for the retained logs of removed tasks instead of that of TaskID.
 	Kept *KeptLogs `json:",omitempty"`
 }
 
@@ -280,7 +280,7 @@ type LogMessage struct {
 	// with both parts query-escaped. It is empty unless the request asks for it.
 	Details string `json:",omitempty"`
 	Data    []byte
-	// Task is set in the answer to LogRequest.Kept.
+	// Task is set in the response to LogRequest.Kept.
 	Task *RemovedTask `json:",omitempty"`
 }
 

@@ -31,8 +31,8 @@ type Readiness struct {
 	// Rollback is set if the task brings back an earlier version. It runs anyway, but without Lenient it gets as much
 	// time as in an update.
 	Rollback bool `json:",omitempty"`
-	// Spared is set if the task gets the traffic because no other runs. At the timeout it then says that it is late,
-	// and keeps running. The leader fails the update for that.
+	// Spared is set if the task survives its ready timeout, because no other task runs and it gets the traffic. At the
+	// timeout it reports that it is late, and keeps running. The leader fails the update for that.
 	Spared bool `json:",omitempty"`
 	// Rejected ends the timeout early, because the container keeps returning errors and nothing else explains them.
 	Rejected bool `json:",omitempty"`

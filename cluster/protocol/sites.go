@@ -6,7 +6,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// Sites has what a node's proxy needs besides the [Mesh]: the certificates and rules of the domains in use. If
+// Sites has what a node's reverse proxy needs besides the [Mesh]: the certificates and rules of the domains in use. If
 // Complete is set, it replaces everything that was sent before; otherwise it has the differences. Nodes keep it in
 // memory only. Rules travel with the certificates, so that a node which can serve a name also has its rules.
 type Sites struct {
@@ -52,14 +52,14 @@ type DomainRules struct {
 	Log      bool   `json:",omitempty"`
 }
 
-// Guards reports whether the rules keep any client out.
+// Guards reports whether the rules have an access restriction: basic auth or an IP allowlist.
 func (r *DomainRules) Guards() bool { return r.Closed || r.Logins != nil || r.Allow != nil }
 
 // ProxyStatus is the state of a node's proxy. An agent sends it when asked.
 type ProxyStatus struct {
-	// Check is the number of the [Sites] that this answers.
+	// Check is the number of the [Sites] that this responds to.
 	Check uint64 `json:",omitempty"`
-	// Err says why the node does not serve domains. A node without domains answers a check with why it could not.
+	// Err says why the node does not serve domains. A node without domains responds to a check with why it could not.
 	Err string `json:",omitempty"`
 	// PortTaken is set if the reason is that another process has port 80 or 443.
 	PortTaken bool `json:",omitempty"`
