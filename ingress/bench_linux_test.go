@@ -121,7 +121,7 @@ func BenchmarkPaths(b *testing.B) {
 	}{
 		{"keep-alive", "/", []string{"-t2", "-c64"}},
 		{"connect", "/", []string{"-t2", "-c64", "-H", "Connection: close"}},
-		// Answers of a MiB each: a request is a MiB.
+		// Responses of a MiB each: a request is a MiB.
 		{"bytes-1-stream", "/bulk", []string{"-t1", "-c1"}},
 		{"bytes-4-streams", "/bulk", []string{"-t2", "-c4"}},
 	} {
@@ -141,7 +141,7 @@ func BenchmarkPaths(b *testing.B) {
 	}
 }
 
-// This compares a virtual address with the replica's own address, which needs only layer 2:
+// This compares a virtual IP with the replica's own address, which needs only layer 2:
 //
 //	go test -run xxx -bench VirtualAddress -benchtime 5x ./ingress
 func BenchmarkVirtualIP(b *testing.B) {
@@ -197,8 +197,8 @@ var wrkSeconds = flag.Int("seconds", 1, "duration of each measurement with wrk")
 
 var wrkRate = regexp.MustCompile(`(\d+) requests in`)
 
-// wrk loads a server and returns requests per second, and the processor time that
-// client, server and what the kernel did for them took per request, in µs.
+// wrk loads a server and returns requests per second, and the CPU time that client, server and what the kernel did for
+// them took per request, in µs.
 func wrk(b *testing.B, from *space, to string, args ...string) (rate, cost float64) {
 	b.Helper()
 	seconds := *wrkSeconds
@@ -230,7 +230,7 @@ func cpuTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// serveHTTP answers every request with a hundred bytes, and /bulk with a MiB.
+// serveHTTP responds to every request with a hundred bytes, and /bulk with a MiB.
 func (ct *container) serveHTTP(port int) {
 	ct.t.Helper()
 	var l net.Listener

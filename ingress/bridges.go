@@ -161,7 +161,7 @@ func (m *Mesh) bridgeOf(n plan.Network) (BridgeNetwork, bool) {
 func (m *Mesh) withExistingBridges(in plan.Input) (_ plan.Input, ok bool) {
 	if m.bridges == nil {
 		// The engine was not asked yet. If a former process has made all bridges, routes need not wait for the
-		// answer.
+		// response.
 		missing := func(n plan.Network) bool { return !m.kernel.Has(plan.BridgeName(n.ID)) }
 		return in, !slices.ContainsFunc(in.Networks, missing)
 	}

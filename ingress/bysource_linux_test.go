@@ -15,8 +15,8 @@ import (
 // choose that of an earlier UDP flow, which keeps its replica.
 var sourcePorts atomic.Uint32
 
-// replicasOf returns which replica answers each of the addresses, which must be those of s. It fails unless that is the
-// same one over TCP and UDP and through all targets.
+// replicasOf returns which replica responds to each of the addresses, which must be those of s. It fails unless that is
+// the same one over TCP and UDP and through all targets.
 func (s *space) replicasOf(clients []netip.Addr, targets ...string) map[netip.Addr]string {
 	s.t.Helper()
 	responses := map[netip.Addr]string{}
@@ -54,7 +54,7 @@ func TestBalanceBySource(t *testing.T) {
 	c := newDualCluster(t, 2)
 	c.publish6()
 	replicas := []*container{c.replica6(1), c.replica6(2), c.replica6(2)}
-	for _, ct := range replicas { // a UDP server answers from the address of its default route
+	for _, ct := range replicas { // a UDP server responds from the address of its default route
 		ct.run("ip", "route", "replace", "default", "via", ct.host.gateway(ingressSubnet).String())
 	}
 	inside := c.container(1, backID)

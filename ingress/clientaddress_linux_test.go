@@ -80,7 +80,7 @@ func TestFirewallAppliesOnceAConnectionLeavesItsNetwork(t *testing.T) {
 	client.cannotReach("192.0.2.100:8000")
 }
 
-// openConnection returns a connection that has had one answer.
+// openConnection returns a connection that has had one response.
 func (s *space) openConnection(network, to string) net.Conn {
 	s.t.Helper()
 	conn, err := s.dial(network, to)

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// While no peer is suspect, all peers are pinged every pingAllInterval. A machine that does not answer counts as
-	// dead only if it answered before. Peers that have never answered are pinged every pingNewInterval at first,
+	// While no peer is suspect, all peers are pinged every pingAllInterval. A machine that does not respond counts as
+	// dead only if it responded before. Peers that have never responded are pinged every pingNewInterval at first,
 	// because they may be starting.
 	pingAllInterval = 10 * time.Second
 	pingNewInterval = time.Second
@@ -23,7 +23,7 @@ const (
 	suspectInterval        = 200 * time.Millisecond
 	suspectRounds          = 50
 	lastingSuspectInterval = time.Second
-	// firstResponseRounds is the number of pings in which a suspect peer may answer for the first time.
+	// firstResponseRounds is the number of pings in which a suspect peer may respond for the first time.
 	firstResponseRounds = 5
 )
 
@@ -31,7 +31,7 @@ const (
 // to their replicas are then closed at once, so that clients connect again and reach other replicas.
 type deadPeers struct {
 	m         *Mesh
-	responded map[netip.Addr]bool // peers that have answered at least once
+	responded map[netip.Addr]bool // peers that have responded at least once
 	all       []netip.Addr        // peers when all were pinged last
 	pinged    time.Time           // when all were pinged last
 	pause     time.Duration       // until all are pinged again
@@ -43,7 +43,7 @@ type deadPeers struct {
 func (s *deadPeers) check(ctx context.Context, now time.Time) (time.Duration, error) {
 	var all, suspect []netip.Addr
 	dead := map[netip.Addr]bool{}
-	kept := map[netip.Addr]bool{} // these peers are down, so they count as dead unless they answer
+	kept := map[netip.Addr]bool{} // these peers are down, so they count as dead unless they respond
 	s.m.mu.Lock()
 	for _, p := range s.m.input.Peers {
 		if s.m.indirect(p) && (s.m.tunnel.Reached(p.ID) || p.Underlay.Is6() != s.m.input.Self.Underlay.Is6()) {
@@ -73,7 +73,7 @@ func (s *deadPeers) check(ctx context.Context, now time.Time) (time.Duration, er
 	for a := range alive {
 		s.responded[a] = true
 	}
-	var unknown []netip.Addr // peers that have never answered, perhaps because of a firewall
+	var unknown []netip.Addr // peers that have never responded, perhaps because of a firewall
 	for _, a := range suspect {
 		switch {
 		case alive[a]:
@@ -91,7 +91,7 @@ func (s *deadPeers) check(ctx context.Context, now time.Time) (time.Duration, er
 
 // addUnresolved adds to dead the peers on shared segments whose MAC address the kernel cannot resolve, although they
 // were just pinged. No firewall prevents that, so nothing can be sent to them. An agent that has started on a
-// machine that is cut off has no other way to find out, because no peer has ever answered it.
+// machine that is cut off has no other way to find out, because no peer has ever responded to it.
 func (s *deadPeers) addUnresolved(addrs []netip.Addr, dead map[netip.Addr]bool) {
 	if len(addrs) == 0 {
 		return
@@ -119,7 +119,7 @@ func (s *deadPeers) interval(suspect []netip.Addr) time.Duration {
 	return suspectInterval
 }
 
-// allDue reports whether all peers must be pinged now. If some peers never answer, for example because of a
+// allDue reports whether all peers must be pinged now. If some peers never respond, for example because of a
 // firewall, the pause grows to pingAllInterval too.
 func (s *deadPeers) allDue(all []netip.Addr, now time.Time) bool {
 	if !slices.Equal(all, s.all) {

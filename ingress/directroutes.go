@@ -54,7 +54,7 @@ func (r *directProbes) pause() time.Duration {
 	return beat.Until(probe.Interval)
 }
 
-// probe applies the answers to the last probes, and sends new ones.
+// probe applies the responses to the last probes, and sends new ones.
 func (r *directProbes) probe(ctx context.Context) error {
 	m := r.m
 	m.mu.Lock()

@@ -1,4 +1,4 @@
-// Package ingress is the network of a node: the routing mesh, in which every node answers every published port, and the
+// Package ingress is the network of a node: the routing mesh, in which every node serves every published port, and the
 // overlay networks, which connect containers on different nodes.
 //
 // [Mesh] gets the desired state of the node ([plan.Input]) and makes the machine match it. The package plan computes
@@ -14,7 +14,7 @@
 //
 // Steps 3 to 5 are then repeated for IPv6, see [IPv6].
 //
-// The package names answers DNS questions of containers. [Mesh.Overlaps] and [Mesh.CheckFirewalls] find the machine's
+// Package names is the DNS server for service discovery. [Mesh.Overlaps] and [Mesh.CheckFirewalls] find the machine's
 // own routes and firewall rules that are in the way, and [Mesh.PortRestrictions] the rules that close published ports.
 //
 // # Concurrency

@@ -12,7 +12,7 @@ import (
 )
 
 // The engine masquerades what containers send to other machines. A firewall's reload may delete these rules, and the
-// engine makes them again only when it starts. The mesh does not stand in for them: the rules of the engine's own
+// engine makes them again only when it starts. The mesh does not replace them: the rules of the engine's own
 // networks and those that close internal networks are gone as well. So it only finds out.
 //
 // An engine may also be configured to make no rules. Rules count as lost only if the mesh has seen some.

@@ -29,7 +29,7 @@ const (
 // exceptions returns the exceptions for a node with that ingress subnet, which may be invalid. They open no port to
 // other machines: that is the administrator's decision.
 func exceptions(ingress netip.Prefix) []exception {
-	// Docker's own name server is inside the container, so no firewall that was written for Docker allows this one.
+	// Docker's own DNS server is inside the container, so no firewall that was written for Docker allows this one.
 	const toDNSServer = "--dport 53 -m addrtype --dst-type LOCAL --limit-iface-in"
 	fromContainers := "-i " + plan.BridgeName("") + "+"
 	all := []exception{

@@ -27,7 +27,7 @@ func (c dualCluster) publishOn(backend plan.Backend, addrs ...string) {
 	c.apply()
 }
 
-// reaches fails unless the container answers over TCP and UDP.
+// reaches fails unless the container responds over TCP and UDP.
 func (s *space) reaches(ct *container, to string) {
 	s.t.Helper()
 	for _, network := range []string{"tcp", "udp"} {
@@ -37,7 +37,7 @@ func (s *space) reaches(ct *container, to string) {
 	}
 }
 
-// findsClosed fails if anything answers over TCP or UDP. A slow machine can only make it pass.
+// findsClosed fails if anything responds over TCP or UDP. A slow machine can only make it pass.
 func (s *space) findsClosed(all ...string) {
 	s.t.Helper()
 	for _, to := range all {

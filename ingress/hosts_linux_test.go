@@ -355,7 +355,7 @@ func (c *cluster) container(n int, via string) *container {
 	return ct
 }
 
-// serve answers each line over TCP, and each datagram, with "name client-address".
+// serve responds to each line over TCP, and each datagram, with "name client-address".
 func (ct *container) serve(port int) { ct.serveAt(fmt.Sprintf(":%d", port)) }
 
 func (ct *container) serveAt(address string) { ct.serveOn("4", address) }
@@ -407,7 +407,7 @@ type connTo struct {
 
 func (c connTo) Write(b []byte) (int, error) { return c.p.WriteTo(b, c.to) }
 
-// testTimeout limits what must happen anyway.
+// testTimeout bounds the wait for something that is expected to happen.
 const testTimeout = wait.Limit
 
 // dial connects from a namespace.
@@ -423,7 +423,7 @@ func (s *space) dial(network string, to string) (net.Conn, error) {
 	return conn, err
 }
 
-// ask sends a line or datagram. It returns the name of the server that answered, and the client's address as the
+// ask sends a line or datagram. It returns the name of the server that responded, and the client's address as the
 // server saw it.
 func ask(conn net.Conn) (server, client string, err error) {
 	conn.SetDeadline(time.Now().Add(testTimeout))
@@ -459,8 +459,7 @@ func (s *space) get(network, to string) (server, client string, err error) {
 	return ask(conn)
 }
 
-// countResponses makes n connections and returns how many each server answered. All must
-// have seen the client as seen.
+// countResponses makes n connections and returns how many each server handled. All must have seen the client as seen.
 func (s *space) countResponses(network, to, seen string, n int) map[string]int {
 	s.t.Helper()
 	responses := map[string]int{}
@@ -482,8 +481,8 @@ type bridges struct {
 	space *space
 	mu    sync.Mutex
 	made  map[string]BridgeNetwork // guarded by mu
-	// hangs is called instead of an answer, and the call then fails with a timeout. It is nil for an engine that
-	// answers.
+	// hangs is called instead of a response, and the call then fails with a timeout. It is nil for an engine that
+	// responds.
 	hangs func()
 }
 

@@ -177,7 +177,7 @@ func (m *Mesh) convergeIPv6(ctx context.Context, in plan.Input, four plan.State,
 }
 
 // listen opens a proxy for each port that has replicas or is held, and closes the others. It returns the ports that
-// have one. A port on which another process answers IPv6 clients is left to that process.
+// have one. A port on which another process responds to IPv6 clients is left to that process.
 func (v *IPv6) listen(in plan.Input) (open []plan.PublishedPort, err error) {
 	published := slices.DeleteFunc(slices.Clone(in.Ports), func(p plan.PublishedPort) bool {
 		return len(p.Backends) == 0 && !in.Holds(p.ServiceID) || p.Published == 0 || p.Addr.Is4()

@@ -200,7 +200,7 @@ func TestIPv6ForwardingIsForContainersOnly(t *testing.T) {
 	c := newDualCluster(t, 1)
 	h := c.hosts[0]
 	c.client.run("ip", "addr", "add", "fe80::99/64", "dev", "eth0", "nodad")
-	// A machine that answers as a host would be removed from the routers.
+	// A machine that responds as a host would be removed from the routers.
 	c.client.run("sysctl", "-w", "net.ipv6.conf.all.forwarding=1")
 	hasDefault := func() bool { return h.run("ip", "-6", "route", "show", "default") != "" }
 	wait.Until(t, func() error {

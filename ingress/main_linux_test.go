@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// Most tests of this package wait for the kernel and not for a processor. So more of them run in parallel than there
-// are processors.
+// Most tests of this package wait for the kernel and not for a CPU. So more of them run in parallel than there
+// are CPUs.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {

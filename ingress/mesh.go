@@ -80,7 +80,7 @@ type Mesh struct {
 	reserved    map[plan.PortKey]*ports.Reservation
 	inUse       map[plan.PortKey]*ports.InUseError // owners of ports that could not be reserved, since the last Verify
 	bridges     map[string]BridgeNetwork           // the engine's networks, by id; nil if not known
-	hangErr     error                              // timeout of the engine, which is not asked again until it answers
+	hangErr     error                              // timeout of the engine, which is not asked again until it responds
 	input       plan.Input
 	planner     plan.Incremental
 	want        plan.State             // result of the last Build
@@ -88,7 +88,7 @@ type Mesh struct {
 	known       bool                   // have is correct
 	applied     bool                   // Apply was called in this process
 	direct      map[string]plan.Direct // peers on shared network segments, by node id
-	dead        map[netip.Addr]bool    // suspect peers whose machines do not answer
+	dead        map[netip.Addr]bool    // suspect peers whose machines do not respond
 	unreachable unreachablePeers
 	retryUDP    bool // dropping old UDP flows has failed and must be repeated
 
@@ -428,7 +428,7 @@ func portKeys(published []plan.PublishedPort) map[plan.PortKey]bool {
 	return keys
 }
 
-// reservePort reserves one port. Port 53 stays free on overlay networks, for the name server of containers, and on
+// reservePort reserves one port. Port 53 stays free on overlay networks, for the DNS server of containers, and on
 // 127.0.0.53, for that of the machine. The nftables table does not translate it there either.
 func (m *Mesh) reservePort(k plan.PortKey) (*ports.Reservation, error) {
 	if k.Port != names.DefaultPort || k.In4().Addr.IsValid() {

@@ -84,8 +84,8 @@ func TestEveryNodeRespondsAndKeepsTheClientIP(t *testing.T) {
 				all := c.replicas(via, 1, 2)
 				for _, h := range c.hosts {
 					even(t, client.countResponses("tcp", h.at(80), "192.0.2.100", 4), all, 2)
-					// A simple UDP server answers with the address of its default route, which must therefore use
-					// the ingress network.
+					// A simple UDP server responds with the address of its default route, which must therefore use the
+					// ingress network.
 					if via == ingressID {
 						even(t, client.countResponses("udp", h.at(80), "192.0.2.100", 4), all, 2)
 					}

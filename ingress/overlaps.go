@@ -46,7 +46,7 @@ func overlapOf(n BridgeNetwork, ranges []hostrange.Range) *OverlapError {
 	return &OverlapError{Network: n.Name, Ingress: n.Ingress, Subnet: n.Subnet, With: worst}
 }
 
-// CheckNewBridge returns an *OverlapError if the network's bridge would hide an address, a gateway or a name server
+// CheckNewBridge returns an *OverlapError if the network's bridge would hide an address, a gateway or a DNS server
 // from this machine. It allows an overlap with only a route, so that a cluster that has worked with one continues to.
 func CheckNewBridge(n BridgeNetwork) error {
 	ranges, err := HostRanges()

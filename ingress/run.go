@@ -150,7 +150,7 @@ func (m *Mesh) logFailure(
 	}
 }
 
-// listed is the engine's answer.
+// listed is the engine's response.
 type listed struct {
 	bridges map[string]BridgeNetwork
 	err     error
@@ -164,7 +164,7 @@ func (m *Mesh) list(ctx context.Context) listed {
 }
 
 // startListing lists the engine's networks in a goroutine, because the engine may be slow. The channel receives the
-// answer, at the latest when ctx ends.
+// response, at the latest when ctx ends.
 func (m *Mesh) startListing(ctx context.Context) chan listed {
 	response := make(chan listed, 1)
 	go func() { response <- m.list(ctx) }()

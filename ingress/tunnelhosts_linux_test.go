@@ -144,7 +144,7 @@ func (s *space) capture() (saw func(text string) bool) {
 	}
 }
 
-// sendUDP sends one datagram and expects no answer.
+// sendUDP sends one datagram and expects no response.
 func (s *space) sendUDP(to, text string) {
 	s.t.Helper()
 	s.must(func() error {

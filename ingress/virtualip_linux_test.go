@@ -14,7 +14,7 @@ import (
 
 var virtual = addr("10.0.1.50")
 
-// virtual adds a virtual address on network back for these containers.
+// virtual adds a virtual IP on network back for these containers.
 func (c *cluster) virtual(over ...*container) {
 	c.t.Helper()
 	v := plan.Virtual{ServiceID: "s", Name: "web", NetworkID: backID, Addr: virtual}
@@ -29,7 +29,7 @@ func (c *cluster) virtual(over ...*container) {
 
 func at(a netip.Addr, port int) string { return fmt.Sprintf("%v:%d", a, port) }
 
-// Containers on every node reach a virtual address, also the service's own replicas, over TCP and UDP. Its replicas
+// Containers on every node reach a virtual IP, also the service's own replicas, over TCP and UDP. Its replicas
 // get the connections in turn, on whatever node they run.
 func TestVirtualIP(t *testing.T) {
 	for _, filter := range variants(true, false) {
@@ -100,7 +100,7 @@ func macOf(t *testing.T, h *host, device string) string {
 	return out[2]
 }
 
-// A virtual address works only on its own network: not for containers on other networks, and not for machines that
+// A virtual IP works only on its own network: not for containers on other networks, and not for machines that
 // send packets for it to a node.
 func TestVirtualIPWorksOnlyOnItsNetwork(t *testing.T) {
 	c := newCluster(t, options{hosts: 1, bridgeFilter: true})
@@ -118,7 +118,7 @@ func TestVirtualIPWorksOnlyOnItsNetwork(t *testing.T) {
 	}
 }
 
-// Every node has the virtual address. ARP packets for it must never leave their node, not even while connections use
+// Every node has the virtual IP. ARP packets for it must never leave their node, not even while connections use
 // it.
 func TestVirtualIPStaysOnItsNode(t *testing.T) {
 	c := newCluster(t, options{hosts: 2, bridgeFilter: true})
@@ -141,7 +141,7 @@ func TestVirtualIPStaysOnItsNode(t *testing.T) {
 			t.Errorf("%s finds the address elsewhere: %s", ct.name, out)
 		}
 	}
-	// If a container's own node does not answer, no other node does.
+	// If a container's own node does not respond, no other node does.
 	c.hosts[0].run("ip", "addr", "del", virtual.String()+"/32", "dev", plan.BridgeName(backID))
 	one.run("ip", "neigh", "flush", "dev", "eth1")
 	if conn, err := one.dial("tcp", at(virtual, 8000)); err == nil || strings.Contains(err.Error(), "refused") {

@@ -14,7 +14,7 @@ import (
 )
 
 // This compares the ways from a published port to a replica on another node. It needs wrk and an idle machine: the
-// processor time is that of the whole machine, because the kernel encrypts in threads of its own.
+// CPU time is that of the whole machine, because the kernel encrypts in threads of its own.
 //
 //	go test -run xxx -bench Ways -benchtime 3x ./ingress
 func BenchmarkWays(b *testing.B) {
@@ -92,7 +92,7 @@ func setUpIPv6Client(b *testing.B) (client *space, to string) {
 	return c.client, to
 }
 
-// machineTime returns how long all processors have been busy.
+// machineTime returns how long all CPUs have been busy.
 func machineTime(b *testing.B) (busy time.Duration) {
 	stat, err := os.ReadFile("/proc/stat")
 	if err != nil {

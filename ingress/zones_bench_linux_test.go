@@ -77,7 +77,7 @@ func BenchmarkZones(b *testing.B) {
 						for i, side := range sides {
 							side.on()
 							send(i, 2*entries) // their connections begin
-							for range 10 {     // short, so that most have a processor for themselves
+							for range 10 {     // short, so that most have a CPU for themselves
 								times[side.name] = append(times[side.name], send(i, 300))
 							}
 						}
@@ -107,7 +107,7 @@ func BenchmarkZones(b *testing.B) {
 	}
 }
 
-// flood returns a function that sends n VXLAN packets to a replica that never answers, as entry nodes would. It
+// flood returns a function that sends n VXLAN packets to a replica that never responds, as entry nodes would. It
 // returns the time in ns until the replica's socket had each packet. Connections of different variants have
 // different ports.
 func (ct *container) flood(from *space, to *host, entries []netip.Addr) (send func(side, n int) float64) {

@@ -109,8 +109,8 @@ func (c *Conn) Close() error {
 	return err
 }
 
-// execute sends one request. After an error it closes the socket, because the rest of the answer may still arrive,
-// and must not be read as the answer to the next request. The error "no such connection" is a complete answer.
+// execute sends one request. After an error it closes the socket, because the rest of the response may still arrive,
+// and must not be read as the response to the next request. The error "no such connection" is a complete response.
 func (c *Conn) execute(m netlink.Message) ([]netlink.Message, error) {
 	response, err := c.nl.Execute(m)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -43,7 +43,7 @@ func (w *waker) wake(client, server netip.AddrPort) {
 	}
 }
 
-// strayACK returns an IP packet with an empty segment whose numbers are 0. TCP answers a segment outside its window
+// strayACK returns an IP packet with an empty segment whose numbers are 0. TCP responds to a segment outside its window
 // with an ACK (RFC 9293, 3.10.7.4), as it does a keep-alive.
 func strayACK(from, to netip.AddrPort) []byte {
 	const length, ack, hops = 20, 0x10, 64

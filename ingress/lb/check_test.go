@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// fakeNetwork has hosts that accept connections, refuse them or do not answer, in virtual time.
+// fakeNetwork has hosts that accept connections, refuse them or do not respond, in virtual time.
 type fakeNetwork struct {
 	mu    sync.Mutex // guards what follows
 	hosts map[string]string
@@ -104,14 +104,14 @@ func TestChecksDetectDeadAndRecoveredBackends(t *testing.T) {
 		expectWithin(t, b, "a:1", "up", 0)
 		expectWithin(t, b, "none:1", "down", 0) // the first check decides
 
-		// The machine loses power and does not answer. The next check begins within one interval, and two checks
-		// time out.
+		// The machine loses power and does not respond. The next check begins within one interval, and two checks time
+		// out.
 		n.set("a:1", "silent")
 		expectWithin(t, b, "a:1", "down", 1300*time.Millisecond)
 		n.set("a:1", "accepts")
 		expectWithin(t, b, "a:1", "up", 1500*time.Millisecond)
 
-		// The process has ended, and connections are refused at once.
+		// The process has exited, and connections are refused at once.
 		n.set("a:1", "refuses")
 		expectWithin(t, b, "a:1", "down", 600*time.Millisecond)
 		if got := stateOf(b, "b:1"); got != "up" {

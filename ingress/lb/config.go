@@ -85,17 +85,17 @@ type Config struct {
 
 	// DialTimeout limits the connection attempt to one backend; 250 ms if zero.
 	DialTimeout time.Duration
-	// Patience is how long a client waits for another backend after the first failure; 5 s if zero. A cluster needs
-	// about that long to notice a dead node and to change its routes.
+	// Patience is the retry timeout: how long a client waits for another backend after the first failure; 5 s if zero.
+	// A cluster needs about that long to notice a dead node and to change its routes.
 	Patience time.Duration
-	// PeerTimeout is how long an idle connection to a backend may get no answer from its machine; 3 s if zero. The
+	// PeerTimeout is how long an idle connection to a backend may get no response from its machine; 3 s if zero. The
 	// kernel counts in whole seconds.
 	PeerTimeout time.Duration
 	// Reuse is the number of requests, in HTTP mode, after which a connection to a backend is replaced; 50 if zero.
 	// The routing mesh behind the backends chooses a replica for each connection. With permanent connections new
 	// replicas would get no requests.
 	Reuse int
-	// FirstByteTimeout limits, in HTTP mode, the time until a backend begins to answer a repeatable request. After
+	// FirstByteTimeout limits, in HTTP mode, the time until a backend begins to respond to a repeatable request. After
 	// that another backend is asked, and the slow one is not marked down. Zero: no limit while the backend is up.
 	FirstByteTimeout time.Duration
 	// Grace is how long connections or requests may take to finish after Run's context has ended; 10 s if zero, none

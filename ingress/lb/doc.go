@@ -1,6 +1,6 @@
 // Package lb is the load balancer in front of a cluster: `miniswarm lb --listen :80 --to vm1:80,vm2:80,vm3:80`.
 //
-// The routing mesh answers on every node. But a client that uses the address of one node loses the service when that
+// The routing mesh responds on every node. But a client that uses the address of one node loses the service when that
 // node fails, although other nodes still offer it. A [Balancer] gives clients one address that always works. It knows
 // which nodes are alive, sends new connections only to them, and tries the next node at once when a connection fails.
 //
@@ -17,9 +17,9 @@
 // work. A backend that was not checked yet counts as up. If all backends are down, all are tried, because the checks
 // may be wrong.
 //
-// A client's connection is tried on every backend in turn, in several rounds, until one accepts it or Patience is over.
-// A machine without power does not answer at all, so each attempt is limited by DialTimeout. It also ends as soon as
-// the backend is marked down.
+// A client's connection is tried on every backend in turn, in several rounds, until one accepts it or the retry timeout
+// ([Config.Patience]) expires. A machine without power does not respond at all, so each attempt is limited by
+// DialTimeout. It also ends as soon as the backend is marked down.
 //
 // # TCP mode
 //
@@ -32,15 +32,15 @@
 //
 // # HTTP mode
 //
-// Requests are balanced, not connections. A request can be repeated safely if its method is GET, HEAD, OPTIONS or TRACE
-// and it has no body. If its backend fails or is marked down before the client has seen a part of the answer, the
-// request is sent to another backend. Answers of up to 64 KiB are passed on only when they are complete. So clients
-// lose nothing when a node fails. All other requests are repeated only if they were certainly not sent.
+// Requests are balanced, not connections. A request can be retried safely if its method is GET, HEAD, OPTIONS or TRACE
+// and it has no body. If its backend fails or is marked down before the client has seen a part of the response, the
+// request is sent to another backend. Responses of up to 64 KiB are passed on only when they are complete. So clients
+// lose nothing when a node fails. All other requests are retried only if they were certainly not sent.
 //
 // At most three backends may fail a request, so that a request that crashes its backend cannot crash them all. A
 // request is canceled at most twice because a backend is slow. Backends find the client's address in X-Forwarded-For.
 //
-// # Start and end
+// # Start and shutdown
 //
 // [New] starts nothing. [Balancer.Run] listens and blocks until its context ends. Then it accepts no more clients, lets
 // connections and requests finish within Grace, and closes the rest. It waits for all its goroutines. All methods are

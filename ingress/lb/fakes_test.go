@@ -104,7 +104,7 @@ func serveTCP(t *testing.T, handle func(conn *net.TCPConn)) *tcpServer {
 
 func (s *tcpServer) address() string { return s.Listener.Addr().String() }
 
-// namedServer answers every connection with its name, then echoes.
+// namedServer responds to every connection with its name, then echoes.
 func namedServer(t *testing.T, name string) *tcpServer {
 	return serveTCP(t, func(conn *net.TCPConn) {
 		_, _ = io.WriteString(conn, name)
@@ -118,7 +118,7 @@ func refusing(t *testing.T) string {
 	return claim.Addr(t).String()
 }
 
-// blackHole returns an address that does not answer, like a machine without power. It belongs to a listener whose
+// blackHole returns an address that does not respond, like a machine without power. It belongs to a listener whose
 // queue is full, so the kernel drops further connection attempts.
 func blackHole(t *testing.T) string {
 	t.Helper()

@@ -76,7 +76,7 @@ func (h *health) connectFailed(err error, now time.Time) bool {
 	return h.become(Down, now)
 }
 
-// connected records a successful connection, or an answer on one. Only checks can mark a backend as up again.
+// connected records a successful connection, or a response on one. Only checks can mark a backend as up again.
 func (h *health) connected(now time.Time) {
 	h.refused, h.lastGood = 0, now
 }

@@ -103,7 +103,7 @@ func (b *Balancer) serveRequest(w http.ResponseWriter, r *http.Request) {
 	upstream.Refuse(w, r, http.StatusBadGateway, "miniswarm lb: the backend failed before it responded")
 }
 
-// deliver chooses backends until one answers, by the rules in the package comment. After an error the client has got
+// deliver chooses backends until one responds, by the rules in the package comment. After an error the client has got
 // nothing.
 func (b *Balancer) deliver(ctx context.Context, req *upstream.Request) error {
 	search := b.pool.search(b.cfg.Patience)
@@ -134,9 +134,9 @@ func (b *Balancer) deliver(ctx context.Context, req *upstream.Request) error {
 	}
 }
 
-// attempt sends req to one backend. If that answers, it passes the answer on and releases the backend. With mayGiveUp
-// the request is canceled if the backend is marked down or does not answer in time. That is possible until the answer
-// begins or, if it is short, until it is complete.
+// attempt sends req to one backend. If that responds, it passes the response on and releases the backend. With
+// mayGiveUp the request is canceled if the backend is marked down or does not respond in time. That is possible until
+// the response begins or, if it is short, until it is complete.
 func (b *Balancer) attempt(ctx context.Context, req *upstream.Request, be *backend, mayGiveUp bool) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -147,7 +147,7 @@ func (b *Balancer) attempt(ctx context.Context, req *upstream.Request, be *backe
 	req.Last = be.total.Load()%int64(b.cfg.Reuse) == 0
 	err := req.Send(ctx, be.kept)
 	if !wait() && err == nil {
-		req.Drop() // the request was canceled just when the answer began
+		req.Drop() // the request was canceled just when the response began
 		return errMarkedDown
 	}
 	if err != nil {

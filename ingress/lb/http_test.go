@@ -53,7 +53,7 @@ func saying(t *testing.T, name string) *httpServer {
 	})
 }
 
-// dying is a backend that reads a request and then closes the connection without an answer.
+// dying is a backend that reads a request and then closes the connection without a response.
 func dying(t *testing.T) (*tcpServer, *atomic.Int64) {
 	seen := new(atomic.Int64)
 	return serveTCP(t, func(conn *net.TCPConn) {
@@ -66,7 +66,7 @@ func dying(t *testing.T) (*tcpServer, *atomic.Int64) {
 	}), seen
 }
 
-// never is a backend that never answers. taken receives the path of each request.
+// never is a backend that never responds. taken receives the path of each request.
 func never(t *testing.T) (server *tcpServer, taken chan string) {
 	taken = make(chan string, 100)
 	return serveTCP(t, func(conn *net.TCPConn) {
@@ -85,7 +85,7 @@ func client(t *testing.T) *http.Client {
 	return &http.Client{Transport: transport, Timeout: wait.Limit}
 }
 
-// fetch makes a request and reads its answer.
+// fetch makes a request and reads its response.
 func fetch(ctx context.Context, c *http.Client, method, url, body string) (status int, response string, err error) {
 	var reader io.Reader
 	if body != "" {
@@ -104,7 +104,7 @@ func fetch(ctx context.Context, c *http.Client, method, url, body string) (statu
 	return resp.StatusCode, string(all), err
 }
 
-// request calls fetch and ends the test if there is no answer. Use it only in the test's own goroutine.
+// request calls fetch and ends the test if there is no response. Use it only in the test's own goroutine.
 func request(t *testing.T, c *http.Client, method, url, body string) (status int, response string) {
 	t.Helper()
 	status, response, err := fetch(t.Context(), c, method, url, body)
@@ -137,7 +137,7 @@ func TestHTTPPassesThrough(t *testing.T) {
 	}
 }
 
-// A backend closes the connection without an answer. Only a request that can be repeated safely is sent to another
+// A backend closes the connection without a response. Only a request that can be repeated safely is sent to another
 // backend.
 func TestHTTPResends(t *testing.T) {
 	for _, tc := range []struct {
@@ -209,7 +209,7 @@ func TestHTTPRequestThatCrashesBackendsIsLimited(t *testing.T) {
 	}
 }
 
-// A node loses power while it has requests. As soon as it is marked down, other backends answer them.
+// A node loses power while it has requests. As soon as it is marked down, other backends respond to them.
 func TestHTTPMarkedDownMidRequest(t *testing.T) {
 	bad, taken := never(t)
 	good := saying(t, "good")
@@ -251,7 +251,7 @@ func TestHTTPMarkedDownMidRequest(t *testing.T) {
 	}
 }
 
-// A request with side effects is not repeated when its backend is marked down: the answer may still arrive.
+// A request with side effects is not repeated when its backend is marked down: the response may still arrive.
 func TestHTTPPostIsNotRepeated(t *testing.T) {
 	release := make(chan struct{})
 	arrived := make(chan struct{}, 1)
@@ -514,7 +514,7 @@ func TestListChangesUnderLoad(t *testing.T) {
 	}
 }
 
-// A request whose answer is incomplete is repeated. The client has seen nothing of the short answer.
+// A request whose response is incomplete is repeated. The client has seen nothing of the short response.
 func TestHTTPIncompleteResponseIsRetried(t *testing.T) {
 	broken := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Length", "10")

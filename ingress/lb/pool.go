@@ -129,7 +129,7 @@ func (p *pool) search(retryTimeout time.Duration) *search {
 	return &search{pool: p, retryTimeout: retryTimeout}
 }
 
-// next returns the next backend to try. It waits between rounds. It fails when ctx ends or patience is over.
+// next returns the next backend to try. It waits between rounds. It fails when ctx ends or the retry timeout expires.
 func (s *search) next(ctx context.Context) (*backend, error) {
 	for {
 		if err := ctx.Err(); err != nil {

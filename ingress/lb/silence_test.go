@@ -17,7 +17,7 @@ import (
 // memoryBackend is a backend in virtual time.
 type memoryBackend struct {
 	*pipenet.Listener
-	silent atomic.Bool // attempts to connect get no answer
+	silent atomic.Bool // attempts to connect get no response
 }
 
 func serveInMemory(t *testing.T, handle http.HandlerFunc) *memoryBackend {
@@ -81,7 +81,7 @@ func TestHTTPFirstByteTimeout(t *testing.T) {
 	})
 }
 
-// An answer that has begun is not interrupted, even if it takes long or its backend is marked down.
+// A response that has begun is not interrupted, even if it takes long or its backend is marked down.
 func TestHTTPStartedResponseIsNotInterrupted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		goOn := make(chan struct{})

@@ -54,7 +54,7 @@ func (f *tcpFront) serve(ln net.Listener) error {
 			return fmt.Errorf("stopped listening: %w", err)
 		}
 		// The process has no free files, or the client has gone. Without a pause this loop would use a whole
-		// processor.
+		// CPU.
 		pause := pauses.Next()
 		f.balancer.cfg.Log.Warn("cannot accept a client, retrying", "err", err, "pause", pause,
 			"todo", "if this persists, check the load balancer's limit of open files ('ulimit -n') and free memory")
@@ -101,7 +101,7 @@ func (b *Balancer) serveConn(ctx context.Context, client net.Conn) {
 	if err != nil {
 		b.turnedAway.Add(1)
 		b.cfg.Log.Debug("no backend for client", "client", client.RemoteAddr().String(), "err", err)
-		reset(client) // the client must see an error, not an empty answer
+		reset(client) // the client must see an error, not an empty response
 		return
 	}
 	defer be.release()

@@ -54,7 +54,7 @@ func TestTCPSpreads(t *testing.T) {
 	}
 }
 
-// One of three backends refuses connections, and one does not answer. No client notices.
+// One of three backends refuses connections, and one does not respond. No client notices.
 func TestTCPClientsDoNotNoticeDeadBackends(t *testing.T) {
 	alive := namedServer(t, "alive")
 	hole := blackHole(t)
@@ -90,7 +90,7 @@ func TestTCPClientsDoNotNoticeDeadBackends(t *testing.T) {
 	}
 }
 
-// If all backends are down, the client gets a reset, not an empty answer. As soon as a backend is up, it is used.
+// If all backends are down, the client gets a reset, not an empty response. As soon as a backend is up, it is used.
 func TestTCPAllDown(t *testing.T) {
 	dead := refusing(t)
 	b, address, _ := start(t, Config{Source: Static{dead}, Patience: 100 * time.Millisecond})
@@ -108,7 +108,7 @@ func TestTCPAllDown(t *testing.T) {
 }
 
 func TestTCPHalfClose(t *testing.T) {
-	// The backend answers when its client has closed the sending side.
+	// The backend responds when its client has closed the sending side.
 	sum := serveTCP(t, func(conn *net.TCPConn) {
 		all, _ := io.ReadAll(conn)
 		fmt.Fprintf(conn, "%x", sha256.Sum256(all))
@@ -173,8 +173,8 @@ func TestTCPResets(t *testing.T) {
 	})
 }
 
-// A backend answers before it has read the whole upload, and closes the connection. The client still gets the
-// answer.
+// A backend responds before it has read the whole upload, and closes the connection. The client still gets the
+// response.
 func TestTCPResponseBeforeReset(t *testing.T) {
 	words := strings.Repeat("too large ", 3000) // less than one TCP window: a reset discards what is not sent yet
 	server := serveTCP(t, func(conn *net.TCPConn) {

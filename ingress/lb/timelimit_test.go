@@ -13,7 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/testkit/pipenet"
 )
 
-// slowBackend answers an upload, streams for half an hour, or echoes four bytes on an upgraded connection.
+// slowBackend responds to an upload, streams for half an hour, or echoes four bytes on an upgraded connection.
 func slowBackend(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	switch rc := http.NewResponseController(w); r.URL.Path {

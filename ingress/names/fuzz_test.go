@@ -9,7 +9,7 @@ import (
 	"github.com/miekg/dns"
 )
 
-// written records an answer instead of sending it.
+// written records a response instead of sending it.
 type written struct {
 	dns.ResponseWriter
 	from  net.Addr
@@ -19,7 +19,7 @@ type written struct {
 func (w *written) RemoteAddr() net.Addr          { return w.from }
 func (w *written) WriteMsg(reply *dns.Msg) error { w.reply = reply; return nil }
 
-// FuzzQuestions sends arbitrary packets to the DNS server. It must answer every question with a valid packet, and
+// FuzzQueries sends arbitrary packets to the DNS server. It must respond to every query with a valid packet, and
 // tell no client about other networks.
 func FuzzQuestions(f *testing.F) {
 	add := func(m *dns.Msg) {

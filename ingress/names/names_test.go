@@ -20,7 +20,7 @@ import (
 
 func addr(s string) netip.Addr { return netip.MustParseAddr(s) }
 
-// There are two networks. Service web is on both. Service db is only on network back and has no virtual address.
+// There are two networks. Service web is on both. Service db is only on network back and has no virtual IP.
 // Networks and clients have loopback addresses, which need no interface.
 func example() Table {
 	web := func(vip, one, two string) Service {
@@ -70,7 +70,7 @@ func example() Table {
 	}
 }
 
-// world is a server and the name servers to which it can forward questions.
+// world is a server and the DNS servers to which it can forward queries.
 type world struct {
 	t      *testing.T
 	server *Server
@@ -101,7 +101,7 @@ func (w *world) resolvers(addrs ...string) {
 	}
 }
 
-// upstream starts a name server that answers every question with the same address.
+// upstream starts a DNS server that responds to every query with the same address.
 func (w *world) upstream(at, answer string) {
 	w.t.Helper()
 	l := &listener{cancel: func() {}}
@@ -199,7 +199,7 @@ func TestResponses(t *testing.T) {
 			{back, inner, "idle", "NXDOMAIN"},                       // on a network that the client is not on
 			{back, inner, "web.front", "NXDOMAIN"},
 			{back, inner, "example.org", "NXDOMAIN"},
-			{own, front, "db", "192.0.2.3"}, // not a name here, so its own name server is asked
+			{own, front, "db", "192.0.2.3"}, // not a name here, so its own DNS server is asked
 			{own, front, "example.org", "192.0.2.3"},
 			{stranger, front, "web", "NXDOMAIN"}, // from nowhere that is known
 			{stranger, front, "example.org", "NXDOMAIN"},
@@ -232,7 +232,7 @@ func TestResponses(t *testing.T) {
 	})
 }
 
-// An answer that is too long for a datagram is truncated, and complete over TCP. Its addresses are in random order.
+// A response that is too long for a datagram is truncated, and complete over TCP. Its addresses are in random order.
 func TestManyTasks(t *testing.T) {
 	w := newWorld(t)
 	table := example()
@@ -262,7 +262,7 @@ func TestManyTasks(t *testing.T) {
 	}
 }
 
-// The node's own name servers are asked in turn. The server reads their file again when it changes, and never asks
+// The node's own DNS servers are asked in turn. The server reads their file again when it changes, and never asks
 // itself.
 func TestUpstreams(t *testing.T) {
 	wait.WithStoppedClock(t, func(t *testing.T) {
@@ -319,7 +319,7 @@ func TestSetAgain(t *testing.T) {
 	}
 }
 
-// Changes of routes wait for Set. So Set must not wait for a name server that does not answer.
+// Changes of routes wait for Set. So Set must not wait for a DNS server that does not respond.
 func TestSetDoesNotWaitForDNSServers(t *testing.T) {
 	wait.WithStoppedClock(t, func(t *testing.T) {
 		w := newWorld(t)

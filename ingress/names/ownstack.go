@@ -6,7 +6,7 @@ import (
 )
 
 // Several stacks may have a service db, and share a network. A task then means the db of its own stack. So each alias
-// of a stack's service also exists with the stack's name, in a form that no question can have.
+// of a stack's service also exists with the stack's name, in a form that no query can have.
 
 func inStack(stack, alias string) string { return strings.ToLower(stack + " " + alias) }
 

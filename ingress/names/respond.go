@@ -13,11 +13,11 @@ import (
 	"github.com/miekg/dns"
 )
 
-// TTL is how long clients may cache an answer. Swarm uses ten minutes. With that, clients would connect to tasks
+// TTL is how long clients may cache a response. Swarm uses ten minutes. With that, clients would connect to tasks
 // that no longer exist.
 const TTL = 5 * time.Second
 
-// respond answers one question, from the table or by forwarding it, until ctx ends.
+// respond handles one query, from the table or by forwarding it, until ctx ends.
 func (s *Server) respond(ctx context.Context, listen netip.Addr, w dns.ResponseWriter, q *dns.Msg) {
 	table := s.table.Load()
 	overTCP := w.RemoteAddr().Network() == "tcp"
@@ -45,7 +45,7 @@ func (s *Server) respond(ctx context.Context, listen netip.Addr, w dns.ResponseW
 	}
 }
 
-// fromTable answers from the table. It returns nil if the question must be forwarded.
+// fromTable responds from the table. It returns nil if the query must be forwarded.
 func fromTable(table *index, client Client, q *dns.Msg) *dns.Msg {
 	if len(q.Question) != 1 || q.Opcode != dns.OpcodeQuery {
 		return new(dns.Msg).SetRcode(q, dns.RcodeNotImplemented)

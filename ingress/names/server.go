@@ -23,10 +23,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/network/resolvconf"
 )
 
-// DefaultPort is the port of name servers.
+// DefaultPort is the port of DNS servers.
 const DefaultPort = 53
 
-// resolvConf is the file with the node's own name servers.
+// resolvConf is the file with the node's own DNS servers.
 const resolvConf = "/etc/resolv.conf"
 
 // Config has the settings of a [Server].
@@ -35,14 +35,14 @@ type Config struct {
 	Logger *slog.Logger
 	// Port is the port to listen on; zero means 53.
 	Port uint16
-	// ResolvConf is the file with the node's own name servers; empty means the servers of the engine's dns setting,
+	// ResolvConf is the file with the node's own DNS servers; empty means the servers of the engine's dns setting,
 	// or else /etc/resolv.conf.
 	ResolvConf string
-	// UpstreamPort is the port of other name servers; zero means 53.
+	// UpstreamPort is the port of other DNS servers; zero means 53.
 	UpstreamPort uint16
 }
 
-// Server answers DNS questions from the last Table. Its methods may be called from any goroutine. It opens sockets
+// Server answers DNS queries from the last Table. Its methods may be called from any goroutine. It opens sockets
 // in the network namespace of the calling thread.
 type Server struct {
 	log   *slog.Logger
@@ -112,7 +112,7 @@ func (s *Server) Set(t Table) error {
 	return errors.Join(errs...)
 }
 
-// Close stops listening, and waits for unfinished answers.
+// Close stops listening, and waits for unfinished responses.
 func (s *Server) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -124,10 +124,10 @@ func (s *Server) Close() error {
 	return errors.Join(errs...)
 }
 
-// listener answers on one address, over UDP and TCP.
+// listener responds on one address, over UDP and TCP.
 type listener struct {
 	servers []*dns.Server
-	cancel  context.CancelFunc // ends forwarded questions
+	cancel  context.CancelFunc // ends forwarded queries
 	done    sync.WaitGroup
 }
 

@@ -23,9 +23,9 @@ type Network struct {
 	Subnet   netip.Prefix
 	// Subnet6 is invalid for a network without IPv6. All addresses in a Table are those in Subnet.
 	Subnet6 netip.Prefix
-	// Listen is the node's own address, to which the network's containers send questions.
+	// Listen is the node's own address, to which the network's containers send queries.
 	Listen netip.Addr
-	// Internal networks have no connection to the outside. Questions are not forwarded either.
+	// Internal networks have no connection to the outside. Queries are not forwarded either.
 	Internal bool
 	Services []Service
 }
@@ -34,7 +34,7 @@ type Network struct {
 type Service struct {
 	Name    string
 	Aliases []string
-	// VIP is the service's virtual address. It is invalid in endpoint mode dnsrr; the name then has the addresses of
+	// VIP is the service's virtual IP. It is invalid in endpoint mode dnsrr; the name then has the addresses of
 	// the tasks.
 	VIP   netip.Addr
 	Tasks []Task
@@ -58,13 +58,13 @@ type Task struct {
 	OnlyListed bool
 }
 
-// Client is a container that sends questions.
+// Client is a container that sends queries.
 type Client struct {
 	// Networks are the ids of its overlay networks. If a name exists on several, the first one counts.
 	Networks []string
-	// Upstreams are the name servers for all other names. If there are none, the node's own are used.
+	// Upstreams are the DNS servers for all other names. If there are none, the node's own are used.
 	Upstreams []netip.Addr
-	// Confined is set if all networks of the container are internal. Its questions are not forwarded.
+	// Confined is set if all networks of the container are internal. Its queries are not forwarded.
 	Confined bool
 	// Stack is the stack of the container's service, if it has one. Its services come first, on whichever network.
 	Stack string
@@ -191,7 +191,7 @@ func (z *zone) add(name string, addrs ...netip.Addr) {
 
 // client returns the client with an address. If the address is not a container of this node, the client gets the
 // names of the network on which the question arrived, for example for this node itself. Clients from other networks
-// get no answer.
+// get no response.
 func (x *index) client(from, listen netip.Addr) Client {
 	if c, ok := x.clients[from]; ok {
 		return c
@@ -231,7 +231,7 @@ func (x *index) lookup(c Client, name string) (addrs []netip.Addr, known bool) {
 }
 
 // name returns the name of an address. ours reports whether the address is on one of the client's networks. Such
-// questions are not forwarded.
+// queries are not forwarded.
 func (x *index) name(c Client, a netip.Addr) (name string, ours bool) {
 	for _, id := range c.Networks {
 		if z := x.zones[id]; z != nil && (z.subnets.V4.Contains(a) || z.subnets.V6.Contains(a)) {

@@ -17,17 +17,17 @@ import (
 )
 
 const (
-	// maxUpstreams is the number of name servers that are asked, one after the other, as in Swarm.
+	// maxUpstreams is the number of DNS servers that are asked, one after the other, as in Swarm.
 	maxUpstreams = 3
 	// serverTimeout limits the time for one of them, forwardTimeout for all. The engine's resolver gives up after four
 	// seconds. An error is better for the client than its own timeout.
 	serverTimeout  = 1500 * time.Millisecond
 	forwardTimeout = 3500 * time.Millisecond
-	// maxForwards limits the questions that are being forwarded. More are refused.
+	// maxForwards limits the queries that are being forwarded. More are refused.
 	maxForwards = 1024
 )
 
-// upstreams forwards questions to other name servers.
+// upstreams forwards queries to other DNS servers.
 type upstreams struct {
 	log   *slog.Logger
 	file  string
@@ -35,7 +35,7 @@ type upstreams struct {
 	slots chan struct{}
 
 	engine     engineServers
-	unreadable logthrottle.Failure // of file, which is tried again for every question
+	unreadable logthrottle.Failure // of file, which is tried again for every query
 
 	mu      sync.Mutex
 	read    time.Time    // guarded by mu; modification time of the file that was read
@@ -43,7 +43,7 @@ type upstreams struct {
 }
 
 // ask forwards a question to servers, or else to the engine's, or else to the node's own. It returns the first
-// useful answer. It skips the addresses for which own returns true: a node may be its own name server.
+// useful response. It skips the addresses for which own returns true: a node may be its own DNS server.
 func (u *upstreams) ask(
 	ctx context.Context,
 	q *dns.Msg,
@@ -74,7 +74,7 @@ func (u *upstreams) ask(
 		if asked++; asked > maxUpstreams || ctx.Err() != nil {
 			break
 		}
-		// Some servers have no TCP, and send long answers over UDP.
+		// Some servers have no TCP, and send long responses over UDP.
 		at := netip.AddrPortFrom(server, u.port)
 		var reply *dns.Msg
 		var err error
@@ -97,7 +97,7 @@ func (u *upstreams) ask(
 	return failed
 }
 
-// exchange asks one server. Like the engine's resolver, it accepts an answer that is longer than the question allows.
+// exchange asks one server. Like the engine's resolver, it accepts a response that is longer than the query allows.
 func exchange(ctx context.Context, network string, q *dns.Msg, server netip.AddrPort) (*dns.Msg, error) {
 	ctx, cancel := context.WithTimeout(ctx, serverTimeout)
 	defer cancel()
@@ -119,7 +119,7 @@ func exchange(ctx context.Context, network string, q *dns.Msg, server netip.Addr
 	}
 }
 
-// nodeServers returns the node's own name servers. It reads the file again if that has changed.
+// nodeServers returns the node's own DNS servers. It reads the file again if that has changed.
 func (u *upstreams) nodeServers() []netip.Addr {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
-// Some routers have no TCP, and answer over UDP with more bytes than the question allows.
+// Some routers have no TCP, and respond over UDP with more bytes than the query allows.
 func TestLongResponsesArrive(t *testing.T) {
 	wait.WithStoppedClock(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -71,7 +71,7 @@ func (t *Table) change(conn *nftables.Conn, d plan.TableDiff) error {
 	return b.write(conn)
 }
 
-// changePort adds the change of one published port or virtual address to the batch. A port without backends has no
+// changePort adds the change of one published port or virtual IP to the batch. A port without backends has no
 // chain. It is only in the set of ports that refuse connections.
 func (t *Table) changePort(conn *nftables.Conn, b *batch, p plan.PortChange) error {
 	dispatch, all := setDispatch, []string{setPublished}

@@ -18,17 +18,17 @@
 // A client may use one port for connections through several entry nodes. If they reach the same replica, its node
 // distinguishes them by conntrack zones, one for each entry node (zones.go).
 //
-// A virtual address has a chain and a map of the same kind, with addresses without ports. Every node has all virtual
-// addresses on its bridges, and must answer only its own containers. A second table, of family bridge, therefore drops
-// ARP packets for virtual addresses on VXLAN devices. If the kernel does not support that family, another node may
-// answer a container. This works too, with a detour.
+// A virtual IP has a chain and a map of the same kind, with addresses without ports. Every node has all virtual
+// IPs on its bridges, and must answer only its own containers. A second table, of family bridge, therefore drops
+// ARP packets for virtual IPs on VXLAN devices. If the kernel does not support that family, another node may
+// respond to a container. This works too, with a detour.
 //
-// While the only replica of a service is replaced, new TCP connections wait (hold.go and queue.go).
+// While the only replica of a service is replaced, new TCP connections are held (hold.go and queue.go).
 //
 // A container on ingress and another overlay network has a table of its own (redirect.go).
 //
 // The tables for IPv6 are made by the same code (family.go). ipv6.go has the rules that IPv4 does not need.
 //
 // All changes of one call are one transaction, also when the table is made anew: the kernel applies all of them or
-// none. So the table is complete even if the process ends at any moment. Nothing outside these tables is changed.
+// none. So the table is complete even if the process exits at any moment. Nothing outside these tables is changed.
 package nft

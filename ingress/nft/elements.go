@@ -43,7 +43,7 @@ func parseVirtual(e nftables.SetElement) (plan.PortKey, error) {
 	return plan.PortKey{Virtual: a}, nil
 }
 
-// keyElement returns the element for a port or a virtual address.
+// keyElement returns the element for a port or a virtual IP.
 func keyElement(k plan.PortKey) nftables.SetElement {
 	if k.Virtual.IsValid() {
 		return addressElement(k.Virtual)
@@ -57,7 +57,7 @@ func dispatchElement(k plan.PortKey) nftables.SetElement {
 	return e
 }
 
-// slotElement returns the element that maps a slot to a backend. Backends of a virtual address have no port.
+// slotElement returns the element that maps a slot to a backend. Backends of a virtual IP have no port.
 func slotElement(index int, a netip.AddrPort) nftables.SetElement {
 	addr := a.Addr().AsSlice()
 	if a.Port() == 0 {

@@ -213,7 +213,7 @@ func (f *family) sourceIs(a netip.Addr) []expr.Any {
 	}
 }
 
-// onItsBridge matches packets to an address of the device through which they arrived. For a virtual address that is
+// onItsBridge matches packets to an address of the device through which they arrived. For a virtual IP that is
 // the bridge of its network.
 func onItsBridge() []expr.Any {
 	return []expr.Any{

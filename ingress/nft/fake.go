@@ -169,7 +169,7 @@ func (f *Fake) Walk(p Packet) Fate {
 	return fate
 }
 
-// frontend returns the port or virtual address that a packet to this node belongs to, and the mark for its
+// frontend returns the port or virtual IP that a packet to this node belongs to, and the mark for its
 // connection.
 func frontend(t *plan.Table, p Packet) (port plan.Port, mark uint32, found bool) {
 	virtual := plan.Port{PortKey: plan.PortKey{Virtual: p.Dst.Addr()}}

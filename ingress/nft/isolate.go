@@ -44,9 +44,9 @@ func (f *family) confineRules(base plan.Base) []rule {
 }
 
 // isolateChain keeps the containers on the ingress network's bridge away from replicas with a port on one host address
-// or a guarded domain. The frames of a connection through a published port are addressed to the bridge, until
-// bridge-nf-call-iptables translates them at priority 0. Not all kernels track connections on a bridge, so UDP replies
-// to these replicas are dropped too.
+// or a domain with an access restriction. The frames of a connection through a published port are addressed to the
+// bridge, until bridge-nf-call-iptables translates them at priority 0. Not all kernels track connections on a bridge,
+// so UDP replies to these replicas are dropped too.
 func (f *family) isolateChain(base plan.Base) baseChain {
 	etherType := uint16(unix.ETH_P_IP)
 	if f == ipv6 {

@@ -59,7 +59,7 @@ func (t *Table) Strangers() (senders []netip.Addr, err error) {
 		return nil, nil
 	}
 	if err := readSet(t, setStrangers, &senders, parseMember); err != nil {
-		return nil, errors.Join(err, t.connect()) // the rest of the answer may still arrive on the old socket
+		return nil, errors.Join(err, t.connect()) // the rest of the response may still arrive on the old socket
 	}
 	slices.SortFunc(senders, netip.Addr.Compare)
 	return slices.DeleteFunc(senders, func(a netip.Addr) bool { return slices.Contains(t.have.Members, a) }), nil

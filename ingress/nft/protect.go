@@ -47,13 +47,13 @@ func loadDevices() []expr.Any {
 	}
 }
 
-// protectNames returns the rule that keeps other machines away from the name server of containers. A container that
-// was disconnected from its overlay network keeps its name server, and asks through another bridge.
+// protectNames returns the rule that keeps other machines away from the DNS server of containers. A container that
+// was disconnected from its overlay network keeps its DNS server, and asks through another bridge.
 func protectNames(proto byte) rule {
 	return rule{"the name server is for containers only", match(
 		protocol(proto), toDNSServer(),
 		[]expr.Any{
-			// The machine's own address may be in an overlay subnet, and have another name server.
+			// The machine's own address may be in an overlay subnet, and have another DNS server.
 			&expr.Fib{Register: reg, ResultADDRTYPE: true, FlagDADDR: true, FlagIIF: true},
 			&expr.Cmp{Op: expr.CmpOpNeq, Register: reg, Data: host32(unix.RTN_LOCAL)},
 		},
@@ -61,7 +61,7 @@ func protectNames(proto byte) rule {
 	)}
 }
 
-// keepNames returns the rule that keeps a published port 53 from taking the questions for the node's name servers.
+// keepNames returns the rule that keeps a published port 53 from taking the questions for the node's DNS servers.
 func keepNames() rule {
 	return rule{"name servers keep their port", match(toDNSServer(), verdict(expr.VerdictAccept))}
 }

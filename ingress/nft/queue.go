@@ -41,7 +41,7 @@ func (t *Table) supportedQueueStatement() (expr.Any, error) {
 		if t.transact(messages) == nil {
 			return statement, nil
 		}
-		if err := t.connect(); err != nil { // more answers may arrive on the old socket
+		if err := t.connect(); err != nil { // more responses may arrive on the old socket
 			return nil, err
 		}
 	}

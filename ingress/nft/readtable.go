@@ -137,7 +137,7 @@ func readSet[T any](t *Table, set string, into *[]T, parse func(nftables.SetElem
 	return nil
 }
 
-// readPorts reads the published ports and virtual addresses. intact is false if their parts contradict each other.
+// readPorts reads the published ports and virtual IPs. intact is false if their parts contradict each other.
 func (t *Table) readPorts(ctx context.Context, have *plan.Table, exists map[string]bool) (intact bool, err error) {
 	var published, virtuals, kept, dispatched []plan.PortKey
 	if err := errors.Join(

@@ -16,7 +16,7 @@ import (
 )
 
 // TableName is the name of the mesh's two tables. The one of family ip has all rules of the mesh. The one of family
-// bridge keeps ARP packets for virtual addresses on their node, and containers away from confined replicas.
+// bridge keeps ARP packets for virtual IPs on their node, and containers away from confined replicas.
 const TableName = "miniswarm"
 
 var (
@@ -34,8 +34,8 @@ const (
 	setGuarded   = "guarded"   // devices with route_localnet
 	setBridges   = "bridges"   // bridge . the same bridge
 
-	setVirtualDispatch = "virtual-dispatch" // virtual address : its chain
-	setVirtuals        = "virtuals"         // virtual addresses
+	setVirtualDispatch = "virtual-dispatch" // virtual IP : its chain
+	setVirtuals        = "virtuals"         // virtual IPs
 	setKept            = "kept"             // the same, of family bridge
 )
 
@@ -230,7 +230,7 @@ func hooked(
 	return &nftables.Chain{Table: in, Name: name, Type: kind, Hooknum: hook, Priority: &priority, Policy: &accept}
 }
 
-// keepChain drops ARP packets for virtual addresses on VXLAN devices, so that each node answers only its own
+// keepChain drops ARP packets for virtual IPs on VXLAN devices, so that each node answers only its own
 // containers.
 func (f *family) keepChain() baseChain {
 	chain := hooked(f.bridgeTable, "keep", nftables.ChainTypeFilter, nftables.ChainHookPostrouting, 0)
@@ -270,14 +270,14 @@ func (f *family) fingerprint(chains []baseChain) string {
 	return fmt.Sprintf("%08x", h.Sum32())
 }
 
-// enterRules translates connections to virtual addresses, if virtual matches, and to published ports.
+// enterRules translates connections to virtual IPs, if virtual matches, and to published ports.
 func (f *family) enterRules(virtual []expr.Any, comment string) []rule {
 	return slices.Concat(f.virtualRules(virtual), f.notRoutable(), f.boundRules(), f.only(ipv4, keepNames()),
 		[]rule{{comment, match(localDestination(), loadPort(), []expr.Any{verdictOf(setDispatch)})}})
 }
 
-// virtualRules sends connections to virtual addresses to their chains, if first matches. All other connections to
-// virtual addresses are accepted without translation: those whose address has no chain, and those from other
+// virtualRules sends connections to virtual IPs to their chains, if first matches. All other connections to
+// virtual IPs are accepted without translation: those whose address has no chain, and those from other
 // networks. Otherwise they would use a published port, because this node has the address itself.
 func (f *family) virtualRules(first []expr.Any) []rule {
 	return []rule{
@@ -289,7 +289,7 @@ func (f *family) virtualRules(first []expr.Any) []rule {
 	}
 }
 
-// portName returns the name of the chain and of the map of a port or virtual address.
+// portName returns the name of the chain and of the map of a port or virtual IP.
 func portName(k plan.PortKey) string {
 	// The nft command reads no colon in a name.
 	noColon := func(a netip.Addr) string { return strings.ReplaceAll(a.String(), ":", "_") }
@@ -321,7 +321,7 @@ func (f *family) portMap(k plan.PortKey) *nftables.Set {
 	return s
 }
 
-// portRules returns the rules that distribute the connections of a port or virtual address over its n slots.
+// portRules returns the rules that distribute the connections of a port or virtual IP over its n slots.
 func (f *family) portRules(k plan.PortKey, n int) []rule { return f.slotRules(k, n, false) }
 
 // sourceSeed makes all nodes hash an address alike. Without a seed, the kernel draws one for each rule.

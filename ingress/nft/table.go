@@ -66,7 +66,7 @@ func Open() (*Table, error) {
 	return t, nil
 }
 
-// reopenQuery replaces the socket for requests. Answers that may still arrive on the old one are lost.
+// reopenQuery replaces the socket for requests. Responses that may still arrive on the old one are lost.
 func (t *Table) reopenQuery() error {
 	var closed error
 	if t.query != nil {
@@ -81,7 +81,7 @@ func (t *Table) reopenQuery() error {
 	return closed
 }
 
-// request sends one request and returns the answer. After an error the rest of the answer may still arrive, so it
+// request sends one request and returns the response. After an error the rest of the response may still arrive, so it
 // opens another socket.
 func (t *Table) request(m netlink.Message) ([]netlink.Message, error) {
 	if t.query == nil {
@@ -115,7 +115,7 @@ func (t *Table) hasBridge() (bool, error) {
 	if err == nil || errors.Is(err, fs.ErrPermission) { // Apply returns the error, with an explanation
 		return true, nil
 	}
-	// More answers may arrive on the old socket.
+	// More responses may arrive on the old socket.
 	if err := t.connect(); err != nil {
 		return false, err
 	}
@@ -123,7 +123,7 @@ func (t *Table) hasBridge() (bool, error) {
 	return !unsupported, nil
 }
 
-// KeepsARP reports whether ARP packets for virtual addresses stay on their node. That needs nftables family bridge
+// KeepsARP reports whether ARP packets for virtual IPs stay on their node. That needs nftables family bridge
 // in the kernel. Everything else works without it.
 func (t *Table) KeepsARP() bool { return t.bridges }
 
@@ -148,11 +148,11 @@ func (t *Table) chains(base plan.Base) []baseChain {
 	return slices.DeleteFunc(chains, func(c baseChain) bool { return !slices.Contains(t.tables(), c.chain.Table) })
 }
 
-// A transaction is one message to the kernel. The kernel answers each of its parts before the first answer is read.
-// This is the limit for very large clusters. The memory is used only when needed.
+// A transaction is one message to the kernel. The kernel responds to each of its parts before the first response is
+// read. This is the limit for very large clusters. The memory is used only when needed.
 const socketBuffer = 64 << 20
 
-// connect opens a new socket. Unread answers on the old one are lost.
+// connect opens a new socket. Unread responses on the old one are lost.
 func (t *Table) connect() error {
 	if t.conn != nil {
 		t.conn.CloseLasting()
@@ -231,7 +231,7 @@ func (t *Table) Verify(ctx context.Context, want plan.Table) (repaired bool, err
 		if err != nil {
 			err = fmt.Errorf("cannot check nftables table %s, so traffic still follows its existing rules: %w",
 				TableName, err)
-			// The rest of the answer may still arrive on the old socket.
+			// The rest of the response may still arrive on the old socket.
 			return false, errors.Join(err, t.connect())
 		}
 		if !intact {

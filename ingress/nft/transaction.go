@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// socket sends transactions and receives their answers.
+// socket sends transactions and receives their responses.
 type socket interface {
 	SendMessages([]netlink.Message) ([]netlink.Message, error)
 	Receive() ([]netlink.Message, error)
@@ -60,7 +60,7 @@ func encode(f func(*nftables.Conn) error) ([]netlink.Message, error) {
 }
 
 // transact sends messages as one transaction, which the kernel applies completely or not at all. After an error,
-// more answers may still arrive on the socket.
+// more responses may still arrive on the socket.
 func (t *Table) transact(messages []netlink.Message) error {
 	if len(messages) == 0 {
 		return nil

@@ -203,7 +203,7 @@ func TestProcessEndsDuringRebuild(t *testing.T) {
 	passes("in the end")
 }
 
-// A transaction that the kernel refuses changes nothing in the table, and leaves no answers that the next one would
+// A transaction that the kernel refuses changes nothing in the table, and leaves no responses that the next one would
 // read.
 func TestRefusedTransaction(t *testing.T) {
 	namespace(t)

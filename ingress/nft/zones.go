@@ -170,7 +170,7 @@ func (t *Table) hasZones() (bool, error) {
 	if err == nil {
 		return true, nil
 	}
-	if err := t.connect(); err != nil { // more answers may arrive on the old socket
+	if err := t.connect(); err != nil { // more responses may arrive on the old socket
 		return false, err
 	}
 	if errors.Is(err, fs.ErrPermission) { // Apply returns the error, with an explanation

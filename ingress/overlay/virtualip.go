@@ -13,10 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// address returns the netlink form of a virtual address. It has the longest prefix, which distinguishes it from
-// the engine's address. Its scope must be global, because the kernel lists addresses of narrower scopes first. An
-// engine that restarts takes the first address in its subnet for the bridge's own, and removes the network if that
-// is wrong.
+// address returns the netlink form of a virtual IP. It has the longest prefix, which distinguishes it from the engine's
+// address. Its scope must be global, because the kernel lists addresses of narrower scopes first. An engine that
+// restarts takes the first address in its subnet for the bridge's own, and removes the network if that is wrong.
 func address(a plan.Address) *netlink.Addr {
 	addr := &netlink.Addr{IPNet: ipNet(netip.PrefixFrom(a.Addr, a.Addr.BitLen()))}
 	if a.Addr.Is6() {

@@ -1,5 +1,5 @@
-// Package ping finds out which machines are alive. If a daemon does not answer, it may be restarting on a machine
-// that works. But a machine that answered pings before, and does not now, runs no containers.
+// Package ping finds out which machines are alive. If a daemon does not respond, it may be restarting on a machine
+// that works. But a machine that responded to pings before, and does not now, runs no containers.
 //
 // Package ingress/probe asks another question: whether a living peer can be reached without VXLAN.
 package ping
@@ -24,14 +24,14 @@ const (
 	// Each address gets up to rounds pings, with a pause after each. So one lost packet does not matter.
 	rounds = 3
 	pause  = 100 * time.Millisecond
-	// lateRead is the time for reading answers that arrived while this process had to wait for a processor. The
-	// process may have to wait again, so reading ends only after lateReads such times in a row without an answer.
+	// lateRead is the time for reading responses that arrived while this process had to wait for a CPU. The
+	// process may have to wait again, so reading ends only after lateReads such times in a row without a response.
 	lateRead  = 3 * time.Millisecond
 	lateReads = 3
 )
 
-// Answering pings all addrs at once and returns those that answered. It takes a third of a second at most for
-// each IP version, and less if all answer. It needs permission to open raw sockets.
+// Answering pings all addrs at once and returns those that responded. It takes a third of a second at most for
+// each IP version, and less if all respond. It needs permission to open raw sockets.
 func Answering(ctx context.Context, addrs []netip.Addr) (map[netip.Addr]bool, error) {
 	alive, err := responding(ctx, slices.DeleteFunc(slices.Clone(addrs), netip.Addr.Is6), "ip4:icmp", ipv4.ICMPTypeEcho)
 	if err != nil || !slices.ContainsFunc(addrs, netip.Addr.Is6) {
@@ -45,7 +45,7 @@ func Answering(ctx context.Context, addrs []netip.Addr) (map[netip.Addr]bool, er
 
 // responding is Answering for one IP version.
 func responding(ctx context.Context, addrs []netip.Addr, network string, echo icmp.Type) (map[netip.Addr]bool, error) {
-	// Only these addresses count. A late answer to an earlier ping must not end the wait.
+	// Only these addresses count. A late response to an earlier ping must not end the wait.
 	alive := make(map[netip.Addr]bool, len(addrs))
 	waiting := make(map[netip.Addr]bool, len(addrs))
 	for _, a := range addrs {
@@ -66,7 +66,7 @@ func responding(ctx context.Context, addrs []netip.Addr, network string, echo ic
 			if err != nil {
 				return nil, fmt.Errorf("ping %s: %w", a, err)
 			}
-			// If sending fails, the address counts as not answering.
+			// If sending fails, the address counts as not responding.
 			_, _ = conn.WriteTo(raw, &net.IPAddr{IP: a.AsSlice()})
 		}
 		if err := collect(ctx, conn, id, time.Now().Add(pause), waiting, alive); err != nil {
@@ -79,7 +79,7 @@ func responding(ctx context.Context, addrs []netip.Addr, network string, echo ic
 	return alive, nil
 }
 
-// collect moves the addresses that answer from waiting to alive, until the given time or until none is left. Answers
+// collect moves the addresses that respond from waiting to alive, until the given time or until none is left. Responses
 // that arrived in time count even if they are read later. Otherwise a busy machine would take living peers for dead.
 func collect(
 	ctx context.Context,
@@ -126,7 +126,7 @@ func collect(
 	return nil
 }
 
-// isReply reports whether a packet is the answer to a ping with that id.
+// isReply reports whether a packet is the response to a ping with that id.
 func isReply(packet []byte, reply icmp.Type, id int) bool {
 	m, err := icmp.ParseMessage(reply.Protocol(), packet)
 	if err != nil || m.Type != reply {

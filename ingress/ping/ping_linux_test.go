@@ -51,7 +51,7 @@ func TestOnlyLiveMachinesReply(t *testing.T) {
 	}
 }
 
-// Answers to other pings must not end the wait: a live machine that has not answered yet would count as dead.
+// Responses to other pings must not end the wait: a live machine that has not responded yet would count as dead.
 func TestRepliesToOthers(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("raw sockets need root")
@@ -62,7 +62,8 @@ func TestRepliesToOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	// The other answer arrives first. A flood of them would fill the socket's buffer, and the right one would be lost.
+	// The other response arrives first. A flood of them would fill the socket's buffer, and the right one would be
+	// lost.
 	const id = 4712
 	raw, err := (&icmp.Message{Type: ipv4.ICMPTypeEcho, Body: &icmp.Echo{ID: id}}).Marshal(nil)
 	if err != nil {
@@ -82,7 +83,7 @@ func TestRepliesToOthers(t *testing.T) {
 	}
 }
 
-// On a busy machine, answers are read long after they have arrived.
+// On a busy machine, replies are read long after they have arrived.
 func TestRepliesReadLateCount(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("raw sockets need root")
@@ -101,7 +102,7 @@ func TestRepliesReadLateCount(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Over loopback the answer arrives at once.
+		// Over loopback the response arrives at once.
 		if _, err := conn.WriteTo(raw, &net.IPAddr{IP: a.AsSlice()}); err != nil {
 			t.Fatal(err)
 		}

@@ -587,7 +587,7 @@ func BenchmarkBuildAndCompare(b *testing.B) {
 	}
 }
 
-// A virtual address leads to the live replicas on its network. Draining replicas keep their connections. Replicas on
+// A virtual IP leads to the live replicas on its network. Draining replicas keep their connections. Replicas on
 // other networks are ignored.
 func TestVirtuals(t *testing.T) {
 	in := example()

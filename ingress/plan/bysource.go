@@ -57,7 +57,7 @@ func slotsBySource6(four Port, backends []Backend) []netip.AddrPort {
 	return slotsBySource(serving, 0)
 }
 
-// balancesBySource reports whether a port or virtual address of the input does.
+// balancesBySource reports whether a port or virtual IP of the input does.
 func balancesBySource(in Input) bool {
 	return slices.ContainsFunc(in.Ports, func(p PublishedPort) bool { return p.BySource }) ||
 		slices.ContainsFunc(in.Virtuals, func(v Virtual) bool { return v.BySource })

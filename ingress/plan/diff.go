@@ -48,7 +48,7 @@ type TableDiff struct {
 	Virtuals  []PortChange
 }
 
-// PortChange changes one published port or virtual address.
+// PortChange changes one published port or virtual IP.
 type PortChange struct {
 	PortKey
 	// New is set for a new port, Gone for a removed one.
@@ -291,7 +291,7 @@ func comparePeer(a, b PeerMark) int {
 	return cmp.Or(cmp.Compare(a.Device, b.Device), slices.Compare(a.MAC[:], b.MAC[:]))
 }
 
-// ComparePorts orders the ports, or the virtual addresses, of a Table.
+// ComparePorts orders the ports, or the virtual IPs, of a Table.
 func ComparePorts(a, b Port) int { return comparePortKey(a.PortKey, b.PortKey) }
 
 func comparePortKey(a, b PortKey) int {

@@ -20,7 +20,7 @@
 // connection's mark. B replies to its gateway P, which would send the packet directly to C, and C would not accept it.
 // The mark makes P route the reply back through E, where it is translated back.
 //
-// # When the client's address is not kept
+// # When the client IP is not preserved
 //
 // In three cases the reply would not pass the entry node. Only then the entry node's address replaces the client's:
 //
@@ -29,16 +29,16 @@
 //   - The client is a node that enters through another node, and the chosen replica runs on the client's node. That
 //     node would drop packets from outside with its own address as source.
 //
-// # Virtual addresses
+// # Virtual IPs
 //
-// On every overlay network except ingress, a service may have a virtual address in the network's subnet, to which
+// On every overlay network except ingress, a service may have a virtual IP in the network's subnet, to which
 // containers connect. The bridge of each node has this address. So a container's packet reaches its own node, which
 // chooses a replica as for a published port. Client and replica are on the same segment, so the replica replies
 // directly, and br_netfilter translates the reply on the bridge of the client's node. Where that is not possible, the
 // connection gets the address of the client's node on that network as source, as with Swarm's load balancer.
 //
-// ARP requests for virtual addresses stay on their node (see package nft). Otherwise a container could find
-// another node's bridge.
+// ARP requests for virtual IPs stay on their node (see package nft). Otherwise a container could find another node's
+// bridge.
 //
 // # Marks
 //

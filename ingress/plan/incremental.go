@@ -104,7 +104,7 @@ func replacePart(s, before, after State) State {
 	return s
 }
 
-// backendLists returns the backends of all ports, domains and virtual addresses.
+// backendLists returns the backends of all ports, domains and virtual IPs.
 func backendLists(in Input) []*[]Backend {
 	lists := make([]*[]Backend, 0, len(in.Ports)+len(in.Proxied)+len(in.Virtuals))
 	for i := range in.Proxied {
@@ -164,7 +164,7 @@ func (c *changedBackends) addOn(nodes map[string]bool, backends []Backend) {
 	}
 }
 
-// only returns the input without other backends, and without the ports and virtual addresses that then have none.
+// only returns the input without other backends, and without the ports and virtual IPs that then have none.
 func (c *changedBackends) only(in Input) Input {
 	filter := func(all []Backend) (some []Backend) {
 		for i := range all {

@@ -122,7 +122,7 @@ func copyPeers(old, now []Node, changed map[string]bool) []Node {
 	return out
 }
 
-// sharedByPeers returns the part of a State that belongs to no single peer, port or virtual address. The addresses of
+// sharedByPeers returns the part of a State that belongs to no single peer, port or virtual IP. The addresses of
 // VXLAN devices follow from the overlays.
 func sharedByPeers(s State) State {
 	s.Rules = slices.DeleteFunc(slices.Clone(s.Rules), func(r Rule) bool { return r.Priority == rulesPeers })

@@ -20,16 +20,16 @@ type Input struct {
 	// Networks are the overlay networks of this node. At most one of them is the ingress network. Without it no port
 	// can be published.
 	Networks []Network
-	// Ports are the ports that the routing mesh publishes. Every node answers them, with or without a replica.
+	// Ports are the ports that the routing mesh publishes. Every node serves them, with or without a replica.
 	Ports []PublishedPort
 	// Proxied are the services with domains. The node's own processes reach their replicas; nothing is translated.
 	Proxied []Proxied
-	// Confined are the ids of the services with a port on one host address or a guarded domain. The Mesh sets it, see
-	// ToConfine.
+	// Confined are the ids of the services with a port on one host address or a domain with an access restriction. The
+	// Mesh sets it, see ToConfine.
 	Confined []string
 	// Exempt are connections on the ingress network that pass although their destination is confined.
 	Exempt []Loop
-	// Virtuals are the virtual addresses of services. Those on other networks than this node's are ignored.
+	// Virtuals are the virtual IPs of services. Those on other networks than this node's are ignored.
 	Virtuals []Virtual
 	// Held are the sorted ids of the services whose new TCP connections wait instead of being refused.
 	Held []string
@@ -53,11 +53,11 @@ type Node struct {
 	Gateways map[string]netip.Addr
 	// Alive is false for a node that must get no new connections. Such a node may still send packets to this one.
 	Alive bool
-	// Suspect is set for a peer whose daemon does not answer. The machine may still be alive: the mesh pings it, and
-	// clears Alive if it does not answer either.
+	// Suspect is set for a peer whose daemon does not respond. The machine may still be alive: the mesh pings it, and
+	// clears Alive if it does not respond either.
 	Suspect bool
-	// Kept is set for a peer that is not Alive, but has replicas that can run nowhere else. They keep their traffic while
-	// the machine answers pings; otherwise the mesh clears Kept.
+	// Kept is set for a peer that is not Alive, but has replicas that can run nowhere else. They keep their traffic
+	// while the machine responds to pings; otherwise the mesh clears Kept.
 	Kept bool
 	// Direct is set if the node is on a network segment that this machine shares. The cluster does not know that;
 	// the Mesh finds out.
@@ -125,11 +125,11 @@ type Proxied struct {
 	ServiceID, Name string
 	// Backends are the replicas with their addresses on the ingress network, in any order.
 	Backends []Backend
-	// Guarded is set if the domains have a password or a list of clients.
+	// Guarded is set if the domains have an access restriction: basic auth or an IP allowlist.
 	Guarded bool
 }
 
-// Virtual is the virtual address of a service on one overlay network. A connection from a container to any port of
+// Virtual is the virtual IP of a service on one overlay network. A connection from a container to any port of
 // this address goes to the same port of one replica.
 type Virtual struct {
 	// ServiceID and Name identify the service in errors.

@@ -186,7 +186,7 @@ func (b *builder6) virtuals(in Input, four State) {
 	}
 }
 
-// port returns a port or virtual address with the slots of those backends that have IPv6.
+// port returns a port or virtual IP with the slots of those backends that have IPv6.
 func (b *builder6) port(four Port, backends []Backend, s dualstack.Subnets, nodes map[string]*Neighbor) Port {
 	six := Port{PortKey: four.PortKey}
 	six.Virtual = s.To6(four.Virtual)

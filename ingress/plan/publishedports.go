@@ -110,7 +110,7 @@ func (b *builder) reach(
 	return serving
 }
 
-// port4 returns a published port or a virtual address with its slots.
+// port4 returns a published port or a virtual IP with its slots.
 func (b *builder) port4(key PortKey, bySource bool, serving []Backend, target uint16, before []netip.AddrPort) Port {
 	if bySource && len(serving) > 0 {
 		return Port{PortKey: key, Backends: slotsBySource(serving, target), BySource: true}

@@ -15,7 +15,7 @@ const (
 	MarkSideMask uint32 = 0xff800000
 	// MarkEntry marks a connection whose destination was translated on this node.
 	MarkEntry = MarkOurs
-	// MarkVirtual marks a connection to a service's virtual address. It is also a mark of the entry node.
+	// MarkVirtual marks a connection to a service's virtual IP. It is also a mark of the entry node.
 	MarkVirtual = MarkEntry | 1
 	// MarkVirtualBridged replaces MarkVirtual on a connection that keeps its client's address.
 	MarkVirtualBridged = MarkEntry | 2
@@ -83,8 +83,8 @@ type Neighbor struct {
 	MAC    MAC
 }
 
-// Address is a virtual address of a service, on the bridge of its network on this node, or the node's own
-// address on the ingress network's VXLAN device.
+// Address is a virtual IP of a service, on the bridge of its network on this node, or the node's own address on the
+// ingress network's VXLAN device.
 type Address struct {
 	Device string
 	Addr   netip.Addr
@@ -159,7 +159,7 @@ type Table struct {
 	Entries []Entry
 	// Ports are the published ports. A port without a replica refuses connections.
 	Ports []Port
-	// Virtuals are the virtual addresses of services. The port in their keys and backends is 0.
+	// Virtuals are the virtual IPs of services. The port in their keys and backends is 0.
 	Virtuals []Port
 	// Held are the TCP ports and virtual IPs at which new TCP connections wait instead of being refused.
 	Held []PortKey
@@ -177,7 +177,8 @@ type Base struct {
 	Source netip.Addr
 	// VXLANPort is the UDP port of VXLAN. Its packets are not tracked as connections, only the packets inside them.
 	VXLANPort uint16
-	// Confining is set while a service publishes a port on one host address, or has a guarded domain.
+	// Confining is set while a service publishes a port on one host address, or has a domain with an access
+	// restriction.
 	Confining bool
 	// BridgesFiltered is set if br_netfilter is enabled on all bridges with virtual IPs, so that their clients need no
 	// masquerading. Build leaves it to the caller, who knows the kernel.
@@ -198,17 +199,17 @@ type PeerMark struct {
 	Mark   uint32
 }
 
-// PortKey identifies a published port, or all ports of a virtual address.
+// PortKey identifies a published port, or all ports of a virtual IP.
 type PortKey struct {
 	Protocol Protocol
 	Port     uint16
 	// Addr is the host address of a published port, if it has one.
 	Addr netip.Addr
-	// Virtual is set for a virtual address. The other fields are then zero.
+	// Virtual is set for a virtual IP. The other fields are then zero.
 	Virtual netip.Addr
 }
 
-// String returns Docker's notation, such as 80/tcp and 127.0.0.1:80/tcp, or the virtual address.
+// String returns Docker's notation, such as 80/tcp and 127.0.0.1:80/tcp, or the virtual IP.
 func (k PortKey) String() string {
 	if k.Virtual.IsValid() {
 		return k.Virtual.String()
@@ -219,7 +220,7 @@ func (k PortKey) String() string {
 	return fmt.Sprintf("%d/%s", k.Port, k.Protocol)
 }
 
-// Port is a published port or a virtual address, with the backends that get its connections.
+// Port is a published port or a virtual IP, with the backends that get its connections.
 type Port struct {
 	PortKey
 	// Backends has one backend for each slot. New connections use the slots in turn. If it is empty, connections are

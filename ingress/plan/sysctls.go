@@ -12,8 +12,8 @@ func (b *builder) sysctls() {
 	if len(b.out.Overlays) > 0 {
 		// A device sends redirects if its own setting or "all" is on. The settings of other devices do not change.
 		set("net/ipv4/conf/all/send_redirects", "0")
-		// A client may close its sending side and wait for the answer. By default the kernel forgets the translation of
-		// such a connection after a minute or two.
+		// A client may close its sending side and wait for the response. By default the kernel forgets the translation
+		// of such a connection after a minute or two.
 		set("net/netfilter/nf_conntrack_tcp_timeout_close_wait", halfClosedSeconds)
 		set("net/netfilter/nf_conntrack_tcp_timeout_fin_wait", halfClosedSeconds)
 		// All containers of a machine share one neighbor table, and each replica has an entry for each of its clients.
@@ -29,8 +29,8 @@ func (b *builder) sysctls() {
 		// network.
 		set("net/ipv4/conf/"+o.Bridge+"/rp_filter", "0")
 		set("net/ipv4/conf/"+o.Bridge+"/send_redirects", "0") // packets leave through the device that they came from
-		// Every node has the virtual addresses. An ARP request with one as sender would redirect other containers to
-		// this node.
+		// Every node has the virtual IPs. An ARP request with one as sender would redirect other containers to this
+		// node.
 		set("net/ipv4/conf/"+o.Bridge+"/arp_announce", "2")
 		if o.Ingress {
 			set("net/ipv4/conf/"+o.Device+"/rp_filter", "0") // packets have the addresses of clients outside

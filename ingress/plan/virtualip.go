@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// virtuals adds the virtual addresses of services. Every node has them on the network's bridge. So a container
+// virtuals adds the virtual IPs of services. Every node has them on the network's bridge. So a container
 // reaches its own node, whose rules choose the replica.
 func (b *builder) virtuals(prev *State) {
 	bridges := map[string]*Overlay{}

@@ -129,12 +129,12 @@ func (r *Reservation) Close() error {
 // program. So it keeps a name that was just released in use for a moment, and for longer on a busy machine.
 const lockLimit = 2 * time.Second
 
-// Lock reserves name in this network namespace, until the returned function is called or the process ends. If another
+// Lock reserves name in this network namespace, until the returned function is called or the process exits. If another
 // process has it, the error matches syscall.EADDRINUSE.
 func Lock(ctx context.Context, name string) (release func() error, err error) {
 	deadline := time.Now().Add(lockLimit)
 	for {
-		// An abstract socket address belongs to the network namespace. The kernel releases it when the process ends.
+		// An abstract socket address belongs to the network namespace. The kernel releases it when the process exits.
 		l, err := (&net.ListenConfig{}).Listen(ctx, "unix", "@"+name)
 		if err == nil {
 			return l.Close, nil

@@ -1,8 +1,8 @@
 // Package probe finds out which peers can be reached without VXLAN. Two nodes on one segment may still not be able
 // to exchange the mesh's packets: many clouds drop packets with addresses that are not the machine's own. So each
 // node sends probes from its own address on the ingress network to the neighbour's. They have the same kind of
-// addresses as the mesh's packets, and the neighbour answers in the same way. An answer proves both directions.
-// While answers arrive, connections use the direct route.
+// addresses as the mesh's packets, and the neighbour responds in the same way. A response proves both directions.
+// While responses arrive, connections use the direct route.
 //
 // Probes are authenticated with a key that all nodes of the cluster have. So no other machine on the segment can
 // forge them.
@@ -23,7 +23,8 @@ import (
 const (
 	// Interval is the time between two probes of a peer.
 	Interval = time.Second
-	// Patience is how long a direct route counts as proven after an answer. Up to three probes in a row may be lost.
+	// Patience is the timeout of a direct route: how long it counts as proven after a response. Up to three probes in a
+	// row may be lost.
 	Patience = 3*Interval + Interval/2
 )
 
@@ -34,7 +35,7 @@ const (
 	response kind = 2
 )
 
-// message is a probe or its answer. A datagram has magic, version, kind, flag, nonce and authentication code.
+// message is a probe or its response. A datagram has magic, version, kind, flag, nonce and authentication code.
 type message struct {
 	kind kind
 	// recognises means that the sender knows the receiver's MAC address, and routes replies back without VXLAN.
@@ -80,7 +81,7 @@ func unmarshal(b, key []byte, from, to netip.Addr) (message, error) {
 	return m, nil
 }
 
-// Tracker records probes and answers. It uses no clock. The zero Tracker is empty. It is not safe for concurrent
+// Tracker records probes and responses. It uses no clock. The zero Tracker is empty. It is not safe for concurrent
 // use.
 type Tracker struct {
 	peers map[netip.Addr]*record
@@ -89,7 +90,7 @@ type Tracker struct {
 type record struct {
 	asked     [4]uint64 // nonces of the last probes
 	next      int
-	responded time.Time // time of the last answer with recognises set
+	responded time.Time // time of the last response with recognises set
 }
 
 // ask records a probe.
@@ -106,7 +107,7 @@ func (t *Tracker) ask(peer netip.Addr, nonce uint64) {
 	r.next++
 }
 
-// hear records an answer. It ignores answers to unknown or old probes.
+// hear records a response. It ignores responses to unknown or old probes.
 func (t *Tracker) hear(peer netip.Addr, m message, now time.Time) {
 	r := t.peers[peer]
 	if r == nil || !m.recognises {

@@ -41,7 +41,7 @@ type Prober struct {
 	peers   map[netip.Addr]Peer
 }
 
-// Listen returns a Prober that answers at self, this node's address on the ingress network, until Close. It uses the
+// Listen returns a Prober that responds at self, this node's address on the ingress network, until Close. It uses the
 // network namespace of the calling thread.
 func Listen(ctx context.Context, log *slog.Logger, self netip.Addr, key []byte) (*Prober, error) {
 	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
@@ -69,10 +69,10 @@ func Listen(ctx context.Context, log *slog.Logger, self netip.Addr, key []byte) 
 	return p, nil
 }
 
-// Self returns the address at which the Prober answers.
+// Self returns the address at which the Prober responds.
 func (p *Prober) Self() netip.Addr { return p.self }
 
-// Close stops answering and waits for the reader.
+// Close stops responding and waits for the reader.
 func (p *Prober) Close() error {
 	err := p.conn.Close()
 	<-p.done

@@ -65,7 +65,8 @@ func Measure(ctx context.Context, paths []Path) (map[int]int, error) {
 	return mtus, ctx.Err()
 }
 
-// measurement has a search for each path. A ping's id is the index of its path, and a control has the sequence number 1.
+// measurement has a search for each path. A ping's id is the index of its path, and a control has the sequence number
+// 1.
 type measurement struct {
 	conn *ipv4.PacketConn
 	// token begins the data of each ping. A raw socket also receives the replies to other pings.

@@ -1,12 +1,13 @@
-// Package pathmtu finds paths that silently drop large packets. It sends pings of several sizes. The peer's kernel
-// answers them, so the peer may run any release.
+// Package pathmtu measures the path MTU, to find paths that silently drop large packets. It sends pings of several
+// sizes. The peer's kernel responds to them, so the peer may run any release.
 package pathmtu
 
 // confirmRounds is how many rounds must agree before a search ends below its maximum. Packets are also lost by chance.
 const confirmRounds = 6
 
 // ping is an echo request in an IP packet of this size. A control has a size that should pass, and follows the larger
-// pings of its round. Its reply shows that those were dropped for their size, and that the path is not just slow or down.
+// pings of its round. Its reply shows that those were dropped for their size, and that the path is not just slow or
+// down.
 type ping struct {
 	size    int
 	control bool

@@ -30,8 +30,8 @@ func DialFrom(ctx context.Context, network string, from netip.Addr, to netip.Add
 	return d.DialContext(ctx, network, to.String())
 }
 
-// substituteAddr returns the loopback address from which a client is passed on, the same on every node. If all clients had one
-// address, a port that balances by source would send them all to one replica.
+// substituteAddr returns the loopback address from which a client is passed on, the same on every node. If all clients
+// had one address, a port that balances by source would send them all to one replica.
 func substituteAddr(client netip.Addr) netip.Addr {
 	h := fnv.New32a()
 	h.Write(client.AsSlice())
@@ -143,7 +143,7 @@ func (p *Proxy) serve(ctx context.Context, client *net.TCPConn) {
 	var upload sync.WaitGroup
 	defer upload.Wait()
 	upload.Go(func() {
-		// A replica that has stopped reading may have sent an answer, which must still reach the client.
+		// A replica that has stopped reading may have sent a response, which must still reach the client.
 		if _, err := io.Copy(replica, client); err != nil {
 			_ = replica.SetReadDeadline(time.Now().Add(time.Second))
 		} else {

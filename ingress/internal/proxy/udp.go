@@ -17,7 +17,7 @@ const (
 	idleLimit   = 2 * time.Minute
 	maxDatagram = 1 << 16
 	// maxAllFlows limits the flows of all ports. Each takes one of the machine's 28,232 ephemeral ports, and without a
-	// free one no program can ask a name server. A port's first flow is always allowed.
+	// free one no program can ask a DNS server. A port's first flow is always allowed.
 	maxAllFlows = 2 * maxClients
 )
 
@@ -100,7 +100,7 @@ func (u *udpProxy) sendOn(ctx context.Context, data []byte, key flowKey) {
 	defer u.mu.Unlock()
 	replica := u.flows[key]
 	if replica == nil {
-		// Most flows are one question and one answer. So at the limit, a random one makes room.
+		// Most flows are one request and one response. So at the limit, a random one makes room.
 		if len(u.flows) >= maxClients || allFlows.Load() >= maxAllFlows {
 			for other, conn := range u.flows {
 				conn.Close()

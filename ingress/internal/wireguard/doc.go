@@ -1,5 +1,5 @@
-// Package wireguard keeps a node's WireGuard tunnels to the other nodes. It uses the kernel's WireGuard if there is
-// one, and wireguard-go in this process otherwise.
+// Package wireguard implements network encryption: it maintains a node's WireGuard tunnels to the other nodes. It uses
+// the kernel's WireGuard if there is one, and wireguard-go in this process otherwise.
 //
 // # The namespace
 //
@@ -15,6 +15,6 @@
 //
 // # Paths
 //
-// Pings through the tunnel find out which endpoint of a peer works, and how large packets may be. If address
-// translation keeps two nodes apart, a manager relays their packets.
+// Pings through the tunnel find out which endpoint of a peer works, and how large packets may be. If NAT keeps two
+// nodes apart, a manager relays their packets.
 package wireguard

@@ -38,12 +38,12 @@ type state struct {
 	Created    time.Time
 	// Rotation is the last request for new keys that the node has followed; nil until the leader has spread Key.
 	Rotation *string
-	// Endpoints has the endpoints at which peers behind address translation have answered last, by node id.
+	// Endpoints has the endpoints at which peers behind address translation last responded, by node id.
 	Endpoints map[string]netip.AddrPort
 
 	switchAt time.Time
 	waited   time.Time // when another node last had its turn
-	// inherited is set while Key is that of a former process. ignored is set while peers do not answer.
+	// inherited is set while Key is that of a former process. ignored is set while peers do not respond.
 	inherited, ignored bool
 }
 

@@ -7,10 +7,10 @@ import (
 )
 
 const (
-	// A peer that answers is pinged every pingInterval, any other one every pingTimeout.
+	// A peer that responds is pinged every pingInterval, any other one every pingTimeout.
 	pingInterval = 10 * time.Second
 	pingTimeout  = time.Second
-	// silentAfter rounds without an answer, a peer counts as silent.
+	// silentAfter rounds without a response, a peer counts as silent.
 	silentAfter = 3
 	// endpointRounds is how long an endpoint is tried. WireGuard repeats a handshake after five seconds.
 	endpointRounds = 6
@@ -31,16 +31,16 @@ type path struct {
 	try       netip.AddrPort
 
 	responds bool
-	misses   int // rounds without an answer
+	misses   int // rounds without a response
 
 	// mtu is the size of the largest packet that fits into the tunnel. limit follows from the machine's route.
 	mtu, limit int
 	searching  int // rounds left
-	found      int // largest answer of the present search
+	found      int // largest response of the present search
 	searched   time.Time
 
 	sent    time.Time // beginning of the present round; zero between rounds
-	largest int       // largest answer of the present round
+	largest int       // largest response of the present round
 	due     time.Time // beginning of the next round
 }
 
@@ -77,7 +77,7 @@ func (p *path) begin(now time.Time) []int {
 	return append(slices.DeleteFunc(sizes, func(size int) bool { return size >= p.limit }), p.limit)
 }
 
-// finish ends the present round, if its answers are complete or its time is over. It reports whether it did.
+// finish ends the present round, if its responses are complete or its time is over. It reports whether it did.
 func (p *path) finish(now time.Time) bool {
 	if p.sent.IsZero() || p.largest < p.limit && now.Sub(p.sent) < pingTimeout {
 		return false

@@ -33,7 +33,7 @@ func Indirect(a, b *plan.Node) bool {
 	return a.WireGuard.Translated() || b.WireGuard.Translated() || a.Underlay.Is6() != b.Underlay.Is6()
 }
 
-// ignored reports whether two handshakes have had no answer from the relay, or from any living peer.
+// ignored reports whether two handshakes have had no response from the relay, or from any living peer.
 func ignored(peers map[string]*peer, relay string) (some bool) {
 	silent := func(p *peer) bool { return p.misses >= 2*endpointRounds }
 	if p := peers[relay]; p != nil && silent(p) {
@@ -94,7 +94,7 @@ func (t *Tunnel) setPeers() {
 	maps.DeleteFunc(t.state.Endpoints, func(id string, _ netip.AddrPort) bool { return t.peers[id] == nil })
 }
 
-// endpointsOf returns the endpoints at which a node may answer, the most likely first.
+// endpointsOf returns the endpoints at which a node may respond, the most likely first.
 func (t *Tunnel) endpointsOf(n, relay plan.Node) (all []netip.AddrPort) {
 	if n.WireGuard.Translated() {
 		if relay.ID != "" && relay.WireGuard.Sees[n.ID].IsValid() {

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pinger sends pings inside the namespace. The peer's kernel answers them. No method waits.
+// pinger sends pings inside the namespace. The peer's kernel responds to them. No method waits.
 type pinger struct{ fd int }
 
 func openPinger(n *namespace, from netip.Addr) (*pinger, error) {
@@ -45,7 +45,7 @@ func (p *pinger) send(to netip.Addr, size int) {
 	}
 }
 
-// responses returns the size of the largest answer from each address since the last call.
+// responses returns the size of the largest response from each address since the last call.
 func (p *pinger) responses() map[netip.Addr]int {
 	largest := map[netip.Addr]int{}
 	var head [ipv4.HeaderLen + 1]byte

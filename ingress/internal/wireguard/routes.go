@@ -40,7 +40,7 @@ func (t *Tunnel) setRoutes(wg netlink.Link) error {
 
 // hideMTU gives VXLAN and pings a route without a limit. VXLAN packets then get a mark, and with it the route of their
 // peer. If VXLAN saw that route, it would drop large packets and send an ICMP error. That error reaches neither the
-// clients of virtual addresses, nor clients behind firewalls that drop ICMP.
+// clients of virtual IPs, nor clients behind firewalls that drop ICMP.
 func (n *namespace) hideMTU(wg netlink.Link) error {
 	const unlimited, mark = 100, uint32(1)
 	rule := netlink.NewRule()

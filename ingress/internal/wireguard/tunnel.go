@@ -130,7 +130,7 @@ func (t *Tunnel) rotate(now time.Time) (changed bool) {
 	return changed
 }
 
-// collect reads the answers to pings. It reports whether the device may need a change.
+// collect reads the responses to pings. It reports whether the device may need a change.
 func (t *Tunnel) collect(now time.Time) (changed bool) {
 	responses := t.pinger.responses()
 	for _, p := range t.peers {
