@@ -126,7 +126,7 @@ func (l *Lab) writeHostFiles(h hostRecord) error {
 	for name, content := range map[string]string{
 		"hosts":    names,
 		"hostname": h.Name + "\n",
-		// There is no name server and no firewall, so a query is refused at once. Without an answer, each lookup of an
+		// There is no DNS server and no firewall, so a query is refused at once. Without a response, each lookup of an
 		// unknown name would take ten seconds.
 		"resolv.conf": fmt.Sprintf("nameserver %s\noptions timeout:1 attempts:1\n", l.fabric().switchIP()),
 		"machine-id":  hex.EncodeToString(id) + "\n",
@@ -142,7 +142,7 @@ func (l *Lab) writeHostFiles(h hostRecord) error {
 	return nil
 }
 
-// startEngine starts dockerd unless it runs, and waits until it answers.
+// startEngine starts dockerd unless it runs, and waits until it responds.
 func (l *Lab) startEngine(ctx context.Context, h hostRecord) error {
 	if !h.Engine.alive() {
 		if err := awaitEngineReaped(ctx, h); err != nil {
@@ -193,7 +193,7 @@ func awaitEngineReaped(ctx context.Context, h hostRecord) error {
 	}, func() error { return fmt.Errorf("the previous engine, process %d of the host, has not ended", pid) })
 }
 
-// startDaemon starts the miniswarm daemon unless it runs, and waits until the daemon answers. A daemon that is ending
+// startDaemon starts the miniswarm daemon unless it runs, and waits until the daemon responds. A daemon that is ending
 // may still look alive, so startDaemon looks twice.
 func (l *Lab) startDaemon(ctx context.Context, h hostRecord) error {
 	ran := h.Daemon.alive()
@@ -290,7 +290,7 @@ func (l *Lab) spawn(ctx context.Context, h hostRecord, log string, argv []string
 	return p, nil
 }
 
-// waitForAPI waits until the API on a socket answers a ping, or its process ends.
+// waitForAPI waits until the API on a socket responds to a ping, or its process exits.
 func (l *Lab) waitForAPI(ctx context.Context, p process, what, host, socket, log string) error {
 	client := &http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,

@@ -11,7 +11,7 @@ import (
 // minCPUs is the kernel's lowest quota, a millisecond in each cpuPeriod.
 const minCPUs = 0.01
 
-// quotaOf returns the processor time in each cpuPeriod for a number of processors.
+// quotaOf returns the CPU time in each cpuPeriod for a number of CPUs.
 func quotaOf(cpus float64) time.Duration {
 	return time.Duration(cpus * float64(cpuPeriod)).Round(time.Microsecond)
 }
@@ -37,7 +37,7 @@ func (l *Lab) limitCapacity(h hostRecord) error {
 	return limitCPU(filepath.Join(root, hostGroup(l.dir, h.Name)), unified, quotaOf(l.opts.CPUs))
 }
 
-// cpuAccounting returns the hierarchies beside that of "cpu" in which version 1 counts processor time and pressure.
+// cpuAccounting returns the hierarchies beside that of "cpu" in which version 1 counts CPU time and pressure.
 func cpuAccounting() (controllers []string) {
 	for _, name := range []string{"cpuacct", "unified"} {
 		if root, unified := hierarchy(name); !unified {

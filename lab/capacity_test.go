@@ -16,7 +16,7 @@ func TestCapacityOutlastsFaults(t *testing.T) {
 		if err := errors.Join(errs...); err != nil {
 			t.Fatal(err)
 		}
-		// The limit is that of the group around the host's first process, in either version of control groups.
+		// The limit is that of the group around the host's first process, in either version of cgroups.
 		quota := output(t, l, "vm1", "sh", "-c", `cd /sys/fs/cgroup
 			cat .$(sed -n 's/^0:://p' /proc/1/cgroup)/../cpu.max 2>/dev/null ||
 			cat cpu$(sed -n 's/^[0-9]*:cpu\(,cpuacct\)*://p' /proc/1/cgroup)/../cpu.cfs_quota_us`)

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// cgroupRoot is where the machine mounts its control groups: one hierarchy (v2), or one below it for each controller.
+// cgroupRoot is where the machine mounts its cgroups: one hierarchy (v2), or one below it for each controller.
 const cgroupRoot = "/sys/fs/cgroup"
 
 // cgroupTimeout bounds the wait for the kernel to let go of groups whose last process has just ended.

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Only file systems that the test has mounted are named, so a broken guard does no harm.
+// Only file systems that the test has mounted are named, so a broken safety check does no harm.
 func TestOnlyTheLabsDiskIsShutDown(t *testing.T) {
 	if os.Getenv(TestVariable) != "1" {
 		t.Skipf("set %s=1 to run tests that mount file systems", TestVariable)

@@ -12,7 +12,7 @@
 // The bridge has its own namespace. The machine's firewall would otherwise filter bridged frames where br_netfilter is
 // loaded. Removing the namespace removes all ports of the bridge.
 //
-// # Faults
+// # Fault injection
 //
 //   - Power failure: [Lab.Fail] removes the network port first, so that no peer receives a FIN or RST from dying
 //     sockets. Then it kills the first process of the host, and with it the whole pid namespace: engine, containers
@@ -21,7 +21,7 @@
 //     hosts. [Lab.Heal] ends both.
 //   - Processes: [Lab.KillDaemon] and [Lab.KillEngine] kill one process and leave the containers running.
 //     [Lab.PauseDaemon] and [Lab.PauseEngine] stop it with SIGSTOP. [Lab.Pause] freezes the whole host, [Lab.Starve]
-//     limits its processor time. [Lab.Resume] ends them.
+//     limits its CPU time. [Lab.Resume] ends them.
 //   - Disk, where the daemon's state has its own file system (Options.DiskMiB): [Lab.FillDisk] until [Lab.FreeDisk],
 //     and [Lab.HangDisk] until [Lab.Resume]. In [Lab.Fail], it loses what was not synced.
 //   - [Lab.Move] changes a host's address, [Lab.Copy] clones a host, [Lab.SetClock] changes the date that a daemon

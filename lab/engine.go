@@ -72,7 +72,7 @@ func usesContainerdStore(version, dataRoot string, args []string) bool {
 	})
 }
 
-// brokenEngineHint is the next step for a host whose dockerd does not run at all.
+// brokenEngineHint is the hint for a host whose dockerd does not run at all.
 func (l *Lab) brokenEngineHint(h hostRecord) string {
 	return fmt.Sprintf("If %s is broken, switch to another engine: 'miniswarm lab start %s --engine VERSION %s'.",
 		dockerdIn(h.EngineDir), h.Name, flagsOf(l.dir))

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Next steps that several errors share.
+// The lab's errors end with a hint: a line that tells the user what to do. Several errors share these hints.
 const (
 	hintPrivileges = "The lab needs root without restrictions: a virtual or real machine, " +
 		"or a container started with --privileged."
@@ -25,16 +25,17 @@ const (
 	hintOpenFiles = "Raise the limit of open files with 'ulimit -n', then try again."
 )
 
-// hintedError is an error that says what to do.
+// hintedError marks an error that already has a hint, so that withHint adds no second one.
 type hintedError struct{ error }
 
 func (e hintedError) Unwrap() error { return e.error }
 
-// permissionDenied matches what the kernel says to a process without enough rights. Tools pass it on only as text.
-var permissionDenied = regexp.MustCompile(`(?i)operation not permitted|permission denied|/sys/\S*: read-only file system`)
+// permissionDenied matches the kernel's errors for a process that lacks privileges. Tools pass them on only as text.
+var permissionDenied = regexp.MustCompile(
+	`(?i)operation not permitted|permission denied|/sys/\S*: read-only file system`)
 
-// withHint adds a line that says what to do, unless err is nil or has one. If rights, disk space, file
-// descriptors or system calls are missing, no other step helps, so the line says that instead.
+// withHint appends a hint to err, unless err is nil, is a cancellation or already has a hint. If privileges, disk
+// space, file descriptors or system calls are missing, nothing else helps, so their hint replaces the caller's.
 func withHint(err error, hint string) error {
 	if _, ok := errors.AsType[hintedError](err); ok || err == nil || errors.Is(err, context.Canceled) {
 		return err
@@ -52,12 +53,12 @@ func withHint(err error, hint string) error {
 	return hintedError{fmt.Errorf("%w\n%s", err, hint)}
 }
 
-// tooSlow is the cause of a context whose time limit only a busy machine exceeds.
+// tooSlow is the cancellation cause for a timeout that only a busy machine exceeds.
 func tooSlow(limit time.Duration) error {
 	return hintedError{fmt.Errorf("%w; this machine may be overloaded, so try again", gaveUp(limit))}
 }
 
-// restartHint is the next step for a host that is in an unexpected state.
+// restartHint is the hint for a host that is in an unexpected state.
 func (l *Lab) restartHint(host string) string {
 	return fmt.Sprintf("Restart the host: 'miniswarm lab fail %s %s', then 'miniswarm lab start %[1]s %[2]s'.",
 		host, flagsOf(l.dir))

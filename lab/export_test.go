@@ -5,13 +5,13 @@ import (
 	"path/filepath"
 )
 
-// Leftovers names what the lab in dir has on the machine: network namespace, link, control group.
+// Leftovers names what the lab in dir has on the machine: network namespace, link, cgroup.
 func Leftovers(dir string) (space, uplink, groups string) {
 	f := newFabric(dir, netip.Prefix{})
 	return f.space, f.uplink, labGroup(dir)
 }
 
-// CPUStat returns the file in which the kernel counts the periods of a host's processor quota.
+// CPUStat returns the file in which the kernel counts the periods of a host's CPU quota.
 func CPUStat(dir, host string) string {
 	root, _ := hierarchy("cpu")
 	return filepath.Join(root, hostGroup(dir, host), "cpu.stat")

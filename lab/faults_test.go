@@ -84,7 +84,7 @@ func TestFaults(t *testing.T) {
 		}
 	})
 
-	// ticks are how much processor time the processes of a host that are named so have used.
+	// ticks are how much CPU time the processes of a host that are named so have used.
 	ticks := func(host, name string) int {
 		t.Helper()
 		total := 0
@@ -166,7 +166,7 @@ func TestFaults(t *testing.T) {
 		}
 		must(l.PauseEngine(ctx, "vm2"))
 		must(l.PauseDaemon(ctx, "vm2"))
-		// A process stops only when it gets a processor.
+		// A process stops only when it gets a CPU.
 		wait.For(t, "engine and daemon stop", func() bool {
 			return state("dockerd") == "T" && state("fakeswarm") == "T"
 		})

@@ -29,7 +29,7 @@ type TB interface {
 	Skipf(format string, args ...any)
 }
 
-// TestEngineEnv returns an Options.EngineEnv for many engines on few cores. They then spend less processor time on idle
+// TestEngineEnv returns an Options.EngineEnv for many engines on few cores. They then spend less CPU time on idle
 // threads and on garbage collection. Measurements must not use it.
 func TestEngineEnv() []string { return []string{"GOMAXPROCS=1", "GOGC=400"} }
 

@@ -86,12 +86,12 @@ func (l *Lab) describe(h hostRecord) Host {
 func (l *Lab) path(elem ...string) string { return filepath.Join(append([]string{l.dir}, elem...)...) }
 
 // Start boots a host with the disk and address that it had. On a host that runs it starts the engine and the daemon if
-// they do not run. Start returns when both answer.
+// they do not run. Start returns when both respond.
 func (l *Lab) Start(ctx context.Context, host string) error {
 	return l.withStartHint(l.startHost(ctx, host), host)
 }
 
-// withStartHint adds the next step to an error of startHost.
+// withStartHint adds the hint to an error of startHost.
 func (l *Lab) withStartHint(err error, host string) error {
 	h, unknown := l.host(host)
 	start := fmt.Sprintf("then run 'miniswarm lab start %s %s'.", host, flagsOf(l.dir))
@@ -108,7 +108,7 @@ func (l *Lab) withStartHint(err error, host string) error {
 	return withHint(err, l.restartHint(host))
 }
 
-// startHost is Start for callers that have their own next step.
+// startHost is Start for callers that have their own hint.
 func (l *Lab) startHost(ctx context.Context, host string) error {
 	return l.locked(ctx, host, func() error {
 		h, err := l.host(host)
@@ -214,7 +214,7 @@ func (l *Lab) StopEngine(ctx context.Context, host string) error {
 	return l.endOne(ctx, host, "engine", func(h *hostRecord) *process { return &h.Engine }, process.stop)
 }
 
-// StartEngine starts dockerd unless it runs, and returns when it answers.
+// StartEngine starts dockerd unless it runs, and returns when it responds.
 func (l *Lab) StartEngine(ctx context.Context, host string) error {
 	return l.locked(ctx, host, func() error {
 		h, err := l.running(host)
@@ -235,7 +235,7 @@ func (l *Lab) StopDaemon(ctx context.Context, host string) error {
 	return l.endOne(ctx, host, "miniswarm daemon", func(h *hostRecord) *process { return &h.Daemon }, process.stop)
 }
 
-// StartDaemon starts the miniswarm daemon unless it runs, and returns when it answers.
+// StartDaemon starts the miniswarm daemon unless it runs, and returns when it responds.
 func (l *Lab) StartDaemon(ctx context.Context, host string) error {
 	return l.locked(ctx, host, func() error {
 		h, err := l.running(host)

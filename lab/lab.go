@@ -37,7 +37,7 @@ type Lab struct {
 	children *sync.WaitGroup
 }
 
-// Up creates a lab and returns when the engine of every host answers, and the daemons and the cluster if opts ask for
+// Up creates a lab and returns when the engine of every host responds, and the daemons and the cluster if opts ask for
 // them. Up writes its progress to w, which may be nil. If Up fails or ctx ends, the lab is removed again. Up returns
 // ErrExists if a lab of that name is running, and removes the remains of one that is not.
 func Up(ctx context.Context, opts Options, w io.Writer) (*Lab, error) {
@@ -143,7 +143,7 @@ func Remove(ctx context.Context, root, name string) error {
 	return removeAll(ctx, dir)
 }
 
-// Down removes the lab: processes, containers, namespaces, devices, control groups and its directory. It removes as
+// Down removes the lab: processes, containers, namespaces, devices, cgroups and its directory. It removes as
 // much as it can and may be called again.
 func (l *Lab) Down(ctx context.Context) error {
 	err := Remove(ctx, filepath.Dir(l.dir), l.name)

@@ -46,7 +46,7 @@ type Options struct {
 	// EngineOnDisk puts the engine's images, containers and volumes on that file system too.
 	EngineOnDisk bool
 
-	// CPUs is the capacity of each host, such as 0.5: its containers together get that many processors, and its node
+	// CPUs is the capacity of each host, such as 0.5: its containers together get that many CPUs, and its node
 	// reports them. With 0, each host has all of the machine's.
 	CPUs float64
 

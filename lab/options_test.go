@@ -115,7 +115,7 @@ func TestAddressOfACopyIsTaken(t *testing.T) {
 	}
 }
 
-// The names of a lab's namespace and control groups follow from its directory, so it must be the one that Up used.
+// The names of a lab's namespace and cgroups follow from its directory, so it must be the one that Up used.
 func TestOpenMakesTheDirectoryAbsolute(t *testing.T) {
 	root := t.TempDir()
 	t.Chdir(root)

@@ -21,7 +21,7 @@ const hostPaused = "paused"
 const cgroupMoveTimeout = 10 * time.Second
 
 // Pause freezes all processes of a host, as a hypervisor does while it moves a virtual machine. The kernel is the
-// machine's and goes on: connections stay open without an answer.
+// machine's and goes on: connections stay open without a response.
 func (l *Lab) Pause(ctx context.Context, host string) error {
 	return l.injectFault(ctx, host, hostPaused, func(ctx context.Context, h hostRecord) error {
 		at, unified, err := l.moveToCgroup(ctx, h, "freezer")
@@ -57,10 +57,10 @@ func (l *Lab) PauseEngine(ctx context.Context, host string) error {
 		func(_ context.Context, h hostRecord) error { return signalProcess(h.Engine, sigStop) })
 }
 
-// cpuPeriod is the period of the processor quota. A host that has used its quota waits for the next period.
+// cpuPeriod is the period of the CPU quota. A host that has used its quota waits for the next period.
 const cpuPeriod = 100 * time.Millisecond
 
-// Starve limits all processes of a host together to a number of processors, such as 0.05.
+// Starve limits all processes of a host together to a number of CPUs, such as 0.05.
 func (l *Lab) Starve(ctx context.Context, host string, cpus float64) error {
 	quota := quotaOf(cpus)
 	if quota < time.Millisecond {
@@ -193,7 +193,7 @@ func innerPath(h hostRecord, path string) string {
 	return filepath.Join("/proc", strconv.Itoa(h.Init.PID), "root", path)
 }
 
-// hierarchy returns the root of a controller's control groups, and whether all controllers share it (cgroup v2).
+// hierarchy returns the root of a controller's cgroups, and whether all controllers share it (cgroup v2).
 func hierarchy(controller string) (root string, unified bool) {
 	if _, err := os.Stat(filepath.Join(cgroupRoot, "cgroup.controllers")); err == nil {
 		return cgroupRoot, true
@@ -201,10 +201,10 @@ func hierarchy(controller string) (root string, unified bool) {
 	return filepath.Join(cgroupRoot, controller), false
 }
 
-// ownGroup is the control group of a host's processes, beside those of its containers.
+// ownGroup is the cgroup of a host's processes, beside those of its containers.
 const ownGroup = "host"
 
-// makeCgroup creates the control group of a host with ownGroup in it, and returns the host's.
+// makeCgroup creates the cgroup of a host with ownGroup in it, and returns the host's.
 func (l *Lab) makeCgroup(h hostRecord, controller string) (at string, unified bool, err error) {
 	root, unified := hierarchy(controller)
 	at = filepath.Join(root, hostGroup(l.dir, h.Name))
@@ -226,7 +226,7 @@ func (l *Lab) makeCgroup(h hostRecord, controller string) (at string, unified bo
 	return at, unified, nil
 }
 
-// moveToCgroup moves the processes of a host that are in no container into a control group beside those of the
+// moveToCgroup moves the processes of a host that are in no container into a cgroup beside those of the
 // containers. It returns the group that contains all of them.
 func (l *Lab) moveToCgroup(ctx context.Context, h hostRecord, controller string) (at string, unified bool, err error) {
 	if at, unified, err = l.makeCgroup(h, controller); err != nil {
@@ -277,7 +277,7 @@ func freeze(ctx context.Context, at string, unified, frozen bool) error {
 	}, func() error { return fmt.Errorf("the processes in cgroup %s did not %s", at, verb) })
 }
 
-// limitCPU limits the processor time of a group in each cpuPeriod; 0 is no limit.
+// limitCPU limits the CPU time of a group in each cpuPeriod; 0 is no limit.
 func limitCPU(at string, unified bool, quota time.Duration) error {
 	us, period := strconv.FormatInt(quota.Microseconds(), 10), strconv.FormatInt(cpuPeriod.Microseconds(), 10)
 	if unified {

@@ -130,7 +130,7 @@ func until(ctx context.Context, every time.Duration, done func() (bool, error), 
 	}
 }
 
-// gaveUp is the cause of a context whose time limit has passed.
+// gaveUp is the cancellation cause for a timeout that has passed.
 func gaveUp(limit time.Duration) error { return fmt.Errorf("gave up after %s", limit) }
 
 // processesOfLab lists the processes that have the directory of a lab in their environment. It misses a process that
@@ -150,7 +150,7 @@ func processesOfLab(dir string) []process {
 	return found
 }
 
-// errExited says that a program has ended before it answered.
+// errExited says that a program has exited before it responded.
 var errExited = errors.New("exited")
 
 // errExitedAtOnce says that a program had ended before the lab could find its process.

@@ -2,7 +2,7 @@
 // that stops and starts again gets it back although other tests run in this process and in others.
 //
 // A reservation holds the UDP port of the same number, which does not disturb TCP. The kernel gives a port to one
-// process only and releases it when the process ends.
+// process only and releases it when the process exits.
 package claim
 
 import (

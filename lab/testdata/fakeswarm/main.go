@@ -1,4 +1,4 @@
-// Command fakeswarm keeps just enough of miniswarm's command line for the lab's own tests: a daemon that answers
+// Command fakeswarm keeps just enough of miniswarm's command line for the lab's own tests: a daemon that responds to
 // pings and remembers who joined whom, and the commands that form a cluster of such daemons.
 package main
 
