@@ -57,7 +57,7 @@ func (c *scaledCluster) Propose(_ context.Context, txn *cluster.Txn) (uint64, er
 	return index, err
 }
 
-// after sets the load and the store's answer, waits, and returns the number of replicas.
+// after sets the load and the store's response, waits, and returns the number of replicas.
 func (c *scaledCluster) after(d time.Duration, cpu float64, refusal error) int {
 	c.mu.Lock()
 	c.cpu, c.refusal = cpu, refusal

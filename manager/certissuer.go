@@ -201,7 +201,7 @@ func (m *Manager) ConfigureCA(
 	return m.authority.Configure(ctx, c, want)
 }
 
-// ProbeExternalCAs checks whether the external CAs of the cluster answer; see [identity.Authority.ProbeExternal].
+// ProbeExternalCAs checks whether the external CAs of the cluster respond; see [identity.Authority.ProbeExternal].
 func (m *Manager) ProbeExternalCAs(ctx context.Context) []identity.Probe {
 	c := m.cfg.Store.Snapshot().Cluster()
 	if c == nil {

@@ -93,7 +93,7 @@ func limitStrangers(next http.Handler) http.Handler {
 	})
 }
 
-// keepConnection lets a node that a guard has admitted send further requests on its connection.
+// keepConnection lets a node that an [identity.Guard] has authorized send further requests on its connection.
 func keepConnection(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Del("Connection")
@@ -146,7 +146,7 @@ func (m *Manager) demoted(nodeID string) bool {
 	return n != nil && n.Role == identity.Worker
 }
 
-// redirect answers a request that only the leader can serve.
+// redirect responds to a request that only the leader can serve.
 func (m *Manager) redirect(w http.ResponseWriter) {
 	_, _, addr := m.Leader()
 	w.Header().Set(protocol.HeaderLeader, addr)

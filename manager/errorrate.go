@@ -11,8 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
-// evaluateErrorRates returns the services whose updates the requests have something new to say about, as they are to be
-// stored. The requests themselves stay out of the log.
+// evaluateErrorRates compares the error rates of old and new replicas in the current updates. It returns a modified
+// copy of each service with a new result, for the caller to store. The request counts stay out of the Raft log.
 func evaluateErrorRates(
 	snap *cluster.Snapshot, readUsage func(func(*usage.History)) bool, now time.Time,
 ) (changed []*cluster.Service) {
@@ -29,7 +29,7 @@ func evaluateErrorRates(
 	return changed
 }
 
-// withErrorRateResult returns a copy of the service whose update has the judgement.
+// withErrorRateResult returns a copy of the service whose update status records j. A failure in j fails the update.
 func withErrorRateResult(snap *cluster.Snapshot, svc *cluster.Service, j errorrate.Judgement) *cluster.Service {
 	next := new(*svc)
 	if j.Failure != "" {

@@ -57,7 +57,7 @@ type Config struct {
 	Bootstrap func() *cluster.Txn
 	// EngineAPI serves the Engine API's swarm endpoints for requests that other managers forward.
 	EngineAPI http.Handler
-	// Images has this manager's copies of the cluster's images; nil means that it keeps none.
+	// Images has this manager's copies of the stored images; nil means that it keeps none.
 	Images *imagestore.Store
 	// HeartbeatPeriod overrides the cluster's setting if it is positive. Tests use it.
 	HeartbeatPeriod time.Duration

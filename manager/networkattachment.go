@@ -47,9 +47,9 @@ func refuseAttach(status int, code, format string, args ...any) error {
 
 var attachmentID = regexp.MustCompile(fmt.Sprintf("^[0-9a-z]{%d}$", cluster.IDLength))
 
-// serveAttach attaches a container of the calling node to a network. It answers when the container's address is stored.
-// The node receives the address with its tasks. The certificate tells which node calls, so a node can attach only its
-// own containers.
+// serveAttach attaches a container of the calling node to a network. It responds when the container's address is
+// stored. The node receives the address with its tasks. The certificate tells which node calls, so a node can attach
+// only its own containers.
 func (m *Manager) serveAttach(w http.ResponseWriter, r *http.Request) {
 	if m.Dispatcher() == nil {
 		m.redirect(w)

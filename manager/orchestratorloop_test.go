@@ -91,7 +91,7 @@ type noEvents struct{}
 
 func (noEvents) Events() <-chan []cluster.Event { return nil }
 
-// A repeated refusal must not keep a processor busy.
+// A repeated refusal must not keep a CPU busy.
 func TestRefusedCommitIsRetriedAfterAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		state := cluster.NewState()

@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
-// restartCount counts the replicas that end by themselves. The store cannot tell, because it keeps a short history.
+// restartCount counts the replicas that exit on their own. The store cannot tell, because it keeps a short history.
 type restartCount struct {
 	mu        sync.Mutex
 	byService map[string]uint64 // guarded by mu

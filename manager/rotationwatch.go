@@ -98,7 +98,7 @@ func (m *Manager) completeRotation(ctx context.Context, root []byte) error {
 			return nil, err
 		}
 		completed = true
-		// The guard fails the transaction if a node joins at the same moment: the rotation has to wait for it.
+		// The precondition fails the transaction if a node joins at the same moment: the rotation has to wait for it.
 		guards := []cluster.Guard{{Kind: cluster.KindNode, Index: snap.Modified(cluster.KindNode)}}
 		return &cluster.Txn{Time: time.Now(), Guards: guards, Changes: []cluster.Change{cluster.UpdateOf(next)}}, nil
 	})

@@ -9,7 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
-// Read decrypts a whole backup, and checks its state against its manifest.
+// Read decrypts a backup to its end, and checks its state against its manifest.
 func Read(r io.Reader, secret Secret) (*Manifest, *raftstore.Salvaged, error) {
 	in, err := NewReader(r, secret)
 	if err != nil {

@@ -73,7 +73,8 @@ type Report struct {
 	AwaitedMinutes int      `json:",omitempty"`
 	// Objects is the number of recovered objects of each kind.
 	Objects map[string]int
-	// Grants has the names of the restricted keys. Their lines in authorized_keys are not part of the cluster's data.
+	// Grants has the names of the deploy keys and read-only keys. Their lines in authorized_keys are not part of the
+	// cluster's data.
 	Grants []string `json:",omitempty"`
 	// ExternalCAs are the URLs at which an external CA signs the certificate that this machine needs as a manager. It is
 	// empty if no certificate is needed or the managers sign.

@@ -66,8 +66,8 @@ const (
 	// minPeriod is a lower limit for the heartbeat period: heartbeats must not use up the cluster's resources when the
 	// setting is wrong.
 	minPeriod = 100 * time.Millisecond
-	// missedLimit is how many silent periods make a node Down, and how many missed heartbeats make it suspect. Swarm
-	// uses the same number.
+	// missedLimit is how many periods without a message make a node Down, and how many missed heartbeats make it
+	// suspect. Swarm uses the same number.
 	missedLimit = 3
 	// heartbeatsPerPeriod is how many heartbeats an agent sends in one period.
 	heartbeatsPerPeriod = 4

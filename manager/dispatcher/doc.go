@@ -1,5 +1,5 @@
 // Package dispatcher is the leader's side of the sessions with agents. It tells every node which tasks to run and how
-// to route traffic, stores the task states that agents report, and marks silent nodes as down.
+// to route traffic, stores the task states that agents report, and marks unreachable nodes as down.
 //
 // # Assignments
 //
@@ -16,10 +16,10 @@
 // # Liveness
 //
 // Routing and rescheduling use separate limits. After three missed heartbeats (750 ms) a node is suspect: the mesh
-// opens no new connections to its replicas, and nothing else happens. After three silent heartbeat periods (3 s) the
-// node is marked Down in the store, and the orchestrator replaces its tasks. A node whose session broke is treated the
-// same way: its daemon may be restarting while its containers keep serving. These times grow with the number of nodes
-// (timing.go), and while the leader is overloaded or many nodes are silent at once (overload.go).
+// opens no new connections to its replicas, and nothing else happens. After three heartbeat periods without a message
+// (3 s) the node is marked Down in the store, and the orchestrator replaces its tasks. A node whose session broke is
+// treated the same way: its daemon may be restarting while its containers keep serving. These times grow with the
+// number of nodes (timing.go), and while the leader is overloaded or many nodes are unreachable at once (overload.go).
 //
 // # Draining
 //

@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	// checkPause is how often CheckProxies looks for the answers.
+	// checkPause is how often CheckProxies looks for the responses.
 	checkPause = 10 * time.Millisecond
 	// maxProblemText bounds what is kept of a node's message.
 	maxProblemText = 500
@@ -141,7 +141,7 @@ type sessionProxy struct {
 	sentCheck uint64
 
 	asked  atomic.Uint64                        // the last check that is meant for this session
-	status atomic.Pointer[protocol.ProxyStatus] // the last answer
+	status atomic.Pointer[protocol.ProxyStatus] // the last response
 }
 
 // update returns what the node has to be sent, or nil.
@@ -176,8 +176,8 @@ type ProxyProblem struct {
 	NodeID, Hostname string
 	// Text is a sentence without the node's name and without a final dot.
 	Text string
-	// PortTaken is set if another process has port 80 or 443, NoProxy if the node's daemon never runs a proxy, and Silent
-	// if the node has not answered.
+	// PortTaken is set if another process has port 80 or 443, NoProxy if the node's daemon never runs a proxy, and
+	// Silent if the node has not responded.
 	PortTaken, NoProxy, Silent bool
 }
 

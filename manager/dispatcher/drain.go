@@ -137,7 +137,7 @@ func (d *Dispatcher) releaseDrained(now time.Time) (next time.Time) {
 
 // ackedByAllLocked returns the newest mesh number that all nodes have acknowledged, and the node that is furthest
 // behind. A node without a session still routes by an older mesh: its session broke, or has not begun under a new
-// leader. Silent nodes and nodes without a data plane do not count. The search ends at the first node that lacks
+// leader. Unreachable nodes and nodes without a data plane do not count. The search ends at the first node that lacks
 // mesh number needed, because no drain can end then.
 func (d *Dispatcher) ackedByAllLocked(now time.Time, needed uint64) (least uint64, slowest string) {
 	least = d.mesh.ackSeq

@@ -74,7 +74,7 @@ func taskEndpoints(t *cluster.Task, s *cluster.Service) protocol.Endpoints {
 }
 
 // sharedHostname returns the host name that all tasks of a spec have, or "". It counts as an alias, so that it leads to
-// the virtual address, which outlasts the tasks. Only a task's node can expand a template.
+// the virtual IP, which outlasts the tasks. Only a task's node can expand a template.
 func sharedHostname(spec swarm.TaskSpec) string {
 	if c := spec.ContainerSpec; c != nil && !strings.Contains(c.Hostname, "{{") {
 		return c.Hostname
@@ -82,7 +82,7 @@ func sharedHostname(spec swarm.TaskSpec) string {
 	return ""
 }
 
-// virtualIP returns the virtual address of a service on a network, or "" if it has none.
+// virtualIP returns the virtual IP of a service on a network, or "" if it has none.
 func virtualIP(s *cluster.Service, networkID string) string {
 	for _, v := range s.Endpoint.VirtualIPs {
 		if v.NetworkID == networkID {
@@ -93,7 +93,7 @@ func virtualIP(s *cluster.Service, networkID string) string {
 }
 
 // attachedContainer returns the entry of a container that a person attached to networks, or nil if it has none. Its
-// names resolve like those of a service with one replica and no virtual address. No traffic is balanced to the
+// names resolve like those of a service with one replica and no virtual IP. No traffic is balanced to the
 // container, because it may end at any time and is not replaced.
 func attachedContainer(t *cluster.Task) *protocol.MeshService {
 	if t == nil || !t.Attachment() || t.Status.State != swarm.TaskStateRunning || !t.Wanted() {

@@ -141,7 +141,7 @@ func (d *Dispatcher) downAfterLocked(nodeID string, now time.Time) time.Duration
 	return d.overload.downAfter(d.timing)
 }
 
-// checkLiveness marks silent nodes as suspect or Down.
+// checkLiveness marks unreachable nodes as suspect or Down.
 func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 	type lostNode struct {
 		node   *cluster.Node
@@ -180,7 +180,7 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 		wakeup.Send(d.meshChanged)
 	}
 	if len(d.drains) > 0 {
-		wakeup.Send(d.drainsChanged) // a drain does not wait for silent nodes
+		wakeup.Send(d.drainsChanged) // a drain does not wait for unreachable nodes
 	}
 	d.mu.Unlock()
 	if len(changes) == 0 {

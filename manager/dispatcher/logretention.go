@@ -9,7 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// sentLogKeeping is what a node was told about the logs of removed tasks. Only the session's writer uses it.
+// sentLogKeeping is what a node was told about log retention. Only the session's writer uses it.
 type sentLogKeeping struct {
 	services map[string]bool // ids of the services whose logs the node may have
 	setting  string

@@ -13,7 +13,7 @@ import (
 type serviceDomains struct {
 	obj  *cluster.Service
 	list []cluster.Domain
-	// restricted is as in protocol.MeshService.
+	// restricted is set if the domains have basic auth or an IP allowlist; see protocol.MeshService.Guarded.
 	restricted bool
 	// own has the result of otherPorts by the spec version of a task.
 	own map[uint64][]cluster.Domain

@@ -11,7 +11,16 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
-// dependsOnHandover reports whether the service's entry depends on inHandover.
+// A handover is the planned replacement or move of a service's only replica. Until the successor listens, clients wait
+// instead of failing, for at most protocol.HandoverLimit. Three flags in the service's routing table entry tell the
+// nodes what to do:
+//
+//   - Handover: the reverse proxy holds HTTP requests to the service's domains.
+//   - Hold: new TCP connections are held instead of refused.
+//   - Queue: no replica is serving, so nodes also queue the SYNs of held connections (ingress/internal/synqueue).
+
+// dependsOnHandover reports whether a handover could change the service's routing table entry: the service has domains,
+// no replica is serving, or an update is under way with one serving replica.
 func (s *meshService) dependsOnHandover() bool {
 	return len(s.domains.list) > 0 || s.noneServing || s.serving == 1 && isUpdating(s.obj)
 }
@@ -20,7 +29,7 @@ func isUpdating(svc *cluster.Service) bool {
 	return svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStateUpdating
 }
 
-// addHandover tells the nodes whether requests and connections wait.
+// addHandover sets the entry's Handover, Hold and Queue flags if the service is in a handover.
 func (s *meshService) addHandover(entry *protocol.MeshService, snap *cluster.Snapshot) {
 	if !s.dependsOnHandover() || !inHandover(snap, s.obj) {
 		return
@@ -37,8 +46,8 @@ func (s *meshService) addHandover(entry *protocol.MeshService, snap *cluster.Sna
 	entry.Queue = entry.Hold && s.serving == 0
 }
 
-// monitored reports whether an update still watches its new replica. If that listens and then crashes, it stays in the
-// table until its node has reported the exit, so the hold must be in place already.
+// monitored reports whether an update still watches its new replica. If that replica listens and then crashes, it stays
+// in the table until its node has reported the exit, so the hold must be in place already.
 func monitored(svc *cluster.Service, t *cluster.Task) bool {
 	return isUpdating(svc) && t.SpecVersion == svc.SpecVersion
 }
@@ -96,7 +105,8 @@ func mayRollBack(snap *cluster.Snapshot, svc *cluster.Service) bool {
 	return false
 }
 
-// plannedSuccessor reports whether a task takes over from one that has not failed, and nothing is in its way.
+// plannedSuccessor reports whether a task takes over from one that has not failed, and can start: it is not
+// unschedulable, delayed or on a node that is down.
 func plannedSuccessor(snap *cluster.Snapshot, t *cluster.Task) bool {
 	alive := func(t *cluster.Task) bool {
 		n := snap.Node(t.NodeID)

@@ -24,7 +24,7 @@ type meshService struct {
 	groups   []*replicaGroup
 	kept     []publishedPort // the service's entries in portClaims.kept
 	// serving counts the replicas that are neither stopping nor suspect. If there are none, noneServing is set and
-	// suspect replicas get new connections: the containers of a silent daemon may still work.
+	// suspect replicas get new connections: the containers of an unreachable daemon may still work.
 	serving     int
 	noneServing bool
 

@@ -259,7 +259,7 @@ func TestUpdatesAnswerHeartbeatsInALargeCluster(t *testing.T) {
 			wakeup.Send(w.d.periodChanged)
 			a := w.connect("n1")
 			time.Sleep(100 * time.Millisecond)
-			for i := range 3 { // the first heartbeat is always answered, and the fourth follows no update
+			for i := range 3 { // the first heartbeat always gets a response, and the fourth follows no update
 				w.run(fmt.Sprint("t", i), "n2")
 				time.Sleep(250 * time.Millisecond)
 			}

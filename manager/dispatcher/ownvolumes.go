@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// withOwnVolumes returns the task with [cluster.LabelOwnVolumes], if a restricted key has deployed one of its volumes.
+// withOwnVolumes returns the task with [cluster.LabelOwnVolumes], if a deploy key has deployed one of its volumes.
 func withOwnVolumes(t *cluster.Task, c *cluster.Cluster) *cluster.Task {
 	stack := t.ServiceAnnotations.Labels[stacklabel.Key]
 	if c == nil || len(c.VolumeOwners) == 0 || stack == "" {

@@ -96,7 +96,7 @@ func (s *session) write(ctx context.Context) error {
 }
 
 // respondToHeartbeats has a goroutine of its own, because the writer may wait for the store or the dispatcher's mutex.
-// In a large cluster, a routing update since the last heartbeat is answer enough: agents count every message.
+// In a large cluster, a routing update since the last heartbeat serves as the response: agents count every message.
 func (s *session) respondToHeartbeats(ctx context.Context) error {
 	answer, err := encode(protocol.ToAgent{Heartbeat: &protocol.Heartbeat{}})
 	for first := true; err == nil; first = false {

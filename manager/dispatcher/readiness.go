@@ -17,7 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
-// sessionReadiness tells a node when its tasks count as working. Only the session's writer uses it.
+// sessionReadiness tells a node when its tasks count as ready. Only the session's writer uses it.
 type sessionReadiness struct {
 	s    *session
 	sent map[string]sentReadiness // of the open tasks, by id

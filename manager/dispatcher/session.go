@@ -33,7 +33,7 @@ const (
 )
 
 // session is one node's connection. Four goroutines serve it and end together: a reader, a writer, a reporter, and one
-// that answers heartbeats.
+// that responds to heartbeats.
 type session struct {
 	d         *Dispatcher
 	nodeID    string
@@ -133,7 +133,7 @@ func (d *Dispatcher) ServeSession(w http.ResponseWriter, r *http.Request, nodeID
 	}
 }
 
-// explainedError ends a session for a reason that needs no advice to check the node: the reason has its own advice, or
+// explainedError ends a session for a reason that needs no hint to check the node: the reason has its own hint, or
 // the fault is this manager's.
 type explainedError struct{ error }
 
@@ -399,7 +399,7 @@ func (s *session) request(m protocol.ToAgent) {
 	s.wakeWriter()
 }
 
-// read handles the node's messages. Other goroutines send the answers, so that a node that does not read cannot block
+// read handles the node's messages. Other goroutines send the responses, so that a node that does not read cannot block
 // the reader.
 func (s *session) read(ctx context.Context) error {
 	for {

@@ -44,7 +44,7 @@ func (s *nodeStream) Close() error {
 	return s.Conn.Close()
 }
 
-// Dial opens a stream to the agent of a node, which answers HTTP requests on it (see [protocol.StreamRequest]). The
+// Dial opens a stream to the agent of a node, which responds to HTTP requests on it (see [protocol.StreamRequest]). The
 // caller closes the stream. The stream has a CloseWrite method, and fails when the node's session ends.
 func (d *Dispatcher) Dial(ctx context.Context, nodeID string) (net.Conn, error) {
 	d.awaitFirstSession(ctx, nodeID)

@@ -88,7 +88,7 @@ func (d *Dispatcher) TaskLogs(
 	return s.logError(ctx, err)
 }
 
-// logError says why a log ended. A fault of the node, such as damaged data, is not a lost connection.
+// logError says why a log ended. A failure on the node, such as damaged data, is not a lost connection.
 func (s *session) logError(ctx context.Context, err error) error {
 	if fault, ok := errors.AsType[tasklog.SourceError](err); ok {
 		return fmt.Errorf("node %s: %w", s.nodeID, fault)

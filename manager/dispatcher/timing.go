@@ -20,7 +20,7 @@ const (
 	sizeStep = 100
 )
 
-// timing has what the times of all sessions follow from.
+// timing has the values from which the intervals and timeouts of all sessions derive.
 type timing struct {
 	period time.Duration // the heartbeat period in the cluster's settings
 	nodes  int           // that are not Down, rounded down to sizeStep
@@ -35,7 +35,7 @@ func (t timing) heartbeat() time.Duration {
 	return max(interval, time.Duration(1+t.nodes/nodesPerStep)*heartbeatStep)
 }
 
-// suspectAfter returns the silence after which nodes open no new connections to a silent node's replicas.
+// suspectAfter returns the silence after which nodes open no new connections to an unreachable node's replicas.
 func (t timing) suspectAfter() time.Duration { return missedLimit * t.heartbeat() }
 
 // downAfter returns the silence after which a node is Down: three periods, and as much longer as it takes a large

@@ -9,7 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 )
 
-// acceptUpgrade answers an Upgrade request and takes the connection over from the HTTP server. The connection has a
+// acceptUpgrade responds to an Upgrade request and takes the connection over from the HTTP server. The connection has a
 // deadline of helloTimeout. After an error, the request is answered: the caller must not write to w.
 func acceptUpgrade(w http.ResponseWriter) (*upgrade.Conn, error) {
 	conn, err := upgrade.Hijack(w)

@@ -111,7 +111,7 @@ const todoRefused = "if this repeats and the machine at addr= belongs in the clu
 
 const todoNotIssued = "if this repeats, run 'miniswarm doctor' on this manager"
 
-// todoAfterIssue returns the next step after an error of the issuer. A server error is not the requester's fault.
+// todoAfterIssue returns the hint for an error of the issuer. A server error is not the requester's fault.
 func todoAfterIssue(err error) string {
 	if statusOf(err) >= http.StatusInternalServerError {
 		return todoNotIssued
@@ -137,7 +137,7 @@ func (h *handler) requester(r *http.Request, req *IssueRequest) (*Identity, stri
 	id, err := identify(r)
 	switch {
 	case err != nil && forwarded == nil && (r.TLS == nil || len(r.TLS.PeerCertificates) == 0):
-		return nil, "", ErrInvalidToken // Swarm's answer to a request without token and certificate
+		return nil, "", ErrInvalidToken // Swarm's response to a request without token and certificate
 	case err != nil:
 		return nil, "", err
 	case forwarded == nil:

@@ -36,7 +36,7 @@ type Forwarded struct {
 	Addr string `json:",omitempty"`
 }
 
-// IssueResponse is the answer to an IssueRequest.
+// IssueResponse is the response to an IssueRequest.
 type IssueResponse struct {
 	Certificate string // PEM
 	NodeID      string

@@ -45,7 +45,7 @@ type testCluster struct {
 	tokens  swarm.JoinTokens
 	nodes   map[string]Role
 	removed map[string]bool
-	fail    error // answer of Issue, if set
+	fail    error // result of Issue, if set
 }
 
 const testClusterID = "k3vq6w5p0x1ff2n8u4zr7byec"

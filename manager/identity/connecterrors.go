@@ -67,7 +67,7 @@ func (c *Client) explainDial(err error) error {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return fmt.Errorf("%w: connection refused: nothing listens there; "+
 			"check the address and port and that the manager is running", ErrUnreachable)
-	case errors.Is(err, syscall.EHOSTUNREACH): // nobody answered for the address on the local network
+	case errors.Is(err, syscall.EHOSTUNREACH): // nobody responded for the address on the local network
 		return fmt.Errorf("%w: no answer (no route to host); check the address, and that no firewall drops the port",
 			ErrUnreachable)
 	case isTimeout(err):
@@ -143,7 +143,7 @@ func clientCertificate(conf *tls.Config) *tls.Certificate {
 	return cert
 }
 
-// clockOf returns the peer's time, or zero if the peer does not answer. The connection needs no valid certificate on
+// clockOf returns the peer's time, or zero if the peer does not respond. The connection needs no valid certificate on
 // either side, so the time may be forged. It is only used in the text of an error.
 func (c *Client) clockOf(ctx context.Context, addr string) time.Time {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.DialTimeout)
@@ -174,8 +174,8 @@ func alertOf(err error) (tls.AlertError, bool) {
 // manager that was asked. At least one manager must refuse the node's certificate because another root CA issued it, or
 // show a certificate of another root itself. All other managers that can be reached must do the same.
 //
-// A node sees no more than this if it was removed while it was away and the root CA was rotated since. The answers may
-// be forged by anybody at the managers' addresses, so the node must not give up anything. A person has to be told.
+// A node sees no more than this if it was removed while it was away and the root CA was rotated since. The responses
+// may be forged by anybody at the managers' addresses, so the node must not give up anything. A person has to be told.
 func Untrusted(errs ...error) bool {
 	untrusted := false
 	for _, err := range errs {

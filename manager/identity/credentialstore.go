@@ -311,7 +311,7 @@ func faultyFile(rootPEM, certPEM, keyPEM []byte) string {
 }
 
 // Identity returns the node's identity according to the certificate on disk. The certificate can be read while the key
-// is sealed and cannot be opened. A node that starts calls it before Load, so its errors have the same advice.
+// is sealed and cannot be opened. A node that starts calls it before Load, so its errors have the same hint.
 func (s *Store) Identity() (Identity, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -1,6 +1,6 @@
-// Package identity proves who a node is. It creates and parses join tokens, runs the certificate authority, keeps a
-// node's certificate on disk and up to date, and checks the certificates of peers. It does not know the state of the
-// cluster: the manager decides which nodes to admit, with the functions of this package.
+// Package identity authenticates nodes with mutual TLS. It creates and parses join tokens, runs the certificate
+// authority, keeps a node's certificate on disk and up to date, and checks the certificates of peers. It does not know
+// the state of the cluster: the manager decides which nodes to admit, with the functions of this package.
 //
 // # Trust
 //
@@ -36,7 +36,7 @@
 // A certificate that is not valid yet is renewed in the same ways. Its replacement is provisional: it also covers the
 // old period, so a clock that is behind takes nothing away. See [Authority.Replace].
 //
-// # Rotation of the root
+// # CA rotation
 //
 // [Authority.Configure] begins a rotation to another root. The old root signs the new root's key ([CA.CrossSign]).
 // Certificates issued by the new root include this cross-signed certificate, so that nodes that only know the old root

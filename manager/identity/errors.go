@@ -42,9 +42,9 @@ var (
 	ErrNotJoined = errors.New("this node has no certificate")
 	// ErrClockBehind means that the node's certificate is not valid yet, according to the machine's clock.
 	ErrClockBehind = errors.New("correct the clock, for example with NTP")
-	// ErrUnreachable means that no manager answered at the address. A later attempt may succeed.
+	// ErrUnreachable means that no manager responded at the address. A later attempt may succeed.
 	ErrUnreachable = errors.New("manager is unreachable")
-	// ErrNotManager means that something other than a miniswarm manager answers at the address.
+	// ErrNotManager means that something other than a miniswarm manager responds at the address.
 	ErrNotManager = errors.New("the server is not a miniswarm manager")
 	// ErrOtherCluster means that the manager at the address belongs to another cluster than the token or certificate.
 	ErrOtherCluster = errors.New("wrong cluster")
@@ -129,7 +129,7 @@ func clockDifference(local, remote time.Time) string {
 	return fmt.Sprintf("%d days %s", int((d.Hours()+12)/24), way)
 }
 
-// These texts end errors that have the same next step.
+// These texts end errors that have the same hint.
 const (
 	adviceAddress = "; check the address and the port"
 	adviceBug     = "; this is a bug in miniswarm, please report it"

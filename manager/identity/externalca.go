@@ -27,7 +27,7 @@ import (
 
 const (
 	externalTimeout = 5 * time.Second
-	// maxExternalBytes bounds an external CA's answer, as in Docker Swarm.
+	// maxExternalBytes bounds an external CA's response, as in Docker Swarm.
 	maxExternalBytes = 256 << 10
 	// maxBackdate is how long before now an external CA's certificate may begin: an hour, plus an hour for clocks that
 	// differ. The age of a certificate tells managers whether its node was promoted since, and tells a node when to
@@ -37,11 +37,11 @@ const (
 	crossSignProfile = "CA"
 	// adviceProfile ends errors that a missing or wrong crossSignProfile causes.
 	adviceProfile = `; CFSSL needs a signing profile "` + crossSignProfile + `" as in examples/external-ca/config.json`
-	// adviceURL ends errors about an answer that is not from CFSSL's signing endpoint.
+	// adviceURL ends errors about a response that is not from CFSSL's signing endpoint.
 	adviceURL = "; check the URL, which usually ends in /api/v1/cfssl/sign"
 )
 
-// These are the refusals of an external CA whose advice depends on the request.
+// These are the refusals of an external CA whose hint depends on the request.
 var (
 	errClientRefused = errors.New("the CA does not accept this manager's certificate")
 	errSignRefused   = errors.New("the CA refused to sign")
@@ -374,15 +374,15 @@ func explainExternal(err error) error {
 	return err
 }
 
-// Probe tells whether an external CA answers.
+// Probe tells whether an external CA responds.
 type Probe struct {
 	URL string
-	// Err is nil if the external CA answers.
+	// Err is nil if the external CA responds.
 	Err error
 }
 
 // ProbeExternal checks whether the external CAs that currently sign for c answer this manager. It asks all at once and
-// takes at most 5 s. Nothing is signed, so an external CA that answers may still refuse to sign. [Authority.Configure]
+// takes at most 5 s. Nothing is signed, so an external CA that responds may still refuse to sign. [Authority.Configure]
 // finds that out with a trial.
 func (a *Authority) ProbeExternal(ctx context.Context, c *cluster.Cluster) []Probe {
 	rootPEM, _, _ := signingRoot(c)
@@ -403,7 +403,7 @@ func (a *Authority) ProbeExternal(ctx context.Context, c *cluster.Cluster) []Pro
 	return all
 }
 
-// probe sends a request that has no effect. Any answer of the external CA counts, also one that refuses the method.
+// probe sends a request that has no effect. Any response of the external CA counts, also one that refuses the method.
 func (a *Authority) probe(ctx context.Context, root *Root, target string) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodHead, target, nil)
 	if err != nil {
@@ -418,7 +418,7 @@ func (a *Authority) probe(ctx context.Context, root *Root, target string) error 
 	resp.Body.Close()
 	switch resp.StatusCode {
 	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-		return fmt.Errorf("the server answered %s", resp.Status) // a proxy answers for an external CA that is down
+		return fmt.Errorf("the server answered %s", resp.Status) // a proxy responds for an external CA that is down
 	}
 	return nil
 }

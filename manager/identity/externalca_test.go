@@ -32,7 +32,7 @@ type cfssl struct {
 
 	mu      sync.Mutex
 	forge   func(*x509.Certificate)          // guarded by mu; changes what is signed
-	respond func(w http.ResponseWriter) bool // guarded by mu; answers itself if it returns true
+	respond func(w http.ResponseWriter) bool // guarded by mu; has written the response itself if it returns true
 	asked   []cfsslRequest                   // guarded by mu
 	// clients is the root of the clients' certificates; nil accepts any certificate. With anybody, clients need none. Both
 	// are guarded by mu.

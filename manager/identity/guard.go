@@ -21,8 +21,9 @@ import (
 // refuse the others forever. And whoever has a manager's disk has the root key anyway.
 const maxExpired = 365 * 24 * time.Hour
 
-// Guard decides by certificate who may call a handler. A connection keeps the certificate that it was opened with, and
-// a demoted manager may keep its certificate. So the guard also asks which nodes were removed or demoted.
+// Guard is authorization middleware: it decides by certificate who may call a handler. A connection keeps the
+// certificate that it was opened with, and a demoted manager may keep its certificate. So the guard also asks which
+// nodes were removed or demoted.
 type Guard struct {
 	store   *Store
 	removed func(nodeID string) bool

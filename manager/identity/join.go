@@ -25,8 +25,8 @@ const DefaultPort = 2377
 const (
 	joinAttempts = 5
 	joinPause    = 2 * time.Second
-	// unreachableLimit is how long addresses are tried at which no manager answers, because a person waits. A manager
-	// that answers but has no leader gets all attempts.
+	// unreachableLimit is how long addresses are tried at which no manager responds, because a person waits. A manager
+	// that responds but has no leader gets all attempts.
 	unreachableLimit = 5 * time.Second
 )
 
@@ -46,7 +46,7 @@ type JoinConfig struct {
 // Join makes this machine a node of the cluster that the token belongs to, and returns the node's identity. If Join
 // fails, it leaves nothing on disk.
 //
-// Managers that do not answer are tried again. A refusal is final. The returned error has the last error of each
+// Managers that do not respond are tried again. A refusal is final. The returned error has the last error of each
 // address.
 func Join(ctx context.Context, cfg JoinConfig) (Identity, error) {
 	id, err := join(ctx, cfg)
@@ -194,7 +194,7 @@ func (cfg *JoinConfig) joinVia(
 	return ParseCredentials(root.pem, []byte(resp.Certificate), keyPEM)
 }
 
-// isTransient reports whether the same request may succeed later: no manager answered, or the cluster has no leader.
+// isTransient reports whether the same request may succeed later: no manager responded, or the cluster has no leader.
 func isTransient(err error) bool {
 	if status, ok := errors.AsType[*StatusError](err); ok {
 		return status.Status >= 500

@@ -107,7 +107,7 @@ func TestJoinFailures(t *testing.T) {
 			s := newTestStore(t, &clock{})
 			client := testClient(time.Minute)
 			if slices.ContainsFunc(c.words, func(w string) bool { return strings.HasSuffix(w, "within") }) {
-				client = testClient(100 * time.Millisecond) // nobody answers
+				client = testClient(100 * time.Millisecond) // nobody responds
 			}
 			id, err := Join(t.Context(), JoinConfig{
 				Addrs: []string{c.addr}, Token: c.token, Store: s, Client: client, Attempts: 2, Pause: time.Millisecond,
@@ -137,7 +137,7 @@ func TestJoinFailures(t *testing.T) {
 	}
 }
 
-// testClient returns a client with this limit for addresses that do not answer and for the TLS handshake. It only
+// testClient returns a client with this limit for addresses that do not respond and for the TLS handshake. It only
 // connects to addresses of the test itself. The limit does not count for these connections.
 func testClient(dialTimeout time.Duration) *Client {
 	return NewClient(ClientConfig{

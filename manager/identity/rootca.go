@@ -214,7 +214,7 @@ func (ca *CA) issue(csrPEM []byte, id Identity, validity time.Duration, cover *P
 func dnsNames(unit string, id Identity) []string {
 	names := []string{unit, id.NodeID}
 	if id.Role == Manager {
-		names = append(names, caName) // any manager may answer requests for certificates
+		names = append(names, caName) // any manager may respond to requests for certificates
 	}
 	return names
 }

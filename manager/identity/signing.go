@@ -18,7 +18,7 @@ type AuthorityConfig struct {
 	Store  *Store
 	Now    func() time.Time // nil: time.Now
 	Rand   io.Reader        // nil: crypto/rand.Reader
-	Logger *slog.Logger     // logs external CAs that do not answer; nil means no logs
+	Logger *slog.Logger     // logs external CAs that do not respond; nil means no logs
 }
 
 // Authority is the certificate authority of a cluster. It signs with the managers' own root key or with an external CA,
@@ -68,7 +68,7 @@ func HasKey(c *cluster.Cluster) bool {
 // valid.
 //
 // As in Docker Swarm, an external CA that is configured for the root signs in place of the managers' own key. Its
-// answer is checked. During a rotation the cross-signed root follows the certificate, so that nodes that trust either
+// response is checked. During a rotation the cross-signed root follows the certificate, so that nodes that trust either
 // root accept it.
 func (a *Authority) Sign(ctx context.Context, c *cluster.Cluster, csrPEM []byte, id Identity) ([]byte, error) {
 	return a.Replace(ctx, c, csrPEM, id, Period{})
