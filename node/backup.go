@@ -64,7 +64,8 @@ func (n *Node) Backup(ctx context.Context, secret string, w io.Writer) error {
 	return nil
 }
 
-// CheckBackup reads a whole backup, like a recovery, and returns its description. Errors name the offset of damage.
+// CheckBackup reads a backup to its end, like a recovery, and returns its description. Errors name the offset of
+// damage.
 func CheckBackup(r io.Reader, secret backup.Secret) (*backup.Manifest, error) {
 	source, err := recovery.ReadBackup(r, secret)
 	if err != nil {

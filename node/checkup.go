@@ -154,7 +154,7 @@ func (m *membership) checkAddress() []doctor.Finding {
 func (m *membership) checkSession() []doctor.Finding {
 	const check = "session"
 	if why := m.refusedReason(); why != "" {
-		why, _, _ = strings.Cut(why, ". On the copy") // the advice has these steps
+		why, _, _ = strings.Cut(why, ". On the copy") // the hint has these steps
 		return []doctor.Finding{doctor.Broken(check,
 			"On the machine that is the copy: 1. Run 'miniswarm leave --force'. 2. Join again.", "%s", why)}
 	}

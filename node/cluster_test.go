@@ -60,7 +60,7 @@ func runWithEngine(m *testing.M) int {
 	return m.Run()
 }
 
-// serveEmptyEngine answers like an engine that has no containers and no networks.
+// serveEmptyEngine responds like an engine that has no containers and no networks.
 func serveEmptyEngine(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Api-Version", "1.41")

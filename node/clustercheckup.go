@@ -33,7 +33,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 	if d := lm.manager.Dispatcher(); d != nil {
 		clocks = d.ClockOffsets()
 	}
-	var mu sync.Mutex // guards c until all nodes have answered
+	var mu sync.Mutex // guards c until all nodes have responded
 	var c doctor.Cluster
 	gctx, cancel := context.WithTimeout(ctx, timedcheck.ClusterLimit)
 	defer cancel()

@@ -91,7 +91,7 @@ func (n *Node) SettleAttachments(ctx context.Context) {
 }
 
 // Leader implements engineapi.Control. An elected manager counts as the leader only once its loops run: before, it
-// has no dispatcher to answer with.
+// has no dispatcher to respond with.
 func (c control) Leader() (self bool, nodeID, addr string) {
 	self, nodeID, addr = c.Manager.Leader()
 	if self && c.Dispatcher() == nil {

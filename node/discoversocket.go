@@ -16,7 +16,7 @@ import (
 func discoverSocket(cfg Config) string { return filepath.Join(cfg.RunDir, "discover", "api.sock") }
 
 // listenForDiscovery opens the socket to every user of a container that mounts it, because tools such as Prometheus do
-// not run as root. Its folder keeps out the users of the machine.
+// not run as root. Its directory keeps out the users of the machine.
 func listenForDiscovery(path string) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, err

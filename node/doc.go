@@ -40,7 +40,7 @@
 //
 // # Status
 //
-// A node shows its state as metrics (package metrics), health checks (package health), and findings with advice
+// A node shows its state as metrics (package metrics), health checks (package health), and findings with hints
 // (package doctor). The same pages are served on the socket, to other nodes on a manager's cluster port, and to the
 // leader through the node's session. Managers show the pages of workers, which listen on no port.
 package node

@@ -18,7 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/checkup"
 )
 
-// portsTimeout limits the wait for all nodes' answers about the ports of domains.
+// portsTimeout limits the wait for all nodes' responses about the ports of domains.
 const portsTimeout = 2 * time.Second
 
 // wrongPorts asks the nodes whether replicas listen on the ports of their domains.
@@ -44,7 +44,7 @@ func (lm *localManager) wrongPorts(ctx context.Context) (found []doctor.Finding)
 			})
 		}
 	}
-	_ = g.Wait() // other checks name a node that does not answer
+	_ = g.Wait() // other checks name a node that does not respond
 	for svc := range snap.Services() {
 		found = append(found, checkup.WrongPorts(svc.Spec.Name, ofPorts[svc.ID])...)
 	}

@@ -56,7 +56,7 @@ func (n *Node) healthChecks() []health.Check {
 }
 
 // readyChecks returns the checks that the node does its work: it has a session with a leader, its routes are the
-// cluster's, its engine answers, and a manager knows everything that was committed.
+// cluster's, its engine responds, and a manager knows everything that was committed.
 func (n *Node) readyChecks() []health.Check {
 	m := n.current()
 	checks := []health.Check{{Name: "swarm", Ask: func(context.Context) error {

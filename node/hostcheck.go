@@ -45,7 +45,7 @@ func checkPoolsAreFree(pools []string, ranges []hostrange.Range) error {
 	return nil
 }
 
-// checkEngine refuses an engine with which the data plane cannot work. An engine that does not answer may start later.
+// checkEngine refuses an engine with which the data plane cannot work. An engine that does not respond may start later.
 func (n *Node) checkEngine(ctx context.Context) error {
 	if !n.cfg.DataPlane {
 		return nil

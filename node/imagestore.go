@@ -16,7 +16,7 @@ func openImages(m *membership, state imagestore.State) *imagestore.Store {
 	})
 }
 
-// deleteImages deletes a former manager's copies of the cluster's images. What remains costs only space.
+// deleteImages deletes a former manager's copies of the stored images. What remains costs only space.
 func deleteImages(stateDir string, logger *slog.Logger) {
 	if err := imagestore.Delete(filepath.Join(stateDir, statedir.ImagesDir)); err != nil {
 		logger.Warn("cannot delete a manager's images", "err", err, "todo", "delete the directory: a worker needs none")

@@ -163,7 +163,7 @@ func (n *Node) setBecomingManager(soon bool) {
 	n.becomingManager = soon
 }
 
-// listenSetting names what changes the address of the cluster port, for advice.
+// listenSetting names what changes the address of the cluster port, for hints.
 func (n *Node) listenSetting() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -26,7 +26,8 @@ import (
 	"github.com/miniswarm/miniswarm/manager/identity"
 )
 
-// recorder collects everything that nodes write and answer: their logs at level Debug, and the answers of their APIs.
+// recorder collects everything that nodes log and return: their logs at level Debug, and the responses of their
+// APIs.
 type recorder struct {
 	t *testing.T
 
@@ -93,7 +94,7 @@ func (r *recorder) addSecretsOf(n *Node) {
 // secretPart returns the part of a join token that must stay secret.
 func secretPart(token string) string { return token[strings.LastIndex(token, "-")+1:] }
 
-// ask sends a request to a node's socket and records the answer. Of a stream it reads only the beginning.
+// ask sends a request to a node's socket and records the response. Of a stream it reads only the beginning.
 func (r *recorder) ask(n *Node, method, path string, body any, header ...string) (int, string) {
 	r.t.Helper()
 	raw, err := json.Marshal(body)
@@ -155,8 +156,8 @@ func (r *recorder) join(n *Node, manager, token string) int {
 	return status
 }
 
-// No key, token or secret appears in a log or in an answer. The test takes a cluster through good and bad requests, and
-// then searches everything for every secret.
+// No key, token or secret appears in a log or in a response. The test takes a cluster through good and bad requests,
+// and then searches everything for every secret.
 func TestSecretsNeverLeak(t *testing.T) {
 	t.Parallel()
 	r := &recorder{t: t, responses: map[string]string{}, secrets: map[string]string{}}
@@ -351,10 +352,10 @@ func getPaths(t *testing.T, ids map[string]string) []string {
 		"/miniswarm/services/"+ids["services"]+"/explain?verbose=1")
 }
 
-// intended are the answers that show a secret to users who may manage the cluster, and which secret that is.
+// intended are the responses that show a secret to users who may manage the cluster, and which secret that is.
 var intended = map[string]string{"GET /swarm of": "a join token for", "GET /swarm/unlockkey of": "the unlock key"}
 
-// searchSecrets searches the logs and the answers for every secret.
+// searchSecrets searches the logs and the responses for every secret.
 func (r *recorder) searchSecrets() {
 	r.t.Helper()
 	r.mu.Lock()

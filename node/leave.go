@@ -216,7 +216,7 @@ func (m *membership) howToJoinAgain() string {
 		m.otherManagerAddr())
 }
 
-// otherManagerAddr returns the address of another manager, for advice.
+// otherManagerAddr returns the address of another manager, for hints.
 func (m *membership) otherManagerAddr() string {
 	if all := m.otherManagers(); len(all) > 0 {
 		return all[0].Addr

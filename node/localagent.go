@@ -130,7 +130,7 @@ func (m *membership) storedCertificates() *protocol.Sites {
 	return nil
 }
 
-// dial connects to the cluster port of a manager. Only a manager of this cluster can answer.
+// dial connects to the cluster port of a manager. Only a manager of this cluster can respond.
 func (m *membership) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if m.locked {
 		<-m.ending // without its key the node cannot prove its identity, so there is no use in trying

@@ -47,7 +47,7 @@ type localManager struct {
 }
 
 // openManager opens the store and prepares the manager. first returns the first objects of a new cluster, nil if the
-// cluster exists. peers are the members that the answer to a join named.
+// cluster exists. peers are the members that the response to a join named.
 func (m *membership) openManager(raftID uint64, first func() *cluster.Txn, peers []protocol.Member) (
 	*localManager, error,
 ) {
@@ -182,7 +182,7 @@ func (lm *localManager) serve(ctx context.Context, l net.Listener) error {
 		ErrorLog:          slog.NewLogLogger(lm.membership.logger.Handler(), slog.LevelDebug),
 		BaseContext:       func(net.Listener) context.Context { return ctx },
 
-		// The handler limits strangers. These two cover the requests that net/http would answer without it.
+		// The handler limits strangers. These two cover the requests that net/http would handle without it.
 		ReadTimeout:                  10 * time.Second,
 		DisableGeneralOptionsHandler: true,
 	}
@@ -235,7 +235,7 @@ func (lm *localManager) addrInGroup() (addr string, ok bool) {
 }
 
 // findConfiguredManagers finds out which managers are at the addresses in Config.ManagerAddrs. It returns when each
-// has answered or ctx ends.
+// has responded or ctx ends.
 func (lm *localManager) findConfiguredManagers(ctx context.Context) {
 	left := lm.membership.configuredManagerAddrs()
 	for len(left) > 0 {

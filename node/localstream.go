@@ -7,7 +7,7 @@ import (
 )
 
 // localStream connects the leader to its own agent with a pair of sockets. TCP and TLS would take a third of the
-// processor time of a backup. After a failure it returns nil, and the agent uses the cluster port.
+// CPU time of a backup. After a failure it returns nil, and the agent uses the cluster port.
 func (m *membership) localStream(id string) net.Conn {
 	lm := m.manager()
 	if lm == nil {

@@ -67,8 +67,8 @@ func (t *transports) close() {
 	}
 }
 
-// redialInterval is how often another connection is tried while a manager does not answer. The kernel repeats a lost
-// SYN only after a second. That is a third of the time after which a silent node is Down.
+// redialInterval is how often another connection is tried while a manager does not respond. The kernel repeats a lost
+// SYN only after a second. That is a third of the time after which an unreachable node is Down.
 const redialInterval = 200 * time.Millisecond
 
 // dialRepeatedly calls dial every redialInterval until one call ends, and returns its result. Earlier calls go on

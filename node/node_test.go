@@ -197,7 +197,7 @@ func TestManagerSurvivesARestart(t *testing.T) {
 	}
 }
 
-// A restarted manager answers "not ready" from its first answer on, never "use docker swarm init".
+// A restarted manager answers "not ready" from its first response on, never "use docker swarm init".
 func TestRestartedManagerIsNotReadyAtFirst(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
@@ -210,7 +210,7 @@ func TestRestartedManagerIsNotReadyAtFirst(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- again.Run(ctx) }()
-	for t.Context().Err() == nil { // without a pause, to get the first answer
+	for t.Context().Err() == nil { // without a pause, to get the first response
 		if conn, err := net.Dial("unix", n.cfg.Socket); err == nil {
 			conn.Close()
 			break

@@ -22,15 +22,17 @@ import (
 const (
 	// reportLifetime is how long the report of a node is used. Its checks write to the disk and try the kernel.
 	reportLifetime = time.Minute
-	// changingLifetime holds for a report that is about to cause a message, so that nothing is told that is over.
+	// changingLifetime applies to a report that is about to cause an alert, so that none is sent for a resolved
+	// problem.
 	changingLifetime = 4 * time.Second
-	// listTimeout is how long top and the page wait for new reports. After that they get the earlier ones.
+	// listTimeout is how long 'top' and the web UI wait for new reports. After that they get the earlier ones.
 	listTimeout = 2 * time.Second
 	// alertTimeout is the same for notifications, so that a slow node does not delay the alerts about others.
 	alertTimeout = 15 * time.Second
 )
 
-// problemCollector makes the leader's list of what is wrong. It does nothing while nobody asks.
+// problemCollector builds the leader's list of problems for 'top', the web UI and alerts, from checks of the cluster
+// and cached doctor reports of the nodes. It works only on demand.
 type problemCollector struct {
 	lm *localManager
 	// rounds asks run to renew the reports, and to close the channel then.
@@ -52,7 +54,7 @@ func newProblemCollector(lm *localManager) *problemCollector {
 }
 
 // findings runs all checks of the cluster that can find a problem without asking anybody. unknown has the subjects that
-// cannot be judged.
+// cannot be evaluated.
 func (s *problemCollector) findings(
 	snap *cluster.Snapshot, volumes *volumelist.List, now time.Time,
 ) (found []doctor.Finding, unknown []string) {
@@ -75,7 +77,8 @@ func (s *problemCollector) findings(
 		checkup.Notifications(snap, s.lm.reporter.Refused())), unknown
 }
 
-// survey returns the list, also as the notifications need it. It waits for the reports that are due until ctx ends.
+// survey returns the list of problems, and the same list as input for alerts. It waits for the reports that are due
+// until ctx ends.
 func (s *problemCollector) survey(ctx context.Context) ([]doctor.Finding, notify.Survey) {
 	done := make(chan struct{})
 	select {
@@ -101,7 +104,7 @@ func (s *problemCollector) survey(ctx context.Context) ([]doctor.Finding, notify
 	return list, survey
 }
 
-// run asks nodes and external CAs for the surveys, until ctx ends.
+// run refreshes the nodes' reports and probes external CAs whenever survey requests a round, until ctx ends.
 func (s *problemCollector) run(ctx context.Context) {
 	var probed time.Time
 	var rounds sync.WaitGroup

@@ -15,9 +15,10 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/recovery"
 )
 
-// recoverAll makes this machine the only node of the backup's cluster, with all its volumes. It checks what it can,
-// stages images and volumes while it reads the backup to its end, activates the volumes, and writes the cluster last.
-// So nothing runs before all is in place, and an interrupted run leaves a machine that is in no cluster.
+// recoverAll performs a disaster recovery from a full backup. It makes this machine the only node of the backup's
+// cluster, with all its volumes. It checks what it can, stages images and volumes while it reads the backup to its end,
+// activates the volumes, and writes the cluster last. So nothing runs before all is in place, and an interrupted run
+// leaves a machine that is in no cluster.
 //
 // It holds changing throughout: an agent that started meanwhile would delete what is staged.
 func (n *Node) recoverAll(ctx context.Context, req backup.RecoverRequest, from *recovery.Source) (

@@ -29,10 +29,10 @@ const rejoinTimeout = 15 * time.Second
 var errRejoining = errors.New("the daemon or another rejoin has found the recovered cluster first, " +
 	"and is making this node a worker of it")
 
-// rejoinIfNeeded is the advice after something else has ended the membership during a rejoin.
+// rejoinIfNeeded is the hint after something else has ended the membership during a rejoin.
 const rejoinIfNeeded = "run 'miniswarm doctor' here, and rejoin again only if its check \"session\" fails"
 
-// interrupted answers a rejoin during which this membership has ended.
+// interrupted is the response to a rejoin during which this membership has ended.
 func (m *membership) interrupted() error {
 	err, advice := m.endErr(), rejoinIfNeeded
 	switch {
@@ -97,7 +97,7 @@ func (n *Node) rejoin(ctx context.Context, m *membership, addr string, keep bool
 	}
 }
 
-// explainNoResponse adds the next step to the error of a request to the address that rejoin was given.
+// explainNoResponse adds a hint to the error of a request to the address that rejoin was given.
 func explainNoResponse(err error) error {
 	const hint = "check the address, that the manager there runs and is unlocked, and that no firewall blocks the port"
 	switch op, isNetwork := errors.AsType[*net.OpError](err); {

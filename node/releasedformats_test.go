@@ -23,8 +23,8 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
-// formatDir has what commit 16071de wrote: the state of a locked manager that lost its power, a backup, and the answers
-// of its API. testdata/write.sh made the files.
+// formatDir has what commit 16071de wrote: the state of a locked manager that lost its power, a backup, and the
+// responses of its API. testdata/write.sh made the files.
 const formatDir = "testdata/format1/"
 
 func releasedFile(t *testing.T, name string) string {
@@ -95,7 +95,7 @@ func unpackState(t *testing.T, c *Config) {
 	must(t, state.Save(c.StateDir))
 }
 
-// checkReleasedCluster compares a cluster with the recorded answers, and checks that it still works.
+// checkReleasedCluster compares a cluster with the recorded responses, and checks that it still works.
 func checkReleasedCluster(t *testing.T, n *Node, stop func() error) {
 	t.Helper()
 	write(t, n, "new")

@@ -35,7 +35,7 @@ func get(t *testing.T, tr http.RoundTripper, url string) (int, string) {
 	return resp.StatusCode, string(body)
 }
 
-// has looks for a finding. A finding that is not ok must come with advice.
+// has looks for a finding. A finding that is not ok must come with a hint.
 func has(fs []doctor.Finding, check string, level doctor.Level, says string) bool {
 	return slices.ContainsFunc(fs, func(f doctor.Finding) bool {
 		return f.Check == check && f.Level == level && strings.Contains(f.Says, says) &&
@@ -80,7 +80,7 @@ func TestStatusOfANodeWithoutCluster(t *testing.T) {
 	}
 }
 
-// The status of a manager and a worker whose engines do not answer.
+// The status of a manager and a worker whose engines do not respond.
 func TestStatusInACluster(t *testing.T) {
 	t.Parallel()
 	c := &testCluster{t: t}
@@ -134,7 +134,7 @@ func TestStatusInACluster(t *testing.T) {
 			t.Errorf("%s without a certificate: %d", path, status)
 		}
 	}
-	// A slow answer looks like a wrong clock, and a late heartbeat like a node that is down.
+	// A slow response looks like a wrong clock, and a late heartbeat like a node that is down.
 	wait.Until(t, func() error { return checkReports(t, first, worker) })
 }
 

@@ -14,13 +14,13 @@ import (
 const untrustedDelay = 3 * time.Second
 
 // The most likely reason why managers refuse this node's certificate, and what to do. The containers stay until a
-// person has decided: the answers may come from machines that are not the cluster's.
+// person has decided: the responses may come from machines that are not the cluster's.
 const (
 	textUntrusted = "the managers do not trust this node's certificate: most likely this node was removed while the " +
 		"root CA was changed, or these managers belong to another cluster"
 	hintUntrusted = "run 'miniswarm node ls' on a manager; if this node is missing there, run 'miniswarm leave --force' " +
 		"here and then 'miniswarm join' with a new token ('miniswarm token worker' on a manager)"
-	// doctorHintUntrusted is hintUntrusted in the form of doctor's advice.
+	// doctorHintUntrusted is hintUntrusted worded for a finding of doctor.
 	doctorHintUntrusted = "1. Run 'miniswarm node ls' on a manager. " +
 		"2. If this node is missing there, run 'miniswarm leave --force' here. " +
 		"3. Then run 'miniswarm join' here with a new token ('miniswarm token worker' on a manager). " +

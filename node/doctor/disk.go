@@ -148,8 +148,8 @@ func formatBytes(n uint64) string {
 	return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
 }
 
-// FreeSpaceAdvice says how to free space on the file system of a state directory. engineDir is where the engine keeps
-// images and containers, "" if that is not known.
+// FreeSpaceAdvice returns a hint on how to free space on the file system of a state directory. engineDir is where the
+// engine keeps images and containers, "" if that is not known.
 func FreeSpaceAdvice(stateDir, engineDir string) string {
 	var ways []string
 	// Package node keeps this log when it recovers a cluster.

@@ -88,7 +88,7 @@ func liveRestore(info system.Info) string {
 	return "live-restore is off: containers stop when the engine restarts"
 }
 
-// engineDir returns where the engine keeps images and containers. If the engine does not answer, that is the default
+// engineDir returns where the engine keeps images and containers. If the engine does not respond, that is the default
 // directory.
 func (m Machine) engineDir(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, engineTimeout)
@@ -129,7 +129,7 @@ func (m Machine) mounts() []Finding {
 	return []Finding{Good(check, "the engine shares miniswarm's mounts, so containers can get their secrets")}
 }
 
-// socketServer returns the process that answers on the engine's socket, 0 if it is in another PID namespace.
+// socketServer returns the process that responds on the engine's socket, 0 if it is in another PID namespace.
 // SO_PEERCRED would return the process that has opened the socket, which is systemd for docker.socket.
 func socketServer(path string) (pid int, err error) {
 	dialer := net.Dialer{Timeout: engineTimeout, Control: func(_, _ string, c syscall.RawConn) (err error) {

@@ -1,4 +1,5 @@
-// Package doctor finds out what is wrong with a machine and its cluster, and what to do about it.
+// Package doctor implements the checks of 'miniswarm doctor': it finds the problems of a machine and its cluster, and
+// gives a hint for each.
 //
 // This package makes the checks that need no daemon: disk, kernel, settings and engine. A running node adds what it
 // knows about its session, certificates and peers, and the leader adds what concerns the cluster. All results are
@@ -7,8 +8,8 @@
 // Checks disturb nothing: they write one small file to measure the disk, and try the kernel in a network namespace of
 // their own.
 //
-// Package node/internal/checkup has the checks of a running node and of the leader. Package node/health answers
-// monitors, without advice.
+// Package node/internal/checkup has the checks of a running node and of the leader. Package node/health serves
+// monitoring systems, without hints.
 package doctor
 
 import "github.com/miniswarm/miniswarm/internal/health/problems"
@@ -29,7 +30,7 @@ const (
 // Report contains the findings of one node.
 type Report = problems.Report
 
-// Cluster contains the leader's findings about the cluster, and the reports of all nodes that answered.
+// Cluster contains the leader's findings about the cluster, and the reports of all nodes that responded.
 type Cluster = problems.Cluster
 
 // Good returns a finding that needs no action.
@@ -38,12 +39,12 @@ func Good(check, says string, args ...any) Finding { return problems.Good(check,
 // Note returns a finding that needs no action, but that the user should see.
 func Note(check, says string, args ...any) Finding { return problems.Note(check, says, args...) }
 
-// Bad returns a warning. cure says what to do.
+// Bad returns a warning. hint says what to do.
 func Bad(check, hint, says string, args ...any) Finding {
 	return problems.Bad(check, hint, says, args...)
 }
 
-// Broken returns a failure. cure says what to do.
+// Broken returns a failure. hint says what to do.
 func Broken(check, hint, says string, args ...any) Finding {
 	return problems.Broken(check, hint, says, args...)
 }

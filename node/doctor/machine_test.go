@@ -17,7 +17,7 @@ import (
 	"github.com/docker/docker/api/types/system"
 )
 
-// has looks for a finding. A finding that is not ok must come with advice.
+// has looks for a finding. A finding that is not ok must come with a hint.
 func has(fs []Finding, check string, level Level, says string) bool {
 	return slices.ContainsFunc(fs, func(f Finding) bool {
 		return f.Check == check && f.Level == level && strings.Contains(f.Says, says) && (level == Ok) == (f.Cure == "")

@@ -52,7 +52,8 @@ func statColumn(text, name string) (values []int) {
 	return values
 }
 
-// finding judges the table. The kernel counts overflows since boot, so they are a warning only while a cause remains.
+// finding evaluates the table. The kernel counts overflows since boot, so they are a warning only while a cause
+// remains.
 func (t neighborTable) finding() Finding {
 	const check = "neighbor table"
 	says := fmt.Sprintf("the %s neighbor table has %d of at most %d entries", t.family, t.entries, t.limit)

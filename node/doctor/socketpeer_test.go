@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// This process opens the socket, as systemd does, and another one answers.
+// This process opens the socket, as systemd does, and another one responds.
 func TestSocketServerIsTheProcessThatResponds(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path})

@@ -1,5 +1,6 @@
 // Package health serves /healthz and /readyz: a list of named checks, with status 503 if one of them fails. These
-// are for monitors. The checks for people, with advice, are in the packages node/doctor and node/internal/checkup.
+// are for monitoring systems. The checks for people, with hints, are in the packages node/doctor and
+// node/internal/checkup.
 package health
 
 import (

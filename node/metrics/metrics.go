@@ -1,6 +1,6 @@
 // Package metrics shows the state of a node as Prometheus metrics.
 //
-// Values that exist at any time, like raft's term or the number of tasks, are read when Prometheus asks: see [View]
+// Values that exist at any time, like raft's term or the number of tasks, are read on each scrape: see [View]
 // and the table in series.go. Durations are recorded in histograms when they happen: see [Metrics].
 //
 // Labels have few values: states, roles, operations and classes of errors. They never contain names or ids of

@@ -11,7 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// table contains all series that are read when Prometheus asks.
+// table contains all series that are read on each scrape.
 var table = slices.Concat(nodeSeries, agentSeries, resourceSeries, meshSeries, raftSeries, leaderSeries, clusterSeries,
 	diskSeries, imageSeries, backupSeries, domainSeries, serviceSeries)
 

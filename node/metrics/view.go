@@ -52,7 +52,7 @@ type Leader struct {
 // emit reports a value with the values of its labels.
 type emit func(value float64, labels ...string)
 
-// series is a metric that is read when Prometheus asks for it.
+// series is a metric that is read on each scrape for it.
 type series struct {
 	group, name, help string
 	counter           bool
@@ -135,7 +135,7 @@ func (r *raftView) role() string {
 	return "follower"
 }
 
-// count returns the number of voters, of learners, and of voters that answer.
+// count returns the number of voters, of learners, and of voters that respond.
 func (r *raftView) count() (voters, learners, reachable int) {
 	for _, m := range r.Members {
 		switch {

@@ -12,7 +12,7 @@
 //  3. It deletes any replica that it has, saves its raft id, and opens a new replica.
 //
 // If the machine stops in between, it starts with step 2, as does a manager that has lost its replica. Asking again is
-// harmless: the group gives the same answer until the member has caught up, and a new raft id afterwards. If a step
+// harmless: the group gives the same response until the member has caught up, and a new raft id afterwards. If a step
 // fails, the supervisor tries again every second and renews the certificate, because the node may be a worker again.
 //
 // # Demotion

@@ -68,8 +68,8 @@ func Join(
 	}
 }
 
-// requestMembership sends one request. A manager that does not lead returns the leader's address instead of an
-// answer.
+// requestMembership sends one request. A manager that does not lead returns the leader's address instead of a
+// response.
 func requestMembership(ctx context.Context, client *http.Client, addr string, body []byte) (
 	response *protocol.JoinResponse, leader string, err error,
 ) {

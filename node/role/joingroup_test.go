@@ -41,7 +41,7 @@ func (f fakeManagers) credentials(id string, role identity.Role) *identity.Store
 	return store
 }
 
-// serve returns the address of a manager that answers with h.
+// serve returns the address of a manager that responds with h.
 func (f fakeManagers) serve(role identity.Role, h http.HandlerFunc) string {
 	f.t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -83,7 +83,7 @@ func accept(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(protocol.JoinResponse{RaftID: 42, Members: []protocol.Member{{RaftID: 1}}})
 }
 
-// handlers answer requests in memory, by address. Others cannot be reached.
+// handlers respond to requests in memory, by address. Others cannot be reached.
 type handlers map[string]http.HandlerFunc
 
 func (h handlers) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -159,7 +159,7 @@ func TestJoinFindsTheLeader(t *testing.T) {
 	}
 }
 
-// A machine with the certificate of a worker answers at a manager's address. Join does not trust it.
+// A machine with the certificate of a worker responds at a manager's address. Join does not trust it.
 func TestJoinTrustsOnlyManagers(t *testing.T) {
 	ca, err := identity.NewCA(identity.CAConfig{})
 	must(t, err)

@@ -47,7 +47,7 @@ type Machine[P Parts] interface {
 	Join(ctx context.Context) (*protocol.JoinResponse, error)
 	// Forget deletes the replica on disk, if there is one.
 	Forget() error
-	// Note saves the answer of the raft group on disk.
+	// Note saves the response of the raft group on disk.
 	Note(response *protocol.JoinResponse) error
 	// Open opens a new replica and prepares the parts that use it.
 	Open(response *protocol.JoinResponse) (P, error)
@@ -209,7 +209,7 @@ func (s *Supervisor[P]) awaitChange(ctx context.Context, timeout time.Duration) 
 	}
 }
 
-// becomeManager joins the raft group and opens a replica. It may be repeated: the group gives the same answer until
+// becomeManager joins the raft group and opens a replica. It may be repeated: the group gives the same response until
 // the member has caught up.
 func (s *Supervisor[P]) becomeManager(ctx context.Context) (none P, err error) {
 	response, err := s.cfg.Machine.Join(ctx)

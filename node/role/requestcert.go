@@ -34,7 +34,7 @@ type Renewal struct {
 	Expired  bool // this node's certificate is expired or not valid yet
 }
 
-// Certify gets a certificate for a key: from this machine's manager if it leads, else from any manager that answers.
+// Certify gets a certificate for a key: from this machine's manager if it leads, else from any manager that responds.
 // A manager with an invalid certificate issues its own if that fails: the other managers' certificates may be invalid
 // too, and an external CA refuses such a client.
 func (r Renewal) Certify(ctx context.Context, csrPEM []byte) (identity.IssueResponse, error) {
@@ -83,7 +83,7 @@ func isRefusal(err error) bool {
 	return ok && response.Status < 500
 }
 
-// managersToAsk returns the other managers, the leader first: it answers without asking others, and another manager
+// managersToAsk returns the other managers, the leader first: it responds without asking others, and another manager
 // may be down. This node's own manager would only name the leader.
 func (r Renewal) managersToAsk() []protocol.ManagerAddr {
 	isOwn := func(a protocol.ManagerAddr) bool { return a.NodeID == r.NodeID }

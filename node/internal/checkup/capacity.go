@@ -18,8 +18,9 @@ import (
 // maxLosses is how many nodes the check of spare capacity names before it ends.
 const maxLosses = 6
 
-// FailoverCapacity finds the nodes whose loss would leave replicas without a node. It says nothing about a cluster of one
-// node, whose owner knows that. Pinned replicas get a note instead of a warning, because their owner has chosen that.
+// FailoverCapacity finds the nodes whose loss would leave replicas without a node. It says nothing about a cluster of
+// one node, whose owner knows that. Pinned replicas get a note instead of a warning, because their owner has chosen
+// that.
 func FailoverCapacity(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 	const check = "spare capacity"
 	const intended = "; no action is needed unless they must survive that failure"

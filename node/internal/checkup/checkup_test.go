@@ -20,7 +20,7 @@ import (
 
 var now = time.Unix(1_800_000_000, 0)
 
-// has looks for a finding. A finding that is not ok must come with advice.
+// has looks for a finding. A finding that is not ok must come with a hint.
 func has(fs []doctor.Finding, check string, level doctor.Level, says string) bool {
 	return slices.ContainsFunc(fs, func(f doctor.Finding) bool {
 		return f.Check == check && f.Level == level && strings.Contains(f.Says, says) &&
@@ -44,7 +44,7 @@ func newNode(id, hostname string, role swarm.NodeRole, state swarm.NodeState) *c
 	return n
 }
 
-// oneManagerSilent is a group of three managers in which n1 does not answer.
+// oneManagerSilent is a group of three managers in which n1 does not respond.
 var oneManagerSilent = raftstore.Status{
 	Members:   []protocol.Member{{RaftID: 1, NodeID: "n1"}, {RaftID: 2, NodeID: "n2"}, {RaftID: 3, NodeID: "n3"}},
 	Reachable: map[uint64]bool{2: true, 3: true},
@@ -159,7 +159,7 @@ func TestAdviceForALostManager(t *testing.T) {
 	}
 }
 
-// With autolock, a manager that does not answer may be locked. A worker is never locked.
+// With autolock, a manager that does not respond may be locked. A worker is never locked.
 func TestAdviceForASilentManagerNamesTheLock(t *testing.T) {
 	for _, autolock := range []bool{false, true} {
 		c := &cluster.Cluster{}

@@ -79,7 +79,7 @@ func WrongPorts(name string, texts []string) (found []doctor.Finding) {
 }
 
 const (
-	// failingSpan is the least time whose requests are judged together.
+	// failingSpan is the shortest period whose requests are evaluated together.
 	failingSpan = 30 * time.Second
 	// fewErrors are no state yet. Counts that are made from rates are not whole.
 	fewErrors = 2.5

@@ -19,8 +19,8 @@ const (
 	maxImages = 5
 )
 
-// Images finds the images that no manager has, or not all, and those that nothing uses. It says nothing about a cluster
-// that keeps none.
+// Images finds the stored images that some or all managers lack, and those that nothing uses. It says nothing about a
+// cluster that keeps none.
 func Images(snap *cluster.Snapshot, now time.Time) (found []doctor.Finding) {
 	list := storedimages.List(snap)
 	var lost, few []string

@@ -11,10 +11,10 @@ import (
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
-// lastinglyFull is how long a node's processors are full before that is more than a peak.
+// lastinglyFull is how long a node's CPUs must be saturated before that counts as more than a peak.
 const lastinglyFull = time.Minute
 
-// Load names what has run out. It warns of nodes whose memory is full, or whose processors stay full.
+// Load names what has run out. It warns of nodes whose memory is full, or whose CPUs stay full.
 func Load(h *usage.History, snap *cluster.Snapshot, now time.Time) (found []doctor.Finding) {
 	if p, full := h.FullNodes(snap, now, lastinglyFull); full {
 		f := problems.Shortage(p)
@@ -34,7 +34,7 @@ func Load(h *usage.History, snap *cluster.Snapshot, now time.Time) (found []doct
 	return found
 }
 
-// autoscaleHints has the advice for each decision that is hindered.
+// autoscaleHints has the hint for each autoscaling decision that is blocked.
 var autoscaleHints = map[autoscale.Code]string{
 	autoscale.AtMax:  "Raise max with 'miniswarm service update --autoscale ... SERVICE'.",
 	autoscale.NoNode: "Add a node, or see what the nodes lack: 'miniswarm service explain SERVICE'.",

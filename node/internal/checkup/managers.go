@@ -19,7 +19,7 @@ import (
 // nodesForThree is the number of nodes from which on a cluster should have three managers.
 const nodesForThree = 3
 
-// Quorum checks how many managers answer, and how many more may fail.
+// Quorum checks how many managers respond, and how many more may fail.
 func Quorum(st raftstore.Status, snap *cluster.Snapshot) []doctor.Finding {
 	const check = "quorum"
 	var out []doctor.Finding
@@ -68,7 +68,7 @@ func Quorum(st raftstore.Status, snap *cluster.Snapshot) []doctor.Finding {
 	return out
 }
 
-// ExternalCAs checks whether the external CAs answer, and names the nodes whose promotion waits for them. Everything
+// ExternalCAs checks whether the external CAs respond, and names the nodes whose promotion waits for them. Everything
 // else continues without them, so nothing else shows the failure.
 func ExternalCAs(probes []identity.Probe, snap *cluster.Snapshot, members []protocol.Member) []doctor.Finding {
 	const check = "external CA"

@@ -54,7 +54,8 @@ func ReplicatedStores(snap *cluster.Snapshot) (found []doctor.Finding) {
 	return found
 }
 
-// howToSeparate says how to move one of the members that are together, or returns "" if their constraints allow none to.
+// howToSeparate says how to move one of the members that are together, or returns "" if their constraints allow none
+// to.
 func howToSeparate(
 	snap *cluster.Snapshot, together []*cluster.Service, nodes []*cluster.Node, byNode map[string][]*cluster.Service,
 ) string {

@@ -55,7 +55,7 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 	_, tooManyPorts := errors.AsType[*ingress.PortLimitError](err)
 	var f doctor.Finding
 	switch {
-	case errors.Is(errors.Join(err, routing.Err), docker.ErrUnavailable): // the engine's own check has the cure
+	case errors.Is(errors.Join(err, routing.Err), docker.ErrUnavailable): // the engine's own check has the hint
 		f = doctor.Note(checkDataPlane, "not checked, because the engine is not responding")
 	case tooManyPorts:
 		f = doctor.Broken(checkDataPlane, "Publish fewer ports, or "+openfiles.Hint+".", "%v", err)
@@ -195,7 +195,7 @@ func pingWithRetries(ctx context.Context, addrs []netip.Addr) (map[netip.Addr]bo
 	return responded, nil
 }
 
-// allRespond says that all other nodes answer, and how many of them on each way that is in use.
+// allRespond says that all other nodes respond, and how many of them on each way that is in use.
 func allRespond(total, direct, vxlan, tunneled int) string {
 	names := []string{"without a tunnel", "through a VXLAN tunnel", "through a WireGuard tunnel"}
 	var ways []string

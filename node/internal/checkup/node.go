@@ -1,8 +1,8 @@
 // Package checkup turns what a running node and the leader know into findings for 'miniswarm doctor'.
 //
-// Package doctor checks what can be seen without a daemon. The functions here judge the rest: certificates, clocks,
-// managers and networking of a node, and on the leader the nodes, managers and services of the cluster. Advice is
-// read in an emergency: it is a command, or a few steps in order. Package node/health answers monitors instead.
+// Package doctor checks what can be seen without a daemon. The functions here check the rest: certificates, clocks,
+// managers and networking of a node, and on the leader the nodes, managers and services of the cluster. A hint is read
+// in an emergency: it is a command, or a few steps in order. Package node/health serves monitoring systems instead.
 package checkup
 
 import (
@@ -99,7 +99,7 @@ func RootExpiry(bundle []byte) (first time.Time) {
 	}
 }
 
-// setClocks is the advice for clocks that differ.
+// setClocks is the hint for clocks that differ.
 const setClocks = "Synchronize the clocks of both machines with NTP (chrony or systemd-timesyncd)."
 
 // Clock checks how far a machine's clock is ahead of the leader's. whose names the machine: "this machine's".
@@ -145,7 +145,7 @@ func invalidCertificate(addr string, e *identity.ClockError) doctor.Finding {
 		addr, format(e.NotBefore), format(e.NotAfter), format(e.Local))
 }
 
-// ManagerResponse is what came of asking a manager's cluster port.
+// ManagerResponse is the result of probing a manager's cluster port.
 type ManagerResponse struct {
 	Addr string
 	Err  error
@@ -154,7 +154,7 @@ type ManagerResponse struct {
 	Ahead    time.Duration
 }
 
-// Managers checks whether the other managers answer, and this machine's clock.
+// Managers checks whether the other managers respond, and this machine's clock.
 func Managers(responses []ManagerResponse, untrustedAdvice string) (out []doctor.Finding) {
 	if len(responses) == 0 {
 		return nil

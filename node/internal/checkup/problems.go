@@ -23,7 +23,7 @@ const (
 const onNode = "on/"
 
 // Problems returns the list of what is wrong, from the findings about the cluster and the reports of the nodes that
-// have answered, by id.
+// have responded, by id.
 func Problems(
 	snap *cluster.Snapshot, st raftstore.Status, findings []doctor.Finding, reports map[string]doctor.Report,
 ) []doctor.Finding {
@@ -47,7 +47,7 @@ func hasSubject(list []doctor.Finding, subject string) bool {
 }
 
 // Survey returns the list of [Problems] for the notifications. A note neither begins nor ends an alert, nor does a
-// subject in unknown, or one of a node that has not answered or not finished its checks.
+// subject in unknown, or one of a node that has not responded or not finished its checks.
 func Survey(
 	snap *cluster.Snapshot, list []doctor.Finding, unknown []string, reports map[string]doctor.Report,
 ) (s notify.Survey) {

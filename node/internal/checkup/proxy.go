@@ -11,7 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
-// Proxy checks this node's proxy. A node without domains has none.
+// Proxy checks this node's reverse proxy. A node without domains has none.
 func Proxy(st proxyhost.Status) []doctor.Finding {
 	const (
 		check   = "proxy"

@@ -32,7 +32,7 @@ func moveNetwork(name string, isIngress bool, note, flags string) string {
 		"then the same with '--network-rm %[1]s'. 3. Run 'miniswarm network rm %[1]s'.", name, note, flags)
 }
 
-// LocalSubnets compares the networks of this node with the routes, addresses and name servers that it has now.
+// LocalSubnets compares the networks of this node with the routes, addresses and DNS servers that it has now.
 func LocalSubnets(mesh *ingress.Mesh) (out []doctor.Finding) {
 	overlaps, err := mesh.Overlaps()
 	if err != nil {

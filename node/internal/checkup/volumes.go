@@ -29,7 +29,7 @@ const (
 	maxVolumes = 5
 )
 
-// Volumes finds missing volumes, disks that fill, names that are on several nodes, and spare copies that are not
+// Volumes finds missing volumes, disks that fill, names that are on several nodes, and standby copies that are not
 // renewed. It says nothing about a cluster without volumes.
 func Volumes(snap *cluster.Snapshot, l *volumelist.List) []doctor.Finding {
 	if len(l.Volumes) == 0 {
@@ -179,7 +179,7 @@ func intended(snap *cluster.Snapshot, entries []volumelist.Entry) bool {
 	return placed
 }
 
-// AskForUnnamed returns a node's volumes without a name that hold data. An unreachable node has its own finding.
+// AskForUnnamed returns a node's anonymous volumes that hold data. An unreachable node has its own finding.
 func AskForUnnamed(ctx context.Context, dial volumereport.Dial, id string) (_ []volumereport.Unnamed, timedOut bool) {
 	ctx, cancel := context.WithTimeout(ctx, timedcheck.ResponseLimit)
 	defer cancel()

@@ -1,4 +1,5 @@
-// Package datakeys keeps the data keys of a manager's disk in one file, raft.key.
+// Package datakeys manages the keys for encryption at rest and autolock. It keeps the data keys of a manager's disk in
+// one file, raft.key.
 //
 // The data keys encrypt the raft log and its snapshots, and, through a derived key, the key of the manager's
 // certificate. In a cluster with autolock the file itself is sealed with a key derived from the unlock key, so that
@@ -128,7 +129,7 @@ func (s *Store) Load(unlock identity.UnlockKey) error {
 	return nil
 }
 
-// orReplaceManager ends the advice about keys that are lost.
+// orReplaceManager ends the hint about keys that are lost.
 const orReplaceManager = ", or run 'miniswarm leave --force' and join again. " +
 	"Leaving deletes this manager's data: if it is the only manager, " +
 	"run 'miniswarm recover --from BACKUP' instead (docs/recovery.md)"

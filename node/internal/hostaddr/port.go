@@ -16,7 +16,7 @@ func ProbePort(addr, setting string) error {
 	return l.Close()
 }
 
-// ListenError adds advice to the error of a failed net.Listen on the cluster port. setting names what changes the
+// ListenError adds a hint to the error of a failed net.Listen on the cluster port. setting names what changes the
 // address.
 func ListenError(err error, setting string) error {
 	advice := "choose another address or port"

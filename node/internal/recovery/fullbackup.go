@@ -32,7 +32,7 @@ type Volumes interface {
 	Activate(ctx context.Context, name string) error
 }
 
-// fullBackup is what a backup of 'backup --all' has besides the cluster's state. It may come from a pipe, so it is
+// fullBackup is what a full backup ('backup --all') has besides the cluster's state. It may come from a pipe, so it is
 // read once.
 type fullBackup struct {
 	in *archive.Reader
@@ -166,8 +166,8 @@ func hasVolume(volumes []archive.Volume, name, node string) bool {
 	return slices.ContainsFunc(volumes, func(v archive.Volume) bool { return v.Name == name && v.NodeID == node })
 }
 
-// RestoreAll restores the volumes of a whole backup, and returns the plan for its cluster. The volumes are activated
-// only when the whole backup is verified. A dry run reads it too, and writes nothing.
+// RestoreAll restores the volumes of a full backup, and returns the plan for its cluster. The volumes are activated
+// only when all of the backup is verified. A dry run reads it too, and writes nothing.
 func (m *Machine) RestoreAll(ctx context.Context, req backup.RecoverRequest, from *Source, to Volumes) (*Plan, error) {
 	// Reading may take hours, so whatever can be refused is refused before.
 	copied, err := from.full.readState()

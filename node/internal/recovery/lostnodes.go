@@ -146,7 +146,7 @@ func (w *fullBackup) unrestored(snap *cluster.Snapshot) (places []volumeplace.Pl
 }
 
 // moveVolumes records that the data of the places is on the node now, or, for false, that it is not restored. Transfers
-// and spare copies have gone with the machines. The host names keep a volume outdated if its old machine joins again.
+// and standby copies have gone with the machines. The host names keep a volume outdated if its old machine joins again.
 func moveVolumes(snap *cluster.Snapshot, places map[volumeplace.Place]bool, node string, now time.Time) (
 	changes []cluster.Change, warnings []string,
 ) {
@@ -192,7 +192,7 @@ func moveVolumes(snap *cluster.Snapshot, places map[volumeplace.Place]bool, node
 	return changes, warnings
 }
 
-// refuseSurvivors refuses to forget a manager that answers: its replicas would run a second time.
+// refuseSurvivors refuses to forget a manager that responds: its replicas would run a second time.
 func (p *Plan) refuseSurvivors(snap *cluster.Snapshot) error {
 	for n := range snap.Nodes() {
 		if p.survivors[n.ID] {

@@ -100,8 +100,8 @@ func TestRestoredReplicaKeepsItsAddress(t *testing.T) {
 
 	var got []swarm.NetworkAttachment
 	for _, c := range orchestrator.Next(state.Snapshot(), time.Now(), cluster.SeededIDs(1)).Changes {
-		if full, ok := c.Object.(*cluster.Task); ok && full.ID == task.ID && full.NodeID == n.ID {
-			got = full.NetworksAttachments
+		if put, ok := c.Object.(*cluster.Task); ok && put.ID == task.ID && put.NodeID == n.ID {
+			got = put.NetworksAttachments
 		} else if c.ID == task.ID && c.Task != nil {
 			got = c.Task.NetworksAttachments
 		}

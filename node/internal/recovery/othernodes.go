@@ -15,9 +15,9 @@ import (
 )
 
 // otherNodes changes the nodes of the other machines, and reports them. The other managers stay, as workers. When one
-// of them comes back, its agent learns what to run, like that of any node that was away. Those that do not answer count
-// as lost, so the leader soon replaces their tasks. The survivors are awaited instead, and so are workers that may not
-// find this manager by themselves.
+// of them comes back, its agent learns what to run, like that of any node that was away. Those that do not respond
+// count as lost, so the leader soon replaces their tasks. The survivors are awaited instead, and so are workers that
+// may not find this manager by themselves.
 func (p *Plan) otherNodes(snap *cluster.Snapshot, now time.Time) (changes []cluster.Change) {
 	r := &p.Report
 	// The managers may have changed since a backup, so its addresses do not tell what the workers know.

@@ -1,11 +1,12 @@
-// Package recovery turns the data of a cluster that has lost its managers into a cluster whose only manager is this
-// machine.
+// Package recovery implements recovery from a loss of quorum, and disaster recovery from a backup. It turns the data of
+// a cluster that has lost its managers into a cluster whose only manager is this machine.
 //
 // [Machine.Plan] reads the source and works out the new cluster in memory. [Machine.Write] puts it on disk. A crash
 // at any moment leaves the former state or the recovered one: see [Finish]. Package node stops the running manager
 // before and starts the new one afterwards.
 //
-// [OpenBackup] also reads the backups that have images and volumes, and [Machine.RestoreAll] restores these volumes.
+// [OpenBackup] also reads full backups, which include images and volumes, and [Machine.RestoreAll] restores these
+// volumes.
 package recovery
 
 import (

@@ -18,7 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// reportFile has the report of 'recover --all', for a user who repeats the command because its answer was lost.
+// reportFile has the report of 'recover --all', for a user who repeats the command because its response was lost.
 const reportFile = "recovered.json"
 
 // describe says what 'recover --all' makes of the backup's state.

@@ -14,7 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
-// NoLog answers a request to recover from the disk of a worker. The cluster may have no manager left to go to.
+// NoLog is the response to a request to recover from the disk of a worker. The cluster may have no manager left to go
+// to.
 const NoLog = "This node is a worker, so its disk has no copy of the cluster. " +
 	"Run this command on a remaining manager, or use a backup: miniswarm recover --from FILE"
 

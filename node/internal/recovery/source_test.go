@@ -33,8 +33,8 @@ func newBackup(t *testing.T, key backup.Secret) []byte {
 // Whichever byte of a backup is damaged, and wherever the backup is cut off, reading it fails.
 func TestDamagedBackupIsRefused(t *testing.T) {
 	key := backup.NewRecoveryKey()
-	full := newBackup(t, key)
-	source, err := ReadBackup(bytes.NewReader(full), key)
+	intact := newBackup(t, key)
+	source, err := ReadBackup(bytes.NewReader(intact), key)
 	must(t, err)
 	if source.Salvaged.State.Snapshot().Len(cluster.KindConfig) != 1 {
 		t.Fatal("the backup is incomplete")
@@ -43,14 +43,14 @@ func TestDamagedBackupIsRefused(t *testing.T) {
 	if os.Getenv("MINISWARM_TEST_ALL") == "1" {
 		step = 1
 	}
-	for i := 0; i < len(full); i += step {
-		damaged := bytes.Clone(full)
+	for i := 0; i < len(intact); i += step {
+		damaged := bytes.Clone(intact)
 		damaged[i] ^= 1 << (i % 8)
 		if _, err := ReadBackup(bytes.NewReader(damaged), key); err == nil || !strings.Contains(err.Error(), "offset") {
-			t.Fatalf("byte %d of %d changed: %v", i, len(full), err)
+			t.Fatalf("byte %d of %d changed: %v", i, len(intact), err)
 		}
-		if _, err := ReadBackup(bytes.NewReader(full[:i]), key); err == nil || !strings.Contains(err.Error(), "offset") {
-			t.Fatalf("cut off after %d of %d bytes: %v", i, len(full), err)
+		if _, err := ReadBackup(bytes.NewReader(intact[:i]), key); err == nil || !strings.Contains(err.Error(), "offset") {
+			t.Fatalf("cut off after %d of %d bytes: %v", i, len(intact), err)
 		}
 	}
 }

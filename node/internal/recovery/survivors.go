@@ -26,7 +26,7 @@ type Survivors struct {
 	alive map[string]bool // by node id; nil until they were asked
 }
 
-// find returns the managers other than self that may run tasks and answer. A nil Survivors finds none.
+// find returns the managers other than self that may run tasks and respond. A nil Survivors finds none.
 func (s *Survivors) find(ctx context.Context, snap *cluster.Snapshot, self string) map[string]bool {
 	if s == nil {
 		return nil
@@ -55,7 +55,7 @@ func (s *Survivors) find(ctx context.Context, snap *cluster.Snapshot, self strin
 }
 
 // responds reports whether the manager is at its address. Its certificate is not verified, because the root CA may have
-// changed since a backup. Nothing is sent, and a false answer causes only a wait that a person can end.
+// changed since a backup. Nothing is sent, and a false response causes only a wait that a person can end.
 func (s *Survivors) responds(ctx context.Context, n *cluster.Node) bool {
 	connecting, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()

@@ -1,5 +1,5 @@
-// Package socketholders looks after the containers that mount the daemon's socket, such as Traefik or Portainer: it
-// gives them the socket of a daemon that was started again, starts those that a boot has left without one, and tells
+// Package socketholders maintains the containers that mount the daemon's socket, such as Traefik or Portainer: it
+// gives them the socket of a restarted daemon, starts those that a boot has left without one, and tells
 // 'miniswarm doctor' which of them are cut off.
 package socketholders
 
@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// retryPause is the time between questions to an engine that does not answer.
+	// retryPause is the time between requests to an engine that does not respond.
 	retryPause = time.Second
 )
 
@@ -99,7 +99,7 @@ func (h Holders) start(ctx context.Context, c container.InspectResponse, log *sl
 // Check names the containers that should reach the daemon, and do not.
 func (h Holders) Check(ctx context.Context) []doctor.Finding {
 	const check = "socket"
-	all, _ := h.list(ctx) // another check reports an engine that does not answer
+	all, _ := h.list(ctx) // another check reports an engine that does not respond
 	var out []doctor.Finding
 	var served []string
 	for _, c := range all {
