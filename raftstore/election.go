@@ -8,7 +8,7 @@ import (
 )
 
 // Raft's own election timeouts decide when a follower campaigns. This file shortens the time without a leader in three
-// cases: a group of one, a leader whose process has ended, and a split vote.
+// cases: a group of one, a leader whose process has exited, and a split vote.
 
 // campaignIfAlone makes the only member of a group the leader at once.
 func (l *loop) campaignIfAlone() {
@@ -37,7 +37,7 @@ func (l *loop) peerGone(id uint64) {
 	l.campaignEarlyUntil = l.ticks + 1 + uint64(l.s.cfg.ElectionTicks/2)
 }
 
-// campaignEarly campaigns at every second tick on average after the leader's process has ended. The choice is random,
+// campaignEarly campaigns at every second tick on average after the leader's process has exited. The choice is random,
 // so that two members do not always campaign at the same time.
 func (l *loop) campaignEarly() {
 	if l.campaignEarlyUntil < l.ticks || l.role.leader != 0 || l.stopAt > 0 {

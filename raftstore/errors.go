@@ -36,7 +36,7 @@ var errBug = errors.New("this is a bug in miniswarm, please report it")
 // appears in that member's log.
 var errJustRemoved = fmt.Errorf("%w anymore: your node was just demoted or removed", ErrNoMember)
 
-// diskAdvice returns the next step after a failed change in the store's directory.
+// diskAdvice returns the hint for a failed change in the store's directory.
 func diskAdvice(err error) string {
 	switch {
 	case errors.Is(err, errBug):

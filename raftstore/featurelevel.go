@@ -62,7 +62,8 @@ func featureOfSpecs(snap *cluster.Snapshot, txn *cluster.Txn) (newest cluster.Fe
 		if f.Level == 0 {
 			continue
 		}
-		// Once all managers know the guard that an older leader has stored, none that ignores it may return.
+		// Once all managers know the access restriction that an older leader has stored, none that ignores it may
+		// return.
 		if cluster.HasGuardedDomain(svc.Spec.Labels) && snap.CheckFeature(f) == nil {
 			newest = newest.Or(f)
 		}

@@ -22,7 +22,7 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore/internal/transport"
 )
 
-// The followers notice that the leader's process has ended, and do not wait for their election timeout.
+// The followers notice that the leader's process has exited, and do not wait for their election timeout.
 func TestThreeMembersOverTLS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newHTTPGroup(t, func(c *Config) { c.SnapshotEvery, c.KeepEntries = 50, 10 })

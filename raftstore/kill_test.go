@@ -192,7 +192,7 @@ func (p *child) do(format string, args ...any) string {
 }
 
 func (p *child) kill() {
-	_ = p.cmd.Process.Kill() // fails if the process has ended already
+	_ = p.cmd.Process.Kill() // fails if the process has exited already
 	_ = p.cmd.Wait()
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // LogIndexes returns the last entry that each member's log is known to have, by raft id. Only the leader knows that,
-// and only of the members that have answered in its term; the others have 0.
+// and only of the members that have responded in its term; the others have 0.
 func (s *Store) LogIndexes(ctx context.Context) (map[uint64]uint64, error) {
 	done := make(chan map[uint64]uint64, 1)
 	if !s.inbox.call(func(l *loop) {

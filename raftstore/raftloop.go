@@ -14,7 +14,7 @@ import (
 )
 
 // loop owns the raft node. It only decides. Other goroutines write the log, apply entries and send messages, so the
-// loop answers heartbeats whatever the disk does.
+// loop responds to heartbeats whatever the disk does.
 //
 // Storage writes are asynchronous in raft's sense: messages to followers leave while the leader's own disk is still
 // writing the same entries (raft thesis, 10.2.1), and while the disk writes one batch, the next one is collected.
@@ -47,7 +47,7 @@ type loop struct {
 	caughtUp bool
 
 	// campaignEarlyUntil is the last tick at which this member campaigns without waiting for its election timeout,
-	// because the leader's process has ended.
+	// because the leader's process has exited.
 	campaignEarlyUntil uint64
 	secondCampaign     secondCampaign
 	// stopAt is the tick at which to stop without another leader, 0 while the store is not stopping.

@@ -116,7 +116,7 @@ func salvage(dir string, sealer *disk.Sealer, log *slog.Logger) (*Salvaged, erro
 		if err := s.apply(e, members, pool); err != nil {
 			err = fmt.Errorf("apply the write-ahead log in %s: entry %d of term %d: %w",
 				dir, e.GetIndex(), e.GetTerm(), err)
-			if _, ok := errors.AsType[*codec.VersionError](err); ok { // it has its own next step
+			if _, ok := errors.AsType[*codec.VersionError](err); ok { // it has its own hint
 				return nil, err
 			}
 			return nil, fmt.Errorf("%w; to use other data, run 'miniswarm recover' on another manager, "+

@@ -7,17 +7,17 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore/internal/codec"
 )
 
-// DamageAdvice says what to do about a manager whose raft data cannot be used. It follows a full stop.
+// DamageAdvice is the hint for a manager whose raft data cannot be used. It follows a full stop.
 const DamageAdvice = "Waiting will not help. " +
 	"If the other managers have a leader: (1) run 'miniswarm leave --force' here, " +
 	"(2) 'miniswarm node demote' and 'node rm' on the leader, (3) 'miniswarm join' here. " +
 	"If not, recover from another manager or a backup (docs/recovery.md)"
 
-// readFailureAdvice says what to do about a file that the system cannot read. It follows a full stop.
+// readFailureAdvice is the hint for a file that the system cannot read. It follows a full stop.
 const readFailureAdvice = "The data may be intact: check the file, and look for disk errors in 'dmesg'"
 
-// WithAdvice adds the next step to an error from decrypting or decoding this manager's raft data. A
-// [codec.VersionError] has its own next step.
+// WithAdvice adds a hint to an error from decrypting or decoding this manager's raft data. A
+// [codec.VersionError] has its own hint.
 func WithAdvice(err error) error {
 	if _, ok := errors.AsType[*codec.VersionError](err); ok {
 		return err

@@ -304,7 +304,7 @@ func TestAMissingSnapshotIsNamed(t *testing.T) {
 	}
 }
 
-// The advice for damaged data deletes the data, so a failure to read must not get that advice.
+// The hint for damaged data deletes the data, so a failure to read must not get that hint.
 func TestAnUnreadableSnapshotIsNotCalledDamaged(t *testing.T) {
 	path := sample(t)
 	snapshot := newest(t, path, "snap/*.snap")

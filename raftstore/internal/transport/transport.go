@@ -1,7 +1,8 @@
 // Package transport carries raft's messages and snapshots between members.
 //
 // [NewHTTP] returns the transport that managers use; package raftstore serves the other end. [Network] connects members
-// in one process, with faults, for tests and simulations. [Alone] is for groups that never have a second member.
+// in one process, with fault injection, for tests and simulations. [Alone] is for groups that never have a second
+// member.
 package transport
 
 import (
@@ -35,7 +36,7 @@ type Transport interface {
 	// SetMembers sets the members of the group, the local one included. Connections to all others end.
 	SetMembers(members []protocol.Member)
 	// Meet adds another address at which a member may be: its own claim, or an older address. The transport tries that
-	// address when the one from SetMembers does not answer. Only NodeID and Addr of m count. Meet may be called before
+	// address when the one from SetMembers does not respond. Only NodeID and Addr of m count. Meet may be called before
 	// Attach.
 	Meet(m protocol.Member)
 	// Send queues messages for their receivers or drops them. A snapshot message (MsgSnap) makes the transport send the
