@@ -1,4 +1,4 @@
-// Command jobs is what the jobs of this directory's Compose file run: work that ends.
+// Command jobs is what the jobs of this directory's Compose file run: work that runs to completion.
 //
 //	jobs count FROM TO    count the primes of one share of a range
 //	jobs survey           say what machine this is

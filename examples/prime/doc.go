@@ -1,5 +1,5 @@
 // Command prime is the example service of miniswarm. It finds prime numbers by trial division, so that every request
-// takes processor time and one small container is soon overloaded.
+// takes CPU time and one small container is soon overloaded.
 //
 //	GET /primes?start=A&end=B   a JSON list of the primes in [A, B]
 //	GET /docs                   a page with a form: the primes, and which replica found them
@@ -12,7 +12,7 @@
 // # Overload
 //
 // Only as many requests compute at a time as the process has threads for (GOMAXPROCS). The others wait in line, and
-// after three seconds they get status 503. So an overloaded replica goes on answering as many requests as it can.
+// after three seconds they get status 503. So an overloaded replica keeps serving as many requests as it can.
 //
 // # Settings
 //
@@ -23,12 +23,12 @@
 //
 // # Stopping
 //
-// On SIGTERM or SIGINT the service turns /healthz to 503 and answers on, asking clients to close their connections,
+// On SIGTERM or SIGINT the service turns /healthz to 503 and keeps serving, asking clients to close their connections,
 // for DRAIN: load balancers notice and send new connections elsewhere meanwhile. Then it closes its listener, lets
 // the requests in flight finish within GRACE, and exits 0. A second signal ends it at once.
 //
 // # The image
 //
-// The image holds nothing but this binary. `prime -healthcheck` asks the service beside it for /healthz and exits 0 or
-// 1; it stands in for the shell and curl that a health check would otherwise need.
+// The image holds nothing but this binary. `prime -healthcheck` requests /healthz from the service in its container and
+// exits 0 or 1; it replaces the shell and curl that a health check would otherwise need.
 package main

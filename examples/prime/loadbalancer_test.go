@@ -52,7 +52,7 @@ func startProcess(t *testing.T) (cmd *exec.Cmd, address string) {
 	return cmd, fmt.Sprintf("127.0.0.1:%d", port)
 }
 
-// The last step of the story in small: three services, a load balancer in front, users, and the kill of one service
+// The last step of the demo in miniature: three services, a load balancer in front, users, and the kill of one service
 // with requests under way. The users lose nothing.
 func TestClientsLoseNothing(t *testing.T) {
 	victim, first := startProcess(t)

@@ -27,7 +27,7 @@ def count(name, exception, **_):
         os._exit(0)
 `
 
-// TestLocust runs the story's Locust file for real: 20 users send 30 requests to the service on loopback. With
+// TestLocust runs the example's Locust file for real: 20 users send 30 requests to the service on loopback. With
 // MINISWARM_LAB=1 a machine without Locust fails the test; without it the test is left out, being slow.
 func TestLocust(t *testing.T) {
 	if os.Getenv("MINISWARM_LAB") != "1" {

@@ -88,8 +88,8 @@ func readDuration(getenv func(string) string, name string, into *time.Duration) 
 	return nil
 }
 
-// serve answers requests on ln until ctx ends, then stops as the package comment describes. It owns ln. It returns nil
-// after an orderly stop, and an error when requests had to be cut off.
+// serve responds to requests on ln until ctx ends, then stops as the package comment describes. It owns ln. It returns
+// nil after an orderly stop, and an error when requests had to be cut off.
 func serve(ctx context.Context, ln net.Listener, set settings, log *slog.Logger) error {
 	svc := newService(set.replica, log)
 	server := &http.Server{

@@ -45,7 +45,7 @@ func parseBound(q url.Values, name string) (int, error) {
 
 // primes returns the primes of s in order. It stops early, with ctx's cause, when the client no longer waits.
 func primes(ctx context.Context, s span) ([]int, error) {
-	found := []int{} // not nil: an empty answer is the JSON list [], not null
+	found := []int{} // not nil: an empty response is the JSON list [], not null
 	for n := s.start; n <= s.end; n++ {
 		if n%1024 == 0 && ctx.Err() != nil {
 			return nil, context.Cause(ctx)
@@ -58,7 +58,7 @@ func primes(ctx context.Context, s span) ([]int, error) {
 }
 
 // isPrime tries every divisor up to the root of n. It is slow on purpose: the example needs a service that uses
-// processor time.
+// CPU time.
 func isPrime(n int) bool {
 	if n < 2 {
 		return false

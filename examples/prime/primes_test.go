@@ -31,7 +31,7 @@ func TestPrimes(t *testing.T) {
 	}
 }
 
-// The answer agrees with a sieve, the method this service refuses to use.
+// The response agrees with a sieve, the method this service refuses to use.
 func TestPrimesAgainstSieve(t *testing.T) {
 	const end = 50_000
 	composite := make([]bool, end+1)
@@ -91,7 +91,7 @@ func TestParseSpan(t *testing.T) {
 	}
 }
 
-// BenchmarkRequest is the work behind the story's average request; it says what CPU limit makes a replica worth about
+// BenchmarkRequest is the work behind the example's average request; it says what CPU limit makes a replica worth about
 // 200 requests a second.
 //
 //	go test -run - -bench Request ./examples/prime

@@ -13,8 +13,8 @@ var errOverloaded = errors.New("this replica is overloaded: try again later, or 
 
 // queue lets a few requests compute at a time, in the order of their arrival, and refuses those that wait too long.
 //
-// Without it, all requests share the processor. Under overload each then takes longer than its client waits, so the
-// replica works at its limit and answers next to nothing.
+// Without it, all requests share the CPU. Under overload each then takes longer than its client waits, so the
+// replica works at its limit and completes almost no request.
 type queue struct{ computing chan struct{} }
 
 func newQueue(places int) queue { return queue{make(chan struct{}, places)} }

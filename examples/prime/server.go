@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// replicaHeader names, in every answer, the process that gave it.
+// replicaHeader names, in every response, the process that gave it.
 const replicaHeader = "X-Replica"
 
 // statusClientGone is for the access log only: nobody reads the response. It is nginx's "client closed request".
@@ -36,10 +36,10 @@ func newService(replica string, log *slog.Logger) *service {
 	return &service{replica: replica, log: log, metrics: newMetrics(), queue: newQueue(runtime.GOMAXPROCS(0))}
 }
 
-// drain makes /healthz say 503 and every answer ask its client to close the connection. It cannot be undone.
+// drain makes /healthz say 503 and every response ask its client to close the connection. It cannot be undone.
 func (s *service) drain() { s.draining.Store(true) }
 
-// handler returns the routes, each named in its answers and in the access log.
+// handler returns the routes, each named in its responses and in the access log.
 func (s *service) handler() http.Handler {
 	mux := http.NewServeMux()
 	for path, serve := range map[string]http.HandlerFunc{"/primes": s.servePrimes, "/docs": s.serveDocs,
@@ -111,7 +111,7 @@ func (s *service) getOnly(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// logged adds the replica's name to every answer and writes one line per request once it is answered.
+// logged adds the replica's name to every response and writes one line per request once it is answered.
 func (s *service) logged(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		began := time.Now()

@@ -4,8 +4,8 @@
 //	notes web      the page, on port 8080; any number of replicas on any nodes
 //	notes store    the store, on port 9000: a file on a volume, so one replica on the node that has the volume
 //
-// The store gives notes only to who knows the password, which both read from the file that a secret becomes. What the
-// page is called and where the store is stands in a config, which every replica gets with its own name filled in.
+// The store requires a password, which both parts read from a secret. The page's title and the store's address are in a
+// config, which every replica gets with its own name filled in.
 //
 // # Files
 //
@@ -77,7 +77,7 @@ func readPassword(path string) (string, error) {
 	return password, nil
 }
 
-// serve answers requests until ctx ends, and then those that have begun.
+// serve responds to requests until ctx ends, and then those that have begun.
 func serve(ctx context.Context, addr string, h http.Handler) error {
 	server := &http.Server{Addr: addr, Handler: h, ReadHeaderTimeout: 5 * time.Second,
 		BaseContext: func(net.Listener) context.Context { return context.WithoutCancel(ctx) }}

@@ -17,7 +17,7 @@ const (
 	maxUsers = 5000
 )
 
-// chooseUsers returns the number of users for a machine on which one replica answers capacity requests a second. A
+// chooseUsers returns the number of users for a machine on which one replica serves capacity requests a second. A
 // number that was asked for with -users is kept; zero asks for none.
 func chooseUsers(capacity float64, asked int) int {
 	if asked > 0 {
@@ -27,7 +27,7 @@ func chooseUsers(capacity float64, asked int) int {
 }
 
 // bearableUsers returns a number of users that the replicas can bear while a third of them is replaced. It goes by
-// what twelve replicas have answered in a second, because a small machine cannot give each its share.
+// what twelve replicas have served in a second, because a small machine cannot give each its share.
 func bearableUsers(capacity, byTwelve float64) int {
 	return usersFor(min(replicasNeeded*capacity, byTwelve) / 2)
 }

@@ -18,7 +18,7 @@ const (
 	stackName   = "fastapi"
 	serviceName = "fastapi_fastapi-app"
 	imageTag    = "kennethan/fastapi-app-prime:latest"
-	// limit is the processor limit of each container. Twelve containers, three engines and the load share this machine.
+	// limit is the CPU limit of each container. Twelve containers, three engines and the load share this machine.
 	limit = "0.10"
 )
 

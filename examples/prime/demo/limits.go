@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// diagnosisTime is how long a load must last until the verdict is about that load alone.
+	// diagnosisTime is how long a load must last until the diagnosis is about that load alone.
 	diagnosisTime = 14 * time.Second
 	// scaling is the policy of step 13. Without shrink-after, the service would wait five minutes before it shrinks.
 	scaling = "min=2,max=12,cpu=0.04,shrink-after=10s"
@@ -22,13 +22,13 @@ const (
 	watchTime = 40 * time.Second
 )
 
-// bottleneck is what miniswarm says limits the service.
+// bottleneck is miniswarm's diagnosis of what limits the service.
 type bottleneck struct {
 	Code string `json:"code"`
 	Text string `json:"text"`
 }
 
-// showBottleneck shows "service stats", and returns its verdict.
+// showBottleneck shows "service stats", and returns the bottleneck that it names.
 func (s *demo) showBottleneck(ctx context.Context) (bottleneck, error) {
 	if _, err := s.runShown(ctx, "vm1", "miniswarm", "service", "stats"); err != nil {
 		return bottleneck{}, err
@@ -50,8 +50,8 @@ func (s *demo) explainScalingLimit(context.Context) error {
 	return nil
 }
 
-// explainLimit says what the verdict for twelve replicas means in this demo. Which one it is depends on the machine and
-// the number of users.
+// explainLimit says what the bottleneck of twelve replicas means in this demo. Which one it is depends on the machine
+// and the number of users.
 func explainLimit(twelve phase, users int) string {
 	if twelve.Bottleneck.Code == "idle" && twelve.failureRate() > fewFailures {
 		return "requests fail although the replicas look idle: this machine does not give them enough CPU time"
@@ -65,7 +65,7 @@ func explainLimit(twelve phase, users int) string {
 }
 
 // autoscale is step 13: the service grows with its load, and shrinks after it. That is reported and not checked,
-// because a service rightly does not grow on a machine whose processors are full.
+// because a service rightly does not grow on a machine whose CPUs are full.
 func (s *demo) autoscale(ctx context.Context) error {
 	s.out.step("13. Autoscaling", "The service starts small. Users arrive, then leave.")
 	if err := s.run(ctx, "vm1", "miniswarm", "service", "scale", "--detach",

@@ -17,7 +17,7 @@ const (
 	capacityTime  = 4 * time.Second
 )
 
-// measureCapacity returns how many requests the replica at target answers in a second.
+// measureCapacity returns how many requests the replica at target serves in a second.
 func (s *demo) measureCapacity(ctx context.Context, target string) (float64, error) {
 	g, err := loadgen.New(loadgen.Config{Targets: []string{target}, Users: capacityUsers, ThinkMin: -1, ThinkMax: -1,
 		Timeout: hangTime, Seed: 1})
@@ -50,7 +50,7 @@ func (s *demo) putLoad(ctx context.Context, name string, targets ...string) (pha
 		g.Phase(name)
 		err = sleep(ctx, s.set.steady)
 		g.Phase("measured")
-		if err != nil || s.firstContainers == nil { // no service, no verdict
+		if err != nil || s.firstContainers == nil { // no service, no diagnosis
 			return err
 		}
 		if err := sleep(ctx, diagnosisTime-s.set.steady); err != nil {

@@ -18,7 +18,7 @@ const (
 	lbPort = "8080"
 	// steadyTime is how long the load runs before the failure and after the recovery.
 	steadyTime = 4 * time.Second
-	// userTimeout is the patience of clients whose failures are expected, or tried again.
+	// userTimeout is the timeout of clients whose failures are expected or retried.
 	userTimeout = 5 * time.Second
 )
 
@@ -131,7 +131,7 @@ func (s *demo) failUnderLoad(ctx context.Context, balanced *loadgen.Generator) e
 	return nil
 }
 
-// failAndRepair cuts the power of a node, and checks that all replicas run and answer on the other nodes.
+// failAndRepair cuts the power of a node, and checks that all replicas run and respond on the other nodes.
 func (s *demo) failAndRepair(ctx context.Context) error {
 	id, err := s.runQuietly(ctx, "vm1", "miniswarm", "node", "inspect", "--format", "{{.ID}}", failedNode)
 	if err != nil {

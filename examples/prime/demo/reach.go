@@ -49,7 +49,7 @@ func waitForResponse(ctx context.Context, u string) error {
 // newConnections has a connection for each request, because the routing mesh chooses a replica for each connection.
 var newConnections = &http.Client{Timeout: userTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
 
-// fetch requests a page, and returns the name of the replica that has answered.
+// fetch requests a page, and returns the name of the replica that has responded.
 func fetch(ctx context.Context, u string) (string, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u, nil)
 	if err != nil {

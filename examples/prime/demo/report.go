@@ -17,7 +17,7 @@ type report struct {
 	Passed bool      `json:"as_told"`
 	Failed string    `json:"failed,omitempty"` // the unexpected result
 	CPUs   int       `json:"cpus"`
-	// Capacity is what one replica answers in a second. Users is the load that was chosen from it, or with -users.
+	// Capacity is what one replica serves in a second. Users is the load that was chosen from it, or with -users.
 	Capacity float64 `json:"capacity"`
 	Users    int     `json:"users"`
 	// Placements are the numbers of running replicas on each host, after every change.
@@ -41,7 +41,7 @@ type placement struct {
 	Hosts map[string]int `json:"hosts"`
 }
 
-// phase is a load. Requests per second are those answered.
+// phase is a load. Requests per second count only the successful ones.
 type phase struct {
 	Name              string           `json:"name"`
 	Seconds           float64          `json:"seconds"`

@@ -48,10 +48,10 @@ type Config struct {
 	Users int
 	// SpawnRate is how many users start each second; 0 starts all at once.
 	SpawnRate float64
-	// ThinkMin and ThinkMax bound a user's wait between an answer and the next question; both zero means 1 s and 5 s.
+	// ThinkMin and ThinkMax bound a user's wait between a response and the next request; both zero means 1 s and 5 s.
 	// Negative values in both mean no wait at all, as in a benchmark.
 	ThinkMin, ThinkMax time.Duration
-	// Timeout ends a request that has no complete answer by then; 0 means 10 s, negative none.
+	// Timeout ends a request that has no complete response by then; 0 means 10 s, negative none.
 	Timeout time.Duration
 	// NewConnections makes every request use a connection of its own. Otherwise users keep theirs alive, as browsers
 	// do: a balancer of connections then sees a user only once.

@@ -18,8 +18,8 @@ type Class string
 const (
 	Refused     Class = "connection refused" // nobody listens there
 	Reset       Class = "connection reset"   // the peer's kernel had no such connection, or the peer gave it up
-	Closed      Class = "connection closed"  // the peer ended the connection before its answer was whole
-	Timeout     Class = "timeout"            // no whole answer in time; a machine without power looks like this
+	Closed      Class = "connection closed"  // the peer ended the connection before its response was complete
+	Timeout     Class = "timeout"            // no complete response in time; a machine without power looks like this
 	Unreachable Class = "unreachable"        // no way to that host or network
 	NoSuchHost  Class = "no such host"       // its name is unknown
 	WrongAnswer Class = "wrong answer"       // status 200, but not the primes asked for
@@ -34,7 +34,7 @@ func (e *wrongResponseError) Error() string { return e.text }
 
 var errOverloaded = errors.New("the replica answers 503 Service Unavailable")
 
-// statusError is an answer with a status other than 200.
+// statusError is a response with a status other than 200.
 type statusError int
 
 func (e statusError) Error() string { return fmt.Sprintf("%d %s", int(e), http.StatusText(int(e))) }

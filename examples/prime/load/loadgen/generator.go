@@ -142,7 +142,7 @@ func (g *Generator) user(ctx, staying context.Context, n int) {
 	}
 }
 
-// ask sends one question and reads the answer to its end. Redirects are not followed: a 302 is not the primes.
+// ask sends one request and reads the response to its end. Redirects are not followed: a 302 is not the primes.
 func (g *Generator) ask(ctx context.Context, transport http.RoundTripper, target string, q question) outcome {
 	done := outcome{target: target}
 	if g.cfg.Timeout > 0 {

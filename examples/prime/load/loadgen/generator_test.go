@@ -26,7 +26,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// fakeService answers in virtual time: each request takes `takes`, and what it says comes from answer.
+// fakeService responds in virtual time: each request takes `takes`, and what it says comes from respond.
 type fakeService struct {
 	takes   time.Duration
 	respond func(req *http.Request, nth int) (*http.Response, error)
@@ -75,7 +75,7 @@ func runFor(t *testing.T, d time.Duration, cfg Config) Result {
 	return result
 }
 
-// 300 users who wait exactly 3 s and whose answers take 1 s ask 75 times a second once all are there.
+// 300 users who wait exactly 3 s and whose responses take 1 s ask 75 times a second once all are there.
 func TestClosedLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		service := &fakeService{takes: time.Second, respond: correct}
@@ -84,7 +84,7 @@ func TestClosedLoop(t *testing.T) {
 			Transport: func(int) http.RoundTripper { return service },
 		})
 		p := result.Total
-		// Every user asks at 0 s, 4 s, ..., 100 s and has an answer to all but the last.
+		// Every user asks at 0 s, 4 s, ..., 100 s and has a response to all but the last.
 		if p.Requests != 25*300 || p.Failures != 0 || result.Unfinished != 300 {
 			t.Errorf("%d requests, %d failures, %d unfinished; want 7500, 0, 300", p.Requests, p.Failures, result.Unfinished)
 		}
@@ -117,7 +117,7 @@ func TestSpawnRate(t *testing.T) {
 	})
 }
 
-// The same seed asks the same questions; another seed asks others. All are within the story's ranges.
+// The same seed produces the same requests, and another seed others. All are within the documented ranges.
 func TestSeed(t *testing.T) {
 	questions := func(seed uint64) []string {
 		var seen []string
@@ -272,7 +272,7 @@ func TestClasses(t *testing.T) {
 		want   Class
 	}{
 		{"http://" + claim.Addr(t).String(), Refused},
-		{"http://no-such-host..invalid", NoSuchHost}, // no name server is asked for a name with an empty label
+		{"http://no-such-host..invalid", NoSuchHost}, // no DNS server is asked for a name with an empty label
 		{handler(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(502) }), "http 502"},
 		{handler(func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/docs", http.StatusFound) }),
 			"http 302"},
@@ -386,7 +386,7 @@ func TestLiveLine(t *testing.T) {
 	}
 }
 
-// However many replicas answer, the memory for their names is bounded, and no answer goes uncounted.
+// However many replicas respond, the memory for their names is bounded, and no response goes uncounted.
 func TestReplicasAreBounded(t *testing.T) {
 	tl := newTally("x", time.Time{})
 	for i := range 3 * maxNames {

@@ -8,7 +8,7 @@ import (
 	"sync"
 )
 
-// The ranges that users ask for, as in the story.
+// The ranges that users request.
 const (
 	minEnd = 1000
 	maxEnd = 50_000
@@ -26,7 +26,7 @@ func (q question) path() string {
 	return "/primes?start=" + strconv.Itoa(q.start) + "&end=" + strconv.Itoa(q.end)
 }
 
-// primesUpTo holds at n how many primes there are in [0, n]: enough to know an incomplete or foreign answer from a
+// primesUpTo holds at n how many primes there are in [0, n]: enough to know an incomplete or foreign response from a
 // whole one.
 var primesUpTo = sync.OnceValue(func() []int {
 	composite := make([]bool, maxEnd+1)
@@ -44,7 +44,7 @@ var primesUpTo = sync.OnceValue(func() []int {
 	return upTo
 })
 
-// check reads an answer to its end and returns an error if it is not a list of as many numbers as there are primes in
+// check reads a response to its end and returns an error if it is not a list of as many numbers as there are primes in
 // the range.
 func (q question) check(body io.Reader) error {
 	var seen listCounter

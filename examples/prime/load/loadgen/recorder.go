@@ -24,7 +24,7 @@ const (
 // outcome is what became of one request.
 type outcome struct {
 	target  string
-	replica string // who answered, if anyone said so
+	replica string // who responded, if anyone said so
 	took    time.Duration
 	err     error
 }
@@ -196,7 +196,7 @@ func (l Live) String() string {
 		showLatency(l.P50), showLatency(l.P95))
 }
 
-// showLatency keeps about three digits, which is all that a reader takes in. Zero means that nothing was answered.
+// showLatency keeps about three digits, which is all that a reader takes in. Zero means that no request succeeded.
 func showLatency(d time.Duration) string {
 	if d == 0 {
 		return "-"

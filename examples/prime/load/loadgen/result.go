@@ -17,9 +17,9 @@ type Live struct {
 	Users             int // spawned so far
 	RequestsPerSecond float64
 	FailuresPerSecond float64
-	Requests          int64         // since the beginning, answered or failed
+	Requests          int64         // since the beginning, successful or failed
 	Failures          int64         // since the beginning
-	P50, P95          time.Duration // zero when nothing was answered
+	P50, P95          time.Duration // zero when no request succeeded
 }
 
 // Result is the account of a run.
@@ -48,11 +48,11 @@ type Phase struct {
 	FailingTo   float64                `json:"failing_to,omitempty"`
 	Classes     map[Class]int64        `json:"failure_classes"`
 	Examples    map[Class]string       `json:"failure_examples,omitempty"` // the first error of each class
-	Replicas    map[string]int64       `json:"replicas"`                   // answers by X-Replica
+	Replicas    map[string]int64       `json:"replicas"`                   // responses by X-Replica
 	Targets     map[string]TargetCount `json:"targets"`
 }
 
-// Latency has percentiles in milliseconds, of answered requests only; all zero when there were none.
+// Latency has percentiles in milliseconds, of successful requests only; all zero when there were none.
 type Latency struct {
 	P50  float64 `json:"p50"`
 	P90  float64 `json:"p90"`
@@ -68,7 +68,7 @@ type TargetCount struct {
 	Failures int64 `json:"failures"`
 }
 
-// WriteTable writes the run as a table for people: a row per phase, then failures by class and answers by replica.
+// WriteTable writes the run as a table for people: a row per phase, then failures by class and responses by replica.
 func (r Result) WriteTable(w io.Writer) error {
 	rows := r.Phases
 	if len(rows) > 1 {
