@@ -251,7 +251,7 @@ func (d *databaseBenchmark) momentsOfMove(ctx context.Context, begun time.Time, 
 	return append(moments, tasks[i].Status.Timestamp, away.to), nil
 }
 
-// measureCopies makes a spare copy and renews it. Clients cannot tell a pause from a slow disk, so a round without
+// measureCopies makes a standby copy and renews it. Clients cannot tell a pause from a slow disk, so a round without
 // any copy shows what they wait anyway.
 func (d *databaseBenchmark) measureCopies(ctx context.Context) error {
 	var copies, waits, pauses []time.Duration

@@ -15,7 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// deployBenchmark measures the way from a project's folder to the cluster, with the commands that a user types. Its
+// deployBenchmark measures the way from a project's directory to the cluster, with the commands that a user types. Its
 // parts share one lab of four hosts. For images, the engine of the last host stands in for the user's own.
 type deployBenchmark struct {
 	rounds, imageRounds, imageMiB, changes, deployments, managers int

@@ -1,4 +1,4 @@
-// Command benchmarks measures miniswarm against the bars it has set itself, and prints a table of each measurement.
+// Command benchmarks measures miniswarm against its performance targets, and prints a table of each measurement.
 // What it is compared with runs in the same run on the same machine wherever that is possible: etcd's own server beside
 // the store, `docker run` and Docker Swarm beside the cluster. docs/explanation/benchmarks.md says how to read the
 // figures.
@@ -9,11 +9,11 @@
 //	go run ./test/benchmarks cluster              real hosts: scaling, failures, lost requests, beside Docker Swarm (root)
 //	go run ./test/benchmarks deploy               stacks and images, beside Docker Swarm and a registry (root)
 //	go run ./test/benchmarks replace              a client's wait for an only replica, beside Docker Compose (root)
-//	go run ./test/benchmarks idle                 what daemons take that have nothing to do (root)
+//	go run ./test/benchmarks idle                 the resource usage of idle daemons (root)
 //	go run ./test/benchmarks volumes              moving a volume, beside rsync (root)
-//	go run ./test/benchmarks database             how long Postgres is away in a move, and paused in a copy (root)
-//	go run ./test/benchmarks backup               a whole backup beside tar, and what a second night adds to restic (root)
-//	go run ./test/benchmarks proxy                the proxy beside Caddy, Traefik and HAProxy (root)
+//	go run ./test/benchmarks database             the downtime of Postgres in a move, and its pause in a copy (root)
+//	go run ./test/benchmarks backup               a full backup beside tar, and what a second night adds to restic (root)
+//	go run ./test/benchmarks proxy                the reverse proxy beside Caddy, Traefik and HAProxy (root)
 //	go run ./test/benchmarks prime                the prime service under load: by its domain, and beside the model (root)
 //	go run ./test/benchmarks/fleet                one leader with thousands of agents
 //

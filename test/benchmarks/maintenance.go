@@ -182,7 +182,7 @@ func (t *clusterBenchmark) measurePortLatency(ctx context.Context) error {
 	return nil
 }
 
-// firstResponse asks over new connections until there is an answer.
+// firstResponse asks over new connections until there is a response.
 func firstResponse(ctx context.Context, url string) (time.Time, error) {
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 200 * time.Millisecond}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)

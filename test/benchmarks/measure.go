@@ -69,10 +69,10 @@ func statusBytes(pid, field string) (int64, error) {
 	return 0, fmt.Errorf("/proc/%s/status has no %s", pid, field)
 }
 
-// ticks are a second of processor time in /proc/PID/stat; Linux shows 100 whatever it counts in.
+// ticks are a second of CPU time in /proc/PID/stat; Linux shows 100 whatever it counts in.
 const ticks = 100
 
-// usedBy is the processor time of a process so far, with that of the programs that it has run.
+// usedBy is the CPU time of a process so far, with that of the programs that it has run.
 func usedBy(pid string) (time.Duration, error) {
 	stat, err := os.ReadFile("/proc/" + pid + "/stat")
 	if err != nil {

@@ -28,14 +28,14 @@ const (
 	warmUp = 4 * time.Second
 )
 
-// primeBenchmark puts the users of the story on the prime service, which has a published port and a domain.
+// primeBenchmark puts the demo's load on the prime service, which has a published port and a domain.
 type primeBenchmark struct {
 	length time.Duration
 	rounds int
 
 	ours *system
 	out  *table
-	// cost is the processor time of a request, as a user would find it in `service stats`.
+	// cost is the CPU time of a request, as a user would find it in `service stats`.
 	cost time.Duration
 }
 
@@ -103,7 +103,7 @@ func (p *primeBenchmark) start(ctx context.Context, b built) error {
 	return nil
 }
 
-// usersFor returns how many users would ask for a share of what a number of replicas can answer.
+// usersFor returns how many users would ask for a share of what a number of replicas can serve.
 func (p *primeBenchmark) usersFor(replicas int, share float64) int {
 	return int(share * float64(replicas) * primeLimit * think.Seconds() / p.cost.Seconds())
 }
@@ -217,7 +217,7 @@ func (p *primeBenchmark) measureModel(ctx context.Context) error {
 }
 
 // simulate returns the model's requests a second, and their mean time in milliseconds. The lab's hosts share this
-// machine's processors, so they are one node.
+// machine's CPUs, so they are one node.
 func (p *primeBenchmark) simulate(ctx context.Context, replicas, users int) (answered, mean float64, err error) {
 	s, err := scenario.Parse("the lab", fmt.Appendf(nil, `
 nodes: {cpus: %d}

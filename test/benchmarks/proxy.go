@@ -113,7 +113,7 @@ func (p *proxyBenchmark) loads() []proxyLoad {
 	}
 }
 
-// measure adds the processor time that each proxy takes for one request of a load. The proxies take turns.
+// measure adds the CPU time that each proxy takes for one request of a load. The proxies take turns.
 func (p *proxyBenchmark) measure(ctx context.Context, load proxyLoad) error {
 	costs := make([][]time.Duration, len(p.proxies))
 	for range p.rounds {
@@ -140,7 +140,7 @@ func (p *proxyBenchmark) cost(ctx context.Context, proxy runningProxy, load prox
 	return p.costOf(ctx, []string{proxy.pid}, strings.Fields(command), load.answered)
 }
 
-// costOf returns the processor time that some processes take together for one request of a command.
+// costOf returns the CPU time that some processes take together for one request of a command.
 func (p *proxyBenchmark) costOf(
 	ctx context.Context, pids, command []string, answered *regexp.Regexp,
 ) (time.Duration, error) {

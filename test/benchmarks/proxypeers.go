@@ -167,7 +167,7 @@ func (p *proxyBenchmark) writeCertificate(name, domain string) error {
 	return err
 }
 
-// await adds a proxy when it answers. Its process is known by its name and one of its arguments.
+// await adds a proxy when it responds. Its process is known by its name and one of its arguments.
 func (p *proxyBenchmark) await(ctx context.Context, name string, port uint16, argument string) (err error) {
 	proxy := runningProxy{name: name, addr: netip.AddrPortFrom(p.ours.hosts[0].Addr, port)}
 	if err := waitUntil(ctx, name+" answers", func(ctx context.Context) (bool, error) {

@@ -12,7 +12,7 @@ import (
 // The domains of the services with rules.
 const loggedName, restrictedName = "logged.test", "guarded.test"
 
-// measureRules adds the processor time for a request to domains with rules. Ours includes the daemon's, which writes
+// measureRules adds the CPU time for a request to domains with rules. Ours includes the daemon's, which writes
 // the log.
 func (p *proxyBenchmark) measureRules(ctx context.Context) error {
 	if err := p.startRuled(ctx); err != nil {

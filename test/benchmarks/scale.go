@@ -23,7 +23,7 @@ type scale struct {
 
 type scaleResult struct {
 	// Of each round: from the proposal of the new spec until the eight tasks are stored with their nodes; the part of
-	// it that decided; and the processor time of everything until the loop rests.
+	// it that decided; and the CPU time of everything until the loop rests.
 	Wall, Plan, CPU []time.Duration
 	// WriteCPU and WriteWall are the same for two writes that decide nothing: what the store takes of it.
 	WriteCPU, WriteWall []time.Duration

@@ -281,7 +281,7 @@ func (s *system) waitRunning(ctx context.Context, via lab.Host, name string, n i
 }
 
 // waitCount waits until n tasks of the service run. It asks only for their number: listing them every pollEvery would
-// take processor time from the engines.
+// take CPU time from the engines.
 func (s *system) waitCount(ctx context.Context, name string, n uint64) error {
 	path := "/services?status=true&filters=" + url.QueryEscape(fmt.Sprintf(`{"name":[%q]}`, name))
 	return waitUntil(ctx, fmt.Sprintf("%s: %d of %s run", s.name, n, name), func(ctx context.Context) (bool, error) {

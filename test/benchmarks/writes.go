@@ -33,7 +33,7 @@ type point struct {
 	Clients   int
 	PerSecond float64
 	P50, P99  time.Duration
-	CPUMicros float64 // of processor time an update
+	CPUMicros float64 // of CPU time an update
 }
 
 func writesFlags(f *flag.FlagSet) func(context.Context, *table) error {

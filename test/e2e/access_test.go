@@ -8,7 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// A key that is not root deploys its stack through a real sshd, and reaches nothing else. TestShop has the whole story.
+// A deploy key deploys its stack through a real sshd, and reaches nothing else. TestShop has the complete scenario.
 func TestAKeyDeploysOnlyItsStack(t *testing.T) {
 	c := ownCluster(t, "key", lab.Options{Nodes: 1, Managers: 1, Cluster: true})
 	c.managers = []string{"vm1"}

@@ -173,7 +173,7 @@ func TestBehindItsBack(t *testing.T) {
 }
 
 // Docker Engine restarts and ends its containers, as it does without live-restore. Their replicas are replaced, and the
-// replicas on other nodes keep running. The engine keeps its bridges with the virtual addresses.
+// replicas on other nodes keep running. The engine keeps its bridges with the virtual IPs.
 func TestEngineRestart(t *testing.T) {
 	c := sharedCluster(t)
 	ctx := t.Context()

@@ -63,7 +63,7 @@ func (c djangoClient) call(ctx context.Context, method, note, text string) (answ
 
 func (c djangoClient) write(ctx context.Context, n int) error {
 	const text = "buy milk"
-	note, err := c.call(ctx, http.MethodPost, strconv.Itoa(n), text) // the answer is read from the database
+	note, err := c.call(ctx, http.MethodPost, strconv.Itoa(n), text) // the response is read from the database
 	if err == nil && note.Text != text {
 		err = fmt.Errorf("the note says %q", note.Text)
 	}

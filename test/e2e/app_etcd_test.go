@@ -63,7 +63,7 @@ type etcdClient struct {
 	member storeMember
 }
 
-// call returns the values of the answer.
+// call returns the values of the response.
 func (c *etcdClient) call(ctx context.Context, method string, request map[string][]byte) (values []int, err error) {
 	encoded, _ := json.Marshal(request) // bytes always have a form in JSON
 	var body []byte

@@ -52,7 +52,7 @@ func (c *mqttClient) connect(ctx context.Context) error {
 	if c.broker != nil {
 		return nil
 	}
-	messages := make(chan string, 100_000) // more than a week has
+	messages := make(chan string, 100_000) // more than a lifecycle test sends
 	c.messages = messages
 	c.broker = mqtt.NewClient(mqtt.NewClientOptions().AddBroker("tcp://broker:1883").SetAutoReconnect(false).
 		SetProtocolVersion(4).SetUsername("sensor").SetPassword("secret").

@@ -75,7 +75,7 @@ func (c imagePusher) write(ctx context.Context, n int) error {
 	return err
 }
 
-// list also reads the first image's blob, because a tag is listed as long as its folder exists.
+// list also reads the first image's blob, because a tag is listed as long as its directory exists.
 func (c imagePusher) list(ctx context.Context) (numbers []int, err error) {
 	first := fmt.Sprintf("blobs/sha256:%x", sha256.Sum256([]byte(`{"record": 0}`)))
 	if _, err := fetchBody(ctx, c.http, http.MethodGet, recordsRepository+first, nil); err != nil {

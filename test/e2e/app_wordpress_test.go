@@ -39,7 +39,8 @@ const (
 	wordPressMedia = wordPressSite + "/?rest_route=/wp/v2/media&_fields=source_url"
 )
 
-// wordPressClient stays logged in all week. A record is an upload: a row in the database, and a file in the volume.
+// wordPressClient stays logged in throughout the lifecycle test. A record is an upload: a row in the database, and a
+// file in the volume.
 type wordPressClient struct {
 	access *appAccess
 	http   *http.Client

@@ -17,11 +17,11 @@ import (
 	"time"
 )
 
-// applications has the folders of examples/apps by their names. Each app_NAME_test.go adds one.
+// applications has the directories of examples/apps by their names. Each app_NAME_test.go adds one.
 var applications = map[string]application{}
 
-// application says what the steps of the week mean for one folder of examples/apps. The folder's name is the stack's.
-// Services are named as in the Compose file.
+// application says what the steps of the lifecycle test mean for one directory of examples/apps. The directory's name
+// is the stack's. Services are named as in the Compose file.
 type application struct {
 	files  map[string]string // what the README has the owner write, such as a password
 	data   string            // the service that keeps the records
@@ -196,8 +196,8 @@ func (m *storeMember) use(request func(member int) error) (err error) {
 	return err
 }
 
-// fetchBody sends a request and returns the answer's body. A status above 299 is an error. header has names and values
-// in turn.
+// fetchBody sends a request and returns the response's body. A status above 299 is an error. header has names and
+// values in turn.
 func fetchBody(
 	ctx context.Context, c *http.Client, method, url string, body io.Reader, header ...string,
 ) ([]byte, error) {

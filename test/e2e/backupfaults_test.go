@@ -8,7 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// A whole backup meets a reader that stalls, the death of its manager, and 200,000 files.
+// A full backup meets a reader that stalls, the death of its manager, and 200,000 files.
 func TestABackupUnderStrain(t *testing.T) {
 	c := ownCluster(t, "strain", lab.Options{Nodes: 2, Managers: 1, Cluster: true})
 	c.managers, c.workers = []string{"vm1"}, []string{"vm2"}

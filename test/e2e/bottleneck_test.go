@@ -17,15 +17,15 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// diagnosisLag is the time within which a verdict follows a change (docs/monitoring.md). Before that, "idle" may be
-// the verdict from before the load, and proves nothing.
+// diagnosisLag is the time within which the diagnosis follows a change (docs/monitoring.md). Before that, "idle" may be
+// the diagnosis from before the load, and proves nothing.
 const diagnosisLag = 15 * time.Second
 
-// situation is a service under some load, and the verdict that it deserves.
+// situation is a service under some load, and its expected bottleneck.
 type situation struct{ what, service, bottleneck string }
 
-// Each verdict is staged with real programs. A host has little more than one core, so that one thread does not fill it
-// and two do. The test needs that core, so no other runs beside it.
+// Each bottleneck is staged with real programs. A host has little more than one core, so that one thread does not fill
+// it and two do. The test needs that core, so no other runs beside it.
 func TestBottlenecks(t *testing.T) {
 	c := soleCluster(t, "verdicts", lab.Options{Nodes: 2, CPUs: 1.2}, "witness", "prime")
 	c.managers, c.workers = []string{"vm1"}, []string{"vm2"}
@@ -47,7 +47,7 @@ func TestBottlenecks(t *testing.T) {
 		})
 		return base
 	}
-	// The story's users keep their connections, and wait 1 to 5 s between requests.
+	// The demo's users keep their connections, and wait 1 to 5 s between requests.
 	demoUsers := func(t *testing.T, replicas int) {
 		startLoadTest(t, loadgen.Config{Targets: []string{url(t, "story", replicas, 80)}, Users: 120, SpawnRate: 120})
 	}
@@ -112,7 +112,7 @@ func TestBottlenecks(t *testing.T) {
 	})
 }
 
-// expectBottlenecks waits until all services have their verdicts at the same time, and writes a row for each.
+// expectBottlenecks waits until all services have their bottlenecks at the same time, and writes a row for each.
 func (c *testCluster) expectBottlenecks(t *testing.T, rows io.Writer, all ...situation) {
 	t.Helper()
 	began := time.Now()
@@ -139,7 +139,7 @@ func (c *testCluster) expectBottlenecks(t *testing.T, rows io.Writer, all ...sit
 	})
 }
 
-// expectScaleWarning checks for which verdict a dry run of "service scale" warns, "" for none.
+// expectScaleWarning checks for which bottleneck a dry run of "service scale" warns, "" for none.
 func (c *testCluster) expectScaleWarning(t *testing.T, scale, bottleneck string) {
 	t.Helper()
 	out, err := c.Output(t.Context(), "vm1", "sh", "-c", `"$0" service scale --dry-run "$1" 2>&1`, c.binary, scale)

@@ -107,8 +107,8 @@ func (c *testCluster) allowSilence(t *testing.T) {
 	})
 }
 
-// leader returns a manager whose daemon runs without an injected fault. It need not lead: every manager answers every
-// request.
+// leader returns a manager whose daemon runs without an injected fault. It need not lead: every manager responds to
+// every request.
 func (c *testCluster) leader() string {
 	for _, m := range c.managers {
 		if h, err := c.Host(m); err == nil && h.Daemon && !h.Cut && len(h.Faults) == 0 {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// weightOfLabs returns the control group of all labs, the file with a group's weight, and its default.
+// weightOfLabs returns the cgroup of all labs, the file with a group's weight, and its default.
 func weightOfLabs() (group, file string, usual int) {
 	if _, err := os.Stat("/sys/fs/cgroup/cgroup.controllers"); err == nil {
 		return "/sys/fs/cgroup/miniswarm-lab", "cpu.weight", 100
@@ -40,8 +40,8 @@ func (c *testCluster) preferContainers(t *testing.T) {
 }
 
 // raiseContainerWeight gives the labs' containers a fair part of a busy machine, until restore is called. All of them
-// are in one control group. The kernel gives that group as much processor time as one engine, shim or daemon, each of
-// which has its own session (see autogroup in sched(7)). A container may then need seconds to open its port.
+// are in one cgroup. The kernel gives that group as much CPU time as one engine, shim or daemon, each of which has its
+// own session (see autogroup in sched(7)). A container may then need seconds to open its port.
 func raiseContainerWeight() (restore func() error, err error) {
 	group, file, usual := weightOfLabs()
 	set := func(weight int) error { return os.WriteFile(filepath.Join(group, file), fmt.Append(nil, weight), 0) }

@@ -62,7 +62,7 @@ func TestMovedTag(t *testing.T) {
 }
 
 // An init step with replicas is restarted. It gets its advice also if it exits after it has counted as running, and
-// following the advice works.
+// following the hint works.
 func TestInitStepAdvice(t *testing.T) {
 	c := sharedCluster(t)
 	deploy := func(restart string) string {

@@ -31,7 +31,7 @@ func (c *testCluster) lookup(ctx context.Context, r replica, name string) ([]str
 	return found, nil
 }
 
-// addresses returns the addresses of a service's replicas on a network, and the service's virtual address there.
+// addresses returns the addresses of a service's replicas on a network, and the service's virtual IP there.
 func (c *testCluster) addresses(t *testing.T, service, networkName string) (tasks []string, vip string) {
 	t.Helper()
 	list, err := c.tasks(t.Context(), service)
@@ -163,7 +163,7 @@ func TestNames(t *testing.T) {
 		finds(t, out, "example.org", "203.0.113.7")
 		_, outVIP := c.addresses(t, "out", "front")
 		for _, r := range clients {
-			if r.host == out.host { // the client is older than the name, so its engine answers
+			if r.host == out.host { // the client is older than the name, so its engine responds
 				finds(t, r, "herald", taskAddr(t, c, out, "front"))
 			} else {
 				finds(t, r, "herald", outVIP)
@@ -189,7 +189,7 @@ func TestNames(t *testing.T) {
 		if err := c.StopDaemon(ctx, "vm2"); err != nil {
 			t.Fatal(err)
 		}
-		// The virtual address keeps working, and a lookup waits for the daemon.
+		// The virtual IP keeps working, and a lookup waits for the daemon.
 		if err := askAllReplicas(byShortID(web), 6, func() (response, error) {
 			out, err := c.Output(ctx, "vm2", "docker", "exec", from.id, "/witness", "get", "http://"+frontVIP+":8000/")
 			return parseResponse(out, err)
@@ -223,7 +223,7 @@ func taskAddr(t *testing.T, c *testCluster, r replica, networkName string) strin
 	return d.NetworkSettings.Networks[networkName].IPAddress
 }
 
-// dnsServer runs a name server on this machine that answers every query with the address given. It returns the
+// dnsServer runs a DNS server on this machine that responds to every query with the address given. It returns the
 // server's address.
 func (c *testCluster) dnsServer(t *testing.T, with string) string {
 	t.Helper()

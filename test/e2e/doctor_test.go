@@ -128,7 +128,7 @@ func (d diagnosis) checkHealthy(nodes int) error {
 	return nil
 }
 
-// Doctor finds nothing wrong in a healthy cluster. It names each fault where it is, with a remedy, and no longer names
+// Doctor finds nothing wrong in a healthy cluster. It names each problem where it is, with a hint, and no longer names
 // it after the repair.
 func TestDoctor(t *testing.T) {
 	c := ownCluster(t, "doctor", lab.Options{Nodes: 4, Managers: 3, Cluster: true, DiskMiB: 1024})

@@ -99,7 +99,7 @@ func (d domainClient) upgrade(t *testing.T) (check func() error, conn io.Closer)
 }
 
 // steadyRequests asks through all clients with the methods in turn. Each failed request fails the test. The returned
-// function waits until every client has had some more answers, and ends the requests.
+// function waits until every client has had some more responses, and ends the requests.
 func steadyRequests(t *testing.T, clients []domainClient, methods ...string) (finish func()) {
 	var running sync.WaitGroup
 	var ending atomic.Bool
@@ -113,7 +113,7 @@ func steadyRequests(t *testing.T, clients []domainClient, methods ...string) (fi
 				if ending.Load() {
 					left--
 				}
-				time.Sleep(25 * time.Millisecond) // leaves processor time for the cluster
+				time.Sleep(25 * time.Millisecond) // leaves CPU time for the cluster
 			}
 		})
 	}

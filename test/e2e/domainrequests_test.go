@@ -41,7 +41,7 @@ func (c *domainLab) badResponses(t *testing.T) {
 	}
 	awaitStats(t, c.testCluster, "service", "till", served)
 
-	// The update ends with the judgement, long before its monitor period.
+	// The update ends with the error rate check, long before its monitor period.
 	out, err := c.tryMiniswarm(t, "vm1", "service", "update", "-q", "--env-add", "BROKEN=visitors",
 		"--update-monitor", "1m", "till")
 	if err == nil || !strings.Contains(out+err.Error(), "rolled back because the new replicas answer worse") {
@@ -66,7 +66,7 @@ func (d domainClient) visit(ctx context.Context, method, path string, limit time
 	return errors.Join(err, resp.Body.Close())
 }
 
-// hangingResponses updates to a version whose front page works, so that only the visitors' requests can show the fault.
+// hangingResponses updates to a version whose front page works, so that only the visitors' requests can show the bug.
 func (c *domainLab) hangingResponses(t *testing.T) {
 	c.allowSilence(t)
 	c.miniswarm(t, "vm1", "service", "create", "-d", "--name", "cart", "--domain", "cart.test:8000",

@@ -22,7 +22,7 @@ type domainLab struct {
 }
 
 // TestDomains has one lab for all that domains need of real hosts. Each step but the last leaves shop with three
-// replicas that answer through every node that runs.
+// replicas that respond through every node that runs.
 func TestDomains(t *testing.T) {
 	c := &domainLab{testCluster: ownCluster(t, "domains", lab.Options{Nodes: 3}), roots: x509.NewCertPool()}
 	c.managers, c.workers = []string{"vm1"}, []string{"vm2", "vm3"}
@@ -199,7 +199,7 @@ func (c *domainLab) clients(t *testing.T, hosts ...string) (all []domainClient) 
 	return all
 }
 
-// waitServed waits until shop has n replicas, and each has answered through each host.
+// waitServed waits until shop has n replicas, and each has responded through each host.
 func (c *domainLab) waitServed(t *testing.T, n int, hosts ...string) {
 	t.Helper()
 	all := byShortID(c.waitRunning(t, "shop", n))

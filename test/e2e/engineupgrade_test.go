@@ -42,7 +42,7 @@ func TestEngineUpgrade(t *testing.T) {
 	}
 }
 
-// waitAllReachable waits until each of n replicas answers on port 8080 of every host, and to the others by name.
+// waitAllReachable waits until each of n replicas responds on port 8080 of every host, and to the others by name.
 func (c *testCluster) waitAllReachable(t *testing.T, service string, n int) {
 	t.Helper()
 	running := c.waitRunning(t, service, n)

@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// A release is judged by what it has changed, and a migration by its exit code.
+// A release's outcome depends on what it has changed, and a migration's on its exit code.
 func TestExitsThatFailNoRelease(t *testing.T) {
 	c := ownCluster(t, "exits", lab.Options{Nodes: 1})
 	c.managers = []string{"vm1"}

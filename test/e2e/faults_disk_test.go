@@ -135,7 +135,7 @@ func (f *faultCluster) fullDisks(t *testing.T) {
 }
 
 // hangingDisk lets every write to the leader's disk hang, without an error. The leader hands leadership over, and
-// becomes a follower when its disk answers again.
+// becomes a follower when its disk responds again.
 func (f *faultCluster) hangingDisk(t *testing.T) {
 	ctx := t.Context()
 	leader := f.currentLeader(t)

@@ -411,7 +411,7 @@ func (f *faultCluster) stopped(t *testing.T) {
 	f.spreadReplicas(t)
 }
 
-// frozen stops all processes of a machine, those in its containers too. Its kernel still answers pings and accepts
+// frozen stops all processes of a machine, those in its containers too. Its kernel still responds to pings and accepts
 // connections.
 func (f *faultCluster) frozen(t *testing.T) {
 	ctx := t.Context()
@@ -453,7 +453,7 @@ func (f *faultCluster) frozen(t *testing.T) {
 	f.spreadReplicas(t)
 }
 
-// engineHangs stops the process of Docker Engine: its socket accepts connections, but nothing answers. Containers keep
+// engineHangs stops the process of Docker Engine: its socket accepts connections, but nothing responds. Containers keep
 // serving, and the node keeps its tasks.
 func (f *faultCluster) engineHangs(t *testing.T) {
 	p := startProbe(t, f.publishedAddrs()...)

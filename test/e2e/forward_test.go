@@ -77,7 +77,7 @@ func testForward(t *testing.T, c *testCluster, follower string) {
 	ofNode, printedForNode := c.startForward(t, follower, "bare", ":2377")
 	expectRefusal(ofNode[0], printedForNode, "uses the network of its node")
 
-	// All answers arrive after the client has closed its half.
+	// All responses arrive after the client has closed its half.
 	const lines = 2000
 	conn := dialOpen(t, addrs[1]).conn.(*net.TCPConn)
 	go func() {

@@ -108,7 +108,7 @@ func (s *shop) followGuide(t *testing.T) {
 	s.expectOutput(t, "with 1 volume, saved by vm1", "info")
 	s.expectOutput(t, "stack deploy shop", "access", "log", "--who", "shop-ci")
 
-	// The CA and the receiver end with this chapter, and the story goes on with the example as it is.
+	// The CA and the receiver end with this chapter, and the guide continues with the example as it is.
 	s.miniswarm(t, "vm1", "access", "rm", "shop-ci")
 	s.miniswarm(t, "vm1", "update", "--acme-email", "off", "--notify", "off")
 	if err := os.Remove(filepath.Join(s.dir, ".env")); err != nil {

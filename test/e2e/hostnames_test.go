@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// Peers get the virtual address for every name of a service, also on the node of its replica. The replica itself gets
+// Peers get the virtual IP for every name of a service, also on the node of its replica. The replica itself gets
 // its address on the stack's network.
 func TestHostNamesLeadToLastingAddresses(t *testing.T) {
 	c := ownCluster(t, "hostnames", lab.Options{Nodes: 2, Managers: 1, Cluster: true})
@@ -57,7 +57,7 @@ func TestHostNamesLeadToLastingAddresses(t *testing.T) {
 		finds(r, r.id[:12], taskAddr(t, c, r, "shop_default"))
 		finds(r, "printer", "203.0.113.9")
 		if r.host == app.host && versions.GreaterThanOrEqualTo(engine.APIVersion, "1.48") {
-			finds(r, app.id[:12], taskAddr(t, c, app, "shop_default")) // the engine answers, and both are on ingress
+			finds(r, app.id[:12], taskAddr(t, c, app, "shop_default")) // the engine responds, and both are on ingress
 		}
 		if r.host == member.host {
 			finds(r, "member1", taskAddr(t, c, member, "shop_default"))

@@ -103,7 +103,7 @@ func (c *testCluster) provideImages(ctx context.Context, dir string, programs []
 var registryCopy sync.Mutex
 
 // fillRegistry builds the images in the first lab of a run. Later labs get a copy of that registry's files, because
-// building takes more processor time than all the rest of a lab.
+// building takes more CPU time than all the rest of a lab.
 func (c *testCluster) fillRegistry(ctx context.Context, dir string) error {
 	registryCopy.Lock()
 	defer registryCopy.Unlock()

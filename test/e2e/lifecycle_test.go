@@ -28,8 +28,8 @@ const appsVariable = "MINISWARM_APPS"
 // appLimit only ends a wait for an application that never comes back.
 const appLimit = 5 * time.Minute
 
-// Every application of examples/apps lives through lifecycleSteps on three managers of its own, and through its good release
-// under Docker Compose. The test prints the tables of docs/applications.md.
+// Every application of examples/apps goes through lifecycleSteps on three managers of its own, and through its good
+// release under Docker Compose. The test prints the tables of docs/applications.md.
 func TestLifecycle(t *testing.T) {
 	var rows []lifecycleRow
 	t.Cleanup(func() { printLifecycleTables(rows) })
@@ -73,7 +73,8 @@ func TestEveryApplicationHasALifecycleTest(t *testing.T) {
 	}
 }
 
-// lifecycle is one application on a cluster of its own. A fourth machine stays empty until the others are lost.
+// lifecycle is the lifecycle test of one application on a cluster of its own. A fourth machine stays empty until the
+// others are lost.
 type lifecycle struct {
 	*testCluster
 	app       application
@@ -305,8 +306,8 @@ func (w *lifecycle) openAlerts() map[string]string {
 	return open
 }
 
-// command runs miniswarm on a manager, in the owner's folder, and returns all that it has printed. A lab's hosts share
-// the machine's files, so the folder gets a path that only the command sees, as on a laptop.
+// command runs miniswarm on a manager, in the owner's directory, and returns all that it has printed. A lab's hosts
+// share the machine's files, so the directory gets a path that only the command sees, as on a laptop.
 func (w *lifecycle) command(ctx context.Context, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*appLimit)
 	defer cancel()

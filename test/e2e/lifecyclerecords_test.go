@@ -103,7 +103,7 @@ func (r *recordWriter) lastResult() error {
 	return r.result
 }
 
-// expectFaults makes the client impatient, and returns when the current request has ended.
+// expectFaults gives the client a short timeout, and returns when the current request has ended.
 func (r *recordWriter) expectFaults() {
 	r.using.Lock()
 	defer r.using.Unlock()

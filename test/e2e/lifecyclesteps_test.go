@@ -30,8 +30,8 @@ type lifecycleStep struct {
 	harmless bool
 }
 
-// lifecycleSteps begins with the upgrade, because a cluster of today cannot go back to the latest release. From the first
-// deployment on, each step begins where the one before has ended.
+// lifecycleSteps begins with the upgrade, because a cluster of today cannot go back to the latest release. From the
+// first deployment on, each step begins where the one before has ended.
 var lifecycleSteps = []lifecycleStep{
 	{name: "upgrade", play: (*lifecycle).upgradeCluster, quiet: true, harmless: true},
 	{name: "failover", play: (*lifecycle).failover},

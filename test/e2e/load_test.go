@@ -215,7 +215,7 @@ func TestConnectionsAreFinished(t *testing.T) {
 	}
 }
 
-// A replica hangs while it is to stop, as it may on a machine without processor time. Its stop signal is held back for
+// A replica hangs while it is to stop, as it may on a machine without CPU time. Its stop signal is held back for
 // as long as miniswarm waits for a replica to accept the connections that were sent to it.
 func TestAReplicaThatStandsStill(t *testing.T) {
 	c := sharedCluster(t)

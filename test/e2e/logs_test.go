@@ -85,7 +85,7 @@ func TestLogs(t *testing.T) {
 	})
 	follow.stop()
 
-	// An engine's process is stopped, so that the engine does not answer.
+	// An engine's process is stopped, so that the engine does not respond.
 	signal := func(t *testing.T, name string) {
 		ctx := context.WithoutCancel(t.Context())
 		if out, err := c.Output(ctx, "vm2", "sh", "-c", "kill -"+name+" $(pidof dockerd)"); err != nil {

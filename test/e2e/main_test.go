@@ -71,7 +71,7 @@ func supervise() (code int, err error) {
 	// If this process is killed, the kernel kills the child too, and the next lab removes the labs that are left. The
 	// kernel watches the thread that starts the child, so this goroutine stays on its thread.
 	runtime.LockOSThread()
-	// In a session of its own, the child does not share its part of the processor with compilers and other tests.
+	// In a session of its own, the child does not share its part of the CPU with compilers and other tests.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return 1, err

@@ -138,8 +138,8 @@ func TestMembership(t *testing.T) {
 	expectSameContainers(t, now, c.waitRunning(t, "w", 8))
 }
 
-// waitRole waits until a node has a role in every respect: in the list of nodes, in its certificate, in its own answers
-// and on its disk.
+// waitRole waits until a node has a role in every respect: in the list of nodes, in its certificate, in its own
+// responses and on its disk.
 func (c *testCluster) waitRole(t *testing.T, host string, want swarm.NodeRole) time.Duration {
 	t.Helper()
 	dir := filepath.Join(c.Dir(), host, "miniswarm")

@@ -24,7 +24,8 @@ type probe struct {
 	responded map[string]int
 }
 
-// overtakeAfter is how long an open request holds up the next one. The request stays open: a slow answer is no failure.
+// overtakeAfter is how long an open request holds up the next one. The request stays open: a slow response is no
+// failure.
 const overtakeAfter = time.Second
 
 type failure struct {
@@ -102,7 +103,7 @@ func (p *probe) expectNoFailures(t *testing.T, when string) {
 	t.Logf("%s: %d requests, %d failed", when, p.asked, len(p.failures))
 }
 
-// expectRecovered ends the probe. No request may have failed before the fault, and every address must answer again:
+// expectRecovered ends the probe. No request may have failed before the fault, and every address must respond again:
 // so many requests in a row that each replica in its routes has had several.
 func (p *probe) expectRecovered(t *testing.T, who string, fault time.Time) {
 	t.Helper()
@@ -183,7 +184,7 @@ func dialOpenAll(t *testing.T, n int, addrs ...string) openConnections {
 	return all
 }
 
-// checkAlive returns an error if a connection no longer answers.
+// checkAlive returns an error if a connection no longer responds.
 func (k openConnections) checkAlive() error {
 	var errs []error
 	for addr, list := range k {

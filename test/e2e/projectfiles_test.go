@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A project in a folder that only the deploying host has runs on the other nodes, and its data outlasts the stack.
+// A project in a directory that only the deploying host has runs on the other nodes, and its data outlasts the stack.
 func TestProjectFilesTravel(t *testing.T) {
 	c := sharedCluster(t)
 	sh := func(host, script string) string {
@@ -83,7 +83,7 @@ func TestProjectFilesTravel(t *testing.T) {
 	expect(sh(web[0].host, "cat "+dir+"-made/note"), "written")
 }
 
-// A start-first update that fails starts no task of the earlier version, and the folder's edit is still taken back.
+// A start-first update that fails starts no task of the earlier version, and the directory's edit is still taken back.
 func TestFailedEditIsTakenBack(t *testing.T) {
 	c := sharedCluster(t)
 	const dir = "/etc/e2e-edit"

@@ -152,7 +152,7 @@ func (p *prometheus) checkNoAlerts() error {
 	return nil
 }
 
-// ask requests a path of the Prometheus API and decodes the data of the answer.
+// ask requests a path of the Prometheus API and decodes the data of the response.
 func (p *prometheus) ask(path string, v any) error {
 	ctx, cancel := context.WithTimeout(p.ctx, askLimit)
 	defer cancel()

@@ -23,7 +23,7 @@ func (c *testCluster) failure(t *testing.T, args []string, want ...string) {
 	}
 }
 
-// A service with one replica, no health check and no visitors. The shop's story has one with two replicas.
+// A service with one replica, no health check and no visitors. The shop scenario has one with two replicas.
 func (c *domainLab) onlyReplica(t *testing.T) {
 	c.allowSilence(t)
 	defer c.miniswarm(t, "vm1", "service", "rm", "blog")

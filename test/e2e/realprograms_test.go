@@ -19,7 +19,7 @@ type realStack struct {
 	name, dir string
 }
 
-// newRealStack puts stand-ins for public images into the registry, which a Compose file calls ${HUB}.
+// newRealStack puts test images that replace public images into the registry, which a Compose file calls ${HUB}.
 func newRealStack(t *testing.T, name string, images ...string) *realStack {
 	c := sharedCluster(t)
 	buildImages := exec.CommandContext(t.Context(), "../../scripts/stand-ins.sh", c.Registry())
@@ -72,7 +72,7 @@ func (s *realStack) expectHistory(t *testing.T, outcomes ...string) {
 	s.untilPrinted(t, "stack history "+s.name+" --format {{.Outcome}}", "^"+strings.Join(outcomes, "\n")+"\n<nil>$")
 }
 
-// visitors returns a client of another kind for each node, when all of them get answers from a domain.
+// visitors returns a client of another kind for each node, when all of them get responses from a domain.
 func (s *realStack) visitors(t *testing.T, domain string) (all []domainClient) {
 	t.Helper()
 	roots := x509.NewCertPool()
@@ -139,7 +139,7 @@ func TestNginxBeforePHP(t *testing.T) {
 	expectVersion(t, visitors, "2")
 	finish()
 
-	// Nobody visits the broken release, so the deployment has to find the fault by itself.
+	// Nobody visits the broken release, so the deployment has to find the bug by itself.
 	page("undefined_function()")
 	out, err := s.deploy(t, "--send-files", "--rollback-on-failure")
 	if err == nil {
@@ -190,7 +190,7 @@ func TestEtcdMembersFindEachOther(t *testing.T) {
 	s.expectHistory(t, "succeeded", "succeeded")
 }
 
-// The only replica has a volume and no health check, and listens 10 s after its start. Its answers count its starts.
+// The only replica has a volume and no health check, and listens 10 s after its start. Its responses count its starts.
 func TestSlowOnlyReplicaFailsNoRequest(t *testing.T) {
 	s := newRealStack(t, "wiki", "nginx:1.26")
 	release := func(version string) {

@@ -9,7 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// A stack with a quick migration lives through a new version, a repeated deployment, a rollback, a migration that
+// A stack with a quick migration goes through a new version, a repeated deployment, a rollback, a migration that
 // fails for a passing reason, and a broken version that is deployed again and again.
 func TestDeployingAgain(t *testing.T) {
 	c := sharedCluster(t)
@@ -57,7 +57,7 @@ services:
 	const env = "{{.Spec.TaskTemplate.ContainerSpec.Env}}"
 	expectParts(t, c.docker(t, "vm1", "service", "inspect", "-f", env, "s_web"), "V=1")
 
-	// The migration fails until a service answers that it needs.
+	// The migration fails until a service that it needs responds.
 	before := c.waitRunning(t, "s_web", 2)
 	broken := stack(3, "get http://needed:8000/", "boom")
 	deployFails(broken)

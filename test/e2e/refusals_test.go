@@ -15,7 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// Invalid services and Compose files are refused with an error that names the fault and its place. Nothing of them is
+// Invalid services and Compose files are refused with an error that names the mistake and its place. Nothing of them is
 // created.
 func TestRefusals(t *testing.T) {
 	c := sharedCluster(t)
@@ -195,7 +195,7 @@ func TestJoinRefused(t *testing.T) {
 }
 
 // Another process listens on a published port. It keeps its traffic, and the log names the port and the service. When
-// the process ends, the mesh takes over the port.
+// the process exits, the mesh takes over the port.
 func TestPortHeldByAnother(t *testing.T) {
 	c := sharedCluster(t)
 	ctx, cancel := context.WithCancel(t.Context())

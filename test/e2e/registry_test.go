@@ -91,7 +91,7 @@ func TestPrivateRegistries(t *testing.T) {
 	}
 }
 
-// A registry accepts connections but does not answer. The service is created all the same, and runs on nodes that have
+// A registry accepts connections but does not respond. The service is created all the same, and runs on nodes that have
 // the image. TestPullRules of the agent shows how long their pulls wait; here the registry ends them.
 func TestSilentRegistry(t *testing.T) {
 	c := sharedCluster(t)

@@ -14,8 +14,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// askAllReplicas sends up to 4*n requests until each of the replicas has answered. Their keys are the host names of
-// their containers. It returns an error if a request fails, if another container answers, or if a replica saw another
+// askAllReplicas sends up to 4*n requests until each of the replicas has responded. Their keys are the host names of
+// their containers. It returns an error if a request fails, if another container responds, or if a replica saw another
 // client address than expected; an empty client stands for any.
 func askAllReplicas(replicas map[string]string, n int, ask func() (response, error), client string) error {
 	seen := map[string]int{}
@@ -37,7 +37,7 @@ func askAllReplicas(replicas map[string]string, n int, ask func() (response, err
 	return fmt.Errorf("of %d replicas only these answered: %v", len(replicas), seen)
 }
 
-// waitRouted waits until each of the replicas answers on a published port of each host. A task is Running before
+// waitRouted waits until each of the replicas responds on a published port of each host. A task is Running before
 // the nodes have routes to it.
 func (c *testCluster) waitRouted(t *testing.T, all []replica, port int, hosts ...string) {
 	t.Helper()
@@ -50,7 +50,7 @@ func (c *testCluster) waitRouted(t *testing.T, all []replica, port int, hosts ..
 }
 
 // primeReplica sends a request to the prime service over a connection of its own, and returns the replica that
-// answered.
+// responded.
 func primeReplica(ctx context.Context, addr string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()

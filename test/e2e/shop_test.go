@@ -21,7 +21,7 @@ import (
 // releaseLimit is the time limit of a deployment of the whole shop, with its build.
 const releaseLimit = 5 * time.Minute
 
-// shop is examples/shop on a cluster of its own. shopChapters has its story.
+// shop is examples/shop on a cluster of its own. shopChapters has its scenario.
 type shop struct {
 	*testCluster
 	client   string         // the build of the command for laptops
@@ -38,7 +38,7 @@ type shop struct {
 	deadHost string // has lost power
 
 	scenario         *testing.T // outlasts the chapters
-	repository, keys string     // the folders of restic's data, and of the backup's key
+	repository, keys string     // the directories of restic's data, and of the backup's key
 	newHosts         []lab.Host // stay empty until all others are lost
 }
 
@@ -61,7 +61,7 @@ func newShop(t *testing.T) *shop {
 	return s
 }
 
-// sites returns the addresses at which the site answers.
+// sites returns the addresses at which the site responds.
 func (s *shop) sites() (addrs []string) {
 	for _, h := range s.hosts {
 		addrs = append(addrs, s.addr(h.Name, 8000))
@@ -148,7 +148,7 @@ func (s *shop) containers(t *testing.T) []replica {
 		s.waitRunning(t, "shop_worker", 1))
 }
 
-// expectVersion checks that on every host, so many replicas answer with that version.
+// expectVersion checks that on every host, so many replicas respond with that version.
 func (s *shop) expectVersion(t *testing.T, version string, replicas int) {
 	t.Helper()
 	for _, site := range s.sites() {

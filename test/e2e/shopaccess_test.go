@@ -11,9 +11,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// The chapters in which keys that are not root use the shop's cluster, through its sshd.
+// The chapters in which deploy keys and read-only keys use the shop's cluster, through its sshd.
 
-// withKey runs a shell script in the shop's folder, in which miniswarm and docker have only that key.
+// withKey runs a shell script in the shop's directory, in which miniswarm and docker have only that key.
 func (s *shop) withKey(t *testing.T, key, script string) (string, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), releaseLimit)
 	defer cancel()

@@ -11,7 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// The chapters of the shop's story that are about its data.
+// The chapters of the shop scenario that are about its data.
 
 // standbyCopy is a copy of the database. It must have what was acknowledged before its last renewal began.
 type standbyCopy struct {

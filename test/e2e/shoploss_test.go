@@ -28,7 +28,7 @@ func (s *shop) withRestic(t *testing.T, script string) string {
 	return out
 }
 
-// The backup is made under orders. Then all three machines are gone, with the project's folder.
+// The backup is made under orders. Then all three machines are gone, with the project's directory.
 func (s *shop) allIsLost(t *testing.T) {
 	s.withRestic(t, resticBackup)
 	s.customer.stop()

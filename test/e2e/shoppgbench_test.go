@@ -115,7 +115,7 @@ func (s *shop) audit(t *testing.T, runs []pgbenchRun) {
 	acknowledged := 0
 	for _, run := range s.benched {
 		acknowledged += run.acknowledged
-		// A run that broke off may have missed the answer to its last commit.
+		// A run that broke off may have missed the response to its last commit.
 		if more := stored[run.name] - run.acknowledged; more != 0 && (more != 1 || run.err == nil) {
 			t.Errorf("%s: %d transactions were acknowledged, and the database has %d (%v)", run.name, run.acknowledged,
 				stored[run.name], run.err)

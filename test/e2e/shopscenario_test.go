@@ -23,7 +23,7 @@ const (
 	databaseAway        // orders fail on every host, until the shop recovers by itself
 )
 
-// shopChapters is the story of examples/shop. Each chapter begins where the one before has ended.
+// shopChapters is the scenario of examples/shop. Each chapter begins where the one before has ended.
 var shopChapters = []struct {
 	name    string
 	play    func(*shop, *testing.T)
@@ -62,9 +62,9 @@ var shopChapters = []struct {
 	{"and lost again", (*shop).lostAgain, databaseAway},
 }
 
-// A shop lives through the ordinary commands of its owner, on three managers with default settings, while a customer
+// A shop goes through the ordinary commands of its owner, on three managers with default settings, while a customer
 // places orders. The site is down only while its database is away. No acknowledged order is lost, except those that
-// the owner gives up by going on from a spare copy.
+// the owner gives up by going on from a standby copy.
 func TestShop(t *testing.T) {
 	s := newShop(t)
 	for _, chapter := range shopChapters {
@@ -251,7 +251,7 @@ func (s *shop) backup(t *testing.T) {
 	}
 }
 
-// Every service gets a verdict. The site scales by itself, and a deployment does not take that back.
+// Every service gets a diagnosis. The site autoscales, and a deployment does not take that back.
 func (s *shop) load(t *testing.T) {
 	file := readFile(t, filepath.Join(s.dir, "compose.yml"))
 	deployWith := func(policy string) {

@@ -12,7 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// A user deploys the prime example, and its four replicas run on three nodes. Every node answers. The user scales to
+// A user deploys the prime example, and its four replicas run on three nodes. Every node responds. The user scales to
 // twelve replicas, and the first four keep running.
 func TestSmoke(t *testing.T) {
 	c := sharedCluster(t)
@@ -88,7 +88,7 @@ func TestSmoke(t *testing.T) {
 	eventually(t, "nothing of the stack is left", stepTimeout, func() error { return c.removeServices(t.Context()) })
 }
 
-// expectAllReplicasRespond sends requests to the published port of every node until every replica has answered there.
+// expectAllReplicasRespond sends requests to the published port of every node until every replica has responded there.
 func (c *testCluster) expectAllReplicasRespond(t *testing.T, service string, port, n int) {
 	t.Helper()
 	for _, host := range append(slices.Clone(c.managers), c.workers...) {
@@ -109,8 +109,8 @@ func (c *testCluster) expectAllReplicasRespond(t *testing.T, service string, por
 	}
 }
 
-// A published port answers over TCP and UDP, from outside, from the node itself and from a container on it. The replica
-// sees the client's address.
+// A published port responds over TCP and UDP, from outside, from the node itself and from a container on it. The
+// replica sees the client's address.
 func TestPublishedPorts(t *testing.T) {
 	c := sharedCluster(t)
 	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "w", "--replicas", "3", "--publish", "8080:8000",
@@ -156,7 +156,7 @@ func TestPublishedPorts(t *testing.T) {
 				}, "")
 			})
 			// If another node sends the request, the replica sees that node as the client. A replica on that node
-			// itself sees the entry node instead. The entry node must stay in between, because a direct answer would
+			// itself sees the entry node instead. The entry node must stay in between, because a direct response would
 			// reach the client from an address that it does not expect.
 			other := nodes[(slices.Index(nodes, entry)+1)%3]
 			eventually(t, "every replica answers another node and sees it", stepTimeout, func() error {
@@ -196,7 +196,7 @@ func TestPublishedPorts(t *testing.T) {
 	})
 }
 
-// A host-mode port answers where the replica is, and only there.
+// A host-mode port responds where the replica is, and only there.
 func TestHostPort(t *testing.T) {
 	c := sharedCluster(t)
 	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "h", "--replicas", "2",

@@ -72,7 +72,7 @@ configs: {good: {content: %s}}
 			t.Errorf("two services cannot swap their ports: %s", out)
 		}
 	}
-	// The advice leaves another stack its port, and nothing is built for a stack whose name may be a slip.
+	// The hint leaves another stack its port, and nothing is built for a stack whose name may be a slip.
 	printed, err := c.tryMiniswarm(t, "vm1", "stack", "deploy", "chekced", "-c",
 		writeFile(t, "compose.yml", `services: {a: {build: ., ports: ["8471:80"]}}`))
 	if out = fmt.Sprint(printed, err); strings.Contains(out, "--publish-rm") || strings.Contains(out, "Building") {

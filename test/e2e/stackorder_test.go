@@ -11,7 +11,7 @@ import (
 func TestOvertakenDeploymentFails(t *testing.T) {
 	c := sharedCluster(t)
 	deploy := func(host, version string) (string, error) {
-		// The first version never gets healthy, so its deployment waits until the second one has mended that.
+		// The first version never gets healthy, so its deployment waits until the second one has fixed that.
 		file := writeFile(t, "compose.yml", fmt.Sprintf(`name: race
 x-all: &all {image: "%s:1", environment: {W: "%s"}, deploy: {update_config: {monitor: 1ms}}}
 services:

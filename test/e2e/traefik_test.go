@@ -68,7 +68,7 @@ func TestTraefik(t *testing.T) {
 	c.waitProxied(t, "one.test", "two.test")
 	c.miniswarm(t, "vm1", "node", "update", "--availability", "active", first)
 
-	// A backend in another stack, and never on the manager. The edits are taken from the advice.
+	// A backend in another stack, and never on the manager. The edits are taken from the hint.
 	const onWorker = "    deploy:\n      placement: {constraints: [node.role == worker]}\n"
 	out := deploy("blog", "services:\n"+backend("blog")+onWorker)
 	advised := func(pattern string) []string {

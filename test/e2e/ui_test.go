@@ -18,7 +18,7 @@ import (
 func TestUI(t *testing.T) {
 	c := sharedCluster(t)
 	address := c.startUI(t, "vm1", "--allow-changes")
-	// expect repeats a request until a part of its answer contains a text, and returns the answer.
+	// expect repeats a request until a part of its response contains a text, and returns the response.
 	expect := func(path, body, part, text string) (answer gjson.Result) {
 		t.Helper()
 		eventually(t, path, stepTimeout, func() (err error) {

@@ -132,7 +132,7 @@ func (c *testCluster) waitUpdateState(t *testing.T, service string, state swarm.
 
 type clientCounts struct{ Asked, Failed int }
 
-// counts returns the counts of a client inside the cluster, once it has had an answer.
+// counts returns the counts of a client inside the cluster, once it has had a response.
 func (c updateTable) counts(t *testing.T, i int) (n clientCounts) {
 	t.Helper()
 	eventually(t, "the client gets answers", stepTimeout, func() error {

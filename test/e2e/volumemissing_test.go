@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A volume is deleted behind the cluster's back. Its spare copy survives that, and brings the data back.
+// A volume is deleted behind the cluster's back. Its standby copy survives that, and brings the data back.
 func TestAMissingVolumeComesBackFromItsCopy(t *testing.T) {
 	c := sharedCluster(t)
 	run := func(line string, fails bool, parts ...string) {

@@ -194,7 +194,7 @@ func (c *carryCluster) powerLoss(t *testing.T) {
 	c.highest = copied // later writes are given up
 	c.mu.Unlock()
 	c.serves(t, to)
-	c.writeThrough(from) // as soon as the node answers, it must lead to the new replica
+	c.writeThrough(from) // as soon as the node responds, it must lead to the new replica
 	c.check(t, c.Start(t.Context(), from))
 	c.waitAllReady(t)
 	if got := c.serves(t, from); got != to {

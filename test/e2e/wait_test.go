@@ -24,7 +24,7 @@ func eventually(t *testing.T, what string, limit time.Duration, check func() err
 	return time.Since(start)
 }
 
-// response is an answer of the witness.
+// response is what the witness returns.
 type response struct{ Replica, Client, Version, Line string }
 
 // from returns the client's address as the witness saw it, without the port.
@@ -33,7 +33,7 @@ func (a response) from() string {
 	return host
 }
 
-// askLimit ends an attempt that may get no answer, so that the next one can begin. A request that must succeed is
+// askLimit ends an attempt that may get no response, so that the next one can begin. A request that must succeed is
 // repeated by eventually, or has stepTimeout.
 const askLimit = 5 * time.Second
 
@@ -99,7 +99,7 @@ func dialOpen(t *testing.T, addr string) *openConnection {
 	return &openConnection{conn: conn, in: bufio.NewReader(conn)}
 }
 
-// request sends a line and waits for the answer to it.
+// request sends a line and waits for the response to it.
 func (k *openConnection) request(line string) (a response, err error) {
 	_ = k.conn.SetDeadline(time.Now().Add(stepTimeout))
 	if _, err := fmt.Fprintln(k.conn, line); err != nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // A worker loses power. Requests to the other nodes succeed again after a moment, and other nodes replace its replicas.
-// When the machine is back, none of its old containers answers.
+// When the machine is back, none of its old containers responds.
 func TestWorkerPowerFailure(t *testing.T) {
 	c := sharedCluster(t)
 	ctx := t.Context()
@@ -31,7 +31,7 @@ func TestWorkerPowerFailure(t *testing.T) {
 	c.waitNodeState(t, "vm2", "Down")
 	p.expectRecovered(t, "clients of the other nodes", lost)
 
-	// The machine returns. From now on only current replicas may answer.
+	// The machine returns. From now on only current replicas may respond.
 	p = startProbe(t, c.addr("vm1", 8080), c.addr("vm3", 8080))
 	if err := c.Start(ctx, "vm2"); err != nil {
 		t.Fatal(err)

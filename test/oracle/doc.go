@@ -2,7 +2,7 @@
 // systems, on hosts of the lab. What users would read is compared: output, errors and exit codes. Values that differ in
 // every run (ids, times, addresses, digests) are replaced first, by the rules in normalize.go.
 //
-// The scripts are in testdata: one file for each scenario, in folders by noun. A script looks like this:
+// The scripts are in testdata: one file for each scenario, in directories by noun. A script looks like this:
 //
 //	# Scale a service.
 //	sample

@@ -33,7 +33,7 @@ type point struct {
 	PerSecond float64
 	P50       time.Duration
 	P99       time.Duration
-	CPUMicros float64 // of processor time an update
+	CPUMicros float64 // of CPU time an update
 }
 
 func main() {
@@ -169,7 +169,7 @@ func measure(leader *embed.Etcd, n int, length time.Duration) (point, error) {
 		float64(used.Microseconds()) / float64(len(all))}, nil
 }
 
-// processorTime is what this process has used.
+// CPUTime is what this process has used.
 func processorTime() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {

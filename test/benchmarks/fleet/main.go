@@ -55,6 +55,6 @@ func run(ctx context.Context) error {
 	if o.nodes < 10 || o.spread < 0 || flag.NArg() > 0 {
 		return errors.New("use only flags, with at least 10 nodes and no negative spread; -h lists them")
 	}
-	debug.SetGCPercent(400) // the agents stand for many machines, and should leave the processors to the leader
+	debug.SetGCPercent(400) // the agents stand for many machines, and should leave the CPUs to the leader
 	return measure(ctx, o)
 }

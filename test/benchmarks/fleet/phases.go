@@ -96,7 +96,7 @@ func (t *trial) usage() (u usage) {
 	return u
 }
 
-// phase prints one row: the time until do has returned and until all routing tables are right, processor times, the
+// phase prints one row: the time until do has returned and until all routing tables are right, CPU times, the
 // sessions that ended, and the nodes that were marked Down.
 func (t *trial) phase(ctx context.Context, name string, do func(context.Context) error) error {
 	t.fleet.tables.forget()

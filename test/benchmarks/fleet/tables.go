@@ -35,7 +35,7 @@ type summary struct {
 	draining, peers int
 }
 
-// tables applies each update to each table once. Thousands of decoders would be all that the processors do.
+// tables applies each update to each table once. Thousands of decoders would be all that the CPUs do.
 type tables struct {
 	mu      sync.Mutex
 	updates map[uint64]*protocol.Mesh // by the hash of their message

@@ -74,7 +74,7 @@ func (known patterns) check(results []result) error {
 	return nil
 }
 
-// stale returns the patterns that explain nothing. A partial run judges only those whose facts it has observed.
+// stale returns the patterns that explain nothing. A partial run checks only those whose facts it has observed.
 func (known patterns) stale(results []result, complete bool) patterns {
 	return slices.DeleteFunc(slices.Clone(known), func(p pattern) bool {
 		observed := slices.ContainsFunc(results, func(r result) bool { return p.fact.MatchString(r.fact) })

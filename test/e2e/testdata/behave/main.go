@@ -1,4 +1,4 @@
-// Behave is the program of TestRolloutBehaviors. The flags in $BEHAVIOR make it act like a good or a broken
+// Command behave is the program of TestRolloutBehaviors. The flags in $BEHAVIOR make it act like a good or a broken
 // application, and each response has $VERSION as its body. "behave URL" requests a page, as a health check does.
 package main
 

@@ -14,7 +14,7 @@ const recordSize = 4096
 
 func record(n int) []byte { return bytes.Repeat(fmt.Appendf(nil, "%15d\n", n), recordSize/16) }
 
-// keepJournal appends a numbered record to a file for each request, and answers with the number when the record is on
+// keepJournal appends a numbered record to a file for each request, and responds with the number when the record is on
 // disk. It refuses to start if the file is damaged.
 func keepJournal(path string) error {
 	old, _ := os.ReadFile(path) // the first start finds no file
@@ -28,7 +28,7 @@ func keepJournal(path string) error {
 	if err != nil {
 		return err
 	}
-	host, _ := os.Hostname() // only for the answer
+	host, _ := os.Hostname() // only for the response
 	var mu sync.Mutex
 	return http.ListenAndServe(":8000", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		mu.Lock()

@@ -1,29 +1,29 @@
-// Command witness is what the tests run in containers: a server that says who asked and who answered, over HTTP, TCP
-// and UDP, and the clients that ask it.
+// Command witness is what the tests run in containers: a server that says which client called and which replica
+// responded, over HTTP, TCP and UDP, and the clients that call it.
 //
 //	witness                  serve HTTP on 8000, lines over TCP on 8001, datagrams on 8002
-//	witness get URL          print the body of an answer with status 200
-//	witness udp HOST:PORT    print the answer to one datagram
+//	witness get URL          print the body of a response with status 200
+//	witness udp HOST:PORT    print the response to one datagram
 //	witness lookup NAME      print the addresses of a name
 //	witness names ADDR       print the names of an address
 //	witness load URL         ask without pause, each time over a new connection, and show on 8000 how that goes
 //	witness relay URL        pass each request on 8000 on over a new connection; status 502 means a refusal
 //	witness say WORD...      print the words and end
 //	witness file PATH...     describe files and print what is in them
-//	witness journal FILE     append a numbered record for each request on 8000, and answer with its number
+//	witness journal FILE     append a numbered record for each request on 8000, and respond with its number
 //	witness cat              repeat the input until it ends
 //	witness exit CODE        end with that code
 //	witness terminal         print the terminal's size whenever it changes, until a line of input is "end"
 //	witness work TIME [CODE] do nothing for that long, and end with that exit code
 //	witness count DIR        serve, and write a growing number to three files there
-//	witness spin             keep one processor busy
+//	witness spin             keep one CPU busy
 //	witness leak MIB         take that much memory, bit by bit, and keep it
 //	witness hold HOST:PORT   listen there, and hang up on whoever calls, until killed
 //
-// VERSION in its environment is repeated in each answer, DRAIN is how long it serves on after SIGTERM, and ALSO is a
+// VERSION in its environment is repeated in each response, DRAIN is how long it serves on after SIGTERM, and ALSO is a
 // second address for HTTP. ONLY4 is one without IPv6. After a request for /sick/, its health check fails. One
 // for /slow/ takes a second, or as long as its query says. With BROKEN, it is healthy but answers / with the status
-// 500; see brokenStatus for other ways. HANGS is a path that it never answers. LATE is how long it waits
+// 500; see brokenStatus for other ways. HANGS is a path to which it never responds. LATE is how long it waits
 // before it listens. The response to /large/ has 200 KB. BIND is the only host to listen on; it may name variables,
 // or be a subnet that has one of its addresses.
 package main
@@ -361,7 +361,7 @@ func printLines(lines []string, err error) error {
 type tally struct {
 	Asked, Failed int
 	First         string         // the first failure
-	Replicas      map[string]int // answers by replica
+	Replicas      map[string]int // responses by replica
 }
 
 func load(url string) error {

@@ -1,7 +1,7 @@
 //go:build linux
 
-// Probe reports what a process in a container can observe. The test controls it through a Unix socket in a directory
-// that all containers mount, so that control does not depend on the networks under test.
+// Command probe reports what a process in a container can observe. The test controls it through a Unix socket in a
+// directory that all containers mount, so that control does not depend on the networks under test.
 //
 //	probe serve SERVICE   runs until it is told to exit; it is healthy after the duration in READY_AFTER
 //	probe once SERVICE    works for a moment and exits with 0
