@@ -182,7 +182,7 @@ func (a *applier) apply(m *raftpb.Message) error {
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("apply entry %d of the log in %s: %w", e.GetIndex(), a.s.cfg.Dir, disk.WithAdvice(err))
+			return fmt.Errorf("apply entry %d of the log in %s: %w", e.GetIndex(), a.s.cfg.Dir, disk.WithHint(err))
 		}
 		a.index, a.term = e.GetIndex(), e.GetTerm()
 		a.snapshots.applied(len(e.Data))
@@ -263,7 +263,7 @@ func (a *applier) restore(at *raftpb.SnapshotMetadata) error {
 	a.s.view.replace(a.index, a.term, a.membership())
 	a.s.log.Info("cluster data received from leader", "index", a.index, "term", a.term)
 	if err := a.s.disk.DeleteOld(a.index, 0); err != nil {
-		a.s.log.Warn("cannot delete old raft files", "err", err, "todo", diskAdvice(err))
+		a.s.log.Warn("cannot delete old raft files", "err", err, "todo", diskHint(err))
 	}
 	return nil
 }

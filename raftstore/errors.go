@@ -36,8 +36,8 @@ var errBug = errors.New("this is a bug in miniswarm, please report it")
 // appears in that member's log.
 var errJustRemoved = fmt.Errorf("%w anymore: your node was just demoted or removed", ErrNoMember)
 
-// diskAdvice returns the hint for a failed change in the store's directory.
-func diskAdvice(err error) string {
+// diskHint returns the hint for a failed change in the store's directory.
+func diskHint(err error) string {
 	switch {
 	case errors.Is(err, errBug):
 		return "nothing else: the disk is not the cause, and no data is lost"

@@ -52,5 +52,5 @@ type inconsistentLog string
 
 func (e inconsistentLog) Error() string {
 	return "the raft log of this manager is inconsistent (" + string(e) +
-		"): the disk may have lost writes, or was restored from an older copy. " + disk.DamageAdvice
+		"): the disk may have lost writes, or was restored from an older copy. " + disk.DamageHint
 }

@@ -108,7 +108,7 @@ func (a *applier) noteSnapshot(r *snapshotResult) {
 		// The log still has all entries. The next snapshot is due after the usual number of them.
 		a.s.storage.requested.Store(0)
 		a.s.log.Error("snapshot or its cleanup failed", "index", r.index, "err", r.err,
-			"todo", diskAdvice(r.err))
+			"todo", diskHint(r.err))
 		for _, w := range a.snapshotWaiters {
 			w.done <- fmt.Errorf("take a snapshot at index %d: %w", r.index, r.err)
 		}

@@ -143,7 +143,7 @@ func (s *Store) createDir(sealer *disk.Sealer) error {
 	}
 	if id.RaftID == 0 {
 		return fmt.Errorf("directory %s does not contain this manager's copy of the cluster's data. %s",
-			s.cfg.Dir, disk.DamageAdvice)
+			s.cfg.Dir, disk.DamageHint)
 	}
 	d, err := disk.Create(s.cfg.Dir, id, sealer, s.log)
 	if err != nil {
@@ -160,12 +160,12 @@ func (s *Store) load(d *disk.Dir, l *disk.Log) error {
 	if s.cfg.NodeID != d.ID.NodeID {
 		return fmt.Errorf("the data in %s belongs to node %s, not to %s: "+
 			"the state directory mixes files of two nodes, perhaps after a copy or a restore. %s",
-			s.cfg.Dir, d.ID.NodeID, s.cfg.NodeID, disk.DamageAdvice)
+			s.cfg.Dir, d.ID.NodeID, s.cfg.NodeID, disk.DamageHint)
 	}
 	if s.cfg.ClusterID != "" && d.ID.ClusterID != "" && s.cfg.ClusterID != d.ID.ClusterID {
 		return fmt.Errorf("the data in %s belongs to cluster %s, not to %s: "+
 			"the state directory mixes files of two clusters, perhaps after a copy or a restore. %s",
-			s.cfg.Dir, d.ID.ClusterID, s.cfg.ClusterID, disk.DamageAdvice)
+			s.cfg.Dir, d.ID.ClusterID, s.cfg.ClusterID, disk.DamageHint)
 	}
 	s.disk, s.self = d, d.ID.RaftID
 	d.OnSync = s.cfg.Timings.Sync

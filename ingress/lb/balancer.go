@@ -94,7 +94,7 @@ func (b *Balancer) SetBackends(addresses []string) error {
 // if the Source fails. It may be called once.
 func (b *Balancer) Run(ctx context.Context) error {
 	if b.ran.Swap(true) {
-		return fmt.Errorf("load balancer: Run called twice%s", adviceBug)
+		return fmt.Errorf("load balancer: Run called twice%s", hintBug)
 	}
 	ln := b.cfg.Listener
 	if ln == nil {

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// adviceBug follows an error that no user can cause.
-const adviceBug = "; this is a bug in miniswarm, please report it"
+// hintBug follows an error that no user can cause.
+const hintBug = "; this is a bug in miniswarm, please report it"
 
 // Mode selects what is balanced.
 type Mode int
@@ -133,10 +133,10 @@ func (c Config) withDefaults() (Config, error) {
 	c.Check.Fall = cmp.Or(c.Check.Fall, 2)
 	c.Reuse = cmp.Or(c.Reuse, 50)
 	if c.Reuse < 0 {
-		return c, errors.New("load balancer: the internal setting Reuse is negative" + adviceBug)
+		return c, errors.New("load balancer: the internal setting Reuse is negative" + hintBug)
 	}
 	if c.Check.Rise < 0 || c.Check.Fall < 0 {
-		return c, errors.New("load balancer: the internal setting Rise or Fall is negative" + adviceBug)
+		return c, errors.New("load balancer: the internal setting Rise or Fall is negative" + hintBug)
 	}
 	if c.Check.Path != "" && !strings.HasPrefix(c.Check.Path, "/") {
 		return c, fmt.Errorf("load balancer: --check-path %q must begin with a slash", c.Check.Path)

@@ -14,8 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// adviceBadEntry follows the error about an element that this version does not write.
-const adviceBadEntry = "; to fix this, delete the tables named " + TableName + " that 'nft list tables' shows, " +
+// hintBadEntry follows the error about an element that this version does not write.
+const hintBadEntry = "; to fix this, delete the tables named " + TableName + " that 'nft list tables' shows, " +
 	"and miniswarm creates them again"
 
 // read returns the kernel's table. intact is false if there is no table, or if its rules differ from those that this
@@ -115,7 +115,7 @@ func (t *Table) readShared(have *plan.Table) error {
 				return fmt.Errorf("read the set named %q: %w", setInside, err)
 			}
 			if have.Inside, err = parsePrefixes(elements); err != nil {
-				return fmt.Errorf("the set named %q has a malformed entry (%w)%s", setInside, err, adviceBadEntry)
+				return fmt.Errorf("the set named %q has a malformed entry (%w)%s", setInside, err, hintBadEntry)
 			}
 			return nil
 		}(),
@@ -130,7 +130,7 @@ func readSet[T any](t *Table, set string, into *[]T, parse func(nftables.SetElem
 	for _, e := range elements {
 		v, err := parse(e)
 		if err != nil {
-			return fmt.Errorf("the set named %q has a malformed entry (%w)%s", set, err, adviceBadEntry)
+			return fmt.Errorf("the set named %q has a malformed entry (%w)%s", set, err, hintBadEntry)
 		}
 		*into = append(*into, v)
 	}
@@ -195,7 +195,7 @@ func (t *Table) readSlots(k plan.PortKey) (p plan.Port, ok bool, err error) {
 	for _, e := range elements {
 		i, a, err := parseSlot(e)
 		if err != nil {
-			return p, false, fmt.Errorf("the map of port %s has a malformed entry (%w)%s", k, err, adviceBadEntry)
+			return p, false, fmt.Errorf("the map of port %s has a malformed entry (%w)%s", k, err, hintBadEntry)
 		}
 		if i >= len(slots) {
 			return p, false, nil

@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	// adviceBug follows an error about input that the managers never send.
-	adviceBug = "; this is a bug in miniswarm, please report it"
-	// adviceConflict follows an error about two objects that have what only one may have.
-	adviceConflict = "; if this persists, it is a bug in miniswarm: please report it with the output of 'miniswarm doctor'"
+	// hintBug follows an error about input that the managers never send.
+	hintBug = "; this is a bug in miniswarm, please report it"
+	// hintConflict follows an error about two objects that have what only one may have.
+	hintConflict = "; if this persists, it is a bug in miniswarm: please report it with the output of 'miniswarm doctor'"
 )
 
 // Build computes the State for in. prev is the previous State, or nil. It affects only two things: the order of a
@@ -23,7 +23,7 @@ const (
 func Build(in Input, prev *State) (State, error) {
 	b := builder{in: in, port: cmp.Or(in.VXLANPort, DefaultVXLANPort)}
 	if !in.Self.Underlay.IsValid() {
-		return State{}, errors.New("the routes were planned without this node's own address" + adviceBug)
+		return State{}, errors.New("the routes were planned without this node's own address" + hintBug)
 	}
 	b.in.Peers = slices.SortedFunc(slices.Values(in.Peers), func(x, y Node) int { return cmp.Compare(x.ID, y.ID) })
 	b.overlays()
@@ -67,7 +67,7 @@ func (b *builder) overlays() {
 		}
 		if other, taken := vni[n.VNI]; taken {
 			b.leaveOut("network %s (%s) does not work on this node: VXLAN id %d is already used by network %s%s",
-				n.Name, n.ID, n.VNI, other, adviceConflict)
+				n.Name, n.ID, n.VNI, other, hintConflict)
 			continue
 		}
 		vni[n.VNI] = cmp.Or(n.Name, n.ID)
@@ -82,7 +82,7 @@ func (b *builder) overlays() {
 		if n.Ingress && b.ingress != nil {
 			b.leaveOut("network %s (%s) is not used for published ports: "+
 				"this node already has an ingress network, named %q, and the managers allow only one%s",
-				n.Name, n.ID, b.ingress.Name, adviceConflict)
+				n.Name, n.ID, b.ingress.Name, hintConflict)
 			o.Ingress = false
 		}
 		if o.Ingress {
@@ -100,15 +100,15 @@ func (b *builder) overlays() {
 func checkNetwork(n Network, gw netip.Addr, ok bool) error {
 	switch {
 	case n.ID == "":
-		return errors.New("the network has no id" + adviceBug)
+		return errors.New("the network has no id" + hintBug)
 	case n.VNI == 0 || n.VNI >= 1<<24:
-		return fmt.Errorf("VXLAN id %d is outside 1..%d%s", n.VNI, 1<<24-1, adviceBug)
+		return fmt.Errorf("VXLAN id %d is outside 1..%d%s", n.VNI, 1<<24-1, hintBug)
 	case !n.Subnet.Addr().Is4():
-		return fmt.Errorf("the managers sent %v as its IPv4 subnet%s", n.Subnet, adviceBug)
+		return fmt.Errorf("the managers sent %v as its IPv4 subnet%s", n.Subnet, hintBug)
 	case !ok:
 		return errors.New("this node has no address in the network")
 	case !n.Subnet.Contains(gw):
-		return fmt.Errorf("this node's address %v is outside subnet %v%s", gw, n.Subnet, adviceBug)
+		return fmt.Errorf("this node's address %v is outside subnet %v%s", gw, n.Subnet, hintBug)
 	case n.Ingress && n.Subnet.Bits() < 10:
 		return fmt.Errorf("subnet %v of the ingress network is larger than a /10: "+
 			"remove that network and create it with a smaller --subnet", n.Subnet)

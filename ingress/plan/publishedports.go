@@ -38,11 +38,11 @@ func (b *builder) published(prev *State) {
 			continue
 		case p.Protocol != TCP && p.Protocol != UDP, p.Published == 0, p.Target == 0:
 			b.leaveOut("port %s (target port %d) of service %s does not work on this node: "+
-				"the managers sent a port that the routing mesh cannot publish%s", p.Key(), p.Target, p.Name, adviceBug)
+				"the managers sent a port that the routing mesh cannot publish%s", p.Key(), p.Target, p.Name, hintBug)
 			continue
 		case owner[key] != "":
 			b.leaveOut("port %s of service %s does not work on this node: service %s publishes it already%s",
-				p.Key(), p.Name, owner[key], adviceConflict)
+				p.Key(), p.Name, owner[key], hintConflict)
 			continue
 		}
 		owner[key] = cmp.Or(p.Name, p.ServiceID)

@@ -37,11 +37,11 @@ func (b *builder) virtuals(prev *State) {
 		case !o.Subnet.Contains(v.Addr) || v.Addr == o.Gateway:
 			b.leaveOut("virtual IP %v of service %s does not work on this node: "+
 				"the address must be in subnet %v of network %s, and not be this node's address %v%s",
-				v.Addr, v.Name, o.Subnet, o.Name, o.Gateway, adviceBug)
+				v.Addr, v.Name, o.Subnet, o.Name, o.Gateway, hintBug)
 			continue
 		case owner[v.Addr] != "":
 			b.leaveOut("virtual IP %v of service %s does not work on this node: "+
-				"service %s already has this address%s", v.Addr, v.Name, owner[v.Addr], adviceConflict)
+				"service %s already has this address%s", v.Addr, v.Name, owner[v.Addr], hintConflict)
 			continue
 		}
 		owner[v.Addr] = cmp.Or(v.Name, v.ServiceID)

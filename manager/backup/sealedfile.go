@@ -51,8 +51,8 @@ func (e *DamageError) Error() string {
 }
 func (e *DamageError) Unwrap() error { return e.Err }
 
-// adviceBug ends errors that only a bug can cause.
-const adviceBug = "; this is a bug in miniswarm, please report it"
+// hintBug ends errors that only a bug can cause.
+const hintBug = "; this is a bug in miniswarm, please report it"
 
 // newAEAD returns the cipher of a derived key. Its length is fixed, so only Go's FIPS mode can refuse it.
 func newAEAD(key []byte) (cipher.AEAD, error) {
@@ -96,7 +96,7 @@ func NewWriter(w io.Writer, secret Secret, m Manifest) (*Writer, error) {
 	h := header{KDF: secret.kdf()}
 	key, err := secret.derive(h.KDF)
 	if err != nil {
-		return nil, fmt.Errorf("cannot write the backup: %w"+adviceBug, err)
+		return nil, fmt.Errorf("cannot write the backup: %w"+hintBug, err)
 	}
 	aead, err := newAEAD(key)
 	if err != nil {
@@ -104,11 +104,11 @@ func NewWriter(w io.Writer, secret Secret, m Manifest) (*Writer, error) {
 	}
 	head, err := json.Marshal(h)
 	if err != nil {
-		return nil, fmt.Errorf("cannot write the backup: %w"+adviceBug, err)
+		return nil, fmt.Errorf("cannot write the backup: %w"+hintBug, err)
 	}
 	manifest, err := json.Marshal(m)
 	if err != nil {
-		return nil, fmt.Errorf("cannot write the backup: %w"+adviceBug, err)
+		return nil, fmt.Errorf("cannot write the backup: %w"+hintBug, err)
 	}
 	b := &Writer{w: w, cipher: chunkCipher{aead: aead, head: head}}
 	if _, err := fmt.Fprintf(w, "%s%s %08x\n", magic, head, crc32.Checksum(head, castagnoli)); err != nil {

@@ -66,7 +66,7 @@ func (c *Client) fetchRoot(ctx context.Context, addr string, token Token) (*Root
 	}
 	root, err := ParseRoot(reply.body)
 	if err != nil {
-		return nil, fmt.Errorf("%w: the response to GET %s is not a certificate"+adviceAddress, ErrNotManager, RootPath)
+		return nil, fmt.Errorf("%w: the response to GET %s is not a certificate"+hintAddress, ErrNotManager, RootPath)
 	}
 	if !token.matchesRoot(root.pem) {
 		return nil, fmt.Errorf("%w: the manager's root CA has digest %s, but the join token is for %s; "+
@@ -119,7 +119,7 @@ func (c *Client) RenewCertificate(
 	req := IssueRequest{CSR: string(csrPEM), NodeID: own.Identity.NodeID}
 	resp, err := c.issue(ctx, addr, ClientTLS(store, Manager, "", RenewProtocol, "http/1.1"), req, own.Root, &own.Identity)
 	if err == nil && resp.NodeID != own.Identity.NodeID {
-		err = fmt.Errorf("the issued certificate is for node %s instead of node %s"+adviceIssuer,
+		err = fmt.Errorf("the issued certificate is for node %s instead of node %s"+hintIssuer,
 			resp.NodeID, own.Identity.NodeID)
 	}
 	if err != nil {
@@ -184,7 +184,7 @@ func (c *Client) issue(ctx context.Context, addr string, conf *tls.Config,
 	}
 	chain, err := parseCertificates([]byte(resp.Certificate))
 	if err != nil {
-		return IssueResponse{}, fmt.Errorf("the issued certificate cannot be used: %w"+adviceBadIssue, err)
+		return IssueResponse{}, fmt.Errorf("the issued certificate cannot be used: %w"+hintBadIssue, err)
 	}
 	id, err := verifyChain(chain, root, c.cfg.Now(), x509.ExtKeyUsageClientAuth)
 	if clock, ok := errors.AsType[*ClockError](err); ok {
@@ -192,11 +192,11 @@ func (c *Client) issue(ctx context.Context, addr string, conf *tls.Config,
 		return IssueResponse{}, fmt.Errorf("the issued certificate cannot be used: %w", err)
 	}
 	if err != nil {
-		return IssueResponse{}, fmt.Errorf("the issued certificate cannot be used: %w"+adviceBadIssue, err)
+		return IssueResponse{}, fmt.Errorf("the issued certificate cannot be used: %w"+hintBadIssue, err)
 	}
 	if want := (Identity{resp.NodeID, issuer.ClusterID, resp.Role}); id != want {
 		return IssueResponse{}, fmt.Errorf(
-			"the issued certificate is for %s instead of %s"+adviceIssuer, id.describe(), want.describe())
+			"the issued certificate is for %s instead of %s"+hintIssuer, id.describe(), want.describe())
 	}
 	csr, err := parseRequest([]byte(req.CSR))
 	if err != nil {
@@ -204,7 +204,7 @@ func (c *Client) issue(ctx context.Context, addr string, conf *tls.Config,
 	}
 	if key, ok := csr.PublicKey.(*ecdsa.PublicKey); !ok || !key.Equal(chain[0].PublicKey) {
 		return IssueResponse{}, errors.New("the issued certificate is for another key than the one requested" +
-			adviceIssuer)
+			hintIssuer)
 	}
 	return resp, nil
 }
@@ -220,7 +220,7 @@ func (c *Client) post(ctx context.Context, addr string, conf *tls.Config, req Is
 func decodeIssued(r response) (IssueResponse, error) {
 	var resp IssueResponse
 	if err := json.Unmarshal(r.body, &resp); err != nil || resp.Certificate == "" {
-		return IssueResponse{}, fmt.Errorf("%w: the response to POST %s has no certificate"+adviceAddress,
+		return IssueResponse{}, fmt.Errorf("%w: the response to POST %s has no certificate"+hintAddress,
 			ErrNotManager, IssuePath)
 	}
 	return resp, nil
@@ -255,7 +255,7 @@ func (c *Client) exchange(
 	case ctx.Err() != nil: // the caller cancelled the request, which caused err
 		if _, ok := errors.AsType[*handshakeError](err); ok && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			const text = "the server accepted the connection but did not answer the TLS handshake in time"
-			return response{}, &rewordedError{text + adviceMute, context.Cause(ctx)}
+			return response{}, &rewordedError{text + hintMute, context.Cause(ctx)}
 		}
 		return response{}, context.Cause(ctx)
 	}
@@ -297,7 +297,7 @@ func (c *Client) roundTrip(
 	}
 	m := apierror.Read(resp.StatusCode, got.body, "")
 	if m.Message == "" {
-		return response{}, fmt.Errorf("%w: the response to %s is %s"+adviceAddress, ErrNotManager, path, resp.Status)
+		return response{}, fmt.Errorf("%w: the response to %s is %s"+hintAddress, ErrNotManager, path, resp.Status)
 	}
 	return response{}, &StatusError{resp.StatusCode, m.Message}
 }

@@ -40,7 +40,7 @@ type handler struct {
 // certificate, but a certificate that they present is checked. The caller's http.Server sets the time limits.
 func NewHandler(cfg HandlerConfig) (http.Handler, error) {
 	if cfg.Issuer == nil || cfg.Guard == nil {
-		return nil, errors.New("create the certificate handler: issuer and guard are required" + adviceBug)
+		return nil, errors.New("create the certificate handler: issuer and guard are required" + hintBug)
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now

@@ -86,12 +86,12 @@ func (c *Client) explainHandshake(err error) error {
 			ErrNotManager)
 	case isTimeout(err):
 		return fmt.Errorf("%w: the server accepted the connection but did not answer the TLS handshake within %s"+
-			adviceMute, ErrUnreachable, c.cfg.DialTimeout)
+			hintMute, ErrUnreachable, c.cfg.DialTimeout)
 	case isAlert && alert == alertInternalError:
 		return fmt.Errorf("%w: %w; try again once it has started",
 			ErrUnreachable, &rewordedError{"it has no certificate of its own yet", err})
 	case isAlert:
-		return fmt.Errorf("%w: the TLS handshake was refused: %w"+adviceAddress, ErrNotManager, err)
+		return fmt.Errorf("%w: the TLS handshake was refused: %w"+hintAddress, ErrNotManager, err)
 	case isClosed(err):
 		return fmt.Errorf("%w: the server closed the connection during the TLS handshake; "+
 			"the manager is just starting, or another program listens there; check the port and try again",

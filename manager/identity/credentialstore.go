@@ -59,7 +59,7 @@ type Store struct {
 // NewStore returns an empty store. Call Load to read the credentials from disk.
 func NewStore(cfg StoreConfig) (*Store, error) {
 	if cfg.Dir == "" {
-		return nil, errors.New("create the credential store: no directory given" + adviceBug)
+		return nil, errors.New("create the credential store: no directory given" + hintBug)
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now
@@ -79,7 +79,7 @@ func (s *Store) Load() (*Credentials, error) {
 	defer s.mu.Unlock()
 	live, err := s.read(false)
 	if errors.Is(err, ErrNotJoined) {
-		return nil, fmt.Errorf("%w in %s"+adviceRestore, err, s.dir)
+		return nil, fmt.Errorf("%w in %s"+hintRestore, err, s.dir)
 	}
 	if err != nil {
 		var completed error
@@ -272,7 +272,7 @@ func (s *Store) read(staged bool) (*Credentials, error) {
 	case len(missing) == len(files):
 		return nil, ErrNotJoined
 	case len(missing) > 0:
-		return nil, fmt.Errorf("missing files: %s"+adviceRestore, strings.Join(missing, ", "))
+		return nil, fmt.Errorf("missing files: %s"+hintRestore, strings.Join(missing, ", "))
 	}
 	key := content[keyFile]
 	if s.cfg.Sealer != nil {
@@ -283,7 +283,7 @@ func (s *Store) read(staged bool) (*Credentials, error) {
 	}
 	c, err := ParseCredentials(content[rootFile], content[certFile], key)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w"+adviceRestore, faultyFile(content[rootFile], content[certFile], key), err)
+		return nil, fmt.Errorf("%s: %w"+hintRestore, faultyFile(content[rootFile], content[certFile], key), err)
 	}
 	return c, nil
 }
@@ -317,18 +317,18 @@ func (s *Store) Identity() (Identity, error) {
 	defer s.mu.Unlock()
 	raw, err := os.ReadFile(s.path(certFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return Identity{}, fmt.Errorf("%w: %s is missing"+adviceRestore, ErrNotJoined, s.path(certFile))
+		return Identity{}, fmt.Errorf("%w: %s is missing"+hintRestore, ErrNotJoined, s.path(certFile))
 	}
 	if err != nil {
 		return Identity{}, fmt.Errorf("cannot read this node's certificate: %w", err)
 	}
 	chain, err := parseCertificates(raw)
 	if err != nil {
-		return Identity{}, fmt.Errorf("cannot read this node's certificate %s: %w"+adviceRestore, s.path(certFile), err)
+		return Identity{}, fmt.Errorf("cannot read this node's certificate %s: %w"+hintRestore, s.path(certFile), err)
 	}
 	id, err := fromCertificate(chain[0])
 	if err != nil {
-		return Identity{}, fmt.Errorf("cannot read this node's certificate %s: %w"+adviceRestore, s.path(certFile), err)
+		return Identity{}, fmt.Errorf("cannot read this node's certificate %s: %w"+hintRestore, s.path(certFile), err)
 	}
 	return id, nil
 }

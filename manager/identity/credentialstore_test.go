@@ -204,7 +204,7 @@ func TestLoadNamesTheFaultyFile(t *testing.T) {
 			}
 			_, err = fresh.Identity()
 			if tc.file == certFile && tc.text == nil && !errors.Is(err, ErrNotJoined) ||
-				err != nil && !strings.Contains(err.Error(), adviceRestore) {
+				err != nil && !strings.Contains(err.Error(), hintRestore) {
 				t.Errorf("Identity = %v, want the advice of Load", err)
 			}
 		})

@@ -64,7 +64,7 @@ func storedRootError(err error) error {
 	if errors.Is(err, errKeyMismatch) { // Docker's words would blame a key that the user supplied
 		err = &rewordedError{"its key does not belong to its certificate", err}
 	}
-	return fmt.Errorf("the root CA that the managers store is damaged: %w"+adviceBug+
+	return fmt.Errorf("the root CA that the managers store is damaged: %w"+hintBug+
 		". To repair the cluster, restore an earlier backup (see docs/recovery.md)", err)
 }
 
@@ -131,15 +131,15 @@ func clockDifference(local, remote time.Time) string {
 
 // These texts end errors that have the same hint.
 const (
-	adviceAddress = "; check the address and the port"
-	adviceBug     = "; this is a bug in miniswarm, please report it"
-	adviceIssuer  = ", so it was discarded" + adviceBug
-	adviceToken   = "; copy the whole token from 'miniswarm token worker' (or 'token manager') on a manager"
-	adviceCFSSL   = "; the CA must keep the subject and the key of the request: check its configuration"
-	adviceRestore = ". Restore the certificates directory from a copy. If you have none: " +
+	hintAddress = "; check the address and the port"
+	hintBug     = "; this is a bug in miniswarm, please report it"
+	hintIssuer  = ", so it was discarded" + hintBug
+	hintToken   = "; copy the whole token from 'miniswarm token worker' (or 'token manager') on a manager"
+	hintCFSSL   = "; the CA must keep the subject and the key of the request: check its configuration"
+	hintRestore = ". Restore the certificates directory from a copy. If you have none: " +
 		"on the only manager, see docs/recovery.md; " +
 		"on any other node, leave the cluster and join again ('miniswarm leave --force')"
-	adviceBadIssue = "; the address is right, but the manager sent a bad certificate: try again, " +
+	hintBadIssue = "; the address is right, but the manager sent a bad certificate: try again, " +
 		"and if this repeats, run 'miniswarm doctor' on that manager"
-	adviceMute = "; the manager is overloaded, or another program listens there; check the port and try again"
+	hintMute = "; the manager is overloaded, or another program listens there; check the port and try again"
 )

@@ -35,10 +35,10 @@ const (
 	maxBackdate = 2 * time.Hour
 	// crossSignProfile is the profile with which an external CA is asked to sign a CA certificate, as in Docker Swarm.
 	crossSignProfile = "CA"
-	// adviceProfile ends errors that a missing or wrong crossSignProfile causes.
-	adviceProfile = `; CFSSL needs a signing profile "` + crossSignProfile + `" as in examples/external-ca/config.json`
-	// adviceURL ends errors about a response that is not from CFSSL's signing endpoint.
-	adviceURL = "; check the URL, which usually ends in /api/v1/cfssl/sign"
+	// hintProfile ends errors that a missing or wrong crossSignProfile causes.
+	hintProfile = `; CFSSL needs a signing profile "` + crossSignProfile + `" as in examples/external-ca/config.json`
+	// hintURL ends errors about a response that is not from CFSSL's signing endpoint.
+	hintURL = "; check the URL, which usually ends in /api/v1/cfssl/sign"
 )
 
 // These are the refusals of an external CA whose hint depends on the request.
@@ -195,7 +195,7 @@ func (a *Authority) signExternally(
 				return fmt.Errorf("the issued certificate cannot be used: %w; "+
 					"compare the CA's setup with examples/external-ca", err)
 			case got != id:
-				return fmt.Errorf("the issued certificate is for %s instead of %s"+adviceCFSSL,
+				return fmt.Errorf("the issued certificate is for %s instead of %s"+hintCFSSL,
 					got.describe(), id.describe())
 			}
 		}
@@ -211,7 +211,7 @@ func (a *Authority) signExternally(
 			return errors.New("the issued certificate is a CA certificate instead of a node certificate: " +
 				"remove \"is_ca\" from CFSSL's default profile")
 		case !bytes.Equal(leaf.RawSubjectPublicKeyInfo, csr.RawSubjectPublicKeyInfo):
-			return errors.New("the issued certificate is for another key than the one requested" + adviceCFSSL)
+			return errors.New("the issued certificate is for another key than the one requested" + hintCFSSL)
 		}
 		return nil
 	})
@@ -256,7 +256,7 @@ func (a *Authority) crossSignExternally(ctx context.Context, urls []string, root
 		signed := chain[0]
 		if !signed.IsCA || !bytes.Equal(signed.RawSubject, other.cert.RawSubject) || !certifies(signed, other.key) {
 			return errors.New("the issued certificate is not a CA certificate with the requested name and key" +
-				adviceProfile)
+				hintProfile)
 		} else if _, err := signed.Verify(opts); err != nil {
 			return fmt.Errorf("the issued certificate of the new root CA cannot be used: %w; "+
 				"check the external CA's clock, and that its profile %q signs with the current root",
@@ -293,7 +293,7 @@ func (a *Authority) askExternal(
 			err = &rewordedError{"the CA requires a client certificate, but a new machine has no certificate yet; " +
 				"let the CA accept this machine without one during the recovery", err}
 		case errors.Is(err, errSignRefused) && req.Profile != "":
-			err = fmt.Errorf("%w"+adviceProfile, err)
+			err = fmt.Errorf("%w"+hintProfile, err)
 		case errors.Is(err, errSignRefused):
 			err = fmt.Errorf("%w; check the default signing profile in the CFSSL server's configuration: "+
 				`it must allow this request, with the usages "server auth" and "client auth"`, err)
@@ -332,12 +332,12 @@ func askCFSSL(ctx context.Context, client *http.Client, target string, body []by
 	case err == nil && !got.Success && len(got.Errors) > 0: // CFSSL refuses with status 400
 		return nil, fmt.Errorf("%w: %s", errSignRefused, got.Errors[0].Message)
 	case resp.StatusCode == http.StatusNotFound:
-		return nil, fmt.Errorf("the server answered %s"+adviceURL, resp.Status)
+		return nil, fmt.Errorf("the server answered %s"+hintURL, resp.Status)
 	case resp.StatusCode != http.StatusOK:
 		text := strings.Join(strings.Fields(string(raw)), " ")
 		return nil, fmt.Errorf("the server answered %s: %.200s", resp.Status, text)
 	case err != nil:
-		return nil, fmt.Errorf("the answer is not in CFSSL's JSON format: %w"+adviceURL, err)
+		return nil, fmt.Errorf("the answer is not in CFSSL's JSON format: %w"+hintURL, err)
 	case !got.Success:
 		return nil, errors.New("the CA refused to sign and gave no reason; see the log of the CFSSL server")
 	}

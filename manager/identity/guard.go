@@ -48,7 +48,7 @@ type GuardConfig struct {
 // NewGuard returns a guard.
 func NewGuard(cfg GuardConfig) (*Guard, error) {
 	if cfg.Store == nil {
-		return nil, errors.New("create the request guard: no credential store given" + adviceBug)
+		return nil, errors.New("create the request guard: no credential store given" + hintBug)
 	}
 	if cfg.Removed == nil {
 		cfg.Removed = func(string) bool { return false }

@@ -34,7 +34,7 @@ func unitOf(r Role) (string, error) {
 	case Manager:
 		return managerUnit, nil
 	}
-	return "", fmt.Errorf("the node's role %q is neither %q nor %q"+adviceBug, r, Worker, Manager)
+	return "", fmt.Errorf("the node's role %q is neither %q nor %q"+hintBug, r, Worker, Manager)
 }
 
 // Identity identifies a node, as its certificate does.

@@ -70,7 +70,7 @@ func join(ctx context.Context, cfg JoinConfig) (Identity, error) {
 		return Identity{}, err
 	}
 	if cfg.Store == nil {
-		return Identity{}, errors.New("no credential store given" + adviceBug)
+		return Identity{}, errors.New("no credential store given" + hintBug)
 	}
 	if len(cfg.Addrs) == 0 {
 		return Identity{}, errors.New("the address of at least one manager is required")

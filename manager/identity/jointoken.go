@@ -77,25 +77,25 @@ func ParseToken(s string) (Token, error) {
 			ErrMalformedToken, tokenPrefix)
 	}
 	if len(parts) > 1 && parts[1] != tokenVersion {
-		return Token{}, fmt.Errorf("%w: its version (second part) is %.10q; only version %s is supported"+adviceToken,
+		return Token{}, fmt.Errorf("%w: its version (second part) is %.10q; only version %s is supported"+hintToken,
 			ErrMalformedToken, parts[1], tokenVersion)
 	}
 	switch {
 	case len(parts) == 1:
-		return Token{}, fmt.Errorf("%w: it has only 1 of its 4 parts"+adviceToken, ErrMalformedToken)
+		return Token{}, fmt.Errorf("%w: it has only 1 of its 4 parts"+hintToken, ErrMalformedToken)
 	case len(parts) == 2:
-		return Token{}, fmt.Errorf("%w: it has only 2 of its 4 parts"+adviceToken, ErrMalformedToken)
+		return Token{}, fmt.Errorf("%w: it has only 2 of its 4 parts"+hintToken, ErrMalformedToken)
 	case len(parts) > 4:
-		return Token{}, fmt.Errorf("%w: it has %d parts instead of 4"+adviceToken, ErrMalformedToken, len(parts))
+		return Token{}, fmt.Errorf("%w: it has %d parts instead of 4"+hintToken, ErrMalformedToken, len(parts))
 	}
 	if err := checkPart("third part", parts[2], tokenDigestChars); err != nil {
 		return Token{}, err
 	}
 	if n, _ := new(big.Int).SetString(parts[2], 36); n.BitLen() > 8*sha256.Size {
-		return Token{}, fmt.Errorf("%w: its third part was mistyped"+adviceToken, ErrMalformedToken)
+		return Token{}, fmt.Errorf("%w: its third part was mistyped"+hintToken, ErrMalformedToken)
 	}
 	if len(parts) == 3 {
-		return Token{}, fmt.Errorf("%w: it has only 3 of its 4 parts"+adviceToken, ErrMalformedToken)
+		return Token{}, fmt.Errorf("%w: it has only 3 of its 4 parts"+hintToken, ErrMalformedToken)
 	}
 	if err := checkPart("secret (last part)", parts[3], tokenSecretChars); err != nil {
 		return Token{}, err
@@ -106,16 +106,16 @@ func ParseToken(s string) (Token, error) {
 func checkPart(name, text string, chars int) error {
 	for i, c := range text {
 		if (c < '0' || c > '9') && (c < 'a' || c > 'z') {
-			return fmt.Errorf("%w: its %s has %q as character %d, but only 0-9 and a-z are allowed"+adviceToken,
+			return fmt.Errorf("%w: its %s has %q as character %d, but only 0-9 and a-z are allowed"+hintToken,
 				ErrMalformedToken, name, c, i+1)
 		}
 	}
 	switch {
 	case len(text) < chars:
-		return fmt.Errorf("%w: its %s has %d of %d characters: the end was cut off"+adviceToken,
+		return fmt.Errorf("%w: its %s has %d of %d characters: the end was cut off"+hintToken,
 			ErrMalformedToken, name, len(text), chars)
 	case len(text) > chars:
-		return fmt.Errorf("%w: its %s has %d characters instead of %d"+adviceToken,
+		return fmt.Errorf("%w: its %s has %d characters instead of %d"+hintToken,
 			ErrMalformedToken, name, len(text), chars)
 	}
 	return nil

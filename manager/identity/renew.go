@@ -55,7 +55,7 @@ type Renewer struct {
 // NewRenewer returns a renewer that does nothing until Run.
 func NewRenewer(cfg RenewerConfig) (*Renewer, error) {
 	if cfg.Store == nil || cfg.Request == nil {
-		return nil, errors.New("create the certificate renewer: store and request function are required" + adviceBug)
+		return nil, errors.New("create the certificate renewer: store and request function are required" + hintBug)
 	}
 	if cfg.Renewed == nil {
 		cfg.Renewed = func(Identity, Identity) {}
@@ -232,7 +232,7 @@ func (r *Renewer) renew(ctx context.Context) error {
 		}
 		if fresh.Identity.NodeID != old.Identity.NodeID || fresh.Identity.ClusterID != old.Identity.ClusterID {
 			return nil, fmt.Errorf(
-				"the new certificate is for node %s of cluster %s instead of node %s of cluster %s"+adviceIssuer,
+				"the new certificate is for node %s of cluster %s instead of node %s of cluster %s"+hintIssuer,
 				fresh.Identity.NodeID, fresh.Identity.ClusterID, old.Identity.NodeID, old.Identity.ClusterID)
 		}
 		if err := fresh.CheckTime(r.cfg.Now()); err != nil {

@@ -143,7 +143,7 @@ func (ca *CA) Root() *Root { return ca.root }
 func (ca *CA) KeyPEM() ([]byte, error) {
 	b, err := marshalKey(ca.key)
 	if err != nil {
-		return nil, fmt.Errorf("encode root CA key: %w"+adviceBug, err)
+		return nil, fmt.Errorf("encode root CA key: %w"+hintBug, err)
 	}
 	return b, nil
 }
@@ -168,7 +168,7 @@ func (ca *CA) issue(csrPEM []byte, id Identity, validity time.Duration, cover *P
 		return nil, fmt.Errorf("issue certificate for node %s: %w", id.NodeID, err)
 	}
 	if id.NodeID == "" || id.ClusterID == "" {
-		return nil, fmt.Errorf("issue certificate for node %q of cluster %q: both ids are required"+adviceBug,
+		return nil, fmt.Errorf("issue certificate for node %q of cluster %q: both ids are required"+hintBug,
 			id.NodeID, id.ClusterID)
 	}
 	serial, err := newSerial(ca.cfg.Rand)
@@ -239,7 +239,7 @@ func (ca *CA) CrossSign(other *Root) ([]byte, error) {
 	}
 	der, err := x509.CreateCertificate(ca.cfg.Rand, template, ca.cert, target.PublicKey, ca.key)
 	if err != nil { // a key that cannot sign never becomes the current root's
-		return nil, fmt.Errorf("the current root CA's key cannot sign the new root CA: %w"+adviceBug, err)
+		return nil, fmt.Errorf("the current root CA's key cannot sign the new root CA: %w"+hintBug, err)
 	}
 	return pem.EncodeToMemory(&pem.Block{Type: pemCertificate, Bytes: der}), nil
 }

@@ -282,7 +282,7 @@ func (a *Authority) Complete(c *cluster.Cluster) (*cluster.Cluster, error) {
 func describeRoot(c *cluster.Cluster) error {
 	root, err := ParseRoot(c.RootCA)
 	if err != nil {
-		return fmt.Errorf("nothing was changed: read the cluster's current root CA: %w"+adviceBug, err)
+		return fmt.Errorf("nothing was changed: read the cluster's current root CA: %w"+hintBug, err)
 	}
 	c.TLSInfo, c.RootRotationInProgress = root.TLSInfo(), c.Rotation != nil
 	if c.Rotation == nil {

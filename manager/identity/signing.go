@@ -32,7 +32,7 @@ type Authority struct {
 // NewAuthority returns an authority.
 func NewAuthority(cfg AuthorityConfig) (*Authority, error) {
 	if cfg.Store == nil {
-		return nil, errors.New("create the certificate authority: no credential store given" + adviceBug)
+		return nil, errors.New("create the certificate authority: no credential store given" + hintBug)
 	}
 	ca := CAConfig{Now: cfg.Now, Rand: cfg.Rand}.withDefaults()
 	cfg.Now, cfg.Rand = ca.Now, ca.Rand

@@ -53,12 +53,12 @@ type djangoResponse struct {
 	Numbers []int
 }
 
-func (c djangoClient) call(ctx context.Context, method, note, text string) (answer djangoResponse, err error) {
+func (c djangoClient) call(ctx context.Context, method, note, text string) (reply djangoResponse, err error) {
 	body, err := fetchBody(ctx, c.http, method, "https://notes.internal/notes/"+note, strings.NewReader(text))
 	if err == nil {
-		err = json.Unmarshal(body, &answer)
+		err = json.Unmarshal(body, &reply)
 	}
-	return answer, err
+	return reply, err
 }
 
 func (c djangoClient) write(ctx context.Context, n int) error {

@@ -75,9 +75,9 @@ func (c *etcdClient) call(ctx context.Context, method string, request map[string
 	if err != nil {
 		return nil, err
 	}
-	var answer struct{ Kvs []struct{ Value []byte } }
-	err = json.Unmarshal(body, &answer)
-	for _, kv := range answer.Kvs {
+	var reply struct{ Kvs []struct{ Value []byte } }
+	err = json.Unmarshal(body, &reply)
+	for _, kv := range reply.Kvs {
 		n, _ := strconv.Atoi(string(kv.Value)) // a damaged record counts as missing
 		values = append(values, n)
 	}

@@ -72,13 +72,13 @@ func installGitea(ctx context.Context, a *appAccess) (recordClient, error) {
 	return c, c.call(ctx, http.MethodPost, "user/repos", `{"name": "records", "auto_init": true}`, new(any))
 }
 
-func (c *giteaClient) call(ctx context.Context, method, path, request string, answer any) error {
+func (c *giteaClient) call(ctx context.Context, method, path, request string, reply any) error {
 	body, err := fetchBody(ctx, c.http, method, "https://owner:"+c.secret+"@git.internal/api/v1/"+path,
 		strings.NewReader(request), "Content-Type", "application/json")
 	if err != nil {
 		return err
 	}
-	return json.Unmarshal(body, answer)
+	return json.Unmarshal(body, reply)
 }
 
 func (c *giteaClient) write(ctx context.Context, n int) error {

@@ -76,13 +76,13 @@ func (c prometheusClient) query(ctx context.Context, query string) (numbers []in
 	if err != nil {
 		return nil, err
 	}
-	var answer struct {
+	var reply struct {
 		Data struct {
 			Result []struct{ Values [][2]json.Number } // time and value
 		}
 	}
-	err = json.Unmarshal(body, &answer)
-	for _, series := range answer.Data.Result {
+	err = json.Unmarshal(body, &reply)
+	for _, series := range reply.Data.Result {
 		for _, sample := range series.Values {
 			n, _ := strconv.Atoi(sample[1].String()) // a damaged record counts as missing
 			numbers = append(numbers, n)

@@ -85,9 +85,9 @@ func (c imagePusher) list(ctx context.Context) (numbers []int, err error) {
 	if err != nil {
 		return nil, err
 	}
-	var answer struct{ Tags []string }
-	err = json.Unmarshal(body, &answer)
-	for _, tag := range answer.Tags {
+	var reply struct{ Tags []string }
+	err = json.Unmarshal(body, &reply)
+	for _, tag := range reply.Tags {
 		n, _ := strconv.Atoi(tag) // a damaged record counts as missing
 		numbers = append(numbers, n)
 	}

@@ -59,15 +59,15 @@ func (c solrClient) find(ctx context.Context, query string) (numbers []int, err 
 	if err != nil {
 		return nil, err
 	}
-	var answer struct {
+	var reply struct {
 		Response struct {
 			Docs []struct {
 				ID int `json:"id,string"`
 			}
 		}
 	}
-	err = json.Unmarshal(body, &answer)
-	for _, doc := range answer.Response.Docs {
+	err = json.Unmarshal(body, &reply)
+	for _, doc := range reply.Response.Docs {
 		numbers = append(numbers, doc.ID)
 	}
 	return numbers, err

@@ -59,12 +59,12 @@ func installWordPress(ctx context.Context, a *appAccess) (recordClient, error) {
 			"weblog_title=Week&user_name=admin&admin_password=secret&admin_password2=secret&admin_email=admin@blog.internal"},
 		{"/wp-login.php", "log=admin&pwd=secret&redirect_to=/wp-admin/admin-ajax.php%3Faction=rest-nonce"},
 	} {
-		answer, err := fetchBody(ctx, c.http, http.MethodPost, wordPressSite+form.page, strings.NewReader(form.fields),
+		reply, err := fetchBody(ctx, c.http, http.MethodPost, wordPressSite+form.page, strings.NewReader(form.fields),
 			"Content-Type", "application/x-www-form-urlencoded")
 		if err != nil {
 			return nil, err
 		}
-		c.nonce = string(answer)
+		c.nonce = string(reply)
 	}
 	if strings.Contains(c.nonce, "<") {
 		return nil, fmt.Errorf("the login has led to a page, not to a nonce: %.2000s", c.nonce)

@@ -213,9 +213,9 @@ func fetchBody(
 		return nil, err
 	}
 	defer resp.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(resp.Body, 64<<20))
+	reply, err := io.ReadAll(io.LimitReader(resp.Body, 64<<20))
 	if resp.StatusCode > 299 {
-		return nil, fmt.Errorf("%s %s: %s: %.300s", method, req.URL.Redacted(), resp.Status, answer)
+		return nil, fmt.Errorf("%s %s: %s: %.300s", method, req.URL.Redacted(), resp.Status, reply)
 	}
-	return answer, err
+	return reply, err
 }

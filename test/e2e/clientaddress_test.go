@@ -41,12 +41,12 @@ func testClientAddress(t *testing.T, commit string, releaseKeepsAddress bool) {
 			own := taskAddr(t, c, client, network)
 			for to, from := range map[string]string{vip: own, six(vip): six(own)} {
 				eventually(t, "the client on "+client.host+" reaches "+to, stepTimeout, func() error {
-					answer, err := get(client, to)
+					reply, err := get(client, to)
 					if err != nil {
 						return err
 					}
-					if kept := answer.from() == from; kept != wantKept {
-						return fmt.Errorf("the server saw %s as %s", from, answer.from())
+					if kept := reply.from() == from; kept != wantKept {
+						return fmt.Errorf("the server saw %s as %s", from, reply.from())
 					}
 					_, err = get(server, from)
 					return err

@@ -19,7 +19,7 @@ func (c *domainLab) rules(t *testing.T) {
 		}
 		return fileWith(t, "ann:"+string(hash)+"\r\n")
 	}
-	answers := func(host, url, want string) {
+	expectStatusOf := func(host, url, want string) {
 		t.Helper()
 		client := *c.client(t, host, notKept).client
 		client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
@@ -41,12 +41,12 @@ func (c *domainLab) rules(t *testing.T) {
 	c.miniswarm(t, "vm1", "secret", "create", "logins", logins("first"))
 	c.miniswarm(t, "vm1", "service", "update", "-d", "--domain-password", "logins", "--domain-log",
 		"--domain-redirect", "www.shop.test", "shop")
-	answers("vm2", "https://shop.test/", "401")
-	answers("vm2", "https://ann:first@shop.test/", "200")
+	expectStatusOf("vm2", "https://shop.test/", "401")
+	expectStatusOf("vm2", "https://ann:first@shop.test/", "200")
 	c.miniswarm(t, "vm1", "secret", "update", "logins", logins("second"))
-	answers("vm3", "https://ann:second@shop.test/", "200")
-	answers("vm3", "https://ann:first@shop.test/", "401")
-	answers("vm1", "https://www.shop.test/a?b", "308 https://shop.test/a?b")
+	expectStatusOf("vm3", "https://ann:second@shop.test/", "200")
+	expectStatusOf("vm3", "https://ann:first@shop.test/", "401")
+	expectStatusOf("vm1", "https://www.shop.test/a?b", "308 https://shop.test/a?b")
 
 	inOrder := regexp.MustCompile(`(?s)- "GET shop.test/" 401 \S+ - vm2\n` +
 		`.*ann "GET shop.test/" 200 \S+ shop\.\d\.\w+ vm3\n` +

@@ -17,8 +17,8 @@ func TestEngineDNSSettingAndLostBridge(t *testing.T) {
 	c := ownCluster(t, "settings", lab.Options{Nodes: 1, EngineArgs: []string{"--config-file", config}})
 	c.managers = []string{"vm1"}
 	ctx := t.Context()
-	const answer = "192.0.2.7"
-	setting := fmt.Appendf(nil, `{"dns": [%q]}`, c.dnsServer(t, answer))
+	const reply = "192.0.2.7"
+	setting := fmt.Appendf(nil, `{"dns": [%q]}`, c.dnsServer(t, reply))
 	if err := os.WriteFile(config, setting, 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func TestEngineDNSSettingAndLostBridge(t *testing.T) {
 		"--restart-delay", "3s", c.witness+":1")
 	first := c.waitRunning(t, "w", 1)[0]
 	out := c.docker(t, "vm1", "exec", first.id, "/witness", "lookup", "intranet.example")
-	if !strings.Contains(out, answer) {
+	if !strings.Contains(out, reply) {
 		t.Errorf("the engine's name server was not asked: %s", out)
 	}
 

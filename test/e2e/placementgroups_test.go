@@ -105,10 +105,10 @@ func TestGroupsAfterAnUpgrade(t *testing.T) {
 		c.upgrade(t, h.Name, latestRelease)
 	}
 	eventually(t, "all nodes have reconnected with the new version", stepTimeout, func() error {
-		answer, err := daemonclient.BindSources(t.Context(), c.swarm("vm1"), api.SourcesRequest{Paths: []string{"/etc"}})
+		reply, err := daemonclient.BindSources(t.Context(), c.swarm("vm1"), api.SourcesRequest{Paths: []string{"/etc"}})
 		isOld := func(n api.NodeSources) bool { return len(n.Kinds) == 0 }
-		if err == nil && slices.ContainsFunc(answer.Nodes, isOld) {
-			return fmt.Errorf("they report %+v", answer.Nodes)
+		if err == nil && slices.ContainsFunc(reply.Nodes, isOld) {
+			return fmt.Errorf("they report %+v", reply.Nodes)
 		}
 		return err
 	})

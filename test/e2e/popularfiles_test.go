@@ -43,8 +43,8 @@ func TestInitServicesHostPIDAndLongNames(t *testing.T) {
 	before := []replica{one("monitor"), one("worker")}
 	c.upgrade(t, "vm1", ignoresPID)
 	eventually(t, "the node has reported its new version", stepTimeout, func() error {
-		answer, err := daemonclient.Check(t.Context(), c.swarm("vm1"), api.CheckRequest{})
-		if err == nil && answer.HostPID == nil {
+		reply, err := daemonclient.Check(t.Context(), c.swarm("vm1"), api.CheckRequest{})
+		if err == nil && reply.HostPID == nil {
 			return errors.New("it counts as an old manager")
 		}
 		return err

@@ -70,9 +70,9 @@ func askSlowly(local net.Addr, addr string) error {
 	_ = conn.SetDeadline(time.Now().Add(stepTimeout))
 	time.Sleep(15 * time.Millisecond)
 	_, err = io.WriteString(conn, "GET / HTTP/1.0\r\n\r\n")
-	answer, readErr := io.ReadAll(conn)
-	if !strings.Contains(string(answer), "Replica") {
-		return fmt.Errorf("the answer is %q: %w", answer, errors.Join(err, readErr))
+	reply, readErr := io.ReadAll(conn)
+	if !strings.Contains(string(reply), "Replica") {
+		return fmt.Errorf("the answer is %q: %w", reply, errors.Join(err, readErr))
 	}
 	return nil
 }

@@ -49,7 +49,7 @@ services:
       labels: {miniswarm.domain: "%s.test:8000"%s}
 `, service, c.witness, version, stack, labels)) + " " + stack
 	}
-	answers := func(login string, want int) {
+	expectStatusOf := func(login string, want int) {
 		t.Helper()
 		eventually(t, fmt.Sprint("the site answers ", want), stepTimeout, func() error {
 			root, _ := c.tryMiniswarm(t, "vm1", "domain", "ca") // without it, the request fails
@@ -69,8 +69,8 @@ services:
 	isClosed := func() {
 		t.Helper()
 		run(true, "miniswarm service inspect --format '{{.Spec.Labels}}' staging_web", "domain.allow:", "domain.password:")
-		answers("ann:word@", 200)
-		answers("", 401)
+		expectStatusOf("ann:word@", 200)
+		expectStatusOf("", 401)
 	}
 	const ownList, refused = `, miniswarm.domain.allow: "192.0.2.1"`, "belongs to an administrator"
 	run(true, "miniswarm "+deploy("early", "web", "1", ownList)) // before the cluster's first key
@@ -91,7 +91,7 @@ services:
 		_, err := c.execIn(t.Context(), from, "get", "http://"+taskAddr(t, c, to, "ingress")+":8000")
 		return err
 	}
-	answers("", 200)
+	expectStatusOf("", 200)
 	if err := askDirectly(neighbour, c.waitRunning(t, "staging_web", 1)[0]); err != nil {
 		t.Errorf("an open site is not reached on the ingress network: %v", err)
 	}
@@ -125,7 +125,7 @@ services:
 	isClosed()
 	run(false, stock+deploy("staging", "renamed", "3", ""), "that restriction would be lost")
 	run(true, ours+deploy("staging", "renamed", "3", ""), kept)
-	answers("", 401)
+	expectStatusOf("", 401)
 	run(true, ours+deploy("staging", "web", "3", ""), kept)
 	for _, command := range []string{ours, stock} {
 		run(false, command+deploy("staging", "web", "3", `, miniswarm.domain.allow: "${UNSET}"`), "is empty")
@@ -140,5 +140,5 @@ services:
 	run(true, ours+"stack rm other")
 
 	run(true, "miniswarm "+deploy("staging", "web", "3", ""), "no longer protected by --domain-password")
-	answers("", 200)
+	expectStatusOf("", 200)
 }

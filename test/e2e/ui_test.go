@@ -19,16 +19,16 @@ func TestUI(t *testing.T) {
 	c := sharedCluster(t)
 	address := c.startUI(t, "vm1", "--allow-changes")
 	// expect repeats a request until a part of its response contains a text, and returns the response.
-	expect := func(path, body, part, text string) (answer gjson.Result) {
+	expect := func(path, body, part, text string) (reply gjson.Result) {
 		t.Helper()
 		eventually(t, path, stepTimeout, func() (err error) {
-			answer, err = askUI(t, address+"api/"+path, body)
-			if err == nil && !strings.Contains(answer.Get(part).String(), text) {
-				return fmt.Errorf("%s lacks %q: %s", part, text, answer.Raw)
+			reply, err = askUI(t, address+"api/"+path, body)
+			if err == nil && !strings.Contains(reply.Get(part).String(), text) {
+				return fmt.Errorf("%s lacks %q: %s", part, text, reply.Raw)
 			}
 			return err
 		})
-		return answer
+		return reply
 	}
 	live := func(view string) string { return "sources/live/" + view + "?step=1000000" }
 

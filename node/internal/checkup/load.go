@@ -11,12 +11,12 @@ import (
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
-// lastinglyFull is how long a node's CPUs must be saturated before that counts as more than a peak.
-const lastinglyFull = time.Minute
+// saturationPeriod is how long a node's CPUs must be saturated before that counts as more than a peak.
+const saturationPeriod = time.Minute
 
 // Load names what has run out. It warns of nodes whose memory is full, or whose CPUs stay full.
 func Load(h *usage.History, snap *cluster.Snapshot, now time.Time) (found []doctor.Finding) {
-	if p, full := h.FullNodes(snap, now, lastinglyFull); full {
+	if p, full := h.FullNodes(snap, now, saturationPeriod); full {
 		f := problems.Shortage(p)
 		found = append(found, doctor.Bad(f.Check, f.Cure, "%s (for at least a minute)", f.Says).About(f.Subject))
 	}

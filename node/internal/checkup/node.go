@@ -155,7 +155,7 @@ type ManagerResponse struct {
 }
 
 // Managers checks whether the other managers respond, and this machine's clock.
-func Managers(responses []ManagerResponse, untrustedAdvice string) (out []doctor.Finding) {
+func Managers(responses []ManagerResponse, untrustedHint string) (out []doctor.Finding) {
 	if len(responses) == 0 {
 		return nil
 	}
@@ -168,7 +168,7 @@ func Managers(responses []ManagerResponse, untrustedAdvice string) (out []doctor
 		case ok:
 			invalid = new(invalidCertificate(a.Addr, clockErr))
 		case identity.Untrusted(a.Err):
-			out = append(out, doctor.Broken(check, untrustedAdvice,
+			out = append(out, doctor.Broken(check, untrustedHint,
 				"manager %s does not trust this node's certificate: %v", a.Addr, a.Err))
 		case noTime:
 			out = append(out, doctor.Broken(check, "This is a bug in miniswarm, please report it.",

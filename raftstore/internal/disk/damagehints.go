@@ -7,27 +7,27 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore/internal/codec"
 )
 
-// DamageAdvice is the hint for a manager whose raft data cannot be used. It follows a full stop.
-const DamageAdvice = "Waiting will not help. " +
+// DamageHint is the hint for a manager whose raft data cannot be used. It follows a full stop.
+const DamageHint = "Waiting will not help. " +
 	"If the other managers have a leader: (1) run 'miniswarm leave --force' here, " +
 	"(2) 'miniswarm node demote' and 'node rm' on the leader, (3) 'miniswarm join' here. " +
 	"If not, recover from another manager or a backup (docs/recovery.md)"
 
-// readFailureAdvice is the hint for a file that the system cannot read. It follows a full stop.
-const readFailureAdvice = "The data may be intact: check the file, and look for disk errors in 'dmesg'"
+// readFailureHint is the hint for a file that the system cannot read. It follows a full stop.
+const readFailureHint = "The data may be intact: check the file, and look for disk errors in 'dmesg'"
 
-// WithAdvice adds a hint to an error from decrypting or decoding this manager's raft data. A
+// WithHint adds a hint to an error from decrypting or decoding this manager's raft data. A
 // [codec.VersionError] has its own hint.
-func WithAdvice(err error) error {
+func WithHint(err error) error {
 	if _, ok := errors.AsType[*codec.VersionError](err); ok {
 		return err
 	}
 	if isReadFailure(err) {
-		return fmt.Errorf("%w. %s", err, readFailureAdvice)
+		return fmt.Errorf("%w. %s", err, readFailureHint)
 	}
 	if errors.Is(err, ErrCannotOpen) {
 		return fmt.Errorf("%w. If you replaced raft.key in the state directory, "+
-			"put the original back; otherwise the data is damaged. %s", err, DamageAdvice)
+			"put the original back; otherwise the data is damaged. %s", err, DamageHint)
 	}
-	return fmt.Errorf("%w. This manager's data is unusable. %s", err, DamageAdvice)
+	return fmt.Errorf("%w. This manager's data is unusable. %s", err, DamageHint)
 }

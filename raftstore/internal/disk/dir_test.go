@@ -311,7 +311,7 @@ func TestAnUnreadableSnapshotIsNotCalledDamaged(t *testing.T) {
 	if err := errors.Join(os.Remove(snapshot), os.Mkdir(snapshot, 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := open(path, testKey); !errors.Is(err, syscall.EISDIR) || strings.Contains(err.Error(), DamageAdvice) {
+	if _, err := open(path, testKey); !errors.Is(err, syscall.EISDIR) || strings.Contains(err.Error(), DamageHint) {
 		t.Errorf("got %v, want the system's error without the advice to leave", err)
 	}
 }
@@ -324,7 +324,7 @@ func TestAnUnreadableSegmentIsNotCalledDamaged(t *testing.T) {
 		}
 	}
 	for _, err := range []error{d.locateDamage(syscall.EISDIR), d.checkSegments()} {
-		if !errors.Is(err, syscall.EISDIR) || strings.Contains(err.Error(), DamageAdvice) {
+		if !errors.Is(err, syscall.EISDIR) || strings.Contains(err.Error(), DamageHint) {
 			t.Errorf("got %v, want the system's error without the advice to leave", err)
 		}
 	}

@@ -132,7 +132,7 @@ func (d *Dir) replay(open func(*zap.Logger, string, *walpb.Snapshot) (*wal.WAL, 
 		return nil, errors.Join(err, w.Close())
 	}
 	if err := json.Unmarshal(meta, &d.ID); err != nil {
-		return nil, errors.Join(fmt.Errorf("decode this manager's identity: %w", WithAdvice(err)), w.Close())
+		return nil, errors.Join(fmt.Errorf("decode this manager's identity: %w", WithHint(err)), w.Close())
 	}
 	d.wal = w
 	return l, nil
@@ -154,13 +154,13 @@ func (d *Dir) openEntries(l *Log) error {
 		plain, err := d.sealer.open(e.Data, additionalData(entryRecord, e.GetTerm(), e.GetIndex()))
 		if err != nil {
 			return fmt.Errorf("decrypt write-ahead log %s: entry %d of term %d: %w",
-				walDir(d.path), e.GetIndex(), e.GetTerm(), WithAdvice(err))
+				walDir(d.path), e.GetIndex(), e.GetTerm(), WithHint(err))
 		}
 		e.Data = plain
 	}
 	if commit := l.State.GetCommit(); commit > last {
 		return fmt.Errorf("write-ahead log %s ends at index %d, but index %d was committed: the log is damaged. %s",
-			walDir(d.path), last, commit, DamageAdvice)
+			walDir(d.path), last, commit, DamageHint)
 	}
 	return nil
 }
@@ -177,16 +177,16 @@ func (d *Dir) locateDamage(err error) error {
 	names, _ := d.segments()
 	for _, name := range names {
 		if at, _, bad := firstBadRecord(name); bad != nil && !isReadFailure(bad) {
-			return fmt.Errorf("%s is unreadable at offset %d: %w. %s", name, at, err, DamageAdvice)
+			return fmt.Errorf("%s is unreadable at offset %d: %w. %s", name, at, err, DamageHint)
 		}
 	}
 	if errors.Is(err, syscall.EIO) {
-		return fmt.Errorf("%w. %s", err, readFailureAdvice)
+		return fmt.Errorf("%w. %s", err, readFailureHint)
 	}
 	return fmt.Errorf("%s: %w", walDir(d.path), err)
 }
 
-// isReadFailure reports whether the system could not read a file. The data may be intact, and DamageAdvice deletes it.
+// isReadFailure reports whether the system could not read a file. The data may be intact, and DamageHint deletes it.
 func isReadFailure(err error) bool {
 	_, ok := errors.AsType[*os.PathError](err)
 	return ok
@@ -232,7 +232,7 @@ func (d *Dir) checkEnd() error {
 	}
 	if recordsFollow(segment, int(at)) || lacksOnlyHeader(segment, int(at), crc) {
 		return fmt.Errorf("open write-ahead log: %s: record at offset %d is damaged, and more records follow. %s",
-			last, at, DamageAdvice)
+			last, at, DamageHint)
 	}
 	return nil
 }
@@ -248,7 +248,7 @@ func (d *Dir) checkSegments() error {
 	for i, name := range names {
 		at, crc, bad := firstBadRecord(name)
 		if isReadFailure(bad) {
-			return WithAdvice(bad)
+			return WithHint(bad)
 		}
 		if bad != nil && i == len(names)-1 {
 			segment, err := os.ReadFile(name)
@@ -260,7 +260,7 @@ func (d *Dir) checkSegments() error {
 			}
 		}
 		if bad != nil {
-			return fmt.Errorf("%s is unreadable at offset %d: %w. %s", name, at, bad, DamageAdvice)
+			return fmt.Errorf("%s is unreadable at offset %d: %w. %s", name, at, bad, DamageHint)
 		}
 	}
 	return d.checkEnd()

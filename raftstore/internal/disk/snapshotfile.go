@@ -164,10 +164,10 @@ func (d *Dir) OpenSnapshot(term, index uint64) (*SnapshotReader, error) {
 	if _, err := io.ReadFull(s.r, magic); err != nil || string(magic) != snapshotMagic {
 		f.Close()
 		if isReadFailure(err) {
-			return nil, WithAdvice(err)
+			return nil, WithHint(err)
 		}
 		return nil, fmt.Errorf("%s is not a snapshot of this version of miniswarm: "+
-			"if a newer version wrote it, upgrade this machine; otherwise it is damaged. %s", path, DamageAdvice)
+			"if a newer version wrote it, upgrade this machine; otherwise it is damaged. %s", path, DamageHint)
 	}
 	s.offset = int64(len(snapshotMagic))
 	return s, nil
@@ -216,7 +216,7 @@ func (d *Dir) LoadSnapshot(term, index uint64) (codec.SnapshotMeta, *cluster.Sta
 	r, err := d.OpenSnapshot(term, index)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w; the log in %s needs this snapshot, so the data is damaged. %s",
-			err, walDir(d.path), DamageAdvice)
+			err, walDir(d.path), DamageHint)
 	}
 	if err != nil {
 		return codec.SnapshotMeta{}, nil, err
@@ -227,10 +227,10 @@ func (d *Dir) LoadSnapshot(term, index uint64) (codec.SnapshotMeta, *cluster.Sta
 		err = fmt.Errorf("the file contains another snapshot, at index %d of term %d", meta.Index, meta.Term)
 	}
 	if r.failed { // the error names the file and the offset already
-		return meta, nil, WithAdvice(err)
+		return meta, nil, WithHint(err)
 	}
 	if err != nil {
-		return meta, nil, fmt.Errorf("read snapshot %s before offset %d: %w", r.path, r.offset, WithAdvice(err))
+		return meta, nil, fmt.Errorf("read snapshot %s before offset %d: %w", r.path, r.offset, WithHint(err))
 	}
 	return meta, state, nil
 }

@@ -38,6 +38,6 @@ func keepJournal(path string) error {
 			return
 		}
 		count++
-		_ = json.NewEncoder(w).Encode(answer{Replica: host, Line: strconv.Itoa(count)})
+		_ = json.NewEncoder(w).Encode(response{Replica: host, Line: strconv.Itoa(count)})
 	}))
 }

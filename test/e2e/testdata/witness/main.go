@@ -49,8 +49,8 @@ import (
 	"golang.org/x/term"
 )
 
-// answer is what every protocol replies.
-type answer struct {
+// response is what every protocol replies.
+type response struct {
 	Replica string // host name of the server's container
 	Client  string // address of the asker as the server sees it
 	Version string
@@ -172,7 +172,7 @@ func serve() error {
 		return err
 	}
 	reply := func(client net.Addr, line string) []byte {
-		b, _ := json.Marshal(answer{Replica: host, Client: client.String(), Version: os.Getenv("VERSION"), Line: line})
+		b, _ := json.Marshal(response{Replica: host, Client: client.String(), Version: os.Getenv("VERSION"), Line: line})
 		return append(b, '\n')
 	}
 
@@ -390,7 +390,7 @@ func load(url string) error {
 	}))
 }
 
-func once(client *http.Client, url string) (a answer, err error) {
+func once(client *http.Client, url string) (a response, err error) {
 	resp, err := client.Get(url)
 	if err != nil {
 		return a, err
