@@ -13,6 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/rollout/siteprobe"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/eventstream"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/raftstore"
@@ -36,16 +38,21 @@ type Config struct {
 
 // Server answers requests of the Engine API. Its handlers may be used concurrently.
 type Server struct {
-	cfg          Config
-	engine       *localengine.Engine
-	events       *eventHub
-	swarm        *http.ServeMux
-	socket       *http.ServeMux
-	forwarder    *forwarder
-	accessLog    *audit.Log
+	cfg Config
+
+	socket *http.ServeMux // the routes of the node's unix socket
+	swarm  *http.ServeMux // the routes that other managers may forward to this one
+
+	engine    *localengine.Engine // this node's Docker Engine
+	forwarder *forwarder          // runs endpoints on the leader
+	images    *imagecheck.Checker
+	events    *eventstream.Hub
+	accessLog *audit.Log
+
+	// The remaining fields are the in-memory state of endpoints that run on the leader.
 	simulations  simulationLimiter
 	explainIndex explainIndex
-	resolvConfs  resolvConfs
+	nodeVersions nodeVersions
 	siteProbes   *siteprobe.Log
 }
 
@@ -60,15 +67,16 @@ func NewServer(cfg Config, manager func() (Manager, error)) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		cfg:         cfg,
-		engine:      e,
-		events:      newEventHub(),
-		swarm:       http.NewServeMux(),
-		socket:      http.NewServeMux(),
-		forwarder:   &forwarder{local: cfg.Local, manager: manager, engine: e, logger: cfg.Logger},
-		simulations: make(simulationLimiter, 1),
-		siteProbes:  &siteprobe.Log{},
-		resolvConfs: resolvConfs{dir: cfg.ResolvConfDir, engine: e},
+		cfg:          cfg,
+		engine:       e,
+		events:       eventstream.NewHub(e),
+		images:       imagecheck.New(e, cfg.Logger),
+		swarm:        http.NewServeMux(),
+		socket:       http.NewServeMux(),
+		forwarder:    &forwarder{local: cfg.Local, manager: manager, engine: e, logger: cfg.Logger},
+		simulations:  make(simulationLimiter, 1),
+		siteProbes:   &siteprobe.Log{},
+		nodeVersions: nodeVersions{alike: map[string]versionRange{}},
 	}
 	s.accessLog = newAccessLog(s.forwarder)
 	s.addRoutes()

@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/eventstream"
 )
 
 func autoscaledSpec(image string) swarm.ServiceSpec {
@@ -40,7 +41,7 @@ func TestAnUpdateOutlastsAutoscalingButNoOtherChange(t *testing.T) {
 			now := time.Now()
 			return &cluster.Txn{Time: now, Changes: []cluster.Change{cluster.UpdateOf(old.Scaled(replicas, "load", now))}}, nil
 		})
-		m, _ := eventMessage(&cluster.Event{Action: cluster.Update, Old: old, New: stored()}, time.Now())
+		m, _ := eventstream.MessageFor(&cluster.Event{Action: cluster.Update, Old: old, New: stored()}, time.Now())
 		a := m.Actor.Attributes
 		if err != nil || a["autoscale.reason"] != "load" || a["replicas.new"] != fmt.Sprint(replicas) {
 			t.Fatalf("the event has %v (%v)", a, err)

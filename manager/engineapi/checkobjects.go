@@ -21,10 +21,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/grouping"
 	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/mountcheck"
 )
 
 // checkObjects answers with the problems of all objects of a deployment. It stores nothing.
-func (s *Server) checkObjects(c Manager, w http.ResponseWriter, r *http.Request, req api.CheckRequest) error {
+func checkObjects(c Manager, w http.ResponseWriter, r *http.Request, req api.CheckRequest) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {
 		return err
@@ -62,8 +63,8 @@ func (s *Server) checkObjects(c Manager, w http.ResponseWriter, r *http.Request,
 			check.groups, check.groupProblems = nil, nil
 		}
 		check.problems = append(check.problems, check.groupProblems...)
-		check.problems = append(check.problems, s.checkBindSources(r.Context(), c, snap, valid)...)
-		check.problems = append(check.problems, checkSocketMounts(snap, valid)...)
+		check.problems = append(check.problems, mountcheck.BindSources(r.Context(), c.Dial, snap, valid)...)
+		check.problems = append(check.problems, mountcheck.SocketMounts(snap, valid)...)
 		if i := slices.IndexFunc(valid, func(s swarm.ServiceSpec) bool { return cluster.HasDomain(s.Labels) }); i >= 0 {
 			check.add("service", valid[i].Name, checkProxyPorts(r.Context(), c, valid[i]))
 		}
@@ -207,4 +208,30 @@ func objectNamed[T cluster.Object](snap *cluster.Snapshot, k cluster.Kind, name 
 		}
 	}
 	return found
+}
+
+// hostPIDSupport returns [api.CheckAnswer.HostPID]. It only informs the client: admission and the nodes decide.
+func hostPIDSupport(snap *cluster.Snapshot, r *http.Request) *api.HostPID {
+	if restricted(r) {
+		return &api.HostPID{Denied: true}
+	}
+	if snap.CheckFeature(cluster.FeatureHostPID) != nil {
+		return nil
+	}
+	support := &api.HostPID{}
+	for n := range snap.Nodes() {
+		if cluster.Allowed(n).Privileged && n.FeatureLevel() >= cluster.FeatureHostPID.Level {
+			support.Nodes = append(support.Nodes, n.ID)
+		}
+	}
+	return support
+}
+
+// locateSources responds with the nodes that have the host paths and volumes of a deployment.
+func locateSources(c Manager, w http.ResponseWriter, r *http.Request, req api.SourcesRequest) error {
+	snap, err := c.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	return reply(w, http.StatusOK, mountcheck.Locate(r.Context(), c.Dial, snap, req))
 }

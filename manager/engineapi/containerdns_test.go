@@ -28,7 +28,13 @@ func TestContainersOnInternalNetworksAskTheNodesNameServer(t *testing.T) {
 		{"25.0.17", true, `"NetworkMode":"bridge","Binds":[`, ""},
 	} {
 		w := newWorld(t)
-		w.api.resolvConfs.dir = t.TempDir()
+		cfg := w.api.cfg
+		cfg.ResolvConfDir = t.TempDir()
+		server, err := New(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.api = server
 		w.api.engine.Client = directClient(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/networks/front" {
 				w.WriteHeader(http.StatusNotFound)

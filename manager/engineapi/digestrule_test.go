@@ -9,11 +9,13 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"
 )
 
 func TestWhatBecomesOfABareTag(t *testing.T) {
 	t.Parallel()
 	const (
+		labelStackImage    = "com.docker.stack.image"
 		docker28, docker29 = "Docker-Client/28.2.2 (linux)", "Docker-Client/29.5.2 (linux)"
 		bare, newest       = "app:1", "app:1@" + someDigest
 		answers, silent    = true, false
@@ -65,9 +67,9 @@ func TestWhatBecomesOfABareTag(t *testing.T) {
 		}
 		a := w.editWeb("/v1.51", c.edit, header...)
 		got := w.control.snapshot().ServiceNamed("web").Spec
-		if imageOf(got) != c.want || a.status != 200 || len(got.TaskTemplate.Placement.Platforms) != 1 {
+		if imagecheck.ImageOf(got) != c.want || a.status != 200 || len(got.TaskTemplate.Placement.Platforms) != 1 {
 			t.Errorf("%s, %s, registry answers: %t: %s on %v, want %s; answer %s",
-				c.name, c.agent, c.answers, imageOf(got), got.TaskTemplate.Placement.Platforms, c.want, a.body)
+				c.name, c.agent, c.answers, imagecheck.ImageOf(got), got.TaskTemplate.Placement.Platforms, c.want, a.body)
 		}
 		wantWarning := c.want == stored && !strings.HasSuffix(c.name, "changed")
 		if strings.Contains(a.body, "keeps the digest") != wantWarning {

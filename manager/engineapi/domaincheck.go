@@ -9,7 +9,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
-	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -44,12 +43,4 @@ func checkProxyPorts(ctx context.Context, c Manager, spec swarm.ServiceSpec) err
 	}
 	return apierror.ProxyPortTaken.Mark(httpapi.FailedPreconditionf(
 		"a domain needs ports 80 and 443 of every node, but on %s %s%s", taken[0].Nodes[0], taken[0].Message, also))
-}
-
-// proxyWarnings returns why nodes do not serve the domains of a service.
-func proxyWarnings(ctx context.Context, c Manager, svc *cluster.Service) (warnings []api.ServiceWarning) {
-	if cluster.HasDomain(svc.Spec.Labels) {
-		warnings, _ = c.CheckProxies(ctx)
-	}
-	return warnings
 }

@@ -19,6 +19,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/demotion"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -77,9 +79,9 @@ func (s *Server) dryRun(c Manager, w http.ResponseWriter, r *http.Request, req d
 		}
 		var old *cluster.Service
 		if svc.ID != "" {
-			old = withUsableLogin(r.Context(), serviceBeforeUpdate(c, svc.ID), imageOf(svc.Spec))
+			old = withUsableLogin(r.Context(), serviceBeforeUpdate(c, svc.ID), imagecheck.ImageOf(svc.Spec))
 		}
-		if err := s.checkNewImage(images, c, old, svc.Spec, pullLogin{auth: svc.RegistryAuth}); err != nil {
+		if err := s.images.CheckChange(images, c, old, svc.Spec, imagecheck.Login{Auth: svc.RegistryAuth}); err != nil {
 			return err
 		}
 	}
@@ -188,7 +190,7 @@ func applyToNode(ctx context.Context, c Manager, w *simulate.World, p api.Planne
 		return err
 	}
 	if p.Spec.Role == swarm.NodeRoleWorker && n.Spec.Role == swarm.NodeRoleManager {
-		if err := retryQuorumErrors(ctx, func() error { return checkDemotion(ctx, c, w.Snapshot(), n) }); err != nil {
+		if err := demotion.Retry(ctx, func() error { return demotion.Check(ctx, c, w.Snapshot(), n) }); err != nil {
 			return err
 		}
 	}

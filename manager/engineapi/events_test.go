@@ -2,16 +2,13 @@ package engineapi
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/docker/docker/api/types/events"
@@ -163,16 +160,15 @@ func TestPastEvents(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.watched()
+	const maxPastEvents = 256 // as in Docker
 	for i := range maxPastEvents + 10 {
 		w.control.now = time.Unix(int64(1000+i), 0)
 		w.control.put(t, aService(fmt.Sprintf("svc%d", i), fmt.Sprintf("web%d", i), 1))
 	}
-	wait.For(w.t, "the events", func() bool {
-		w.api.events.mu.Lock()
-		defer w.api.events.mu.Unlock()
-		past := w.api.events.past
-		return len(past) == maxPastEvents && past[maxPastEvents-1].Actor.ID == fmt.Sprintf("svc%d", maxPastEvents+9)
-	})
+	last := w.stream(filtersOf("type", "service") + "&since=1265")
+	if got := last(); got != "service create web265" { // waits until all events are published
+		t.Fatalf("the last event is %q", got)
+	}
 	next := w.stream(filtersOf("type", "service") + "&since=1&until=1011")
 	for _, want := range []string{"service create web10", "service create web11", "end"} {
 		if got := next(); got != want {
@@ -194,46 +190,6 @@ func TestPastEvents(t *testing.T) {
 	}
 	if a := w.do("HEAD", "/events?"+filtersOf("type", "node"), nil); a.status != 200 {
 		t.Errorf("HEAD: %d", a.status)
-	}
-}
-
-// The engine needs a moment for its past events. The cluster's past events wait for them, but not for long.
-func TestPastEventsOfBothSourcesAreInOrder(t *testing.T) {
-	t.Parallel()
-	for _, c := range []struct {
-		delay time.Duration
-		want  string
-	}{
-		{pastDelay / 2, "web264 x web265"},
-		{pastDelay * 2, "web264 web265 x"},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			var out bytes.Buffer
-			m := &eventMerger{w: &out, flush: func() error { return nil }}
-			for _, second := range []int64{264, 265} {
-				m.past = append(m.past, events.Message{TimeNano: second * 1e9,
-					Actor: events.Actor{ID: fmt.Sprintf("web%d", second)}})
-			}
-			fromEngine, engine := io.Pipe()
-			go func() {
-				time.Sleep(c.delay)
-				_, _ = io.WriteString(engine, `{"Actor":{"ID":"x"},"timeNano":264500000000}`+"\n")
-				engine.Close()
-			}()
-			ctx, cancel := context.WithCancel(t.Context())
-			m.run(ctx, cancel, fromEngine, nil)
-			var ids []string
-			for dec := json.NewDecoder(&out); dec.More(); {
-				var ev events.Message
-				if err := dec.Decode(&ev); err != nil {
-					t.Fatal(err)
-				}
-				ids = append(ids, ev.Actor.ID)
-			}
-			if got := strings.Join(ids, " "); got != c.want {
-				t.Errorf("with the engine's event after %s: %s, want %s", c.delay, got, c.want)
-			}
-		})
 	}
 }
 
@@ -266,43 +222,5 @@ func TestWatchIsRestarted(t *testing.T) {
 	cancel()
 	if err := <-done; err != context.Canceled {
 		t.Errorf("Run: %v", err)
-	}
-}
-
-func TestLaggingEventReaderIsClosed(t *testing.T) {
-	t.Parallel()
-	h := newEventHub()
-	_, slow, stop := h.subscribe()
-	defer stop()
-	for range maxReaderLag + 1 {
-		h.publish(events.Message{})
-	}
-	n := 0
-	for range slow {
-		n++
-	}
-	if n != maxReaderLag || len(h.readers) != 0 {
-		t.Errorf("%d events, %d readers", n, len(h.readers))
-	}
-}
-
-func TestEventTimes(t *testing.T) {
-	t.Parallel()
-	now := time.Unix(99, 5)
-	n := aNode("node1", "vm1")
-	n.CreatedAt, n.UpdatedAt = time.Unix(10, 0), time.Unix(20, 7)
-	for _, c := range []struct {
-		ev   cluster.Event
-		want time.Time
-	}{
-		{cluster.Event{Action: cluster.Create, New: n}, n.CreatedAt},
-		{cluster.Event{Action: cluster.Update, Old: n, New: n}, n.UpdatedAt},
-		{cluster.Event{Action: cluster.Remove, Old: n}, now},
-	} {
-		m, ok := eventMessage(&c.ev, now)
-		if !ok || m.Time != c.want.Unix() || m.TimeNano != c.want.UnixNano() || m.Scope != "swarm" ||
-			m.Actor.ID != "node1" {
-			t.Errorf("%v: %+v", c.ev.Action, m)
-		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // restricted reports whether a request comes from a grant.
-func restricted(r *http.Request) bool { return caller.Of(r.Context()).Grant != nil }
+func restricted(r *http.Request) bool { return caller.IsKey(r.Context()) }
 
 // readsAllLogs reports whether the sender of a request may read logs whose stack is not known.
 func readsAllLogs(r *http.Request) bool {

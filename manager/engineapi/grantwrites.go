@@ -20,6 +20,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
@@ -213,7 +214,7 @@ func stackAccess(c Manager, w http.ResponseWriter, r *http.Request) error {
 // withUsableLogin returns a service without its registry login, if a grant must not use that for the image.
 func withUsableLogin(ctx context.Context, svc *cluster.Service, image string) *cluster.Service {
 	g := caller.Of(ctx).Grant
-	if g == nil || svc == nil || admit.Owns(g, svc) == nil && admit.SameRepository(imageOf(svc.Spec), image) {
+	if g == nil || svc == nil || admit.Owns(g, svc) == nil && admit.SameRepository(imagecheck.ImageOf(svc.Spec), image) {
 		return svc
 	}
 	without := *svc

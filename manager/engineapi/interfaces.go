@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/manager/backup"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/attach"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -63,6 +64,15 @@ type Attachment struct {
 	// Done says that the engine has created or refused the container. Done must be called. The address of a container
 	// that does not exist is then released.
 	Done func()
+}
+
+// attachNode adapts a Local to package attach, which cannot import [Attachment].
+type attachNode struct{ Local }
+
+// Attach implements attach.Node.
+func (n attachNode) Attach(ctx context.Context, req protocol.AttachRequest) (*attach.Attachment, error) {
+	at, err := n.Local.Attach(ctx, req)
+	return (*attach.Attachment)(at), err
 }
 
 // Control is the cluster as an active manager sees it.

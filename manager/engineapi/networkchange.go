@@ -20,15 +20,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/rewrite"
 )
-
-// engineOwnNetworks are the names of the networks that every engine has.
-var engineOwnNetworks = []string{
-	network.NetworkBridge,
-	network.NetworkHost,
-	network.NetworkNone,
-	network.NetworkDefault,
-}
 
 // createAnyNetwork creates a network of the cluster or of the engine, depending on the request.
 func (s *Server) createAnyNetwork(w http.ResponseWriter, r *http.Request) error {
@@ -37,14 +30,14 @@ func (s *Server) createAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 		return err
 	}
 	var req network.CreateRequest
-	if err := httpapi.ReadJSON(withBody(r, body), &req); err != nil {
+	if err := httpapi.ReadJSON(rewrite.WithBody(r, body), &req); err != nil {
 		return err
 	}
 	_, notManager := s.forwarder.manager()
 	switch {
 	case notManager == nil && (req.Name == network.NetworkBridge || req.Name == network.NetworkHost):
 		return specs.NetworkExists(req.Name) // the cluster has a predefined network of that name
-	case slices.Contains(engineOwnNetworks, req.Name):
+	case localengine.IsBuiltinNetwork(req.Name):
 		return apierror.PredefinedNetwork.Mark(
 			apierror.New(http.StatusForbidden, "operation is not permitted on predefined %s network", req.Name))
 	case req.Driver == specs.DriverOverlay && req.Scope == "local":
@@ -66,14 +59,14 @@ func (s *Server) createAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 		if s.engine.HasNetwork(r.Context(), req.Name) {
 			return specs.NetworkExists(req.Name)
 		}
-		s.forwarder.onLeader(createNetwork).ServeHTTP(w, withBody(r, body))
+		s.forwarder.onLeader(createNetwork).ServeHTTP(w, rewrite.WithBody(r, body))
 		return nil
 	}
 	if snap := s.snapshot(r.Context()); snap != nil && snap.NetworkNamed(req.Name) != nil {
 		return specs.NetworkExists(req.Name)
 	}
 	answer := httpapi.NewBufferedAnswer()
-	s.engine.ServeHTTP(answer, withBody(r, body))
+	s.engine.ServeHTTP(answer, rewrite.WithBody(r, body))
 	// The engine leaves drivers with global scope to its own swarm, which it does not have.
 	if notManager == nil && strings.Contains(answer.Message(), "This node is not a swarm manager") {
 		return apierror.NetworkDriver.Mark(
@@ -236,7 +229,7 @@ func (s *Server) pruneNetworks(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	for _, n := range local {
-		if slices.Contains(engineOwnNetworks, n.Name) || n.Scope == specs.ScopeSwarm || n.ConfigOnly ||
+		if localengine.IsBuiltinNetwork(n.Name) || n.Scope == specs.ScopeSwarm || n.ConfigOnly ||
 			n.Labels[localengine.LabelNetworkID] != "" ||
 			!matches(n.Created, n.Labels) {
 			continue

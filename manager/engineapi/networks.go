@@ -237,10 +237,6 @@ func (s *Server) inspectNetwork(w http.ResponseWriter, r *http.Request) error {
 	return s.engine.Pass(w, r)
 }
 
-// namesID reports whether ref is the id, or at least as much of it as lists show. A shorter text may be the name of
-// one of the engine's networks.
-func namesID(ref, id string) bool { return ref == id || len(ref) >= 12 && strings.HasPrefix(id, ref) }
-
 func networkNotFound(ref string) error {
 	return apierror.New(http.StatusNotFound, "network %s not found", ref)
 }
@@ -255,7 +251,7 @@ func (s *Server) findClusterNetwork(ctx context.Context, ref, scope string, verb
 			return nil, err
 		}
 		for i := range parts {
-			if namesID(ref, parts[i].ID) || parts[i].Name == ref {
+			if localengine.MatchesNetworkID(ref, parts[i].ID) || parts[i].Name == ref {
 				s.addContainers(ctx, &parts[i])
 				return &parts[i], nil
 			}

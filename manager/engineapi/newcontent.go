@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/docker/docker/api/types/events"
-
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
@@ -95,18 +93,6 @@ func checkReference(o cluster.Object, ref string) error {
 		return apierror.NotFound.Mark(apierror.New(http.StatusNotFound, "%s %s not found", o.Kind(), ref))
 	}
 	return nil
-}
-
-// versionEvent makes the events of secrets and configs agree with their lists, which have only current versions.
-func versionEvent(ev *cluster.Event, m events.Message) (_ events.Message, ok bool) {
-	was, is := ev.Old != nil && ev.Old.ObjectName() != "", ev.New != nil && ev.New.ObjectName() != ""
-	switch {
-	case was && !is:
-		m.Action, m.Actor.Attributes["name"] = events.ActionRemove, ev.Old.ObjectName()
-	case is && !was:
-		m.Action = events.ActionCreate
-	}
-	return m, was || is
 }
 
 // usersOf returns the sorted names of the services that use a secret or config in a version whose id counts.

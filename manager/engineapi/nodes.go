@@ -18,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 	"github.com/miniswarm/miniswarm/internal/network/hostrange"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/demotion"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -121,14 +122,14 @@ func (s *Server) updateNode(c Manager, w http.ResponseWriter, r *http.Request, s
 		return err
 	}
 	change := func(snap *cluster.Snapshot, n *cluster.Node) (*cluster.Txn, error) {
-		if !s.events.nodes.current(n, version) {
+		if !s.nodeVersions.current(n, version) {
 			return nil, httpapi.ErrOutOfSequence
 		}
 		next := *n
 		next.Spec = spec
 		txn := &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{cluster.UpdateOf(&next)}}
 		if spec.Role == swarm.NodeRoleWorker && n.Spec.Role == swarm.NodeRoleManager {
-			if err := checkDemotion(r.Context(), c, snap, n); err != nil {
+			if err := demotion.Check(r.Context(), c, snap, n); err != nil {
 				return nil, err
 			}
 			// The check must hold when this is committed: two concurrent demotions may be one too many.
@@ -142,7 +143,7 @@ func (s *Server) updateNode(c Manager, w http.ResponseWriter, r *http.Request, s
 		}
 		return txn, nil
 	}
-	return retryQuorumErrors(r.Context(), func() error {
+	return demotion.Retry(r.Context(), func() error {
 		return changeObject(c, w, r, cluster.KindNode, http.StatusOK, change)
 	})
 }

@@ -18,7 +18,7 @@ func TestOnlyAChangeThatClientsSeeOutdatesTheVersionOfANode(t *testing.T) {
 		n := *node()
 		n.Description = cluster.WithVolumes(n.Description, append(n.Volumes(), cluster.NodeVolume{Name: name}))
 		w.control.put(t, &n)
-		wait.For(t, "the API has seen the change", func() bool { return w.api.events.nodes.current(node(), n.Version.Index) })
+		wait.For(t, "the API has seen the change", func() bool { return w.api.nodeVersions.current(node(), n.Version.Index) })
 	}
 	update := fmt.Sprintf("/nodes/node1/update?version=%d", node().Version.Index)
 	spec := node().Spec

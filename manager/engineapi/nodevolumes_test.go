@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/eventstream"
 )
 
 func TestReportedVolumesAreNeitherLabelsNorEvents(t *testing.T) {
@@ -17,11 +18,11 @@ func TestReportedVolumesAreNeitherLabelsNorEvents(t *testing.T) {
 		t.Errorf("clients see the labels %v", labels)
 	}
 	ev := &cluster.Event{Action: cluster.Update, Kind: cluster.KindNode, Old: old, New: &n}
-	if m, ok := eventMessage(ev, time.Now()); ok {
+	if m, ok := eventstream.MessageFor(ev, time.Now()); ok {
 		t.Errorf("a new volume is the event %+v", m)
 	}
 	n.Description.Hostname = "renamed"
-	if _, ok := eventMessage(ev, time.Now()); !ok {
+	if _, ok := eventstream.MessageFor(ev, time.Now()); !ok {
 		t.Error("a new host name beside a new volume is no event")
 	}
 }

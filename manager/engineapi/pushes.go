@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/image/imagestore"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/rewrite"
 )
 
 // pushes takes the blobs of images. A grant must also send those that this manager has for others.
@@ -58,12 +59,12 @@ func (p *pushes) ifSent(f *forwarder, commit http.Handler) http.Handler {
 		if restricted(r) {
 			body, err := httpapi.ReadBody(r)
 			if err == nil {
-				err = p.checkSent(f, withBody(r, body))
+				err = p.checkSent(f, rewrite.WithBody(r, body))
 			}
 			if err != nil {
 				return err
 			}
-			r = withBody(r, body)
+			r = rewrite.WithBody(r, body)
 		}
 		commit.ServeHTTP(w, r)
 		return nil

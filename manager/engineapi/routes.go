@@ -10,6 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/internal/service/oneoff"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/attach"
 )
 
 // addRoutes adds the endpoints to both muxes. A GET pattern answers HEAD too. The node's socket passes all other
@@ -78,8 +79,8 @@ func (s *Server) addRoutes() {
 		api.CheckImage:     s.checkImage,
 		api.Rebalance:      s.rebalance,
 		api.Plan:           asDryRun(takesJSON(s.dryRun)),
-		api.Check:          takesJSON(s.checkObjects),
-		api.BindSources:    takesJSON(s.nodeSources),
+		api.Check:          takesJSON(checkObjects),
+		api.BindSources:    takesJSON(locateSources),
 		api.ImageVolumes:   takesJSON(imageVolumes),
 
 		api.Stacks:        listStacks,
@@ -120,11 +121,12 @@ func (s *Server) addRoutes() {
 	// The socket's handlers for networks decide whether a network is the cluster's, and then send the request here.
 	s.swarm.Handle("POST /networks/create", s.forwarder.onLeader(createNetwork))
 	s.swarm.Handle("DELETE /networks/{id}", s.forwarder.onLeader(removeNetwork))
+	containers := attach.NewProxy(attachNode{s.cfg.Local}, s.engine, s.cfg.ResolvConfDir)
 	for pattern, h := range map[api.Route]handler{
 		"GET /_ping":   s.ping,
 		"GET /info":    s.info,
 		"GET /version": s.version,
-		"GET /events":  s.streamEvents,
+		"GET /events":  s.events.Serve,
 
 		"GET /distribution/": s.inspectDistribution,
 
@@ -147,11 +149,11 @@ func (s *Server) addRoutes() {
 
 		"GET /containers/json":           s.engine.ListContainers,
 		"GET /containers/{id}/json":      s.engine.InspectContainer,
-		"POST /containers/create":        s.createContainer,
-		"POST /networks/{id}/connect":    s.connectContainer,
-		"POST /networks/{id}/disconnect": s.afterDetach(s.disconnectContainer),
-		"DELETE /containers/{id}":        s.afterDetach(s.engine.Pass),
-		"POST /containers/prune":         s.afterDetach(s.engine.Pass),
+		"POST /containers/create":        containers.Create,
+		"POST /networks/{id}/connect":    containers.Connect,
+		"POST /networks/{id}/disconnect": containers.AfterDetach(containers.Disconnect),
+		"DELETE /containers/{id}":        containers.AfterDetach(s.engine.Pass),
+		"POST /containers/prune":         containers.AfterDetach(s.engine.Pass),
 
 		api.Prefix + "/": notFoundPage,
 	} {

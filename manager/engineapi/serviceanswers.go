@@ -10,6 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/rewrite"
 )
 
 var serviceWrite = regexp.MustCompile(`^/services/(create|[^/]+/update)$`)
@@ -27,12 +28,12 @@ func (s *Server) completeServiceAnswers(next http.Handler) handler {
 			return err
 		}
 		answer := httpapi.NewBufferedAnswer()
-		next.ServeHTTP(answer, withBody(r, body))
+		next.ServeHTTP(answer, rewrite.WithBody(r, body))
 		name := apierror.UnknownNetwork.Value(answer.Refusal(), 1)
 		if name != "" && s.engine.HasNetwork(r.Context(), name) {
 			return s.explainUnknownNetwork(r.Context(), &specs.UnknownNetworkError{Name: name})
 		}
-		var fields jsonObject
+		var fields rewrite.Object
 		more := newerFieldWarnings(body)
 		if len(more) == 0 || answer.Status >= http.StatusMultipleChoices ||
 			json.Unmarshal(answer.Body.Bytes(), &fields) != nil {
@@ -40,8 +41,8 @@ func (s *Server) completeServiceAnswers(next http.Handler) handler {
 			return nil
 		}
 		var warnings []string
-		_ = fields.read("Warnings", &warnings)
-		fields.set("Warnings", append(warnings, more...))
+		_ = fields.Read("Warnings", &warnings)
+		fields.Set("Warnings", append(warnings, more...))
 		return reply(w, answer.Status, fields)
 	}
 }
@@ -60,14 +61,14 @@ func (s *Server) explainUnknownNetwork(ctx context.Context, err error) error {
 
 // newerFieldWarnings names the fields of a service's specification that came after apiversion.Max.
 func newerFieldWarnings(body []byte) (warnings []string) {
-	var spec jsonObject
+	var spec rewrite.Object
 	_ = json.Unmarshal(body, &spec) // the endpoint refuses invalid JSON
-	resources := spec.object("TaskTemplate").object("Resources")
+	resources := spec.Child("TaskTemplate").Child("Resources")
 	for _, field := range []struct{ name, flag string }{
 		{"SwapBytes", "--memory-swap"}, {"MemorySwappiness", "--memory-swappiness"},
 	} {
 		var value any
-		if resources.read(field.name, &value) == nil && value != nil {
+		if resources.Read(field.name, &value) == nil && value != nil {
 			warnings = append(warnings,
 				field.name+" is ignored: miniswarm does not support "+field.flag+" for services")
 		}

@@ -25,6 +25,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"
 )
 
 const headerRegistryAuth = "X-Registry-Auth"
@@ -92,9 +93,10 @@ func (s *Server) createService(c Manager, w http.ResponseWriter, r *http.Request
 	if err != nil {
 		return err
 	}
-	warnings = append(warnings, s.pinImage(r, &spec, nil)...)
+	warnings = append(warnings, s.images.PinDigest(r, &spec, nil)...)
 	warnings = append(warnings, specs.Warnings(spec)...)
-	if err := s.checkNewImage(r.Context(), c, nil, spec, pullLogin{auth: r.Header.Get(headerRegistryAuth)}); err != nil {
+	login := imagecheck.Login{Auth: r.Header.Get(headerRegistryAuth)}
+	if err := s.images.CheckChange(r.Context(), c, nil, spec, login); err != nil {
 		return err
 	}
 	if err := checkProxyPorts(r.Context(), c, spec); err != nil {
@@ -182,14 +184,14 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 	}
 	var warnings, ofChange []string
 	if rollback != "previous" { // a rollback ignores the specification in the request
-		old := withUsableLogin(r.Context(), serviceBeforeUpdate(c, r.PathValue("id")), imageOf(spec))
+		old := withUsableLogin(r.Context(), serviceBeforeUpdate(c, r.PathValue("id")), imagecheck.ImageOf(spec))
 		if warnings, err = pinKeptImage(c, &spec, old); err != nil {
 			return err
 		}
-		warnings = append(warnings, s.pinImage(r, &spec, old)...)
+		warnings = append(warnings, s.images.PinDigest(r, &spec, old)...)
 		warnings = append(warnings, specs.Warnings(spec)...)
-		login := pullLogin{auth: creds.Auth, uncertain: creds.From == swarm.RegistryAuthFromPreviousSpec}
-		if err := s.checkNewImage(r.Context(), c, old, spec, login); err != nil {
+		login := imagecheck.Login{Auth: creds.Auth, Uncertain: creds.From == swarm.RegistryAuthFromPreviousSpec}
+		if err := s.images.CheckChange(r.Context(), c, old, spec, login); err != nil {
 			return err
 		}
 		if err := checkProxyPorts(r.Context(), c, spec); err != nil {
@@ -297,4 +299,12 @@ func randomName() string {
 	var b [6]byte
 	_, _ = rand.Read(b[:]) // crypto/rand has no errors
 	return "service-" + hex.EncodeToString(b[:])
+}
+
+// serviceBeforeUpdate returns the service that an update is about, nil if there is none. The update itself then
+// reports the error.
+func serviceBeforeUpdate(c Manager, ref string) *cluster.Service {
+	snap, _, _ := c.Stale() // the leader has every service that a client can know of
+	svc, _ := objects.Find[*cluster.Service](snap, cluster.KindService, ref)
+	return svc
 }

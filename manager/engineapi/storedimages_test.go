@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"
 )
 
 func TestKeptImagesNeedNoRegistry(t *testing.T) {
@@ -42,7 +43,7 @@ func TestKeptImagesNeedNoRegistry(t *testing.T) {
 	spec.TaskTemplate.ContainerSpec.Image = "app:1"
 	must[swarm.ServiceCreateResponse](w, 201, "POST", "/services/create", spec)
 	stored := must[swarm.Service](w, 200, "GET", "/services/web", nil)
-	if got, want := imageOf(stored.Spec), cluster.KeptRef("app:1", app.ID); got != want {
+	if got, want := imagecheck.ImageOf(stored.Spec), cluster.KeptRef("app:1", app.ID); got != want {
 		t.Errorf("the service has the image %s, want %s", got, want)
 	}
 	for _, c := range []struct {
@@ -70,7 +71,7 @@ func TestKeptImagesNeedNoRegistry(t *testing.T) {
 	other.TaskTemplate.ContainerSpec.Image = "registry:5000/app:1"
 	for what, a := range map[string]answer{
 		"create":  w.do("POST", "/services/create", other),
-		"update":  w.editWeb("", func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Image = imageOf(other) }),
+		"update":  w.editWeb("", func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Image = imagecheck.ImageOf(other) }),
 		"dry run": w.do("POST", "/miniswarm/plan", PlanRequest{Services: []PlannedService{{ID: "other", Spec: other}}}),
 	} {
 		if !strings.Contains(a.body, "miniswarm image rm registry:5000/app:1") {

@@ -20,6 +20,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/access/view"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/rewrite"
 )
 
 // mergeTimeout is how long an answer that merges two sources waits for the managers. One source is better than none.
@@ -88,11 +89,11 @@ func (s *Server) info(w http.ResponseWriter, r *http.Request) error {
 	}
 	if g := caller.Of(r.Context()).Grant; g != nil {
 		maps.DeleteFunc(answer, func(field string, _ json.RawMessage) bool { return !view.ShowsInfo(field) })
-		jsonObject(answer).set("Labels", []string{caller.GrantLabel + g.Name})
+		rewrite.Object(answer).Set("Labels", []string{caller.GrantLabel + g.Name})
 	}
 	warnings = append(warnings, sw.Warnings...)
-	jsonObject(answer).set("Swarm", sw)
-	jsonObject(answer).set("Warnings", warnings)
+	rewrite.Object(answer).Set("Swarm", sw)
+	rewrite.Object(answer).Set("Warnings", warnings)
 	return reply(w, http.StatusOK, answer)
 }
 
@@ -102,11 +103,11 @@ func machineInfo() map[string]json.RawMessage {
 	if err != nil {
 		name = "unknown"
 	}
-	answer := jsonObject{}
-	answer.set("Name", name)
-	answer.set("OSType", runtime.GOOS)
-	answer.set("Architecture", runtime.GOARCH)
-	answer.set("NCPU", runtime.NumCPU())
+	answer := rewrite.Object{}
+	answer.Set("Name", name)
+	answer.Set("OSType", runtime.GOOS)
+	answer.Set("Architecture", runtime.GOARCH)
+	answer.Set("NCPU", runtime.NumCPU())
 	return answer
 }
 
@@ -162,7 +163,7 @@ func (s *Server) version(w http.ResponseWriter, r *http.Request) error {
 			"Os":            runtime.GOOS,
 			"Arch":          runtime.GOARCH,
 		} {
-			jsonObject(answer).set(key, v)
+			rewrite.Object(answer).Set(key, v)
 		}
 	} else if raw, ok := answer["Components"]; ok {
 		if err := json.Unmarshal(raw, &components); err != nil {
@@ -174,17 +175,17 @@ func (s *Server) version(w http.ResponseWriter, r *http.Request) error {
 		Version: s.cfg.Version,
 		Details: map[string]string{"GoVersion": runtime.Version()},
 	})
-	jsonObject(answer).set("Components", append(components, own))
+	rewrite.Object(answer).Set("Components", append(components, own))
 	announceVersions(answer)
 	return reply(w, http.StatusOK, answer)
 }
 
 // announceVersions replaces the engine's range of API versions in the answer of /version by the range of this API.
-func announceVersions(answer jsonObject) {
+func announceVersions(answer rewrite.Object) {
 	for field, limit := range map[string]string{"ApiVersion": apiversion.Max, "MinAPIVersion": apiversion.Min} {
 		var version string
-		if answer.read(field, &version) == nil && versions.GreaterThan(version, limit) {
-			answer.set(field, limit)
+		if answer.Read(field, &version) == nil && versions.GreaterThan(version, limit) {
+			answer.Set(field, limit)
 		}
 	}
 }

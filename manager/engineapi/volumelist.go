@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/volume/volumearchive"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
@@ -156,4 +157,16 @@ func awaitReportWithout(ctx context.Context, c Manager, e volumelist.Entry) erro
 			return fmt.Errorf("node %s has not reported that", e.Node)
 		}
 	}
+}
+
+func exportVolume(c Manager, w http.ResponseWriter, r *http.Request) error {
+	return volumearchive.Export(c, w, r)
+}
+
+func importVolume(c Manager, w http.ResponseWriter, r *http.Request) error {
+	return volumearchive.Import(c, w, r)
+}
+
+func volumeContents(c Manager, w http.ResponseWriter, r *http.Request) error {
+	return volumearchive.Inspect(c, w, r)
 }

@@ -28,3 +28,6 @@ func Of(ctx context.Context) Caller {
 	c, _ := ctx.Value(key{}).(Caller)
 	return c
 }
+
+// IsKey reports whether a request has only the permissions of a grant, as those of deploy keys and read-only keys do.
+func IsKey(ctx context.Context) bool { return Of(ctx).Grant != nil }

@@ -133,3 +133,18 @@ func (e *Engine) HasNetwork(ctx context.Context, name string) bool {
 	return err == nil && slices.ContainsFunc(list,
 		func(n network.Inspect) bool { return n.Name == name && n.Labels[LabelNetworkID] == "" })
 }
+
+// IsBuiltinNetwork reports whether every engine has a network of this name.
+func IsBuiltinNetwork(name string) bool {
+	switch name {
+	case network.NetworkBridge, network.NetworkHost, network.NetworkNone, network.NetworkDefault:
+		return true
+	}
+	return false
+}
+
+// MatchesNetworkID reports whether ref is the id of a cluster network, or at least as much of it as lists show. A
+// shorter text may be the name of one of the engine's networks.
+func MatchesNetworkID(ref, id string) bool {
+	return ref == id || len(ref) >= 12 && strings.HasPrefix(id, ref)
+}

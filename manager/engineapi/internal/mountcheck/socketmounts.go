@@ -1,4 +1,4 @@
-package engineapi
+package mountcheck
 
 import (
 	"fmt"
@@ -14,9 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
-// checkSocketMounts warns of nodes whose version gives the bare engine to a task that mounts /var/run/docker.sock. Such
+// SocketMounts warns of nodes whose version gives the bare engine to a task that mounts /var/run/docker.sock. Such
 // services are not refused: many need no more than the engine, and already run there.
-func checkSocketMounts(snap *cluster.Snapshot, services []swarm.ServiceSpec) (problems []api.Problem) {
+func SocketMounts(snap *cluster.Snapshot, services []swarm.ServiceSpec) (problems []api.Problem) {
 	for _, spec := range services {
 		c := spec.TaskTemplate.ContainerSpec
 		if cluster.OnlyDiscovers(c) || !slices.ContainsFunc(c.Mounts, func(m mount.Mount) bool {

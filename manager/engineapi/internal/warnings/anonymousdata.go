@@ -1,4 +1,4 @@
-package engineapi
+package warnings
 
 import (
 	"context"
@@ -12,17 +12,16 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 )
 
-// anonymousData answers with the paths at which a service has data in anonymous volumes or writable files.
-func anonymousData(c Manager, w http.ResponseWriter, r *http.Request) error {
-	snap, svc, err := readObject[*cluster.Service](r.Context(), c, cluster.KindService, r.PathValue("id"))
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), volumereport.AskLimit)
+// AnonymousData returns the paths at which a service has data in anonymous volumes or writable files.
+func AnonymousData(
+	ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, svc *cluster.Service,
+) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, volumereport.AskLimit)
 	defer cancel()
 	nodes := nodesRunning(snap, svc)
 	answers := make([]*volumereport.Answer, len(nodes))
@@ -30,7 +29,7 @@ func anonymousData(c Manager, w http.ResponseWriter, r *http.Request) error {
 	g.SetLimit(warningQueries)
 	for i, id := range nodes {
 		g.Go(func() (err error) {
-			answers[i], err = volumereport.Ask(ctx, c.Dial, id, volumereport.Question{Unnamed: true})
+			answers[i], err = volumereport.Ask(ctx, dial, id, volumereport.Question{Unnamed: true})
 			if err == nil && answers[i].Incomplete {
 				return context.DeadlineExceeded
 			}
@@ -38,7 +37,8 @@ func anonymousData(c Manager, w http.ResponseWriter, r *http.Request) error {
 		})
 	}
 	if err := g.Wait(); err != nil {
-		return apierror.New(http.StatusBadGateway, "cannot check the volumes of service %s: %v", svc.Spec.Name, err)
+		return nil, apierror.New(http.StatusBadGateway,
+			"cannot check the volumes of service %s: %v", svc.Spec.Name, err)
 	}
 	paths := []string{} // a list in JSON
 	for _, answer := range answers {
@@ -54,7 +54,7 @@ func anonymousData(c Manager, w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	slices.Sort(paths)
-	return reply(w, http.StatusOK, slices.Compact(paths))
+	return slices.Compact(paths), nil
 }
 
 // nodesRunning returns the ids of the nodes that run a replica of a service.
@@ -68,13 +68,13 @@ func nodesRunning(snap *cluster.Snapshot, svc *cluster.Service) (ids []string) {
 	return slices.Compact(ids)
 }
 
-// drainLosses names the implicit data that the replicas of a node lose by moving. If the node cannot say which mounts
+// DrainLosses names the implicit data that the replicas of a node lose by moving. If the node cannot say which mounts
 // have been written to, it names them all.
-func drainLosses(ctx context.Context, c Manager, snap *cluster.Snapshot, n *cluster.Node) (losses []string) {
+func DrainLosses(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, n *cluster.Node) (losses []string) {
 	ctx, cancel := context.WithTimeout(ctx, volumereport.AskLimit)
 	defer cancel()
 	ask := sync.OnceValues(func() (*volumereport.Answer, error) {
-		return volumereport.Ask(ctx, c.Dial, n.ID, volumereport.Question{Unnamed: true})
+		return volumereport.Ask(ctx, dial, n.ID, volumereport.Question{Unnamed: true})
 	})
 	for t := range snap.TasksOfNode(n.ID) {
 		svc := snap.Service(t.ServiceID)

@@ -1,4 +1,4 @@
-package engineapi
+package mountcheck
 
 import (
 	"context"
@@ -27,10 +27,10 @@ func deployedSeeds(snap *cluster.Snapshot, services []string) map[string]string 
 }
 
 // checkEdits adds to out what a node says about the seeds of its volumes. It adds nothing if the node does not respond.
-func checkEdits(ctx context.Context, c Manager, n *cluster.Node, req api.SourcesRequest, out *api.NodeSources) {
+func checkEdits(ctx context.Context, dial nodecall.Dial, n *cluster.Node, req api.SourcesRequest, out *api.NodeSources) {
 	if n.FeatureLevel() < cluster.FeatureWithheldEdits.Level {
 		out.Obstacles, _ = nodecall.Ask[map[string]string](
-			ctx, c.Dial, n.ID, http.MethodPost, "/seed-obstacles", req.Seeds)
+			ctx, dial, n.ID, http.MethodPost, "/seed-obstacles", req.Seeds)
 		return
 	}
 	requests := make(map[string]api.EditRequest)
@@ -39,7 +39,7 @@ func checkEdits(ctx context.Context, c Manager, n *cluster.Node, req api.Sources
 			requests[name] = api.EditRequest{Seed: id, Listing: req.Listings[name], Deployed: len(req.SeedsOf) > 0}
 		}
 	}
-	out.Edits, _ = nodecall.Ask[map[string]api.EditCheck](ctx, c.Dial, n.ID, http.MethodPost, "/edit-checks", requests)
+	out.Edits, _ = nodecall.Ask[map[string]api.EditCheck](ctx, dial, n.ID, http.MethodPost, "/edit-checks", requests)
 	out.Obstacles = make(map[string]string)
 	for name, check := range out.Edits {
 		out.Obstacles[name] = check.Obstacle

@@ -1,8 +1,9 @@
-package engineapi
+package warnings
 
 import (
 	"context"
 	"maps"
+	"net"
 	"net/http"
 	"net/url"
 	"slices"
@@ -18,6 +19,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/image/imagestore"
+	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 )
@@ -34,28 +37,42 @@ const (
 		"node did not answer or runs an earlier version of miniswarm; make sure that the service works"
 )
 
-// readinessSource knows which tasks of updates could not be compared with the old replicas. It is no part of [Manager],
-// because that interface is released.
-type readinessSource interface {
-	Unchecked(taskID string) bool
+// Manager is what the warnings need of the leader.
+type Manager interface {
+	// Dial opens a stream to a node's agent.
+	Dial(ctx context.Context, nodeID string) (net.Conn, error)
+	// Images returns nil if this manager stores no images.
+	Images() *imagestore.Store
+	// Usage calls read with the metrics history, unless this manager no longer leads.
+	Usage(read func(*usage.History)) bool
+	// CheckProxies returns the problems of the nodes' reverse proxies.
+	CheckProxies(ctx context.Context) (all, takenPorts []api.ServiceWarning)
 }
 
-// serviceWarnings answers with what the nodes and the leader warn of about a service.
-func (f *forwarder) serviceWarnings(c Manager, w http.ResponseWriter, r *http.Request) error {
-	snap, svc, err := readObject[*cluster.Service](r.Context(), c, cluster.KindService, r.PathValue("id"))
-	if err != nil {
-		return err
-	}
+// Options are the inputs of [ForService] that do not come from the cluster's state or its nodes.
+type Options struct {
+	// FailingRequests adds a warning if the replicas fail most HTTP requests.
+	FailingRequests bool
+	// Unchecked reports whether an update could not compare a task with the old replicas. It is required.
+	Unchecked func(taskID string) bool
+}
+
+// ForService collects the warnings of the nodes and the leader about a service, and groups the nodes by message.
+func ForService(
+	parent context.Context, c Manager, snap *cluster.Snapshot, svc *cluster.Service, options Options,
+) api.WarningsAnswer {
 	ports := slices.DeleteFunc(slices.Clone(svc.Endpoint.Ports), func(p swarm.PortConfig) bool {
 		return p.PublishMode == swarm.PortConfigPublishModeHost // a conflict there fails the task
 	})
-	ctx, cancel := context.WithTimeout(r.Context(), warningsTimeout)
+	ctx, cancel := context.WithTimeout(parent, warningsTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	nodes := make(map[string][]string) // by message; guarded by mu
 	isNote := make(map[string]bool)    // likewise
-	for _, w := range requestWarnings(c, r, snap, svc) {
-		nodes[w.Message] = w.Nodes
+	if options.FailingRequests {
+		for _, w := range requestWarnings(c, snap, svc) {
+			nodes[w.Message] = w.Nodes
+		}
 	}
 	if paused := problems.PausedWithOldVersion(snap, svc); len(paused) > 0 {
 		nodes[pausedNodeWarning] = paused
@@ -74,7 +91,7 @@ func (f *forwarder) serviceWarnings(c Manager, w http.ResponseWriter, r *http.Re
 		return nil
 	})
 	g.Go(func() error {
-		hidden := hiddenFileWarnings(r.Context(), c, snap, svc)
+		hidden := hiddenFileWarnings(parent, c, snap, svc)
 		mu.Lock()
 		defer mu.Unlock()
 		maps.Copy(nodes, hidden)
@@ -92,11 +109,9 @@ func (f *forwarder) serviceWarnings(c Manager, w http.ResponseWriter, r *http.Re
 			return err
 		})
 	}
-	_ = g.Wait()          // see warningsTimeout; nodes of earlier releases do not answer either
-	own, _ := f.manager() // c is a wrapper, which has only the methods of Manager
-	checks, knows := own.(readinessSource)
+	_ = g.Wait() // see warningsTimeout; nodes of earlier releases do not answer either
 	for t := range snap.TasksOfService(svc.ID) {
-		if knows && svc.UpdateStatus != nil && t.Running() && checks.Unchecked(t.ID) &&
+		if svc.UpdateStatus != nil && t.Running() && options.Unchecked(t.ID) &&
 			statuscode.CauseOf(t) != cluster.CauseChecked {
 			nodes[uncheckedWarning] = append(nodes[uncheckedWarning], nodename.In(snap, t.NodeID))
 		}
@@ -106,7 +121,7 @@ func (f *forwarder) serviceWarnings(c Manager, w http.ResponseWriter, r *http.Re
 		slices.Sort(nodes[m])
 		warnings = append(warnings, api.ServiceWarning{Nodes: slices.Compact(nodes[m]), Message: m, Note: isNote[m]})
 	}
-	return reply(w, http.StatusOK, api.WarningsAnswer{Warnings: warnings, URLs: domain.URLs(domains)})
+	return api.WarningsAnswer{Warnings: warnings, URLs: domain.URLs(domains)}
 }
 
 // nodesWithWarnings returns the nodes that may have warnings about a service: all for ports in the routing mesh, and
@@ -133,4 +148,12 @@ func askForWarnings(
 	}
 	path := "/service-warnings/" + serviceID + "?" + query.Encode()
 	return nodecall.Ask[api.ReplicaWarnings](ctx, c.Dial, nodeID, http.MethodPost, path, ports)
+}
+
+// proxyWarnings returns why nodes do not serve the domains of a service.
+func proxyWarnings(ctx context.Context, c Manager, svc *cluster.Service) (warnings []api.ServiceWarning) {
+	if cluster.HasDomain(svc.Spec.Labels) {
+		warnings, _ = c.CheckProxies(ctx)
+	}
+	return warnings
 }

@@ -1,4 +1,4 @@
-package engineapi
+package demotion
 
 import (
 	"context"
@@ -7,12 +7,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
-// group is a Manager with a raft group.
+// group is a fake RaftGroup.
 type group struct {
-	Manager
 	members []protocol.Member
 	dead    string // the letters of the unreachable nodes
 	heard   *bool  // set by RollCall, which finds the unreachable nodes
@@ -62,13 +62,13 @@ func TestCheckDemotion(t *testing.T) {
 		{"one that has not joined", "abc", "", "ab", "", "b", "c", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := newFakeControl()
+			state := cluster.NewState()
 			for role, ids := range map[swarm.NodeRole]string{swarm.NodeRoleManager: c.managers,
 				swarm.NodeRoleWorker: c.workers} {
 				for _, id := range strings.Split(ids, "") {
-					n := aNode(id, "host-"+id)
+					n := &cluster.Node{Node: swarm.Node{ID: id}}
 					n.Spec.Role = role
-					w.put(t, n)
+					state.Restore(n)
 				}
 			}
 			g := group{dead: c.dead, heard: new(bool)}
@@ -76,8 +76,8 @@ func TestCheckDemotion(t *testing.T) {
 				g.members = append(g.members,
 					protocol.Member{RaftID: uint64(i + 1), NodeID: id, Learner: strings.Contains(c.learners, id)})
 			}
-			snap := w.snapshot()
-			err := checkDemotion(t.Context(), g, snap, snap.Node(c.demote))
+			snap := state.Snapshot()
+			err := Check(t.Context(), g, snap, snap.Node(c.demote))
 			if (err == nil) != (c.want == "") ||
 				err != nil && err.Error() != "rpc error: code = FailedPrecondition desc = "+c.want {
 				t.Errorf("got  %v\nwant %s", err, c.want)

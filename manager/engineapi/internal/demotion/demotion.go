@@ -1,4 +1,5 @@
-package engineapi
+// Package demotion decides whether a manager can become a worker without a loss of quorum or of stored images.
+package demotion
 
 import (
 	"context"
@@ -9,11 +10,20 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
+
+// RaftGroup is the leader's view of the managers.
+type RaftGroup interface {
+	Members() []protocol.Member
+	// RollCall contacts all managers, so that Reachability knows of those that have just failed.
+	RollCall(ctx context.Context) error
+	Reachability(nodeID string) swarm.Reachability
+}
 
 // quorumError refuses a demotion because too few other managers can be reached at present.
 type quorumError struct{ error }
@@ -28,8 +38,8 @@ const (
 	quorumRetryPause = 50 * time.Millisecond
 )
 
-// retryQuorumErrors repeats an update for up to quorumRetryTime while it fails with a quorumError.
-func retryQuorumErrors(ctx context.Context, update func() error) error {
+// Retry repeats an update for up to a second while [Check] refuses it because of unreachable managers.
+func Retry(ctx context.Context, update func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, quorumRetryTime)
 	defer cancel()
 	for {
@@ -43,10 +53,10 @@ func retryQuorumErrors(ctx context.Context, update func() error) error {
 	}
 }
 
-// checkDemotion refuses to demote a manager if the other managers would lose their quorum (swarm-semantics, 8.6).
+// Check refuses to demote a manager if the other managers would lose their quorum (swarm-semantics, 8.6).
 // Managers that are being demoted count as demoted, and managers that do not answer as lost. The error adds the numbers
 // to Swarm's text.
-func checkDemotion(ctx context.Context, c Manager, snap *cluster.Snapshot, n *cluster.Node) error {
+func Check(ctx context.Context, c RaftGroup, snap *cluster.Snapshot, n *cluster.Node) error {
 	others := 0
 	for o := range snap.Nodes() {
 		if o.ID != n.ID && o.Spec.Role == swarm.NodeRoleManager {
@@ -60,8 +70,8 @@ func checkDemotion(ctx context.Context, c Manager, snap *cluster.Snapshot, n *cl
 	if err := c.RollCall(ctx); err != nil {
 		return err
 	}
-	answers := func(id string) bool { return c.Reachability(id) == swarm.ReachabilityReachable }
-	if err := storedimages.CheckDemotion(snap, n, answers); err != nil {
+	isReachable := func(id string) bool { return c.Reachability(id) == swarm.ReachabilityReachable }
+	if err := storedimages.CheckDemotion(snap, n, isReachable); err != nil {
 		return quorumError{err} // a new leader may be about to hear from another holder
 	}
 	votes := false // a learner, or a manager that has not joined yet, can be demoted at any time
@@ -76,7 +86,7 @@ func checkDemotion(ctx context.Context, c Manager, snap *cluster.Snapshot, n *cl
 			learners++
 		default:
 			remain++
-			if answers(m.NodeID) {
+			if isReachable(m.NodeID) {
 				reachable++
 			}
 		}

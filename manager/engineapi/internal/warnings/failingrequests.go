@@ -1,8 +1,7 @@
-package engineapi
+package warnings
 
 import (
 	"fmt"
-	"net/http"
 	"slices"
 	"time"
 
@@ -16,13 +15,9 @@ import (
 // The latest requests are judged, because a replica may fail some while it starts. One or two errors are no state.
 const latestRequests, fewErrors, requestsAge = 5, 2, time.Minute
 
-// requestWarnings returns none to a command that judges the domains itself, and knows more about the cause.
-func requestWarnings(
-	c Manager, r *http.Request, snap *cluster.Snapshot, svc *cluster.Service,
-) (w []api.ServiceWarning) {
-	if r.URL.Query().Get("requests") != "false" { // a manager that no longer leads has no such warning
-		_ = readUsage(c, func(h *usage.History) { w = failingRequests(snap, svc, h, time.Now()) })
-	}
+// requestWarnings applies failingRequests to the leader's metrics. A manager that no longer leads returns none.
+func requestWarnings(c Manager, snap *cluster.Snapshot, svc *cluster.Service) (w []api.ServiceWarning) {
+	c.Usage(func(h *usage.History) { w = failingRequests(snap, svc, h, time.Now()) })
 	return w
 }
 

@@ -1,4 +1,4 @@
-package engineapi
+package eventstream
 
 import (
 	"bufio"
@@ -6,16 +6,12 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/docker/docker/api/types/events"
-	"github.com/docker/docker/api/types/filters"
-	timetypes "github.com/docker/docker/api/types/time"
 
-	"github.com/miniswarm/miniswarm/internal/admission/specs"
-	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/access/caller"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
@@ -28,55 +24,13 @@ const (
 	engineEndTimeout = 5 * time.Second
 )
 
-// eventRequest has the query parameters of /events.
-type eventRequest struct {
-	args         filters.Args
-	since, until time.Time // zero: not given
-}
-
-func readEventRequest(r *http.Request) (eventRequest, error) {
-	var req eventRequest
-	q := r.URL.Query()
-	for name, at := range map[string]*time.Time{"since": &req.since, "until": &req.until} {
-		sec, nano, err := timetypes.ParseTimestamps(q.Get(name), -1)
-		if err != nil {
-			return req, apierror.BadRequest("invalid value for %s: %q is not a Unix timestamp", name, q.Get(name))
-		}
-		if sec != -1 {
-			*at = time.Unix(sec, nano)
-		}
-	}
-	if !req.until.IsZero() && req.until.Before(req.since) {
-		return req, apierror.BadRequest("`since` time (%s) cannot be after `until` time (%s)",
-			q.Get("since"), q.Get("until"))
-	}
-	var err error
-	if req.args, err = filters.FromJSON(q.Get("filters")); err != nil {
-		return req, apierror.BadRequest("%v", err)
-	}
-	return req, nil
-}
-
-// swarmOnly reports whether only the cluster can have such events. The engine is then not asked.
-func (q *eventRequest) swarmOnly() bool {
-	types, scopes := q.args.Get("type"), q.args.Get("scope")
-	return len(types) > 0 && !slices.ContainsFunc(types, func(t string) bool { return !swarmEventTypes[t] }) ||
-		len(scopes) > 0 && !slices.ContainsFunc(scopes, func(s string) bool { return s != specs.ScopeSwarm })
-}
-
-// matches reports whether the request asks for an event of the cluster.
-func (q *eventRequest) matches(m events.Message) bool {
-	at := time.Unix(0, m.TimeNano)
-	return !at.Before(q.since) && (q.until.IsZero() || !at.After(q.until)) && matchesEvent(q.args, m)
-}
-
-// streamEvents merges the events of the engine and of the cluster.
-func (s *Server) streamEvents(w http.ResponseWriter, r *http.Request) error {
+// Serve handles GET /events. It merges the events of the engine and of the cluster.
+func (h *Hub) Serve(w http.ResponseWriter, r *http.Request) error {
 	req, err := readEventRequest(r)
 	if err != nil {
 		return err
 	}
-	past, next, stop := s.events.subscribe()
+	past, next, stop := h.subscribe()
 	defer stop()
 	if req.since.IsZero() {
 		past = nil
@@ -85,14 +39,14 @@ func (s *Server) streamEvents(w http.ResponseWriter, r *http.Request) error {
 	defer cancel()
 	var fromEngine io.ReadCloser
 	var ids localengine.NetworkIDs
-	if !req.swarmOnly() && !restricted(r) { // the engine's events have the commands of exec
-		ids = s.engine.NetworkIDs(ctx)
+	if !req.swarmOnly() && !caller.IsKey(ctx) { // the engine's events reveal the commands of exec
+		ids = h.engine.NetworkIDs(ctx)
 		query := r.URL.Query()
 		if args := req.args.Clone(); args.Contains("network") {
 			ids.WidenFilter(args)
 			query = localengine.WithFilters(query, args)
 		}
-		resp, err := s.engine.Open(ctx, http.MethodGet, apiversion.Path(r, "/events"), query, nil)
+		resp, err := h.engine.Open(ctx, http.MethodGet, apiversion.Path(r, "/events"), query, nil)
 		if err != nil {
 			return err
 		}
@@ -110,7 +64,7 @@ func (s *Server) streamEvents(w http.ResponseWriter, r *http.Request) error {
 		return nil
 	}
 	m := &eventMerger{w: w, flush: rc.Flush, req: req}
-	m.translate = func(line []byte) []byte { return s.engine.TranslateEvent(ctx, ids, line) }
+	m.translate = func(line []byte) []byte { return h.engine.TranslateEvent(ctx, ids, line) }
 	for _, ev := range past {
 		if req.matches(ev) {
 			m.past = append(m.past, ev)

@@ -1,4 +1,4 @@
-package engineapi
+package imagecheck
 
 import (
 	"context"
@@ -14,10 +14,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 )
 
-// imageVolumes answers with the volumes that images declare. It asks the nodes until each image is known.
-func imageVolumes(c Manager, w http.ResponseWriter, r *http.Request, images []string) error {
+// Volumes returns the volumes that images declare. It asks the nodes until each image is known.
+func Volumes(ctx context.Context, c Manager, images []string) map[string][]string {
 	snap, _, _ := c.Stale() // the leader has every push that a client can know of
-	ctx, cancel := context.WithTimeout(r.Context(), imageCheckTimeout)
+	ctx, cancel := context.WithTimeout(ctx, imageCheckTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	known := make(map[string][]string) // guarded by mu
@@ -48,5 +48,5 @@ func imageVolumes(c Manager, w http.ResponseWriter, r *http.Request, images []st
 		})
 	}
 	_ = g.Wait() // a node that does not answer has no image
-	return reply(w, http.StatusOK, known)
+	return known
 }

@@ -1,4 +1,4 @@
-package engineapi
+package warnings
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/image/hiddenfiles"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"
 )
 
 // layersTimeout limits the comparison of two images, for which a deployment waits.
@@ -62,7 +63,7 @@ func changedFiles(
 	defer cancel()
 	var layers [2][]cluster.Blob
 	for i, spec := range []swarm.ServiceSpec{*svc.PreviousSpec, svc.Spec} {
-		id, _ := cluster.KeptImage(imageOf(spec))
+		id, _ := cluster.KeptImage(imagecheck.ImageOf(spec))
 		img := snap.Image(id)
 		if img == nil {
 			return nil, nil

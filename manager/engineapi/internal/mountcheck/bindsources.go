@@ -1,4 +1,4 @@
-package engineapi
+package mountcheck
 
 import (
 	"context"
@@ -28,9 +28,9 @@ const (
 	bindQueries = 32
 )
 
-// checkBindSources returns the sources of bind mounts that are missing on nodes that may run their services.
-func (s *Server) checkBindSources(
-	ctx context.Context, c Manager, snap *cluster.Snapshot, services []swarm.ServiceSpec,
+// BindSources returns the sources of bind mounts that are missing on nodes that may run their services.
+func BindSources(
+	ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, services []swarm.ServiceSpec,
 ) (problems []api.Problem) {
 	missing := make(map[*cluster.Node]map[string]bool) // by path
 	nodes := make([][]*cluster.Node, len(services))
@@ -54,7 +54,7 @@ func (s *Server) checkBindSources(
 	for n, paths := range missing {
 		if n.Status.State == swarm.NodeStateReady {
 			g.Go(func() error {
-				lacks, err := s.missingPaths(ctx, c, n.ID, slices.Collect(maps.Keys(paths)))
+				lacks, err := missingPaths(ctx, dial, n.ID, slices.Collect(maps.Keys(paths)))
 				for _, path := range lacks {
 					paths[path] = true
 				}
@@ -148,6 +148,6 @@ func meetsConstraints(n *cluster.Node, texts []string) bool {
 }
 
 // missingPaths asks a node which of the paths it lacks.
-func (s *Server) missingPaths(ctx context.Context, c Manager, nodeID string, paths []string) ([]string, error) {
-	return nodecall.Ask[[]string](ctx, c.Dial, nodeID, http.MethodPost, "/missing-paths", paths)
+func missingPaths(ctx context.Context, dial nodecall.Dial, nodeID string, paths []string) ([]string, error) {
+	return nodecall.Ask[[]string](ctx, dial, nodeID, http.MethodPost, "/missing-paths", paths)
 }

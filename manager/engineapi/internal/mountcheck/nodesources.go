@@ -1,4 +1,4 @@
-package engineapi
+package mountcheck
 
 import (
 	"context"
@@ -14,7 +14,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/access/admit"
 	"github.com/miniswarm/miniswarm/internal/access/caller"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -23,12 +22,8 @@ import (
 // seedCheckTimeout leaves a node the time to fetch a seed, and to compare a volume with it.
 const seedCheckTimeout = 15 * time.Second
 
-// nodeSources answers which nodes have some paths and volumes.
-func (s *Server) nodeSources(c Manager, w http.ResponseWriter, r *http.Request, req api.SourcesRequest) error {
-	snap, err := c.Read(r.Context())
-	if err != nil {
-		return err
-	}
+// Locate reports which nodes have the host paths and volumes in req.
+func Locate(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, req api.SourcesRequest) api.SourcesAnswer {
 	nodes := slices.Collect(snap.Nodes())
 	answer := api.SourcesAnswer{Nodes: make([]api.NodeSources, len(nodes))}
 	if err := snap.CheckFeature(cluster.FeatureProjectMounts); err != nil {
@@ -41,7 +36,7 @@ func (s *Server) nodeSources(c Manager, w http.ResponseWriter, r *http.Request, 
 	if len(req.SeedsOf) > 0 {
 		req.Seeds = deployedSeeds(snap, req.SeedsOf)
 	}
-	if g := caller.Of(r.Context()).Grant; g != nil { // obstacles name the files in a volume
+	if g := caller.Of(ctx).Grant; g != nil { // obstacles name the files in a volume
 		maps.DeleteFunc(req.Seeds, func(name, _ string) bool { return !admit.HasVolume(snap, g, name) })
 	}
 	if len(req.SeedsOf) > 0 {
@@ -51,7 +46,7 @@ func (s *Server) nodeSources(c Manager, w http.ResponseWriter, r *http.Request, 
 	if len(req.Seeds) > 0 {
 		limit = seedCheckTimeout
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), limit)
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var g errgroup.Group
 	g.SetLimit(bindQueries)
@@ -63,24 +58,23 @@ func (s *Server) nodeSources(c Manager, w http.ResponseWriter, r *http.Request, 
 			continue
 		}
 		g.Go(func() error {
-			if out.Missing, out.Silent = req.Paths, false; !restricted(r) { // a grant has no paths of the hosts
-				missing, err := s.missingPaths(ctx, c, n.ID, req.Paths)
+			if out.Missing, out.Silent = req.Paths, false; !caller.IsKey(ctx) { // a key may not use host paths
+				missing, err := missingPaths(ctx, dial, n.ID, req.Paths)
 				if err == nil && len(missing) < len(req.Paths) && n.FeatureLevel() >= cluster.FeaturePlacementGroups.Level {
 					out.Kinds, err = nodecall.Ask[map[string]api.PathKind](
-						ctx, c.Dial, n.ID, http.MethodPost, "/path-kinds", req.Paths)
+						ctx, dial, n.ID, http.MethodPost, "/path-kinds", req.Paths)
 				}
 				out.Missing, out.Silent = missing, err != nil
 			}
 			if len(req.Seeds) > 0 && len(out.Volumes) > 0 {
-				checkEdits(ctx, c, n, req, out)
+				checkEdits(ctx, dial, n, req, out)
 			}
 			return nil
 		})
 	}
 	_ = g.Wait() // no function returns an error
 	slices.SortFunc(answer.Nodes, func(a, b api.NodeSources) int { return scheduler.CompareNames(a.Name, b.Name) })
-	httpapi.WriteJSON(w, http.StatusOK, answer)
-	return nil
+	return answer
 }
 
 // storedSources returns what is known of a node without asking it.

@@ -1,4 +1,4 @@
-package engineapi
+package imagecheck
 
 import (
 	"cmp"
@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/distribution/reference"
+	"github.com/docker/docker/api/types/registry"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/versions"
 
@@ -67,11 +68,11 @@ func redeploysStack(spec, old swarm.ServiceSpec) bool {
 		imagepin.LosesPlatforms(spec.TaskTemplate, old.TaskTemplate)
 }
 
-// pinImage gives the service's image a digest as digestRuleFor says. old is the service that is updated, or nil. It
+// PinDigest gives the service's image a digest as digestRuleFor says. old is the service that is updated, or nil. It
 // returns a warning if the registry's digest is not known.
-func (s *Server) pinImage(r *http.Request, spec *swarm.ServiceSpec, old *cluster.Service) []string {
+func (ch *Checker) PinDigest(r *http.Request, spec *swarm.ServiceSpec, old *cluster.Service) []string {
 	old = cmp.Or(old, &cluster.Service{})
-	image, auth := imageOf(*spec), r.Header.Get(headerRegistryAuth)
+	image, auth := ImageOf(*spec), r.Header.Get(registry.AuthHeader)
 	task, stored := &spec.TaskTemplate, old.Spec.TaskTemplate
 	if redeploysStack(*spec, old.Spec) {
 		imagepin.KeepPlatforms(task, stored)
@@ -84,16 +85,16 @@ func (s *Server) pinImage(r *http.Request, spec *swarm.ServiceSpec, old *cluster
 	case asSent:
 		return nil
 	case keepUnlessAnswered:
-		if _, err := s.engine.ImageDigest(r.Context(), tagged, auth); err == nil {
+		if _, err := ch.engine.ImageDigest(r.Context(), tagged, auth); err == nil {
 			return nil
 		}
 	case lookUp:
-		digest, err := s.engine.ImageDigest(r.Context(), tagged, cmp.Or(auth, old.RegistryAuth))
+		digest, err := ch.engine.ImageDigest(r.Context(), tagged, cmp.Or(auth, old.RegistryAuth))
 		if err == nil {
 			task.ContainerSpec.Image = tagged + "@" + digest
 			return nil
 		}
-		s.cfg.Logger.Warn("image digest lookup failed", "image", image, "err", err,
+		ch.logger.Warn("image digest lookup failed", "image", image, "err", err,
 			"todo", "check the image's name and the registry login")
 	case keepStored:
 	}

@@ -1,4 +1,4 @@
-package engineapi
+package attach
 
 import (
 	"context"
@@ -29,8 +29,8 @@ type resolvConfs struct {
 func (rc *resolvConfs) mount(ctx context.Context, c *containerRequest, attached []*Attachment) error {
 	var binds, options, search []string
 	var mounts []struct{ Target string }
-	if errors.Join(c.host.read("Binds", &binds), c.host.read("Mounts", &mounts),
-		c.host.read("DnsOptions", &options), c.host.read("DnsSearch", &search)) != nil {
+	if errors.Join(c.host.Read("Binds", &binds), c.host.Read("Mounts", &mounts),
+		c.host.Read("DnsOptions", &options), c.host.Read("DnsSearch", &search)) != nil {
 		return nil // the engine answers with the error
 	}
 	var targets []string
@@ -56,7 +56,7 @@ func (rc *resolvConfs) mount(ctx context.Context, c *containerRequest, attached 
 	if err != nil {
 		return fmt.Errorf("the container was not created: cannot write its resolv.conf: %w", err)
 	}
-	c.host.set("Binds", append(binds, file+":"+resolvconf.Path+":ro,z")) // z is for SELinux
+	c.host.Set("Binds", append(binds, file+":"+resolvconf.Path+":ro,z")) // z is for SELinux
 	return nil
 }
 

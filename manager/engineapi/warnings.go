@@ -1,0 +1,61 @@
+package engineapi
+
+import (
+	"net/http"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/warnings"
+)
+
+// nodeWarnings tells which replicas a change of a node would part from their volumes. Nothing is stored.
+func nodeWarnings(c Manager, w http.ResponseWriter, r *http.Request, req api.PlannedNode) error {
+	snap, n, err := readObject[*cluster.Node](r.Context(), c, cluster.KindNode, req.ID)
+	if err != nil {
+		return err
+	}
+	if r.URL.Query().Has("losses") {
+		losses := warnings.DrainLosses(r.Context(), c.Dial, snap, n)
+		return reply(w, http.StatusOK, api.NodeWarningsAnswer{Warnings: []string{}, Losses: losses})
+	}
+	messages := append([]string{}, volumeplace.NodeWarnings(snap, n, req.Spec)...) // a list in JSON
+	return reply(w, http.StatusOK, api.NodeWarningsAnswer{Warnings: messages})
+}
+
+// readinessSource knows which tasks of updates could not be compared with the old replicas. It is no part of [Manager],
+// because that interface is released.
+type readinessSource interface {
+	Unchecked(taskID string) bool
+}
+
+// serviceWarnings answers with what the nodes and the leader warn of about a service.
+func (f *forwarder) serviceWarnings(c Manager, w http.ResponseWriter, r *http.Request) error {
+	snap, svc, err := readObject[*cluster.Service](r.Context(), c, cluster.KindService, r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	// A command that probes the domains itself knows more about why requests fail, and sends requests=false.
+	options := warnings.Options{FailingRequests: r.URL.Query().Get("requests") != "false", Unchecked: f.isUnchecked}
+	return reply(w, http.StatusOK, warnings.ForService(r.Context(), c, snap, svc, options))
+}
+
+// isUnchecked asks this node's own manager, because that of an endpoint is a wrapper with only the methods of Manager.
+func (f *forwarder) isUnchecked(taskID string) bool {
+	own, _ := f.manager()
+	checks, ok := own.(readinessSource)
+	return ok && checks.Unchecked(taskID)
+}
+
+// anonymousData answers with the paths at which a service has data in anonymous volumes or writable files.
+func anonymousData(c Manager, w http.ResponseWriter, r *http.Request) error {
+	snap, svc, err := readObject[*cluster.Service](r.Context(), c, cluster.KindService, r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	paths, err := warnings.AnonymousData(r.Context(), c.Dial, snap, svc)
+	if err != nil {
+		return err
+	}
+	return reply(w, http.StatusOK, paths)
+}
