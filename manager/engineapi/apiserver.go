@@ -47,7 +47,7 @@ type Server struct {
 	forwarder *forwarder          // runs endpoints on the leader
 	images    *imagecheck.Checker
 	events    *eventstream.Hub
-	accessLog *audit.Log
+	auditLog  *audit.Log
 
 	// The remaining fields are the in-memory state of endpoints that run on the leader.
 	simulations  simulationLimiter
@@ -78,14 +78,14 @@ func NewServer(cfg Config, manager func() (Manager, error)) (*Server, error) {
 		siteProbes:   &siteprobe.Log{},
 		nodeVersions: nodeVersions{alike: map[string]versionRange{}},
 	}
-	s.accessLog = newAccessLog(s.forwarder)
+	s.auditLog = newAuditLog(s.forwarder)
 	s.addRoutes()
 	return s, nil
 }
 
 // Socket returns the handler of the node's unix socket.
 func (s *Server) Socket() http.Handler {
-	routes := apiversion.Strip(s.awaitStartup(s.accessLog.Handler(s.completeServiceAnswers(s.socket))))
+	routes := apiversion.Strip(s.awaitStartup(s.auditLog.Handler(s.completeServiceResponses(s.socket))))
 	return s.engine.WithHeaders(s.recoverPanics(routes))
 }
 
@@ -106,16 +106,16 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // withReason gives their reasons to errors that are compared as values, and so cannot carry one.
 func withReason(err error) error {
-	switch answer := httpapi.InDockersWords(err); {
+	switch response := httpapi.InDockersWords(err); {
 	case apierror.Of(err).Code != "": // its writer knew more
 	case errors.Is(err, raftstore.ErrLeadershipLost):
-		return apierror.OutcomeUnknown.Mark(answer)
+		return apierror.OutcomeUnknown.Mark(response)
 	case errors.Is(err, raftstore.ErrStopped):
-		return apierror.ManagerStopped.Mark(answer)
+		return apierror.ManagerStopped.Mark(response)
 	case errors.Is(err, identity.ErrRemoved):
-		return apierror.NodeRemoved.Mark(answer)
+		return apierror.NodeRemoved.Mark(response)
 	case errors.Is(err, identity.ErrInvalidToken):
-		return apierror.WrongJoinToken.Mark(answer)
+		return apierror.WrongJoinToken.Mark(response)
 	}
 	return err
 }

@@ -51,11 +51,11 @@ func unlockKey(c Manager, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	var answer swarm.UnlockKeyResponse
+	var response swarm.UnlockKeyResponse
 	if cl := snap.Cluster(); cl != nil {
-		answer.UnlockKey = identity.UnlockKey(cl.UnlockKeys).Text()
+		response.UnlockKey = identity.UnlockKey(cl.UnlockKeys).Text()
 	}
-	return reply(w, http.StatusOK, answer)
+	return reply(w, http.StatusOK, response)
 }
 
 func (s *Server) updateSwarm(c Manager, w http.ResponseWriter, r *http.Request, spec swarm.Spec) error {

@@ -67,7 +67,7 @@ func TestIPv4CannotBeTurnedOff(t *testing.T) {
 	}
 }
 
-func TestNameServersAreAddresses(t *testing.T) {
+func TestDNSServersAreAddresses(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.control.put(t, aCluster()...)
@@ -117,8 +117,8 @@ func TestOldAPIVersionsKeepWhatConfines(t *testing.T) {
 		t.Errorf("stored %+v with %+v", got.ContainerSpec, got.Resources.Limits)
 	}
 	// By this, "stack deploy" knows that the leader keeps them.
-	answer := must[struct{ FeatureLevel cluster.FeatureLevel }](w, 200, "POST", "/miniswarm/check", api.CheckRequest{})
-	if answer.FeatureLevel <= cluster.BaseFeatureLevel {
-		t.Errorf("the check names the feature level %d", answer.FeatureLevel)
+	response := must[struct{ FeatureLevel cluster.FeatureLevel }](w, 200, "POST", "/miniswarm/check", api.CheckRequest{})
+	if response.FeatureLevel <= cluster.BaseFeatureLevel {
+		t.Errorf("the check names the feature level %d", response.FeatureLevel)
 	}
 }

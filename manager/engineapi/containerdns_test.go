@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestContainersOnInternalNetworksAskTheNodesNameServer(t *testing.T) {
+func TestContainersOnInternalNetworksAskTheNodesDNSServer(t *testing.T) {
 	t.Parallel()
 	const own = "nameserver 10.0.1.2\noptions edns0\n"
 	bind := regexp.MustCompile(`"([^"]+):/etc/resolv.conf:ro,z"`)

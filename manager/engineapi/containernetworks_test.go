@@ -213,7 +213,7 @@ func TestContainersOnClusterNetworks(t *testing.T) {
 }
 
 // The engine finishes a request whose client has gone away. The address must not be released before.
-func TestAddressIsKeptUntilTheEngineAnswers(t *testing.T) {
+func TestAddressIsKeptUntilTheEngineResponds(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ path, body string }{
 		{"/containers/create", `{"HostConfig":{"NetworkMode":"front"}}`},
@@ -236,17 +236,17 @@ func TestAddressIsKeptUntilTheEngineAnswers(t *testing.T) {
 		ctx, leave := context.WithCancel(t.Context())
 		r := httptest.NewRequestWithContext(ctx, "POST", c.path, strings.NewReader(c.body))
 		r.Header.Set("Content-Type", "application/json")
-		answer, answered := httptest.NewRecorder(), make(chan struct{})
+		response, responded := httptest.NewRecorder(), make(chan struct{})
 		go func() {
-			defer close(answered)
-			w.api.Socket().ServeHTTP(answer, r)
+			defer close(responded)
+			w.api.Socket().ServeHTTP(response, r)
 		}()
 		<-begun
 		leave()
 		close(release)
-		<-answered
-		if got := log(); answer.Code != http.StatusCreated || !strings.HasSuffix(got, "done") {
-			t.Errorf("%s: it ended with %d %s, %s", c.path, answer.Code, answer.Body, got)
+		<-responded
+		if got := log(); response.Code != http.StatusCreated || !strings.HasSuffix(got, "done") {
+			t.Errorf("%s: it ended with %d %s, %s", c.path, response.Code, response.Body, got)
 		}
 	}
 }

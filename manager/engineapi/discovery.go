@@ -10,7 +10,7 @@ import (
 
 // Discovery returns the handler of the socket that containers with miniswarm.socket=discover get.
 func (s *Server) Discovery() http.Handler {
-	next := s.accessLog.Handler(gate{s}.guard(s.socket, s.awaitStartup(s.socket)))
+	next := s.auditLog.Handler(gate{s}.authorize(s.socket, s.awaitStartup(s.socket)))
 	return s.engine.WithHeaders(s.recoverPanics(apiversion.Strip(http.HandlerFunc(
 		func(w http.ResponseWriter, r *http.Request) {
 			r = r.WithContext(caller.With(r.Context(), caller.Caller{Grant: grants.Discovery}))

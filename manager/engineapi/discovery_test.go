@@ -22,22 +22,22 @@ func TestDiscoveryGetsOnlyItsLists(t *testing.T) {
 	for name, node := range map[string]*world{"leader": leader, "follower": follower(t, leader)} {
 		tool := *node
 		tool.api, tool.http = nil, directClient(node.api.Discovery())
-		var answered []string
+		var served []string
 		for route := range routes.Table {
 			method, path := requestFor(route, "node2")
 			a := tool.do(method, "/v1.44"+path, nil)
 			if a.status != http.StatusForbidden {
-				answered = append(answered, method+" "+path+" "+http.StatusText(a.status))
+				served = append(responded, method+" "+path+" "+http.StatusText(a.status))
 			}
 			if strings.Contains(a.body, "hunter2") {
 				t.Errorf("%s: %s has a secret: %s", name, route, a.body)
 			}
 		}
-		slices.Sort(answered)
+		slices.Sort(served)
 		want := []string{"GET /_ping OK", "GET /networks OK", "GET /nodes OK", "GET /nodes/node2 OK", "GET /services OK",
 			"GET /tasks OK", "GET /version OK"}
-		if !slices.Equal(answered, want) {
-			t.Errorf("%s answers %q", name, answered)
+		if !slices.Equal(served, want) {
+			t.Errorf("%s serves %q", name, served)
 		}
 		if a := tool.do("HEAD", "/_ping", nil); a.status != http.StatusOK {
 			t.Errorf("%s: HEAD /_ping: %d", name, a.status)

@@ -11,7 +11,7 @@ import (
 )
 
 // Every answer has each of the engine's headers once.
-func TestEveryAnswerHasDockersHeaders(t *testing.T) {
+func TestEveryResponseHasDockersHeaders(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.control.put(t, aCluster()...)
@@ -49,7 +49,7 @@ type info struct {
 }
 
 // While the engine hangs, its last answers are used, with their age.
-func TestFrozenEngineDelaysAnswersBriefly(t *testing.T) {
+func TestFrozenEngineDelaysResponsesBriefly(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.control.put(t, aCluster()...)

@@ -26,14 +26,14 @@ func domainLogs(c Manager, w http.ResponseWriter, r *http.Request, q requestlog.
 	if cancel(); err != nil {
 		return err
 	}
-	logged, silent, host := rules.Logs(snap, q.Name)
-	if len(logged)+len(silent) == 0 {
+	logged, unlogged, host := rules.Logs(snap, q.Name)
+	if len(logged)+len(unlogged) == 0 {
 		return apierror.NotFound.Mark(apierror.New(http.StatusNotFound,
 			"%q is not a domain or a service with a domain; 'miniswarm domain ls' lists them", q.Name))
 	}
 	const noLog = "service %s has no HTTP access log: run 'miniswarm service update --domain-log %[1]s'"
 	if len(logged) == 0 {
-		return apierror.Conflict(noLog, silent[0].Spec.Name)
+		return apierror.Conflict(noLog, unlogged[0].Spec.Name)
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	out := json.NewEncoder(w)
@@ -41,7 +41,7 @@ func domainLogs(c Manager, w http.ResponseWriter, r *http.Request, q requestlog.
 		e.Replica = replicaName(snap, e.Replica)
 		_ = out.Encode(e) // the request's context ends too
 	}
-	for _, svc := range silent {
+	for _, svc := range unlogged {
 		send(requestlog.Entry{Notice: fmt.Sprintf(noLog, svc.Spec.Name)})
 	}
 	var sources []requestlog.Source

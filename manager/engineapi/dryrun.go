@@ -106,7 +106,7 @@ func (s *Server) dryRun(c Manager, w http.ResponseWriter, r *http.Request, req d
 		if err := s.provePlanned(images, req, *pulls); err != nil {
 			return err
 		}
-		return answerDryRun(w, r, sim.Run)
+		return respondWithDryRun(w, r, sim.Run)
 	})
 }
 
@@ -120,17 +120,17 @@ func newDryRun(snap *cluster.Snapshot, newTasks uint64) (*dryrun.Simulation, err
 	return dryrun.New(snap, time.Now()), nil
 }
 
-// answerDryRun simulates for as long as the request lasts, and answers with the result.
-func answerDryRun[T any](w http.ResponseWriter, r *http.Request, run func(goOn func() bool) T) error {
+// respondWithDryRun simulates for as long as the request lasts, and answers with the result.
+func respondWithDryRun[T any](w http.ResponseWriter, r *http.Request, run func(goOn func() bool) T) error {
 	steps := 0
-	answer := run(func() bool {
+	response := run(func() bool {
 		steps++
 		return steps <= maxDryRunSteps && r.Context().Err() == nil
 	})
 	if err := r.Context().Err(); err != nil {
 		return fmt.Errorf("dry run interrupted after %s: %w; nothing was changed", plural.Count(steps, "step"), err)
 	}
-	return reply(w, http.StatusOK, answer)
+	return reply(w, http.StatusOK, response)
 }
 
 // simulationLimiter lets one simulation run at a time: each needs a copy of the whole state.
@@ -167,7 +167,7 @@ func (s *Server) dryRunNodes(c Manager, w http.ResponseWriter, r *http.Request, 
 				return err
 			}
 		}
-		return answerDryRun(w, r, sim.RunNodes)
+		return respondWithDryRun(w, r, sim.RunNodes)
 	})
 }
 

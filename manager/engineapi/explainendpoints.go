@@ -50,7 +50,7 @@ func (s *Server) explainService(c Manager, w http.ResponseWriter, r *http.Reques
 	if err != nil {
 		return err
 	}
-	v, err := judge(c, snap, svc)
+	v, err := diagnose(c, snap, svc)
 	if err != nil { // the rest of the explanation needs no samples
 		v = usage.Verdict{}
 	}
@@ -59,10 +59,10 @@ func (s *Server) explainService(c Manager, w http.ResponseWriter, r *http.Reques
 		text := s.explainIndex.Load().Summary(snap, c.Decisions, svc, limit)
 		httpapi.WriteJSON(w, http.StatusOK, api.Summary{Text: text + loadText(v, state, svc)})
 	} else {
-		answer := explain.New(snap, c.Decisions, time.Now()).Service(svc, limit, compact)
-		answer.Verdict, answer.Autoscale, answer.Scalings = v, state, svc.Scalings
-		answer.Text += loadText(v, state, svc)
-		httpapi.WriteJSON(w, http.StatusOK, answer)
+		response := explain.New(snap, c.Decisions, time.Now()).Service(svc, limit, compact)
+		response.Verdict, response.Autoscale, response.Scalings = v, state, svc.Scalings
+		response.Text += loadText(v, state, svc)
+		httpapi.WriteJSON(w, http.StatusOK, response)
 	}
 	return nil
 }

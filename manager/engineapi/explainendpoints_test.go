@@ -15,11 +15,11 @@ import (
 )
 
 // contains checks that an answer has all the texts.
-func contains(t *testing.T, answer string, texts ...string) {
+func contains(t *testing.T, response string, texts ...string) {
 	t.Helper()
 	for _, text := range texts {
-		if !strings.Contains(answer, text) {
-			t.Errorf("%q is not in:\n%s", text, answer)
+		if !strings.Contains(response, text) {
+			t.Errorf("%q is not in:\n%s", text, response)
 		}
 	}
 }

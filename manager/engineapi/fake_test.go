@@ -605,13 +605,13 @@ func (e *fakeEngine) mux() http.Handler {
 	})
 	mux.HandleFunc("GET /distribution/{name...}", func(w http.ResponseWriter, r *http.Request) {
 		e.mu.Lock()
-		answer := e.distribution
+		response := e.distribution
 		e.mu.Unlock()
-		if answer == nil {
+		if response == nil {
 			httpapi.WriteError(w, apierror.New(http.StatusForbidden, "no registry here"))
 			return
 		}
-		answer(w, r)
+		response(w, r)
 	})
 	mux.HandleFunc("/echo", func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -727,31 +727,31 @@ func directClient(h http.Handler) *http.Client {
 		if r.Body == nil {
 			r.Body = http.NoBody
 		}
-		answer := httptest.NewRecorder()
-		h.ServeHTTP(answer, r)
+		response := httptest.NewRecorder()
+		h.ServeHTTP(response, r)
 		if err := r.Context().Err(); err != nil {
 			return nil, err
 		}
-		return answer.Result(), nil
+		return response.Result(), nil
 	})}
 }
 
-// answer is the answer to a request.
-type answer struct {
+// response is the answer to a request.
+type response struct {
 	status int
 	header http.Header
 	body   string
 }
 
 // message returns the text of an error.
-func (a answer) message() string {
+func (a response) message() string {
 	var e struct{ Message string }
 	_ = json.Unmarshal([]byte(a.body), &e)
 	return e.Message
 }
 
 // do sends a request. A body other than a string is sent as JSON. Every answer is checked against the API document.
-func (w *world) do(method, path string, body any, header ...string) answer {
+func (w *world) do(method, path string, body any, header ...string) response {
 	w.t.Helper()
 	var reader io.Reader
 	contentType := ""
@@ -785,11 +785,11 @@ func (w *world) do(method, path string, body any, header ...string) answer {
 	if err != nil {
 		w.t.Fatalf("%s %s: %v", method, path, err)
 	}
-	a := answer{resp.StatusCode, resp.Header, strings.TrimSuffix(string(raw), "\n")}
+	a := response{resp.StatusCode, resp.Header, strings.TrimSuffix(string(raw), "\n")}
 	if w.api == nil {
 		return a
 	}
-	if err := checkAnswer(method, path, a); err != nil {
+	if err := checkResponse(method, path, a); err != nil {
 		w.t.Errorf("%s %s: the answer does not match the API document: %v", method, path, err)
 	}
 	return a

@@ -32,7 +32,7 @@ func streamFrames(c Manager, w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
-	out, answer := recording.NewWriter(w, []byte(r.Header.Get(recording.HeaderKey))), http.NewResponseController(w)
+	out, response := recording.NewWriter(w, []byte(r.Header.Get(recording.HeaderKey))), http.NewResponseController(w)
 	if restricted(r) {
 		out.MaskAlike()
 	}
@@ -66,11 +66,11 @@ func streamFrames(c Manager, w http.ResponseWriter, r *http.Request) error {
 		if f.Time.Before(last.Time) {
 			f.Time = last.Time
 		}
-		_ = answer.SetWriteDeadline(time.Now().Add(frameWriteTimeout)) // not every connection has deadlines
-		if last = f; out.Write(f) != nil || answer.Flush() != nil {
+		_ = response.SetWriteDeadline(time.Now().Add(frameWriteTimeout)) // not every connection has deadlines
+		if last = f; out.Write(f) != nil || response.Flush() != nil {
 			return nil // the client has left
 		}
-		_ = answer.SetWriteDeadline(time.Time{})
+		_ = response.SetWriteDeadline(time.Time{})
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // The proxy may still read the request's body after the handler has returned, and would read the next request.
-func TestEarlyAnswerClosesTheConnection(t *testing.T) {
+func TestEarlyResponseClosesTheConnection(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	conn, err := net.Dial("unix", w.socket)
@@ -17,13 +17,13 @@ func TestEarlyAnswerClosesTheConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	answered := bufio.NewReader(conn)
+	responses := bufio.NewReader(conn)
 	ask := func(request string) *http.Response {
 		t.Helper()
 		if _, err := io.WriteString(conn, request); err != nil {
 			t.Fatal(err)
 		}
-		resp, err := http.ReadResponse(answered, nil)
+		resp, err := http.ReadResponse(responses, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -42,15 +42,15 @@ func (g gate) serve(w http.ResponseWriter, r *http.Request) error {
 	var watcher sync.WaitGroup
 	defer func() { cancel(); watcher.Wait() }()
 	watcher.Go(func() {
-		for beat.Wait(ctx, grantPoll) && g.holds(grant) == nil {
+		for beat.Wait(ctx, grantPoll) && g.checkGrant(grant) == nil {
 		}
 		cancel()
 	})
-	next := apiversion.Strip(g.accessLog.Handler(g.guard(g.socket, g.completeServiceAnswers(g.socket))))
+	next := apiversion.Strip(g.auditLog.Handler(g.authorize(g.socket, g.completeServiceResponses(g.socket))))
 	return relay.Serve(ctx, w, g.engine.WithHeaders(g.recoverPanics(handler(
 		func(w http.ResponseWriter, r *http.Request) error {
 			r.Header.Del(headerForwarded)
-			err := g.holds(grant)
+			err := g.checkGrant(grant)
 			if err == nil {
 				next.ServeHTTP(w, r)
 			}
@@ -58,8 +58,8 @@ func (g gate) serve(w http.ResponseWriter, r *http.Request) error {
 		}))))
 }
 
-// holds returns an error if the grant is gone, or if this machine could have missed that. It lasts through an election.
-func (g gate) holds(grant *cluster.Grant) error {
+// checkGrant returns an error if the grant is gone, or if this machine could have missed that. It lasts through an election.
+func (g gate) checkGrant(grant *cluster.Grant) error {
 	c, err := g.forwarder.manager()
 	if err != nil {
 		return err
@@ -93,19 +93,19 @@ func (g gate) forwarded(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	ctx := caller.With(r.Context(), caller.Caller{Grant: grant})
-	http.StripPrefix(grantPrefix(ctx), apiversion.Strip(g.guard(g.swarm, g.swarm))).ServeHTTP(w, r.WithContext(ctx))
+	http.StripPrefix(grantPrefix(ctx), apiversion.Strip(g.authorize(g.swarm, g.swarm))).ServeHTTP(w, r.WithContext(ctx))
 	return nil
 }
 
-// guard lets a request go on to next only if its grant may call the route that mux chooses.
-func (gate) guard(mux *http.ServeMux, next http.Handler) http.Handler {
+// authorize lets a request go on to next only if its grant may call the route that mux chooses.
+func (gate) authorize(mux *http.ServeMux, next http.Handler) http.Handler {
 	return handler(func(w http.ResponseWriter, r *http.Request) error {
 		_, pattern := mux.Handler(r)
 		if err := routes.Check(caller.Of(r.Context()).Grant, pattern, r); err != nil {
 			return err
 		}
 		if routes.Of(pattern) == routes.Read { // these answers have more sources than the view
-			mask.Answer(next).ServeHTTP(w, r)
+			mask.Responses(next).ServeHTTP(w, r)
 		} else {
 			next.ServeHTTP(w, r)
 		}

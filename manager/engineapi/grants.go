@@ -51,18 +51,18 @@ func createGrant(c Manager, w http.ResponseWriter, r *http.Request, req api.Gran
 	}
 	id := c.IDs().Next()
 	g.Created = time.Now().UTC()
-	var answer api.GrantAnswer
+	var response api.GrantAnswer
 	_, err = c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 		before, _ := grants.Named(snap, g.Name) // nil for a new one
 		if g.ID = id; before != nil {
 			g.ID = before.Origin() + "." + id
 		}
-		switch answer = (api.GrantAnswer{Grant: g, Before: before}); {
+		switch response = (api.GrantAnswer{Grant: g, Before: before}); {
 		case before == nil && req.Replace:
 			return nil, apierror.New(http.StatusNotFound, "there is no grant named %s to replace: check the name with "+
 				"'miniswarm access ls', or leave out --replace to create it", g.Name)
 		case before != nil && grants.Same(*before, g):
-			answer.Grant = *before
+			response.Grant = *before
 			return &cluster.Txn{}, nil
 		case before != nil && !req.Replace:
 			return nil, apierror.Conflict("the grant %s exists and allows something else, as 'miniswarm access ls' "+
@@ -73,8 +73,8 @@ func createGrant(c Manager, w http.ResponseWriter, r *http.Request, req api.Gran
 	if err != nil {
 		return err
 	}
-	answer.Program, answer.Socket = r.Header.Get(headerProgram), r.Header.Get(headerSocket)
-	return reply(w, http.StatusOK, answer)
+	response.Program, response.Socket = r.Header.Get(headerProgram), r.Header.Get(headerSocket)
+	return reply(w, http.StatusOK, response)
 }
 
 func removeGrant(c Manager, w http.ResponseWriter, r *http.Request) error {

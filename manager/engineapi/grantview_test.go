@@ -93,7 +93,7 @@ func TestTheViewHasNothingPrivate(t *testing.T) {
 	}
 }
 
-func TestNoAnswerToAViewerIsPrivate(t *testing.T) {
+func TestNoResponseToAViewerIsPrivate(t *testing.T) {
 	w := privateWorld(t)
 	viewer, shownToAdmin := w.grant(cluster.Grant{Name: "viewer", Read: true}), 0
 	viewer.api, w.api = nil, nil // the marks are not valid in Docker's document
@@ -224,12 +224,12 @@ func TestTheMasksInAKeysFramesTellNothing(t *testing.T) {
 	w.control.put(t, svc)
 	c, _ := w.api.forwarder.manager()
 	for _, grant := range []*cluster.Grant{nil, {Read: true}} {
-		ctx, answer := caller.With(t.Context(), caller.Caller{Grant: grant}), httptest.NewRecorder()
-		err := streamFrames(oneFrame{c}, answer, httptest.NewRequestWithContext(ctx, "GET", "/?replayable=1", nil))
-		if err != nil || answer.Body.Len() == 0 {
+		ctx, response := caller.With(t.Context(), caller.Caller{Grant: grant}), httptest.NewRecorder()
+		err := streamFrames(oneFrame{c}, response, httptest.NewRequestWithContext(ctx, "GET", "/?replayable=1", nil))
+		if err != nil || response.Body.Len() == 0 {
 			t.Fatalf("no frame: %v", err)
 		}
-		for f, err := range recording.Read(answer.Body) {
+		for f, err := range recording.Read(response.Body) {
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -536,7 +536,7 @@ func TestAChangedGrantKeepsItsImages(t *testing.T) {
 	admin.control.put(t, img)
 	for _, g.MaxBytes = range []int64{10, 11} {
 		changed, snap := set(g, true), admin.control.snapshot()
-		if !admit.HasImage(snap, changed, img) || admit.Room(snap, changed, []cluster.Blob{{Size: 3}}) == nil {
+		if !admit.HasImage(snap, changed, img) || admit.CheckImageQuota(snap, changed, []cluster.Blob{{Size: 3}}) == nil {
 			t.Errorf("the grant %s has lost its image, or that no longer counts", changed.ID)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // editWeb updates the service web through the API of that version.
-func (w *world) editWeb(version string, edit func(*swarm.ServiceSpec), header ...string) answer {
+func (w *world) editWeb(version string, edit func(*swarm.ServiceSpec), header ...string) response {
 	svc := must[swarm.Service](w, 200, "GET", "/services/web", nil)
 	edit(&svc.Spec)
 	return w.do("POST", fmt.Sprintf("%s/services/web/update?version=%d", version, svc.Version.Index), svc.Spec, header...)

@@ -18,8 +18,8 @@ import (
 
 const someDigest = "sha256:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
 
-// registryAnswers makes the engine find one image, with the credentials "auth".
-func (e *fakeEngine) registryAnswers(image string) {
+// registryServes makes the engine find one image, with the credentials "auth".
+func (e *fakeEngine) registryServes(image string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.distribution = func(w http.ResponseWriter, r *http.Request) {
@@ -43,7 +43,7 @@ func TestRegistryIsAskedThroughTheEngine(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.control.put(t, aCluster()...)
-	w.engine.registryAnswers("registry.example:5000/shop/app:1")
+	w.engine.registryServes("registry.example:5000/shop/app:1")
 	for _, path := range []string{"/v1.41/distribution/registry.example:5000/shop/app:1/json",
 		"/distribution/registry.example:5000%2Fshop%2Fapp:1/json",
 		"/v1.99/distribution/registry.example:5000/shop/app:1/json"} {

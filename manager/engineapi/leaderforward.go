@@ -86,7 +86,7 @@ func (f *forwarder) leaderHandler(e endpoint, limit time.Duration) http.Handler 
 			r = r.WithContext(ctx)
 		}
 		if limit > 0 && wantsStale(r) {
-			return e(staleAnswer(c, w), w, r)
+			return e(withStaleReads(c, w), w, r)
 		}
 		body, err := httpapi.ReadBody(r)
 		if err != nil {

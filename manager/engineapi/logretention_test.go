@@ -13,8 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
-// keptLog is what a node keeps of the service shop_web: the task of each second, from 1 on.
-func keptLog(tasks ...string) logReader {
+// retainedLog is what a node keeps of the service shop_web: the task of each second, from 1 on.
+func retainedLog(tasks ...string) logReader {
 	return func(_ context.Context, req protocol.LogRequest, each func(protocol.LogMessage) error) error {
 		since, _ := time.Parse(time.RFC3339Nano, req.Since)
 		for i, id := range tasks {
@@ -30,7 +30,7 @@ func keptLog(tasks ...string) logReader {
 	}
 }
 
-func TestKeptLogsAreMergedWithThoseOfExistingTasks(t *testing.T) {
+func TestRetainedLogsAreMergedWithThoseOfExistingTasks(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	removed := func(context.Context, protocol.LogRequest, func(protocol.LogMessage) error) error {
@@ -42,7 +42,7 @@ func TestKeptLogsAreMergedWithThoseOfExistingTasks(t *testing.T) {
 	w.control.put(t, aTask("web3", aService("shopweb", "shop_web", 1), 3, "node1", swarm.TaskStateFailed))
 	w.control.setLog("web3", removed)
 	const old = "abcdefghijklmnop"
-	w.control.setLog("kept on node1", keptLog(old, "web1", old, "web1", "web3"))
+	w.control.setLog("kept on node1", retainedLog(old, "web1", old, "web1", "web3"))
 	for path, want := range map[string]string{
 		"/miniswarm/services/shop_web/logs?":               "2 4 6 7",
 		"/miniswarm/services/shop_web/logs?since=1":        "1 2 3 4 5 6 7",
@@ -90,13 +90,13 @@ func TestKeptLogsAreMergedWithThoseOfExistingTasks(t *testing.T) {
 	w.refused("GET", "/tasks/"+old, nil, 404, "task "+old+" not found")
 }
 
-func TestKeptLogsAreReadThroughAFollower(t *testing.T) {
+func TestRetainedLogsAreReadThroughAFollower(t *testing.T) {
 	t.Parallel()
 	leader := newWorld(t)
 	f := follower(t, leader)
 	leader.addLogging("shop", "web", timedLog([]int{2}))
 	f.addLogging("shop", "web", nil)
-	leader.control.setLog("kept on node1", keptLog("abcdefghijkl", "web1", "mnopqrstuvwx", "mnopqrstuvwx"))
+	leader.control.setLog("kept on node1", retainedLog("abcdefghijkl", "web1", "mnopqrstuvwx", "mnopqrstuvwx"))
 	for path, want := range map[string]string{
 		"/miniswarm/services/shop_web/logs?until=3":  "1 2 3",
 		"/miniswarm/tasks/mnopqrstuvwx/logs?since=1": "3 4",
@@ -108,11 +108,11 @@ func TestKeptLogsAreReadThroughAFollower(t *testing.T) {
 	}
 }
 
-func TestKeptLinesOfAOneOffTaskAreNamedSo(t *testing.T) {
+func TestRetainedLinesOfAOneOffTaskAreNamedSo(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.addLogging("shop", "web")
-	w.control.setLog("kept on node1", keptLog("oneoff"))
+	w.control.setLog("kept on node1", retainedLog("oneoff"))
 	body, _ := w.logBody("/miniswarm/services/shop_web/logs?stdout=1&details=1&since=1")
 	if !strings.Contains(body, "service.id=shopweb,") || !strings.Contains(body, "=shop_web,miniswarm.task.slot=run 1") {
 		t.Errorf("%q", body)
@@ -124,14 +124,14 @@ func TestFollowedLogEndsAtItsTime(t *testing.T) {
 	w := newWorld(t)
 	until := int(time.Now().Unix()) + 1
 	w.addLogging("shop", "web", timedLog([]int{2}, until+1))
-	w.control.setLog("kept on node1", keptLog("abcdefghijkl"))
+	w.control.setLog("kept on node1", retainedLog("abcdefghijkl"))
 	body, _ := w.logBody(fmt.Sprint("/miniswarm/stacks/shop/logs?stdout=1&follow=1&until=", until))
 	if stdout, _, err := demux(t, body); err != nil || stdout != "1\n2\n" || time.Now().Unix() < int64(until) {
 		t.Errorf("%q, %v", stdout, err)
 	}
 }
 
-func TestNodeThatIsDownMayHaveKeptLogs(t *testing.T) {
+func TestNodeThatIsDownMayHaveRetainedLogs(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.addLogging("shop", "web", timedLog([]int{2}))

@@ -43,7 +43,7 @@ func (w *world) addLogging(stack, name string, logs ...logReader) {
 	svc := aService(stack+name, stack+"_"+name, 1)
 	svc.Spec.Labels["com.docker.stack.namespace"] = stack
 	w.control.put(w.t, aNode("node1", "vm1"), svc)
-	w.control.setLog("kept on node1", keptLog())
+	w.control.setLog("kept on node1", retainedLog())
 	for i, log := range logs {
 		id := fmt.Sprint(name, i+1)
 		w.control.setLog(id, log)

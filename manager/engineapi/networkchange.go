@@ -65,14 +65,14 @@ func (s *Server) createAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 	if snap := s.snapshot(r.Context()); snap != nil && snap.NetworkNamed(req.Name) != nil {
 		return specs.NetworkExists(req.Name)
 	}
-	answer := httpapi.NewBufferedAnswer()
-	s.engine.ServeHTTP(answer, rewrite.WithBody(r, body))
+	response := httpapi.NewBufferedAnswer()
+	s.engine.ServeHTTP(response, rewrite.WithBody(r, body))
 	// The engine leaves drivers with global scope to its own swarm, which it does not have.
-	if notManager == nil && strings.Contains(answer.Message(), "This node is not a swarm manager") {
+	if notManager == nil && strings.Contains(response.Message(), "This node is not a swarm manager") {
 		return apierror.NetworkDriver.Mark(
 			httpapi.InvalidArgumentf("plugin %s of type NetworkDriver is not supported in swarm mode", req.Driver))
 	}
-	answer.SendTo(w)
+	response.SendTo(w)
 	return nil
 }
 

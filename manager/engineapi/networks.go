@@ -131,7 +131,7 @@ func (s *Server) listNetworks(w http.ResponseWriter, r *http.Request) error {
 	for _, raw := range local {
 		var n struct{ Labels map[string]string }
 		if err := json.Unmarshal(raw, &n); err != nil {
-			return localengine.UnreadableAnswer(err)
+			return localengine.UnreadableResponse(err)
 		}
 		if _, isPart := n.Labels[localengine.LabelNetworkID]; !isPart {
 			out = append(out, raw)

@@ -203,9 +203,9 @@ func isMember(c Manager, nodeID string) bool {
 	return slices.ContainsFunc(c.Members(), func(m protocol.Member) bool { return m.NodeID == nodeID })
 }
 
-// keptRemovals is how many removed nodes stay refused although their certificates should have expired. A certificate
+// minRemovedNodes is how many removed nodes stay refused although their certificates should have expired. A certificate
 // from a clock that was ahead expires later than that.
-const keptRemovals = 1000
+const minRemovedNodes = 1000
 
 // removeNodeTxn returns the transaction that removes a node. The node's certificate is refused from now on.
 func removeNodeTxn(snap *cluster.Snapshot, n *cluster.Node, now time.Time) *cluster.Txn {
@@ -216,7 +216,7 @@ func removeNodeTxn(snap *cluster.Snapshot, n *cluster.Node, now time.Time) *clus
 		latestFirst := func(a, b string) int { return cl.Removed[b].Compare(cl.Removed[a]) }
 		for i, id := range slices.SortedFunc(maps.Keys(cl.Removed), latestFirst) {
 			// The clock may be ahead now, so an entry goes only if it had already expired when this node joined.
-			if until := cl.Removed[id]; i < keptRemovals || until.After(now) || until.After(n.CreatedAt) {
+			if until := cl.Removed[id]; i < minRemovedNodes || until.After(now) || until.After(n.CreatedAt) {
 				next.Removed[id] = until
 			}
 		}

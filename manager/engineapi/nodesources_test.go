@@ -13,13 +13,13 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
-func TestNodeSourcesTellSilenceFromAbsence(t *testing.T) {
+func TestNodeSourcesTellUnreachableNodesFromMissingPaths(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	silent := aNode("node2", "vm2")
-	silent.Description = cluster.WithFeatureLevel(
-		cluster.WithVolumes(silent.Description, []cluster.NodeVolume{{Name: "data"}}), cluster.CurrentFeatureLevel)
-	w.control.put(t, aNode("node1", "vm1"), silent)
+	unreachable := aNode("node2", "vm2")
+	unreachable.Description = cluster.WithFeatureLevel(
+		cluster.WithVolumes(unreachable.Description, []cluster.NodeVolume{{Name: "data"}}), cluster.CurrentFeatureLevel)
+	w.control.put(t, aNode("node1", "vm1"), unreachable)
 	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, `["/a"]`)
 	}))

@@ -525,7 +525,7 @@ func TestAClockThatIsAheadForgetsNoRemovedNode(t *testing.T) {
 	for name, until := range map[string]time.Time{"expired": joined.Add(-time.Hour), "due": joined.Add(time.Hour)} {
 		c := &cluster.Cluster{Removed: map[string]time.Time{"oldest": until.Add(-time.Minute)}}
 		c.ID = "c"
-		for i := range keptRemovals {
+		for i := range minRemovedNodes {
 			c.Removed[fmt.Sprint(i)] = until
 		}
 		state := cluster.NewState()
@@ -538,7 +538,7 @@ func TestAClockThatIsAheadForgetsNoRemovedNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := state.Snapshot().Cluster().Removed
-		if len(got) <= keptRemovals || got["oldest"].IsZero() != (name == "expired") {
+		if len(got) <= minRemovedNodes || got["oldest"].IsZero() != (name == "expired") {
 			t.Errorf("%s: %d nodes are refused, the oldest until %v", name, len(got), got["oldest"])
 		}
 	}

@@ -46,19 +46,19 @@ func startRebalance(c Manager, w http.ResponseWriter, r *http.Request, snap *clu
 			}
 		}
 	}
-	answer := api.RebalanceAnswer{Moves: []api.ReplicaMove{}, Skipped: []api.SkippedService{}}
+	response := api.RebalanceAnswer{Moves: []api.ReplicaMove{}, Skipped: []api.SkippedService{}}
 	for _, m := range slices.Concat(plan.Underway, plan.Moves) {
-		answer.Moves = append(answer.Moves, api.ReplicaMove{
+		response.Moves = append(response.Moves, api.ReplicaMove{
 			Replica: m.Task.ServiceAnnotations.Name + "." + m.Task.SlotName(),
 			From:    nodename.In(snap, m.Task.NodeID), To: nodename.In(snap, m.To),
 			ServiceID: m.Task.ServiceID, TaskID: m.Task.ID,
 		})
 	}
 	for _, skipped := range plan.Skipped {
-		answer.Skipped = append(answer.Skipped,
+		response.Skipped = append(response.Skipped,
 			api.SkippedService{Service: skipped.Service.Spec.Name, Reason: skipped.Reason})
 	}
-	return reply(w, http.StatusOK, answer)
+	return reply(w, http.StatusOK, response)
 }
 
 // markMoves returns the transaction that marks those of the tasks that still run.

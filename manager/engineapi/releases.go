@@ -40,7 +40,7 @@ func stackHistory(c Manager, w http.ResponseWriter, r *http.Request) error {
 
 // editStack commits what edit does to the stack that the request names, and answers with its result.
 func editStack[A any](c Manager, w http.ResponseWriter, r *http.Request, edit func(*releases.Stack) (A, error)) error {
-	var answer A
+	var response A
 	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (txn *cluster.Txn, err error) {
 		if err := snap.CheckFeature(cluster.FeatureReleases); err != nil {
 			return nil, apierror.NoHistory.Mark(apierror.Conflict("%v", err))
@@ -50,7 +50,7 @@ func editStack[A any](c Manager, w http.ResponseWriter, r *http.Request, edit fu
 		if audit.IsOn(snap) {
 			stack.Author = caller.Of(r.Context()).Name()
 		}
-		if answer, err = edit(stack); err != nil {
+		if response, err = edit(stack); err != nil {
 			return nil, err
 		}
 		return stack.Txn(), nil
@@ -58,7 +58,7 @@ func editStack[A any](c Manager, w http.ResponseWriter, r *http.Request, edit fu
 	if err != nil {
 		return err
 	}
-	return reply(w, http.StatusOK, answer)
+	return reply(w, http.StatusOK, response)
 }
 
 func beginRelease(c Manager, w http.ResponseWriter, r *http.Request, req api.BeginRequest) error {
@@ -109,7 +109,7 @@ func dryRunRollback(
 ) error {
 	stack := releases.Of(snap, r.PathValue("id"), time.Now())
 	stack.ByKey = restricted(r)
-	answer, err := stack.RollBack(req, ids)
+	response, err := stack.RollBack(req, ids)
 	if err != nil {
 		return err
 	}
@@ -121,8 +121,8 @@ func dryRunRollback(
 	if err := sim.Commit(stack.Changes()); err != nil {
 		return err
 	}
-	return answerDryRun(w, r, func(goOn func() bool) api.RollbackAnswer {
-		answer.Release, answer.Plan = nil, sim.Run(goOn).Text
-		return answer
+	return respondWithDryRun(w, r, func(goOn func() bool) api.RollbackAnswer {
+		response.Release, response.Plan = nil, sim.Run(goOn).Text
+		return response
 	})
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestARenamedServiceKeepsItsRestrictions(t *testing.T) {
-	for _, g := range guardValues {
+	for _, g := range restrictionValues {
 		admin, key := withLogins(t)
 		admin.updated(site(t, "shop_web", "shop.test", "1", g[0], g[1]), "")
 		id := admin.control.snapshot().ServiceNamed("shop_web").ID

@@ -109,7 +109,7 @@ func probeStack(c Manager, w http.ResponseWriter, r *http.Request) error {
 	if err := snap.CheckFeature(cluster.FeatureDomainCheck); err != nil { // a failure could not be remembered
 		return apierror.NoHistory.Mark(apierror.Conflict("%v", err))
 	}
-	domains, answers := releases.Of(snap, r.PathValue("id"), time.Now()).Domains()
+	domains, responses := releases.Of(snap, r.PathValue("id"), time.Now()).Domains()
 	probe := domain.Probe{Domains: domains, Limit: siteprobe.QuickLimit}
 	if r.URL.Query().Get("slow") == "true" {
 		probe.Limit = outcome.ProbeTimeout
@@ -119,7 +119,7 @@ func probeStack(c Manager, w http.ResponseWriter, r *http.Request) error {
 		return apierror.Unavailable("%v", err)
 	}
 	for i, status := range statuses {
-		answers[i] = domaincheck.WithStatus(answers[i], status)
+		responses[i] = domaincheck.WithStatus(responses[i], status)
 	}
-	return reply(w, http.StatusOK, answers)
+	return reply(w, http.StatusOK, responses)
 }

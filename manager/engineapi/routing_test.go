@@ -59,7 +59,7 @@ func TestOtherRequestsReachTheEngineUnchanged(t *testing.T) {
 	}
 }
 
-func TestAnswersWithoutEngine(t *testing.T) {
+func TestResponsesWithoutEngine(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.control.put(t, aCluster()...)
@@ -397,7 +397,7 @@ func TestRequestsSurviveAChangeOfLeader(t *testing.T) {
 		}{{"GET", "/services", nil, http.StatusOK},
 			{"POST", "/services/create", serviceSpec("unsure"), http.StatusServiceUnavailable}} {
 			f.control.setLeader(false, "node3", "10.9.9.9:2377")
-			got := make(chan answer, 1)
+			got := make(chan response, 1)
 			go func() { got <- f.do(c.method, c.path, c.body) }()
 			<-asked
 			f.control.setLeader(false, "node1", right)
@@ -450,7 +450,7 @@ func TestForwardedRequestsAreNotForwardedAgain(t *testing.T) {
 	}
 }
 
-func TestPanicIsAnswered(t *testing.T) {
+func TestPanicGetsAResponse(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.api.socket.Handle("GET /fault", handler(func(http.ResponseWriter, *http.Request) error {

@@ -18,7 +18,7 @@ func (s *Server) Run(ctx context.Context) error {
 	var others sync.WaitGroup
 	defer others.Wait()
 	others.Go(func() { s.explainIndex.keep(ctx, s.cfg.Local) })
-	others.Go(func() { s.accessLog.Run(ctx, s.cfg.Logger) })
+	others.Go(func() { s.auditLog.Run(ctx, s.cfg.Logger) })
 	for {
 		if c, err := s.forwarder.manager(); err == nil {
 			s.publishChanges(ctx, c)

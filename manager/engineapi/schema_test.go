@@ -76,9 +76,9 @@ func amend(d spec.Definitions) {
 // swarmPaths are the first segments of the paths that this package answers.
 var swarmPaths = []string{"swarm", "nodes", "services", "tasks", "secrets", "configs", "networks", "info", "version"}
 
-// checkAnswer checks an answer against the schema in the API document, and its lists and times against what clients
+// checkResponse checks an answer against the schema in the API document, and its lists and times against what clients
 // rely on. It ignores streams.
-func checkAnswer(method, path string, a answer) error {
+func checkResponse(method, path string, a response) error {
 	u, err := url.Parse(path)
 	if err != nil {
 		return err
@@ -201,9 +201,9 @@ func checkTimes(v any, name string) error {
 	return nil
 }
 
-func TestCheckAnswer(t *testing.T) {
+func TestCheckResponse(t *testing.T) {
 	t.Parallel()
-	ok := answer{status: 200, header: http.Header{"Content-Type": {"application/json"}}}
+	ok := response{status: 200, header: http.Header{"Content-Type": {"application/json"}}}
 	for _, c := range []struct{ method, path, body, want string }{
 		{"GET", "/v1.41/services?status=1", `[]`, ""},
 		{"GET", "/services", `null`, "want a list"},
@@ -214,7 +214,7 @@ func TestCheckAnswer(t *testing.T) {
 	} {
 		a := ok
 		a.body = c.body
-		err := checkAnswer(c.method, c.path, a)
+		err := checkResponse(c.method, c.path, a)
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s %s %s: %v, want %q", c.method, c.path, c.body, err, c.want)
 		}

@@ -89,7 +89,7 @@ func (s *Server) createService(c Manager, w http.ResponseWriter, r *http.Request
 	if err := specs.Normalize(&spec, apiversion.Of(r)); err != nil {
 		return err
 	}
-	warnings, err := pinKeptImage(c, &spec, nil)
+	warnings, err := pinStoredImage(c, &spec, nil)
 	if err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func (s *Server) createService(c Manager, w http.ResponseWriter, r *http.Request
 		if err != nil {
 			return nil, err
 		}
-		kept, err := admittedSpec(r, snap, &resolved, nil)
+		restrictionNotes, err := admittedSpec(r, snap, &resolved, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -127,7 +127,7 @@ func (s *Server) createService(c Manager, w http.ResponseWriter, r *http.Request
 		if err != nil {
 			return nil, err
 		}
-		ofCluster = slices.Concat(ofCluster, kept, ofSecrets)
+		ofCluster = slices.Concat(ofCluster, restrictionNotes, ofSecrets)
 		imageGuards, err := storedimages.Require(snap, &resolved)
 		if err != nil {
 			return nil, err
@@ -185,7 +185,7 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 	var warnings, ofChange []string
 	if rollback != "previous" { // a rollback ignores the specification in the request
 		old := withUsableLogin(r.Context(), serviceBeforeUpdate(c, r.PathValue("id")), imagecheck.ImageOf(spec))
-		if warnings, err = pinKeptImage(c, &spec, old); err != nil {
+		if warnings, err = pinStoredImage(c, &spec, old); err != nil {
 			return err
 		}
 		warnings = append(warnings, s.images.PinDigest(r, &spec, old)...)
@@ -208,7 +208,7 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 		if err != nil {
 			return nil, err
 		}
-		kept, err := admittedSpec(r, snap, &resolved, svc)
+		restrictionNotes, err := admittedSpec(r, snap, &resolved, svc)
 		if err != nil {
 			return nil, err
 		}
@@ -226,7 +226,7 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 		if rollback == "previous" {
 			if err = specs.RollBack(&next); err == nil {
 				err = specs.CheckDomains(snap, next.Spec, svc)
-				kept = rules.KeptByRollback(svc.Spec, svc.PreviousSpec.Labels)
+				restrictionNotes = rules.KeptByRollback(svc.Spec, svc.PreviousSpec.Labels)
 			}
 		} else {
 			if err := specs.CheckFurtherReplicas(snap, resolved, svc); err != nil {
@@ -263,7 +263,7 @@ func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request
 		if err != nil {
 			return nil, err
 		}
-		ofChange = slices.Concat(ofChange, kept, ofSecrets)
+		ofChange = slices.Concat(ofChange, restrictionNotes, ofSecrets)
 		ofChange = append(ofChange, volumeplace.Warnings(snap, svc, &next)...)
 		ofChange = append(ofChange, releases.Undone(snap, r.Header.Get(api.HeaderRelease), svc, next.Spec)...)
 		jobs.AfterUpdate(&next, svc)

@@ -33,9 +33,9 @@ func wantsStale(r *http.Request) bool {
 	return false
 }
 
-// staleAnswer returns a Manager that reads this manager's own state, and says in the answer's header how old the state
+// withStaleReads returns a Manager that reads this manager's own state, and says in the answer's header how old the state
 // may be.
-func staleAnswer(c Manager, w http.ResponseWriter) Manager {
+func withStaleReads(c Manager, w http.ResponseWriter) Manager {
 	snap, age, known := c.Stale()
 	text := "unknown"
 	if known {

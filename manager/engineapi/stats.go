@@ -20,11 +20,11 @@ func readUsage(c Manager, read func(*usage.History)) error {
 	if c.Usage(read) {
 		return nil
 	}
-	cure := "try again when there is one"
+	hint := "try again when there is one"
 	if _, stale := c.(staleControl); stale {
-		cure = "ask without --stale"
+		hint = "ask without --stale"
 	}
-	return apierror.Unavailable("resource usage is only available from the leader: %s", cure)
+	return apierror.Unavailable("resource usage is only available from the leader: %s", hint)
 }
 
 // showStats answers with what all nodes, and all or the named services, use now.
@@ -62,7 +62,7 @@ func showStats(c Manager, w http.ResponseWriter, r *http.Request) error {
 	})
 	for i, svc := range services {
 		s := &stats.Services[i]
-		if s.Verdict, err = judge(c, snap, svc); err != nil {
+		if s.Verdict, err = diagnose(c, snap, svc); err != nil {
 			return err
 		}
 		if s.Autoscale = autoscaleState(c, svc); !replicas {

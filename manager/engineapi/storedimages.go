@@ -37,11 +37,11 @@ func (e imageEndpoint) serve(c Manager, w http.ResponseWriter, r *http.Request) 
 	if store == nil {
 		return errNoImages
 	}
-	answer, err := e(store, r)
+	response, err := e(store, r)
 	if err != nil {
 		return err
 	}
-	return reply(w, http.StatusOK, answer)
+	return reply(w, http.StatusOK, response)
 }
 
 // addImageRoutes adds the routes of kept images. Blobs go to the manager behind the socket, which need not lead.
@@ -127,8 +127,8 @@ func removeImage(s *imagestore.Store, r *http.Request) (any, error) {
 	return s.Remove(r.Context(), r.URL.Query().Get("image"))
 }
 
-// pinKeptImage is [storedimages.Pin] on the leader, which has every push that a client can know of.
-func pinKeptImage(c Manager, spec *swarm.ServiceSpec, old *cluster.Service) (warnings []string, err error) {
+// pinStoredImage is [storedimages.Pin] on the leader, which has every push that a client can know of.
+func pinStoredImage(c Manager, spec *swarm.ServiceSpec, old *cluster.Service) (warnings []string, err error) {
 	snap, _, _ := c.Stale()
 	warnings = storedimages.Notes(snap, spec, old)
 	return warnings, storedimages.Pin(snap, spec, old)
@@ -142,7 +142,7 @@ func (s *Server) inspectDistribution(w http.ResponseWriter, r *http.Request) err
 	if restricted(r) && (err != nil || !strings.HasSuffix(r.URL.Path, "/json")) { // the engine gets the path
 		return apierror.BadRequest("%.200q is not the name of an image; write it as NAME[:TAG], in lowercase", ref)
 	}
-	img, err := findKeptImage(r.Context(), s.forwarder.manager, ref)
+	img, err := findStoredImage(r.Context(), s.forwarder.manager, ref)
 	if err != nil {
 		return err
 	}
@@ -150,17 +150,17 @@ func (s *Server) inspectDistribution(w http.ResponseWriter, r *http.Request) err
 		return s.engine.InspectDistribution(w, r)
 	}
 	root := img.Blobs[0]
-	answer := registry.DistributionInspect{
+	response := registry.DistributionInspect{
 		Descriptor: ocispec.Descriptor{MediaType: root.MediaType, Digest: digest.Digest(img.ID), Size: root.Size},
 	}
 	for _, p := range img.Platforms {
-		answer.Platforms = append(answer.Platforms, ocispec.Platform{OS: p.OS, Architecture: p.Architecture})
+		response.Platforms = append(response.Platforms, ocispec.Platform{OS: p.OS, Architecture: p.Architecture})
 	}
-	return reply(w, http.StatusOK, answer)
+	return reply(w, http.StatusOK, response)
 }
 
-// findKeptImage returns nil and no error if the image's registry is to be asked.
-func findKeptImage(
+// findStoredImage returns nil and no error if the image's registry is to be asked.
+func findStoredImage(
 	ctx context.Context, manager func() (Manager, error), ref string,
 ) (img *cluster.Image, err error) {
 	c, err := manager()

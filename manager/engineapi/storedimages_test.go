@@ -12,7 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"
 )
 
-func TestKeptImagesNeedNoRegistry(t *testing.T) {
+func TestStoredImagesNeedNoRegistry(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	kept := func(digit, name, architecture string) *cluster.Image {
@@ -69,7 +69,7 @@ func TestKeptImagesNeedNoRegistry(t *testing.T) {
 	}
 	other := serviceSpec("other")
 	other.TaskTemplate.ContainerSpec.Image = "registry:5000/app:1"
-	for what, a := range map[string]answer{
+	for what, a := range map[string]response{
 		"create":  w.do("POST", "/services/create", other),
 		"update":  w.editWeb("", func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Image = imagecheck.ImageOf(other) }),
 		"dry run": w.do("POST", "/miniswarm/plan", PlanRequest{Services: []PlannedService{{ID: "other", Spec: other}}}),

@@ -76,25 +76,25 @@ func (s *Server) info(w http.ResponseWriter, r *http.Request) error {
 		sw.NodeID = "" // a client that demoted or removed this ID would hit the other machine
 	}
 	var warnings []string
-	answer, age, err := s.engine.GetCached(r.Context(), apiversion.Path(r, "/info"))
-	_ = json.Unmarshal(answer["Warnings"], &warnings) // fails if the engine has no warnings
+	response, age, err := s.engine.GetCached(r.Context(), apiversion.Path(r, "/info"))
+	_ = json.Unmarshal(response["Warnings"], &warnings) // fails if the engine has no warnings
 	if err != nil {
 		warning := "WARNING: " + err.Error()
-		if answer == nil {
-			answer = machineInfo()
+		if response == nil {
+			response = machineInfo()
 		} else {
 			warning += fmt.Sprintf(". The information about the engine is %s old.", age.Round(time.Second))
 		}
 		warnings = append(warnings, warning)
 	}
 	if g := caller.Of(r.Context()).Grant; g != nil {
-		maps.DeleteFunc(answer, func(field string, _ json.RawMessage) bool { return !view.ShowsInfo(field) })
-		rewrite.Object(answer).Set("Labels", []string{caller.GrantLabel + g.Name})
+		maps.DeleteFunc(response, func(field string, _ json.RawMessage) bool { return !view.ShowsInfo(field) })
+		rewrite.Object(response).Set("Labels", []string{caller.GrantLabel + g.Name})
 	}
 	warnings = append(warnings, sw.Warnings...)
-	rewrite.Object(answer).Set("Swarm", sw)
-	rewrite.Object(answer).Set("Warnings", warnings)
-	return reply(w, http.StatusOK, answer)
+	rewrite.Object(response).Set("Swarm", sw)
+	rewrite.Object(response).Set("Warnings", warnings)
+	return reply(w, http.StatusOK, response)
 }
 
 // machineInfo returns the fields of /info that are known without the engine.
@@ -103,12 +103,12 @@ func machineInfo() map[string]json.RawMessage {
 	if err != nil {
 		name = "unknown"
 	}
-	answer := rewrite.Object{}
-	answer.Set("Name", name)
-	answer.Set("OSType", runtime.GOOS)
-	answer.Set("Architecture", runtime.GOARCH)
-	answer.Set("NCPU", runtime.NumCPU())
-	return answer
+	response := rewrite.Object{}
+	response.Set("Name", name)
+	response.Set("OSType", runtime.GOOS)
+	response.Set("Architecture", runtime.GOARCH)
+	response.Set("NCPU", runtime.NumCPU())
+	return response
 }
 
 // swarmInfo returns the Swarm field of /info: this node's own part and, on a manager, the counts and settings of the
@@ -122,7 +122,7 @@ func (s *Server) swarmInfo(w http.ResponseWriter, r *http.Request) swarm.Info {
 	}
 	info.ControlAvailable = true
 	if wantsStale(r) {
-		c = staleAnswer(c, w)
+		c = withStaleReads(c, w)
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), mergeTimeout)
 	defer cancel()
@@ -153,9 +153,9 @@ func (s *Server) swarmInfo(w http.ResponseWriter, r *http.Request) swarm.Info {
 // version answers with the engine's /version, to which it adds miniswarm as a component.
 func (s *Server) version(w http.ResponseWriter, r *http.Request) error {
 	var components []json.RawMessage
-	answer, _, err := s.engine.GetCached(r.Context(), apiversion.Path(r, "/version"))
-	if err != nil && answer == nil {
-		answer = make(map[string]json.RawMessage)
+	response, _, err := s.engine.GetCached(r.Context(), apiversion.Path(r, "/version"))
+	if err != nil && response == nil {
+		response = make(map[string]json.RawMessage)
 		for key, v := range map[string]string{
 			"Version":       s.cfg.Version,
 			"ApiVersion":    apiversion.Fallback,
@@ -163,11 +163,11 @@ func (s *Server) version(w http.ResponseWriter, r *http.Request) error {
 			"Os":            runtime.GOOS,
 			"Arch":          runtime.GOARCH,
 		} {
-			rewrite.Object(answer).Set(key, v)
+			rewrite.Object(response).Set(key, v)
 		}
-	} else if raw, ok := answer["Components"]; ok {
+	} else if raw, ok := response["Components"]; ok {
 		if err := json.Unmarshal(raw, &components); err != nil {
-			return localengine.UnreadableAnswer(err)
+			return localengine.UnreadableResponse(err)
 		}
 	}
 	own, _ := json.Marshal(types.ComponentVersion{ // strings have no errors
@@ -175,17 +175,17 @@ func (s *Server) version(w http.ResponseWriter, r *http.Request) error {
 		Version: s.cfg.Version,
 		Details: map[string]string{"GoVersion": runtime.Version()},
 	})
-	rewrite.Object(answer).Set("Components", append(components, own))
-	announceVersions(answer)
-	return reply(w, http.StatusOK, answer)
+	rewrite.Object(response).Set("Components", append(components, own))
+	announceVersions(response)
+	return reply(w, http.StatusOK, response)
 }
 
 // announceVersions replaces the engine's range of API versions in the answer of /version by the range of this API.
-func announceVersions(answer rewrite.Object) {
+func announceVersions(response rewrite.Object) {
 	for field, limit := range map[string]string{"ApiVersion": apiversion.Max, "MinAPIVersion": apiversion.Min} {
 		var version string
-		if answer.Read(field, &version) == nil && versions.GreaterThan(version, limit) {
-			answer.Set(field, limit)
+		if response.Read(field, &version) == nil && versions.GreaterThan(version, limit) {
+			response.Set(field, limit)
 		}
 	}
 }

@@ -54,7 +54,7 @@ func TestTools(t *testing.T) {
 type tool struct {
 	world *world
 	asked string
-	last  answer
+	last  response
 	event func() string
 }
 

@@ -43,11 +43,11 @@ func transferEndpoint(ask func(*volumetransfer.Carrier, *http.Request, api.Trans
 		if c.Carrier() == nil {
 			return errNoTransfers
 		}
-		answer, err := ask(c.Carrier(), r, req)
+		response, err := ask(c.Carrier(), r, req)
 		if err != nil {
 			return err
 		}
-		return reply(w, http.StatusOK, answer)
+		return reply(w, http.StatusOK, response)
 	})
 }
 

@@ -36,7 +36,7 @@ type Pull struct{ Service, Image, Login string }
 
 // Refuse returns the refusal for an image that its registry has not handed out.
 func (p Pull) Refuse(grant *cluster.Grant, cause error) error {
-	return refusal(grant, "service "+p.Service, &fault{"TaskTemplate.ContainerSpec.Image",
+	return refusal(grant, "service "+p.Service, &denial{"TaskTemplate.ContainerSpec.Image",
 		fmt.Sprintf("the registry does not serve %s (%v)", p.Image, cause),
 		"check the name, and add --with-registry-auth if it needs a login; " + deployOnce})
 }
@@ -48,16 +48,16 @@ const (
 	grantIt    = "an administrator can allow it with "
 )
 
-// fault says why a field is refused, and what helps.
-type fault struct{ field, why, cure string }
+// denial says why a field is refused, and what helps.
+type denial struct{ field, reason, hint string }
 
-func refusal(grant *cluster.Grant, object string, f *fault) error {
+func refusal(grant *cluster.Grant, object string, f *denial) error {
 	if f == nil {
 		return nil
 	}
 	// Docker's commands print only the message, so it has the advice too.
 	e := apierror.Of(apierror.KeyMayNot.Mark(apierror.New(http.StatusForbidden,
-		"%s: key %s is refused at %s: %s; %s", object, grant.Name, f.field, f.why, f.cure)))
+		"%s: key %s is refused at %s: %s; %s", object, grant.Name, f.field, f.reason, f.hint)))
 	e.Field = f.field
 	return e
 }
@@ -66,23 +66,23 @@ func refusal(grant *cluster.Grant, object string, f *fault) error {
 // came with the request. Nothing that the arguments point to is modified.
 func Changes(snap *cluster.Snapshot, grant *cluster.Grant, login string, changes []cluster.Change) (Result, error) {
 	changes = Request{Sender: cluster.GuardByKey}.WithAuthors(snap, changes)
-	j := &judge{snap: snap, grant: grant, login: login, changes: changes, claims: map[string]string{}}
+	az := &authorizer{snap: snap, grant: grant, login: login, changes: changes, claims: map[string]string{}}
 	for _, c := range changes {
-		if err := j.change(c); err != nil {
+		if err := az.change(c); err != nil {
 			return Result{}, err
 		}
 	}
-	if len(j.claims) > 0 {
+	if len(az.claims) > 0 {
 		next := *snap.Cluster()
-		maps.Copy(j.claims, next.VolumeOwners)
-		next.VolumeOwners = j.claims
-		j.result.Changes = append(j.result.Changes, cluster.UpdateOf(&next))
+		maps.Copy(az.claims, next.VolumeOwners)
+		next.VolumeOwners = az.claims
+		az.result.Changes = append(az.result.Changes, cluster.UpdateOf(&next))
 	}
-	return j.result, nil
+	return az.result, nil
 }
 
-// judge decides about one transaction.
-type judge struct {
+// authorizer decides about one transaction.
+type authorizer struct {
 	snap    *cluster.Snapshot
 	grant   *cluster.Grant
 	login   string
@@ -92,51 +92,51 @@ type judge struct {
 	result Result
 }
 
-func (j *judge) change(c cluster.Change) error {
-	old := j.snap.Object(c.Kind, c.ID)
+func (az *authorizer) change(c cluster.Change) error {
+	old := az.snap.Object(c.Kind, c.ID)
 	o := cmp.Or(c.Object, old)
 	if o == nil {
 		return nil // what is gone is neither patched nor removed
 	}
-	f := j.owner(old, c.Object)
+	f := az.owner(old, c.Object)
 	if f == nil {
 		switch o := o.(type) {
 		case *cluster.Service:
-			return refusal(j.grant, title(o), j.service(c))
+			return refusal(az.grant, title(o), az.service(c))
 		case *cluster.Task:
-			f = j.task(c, o)
+			f = az.task(c, o)
 		case *cluster.Network:
-			f = j.network(c, o)
+			f = az.network(c, o)
 		case *cluster.Secret, *cluster.Config:
-			f = j.content(c, o)
+			f = az.content(c, o)
 		}
 	}
-	j.result.Changes = append(j.result.Changes, c)
-	return refusal(j.grant, title(o), f)
+	az.result.Changes = append(az.result.Changes, c)
+	return refusal(az.grant, title(o), f)
 }
 
 // object returns an object as it is after the transaction, or before it if it is removed.
-func (j *judge) object(k cluster.Kind, id string) cluster.Object {
-	for _, c := range slices.Backward(j.changes) {
+func (az *authorizer) object(k cluster.Kind, id string) cluster.Object {
+	for _, c := range slices.Backward(az.changes) {
 		if c.Kind == k && c.ID == id && c.Object != nil {
 			return c.Object
 		}
 	}
-	return j.snap.Object(k, id)
+	return az.snap.Object(k, id)
 }
 
 // task admits the start and the end of a one-off task. Its spec is that of its service, with another command.
-func (j *judge) task(c cluster.Change, t *cluster.Task) *fault {
-	svc := j.snap.Service(t.Owner())
+func (az *authorizer) task(c cluster.Change, t *cluster.Task) *denial {
+	svc := az.snap.Service(t.Owner())
 	switch {
 	case t.OneOff == nil:
-		return &fault{"OneOff", "it was not created by 'service run'", "scale or update its service instead"}
+		return &denial{"OneOff", "it was not created by 'service run'", "scale or update its service instead"}
 	case svc == nil:
 		return nil
 	case c.Action == cluster.Create:
-		return cmp.Or(j.locked(svc), j.replicaLimit(StackOf(svc)), j.reservationLimit(StackOf(svc)))
+		return cmp.Or(az.locked(svc), az.replicaLimit(StackOf(svc)), az.reservationLimit(StackOf(svc)))
 	}
-	return j.locked(svc)
+	return az.locked(svc)
 }
 
 // Enter refuses a command in a task, unless the key could have deployed both the task and its service.
@@ -145,13 +145,13 @@ func Enter(snap *cluster.Snapshot, grant *cluster.Grant, t *cluster.Task) error 
 	if svc == nil {
 		return refusal(grant, title(t), notOwned(grant, ""))
 	}
-	j := &judge{snap: snap, grant: grant}
+	az := &authorizer{snap: snap, grant: grant}
 	then := *svc // the task may be older than the spec
 	then.Spec.TaskTemplate = t.Spec
-	if f := cmp.Or(j.owner(svc, nil), j.owner(t, nil)); f != nil {
+	if f := cmp.Or(az.owner(svc, nil), az.owner(t, nil)); f != nil {
 		return refusal(grant, title(t), f)
 	}
-	return refusal(grant, title(svc), cmp.Or(j.locked(svc), j.locked(&then)))
+	return refusal(grant, title(svc), cmp.Or(az.locked(svc), az.locked(&then)))
 }
 
 // Exec refuses a command that would have more rights than its container.
@@ -159,7 +159,7 @@ func Exec(grant *cluster.Grant, o container.ExecOptions) error {
 	if !o.Privileged {
 		return nil
 	}
-	return refusal(grant, "exec", &fault{"Privileged", "deploy keys may not set this field",
+	return refusal(grant, "exec", &denial{"Privileged", "deploy keys may not set this field",
 		"an administrator can run it"})
 }
 

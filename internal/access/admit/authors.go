@@ -22,14 +22,14 @@ type Request struct {
 func (r Request) WithAuthors(snap *cluster.Snapshot, changes []cluster.Change) []cluster.Change {
 	changes = slices.Clone(changes)
 	for i, c := range changes {
-		asked, ok := c.Object.(*cluster.Service)
+		requested, ok := c.Object.(*cluster.Service)
 		if !ok {
 			continue
 		}
-		next := *asked
+		next := *requested
 		for _, label := range domain.Restrictions {
-			if domain.HasRestriction(asked, label) {
-				next.GuardAuthors = next.GuardAuthors.With(snap, label, r.author(snap, snap.Service(c.ID), asked, label))
+			if domain.HasRestriction(requested, label) {
+				next.GuardAuthors = next.GuardAuthors.With(snap, label, r.author(snap, snap.Service(c.ID), requested, label))
 			}
 		}
 		changes[i].Object = &next

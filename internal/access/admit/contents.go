@@ -20,7 +20,7 @@ type use struct {
 	contentversions.Reference
 }
 
-func (j *judge) uses(spec *swarm.ServiceSpec) (all []use) {
+func (az *authorizer) uses(spec *swarm.ServiceSpec) (all []use) {
 	for ref := range contentversions.References(&spec.TaskTemplate) {
 		field := "Secrets"
 		if ref.Kind == cluster.KindConfig {
@@ -30,7 +30,7 @@ func (j *judge) uses(spec *swarm.ServiceSpec) (all []use) {
 	}
 	add := func(s *settings.Setting, k cluster.Kind, names ...string) {
 		for _, name := range slices.DeleteFunc(names, func(name string) bool { return name == "" }) {
-			name = contentversions.NameInStack(j.snap, k, name, spec.Labels)
+			name = contentversions.NameInStack(az.snap, k, name, spec.Labels)
 			all = append(all, use{"Labels[" + s.Label + "]", contentversions.Reference{Kind: k, Name: name}})
 		}
 	}
@@ -41,19 +41,19 @@ func (j *judge) uses(spec *swarm.ServiceSpec) (all []use) {
 }
 
 // references refuses the secrets and configs of others. Nodes get them by their ids, so the id decides.
-func (j *judge) references(stack string, spec *swarm.ServiceSpec) *fault {
-	for _, u := range j.uses(spec) {
+func (az *authorizer) references(stack string, spec *swarm.ServiceSpec) *denial {
+	for _, u := range az.uses(spec) {
 		isIt := func(secret string) bool { return secret == u.Name }
-		if u.field == "Labels["+cluster.LabelDomainPassword+"]" && j.withAdministratorsLogins(stack, isIt) != nil {
+		if u.field == "Labels["+cluster.LabelDomainPassword+"]" && az.withAdministratorsLogins(stack, isIt) != nil {
 			continue // an administrator has guarded the stack with it, and only proxies read it
 		}
 		if u.ID == "" {
-			current, exists := contentversions.Current(j.snap, u.Kind, u.Name)
+			current, exists := contentversions.Current(az.snap, u.Kind, u.Name)
 			if u.ID = current.ID; !exists {
 				continue // the check of a deployment comes before its secrets, and a write refuses a missing one
 			}
 		}
-		if f := foreign(stack, u.field, u.Kind, u.Name, j.object(u.Kind, u.ID)); f != nil {
+		if f := foreign(stack, u.field, u.Kind, u.Name, az.object(u.Kind, u.ID)); f != nil {
 			return f
 		}
 	}
@@ -62,16 +62,16 @@ func (j *judge) references(stack string, spec *swarm.ServiceSpec) *fault {
 
 // stillNamed refuses to remove what a label means, now or after a failed update. The leader goes back without asking,
 // and the same name would then mean a secret or config outside the stack.
-func (j *judge) stillNamed(v contentversions.Version) *fault {
-	if v.Replaced || slices.ContainsFunc(j.changes, func(c cluster.Change) bool {
+func (az *authorizer) stillNamed(v contentversions.Version) *denial {
+	if v.Replaced || slices.ContainsFunc(az.changes, func(c cluster.Change) bool {
 		return c.Kind == v.Kind && c.Object != nil && annotations(c.Object).Name == v.Spec.Name // its next version
 	}) {
 		return nil
 	}
-	for svc := range j.snap.Services() {
-		for _, u := range slices.Concat(j.uses(&svc.Spec), j.uses(cmp.Or(svc.PreviousSpec, &svc.Spec))) {
+	for svc := range az.snap.Services() {
+		for _, u := range slices.Concat(az.uses(&svc.Spec), az.uses(cmp.Or(svc.PreviousSpec, &svc.Spec))) {
 			if StackOf(svc) == v.Stack() && u.ID == "" && u.Kind == v.Kind && u.Name == v.Spec.Name {
-				return &fault{u.field, "service " + svc.Spec.Name + " references it, " +
+				return &denial{u.field, "service " + svc.Spec.Name + " references it, " +
 					"or can roll back to a version that does",
 					"remove it after the service's next change, or an administrator can remove it"}
 			}
@@ -81,20 +81,20 @@ func (j *judge) stillNamed(v contentversions.Version) *fault {
 }
 
 // content checks a change of a secret or config.
-func (j *judge) content(c cluster.Change, o cluster.Object) *fault {
+func (az *authorizer) content(c cluster.Change, o cluster.Object) *denial {
 	v, stack := contentversions.Of(o), StackOf(o)
-	old := contentversions.Of(j.snap.Object(c.Kind, c.ID))
+	old := contentversions.Of(az.snap.Object(c.Kind, c.ID))
 	changesData := c.Action != cluster.Update || old.Replaced != v.Replaced // more than its labels change
 	if changesData {
 		needsIt := func(spec *swarm.ServiceSpec) bool {
-			return slices.ContainsFunc(j.uses(spec), func(u use) bool {
+			return slices.ContainsFunc(az.uses(spec), func(u use) bool {
 				// In a label, a new object of the service's stack would take the place of one outside.
 				shadows := u.ID == "" && spec.Labels[stacklabel.Key] == stack && stack+"_"+u.Name == v.Spec.Name
 				return u.Kind == v.Kind && (u.Name == v.Spec.Name || shadows)
 			})
 		}
-		if svc := cmp.Or(j.neighbour(stack, needsIt), j.lockedUser(stack, needsIt)); svc != nil {
-			return &fault{"Data", fmt.Sprintf("service %s uses it, and the key may not change that service", svc.Spec.Name),
+		if svc := cmp.Or(az.serviceOutside(stack, needsIt), az.lockedUser(stack, needsIt)); svc != nil {
+			return &denial{"Data", fmt.Sprintf("service %s uses it, and the key may not change that service", svc.Spec.Name),
 				"an administrator can update its content"}
 		}
 	}
@@ -102,12 +102,12 @@ func (j *judge) content(c cluster.Change, o cluster.Object) *fault {
 		return v.Kind == cluster.KindSecret &&
 			(stack+"_"+secret == v.Spec.Name || secret == v.Spec.Name && changesData && c.Action != cluster.Remove)
 	}
-	if svc := j.withAdministratorsLogins(stack, isReplaced); svc != nil {
-		return &fault{"Name", "it would replace the basic auth credentials of service " + svc.Spec.Name,
+	if svc := az.withAdministratorsLogins(stack, isReplaced); svc != nil {
+		return &denial{"Name", "it would replace the basic auth credentials of service " + svc.Spec.Name,
 			"choose another name, or an administrator can change the credentials"}
 	}
 	if c.Action == cluster.Remove {
-		return j.stillNamed(v)
+		return az.stillNamed(v)
 	}
 	spec := any(v.Spec)
 	if secret, ok := o.(*cluster.Secret); ok {

@@ -63,7 +63,7 @@ var allowedFields = map[string]string{
 }
 
 // unlisted returns the first field below v that is set and not in allowedFields.
-func unlisted(path string, v reflect.Value) *fault {
+func unlisted(path string, v reflect.Value) *denial {
 	switch v.Kind() {
 	case reflect.Pointer:
 		return unlisted(path, v.Elem())
@@ -92,12 +92,12 @@ func isEmpty(v reflect.Value) bool {
 	return v.IsZero() || (v.Kind() == reflect.Slice || v.Kind() == reflect.Map) && v.Len() == 0
 }
 
-func notForKeys(field, what string) *fault {
-	return &fault{field, "deploy keys may not set " + what, "remove it, or " + deployIt}
+func notForKeys(field, what string) *denial {
+	return &denial{field, "deploy keys may not set " + what, "remove it, or " + deployIt}
 }
 
 // oneOf refuses a value that is neither empty nor listed.
-func oneOf[T ~string](field string, value T, allowed ...T) *fault {
+func oneOf[T ~string](field string, value T, allowed ...T) *denial {
 	if value == "" || slices.Contains(allowed, value) {
 		return nil
 	}
@@ -105,7 +105,7 @@ func oneOf[T ~string](field string, value T, allowed ...T) *fault {
 }
 
 // onlyOptions refuses an option that is not listed.
-func onlyOptions(field string, options map[string]string, allowed ...string) *fault {
+func onlyOptions(field string, options map[string]string, allowed ...string) *denial {
 	for _, name := range slices.Sorted(maps.Keys(options)) {
 		if !slices.Contains(allowed, name) {
 			return notForKeys(field+"["+name+"]", "this option")
@@ -132,7 +132,7 @@ var volumeLabels = []string{cluster.LabelSeed}
 var reservedLabels = []string{"miniswarm.", "io.miniswarm.", "com.docker.", "traefik.", "caddy"}
 
 // checkLabels refuses reserved labels that are not allowed, and the name of another stack.
-func checkLabels(field, stack string, labels map[string]string, allowed ...string) *fault {
+func checkLabels(field, stack string, labels map[string]string, allowed ...string) *denial {
 	for _, label := range slices.Sorted(maps.Keys(labels)) {
 		begins := func(prefix string) bool { return strings.HasPrefix(strings.ToLower(label), prefix) }
 		isOwn := label == stacklabel.Key && labels[label] == stack

@@ -16,32 +16,32 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
-// keptImages refuses images and files that the cluster keeps for others. Those that it lacks are refused later, except
+// storedImages refuses images and files that the cluster keeps for others. Those that it lacks are refused later, except
 // in a dry run.
-func (j *judge) keptImages(stack string, task *swarm.TaskSpec) *fault {
+func (az *authorizer) storedImages(stack string, task *swarm.TaskSpec) *denial {
 	for _, id := range cluster.KeptImages(task) {
-		if img := j.snap.Image(id); img != nil && !j.mayUse(stack, img) {
+		if img := az.snap.Image(id); img != nil && !az.mayUse(stack, img) {
 			field := containerField + "Mounts"
 			if own, _ := cluster.KeptImage(task.ContainerSpec.Image); own == id {
 				field = containerField + "Image"
 			}
-			return &fault{field, "the cluster stores " + id + " for another owner",
+			return &denial{field, "the cluster stores " + id + " for another owner",
 				"push it with this key, or " + deployOnce}
 		}
 	}
 	return nil
 }
 
-func (j *judge) mayUse(stack string, img *cluster.Image) bool {
-	return slices.Contains(img.PushedBy, j.grant.Origin()) || j.had(stack, func(spec *swarm.ServiceSpec) bool {
+func (az *authorizer) mayUse(stack string, img *cluster.Image) bool {
+	return slices.Contains(img.PushedBy, az.grant.Origin()) || az.stackHasUsed(stack, func(spec *swarm.ServiceSpec) bool {
 		return slices.Contains(cluster.KeptImages(&spec.TaskTemplate), img.ID)
 	})
 }
 
 // HasImage reports whether the key has pushed a kept image, or one of its stacks has had it.
 func HasImage(snap *cluster.Snapshot, grant *cluster.Grant, img *cluster.Image) bool {
-	j := &judge{snap: snap, grant: grant}
-	return slices.ContainsFunc(grant.Stacks, func(stack string) bool { return j.mayUse(stack, img) })
+	az := &authorizer{snap: snap, grant: grant}
+	return slices.ContainsFunc(grant.Stacks, func(stack string) bool { return az.mayUse(stack, img) })
 }
 
 // SameRepository reports whether two images differ at most in tag and digest. A stored login serves only these: with
@@ -52,18 +52,18 @@ func SameRepository(a, b string) bool {
 	return cmp.Or(err, otherErr) == nil && first.Name() == second.Name()
 }
 
-// guardImage takes from a service a login that was given for another repository, and notes an image that is new.
-func (j *judge) guardImage(stack string, next *cluster.Service) {
+// checkRegistryImage takes from a service a login that was given for another repository, and notes an image that is new.
+func (az *authorizer) checkRegistryImage(stack string, next *cluster.Service) {
 	image := containerOf(&next.Spec).Image
-	isGiven := next.RegistryAuth == j.login
+	isGiven := next.RegistryAuth == az.login
 	given := func(spec *swarm.ServiceSpec, login string) {
 		isGiven = isGiven || spec != nil && login == next.RegistryAuth && SameRepository(containerOf(spec).Image, image)
 	}
-	if old := j.snap.Service(next.ID); old != nil {
+	if old := az.snap.Service(next.ID); old != nil {
 		given(&old.Spec, old.RegistryAuth)
 		given(old.PreviousSpec, old.PreviousRegistryAuth)
 	}
-	for r := range j.snap.Releases() {
+	for r := range az.snap.Releases() {
 		for i := 0; i < len(r.Services) && r.Stack == stack; i++ {
 			given(&r.Services[i], r.Logins[r.Services[i].Name])
 		}
@@ -71,16 +71,16 @@ func (j *judge) guardImage(stack string, next *cluster.Service) {
 	if !isGiven {
 		next.RegistryAuth = ""
 	}
-	_, isKept := cluster.KeptImage(image)
-	if !isKept && !j.had(stack, func(spec *swarm.ServiceSpec) bool { return containerOf(spec).Image == image }) {
-		j.result.Pulls = append(j.result.Pulls, Pull{next.Spec.Name, image, next.RegistryAuth})
+	_, isStored := cluster.KeptImage(image)
+	if !isStored && !az.stackHasUsed(stack, func(spec *swarm.ServiceSpec) bool { return containerOf(spec).Image == image }) {
+		az.result.Pulls = append(az.result.Pulls, Pull{next.Spec.Name, image, next.RegistryAuth})
 	}
 }
 
 // Push records the key in an image that it pushes, and returns the names that the image may get. A name outranks the
 // registry for all stacks. So a deployment, which names its images by digest, gets only those of the key's stacks.
 func Push(snap *cluster.Snapshot, grant *cluster.Grant, img *cluster.Image, names []string) (kept []string, _ error) {
-	j := &judge{snap: snap, grant: grant}
+	az := &authorizer{snap: snap, grant: grant}
 	for _, name := range names {
 		stack := StackFor(grant, name)
 		holder, _ := storedimages.Find(snap, name)
@@ -90,23 +90,23 @@ func Push(snap *cluster.Snapshot, grant *cluster.Grant, img *cluster.Image, name
 			return used == name
 		}
 		switch {
-		case !strings.Contains(name, "/") && j.newName(stack, "", name) == nil &&
-			(holder == nil || j.mayUse(stack, holder) || len(holder.PushedBy) > 0) &&
-			cmp.Or(j.neighbour(stack, usesIt), j.lockedUser(stack, usesIt)) == nil:
+		case !strings.Contains(name, "/") && az.newName(stack, "", name) == nil &&
+			(holder == nil || az.mayUse(stack, holder) || len(holder.PushedBy) > 0) &&
+			cmp.Or(az.serviceOutside(stack, usesIt), az.lockedUser(stack, usesIt)) == nil:
 			kept = append(kept, name)
 		case !img.ForDeployment:
-			return nil, refusal(grant, "image "+name, &fault{"Names", "the name would apply to other stacks too",
+			return nil, refusal(grant, "image "+name, &denial{"Names", "the name would apply to other stacks too",
 				"use a new name that begins with " + stack + "_, or an administrator can push it"})
 		}
 	}
 	if !slices.Contains(img.PushedBy, grant.Origin()) {
 		img.PushedBy = append(slices.Clip(img.PushedBy), grant.Origin())
 	}
-	return kept, Room(snap, grant, img.Blobs)
+	return kept, CheckImageQuota(snap, grant, img.Blobs)
 }
 
-// Room refuses blobs with which the key would have pushed more than its limit.
-func Room(snap *cluster.Snapshot, grant *cluster.Grant, blobs []cluster.Blob) error {
+// CheckImageQuota refuses blobs with which the key would have pushed more than its limit.
+func CheckImageQuota(snap *cluster.Snapshot, grant *cluster.Grant, blobs []cluster.Blob) error {
 	blobs = slices.Clip(blobs)
 	for img := range snap.Images() {
 		if slices.Contains(img.PushedBy, grant.Origin()) {
@@ -123,7 +123,7 @@ func Room(snap *cluster.Snapshot, grant *cluster.Grant, blobs []cluster.Blob) er
 	if total <= float64(grant.MaxBytes) {
 		return nil
 	}
-	return refusal(grant, "push", &fault{"Size", fmt.Sprintf("its images and files would use %s, and its limit is %s",
+	return refusal(grant, "push", &denial{"Size", fmt.Sprintf("its images and files would use %s, and its limit is %s",
 		units.BytesSize(total), units.BytesSize(float64(grant.MaxBytes))),
 		"an administrator can remove images, or allow more with " +
 			grants.Command(grant, cluster.Grant{MaxBytes: int64(math.Ceil(total/units.GiB)) * units.GiB})})

@@ -18,14 +18,14 @@ import (
 // maxObjects limits each kind of object in a stack, because all managers keep them in memory.
 const maxObjects = 200
 
-func tooMany(field, kind, stack string) *fault {
-	return &fault{field, fmt.Sprintf("stack %s has %d %ss already", stack, maxObjects, kind),
+func tooMany(field, kind, stack string) *denial {
+	return &denial{field, fmt.Sprintf("stack %s has %d %ss already", stack, maxObjects, kind),
 		"use those, or " + deployIt}
 }
 
-func (j *judge) objectLimit(created cluster.Object) *fault {
+func (az *authorizer) objectLimit(created cluster.Object) *denial {
 	n := 0
-	for o := range j.snap.Objects(created.Kind()) {
+	for o := range az.snap.Objects(created.Kind()) {
 		if StackOf(o) == StackOf(created) {
 			n++
 		}
@@ -37,8 +37,8 @@ func (j *judge) objectLimit(created cluster.Object) *fault {
 }
 
 // total adds up what the services of a stack ask for, before and after the transaction. each is the amount of one task.
-func (j *judge) total(stack string, each func(*swarm.TaskSpec) float64) (before, after float64) {
-	nodes := uint64(j.snap.Len(cluster.KindNode))
+func (az *authorizer) total(stack string, each func(*swarm.TaskSpec) float64) (before, after float64) {
+	nodes := uint64(az.snap.Len(cluster.KindNode))
 	of := func(spec *swarm.ServiceSpec) float64 {
 		return float64(specs.TasksAskedFor(spec, nodes)) * each(&spec.TaskTemplate)
 	}
@@ -56,31 +56,31 @@ func (j *judge) total(stack string, each func(*swarm.TaskSpec) float64) (before,
 		}
 		return of(&svc.Spec)
 	}
-	for svc := range j.snap.Services() {
+	for svc := range az.snap.Services() {
 		before += amount(svc)
 	}
-	for t := range j.snap.OneOffs("") {
+	for t := range az.snap.OneOffs("") {
 		before += amount(t)
 	}
 	after = before
-	for _, c := range j.changes {
-		after += amount(c.Object) - amount(j.snap.Object(c.Kind, c.ID))
+	for _, c := range az.changes {
+		after += amount(c.Object) - amount(az.snap.Object(c.Kind, c.ID))
 	}
 	return before, after
 }
 
 // replicaLimit refuses to raise the tasks of a stack above the grant's limit.
-func (j *judge) replicaLimit(stack string) *fault {
-	before, after := j.total(stack, func(*swarm.TaskSpec) float64 { return 1 })
-	if after <= max(before, float64(j.grant.MaxReplicas)) {
+func (az *authorizer) replicaLimit(stack string) *denial {
+	before, after := az.total(stack, func(*swarm.TaskSpec) float64 { return 1 })
+	if after <= max(before, float64(az.grant.MaxReplicas)) {
 		return nil
 	}
-	return &fault{"Mode", fmt.Sprintf("stack %s would have up to %.0f replicas, and the key's limit is %d",
-		stack, after, j.grant.MaxReplicas), grantIt + grants.Command(j.grant, cluster.Grant{MaxReplicas: uint64(after)})}
+	return &denial{"Mode", fmt.Sprintf("stack %s would have up to %.0f replicas, and the key's limit is %d",
+		stack, after, az.grant.MaxReplicas), grantIt + grants.Command(az.grant, cluster.Grant{MaxReplicas: uint64(after)})}
 }
 
 // reservationLimit leaves half of the cluster to others, whose tasks would otherwise find no node.
-func (j *judge) reservationLimit(stack string) *fault {
+func (az *authorizer) reservationLimit(stack string) *denial {
 	for _, limited := range []struct {
 		field string
 		of    func(swarm.Resources) int64
@@ -89,15 +89,15 @@ func (j *judge) reservationLimit(stack string) *fault {
 		{"MemoryBytes", func(r swarm.Resources) int64 { return r.MemoryBytes }},
 	} {
 		var all float64
-		for n := range j.snap.Nodes() {
+		for n := range az.snap.Nodes() {
 			all += float64(limited.of(n.Description.Resources))
 		}
-		before, after := j.total(stack, func(t *swarm.TaskSpec) float64 {
+		before, after := az.total(stack, func(t *swarm.TaskSpec) float64 {
 			reserved := cmp.Or(cmp.Or(t.Resources, &swarm.ResourceRequirements{}).Reservations, &swarm.Resources{})
 			return float64(max(limited.of(*reserved), 0))
 		})
 		if after > max(before, all/2) {
-			return &fault{"TaskTemplate.Resources.Reservations." + limited.field,
+			return &denial{"TaskTemplate.Resources.Reservations." + limited.field,
 				"stack " + stack + " would reserve more than half of the cluster", "reserve less, or " + deployOnce}
 		}
 	}
@@ -105,15 +105,15 @@ func (j *judge) reservationLimit(stack string) *fault {
 }
 
 // sharers checks the constraints that a service takes from those that share its volumes.
-func (j *judge) sharers(stack string, spec *swarm.ServiceSpec) *fault {
+func (az *authorizer) sharers(stack string, spec *swarm.ServiceSpec) *denial {
 	text := spec.Labels[volumeplace.LabelSharers]
-	if text == "" || j.had(stack, func(s *swarm.ServiceSpec) bool { return s.Labels[volumeplace.LabelSharers] == text }) {
+	if text == "" || az.stackHasUsed(stack, func(s *swarm.ServiceSpec) bool { return s.Labels[volumeplace.LabelSharers] == text }) {
 		return nil
 	}
 	var lists [][]string
 	_ = json.Unmarshal([]byte(text), &lists) // the scheduler reads it in the same way
 	for _, list := range lists {
-		if f := j.placement(stack, &swarm.Placement{Constraints: list}); f != nil {
+		if f := az.placement(stack, &swarm.Placement{Constraints: list}); f != nil {
 			return f
 		}
 	}
@@ -121,25 +121,25 @@ func (j *judge) sharers(stack string, spec *swarm.ServiceSpec) *fault {
 }
 
 // placementGroup checks the node that the label of a group names like a constraint.
-func (j *judge) placementGroup(stack string, spec *swarm.ServiceSpec) *fault {
+func (az *authorizer) placementGroup(stack string, spec *swarm.ServiceSpec) *denial {
 	node := volumeplace.ParseGroup(spec.Labels).Node
 	namesNode := func(s *swarm.ServiceSpec) bool { return volumeplace.ParseGroup(s.Labels).Node == node }
-	if node == "" || j.had(stack, namesNode) {
+	if node == "" || az.stackHasUsed(stack, namesNode) {
 		return nil
 	}
-	return j.placement(stack, &swarm.Placement{Constraints: []string{"node.id==" + node}})
+	return az.placement(stack, &swarm.Placement{Constraints: []string{"node.id==" + node}})
 }
 
 // placement refuses new constraints that choose managers although there are workers.
-func (j *judge) placement(stack string, p *swarm.Placement) *fault {
-	if p == nil || j.had(stack, func(spec *swarm.ServiceSpec) bool {
+func (az *authorizer) placement(stack string, p *swarm.Placement) *denial {
+	if p == nil || az.stackHasUsed(stack, func(spec *swarm.ServiceSpec) bool {
 		return slices.Equal(cmp.Or(spec.TaskTemplate.Placement, &swarm.Placement{}).Constraints, p.Constraints)
 	}) {
 		return nil
 	}
 	constraints, _ := scheduler.ParseConstraints(p.Constraints) // the checks of all specs refuse invalid ones
 	var hasWorkers, fitsManager bool
-	for n := range j.snap.Nodes() {
+	for n := range az.snap.Nodes() {
 		fits := !slices.ContainsFunc(constraints, func(c scheduler.Constraint) bool { return !c.Matches(n) })
 		if n.Spec.Role != swarm.NodeRoleWorker {
 			fitsManager = fitsManager || fits
@@ -150,5 +150,5 @@ func (j *judge) placement(stack string, p *swarm.Placement) *fault {
 	if !hasWorkers || !fitsManager {
 		return nil
 	}
-	return &fault{"TaskTemplate.Placement.Constraints", "only managers meet them", "allow a worker, or " + deployOnce}
+	return &denial{"TaskTemplate.Placement.Constraints", "only managers meet them", "allow a worker, or " + deployOnce}
 }

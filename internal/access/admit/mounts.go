@@ -30,16 +30,16 @@ var (
 
 func mountField(i int) string { return fmt.Sprintf("%sMounts[%d].", containerField, i) }
 
-func (j *judge) mounts(stack string, spec *swarm.ServiceSpec) *fault {
+func (az *authorizer) mounts(stack string, spec *swarm.ServiceSpec) *denial {
 	for i, m := range containerOf(spec).Mounts {
-		var f *fault
+		var f *denial
 		switch field := mountField(i); m.Type {
 		case mount.TypeBind:
 			if !sentSource.MatchString(m.Source) {
 				f = notForKeys(field+"Source", "a host path, "+m.Source)
 			}
 		case mount.TypeVolume:
-			f = j.volume(stack, field, spec, m)
+			f = az.volume(stack, field, spec, m)
 		case mount.TypeTmpfs:
 			f = checkTmpfs(field, cmp.Or(m.TmpfsOptions, &mount.TmpfsOptions{}))
 		default:
@@ -52,7 +52,7 @@ func (j *judge) mounts(stack string, spec *swarm.ServiceSpec) *fault {
 	return nil
 }
 
-func checkTmpfs(field string, o *mount.TmpfsOptions) *fault {
+func checkTmpfs(field string, o *mount.TmpfsOptions) *denial {
 	for _, option := range o.Options {
 		if f := oneOf(field+"TmpfsOptions.Options", strings.Join(option, "="), "exec", "noexec"); f != nil {
 			return f
@@ -61,7 +61,7 @@ func checkTmpfs(field string, o *mount.TmpfsOptions) *fault {
 	return nil
 }
 
-func (j *judge) volume(stack, field string, spec *swarm.ServiceSpec, m mount.Mount) *fault {
+func (az *authorizer) volume(stack, field string, spec *swarm.ServiceSpec, m mount.Mount) *denial {
 	o := cmp.Or(m.VolumeOptions, &mount.VolumeOptions{})
 	seed, isSeeded := cluster.Seed(m)
 	switch {
@@ -77,20 +77,20 @@ func (j *judge) volume(stack, field string, spec *swarm.ServiceSpec, m mount.Mou
 		checkLabels(field+"VolumeOptions.Labels", stack, o.Labels, volumeLabels...),
 		oneOf(field+"VolumeOptions.DriverConfig.Name", cmp.Or(o.DriverConfig, &mount.Driver{}).Name, "local"),
 	)
-	for _, name := range j.volumeNames(spec, m) {
+	for _, name := range az.volumeNames(spec, m) {
 		if !volumeName.MatchString(name) {
 			return notForKeys(field+"Source", fmt.Sprintf(
 				"%q: the only allowed template is {{.Task.Slot}} of a replica", m.Source))
 		}
 		if f == nil {
-			f = j.ownsVolume(stack, field+"Source", name)
+			f = az.ownsVolume(stack, field+"Source", name)
 		}
 	}
 	return f
 }
 
 // volumeNames returns the names that a mount has in the slots of a service. Other templates stay as they are.
-func (j *judge) volumeNames(spec *swarm.ServiceSpec, m mount.Mount) (names []string) {
+func (az *authorizer) volumeNames(spec *swarm.ServiceSpec, m mount.Mount) (names []string) {
 	if m.Type != mount.TypeVolume || m.Source == "" {
 		return nil
 	}
@@ -98,8 +98,8 @@ func (j *judge) volumeNames(spec *swarm.ServiceSpec, m mount.Mount) (names []str
 		return []string{m.Source}
 	}
 	slots := int(min(max(specs.TasksAskedFor(spec, 0), 1), maxObjects+1)) // claimVolumes refuses more
-	if svc := j.serviceNamed(spec.Name); svc != nil {
-		for t := range j.snap.TasksOfService(svc.ID) { // scaling down may leave high slots
+	if svc := az.serviceNamed(spec.Name); svc != nil {
+		for t := range az.snap.TasksOfService(svc.ID) { // scaling down may leave high slots
 			slots = max(slots, t.Slot)
 		}
 	}
@@ -110,19 +110,19 @@ func (j *judge) volumeNames(spec *swarm.ServiceSpec, m mount.Mount) (names []str
 }
 
 // serviceNamed returns the stored service that has a name, or gets it by a rename in this transaction.
-func (j *judge) serviceNamed(name string) *cluster.Service {
-	for _, c := range j.changes {
-		if next, ok := c.Object.(*cluster.Service); ok && next.Spec.Name == name && j.snap.Service(c.ID) != nil {
-			return j.snap.Service(c.ID)
+func (az *authorizer) serviceNamed(name string) *cluster.Service {
+	for _, c := range az.changes {
+		if next, ok := c.Object.(*cluster.Service); ok && next.Spec.Name == name && az.snap.Service(c.ID) != nil {
+			return az.snap.Service(c.ID)
 		}
 	}
-	return j.snap.ServiceNamed(name)
+	return az.snap.ServiceNamed(name)
 }
 
 // mountsVolume reports whether a spec has a volume in a mount that meets a condition.
-func (j *judge) mountsVolume(spec *swarm.ServiceSpec, name string, meets func(mount.Mount) bool) bool {
+func (az *authorizer) mountsVolume(spec *swarm.ServiceSpec, name string, meets func(mount.Mount) bool) bool {
 	return slices.ContainsFunc(containerOf(spec).Mounts, func(m mount.Mount) bool {
-		return meets(m) && slices.Contains(j.volumeNames(spec, m), name)
+		return meets(m) && slices.Contains(az.volumeNames(spec, m), name)
 	})
 }
 
@@ -135,60 +135,60 @@ func declaredBy(m mount.Mount) string {
 
 // ownsVolume allows a volume that is recorded for the stack, one that an administrator has deployed as the stack's own,
 // and a name that nobody has used.
-func (j *judge) ownsVolume(stack, field, name string) *fault {
-	refuse := func(why string) *fault {
-		return &fault{field, "volume " + name + " " + why, "choose another name, or " + deployIt}
+func (az *authorizer) ownsVolume(stack, field, name string) *denial {
+	refuse := func(reason string) *denial {
+		return &denial{field, "volume " + name + " " + reason, "choose another name, or " + deployIt}
 	}
 	hasOptions := func(m mount.Mount) bool {
 		return m.VolumeOptions != nil && len(cmp.Or(m.VolumeOptions.DriverConfig, &mount.Driver{}).Options) > 0
 	}
-	owner := cmp.Or(j.snap.Cluster().VolumeOwners[name], j.claims[name])
+	owner := cmp.Or(az.snap.Cluster().VolumeOwners[name], az.claims[name])
 	switch {
-	case j.had(stack, func(s *swarm.ServiceSpec) bool { return j.mountsVolume(s, name, hasOptions) }):
+	case az.stackHasUsed(stack, func(s *swarm.ServiceSpec) bool { return az.mountsVolume(s, name, hasOptions) }):
 		return refuse("was deployed with driver options")
 	case owner != "" && owner != stack:
 		return refuse("belongs to another stack")
 	}
-	isDeployed := owner == stack || j.had(stack, func(s *swarm.ServiceSpec) bool {
-		return j.mountsVolume(s, name, func(m mount.Mount) bool { return declaredBy(m) == stack })
+	isDeployed := owner == stack || az.stackHasUsed(stack, func(s *swarm.ServiceSpec) bool {
+		return az.mountsVolume(s, name, func(m mount.Mount) bool { return declaredBy(m) == stack })
 	})
-	if j.neighbour(stack, func(s *swarm.ServiceSpec) bool {
-		return j.mountsVolume(s, name, func(m mount.Mount) bool { return !isDeployed || declaredBy(m) != "" })
+	if az.serviceOutside(stack, func(s *swarm.ServiceSpec) bool {
+		return az.mountsVolume(s, name, func(m mount.Mount) bool { return !isDeployed || declaredBy(m) != "" })
 	}) != nil {
 		return refuse("is used outside the stack")
 	}
 	if isDeployed {
 		return nil
 	}
-	exists := j.snap.Volume(name) != nil
-	for n := range j.snap.Nodes() {
+	exists := az.snap.Volume(name) != nil
+	for n := range az.snap.Nodes() {
 		_, has := n.Volume(name)
 		exists = exists || has
 		if !has && !n.LacksVolume(name) && n.FeatureLevel() < cluster.FeatureAccess.Level { // newer ones check it themselves
-			return &fault{field, fmt.Sprintf("node %s does not report whether it has a volume %s",
+			return &denial{field, fmt.Sprintf("node %s does not report whether it has a volume %s",
 				nodename.Of(n), name),
 				"an administrator can upgrade or remove that node"}
 		}
 	}
 	if exists {
-		return &fault{field, "volume " + name + " exists, and is not recorded as this stack's",
+		return &denial{field, "volume " + name + " exists, and is not recorded as this stack's",
 			"choose another name, or " + deployOnce + ", without 'external'"}
 	}
-	return j.newName(stack, field, name)
+	return az.newName(stack, field, name)
 }
 
 // HasVolume reports whether one of the key's stacks may mount a volume.
 func HasVolume(snap *cluster.Snapshot, grant *cluster.Grant, name string) bool {
-	j := &judge{snap: snap, grant: grant}
-	return slices.ContainsFunc(grant.Stacks, func(stack string) bool { return j.ownsVolume(stack, "", name) == nil })
+	az := &authorizer{snap: snap, grant: grant}
+	return slices.ContainsFunc(grant.Stacks, func(stack string) bool { return az.ownsVolume(stack, "", name) == nil })
 }
 
 // written yields the volumes that a spec can write to, each with the index of its mount.
-func (j *judge) written(spec *swarm.ServiceSpec) iter.Seq2[int, string] {
+func (az *authorizer) written(spec *swarm.ServiceSpec) iter.Seq2[int, string] {
 	return func(yield func(int, string) bool) {
 		for i, m := range containerOf(spec).Mounts {
 			_, isSeeded := cluster.Seed(m)
-			for _, name := range j.volumeNames(spec, m) {
+			for _, name := range az.volumeNames(spec, m) {
 				if (!m.ReadOnly || isSeeded) && !yield(i, name) {
 					return
 				}
@@ -198,11 +198,11 @@ func (j *judge) written(spec *swarm.ServiceSpec) iter.Seq2[int, string] {
 }
 
 // writesForLocked refuses to write to a volume of a locked service, which may run what it finds there.
-func (j *judge) writesForLocked(stack string, spec *swarm.ServiceSpec) *fault {
-	for i, name := range j.written(spec) {
-		mountsIt := func(s *swarm.ServiceSpec) bool { return s.Name != spec.Name && j.mountsVolume(s, name, anyMount) }
-		if svc := j.lockedUser(stack, mountsIt); svc != nil {
-			return &fault{mountField(i) + "Source",
+func (az *authorizer) writesForLocked(stack string, spec *swarm.ServiceSpec) *denial {
+	for i, name := range az.written(spec) {
+		mountsIt := func(s *swarm.ServiceSpec) bool { return s.Name != spec.Name && az.mountsVolume(s, name, anyMount) }
+		if svc := az.lockedUser(stack, mountsIt); svc != nil {
+			return &denial{mountField(i) + "Source",
 				fmt.Sprintf("volume %s is also mounted by %s, which the key may not change", name, svc.Spec.Name),
 				"mount it read-only, or " + deployIt}
 		}
@@ -211,14 +211,14 @@ func (j *judge) writesForLocked(stack string, spec *swarm.ServiceSpec) *fault {
 }
 
 // claimVolumes records the volumes of an admitted service as its stack's.
-func (j *judge) claimVolumes(svc *cluster.Service) *fault {
-	stack, owners := StackOf(svc), j.snap.Cluster().VolumeOwners
+func (az *authorizer) claimVolumes(svc *cluster.Service) *denial {
+	stack, owners := StackOf(svc), az.snap.Cluster().VolumeOwners
 	for i, m := range containerOf(&svc.Spec).Mounts {
-		for _, name := range j.volumeNames(&svc.Spec, m) {
+		for _, name := range az.volumeNames(&svc.Spec, m) {
 			if owners[name] != "" {
 				continue
 			}
-			if j.claims[name] = stack; count(owners, stack)+count(j.claims, stack) > maxObjects {
+			if az.claims[name] = stack; count(owners, stack)+count(az.claims, stack) > maxObjects {
 				return tooMany(mountField(i)+"Source", "volume", stack)
 			}
 		}
@@ -241,14 +241,14 @@ func CheckVolumeOwners(snap *cluster.Snapshot, changes []cluster.Change) error {
 	if cl := snap.Cluster(); cl == nil || len(cl.VolumeOwners) == 0 {
 		return nil
 	}
-	j := &judge{snap: snap}
+	az := &authorizer{snap: snap}
 	for _, c := range changes {
 		svc, ok := c.Object.(*cluster.Service)
 		if !ok {
 			continue
 		}
 		for _, m := range containerOf(&svc.Spec).Mounts {
-			for _, name := range j.volumeNames(&svc.Spec, m) {
+			for _, name := range az.volumeNames(&svc.Spec, m) {
 				owner := snap.Cluster().VolumeOwners[name]
 				hasKey := slices.ContainsFunc(snap.Cluster().Grants, func(g cluster.Grant) bool {
 					return slices.Contains(g.Stacks, owner)

@@ -21,8 +21,8 @@ func isNoNetwork(o cluster.Object) bool {
 }
 
 // network checks a change of a network.
-func (j *judge) network(c cluster.Change, n *cluster.Network) *fault {
-	if old := j.snap.Network(c.ID); isNoNetwork(n) || old != nil && reflect.DeepEqual(old.Spec, n.Spec) {
+func (az *authorizer) network(c cluster.Change, n *cluster.Network) *denial {
+	if old := az.snap.Network(c.ID); isNoNetwork(n) || old != nil && reflect.DeepEqual(old.Spec, n.Spec) {
 		return nil // a removal
 	}
 	driver, ipam := cmp.Or(n.Spec.DriverConfiguration, &swarm.Driver{}), cmp.Or(n.Spec.IPAMOptions, &swarm.IPAMOptions{})
@@ -36,15 +36,15 @@ func (j *judge) network(c cluster.Change, n *cluster.Network) *fault {
 		onlyOptions("IPAMOptions.Driver.Options", ipam.Driver.Options),
 	)
 	if f != nil {
-		f.cure = "remove it, or " + deployOnce
+		f.hint = "remove it, or " + deployOnce
 	}
 	return f
 }
 
 // networks checks which networks a service joins, and under which names.
-func (j *judge) networks(stack string, spec *swarm.ServiceSpec) *fault {
+func (az *authorizer) networks(stack string, spec *swarm.ServiceSpec) *denial {
 	for i, a := range spec.TaskTemplate.Networks {
-		field, n := fmt.Sprintf("TaskTemplate.Networks[%d].Target", i), j.object(cluster.KindNetwork, a.Target)
+		field, n := fmt.Sprintf("TaskTemplate.Networks[%d].Target", i), az.object(cluster.KindNetwork, a.Target)
 		if isNoNetwork(n) {
 			continue
 		}
@@ -55,14 +55,14 @@ func (j *judge) networks(stack string, spec *swarm.ServiceSpec) *fault {
 			return f
 		}
 		// Names count only on the stack's own networks, so they can mislead only a guest that an administrator has let in.
-		guest := j.neighbour(stack, func(other *swarm.ServiceSpec) bool {
+		guest := az.serviceOutside(stack, func(other *swarm.ServiceSpec) bool {
 			return slices.ContainsFunc(other.TaskTemplate.Networks, func(b swarm.NetworkAttachmentConfig) bool {
 				return b.Target == a.Target
 			})
 		})
 		for _, name := range namesOf(spec) {
-			if guest != nil && j.misleads(stack, name.text) {
-				return &fault{name.field, fmt.Sprintf("service %s is on the same network, and could mistake the name %q",
+			if guest != nil && az.misleads(stack, name.text) {
+				return &denial{name.field, fmt.Sprintf("service %s is on the same network, and could mistake the name %q",
 					guest.Spec.Name, name.text), "choose another name, or " + deployOnce}
 			}
 		}
@@ -72,19 +72,19 @@ func (j *judge) networks(stack string, spec *swarm.ServiceSpec) *fault {
 
 // ingressName checks the host name of a service on the ingress network, which all stacks share. The engine answers
 // their lookups with it. Aliases do not count there, and the name of a container ends in a random id.
-func (j *judge) ingressName(stack string, spec *swarm.ServiceSpec) *fault {
+func (az *authorizer) ingressName(stack string, spec *swarm.ServiceSpec) *denial {
 	name := containerOf(spec).Hostname
 	hasIt := func(s *swarm.ServiceSpec) bool {
 		return containerOf(s).Hostname == name && (cluster.HasDomain(s.Labels) || len(portsOf(s)) > 0)
 	}
-	if name == "" || !hasIt(spec) || j.had(stack, hasIt) {
+	if name == "" || !hasIt(spec) || az.stackHasUsed(stack, hasIt) {
 		return nil
 	}
-	isOwn := strings.HasPrefix(name, stack+"-") || j.newName(stack, "", name) == nil
-	if isOwn && !strings.ContainsAny(name, ".{") && !j.misleads(stack, name) {
+	isOwn := strings.HasPrefix(name, stack+"-") || az.newName(stack, "", name) == nil
+	if isOwn && !strings.ContainsAny(name, ".{") && !az.misleads(stack, name) {
 		return nil
 	}
-	return &fault{containerField + "Hostname",
+	return &denial{containerField + "Hostname",
 		fmt.Sprintf("with a port or domain, other stacks could mistake the name %q", name),
 		"use a new name without dots that begins with " + stack + "-, or " + deployOnce}
 }
@@ -107,11 +107,11 @@ func namesOf(spec *swarm.ServiceSpec) []hostName {
 }
 
 // misleads reports whether a name is new to the stack, and may mean another stack's service or a host outside.
-func (j *judge) misleads(stack, name string) bool {
+func (az *authorizer) misleads(stack, name string) bool {
 	hasIt := func(spec *swarm.ServiceSpec) bool {
 		return slices.ContainsFunc(namesOf(spec), func(n hostName) bool { return strings.EqualFold(n.text, name) })
 	}
-	return !j.had(stack, hasIt) && (strings.ContainsAny(name, ".{") || j.neighbour(stack, hasIt) != nil)
+	return !az.stackHasUsed(stack, hasIt) && (strings.ContainsAny(name, ".{") || az.serviceOutside(stack, hasIt) != nil)
 }
 
 func containerOf(spec *swarm.ServiceSpec) *swarm.ContainerSpec {

@@ -39,80 +39,80 @@ func StackOf(o cluster.Object) string {
 
 // Owns refuses an object that is not in one of the key's stacks.
 func Owns(grant *cluster.Grant, o cluster.Object) error {
-	return refusal(grant, title(o), (&judge{grant: grant}).owner(o, nil))
+	return refusal(grant, title(o), (&authorizer{grant: grant}).owner(o, nil))
 }
 
-func (j *judge) deploys(stack string) bool {
-	return stack != "" && slices.Contains(j.grant.Stacks, stack)
+func (az *authorizer) deploys(stack string) bool {
+	return stack != "" && slices.Contains(az.grant.Stacks, stack)
 }
 
 // notOwned refuses an object of another stack, or of none.
-func notOwned(grant *cluster.Grant, stack string) *fault {
-	cure := "this is not part of a stack, so only an administrator can change it"
+func notOwned(grant *cluster.Grant, stack string) *denial {
+	hint := "this is not part of a stack, so only an administrator can change it"
 	if stack != "" {
-		cure = "check the stack's name; " + grantIt + grants.Command(grant, cluster.Grant{Stacks: []string{stack}})
+		hint = "check the stack's name; " + grantIt + grants.Command(grant, cluster.Grant{Stacks: []string{stack}})
 	}
-	return &fault{stackField, "the key may deploy only " + strings.Join(grant.Stacks, ", "), cure}
+	return &denial{stackField, "the key may deploy only " + strings.Join(grant.Stacks, ", "), hint}
 }
 
 // owner checks whose an object is before and after a change. One of the two may be nil.
-func (j *judge) owner(old, next cluster.Object) *fault {
+func (az *authorizer) owner(old, next cluster.Object) *denial {
 	o := cmp.Or(old, next)
 	switch {
 	case old == nil && isNoNetwork(next): // it is created for its first service
 		return nil
 	case old == nil && annotations(o).Labels[specs.LabelPredefined] != "" && o.Kind() == cluster.KindNetwork:
 		return notForKeys("TaskTemplate.Networks.Target", "a host network")
-	case !j.deploys(StackOf(o)):
-		return notOwned(j.grant, StackOf(o))
+	case !az.deploys(StackOf(o)):
+		return notOwned(az.grant, StackOf(o))
 	case next != nil && StackOf(next) != StackOf(o):
-		return &fault{stackField, "an object cannot be moved to another stack", "an administrator can change the label"}
-	case isRename(old, next) && !j.hadName(next):
-		return j.newName(StackOf(o), "Name", next.ObjectName())
+		return &denial{stackField, "an object cannot be moved to another stack", "an administrator can change the label"}
+	case isRename(old, next) && !az.stackHasUsedName(next):
+		return az.newName(StackOf(o), "Name", next.ObjectName())
 	case old != nil, o.Kind() == cluster.KindTask, o.Kind() == cluster.KindRelease:
 		return nil
-	case j.hadName(o):
-		return j.objectLimit(o)
+	case az.stackHasUsedName(o):
+		return az.objectLimit(o)
 	}
-	return cmp.Or(j.newName(StackOf(o), "Name", annotations(o).Name), j.objectLimit(o))
+	return cmp.Or(az.newName(StackOf(o), "Name", annotations(o).Name), az.objectLimit(o))
 }
 
 func isRename(old, next cluster.Object) bool {
 	return old != nil && next != nil && old.Kind() == cluster.KindService && old.ObjectName() != next.ObjectName()
 }
 
-// hadName reports whether a new object has the name of one that its stack has or had, as a new version does.
-func (j *judge) hadName(o cluster.Object) bool {
+// stackHasUsedName reports whether a new object has the name of one that its stack has or had, as a new version does.
+func (az *authorizer) stackHasUsedName(o cluster.Object) bool {
 	name, stack := annotations(o).Name, StackOf(o)
 	if o.Kind() == cluster.KindService {
-		return j.had(stack, func(spec *swarm.ServiceSpec) bool { return spec.Name == name })
+		return az.stackHasUsed(stack, func(spec *swarm.ServiceSpec) bool { return spec.Name == name })
 	}
-	current, ok := contentversions.Current(j.snap, o.Kind(), name)
+	current, ok := contentversions.Current(az.snap, o.Kind(), name)
 	return ok && current.Stack() == stack
 }
 
 // newName keeps a key from taking a name that another stack will want, or that looks like an id.
-func (j *judge) newName(stack, field, name string) *fault {
+func (az *authorizer) newName(stack, field, name string) *denial {
 	if !strings.HasPrefix(name, stack+"_") {
-		return &fault{field, fmt.Sprintf("the new name %q does not begin with %s_", name, stack),
+		return &denial{field, fmt.Sprintf("the new name %q does not begin with %s_", name, stack),
 			"leave out 'name:', or " + deployOnce}
 	}
-	if other := j.otherStackFor(stack, name); other != "" {
-		return &fault{field, fmt.Sprintf("the new name %q looks like one of stack %s", name, other),
+	if other := az.otherStackFor(stack, name); other != "" {
+		return &denial{field, fmt.Sprintf("the new name %q looks like one of stack %s", name, other),
 			"choose another name, or " + deployOnce}
 	}
 	return nil
 }
 
 // otherStackFor returns a stack that fits a name at least as well as the given one, or "".
-func (j *judge) otherStackFor(stack, name string) string {
+func (az *authorizer) otherStackFor(stack, name string) string {
 	begins := func(s string) bool { return strings.HasPrefix(strings.ToLower(name), strings.ToLower(s)+"_") }
 	var known []string
-	for _, g := range j.snap.Cluster().Grants {
+	for _, g := range az.snap.Cluster().Grants {
 		known = append(known, g.Stacks...)
 	}
 	for _, k := range []cluster.Kind{cluster.KindService, cluster.KindNetwork, cluster.KindSecret, cluster.KindConfig} {
-		for o := range j.snap.Objects(k) {
+		for o := range az.snap.Objects(k) {
 			known = append(known, StackOf(o))
 		}
 	}
@@ -134,17 +134,17 @@ func StackFor(grant *cluster.Grant, name string) (stack string) {
 	return stack
 }
 
-// had reports whether a spec that the stack has, or can roll back to, meets a condition. Each such spec was deployed
+// stackHasUsed reports whether a spec that the stack has, or can roll back to, meets a condition. Each such spec was deployed
 // by an administrator, or admitted here.
-func (j *judge) had(stack string, meets func(*swarm.ServiceSpec) bool) bool {
-	for svc := range j.snap.Services() {
+func (az *authorizer) stackHasUsed(stack string, meets func(*swarm.ServiceSpec) bool) bool {
+	for svc := range az.snap.Services() {
 		before := svc.PreviousSpec
 		if StackOf(svc) == stack &&
 			(meets(&svc.Spec) || before != nil && before.Labels[stacklabel.Key] == stack && meets(before)) {
 			return true
 		}
 	}
-	for r := range j.snap.Releases() {
+	for r := range az.snap.Releases() {
 		for i := range r.Services {
 			if r.Stack == stack && meets(&r.Services[i]) {
 				return true
@@ -154,9 +154,9 @@ func (j *judge) had(stack string, meets func(*swarm.ServiceSpec) bool) bool {
 	return false
 }
 
-// neighbour returns a service outside a stack that meets a condition, or nil.
-func (j *judge) neighbour(stack string, meets func(*swarm.ServiceSpec) bool) *cluster.Service {
-	for svc := range j.snap.Services() {
+// serviceOutside returns a service outside a stack that meets a condition, or nil.
+func (az *authorizer) serviceOutside(stack string, meets func(*swarm.ServiceSpec) bool) *cluster.Service {
+	for svc := range az.snap.Services() {
 		if StackOf(svc) != stack && meets(&svc.Spec) {
 			return svc
 		}
@@ -165,10 +165,10 @@ func (j *judge) neighbour(stack string, meets func(*swarm.ServiceSpec) bool) *cl
 }
 
 // foreign refuses the use of a network, secret or config that is not the stack's. o may be nil.
-func foreign(stack, field string, k cluster.Kind, name string, o cluster.Object) *fault {
+func foreign(stack, field string, k cluster.Kind, name string, o cluster.Object) *denial {
 	if o != nil && StackOf(o) == stack {
 		return nil
 	}
-	return &fault{field, fmt.Sprintf("%s %s is not part of stack %s", k, name, stack),
+	return &denial{field, fmt.Sprintf("%s %s is not part of stack %s", k, name, stack),
 		fmt.Sprintf("an administrator can create it with the label %s=%s, or deploy the service", stacklabel.Key, stack)}
 }

@@ -18,89 +18,89 @@ import (
 const containerField = "TaskTemplate.ContainerSpec."
 
 // service adds a change of a service to the result, or refuses it.
-func (j *judge) service(c cluster.Change) *fault {
-	old := j.snap.Service(c.ID)
-	asked, _ := c.Object.(*cluster.Service)
+func (az *authorizer) service(c cluster.Change) *denial {
+	old := az.snap.Service(c.ID)
+	requested, _ := c.Object.(*cluster.Service)
 	if old != nil {
-		if f := j.locked(old); f != nil {
-			if asked != nil && specs.SameMeaning(old.Spec, asked.Spec) {
+		if f := az.locked(old); f != nil {
+			if requested != nil && specs.SameMeaning(old.Spec, requested.Spec) {
 				return nil // storing it would run a job again, or exchange the login
 			}
 			return f
 		}
 	}
-	if f := j.keepsRestrictions(old, asked); f != nil {
+	if f := az.keepsRestrictions(old, requested); f != nil {
 		return f
 	}
-	if asked != nil {
-		next, stack := *asked, StackOf(asked)
-		next.Spec.Labels = restriction.Pinned(j.snap, old, next.Spec.Labels)
-		if f := j.checkSpec(stack, &next.Spec); f != nil {
+	if requested != nil {
+		next, stack := *requested, StackOf(requested)
+		next.Spec.Labels = restriction.Pinned(az.snap, old, next.Spec.Labels)
+		if f := az.checkSpec(stack, &next.Spec); f != nil {
 			return f
 		}
 		// A failed update goes back by itself, so the key could choose an administrator's earlier spec.
-		if before := next.PreviousSpec; before != nil && old != nil && !j.mayReturnTo(stack, before) {
+		if before := next.PreviousSpec; before != nil && old != nil && !az.mayReturnTo(stack, before) {
 			next.PreviousSpec, next.PreviousSpecVersion = &old.Spec, old.SpecVersion
 			next.PreviousRegistryAuth = old.RegistryAuth
 			specs.KeepNameOnRollback(&next)
 		}
-		j.guardImage(stack, &next)
-		if f := cmp.Or(j.replicaLimit(stack), j.reservationLimit(stack), j.claimVolumes(&next)); f != nil {
+		az.checkRegistryImage(stack, &next)
+		if f := cmp.Or(az.replicaLimit(stack), az.reservationLimit(stack), az.claimVolumes(&next)); f != nil {
 			return f
 		}
 		c.Object = &next
 	}
-	j.result.Changes = append(j.result.Changes, c)
+	az.result.Changes = append(az.result.Changes, c)
 	return nil
 }
 
-func (j *judge) mayReturnTo(stack string, spec *swarm.ServiceSpec) bool {
-	return StackOf(&cluster.Service{Service: swarm.Service{Spec: *spec}}) == stack && j.checkSpec(stack, spec) == nil
+func (az *authorizer) mayReturnTo(stack string, spec *swarm.ServiceSpec) bool {
+	return StackOf(&cluster.Service{Service: swarm.Service{Spec: *spec}}) == stack && az.checkSpec(stack, spec) == nil
 }
 
 // locked returns why the key may only leave a stored service unchanged, or nil.
-func (j *judge) locked(svc *cluster.Service) *fault {
-	f := j.checkSpec(StackOf(svc), &svc.Spec)
+func (az *authorizer) locked(svc *cluster.Service) *denial {
+	f := az.checkSpec(StackOf(svc), &svc.Spec)
 	if f == nil {
 		return nil
 	}
-	cure := "the key can only leave this service unchanged, so ask an administrator"
-	if of := j.references(StackOf(svc), &svc.Spec); of != nil && *of == *f { // this advice frees the service
-		cure = "the key can only leave this service unchanged; " + f.cure
+	hint := "the key can only leave this service unchanged, so ask an administrator"
+	if of := az.references(StackOf(svc), &svc.Spec); of != nil && *of == *f { // this advice frees the service
+		hint = "the key can only leave this service unchanged; " + f.hint
 	}
-	return &fault{f.field, f.why + ", and the service has that now", cure}
+	return &denial{f.field, f.reason + ", and the service has that now", hint}
 }
 
 // checkSpec returns the first thing in a spec that the key may not set.
-func (j *judge) checkSpec(stack string, spec *swarm.ServiceSpec) *fault {
-	if f := j.checkAlone(stack, spec); f != nil {
+func (az *authorizer) checkSpec(stack string, spec *swarm.ServiceSpec) *denial {
+	if f := az.checkAlone(stack, spec); f != nil {
 		return f
 	}
-	return j.writesForLocked(stack, spec)
+	return az.writesForLocked(stack, spec)
 }
 
 // checkAlone is checkSpec without a look at the locked services of the stack.
-func (j *judge) checkAlone(stack string, spec *swarm.ServiceSpec) *fault {
+func (az *authorizer) checkAlone(stack string, spec *swarm.ServiceSpec) *denial {
 	task := &spec.TaskTemplate
 	if task.ContainerSpec == nil {
 		return notForKeys("TaskTemplate.Runtime", "a service without containers")
 	}
 	return cmp.Or(
-		j.mounts(stack, spec),
+		az.mounts(stack, spec),
 		unlisted("", reflect.ValueOf(spec)),
 		oneOf("TaskTemplate.Runtime", task.Runtime, swarm.RuntimeContainer),
 		checkLabels("Labels", stack, spec.Labels, serviceLabels...),
 		checkContainer(stack, task.ContainerSpec),
 		checkLogDriver(task.LogDriver),
-		j.keptImages(stack, task),
-		j.references(stack, spec),
-		j.networks(stack, spec),
-		j.ingressName(stack, spec),
-		j.ports(stack, spec),
-		j.domains(stack, spec),
-		j.placement(stack, task.Placement),
-		j.sharers(stack, spec),
-		j.placementGroup(stack, spec),
+		az.storedImages(stack, task),
+		az.references(stack, spec),
+		az.networks(stack, spec),
+		az.ingressName(stack, spec),
+		az.ports(stack, spec),
+		az.domains(stack, spec),
+		az.placement(stack, task.Placement),
+		az.sharers(stack, spec),
+		az.placementGroup(stack, spec),
 	)
 }
 
@@ -111,7 +111,7 @@ const maxUlimit = 1 << 20
 var defaultCapabilities = strings.Fields("AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD NET_BIND_SERVICE " +
 	"NET_RAW SETFCAP SETGID SETPCAP SETUID SYS_CHROOT")
 
-func checkContainer(stack string, c *swarm.ContainerSpec) *fault {
+func checkContainer(stack string, c *swarm.ContainerSpec) *denial {
 	for _, name := range c.CapabilityAdd {
 		if !slices.Contains(defaultCapabilities, strings.TrimPrefix(strings.ToUpper(name), "CAP_")) {
 			return notForKeys(containerField+"CapabilityAdd", fmt.Sprintf("%q, which containers lack by default", name))
@@ -134,7 +134,7 @@ func checkContainer(stack string, c *swarm.ContainerSpec) *fault {
 }
 
 // checkLogDriver allows the drivers that take neither an address nor a path of the host.
-func checkLogDriver(d *swarm.Driver) *fault {
+func checkLogDriver(d *swarm.Driver) *denial {
 	if d == nil {
 		return nil
 	}
@@ -145,9 +145,9 @@ func checkLogDriver(d *swarm.Driver) *fault {
 }
 
 // lockedUser returns a service of the stack that meets a condition and is locked, or nil.
-func (j *judge) lockedUser(stack string, meets func(*swarm.ServiceSpec) bool) *cluster.Service {
-	for svc := range j.snap.Services() {
-		if StackOf(svc) == stack && meets(&svc.Spec) && j.isLocked(svc, map[string]bool{}) {
+func (az *authorizer) lockedUser(stack string, meets func(*swarm.ServiceSpec) bool) *cluster.Service {
+	for svc := range az.snap.Services() {
+		if StackOf(svc) == stack && meets(&svc.Spec) && az.isLocked(svc, map[string]bool{}) {
 			return svc
 		}
 	}
@@ -155,15 +155,15 @@ func (j *judge) lockedUser(stack string, meets func(*swarm.ServiceSpec) bool) *c
 }
 
 // isLocked reports whether a service has what the key may not set, or writes to a volume of one that is locked.
-func (j *judge) isLocked(svc *cluster.Service, seen map[string]bool) bool {
+func (az *authorizer) isLocked(svc *cluster.Service, seen map[string]bool) bool {
 	stack := StackOf(svc)
-	if seen[svc.ID] = true; j.checkAlone(stack, &svc.Spec) != nil {
+	if seen[svc.ID] = true; az.checkAlone(stack, &svc.Spec) != nil {
 		return true
 	}
-	for _, name := range j.written(&svc.Spec) {
-		for other := range j.snap.Services() {
-			if !seen[other.ID] && StackOf(other) == stack && j.mountsVolume(&other.Spec, name, anyMount) &&
-				j.isLocked(other, seen) {
+	for _, name := range az.written(&svc.Spec) {
+		for other := range az.snap.Services() {
+			if !seen[other.ID] && StackOf(other) == stack && az.mountsVolume(&other.Spec, name, anyMount) &&
+				az.isLocked(other, seen) {
 				return true
 			}
 		}

@@ -186,8 +186,8 @@ func TestSendersPushOutOnlyTheirOwnLines(t *testing.T) {
 	}
 	store("ann", cluster.AccessDone, 10)
 	store("ann", cluster.AccessRefused, 5)
-	store("ci", cluster.AccessDone, keptCarriedOut)
-	store("ci", cluster.AccessRefused, 2*keptCarriedOut)
+	store("ci", cluster.AccessDone, maxStoredCarriedOut)
+	store("ci", cluster.AccessRefused, 2*maxStoredCarriedOut)
 	got := map[string]int{}
 	for e := range w.snapshot().AccessEntries() {
 		got[e.Who+" "+string(e.Result)]++
@@ -201,14 +201,14 @@ func TestSendersPushOutOnlyTheirOwnLines(t *testing.T) {
 func TestShortLivedContainersAreOneSender(t *testing.T) {
 	w := newWorld(t, ci)
 	var lines []*cluster.AccessEntry
-	for i := range keptCarriedOut + 10 {
+	for i := range maxStoredCarriedOut + 10 {
 		e := &cluster.AccessEntry{ID: fmt.Sprint(i), Time: time.Unix(int64(i), 0), Who: "ann", Result: cluster.AccessDone}
 		if lines = append(lines, e); i >= 3 {
 			e.Who = fmt.Sprintf("container %012x", i)
 		}
 	}
 	_ = w.store(t.Context(), lines)
-	if got := Entries(w.snapshot()); len(got) != keptCarriedOut || got[2].Who != "ann" {
+	if got := Entries(w.snapshot()); len(got) != maxStoredCarriedOut || got[2].Who != "ann" {
 		t.Errorf("%d lines are kept, and the third is %+v", len(got), got[2])
 	}
 }
@@ -226,7 +226,7 @@ func TestRefusalsLeaveAChangeThatMayHaveBeenMade(t *testing.T) {
 		flood()
 		w.Handler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) })).
 			ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(left, "DELETE", "/services/svc1", nil))
-		for range keptOthers/waitingOthers + 1 {
+		for range maxStoredOthers/waitingOthers + 1 {
 			_ = w.Flush(t.Context())
 			flood()
 		}

@@ -48,15 +48,15 @@ func (l *Log) serve(route api.Route, a action, next http.Handler, w http.Respons
 		body.limit = httpapi.MaxBody
 		r.Body = readCloser{io.TeeReader(r.Body, &body), r.Body}
 	}
-	answer := &watchedAnswer{ResponseWriter: w, refusal: head{limit: apierror.MaxBody}}
-	answer.mayRefuse = route == api.Check
-	answer.log = func() {
-		if succeeded(answer.status) && w.Header().Get(api.HeaderUnchanged) != "" {
+	response := &watchedResponse{ResponseWriter: w, refusal: head{limit: apierror.MaxBody}}
+	response.mayRefuse = route == api.Check
+	response.log = func() {
+		if succeeded(response.status) && w.Header().Get(api.HeaderUnchanged) != "" {
 			return
 		}
 		e := cluster.AccessEntry{Who: caller.Of(r.Context()).Name()}
-		e.Result, e.Reason = a.result(answer.status, answer.refusal.bytes, r.Context().Err() != nil)
-		if p := refusedIn(answer); p != nil {
+		e.Result, e.Reason = a.result(response.status, response.refusal.bytes, r.Context().Err() != nil)
+		if p := refusedIn(response); p != nil {
 			e.Result, e.Reason = cluster.AccessRefused, word(p.Field)
 			a.words, subject = "deploy "+p.Kind, p.Name
 		}
@@ -73,9 +73,9 @@ func (l *Log) serve(route api.Route, a action, next http.Handler, w http.Respons
 		}
 		l.add(e)
 	}
-	defer answer.end() // also if the handler breaks the connection by a panic
-	next.ServeHTTP(answer, r)
-	answer.begin(http.StatusOK)
+	defer response.end() // also if the handler breaks the connection by a panic
+	next.ServeHTTP(response, r)
+	response.begin(http.StatusOK)
 }
 
 // result leaves out the message of an error, which may quote a secret value.
@@ -99,9 +99,9 @@ func (a action) result(status int, refusal []byte, clientLeft bool) (_ cluster.A
 }
 
 // refusedIn returns the first object that a key may not deploy. 'stack deploy' learns that from [api.Check], and stops.
-func refusedIn(answer *watchedAnswer) *api.Problem {
+func refusedIn(response *watchedResponse) *api.Problem {
 	var checked api.CheckAnswer
-	if !answer.mayRefuse || json.Unmarshal(answer.refusal.bytes, &checked) != nil {
+	if !response.mayRefuse || json.Unmarshal(response.refusal.bytes, &checked) != nil {
 		return nil
 	}
 	for _, p := range checked.Problems {
@@ -130,8 +130,8 @@ func (h *head) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// watchedAnswer calls log once: when a success begins, because a stream may last for hours, or when an error has ended.
-type watchedAnswer struct {
+// watchedResponse calls log once: when a success begins, because a stream may last for hours, or when an error has ended.
+type watchedResponse struct {
 	http.ResponseWriter
 	log     func()
 	status  int
@@ -140,39 +140,39 @@ type watchedAnswer struct {
 	mayRefuse bool
 }
 
-func (a *watchedAnswer) isKept() bool { return a.mayRefuse || !succeeded(a.status) }
+func (a *watchedResponse) isBuffered() bool { return a.mayRefuse || !succeeded(a.status) }
 
-func (a *watchedAnswer) begin(status int) {
+func (a *watchedResponse) begin(status int) {
 	if a.status != 0 || status < http.StatusOK && status != http.StatusSwitchingProtocols {
 		return
 	}
-	if a.status = status; !a.isKept() {
+	if a.status = status; !a.isBuffered() {
 		a.log()
 	}
 }
 
-func (a *watchedAnswer) end() {
-	if a.isKept() {
+func (a *watchedResponse) end() {
+	if a.isBuffered() {
 		a.log()
 	}
 }
 
-func (a *watchedAnswer) WriteHeader(status int) {
+func (a *watchedResponse) WriteHeader(status int) {
 	a.begin(status)
 	a.ResponseWriter.WriteHeader(status)
 }
 
-func (a *watchedAnswer) Write(p []byte) (int, error) {
-	if a.begin(http.StatusOK); a.isKept() {
+func (a *watchedResponse) Write(p []byte) (int, error) {
+	if a.begin(http.StatusOK); a.isBuffered() {
 		_, _ = a.refusal.Write(p)
 	}
 	return a.ResponseWriter.Write(p)
 }
 
 // Hijack is for [http.ResponseController], which finds the other abilities of the connection by Unwrap.
-func (a *watchedAnswer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+func (a *watchedResponse) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	a.begin(http.StatusSwitchingProtocols)
 	return http.NewResponseController(a.ResponseWriter).Hijack()
 }
 
-func (a *watchedAnswer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+func (a *watchedResponse) Unwrap() http.ResponseWriter { return a.ResponseWriter }

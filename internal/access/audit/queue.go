@@ -45,18 +45,18 @@ func New(state func() *cluster.Snapshot, store func(context.Context, []*cluster.
 func (l *Log) add(e cluster.AccessEntry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	room := waitingOthers
+	capacity := waitingOthers
 	if carriedOut(&e) {
-		room = waitingCarriedOut
+		capacity = waitingCarriedOut
 		l.urgent.Send()
 	}
 	l.added.Send()
 	for _, w := range l.waiting {
 		if w.Who == e.Who && carriedOut(w) == carriedOut(&e) {
-			room--
+			capacity--
 		}
 	}
-	if room <= 0 {
+	if capacity <= 0 {
 		if e.What = uncounted; !carriedOut(&e) {
 			e.Reason = ""
 		}

@@ -13,8 +13,8 @@ import (
 
 // Requests that were carried out and those that were not have separate room, so that neither pushes out the other.
 const (
-	keptCarriedOut = 5000
-	keptOthers     = 1000
+	maxStoredCarriedOut = 5000
+	maxStoredOthers     = 1000
 )
 
 // IsOn reports whether the cluster logs requests.
@@ -56,7 +56,7 @@ func Append(snap *cluster.Snapshot, lines []*cluster.AccessEntry) *cluster.Txn {
 	}
 	others := slices.DeleteFunc(slices.Clone(all), carriedOut)
 	all = slices.DeleteFunc(all, func(e *cluster.AccessEntry) bool { return !carriedOut(e) })
-	for _, e := range slices.Concat(surplus(all, keptCarriedOut), surplus(others, keptOthers)) {
+	for _, e := range slices.Concat(surplus(all, maxStoredCarriedOut), surplus(others, maxStoredOthers)) {
 		txn.Changes = append(txn.Changes, cluster.RemoveOf(e))
 	}
 	return txn

@@ -22,9 +22,9 @@ func Quotes(text string) string { return Error(quotation.ReplaceAllString(text, 
 
 var jsonString = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 
-// Answer applies [Quotes] to the strings in the JSON lines that h answers with. It is for what the leader has worded
+// Responses applies [Quotes] to the strings in the JSON lines that h answers with. It is for what the leader has worded
 // from the whole state, such as the findings of doctor.
-func Answer(h http.Handler) http.Handler {
+func Responses(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.Header.Del("Accept-Encoding")
 		lines := &lineWriter{ResponseWriter: w}

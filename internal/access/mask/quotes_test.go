@@ -34,21 +34,21 @@ func TestQuotes(t *testing.T) {
 	}
 }
 
-func TestAnswerMasksLinesThatComeInPieces(t *testing.T) {
+func TestResponsesMasksLinesThatComeInPieces(t *testing.T) {
 	for text, want := range quotes {
 		body, _ := json.Marshal([]string{text})
 		body = append(append(body, '\n'), body...)
-		answer := httptest.NewRecorder()
-		Answer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		response := httptest.NewRecorder()
+		Responses(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 			w.WriteHeader(http.StatusOK)
 			for i := range body {
 				_, _ = w.Write(body[i : i+1])
 			}
-		})).ServeHTTP(answer, httptest.NewRequest("GET", "/", nil))
+		})).ServeHTTP(response, httptest.NewRequest("GET", "/", nil))
 		line, _ := json.Marshal([]string{want})
-		if got := answer.Body.String(); got != string(line)+"\n"+string(line) || answer.Header().Get("Content-Length") != "" {
-			t.Errorf("%s: got %s with %v", text, got, answer.Header())
+		if got := response.Body.String(); got != string(line)+"\n"+string(line) || response.Header().Get("Content-Length") != "" {
+			t.Errorf("%s: got %s with %v", text, got, response.Header())
 		}
 	}
 }

@@ -23,8 +23,8 @@ import (
 
 const (
 	protocol = "miniswarm-access"
-	// answerTimeout is longer than the daemon waits for its start and for the managers.
-	answerTimeout = time.Minute
+	// responseTimeout is longer than the daemon waits for its start and for the managers.
+	responseTimeout = time.Minute
 	// requestTimeout is how long a refusal waits for a request. A person at a terminal sends none.
 	requestTimeout = 3 * time.Second
 )
@@ -56,7 +56,7 @@ func Run(ctx context.Context, socket, grant string, in io.Reader, out io.Writer)
 
 // restrict returns the connection once the daemon has confirmed that it has only the rights of the grant.
 func restrict(conn net.Conn, grant string) (*upgrade.Conn, error) {
-	_ = conn.SetDeadline(time.Now().Add(answerTimeout))
+	_ = conn.SetDeadline(time.Now().Add(responseTimeout))
 	req := upgrade.NewRequest(api.ServeGrant.Method(), "miniswarm", api.ServeGrant.Path(grant))
 	stream, refusal, err := upgrade.Ask(conn, req, protocol)
 	if err != nil {
@@ -85,12 +85,12 @@ func refuse(ctx context.Context, in io.Reader, out io.Writer, err error) error {
 	case <-ctx.Done():
 	case req := <-first:
 		if body, _ := json.Marshal(apierror.Of(err)); req != nil {
-			answer := http.Response{
+			response := http.Response{
 				StatusCode: http.StatusForbidden, ProtoMajor: 1, ProtoMinor: 1, Request: req, Close: true,
 				Header:        http.Header{"Content-Type": {"application/json"}},
 				ContentLength: int64(len(body)), Body: io.NopCloser(bytes.NewReader(body)),
 			}
-			_ = answer.Write(out) // fails only if the client is gone
+			_ = response.Write(out) // fails only if the client is gone
 		}
 	}
 	return err
@@ -112,7 +112,7 @@ func Serve(ctx context.Context, w http.ResponseWriter, h http.Handler) error {
 		return nil
 	}
 	server := &http.Server{
-		Handler: h, ReadHeaderTimeout: answerTimeout,
+		Handler: h, ReadHeaderTimeout: responseTimeout,
 		BaseContext: func(net.Listener) context.Context { return requests },
 	}
 	_ = server.Serve(&single{Conn: conn.Conn, end: end, ended: requests.Done()}) // it ends with the connection

@@ -37,10 +37,10 @@ func TestNothingPassesWithoutAConfirmation(t *testing.T) {
 			defer conn.Close()
 			in := bufio.NewReader(conn)
 			_, _ = http.ReadRequest(in)
-			answer := http.Response{
+			response := http.Response{
 				StatusCode: c.status, ContentLength: int64(len(c.body)), Body: io.NopCloser(strings.NewReader(c.body)),
 			}
-			_ = answer.Write(conn)
+			_ = response.Write(conn)
 			rest, _ := io.ReadAll(in)
 			after <- rest
 		}()

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// keptFor is as long as the store keeps a blob that no image names.
-	keptFor = time.Hour
+	// retention is as long as the store keeps a blob that no image names.
+	retention = time.Hour
 	// maxBlobs bounds what small blobs can cost.
 	maxBlobs = 10_000
 )
@@ -60,7 +60,7 @@ func (l *Ledger) Send(snap *cluster.Snapshot, g *cluster.Grant, b cluster.Blob, 
 func (l *Ledger) reserve(snap *cluster.Snapshot, g *cluster.Grant, b cluster.Blob) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	maps.DeleteFunc(l.uploads, func(_ upload, s state) bool { return time.Since(s.began) > keptFor })
+	maps.DeleteFunc(l.uploads, func(_ upload, s state) bool { return time.Since(s.began) > retention })
 	blobs := []cluster.Blob{b}
 	for u := range l.uploads {
 		if u.grant == g.Origin() {
@@ -71,7 +71,7 @@ func (l *Ledger) reserve(snap *cluster.Snapshot, g *cluster.Grant, b cluster.Blo
 		return apierror.New(http.StatusTooManyRequests,
 			"key %s has uploaded %d image blobs within an hour; try again later", g.Name, maxBlobs)
 	}
-	if err := admit.Room(snap, g, blobs); err != nil {
+	if err := admit.CheckImageQuota(snap, g, blobs); err != nil {
 		return err
 	}
 	if l.uploads == nil {

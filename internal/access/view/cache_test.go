@@ -31,7 +31,7 @@ func stacks(n int) *cluster.Snapshot {
 	return state.Snapshot()
 }
 
-func TestAViewIsKeptOnlyForItsSnapshotAndGrant(t *testing.T) {
+func TestAViewIsCachedOnlyForItsSnapshotAndGrant(t *testing.T) {
 	var c Cache
 	snap, viewer := stacks(1), &cluster.Grant{ID: "viewer"}
 	if first := c.Of(snap, viewer, true); c.Of(snap, viewer, true) != first || first.Len(cluster.KindRelease) != 10 {

@@ -76,7 +76,7 @@ func (p *Proxy) Create(w http.ResponseWriter, r *http.Request) error {
 	}()
 	for _, ref := range c.networks() {
 		at, err := p.attach(r.Context(), ref, protocol.AttachRequest{
-			Names: c.names(r.URL.Query().Get("name"), ref), Address: askedAddress(c.endpoint(ref)),
+			Names: c.names(r.URL.Query().Get("name"), ref), Address: requestedAddress(c.endpoint(ref)),
 		})
 		if err != nil {
 			return err
@@ -138,11 +138,11 @@ func (p *Proxy) Connect(w http.ResponseWriter, r *http.Request) error {
 	}
 	var endpoint network.EndpointSettings
 	_ = req.Read("EndpointConfig", &endpoint)
-	ask := protocol.AttachRequest{ContainerID: have.ID, Names: append(containerName(have.Name), endpoint.Aliases...)}
+	attachReq := protocol.AttachRequest{ContainerID: have.ID, Names: append(containerName(have.Name), endpoint.Aliases...)}
 	if !strings.HasPrefix(have.ID, have.Config.Hostname) { // by default it is the short id
-		ask.Names = withHostname(ask.Names, have.Config.Hostname)
+		attachReq.Names = withHostname(attachReq.Names, have.Config.Hostname)
 	}
-	ask.Address = askedAddress(endpoint)
+	attachReq.Address = requestedAddress(endpoint)
 	// A stopped container gets the new settings, as in Swarm. The engine would keep the old ones.
 	part := p.localPartOf(r.Context(), ref)
 	old := have.NetworkSettings.Networks[part]
@@ -150,14 +150,14 @@ func (p *Proxy) Connect(w http.ResponseWriter, r *http.Request) error {
 	case old == nil:
 	case have.State.Running:
 		return apierror.Conflict("%s is already attached to network %s", strings.TrimPrefix(have.Name, "/"), part)
-	case old.IPAMConfig != nil && (old.IPAMConfig.IPv4Address == ask.Address ||
-		ask.Address != "" && old.IPAMConfig.IPv6Address == ask.Address): // the address must be free first
+	case old.IPAMConfig != nil && (old.IPAMConfig.IPv4Address == attachReq.Address ||
+		attachReq.Address != "" && old.IPAMConfig.IPv6Address == attachReq.Address): // the address must be free first
 		if err := p.detach(r, part, have.ID); err != nil {
 			return err
 		}
 		old = nil
 	}
-	at, err := p.attach(r.Context(), ref, ask)
+	at, err := p.attach(r.Context(), ref, attachReq)
 	if err != nil {
 		return err
 	}
@@ -192,10 +192,10 @@ func (p *Proxy) detach(r *http.Request, part, containerID string) error {
 	if err != nil {
 		return fmt.Errorf("cannot disconnect container %s from network %s: %w", containerID, part, err)
 	}
-	answer := httpapi.NewBufferedAnswer()
-	p.engine.PassForNetwork(answer, rewrite.WithBody(r, body), part, "/disconnect")
-	if answer.Status >= http.StatusBadRequest {
-		return apierror.New(answer.Status, "%s", answer.Message())
+	response := httpapi.NewBufferedAnswer()
+	p.engine.PassForNetwork(response, rewrite.WithBody(r, body), part, "/disconnect")
+	if response.Status >= http.StatusBadRequest {
+		return apierror.New(response.Status, "%s", response.Message())
 	}
 	p.node.SettleAttachments(r.Context())
 	return nil
@@ -211,12 +211,12 @@ func (p *Proxy) AfterDetach(next handler) handler {
 			return err
 		}
 		r = rewrite.WithBody(r, body)
-		answer := httpapi.NewBufferedAnswer()
-		if err := next(answer, r); err != nil {
+		response := httpapi.NewBufferedAnswer()
+		if err := next(response, r); err != nil {
 			return err
 		}
 		p.node.SettleAttachments(r.Context())
-		answer.SendTo(w)
+		response.SendTo(w)
 		return nil
 	}
 }
@@ -246,19 +246,19 @@ func (p *Proxy) localPartOf(ctx context.Context, ref string) string {
 
 // attach allocates an address for a container on the network that ref names. It returns nil if the cluster has no such
 // network: then the request is the engine's.
-func (p *Proxy) attach(ctx context.Context, ref string, ask protocol.AttachRequest) (*Attachment, error) {
+func (p *Proxy) attach(ctx context.Context, ref string, attachReq protocol.AttachRequest) (*Attachment, error) {
 	if localengine.IsBuiltinNetwork(ref) || strings.HasPrefix(ref, "container:") ||
 		p.node.Info().LocalNodeState != swarm.LocalNodeStateActive {
 		return nil, nil
 	}
-	ask.Network = ref
+	attachReq.Network = ref
 	var have network.Inspect
 	if err := p.engine.Get(ctx, "/networks/"+url.PathEscape(ref), nil, &have); err == nil {
-		if ask.Network = have.Labels[localengine.LabelNetworkID]; ask.Network == "" {
+		if attachReq.Network = have.Labels[localengine.LabelNetworkID]; attachReq.Network == "" {
 			return nil, nil // the engine's own network
 		}
 	}
-	at, err := p.node.Attach(ctx, ask)
+	at, err := p.node.Attach(ctx, attachReq)
 	if err != nil {
 		status, text := httpapi.StatusOf(err)
 		if status == http.StatusNotFound {

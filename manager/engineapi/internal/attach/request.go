@@ -120,8 +120,8 @@ func setAddress(o rewrite.Object, at *Attachment) {
 	o.Set("IPAMConfig", ipam)
 }
 
-// askedAddress returns the address that an endpoint asks for, or "" for any. One address decides the other.
-func askedAddress(e network.EndpointSettings) string {
+// requestedAddress returns the address that an endpoint asks for, or "" for any. One address decides the other.
+func requestedAddress(e network.EndpointSettings) string {
 	if e.IPAMConfig == nil {
 		return ""
 	}
@@ -133,7 +133,7 @@ func checkAddress6(e network.EndpointSettings, at *Attachment) error {
 	if e.IPAMConfig == nil || e.IPAMConfig.IPv6Address == "" || !at.Address6.IsValid() {
 		return nil
 	}
-	if asked, _ := netip.ParseAddr(e.IPAMConfig.IPv6Address); asked != at.Address6 {
+	if requested, _ := netip.ParseAddr(e.IPAMConfig.IPv6Address); requested != at.Address6 {
 		return apierror.BadRequest("the IPv6 address is derived from the IPv4 address: %s gets %s; "+
 			"give only one of --ip and --ip6", at.Address, at.Address6)
 	}

@@ -52,7 +52,7 @@ func (h *Hub) Serve(w http.ResponseWriter, r *http.Request) error {
 		}
 		defer resp.Body.Close()
 		if resp.StatusCode != http.StatusOK {
-			return localengine.DecodeAnswer(resp, nil)
+			return localengine.DecodeResponse(resp, nil)
 		}
 		fromEngine = resp.Body
 	}

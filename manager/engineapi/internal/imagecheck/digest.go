@@ -37,8 +37,8 @@ const (
 	lookUp
 	// keepStored keeps the service's digest, because the client has asked the registry in vain.
 	keepStored
-	// keepUnlessAnswered is keepStored if the registry does not answer the daemon either, and otherwise asSent.
-	keepUnlessAnswered
+	// keepIfLookupFails is keepStored if the registry does not answer the daemon either, and otherwise asSent.
+	keepIfLookupFails
 )
 
 // digestRuleFor returns the rule for a request. old is empty for a new service.
@@ -55,7 +55,7 @@ func digestRuleFor(version, userAgent string, spec, old swarm.ServiceSpec) diges
 	case !versions.LessThan(version, "1.52") || isDocker && !versions.LessThan(client, "29"):
 		return lookUp // "service update --image" of docker 29 forgets to ask; its other commands do not
 	case sameTag && isDocker:
-		return keepUnlessAnswered
+		return keepIfLookupFails
 	}
 	return asSent
 }
@@ -84,7 +84,7 @@ func (ch *Checker) PinDigest(r *http.Request, spec *swarm.ServiceSpec, old *clus
 	switch digestRuleFor(apiversion.Of(r), r.UserAgent(), *spec, old.Spec) {
 	case asSent:
 		return nil
-	case keepUnlessAnswered:
+	case keepIfLookupFails:
 		if _, err := ch.engine.ImageDigest(r.Context(), tagged, auth); err == nil {
 			return nil
 		}

@@ -91,7 +91,7 @@ func (ch *Checker) RefuseMissing(ctx context.Context, c Manager, image string, l
 		return nil // the client got the digest from the registry, and registries limit their requests
 	}
 	snap, _, _ := c.Stale()
-	if kept, _ := storedimages.Find(snap, image); kept != nil {
+	if stored, _ := storedimages.Find(snap, image); stored != nil {
 		return nil
 	}
 	if storedimages.Internal(image) {
@@ -101,10 +101,10 @@ func (ch *Checker) RefuseMissing(ctx context.Context, c Manager, image string, l
 	defer cancel()
 	_, err := ch.engine.ImageDigest(ctx, tagged, login.Auth)
 	switch {
-	case registryerror.IsNotFound(err) && allNodesSay(ctx, c, image, imageIsMissing):
+	case registryerror.IsNotFound(err) && allNodesReport(ctx, c, image, imageIsMissing):
 		return apierror.New(http.StatusUnprocessableEntity,
 			"image %s is neither in its registry nor on any node; check its name and tag, or push it first", image)
-	case registryerror.IsDenied(err) && !login.Uncertain && allNodesSay(ctx, c, image, imageIsMissing):
+	case registryerror.IsDenied(err) && !login.Uncertain && allNodesReport(ctx, c, image, imageIsMissing):
 		return apierror.New(http.StatusUnprocessableEntity,
 			"image %s does not exist or needs a login: its registry denies access, and no node has it; "+
 				"check its name, or run 'docker login' and add --with-registry-auth", image)
@@ -116,17 +116,17 @@ func (ch *Checker) RefuseMissing(ctx context.Context, c Manager, image string, l
 func OnAllNodes(ctx context.Context, c Manager, image string) bool {
 	ctx, cancel := context.WithTimeout(ctx, imageCheckTimeout)
 	defer cancel()
-	return allNodesSay(ctx, c, image, imageIsThere)
+	return allNodesReport(ctx, c, image, imageIsThere)
 }
 
-// imageAnswer is what a node says about an image.
-type imageAnswer struct{ Missing bool }
+// imageResponse is what a node says about an image.
+type imageResponse struct{ Missing bool }
 
-var imageIsThere, imageIsMissing = imageAnswer{}, imageAnswer{Missing: true}
+var imageIsThere, imageIsMissing = imageResponse{}, imageResponse{Missing: true}
 
-// allNodesSay reports whether every node that is up gives that answer. People also build images on a node or load them
+// allNodesReport reports whether every node that is up gives that answer. People also build images on a node or load them
 // there.
-func allNodesSay(ctx context.Context, c Manager, image string, want imageAnswer) bool {
+func allNodesReport(ctx context.Context, c Manager, image string, want imageResponse) bool {
 	snap, _, _ := c.Stale()
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(imageQueries)
@@ -136,8 +136,8 @@ func allNodesSay(ctx context.Context, c Manager, image string, want imageAnswer)
 		}
 		g.Go(func() error {
 			path := "/image?name=" + url.QueryEscape(image)
-			answer, err := nodecall.Ask[imageAnswer](ctx, c.Dial, n.ID, http.MethodGet, path, nil)
-			if err != nil || answer == want {
+			response, err := nodecall.Ask[imageResponse](ctx, c.Dial, n.ID, http.MethodGet, path, nil)
+			if err != nil || response == want {
 				return err
 			}
 			return errors.New("the node gives the other answer")

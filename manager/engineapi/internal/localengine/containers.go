@@ -17,15 +17,15 @@ const labelTaskID = "com.docker.swarm.task.id"
 
 // InspectContainer shows a container with the ids of the cluster's networks.
 func (e *Engine) InspectContainer(w http.ResponseWriter, r *http.Request) error {
-	answer := httpapi.NewBufferedAnswer()
-	e.ServeHTTP(answer, r)
-	if networkIDField.Match(answer.Body.Bytes()) {
-		body := e.NetworkIDs(r.Context()).replaceIn(answer.Body.Bytes())
-		answer.Body.Reset()
-		answer.Body.Write(body)
-		answer.Header().Del("Content-Length")
+	response := httpapi.NewBufferedAnswer()
+	e.ServeHTTP(response, r)
+	if networkIDField.Match(response.Body.Bytes()) {
+		body := e.NetworkIDs(r.Context()).replaceIn(response.Body.Bytes())
+		response.Body.Reset()
+		response.Body.Write(body)
+		response.Header().Del("Content-Length")
 	}
-	answer.SendTo(w)
+	response.SendTo(w)
 	return nil
 }
 
@@ -56,7 +56,7 @@ func (e *Engine) ListContainers(w http.ResponseWriter, r *http.Request) error {
 	}
 	defer resp.Body.Close()
 	var all []json.RawMessage
-	if err := DecodeAnswer(resp, &all); err != nil {
+	if err := DecodeResponse(resp, &all); err != nil {
 		return err
 	}
 	out := []json.RawMessage{}

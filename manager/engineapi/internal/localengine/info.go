@@ -19,23 +19,23 @@ import (
 type engineInfo struct {
 	mu sync.Mutex
 
-	headers http.Header             // guarded by mu; nil until the engine has answered
-	pinged  time.Time               // guarded by mu; the last request for the headers
-	answers map[string]cachedAnswer // guarded by mu; by path
+	headers   http.Header               // guarded by mu; nil until the engine has answered
+	pinged    time.Time                 // guarded by mu; the last request for the headers
+	responses map[string]cachedResponse // guarded by mu; by path
 }
 
-// cachedAnswer is an answer of the engine with its time.
-type cachedAnswer struct {
-	answer map[string]json.RawMessage
-	at     time.Time
+// cachedResponse is an answer of the engine with its time.
+type cachedResponse struct {
+	response map[string]json.RawMessage
+	at       time.Time
 }
 
 const (
 	// pingPause is the pause before an engine that has not answered is asked for its headers again. Every request waits
 	// for that answer.
 	pingPause = 10 * time.Second
-	// maxCachedAnswers limits the cache. Its keys have the API version, which clients choose.
-	maxCachedAnswers = 16
+	// maxCachedResponses limits the cache. Its keys have the API version, which clients choose.
+	maxCachedResponses = 16
 )
 
 // These are variables so that tests can wait longer on a busy machine.
@@ -120,20 +120,20 @@ func (e *Engine) Ping(ctx context.Context) (http.Header, error) {
 // ShortTimeout, GetCached returns the error, and the last answer with its age, or nil if there is none.
 func (e *Engine) GetCached(
 	ctx context.Context, path string,
-) (answer map[string]json.RawMessage, age time.Duration, err error) {
+) (response map[string]json.RawMessage, age time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, ShortTimeout)
 	defer cancel()
-	err = e.Get(ctx, path, nil, &answer)
+	err = e.Get(ctx, path, nil, &response)
 	i, now := &e.info, time.Now()
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if err != nil {
-		last := i.answers[path]
-		return maps.Clone(last.answer), now.Sub(last.at), err
+		last := i.responses[path]
+		return maps.Clone(last.response), now.Sub(last.at), err
 	}
-	if i.answers == nil || len(i.answers) > maxCachedAnswers {
-		i.answers = make(map[string]cachedAnswer)
+	if i.responses == nil || len(i.responses) > maxCachedResponses {
+		i.responses = make(map[string]cachedResponse)
 	}
-	i.answers[path] = cachedAnswer{maps.Clone(answer), now}
-	return answer, 0, nil
+	i.responses[path] = cachedResponse{maps.Clone(response), now}
+	return response, 0, nil
 }

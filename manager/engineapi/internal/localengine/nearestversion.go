@@ -60,7 +60,7 @@ func acceptedVersion(resp *http.Response, method, asked string) string {
 	if newest := resp.Header.Get("Api-Version"); method == http.MethodHead && newest != "" {
 		return newest // the refusal has no text
 	}
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxEngineAnswer))
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxEngineResponse))
 	resp.Body.Close()
 	resp.Body = io.NopCloser(bytes.NewReader(text))
 	m := versionRefusal.FindStringSubmatch(string(text))

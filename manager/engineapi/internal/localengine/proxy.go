@@ -112,8 +112,8 @@ func IsUnreachable(err error) bool {
 	return ok && e.Status == http.StatusBadGateway
 }
 
-// UnreadableAnswer returns the error for an answer of the engine that cannot be decoded.
-func UnreadableAnswer(err error) error {
+// UnreadableResponse returns the error for an answer of the engine that cannot be decoded.
+func UnreadableResponse(err error) error {
 	return apierror.New(http.StatusBadGateway,
 		"cannot read the answer of the Docker Engine: %v; if this repeats, see 'journalctl -u docker'", err)
 }
@@ -150,8 +150,8 @@ func (e *Engine) Open(
 	return resp, nil
 }
 
-// maxEngineAnswer is the largest answer that is merged. The lists of a busy engine are well below it.
-const maxEngineAnswer = 64 << 20
+// maxEngineResponse is the largest answer that is merged. The lists of a busy engine are well below it.
+const maxEngineResponse = 64 << 20
 
 // Get sends a GET request to the engine and decodes the answer into v. An error of the engine keeps its status and
 // text. After GetTimeout the engine is taken to be unreachable.
@@ -163,18 +163,18 @@ func (e *Engine) Get(ctx context.Context, path string, query url.Values, v any) 
 		return err
 	}
 	defer resp.Body.Close()
-	return DecodeAnswer(resp, v)
+	return DecodeResponse(resp, v)
 }
 
-// DecodeAnswer decodes an engine's answer into v, or returns its error.
-func DecodeAnswer(resp *http.Response, v any) error {
+// DecodeResponse decodes an engine's answer into v, or returns its error.
+func DecodeResponse(resp *http.Response, v any) error {
 	if resp.StatusCode >= http.StatusMultipleChoices {
 		host, _ := os.Hostname() // the request may have been forwarded from another machine
 		return httpapi.ReadError(resp, "the Docker Engine on "+cmp.Or(host, "the node that handled this request"))
 	}
-	err := json.NewDecoder(io.LimitReader(resp.Body, maxEngineAnswer)).Decode(v)
+	err := json.NewDecoder(io.LimitReader(resp.Body, maxEngineResponse)).Decode(v)
 	if err != nil && !errors.Is(err, io.EOF) {
-		return UnreadableAnswer(err)
+		return UnreadableResponse(err)
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ var errRegistrySlow = apierror.New(http.StatusGatewayTimeout,
 func (e *Engine) InspectDistribution(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithTimeoutCause(r.Context(), RegistryTimeout, errRegistrySlow)
 	defer cancel()
-	resp, err := e.askRegistry(ctx, apiversion.Restore(r).URL.EscapedPath(), r.Header.Get(registry.AuthHeader))
+	resp, err := e.queryRegistry(ctx, apiversion.Restore(r).URL.EscapedPath(), r.Header.Get(registry.AuthHeader))
 	if err != nil {
 		return err
 	}
@@ -37,8 +37,8 @@ func (e *Engine) InspectDistribution(w http.ResponseWriter, r *http.Request) err
 	return nil
 }
 
-// askRegistry makes the engine ask a registry. The caller closes the body.
-func (e *Engine) askRegistry(ctx context.Context, path, auth string) (*http.Response, error) {
+// queryRegistry makes the engine ask a registry. The caller closes the body.
+func (e *Engine) queryRegistry(ctx context.Context, path, auth string) (*http.Response, error) {
 	header := http.Header{}
 	if auth != "" {
 		header.Set(registry.AuthHeader, auth)
@@ -54,14 +54,14 @@ func (e *Engine) askRegistry(ctx context.Context, path, auth string) (*http.Resp
 func (e *Engine) ImageDigest(ctx context.Context, image, auth string) (string, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, RegistryTimeout, errRegistrySlow)
 	defer cancel()
-	resp, err := e.askRegistry(ctx, "/distribution/"+url.PathEscape(image)+"/json", auth)
+	resp, err := e.queryRegistry(ctx, "/distribution/"+url.PathEscape(image)+"/json", auth)
 	if err != nil {
 		return "", err
 	}
 	defer resp.Body.Close()
-	var answer registry.DistributionInspect
-	if err := DecodeAnswer(resp, &answer); err != nil {
+	var response registry.DistributionInspect
+	if err := DecodeResponse(resp, &response); err != nil {
 		return "", err
 	}
-	return answer.Descriptor.Digest.String(), nil
+	return response.Descriptor.Digest.String(), nil
 }

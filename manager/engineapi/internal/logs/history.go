@@ -29,12 +29,12 @@ var errTailTooLong = fmt.Errorf(
 
 // history is what a task has logged so far, or what a node keeps of removed tasks.
 type history struct {
-	task   *cluster.Task
-	keeper *cluster.Node // nil for an existing task
-	rank   int           // decides between lines of the same time
-	lines  chan line     // closed at the end
-	next   line
-	open   bool // next is valid
+	task       *cluster.Task
+	retainedOn *cluster.Node // nil for an existing task
+	rank       int           // decides between lines of the same time
+	lines      chan line     // closed at the end
+	next       line
+	open       bool // next is valid
 
 	// These are valid once lines is closed.
 	last time.Time // of the latest line
@@ -88,9 +88,9 @@ func (s *Stream) writeHistory(ctx context.Context, snap *cluster.Snapshot, tasks
 	}
 	var open byTime
 	open.addAll(all)
-	kept := s.keptHistories(ctx, snap, all)
-	open.addAll(kept)
-	all = append(all, kept...)
+	retained := s.retainedHistories(ctx, snap, all)
+	open.addAll(retained)
+	all = append(all, retained...)
 	var last tail
 	write := s.write
 	if n, err := strconv.Atoi(s.query.Tail); err == nil && s.query.countsTogether() &&
@@ -155,8 +155,8 @@ func (s *Stream) missing(all []*history) error {
 	for _, h := range all {
 		brokeOff := h.err != nil && !h.last.IsZero()
 		switch {
-		case h.keeper != nil && h.err != nil:
-			reasons = append(reasons, keeperProblem(h))
+		case h.retainedOn != nil && h.err != nil:
+			reasons = append(reasons, retainedLogsProblem(h))
 		case brokeOff || s.isWorthReport(h.task, h.err):
 			reasons = append(reasons, h.err.Error())
 		default:

@@ -62,11 +62,11 @@ func readTask(
 		q.Set(name, strconv.FormatBool(on))
 	}
 	if req.Kept != nil {
-		kept, err := json.Marshal(req.Kept)
+		retained, err := json.Marshal(req.Kept)
 		if err != nil {
 			return err
 		}
-		q.Set("kept", string(kept))
+		q.Set("kept", string(retained))
 	}
 	u := url.URL{
 		Scheme:   "https",
@@ -92,13 +92,13 @@ func readTask(
 	return httpapi.ReadError(resp, "the leader")
 }
 
-func readRelayed(dec *json.Decoder, kept bool, each func(protocol.LogMessage) error) error {
+func readRelayed(dec *json.Decoder, retained bool, each func(protocol.LogMessage) error) error {
 	for {
 		var d relayedLine
 		switch err := dec.Decode(&d); {
 		case err != nil:
 			return fmt.Errorf("%w: %w", errLeaderGone, err)
-		case d.End != nil && kept && !d.Kept:
+		case d.End != nil && retained && !d.Kept:
 			return nil // an older leader has looked for a task
 		case d.End != nil && d.End.Err != "":
 			return errors.New(d.End.Err)

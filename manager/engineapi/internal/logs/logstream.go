@@ -116,13 +116,13 @@ func (s *Stream) begin(ctx context.Context, snap *cluster.Snapshot) error {
 		}
 		for _, h := range all {
 			switch {
-			case h.keeper != nil && h.err != nil: // clients stop reading at an error
-				text := "miniswarm: " + keeperProblem(h) + "\n"
+			case h.retainedOn != nil && h.err != nil: // clients stop reading at an error
+				text := "miniswarm: " + retainedLogsProblem(h) + "\n"
 				note := protocol.LogMessage{Timestamp: time.Now(), Stream: "stderr", Data: []byte(text)}
 				if err := s.writeAndFlush([]line{{task: h.task, LogMessage: note}}); err != nil {
 					return err
 				}
-			case h.keeper != nil:
+			case h.retainedOn != nil:
 			case h.err == nil && cluster.Terminal(h.task.Status.State):
 				s.started[h.task.ID] = true
 			case h.err == nil || !h.last.IsZero():

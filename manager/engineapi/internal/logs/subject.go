@@ -86,7 +86,7 @@ func hasReached(t *cluster.Task, state swarm.TaskState) bool {
 
 // Count returns how many logs a query reads.
 func Count(snap *cluster.Snapshot, q Query, subject Subject) int {
-	n := len(keepers(snap, q, subject))
+	n := len(retainingNodes(snap, q, subject))
 	for _, t := range subject.tasks(snap) {
 		if hasReached(t, swarm.TaskStateAssigned) {
 			n++

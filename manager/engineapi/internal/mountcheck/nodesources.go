@@ -25,12 +25,12 @@ const seedCheckTimeout = 15 * time.Second
 // Locate reports which nodes have the host paths and volumes in req.
 func Locate(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, req api.SourcesRequest) api.SourcesAnswer {
 	nodes := slices.Collect(snap.Nodes())
-	answer := api.SourcesAnswer{Nodes: make([]api.NodeSources, len(nodes))}
+	response := api.SourcesAnswer{Nodes: make([]api.NodeSources, len(nodes))}
 	if err := snap.CheckFeature(cluster.FeatureProjectMounts); err != nil {
-		answer.Unsupported = err.Error()
+		response.Unsupported = err.Error()
 	}
-	answer.PlacementGroups = snap.CheckFeature(cluster.FeaturePlacementGroups) == nil
-	answer.LostImages = slices.DeleteFunc(req.Images, func(id string) bool {
+	response.PlacementGroups = snap.CheckFeature(cluster.FeaturePlacementGroups) == nil
+	response.LostImages = slices.DeleteFunc(req.Images, func(id string) bool {
 		return snap.Image(id) != nil && len(snap.Image(id).Holders) > 0
 	})
 	if len(req.SeedsOf) > 0 {
@@ -51,7 +51,7 @@ func Locate(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, req
 	var g errgroup.Group
 	g.SetLimit(bindQueries)
 	for i, n := range nodes {
-		out := &answer.Nodes[i]
+		out := &response.Nodes[i]
 		*out = storedSources(snap, n, req)
 		if isUnaffected := len(req.SeedsOf) > 0 && len(out.Volumes) == 0; isUnaffected ||
 			n.Status.State != swarm.NodeStateReady {
@@ -73,8 +73,8 @@ func Locate(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, req
 		})
 	}
 	_ = g.Wait() // no function returns an error
-	slices.SortFunc(answer.Nodes, func(a, b api.NodeSources) int { return scheduler.CompareNames(a.Name, b.Name) })
-	return answer
+	slices.SortFunc(response.Nodes, func(a, b api.NodeSources) int { return scheduler.CompareNames(a.Name, b.Name) })
+	return response
 }
 
 // storedSources returns what is known of a node without asking it.

@@ -24,13 +24,13 @@ func AnonymousData(
 	ctx, cancel := context.WithTimeout(ctx, volumereport.AskLimit)
 	defer cancel()
 	nodes := nodesRunning(snap, svc)
-	answers := make([]*volumereport.Answer, len(nodes))
+	responses := make([]*volumereport.Answer, len(nodes))
 	var g errgroup.Group
 	g.SetLimit(warningQueries)
 	for i, id := range nodes {
 		g.Go(func() (err error) {
-			answers[i], err = volumereport.Ask(ctx, dial, id, volumereport.Question{Unnamed: true})
-			if err == nil && answers[i].Incomplete {
+			responses[i], err = volumereport.Ask(ctx, dial, id, volumereport.Question{Unnamed: true})
+			if err == nil && responses[i].Incomplete {
 				return context.DeadlineExceeded
 			}
 			return err
@@ -41,8 +41,8 @@ func AnonymousData(
 			"cannot check the volumes of service %s: %v", svc.Spec.Name, err)
 	}
 	paths := []string{} // a list in JSON
-	for _, answer := range answers {
-		for _, v := range answer.Unnamed {
+	for _, response := range responses {
+		for _, v := range response.Unnamed {
 			if t := snap.Task(v.TaskID); t != nil && t.ServiceID == svc.ID {
 				paths = append(paths, v.Target)
 			}
@@ -84,8 +84,8 @@ func DrainLosses(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot
 		paths := implicitdata.Paths(t)
 		switch {
 		case t.Running():
-			if answer, err := ask(); err == nil && !answer.Incomplete {
-				paths = answer.TargetsOf(t.ID)
+			if response, err := ask(); err == nil && !response.Incomplete {
+				paths = response.TargetsOf(t.ID)
 			}
 		case slices.ContainsFunc(slices.Collect(snap.TasksOfSlot(svc.ID, t.Slot)), (*cluster.Task).Running):
 			continue

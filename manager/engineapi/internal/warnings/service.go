@@ -99,11 +99,11 @@ func ForService(
 	})
 	for _, id := range nodesWithWarnings(snap, svc, len(ports) > 0) {
 		g.Go(func() error {
-			answer, err := askForWarnings(ctx, c, id, svc.ID, ports, domains)
+			response, err := fetchNodeWarnings(ctx, c, id, svc.ID, ports, domains)
 			mu.Lock()
 			defer mu.Unlock()
-			for _, m := range slices.Concat(answer.Warnings, answer.Notes) {
-				isNote[m] = slices.Contains(answer.Notes, m)
+			for _, m := range slices.Concat(response.Warnings, response.Notes) {
+				isNote[m] = slices.Contains(response.Notes, m)
 				nodes[m] = append(nodes[m], nodename.In(snap, id))
 			}
 			return err
@@ -139,7 +139,7 @@ func nodesWithWarnings(snap *cluster.Snapshot, svc *cluster.Service, inMesh bool
 	return ids
 }
 
-func askForWarnings(
+func fetchNodeWarnings(
 	ctx context.Context, c Manager, nodeID, serviceID string, ports []swarm.PortConfig, domains []cluster.Domain,
 ) (api.ReplicaWarnings, error) {
 	query := url.Values{"notes": {"apart"}}

@@ -31,8 +31,8 @@ func withForwardedLogin(next http.Handler) http.Handler {
 	})
 }
 
-// newAccessLog returns the log of the requests that this node gets. Its lines travel to the leader as a request.
-func newAccessLog(f *forwarder) *audit.Log {
+// newAuditLog returns the log of the requests that this node gets. Its lines travel to the leader as a request.
+func newAuditLog(f *forwarder) *audit.Log {
 	state := func() (snap *cluster.Snapshot) {
 		if c, err := f.manager(); err == nil {
 			snap, _, _ = c.Stale()
@@ -52,16 +52,16 @@ func newAccessLog(f *forwarder) *audit.Log {
 			return err
 		}
 		r.Header.Set("Content-Type", "application/json")
-		answer := httpapi.NewBufferedAnswer()
-		f.onLeader(takesJSON(appendAccessLog)).ServeHTTP(answer, r)
-		if answer.Status != http.StatusNoContent {
-			return answer.Refusal()
+		response := httpapi.NewBufferedAnswer()
+		f.onLeader(takesJSON(appendAuditLog)).ServeHTTP(response, r)
+		if response.Status != http.StatusNoContent {
+			return response.Refusal()
 		}
 		return nil
 	})
 }
 
-func appendAccessLog(c Manager, w http.ResponseWriter, r *http.Request, lines []*cluster.AccessEntry) error {
+func appendAuditLog(c Manager, w http.ResponseWriter, r *http.Request, lines []*cluster.AccessEntry) error {
 	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 		return audit.Append(snap, lines), nil
 	})
@@ -71,8 +71,8 @@ func appendAccessLog(c Manager, w http.ResponseWriter, r *http.Request, lines []
 	return err
 }
 
-// showAccessLog first stores the lines of this manager, so that users see what they have just done.
-func showAccessLog(f *forwarder, log *audit.Log) http.Handler {
+// showAuditLog first stores the lines of this manager, so that users see what they have just done.
+func showAuditLog(f *forwarder, log *audit.Log) http.Handler {
 	show := f.onLeader(func(c Manager, w http.ResponseWriter, r *http.Request) error {
 		snap, err := c.Read(r.Context())
 		if err != nil {

@@ -20,8 +20,8 @@ import (
 // noTask stands for the id of a task where all kept logs of a node are meant.
 const noTask = "kept"
 
-// keepers returns the nodes that may keep logs of removed tasks for a query.
-func keepers(snap *cluster.Snapshot, q Query, subject Subject) (nodes []*cluster.Node) {
+// retainingNodes returns the nodes that may keep logs of removed tasks for a query.
+func retainingNodes(snap *cluster.Snapshot, q Query, subject Subject) (nodes []*cluster.Node) {
 	var labels map[string]string
 	if c := snap.Cluster(); c != nil {
 		labels = c.Spec.Labels
@@ -45,13 +45,13 @@ func DownSince(n *cluster.Node, since time.Time) bool {
 	return n.Status.State == swarm.NodeStateDown && n.UpdatedAt.Before(since)
 }
 
-// keptHistories starts to read the logs of removed tasks, with one history for each node. A task may be removed while
+// retainedHistories starts to read the logs of removed tasks, with one history for each node. A task may be removed while
 // it is read. So the existing tasks must have advanced once, which tells whether their containers were still there.
-func (s *Stream) keptHistories(ctx context.Context, snap *cluster.Snapshot, existing []*history) (all []*history) {
-	kept := &protocol.KeptLogs{Until: s.query.Until, TailOfAll: s.query.countsTogether()}
+func (s *Stream) retainedHistories(ctx context.Context, snap *cluster.Snapshot, existing []*history) (all []*history) {
+	retained := &protocol.KeptLogs{Until: s.query.Until, TailOfAll: s.query.countsTogether()}
 	if s.subject.Removed {
-		kept.Task = s.subject.ID
-	} else if kept.Services = slices.Sorted(maps.Keys(s.subject.Sources(snap))); len(kept.Services) == 0 {
+		retained.Task = s.subject.ID
+	} else if retained.Services = slices.Sorted(maps.Keys(s.subject.Sources(snap))); len(retained.Services) == 0 {
 		return nil
 	}
 	shown := map[string]bool{}
@@ -59,8 +59,8 @@ func (s *Stream) keptHistories(ctx context.Context, snap *cluster.Snapshot, exis
 		shown[h.task.ID] = h.open || h.err == nil
 	}
 	req := s.query.request(noTask, s.query.Since)
-	req.Kept = kept
-	for _, n := range keepers(snap, s.query, s.subject) {
+	req.Kept = retained
+	for _, n := range retainingNodes(snap, s.query, s.subject) {
 		var last *cluster.Task
 		taskOf := func(m protocol.LogMessage) *cluster.Task {
 			if m.Task == nil || shown[m.Task.ID] {
@@ -71,10 +71,10 @@ func (s *Stream) keptHistories(ctx context.Context, snap *cluster.Snapshot, exis
 			}
 			return last
 		}
-		h := &history{keeper: n, rank: len(existing) + len(all), lines: make(chan line, taskBuffer)}
+		h := &history{retainedOn: n, rank: len(existing) + len(all), lines: make(chan line, taskBuffer)}
 		h.task = removedTask(snap, n.ID, protocol.RemovedTask{ID: noTask})
-		if len(kept.Services) > 0 {
-			h.task = removedTask(snap, n.ID, protocol.RemovedTask{ID: noTask, ServiceID: kept.Services[0]})
+		if len(retained.Services) > 0 {
+			h.task = removedTask(snap, n.ID, protocol.RemovedTask{ID: noTask, ServiceID: retained.Services[0]})
 		}
 		all = append(all, h)
 		s.readers.Go(func() { s.readHistory(ctx, h, req, taskOf) })
@@ -82,12 +82,12 @@ func (s *Stream) keptHistories(ctx context.Context, snap *cluster.Snapshot, exis
 	return all
 }
 
-// keeperProblem says whose kept logs are missing.
-func keeperProblem(h *history) string {
-	if h.keeper.Status.State == swarm.NodeStateDown {
-		return fmt.Sprintf("node %s is down, and may have logs of removed tasks", nodename.Of(h.keeper))
+// retainedLogsProblem says whose kept logs are missing.
+func retainedLogsProblem(h *history) string {
+	if h.retainedOn.Status.State == swarm.NodeStateDown {
+		return fmt.Sprintf("node %s is down, and may have logs of removed tasks", nodename.Of(h.retainedOn))
 	}
-	return fmt.Sprintf("logs of removed tasks on %s: %v", nodename.Of(h.keeper), h.err)
+	return fmt.Sprintf("logs of removed tasks on %s: %v", nodename.Of(h.retainedOn), h.err)
 }
 
 // removedTask returns as much of a task as the prefix of its lines needs.

@@ -21,7 +21,7 @@ func portsOf(spec *swarm.ServiceSpec) []swarm.PortConfig {
 }
 
 // ports allows the ports of the routing mesh that the grant names, or that the stack has had at the same addresses.
-func (j *judge) ports(stack string, spec *swarm.ServiceSpec) *fault {
+func (az *authorizer) ports(stack string, spec *swarm.ServiceSpec) *denial {
 	for i, p := range portsOf(spec) {
 		field := fmt.Sprintf("EndpointSpec.Ports[%d].", i)
 		if f := oneOf(field+"PublishMode", p.PublishMode, swarm.PortConfigPublishModeIngress); f != nil {
@@ -36,13 +36,13 @@ func (j *judge) ports(stack string, spec *swarm.ServiceSpec) *fault {
 		}
 		name := fmt.Sprintf("%d/%s", p.PublishedPort, cluster.Transport(p))
 		switch {
-		case j.had(stack, hasIt):
+		case az.stackHasUsed(stack, hasIt):
 		case p.PublishedPort == 0:
-			return &fault{field + "PublishedPort", "deploy keys may not publish an automatically assigned port",
+			return &denial{field + "PublishedPort", "deploy keys may not publish an automatically assigned port",
 				"specify a port, or " + deployOnce}
-		case !slices.Contains(j.grant.Ports, name):
-			return &fault{field + "PublishedPort", fmt.Sprintf("port %s is new to stack %s", name, stack),
-				deployOnce + ", or allow it with " + grants.Command(j.grant, cluster.Grant{Ports: []string{name}})}
+		case !slices.Contains(az.grant.Ports, name):
+			return &denial{field + "PublishedPort", fmt.Sprintf("port %s is new to stack %s", name, stack),
+				deployOnce + ", or allow it with " + grants.Command(az.grant, cluster.Grant{Ports: []string{name}})}
 		}
 	}
 	return nil
@@ -50,14 +50,14 @@ func (j *judge) ports(stack string, spec *swarm.ServiceSpec) *fault {
 
 // domains allows the routes that the grant names or that the stack has had, and longer paths below them as long as no
 // other stack has a part of that name.
-func (j *judge) domains(stack string, spec *swarm.ServiceSpec) *fault {
-	granted, _ := domain.Parse(strings.Join(j.grant.Domains, ",")) // they were checked for the grant
+func (az *authorizer) domains(stack string, spec *swarm.ServiceSpec) *denial {
+	granted, _ := domain.Parse(strings.Join(az.grant.Domains, ",")) // they were checked for the grant
 	holds := func(meets func(cluster.Domain) bool) bool {
 		return slices.ContainsFunc(granted, meets) ||
-			j.had(stack, func(s *swarm.ServiceSpec) bool { return slices.ContainsFunc(domain.Claimed(s), meets) })
+			az.stackHasUsed(stack, func(s *swarm.ServiceSpec) bool { return slices.ContainsFunc(domain.Claimed(s), meets) })
 	}
 	for _, d := range domain.Claimed(spec) {
-		isShared := j.neighbour(stack, func(other *swarm.ServiceSpec) bool {
+		isShared := az.serviceOutside(stack, func(other *swarm.ServiceSpec) bool {
 			return domain.HasName(domain.Claimed(other), d.Name)
 		}) != nil
 		if !holds(func(own cluster.Domain) bool {
@@ -67,9 +67,9 @@ func (j *judge) domains(stack string, spec *swarm.ServiceSpec) *fault {
 			if !slices.ContainsFunc(domain.Of(spec), d.SameRoute) {
 				label = cluster.LabelDomainRedirect
 			}
-			return &fault{"Labels[" + label + "]", fmt.Sprintf("domain %s is new to stack %s", domain.Route(d), stack),
+			return &denial{"Labels[" + label + "]", fmt.Sprintf("domain %s is new to stack %s", domain.Route(d), stack),
 				deployOnce + ", or allow it with " +
-					grants.Command(j.grant, cluster.Grant{Domains: []string{domain.Route(d).String()}})}
+					grants.Command(az.grant, cluster.Grant{Domains: []string{domain.Route(d).String()}})}
 		}
 		// A certificate serves all paths of its name.
 		if s := settings.DomainCertificate; s.Text(spec.Labels) != "" &&

@@ -13,8 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// judge returns the verdict about a service. It locks the history only to copy the service's samples.
-func judge(c Manager, snap *cluster.Snapshot, svc *cluster.Service) (usage.Verdict, error) {
+// diagnose returns the verdict about a service. It locks the history only to copy the service's samples.
+func diagnose(c Manager, snap *cluster.Snapshot, svc *cluster.Service) (usage.Verdict, error) {
 	var in bottleneck.Input
 	err := readUsage(c, func(h *usage.History) { in = bottleneck.Gather(h, snap, svc, time.Now()) })
 	return bottleneck.Of(in), err

@@ -22,7 +22,7 @@ func (w *world) loggedInAs(login string) *world {
 	return &as
 }
 
-func (w *world) accessLog() (lines []string) {
+func (w *world) auditLog() (lines []string) {
 	w.t.Helper()
 	for _, e := range must[api.AccessLogAnswer](w, http.StatusOK, "GET", api.AccessLog.Path(), nil).Entries {
 		lines = append(lines, fmt.Sprintf("%s: %s: %s", e.Who, e.What, e.Result))
@@ -30,7 +30,7 @@ func (w *world) accessLog() (lines []string) {
 	return lines
 }
 
-func TestAccessLogAndAuthorsThroughAFollower(t *testing.T) {
+func TestAuditLogAndAuthorsThroughAFollower(t *testing.T) {
 	for name, grants := range map[string][]cluster.Grant{"with": {{ID: "g", Name: "ci"}}, "without": nil} {
 		t.Run(name+" grants", func(t *testing.T) {
 			leader := newWorld(t)
@@ -50,7 +50,7 @@ func TestAccessLogAndAuthorsThroughAFollower(t *testing.T) {
 			if grants == nil {
 				want, author = nil, ""
 			}
-			if got := f.accessLog(); !slices.Equal(got, want) {
+			if got := f.auditLog(); !slices.Equal(got, want) {
 				t.Errorf("got %q, want %q", got, want)
 			}
 			if got := slices.Collect(leader.control.snapshot().Releases()); len(got) != 1 || got[0].Author != author {
@@ -60,7 +60,7 @@ func TestAccessLogAndAuthorsThroughAFollower(t *testing.T) {
 	}
 }
 
-func TestAccessLogHasAGrantFromItsBeginningToItsEnd(t *testing.T) {
+func TestAuditLogHasAGrantFromItsBeginningToItsEnd(t *testing.T) {
 	w := newWorld(t)
 	c := &cluster.Cluster{FeatureLevel: 3} // the store raises it with the first grant
 	c.ID = "cluster"
@@ -81,13 +81,13 @@ func TestAccessLogHasAGrantFromItsBeginningToItsEnd(t *testing.T) {
 		"key viewer: service rm web: refused",
 		"unknown: access create viewer: done",
 	}
-	if got := slices.Sorted(slices.Values(ann.accessLog())); !slices.Equal(got, want) {
+	if got := slices.Sorted(slices.Values(ann.auditLog())); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
 // The check before a deployment reports a refusal with the status 200, and the command goes no further.
-func TestAccessLogHasWhatTheCheckRefuses(t *testing.T) {
+func TestAuditLogHasWhatTheCheckRefuses(t *testing.T) {
 	w := newWorld(t)
 	c := &cluster.Cluster{FeatureLevel: 3}
 	c.ID = "cluster"
@@ -97,12 +97,12 @@ func TestAccessLogHasWhatTheCheckRefuses(t *testing.T) {
 	must[api.CheckAnswer](ci, http.StatusOK, "POST", api.Check.Path(),
 		api.CheckRequest{Services: []swarm.ServiceSpec{serviceSpec("other_web")}})
 	want := []string{"key ci: deploy service other_web: refused", "unknown: access create ci: done"}
-	if got := slices.Sorted(slices.Values(w.accessLog())); !slices.Equal(got, want) {
+	if got := slices.Sorted(slices.Values(w.auditLog())); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
-func TestAccessLogHasAKeysReleaseAndWhatDiscoveryIsRefused(t *testing.T) {
+func TestAuditLogHasAKeysReleaseAndWhatDiscoveryIsRefused(t *testing.T) {
 	w := newWorld(t)
 	c := &cluster.Cluster{FeatureLevel: 3}
 	c.ID = "cluster"
@@ -121,26 +121,26 @@ func TestAccessLogHasAKeysReleaseAndWhatDiscoveryIsRefused(t *testing.T) {
 		"miniswarm.socket=discover: GET /secrets: refused",
 		"unknown: access create ci: done",
 	}
-	if got := slices.Sorted(slices.Values(w.accessLog())); !slices.Equal(got, want) {
+	if got := slices.Sorted(slices.Values(w.auditLog())); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
-func TestAccessLogLeavesOutWhatHasNoEffect(t *testing.T) {
+func TestAuditLogLeavesOutWhatHasNoEffect(t *testing.T) {
 	admin, key := withNeighbours(t)
 	c := *admin.control.snapshot().Cluster()
 	c.FeatureLevel = 3
 	admin.control.put(t, &c)
 	spec := shopSpec(t, "shop_web", "")
 	must[any](key, http.StatusCreated, "POST", "/services/create", spec)
-	before := len(admin.accessLog())
+	before := len(admin.auditLog())
 	must[any](key, http.StatusForbidden, "GET", api.Stats.Path(), nil)
 	secret := swarm.SecretSpec{Annotations: inStack("shop", "shop_key")}
 	update := func() []string {
 		version := admin.control.snapshot().Secret("shopsecret").Version.Index
 		must[any](key, http.StatusOK, "POST", fmt.Sprint("/secrets/shop_key/update?version=", version), secret)
 		must[any](key, http.StatusOK, "POST", key.updatePath(spec.Name), spec)
-		return admin.accessLog()[before:]
+		return admin.auditLog()[before:]
 	}
 	if got := update(); len(got) > 0 {
 		t.Errorf("without a change the log has %q", got)

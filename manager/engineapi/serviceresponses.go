@@ -15,9 +15,9 @@ import (
 
 var serviceWrite = regexp.MustCompile(`^/services/(create|[^/]+/update)$`)
 
-// completeServiceAnswers adds what the leader does not know to its answers about new and changed services: that a
+// completeServiceResponses adds what the leader does not know to its answers about new and changed services: that a
 // network belongs to the engine of the client's node, and that the request had fields of a newer API version.
-func (s *Server) completeServiceAnswers(next http.Handler) handler {
+func (s *Server) completeServiceResponses(next http.Handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		if r.Method != http.MethodPost || !serviceWrite.MatchString(r.URL.Path) {
 			next.ServeHTTP(w, r)
@@ -27,23 +27,23 @@ func (s *Server) completeServiceAnswers(next http.Handler) handler {
 		if err != nil {
 			return err
 		}
-		answer := httpapi.NewBufferedAnswer()
-		next.ServeHTTP(answer, rewrite.WithBody(r, body))
-		name := apierror.UnknownNetwork.Value(answer.Refusal(), 1)
+		response := httpapi.NewBufferedAnswer()
+		next.ServeHTTP(response, rewrite.WithBody(r, body))
+		name := apierror.UnknownNetwork.Value(response.Refusal(), 1)
 		if name != "" && s.engine.HasNetwork(r.Context(), name) {
 			return s.explainUnknownNetwork(r.Context(), &specs.UnknownNetworkError{Name: name})
 		}
 		var fields rewrite.Object
 		more := newerFieldWarnings(body)
-		if len(more) == 0 || answer.Status >= http.StatusMultipleChoices ||
-			json.Unmarshal(answer.Body.Bytes(), &fields) != nil {
-			answer.SendTo(w)
+		if len(more) == 0 || response.Status >= http.StatusMultipleChoices ||
+			json.Unmarshal(response.Body.Bytes(), &fields) != nil {
+			response.SendTo(w)
 			return nil
 		}
 		var warnings []string
 		_ = fields.Read("Warnings", &warnings)
 		fields.Set("Warnings", append(warnings, more...))
-		return reply(w, answer.Status, fields)
+		return reply(w, response.Status, fields)
 	}
 }
 

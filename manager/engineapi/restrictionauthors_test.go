@@ -13,8 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
-// guardValues has each guard with a value that a key may write, and another one.
-var guardValues = [][3]string{{allow, "192.0.2.1", "192.0.2.2"}, {password, "own", "shop_own"}}
+// restrictionValues has each guard with a value that a key may write, and another one.
+var restrictionValues = [][3]string{{allow, "192.0.2.1", "192.0.2.2"}, {password, "own", "shop_own"}}
 
 // removes checks, with the dry run and for real, whether the key can remove a service.
 func (w *world) removes(service string, may bool) {
@@ -29,7 +29,7 @@ func (w *world) removes(service string, may bool) {
 	must[any](w, http.StatusOK, "DELETE", "/services/"+service, nil)
 }
 
-func TestAGuardKeepsItsAuthor(t *testing.T) {
+func TestARestrictionKeepsItsAuthor(t *testing.T) {
 	begin := func(w *world) { must[any](w, http.StatusOK, "POST", api.BeginRelease.Path("shop"), api.BeginRequest{}) }
 	back := func(w *world) {
 		must[any](w, http.StatusOK, "POST", api.RollBackStack.Path("shop"), api.RollbackRequest{To: 1})
@@ -69,7 +69,7 @@ func TestAGuardKeepsItsAuthor(t *testing.T) {
 	}
 	for name, step := range steps {
 		t.Run(name, func(t *testing.T) {
-			for _, g := range guardValues {
+			for _, g := range restrictionValues {
 				for _, who := range [][2]bool{{false, false}, {false, true}, {true, false}, {true, true}} {
 					admin, key := withLogins(t)
 					isKey := map[bool]*world{false: admin, true: key}
@@ -91,8 +91,8 @@ func TestAGuardKeepsItsAuthor(t *testing.T) {
 	key.removes("shop_web", true)
 }
 
-func TestAKeyManagesItsOwnGuard(t *testing.T) {
-	for _, g := range guardValues {
+func TestAKeyManagesItsOwnRestriction(t *testing.T) {
+	for _, g := range restrictionValues {
 		_, key := withLogins(t)
 		key.updated(site(t, "shop_web", "shop.test", "1", g[0], g[1]), "")
 		key.updated(site(t, "shop_web", "shop.test", "1", g[0], g[2]), "")
@@ -115,8 +115,8 @@ func TestAKeyManagesItsOwnGuard(t *testing.T) {
 	}
 }
 
-func TestAnAdministratorsGuardWinsOverTheKeysFile(t *testing.T) {
-	for _, g := range guardValues {
+func TestAnAdministratorsRestrictionWinsOverTheKeysFile(t *testing.T) {
+	for _, g := range restrictionValues {
 		admin, key := withLogins(t)
 		file := site(t, "shop_web", "shop.test", "1", g[0], g[1])
 		key.updated(file, "")
@@ -148,8 +148,8 @@ func TestAKeyDoesNotChangeAnAdministratorsLogins(t *testing.T) {
 	must[any](key, http.StatusBadRequest, "DELETE", "/secrets/own", nil)
 }
 
-func TestAGuardWithoutAnAuthorIsTheAdministrators(t *testing.T) {
-	for _, g := range someGuards {
+func TestARestrictionWithoutAnAuthorIsTheAdministrators(t *testing.T) {
+	for _, g := range someRestrictions {
 		admin, key := withLogins(t)
 		file := site(t, "shop_web", "shop.test", "1", g[:]...)
 		admin.updated(file, "")

@@ -19,7 +19,7 @@ import (
 // setContent returns the endpoint that gives a secret or config new content.
 func setContent(k cluster.Kind) endpoint {
 	return takesJSON(func(c Manager, w http.ResponseWriter, r *http.Request, req api.ContentRequest) error {
-		var answer api.ContentAnswer
+		var response api.ContentAnswer
 		_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 			old, next, err := versionFor(snap, k, r, req)
 			if err != nil {
@@ -28,21 +28,21 @@ func setContent(k cluster.Kind) endpoint {
 			if next.ID == "" && !req.DryRun {
 				next.ID = c.IDs().Next()
 			}
-			answer = api.ContentAnswer{
+			response = api.ContentAnswer{
 				ID: next.ID, Name: next.Spec.Name, Stack: next.Stack(), Changed: next.ID != old.ID,
 				Outdated: usersOf(snap, k, next.Spec.Name, func(id string) bool { return id != next.ID }),
 			}
-			if k == cluster.KindSecret && answer.Changed {
-				answer.Warnings, err = certificates.CheckContent(snap, next, time.Now())
+			if k == cluster.KindSecret && response.Changed {
+				response.Warnings, err = certificates.CheckContent(snap, next, time.Now())
 				if err := cmp.Or(err, rules.CheckContent(snap, next)); err != nil {
 					return nil, httpapi.InvalidArgumentf("%v", err)
 				}
 			}
 			switch {
-			case req.DryRun && answer.Changed:
+			case req.DryRun && response.Changed:
 				_, err := admitted(r, snap, contentversions.MakeCurrent(snap, next))
 				return &cluster.Txn{}, cmp.Or(err, snap.CheckFeature(cluster.FeatureVersions))
-			case req.DryRun, !answer.Changed && req.Labels == nil:
+			case req.DryRun, !response.Changed && req.Labels == nil:
 				return &cluster.Txn{}, nil
 			}
 			return &cluster.Txn{
@@ -52,7 +52,7 @@ func setContent(k cluster.Kind) endpoint {
 		if err != nil {
 			return err
 		}
-		return reply(w, http.StatusOK, answer)
+		return reply(w, http.StatusOK, response)
 	})
 }
 

@@ -11,8 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
-func TestAGuardThatStaysBehindIsNamed(t *testing.T) {
-	for _, g := range someGuards {
+func TestARestrictionThatStaysBehindIsNamed(t *testing.T) {
+	for _, g := range someRestrictions {
 		for _, prunes := range []bool{false, true} {
 			admin, _ := withLogins(t)
 			admin.updated(site(t, "shop_web", "shop.test", "1", g[:]...), "")
@@ -31,8 +31,8 @@ func TestAGuardThatStaysBehindIsNamed(t *testing.T) {
 	}
 }
 
-func TestAKeyMovesNoPathToAnotherGuard(t *testing.T) {
-	for _, g := range guardValues {
+func TestAKeyMovesNoPathToAnotherRestriction(t *testing.T) {
+	for _, g := range restrictionValues {
 		admin, key := withLogins(t)
 		admin.updated(site(t, "shop_web", "shop.test", "1", g[0], g[1]), "")
 		must[any](admin, http.StatusCreated, "POST", "/services/create",
@@ -45,8 +45,8 @@ func TestAKeyMovesNoPathToAnotherGuard(t *testing.T) {
 	}
 }
 
-func TestARollbackDoesNotChooseBetweenGuards(t *testing.T) {
-	for _, g := range guardValues {
+func TestARollbackDoesNotChooseBetweenRestrictions(t *testing.T) {
+	for _, g := range restrictionValues {
 		for _, other := range []string{"shop_admin", "shop_www"} { // before and after shop_web
 			admin, _ := withLogins(t)
 			admin.updated(site(t, "shop_web", "shop.test:80,admin.test", "1"), "")

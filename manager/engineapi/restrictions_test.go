@@ -42,8 +42,8 @@ func withLogins(t *testing.T) (admin, key *world) {
 // updated updates a service, and returns the warnings.
 func (w *world) updated(spec swarm.ServiceSpec, query string) string {
 	w.t.Helper()
-	answer := must[swarm.ServiceUpdateResponse](w, http.StatusOK, "POST", w.updatePath(spec.Name)+query, spec)
-	return strings.Join(answer.Warnings, "\n")
+	response := must[swarm.ServiceUpdateResponse](w, http.StatusOK, "POST", w.updatePath(spec.Name)+query, spec)
+	return strings.Join(response.Warnings, "\n")
 }
 
 func (w *world) hasLabel(service, label, want string) {
@@ -53,10 +53,10 @@ func (w *world) hasLabel(service, label, want string) {
 	}
 }
 
-var someGuards = [][2]string{{allow, "192.0.2.1"}, {password, "logins"}, {password, "own"}}
+var someRestrictions = [][2]string{{allow, "192.0.2.1"}, {password, "logins"}, {password, "own"}}
 
-func TestAKeyKeepsTheGuardsThatItLeavesOut(t *testing.T) {
-	for _, g := range someGuards {
+func TestAKeyKeepsTheRestrictionsThatItLeavesOut(t *testing.T) {
+	for _, g := range someRestrictions {
 		admin, key := withLogins(t)
 		admin.updated(site(t, "shop_web", "shop.test", "1", g[:]...), "")
 		file := site(t, "shop_web", "shop.test", "2")
@@ -84,8 +84,8 @@ func TestAKeyKeepsTheGuardsThatItLeavesOut(t *testing.T) {
 	}
 }
 
-func TestAKeyFindsNoWayAroundAnAdministratorsGuard(t *testing.T) {
-	for _, g := range someGuards {
+func TestAKeyFindsNoWayAroundAnAdministratorsRestriction(t *testing.T) {
+	for _, g := range someRestrictions {
 		admin, key := withLogins(t)
 		admin.updated(site(t, "shop_web", "shop.test", "1", g[:]...), "")
 		const field = "[miniswarm.domain]"
@@ -138,7 +138,7 @@ func TestARollbackOpensNoPathOfASite(t *testing.T) {
 }
 
 func TestNoRollbackOpensASite(t *testing.T) {
-	for _, g := range someGuards {
+	for _, g := range someRestrictions {
 		admin, key := withLogins(t)
 		release := func(change func()) {
 			r := must[api.Release](admin, http.StatusOK, "POST", api.BeginRelease.Path("shop"), api.BeginRequest{})
@@ -169,7 +169,7 @@ func TestNoRollbackOpensASite(t *testing.T) {
 	}
 }
 
-func TestAGuardWithoutEffectIsRefused(t *testing.T) {
+func TestARestrictionWithoutEffectIsRefused(t *testing.T) {
 	for _, c := range []struct {
 		label, value string
 		onContainers bool
@@ -206,13 +206,13 @@ func TestAGuardWithoutEffectIsRefused(t *testing.T) {
 	}
 }
 
-func TestAnOpenPathBelowAGuardIsNamed(t *testing.T) {
+func TestAnOpenPathBelowARestrictionIsNamed(t *testing.T) {
 	admin, _ := withLogins(t)
 	const warning = "shop.test/api is open to everyone"
-	guarded := site(t, "shop_web", "shop.test", "1", allow, "192.0.2.1")
-	admin.updated(guarded, "")
+	protected := site(t, "shop_web", "shop.test", "1", allow, "192.0.2.1")
+	admin.updated(protected, "")
 	contains(t, admin.do("POST", "/services/create", site(t, "shop_api", "shop.test/api", "1")).body, warning)
-	contains(t, admin.updated(guarded, ""), warning)
+	contains(t, admin.updated(protected, ""), warning)
 	contains(t, admin.do("GET", api.Domains.Path(), nil).body, warning)
 	said := admin.updated(site(t, "shop_api", "shop.test/api", "1", password, "logins"), "")
 	if strings.Contains(said, warning) {

@@ -32,7 +32,7 @@ func (p *pushes) missing(c Manager, w http.ResponseWriter, r *http.Request, req 
 					missing = append(missing, b)
 				}
 			}
-			err = admit.Room(snap, g, req.Blobs)
+			err = admit.CheckImageQuota(snap, g, req.Blobs)
 		}
 		return api.Blobs{Blobs: missing}, err
 	}).serve(c, w, r)

@@ -17,29 +17,29 @@ import (
 // Spec adds the access restrictions that a key's spec omits, and returns notes about them. old is nil for a new
 // service. It comes before the checks that hold for everybody, and refuses what these would answer with details of
 // other stacks. explicit is as in [Request].
-func Spec(snap *cluster.Snapshot, g *cluster.Grant, asked, old *cluster.Service, explicit []string) ([]string, error) {
-	j := &judge{snap: snap, grant: g}
-	if f := j.owner(cmp.Or(old, asked), asked); f != nil {
-		return nil, refusal(g, title(asked), f)
+func Spec(snap *cluster.Snapshot, g *cluster.Grant, requested, old *cluster.Service, explicit []string) ([]string, error) {
+	az := &authorizer{snap: snap, grant: g}
+	if f := az.owner(cmp.Or(old, requested), requested); f != nil {
+		return nil, refusal(g, title(requested), f)
 	}
 	for _, label := range domain.Restrictions {
-		if slices.Contains(explicit, label) && old != nil && domain.HasRestriction(old, label) && !domain.HasRestriction(asked, label) {
-			return nil, refusal(g, title(asked), &fault{"Labels[" + label + "]", "deploy keys cannot remove access restrictions",
+		if slices.Contains(explicit, label) && old != nil && domain.HasRestriction(old, label) && !domain.HasRestriction(requested, label) {
+			return nil, refusal(g, title(requested), &denial{"Labels[" + label + "]", "deploy keys cannot remove access restrictions",
 				fmt.Sprintf(`ask an administrator to run 'miniswarm service update %s "" %s'`, rules.Flag(label), old.Spec.Name)})
 		}
 	}
-	notes, f := j.inheritRestrictions(old, asked)
+	notes, f := az.inheritRestrictions(old, requested)
 	if f != nil {
-		return nil, refusal(g, title(asked), f)
+		return nil, refusal(g, title(requested), f)
 	}
-	stack, spec := StackOf(asked), &asked.Spec
+	stack, spec := StackOf(requested), &requested.Spec
 	f = cmp.Or(
-		j.references(stack, &swarm.ServiceSpec{Annotations: spec.Annotations}), j.ports(stack, spec), j.domains(stack, spec),
+		az.references(stack, &swarm.ServiceSpec{Annotations: spec.Annotations}), az.ports(stack, spec), az.domains(stack, spec),
 	)
-	if f != nil && old != nil && maps.Equal(old.Spec.Labels, spec.Labels) && j.locked(old) != nil {
+	if f != nil && old != nil && maps.Equal(old.Spec.Labels, spec.Labels) && az.locked(old) != nil {
 		return notes, nil // the key may leave it unchanged
 	}
-	return notes, refusal(g, title(asked), f)
+	return notes, refusal(g, title(requested), f)
 }
 
 // predecessor is a service whose requests another one gets, or the stored version of that service itself.
@@ -83,23 +83,23 @@ func lastOwner(snap *cluster.Snapshot, stack string, d cluster.Domain) *cluster.
 }
 
 // inheritRestrictions fills in what asked omits, and refuses a value that differs from an administrator's.
-func (j *judge) inheritRestrictions(old, asked *cluster.Service) (notes []string, _ *fault) {
-	spec := &asked.Spec
-	for _, from := range predecessors(j.snap, old, asked) {
-		if StackOf(from.Service) != StackOf(asked) {
+func (az *authorizer) inheritRestrictions(old, requested *cluster.Service) (notes []string, _ *denial) {
+	spec := &requested.Spec
+	for _, from := range predecessors(az.snap, old, requested) {
+		if StackOf(from.Service) != StackOf(requested) {
 			continue // the key may not learn these values; keepsRestrictions decides
 		}
-		why := "deploy keys cannot remove it"
+		reason := "deploy keys cannot remove it"
 		if from.route != "" {
-			why = "it takes " + from.route + " from service " + from.Spec.Name
+			reason = "it takes " + from.route + " from service " + from.Spec.Name
 		}
 		for _, label := range domain.Restrictions {
 			if spec.Labels[label] == "" {
 				var kept []string
 				spec.Labels, kept = domain.KeepRestrictions(spec.Labels, map[string]string{label: from.Spec.Labels[label]})
-				notes = append(notes, rules.Kept(spec.Name, kept, why)...)
+				notes = append(notes, rules.Kept(spec.Name, kept, reason)...)
 			}
-			if restriction.ByAdministrator(j.snap, from.Service, label) && !restriction.Same(&from.Spec, spec, label) {
+			if restriction.ByAdministrator(az.snap, from.Service, label) && !restriction.Same(&from.Spec, spec, label) {
 				return nil, otherValue(from, label)
 			}
 		}
@@ -109,9 +109,9 @@ func (j *judge) inheritRestrictions(old, asked *cluster.Service) (notes []string
 
 // keepsRestrictions refuses a change that would weaken an administrator's restriction. Unlike [Spec], it sees every
 // write of a key, including rollbacks. old is nil for a new service, and next for a removal.
-func (j *judge) keepsRestrictions(old, next *cluster.Service) *fault {
-	if lost := restriction.Abandoned(j.snap, old, next); len(lost) > 0 {
-		return &fault{"Labels[" + cluster.LabelDomain + "]",
+func (az *authorizer) keepsRestrictions(old, next *cluster.Service) *denial {
+	if lost := restriction.Abandoned(az.snap, old, next); len(lost) > 0 {
+		return &denial{"Labels[" + cluster.LabelDomain + "]",
 			"an administrator has restricted access to " + lost[0].URL() + ", and that restriction would be lost",
 			"keep the service's name and domain, or ask an administrator to remove the service or to deploy this " +
 				"change with the restriction in the file"}
@@ -119,8 +119,8 @@ func (j *judge) keepsRestrictions(old, next *cluster.Service) *fault {
 	if next == nil {
 		return nil
 	}
-	for _, from := range predecessors(j.snap, old, next) {
-		if label := restriction.Weakened(j.snap, from.Service, next); label != "" {
+	for _, from := range predecessors(az.snap, old, next) {
+		if label := restriction.Weakened(az.snap, from.Service, next); label != "" {
 			return otherValue(from, label)
 		}
 	}
@@ -129,15 +129,15 @@ func (j *judge) keepsRestrictions(old, next *cluster.Service) *fault {
 
 // otherValue explains that a key cannot replace an administrator's restriction. The command has no value from the
 // request, because an administrator may paste it into a shell.
-func otherValue(from predecessor, label string) *fault {
+func otherValue(from predecessor, label string) *denial {
 	flag := rules.Flag(label)
 	if from.route != "" {
-		return &fault{"Labels[" + cluster.LabelDomain + "]",
+		return &denial{"Labels[" + cluster.LabelDomain + "]",
 			fmt.Sprintf("an administrator has restricted %s with %s, and this service would not have the same value",
 				from.route, flag),
 			"ask an administrator to make this change with 'miniswarm stack deploy' or 'miniswarm service update'"}
 	}
-	return &fault{"Labels[" + label + "]",
+	return &denial{"Labels[" + label + "]",
 		"this access restriction belongs to an administrator, and has a different value",
 		fmt.Sprintf("omit the label or use the current value, or ask an administrator to run "+
 			"'miniswarm service update %s VALUE %s'", flag, from.Spec.Name)}
@@ -145,10 +145,10 @@ func otherValue(from predecessor, label string) *fault {
 
 // withAdministratorsLogins returns a service of the stack whose basic auth belongs to an administrator and has a secret
 // that meets a condition, or nil.
-func (j *judge) withAdministratorsLogins(stack string, meets func(secret string) bool) *cluster.Service {
-	for svc := range j.snap.Services() {
-		if StackOf(svc) == stack && restriction.ByAdministrator(j.snap, svc, cluster.LabelDomainPassword) &&
-			meets(restriction.Secret(j.snap, svc)) {
+func (az *authorizer) withAdministratorsLogins(stack string, meets func(secret string) bool) *cluster.Service {
+	for svc := range az.snap.Services() {
+		if StackOf(svc) == stack && restriction.ByAdministrator(az.snap, svc, cluster.LabelDomainPassword) &&
+			meets(restriction.Secret(az.snap, svc)) {
 			return svc
 		}
 	}
