@@ -20,7 +20,7 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
-// Config has what a Server needs.
+// Config holds the dependencies and settings of a Server.
 type Config struct {
 	Local Local
 	// Engine is the address of the local Docker Engine, in the form of DOCKER_HOST: unix:///path or tcp://host:port.
@@ -29,14 +29,14 @@ type Config struct {
 	Socket  string
 	Logger  *slog.Logger
 	Version string
-	// About answers GET /metrics, /healthz, /readyz, /doctor and, on the leader, /doctor/cluster. Without it these
+	// About handles GET /metrics, /healthz, /readyz, /doctor and, on the leader, /doctor/cluster. Without it these
 	// paths do not exist.
 	About http.Handler
 	// ResolvConfDir is where the resolv.conf files of containers outlast a reboot. Without it they get the engine's.
 	ResolvConfDir string
 }
 
-// Server answers requests of the Engine API. Its handlers may be used concurrently.
+// Server handles requests of the Engine API. Its handlers may be used concurrently.
 type Server struct {
 	cfg Config
 
@@ -83,7 +83,8 @@ func NewServer(cfg Config, manager func() (Manager, error)) (*Server, error) {
 	return s, nil
 }
 
-// Socket returns the handler of the node's unix socket.
+// Socket returns the handler of the node's unix socket. It strips the API version from a request's path, waits until
+// the daemon has started, records the request in the audit log, and routes it (routes.go).
 func (s *Server) Socket() http.Handler {
 	routes := apiversion.Strip(s.awaitStartup(s.auditLog.Handler(s.completeServiceResponses(s.socket))))
 	return s.engine.WithHeaders(s.recoverPanics(routes))
@@ -104,30 +105,30 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// withReason gives their reasons to errors that are compared as values, and so cannot carry one.
+// withReason adds an API error code to sentinel errors, which are compared by identity and so cannot carry one.
 func withReason(err error) error {
-	switch response := httpapi.InDockersWords(err); {
-	case apierror.Of(err).Code != "": // its writer knew more
+	switch dockerErr := httpapi.InDockersWords(err); {
+	case apierror.Of(err).Code != "": // it already has a more specific code
 	case errors.Is(err, raftstore.ErrLeadershipLost):
-		return apierror.OutcomeUnknown.Mark(response)
+		return apierror.OutcomeUnknown.Mark(dockerErr)
 	case errors.Is(err, raftstore.ErrStopped):
-		return apierror.ManagerStopped.Mark(response)
+		return apierror.ManagerStopped.Mark(dockerErr)
 	case errors.Is(err, identity.ErrRemoved):
-		return apierror.NodeRemoved.Mark(response)
+		return apierror.NodeRemoved.Mark(dockerErr)
 	case errors.Is(err, identity.ErrInvalidToken):
-		return apierror.WrongJoinToken.Mark(response)
+		return apierror.WrongJoinToken.Mark(dockerErr)
 	}
 	return err
 }
 
-// reply ends an endpoint with v as its answer.
+// reply writes v as a JSON response. It always returns nil, so that an endpoint can return its result.
 func reply(w http.ResponseWriter, status int, v any) error {
 	httpapi.WriteJSON(w, status, v)
 	return nil
 }
 
-// recoverPanics answers and logs the panic of an endpoint. Without it the connection would break, as if the daemon had
-// died. http.ErrAbortHandler is not recovered: the server uses it to break a connection on purpose.
+// recoverPanics logs the panic of an endpoint and responds with status 500. Without it the connection would break, as
+// if the daemon had died. http.ErrAbortHandler is not recovered: the server uses it to break a connection on purpose.
 func (s *Server) recoverPanics(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer func() {

@@ -31,7 +31,8 @@ func withForwardedLogin(next http.Handler) http.Handler {
 	})
 }
 
-// newAuditLog returns the log of the requests that this node gets. Its lines travel to the leader as a request.
+// newAuditLog returns the audit log ('miniswarm access log') of the requests that this node receives. It sends its
+// entries to the leader through the API.
 func newAuditLog(f *forwarder) *audit.Log {
 	state := func() (snap *cluster.Snapshot) {
 		if c, err := f.manager(); err == nil {
@@ -86,7 +87,7 @@ func showAuditLog(f *forwarder, log *audit.Log) http.Handler {
 	})
 }
 
-// markUnchanged tells the access log whether an update has no effect. The last attempt of a transaction counts.
+// markUnchanged tells the audit log whether an update has no effect. The last attempt of a transaction counts.
 func markUnchanged(w http.ResponseWriter, unchanged bool) {
 	if w.Header().Del(api.HeaderUnchanged); unchanged {
 		w.Header().Set(api.HeaderUnchanged, "true")

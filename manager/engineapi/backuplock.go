@@ -12,7 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/backup/backuplock"
 )
 
-// backupTurns serves the routes of package backuplock.
+// backupTurns serves the lock that lets only one full backup run at a time (package backuplock).
 type backupTurns struct{ turn backuplock.Turn }
 
 func showLastBackup(c Manager, w http.ResponseWriter, r *http.Request) error {

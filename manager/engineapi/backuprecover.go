@@ -27,7 +27,7 @@ func (s *Server) backupCluster(w http.ResponseWriter, r *http.Request) error {
 	return err
 }
 
-// backupWriter writes the header of the answer with the first byte.
+// backupWriter writes the header of the response with the first byte.
 type backupWriter struct {
 	w       http.ResponseWriter
 	started bool

@@ -13,7 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// diagnose returns the verdict about a service. It locks the history only to copy the service's samples.
+// diagnose returns the bottleneck of a service. It locks the metrics history only to copy the service's samples.
 func diagnose(c Manager, snap *cluster.Snapshot, svc *cluster.Service) (usage.Verdict, error) {
 	var in bottleneck.Input
 	err := readUsage(c, func(h *usage.History) { in = bottleneck.Gather(h, snap, svc, time.Now()) })

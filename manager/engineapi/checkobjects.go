@@ -24,7 +24,7 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/mountcheck"
 )
 
-// checkObjects answers with the problems of all objects of a deployment. It stores nothing.
+// checkObjects responds with the problems of all objects of a deployment. It stores nothing.
 func checkObjects(c Manager, w http.ResponseWriter, r *http.Request, req api.CheckRequest) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {

@@ -22,7 +22,7 @@ import (
 
 var (
 	errClusterName = apierror.BadRequest(`swarm spec must be named "default"`)
-	// errNoCluster is the answer of a new manager that does not have the cluster object yet.
+	// errNoCluster is the response of a new manager that does not have the cluster object yet.
 	errNoCluster = apierror.Unavailable("the cluster is being created; try again")
 )
 
@@ -45,7 +45,7 @@ func clientCluster(cl *cluster.Cluster) swarm.ClusterInfo {
 	return info
 }
 
-// unlockKey answers with the unlock key. While autolock is off the key is empty, as in Docker.
+// unlockKey responds with the unlock key. While autolock is off the key is empty, as in Docker.
 func unlockKey(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {

@@ -59,7 +59,7 @@ func (e *fakeEngine) containers() (asked func() string) {
 // attachments makes the managers allocate addresses on network front and refuse network back. log returns the requests.
 func (w *world) attachments() (log func() string) {
 	var lines []string
-	var open sync.WaitGroup // attachments without Done, which is called after the answer
+	var open sync.WaitGroup // attachments without Done, which is called after the response
 	next := netip.MustParseAddr("10.0.1.5")
 	w.local.attach = func(req protocol.AttachRequest) (*Attachment, error) {
 		lines = append(lines, fmt.Sprintf("%s %v %q %q", req.Network, req.Names, req.ContainerID, req.Address))
@@ -163,13 +163,13 @@ func TestContainersOnClusterNetworks(t *testing.T) {
 			t.Errorf("disconnect from %s: %s", ref, got)
 		}
 	}
-	// A request that detaches containers is answered after the managers know it.
+	// A request that detaches containers returns after the managers know it.
 	w.local.mu.Lock()
 	w.local.settled = 0
 	w.local.mu.Unlock()
 	if a := w.do("DELETE", "/v1.41/containers/c1?force=1", nil); a.status != http.StatusCreated ||
 		a.body != `{"Id":"c2","Warnings":[]}` {
-		t.Errorf("the engine's answer became %d %s", a.status, a.body)
+		t.Errorf("the engine's response became %d %s", a.status, a.body)
 	}
 	if got := asked(); got != "/v1.41/containers/c1?force=1 " {
 		t.Errorf("remove: %s", got)

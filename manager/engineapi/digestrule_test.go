@@ -68,12 +68,12 @@ func TestWhatBecomesOfABareTag(t *testing.T) {
 		a := w.editWeb("/v1.51", c.edit, header...)
 		got := w.control.snapshot().ServiceNamed("web").Spec
 		if imagecheck.ImageOf(got) != c.want || a.status != 200 || len(got.TaskTemplate.Placement.Platforms) != 1 {
-			t.Errorf("%s, %s, registry answers: %t: %s on %v, want %s; answer %s",
+			t.Errorf("%s, %s, registry reachable: %t: %s on %v, want %s; response %s",
 				c.name, c.agent, c.reachable, imagecheck.ImageOf(got), got.TaskTemplate.Placement.Platforms, c.want, a.body)
 		}
 		wantWarning := c.want == stored && !strings.HasSuffix(c.name, "changed")
 		if strings.Contains(a.body, "keeps the digest") != wantWarning {
-			t.Errorf("%s, %s: answer %s", c.name, c.agent, a.body)
+			t.Errorf("%s, %s: response %s", c.name, c.agent, a.body)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func TestDiscoveryGetsOnlyItsLists(t *testing.T) {
 			method, path := requestFor(route, "node2")
 			a := tool.do(method, "/v1.44"+path, nil)
 			if a.status != http.StatusForbidden {
-				served = append(responded, method+" "+path+" "+http.StatusText(a.status))
+				served = append(served, method+" "+path+" "+http.StatusText(a.status))
 			}
 			if strings.Contains(a.body, "hunter2") {
 				t.Errorf("%s: %s has a secret: %s", name, route, a.body)

@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
-// Every answer has each of the engine's headers once.
+// Every response has each of the engine's headers once.
 func TestEveryResponseHasDockersHeaders(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -48,7 +48,7 @@ type info struct {
 	Warnings []string
 }
 
-// While the engine hangs, its last answers are used, with their age.
+// While the engine hangs, its last responses are used, with their age.
 func TestFrozenEngineDelaysResponsesBriefly(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

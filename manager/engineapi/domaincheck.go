@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// proxyCheckTimeout limits the wait for all nodes. A node that does not answer is no reason for a refusal.
+// proxyCheckTimeout limits the wait for all nodes. A node that does not respond is no reason for a refusal.
 const proxyCheckTimeout = 2 * time.Second
 
 // checkProxyPorts refuses the first domain of a cluster while a program on a node has port 80 or 443.

@@ -31,7 +31,7 @@ func listDomains(c Manager, w http.ResponseWriter, r *http.Request) error {
 	}
 	list := api.DomainList{Domains: certificates.List(snap, time.Now())}
 	g := caller.Of(r.Context()).Grant
-	if askNodes && len(list.Domains) > 0 && (g == nil || g.Read) { // the answers are about all stacks
+	if askNodes && len(list.Domains) > 0 && (g == nil || g.Read) { // the responses are about all stacks
 		ctx, cancel := context.WithTimeout(r.Context(), proxyCheckTimeout)
 		defer cancel()
 		var asking sync.WaitGroup

@@ -47,7 +47,7 @@ const (
 	maxDryRunTasks = 500_000
 )
 
-// asDryRun replaces the usual answer to a timeout, which warns that the change may have been made.
+// asDryRun replaces the usual response to a timeout, which warns that the change may have been made.
 func asDryRun(e endpoint) endpoint {
 	return func(c Manager, w http.ResponseWriter, r *http.Request) error {
 		err := e(c, w, r)
@@ -120,7 +120,7 @@ func newDryRun(snap *cluster.Snapshot, newTasks uint64) (*dryrun.Simulation, err
 	return dryrun.New(snap, time.Now()), nil
 }
 
-// respondWithDryRun simulates for as long as the request lasts, and answers with the result.
+// respondWithDryRun simulates for as long as the request lasts, and responds with the result.
 func respondWithDryRun[T any](w http.ResponseWriter, r *http.Request, run func(goOn func() bool) T) error {
 	steps := 0
 	response := run(func() bool {

@@ -99,7 +99,7 @@ func TestRealEngine(t *testing.T) {
 		c.shows(c.ok("volume", "ls"), "data")
 		c.shows(c.ok("system", "df"), "Images", "Local Volumes")
 	})
-	t.Run("merged answers", func(t *testing.T) {
+	t.Run("merged responses", func(t *testing.T) {
 		c.shows(c.ok("info"), "Swarm: active", "Is Manager: true", "Server Version: 20.10")
 		c.shows(c.ok("version"), "miniswarm: Version: 1.2.3", "containerd:", "API version: 1.41")
 		c.control.now = time.Now()

@@ -23,7 +23,7 @@ func TestClientsOfAnyVersionOnEngine29(t *testing.T) {
 	})
 	w := newWorld(t)
 	w.serve(strings.TrimPrefix(engine.Host, "unix://"))
-	w.api = nil // the mock's answers are not those of the API document
+	w.api = nil // the mock's responses are not those of the API document
 	for _, tt := range []struct {
 		release      enginemock.Release
 		method, path string

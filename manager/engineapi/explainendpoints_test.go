@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// contains checks that an answer has all the texts.
+// contains checks that a response has all the texts.
 func contains(t *testing.T, response string, texts ...string) {
 	t.Helper()
 	for _, text := range texts {

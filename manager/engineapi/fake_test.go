@@ -440,10 +440,10 @@ type fakeEngine struct {
 	networks []network.Inspect
 	requests []string // METHOD path?query
 	events   chan string
-	// distribution answers requests about images in registries; nil if there are no registries.
+	// distribution handles requests about images in registries; nil if there are no registries.
 	distribution http.HandlerFunc // guarded by mu
-	frozen       bool             // guarded by mu; requests get no answer, as from a stopped process
-	// others answers all other requests, if it is not nil.
+	frozen       bool             // guarded by mu; requests get no response, as from a stopped process
+	// others handles all other requests, if it is not nil.
 	others http.HandlerFunc // guarded by mu
 	server *httptest.Server
 	path   string
@@ -482,7 +482,7 @@ func noEngine(t testing.TB) string {
 	return filepath.Join(dir, "s")
 }
 
-// unlessFrozen answers no request while the engine is frozen.
+// unlessFrozen handles no request while the engine is frozen.
 func (e *fakeEngine) unlessFrozen(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		e.mu.Lock()
@@ -720,7 +720,7 @@ func (w *world) inBubble(t *testing.T) *world {
 	return &direct
 }
 
-// directClient returns a client that calls a handler without a network. Answers are whole, not streams.
+// directClient returns a client that calls a handler without a network. Responses are whole, not streams.
 func directClient(h http.Handler) *http.Client {
 	return &http.Client{Transport: roundTripper(func(r *http.Request) (*http.Response, error) {
 		r = r.Clone(r.Context())
@@ -736,7 +736,7 @@ func directClient(h http.Handler) *http.Client {
 	})}
 }
 
-// response is the answer to a request.
+// response is what the server returns for a request.
 type response struct {
 	status int
 	header http.Header
@@ -750,7 +750,7 @@ func (a response) message() string {
 	return e.Message
 }
 
-// do sends a request. A body other than a string is sent as JSON. Every answer is checked against the API document.
+// do sends a request. A body other than a string is sent as JSON. Every response is checked against the API document.
 func (w *world) do(method, path string, body any, header ...string) response {
 	w.t.Helper()
 	var reader io.Reader
@@ -790,12 +790,12 @@ func (w *world) do(method, path string, body any, header ...string) response {
 		return a
 	}
 	if err := checkResponse(method, path, a); err != nil {
-		w.t.Errorf("%s %s: the answer does not match the API document: %v", method, path, err)
+		w.t.Errorf("%s %s: the response does not match the API document: %v", method, path, err)
 	}
 	return a
 }
 
-// must sends a request and decodes its answer, which must have the status.
+// must sends a request and decodes its response, which must have the status.
 func must[T any](w *world, status int, method, path string, body any) T {
 	w.t.Helper()
 	a := w.do(method, path, body)

@@ -21,7 +21,7 @@ const (
 	frameWriteTimeout = 2 * time.Minute
 )
 
-// streamFrames answers with a recording that ends with the leader's term.
+// streamFrames responds with a recording that ends with the leader's term.
 func streamFrames(c Manager, w http.ResponseWriter, r *http.Request) error {
 	replayable, err := httpapi.Bool(r, "replayable")
 	if err != nil || r.Method == http.MethodHead {
@@ -32,7 +32,7 @@ func streamFrames(c Manager, w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
-	out, response := recording.NewWriter(w, []byte(r.Header.Get(recording.HeaderKey))), http.NewResponseController(w)
+	out, rc := recording.NewWriter(w, []byte(r.Header.Get(recording.HeaderKey))), http.NewResponseController(w)
 	if restricted(r) {
 		out.MaskAlike()
 	}
@@ -66,11 +66,11 @@ func streamFrames(c Manager, w http.ResponseWriter, r *http.Request) error {
 		if f.Time.Before(last.Time) {
 			f.Time = last.Time
 		}
-		_ = response.SetWriteDeadline(time.Now().Add(frameWriteTimeout)) // not every connection has deadlines
-		if last = f; out.Write(f) != nil || response.Flush() != nil {
+		_ = rc.SetWriteDeadline(time.Now().Add(frameWriteTimeout)) // not every connection has deadlines
+		if last = f; out.Write(f) != nil || rc.Flush() != nil {
 			return nil // the client has left
 		}
-		_ = response.SetWriteDeadline(time.Time{})
+		_ = rc.SetWriteDeadline(time.Time{})
 	}
 }
 

@@ -21,7 +21,8 @@ import (
 // grantPoll is how often an open connection looks whether its grant is still there.
 const grantPoll = 200 * time.Millisecond
 
-// gate is where the requests of grants come in: from a relay on this machine, or from another manager.
+// gate is the entry point for the requests of deploy keys and read-only keys, whose permissions are stored as a grant.
+// They come from the relay that sshd runs on this machine, or from another manager.
 type gate struct{ *Server }
 
 // serve turns the connection of a relay into one that has only the rights of a grant.
@@ -58,7 +59,8 @@ func (g gate) serve(w http.ResponseWriter, r *http.Request) error {
 		}))))
 }
 
-// checkGrant returns an error if the grant is gone, or if this machine could have missed that. It lasts through an election.
+// checkGrant returns an error if the grant is gone, or if this machine could have missed that. It lasts through an
+// election.
 func (g gate) checkGrant(grant *cluster.Grant) error {
 	c, err := g.forwarder.manager()
 	if err != nil {
@@ -72,7 +74,7 @@ func (g gate) checkGrant(grant *cluster.Grant) error {
 	return err
 }
 
-// forwarded answers a request that another manager has got from a grant. Only the id counts: the leader looks up what
+// forwarded handles a request that another manager has got from a grant. Only the id counts: the leader looks up what
 // the grant allows.
 func (g gate) forwarded(w http.ResponseWriter, r *http.Request) error {
 	c, err := g.forwarder.control(r)
@@ -104,7 +106,7 @@ func (gate) authorize(mux *http.ServeMux, next http.Handler) http.Handler {
 		if err := routes.Check(caller.Of(r.Context()).Grant, pattern, r); err != nil {
 			return err
 		}
-		if routes.Of(pattern) == routes.Read { // these answers have more sources than the view
+		if routes.Of(pattern) == routes.Read { // these responses have more sources than the view
 			mask.Responses(next).ServeHTTP(w, r)
 		} else {
 			next.ServeHTTP(w, r)

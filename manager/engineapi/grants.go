@@ -22,7 +22,7 @@ func addGrantRoutes(s *Server) {
 	s.swarm.Handle(string(api.AsGrant), handler(gate{s}.forwarded))
 }
 
-// These headers have the paths of the manager that was asked, for the leader's answer. The leader's own may differ.
+// These headers have the paths of the manager that was asked, for the leader's response. The leader's own may differ.
 const headerProgram, headerSocket = "Miniswarm-Program", "Miniswarm-Socket"
 
 func withOwnPaths(cfg *Config, next http.Handler) http.Handler {

@@ -16,7 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
-// restricted reports whether a request comes from a grant.
+// restricted reports whether a request has only the permissions of a grant, as those of deploy keys do.
 func restricted(r *http.Request) bool { return caller.IsKey(r.Context()) }
 
 // readsAllLogs reports whether the sender of a request may read logs whose stack is not known.

@@ -116,7 +116,7 @@ func TestNoResponseToAViewerIsPrivate(t *testing.T) {
 		}
 	}
 	if shownToAdmin < 40 {
-		t.Errorf("only %d answers to an administrator have the mark", shownToAdmin)
+		t.Errorf("only %d responses to an administrator have the mark", shownToAdmin)
 	}
 }
 

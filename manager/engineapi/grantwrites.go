@@ -24,7 +24,7 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
-// admitted returns what the sender of a request may store of some changes.
+// admitted authorizes the changes of a request, which may come from a deploy key, and returns what to store.
 func admitted(r *http.Request, snap *cluster.Snapshot, changes []cluster.Change) (admit.Result, error) {
 	g := caller.Of(r.Context()).Grant
 	if g == nil {

@@ -56,7 +56,8 @@ func aCertificate(t *testing.T) []byte {
 		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...)
 }
 
-// withNeighbours returns the world of an administrator with the stacks shop, shop_db and prod, and that of a key for shop.
+// withNeighbours returns the world of an administrator with the stacks shop, shop_db and prod, and that of a key for
+// shop.
 func withNeighbours(t *testing.T) (admin, key *world) {
 	w := newWorld(t)
 	w.engine.distribution = func(w http.ResponseWriter, r *http.Request) {

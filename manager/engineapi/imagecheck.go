@@ -7,8 +7,8 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"
 )
 
-// checkImage answers GET /miniswarm/images/check: 422 if the image is known to be missing, otherwise 204. With
-// on-all-nodes=true, it answers 204 only if every node that is up has the image. The parameter service names the
+// checkImage handles GET /miniswarm/images/check: 422 if the image is known to be missing, otherwise 204. With
+// on-all-nodes=true, it returns 204 only if every node that is up has the image. The parameter service names the
 // service whose stored login applies, and is empty for a new service.
 func (s *Server) checkImage(c Manager, w http.ResponseWriter, r *http.Request) error {
 	image := r.URL.Query().Get("image")

@@ -16,7 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/rewrite"
 )
 
-// pushes takes the blobs of images. A grant must also send those that this manager has for others.
+// pushes receives the blobs of images. A deploy key must also upload blobs that this manager already has for others.
 type pushes struct{ ledger uploads.Ledger }
 
 func (p *pushes) missing(c Manager, w http.ResponseWriter, r *http.Request, req api.Blobs) error {

@@ -31,7 +31,8 @@ type Local interface {
 	// Unlock starts the manager of a machine whose keys are locked. Errors have Docker's texts and status codes. After
 	// an error nothing has changed.
 	Unlock(ctx context.Context, key string) error
-	// Backup writes an encrypted backup of the cluster to w. An error before the first byte can still be answered.
+	// Backup writes an encrypted backup of the cluster to w. An error before the first byte can still be sent to the
+	// client.
 	Backup(ctx context.Context, secret string, w io.Writer) error
 	// Recover creates a cluster with this machine as its only manager, from a backup in body or from this machine's own
 	// disk. It reports what was kept, or with a dry run what would be kept.
@@ -103,12 +104,12 @@ type Control interface {
 	Members() []protocol.Member
 	// Reachability returns whether the leader can reach a manager.
 	Reachability(nodeID string) swarm.Reachability
-	// RollCall asks all managers for an answer, so that Reachability knows managers that have just died. Only the
+	// RollCall asks all managers for a response, so that Reachability knows managers that have just died. Only the
 	// leader can do that.
 	RollCall(ctx context.Context) error
 	// TaskLogs reads a task's log from its node line by line, until its end or an error of each.
 	TaskLogs(ctx context.Context, nodeID string, req protocol.LogRequest, each func(protocol.LogMessage) error) error
-	// Dial opens a stream to a node's agent, which answers HTTP requests on it. Only the leader can do that.
+	// Dial opens a stream to a node's agent, which handles HTTP requests on it. Only the leader can do that.
 	Dial(ctx context.Context, nodeID string) (net.Conn, error)
 	// Decisions returns the recorded decisions about a task, oldest first.
 	Decisions(taskID string) []orchestrator.Decision
@@ -131,7 +132,7 @@ func readObject[T cluster.Object](
 	return snap, o, err
 }
 
-// changeObject commits what change returns for the object that the request names, and answers with a status.
+// changeObject commits what change returns for the object that the request names, and responds with a status.
 func changeObject[T cluster.Object](
 	c Control, w http.ResponseWriter, r *http.Request, k cluster.Kind, status int,
 	change func(*cluster.Snapshot, T) (*cluster.Txn, error),

@@ -40,7 +40,7 @@ const (
 
 // headerForwarded marks a request that another manager has forwarded, with that manager's node id. A marked request is
 // not forwarded again: two managers that take each other for the leader would send it back and forth. A manager that
-// does not lead answers it with 421, and the first manager looks for the leader again.
+// does not lead rejects it with 421, and the first manager looks for the leader again.
 const headerForwarded = "Miniswarm-Forwarded"
 
 var (
@@ -51,7 +51,7 @@ var (
 	// errMisdirected says that a request did not reach the leader and has changed nothing.
 	errMisdirected = apierror.New(http.StatusMisdirectedRequest, "this manager is not the leader")
 	// errLeaderChanged cancels a forwarded request because another manager leads now. The former leader may never
-	// answer.
+	// respond.
 	errLeaderChanged = errors.New("another manager leads now")
 	// errLeaderLost cancels a forwarded request because no manager has led for a while. This manager is probably cut
 	// off.
@@ -124,7 +124,7 @@ func (f *forwarder) control(r *http.Request) (Manager, error) {
 }
 
 // tryOnLeader runs the endpoint here or at the leader. After an error for which mayRetry is true, nothing has been
-// changed or answered.
+// changed or written.
 func (f *forwarder) tryOnLeader(
 	election context.Context, c Manager, e endpoint, w http.ResponseWriter, r *http.Request,
 ) error {
@@ -199,7 +199,7 @@ func (f *forwarder) awaitLeader(
 	}
 }
 
-// forward sends a request to the leader and passes the answer on. A leader that is cut off may never answer: forward
+// forward sends a request to the leader and passes the response on. A leader that is cut off may never respond: forward
 // cancels the request when another manager leads.
 func (f *forwarder) forward(c Manager, id, addr string, w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithCancelCause(r.Context())
@@ -260,8 +260,8 @@ func watchLeader(ctx context.Context, c Manager, id string, cancel context.Cance
 	}
 }
 
-// forwardError returns the error for a request that the leader did not answer. The request is retried if it only reads,
-// or has certainly not reached the leader.
+// forwardError returns the error for a request that the leader did not respond. The request is retried if it only
+// reads, or has certainly not reached the leader.
 func (f *forwarder) forwardError(ctx context.Context, r *http.Request, addr string, err error) error {
 	const check = "check whether the request was carried out before you try again"
 	var op *net.OpError

@@ -36,9 +36,9 @@ type CarrierSource interface {
 	Carrier() *volumetransfer.Carrier
 }
 
-// ImageSource keeps images.
+// ImageSource stores images.
 type ImageSource interface {
-	// Images returns nil if this manager keeps none.
+	// Images returns nil if this manager stores none.
 	Images() *imagestore.Store
 }
 

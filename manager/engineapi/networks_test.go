@@ -18,7 +18,7 @@ import (
 
 func networkNamed(name string, labels map[string]string) network.Inspect {
 	if labels == nil {
-		labels = map[string]string{} // engines never answer with null
+		labels = map[string]string{} // engines never respond with null
 	}
 	return network.Inspect{Name: name, ID: "eng" + name, Driver: "bridge", Scope: "local", Labels: labels}
 }

@@ -87,7 +87,7 @@ func listNodes(c Manager, w http.ResponseWriter, r *http.Request) error {
 	return reply(w, http.StatusOK, out)
 }
 
-// listResources answers with what is reserved and free on each node.
+// listResources responds with what is reserved and free on each node.
 func listResources(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {

@@ -422,7 +422,7 @@ func TestSwarmInspectAndUpdate(t *testing.T) {
 	}
 }
 
-// TestRotateCA checks the answers of the API. Package identity tests the rotation itself.
+// TestRotateCA checks the responses of the API. Package identity tests the rotation itself.
 func TestRotateCA(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

@@ -13,7 +13,7 @@ import (
 )
 
 // New is [NewServer] for a Local whose Control has only some of the methods of a [Manager]. The endpoints that need the
-// others refuse, or answer without their part. The daemon does not use New, because a missing method would compile.
+// others refuse, or respond without their part. The daemon does not use New, because a missing method would compile.
 func New(cfg Config) (*Server, error) {
 	return NewServer(cfg, func() (Manager, error) {
 		c, err := cfg.Local.Control()

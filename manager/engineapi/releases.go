@@ -38,7 +38,7 @@ func stackHistory(c Manager, w http.ResponseWriter, r *http.Request) error {
 	return reply(w, http.StatusOK, stack.View())
 }
 
-// editStack commits what edit does to the stack that the request names, and answers with its result.
+// editStack commits what edit does to the stack that the request names, and responds with its result.
 func editStack[A any](c Manager, w http.ResponseWriter, r *http.Request, edit func(*releases.Stack) (A, error)) error {
 	var response A
 	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (txn *cluster.Txn, err error) {

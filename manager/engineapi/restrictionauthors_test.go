@@ -13,7 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
-// restrictionValues has each guard with a value that a key may write, and another one.
+// restrictionValues has each access restriction with a value that a key may write, and another one.
 var restrictionValues = [][3]string{{allow, "192.0.2.1", "192.0.2.2"}, {password, "own", "shop_own"}}
 
 // removes checks, with the dry run and for real, whether the key can remove a service.
@@ -34,7 +34,7 @@ func TestARestrictionKeepsItsAuthor(t *testing.T) {
 	back := func(w *world) {
 		must[any](w, http.StatusOK, "POST", api.RollBackStack.Path("shop"), api.RollbackRequest{To: 1})
 	}
-	// In each step, author has set the guard of file, and w is the administrator or the key.
+	// In each step, author has set the restriction of file, and w is the administrator or the key.
 	steps := map[string]func(author, w *world, file func(name, version string) swarm.ServiceSpec){
 		"the same file": func(_, w *world, file func(string, string) swarm.ServiceSpec) {
 			w.updated(file("shop_web", "1"), "")

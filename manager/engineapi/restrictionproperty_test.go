@@ -22,8 +22,8 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
-// The test mixes random operations of an administrator, a deploy key and the leader. It judges by the rules that the
-// proxies would get, and never reads who is recorded as the owner of a restriction.
+// The test mixes random operations of an administrator, a deploy key and the leader. It checks against the rules that
+// the proxies would get, and never reads who is recorded as the owner of a restriction.
 func TestNoKeyAdmitsWhomAnAdministratorExcluded(t *testing.T) {
 	first, _ := strconv.ParseUint(os.Getenv("MINISWARM_TEST_SEED"), 10, 64) // 0 without it
 	seeds := uint64(100)

@@ -216,7 +216,7 @@ func TestAnOpenPathBelowARestrictionIsNamed(t *testing.T) {
 	contains(t, admin.do("GET", api.Domains.Path(), nil).body, warning)
 	said := admin.updated(site(t, "shop_api", "shop.test/api", "1", password, "logins"), "")
 	if strings.Contains(said, warning) {
-		t.Errorf("a guarded path gets the warning: %s", said)
+		t.Errorf("a restricted path gets the warning: %s", said)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/attach"
 )
 
-// addRoutes adds the endpoints to both muxes. A GET pattern answers HEAD too. The node's socket passes all other
+// addRoutes adds the endpoints to both muxes. A GET pattern handles HEAD too. The node's socket passes all other
 // requests to the engine.
 func (s *Server) addRoutes() {
 	var backups backupTurns
@@ -179,7 +179,7 @@ func takesJSON[T any](e func(Manager, http.ResponseWriter, *http.Request, T) err
 	}
 }
 
-// inspectAs returns an endpoint that answers with the view of the object that the path names.
+// inspectAs returns an endpoint that responds with the view of the object that the path names.
 func inspectAs[T cluster.Object, V any](k cluster.Kind, view func(T) V) endpoint {
 	return func(c Manager, w http.ResponseWriter, r *http.Request) error {
 		_, o, err := readObject[T](r.Context(), c, k, r.PathValue("id"))

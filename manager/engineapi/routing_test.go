@@ -334,7 +334,7 @@ func TestRequestsSurviveAChangeOfLeader(t *testing.T) {
 			f := f.inBubble(t)
 			f.refused("GET", "/services", nil, http.StatusServiceUnavailable, errWorker.Error())
 			if took := time.Since(began); took > leaderPoll {
-				t.Errorf("answered after %s", took)
+				t.Errorf("responded after %s", took)
 			}
 		})
 		f.local.set(before, f.control, nil)
@@ -386,7 +386,7 @@ func TestRequestsSurviveAChangeOfLeader(t *testing.T) {
 			}
 			return roundTripper(func(r *http.Request) (*http.Response, error) {
 				asked <- struct{}{}
-				<-r.Context().Done() // without an answer
+				<-r.Context().Done() // without a response
 				return nil, context.Cause(r.Context())
 			})
 		}

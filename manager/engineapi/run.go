@@ -13,7 +13,7 @@ import (
 const watchRetry = beat.Base
 
 // Run publishes the events of the cluster while this node is a manager, until ctx ends. Without Run, /events has only
-// the events of the engine, and the access log is stored only when it is read.
+// the events of the engine, and the audit log is stored only when it is read.
 func (s *Server) Run(ctx context.Context) error {
 	var others sync.WaitGroup
 	defer others.Wait()

@@ -73,10 +73,10 @@ func amend(d spec.Definitions) {
 	}
 }
 
-// swarmPaths are the first segments of the paths that this package answers.
+// swarmPaths are the first segments of the paths that this package handles.
 var swarmPaths = []string{"swarm", "nodes", "services", "tasks", "secrets", "configs", "networks", "info", "version"}
 
-// checkResponse checks an answer against the schema in the API document, and its lists and times against what clients
+// checkResponse checks a response against the schema in the API document, and its lists and times against what clients
 // rely on. It ignores streams.
 func checkResponse(method, path string, a response) error {
 	u, err := url.Parse(path)

@@ -15,7 +15,7 @@ import (
 
 var serviceWrite = regexp.MustCompile(`^/services/(create|[^/]+/update)$`)
 
-// completeServiceResponses adds what the leader does not know to its answers about new and changed services: that a
+// completeServiceResponses adds what the leader does not know to its responses about new and changed services: that a
 // network belongs to the engine of the client's node, and that the request had fields of a newer API version.
 func (s *Server) completeServiceResponses(next http.Handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {

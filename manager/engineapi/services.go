@@ -153,8 +153,8 @@ func (s *Server) createService(c Manager, w http.ResponseWriter, r *http.Request
 	return reply(w, http.StatusCreated, swarm.ServiceCreateResponse{ID: id, Warnings: warnings})
 }
 
-// specGuards make a transaction fail if the objects that a specification was checked against have changed: services,
-// with their names and ports, and the networks, secrets and configs that it refers to.
+// specGuards are preconditions that make a transaction fail if the objects that a specification was checked against
+// have changed: services, with their names and ports, and the networks, secrets and configs that it refers to.
 func specGuards(snap *cluster.Snapshot) []cluster.Guard {
 	var guards []cluster.Guard
 	for _, k := range []cluster.Kind{cluster.KindService, cluster.KindNetwork, cluster.KindSecret, cluster.KindConfig} {

@@ -15,7 +15,7 @@ import (
 )
 
 // HeaderStale with the value "true" asks for the state of the manager that gets the request, without the leader. The
-// query parameter stale=true does the same. In the answer the header says how old that state may be: "index=N, age=S"
+// query parameter stale=true does the same. In the response the header says how old that state may be: "index=N, age=S"
 // has the log index, and for how many seconds the manager has known no leader ("unknown" if it has not known one since
 // its start).
 const HeaderStale = api.StaleHeader
@@ -33,8 +33,8 @@ func wantsStale(r *http.Request) bool {
 	return false
 }
 
-// withStaleReads returns a Manager that reads this manager's own state, and says in the answer's header how old the state
-// may be.
+// withStaleReads returns a Manager that reads this manager's own state, and says in the response's header how old the
+// state may be.
 func withStaleReads(c Manager, w http.ResponseWriter) Manager {
 	snap, age, known := c.Stale()
 	text := "unknown"

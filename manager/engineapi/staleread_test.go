@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// Without a leader, a manager answers requests that accept its own state, and says how old that state may be.
+// Without a leader, a manager handles requests that accept its own state, and says how old that state may be.
 func TestStaleReadsNeedNoLeader(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -44,7 +44,7 @@ func TestStaleReadsNeedNoLeader(t *testing.T) {
 	})
 	w.control.setLeader(true, "node1", "")
 	if a := w.do("GET", "/nodes", nil); a.header.Get(HeaderStale) != "" {
-		t.Errorf("an answer of the leader's says that it is stale: %q", a.header.Get(HeaderStale))
+		t.Errorf("the leader's response says that it is stale: %q", a.header.Get(HeaderStale))
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
-// statusPaths say how the daemon is, so they answer while it starts.
+// statusPaths report the daemon's status, so they are served while it starts.
 var statusPaths = []string{"/_ping", "/version", "/healthz", "/readyz", "/metrics", api.Doctor.Path()}
 
 // awaitStartup holds requests while the daemon reads its membership from disk. Until then a manager would say that it

@@ -27,7 +27,7 @@ func readUsage(c Manager, read func(*usage.History)) error {
 	return apierror.Unavailable("resource usage is only available from the leader: %s", hint)
 }
 
-// showStats answers with what all nodes, and all or the named services, use now.
+// showStats responds with what all nodes, and all or the named services, use now.
 func showStats(c Manager, w http.ResponseWriter, r *http.Request) error {
 	replicas, err1 := httpapi.Bool(r, "replicas")
 	nodesOnly, err2 := httpapi.Bool(r, "nodes-only")
@@ -72,7 +72,7 @@ func showStats(c Manager, w http.ResponseWriter, r *http.Request) error {
 	return reply(w, http.StatusOK, stats)
 }
 
-// showSeries returns an endpoint that answers with the history of the object that the path names.
+// showSeries returns an endpoint that responds with the history of the object that the path names.
 func showSeries[S usage.Sample](
 	k cluster.Kind, points func(*usage.History, string, time.Time) []usage.Point[S],
 ) endpoint {

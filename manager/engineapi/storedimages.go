@@ -29,7 +29,7 @@ var (
 	errBlobSize = apierror.BadRequest("the parameter size must be the blob's number of bytes")
 )
 
-// imageEndpoint is an endpoint that uses this manager's image store, and returns its answer.
+// imageEndpoint is an endpoint that uses this manager's image store, and returns its response.
 type imageEndpoint func(*imagestore.Store, *http.Request) (any, error)
 
 func (e imageEndpoint) serve(c Manager, w http.ResponseWriter, r *http.Request) error {
@@ -44,7 +44,7 @@ func (e imageEndpoint) serve(c Manager, w http.ResponseWriter, r *http.Request) 
 	return reply(w, http.StatusOK, response)
 }
 
-// addImageRoutes adds the routes of kept images. Blobs go to the manager behind the socket, which need not lead.
+// addImageRoutes adds the routes of stored images. Blobs go to the manager behind the socket, which need not lead.
 func addImageRoutes(f *forwarder, socket, swarm *http.ServeMux, handleBoth func(api.Route, http.Handler)) {
 	var p pushes
 	for route, e := range map[api.Route]endpoint{
@@ -134,8 +134,8 @@ func pinStoredImage(c Manager, spec *swarm.ServiceSpec, old *cluster.Service) (w
 	return warnings, storedimages.Pin(snap, spec, old)
 }
 
-// inspectDistribution answers for the images that the cluster keeps as a registry would, and leaves others to the
-// engine. Docker's commands ask it for the digest before they create or update a service.
+// inspectDistribution acts as a registry for the cluster's stored images, and leaves others to the engine. Docker's
+// commands ask it for the digest before they create or update a service.
 func (s *Server) inspectDistribution(w http.ResponseWriter, r *http.Request) error {
 	ref := strings.TrimSuffix(strings.TrimPrefix(r.URL.Path, "/distribution/"), "/json")
 	_, err := reference.ParseAnyReference(ref)

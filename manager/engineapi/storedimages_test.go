@@ -70,8 +70,10 @@ func TestStoredImagesNeedNoRegistry(t *testing.T) {
 	other := serviceSpec("other")
 	other.TaskTemplate.ContainerSpec.Image = "registry:5000/app:1"
 	for what, a := range map[string]response{
-		"create":  w.do("POST", "/services/create", other),
-		"update":  w.editWeb("", func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Image = imagecheck.ImageOf(other) }),
+		"create": w.do("POST", "/services/create", other),
+		"update": w.editWeb("", func(s *swarm.ServiceSpec) {
+			s.TaskTemplate.ContainerSpec.Image = imagecheck.ImageOf(other)
+		}),
 		"dry run": w.do("POST", "/miniswarm/plan", PlanRequest{Services: []PlannedService{{ID: "other", Spec: other}}}),
 	} {
 		if !strings.Contains(a.body, "miniswarm image rm registry:5000/app:1") {

@@ -23,7 +23,7 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/rewrite"
 )
 
-// mergeTimeout is how long an answer that merges two sources waits for the managers. One source is better than none.
+// mergeTimeout is how long a response that merges two sources waits for the managers. One source is better than none.
 // Tests raise it on a busy machine.
 var mergeTimeout = 5 * time.Second
 
@@ -32,7 +32,7 @@ const twoManagersWarning = `WARNING: Running Swarm in a two-manager configuratio
          Refer to https://docs.docker.com/engine/swarm/admin_guide/ to configure the
          Swarm for fault-tolerance.`
 
-// ping answers with the headers of the engine and the state of this node. It answers without the engine too: the
+// ping responds with the headers of the engine and the state of this node. It responds without the engine too: the
 // cluster may still be usable.
 func (s *Server) ping(w http.ResponseWriter, r *http.Request) error {
 	h := w.Header()
@@ -69,7 +69,7 @@ func (s *Server) swarmState() string {
 // duplicateDetector is a [Local] that knows whether another machine is connected with its node ID.
 type duplicateDetector interface{ IsDuplicate() bool }
 
-// info answers with the engine's /info, in which the Swarm field is about this cluster. Unknown fields are kept.
+// info responds with the engine's /info, in which the Swarm field is about this cluster. Unknown fields are kept.
 func (s *Server) info(w http.ResponseWriter, r *http.Request) error {
 	sw := s.swarmInfo(w, r)
 	if local, ok := s.cfg.Local.(duplicateDetector); ok && local.IsDuplicate() {
@@ -150,7 +150,7 @@ func (s *Server) swarmInfo(w http.ResponseWriter, r *http.Request) swarm.Info {
 	return info
 }
 
-// version answers with the engine's /version, to which it adds miniswarm as a component.
+// version responds with the engine's /version, to which it adds miniswarm as a component.
 func (s *Server) version(w http.ResponseWriter, r *http.Request) error {
 	var components []json.RawMessage
 	response, _, err := s.engine.GetCached(r.Context(), apiversion.Path(r, "/version"))
@@ -180,7 +180,7 @@ func (s *Server) version(w http.ResponseWriter, r *http.Request) error {
 	return reply(w, http.StatusOK, response)
 }
 
-// announceVersions replaces the engine's range of API versions in the answer of /version by the range of this API.
+// announceVersions replaces the engine's range of API versions in the response of /version by the range of this API.
 func announceVersions(response rewrite.Object) {
 	for field, limit := range map[string]string{"ApiVersion": apiversion.Max, "MinAPIVersion": apiversion.Min} {
 		var version string

@@ -15,7 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
-// taskEngine answers /miniswarm/tasks/{id}/engine/...: the part of the Engine API that is about a task's container, on
+// taskEngine handles /miniswarm/tasks/{id}/engine/...: the part of the Engine API that is about a task's container, on
 // any node. Docker's own client uses it to run commands (exec) and to copy files. The leader reaches the node through a
 // stream that the node opens. Other managers forward the request to the leader.
 //
@@ -76,6 +76,6 @@ func (s *Server) taskEngineOnLeader(c Manager, w http.ResponseWriter, r *http.Re
 		p.Out.URL.RawQuery = p.In.URL.RawQuery
 		p.Out.Header.Del(headerForwarded)
 	}
-	proxy.ServeHTTP(w, httpapi.FullDuplex(w, r)) // the node may answer before it has read the whole body
+	proxy.ServeHTTP(w, httpapi.FullDuplex(w, r)) // the node may respond before it has read the whole body
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// echoAgent is a node's end of a stream. It answers with the request. On an upgraded connection it answers with the
+// echoAgent is a node's end of a stream. It responds with the request. On an upgraded connection it responds with the
 // input in capitals.
 func echoAgent(conn net.Conn) {
 	defer conn.Close()
@@ -34,7 +34,7 @@ func echoAgent(conn net.Conn) {
 	fmt.Fprintf(conn, "HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", len(text), text)
 }
 
-// withReplica returns a cluster in which task1 runs on vm2, whose agent answers.
+// withReplica returns a cluster in which task1 runs on vm2, whose agent responds.
 func withReplica(t *testing.T) *world {
 	w := newWorld(t)
 	w.control.put(t, aCluster()...)
@@ -102,7 +102,7 @@ func TestTaskEngineReachesTheNode(t *testing.T) {
 	}
 }
 
-// converse upgrades a request to a stream, writes to it, closes it for writing, and returns the answer.
+// converse upgrades a request to a stream, writes to it, closes it for writing, and returns the response.
 func (w *world) converse(path, say string) string {
 	w.t.Helper()
 	req, _ := http.NewRequestWithContext(w.t.Context(), "POST", "http://docker"+path, nil)

@@ -45,7 +45,7 @@ func (s *Server) taskLogs(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
-// stackLogs answers with the logs of a stack's services, or of those that the parameter service names.
+// stackLogs responds with the logs of a stack's services, or of those that the parameter service names.
 func (s *Server) stackLogs(w http.ResponseWriter, r *http.Request) error {
 	return s.logs(w, r, func(snap *cluster.Snapshot, stack string) (*swarm.ContainerSpec, logs.Subject, error) {
 		subject := logs.Subject{Stack: stack, Services: r.URL.Query()["service"]}
@@ -70,7 +70,7 @@ type findLogs func(snap *cluster.Snapshot, ref string) (*swarm.ContainerSpec, lo
 // by the leader, in a stream that ends with its term.
 const maxRemoteLogs = 64
 
-// logs answers with the logs of one or more tasks. Each manager merges them itself, so that the stream continues when
+// logs responds with the logs of one or more tasks. Each manager merges them itself, so that the stream continues when
 // the leader changes; only the lines come through the leader. Errors after the first byte are part of the stream.
 func (s *Server) logs(w http.ResponseWriter, r *http.Request, find findLogs) error {
 	c, err := s.forwarder.managerFor(r)

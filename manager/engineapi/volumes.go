@@ -24,7 +24,7 @@ const (
 	removalPoll   = 100 * time.Millisecond
 )
 
-// listVolumes answers with the volumes of all nodes.
+// listVolumes responds with the volumes of all nodes.
 func listVolumes(c Manager, w http.ResponseWriter, r *http.Request) error {
 	names, ask := r.URL.Query()["name"], r.URL.Query().Get("ask")
 	if ask != "" && ask != api.AskDisks && ask != api.AskSizes {

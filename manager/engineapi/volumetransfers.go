@@ -37,7 +37,7 @@ func addTransferRoutes(f *forwarder, handle func(api.Route, http.Handler)) {
 	})))
 }
 
-// transferEndpoint returns an endpoint that answers with what ask returns.
+// transferEndpoint returns an endpoint that responds with what ask returns.
 func transferEndpoint(ask func(*volumetransfer.Carrier, *http.Request, api.TransferRequest) (any, error)) endpoint {
 	return takesJSON(func(c Manager, w http.ResponseWriter, r *http.Request, req api.TransferRequest) error {
 		if c.Carrier() == nil {

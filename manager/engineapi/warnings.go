@@ -29,7 +29,7 @@ type readinessSource interface {
 	Unchecked(taskID string) bool
 }
 
-// serviceWarnings answers with what the nodes and the leader warn of about a service.
+// serviceWarnings responds with what the nodes and the leader warn of about a service.
 func (f *forwarder) serviceWarnings(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, svc, err := readObject[*cluster.Service](r.Context(), c, cluster.KindService, r.PathValue("id"))
 	if err != nil {
@@ -47,7 +47,7 @@ func (f *forwarder) isUnchecked(taskID string) bool {
 	return ok && checks.Unchecked(taskID)
 }
 
-// anonymousData answers with the paths at which a service has data in anonymous volumes or writable files.
+// anonymousData responds with the paths at which a service has data in anonymous volumes or writable files.
 func anonymousData(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, svc, err := readObject[*cluster.Service](r.Context(), c, cluster.KindService, r.PathValue("id"))
 	if err != nil {

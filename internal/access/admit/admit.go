@@ -1,12 +1,12 @@
-// Package admit decides what a key with --deploy may write. Every transaction of such a key passes [Changes], and so
-// does every step of its dry runs. What is not listed here is refused. The package does no I/O and reads no clock.
+// Package admit authorizes the writes of deploy keys. Every transaction of such a key passes [Changes], and so does
+// every step of its dry runs. What is not listed here is refused. The package does no I/O and reads no clock.
 //
 // A service, network, secret or config belongs to the stack in its label, which a key can neither forge nor change. The
 // owners of volumes are in [cluster.Cluster.VolumeOwners], those of images in [cluster.Image.PushedBy]. A name alone
 // proves nothing: it only limits which new names a key may take.
 //
-// A service is locked if its stored spec has something that the key could not have set, or if it writes to a
-// volume of a locked service. A guard of its domains locks no service: [Spec] keeps it for the key.
+// A service is locked if its stored spec has something that the key could not have set, or if it writes to a volume of
+// a locked service. An access restriction on its domains locks no service: [Spec] keeps it for the key.
 package admit
 
 import (
@@ -41,14 +41,14 @@ func (p Pull) Refuse(grant *cluster.Grant, cause error) error {
 		"check the name, and add --with-registry-auth if it needs a login; " + deployOnce})
 }
 
-// What an administrator can do.
+// Hints that say what an administrator can do about a denial.
 const (
 	deployIt   = "an administrator can deploy it; the key can then only leave this service unchanged"
 	deployOnce = "an administrator can deploy it for this stack once"
 	grantIt    = "an administrator can allow it with "
 )
 
-// denial says why a field is refused, and what helps.
+// denial is a failed authorization: the field that a deploy key may not set, the reason, and a hint for the user.
 type denial struct{ field, reason, hint string }
 
 func refusal(grant *cluster.Grant, object string, f *denial) error {
@@ -81,7 +81,7 @@ func Changes(snap *cluster.Snapshot, grant *cluster.Grant, login string, changes
 	return az.result, nil
 }
 
-// authorizer decides about one transaction.
+// authorizer checks one transaction against a deploy key's permissions. Its checks return nil for what is allowed.
 type authorizer struct {
 	snap    *cluster.Snapshot
 	grant   *cluster.Grant

@@ -45,7 +45,7 @@ func (az *authorizer) references(stack string, spec *swarm.ServiceSpec) *denial 
 	for _, u := range az.uses(spec) {
 		isIt := func(secret string) bool { return secret == u.Name }
 		if u.field == "Labels["+cluster.LabelDomainPassword+"]" && az.withAdministratorsLogins(stack, isIt) != nil {
-			continue // an administrator has guarded the stack with it, and only proxies read it
+			continue // an administrator uses it to restrict access to the stack, and only proxies read it
 		}
 		if u.ID == "" {
 			current, exists := contentversions.Current(az.snap, u.Kind, u.Name)

@@ -16,8 +16,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
-// storedImages refuses images and files that the cluster keeps for others. Those that it lacks are refused later, except
-// in a dry run.
+// storedImages refuses images and files that the cluster stores for other owners. Missing ones are refused later,
+// except in a dry run.
 func (az *authorizer) storedImages(stack string, task *swarm.TaskSpec) *denial {
 	for _, id := range cluster.KeptImages(task) {
 		if img := az.snap.Image(id); img != nil && !az.mayUse(stack, img) {
@@ -33,12 +33,15 @@ func (az *authorizer) storedImages(stack string, task *swarm.TaskSpec) *denial {
 }
 
 func (az *authorizer) mayUse(stack string, img *cluster.Image) bool {
-	return slices.Contains(img.PushedBy, az.grant.Origin()) || az.stackHasUsed(stack, func(spec *swarm.ServiceSpec) bool {
+	if slices.Contains(img.PushedBy, az.grant.Origin()) {
+		return true
+	}
+	return az.stackHasUsed(stack, func(spec *swarm.ServiceSpec) bool {
 		return slices.Contains(cluster.KeptImages(&spec.TaskTemplate), img.ID)
 	})
 }
 
-// HasImage reports whether the key has pushed a kept image, or one of its stacks has had it.
+// HasImage reports whether the key has pushed a stored image, or one of its stacks has had it.
 func HasImage(snap *cluster.Snapshot, grant *cluster.Grant, img *cluster.Image) bool {
 	az := &authorizer{snap: snap, grant: grant}
 	return slices.ContainsFunc(grant.Stacks, func(stack string) bool { return az.mayUse(stack, img) })
@@ -52,7 +55,8 @@ func SameRepository(a, b string) bool {
 	return cmp.Or(err, otherErr) == nil && first.Name() == second.Name()
 }
 
-// checkRegistryImage takes from a service a login that was given for another repository, and notes an image that is new.
+// checkRegistryImage removes a registry login that was given for another repository. If the image is new to the stack,
+// it adds it to [Result.Pulls].
 func (az *authorizer) checkRegistryImage(stack string, next *cluster.Service) {
 	image := containerOf(&next.Spec).Image
 	isGiven := next.RegistryAuth == az.login
@@ -72,7 +76,8 @@ func (az *authorizer) checkRegistryImage(stack string, next *cluster.Service) {
 		next.RegistryAuth = ""
 	}
 	_, isStored := cluster.KeptImage(image)
-	if !isStored && !az.stackHasUsed(stack, func(spec *swarm.ServiceSpec) bool { return containerOf(spec).Image == image }) {
+	usesImage := func(spec *swarm.ServiceSpec) bool { return containerOf(spec).Image == image }
+	if !isStored && !az.stackHasUsed(stack, usesImage) {
 		az.result.Pulls = append(az.result.Pulls, Pull{next.Spec.Name, image, next.RegistryAuth})
 	}
 }

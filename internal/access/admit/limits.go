@@ -107,7 +107,8 @@ func (az *authorizer) reservationLimit(stack string) *denial {
 // sharers checks the constraints that a service takes from those that share its volumes.
 func (az *authorizer) sharers(stack string, spec *swarm.ServiceSpec) *denial {
 	text := spec.Labels[volumeplace.LabelSharers]
-	if text == "" || az.stackHasUsed(stack, func(s *swarm.ServiceSpec) bool { return s.Labels[volumeplace.LabelSharers] == text }) {
+	sameSharers := func(s *swarm.ServiceSpec) bool { return s.Labels[volumeplace.LabelSharers] == text }
+	if text == "" || az.stackHasUsed(stack, sameSharers) {
 		return nil
 	}
 	var lists [][]string

@@ -22,7 +22,7 @@ import (
 )
 
 var (
-	// sentSource has no room for a template, which could turn it into a path of the host.
+	// sentSource does not match a template, which could expand to a path of the host.
 	sentSource = regexp.MustCompile(`^/` + regexp.QuoteMeta(cluster.ImageHost) + `/[\w.-]+@sha256:[0-9a-f]{64}$`)
 	volumeName = regexp.MustCompile(`^[a-zA-Z0-9][\w.-]{1,254}$`)
 	slot       = regexp.MustCompile(`\{\{ *\.Task\.Slot *\}\}`)
@@ -235,8 +235,8 @@ func count(owners map[string]string, stack string) (n int) {
 	return n
 }
 
-// CheckVolumeOwners refuses the changes of an administrator in which a stack takes a key's volume for its own, as shop with
-// db_data would after shop_db with data. The key would read what that stack writes.
+// CheckVolumeOwners refuses the changes of an administrator in which a stack takes a key's volume for its own, as shop
+// with db_data would after shop_db with data. The key would read what that stack writes.
 func CheckVolumeOwners(snap *cluster.Snapshot, changes []cluster.Change) error {
 	if cl := snap.Cluster(); cl == nil || len(cl.VolumeOwners) == 0 {
 		return nil

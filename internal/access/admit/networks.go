@@ -54,7 +54,8 @@ func (az *authorizer) networks(stack string, spec *swarm.ServiceSpec) *denial {
 		if f := foreign(stack, field, cluster.KindNetwork, cmp.Or(annotations(n).Name, a.Target), n); f != nil {
 			return f
 		}
-		// Names count only on the stack's own networks, so they can mislead only a guest that an administrator has let in.
+		// Names count only on the stack's own networks, so they can mislead only a guest that an administrator has let
+		// in.
 		guest := az.serviceOutside(stack, func(other *swarm.ServiceSpec) bool {
 			return slices.ContainsFunc(other.TaskTemplate.Networks, func(b swarm.NetworkAttachmentConfig) bool {
 				return b.Target == a.Target
@@ -70,7 +71,7 @@ func (az *authorizer) networks(stack string, spec *swarm.ServiceSpec) *denial {
 	return nil
 }
 
-// ingressName checks the host name of a service on the ingress network, which all stacks share. The engine answers
+// ingressName checks the host name of a service on the ingress network, which all stacks share. The engine responds to
 // their lookups with it. Aliases do not count there, and the name of a container ends in a random id.
 func (az *authorizer) ingressName(stack string, spec *swarm.ServiceSpec) *denial {
 	name := containerOf(spec).Hostname

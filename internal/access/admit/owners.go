@@ -134,8 +134,8 @@ func StackFor(grant *cluster.Grant, name string) (stack string) {
 	return stack
 }
 
-// stackHasUsed reports whether a spec that the stack has, or can roll back to, meets a condition. Each such spec was deployed
-// by an administrator, or admitted here.
+// stackHasUsed reports whether a spec that the stack has, or can roll back to, meets a condition. Each such spec was
+// deployed by an administrator, or admitted here.
 func (az *authorizer) stackHasUsed(stack string, meets func(*swarm.ServiceSpec) bool) bool {
 	for svc := range az.snap.Services() {
 		before := svc.PreviousSpec

@@ -20,23 +20,18 @@ func portsOf(spec *swarm.ServiceSpec) []swarm.PortConfig {
 	return spec.EndpointSpec.Ports
 }
 
-// ports allows the ports of the routing mesh that the grant names, or that the stack has had at the same addresses.
+// ports authorizes the ports that a deploy key publishes. It allows ports of the routing mesh that the key's
+// permissions list, or that the stack has already published at the same addresses.
 func (az *authorizer) ports(stack string, spec *swarm.ServiceSpec) *denial {
 	for i, p := range portsOf(spec) {
 		field := fmt.Sprintf("EndpointSpec.Ports[%d].", i)
 		if f := oneOf(field+"PublishMode", p.PublishMode, swarm.PortConfigPublishModeIngress); f != nil {
 			return f
 		}
-		hasIt := func(other *swarm.ServiceSpec) bool {
-			return slices.ContainsFunc(portsOf(other), func(q swarm.PortConfig) bool {
-				// Each port without a number takes another free one.
-				return q.PublishedPort == p.PublishedPort && q.Protocol == p.Protocol && q.PublishMode == p.PublishMode &&
-					(p.PublishedPort != 0 || other.Name == spec.Name && q == p && len(portsOf(other)) >= len(portsOf(spec)))
-			})
-		}
+		publishesIt := func(other *swarm.ServiceSpec) bool { return publishesSamePort(other, spec, p) }
 		name := fmt.Sprintf("%d/%s", p.PublishedPort, cluster.Transport(p))
 		switch {
-		case az.stackHasUsed(stack, hasIt):
+		case az.stackHasUsed(stack, publishesIt):
 		case p.PublishedPort == 0:
 			return &denial{field + "PublishedPort", "deploy keys may not publish an automatically assigned port",
 				"specify a port, or " + deployOnce}
@@ -48,21 +43,39 @@ func (az *authorizer) ports(stack string, spec *swarm.ServiceSpec) *denial {
 	return nil
 }
 
-// domains allows the routes that the grant names or that the stack has had, and longer paths below them as long as no
-// other stack has a part of that name.
+// publishesSamePort reports whether other already publishes the port p of spec.
+func publishesSamePort(other, spec *swarm.ServiceSpec, p swarm.PortConfig) bool {
+	return slices.ContainsFunc(portsOf(other), func(q swarm.PortConfig) bool {
+		if q.PublishedPort != p.PublishedPort || q.Protocol != p.Protocol || q.PublishMode != p.PublishMode {
+			return false
+		}
+		if p.PublishedPort != 0 {
+			return true
+		}
+		// Each port without a number takes another free one, so a service may keep such a port but not add one.
+		return other.Name == spec.Name && q == p && len(portsOf(other)) >= len(portsOf(spec))
+	})
+}
+
+// domains authorizes the routes (domain and path) that a deploy key claims. It allows those that the key's permissions
+// list or that the stack has already used, and longer paths below them unless another stack shares the domain.
 func (az *authorizer) domains(stack string, spec *swarm.ServiceSpec) *denial {
-	granted, _ := domain.Parse(strings.Join(az.grant.Domains, ",")) // they were checked for the grant
-	holds := func(meets func(cluster.Domain) bool) bool {
-		return slices.ContainsFunc(granted, meets) ||
-			az.stackHasUsed(stack, func(s *swarm.ServiceSpec) bool { return slices.ContainsFunc(domain.Claimed(s), meets) })
+	granted, _ := domain.Parse(strings.Join(az.grant.Domains, ",")) // validated when the grant was created
+	ownsRoute := func(matches func(cluster.Domain) bool) bool {
+		return slices.ContainsFunc(granted, matches) ||
+			az.stackHasUsed(stack, func(s *swarm.ServiceSpec) bool { return slices.ContainsFunc(domain.Claimed(s), matches) })
 	}
 	for _, d := range domain.Claimed(spec) {
 		isShared := az.serviceOutside(stack, func(other *swarm.ServiceSpec) bool {
 			return domain.HasName(domain.Claimed(other), d.Name)
 		}) != nil
-		if !holds(func(own cluster.Domain) bool {
-			return own.SameRoute(d) || !isShared && own.Name == d.Name && strings.HasPrefix(d.Path, own.Path+"/")
-		}) {
+		coversRoute := func(own cluster.Domain) bool {
+			if own.SameRoute(d) {
+				return true
+			}
+			return !isShared && own.Name == d.Name && strings.HasPrefix(d.Path, own.Path+"/")
+		}
+		if !ownsRoute(coversRoute) {
 			label := cluster.LabelDomain
 			if !slices.ContainsFunc(domain.Of(spec), d.SameRoute) {
 				label = cluster.LabelDomainRedirect
@@ -71,9 +84,9 @@ func (az *authorizer) domains(stack string, spec *swarm.ServiceSpec) *denial {
 				deployOnce + ", or allow it with " +
 					grants.Command(az.grant, cluster.Grant{Domains: []string{domain.Route(d).String()}})}
 		}
-		// A certificate serves all paths of its name.
+		// A certificate serves all paths of its domain, so the stack must own the whole domain.
 		if s := settings.DomainCertificate; s.Text(spec.Labels) != "" &&
-			(isShared || !holds(cluster.Domain{Name: d.Name}.SameRoute)) {
+			(isShared || !ownsRoute(cluster.Domain{Name: d.Name}.SameRoute)) {
 			return notForKeys("Labels["+s.Label+"]", "a certificate while the stack has only a part of "+d.Name)
 		}
 	}

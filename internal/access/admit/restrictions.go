@@ -15,16 +15,22 @@ import (
 )
 
 // Spec adds the access restrictions that a key's spec omits, and returns notes about them. old is nil for a new
-// service. It comes before the checks that hold for everybody, and refuses what these would answer with details of
+// service. It comes before the checks that hold for everybody, and refuses what these would reject with details of
 // other stacks. explicit is as in [Request].
-func Spec(snap *cluster.Snapshot, g *cluster.Grant, requested, old *cluster.Service, explicit []string) ([]string, error) {
+func Spec(
+	snap *cluster.Snapshot, g *cluster.Grant, requested, old *cluster.Service, explicit []string,
+) ([]string, error) {
 	az := &authorizer{snap: snap, grant: g}
 	if f := az.owner(cmp.Or(old, requested), requested); f != nil {
 		return nil, refusal(g, title(requested), f)
 	}
 	for _, label := range domain.Restrictions {
-		if slices.Contains(explicit, label) && old != nil && domain.HasRestriction(old, label) && !domain.HasRestriction(requested, label) {
-			return nil, refusal(g, title(requested), &denial{"Labels[" + label + "]", "deploy keys cannot remove access restrictions",
+		if !slices.Contains(explicit, label) || old == nil {
+			continue
+		}
+		if domain.HasRestriction(old, label) && !domain.HasRestriction(requested, label) {
+			return nil, refusal(g, title(requested), &denial{"Labels[" + label + "]",
+				"deploy keys cannot remove access restrictions",
 				fmt.Sprintf(`ask an administrator to run 'miniswarm service update %s "" %s'`, rules.Flag(label), old.Spec.Name)})
 		}
 	}
@@ -34,7 +40,9 @@ func Spec(snap *cluster.Snapshot, g *cluster.Grant, requested, old *cluster.Serv
 	}
 	stack, spec := StackOf(requested), &requested.Spec
 	f = cmp.Or(
-		az.references(stack, &swarm.ServiceSpec{Annotations: spec.Annotations}), az.ports(stack, spec), az.domains(stack, spec),
+		az.references(stack, &swarm.ServiceSpec{Annotations: spec.Annotations}),
+		az.ports(stack, spec),
+		az.domains(stack, spec),
 	)
 	if f != nil && old != nil && maps.Equal(old.Spec.Labels, spec.Labels) && az.locked(old) != nil {
 		return notes, nil // the key may leave it unchanged

@@ -28,7 +28,7 @@ type traits int
 const (
 	// quiet requests are logged only if they are refused: they change nothing, or are a step of what is logged.
 	quiet traits = 1 << iota
-	// lasting requests go on after their answer has begun.
+	// lasting requests go on after their response has begun.
 	lasting
 	// namedInBody requests have the object's name in their body.
 	namedInBody

@@ -17,7 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
-// Handler logs the requests that next answers. Their paths must not have an API version.
+// Handler logs the requests that next handles. Their paths must not have an API version.
 func (l *Log) Handler(next http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	add := func(route api.Route, a action) {
@@ -130,7 +130,8 @@ func (h *head) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// watchedResponse calls log once: when a success begins, because a stream may last for hours, or when an error has ended.
+// watchedResponse calls log once: when a success begins, because a stream may last for hours, or when an error has
+// ended.
 type watchedResponse struct {
 	http.ResponseWriter
 	log     func()

@@ -1,6 +1,6 @@
-// Package audit keeps the log of who did what. The manager that gets a request describes it ([Log.Handler]), and sends
-// its lines to the leader in the background ([Log.Run]), so a request never waits for the log or fails with it. The
-// leader stores them in raft ([Append]).
+// Package audit keeps the audit log of who did what. The manager that gets a request describes it ([Log.Handler]), and
+// sends its lines to the leader in the background ([Log.Run]), so a request never waits for the log or fails with it.
+// The leader stores them in raft ([Append]).
 package audit
 
 import (
@@ -11,7 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/access/caller"
 )
 
-// Requests that were carried out and those that were not have separate room, so that neither pushes out the other.
+// Requests that were carried out and those that were not have separate limits, so that neither evicts the other.
 const (
 	maxStoredCarriedOut = 5000
 	maxStoredOthers     = 1000
@@ -41,8 +41,8 @@ func Entries(snap *cluster.Snapshot) []*cluster.AccessEntry {
 	return slices.SortedFunc(snap.AccessEntries(), byTime)
 }
 
-// Append returns the transaction that stores new lines and removes those for which there is no room any more. It
-// passes over lines that are stored already, and never raises the cluster's feature level.
+// Append returns the transaction that stores new lines and removes those beyond the limits. It skips lines that are
+// stored already, and never raises the cluster's feature level.
 func Append(snap *cluster.Snapshot, lines []*cluster.AccessEntry) *cluster.Txn {
 	txn := &cluster.Txn{}
 	if snap.FeatureLevel() < cluster.FeatureAccess.Level {

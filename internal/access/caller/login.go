@@ -15,7 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/access/grants"
 )
 
-// Name returns the caller as the access log and the history of a stack show them.
+// Name returns the caller as the audit log and the history of a stack show them.
 func (c Caller) Name() string {
 	switch {
 	case c.Grant != nil && grants.IsDiscovery(c.Grant):

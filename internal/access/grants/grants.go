@@ -1,4 +1,5 @@
-// Package grants checks, stores and finds the grants of keys with restricted access.
+// Package grants validates, stores and finds grants. A grant is the named set of permissions of a deploy key or a
+// read-only key.
 package grants
 
 import (

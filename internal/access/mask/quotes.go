@@ -22,8 +22,8 @@ func Quotes(text string) string { return Error(quotation.ReplaceAllString(text, 
 
 var jsonString = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 
-// Responses applies [Quotes] to the strings in the JSON lines that h answers with. It is for what the leader has worded
-// from the whole state, such as the findings of doctor.
+// Responses applies [Quotes] to the strings in the JSON lines that h writes. It is for text that the leader derives
+// from the unfiltered state, such as the findings of doctor.
 func Responses(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.Header.Del("Accept-Encoding")

@@ -47,7 +47,8 @@ func TestResponsesMasksLinesThatComeInPieces(t *testing.T) {
 			}
 		})).ServeHTTP(response, httptest.NewRequest("GET", "/", nil))
 		line, _ := json.Marshal([]string{want})
-		if got := response.Body.String(); got != string(line)+"\n"+string(line) || response.Header().Get("Content-Length") != "" {
+		got := response.Body.String()
+		if got != string(line)+"\n"+string(line) || response.Header().Get("Content-Length") != "" {
 			t.Errorf("%s: got %s with %v", text, got, response.Header())
 		}
 	}

@@ -72,7 +72,7 @@ func restrict(conn net.Conn, grant string) (*upgrade.Conn, error) {
 	return stream, conn.SetDeadline(time.Time{})
 }
 
-// refuse answers the client's first request with err, and returns err. Docker's client often drops what ssh prints.
+// refuse rejects the client's first request with err, and returns err. Docker's client often drops what ssh prints.
 func refuse(ctx context.Context, in io.Reader, out io.Writer, err error) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -96,7 +96,7 @@ func refuse(ctx context.Context, in io.Reader, out io.Writer, err error) error {
 	return err
 }
 
-// Serve takes over the connection of a request, and answers the further requests on it with h. It returns when the
+// Serve takes over the connection of a request, and handles the further requests on it with h. It returns when the
 // connection has ended. The end of ctx, from which the requests' contexts derive, closes it.
 func Serve(ctx context.Context, w http.ResponseWriter, h http.Handler) error {
 	conn, err := upgrade.Hijack(w)
@@ -108,7 +108,7 @@ func Serve(ctx context.Context, w http.ResponseWriter, h http.Handler) error {
 	end := func() { conn.Close(); cancel() }
 	defer end()
 	defer context.AfterFunc(ctx, end)()
-	if conn.Reader.Buffered() > 0 || conn.Confirm(protocol) != nil { // Run sends nothing before the answer
+	if conn.Reader.Buffered() > 0 || conn.Confirm(protocol) != nil { // Run sends nothing before the response
 		return nil
 	}
 	server := &http.Server{

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// Whatever answers without confirming the grant would take the client's requests for an administrator's.
+// Whatever responds without confirming the grant would take the client's requests for an administrator's.
 func TestNothingPassesWithoutAConfirmation(t *testing.T) {
 	dir, err := os.MkdirTemp("", "relay") // the path of a socket is short
 	if err != nil {

@@ -1,4 +1,5 @@
-// Package routes says which grant may call which route of the daemon. What is not listed is refused.
+// Package routes lists the API routes that deploy keys and read-only keys may call, according to their permissions
+// (grant). What is not listed is refused.
 package routes
 
 import (

@@ -41,7 +41,7 @@ func uploadOf(g *cluster.Grant, b cluster.Blob) upload {
 	return upload{g.Origin(), cluster.Blob{Digest: b.Digest, Size: b.Size}}
 }
 
-// Send runs store, which checks the blob's content, if the key has room for it beside its other uploads.
+// Send runs store, which checks the blob's content, if the blob and the key's other uploads fit into its quota.
 func (l *Ledger) Send(snap *cluster.Snapshot, g *cluster.Grant, b cluster.Blob, store func() error) error {
 	if err := l.reserve(snap, g, b); err != nil {
 		return err

@@ -1,4 +1,5 @@
-// Package view makes the state of the cluster as a grant sees it. An endpoint cannot tell what it never had.
+// Package view filters the cluster's state by the permissions (grant) of a deploy key or read-only key. An endpoint
+// cannot leak what it never receives.
 package view
 
 import (

@@ -15,7 +15,7 @@ import (
 const (
 	Min      = "1.24" // the first with swarm endpoints
 	Max      = specs.MaxAPIVersion
-	Fallback = "1.41" // until the engine has answered for the first time
+	Fallback = "1.41" // until the engine has responded for the first time
 )
 
 // Prefix matches the version at the beginning of a path.

@@ -65,7 +65,7 @@ func (p *Proxy) Create(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	c, err := readContainer(body)
-	if err != nil { // the engine answers with the error
+	if err != nil { // the engine responds with the error
 		return p.engine.Pass(w, rewrite.WithBody(r, body))
 	}
 	var attached []*Attachment
@@ -105,7 +105,7 @@ func (p *Proxy) Create(w http.ResponseWriter, r *http.Request) error {
 }
 
 // ignoreClientCancel returns a request that continues when its client goes away. Engines finish such a request, too.
-// The address of the new container must not be released before the engine has answered.
+// The address of the new container must not be released before the engine has responded.
 func ignoreClientCancel(r *http.Request) (*http.Request, context.CancelFunc) {
 	ctx, end := context.WithCancel(context.WithoutCancel(r.Context()))
 	return r.WithContext(ctx), end
@@ -201,11 +201,11 @@ func (p *Proxy) detach(r *http.Request, part, containerID string) error {
 	return nil
 }
 
-// AfterDetach delays the answer until the managers know which containers have left their networks. As in Docker, a
+// AfterDetach delays the response until the managers know which containers have left their networks. As in Docker, a
 // client can remove a network right after its last container.
 func (p *Proxy) AfterDetach(next handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
-		// The answer is held back, so that nothing may be read from the client afterwards.
+		// The response is held back, so that nothing may be read from the client afterwards.
 		body, err := httpapi.ReadBody(r)
 		if err != nil {
 			return err
@@ -234,10 +234,11 @@ func (p *Proxy) Disconnect(w http.ResponseWriter, r *http.Request) error {
 
 // localPartOf returns the engine's name for this node's local part of the cluster network that ref names, or "".
 func (p *Proxy) localPartOf(ctx context.Context, ref string) string {
-	// After an error there are none, and the engine answers the request itself with the error.
+	// After an error there are none, and the engine responds itself with the error.
 	list, _ := p.engine.Networks(ctx, "label", localengine.LabelNetworkID)
 	for _, n := range list {
-		if localengine.MatchesNetworkID(ref, n.Labels[localengine.LabelNetworkID]) || n.Labels[localengine.LabelNetworkName] == ref {
+		id, name := n.Labels[localengine.LabelNetworkID], n.Labels[localengine.LabelNetworkName]
+		if localengine.MatchesNetworkID(ref, id) || name == ref {
 			return n.Name
 		}
 	}

@@ -24,14 +24,14 @@ type resolvConfs struct {
 	mu     sync.Mutex // held while a file is written
 }
 
-// mount gives a new container a resolv.conf with the node's name server, if the engine's resolver would not
-// forward its questions. Containers with the same settings share a file.
+// mount gives a new container a resolv.conf with the node's DNS server, if the engine's resolver would not forward its
+// queries. Containers with the same settings share a file.
 func (rc *resolvConfs) mount(ctx context.Context, c *containerRequest, attached []*Attachment) error {
 	var binds, options, search []string
 	var mounts []struct{ Target string }
 	if errors.Join(c.host.Read("Binds", &binds), c.host.Read("Mounts", &mounts),
 		c.host.Read("DnsOptions", &options), c.host.Read("DnsSearch", &search)) != nil {
-		return nil // the engine answers with the error
+		return nil // the engine responds with the error
 	}
 	var targets []string
 	for _, m := range mounts {
@@ -76,7 +76,7 @@ func (rc *resolvConfs) write(file string, text []byte) error {
 	return os.Chmod(file, 0o644) // every user in the container must read it, whatever the umask is
 }
 
-// hidesNames reports whether the engine forwards no DNS question of a container with these networks.
+// hidesNames reports whether the engine forwards no DNS query of a container with these networks.
 func (rc *resolvConfs) hidesNames(ctx context.Context, attached []*Attachment) bool {
 	for _, at := range attached {
 		var n struct{ Internal bool }

@@ -53,9 +53,9 @@ func Retry(ctx context.Context, update func() error) error {
 	}
 }
 
-// Check refuses to demote a manager if the other managers would lose their quorum (swarm-semantics, 8.6).
-// Managers that are being demoted count as demoted, and managers that do not answer as lost. The error adds the numbers
-// to Swarm's text.
+// Check refuses to demote a manager if the other managers would lose their quorum (swarm-semantics, 8.6). Managers that
+// are being demoted count as demoted, and managers that do not respond as lost. The error adds the numbers to Swarm's
+// text.
 func Check(ctx context.Context, c RaftGroup, snap *cluster.Snapshot, n *cluster.Node) error {
 	others := 0
 	for o := range snap.Nodes() {

@@ -37,7 +37,7 @@ const (
 	lookUp
 	// keepStored keeps the service's digest, because the client has asked the registry in vain.
 	keepStored
-	// keepIfLookupFails is keepStored if the registry does not answer the daemon either, and otherwise asSent.
+	// keepIfLookupFails is keepStored if the registry does not respond to the daemon either, and otherwise asSent.
 	keepIfLookupFails
 )
 

@@ -62,7 +62,7 @@ type Login struct {
 }
 
 // CheckChange refuses to update a service to an image that no node can get. old is nil for a new service, which is
-// refused only if it has a schedule: other services show the fault at once, by their tasks.
+// refused only if it has a schedule: other services show the failure at once, by their tasks.
 func (ch *Checker) CheckChange(
 	ctx context.Context, c Manager, old *cluster.Service, spec swarm.ServiceSpec, login Login,
 ) error {
@@ -124,8 +124,8 @@ type imageResponse struct{ Missing bool }
 
 var imageIsThere, imageIsMissing = imageResponse{}, imageResponse{Missing: true}
 
-// allNodesReport reports whether every node that is up gives that answer. People also build images on a node or load them
-// there.
+// allNodesReport reports whether every node that is up gives that response. People also build images on a node or load
+// them there.
 func allNodesReport(ctx context.Context, c Manager, image string, want imageResponse) bool {
 	snap, _, _ := c.Stale()
 	g, ctx := errgroup.WithContext(ctx)

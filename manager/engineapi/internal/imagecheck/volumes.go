@@ -47,6 +47,6 @@ func Volumes(ctx context.Context, c Manager, images []string) map[string][]strin
 			return err
 		})
 	}
-	_ = g.Wait() // a node that does not answer has no image
+	_ = g.Wait() // a node that does not respond has no image
 	return known
 }

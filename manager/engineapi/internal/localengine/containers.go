@@ -29,14 +29,14 @@ func (e *Engine) InspectContainer(w http.ResponseWriter, r *http.Request) error 
 	return nil
 }
 
-// ListContainers lists the engine's containers with the ids of the cluster's networks. It answers the filters that the
+// ListContainers lists the engine's containers with the ids of the cluster's networks. It supports the filters that the
 // engine cannot: is-task, and network with such an id.
 func (e *Engine) ListContainers(w http.ResponseWriter, r *http.Request) error {
 	query := r.URL.Query()
 	args, err := filters.FromJSON(query.Get("filters"))
 	wantTasks, valueErr := args.GetBoolOrDefault("is-task", false)
 	if err != nil || valueErr != nil {
-		return e.Pass(w, r) // the engine answers with the error
+		return e.Pass(w, r) // the engine responds with the error
 	}
 	byTask := args.Contains("is-task")
 	for _, value := range args.Get("is-task") {

@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// WithHeaders adds the headers of Docker's answers to every answer.
+// WithHeaders adds the headers of Docker's responses to every response.
 func (e *Engine) WithHeaders(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if e.info.needsPing(time.Now()) {
-			_, _ = e.Ping(r.Context()) // without an answer, defaults are used
+			_, _ = e.Ping(r.Context()) // without a response, defaults are used
 		}
 		hw := &headerWriter{ResponseWriter: w, info: &e.info}
 		next.ServeHTTP(hw, r)
@@ -19,7 +19,8 @@ func (e *Engine) WithHeaders(next http.Handler) http.Handler {
 	})
 }
 
-// headerWriter adds missing headers just before the status is written. Answers of the engine have the headers already.
+// headerWriter adds missing headers just before the status is written. Responses of the engine have the headers
+// already.
 type headerWriter struct {
 	http.ResponseWriter
 	info    *engineInfo

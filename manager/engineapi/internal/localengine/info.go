@@ -15,24 +15,24 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
-// engineInfo caches what the engine has said about itself, for the time when the engine does not answer.
+// engineInfo caches what the engine has said about itself, for the time when the engine does not respond.
 type engineInfo struct {
 	mu sync.Mutex
 
-	headers   http.Header               // guarded by mu; nil until the engine has answered
+	headers   http.Header               // guarded by mu; nil until the engine has responded
 	pinged    time.Time                 // guarded by mu; the last request for the headers
 	responses map[string]cachedResponse // guarded by mu; by path
 }
 
-// cachedResponse is an answer of the engine with its time.
+// cachedResponse is a response of the engine with its time.
 type cachedResponse struct {
 	response map[string]json.RawMessage
 	at       time.Time
 }
 
 const (
-	// pingPause is the pause before an engine that has not answered is asked for its headers again. Every request waits
-	// for that answer.
+	// pingPause is the pause before an engine that has not responded is asked for its headers again. Every request
+	// waits for that response.
 	pingPause = 10 * time.Second
 	// maxCachedResponses limits the cache. Its keys have the API version, which clients choose.
 	maxCachedResponses = 16
@@ -40,7 +40,7 @@ const (
 
 // These are variables so that tests can wait longer on a busy machine.
 var (
-	// GetTimeout is how long an answer that merges two sources waits for the engine.
+	// GetTimeout is how long a response that merges two sources waits for the engine.
 	GetTimeout = 5 * time.Second
 	// PingTimeout and ShortTimeout are how long clients wait for an engine that hangs. Clients send a ping before
 	// everything else, and often ask for /info next.
@@ -48,10 +48,10 @@ var (
 	ShortTimeout = 2 * time.Second
 )
 
-// engineHeaders are the headers that Docker adds to every answer.
+// engineHeaders are the headers that Docker adds to every response.
 var engineHeaders = []string{"Api-Version", "Docker-Experimental", "Ostype", "Server"}
 
-// storeHeaders caches the headers of an answer of the engine.
+// storeHeaders caches the headers of a response of the engine.
 func (i *engineInfo) storeHeaders(h http.Header) {
 	if h.Get("Api-Version") == "" {
 		return // the engine has no such endpoint
@@ -68,7 +68,7 @@ func (i *engineInfo) storeHeaders(h http.Header) {
 	}
 }
 
-// addHeaders adds Docker's headers to an answer that lacks them.
+// addHeaders adds Docker's headers to a response that lacks them.
 func (i *engineInfo) addHeaders(h http.Header) {
 	i.mu.Lock()
 	known := i.headers
@@ -116,8 +116,8 @@ func (e *Engine) Ping(ctx context.Context) (http.Header, error) {
 	return resp.Header, nil
 }
 
-// GetCached returns the engine's answer at a path about itself, such as /info. If the engine does not answer within
-// ShortTimeout, GetCached returns the error, and the last answer with its age, or nil if there is none.
+// GetCached returns the engine's response at a path about itself, such as /info. If the engine does not respond within
+// ShortTimeout, GetCached returns the error, and the last response with its age, or nil if there is none.
 func (e *Engine) GetCached(
 	ctx context.Context, path string,
 ) (response map[string]json.RawMessage, age time.Duration, err error) {

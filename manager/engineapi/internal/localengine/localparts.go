@@ -29,7 +29,7 @@ const (
 // NetworkIDs has the local parts of the cluster's networks, by their id in the engine. Clients do not know these ids.
 type NetworkIDs map[string]network.Inspect
 
-// NetworkIDs asks the engine for its local parts. There are none if the engine does not answer.
+// NetworkIDs asks the engine for its local parts. There are none if the engine does not respond.
 func (e *Engine) NetworkIDs(ctx context.Context) NetworkIDs {
 	list, _ := e.Networks(ctx, "label", LabelNetworkID)
 	ids := NetworkIDs{}

@@ -51,8 +51,8 @@ func (t nearestVersion) RoundTrip(r *http.Request) (*http.Response, error) {
 	return t.next.RoundTrip(r)
 }
 
-// acceptedVersion returns the version in which to repeat a request, or the asked version if there is no better one.
-// The answer can still be read afterwards.
+// acceptedVersion returns the version in which to repeat a request, or the asked version if there is no better one. The
+// response can still be read afterwards.
 func acceptedVersion(resp *http.Response, method, asked string) string {
 	if resp.StatusCode != http.StatusBadRequest {
 		return asked

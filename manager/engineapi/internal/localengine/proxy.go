@@ -50,7 +50,7 @@ func New(address string, logger *slog.Logger) (*Engine, error) {
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return dialer.DialContext(ctx, network, addr)
 		},
-		DisableCompression:  true, // answers are passed on unchanged
+		DisableCompression:  true, // responses are passed on unchanged
 		MaxIdleConnsPerHost: 16,
 		IdleConnTimeout:     time.Minute,
 	}}
@@ -106,20 +106,20 @@ func (e *Engine) unreachable(err error) error {
 		e.address, err)
 }
 
-// IsUnreachable reports whether an error means that the engine did not answer.
+// IsUnreachable reports whether an error means that the engine did not respond.
 func IsUnreachable(err error) bool {
 	e, ok := errors.AsType[*apierror.Error](err)
 	return ok && e.Status == http.StatusBadGateway
 }
 
-// UnreadableResponse returns the error for an answer of the engine that cannot be decoded.
+// UnreadableResponse returns the error for a response of the engine that cannot be decoded.
 func UnreadableResponse(err error) error {
 	return apierror.New(http.StatusBadGateway,
 		"cannot read the answer of the Docker Engine: %v; if this repeats, see 'journalctl -u docker'", err)
 }
 
 // ServeHTTP passes a request on to the engine with the path that the client sent, including streams and hijacked
-// connections. The engine may answer before it has read the whole body, as docker load does.
+// connections. The engine may respond before it has read the whole body, as docker load does.
 func (e *Engine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	e.pass(w, apiversion.Restore(r))
 }
@@ -133,7 +133,7 @@ func (e *Engine) pass(w http.ResponseWriter, r *http.Request) {
 	e.proxy.ServeHTTP(w, httpapi.FullDuplex(w, r))
 }
 
-// Open sends a request to the engine and returns the answer, whatever its status. The caller closes the body.
+// Open sends a request to the engine and returns the response, whatever its status. The caller closes the body.
 func (e *Engine) Open(
 	ctx context.Context, method, path string, query url.Values, header http.Header,
 ) (*http.Response, error) {
@@ -150,10 +150,10 @@ func (e *Engine) Open(
 	return resp, nil
 }
 
-// maxEngineResponse is the largest answer that is merged. The lists of a busy engine are well below it.
+// maxEngineResponse is the largest response that is merged. The lists of a busy engine are well below it.
 const maxEngineResponse = 64 << 20
 
-// Get sends a GET request to the engine and decodes the answer into v. An error of the engine keeps its status and
+// Get sends a GET request to the engine and decodes the response into v. An error of the engine keeps its status and
 // text. After GetTimeout the engine is taken to be unreachable.
 func (e *Engine) Get(ctx context.Context, path string, query url.Values, v any) error {
 	ctx, cancel := context.WithTimeout(ctx, GetTimeout)
@@ -166,7 +166,7 @@ func (e *Engine) Get(ctx context.Context, path string, query url.Values, v any) 
 	return DecodeResponse(resp, v)
 }
 
-// DecodeResponse decodes an engine's answer into v, or returns its error.
+// DecodeResponse decodes an engine's response into v, or returns its error.
 func DecodeResponse(resp *http.Response, v any) error {
 	if resp.StatusCode >= http.StatusMultipleChoices {
 		host, _ := os.Hostname() // the request may have been forwarded from another machine

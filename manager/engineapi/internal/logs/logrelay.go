@@ -20,11 +20,11 @@ import (
 // leader.
 var errLeaderGone = errors.New("the leader, which passes on the log from the task's node, no longer answers")
 
-// relayedLine is one JSON document in the answer to GET /miniswarm/tasks/{id}/log: a line, or the end of the log.
+// relayedLine is one JSON document in the response to GET /miniswarm/tasks/{id}/log: a line, or the end of the log.
 type relayedLine struct {
 	Line *protocol.LogMessage `json:",omitempty"`
 	End  *protocol.LogEnd     `json:",omitempty"`
-	// Kept comes with End if the leader has understood a request for kept logs.
+	// Kept comes with End if the leader has understood a request for retained logs.
 	Kept bool `json:",omitempty"`
 }
 
@@ -112,7 +112,7 @@ func readRelayed(dec *json.Decoder, retained bool, each func(protocol.LogMessage
 	}
 }
 
-// Relay answers GET /miniswarm/tasks/{id}/log on the leader, for another manager.
+// Relay handles GET /miniswarm/tasks/{id}/log on the leader, for another manager.
 func Relay(m Manager, w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	req := protocol.LogRequest{

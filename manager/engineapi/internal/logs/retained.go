@@ -17,10 +17,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// noTask stands for the id of a task where all kept logs of a node are meant.
+// noTask replaces the task id in a request for a node's retained logs: those of removed tasks. Its value is
+// transmitted, and so keeps the former term.
 const noTask = "kept"
 
-// retainingNodes returns the nodes that may keep logs of removed tasks for a query.
+// retainingNodes returns the nodes that may have retained logs, those of removed tasks, for a query.
 func retainingNodes(snap *cluster.Snapshot, q Query, subject Subject) (nodes []*cluster.Node) {
 	var labels map[string]string
 	if c := snap.Cluster(); c != nil {
@@ -45,8 +46,9 @@ func DownSince(n *cluster.Node, since time.Time) bool {
 	return n.Status.State == swarm.NodeStateDown && n.UpdatedAt.Before(since)
 }
 
-// retainedHistories starts to read the logs of removed tasks, with one history for each node. A task may be removed while
-// it is read. So the existing tasks must have advanced once, which tells whether their containers were still there.
+// retainedHistories starts to read the logs of removed tasks, with one history for each node. A task may be removed
+// while it is read. So the existing tasks must have advanced once, which tells whether their containers were still
+// there.
 func (s *Stream) retainedHistories(ctx context.Context, snap *cluster.Snapshot, existing []*history) (all []*history) {
 	retained := &protocol.KeptLogs{Until: s.query.Until, TailOfAll: s.query.countsTogether()}
 	if s.subject.Removed {
@@ -82,7 +84,7 @@ func (s *Stream) retainedHistories(ctx context.Context, snap *cluster.Snapshot, 
 	return all
 }
 
-// retainedLogsProblem says whose kept logs are missing.
+// retainedLogsProblem says whose retained logs are missing.
 func retainedLogsProblem(h *history) string {
 	if h.retainedOn.Status.State == swarm.NodeStateDown {
 		return fmt.Sprintf("node %s is down, and may have logs of removed tasks", nodename.Of(h.retainedOn))
@@ -115,7 +117,7 @@ func refOf(t *cluster.Task) string {
 	return t.ID
 }
 
-// RemovedTask returns the task that a reference in the details of a kept line describes, or nil for any other text.
+// RemovedTask returns the task that a reference in the details of a retained line describes, or nil for any other text.
 func RemovedTask(snap *cluster.Snapshot, ref string) *cluster.Task {
 	m := removedRef.FindStringSubmatch(ref)
 	if m == nil {

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// bindCheckTimeout limits the wait for all nodes. A node that does not answer may have every path.
+	// bindCheckTimeout limits the wait for all nodes. A node that does not respond may have every path.
 	bindCheckTimeout = 5 * time.Second
 	// bindQueries is how many nodes are asked at a time.
 	bindQueries = 32
@@ -62,7 +62,7 @@ func BindSources(
 			})
 		}
 	}
-	_ = g.Wait() // see bindCheckTimeout; nodes of earlier releases do not answer either
+	_ = g.Wait() // see bindCheckTimeout; nodes of earlier releases do not respond either
 	for i, spec := range services {
 		for _, m := range bindMounts(spec) {
 			var lacking []string

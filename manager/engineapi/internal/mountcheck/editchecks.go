@@ -9,7 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 )
 
-// deployedSeeds returns the seeds that services mount, by volume.
+// deployedSeeds returns the seeds that services mount, by volume. A seed has the project files that fill a volume.
 func deployedSeeds(snap *cluster.Snapshot, services []string) map[string]string {
 	seeds := make(map[string]string)
 	for _, name := range services {
@@ -27,7 +27,9 @@ func deployedSeeds(snap *cluster.Snapshot, services []string) map[string]string 
 }
 
 // checkEdits adds to out what a node says about the seeds of its volumes. It adds nothing if the node does not respond.
-func checkEdits(ctx context.Context, dial nodecall.Dial, n *cluster.Node, req api.SourcesRequest, out *api.NodeSources) {
+func checkEdits(
+	ctx context.Context, dial nodecall.Dial, n *cluster.Node, req api.SourcesRequest, out *api.NodeSources,
+) {
 	if n.FeatureLevel() < cluster.FeatureWithheldEdits.Level {
 		out.Obstacles, _ = nodecall.Ask[map[string]string](
 			ctx, dial, n.ID, http.MethodPost, "/seed-obstacles", req.Seeds)

@@ -12,7 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// The latest requests are judged, because a replica may fail some while it starts. One or two errors are no state.
+// Only the latest requests count, because a replica may fail some while it starts. One or two errors are ignored.
 const latestRequests, fewErrors, requestsAge = 5, 2, time.Minute
 
 // requestWarnings applies failingRequests to the leader's metrics. A manager that no longer leads returns none.
@@ -21,8 +21,8 @@ func requestWarnings(c Manager, snap *cluster.Snapshot, svc *cluster.Service) (w
 	return w
 }
 
-// failingRequests warns of a service whose present replicas fail most requests. An update with a greatest error rate
-// has its own words for that.
+// failingRequests warns of a service whose current replicas fail most requests. An update with a maximum error rate
+// reports that itself.
 func failingRequests(
 	snap *cluster.Snapshot, svc *cluster.Service, h *usage.History, now time.Time,
 ) []api.ServiceWarning {

@@ -12,7 +12,7 @@ import (
 )
 
 func TestFailingRequestsAreThoseOfThePresentReplicas(t *testing.T) {
-	// Each letter is a second with one request: + is answered, - fails, and o fails at an old replica.
+	// Each letter is a second with one request: + succeeds, - fails, and o fails at an old replica.
 	for requests, want := range map[string]string{
 		"": "", "--": "", "ooooo": "", "--------+++++": "", "ooo+-+-+": "",
 		"++++++++---": "failed 3 of their last 5 requests", "----": "miniswarm.update.max-error-rate",

@@ -50,7 +50,7 @@ func hiddenFileWarnings(
 	return nodes
 }
 
-// changedFiles compares a service's image with its previous one, if the cluster keeps both.
+// changedFiles compares a service's image with its previous one, if the cluster stores both.
 func changedFiles(
 	ctx context.Context, c Manager, snap *cluster.Snapshot, svc *cluster.Service,
 ) ([]hiddenfiles.File, error) {

@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	// warningsTimeout limits the wait for all nodes. A node that does not answer has no warnings.
+	// warningsTimeout limits the wait for all nodes. A node that does not respond has no warnings.
 	warningsTimeout = 3 * time.Second
 	// warningQueries is how many nodes are asked at a time.
 	warningQueries = 32
@@ -109,7 +109,7 @@ func ForService(
 			return err
 		})
 	}
-	_ = g.Wait() // see warningsTimeout; nodes of earlier releases do not answer either
+	_ = g.Wait() // see warningsTimeout; nodes of earlier releases do not respond either
 	for t := range snap.TasksOfService(svc.ID) {
 		if svc.UpdateStatus != nil && t.Running() && options.Unchecked(t.ID) &&
 			statuscode.CauseOf(t) != cluster.CauseChecked {
