@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestScalingByHand(t *testing.T) {
+func TestManualScaling(t *testing.T) {
 	for _, c := range []struct {
 		policy   string
 		from, to int

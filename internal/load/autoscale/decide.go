@@ -38,14 +38,14 @@ type Input struct {
 	Clock  time.Duration
 	Policy settings.ScalingPolicy
 	Situation
-	// Room says how many more replicas would find a node. It may be nil, which means all. It costs a scheduler's pass,
+	// Capacity says how many more replicas would find a node. It may be nil, which means all. It costs a scheduler's pass,
 	// so callers fill it in only when the decision would be to grow.
-	Room   *Room `json:",omitempty"`
+	Room   *Capacity `json:",omitempty"`
 	Memory Memory
 }
 
-// Room is the result of placing new replicas.
-type Room struct {
+// Capacity is the result of placing new replicas.
+type Capacity struct {
 	Replicas int
 	// Why is the scheduler's reason why no more fit.
 	Why string `json:",omitempty"`
@@ -141,7 +141,7 @@ func (in *Input) remember() Memory {
 			return in.Replicas
 		}
 		// A silent replica may be as busy as it should be.
-		return min(in.Replicas, whole(in.needs(meanOf(m.Recent, steps)))+in.Silent)
+		return min(in.Replicas, roundUp(in.needs(meanOf(m.Recent, steps)))+in.Silent)
 	}
 	m.Lasting = in.withPeak(m.Lasting, needed(lastingSteps))
 	if n := needed(fastSteps); n < in.Replicas {
@@ -164,8 +164,8 @@ func (in *Input) within(delay time.Duration, p Peak) bool {
 	return p.Clock >= in.Clock-delay+fastSteps*Interval
 }
 
-// whole rounds a number of replicas up, except for the error of the samples' digits.
-func whole(replicas float64) int { return int(math.Ceil(min(replicas, math.MaxInt32) - 0.001)) }
+// roundUp rounds a number of replicas up, except for the error of the samples' digits.
+func roundUp(replicas float64) int { return int(math.Ceil(min(replicas, math.MaxInt32) - 0.001)) }
 
 func (in *Input) hold(code Code, format string, args ...any) Decision {
 	return Decision{in.Replicas, code, fmt.Sprintf(format, args...)}
@@ -192,9 +192,9 @@ func (in *Input) decide() Decision {
 		return in.hold(Starting, "no replica has finished starting")
 	}
 	if load, over := in.overload(); over {
-		return in.grow(load)
+		return in.scaleUp(load)
 	}
-	return in.shrink()
+	return in.scaleDown()
 }
 
 // overload returns the load to grow for, if there is one.
@@ -217,10 +217,10 @@ func (in *Input) overload() (Load, bool) {
 	return slow, lasting && !bearable(slow)
 }
 
-func (in *Input) grow(load Load) Decision {
+func (in *Input) scaleUp(load Load) Decision {
 	n, why := in.Replicas, in.describe(load)
 	needs := in.needs(load)
-	wanted := max(n+1, whole(needs-min(0.25, needs*tolerance/2))) // noise must not add a replica
+	wanted := max(n+1, roundUp(needs-min(0.25, needs*tolerance/2))) // noise must not add a replica
 	// A queue of connections says little about how many replicas would empty it, so those that run bound the step.
 	running := in.Measured + in.Silent + in.Serving
 	next := min(wanted, in.Policy.Max, max(2*running, running+4))
@@ -243,7 +243,7 @@ func (in *Input) grow(load Load) Decision {
 	return Decision{next, Grows, why}
 }
 
-func (in *Input) shrink() Decision {
+func (in *Input) scaleDown() Decision {
 	m, p := in.Memory, in.Policy
 	why := in.describe(meanOf(m.Recent, fastSteps))
 	switch {

@@ -194,11 +194,11 @@ func demand(use usage.Replica) float64 {
 	return cpu + min(cpu, use.ThrottledTime.Or(cpu*use.Throttled.Or(0)))
 }
 
-// RoomFor returns how many of n more replicas of a service would find a node. It books nothing.
-func RoomFor(accounts *scheduler.Accounts, svc *cluster.Service, n int, now time.Time) *Room {
+// CapacityFor returns how many of n more replicas of a service would find a node. It books nothing.
+func CapacityFor(accounts *scheduler.Accounts, svc *cluster.Service, n int, now time.Time) *Capacity {
 	t := &cluster.Task{SpecVersion: svc.SpecVersion, ServiceAnnotations: svc.Spec.Annotations, Endpoint: &svc.Endpoint}
 	t.ServiceID, t.Spec, t.DesiredState = svc.ID, svc.Spec.TaskTemplate, swarm.TaskStateRunning
 	result := accounts.Place(scheduler.Group{Task: t, N: n}, now)
 	accounts.Rollback()
-	return &Room{len(result.Placements), result.Explanation}
+	return &Capacity{len(result.Placements), result.Explanation}
 }

@@ -60,7 +60,7 @@ func (s *Scaler) Decide(snap *cluster.Snapshot, steps []Step, now time.Time) {
 			if accounts == nil {
 				accounts = scheduler.FromSnapshot(snap)
 			}
-			step.Input.Room = RoomFor(accounts, snap.Service(step.ServiceID), more, now)
+			step.Input.Room = CapacityFor(accounts, snap.Service(step.ServiceID), more, now)
 			step.Decision, _ = Decide(step.Input)
 		}
 	}

@@ -344,7 +344,7 @@ func TestPendingReplicasStopGrowingButNotShrinking(t *testing.T) {
 	m.want(Fits, "minimum", 2)
 }
 
-func TestItGrowsOnlyAsFarAsNodesHaveRoom(t *testing.T) {
+func TestScalingUpIsLimitedByNodeCapacity(t *testing.T) {
 	m := newModel(t, "min=1,max=12,cpu=0.1", 1)
 	m.update(func(s *cluster.Service) {
 		s.Spec.TaskTemplate.Placement = &swarm.Placement{MaxReplicas: 1}
@@ -359,7 +359,7 @@ func TestItGrowsOnlyAsFarAsNodesHaveRoom(t *testing.T) {
 	m.want(NoNode, "a new replica cannot be scheduled: no suitable node (")
 }
 
-func TestASilentReplicaStopsOnlyShrinking(t *testing.T) {
+func TestAReplicaWithoutSamplesBlocksOnlyScalingDown(t *testing.T) {
 	m := newModel(t, usual, 4)
 	m.edit = func(slot int, _ time.Duration, _ *usage.Replica) bool { return slot != 1 }
 	m.run(700, 0.1)
@@ -370,7 +370,7 @@ func TestASilentReplicaStopsOnlyShrinking(t *testing.T) {
 	}
 }
 
-func TestTheDelayBeginsAnewWithoutSamplesAndAfterAnElection(t *testing.T) {
+func TestTheDelayRestartsWithoutSamplesAndAfterAnElection(t *testing.T) {
 	for _, interrupt := range []func(*model){
 		func(m *model) { m.h, m.scaler = usage.NewHistory(m.now), Scaler{} },
 		func(m *model) {

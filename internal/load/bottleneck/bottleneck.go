@@ -38,9 +38,9 @@ type Input struct {
 	Replicas []Replica
 	// Nodes has the nodes of the replicas, by id.
 	Nodes map[string]Node
-	// Spare has the names of the nodes that have processor time and may run the service. It matters only if a replica's
+	// FreeNodes has the names of the nodes that have processor time and may run the service. It matters only if a replica's
 	// node is full.
-	Spare []string
+	FreeNodes []string
 	// Volume names a local volume that binds the replicas to their nodes.
 	Volume string
 	// Killed counts the tasks that have just ended for lack of memory.
@@ -70,16 +70,16 @@ func (in *Input) window() (span time.Duration, enough int) {
 
 // Of returns the verdict. A service at the edge between two verdicts keeps the one that it had.
 func Of(in Input) usage.Verdict {
-	present, judged := in.at(in.Now)
+	present, diagnosed := in.at(in.Now)
 	// Lack of memory is urgent. With longer periods, single samples are means already.
-	if !judged || present.Code == Memory || in.Period > time.Second {
+	if !diagnosed || present.Code == Memory || in.Period > time.Second {
 		return present
 	}
 	newest := map[string]usage.Verdict{present.Code: present}
 	last, run := present.Code, 1
 	for step := 1; step < maxSteps; step++ {
-		v, judged := in.at(in.Now.Add(-time.Duration(step) * time.Second))
-		if !judged {
+		v, diagnosed := in.at(in.Now.Add(-time.Duration(step) * time.Second))
+		if !diagnosed {
 			break
 		}
 		if _, seen := newest[v.Code]; !seen {
@@ -105,8 +105,8 @@ func Latest(in Input) usage.Verdict {
 }
 
 // at returns the verdict of the window that ends at a time, and whether there are enough samples for one.
-func (in *Input) at(end time.Time) (v usage.Verdict, judged bool) {
-	f := in.figures(end)
+func (in *Input) at(end time.Time) (v usage.Verdict, diagnosed bool) {
+	f := in.metrics(end)
 	if in.Killed > 0 {
 		return killed(in.Killed), true
 	}

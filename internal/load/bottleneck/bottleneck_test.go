@@ -43,9 +43,9 @@ type stage struct {
 	// others is the processor time of other work on each node with a replica, steal the part of it that is stolen.
 	others, steal float64
 	use           func(replica, second int) use
-	// silent reports whether a node sends nothing.
-	silent func(node, second int) bool
-	edit   func(*cluster.State, *cluster.Service)
+	// unsampled reports whether a node sends nothing.
+	unsampled func(node, second int) bool
+	edit      func(*cluster.State, *cluster.Service)
 }
 
 // absent is a replica that does not run yet.
@@ -64,7 +64,7 @@ func from(first int, u use) func(int, int) use {
 func each(u use) func(int, int) use { return func(int, int) use { return u } }
 
 // play returns the verdict after each second.
-func (s stage) play(seconds int) (verdicts []usage.Verdict) {
+func (s stage) play(seconds int) (diagnoses []usage.Verdict) {
 	state, svc := cluster.NewState(), &cluster.Service{}
 	svc.ID, svc.Spec.Name, svc.Spec.Mode.Replicated = "web", "web", &swarm.ReplicatedService{}
 	for i := range s.nodes {
@@ -101,16 +101,16 @@ func (s stage) play(seconds int) (verdicts []usage.Verdict) {
 				busy += s.others
 			}
 			r.Node = usage.Node{CPUs: usage.Known(2), Busy: usage.Known(min(busy, 2)), Steal: usage.Known(s.steal)}
-			if s.silent == nil || !s.silent(n, second) {
+			if s.unsampled == nil || !s.unsampled(n, second) {
 				h.Add(snap, now, fmt.Sprint("node", n), r)
 			}
 		}
-		verdicts = append(verdicts, Of(Gather(h, snap, svc, now)))
+		diagnoses = append(diagnoses, Of(Gather(h, snap, svc, now)))
 	}
-	return verdicts
+	return diagnoses
 }
 
-func TestVerdicts(t *testing.T) {
+func TestBottlenecks(t *testing.T) {
 	old := func(busy use) func(int, int) use {
 		return func(replica, _ int) use {
 			if replica < 2 {
@@ -246,16 +246,16 @@ func TestVerdicts(t *testing.T) {
 			}}, Memory, "1 task exited", false},
 		"no replica": {stage{nodes: 1}, Unknown, "no running replicas", false},
 		"old nodes": {
-			stage{nodes: 2, replicas: 2, use: each(use{}), silent: func(n, _ int) bool { return n == 1 }},
+			stage{nodes: 2, replicas: 2, use: each(use{}), unsampled: func(n, _ int) bool { return n == 1 }},
 			Unknown, "1 of 2 replicas", false},
 		"one old node among three": {
-			stage{nodes: 3, replicas: 3, use: each(use{cpu: 1}), silent: func(n, _ int) bool { return n == 1 }},
+			stage{nodes: 3, replicas: 3, use: each(use{cpu: 1}), unsampled: func(n, _ int) bool { return n == 1 }},
 			SingleThreaded, "excluding 1 replica without metrics", false},
 		"stale samples": {
-			stage{nodes: 1, replicas: 1, use: each(use{cpu: 1}), silent: func(_, s int) bool { return s > 33 }},
+			stage{nodes: 1, replicas: 1, use: each(use{cpu: 1}), unsampled: func(_, s int) bool { return s > 33 }},
 			Unknown, "too few recent samples", false},
 		"too few samples": {
-			stage{nodes: 1, replicas: 1, use: each(use{cpu: 1}), silent: func(_, s int) bool { return s < 38 }},
+			stage{nodes: 1, replicas: 1, use: each(use{cpu: 1}), unsampled: func(_, s int) bool { return s < 38 }},
 			Unknown, "too few recent samples", false},
 	} {
 		v := c.play(40)[39]
@@ -266,16 +266,16 @@ func TestVerdicts(t *testing.T) {
 	}
 }
 
-func changes(verdicts []usage.Verdict) (n int) {
-	for i, v := range verdicts[1:] {
-		if v.Code != verdicts[i].Code {
+func changes(diagnoses []usage.Verdict) (n int) {
+	for i, v := range diagnoses[1:] {
+		if v.Code != diagnoses[i].Code {
 			n++
 		}
 	}
 	return n
 }
 
-func TestNoiseDoesNotChangeTheVerdict(t *testing.T) {
+func TestNoiseDoesNotChangeTheDiagnosis(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	// Now and then a second is a pause, and the others vary.
 	noisy := stage{nodes: 1, replicas: 1, use: func(_, second int) use {
@@ -286,7 +286,7 @@ func TestNoiseDoesNotChangeTheVerdict(t *testing.T) {
 	}
 }
 
-func TestAVerdictAtAnEdgeLastsSomeSeconds(t *testing.T) {
+func TestADiagnosisAtAThresholdLastsSomeSeconds(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	edge := stage{nodes: 1, replicas: 1, use: func(int, int) use { return use{cpu: oneCore - 0.1 + 0.2*r.Float64()} }}
 	all := edge.play(600)[30:]
@@ -295,7 +295,7 @@ func TestAVerdictAtAnEdgeLastsSomeSeconds(t *testing.T) {
 	}
 }
 
-func TestTheVerdictFollowsTheLoad(t *testing.T) {
+func TestTheDiagnosisFollowsTheLoad(t *testing.T) {
 	busyLater := func(_, s int) use { return use{cpu: float64(min(s/30, 1)), open: 1} }
 	all := stage{nodes: 1, replicas: 1, use: busyLater}.play(45)
 	if all[28].Code != Idle || all[44].Code != SingleThreaded || changes(all[10:]) != 1 {
@@ -303,7 +303,7 @@ func TestTheVerdictFollowsTheLoad(t *testing.T) {
 	}
 }
 
-func TestVerdictsWithRequests(t *testing.T) {
+func TestBottlenecksWithRequests(t *testing.T) {
 	// The proxies always keep 100 connections.
 	with := func(cpu, requests, errors, millis, open float64) use {
 		k := usage.Known
@@ -340,17 +340,17 @@ func TestVerdictsWithRequests(t *testing.T) {
 
 func TestANewReplicaDoesNotHideItsErrors(t *testing.T) {
 	now, k := time.Unix(1e9, 0), usage.Known
-	old, young, node := Replica{NodeID: "n"}, Replica{NodeID: "n", Started: now.Add(-2 * time.Second)}, Node{}
+	old, justStarted, node := Replica{NodeID: "n"}, Replica{NodeID: "n", Started: now.Add(-2 * time.Second)}, Node{}
 	for age := 9 * time.Second; age >= 0; age -= time.Second {
 		at := now.Add(-age)
 		node.Samples = append(node.Samples, usage.Point[usage.Node]{Time: at, Use: usage.Node{CPUs: k(2), Busy: k(0.1)}})
 		p := usage.Point[usage.Replica]{Time: at, Use: usage.Replica{CPU: k(0.03), Requests: k(6), Errors: k(0)}}
-		if old.Samples = append(old.Samples, p); at.After(young.Started) {
+		if old.Samples = append(old.Samples, p); at.After(justStarted.Started) {
 			p.Use.Errors = k(6)
-			young.Samples = append(young.Samples, p)
+			justStarted.Samples = append(justStarted.Samples, p)
 		}
 	}
-	v := Latest(Input{Now: now, Period: time.Second, Replicas: []Replica{old, young}, Nodes: map[string]Node{"n": node}})
+	v := Latest(Input{Now: now, Period: time.Second, Replicas: []Replica{old, justStarted}, Nodes: map[string]Node{"n": node}})
 	if v.Code != Unknown || !strings.Contains(v.Text, "50% errors") {
 		t.Errorf("%s: %s", v.Code, v.Text)
 	}

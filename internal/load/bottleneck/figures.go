@@ -7,14 +7,14 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
-// figures are the means of one window.
-type figures struct {
+// metrics are the means of one window.
+type metrics struct {
 	replicas []replica
 	total    usage.Replica
-	// silent counts the replicas that should have samples and have too few, young those that have only just started.
-	silent, young int
-	spare         []string
-	volume        string
+	// unsampled counts the replicas that should have samples and have too few, young those that have only just started.
+	unsampled, justStarted int
+	freeNodes              []string
+	volume                 string
 }
 
 // replica has the means of a replica and of its node.
@@ -46,10 +46,10 @@ func within[S usage.Sample](all []usage.Point[S], from, to time.Time) []usage.Po
 	return all[firstAfter(from):firstAfter(to)]
 }
 
-func (in *Input) figures(end time.Time) *figures {
+func (in *Input) metrics(end time.Time) *metrics {
 	span, enough := in.window()
 	from := end.Add(-span)
-	f := &figures{spare: in.Spare, volume: in.Volume}
+	f := &metrics{freeNodes: in.FreeNodes, volume: in.Volume}
 	// What a node did before its replicas ran says nothing about them.
 	first := make(map[string]time.Time, len(in.Nodes))
 	for _, r := range in.Replicas {
@@ -75,9 +75,9 @@ func (in *Input) figures(end time.Time) *figures {
 			f.replicas = append(f.replicas, replica{mean, samples, mean.CPU.Or(0), n})
 			continue
 		case r.Started.After(from):
-			f.young++
+			f.justStarted++
 		default:
-			f.silent++
+			f.unsampled++
 		}
 		if mean.Errors.Or(0) > 0 {
 			failing = append(failing, mean)
@@ -91,8 +91,8 @@ func (in *Input) figures(end time.Time) *figures {
 	return f
 }
 
-// those returns the replicas of which is holds, and whether they are at least half of all.
-func (f *figures) those(is func(replica) bool) (found []replica, most bool) {
+// replicasWhere returns the replicas of which is holds, and whether they are at least half of all.
+func (f *metrics) replicasWhere(is func(replica) bool) (found []replica, most bool) {
 	for _, r := range f.replicas {
 		if is(r) {
 			found = append(found, r)
@@ -143,9 +143,9 @@ func (r replica) onOneCore() bool {
 	return busy && r.cpu <= 1.15 && !slices.ContainsFunc(r.samples, more)
 }
 
-// heldUp reports whether the replica is ready to run nearly all the time, and often gets no processor. Its node need
+// waitsForCPU reports whether the replica is ready to run nearly all the time, and often gets no processor. Its node need
 // not be full for that: a limit may cover several containers, or it may be bound to some of the cores.
-func (r replica) heldUp() bool {
+func (r replica) waitsForCPU() bool {
 	waiting := r.Waiting.Or(0)
 	return r.cpu >= 0.02 && waiting >= 0.25 && r.cpu+waiting >= 0.8
 }

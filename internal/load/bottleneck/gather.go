@@ -15,8 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// killedLately is how long a task that ended for lack of memory decides the verdict.
-const killedLately = time.Minute
+// recentOOMKill is how long a task that ended for lack of memory decides the verdict.
+const recentOOMKill = time.Minute
 
 // Gather copies what [Of] needs from a history. The result shares nothing with the history.
 func Gather(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now time.Time) Input {
@@ -29,7 +29,7 @@ func Gather(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now 
 	anyFull := false
 	for t := range snap.TasksOfService(svc.ID) {
 		reported := wallclock.Past(tasktime.Reported(t), now)
-		if t.Status.State == swarm.TaskStateFailed && now.Sub(reported) < killedLately &&
+		if t.Status.State == swarm.TaskStateFailed && now.Sub(reported) < recentOOMKill &&
 			t.SpecVersion == svc.SpecVersion && statuscode.OverMemoryLimit.In(t.Status.Err) {
 			in.Killed++
 		}
@@ -45,7 +45,7 @@ func Gather(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now 
 		}
 	}
 	if anyFull && svc.Spec.Mode.Replicated != nil {
-		in.Spare = spareNodes(h, snap, svc, now.Add(-span))
+		in.FreeNodes = nodesWithFreeCPU(h, snap, svc, now.Add(-span))
 	}
 	return in
 }
@@ -70,19 +70,19 @@ func OnFullNode(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, 
 func fullAt(p usage.Point[usage.Node]) bool { return full(p.Use) }
 
 const (
-	// roomyBelow leaves a gap to fullFrom: a node that is almost full is no help.
-	roomyBelow = 0.75
-	// maxSpare is how many nodes with room are named.
-	maxSpare = 3
+	// freeBelow leaves a gap to fullFrom: a node that is almost full is no help.
+	freeBelow = 0.75
+	// maxFreeNodes is how many nodes with room are named.
+	maxFreeNodes = 3
 )
 
-func roomy(samples []usage.Point[usage.Node]) bool {
+func hasFreeCPU(samples []usage.Point[usage.Node]) bool {
 	use := usage.Mean(samples)
-	return use.Busy.Per(use.CPUs).Or(1) < roomyBelow
+	return use.Busy.Per(use.CPUs).Or(1) < freeBelow
 }
 
-// spareNodes returns some nodes that have processor time and meet the service's constraints.
-func spareNodes(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, after time.Time) (names []string) {
+// nodesWithFreeCPU returns some nodes that have processor time and meet the service's constraints.
+func nodesWithFreeCPU(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, after time.Time) (names []string) {
 	var constraints []scheduler.Constraint
 	if p := svc.Spec.TaskTemplate.Placement; p != nil {
 		constraints, _ = scheduler.ParseConstraints(p.Constraints) // the scheduler, too, ignores what does not parse
@@ -93,8 +93,8 @@ func spareNodes(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, 
 			continue
 		}
 		// The last samples alone show a node that has only just become full.
-		if samples := h.Node(n.ID, after); roomy(samples) && roomy(samples[max(0, len(samples)-3):]) {
-			if names = append(names, n.Description.Hostname); len(names) == maxSpare {
+		if samples := h.Node(n.ID, after); hasFreeCPU(samples) && hasFreeCPU(samples[max(0, len(samples)-3):]) {
+			if names = append(names, n.Description.Hostname); len(names) == maxFreeNodes {
 				break
 			}
 		}

@@ -9,12 +9,12 @@ import (
 // The rules for a service that meets no limit. It is idle only if its clients can be seen, and have their answers.
 
 // use says what the replicas use.
-func (f *figures) use() string {
+func (f *metrics) use() string {
 	return fmt.Sprintf("%s %.2f cores", f.subject(f.replicas, "use"), mean(f.replicas, cpuOf))
 }
 
 // pending finds clients that may wait. Those of a locked database look like those of an empty queue.
-func (f *figures) pending() (usage.Verdict, bool) {
+func (f *metrics) pending() (usage.Verdict, bool) {
 	pending, open := f.total.Pending.Or(0), f.total.OpenConnections.Or(0)
 	all := pending + f.total.Unanswered.Or(0)
 	if most, many := all > open/2, all >= max(3, open/10); pending < 0.5 || !most && !many {
@@ -26,7 +26,7 @@ func (f *figures) pending() (usage.Verdict, bool) {
 }
 
 // unseen finds a service whose work does not come over connections that are counted.
-func (f *figures) unseen() (usage.Verdict, bool) {
+func (f *metrics) unseen() (usage.Verdict, bool) {
 	const queue = "if it is a queue worker, the queue length shows whether it needs more replicas"
 	switch open, counted := f.total.OpenConnections.Get(); {
 	case !counted && !f.total.OpenRequests.Known():
@@ -41,12 +41,12 @@ func (f *figures) unseen() (usage.Verdict, bool) {
 }
 
 // unloaded reports whether no more arrives than health checks, or a person who tries the service out.
-func (f *figures) unloaded() bool {
-	_, most := f.those(func(r replica) bool { return r.NewConnections.Or(0) <= ProbeRate })
+func (f *metrics) unloaded() bool {
+	_, most := f.replicasWhere(func(r replica) bool { return r.NewConnections.Or(0) <= ProbeRate })
 	return most && f.total.Clients().Or(0) < 0.5 && f.total.Requests.Or(0) <= ProbeRate
 }
 
-func (f *figures) idle() usage.Verdict {
+func (f *metrics) idle() usage.Verdict {
 	if f.unloaded() {
 		return usage.Verdict{Code: Idle, Text: "almost no traffic; " + f.use()}
 	}

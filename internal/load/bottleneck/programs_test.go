@@ -41,7 +41,7 @@ func readPrograms(t *testing.T) map[string][]usage.Replica {
 	return programs
 }
 
-func TestVerdictsOfRealPrograms(t *testing.T) {
+func TestBottlenecksOfRealPrograms(t *testing.T) {
 	programs := readPrograms(t)
 	for name, c := range map[string]struct {
 		code, says string

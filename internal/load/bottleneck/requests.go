@@ -16,10 +16,10 @@ const (
 	failingFrom = 0.1
 )
 
-func (f *figures) proxied() bool { return f.total.Requests.Or(0)+f.total.OpenRequests.Or(0) > 0 }
+func (f *metrics) proxied() bool { return f.total.Requests.Or(0)+f.total.OpenRequests.Or(0) > 0 }
 
 // requestsWait finds requests that are slow although no limit of the replicas is met.
-func (f *figures) requestsWait() (usage.Verdict, bool) {
+func (f *metrics) requestsWait() (usage.Verdict, bool) {
 	// Open requests include streams, which have their answer. Little's law tells how many wait for theirs, and the
 	// kernel also knows those that have not ended yet.
 	open, ended := f.total.OpenRequests.Or(0), f.total.Requests.Or(0)
@@ -27,7 +27,7 @@ func (f *figures) requestsWait() (usage.Verdict, bool) {
 	// Requests that end together after a long wait bring more time than the window has, so only the open ones count.
 	work := max(min(byTime, open), unanswered)
 	use := f.use()
-	_, quiet := f.those(replica.quiet)
+	_, quiet := f.replicasWhere(replica.quiet)
 	switch slow := max(byTime, unanswered) >= slowFrom*ended; {
 	case slow && quiet && work >= 3:
 		return usage.Verdict{
@@ -43,7 +43,7 @@ func (f *figures) requestsWait() (usage.Verdict, bool) {
 	return usage.Verdict{}, false
 }
 
-func (f *figures) requestsFail() (usage.Verdict, bool) {
+func (f *metrics) requestsFail() (usage.Verdict, bool) {
 	// A few errors of a quiet service are no state, unless little else happens.
 	share := f.total.Errors.Per(f.total.Requests).Or(0)
 	if share < failingFrom || share < 0.5 && f.total.Errors.Or(0) < 0.5 {
@@ -54,7 +54,7 @@ func (f *figures) requestsFail() (usage.Verdict, bool) {
 }
 
 // withRequests adds the figures of requests as evidence.
-func (f *figures) withRequests(v usage.Verdict) usage.Verdict {
+func (f *metrics) withRequests(v usage.Verdict) usage.Verdict {
 	requests := f.total.Requests.Or(0)
 	if requests == 0 {
 		return v

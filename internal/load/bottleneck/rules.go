@@ -17,30 +17,30 @@ func unknown(text, advice string) usage.Verdict {
 	return usage.Verdict{Code: Unknown, Text: text, Advice: advice}
 }
 
-func (f *figures) tooFewSamples() (usage.Verdict, bool) {
-	switch all := len(f.replicas) + f.silent + f.young; {
+func (f *metrics) tooFewSamples() (usage.Verdict, bool) {
+	switch all := len(f.replicas) + f.unsampled + f.justStarted; {
 	case all == 0:
 		return unknown("no running replicas", ""), true
-	case len(f.replicas) > f.silent:
+	case len(f.replicas) > f.unsampled:
 		return usage.Verdict{}, false
-	case f.silent == 0:
+	case f.unsampled == 0:
 		return unknown("the replicas have only just started", "try again in a few seconds"), true
 	default:
-		return unknown(fmt.Sprintf("too few recent samples from %d of %s", f.silent, plural.Count(all, "replica")),
+		return unknown(fmt.Sprintf("too few recent samples from %d of %s", f.unsampled, plural.Count(all, "replica")),
 			"a new leader needs a few seconds, and nodes with an older miniswarm send none"), true
 	}
 }
 
 // withUnknown says which replicas the verdict leaves out.
-func (f *figures) withUnknown(v usage.Verdict) usage.Verdict {
-	if f.silent > 0 {
-		v.Text += " (excluding " + plural.Count(f.silent, "replica") + " without metrics)"
+func (f *metrics) withUnknown(v usage.Verdict) usage.Verdict {
+	if f.unsampled > 0 {
+		v.Text += " (excluding " + plural.Count(f.unsampled, "replica") + " without metrics)"
 	}
 	return v
 }
 
 // subject names some of the replicas, with the form of a verb that fits.
-func (f *figures) subject(some []replica, verb string) string {
+func (f *metrics) subject(some []replica, verb string) string {
 	switch n, all := len(some), len(f.replicas); {
 	case all == 1:
 		return "the replica " + verb + "s"
@@ -62,13 +62,13 @@ func killed(tasks int) usage.Verdict {
 	}
 }
 
-func (f *figures) memory() (usage.Verdict, bool) {
+func (f *metrics) memory() (usage.Verdict, bool) {
 	kills := func(r replica) bool {
 		return r.latest().Kills.Or(0) > r.samples[0].Use.Kills.Or(0)
 	}
 	// The mean of memory that grows lags behind.
 	memoryOf := func(r replica) float64 { return max(r.Memory.Or(0), r.latest().Memory.Or(0)) }
-	at, _ := f.those(func(r replica) bool {
+	at, _ := f.replicasWhere(func(r replica) bool {
 		return r.AtMemoryLimit() || r.latest().AtMemoryLimit() || r.MemoryLimit.Or(0) > 0 && kills(r)
 	})
 	if len(at) == 0 {
@@ -82,10 +82,10 @@ func (f *figures) memory() (usage.Verdict, bool) {
 	return usage.Verdict{Code: Memory, Text: text, Advice: raiseMemory}, true
 }
 
-func (f *figures) uneven() (usage.Verdict, bool) {
+func (f *metrics) uneven() (usage.Verdict, bool) {
 	top := slices.MaxFunc(f.replicas, func(a, b replica) int { return cmp.Compare(a.cpu, b.cpu) })
 	open := top.Clients().Or(0)
-	unused, _ := f.those(func(r replica) bool {
+	unused, _ := f.replicasWhere(func(r replica) bool {
 		return r.cpu <= top.cpu/3 && r.Clients().Or(open) <= open/10 && r.NewConnections.Or(0) <= ProbeRate &&
 			r.Requests.Or(0) <= top.Requests.Or(0)/10
 	})
@@ -106,15 +106,15 @@ func (f *figures) uneven() (usage.Verdict, bool) {
 
 func connections(n float64) string { return plural.Count(int(math.Round(n)), "open connection") }
 
-// comfortable is the share of their processors that nodes should use after machines were added.
-const comfortable = 0.7
+// targetUtilization is the share of their processors that nodes should use after machines were added.
+const targetUtilization = 0.7
 
-func (f *figures) nodesFull() (usage.Verdict, bool) {
-	starved, most := f.those(replica.starved)
-	if _, single := f.those(replica.onOneCore); !most || len(f.spare) > 0 && single {
+func (f *metrics) nodesFull() (usage.Verdict, bool) {
+	starved, most := f.replicasWhere(replica.starved)
+	if _, single := f.replicasWhere(replica.onOneCore); !most || len(f.freeNodes) > 0 && single {
 		return usage.Verdict{}, false
 	}
-	if _, limited := f.those(replica.atLimit); limited && len(f.spare) > 0 {
+	if _, limited := f.replicasWhere(replica.atLimit); limited && len(f.freeNodes) > 0 {
 		return usage.Verdict{}, false
 	}
 	var capacity, busy, steal, own float64
@@ -134,12 +134,12 @@ func (f *figures) nodesFull() (usage.Verdict, bool) {
 	if steal >= capacity/20 {
 		v.Text += fmt.Sprintf(", and %.2f are stolen by the hypervisor", steal)
 	}
-	if len(f.spare) > 0 {
-		v.Advice = "spare capacity on " + strings.Join(f.spare, ", ") + ": " +
+	if len(f.freeNodes) > 0 {
+		v.Advice = "spare capacity on " + strings.Join(f.freeNodes, ", ") + ": " +
 			f.unlessVolume("add replicas, or run 'miniswarm rebalance'", "move it or others, or use a larger machine")
 		return v, true
 	}
-	machines := plural.Count(int(math.Ceil((busy/comfortable-capacity)/capacity*float64(len(seen)))), "machine")
+	machines := plural.Count(int(math.Ceil((busy/targetUtilization-capacity)/capacity*float64(len(seen)))), "machine")
 	v.Futile, v.Advice = true, "more replicas will not help: add about "+machines+" of this size"
 	if busy >= 0.97*capacity { // nobody knows how much more work would arrive
 		v.Advice = "more replicas will not help: add at least " + machines + " of this size (full nodes hide the demand)"
@@ -147,8 +147,8 @@ func (f *figures) nodesFull() (usage.Verdict, bool) {
 	return v, true
 }
 
-func (f *figures) throttled() (usage.Verdict, bool) {
-	at, most := f.those(replica.atLimit)
+func (f *metrics) throttled() (usage.Verdict, bool) {
+	at, most := f.replicasWhere(replica.atLimit)
 	if !most {
 		return usage.Verdict{}, false
 	}
@@ -158,7 +158,7 @@ func (f *figures) throttled() (usage.Verdict, bool) {
 		text += fmt.Sprintf(", throttled in %.0f%% of periods",
 			100*mean(at, func(r replica) float64 { return r.Throttled.Or(0) }))
 	}
-	if _, crowded := f.those(func(r replica) bool { return full(r.node.Node) }); crowded && len(f.spare) == 0 {
+	if _, crowded := f.replicasWhere(func(r replica) bool { return full(r.node.Node) }); crowded && len(f.freeNodes) == 0 {
 		text += ", on nodes saturated by other workloads"
 	}
 	advice := f.unlessVolume("raise it with --limit-cpu, or add replicas", "raise it with --limit-cpu")
@@ -166,15 +166,15 @@ func (f *figures) throttled() (usage.Verdict, bool) {
 }
 
 // unlessVolume returns the advice to add replicas, or another if new ones would start without the data.
-func (f *figures) unlessVolume(advice, other string) string {
+func (f *metrics) unlessVolume(advice, other string) string {
 	if f.volume == "" {
 		return advice
 	}
 	return other + " (a new replica would lack the data in the local volume " + f.volume + ")"
 }
 
-func (f *figures) singleThreaded() (usage.Verdict, bool) {
-	at, most := f.those(replica.onOneCore)
+func (f *metrics) singleThreaded() (usage.Verdict, bool) {
+	at, most := f.replicasWhere(replica.onOneCore)
 	if !most {
 		return usage.Verdict{}, false
 	}
@@ -186,21 +186,21 @@ func (f *figures) singleThreaded() (usage.Verdict, bool) {
 }
 
 // unclear finds the services that fit no rule, and of which it is not sure that they keep up.
-func (f *figures) unclear() (usage.Verdict, bool) {
+func (f *metrics) unclear() (usage.Verdict, bool) {
 	const look = "check the nodes with 'miniswarm top'"
-	if some, _ := f.those(func(r replica) bool { return r.starved() || r.atLimit() || r.onOneCore() }); len(some) > 0 {
+	if some, _ := f.replicasWhere(func(r replica) bool { return r.starved() || r.atLimit() || r.onOneCore() }); len(some) > 0 {
 		return unknown(fmt.Sprintf("%s more CPU time, and the others do not", f.subject(some, "need")), look), true
 	}
-	if held, most := f.those(replica.heldUp); most {
+	if held, most := f.replicasWhere(replica.waitsForCPU); most {
 		return unknown(fmt.Sprintf("%s for a CPU %.0f%% of the time, although some CPUs are idle",
 			f.subject(held, "wait"), 100*mean(held, func(r replica) float64 { return r.Waiting.Or(0) })), look), true
 	}
-	workers, most := f.those(func(r replica) bool { return r.cpu > 1.5 && math.Abs(r.cpu-math.Round(r.cpu)) < 0.15 })
+	workers, most := f.replicasWhere(func(r replica) bool { return r.cpu > 1.5 && math.Abs(r.cpu-math.Round(r.cpu)) < 0.15 })
 	if most {
 		return unknown(fmt.Sprintf("%s %.2f cores", f.subject(workers, "use"), mean(workers, cpuOf)),
 			"if that is the number of its worker processes, add workers or replicas"), true
 	}
-	crowded, most := f.those(func(r replica) bool { return full(r.node.Node) && !r.Waiting.Known() && r.cpu >= 0.25 })
+	crowded, most := f.replicasWhere(func(r replica) bool { return full(r.node.Node) && !r.Waiting.Known() && r.cpu >= 0.25 })
 	if most {
 		return unknown(fmt.Sprintf("%s %.2f cores on a full node whose kernel does not report CPU pressure",
 			f.subject(crowded, "use"), mean(crowded, cpuOf)), look), true
@@ -217,8 +217,8 @@ func (r replica) quiet() bool { return r.cpu < 0.5*min(cmp.Or(r.CPULimit.Or(0), 
 
 // waiting needs requests without an answer. If the nodes do not tell which connections have one, it needs connections
 // that keep arriving: open ones alone may be a pool that nobody uses.
-func (f *figures) waiting() (usage.Verdict, bool) {
-	_, quiet := f.those(replica.quiet)
+func (f *metrics) waiting() (usage.Verdict, bool) {
+	_, quiet := f.replicasWhere(replica.quiet)
 	open, arriving := f.total.OpenConnections.Or(0), f.total.NewConnections.Or(0)
 	work, told := f.total.Unanswered.Get()
 	what, least := fmt.Sprintf("%.0f of %s await a response", work, connections(open)), 3.0
@@ -230,7 +230,7 @@ func (f *figures) waiting() (usage.Verdict, bool) {
 	}
 	text := fmt.Sprintf("%s only %.2f cores, but work is queuing up: %s", f.subject(f.replicas, "use"),
 		mean(f.replicas, cpuOf), what)
-	_, steady := f.those(replica.keepsGettingConnections)
+	_, steady := f.replicasWhere(replica.keepsGettingConnections)
 	steady = steady && arriving >= 2
 	// By Little's law, this is how long a connection waits. One that lasts much longer is kept for later use.
 	switch seconds := work / arriving; {
@@ -257,8 +257,8 @@ func (r replica) keepsGettingConnections() bool {
 }
 
 // openRises reports whether most replicas get more open connections with most samples.
-func (f *figures) openRises() bool {
-	_, most := f.those(func(r replica) bool {
+func (f *metrics) openRises() bool {
+	_, most := f.replicasWhere(func(r replica) bool {
 		rises := 0
 		for i, p := range r.samples[1:] {
 			if p.Use.OpenConnections.Or(0) > r.samples[i].Use.OpenConnections.Or(0) {
@@ -271,7 +271,7 @@ func (f *figures) openRises() bool {
 }
 
 // behind finds a service that is too busy to be called waiting, and does not keep up either.
-func (f *figures) behind() (usage.Verdict, bool) {
+func (f *metrics) behind() (usage.Verdict, bool) {
 	work, open := f.total.Unanswered.Or(0), f.total.OpenConnections.Or(0)
 	if work < 3*float64(len(f.replicas)) || work < open/2 {
 		return usage.Verdict{}, false

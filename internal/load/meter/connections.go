@@ -56,7 +56,7 @@ func (c *connections) sample(b *buffer, now time.Time, replicas int) (accepted, 
 	case tcp == c.scanned && c.settled, c.own == 0 && tcp.opened == c.scanned.opened && c.settled:
 	case now.Before(c.nextScan):
 	default:
-		cost := processorTime(func() { c.own = max(0, tcp.established-countClients(c.process)) })
+		cost := cpuTimeOf(func() { c.own = max(0, tcp.established-countClients(c.process)) })
 		c.scanned, c.nextScan = tcp, now.Add(cost*scanPause*time.Duration(replicas))
 		c.settled = parseTCPCounters(b.read(c.snmp)) == tcp
 	}
@@ -82,8 +82,8 @@ func parseTCPCounters(text []byte) tcpCounters {
 	return tcp
 }
 
-// processorTime returns what f has cost. The time that has passed would say little on a busy node.
-func processorTime(f func()) time.Duration {
+// cpuTimeOf returns what f has cost. The time that has passed would say little on a busy node.
+func cpuTimeOf(f func()) time.Duration {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	var began, ended unix.Timespec

@@ -25,7 +25,7 @@ func BenchmarkSample50(b *testing.B) {
 	var cost time.Duration
 	for range b.N {
 		time.Sleep(time.Second) // the processor's caches are cold in real life too
-		cost += processorTime(func() { m.Sample(containers).Encode() })
+		cost += cpuTimeOf(func() { m.Sample(containers).Encode() })
 	}
 	b.ReportMetric(float64(cost)/float64(b.N), "ns/op")
 	b.ReportMetric(100*cost.Seconds()/float64(b.N), "%core")

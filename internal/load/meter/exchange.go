@@ -16,8 +16,8 @@ const (
 // queuePorts are those of MQTT, NATS, AMQP, Redis, Kafka and beanstalkd. Their clients wait when there is no work.
 var queuePorts = []uint16{1883, 4222, 5672, 6379, 9092, 11300}
 
-// exchange is what the kernel knows of the server's side of a connection.
-type exchange struct {
+// socketInfo is what the kernel knows of the server's side of a connection.
+type socketInfo struct {
 	// sinceReceived and sinceSent are the ages of the last data, and sinceAcked that of the client's last
 	// acknowledgement, in steps of the kernel's tick of up to 10 ms.
 	sinceReceived, sinceSent, sinceAcked time.Duration
@@ -38,7 +38,7 @@ type turn struct {
 
 // after returns the turn after another look. Clients of databases send a request within the tick of the answer before,
 // so the times do not tell who was last. But the kernel acknowledges alone only a request that gets no quick answer.
-func (t turn) after(e exchange) turn {
+func (t turn) after(e socketInfo) turn {
 	switch {
 	case e.sinceReceived < ackedFrom:
 		return t
@@ -62,7 +62,7 @@ const (
 	states
 )
 
-func (e exchange) state(t turn) state {
+func (e socketInfo) state(t turn) state {
 	switch last := e.clientWasLast(t); {
 	case last && (e.sent == 0 || e.sinceReceived <= staleFrom) && !slices.Contains(queuePorts, e.port):
 		return waiting
@@ -72,7 +72,7 @@ func (e exchange) state(t turn) state {
 	return answered
 }
 
-func (e exchange) clientWasLast(t turn) bool {
+func (e socketInfo) clientWasLast(t turn) bool {
 	switch stream := e.received > 8*(e.sent+1); {
 	case e.received == 0 || stream || e.sinceReceived < slowFrom:
 		return false

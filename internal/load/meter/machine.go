@@ -13,21 +13,21 @@ import (
 type machine struct {
 	files                   files
 	stat, meminfo, pressure file
-	// enclosure has the files of the groups that limit the node, if there are any.
-	enclosure group
-	opened    enclosure
+	// nodeCgroups has the files of the groups that limit the node, if there are any.
+	nodeCgroups group
+	opened      nodeCgroups
 
 	watch                             stopwatch
 	total, busy, steal, used, stalled counter
 }
 
-// enclosure names the control groups that limit a node which is itself a container, or a host of a lab. A group is ""
+// nodeCgroups names the control groups that limit a node which is itself a container, or a host of a lab. A group is ""
 // if there is no limit.
-type enclosure struct{ cpu, memory string }
+type nodeCgroups struct{ cpu, memory string }
 
-// findEnclosure returns the groups with the lowest limits among those around the node's first process. That process's
+// findNodeCgroups returns the groups with the lowest limits among those around the node's first process. That process's
 // own group does not count, and neither does the daemon's: their limits do not cover the node's containers.
-func findEnclosure(proc string, h hierarchies) (e enclosure, cpus float64) {
+func findNodeCgroups(proc string, h hierarchies) (e nodeCgroups, cpus float64) {
 	groups := h.groupsOf(proc + "/1")
 	lowest := func(controller string, limit func(dir string) float64) (name string, least float64) {
 		g, found := groups[h.of(controller)]
@@ -56,13 +56,13 @@ func findEnclosure(proc string, h hierarchies) (e enclosure, cpus float64) {
 	return e, cpus
 }
 
-func (m *Meter) openMachine(e enclosure) *machine {
+func (m *Meter) openMachine(e nodeCgroups) *machine {
 	n := &machine{opened: e}
 	n.stat, n.meminfo = n.files.open(m.proc, "stat"), n.files.open(m.proc, "meminfo")
 	n.pressure = n.files.open(m.proc, "pressure/cpu")
 	if e.cpu != "" {
 		groups := m.cgroups.groupsOf(m.proc + "/1")
-		n.enclosure.openCPU(&n.files, m.cgroups, func(hierarchy string) string {
+		n.nodeCgroups.openCPU(&n.files, m.cgroups, func(hierarchy string) string {
 			if g, ok := groups[hierarchy]; !ok || !within(g, e.cpu) {
 				return ""
 			}
@@ -70,7 +70,7 @@ func (m *Meter) openMachine(e enclosure) *machine {
 		})
 	}
 	if e.memory != "" {
-		n.enclosure.openMemory(&n.files, m.cgroups, m.cgroups[m.cgroups.of("memory")].dir+e.memory)
+		n.nodeCgroups.openMemory(&n.files, m.cgroups, m.cgroups[m.cgroups.of("memory")].dir+e.memory)
 	}
 	return n
 }
@@ -84,7 +84,7 @@ func (m *Meter) sampleMachine() usage.Node {
 	if m.machine == nil {
 		m.machine = m.openMachine(e)
 	}
-	use := m.machine.processors(&m.buffer, m.machine.watch.lap(m.now()))
+	use := m.machine.sampleCPUs(&m.buffer, m.machine.watch.lap(m.now()))
 	use.Memory, use.MemoryTotal = m.machine.memory(&m.buffer)
 	use.StateFree, use.StateTotal = diskSpace(m.stateDir)
 	for _, dir := range *m.engineDirs.Load() {
@@ -95,15 +95,15 @@ func (m *Meter) sampleMachine() usage.Node {
 	return use
 }
 
-// processors returns the figures of the processors, for the seconds since the last call.
-func (n *machine) processors(b *buffer, seconds float64) usage.Node {
+// sampleCPUs returns the figures of the processors, for the seconds since the last call.
+func (n *machine) sampleCPUs(b *buffer, seconds float64) usage.Node {
 	t := parseStat(b.read(n.stat))
 	total, busy, steal := n.total.growth(t.total), n.busy.growth(t.busy), n.steal.growth(t.steal)
 	cpus, pressure := t.cpus, n.pressure
 	busy, steal = cpus*busy/total, cpus*steal/total
-	if limit := n.enclosure.cpuLimit(b); limit > 0 && limit < cpus {
-		cpus, pressure = limit, n.enclosure.pressure
-		busy, steal = n.used.growth(n.enclosure.cpuTimes(b).used)/seconds, unknown
+	if limit := n.nodeCgroups.cpuLimit(b); limit > 0 && limit < cpus {
+		cpus, pressure = limit, n.nodeCgroups.pressure
+		busy, steal = n.used.growth(n.nodeCgroups.cpuTimes(b).used)/seconds, unknown
 	}
 	return usage.Node{
 		CPUs: usage.Known(cpus), Busy: usage.Known(min(busy, cpus)), Steal: usage.Known(steal),
@@ -134,8 +134,8 @@ func parseStat(text []byte) ticks {
 func (n *machine) memory(b *buffer) (used, total usage.Value) {
 	info := b.read(n.meminfo)
 	all, available := 1024*number(after(info, "MemTotal:")), 1024*number(after(info, "MemAvailable:"))
-	if limit := n.enclosure.memoryMax(b); limit > 0 && limit < all {
-		used, _ := n.enclosure.memoryUsed(b)
+	if limit := n.nodeCgroups.memoryMax(b); limit > 0 && limit < all {
+		used, _ := n.nodeCgroups.memoryUsed(b)
 		return usage.Known(used), usage.Known(limit)
 	}
 	return usage.Known(all - available), usage.Known(all)

@@ -28,7 +28,7 @@ type Meter struct {
 	now            func() time.Time
 	// Survey sets these.
 	engineDirs atomic.Pointer[[]string]
-	enclosed   atomic.Pointer[enclosure]
+	enclosed   atomic.Pointer[nodeCgroups]
 
 	machine  *machine // nil before the first sample
 	replicas map[Container]*replica
@@ -43,17 +43,17 @@ func New(proc, stateDir string) *Meter {
 		replicas: map[Container]*replica{},
 	}
 	m.engineDirs.Store(new([]string))
-	m.enclosed.Store(&enclosure{})
+	m.enclosed.Store(&nodeCgroups{})
 	return m
 }
 
 // Survey takes note of what seldom changes: the directories in which the engine keeps its data, and the control groups
 // that limit the whole node. It returns their limit in cores, 0 for none. Any goroutine may call it.
 func (m *Meter) Survey(engineDirs []string) (cpuLimit float64) {
-	var e enclosure
+	var e nodeCgroups
 	// A daemon that does not see the engine's data is in a container of its own, whose limits are not the node's.
 	if slices.ContainsFunc(engineDirs, func(dir string) bool { _, err := os.Stat(dir); return err == nil }) {
-		e, cpuLimit = findEnclosure(m.proc, m.cgroups)
+		e, cpuLimit = findNodeCgroups(m.proc, m.cgroups)
 	}
 	m.engineDirs.Store(&engineDirs)
 	m.enclosed.Store(&e)

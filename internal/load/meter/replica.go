@@ -64,7 +64,7 @@ func (r *replica) sample(b *buffer, now time.Time, replicas int) usage.Replica {
 	}
 	accepted, open := r.tcp.sample(b, now, replicas)
 	unanswered, pending := r.waiting.sample(r.tcp.process, open, now, replicas)
-	if open <= mostAsked && !r.waiting.listens {
+	if open <= maxQueried && !r.waiting.listens {
 		open = 0 // they are its own, which the next scan will find
 	}
 	use.NewConnections, use.OpenConnections = usage.Known(accepted/seconds), usage.Known(open)

@@ -19,7 +19,7 @@ func openSocketDiag(process string) (*socketDiag, error) {
 
 // clients returns the established connections whose local port has a listener, and whether there is a listener.
 // What is on loopback does not count.
-func (d *socketDiag) clients() (found []exchange, listens bool, err error) {
+func (d *socketDiag) clients() (found []socketInfo, listens bool, err error) {
 	sockets, err := d.List(sockdiag.Listen, sockdiag.Established)
 	listening := map[uint16]bool{}
 	for _, s := range sockets {
@@ -27,16 +27,16 @@ func (d *socketDiag) clients() (found []exchange, listens bool, err error) {
 		if s.State == sockdiag.Listen {
 			listening[s.Local.Port()], listens = true, listens || isExternal
 		} else if listening[s.Local.Port()] && isExternal {
-			found = append(found, exchangeOf(s))
+			found = append(found, socketInfoOf(s))
 		}
 	}
 	return found, listens, err
 }
 
-func exchangeOf(s sockdiag.Socket) exchange {
+func socketInfoOf(s sockdiag.Socket) socketInfo {
 	var info unix.TCPInfo // an older kernel's is shorter, and a newer one's longer
 	copy(unsafe.Slice((*byte)(unsafe.Pointer(&info)), unsafe.Sizeof(info)), s.Info)
-	return exchange{
+	return socketInfo{
 		sinceReceived: time.Duration(info.Last_data_recv) * time.Millisecond,
 		sinceSent:     time.Duration(info.Last_data_sent) * time.Millisecond,
 		sinceAcked:    time.Duration(info.Last_ack_recv) * time.Millisecond,

@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// Asking the kernel about each connection takes too much memory for more than mostAsked.
-	mostAsked = 5000
+	// Asking the kernel about each connection takes too much memory for more than maxQueried.
+	maxQueried = 5000
 	// listenerPause is the longest time between two looks at a replica that listens on no port. The first ones come
 	// sooner, because a server needs a moment to start.
 	listenerPause = 10 * time.Second
@@ -18,7 +18,7 @@ const (
 type unanswered struct {
 	kernel interface {
 		io.Closer
-		clients() (found []exchange, listens bool, err error)
+		clients() (found []socketInfo, listens bool, err error)
 	}
 	// share and pendingShare are parts of the connections that were open last time.
 	share, pendingShare float64
@@ -32,14 +32,14 @@ type unanswered struct {
 // sample returns how many of the open connections of a process's network namespace are unanswered, and how many
 // pending. Both are unknown if no client can connect.
 func (u *unanswered) sample(process string, open float64, now time.Time, replicas int) (unanswered, pending float64) {
-	if !(open <= mostAsked) {
+	if !(open <= maxQueried) {
 		return unknown, unknown
 	}
 	if open > 0 && u.pause > 0 { // the first client
 		u.pause, u.next = 0, now
 	}
 	if (open > 0 || !u.listens) && !now.Before(u.next) {
-		cost := processorTime(func() { u.ask(process) })
+		cost := cpuTimeOf(func() { u.query(process) })
 		u.next = now.Add(cost * scanPause * time.Duration(replicas))
 		if open == 0 {
 			u.close()
@@ -56,7 +56,7 @@ func (u *unanswered) sample(process string, open float64, now time.Time, replica
 	return u.share * open, u.pendingShare * open
 }
 
-func (u *unanswered) ask(process string) {
+func (u *unanswered) query(process string) {
 	all, listens, err := u.clients(process)
 	if u.listens = u.listens || listens || err != nil; err != nil {
 		u.close()
@@ -74,7 +74,7 @@ func (u *unanswered) ask(process string) {
 	u.turns, u.share, u.pendingShare = turns, counts[waiting]/open, counts[pending]/open
 }
 
-func (u *unanswered) clients(process string) (found []exchange, listens bool, err error) {
+func (u *unanswered) clients(process string) (found []socketInfo, listens bool, err error) {
 	if u.kernel == nil {
 		d, err := openSocketDiag(process)
 		if err != nil {

@@ -8,9 +8,9 @@ import (
 
 // seen returns a connection as "ss -ti" shows it: lastrcv, lastsnd, lastack, data_segs_in, data_segs_out, segs_in and
 // segs_out.
-func seen(lastReceived, lastSent, lastAck time.Duration, dataIn, dataOut, in, out int64) exchange {
+func seen(lastReceived, lastSent, lastAck time.Duration, dataIn, dataOut, in, out int64) socketInfo {
 	const ms = time.Millisecond
-	return exchange{
+	return socketInfo{
 		sinceReceived: lastReceived * ms, sinceSent: lastSent * ms, sinceAcked: lastAck * ms,
 		received: dataIn, sent: dataOut, clientAcks: in - dataIn, bareAcks: out - dataOut,
 	}
@@ -18,22 +18,22 @@ func seen(lastReceived, lastSent, lastAck time.Duration, dataIn, dataOut, in, ou
 
 // connection stands in for the kernel.
 type connection struct {
-	open    []exchange
+	open    []socketInfo
 	listens bool
-	asked   int
+	queried int
 }
 
 func (c *connection) Close() error { return nil }
 
-func (c *connection) clients() ([]exchange, bool, error) {
-	c.asked++
+func (c *connection) clients() ([]socketInfo, bool, error) {
+	c.queried++
 	return c.open, c.listens, nil
 }
 
 func TestWhichConnectionsAreUnanswered(t *testing.T) {
 	redis, download := seen(1000, 1040, 1000, 5, 4, 8, 9), seen(9000, 200, 200, 1, 90, 40, 91)
 	redis.port, download.unsent = 6379, true
-	type looks = []exchange
+	type looks = []socketInfo
 	for name, c := range map[string]struct {
 		looks
 		want state
@@ -93,22 +93,22 @@ func TestAReplicaWithoutAPortIsAskedSeldomAndOneWithAPortOnce(t *testing.T) {
 		}
 		return n
 	}
-	if n := pass(600); !math.IsNaN(n) || kernel.asked > 75 {
-		t.Errorf("without a port: %v unanswered, after %d questions", n, kernel.asked)
+	if n := pass(600); !math.IsNaN(n) || kernel.queried > 75 {
+		t.Errorf("without a port: %v unanswered, after %d questions", n, kernel.queried)
 	}
 	u.kernel = kernel
 	if u.sample("", 1, now, 1); u.listens {
 		t.Error("a connection that the replica has just opened itself counts as a client")
 	}
-	kernel.listens, kernel.asked = true, 0
-	if n := pass(600); n != 0 || kernel.asked != 1 {
-		t.Errorf("with a port: %v unanswered, after %d questions", n, kernel.asked)
+	kernel.listens, kernel.queried = true, 0
+	if n := pass(600); n != 0 || kernel.queried != 1 {
+		t.Errorf("with a port: %v unanswered, after %d questions", n, kernel.queried)
 	}
 }
 
 func TestUnansweredIsUnknownIfTheKernelDoesNotTell(t *testing.T) {
 	var u unanswered
-	for open, want := range map[float64]bool{0: false, 10: true, mostAsked + 1: true, unknown: true} {
+	for open, want := range map[float64]bool{0: false, 10: true, maxQueried + 1: true, unknown: true} {
 		if got, _ := u.sample(t.TempDir(), open, time.Now(), 1); math.IsNaN(got) != want {
 			t.Errorf("%v of %v", got, open)
 		}

@@ -113,7 +113,7 @@ func (h *History) add(all map[string]*series, id string, now time.Time, r row) b
 // and removed services and nodes, and adapts the period to the size of the cluster.
 func (h *History) Advance(snap *cluster.Snapshot, now time.Time) {
 	h.traffic.advance(snap, now, h.period)
-	maps.DeleteFunc(h.traffic.doubted, func(nodeID string, _ []Counts) bool { return h.silent(nodeID, now) })
+	maps.DeleteFunc(h.traffic.unconfirmed, func(nodeID string, _ []Counts) bool { return h.unreachable(nodeID, now) })
 	byService := map[string][]Replica{}
 	for id := range h.traffic.services {
 		byService[id] = nil // it gets requests also without a replica
@@ -129,7 +129,7 @@ func (h *History) Advance(snap *cluster.Snapshot, now time.Time) {
 	for id, replicas := range byService {
 		sum := Sum(replicas)
 		if requests, known := h.traffic.services[id]; known {
-			sum = sum.withRequests(requests.figures())
+			sum = sum.withRequests(requests.metrics())
 		}
 		h.add(h.services, id, now, rowOf(sum))
 	}

@@ -70,9 +70,9 @@ type traffic struct {
 	tasks, services map[string]rates
 	// tallies has whole numbers, which statistics need, by service and by the index of the tasks' SpecVersion.
 	tallies map[string]map[uint64][]Tally
-	// doubted has, by the node of their replica, the counts with errors that wait for a sign of life from that node.
+	// unconfirmed has, by the node of their replica, the counts with errors that wait for a sign of life from that node.
 	// The errors that a dead node causes say nothing about the version that ran there.
-	doubted map[string][]Counts
+	unconfirmed map[string][]Counts
 }
 
 type heldReport struct {
@@ -91,7 +91,7 @@ func (r rates) plus(c Counts, span time.Duration) rates {
 	}
 }
 
-func (r rates) figures() Replica {
+func (r rates) metrics() Replica {
 	use := Replica{Requests: Known(r.requests), Errors: Known(r.errors), OpenRequests: Known(r.open)}
 	if r.requests > 0 {
 		use.RequestMillis, use.LongestMillis = Known(r.millis/r.requests), Known(r.longest)
@@ -108,7 +108,7 @@ func (h *History) AddRequests(snap *cluster.Snapshot, now time.Time, nodeID stri
 	}
 	if tr.latest == nil {
 		tr.latest, tr.tallies = map[string]heldReport{}, map[string]map[uint64][]Tally{}
-		tr.doubted = map[string][]Counts{}
+		tr.unconfirmed = map[string][]Counts{}
 	}
 	h.confirmErrors(snap, now, nodeID)
 	tr.latest[nodeID], tr.held = heldReport{r, now}, held
@@ -117,8 +117,8 @@ func (h *History) AddRequests(snap *cluster.Snapshot, now time.Time, nodeID stri
 		case t == nil || c.Requests == 0:
 		case c.Errors == 0 || t.NodeID == nodeID:
 			tr.tally(t, c, now)
-		case !h.silent(t.NodeID, now):
-			tr.doubted[t.NodeID] = append(tr.doubted[t.NodeID], c)
+		case !h.unreachable(t.NodeID, now):
+			tr.unconfirmed[t.NodeID] = append(tr.unconfirmed[t.NodeID], c)
 		}
 	}
 }
@@ -126,8 +126,8 @@ func (h *History) AddRequests(snap *cluster.Snapshot, now time.Time, nodeID stri
 // overdue returns the age from which a node's last report is too old.
 func overdue(period time.Duration) time.Duration { return 2*period + time.Second }
 
-// silent reports whether both the samples of a node and the counts of its proxy are overdue.
-func (h *History) silent(nodeID string, now time.Time) bool {
+// unreachable reports whether both the samples of a node and the counts of its proxy are overdue.
+func (h *History) unreachable(nodeID string, now time.Time) bool {
 	if s := h.nodes[nodeID]; s != nil && h.at(now)-s.recent.last().at <= overdue(h.period).Milliseconds() {
 		return false
 	}
@@ -136,12 +136,12 @@ func (h *History) silent(nodeID string, now time.Time) bool {
 
 // confirmErrors tallies the errors of the replicas on a node whose report has just arrived, unless that comes late.
 func (h *History) confirmErrors(snap *cluster.Snapshot, now time.Time, nodeID string) {
-	for _, c := range h.traffic.doubted[nodeID] {
-		if t := snap.Task(c.TaskID); t != nil && !h.silent(nodeID, now) {
+	for _, c := range h.traffic.unconfirmed[nodeID] {
+		if t := snap.Task(c.TaskID); t != nil && !h.unreachable(nodeID, now) {
 			h.traffic.tally(t, c, now)
 		}
 	}
-	delete(h.traffic.doubted, nodeID)
+	delete(h.traffic.unconfirmed, nodeID)
 }
 
 func (tr *traffic) tally(t *cluster.Task, c Counts, now time.Time) {
@@ -204,7 +204,7 @@ func (tr *traffic) advance(snap *cluster.Snapshot, now time.Time, period time.Du
 
 func (tr *traffic) ofTask(t *cluster.Task) (use Replica, known bool) {
 	if _, known = tr.services[t.ServiceID]; known {
-		use = tr.tasks[t.ID].figures()
+		use = tr.tasks[t.ID].metrics()
 	}
 	return use, known
 }

@@ -72,7 +72,7 @@ func TestRequestsAreSummedOverTheProxies(t *testing.T) {
 	}
 }
 
-func TestRequestsTakeRoomOnlyWhereThereAreSome(t *testing.T) {
+func TestRequestsTakeMemoryOnlyWhereThereAreSome(t *testing.T) {
 	w := newWorld(t, 2)
 	w.pass(2*time.Minute, 2, Node{}, Replica{Unanswered: Known(1)})
 	w.serve(3, map[string]ProxyReport{"n0": {Span: time.Second}})
@@ -114,8 +114,8 @@ func TestTheErrorsOfADeadNodeAreNotTallied(t *testing.T) {
 	fail()
 	check("after that", 18)
 	fail()
-	if w.Advance(w.snap(), w.now.Add(time.Minute)); len(w.traffic.doubted) > 0 {
-		t.Errorf("stays: %v", w.traffic.doubted)
+	if w.Advance(w.snap(), w.now.Add(time.Minute)); len(w.traffic.unconfirmed) > 0 {
+		t.Errorf("stays: %v", w.traffic.unconfirmed)
 	}
 }
 

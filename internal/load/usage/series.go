@@ -62,8 +62,8 @@ func (l *entries) keep(e entry, age time.Duration) {
 		width = columns
 	}
 	if n := l.len(); n == cap(l.times) || cap(l.times) > 2*n+4 || width != l.width {
-		room := n + n/8 + 2
-		moved := entries{make([]int64, 0, room), make([]Value, 0, room*width), width}
+		capacity := n + n/8 + 2
+		moved := entries{make([]int64, 0, capacity), make([]Value, 0, capacity*width), width}
 		for i := range n {
 			moved.append(l.get(i))
 		}
@@ -84,8 +84,8 @@ func (l *entries) firstAfter(at int64) int {
 
 // halved returns the means of pairs of entries.
 func (l *entries) halved() entries {
-	room := l.len()/2 + 1
-	means := entries{make([]int64, 0, room), make([]Value, 0, room*l.width), l.width}
+	capacity := l.len()/2 + 1
+	means := entries{make([]int64, 0, capacity), make([]Value, 0, capacity*l.width), l.width}
 	for i := 0; i < l.len(); i += 2 {
 		var t total
 		end := min(i+2, l.len())
