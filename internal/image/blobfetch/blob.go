@@ -32,8 +32,8 @@ type Blob struct {
 	offset int64
 	err    error // ends reading
 
-	from    *answer // nil between two managers
-	addr    string  // of from
+	from    *response // nil between two managers
+	addr    string    // of from
 	senders []string
 	queue   []string         // managers that were not asked in this round
 	causes  map[string]error // why the others did not serve
@@ -97,11 +97,11 @@ func (b *Blob) connect() error {
 		}
 		b.addr, b.queue = b.queue[0], b.queue[1:]
 		r := request{method: http.MethodGet, path: protocol.PathBlobs + b.digest, offset: b.offset,
-			patience: shortPatience, stride: blobStride}
+			timeout: shortTimeout, stride: blobStride}
 		if b.patient {
-			r.patience = longPatience
+			r.timeout = longTimeout
 		}
-		a, err := b.f.at(b.addr).ask(b.ctx, r)
+		a, err := b.f.at(b.addr).do(b.ctx, r)
 		if err == nil && a.response.ContentLength < 0 {
 			a.close()
 			err = errors.New("its response has no content length")
@@ -128,7 +128,7 @@ func (b *Blob) nextRound() bool {
 func (b *Blob) failed(addr string, err error) {
 	b.causes[addr] = err
 	if !lacks(err) && b.ctx.Err() == nil {
-		b.f.blame(addr)
+		b.f.recordFailure(addr)
 	}
 }
 
@@ -167,10 +167,10 @@ func (b *Blob) verify() error {
 	// A sender that has broken off is the more likely cause, and is asked last.
 	names := make([]string, len(b.senders))
 	for i, addr := range slices.Backward(b.senders) {
-		b.f.blame(addr)
+		b.f.recordFailure(addr)
 		m := b.f.at(addr)
 		names[i] = m.Name
-		_ = m.Post(b.ctx, protocol.PathDamaged+b.digest, nil, nil, shortPatience) // or the next reader reports it
+		_ = m.Post(b.ctx, protocol.PathDamaged+b.digest, nil, nil, shortTimeout) // or the next reader reports it
 	}
 	return fmt.Errorf("blob %.19s from %s: %w", b.digest, strings.Join(names, " and "), ErrDamaged)
 }

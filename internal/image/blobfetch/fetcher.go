@@ -106,7 +106,7 @@ func (f *Fetcher) Needed(ctx context.Context, images []string) ([]string, error)
 	errs := []error{errors.New("no manager says which images are needed")}
 	for _, addr := range f.order() {
 		var needed protocol.Images
-		err := f.at(addr).Post(ctx, protocol.PathNeeded, protocol.Images{Images: images}, &needed, longPatience)
+		err := f.at(addr).Post(ctx, protocol.PathNeeded, protocol.Images{Images: images}, &needed, longTimeout)
 		if err == nil {
 			return needed.Images, nil
 		}
@@ -124,8 +124,8 @@ func (f *Fetcher) order() []string {
 	return addrs
 }
 
-// blame moves a manager to the end of the order.
-func (f *Fetcher) blame(addr string) {
+// recordFailure moves a manager to the end of the order.
+func (f *Fetcher) recordFailure(addr string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.failures++

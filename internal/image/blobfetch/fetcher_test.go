@@ -154,7 +154,7 @@ func TestManifests(t *testing.T) {
 	})
 }
 
-func TestNeededTakesNoSilenceForAnAnswer(t *testing.T) {
+func TestNeededRequiresAResponse(t *testing.T) {
 	withLayer(t, func(t *testing.T, m *fake.Managers, _ string, _ []byte) {
 		m.Need("web:2")
 		m.Fail(fake.Lacks, fake.Silent) // a manager of an older version answers 404

@@ -19,14 +19,14 @@ import (
 
 // A manager counts as slow if it takes longer than the patience for its answer, or for the next stride of bytes.
 const (
-	shortPatience = 3 * time.Second
-	// longPatience is for when all managers are slow. The cause is then probably this node's own connection.
-	longPatience = 30 * time.Second
-	blobStride   = 256 << 10
+	shortTimeout = 3 * time.Second
+	// longTimeout is for when all managers are slow. The cause is then probably this node's own connection.
+	longTimeout = 30 * time.Second
+	blobStride  = 256 << 10
 )
 
-// maxAnswer bounds the answer to a Post. The longest is the list of all blobs of a manager.
-const maxAnswer = 64 << 20
+// maxResponse bounds the answer to a Post. The longest is the list of all blobs of a manager.
+const maxResponse = 64 << 20
 
 var errSlow = errors.New("it is too slow or is not responding")
 
@@ -39,21 +39,21 @@ type Manager struct {
 
 // Post sends question as JSON, and decodes the answer unless that is nil. The manager may be silent for patience at a
 // time. A refusal is an [*apierror.Error].
-func (m Manager) Post(ctx context.Context, path string, question, answer any, patience time.Duration) error {
-	encoded, err := json.Marshal(question)
+func (m Manager) Post(ctx context.Context, path string, payload, response any, timeout time.Duration) error {
+	encoded, err := json.Marshal(payload)
 	if err != nil {
 		return err
 	}
-	a, err := m.ask(ctx, request{method: http.MethodPost, path: path, body: encoded, patience: patience, stride: 1})
+	a, err := m.do(ctx, request{method: http.MethodPost, path: path, body: encoded, timeout: timeout, stride: 1})
 	if err != nil {
 		return err
 	}
 	defer a.close()
-	all, err := io.ReadAll(io.LimitReader(a, maxAnswer))
-	if err != nil || answer == nil {
+	all, err := io.ReadAll(io.LimitReader(a, maxResponse))
+	if err != nil || response == nil {
 		return err
 	}
-	return json.Unmarshal(all, answer)
+	return json.Unmarshal(all, response)
 }
 
 // request is a request to one manager.
@@ -61,12 +61,12 @@ type request struct {
 	method, path string
 	offset       int64
 	body         []byte
-	patience     time.Duration
+	timeout      time.Duration
 	stride       int
 }
 
-// answer is the body of a manager's response.
-type answer struct {
+// response is the body of a manager's response.
+type response struct {
 	request
 	response *http.Response
 	ctx      context.Context
@@ -77,10 +77,10 @@ type answer struct {
 	got    int
 }
 
-func (m Manager) ask(ctx context.Context, r request) (*answer, error) {
-	a := &answer{request: r}
+func (m Manager) do(ctx context.Context, r request) (*response, error) {
+	a := &response{request: r}
 	a.ctx, a.cancel = context.WithCancelCause(ctx)
-	a.watchdog = time.AfterFunc(r.patience, func() { a.cancel(errSlow) })
+	a.watchdog = time.AfterFunc(r.timeout, func() { a.cancel(errSlow) })
 	defer a.watchdog.Stop()
 	if err := a.send(m); err != nil {
 		defer a.close()
@@ -89,7 +89,7 @@ func (m Manager) ask(ctx context.Context, r request) (*answer, error) {
 	return a, nil
 }
 
-func (a *answer) send(m Manager) error {
+func (a *response) send(m Manager) error {
 	req, err := http.NewRequestWithContext(a.ctx, a.method, "https://manager"+a.path, bytes.NewReader(a.body))
 	if err != nil {
 		return err
@@ -110,9 +110,9 @@ func (a *answer) send(m Manager) error {
 	return apierror.Read(status, text, apierror.Text(a.response.Status, text))
 }
 
-func (a *answer) Read(p []byte) (int, error) {
+func (a *response) Read(p []byte) (int, error) {
 	began := time.Now()
-	a.watchdog.Reset(a.patience - a.waited)
+	a.watchdog.Reset(a.timeout - a.waited)
 	defer a.watchdog.Stop()
 	n, err := a.response.Body.Read(p)
 	a.waited += time.Since(began)
@@ -122,7 +122,7 @@ func (a *answer) Read(p []byte) (int, error) {
 	return n, a.inPlainWords(err)
 }
 
-func (a *answer) close() {
+func (a *response) close() {
 	a.cancel(nil) // first, or Close may read the body to its end
 	if a.response != nil {
 		_ = a.response.Body.Close() // it was only read
@@ -147,7 +147,7 @@ func (dial dialer) RoundTrip(req *http.Request) (*http.Response, error) {
 
 // inPlainWords replaces Go's names for the failures of a connection. They also contain ports, with which each attempt
 // would change the status of a waiting task.
-func (a *answer) inPlainWords(err error) error {
+func (a *response) inPlainWords(err error) error {
 	if err != nil && err != io.EOF && a.ctx.Err() != nil {
 		err = context.Cause(a.ctx)
 	}

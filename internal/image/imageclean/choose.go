@@ -30,9 +30,9 @@ type record struct {
 	Used time.Time
 }
 
-func (r record) kept() bool {
-	_, kept := cluster.KeptImage(r.Ref)
-	return kept
+func (r record) isStored() bool {
+	_, isStored := cluster.KeptImage(r.Ref)
+	return isStored
 }
 
 // explains reports whether the image has one of its names through this pull. An engine adds the name with the digest
@@ -56,9 +56,9 @@ type candidate struct {
 	remove []string
 	// refs has all that a spec may call the image.
 	refs []string
-	// onlyIfShort is set for an image from a registry.
-	onlyIfShort bool
-	used        time.Time
+	// onlyIfDiskLow is set for an image from a registry.
+	onlyIfDiskLow bool
+	used          time.Time
 }
 
 // choose returns the images that may go, the longest unused first. disowned has the records that no longer count: the
@@ -77,16 +77,16 @@ func choose(records []record, images []docker.StoredImage, now time.Time) (candi
 			// Only the names of kept images can be taken from it safely. The containerd store removes a tag together
 			// with the digest of its repository.
 			for _, r := range pulls {
-				if !r.kept() {
+				if !r.isStored() {
 					disowned = append(disowned, r)
 				}
 			}
-			pulls = slices.DeleteFunc(pulls, func(r record) bool { return !r.kept() })
+			pulls = slices.DeleteFunc(pulls, func(r record) bool { return !r.isStored() })
 		}
 		if len(pulls) == 0 || image.InUse {
 			continue
 		}
-		if c := candidateOf(image, pulls, now); !c.onlyIfShort || now.Sub(c.used) >= minIdle {
+		if c := candidateOf(image, pulls, now); !c.onlyIfDiskLow || now.Sub(c.used) >= minIdle {
 			candidates = append(candidates, c)
 		}
 	}
@@ -119,7 +119,7 @@ func candidateOf(image docker.StoredImage, pulls []record, now time.Time) candid
 		if slices.ContainsFunc(image.Names, func(name string) bool { return sameName(r.Ref, name) }) {
 			c.refs = append(c.refs, r.Ref)
 		}
-		c.onlyIfShort = c.onlyIfShort || !r.kept()
+		c.onlyIfDiskLow = c.onlyIfDiskLow || !r.isStored()
 		if wallclock.Past(r.Used, now).After(c.used) { // at worst, a clock that is behind costs another pull
 			c.used = r.Used
 		}

@@ -71,10 +71,10 @@ func (c *Cleaner) Image(ctx context.Context, ref string) (string, error) {
 }
 
 // Pull implements docker.Engine.
-func (c *Cleaner) Pull(ctx context.Context, ref, auth string, answered func()) error {
+func (c *Cleaner) Pull(ctx context.Context, ref, auth string, responded func()) error {
 	before, err := c.Engine.Image(ctx, ref)
 	ours := cerrdefs.IsNotFound(err) || err == nil && c.ledger.has(ref, before)
-	if err := c.Engine.Pull(ctx, ref, auth, answered); err != nil || !ours {
+	if err := c.Engine.Pull(ctx, ref, auth, responded); err != nil || !ours {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordLimit)
@@ -105,7 +105,7 @@ func (c *Cleaner) Run(ctx context.Context) error {
 		case <-look:
 		}
 		round, cancel := context.WithTimeout(ctx, roundLimit)
-		if isShort := c.diskIsShort(round); isShort() || time.Since(last) >= cleanPeriod {
+		if isShort := c.diskIsLow(round); isShort() || time.Since(last) >= cleanPeriod {
 			last = time.Now()
 			if err := c.clean(round, isShort); err != nil && ctx.Err() == nil {
 				c.cfg.Logger.Debug("cannot remove unneeded images", "err", err)
@@ -130,26 +130,26 @@ func (c *Cleaner) clean(ctx context.Context, isShort func() bool) error {
 	}
 	c.ledger.touch(time.Now(), func(id string) bool { return inUse[id] })
 	if !isShort() {
-		candidates = slices.DeleteFunc(candidates, func(c candidate) bool { return c.onlyIfShort })
+		candidates = slices.DeleteFunc(candidates, func(c candidate) bool { return c.onlyIfDiskLow })
 	}
 	if candidates, err = c.unneeded(ctx, candidates); err != nil {
 		return err
 	}
 	var errs []error
 	for _, image := range candidates {
-		if !image.onlyIfShort || isShort() {
+		if !image.onlyIfDiskLow || isShort() {
 			errs = append(errs, c.remove(ctx, image))
 		}
 	}
-	return errors.Join(append(errs, c.removeSpareNames(ctx, records))...)
+	return errors.Join(append(errs, c.removeUnneededNames(ctx, records))...)
 }
 
-// removeSpareNames takes the names of removed services from a kept image that another service needs. Stacks that build
+// removeUnneededNames takes the names of removed services from a kept image that another service needs. Stacks that build
 // the same files share an image, and each adds a name to it.
-func (c *Cleaner) removeSpareNames(ctx context.Context, records []record) error {
+func (c *Cleaner) removeUnneededNames(ctx context.Context, records []record) error {
 	name := func(r record) string { return docker.EngineName(r.Ref) } // the ref is needed whenever its digest is
 	seen, names := map[string]bool{}, []string(nil)
-	records = slices.DeleteFunc(records, func(r record) bool { return !r.kept() })
+	records = slices.DeleteFunc(records, func(r record) bool { return !r.isStored() })
 	for _, r := range records {
 		seen[r.ID], names = true, append(names, name(r))
 	}
@@ -196,7 +196,7 @@ func (c *Cleaner) remove(ctx context.Context, image candidate) error {
 		}
 		return nil
 	})
-	if removed && image.onlyIfShort && len(image.remove) > 0 {
+	if removed && image.onlyIfDiskLow && len(image.remove) > 0 {
 		c.cfg.Logger.Info("removed unneeded image", "image", image.remove[0], "reason", "the disk is short")
 	} else if removed && len(image.remove) > 0 { // each deployment causes one
 		c.cfg.Logger.Debug("removed unneeded image", "image", image.remove[0])
@@ -207,11 +207,11 @@ func (c *Cleaner) remove(ctx context.Context, image candidate) error {
 // Leave removes the images that the cluster keeps, for a node that leaves it. Those from registries stay for good. Run
 // must have ended. An image that cannot be removed stays too, because it must not keep the node from leaving.
 func (c *Cleaner) Leave(ctx context.Context) {
-	if records := c.ledger.read(); slices.ContainsFunc(records, record.kept) {
+	if records := c.ledger.read(); slices.ContainsFunc(records, record.isStored) {
 		images, err := c.cfg.Store.Images(ctx)
 		candidates, _ := choose(records, images, time.Now())
 		for _, image := range candidates {
-			if !image.onlyIfShort {
+			if !image.onlyIfDiskLow {
 				err = errors.Join(err, c.remove(ctx, image))
 			}
 		}
@@ -224,8 +224,8 @@ func (c *Cleaner) Leave(ctx context.Context) {
 	}
 }
 
-// diskIsShort returns a function that looks at the engine's disks. A disk that cannot be seen is not short.
-func (c *Cleaner) diskIsShort(ctx context.Context) func() bool {
+// diskIsLow returns a function that looks at the engine's disks. A disk that cannot be seen is not short.
+func (c *Cleaner) diskIsLow(ctx context.Context) func() bool {
 	dirs, _ := c.cfg.Store.Directories(ctx)
 	return func() bool {
 		return slices.ContainsFunc(dirs, func(dir string) bool {

@@ -50,17 +50,17 @@ func (e *Engine) Image(ctx context.Context, ref string) (string, error) {
 }
 
 // Pull implements docker.Engine. The error for a kept image may match the errors of package blobfetch.
-func (e *Engine) Pull(ctx context.Context, ref, auth string, answered func()) error {
+func (e *Engine) Pull(ctx context.Context, ref, auth string, responded func()) error {
 	name, ours := strings.CutPrefix(ref, cluster.ImageHost+"/")
 	if !ours {
-		return e.Engine.Pull(ctx, ref, auth, answered)
+		return e.Engine.Pull(ctx, ref, auth, responded)
 	}
 	name, id, pinned := strings.Cut(name, "@")
 	if !pinned { // the engine would ask DNS for the host, and send the login there
 		return fmt.Errorf(
 			"an image stored in the cluster needs its digest; name it as %s, and see 'miniswarm image ls'", name)
 	}
-	err := e.pullUndamaged(ctx, id, docker.EngineName(ref), answered)
+	err := e.pullUndamaged(ctx, id, docker.EngineName(ref), responded)
 	if errors.Is(err, blobfetch.ErrMissing) || errors.Is(err, blobfetch.ErrDamaged) {
 		return fmt.Errorf("%w; push the image again with 'miniswarm image push %s'", err, name)
 	}
@@ -68,11 +68,11 @@ func (e *Engine) Pull(ctx context.Context, ref, auth string, answered func()) er
 }
 
 // pullUndamaged pulls again after a damaged layer. Damage shows at the layer's end, when the engine has the bytes.
-func (e *Engine) pullUndamaged(ctx context.Context, id, name string, answered func()) error {
+func (e *Engine) pullUndamaged(ctx context.Context, id, name string, responded func()) error {
 	before, _ := e.registry.lastDamage()
 	pauses := retry.Pauses{Min: e.damagePause, Max: 4 * e.damagePause}
 	for attempt := 1; ; attempt++ {
-		err := e.pullOnce(ctx, id, name, answered)
+		err := e.pullOnce(ctx, id, name, responded)
 		// The engine shares a layer among pulls, so another pull may have met the damage.
 		count, damage := e.registry.lastDamage()
 		switch {
@@ -90,7 +90,7 @@ func (e *Engine) pullUndamaged(ctx context.Context, id, name string, answered fu
 	}
 }
 
-func (e *Engine) pullOnce(ctx context.Context, id, name string, answered func()) error {
+func (e *Engine) pullOnce(ctx context.Context, id, name string, responded func()) error {
 	// An engine repeats a failed download for a minute, and its error would hide the cause.
 	pulling, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
@@ -99,7 +99,7 @@ func (e *Engine) pullOnce(ctx context.Context, id, name string, answered func())
 		return err
 	}
 	source := p.repository + "@" + id
-	err = e.Engine.Pull(pulling, source, p.auth, answered)
+	err = e.Engine.Pull(pulling, source, p.auth, responded)
 	e.registry.end(p)
 	switch {
 	case err == nil:

@@ -50,11 +50,11 @@ func (s *spool) addBlobs(files savedFiles, copyBlob CopyBlob, blobs ...oci.Descr
 			return fmt.Errorf("blob %q has no valid digest, or is one too many", d.Digest)
 		}
 		p := part{Blob: cluster.Blob{Digest: d.Digest.String(), Size: d.Size}}
-		kept, err := s.isKept(p.Blob)
+		stored, err := s.isStored(p.Blob)
 		if err != nil {
 			return err
 		}
-		if !kept {
+		if !stored {
 			w, verifier := io.NewOffsetWriter(s.file, s.end), d.Digest.Verifier()
 			if err := copyBlob(io.MultiWriter(spoolWriter{w}, verifier), p.Digest); err != nil {
 				return err

@@ -49,9 +49,9 @@ func copyBlob(ctx context.Context, conn *grpc.ClientConn, to io.Writer, digest s
 		err = stream.SendMsg(wrapperspb.String(digest))
 	}
 	for err == nil {
-		var answer anypb.Any
-		if err = stream.RecvMsg(&answer); err == nil {
-			_, err = to.Write(answer.Value)
+		var response anypb.Any
+		if err = stream.RecvMsg(&response); err == nil {
+			_, err = to.Write(response.Value)
 		}
 	}
 	switch {

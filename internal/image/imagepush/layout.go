@@ -21,8 +21,8 @@ type variant struct {
 // errAbsent is the error for a file that the archive names, but does not have.
 var errAbsent = errors.New("is missing")
 
-// completeImage is the cure for an image whose layers the containerd store has only in unpacked form.
-const completeImage = "Docker does not fetch a layer that it has unpacked already, so remove the image and all " +
+// incompleteImageHint is the cure for an image whose layers the containerd store has only in unpacked form.
+const incompleteImageHint = "Docker does not fetch a layer that it has unpacked already, so remove the image and all " +
 	"images and containers that share its layers, then pull or build it again"
 
 // node is a manifest or an index.
@@ -54,7 +54,7 @@ func (f savedFiles) variants(id string) (found []variant, incomplete []string, e
 		return nil, nil, err
 	}
 	if found, incomplete, err = f.walk(index.Manifests); err == nil && len(found) == 0 {
-		err = errors.New("it lacks layers of every platform; " + completeImage)
+		err = errors.New("it lacks layers of every platform; " + incompleteImageHint)
 	}
 	return found, incomplete, err
 }

@@ -49,12 +49,12 @@ func Push(ctx context.Context, from Source, to Target, req Request) (Result, err
 			return Result{}, err
 		}
 	}
-	if root, blobs := findKept(req.Kept, ids); blobs != nil {
+	if root, blobs := findStored(req.Kept, ids); blobs != nil {
 		if missing, err := to.Missing(ctx, blobs...); err != nil {
 			return Result{}, err
 		} else if len(missing) == 0 {
-			answer, err := to.Commit(ctx, root, req.Names...)
-			return Result{CommitAnswer: answer}, err
+			response, err := to.Commit(ctx, root, req.Names...)
+			return Result{CommitAnswer: response}, err
 		}
 	}
 	file, err := tempFile()
@@ -77,7 +77,7 @@ func Push(ctx context.Context, from Source, to Target, req Request) (Result, err
 		if variants = append(variants, found...); len(incomplete) > 0 {
 			notes = append(notes, fmt.Sprintf(
 				"The image was pushed without %s, whose layers are incomplete in your local Docker. %s.",
-				strings.Join(incomplete, ", "), completeImage))
+				strings.Join(incomplete, ", "), incompleteImageHint))
 		}
 	}
 	result, err := send(ctx, to, join(variants), req.Names, req.Sending)
@@ -115,9 +115,9 @@ func readImage(ctx context.Context, from Source, id string, s *spool, progress i
 	return found, incomplete, err
 }
 
-// findKept returns the kept image that consists of just the images with these ids.
-func findKept(kept []api.Image, ids []string) (root cluster.Blob, blobs []cluster.Blob) {
-	for _, image := range kept {
+// findStored returns the kept image that consists of just the images with these ids.
+func findStored(stored []api.Image, ids []string) (root cluster.Blob, blobs []cluster.Blob) {
+	for _, image := range stored {
 		index := func(id string) int {
 			return slices.IndexFunc(image.Blobs, func(b cluster.Blob) bool { return b.Digest == id })
 		}

@@ -24,9 +24,9 @@ import (
 
 // fakeCluster checks uploads and commits as the managers do.
 type fakeCluster struct {
-	mu    sync.Mutex
-	blobs map[string][]byte
-	kept  []api.Image
+	mu     sync.Mutex
+	blobs  map[string][]byte
+	stored []api.Image
 }
 
 func newCluster() *fakeCluster { return &fakeCluster{blobs: make(map[string][]byte)} }
@@ -65,7 +65,7 @@ func (c *fakeCluster) Commit(_ context.Context, root cluster.Blob, names ...stri
 			_ = json.Unmarshal(c.blobs[node.Config.Digest], &image.Platforms[len(image.Platforms)-1])
 		}
 	}
-	c.kept = append(c.kept, image)
+	c.stored = append(c.stored, image)
 	return api.CommitAnswer{Image: image}, nil
 }
 
@@ -112,7 +112,7 @@ func (d *fakeDocker) Blobs(_ context.Context, read func(CopyBlob) error) error {
 func (c *fakeCluster) push(t *testing.T, images ...saved) (Result, int, error) {
 	t.Setenv("TMPDIR", t.TempDir())
 	d := &fakeDocker{images: images}
-	r, err := Push(t.Context(), d, c, Request{Images: []string{"0", "1"}[:len(images)], Kept: c.kept})
+	r, err := Push(t.Context(), d, c, Request{Images: []string{"0", "1"}[:len(images)], Kept: c.stored})
 	if left, _ := os.ReadDir(os.TempDir()); len(left) > 0 {
 		t.Errorf("the push has left %v", left)
 	}
@@ -345,8 +345,8 @@ func TestImagesOfSeveralPlatformsBecomeOne(t *testing.T) {
 func TestABrokenArchiveCommitsNothing(t *testing.T) {
 	c, image := newCluster(), docker20("amd64", largeLayer)
 	image.archive = image.archive[:1<<20]
-	if _, _, err := c.push(t, image); !errors.Is(err, io.ErrUnexpectedEOF) || len(c.kept) > 0 {
-		t.Errorf("got %v and %v", err, c.kept)
+	if _, _, err := c.push(t, image); !errors.Is(err, io.ErrUnexpectedEOF) || len(c.stored) > 0 {
+		t.Errorf("got %v and %v", err, c.stored)
 	}
 }
 

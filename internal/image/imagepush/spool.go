@@ -74,7 +74,7 @@ func (s *spool) add(name string, size int64, content io.Reader, buf []byte) (par
 	hash := digest.SHA256.Digester()
 	if isBlob = isBlob && digest.SHA256.Validate(hex) == nil; isBlob {
 		p.Digest = "sha256:" + hex
-		if kept, err := s.isKept(p.Blob); kept || err != nil {
+		if stored, err := s.isStored(p.Blob); stored || err != nil {
 			return p, err
 		}
 	} else {
@@ -88,7 +88,7 @@ func (s *spool) add(name string, size int64, content io.Reader, buf []byte) (par
 	}
 	if !isBlob {
 		p.Digest = hash.Digest().String()
-		if kept, err := s.isKept(p.Blob); kept || err != nil {
+		if stored, err := s.isStored(p.Blob); stored || err != nil {
 			return p, err // the next file overwrites it
 		}
 	}
@@ -97,8 +97,8 @@ func (s *spool) add(name string, size int64, content io.Reader, buf []byte) (par
 	return p, nil
 }
 
-// isKept reports whether a blob need not be read. A small one may be a manifest or a configuration.
-func (s *spool) isKept(b cluster.Blob) (bool, error) {
+// isStored reports whether a blob need not be read. A small one may be a manifest or a configuration.
+func (s *spool) isStored(b cluster.Blob) (bool, error) {
 	if b.Size <= maxJSON {
 		return false, nil
 	}

@@ -123,8 +123,8 @@ func send(ctx context.Context, to Target, parts []part, names []string, progress
 	if err := g.Wait(); err != nil {
 		return Result{}, err
 	}
-	answer, err := to.Commit(ctx, parts[0].Blob, names...)
-	return Result{answer, sent.total}, err
+	response, err := to.Commit(ctx, parts[0].Blob, names...)
+	return Result{response, sent.total}, err
 }
 
 // counter reports how many bytes were written to it.

@@ -104,8 +104,8 @@ func (d *disk) removePartial() {
 	}
 }
 
-// checkRoom refuses bytes that would cut into the reserve.
-func (d *disk) checkRoom(bytes int64) error {
+// checkFreeSpace refuses bytes that would cut into the reserve.
+func (d *disk) checkFreeSpace(bytes int64) error {
 	free, err := d.free(d.dir)
 	if err != nil {
 		return fmt.Errorf("cannot measure the free space at %s: %w", d.dir, err)
@@ -120,7 +120,7 @@ func (d *disk) checkRoom(bytes int64) error {
 
 // store writes a blob, and leaves nothing behind if that fails.
 func (d *disk) store(b cluster.Blob, content io.Reader) error {
-	if err := d.checkRoom(b.Size); err != nil {
+	if err := d.checkFreeSpace(b.Size); err != nil {
 		return err
 	}
 	err := os.Mkdir(d.dir, 0o700)
@@ -163,7 +163,7 @@ func (d *disk) write(f *os.File, b cluster.Blob, content io.Reader) (err error) 
 		if unsynced < syncEvery {
 			continue
 		}
-		if err := d.checkRoom(b.Size - size); err != nil { // others write to this disk, too
+		if err := d.checkFreeSpace(b.Size - size); err != nil { // others write to this disk, too
 			return err
 		}
 		before := <-synced

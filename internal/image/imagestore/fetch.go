@@ -54,7 +54,7 @@ func (f *fetcher) end(digest string) {
 }
 
 func (f *fetcher) fetch(ctx context.Context, b cluster.Blob, first []string) error {
-	if err := f.disk.checkRoom(b.Size); err != nil {
+	if err := f.disk.checkFreeSpace(b.Size); err != nil {
 		return err
 	}
 	return f.fromAny(ctx, b, first, func(content io.Reader) error { return f.disk.store(b, content) })

@@ -27,7 +27,7 @@ func (s *Store) Handler() http.Handler {
 		"POST " + protocol.PathNeeded:               s.serveNeeded,
 		"GET " + pathCopy + "{digest}":              s.serveBlob,
 		"POST " + pathHold:                          s.serveHold,
-		"POST " + pathSurvey:                        s.serveSurvey,
+		"POST " + pathInventory:                     s.serveInventory,
 	} {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			var err error
@@ -79,7 +79,7 @@ func (s *Store) serveDamaged(w http.ResponseWriter, r *http.Request) error {
 	digest := r.PathValue("digest")
 	if _, err := os.Stat(s.disk.path(digest)); err == nil {
 		s.suspects.Store(digest, nil)
-		s.tidy.Send()
+		s.reconcileNow.Send()
 	}
 	w.WriteHeader(http.StatusNoContent)
 	return nil
@@ -119,19 +119,19 @@ func (s *Store) serveHold(w http.ResponseWriter, r *http.Request) error {
 			_, _ = io.WriteString(w, "\n") // if the caller is gone, the request's context ends
 			_ = http.NewResponseController(w).Flush()
 		case err := <-result:
-			var answer holdAnswer
+			var response holdResponse
 			if err != nil {
-				answer.Error = apierror.Of(err)
-				answer.Status = answer.Error.Status
+				response.Error = apierror.Of(err)
+				response.Status = response.Error.Status
 			}
-			_ = json.NewEncoder(w).Encode(answer) // fails only if the caller is gone
+			_ = json.NewEncoder(w).Encode(response) // fails only if the caller is gone
 			return nil
 		}
 	}
 }
 
-func (s *Store) serveSurvey(w http.ResponseWriter, _ *http.Request) error {
-	sizes, err := s.surveyed()
+func (s *Store) serveInventory(w http.ResponseWriter, _ *http.Request) error {
+	sizes, err := s.reportInventory()
 	if err == nil {
 		httpapi.WriteJSON(w, http.StatusOK, sizes)
 	}

@@ -14,13 +14,13 @@ import (
 
 // The paths between managers.
 const (
-	pathCopy   = protocol.PathImages + "/copy/"  // GET + digest: what released managers call PathBlobs
-	pathHold   = protocol.PathImages + "/hold"   // POST holdRequest; a line break every second, then holdAnswer
-	pathSurvey = protocol.PathImages + "/survey" // POST; the sizes of the manager's blobs by digest
+	pathCopy      = protocol.PathImages + "/copy/"  // GET + digest: what released managers call PathBlobs
+	pathHold      = protocol.PathImages + "/hold"   // POST holdRequest; a line break every second, then holdResponse
+	pathInventory = protocol.PathImages + "/survey" // POST; the sizes of the manager's blobs by digest
 )
 
-// silenceLimit is how long a manager may send nothing.
-const silenceLimit = 15 * time.Second
+// idleTimeout is how long a manager may send nothing.
+const idleTimeout = 15 * time.Second
 
 // holdRequest asks a manager to fetch the blobs that it lacks, and to keep all of them for a push.
 type holdRequest struct {
@@ -30,8 +30,8 @@ type holdRequest struct {
 	From string
 }
 
-// holdAnswer is empty if the manager has all blobs.
-type holdAnswer struct {
+// holdResponse is empty if the manager has all blobs.
+type holdResponse struct {
 	Status int             `json:",omitempty"`
 	Error  *apierror.Error `json:",omitempty"`
 }
@@ -62,10 +62,10 @@ func (p peers) port(m protocol.Member) blobfetch.Manager {
 }
 
 func (p peers) hold(ctx context.Context, m protocol.Member, req holdRequest) error {
-	var answer holdAnswer
-	if err := p.port(m).Post(ctx, pathHold, req, &answer, silenceLimit); err != nil || answer.Error == nil {
+	var response holdResponse
+	if err := p.port(m).Post(ctx, pathHold, req, &response, idleTimeout); err != nil || response.Error == nil {
 		return err
 	}
-	answer.Error.Status = answer.Status
-	return answer.Error
+	response.Error.Status = response.Status
+	return response.Error
 }

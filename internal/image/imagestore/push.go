@@ -56,7 +56,7 @@ func (s *Store) Missing(push string, blobs []cluster.Blob) ([]cluster.Blob, erro
 	if len(missing) == 0 {
 		return missing, nil
 	}
-	return missing, s.ofThisManager(s.disk.checkRoom(size))
+	return missing, s.ofThisManager(s.disk.checkFreeSpace(size))
 }
 
 // Upload stores a blob for a push.
@@ -68,7 +68,7 @@ func (s *Store) Upload(push string, b cluster.Blob, content io.Reader) error {
 	if err := s.disk.store(b, content); err != nil {
 		return s.ofThisManager(fmt.Errorf("cannot store blob %s: %w", b.Digest, err))
 	}
-	s.tidy.Send() // starts the timer that removes the blob if no commit follows
+	s.reconcileNow.Send() // starts the timer that removes the blob if no commit follows
 	select {
 	case s.early <- holdRequest{Push: push, Blobs: []cluster.Blob{b}, From: s.cfg.NodeID}:
 	default:
@@ -96,14 +96,14 @@ func (s *Store) hold(ctx context.Context, req holdRequest) error {
 		if !s.disk.has(b) {
 			lacking += b.Size
 			g.Go(func() error {
-				defer s.tidy.Send() // as in Upload
+				defer s.reconcileNow.Send() // as in Upload
 				return s.fetcher.ensure(ctx, b, req.From)
 			})
 		}
 	}
 	err := g.Wait()
 	if apierror.NoRoomForImage.Caused(err) { // tell the size of all, not that of the blob which failed first
-		return cmp.Or(s.disk.checkRoom(lacking), err)
+		return cmp.Or(s.disk.checkFreeSpace(lacking), err)
 	}
 	return err
 }
@@ -125,32 +125,32 @@ func (s *Store) Blobs(ctx context.Context, root cluster.Blob) ([]cluster.Blob, e
 func (s *Store) CommitIf(
 	ctx context.Context, push string, req api.CommitRequest,
 	admit func(*cluster.Snapshot, *cluster.Image, []string) ([]string, error),
-) (answer api.CommitAnswer, err error) {
+) (response api.CommitAnswer, err error) {
 	if err := s.checkPush(push, req.Root); err != nil {
-		return answer, err
+		return response, err
 	}
 	if len(req.Names) > maxPushNames {
-		return answer, apierror.BadRequest("a push has at most %d names, not %d", maxPushNames, len(req.Names))
+		return response, apierror.BadRequest("a push has at most %d names, not %d", maxPushNames, len(req.Names))
 	}
 	names := make([]string, len(req.Names))
 	for i, typed := range req.Names {
 		if names[i], err = storedimages.Name(typed); err != nil {
-			return answer, err
+			return response, err
 		}
-		answer.Refs = append(answer.Refs, cluster.KeptRef(names[i], req.Root.Digest))
+		response.Refs = append(response.Refs, cluster.KeptRef(names[i], req.Root.Digest))
 	}
 	img, err := readImage(req.Root, func(b cluster.Blob) ([]byte, error) { return s.fetcher.read(ctx, b) })
 	if err := cmp.Or(err, checkPlatforms(img.Platforms)); err != nil {
-		return answer, err
+		return response, err
 	}
 	var failures, displaced []string
 	img.Push, img.ForDeployment = push, req.ForDeployment
-	if img.Holders, failures, err = s.spread(ctx, holdRequest{push, img.Blobs, s.cfg.NodeID}); err != nil {
-		return answer, err
+	if img.Holders, failures, err = s.replicate(ctx, holdRequest{push, img.Blobs, s.cfg.NodeID}); err != nil {
+		return response, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
-	defer s.survey.Send() // also if the outcome is unknown
+	defer s.inventoryNow.Send() // also if the outcome is unknown
 	_, err = s.cfg.State.Update(ctx, func(snap *cluster.Snapshot) (txn *cluster.Txn, _ error) {
 		record := withKnownHolders(snap, img)
 		admitted, err := admit(snap, &record, names)
@@ -161,19 +161,19 @@ func (s *Store) CommitIf(
 		return txn, nil
 	})
 	if err != nil {
-		return answer, err
+		return response, err
 	}
 	for _, failure := range failures {
-		answer.Notes = append(answer.Notes, "A manager has no copy yet, and fetches one when it can: "+failure+".")
+		response.Notes = append(response.Notes, "A manager has no copy yet, and fetches one when it can: "+failure+".")
 	}
-	answer.Notes = append(answer.Notes, displaced...)
-	answer.Notes = append(answer.Notes, storedimages.EngineNotes(s.cfg.State.Snapshot(), img.Blobs)...)
+	response.Notes = append(response.Notes, displaced...)
+	response.Notes = append(response.Notes, storedimages.EngineNotes(s.cfg.State.Snapshot(), img.Blobs)...)
 	for _, shown := range storedimages.List(s.cfg.State.Snapshot()) {
 		if shown.ID == img.ID {
-			answer.Image = shown
+			response.Image = shown
 		}
 	}
-	return answer, nil
+	return response, nil
 }
 
 // withKnownHolders adds the holders of an earlier push: a manager that does not answer has not lost its copy.
@@ -185,17 +185,17 @@ func withKnownHolders(snap *cluster.Snapshot, img cluster.Image) cluster.Image {
 	return img
 }
 
-// spread asks all managers to hold blobs, and returns the ordered ids of those that do. It fails unless these are a
+// replicate asks all managers to hold blobs, and returns the ordered ids of those that do. It fails unless these are a
 // majority. failures has the names of those that could not, each with the cause.
-func (s *Store) spread(ctx context.Context, req holdRequest) (holders, failures []string, err error) {
+func (s *Store) replicate(ctx context.Context, req holdRequest) (holders, failures []string, err error) {
 	type result struct {
 		protocol.Member
 		err error
 	}
 	members := s.cfg.State.Members()
 	results := make(chan result, len(members))
-	var asking sync.WaitGroup
-	defer asking.Wait()
+	var requests sync.WaitGroup
+	defer requests.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	voters := 0
@@ -203,7 +203,7 @@ func (s *Store) spread(ctx context.Context, req holdRequest) (holders, failures 
 		if !m.Learner {
 			voters++
 		}
-		asking.Go(func() {
+		requests.Go(func() {
 			if m.NodeID == s.cfg.NodeID {
 				results <- result{m, s.hold(ctx, req)}
 			} else {
@@ -245,7 +245,7 @@ func (s *Store) spread(ctx context.Context, req holdRequest) (holders, failures 
 
 // Remove removes a name or an image; see [storedimages.Remove]. Only the leader can do that.
 func (s *Store) Remove(ctx context.Context, ref string) (removed api.RemovedImage, err error) {
-	defer s.survey.Send()
+	defer s.inventoryNow.Send()
 	_, err = s.cfg.State.Update(ctx, func(snap *cluster.Snapshot) (txn *cluster.Txn, err error) {
 		txn, removed, err = storedimages.Remove(snap, ref, time.Now())
 		return txn, err

@@ -22,7 +22,7 @@ func NewStaging(dir string) *Staging {
 }
 
 // CheckRoom refuses blobs that do not fit.
-func (s *Staging) CheckRoom(bytes int64) error { return s.store.checkRoom(bytes) }
+func (s *Staging) CheckRoom(bytes int64) error { return s.store.checkFreeSpace(bytes) }
 
 // Put stores a blob and checks its digest.
 func (s *Staging) Put(b cluster.Blob, content io.Reader) error {

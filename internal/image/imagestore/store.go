@@ -55,9 +55,9 @@ type Store struct {
 	fetcher  *fetcher
 	suspects sync.Map // digests of blobs that a reader has found wrong
 
-	tidy   wakeup.Signal    // wakes Run
-	survey wakeup.Signal    // wakes Lead
-	early  chan holdRequest // for Run: uploads that the other managers should fetch before the commit
+	reconcileNow wakeup.Signal    // wakes Run
+	inventoryNow wakeup.Signal    // wakes Lead
+	early        chan holdRequest // for Run: uploads that the other managers should fetch before the commit
 }
 
 // earlyBuffer bounds the uploads that wait to be announced. The commit makes up for one that is left out.
@@ -67,7 +67,7 @@ const earlyBuffer = 64
 func Open(cfg Config) *Store {
 	s := &Store{
 		cfg: cfg, disk: &disk{dir: cfg.Dir, free: freeSpace}, peers: peers{cfg},
-		tidy: wakeup.New(), survey: wakeup.New(), early: make(chan holdRequest, earlyBuffer),
+		reconcileNow: wakeup.New(), inventoryNow: wakeup.New(), early: make(chan holdRequest, earlyBuffer),
 	}
 	s.fetcher = &fetcher{disk: s.disk, peers: s.peers, running: map[string]chan struct{}{}}
 	s.disk.removePartial()

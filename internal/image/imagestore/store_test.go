@@ -245,10 +245,10 @@ func (g *group) commit(push string, root cluster.Blob, names ...string) (api.Com
 func (g *group) push(to *testManager, push, name string, layers ...string) api.CommitAnswer {
 	g.t.Helper()
 	root, _ := g.upload(to, push, layers...)
-	answer, err := g.commit(push, root, name)
+	response, err := g.commit(push, root, name)
 	must(g.t, err)
 	synctest.Wait()
-	return answer
+	return response
 }
 
 func (g *group) wantHolders(id, want string) {
@@ -292,11 +292,11 @@ func TestPushReachesAllManagersAndOnlyNewBlobsTravel(t *testing.T) {
 			t.Error("a cluster without images has a directory for them")
 		}
 		large := strings.Repeat("x", 2*syncEvery+1)
-		answer := g.push(b, "1", "app", large, "")
-		g.wantHolders(answer.Image.ID, "abc")
+		response := g.push(b, "1", "app", large, "")
+		g.wantHolders(response.Image.ID, "abc")
 		g.wantOn(large, "abc")
-		if want := "miniswarm.internal/app:latest@" + answer.Image.ID; !slices.Equal(answer.Refs, []string{want}) {
-			t.Errorf("got %v, want %s", answer.Refs, want)
+		if want := "miniswarm.internal/app:latest@" + response.Image.ID; !slices.Equal(response.Refs, []string{want}) {
+			t.Errorf("got %v, want %s", response.Refs, want)
 		}
 		if _, uploads := g.upload(a, "2", large, "new"); uploads != 2 {
 			t.Errorf("%d blobs were uploaded, want the layer and the manifest", uploads)
@@ -375,10 +375,10 @@ func TestLeaderLooksAfterAnInterruptedFirstPush(t *testing.T) {
 func TestLeaderWithAFullDiskCommits(t *testing.T) {
 	inGroup(t, func(t *testing.T, g *group, a, b, _ *testManager) {
 		a.free.Store(0)
-		answer := g.push(b, "1", "app", "layer")
-		g.wantHolders(answer.Image.ID, "bc")
-		if len(answer.Notes) != 1 || !strings.Contains(answer.Notes[0], "a: not enough space") {
-			t.Errorf("the notes are %q", answer.Notes)
+		response := g.push(b, "1", "app", "layer")
+		g.wantHolders(response.Image.ID, "bc")
+		if len(response.Notes) != 1 || !strings.Contains(response.Notes[0], "a: not enough space") {
+			t.Errorf("the notes are %q", response.Notes)
 		}
 	})
 }
@@ -460,10 +460,10 @@ func TestCommitNamesEnginesThatCannotUnpackZstd(t *testing.T) {
 			for b, content := range c {
 				must(t, a.Upload(compression, b, strings.NewReader(content)))
 			}
-			answer, err := g.commit(compression, root, "app")
+			response, err := g.commit(compression, root, "app")
 			must(t, err)
-			if strings.Contains(strings.Join(answer.Notes, ""), "Engine of b cannot unpack") != want {
-				t.Errorf("%s: the notes are %q", compression, answer.Notes)
+			if strings.Contains(strings.Join(response.Notes, ""), "Engine of b cannot unpack") != want {
+				t.Errorf("%s: the notes are %q", compression, response.Notes)
 			}
 		}
 	})
@@ -479,7 +479,7 @@ func TestOlderManagerRefusesAPush(t *testing.T) {
 	})
 }
 
-func TestDamageIsMended(t *testing.T) {
+func TestDamageIsRepaired(t *testing.T) {
 	inGroup(t, func(t *testing.T, g *group, a, b, c *testManager) {
 		id := g.push(a, "1", "app", "layer").Image.ID
 		report := protocol.PathDamaged + blobOf("layer").Digest
@@ -527,7 +527,7 @@ func TestABackupGetsNoDamagedBlob(t *testing.T) {
 	})
 }
 
-func TestCleaningSparesAPushInProgress(t *testing.T) {
+func TestCleanupSkipsAPushInProgress(t *testing.T) {
 	inGroup(t, func(t *testing.T, g *group, a, _, _ *testManager) {
 		g.push(a, "1", "old", "shared", "old")
 		root, _ := g.upload(a, "2", "shared", "new")
@@ -577,7 +577,7 @@ func TestRestartKeepsBlobsOfAnOpenPush(t *testing.T) {
 		must(t, os.WriteFile(partial, nil, 0o600))
 		restarted := Open(a.cfg)
 		files, _ := restarted.disk.list()
-		must(t, restarted.tidyOnce(t.Context(), files))
+		must(t, restarted.reconcile(t.Context(), files))
 		if _, err := os.Stat(partial); err == nil || !restarted.disk.has(blobOf("layer")) {
 			t.Error("the partial file is still there, or the blob is not")
 		}
@@ -598,11 +598,11 @@ func TestNodesReadBlobs(t *testing.T) {
 	})
 }
 
-func TestSurveySaysNothingAboutALaterPush(t *testing.T) {
+func TestInventorySaysNothingAboutALaterPush(t *testing.T) {
 	inGroup(t, func(t *testing.T, g *group, a, _, _ *testManager) {
-		before, held := g.Snapshot(), a.askAll(t.Context())
+		before, held := g.Snapshot(), a.collectInventories(t.Context())
 		g.push(a, "1", "app", "layer")
-		if txn := review(before, g.Snapshot(), held, time.Now(), 0); len(txn.Changes) > 0 {
+		if txn := updateRecords(before, g.Snapshot(), held, time.Now(), 0); len(txn.Changes) > 0 {
 			t.Errorf("got the changes %+v", txn.Changes)
 		}
 	})
@@ -631,7 +631,7 @@ func TestImagesExpireOnlyOnceTheClockIsTrusted(t *testing.T) {
 		g.push(a, "1", "app", "layer")
 		g.push(a, "2", "app", "other layer")
 		for steady, want := range map[time.Duration]int{45 * time.Second: 0, time.Hour: 1} {
-			txn := review(before, g.Snapshot(), nil, time.Now().AddDate(0, 0, 100), wallclock.Steady(steady))
+			txn := updateRecords(before, g.Snapshot(), nil, time.Now().AddDate(0, 0, 100), wallclock.Steady(steady))
 			if len(txn.Changes) != want {
 				t.Errorf("after %v, the changes are %+v", steady, txn.Changes)
 			}

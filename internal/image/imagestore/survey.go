@@ -11,8 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
-// surveyInterval is how often the leader asks the managers for their blobs, and how long it waits for them.
-const surveyInterval = 5 * time.Second
+// inventoryInterval is how often the leader asks the managers for their blobs, and how long it waits for them.
+const inventoryInterval = 5 * time.Second
 
 // Lead records who holds which image, and removes the records that have expired, until ctx ends. The leader runs it.
 func (s *Store) Lead(ctx context.Context) {
@@ -20,25 +20,25 @@ func (s *Store) Lead(ctx context.Context) {
 	for {
 		var again <-chan time.Time
 		if s.leases.anyPush() { // the record of an interrupted commit may still arrive
-			again = time.After(surveyInterval)
+			again = time.After(inventoryInterval)
 		}
 		if before := s.cfg.State.Snapshot(); before.Modified(cluster.KindImage) > 0 {
-			held := s.askAll(ctx)
+			inventories := s.collectInventories(ctx)
 			_, err := s.cfg.State.Update(ctx, func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 				now := time.Now()
-				return review(before, snap, held, now, clock.Observe(now)), nil
+				return updateRecords(before, snap, inventories, now, clock.Observe(now)), nil
 			})
 			if err != nil {
 				s.cfg.Logger.Debug("images not reviewed", "err", err)
 			}
 			if before.Len(cluster.KindImage) > 0 {
-				again = time.After(surveyInterval)
+				again = time.After(inventoryInterval)
 			}
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.survey:
+		case <-s.inventoryNow:
 		case <-again:
 		}
 	}
@@ -47,9 +47,9 @@ func (s *Store) Lead(ctx context.Context) {
 // inventory has the sizes of a manager's blobs by digest. It is nil for a manager that has not answered.
 type inventory map[string]int64
 
-// surveyed answers the leader, and makes this manager tidy its disk.
-func (s *Store) surveyed() (inventory, error) {
-	defer s.tidy.Send()
+// reportInventory answers the leader, and makes this manager tidy its disk.
+func (s *Store) reportInventory() (inventory, error) {
+	defer s.reconcileNow.Send()
 	files, err := s.disk.list()
 	if err != nil {
 		return nil, err
@@ -61,33 +61,33 @@ func (s *Store) surveyed() (inventory, error) {
 	return sizes, nil
 }
 
-// askAll returns the inventories of all managers, by node id.
-func (s *Store) askAll(ctx context.Context) map[string]inventory {
-	ctx, cancel := context.WithTimeout(ctx, surveyInterval)
+// collectInventories returns the inventories of all managers, by node id.
+func (s *Store) collectInventories(ctx context.Context) map[string]inventory {
+	ctx, cancel := context.WithTimeout(ctx, inventoryInterval)
 	defer cancel()
 	others := s.peers.others()
-	answers := make([]inventory, len(others))
-	var asking sync.WaitGroup
+	responses := make([]inventory, len(others))
+	var requests sync.WaitGroup
 	for i, m := range others {
-		asking.Go(func() {
-			if s.peers.port(m).Post(ctx, pathSurvey, nil, &answers[i], silenceLimit) != nil {
-				answers[i] = nil
+		requests.Go(func() {
+			if s.peers.port(m).Post(ctx, pathInventory, nil, &responses[i], idleTimeout) != nil {
+				responses[i] = nil
 			}
 		})
 	}
-	asking.Wait()
-	own, _ := s.surveyed() // Run reports the error
-	held := map[string]inventory{s.cfg.NodeID: own}
+	requests.Wait()
+	own, _ := s.reportInventory() // Run reports the error
+	inventories := map[string]inventory{s.cfg.NodeID: own}
 	for i, m := range others {
-		held[m.NodeID] = answers[i]
+		inventories[m.NodeID] = responses[i]
 	}
-	return held
+	return inventories
 }
 
-// review returns the changes of the records. The inventories were taken after before, so they say nothing about an
+// updateRecords returns the changes of the records. The inventories were taken after before, so they say nothing about an
 // image that was pushed since.
-func review(
-	before, snap *cluster.Snapshot, held map[string]inventory, now time.Time, steady wallclock.Steady,
+func updateRecords(
+	before, snap *cluster.Snapshot, inventories map[string]inventory, now time.Time, steady wallclock.Steady,
 ) *cluster.Txn {
 	txn := &cluster.Txn{Time: now}
 	expired := slices.DeleteFunc(storedimages.Expired(snap, now), func(img *cluster.Image) bool {
@@ -105,7 +105,7 @@ func review(
 			continue
 		}
 		next := *img
-		if next.Holders = holders(img, held); !slices.Equal(next.Holders, img.Holders) {
+		if next.Holders = holders(img, inventories); !slices.Equal(next.Holders, img.Holders) {
 			txn.Changes = append(txn.Changes, cluster.UpdateOf(&next))
 		}
 	}
@@ -113,8 +113,8 @@ func review(
 }
 
 // holders returns the ordered ids of the managers that have an image. One that has not answered stays what it was.
-func holders(img *cluster.Image, held map[string]inventory) (ids []string) {
-	for id, sizes := range held {
+func holders(img *cluster.Image, inventories map[string]inventory) (ids []string) {
+	for id, sizes := range inventories {
 		lacks := func(b cluster.Blob) bool { size, ok := sizes[b.Digest]; return !ok || size != b.Size }
 		if sizes == nil && slices.Contains(img.Holders, id) || !slices.ContainsFunc(img.Blobs, lacks) {
 			ids = append(ids, id)

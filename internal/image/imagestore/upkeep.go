@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// tidyInterval is how often a manager with blobs looks at them if no leader asks.
-	tidyInterval = time.Minute
+	// reconcileInterval is how often a manager with blobs looks at them if no leader asks.
+	reconcileInterval = time.Minute
 	// verifyAfter is how long a blob that nobody reads may be damaged without notice.
 	verifyAfter = 7 * 24 * time.Hour
 )
@@ -25,7 +25,7 @@ const (
 func (s *Store) Run(ctx context.Context) {
 	var work sync.WaitGroup
 	defer work.Wait()
-	work.Go(func() { s.keepTidy(ctx) })
+	work.Go(func() { s.reconcileLoop(ctx) })
 	for {
 		select {
 		case <-ctx.Done():
@@ -38,14 +38,14 @@ func (s *Store) Run(ctx context.Context) {
 	}
 }
 
-func (s *Store) keepTidy(ctx context.Context) {
+func (s *Store) reconcileLoop(ctx context.Context) {
 	var failing logthrottle.Failure
 	for {
 		var again <-chan time.Time
 		if files, err := s.disk.list(); err != nil || len(files) > 0 || s.cfg.State.Snapshot().Len(cluster.KindImage) > 0 {
-			again = time.After(tidyInterval)
+			again = time.After(reconcileInterval)
 			if err == nil {
-				err = s.tidyOnce(ctx, files)
+				err = s.reconcile(ctx, files)
 			}
 			if err == nil || ctx.Err() != nil {
 				failing.Recovered(time.Now())
@@ -56,14 +56,14 @@ func (s *Store) keepTidy(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.tidy:
+		case <-s.reconcileNow:
 		case <-again:
 		}
 	}
 }
 
-// tidyOnce removes what is damaged or not wanted, which makes room, and then fetches what is missing.
-func (s *Store) tidyOnce(ctx context.Context, files map[string]fs.FileInfo) error {
+// reconcile removes what is damaged or not wanted, which makes room, and then fetches what is missing.
+func (s *Store) reconcile(ctx context.Context, files map[string]fs.FileInfo) error {
 	errs := s.verify(ctx, files)
 	// Only a state with every acknowledged record can tell that a blob is not wanted.
 	snap, err := s.read(ctx)

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// keptTags is how many tags of one repository stay although nothing needs them.
-	keptTags = 10
+	// retainedTags is how many tags of one repository stay although nothing needs them.
+	retainedTags = 10
 	// grace is how long any other image stays after its push, so that a deployment has time to name it.
 	grace = time.Hour
 	// replacedGrace is the same for an image whose names stand for others now, unless a deployment has pushed it.
@@ -80,7 +80,7 @@ func newestTags(images []*cluster.Image) map[string]bool {
 	})
 	newest, count := map[string]bool{}, map[string]int{}
 	for _, n := range names {
-		if repo := repository(n.Name); !n.Former && count[repo] < keptTags {
+		if repo := repository(n.Name); !n.Former && count[repo] < retainedTags {
 			newest[n.Name] = true
 			count[repo]++
 		}

@@ -79,5 +79,5 @@ func displaced(before, after []*cluster.Image) []string {
 	}
 	slices.Sort(names)
 	return []string{fmt.Sprintf("The cluster keeps the %d newest tags of a name; it removes %s when nothing needs it.",
-		keptTags, strings.Join(names, ", "))}
+		retainedTags, strings.Join(names, ", "))}
 }

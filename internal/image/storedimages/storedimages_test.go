@@ -108,20 +108,20 @@ func TestNoSpecNamesARemovedImage(t *testing.T) {
 	w := newWorld(t)
 	w.push(1, "app:1")
 	svc := service(cluster.KeptRef("app:1", id(1)))
-	guards, err := Require(w.Snapshot(), &svc.Spec)
+	preconditions, err := Require(w.Snapshot(), &svc.Spec)
 	if err != nil {
 		t.Fatal(err)
 	}
 	removal, _, _ := Remove(w.Snapshot(), "app:1", w.now)
 	w.apply(removal)
-	creation := &cluster.Txn{Guards: guards, Changes: []cluster.Change{cluster.CreateOf(svc)}}
+	creation := &cluster.Txn{Guards: preconditions, Changes: []cluster.Change{cluster.CreateOf(svc)}}
 	if _, err := w.Apply(creation, w.Snapshot().Index()+1); !cluster.Retryable(err) {
 		t.Errorf("a service was stored after its image had gone: %v", err)
 	}
 	if _, err := Require(w.Snapshot(), &svc.Spec); err == nil {
 		t.Error("a missing image is accepted")
 	}
-	if guards, _ := Require(w.Snapshot(), &service("nginx").Spec); guards != nil {
+	if preconditions, _ := Require(w.Snapshot(), &service("nginx").Spec); preconditions != nil {
 		t.Error("an ordinary service has a guard that older managers cannot read")
 	}
 }
@@ -133,9 +133,9 @@ func TestExpired(t *testing.T) {
 	w.push(52, "web:1")
 	w.push(53, "web:1")
 	w.run(cluster.KeptRef("web:1", id(51)))
-	for i := range keptTags + 1 {
+	for i := range retainedTags + 1 {
 		notes := w.push(i, fmt.Sprint("app:", i))
-		if said := strings.Contains(strings.Join(notes, ""), "removes app:0 "); said != (i == keptTags) {
+		if said := strings.Contains(strings.Join(notes, ""), "removes app:0 "); said != (i == retainedTags) {
 			t.Errorf("push %d has the notes %q", i, notes)
 		}
 	}
@@ -216,7 +216,7 @@ func TestEverNewTagsOfOneImageStayBounded(t *testing.T) {
 	if got := len(w.Snapshot().Image(id(1)).Names); got != maxNames+1 {
 		t.Errorf("the image has %d names, want %d", got, maxNames+1)
 	}
-	for _, name := range []string{"other:1", fmt.Sprint("app:", 2*maxNames-keptTags)} {
+	for _, name := range []string{"other:1", fmt.Sprint("app:", 2*maxNames-retainedTags)} {
 		if img, _ := Find(w.Snapshot(), name); img == nil {
 			t.Errorf("%s is gone, though it is among the newest tags of its name", name)
 		}
