@@ -25,20 +25,20 @@ const (
 	maxProbes     = 16
 )
 
-// sighting is how a name looks from the leader.
-type sighting struct {
+// precheckResult is how a name looks from the leader.
+type precheckResult struct {
 	// missing is set if the name has no address. If the resolver has failed, nothing is known.
 	missing bool
 	addrs   []netip.Addr
-	// silent has the addresses at which no proxy of this cluster has answered a challenge.
-	silent []netip.Addr
+	// unreachable has the addresses at which no proxy of this cluster has answered a challenge.
+	unreachable []netip.Addr
 }
 
 // String goes into a stored digest. Without it, fmt would print the addresses with pointers of this process.
-func (s sighting) String() string { return fmt.Sprint(s.missing, s.addrs, s.silent) }
+func (s precheckResult) String() string { return fmt.Sprint(s.missing, s.addrs, s.unreachable) }
 
-// look does what the CA will do: it asks each address of a name for a challenge.
-func (n network) look(ctx context.Context, name, thumbprint string) (s sighting) {
+// precheck does what the CA will do: it asks each address of a name for a challenge.
+func (n network) precheck(ctx context.Context, name, thumbprint string) (s precheckResult) {
 	lookupCtx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	addrs, err := n.lookup(lookupCtx, "ip", name+".")
@@ -49,21 +49,21 @@ func (n network) look(ctx context.Context, name, thumbprint string) (s sighting)
 		s.addrs = append(s.addrs, a.Unmap())
 	}
 	slices.SortFunc(s.addrs, netip.Addr.Compare)
-	answered := make([]bool, min(len(s.addrs), maxProbes))
+	responded := make([]bool, min(len(s.addrs), maxProbes))
 	var probes sync.WaitGroup
-	for i := range answered {
-		probes.Go(func() { answered[i] = n.answers(ctx, s.addrs[i], name, thumbprint) })
+	for i := range responded {
+		probes.Go(func() { responded[i] = n.servesChallenge(ctx, s.addrs[i], name, thumbprint) })
 	}
 	probes.Wait()
-	for i, ok := range answered {
+	for i, ok := range responded {
 		if !ok {
-			s.silent = append(s.silent, s.addrs[i])
+			s.unreachable = append(s.unreachable, s.addrs[i])
 		}
 	}
 	return s
 }
 
-func (n network) answers(ctx context.Context, addr netip.Addr, name, thumbprint string) bool {
+func (n network) servesChallenge(ctx context.Context, addr netip.Addr, name, thumbprint string) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	token := rand.Text()
@@ -82,15 +82,15 @@ func (n network) answers(ctx context.Context, addr netip.Addr, name, thumbprint 
 	return string(body) == token+"."+thumbprint
 }
 
-// doubt returns what speaks against an order, the zero problem if nothing does.
-func (s sighting) doubt(snap *cluster.Snapshot, name string) problem {
+// precheckProblem returns what speaks against an order, the zero problem if nothing does.
+func (s precheckResult) precheckProblem(snap *cluster.Snapshot, name string) problem {
 	if s.missing {
 		return problemf(codeNoRecord,
 			"Add an A record with the public address of a node. The certificate is then ordered automatically.",
 			"%s has no A or AAAA record", name)
 	}
 	var closed problem
-	for _, addr := range s.silent {
+	for _, addr := range s.unreachable {
 		record := "A"
 		if addr.Is6() {
 			record = "AAAA"
@@ -98,7 +98,7 @@ func (s sighting) doubt(snap *cluster.Snapshot, name string) problem {
 		switch node := nodeWith(snap, addr); {
 		case node == nil && isPublic(addr) && hasPrivateNode(snap):
 			// A cloud gives a machine its public address by NAT, so the node does not know it.
-			closed = problemf(codeNoAnswer, "If the address leads to a node, make sure that the node is up, "+
+			closed = problemf(codeNoResponse, "If the address leads to a node, make sure that the node is up, "+
 				"and that security group and NAT allow port 80. Otherwise correct the record; "+
 				"the certificate is then ordered automatically.",
 				"the %s record points to %s, whose port 80 does not answer the challenge", record, addr)
@@ -108,10 +108,10 @@ func (s sighting) doubt(snap *cluster.Snapshot, name string) problem {
 				"make sure that its port 80 does.",
 				"the %s record points to %s, which is not a node", record, addr)
 		case node.Status.State == swarm.NodeStateDown:
-			return problemf(codeNoAnswer, "Remove the record until the node is back: the CA may try only that address.",
+			return problemf(codeNoResponse, "Remove the record until the node is back: the CA may try only that address.",
 				"the %s record points to node %s (%s), which is down", record, nodename.Of(node), addr)
 		default:
-			closed = problemf(codeNoAnswer, "Open port 80 of that node to the internet, and run 'miniswarm doctor'.",
+			closed = problemf(codeNoResponse, "Open port 80 of that node to the internet, and run 'miniswarm doctor'.",
 				"the %s record points to node %s (%s), whose port 80 does not answer the challenge", record,
 				nodename.Of(node), addr)
 		}

@@ -16,8 +16,8 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 )
 
-// maxAnswer bounds what is read of a CA's answer.
-const maxAnswer = 1 << 20
+// maxResponse bounds what is read of a CA's answer.
+const maxResponse = 1 << 20
 
 // connection is a client of the CA for one goroutine. It keeps what acmez does not tell about the last answer.
 type connection struct {
@@ -62,7 +62,7 @@ func (c *connection) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	defer resp.Body.Close()
-	if c.body, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer)); err != nil {
+	if c.body, err = io.ReadAll(io.LimitReader(resp.Body, maxResponse)); err != nil {
 		return nil, err
 	}
 	resp.Body = io.NopCloser(bytes.NewReader(c.body))

@@ -44,7 +44,7 @@ func (j *job) run(ctx context.Context) {
 	case c.Thumbprint != j.thumbprint || j.settings.email == "" || settingsOf(j.store.Snapshot()) != j.settings:
 		j.rest = j.now().Add(storePause) // the term replaces this job
 	case j.now().Before(wantedAt(c)):
-		err = j.askForRenewal(ctx, c)
+		err = j.fetchRenewalInfo(ctx, c)
 	default:
 		err = j.obtain(ctx)
 	}
@@ -56,14 +56,14 @@ func (j *job) run(ctx context.Context) {
 	}
 }
 
-func (j *job) askForRenewal(ctx context.Context, c *cluster.Certificate) error {
+func (j *job) fetchRenewalInfo(ctx context.Context, c *cluster.Certificate) error {
 	var info *acme.RenewalInfo
 	if leaf, err := parseLeaf(c.Chain); err == nil {
 		ca := j.connect()
 		defer ca.close()
-		askCtx, cancel := context.WithTimeout(ctx, time.Minute)
+		infoCtx, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
-		if got, err := ca.GetRenewalInfo(askCtx, leaf); err == nil { // else what is known decides
+		if got, err := ca.GetRenewalInfo(infoCtx, leaf); err == nil { // else what is known decides
 			info = &got
 		}
 	}
@@ -77,9 +77,9 @@ func (j *job) obtain(ctx context.Context) error {
 		j.awaitProxies(ctx)
 		j.announced = true
 	}
-	seen := j.net.look(ctx, j.name, j.thumbprint)
-	doubt := seen.doubt(j.store.Snapshot(), j.name)
-	c, err := j.edit(ctx, func(c *cluster.Certificate) { noteDoubt(c, doubt, j.now()) })
+	seen := j.net.precheck(ctx, j.name, j.thumbprint)
+	precheckProblem := seen.precheckProblem(j.store.Snapshot(), j.name)
+	c, err := j.edit(ctx, func(c *cluster.Certificate) { recordPrecheck(c, precheckProblem, j.now()) })
 	if err != nil || c.Thumbprint != j.thumbprint {
 		return err
 	}
@@ -89,7 +89,7 @@ func (j *job) obtain(ctx context.Context) error {
 		return errNotStored
 	}
 	if at, now := attemptAt(c, account, circumstances), j.now(); now.Before(at) {
-		pause := j.lookPause
+		pause := j.precheckInterval
 		if c.Ordering.Refusals > 3 { // nobody is waiting at a terminal any more
 			pause *= 4
 		}
@@ -112,12 +112,12 @@ func (j *job) obtain(ctx context.Context) error {
 	return err
 }
 
-// noteDoubt stores the result of the leader's own check.
-func noteDoubt(c *cluster.Certificate, doubt problem, now time.Time) {
-	if c.Thumbprint != "" && (doubt.Code != "" || isDoubt(c.Problem)) {
-		c.Problem = doubt
+// recordPrecheck stores the result of the leader's own check.
+func recordPrecheck(c *cluster.Certificate, precheckProblem problem, now time.Time) {
+	if c.Thumbprint != "" && (precheckProblem.Code != "" || isPrecheckProblem(c.Problem)) {
+		c.Problem = precheckProblem
 	}
-	if doubt.Code == "" {
+	if precheckProblem.Code == "" {
 		c.Ordering.Doubted = time.Time{}
 	} else if c.Ordering.Doubted.IsZero() {
 		c.Ordering.Doubted = now

@@ -37,8 +37,8 @@ type Keeper struct {
 	// Tests replace these.
 	net network
 	now func() time.Time
-	// poll is the pause between questions about an order, lookPause that between checks of a name that waits.
-	poll, lookPause time.Duration
+	// poll is the pause between questions about an order, precheckInterval that between checks of a name that waits.
+	poll, precheckInterval time.Duration
 
 	// registering lets only one job at a time create the account.
 	registering sync.Mutex
@@ -48,7 +48,7 @@ type Keeper struct {
 func NewKeeper(store Store, logger *slog.Logger) *Keeper {
 	return &Keeper{
 		store: store, logger: logger, wake: wakeup.New(),
-		net: newNetwork(network{}), now: time.Now, poll: 500 * time.Millisecond, lookPause: 15 * time.Second,
+		net: newNetwork(network{}), now: time.Now, poll: 500 * time.Millisecond, precheckInterval: 15 * time.Second,
 	}
 }
 

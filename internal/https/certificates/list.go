@@ -59,7 +59,7 @@ func describe(snap *cluster.Snapshot, c *cluster.Certificate, account *cluster.I
 		if s := snap.Secret(c.Origin); s != nil {
 			name = s.Spec.Name
 		}
-		p, blocked = problemf(codeExpiresSoon, secretCure("update", name),
+		p, blocked = problemf(codeExpiresSoon, secretHint("update", name),
 			"the certificate in secret %s expires on %s", name, stamp(c.NotAfter)), true
 	}
 	d.Code, d.Says, d.Cure = p.Code, p.Says, p.Cure
@@ -83,7 +83,7 @@ func describeOrdering(
 	c *cluster.Certificate, account *cluster.Issuer, now time.Time,
 ) (p problem, blocked bool, next time.Time) {
 	if at := wantedAt(c); now.Before(at) {
-		if !isDoubt(c.Problem) && c.Problem.Code != codeNotCovered {
+		if !isPrecheckProblem(c.Problem) && c.Problem.Code != codeNotCovered {
 			p = c.Problem
 		}
 		return p, false, at
@@ -93,7 +93,7 @@ func describeOrdering(
 		next = time.Time{}
 	}
 	switch {
-	case o.Failure.Code == codeRefused && isDoubt(c.Problem): // the leader knows the cause, and the CA confirms it
+	case o.Failure.Code == codeRefused && isPrecheckProblem(c.Problem): // the leader knows the cause, and the CA confirms it
 		p = c.Problem
 		p.Says += "; " + o.Failure.Says
 		return p, true, next

@@ -78,7 +78,7 @@ func (s *rig) newCluster(t *testing.T) {
 // lead runs a leader until ctx ends. The result ends it, and waits for that.
 func (s *rig) lead(ctx context.Context, store Store) (stop func()) {
 	k := NewKeeper(store, slog.New(slog.DiscardHandler))
-	k.now, k.poll, k.lookPause = s.now, 2*time.Millisecond, 10*time.Millisecond
+	k.now, k.poll, k.precheckInterval = s.now, 2*time.Millisecond, 10*time.Millisecond
 	k.net = newNetwork(network{
 		dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			if host, ok := strings.CutSuffix(addr, ":80"); ok {
@@ -180,14 +180,14 @@ func TestOneOrderWhenTheLeaderDiesAtEachStep(t *testing.T) {
 			}
 		}
 		s.ca.Intercept(func(w http.ResponseWriter, r *http.Request, pebble http.Handler) {
-			answer := httptest.NewRecorder()
-			pebble.ServeHTTP(answer, r)
+			response := httptest.NewRecorder()
+			pebble.ServeHTTP(response, r)
 			step()
-			for name, values := range answer.Header() {
+			for name, values := range response.Header() {
 				w.Header()[name] = values
 			}
-			w.WriteHeader(answer.Code)
-			_, _ = w.Write(answer.Body.Bytes()) // the leader may be dead
+			w.WriteHeader(response.Code)
+			_, _ = w.Write(response.Body.Bytes()) // the leader may be dead
 		})
 		stop := s.lead(first, dyingStore{s.world, step})
 		s.await("the leader dies or is done", func() bool { return first.Err() != nil || s.shown(shop).Source != "" })
@@ -235,7 +235,7 @@ func TestIssuedWithoutACommandWhenDNSIsRight(t *testing.T) {
 	s.awaitShown(api.DomainPending, codeWrongRecord, "the A record points to 127.0.0.2, which is not a node")
 	s.expectOrders(0)
 
-	for i, pause := range []time.Duration{doubtDelay, 10 * time.Minute, 10 * time.Minute, 100 * time.Minute} {
+	for i, pause := range []time.Duration{precheckDelay, 10 * time.Minute, 10 * time.Minute, 100 * time.Minute} {
 		s.advance(pause)
 		s.await("the CA rejected", func() bool { return s.Snapshot().Certificate(shop).Ordering.Refusals == i+1 })
 	}
@@ -255,7 +255,7 @@ func TestAFailedCheckDelaysButNeverForbids(t *testing.T) {
 	s.records.Store([]netip.Addr{elsewhere}) // as behind a router that does not send the leader's request back
 	s.start()
 	s.awaitShown(api.DomainPending, codeWrongRecord, "")
-	s.advance(doubtDelay)
+	s.advance(precheckDelay)
 	s.awaitCertificate(nil)
 	s.awaitShown(api.DomainValid, "", "")
 	s.expectOrders(1)

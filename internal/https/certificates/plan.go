@@ -90,7 +90,7 @@ func plan(
 ) ([]cluster.Change, error) {
 	p := planner{snap: snap, now: now, secrets: secrets, settings: settingsOf(snap)}
 	p.issuers = map[string]*cluster.Issuer{}
-	maps.DeleteFunc(secrets, func(id string, _ brought) bool { return snap.Secret(id) == nil })
+	maps.DeleteFunc(secrets, func(id string, _ customCertificate) bool { return snap.Secret(id) == nil })
 	names := namesInUse(snap)
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		old, next := snap.Certificate(name), cluster.Certificate{ID: name, Name: name}
@@ -138,7 +138,7 @@ func (p *planner) provide(c *cluster.Certificate, secrets []string) error {
 			"Run 'miniswarm update --acme-email ADDRESS', which accepts the CA's terms, or provide a certificate "+
 				"with --domain-certificate.", "no certificate is ordered, because the cluster has no e-mail address"))
 	default:
-		if isDoubt(before) {
+		if isPrecheckProblem(before) {
 			c.Problem = before
 		}
 		return p.delegate(c)

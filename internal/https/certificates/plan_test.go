@@ -107,7 +107,7 @@ func TestAClockThatWasAheadLeavesNoLastingHarm(t *testing.T) {
 	w.deploy(name+",shop.test", "")
 	w.settle()
 	c := *w.Snapshot().Certificate(name)
-	noteDoubt(&c, problem{Code: codeNoRecord}, w.now())
+	recordPrecheck(&c, problem{Code: codeNoRecord}, w.now())
 	followSuggestion(&c, nil, w.now())
 	backOff(&c, failure{problem: problem{Code: codeUnreachable}}, "", w.now())
 	w.commit(cluster.UpdateOf(&c))
@@ -116,7 +116,7 @@ func TestAClockThatWasAheadLeavesNoLastingHarm(t *testing.T) {
 	w.settle()
 	snap := w.Snapshot()
 	after := snap.Certificate(name)
-	if at := later(attemptAt(after, nil, ""), after.AskAt); at.After(w.now().Add(doubtDelay)) {
+	if at := later(attemptAt(after, nil, ""), after.AskAt); at.After(w.now().Add(precheckDelay)) {
 		t.Errorf("the CA is not asked before %v", at)
 	}
 	opts := x509.VerifyOptions{Roots: x509.NewCertPool()}
@@ -175,8 +175,8 @@ func TestCertificatesFromSecrets(t *testing.T) {
 	w.expect(shop, api.DomainValid, "", "")
 	w.expect("a.example", api.DomainMissing, codeNotCovered, "does not cover a.example (it is for *.a.example)")
 	w.expect("shop.test", api.DomainValid, "", "")
-	if cure := w.shown("a.example").Cure; !strings.Contains(cure, "secret create NEW") {
-		t.Errorf("the certificate of the other name is to be overwritten: %s", cure)
+	if hint := w.shown("a.example").Cure; !strings.Contains(hint, "secret create NEW") {
+		t.Errorf("the certificate of the other name is to be overwritten: %s", hint)
 	}
 	if users := Users(w.Snapshot(), "app_tls"); !slices.Equal(users, []string{"shop"}) {
 		t.Errorf("the secret is used by %v", users)

@@ -17,7 +17,7 @@ const (
 	// The leader's own check of a name finds these.
 	codeNoRecord    = "no-record"
 	codeWrongRecord = "wrong-record"
-	codeNoAnswer    = "no-answer"
+	codeNoResponse  = "no-answer"
 	// An attempt ends with these.
 	codeRefused     = "refused"
 	codeRateLimited = "rate-limited"
@@ -28,20 +28,20 @@ const (
 	codeHeldBack    = "held-back"
 )
 
-// maxSays bounds a stored text, which may quote a CA or a certificate.
-const maxSays = 600
+// maxMessage bounds a stored text, which may quote a CA or a certificate.
+const maxMessage = 600
 
 type problem = cluster.CertificateProblem
 
-func problemf(code, cure, says string, args ...any) problem {
+func problemf(code, hint, says string, args ...any) problem {
 	says = strings.Join(strings.Fields(fmt.Sprintf(says, args...)), " ")
-	if len(says) > maxSays {
-		says = says[:maxSays] + "..."
+	if len(says) > maxMessage {
+		says = says[:maxMessage] + "..."
 	}
-	return problem{Code: code, Says: strings.ToValidUTF8(says, ""), Cure: cure}
+	return problem{Code: code, Says: strings.ToValidUTF8(says, ""), Cure: hint}
 }
 
-// isDoubt reports whether the leader's own check has found the problem. The CA may well see the name otherwise.
-func isDoubt(p problem) bool {
-	return p.Code == codeNoRecord || p.Code == codeWrongRecord || p.Code == codeNoAnswer
+// isPrecheckProblem reports whether the leader's own check has found the problem. The CA may well see the name otherwise.
+func isPrecheckProblem(p problem) bool {
+	return p.Code == codeNoRecord || p.Code == codeWrongRecord || p.Code == codeNoResponse
 }

@@ -22,10 +22,10 @@ const (
 	maxOrders    = 100
 	ordersPeriod = 3 * time.Hour
 
-	// doubtDelay is how long a failed check of the leader delays an order.
-	doubtDelay = 2 * time.Minute
-	// maxAskPause is the longest time between two requests for renewal information.
-	maxAskPause = 12 * time.Hour
+	// precheckDelay is how long a failed check of the leader delays an order.
+	precheckDelay = 2 * time.Minute
+	// maxRenewalInfoInterval is the longest time between two requests for renewal information.
+	maxRenewalInfoInterval = 12 * time.Hour
 	// maxOutages is how many attempts an order gets that the CA does not answer.
 	maxOutages = 8
 )
@@ -67,7 +67,7 @@ func followSuggestion(c *cluster.Certificate, info *acme.RenewalInfo, now time.T
 		c.RenewAt = info.SelectedTime
 	}
 	if info.RetryAfter != nil {
-		c.AskAt = now.Add(min(max(info.RetryAfter.Sub(now), time.Minute), maxAskPause))
+		c.AskAt = now.Add(min(max(info.RetryAfter.Sub(now), time.Minute), maxRenewalInfoInterval))
 	}
 }
 
@@ -99,7 +99,7 @@ func attemptAt(c *cluster.Certificate, account *cluster.Issuer, circumstances st
 		return at
 	}
 	if !o.Doubted.IsZero() {
-		at = later(at, o.Doubted.Add(inTime(c, doubtDelay, 0, o.Doubted)))
+		at = later(at, o.Doubted.Add(inTime(c, precheckDelay, 0, o.Doubted)))
 	}
 	return later(at, allowedAt(c, account))
 }
@@ -175,7 +175,7 @@ func pausesAfterRefusal(n int) (usual, least time.Duration) {
 // wait for them would let the certificate expire.
 func forgetFuture(c *cluster.Certificate, now time.Time) {
 	o := &c.Ordering
-	c.AskAt = wallclock.Past(c.AskAt, now.Add(maxAskPause))
+	c.AskAt = wallclock.Past(c.AskAt, now.Add(maxRenewalInfoInterval))
 	o.RetryAt = wallclock.Past(o.RetryAt, now.Add(longestPause(o.Failure)))
 	o.Earliest = wallclock.Past(o.Earliest, now.Add(longestPause(o.Failure)))
 	o.Doubted = wallclock.Past(o.Doubted, now)
@@ -193,7 +193,7 @@ func noteIssued(c *cluster.Certificate, b *bundle, now time.Time) {
 	if c.Thumbprint != "" || c.Source != cluster.SourceSecret { // else a secret has taken over meanwhile
 		b.install(c, cluster.SourceACME, directory)
 	}
-	if c.Ordering = (cluster.Ordering{Directory: directory}); isDoubt(c.Problem) {
+	if c.Ordering = (cluster.Ordering{Directory: directory}); isPrecheckProblem(c.Problem) {
 		c.Problem = problem{}
 	}
 	recent := slices.DeleteFunc(slices.Clone(c.Issued), func(i cluster.Issuance) bool { return now.Sub(i.Time) > week })

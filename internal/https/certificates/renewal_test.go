@@ -102,7 +102,7 @@ func TestAnOrderAfterALongOutageGetsSeveralAttempts(t *testing.T) {
 func TestCircumstancesAreTheSameInEachProcess(t *testing.T) {
 	addrs := []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")}
 	const want = "false [192.0.2.1 2001:db8::1] [2001:db8::1]"
-	if got := fmt.Sprint(sighting{addrs: addrs, silent: addrs[1:]}); got != want {
+	if got := fmt.Sprint(precheckResult{addrs: addrs, unreachable: addrs[1:]}); got != want {
 		t.Errorf("the digest is made of %s", got)
 	}
 }
@@ -151,7 +151,7 @@ func TestNoTestReachesAPublicCA(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	for _, addr := range []string{"192.0.2.1", "2001:db8::1", "127.0.0.1", "10.213.0.1"} {
-		n.answers(t.Context(), netip.MustParseAddr(addr), "shop.example", "")
+		n.servesChallenge(t.Context(), netip.MustParseAddr(addr), "shop.example", "")
 	}
 	if got := fmt.Sprint(dialed); got != "[127.0.0.1:80 10.213.0.1:80]" || n.proxy != nil {
 		t.Errorf("dialed %s, or an HTTP proxy could", got)

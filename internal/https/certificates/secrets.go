@@ -19,17 +19,17 @@ func secretNames(snap *cluster.Snapshot, labels map[string]string) (names []stri
 	return names
 }
 
-// brought is what a secret holds: a certificate, or the reason why it is none.
-type brought struct {
+// customCertificate is what a secret holds: a certificate, or the reason why it is none.
+type customCertificate struct {
 	id string
 	*bundle
 	err error
 }
 
 // secretCache has the secrets that were read, by id. The content of an id never changes.
-type secretCache map[string]brought
+type secretCache map[string]customCertificate
 
-func (c secretCache) read(v contentversions.Version) brought {
+func (c secretCache) read(v contentversions.Version) customCertificate {
 	b, ok := c[v.ID]
 	if !ok {
 		b.id = v.ID
@@ -40,16 +40,16 @@ func (c secretCache) read(v contentversions.Version) brought {
 }
 
 // choose returns the certificate for a name that lasts longest. If the secrets have none, it says why.
-func (c secretCache) choose(snap *cluster.Snapshot, secrets []string, name string, now time.Time) (brought, problem) {
-	var best brought
+func (c secretCache) choose(snap *cluster.Snapshot, secrets []string, name string, now time.Time) (customCertificate, problem) {
+	var best customCertificate
 	var broken, uncovered problem
 	for _, secret := range secrets {
 		v, ok := contentversions.Current(snap, cluster.KindSecret, secret)
 		if !ok {
-			broken = problemf(codeNoSecret, secretCure("create", secret), "there is no secret %s", secret)
+			broken = problemf(codeNoSecret, secretHint("create", secret), "there is no secret %s", secret)
 			continue
 		}
-		switch b, cure := c.read(v), secretCure("update", secret); {
+		switch b, hint := c.read(v), secretHint("update", secret); {
 		case b.err != nil:
 			broken = problemf(codeBadSecret, "Run "+anotherSecret+".", "secret %s %v", secret, b.err)
 		case !b.covers(name):
@@ -59,7 +59,7 @@ func (c secretCache) choose(snap *cluster.Snapshot, secrets []string, name strin
 			broken = problemf(codeBadSecret, "It is used from then on.",
 				"the certificate in secret %s is not valid before %s", secret, stamp(b.leaf.NotBefore))
 		case !b.validAt(now):
-			broken = problemf(codeBadSecret, cure, "the certificate in secret %s expired on %s", secret,
+			broken = problemf(codeBadSecret, hint, "the certificate in secret %s expired on %s", secret,
 				stamp(b.leaf.NotAfter))
 		case best.bundle == nil || b.leaf.NotAfter.After(best.leaf.NotAfter):
 			best = b
@@ -82,7 +82,7 @@ func namesOf(b *bundle) string {
 // mistake, or the certificate of other names.
 var anotherSecret = secretCommand("create", "NEW") + ", and name NEW in --domain-certificate"
 
-func secretCure(verb, secret string) string { return "Run " + secretCommand(verb, secret) + "." }
+func secretHint(verb, secret string) string { return "Run " + secretCommand(verb, secret) + "." }
 
 func secretCommand(verb, secret string) string {
 	return fmt.Sprintf("'cat CHAIN.pem KEY.pem | miniswarm secret %s %s -'", verb, secret)

@@ -11,19 +11,19 @@ import (
 var Restrictions = []string{cluster.LabelDomainPassword, cluster.LabelDomainAllow}
 
 // HasRestriction reports whether a service has one of the [Restrictions].
-func HasRestriction(svc *cluster.Service, guard string) bool {
-	return strings.TrimSpace(svc.Spec.Labels[guard]) != ""
+func HasRestriction(svc *cluster.Service, restriction string) bool {
+	return strings.TrimSpace(svc.Spec.Labels[restriction]) != ""
 }
 
 // KeepRestrictions returns labels with the guards that present has, and the labels of the guards that this changes. It does
 // not modify labels.
 func KeepRestrictions(labels, present map[string]string) (_ map[string]string, kept []string) {
-	for _, guard := range Restrictions {
-		if strings.TrimSpace(present[guard]) != "" && labels[guard] != present[guard] {
+	for _, restriction := range Restrictions {
+		if strings.TrimSpace(present[restriction]) != "" && labels[restriction] != present[restriction] {
 			with := map[string]string{}
 			maps.Copy(with, labels)
-			with[guard] = present[guard]
-			labels, kept = with, append(kept, guard)
+			with[restriction] = present[restriction]
+			labels, kept = with, append(kept, restriction)
 		}
 	}
 	return labels, kept

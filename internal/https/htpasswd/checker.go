@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// patience is how long a login waits for its turn.
-	patience = 10 * time.Second
+	// queueTimeout is how long a login waits for its turn.
+	queueTimeout = 10 * time.Second
 	// maxRemembered bounds the logins that need no further check. Only right passwords add to them.
 	maxRemembered = 10_000
 )
@@ -63,7 +63,7 @@ func (c *Checker) Check(ctx context.Context, f File, client netip.Addr, user, pa
 	if known && c.remembers(login) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
 	turn := c.turnOf(network)
 	if !enter(ctx, turn) {

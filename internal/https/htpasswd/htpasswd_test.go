@@ -103,7 +103,7 @@ func TestGuessingIsBoundedAndDelaysNoVisitor(t *testing.T) {
 			t.Errorf("a new visitor waits %s", d)
 		}
 		if guesses.Wait(); checks.Load() > 54 || busy.Load() < 940 {
-			t.Errorf("%d checks in %s, and %d refusals", checks.Load(), patience, busy.Load())
+			t.Errorf("%d checks in %s, and %d refusals", checks.Load(), queueTimeout, busy.Load())
 		}
 	})
 }

@@ -22,7 +22,7 @@ func BenchmarkRequest(b *testing.B) {
 				r := onLoopback(b)
 				pprof.Do(b.Context(), pprof.Labels("side", "other"), func(context.Context) {
 					replica, ln := r.listen("a")
-					go answerAll(ln, answerOf(size))
+					go respondToAll(ln, responseOf(size))
 					r.route(replica)
 					c := r.client(version)
 					b.SetParallelism(8)
@@ -46,7 +46,7 @@ func BenchmarkRules(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			r := onLoopback(b)
 			replica, ln := r.listen("a")
-			go answerAll(ln, answerOf(100))
+			go respondToAll(ln, responseOf(100))
 			if r.route(replica); rules != nil {
 				r.apply(r.ruled(*rules, replica))
 			}
@@ -70,13 +70,13 @@ func (c client) fetch(size int) {
 	}
 }
 
-func answerOf(size int) []byte {
+func responseOf(size int) []byte {
 	return fmt.Appendf(nil, "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: %d\r\n\r\n%s",
 		size, strings.Repeat("x", size))
 }
 
-// answerAll gives the same answer to each request.
-func answerAll(ln net.Listener, answer []byte) {
+// respondToAll gives the same answer to each request.
+func respondToAll(ln net.Listener, response []byte) {
 	for {
 		conn, err := ln.Accept()
 		if err != nil {
@@ -86,7 +86,7 @@ func answerAll(ln net.Listener, answer []byte) {
 			defer conn.Close()
 			for lines := bufio.NewScanner(conn); lines.Scan(); {
 				if len(lines.Bytes()) == 0 {
-					_, _ = conn.Write(answer) // if it fails, so does Scan
+					_, _ = conn.Write(response) // if it fails, so does Scan
 				}
 			}
 		}()

@@ -17,18 +17,18 @@ const maxCompared = 32
 
 // route chooses among the replicas that serve one path of one name.
 type route struct {
-	path      string
-	loosePath string // see loosely
-	service   string
-	rules     *Rules // nil without any
-	guarded   bool   // also while the rules have not come
-	redirects bool   // its name is one of rules.Redirects
-	bySource  bool
-	members   []member // sorted by task
-	draining  []*replica
-	nobody    *replica  // only counts: the requests that find no replica
-	listed    Route     // from which it was made
-	changed   time.Time // when listed last changed
+	path       string
+	loosePath  string // see loosely
+	service    string
+	rules      *Rules // nil without any
+	restricted bool   // also while the rules have not come
+	redirects  bool   // its name is one of rules.Redirects
+	bySource   bool
+	members    []member // sorted by task
+	draining   []*replica
+	nobody     *replica  // only counts: the requests that find no replica
+	listed     Route     // from which it was made
+	changed    time.Time // when listed last changed
 
 	mu    sync.Mutex // guards next, picks and member.picked
 	next  int        // where the comparison begins, so that equal replicas take turns
@@ -44,14 +44,14 @@ type member struct {
 // newRoute makes a route with its rules, which may be nil.
 func newRoute(listed Route, rules *Rules, replicaOf replicaFinder) *route {
 	r := &route{
-		path: listed.Path, service: listed.ServiceID, rules: rules, guarded: listed.Restricted,
+		path: listed.Path, service: listed.ServiceID, rules: rules, restricted: listed.Restricted,
 		bySource: listed.BySource, nobody: replicaOf(listed.ServiceID, Replica{}), listed: listed, changed: time.Now(),
 	}
 	if rules != nil && rules.Guards() {
-		r.guarded, listed.Replicas = true, slices.Concat(listed.Replicas, listed.Behind)
+		r.restricted, listed.Replicas = true, slices.Concat(listed.Replicas, listed.Behind)
 	}
-	if r.guarded {
-		r.loosePath, _ = loosely(r.path)
+	if r.restricted {
+		r.loosePath, _ = lenientPath(r.path)
 	}
 	byTask := func(a, b Replica) int { return strings.Compare(a.TaskID, b.TaskID) }
 	for _, e := range slices.SortedFunc(slices.Values(listed.Replicas), byTask) {
@@ -77,9 +77,9 @@ func (r *route) choose(client netip.Addr, tried map[*replica]bool, now time.Time
 	return r.leastBusy(tried, now)
 }
 
-// lastResort is like choose, for a route that has only draining replicas. One that has drained for long is finishing a
+// chooseDraining is like choose, for a route that has only draining replicas. One that has drained for long is finishing a
 // slow request, and with stop-first its replacement waits for that. The site must not be down meanwhile.
-func (r *route) lastResort(tried map[*replica]bool, drainedBefore time.Time) *replica {
+func (r *route) chooseDraining(tried map[*replica]bool, drainedBefore time.Time) *replica {
 	if len(r.members) > 0 {
 		return nil
 	}

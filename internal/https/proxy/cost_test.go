@@ -41,7 +41,7 @@ func BenchmarkCost(b *testing.B) {
 				r := &rig{t: b, secure: must(net.Listen("tcp", "127.0.0.1:0"))}
 				defer r.secure.Close()
 				replica, ln := r.listen("a")
-				go answerAll(ln, answerOf(load.size))
+				go respondToAll(ln, responseOf(load.size))
 				socket := must(r.secure.(*net.TCPListener).File())
 				defer socket.Close()
 				child := exec.Command(os.Args[0])

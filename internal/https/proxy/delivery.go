@@ -25,12 +25,12 @@ type delivery struct {
 	user, password string // once they were right
 	task           string // of the last replica that was tried
 
-	tried    map[*replica]bool // has those that have failed; true if in this round
-	again    bool              // the first round is over
-	failures int               // for which the request may be to blame
-	began    time.Time         // when it first failed or found no replica
-	trouble  time.Time         // from when its patience counts: began, unless it was held
-	held     bool              // it has a place in Proxy.held
+	tried       map[*replica]bool // has those that have failed; true if in this round
+	again       bool              // the first round is over
+	failures    int               // for which the request may be to blame
+	began       time.Time         // when it first failed or found no replica
+	timeoutFrom time.Time         // from when its patience counts: began, unless it was held
+	held        bool              // it has a place in Proxy.held
 }
 
 func (d *delivery) run(options upstream.Options) {
@@ -56,15 +56,15 @@ func (d *delivery) run(options upstream.Options) {
 			return
 		}
 		// Replicas that were not tried yet get more time: a dead node may have had many.
-		patience := d.proxy.limits.patience
-		if d.waited(now, patience) && d.again || d.waited(now, 4*patience) {
+		retryTimeout := d.proxy.limits.retryTimeout
+		if d.waited(now, retryTimeout) && d.again || d.waited(now, 4*retryTimeout) {
 			route.nobody.count(now.Sub(d.began), true)
 			d.unavailable(route.rules)
 			return
 		}
 		to, late := route.choose(d.client, d.tried, now), false
 		if to == nil {
-			to, late = route.lastResort(d.tried, now.Add(-d.proxy.limits.lastResort)), true
+			to, late = route.chooseDraining(d.tried, now.Add(-d.proxy.limits.lastResort)), true
 		}
 		awaited := route.awaitsSuccessor(now, d.proxy.limits.handover)
 		if to == nil {
@@ -74,7 +74,7 @@ func (d *delivery) run(options upstream.Options) {
 		}
 		if d.began.IsZero() {
 			d.began = time.Now()
-			d.trouble = d.began
+			d.timeoutFrom = d.began
 		}
 		if awaited || d.held && route.listed.Handover {
 			d.hold()
@@ -83,7 +83,7 @@ func (d *delivery) run(options upstream.Options) {
 }
 
 func (d *delivery) waited(now time.Time, limit time.Duration) bool {
-	return !d.trouble.IsZero() && now.Sub(d.trouble) >= limit
+	return !d.timeoutFrom.IsZero() && now.Sub(d.timeoutFrom) >= limit
 }
 
 func (d *delivery) noRoute() {
@@ -96,7 +96,7 @@ func (d *delivery) pause(rs *routes, route *route) {
 	defer route.nobody.open.Add(-1)
 	wait := betweenRounds
 	if len(d.tried)+len(route.draining) == 0 && d.again {
-		wait = d.proxy.limits.patience - time.Since(d.trouble) // only a table can help
+		wait = d.proxy.limits.retryTimeout - time.Since(d.timeoutFrom) // only a table can help
 	}
 	d.again = true
 	for r := range d.tried {
@@ -133,7 +133,7 @@ func (d *delivery) attempt(e *exchange, awaited bool) (done bool) {
 	case err == nil:
 		d.release() // an answer may never end
 		to.missed.Store(nil)
-		e.answer(took)
+		e.forwardResponse(took)
 		return true
 	case ctx.Err() != nil:
 		e.abandoned(took)

@@ -138,10 +138,10 @@ func TestARequestWaitsForAReplica(t *testing.T) {
 			r.route(before...)
 			c := r.client(1)
 			expect(t, c.post("/", "order"), "503")
-			answer := later(func() string { return c.post("/", "order") })
+			response := later(func() string { return c.post("/", "order") })
 			time.Sleep(4 * time.Second)
 			r.route(r.saying("b"))
-			expect(t, <-answer, "200 border")
+			expect(t, <-response, "200 border")
 		})
 	}
 }

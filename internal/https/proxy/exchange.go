@@ -14,9 +14,9 @@ type exchange struct {
 	target uint64
 	began  time.Time
 	// late is set if the replica was draining already. Such requests would keep it from ever stopping.
-	late     bool
-	answered atomic.Bool // the head of the answer has come
-	counted  atomic.Bool
+	late      bool
+	responded atomic.Bool // the head of the answer has come
+	counted   atomic.Bool
 }
 
 // track lists the exchange as open at its replica, until untrack.
@@ -39,15 +39,15 @@ func (e *exchange) count(took time.Duration, failed bool) {
 	}
 }
 
-// answer passes on the answer, whose head has come after took.
-func (e *exchange) answer(took time.Duration) {
-	e.answered.Store(true)
+// forwardResponse passes on the answer, whose head has come after took.
+func (e *exchange) forwardResponse(took time.Duration) {
+	e.responded.Store(true)
 	if e.req.Expired() {
 		e.abandoned(took)
 	} else {
 		now := e.began.Add(took)
 		e.to.times.add(e.target, took, now)
-		e.to.answered.Store(&now)
+		e.to.lastResponse.Store(&now)
 	}
 	if e.req.GRPC() {
 		defer func() { e.count(took, e.req.Failed()) }() // the status comes last
@@ -59,15 +59,15 @@ func (e *exchange) answer(took time.Duration) {
 
 // abandoned counts a request whose client has given up. Clients leave for many reasons, so few of these are errors.
 func (e *exchange) abandoned(waited time.Duration) {
-	last := e.to.answered.Load()
-	mute := last == nil || time.Since(*last) >= muteAfter
-	e.count(waited, waited >= minHang && e.req.Waits() && e.to.times.overdue(e.target, waited, mute))
+	last := e.to.lastResponse.Load()
+	unresponsive := last == nil || time.Since(*last) >= unresponsiveAfter
+	e.count(waited, waited >= minHang && e.req.Waits() && e.to.times.overdue(e.target, waited, unresponsive))
 }
 
 // countIfHanging counts a request that hangs, so that a patient client does not hide the failure.
 func (e *exchange) countIfHanging(now time.Time) {
 	waited := now.Sub(e.began)
-	if waited >= minOpenHang && !e.answered.Load() && e.req.Waits() && e.to.times.overdue(e.target, waited, false) {
+	if waited >= minOpenHang && !e.responded.Load() && e.req.Waits() && e.to.times.overdue(e.target, waited, false) {
 		e.count(waited, true)
 	}
 }

@@ -66,22 +66,22 @@ func (r *rig) failures() string {
 	return fmt.Sprintf("%d of %d.", sum.Errors, sum.Requests)
 }
 
-func TestWhichRequestsWithoutAnAnswerAreErrors(t *testing.T) {
+func TestWhichRequestsWithoutAResponseAreErrors(t *testing.T) {
 	const poll = "/?wait=25s"
 	for name, c := range map[string]struct {
 		before, meanwhile string // what the old and the new replica have answered
 		path, accept      string
-		patience          time.Duration
+		retryTimeout      time.Duration
 		errors            int
 	}{
-		"it was answered before":        {before: "/", path: "/", patience: 3 * time.Second, errors: 1},
-		"only one path hangs":           {before: "/", meanwhile: "/ok", path: "/", patience: 3 * time.Second, errors: 1},
-		"nothing is answered":           {path: "/", patience: 3 * time.Second, errors: 1},
-		"the visitor leaves quickly":    {before: "/", path: "/", patience: time.Second},
-		"a long poll":                   {before: poll, path: poll, patience: 20 * time.Second},
-		"a long poll with a new target": {before: poll, path: "/?n=2", patience: 20 * time.Second},
-		"a long poll without any end":   {meanwhile: "/ok", path: "/poll", patience: time.Hour},
-		"a silent event stream":         {before: "/", path: "/", accept: "text/event-stream", patience: time.Hour},
+		"it was answered before":        {before: "/", path: "/", retryTimeout: 3 * time.Second, errors: 1},
+		"only one path hangs":           {before: "/", meanwhile: "/ok", path: "/", retryTimeout: 3 * time.Second, errors: 1},
+		"nothing is answered":           {path: "/", retryTimeout: 3 * time.Second, errors: 1},
+		"the visitor leaves quickly":    {before: "/", path: "/", retryTimeout: time.Second},
+		"a long poll":                   {before: poll, path: poll, retryTimeout: 20 * time.Second},
+		"a long poll with a new target": {before: poll, path: "/?n=2", retryTimeout: 20 * time.Second},
+		"a long poll without any end":   {meanwhile: "/ok", path: "/poll", retryTimeout: time.Hour},
+		"a silent event stream":         {before: "/", path: "/", accept: "text/event-stream", retryTimeout: time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, r *rig) {
@@ -98,10 +98,10 @@ func TestWhichRequestsWithoutAnAnswerAreErrors(t *testing.T) {
 				r.TakeCounts()
 				req := newRequest("GET", c.path, nil)
 				req.Header.Set("Accept", c.accept)
-				ended := later(func() string { return client.within(c.patience, req) })
+				ended := later(func() string { return client.within(c.retryTimeout, req) })
 				requests := 1
 				if c.meanwhile != "" {
-					time.Sleep(c.patience - time.Second)
+					time.Sleep(c.retryTimeout - time.Second)
 					expect(t, client.get(c.meanwhile), "200")
 					requests++
 				}
@@ -202,7 +202,7 @@ func TestWhichRequestsHoldADrainingReplica(t *testing.T) {
 	})
 }
 
-func TestTheOnlyReplicaAnswersWhileItFinishesASlowRequest(t *testing.T) {
+func TestTheOnlyReplicaRespondsWhileItFinishesASlowRequest(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, r *rig) {
 		a, c := r.replica("a", scripted), r.client(2)
 		r.route(a)

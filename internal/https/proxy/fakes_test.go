@@ -62,7 +62,7 @@ type rig struct {
 
 // withoutShortLimits is for the real clock. The tests of these limits run in virtual time.
 func withoutShortLimits(l limits) limits {
-	l.head, l.patience, l.dial, l.redial = wait.Limit, wait.Limit, wait.Limit, wait.Limit
+	l.head, l.retryTimeout, l.dial, l.redial = wait.Limit, wait.Limit, wait.Limit, wait.Limit
 	return l
 }
 
@@ -162,10 +162,10 @@ func (r *rig) saying(task string) Replica {
 }
 
 // raw returns a replica that reads the head of one request on each connection, writes answer, and closes.
-func (r *rig) raw(task, answer string) Replica {
+func (r *rig) raw(task, response string) Replica {
 	return r.replica(task, func(w http.ResponseWriter, _ *http.Request) {
 		conn, _, _ := http.NewResponseController(w).Hijack()
-		_, _ = io.WriteString(conn, answer)
+		_, _ = io.WriteString(conn, response)
 		conn.Close()
 	})
 }

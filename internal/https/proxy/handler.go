@@ -54,7 +54,7 @@ func (p *Proxy) handle(w http.ResponseWriter, r *http.Request, from *clientConn)
 		d.w = noting
 		defer d.logRequest(route.service, noting, time.Now())
 	}
-	if s.evadesGuard(r.URL, route) {
+	if s.bypassesRestriction(r.URL, route) {
 		upstream.Refuse(d.w, r, http.StatusBadRequest, "this path could be read as one that is protected")
 		return
 	}

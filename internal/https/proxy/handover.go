@@ -23,7 +23,7 @@ func (d *delivery) hold() {
 			return
 		}
 	}
-	d.trouble = d.began.Add(min(time.Since(d.began), d.proxy.limits.handover-d.proxy.limits.patience))
+	d.timeoutFrom = d.began.Add(min(time.Since(d.began), d.proxy.limits.handover-d.proxy.limits.retryTimeout))
 }
 
 // release lets another request be held.

@@ -30,14 +30,14 @@ func TestAHandoverHoldsRequestsWithTheirBodies(t *testing.T) {
 		for _, body := range []string{"", "order", strings.Repeat("x", 3<<20)} {
 			inVirtualTime(t, func(t *testing.T, r *rig) {
 				r.handover(stopping)
-				answer := later(func() string { return r.client(version).post("/", body) })
+				response := later(func() string { return r.client(version).post("/", body) })
 				time.Sleep(9 * time.Second)
 				r.handover()
 				time.Sleep(9 * time.Second)
 				r.handover(refusing("b")) // it runs, and does not listen yet
 				time.Sleep(11 * time.Second)
 				r.handover(r.saying("b"))
-				expect(t, <-answer, "200 b"+body)
+				expect(t, <-response, "200 b"+body)
 				for _, c := range r.TakeCounts() {
 					if c.Errors > 0 {
 						t.Errorf("a request that was answered counts as an error: %+v", c)
@@ -82,11 +82,11 @@ func TestHowLongARequestIsHeld(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, r *rig) {
 				c.before(r)
-				answer := r.client(2).timed("order")
+				response := r.client(2).timed("order")
 				if time.Sleep(12 * time.Second); c.meanwhile != nil {
 					c.meanwhile(r)
 				}
-				expect(t, <-answer, c.want)
+				expect(t, <-response, c.want)
 			})
 		})
 	}

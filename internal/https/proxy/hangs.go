@@ -14,9 +14,9 @@ const (
 	// minHang is the least time after which a client that leaves has waited in vain. minOpenHang is the same for a
 	// client that stays, and that may still get its answer.
 	minHang, minOpenHang = 1500 * time.Millisecond, 10 * time.Second
-	// muteAfter is the time without any answer after which a replica is to blame also for unknown targets.
-	muteAfter = time.Minute
-	// A generation of answerTimes ends after so long, or with so many targets.
+	// unresponsiveAfter is the time without any answer after which a replica is to blame also for unknown targets.
+	unresponsiveAfter = time.Minute
+	// A generation of responseTimes ends after so long, or with so many targets.
 	generationTime, generationSize = 10 * time.Minute, 1024
 )
 
@@ -27,9 +27,9 @@ func targetOf(r *http.Request) uint64 {
 	return maphash.Comparable(targetSeed, [...]string{r.Method, r.Host, r.RequestURI})
 }
 
-// answerTimes has the longest times that the replicas of one service have lately taken to begin an answer. Only
+// responseTimes has the longest times that the replicas of one service have lately taken to begin an answer. Only
 // answers make it forget, so it keeps what it knows while all requests hang.
-type answerTimes struct {
+type responseTimes struct {
 	mu              sync.Mutex
 	began           time.Time // of recent
 	recent, earlier generation
@@ -40,7 +40,7 @@ type generation struct {
 	longest  time.Duration
 }
 
-func (a *answerTimes) add(target uint64, took time.Duration, now time.Time) {
+func (a *responseTimes) add(target uint64, took time.Duration, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.recent.byTarget) >= generationSize || now.Sub(a.began) >= generationTime {
@@ -52,7 +52,7 @@ func (a *answerTimes) add(target uint64, took time.Duration, now time.Time) {
 
 // overdue reports whether a request has waited twice as long as any answer for its target took. If there was none, the
 // request may be a long poll. It is then overdue only if its replica is mute, and by the times of all targets.
-func (a *answerTimes) overdue(target uint64, waited time.Duration, mute bool) bool {
+func (a *responseTimes) overdue(target uint64, waited time.Duration, unresponsive bool) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	recent, isRecent := a.recent.byTarget[target]
@@ -60,5 +60,5 @@ func (a *answerTimes) overdue(target uint64, waited time.Duration, mute bool) bo
 	if isRecent || isEarlier {
 		return waited > 2*max(recent, earlier)
 	}
-	return mute && waited > 2*max(a.recent.longest, a.earlier.longest)
+	return unresponsive && waited > 2*max(a.recent.longest, a.earlier.longest)
 }

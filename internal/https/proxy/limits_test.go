@@ -156,11 +156,11 @@ func TestIdleConnectionsToReplicasAreClosedWithinTwoSeconds(t *testing.T) {
 		replica, ln := r.listen("a")
 		r.route(replica)
 		c := r.client(1)
-		answer := later(func() string { return c.get("/") })
+		response := later(func() string { return c.get("/") })
 		conn := must(ln.Accept())
 		must(http.ReadRequest(bufio.NewReader(conn)))
 		must(io.WriteString(conn, "HTTP/1.1 204 No Content\r\n\r\n"))
-		expect(t, <-answer, "204")
+		expect(t, <-response, "204")
 		_ = conn.SetReadDeadline(time.Now().Add(1900 * time.Millisecond))
 		if _, err := conn.Read(make([]byte, 1)); err != io.EOF {
 			t.Errorf("the connection is still open: %v", err)

@@ -56,7 +56,7 @@ func (c *clientConn) setAddr(addr net.Addr) {
 func (c *clientConn) Read(p []byte) (int, error) {
 	if c.mayAnnounce {
 		c.mayAnnounce = false
-		if err := c.readAnnouncement(); err != nil {
+		if err := c.readProxyHeader(); err != nil {
 			_ = c.Close() // nothing may be read after half an announcement
 			return 0, err
 		}
@@ -69,9 +69,9 @@ func (c *clientConn) Read(p []byte) (int, error) {
 	return c.Conn.Read(p)
 }
 
-// readAnnouncement reads the header of the PROXY protocol, if there is one. The server's deadline for the handshake or
+// readProxyHeader reads the header of the PROXY protocol, if there is one. The server's deadline for the handshake or
 // the first request holds for it too.
-func (c *clientConn) readAnnouncement() error {
+func (c *clientConn) readProxyHeader() error {
 	r := bufio.NewReaderSize(c.Conn, 256)
 	header, err := proxyproto.Read(r)
 	if err != nil && !errors.Is(err, proxyproto.ErrNoProxyProtocol) {

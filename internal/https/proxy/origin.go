@@ -18,7 +18,7 @@ func (rs *routes) originOf(r *http.Request, peer netip.Addr, peerText string) (u
 		o.Proto = "https"
 	}
 	trusted := rs.trusts(peer)
-	removeClaims(r.Header, trusted)
+	removeUntrustedHeaders(r.Header, trusted)
 	if !trusted {
 		return o, peer
 	}
@@ -68,10 +68,10 @@ var addressHeaders = []string{
 	"Fastly-Client-Ip",
 }
 
-// removeClaims removes the headers that programs take for the word of their proxy, except those that a trusted peer may
+// removeUntrustedHeaders removes the headers that programs take for the word of their proxy, except those that a trusted peer may
 // have set. Few balancers look at Forwarded, so it is the client's. Programs that get headers as variables cannot tell
 // an underscore from a hyphen, but balancers can.
-func removeClaims(h http.Header, trusted bool) {
+func removeUntrustedHeaders(h http.Header, trusted bool) {
 	for name := range h {
 		read := name
 		if strings.Contains(name, "_") {

@@ -69,13 +69,13 @@ func TestBodiesOfAllSizesOnOneConnection(t *testing.T) {
 	})
 }
 
-func TestAnswersArriveAsTheReplicaGaveThem(t *testing.T) {
+func TestResponsesArriveAsTheReplicaGaveThem(t *testing.T) {
 	const ok = "HTTP/1.1 200 OK\r\nConnection: close\r\n"
 	const chunked = ok + "Transfer-Encoding: chunked\r\n"
 	bothVersions(t, func(t *testing.T, version int) {
 		r := onLoopback(t)
 		c := r.client(version)
-		for _, tc := range []struct{ method, answer, want, header, trailer string }{
+		for _, tc := range []struct{ method, response, want, header, trailer string }{
 			{"GET", ok + "Content-Length: 6\r\nSet-Cookie: a\r\nSet-Cookie: b\r\n\r\n<html>", "200 <html>",
 				"map[Content-Length:[6] Set-Cookie:[a b]]", "map[]"},
 			{"HEAD", ok + "Content-Length: 6\r\n\r\n", "200", "map[Content-Length:[6]]", "map[]"},
@@ -91,7 +91,7 @@ func TestAnswersArriveAsTheReplicaGaveThem(t *testing.T) {
 			{"POST", "SSH-2.0\r\n", "502", "", ""},
 			{"POST", ok + "A: " + strings.Repeat("a", 1<<20+8<<10) + "\r\n\r\n", "502", "", ""},
 		} {
-			r.route(r.raw("a", tc.answer))
+			r.route(r.raw("a", tc.response))
 			resp, err := c.RoundTrip(newRequest(tc.method, "/", nil))
 			expect(t, summary(resp, err), tc.want)
 			if err == nil {
@@ -172,7 +172,7 @@ func TestAShortBodyGetsItsLength(t *testing.T) {
 	})
 }
 
-func TestAShortAnswerIsHeldBackOnlyBriefly(t *testing.T) {
+func TestAShortResponseIsHeldBackOnlyBriefly(t *testing.T) {
 	bothVersions(t, func(t *testing.T, version int) {
 		inVirtualTime(t, func(t *testing.T, r *rig) {
 			r.route(r.replica("a", func(w http.ResponseWriter, _ *http.Request) {
@@ -211,7 +211,7 @@ func TestEarlyHints(t *testing.T) {
 }
 
 // What is left of a refused upload must not be taken for a request, by the proxy or by the replica.
-func TestAnAnswerBeforeTheEndOfAnUpload(t *testing.T) {
+func TestAResponseBeforeTheEndOfAnUpload(t *testing.T) {
 	r := onLoopback(t)
 	r.route(r.replica("a", func(w http.ResponseWriter, req *http.Request) {
 		if req.Method == "POST" {

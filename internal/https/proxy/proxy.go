@@ -43,7 +43,7 @@ type limits struct {
 	doubt        time.Duration // see upstream.Options
 	hold         time.Duration // see upstream.Options
 	lastResort   time.Duration // for which a replica drains until it gets the requests that no other one can take
-	patience     time.Duration // of a request that finds no replica
+	retryTimeout time.Duration // of a request that finds no replica
 	handover     time.Duration // the same while the cluster replaces the only replica
 	dial         time.Duration // for the first attempt to connect to a replica; a machine without power says nothing
 	redial       time.Duration // when all replicas have failed once
@@ -58,7 +58,7 @@ var defaultLimits = limits{
 	doubt:        time.Second,
 	hold:         250 * time.Millisecond,
 	lastResort:   3 * time.Second,
-	patience:     5 * time.Second,
+	retryTimeout: 5 * time.Second,
 	handover:     protocol.HandoverLimit,
 	dial:         500 * time.Millisecond,
 	redial:       3 * time.Second,
@@ -99,7 +99,7 @@ func New(o Options) *Proxy {
 func (p *Proxy) Apply(t Table) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	times := map[string]*answerTimes{} // by service
+	times := map[string]*responseTimes{} // by service
 	for key, r := range p.replicas {
 		r.listed, times[key.service] = false, r.times
 	}
@@ -110,7 +110,7 @@ func (p *Proxy) Apply(t Table) error {
 		r := p.replicas[key]
 		if r == nil {
 			if times[service] == nil {
-				times[service] = &answerTimes{}
+				times[service] = &responseTimes{}
 			}
 			r = newReplica(key, p.dial)
 			r.times = times[service]

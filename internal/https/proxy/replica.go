@@ -27,14 +27,14 @@ type replicaKey struct {
 type replica struct {
 	task    string
 	backend *upstream.Backend
-	listed  bool         // in the present table; guarded by Proxy.mu
-	times   *answerTimes // of its service
+	listed  bool           // in the present table; guarded by Proxy.mu
+	times   *responseTimes // of its service
 
-	open     atomic.Int64
-	failing  atomic.Bool               // at least two of the last eight requests were errors
-	missed   atomic.Pointer[time.Time] // when it could not be reached; nil after an answer
-	answered atomic.Pointer[time.Time] // when its last answer began
-	draining atomic.Pointer[time.Time] // since when it drains; nil if it does not
+	open         atomic.Int64
+	failing      atomic.Bool               // at least two of the last eight requests were errors
+	missed       atomic.Pointer[time.Time] // when it could not be reached; nil after an answer
+	lastResponse atomic.Pointer[time.Time] // when its last answer began
+	draining     atomic.Pointer[time.Time] // since when it drains; nil if it does not
 	// failures never recovers, so that a replica which fails every other request cannot fill the log.
 	failures logthrottle.Failure
 

@@ -30,7 +30,7 @@ type host struct {
 	chain, key  []byte // from which certificate was made
 	certificate *tls.Certificate
 	routes      []*route // the longest path is first
-	guarded     bool     // one of the routes is
+	restricted  bool     // one of the routes is
 }
 
 func (r Replica) serves() bool { return !r.Draining && !r.Unreachable }
@@ -59,7 +59,7 @@ func compile(t Table, old *routes, replicaOf replicaFinder) (*routes, error) {
 		if was := old.hosts[listed.Name].route(listed.Path); was != nil && reflect.DeepEqual(was.listed, listed) {
 			r.changed = was.changed
 		}
-		s.routes, s.guarded = append(s.routes, r), s.guarded || r.guarded
+		s.routes, s.restricted = append(s.routes, r), s.restricted || r.restricted
 	}
 	for i, rules := range t.Rules { // after the routes, which win if an older version has stored both
 		for _, d := range rules.Redirects {

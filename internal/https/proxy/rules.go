@@ -44,14 +44,14 @@ func (d *delivery) admit(rules *Rules) bool {
 	case rules.Allow != nil && !slices.ContainsFunc(rules.Allow, func(p netip.Prefix) bool { return p.Contains(client) }):
 		upstream.Refuse(d.w, d.r, http.StatusForbidden,
 			"access to this domain is denied for your IP address, "+client.String())
-	case rules.Logins == nil || d.logIn(rules.Logins):
+	case rules.Logins == nil || d.checkBasicAuth(rules.Logins):
 		d.admitted = rules
 	}
 	return d.admitted == rules
 }
 
-// logIn checks the request's password, and keeps it from the replica.
-func (d *delivery) logIn(logins htpasswd.File) bool {
+// checkBasicAuth checks the request's password, and keeps it from the replica.
+func (d *delivery) checkBasicAuth(logins htpasswd.File) bool {
 	user, password, given := d.user, d.password, true
 	if user == "" {
 		user, password, given = d.r.BasicAuth()

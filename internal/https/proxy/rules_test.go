@@ -100,7 +100,7 @@ func TestAllowedClients(t *testing.T) {
 	}
 }
 
-func TestNoSpellingReachesAGuardedPathThroughAnotherService(t *testing.T) {
+func TestNoSpellingReachesARestrictedPathThroughAnotherService(t *testing.T) {
 	r := onLoopback(t)
 	table := r.ruled(Rules{Logins: annsLogin, Domains: []cluster.Domain{{Name: shop, Path: "/admin"}}})
 	table.Routes = []Route{
@@ -130,14 +130,14 @@ func FuzzLoosely(f *testing.F) {
 	f.Add("/a;b/%2e%2E\\c")
 	f.Fuzz(func(t *testing.T, path string) {
 		u, err := url.ParseRequestURI(path)
-		if read, climbs := loosely(path); err == nil && path[0] == '/' && within(cleanPath(u.Path), "/admin") &&
+		if read, climbs := lenientPath(path); err == nil && path[0] == '/' && within(cleanPath(u.Path), "/admin") &&
 			!climbs && !within(read, "/admin") {
 			t.Errorf("%q is read as %q", path, read)
 		}
 	})
 }
 
-func TestAGuardedRouteIsClosedWithoutItsRules(t *testing.T) {
+func TestARestrictedRouteIsClosedWithoutItsRules(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, r *rig) {
 		c, table := r.client(1), r.table()
 		table.Routes[0].Restricted, table.Routes[0].Behind = true, []Replica{r.saying("a")}

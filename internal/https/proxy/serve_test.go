@@ -97,7 +97,7 @@ func TestSuccessorsTakeOverUnderLoad(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var clients sync.WaitGroup
 	var transports []client
-	var answered atomic.Int64
+	var responded atomic.Int64
 	for i := range 4 {
 		c := r.client(1 + i%2)
 		transports = append(transports, c)
@@ -105,12 +105,12 @@ func TestSuccessorsTakeOverUnderLoad(t *testing.T) {
 			for ctx.Err() == nil {
 				// Go's client repeats a POST only if it was certainly not processed, as GOAWAY tells.
 				expect(t, summary(c.RoundTrip(newRequest("POST", "/", strings.NewReader("!")))), "200 a!")
-				answered.Add(1)
+				responded.Add(1)
 			}
 		})
 	}
 	for range 3 {
-		for before := answered.Load(); answered.Load() < before+20; {
+		for before := responded.Load(); responded.Load() < before+20; {
 			time.Sleep(time.Millisecond)
 		}
 		next := &rig{Proxy: New(Options{}), t: t}

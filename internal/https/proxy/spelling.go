@@ -14,11 +14,11 @@ var (
 	parameters  = regexp.MustCompile(`;[^/]*`)
 )
 
-// evadesGuard reports whether a program could read a path that leads to chosen as one that another service guards. The
+// bypassesRestriction reports whether a program could read a path that leads to chosen as one that another service guards. The
 // two services may well run the same program, and /Admin;x is /admin to some.
-func (s *host) evadesGuard(u *url.URL, chosen *route) bool {
-	isOther := func(r *route) bool { return r.guarded && r.service != chosen.service }
-	if !s.guarded || !slices.ContainsFunc(s.routes, isOther) {
+func (s *host) bypassesRestriction(u *url.URL, chosen *route) bool {
+	isOther := func(r *route) bool { return r.restricted && r.service != chosen.service }
+	if !s.restricted || !slices.ContainsFunc(s.routes, isOther) {
 		return false
 	}
 	raw := upstream.RawPath(u)
@@ -27,7 +27,7 @@ func (s *host) evadesGuard(u *url.URL, chosen *route) bool {
 		spellings = append(spellings, parameters.ReplaceAllString(raw, ""))
 	}
 	for _, spelling := range spellings {
-		path, climbs := loosely(spelling)
+		path, climbs := lenientPath(spelling)
 		if climbs { // programs disagree on where that leads, and browsers never send it
 			return true
 		}
@@ -40,8 +40,8 @@ func (s *host) evadesGuard(u *url.URL, chosen *route) bool {
 	return false
 }
 
-// loosely reads a path as the most lenient programs do. It reports whether the path has a segment such as "..".
-func loosely(path string) (read string, climbs bool) {
+// lenientPath reads a path as the most lenient programs do. It reports whether the path has a segment such as "..".
+func lenientPath(path string) (read string, climbs bool) {
 	for range 3 { // each program on the way may decode once more
 		if !strings.Contains(path, "%") {
 			break

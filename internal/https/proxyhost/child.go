@@ -73,7 +73,7 @@ type child struct {
 func runChild(binary, plainText, secureText string, log *slog.Logger) error {
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGPIPE)
 	terminated, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
-	if err := giveUpRoot(); err != nil {
+	if err := dropPrivileges(); err != nil {
 		return fmt.Errorf("become user %d: %w", nobody, err)
 	}
 	plain, _ := strconv.Atoi(plainText)
@@ -113,9 +113,9 @@ func runChild(binary, plainText, secureText string, log *slog.Logger) error {
 	return <-ended
 }
 
-// giveUpRoot leaves no capability. The process has started as root, because other users may not read the binary. The
+// dropPrivileges leaves no capability. The process has started as root, because other users may not read the binary. The
 // daemon has set no_new_privs.
-func giveUpRoot() error {
+func dropPrivileges() error {
 	_ = os.WriteFile("/proc/self/comm", []byte(processName), 0) // ps and ss would show "exe"
 	if limit := (syscall.Rlimit{}); syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) == nil && limit.Max < openFiles {
 		// In a container this may be forbidden. Go has then raised the limit as far as is allowed.

@@ -94,7 +94,7 @@ type round struct {
 	takeLogs bool
 	expected bool                       // see ExpectTable
 	check    uint64                     // see protocol.Sites
-	answer   func(protocol.ProxyStatus) // of the check
+	respond  func(protocol.ProxyStatus) // of the check
 	done     []func()                   // called at the end, in this order
 }
 
@@ -192,15 +192,15 @@ func (h *Host) finish(r *round, st Status, taken reply) {
 	}
 	h.mu.Unlock()
 	if r.check != 0 {
-		answer, err := protocol.ProxyStatus{Check: r.check}, st.Err
+		respond, err := protocol.ProxyStatus{Check: r.check}, st.Err
 		if !st.Wanted {
 			err = testPorts(slices.Concat(h.cfg.plain, h.cfg.secure), publishedPorts(r.services))
 		}
 		if err != nil {
-			answer.Err = err.Error()
-			_, answer.PortTaken = errors.AsType[*portTakenError](err)
+			respond.Err = err.Error()
+			_, respond.PortTaken = errors.AsType[*portTakenError](err)
 		}
-		r.answer(answer)
+		r.respond(respond)
 	}
 	for _, done := range r.done {
 		done()
@@ -266,12 +266,12 @@ func (h *Host) SetUnreachable(nodeIDs map[string]bool) {
 }
 
 // UpdateSites applies a leader's message. answer is called if the message has a check, unless a later one replaces it.
-func (h *Host) UpdateSites(update *protocol.Sites, answer func(protocol.ProxyStatus)) {
+func (h *Host) UpdateSites(update *protocol.Sites, respond func(protocol.ProxyStatus)) {
 	h.change(func() {
 		h.next.table.updateCertificates(update)
 		h.rulesChanged.Send()
 		if update.Check != 0 {
-			h.next.check, h.next.answer = update.Check, answer
+			h.next.check, h.next.respond = update.Check, respond
 		}
 	})
 }

@@ -89,9 +89,9 @@ func (m *machine) sendCertificates(s protocol.Sites) { m.UpdateSites(&s, nil) }
 
 // check returns the answer to a check.
 func (m *machine) check(n uint64) protocol.ProxyStatus {
-	answer := make(chan protocol.ProxyStatus)
-	m.UpdateSites(&protocol.Sites{Check: n}, func(st protocol.ProxyStatus) { answer <- st })
-	return <-answer
+	response := make(chan protocol.ProxyStatus)
+	m.UpdateSites(&protocol.Sites{Check: n}, func(st protocol.ProxyStatus) { response <- st })
+	return <-response
 }
 
 // route returns when the services are acknowledged.

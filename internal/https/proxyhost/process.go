@@ -21,7 +21,7 @@ import (
 const (
 	self = "/proc/self/exe" // also after an upgrade has replaced the file
 	// A proxy that does not answer for patience ticks hangs. A pause of the whole machine counts as one tick.
-	patience = 10
+	timeoutTicks = 10
 	// socketSuffix follows the pid in the name of a control socket. The daemon gives the name, because it must not
 	// send signals to a pid that a process without root has told it. packaging/preremove.sh reads these names too.
 	socketSuffix = ".sock"
@@ -191,10 +191,10 @@ func (p *process) readReplies(in *json.Decoder) {
 }
 
 // watch kills the process if the returned function is not called in time. The end of ctx only ends the connection.
-func (p *process) watch(ctx context.Context, tick time.Duration) (answered func()) {
+func (p *process) watch(ctx context.Context, tick time.Duration) (responded func()) {
 	done := make(chan struct{})
 	go func() {
-		for range patience {
+		for range timeoutTicks {
 			select {
 			case <-done:
 				return

@@ -9,19 +9,19 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
-// TestAProxyWithoutRulesGetsNoReplicaOfAGuardedDomain reads each table as the proxy of commit 7eaade2a does.
-func TestAProxyWithoutRulesGetsNoReplicaOfAGuardedDomain(t *testing.T) {
+// TestAProxyWithoutRulesGetsNoReplicaOfARestrictedDomain reads each table as the proxy of commit 7eaade2a does.
+func TestAProxyWithoutRulesGetsNoReplicaOfARestrictedDomain(t *testing.T) {
 	root, admin := []cluster.Domain{{Name: "a.test"}}, []cluster.Domain{{Name: "a.test", Path: "/admin"}}
 	open := protocol.MeshService{Domains: root, Backends: []protocol.Backend{{Addr: "10.0.0.1", ExposedPort: 80}}}
-	stale, guarded := open, protocol.MeshService{Domains: admin, Guarded: true}
-	stale.Domains, guarded.Backends = admin, []protocol.Backend{{Addr: "10.0.0.2", GuardedPorts: []uint16{80}}}
+	stale, restricted := open, protocol.MeshService{Domains: admin, Guarded: true}
+	stale.Domains, restricted.Backends = admin, []protocol.Backend{{Addr: "10.0.0.2", GuardedPorts: []uint16{80}}}
 	rules := []protocol.DomainRules{{ServiceID: "s", Domains: admin, Logins: map[string]string{"ann": "hash"}}}
 	for name, c := range map[string]struct {
 		services []protocol.MeshService
 		rules    []protocol.DomainRules
 	}{
-		"routes and rules":                {[]protocol.MeshService{open, guarded}, rules},
-		"the rules have not come":         {[]protocol.MeshService{open, guarded}, nil},
+		"routes and rules":                {[]protocol.MeshService{open, restricted}, rules},
+		"the rules have not come":         {[]protocol.MeshService{open, restricted}, nil},
 		"saved routes without the guard":  {[]protocol.MeshService{open, stale}, rules},
 		"saved routes without the domain": {[]protocol.MeshService{open}, rules},
 	} {

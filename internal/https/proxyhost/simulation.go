@@ -22,7 +22,7 @@ func (h *Host) runSimulation(ctx context.Context) error {
 		r := h.takeRound()
 		h.cfg.Simulation.Apply(*r.table.forProxies())
 		if r.check != 0 {
-			r.answer(protocol.ProxyStatus{Check: r.check})
+			r.respond(protocol.ProxyStatus{Check: r.check})
 		}
 		for _, done := range r.done {
 			done()

@@ -116,11 +116,11 @@ func (s *supervisor) awaitTable(expected bool) {
 func (s *supervisor) upToDate() bool { return s.current != nil && s.current.Binary == s.cfg.binary }
 
 // update calls all processes at the same time. It returns the counts and logs that ask asks for.
-func (s *supervisor) update(ctx context.Context, t table, ask request) (all reply) {
+func (s *supervisor) update(ctx context.Context, t table, base request) (all reply) {
 	replies := make([]reply, len(s.processes))
 	var calls sync.WaitGroup
 	for i, p := range s.processes {
-		req := ask
+		req := base
 		if t.known() && p.sent != t.versions {
 			req.Table = t.forProxies()
 			if req.KeepSites = p.sent.certificates == t.certificates; req.KeepSites {

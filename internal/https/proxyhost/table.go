@@ -85,13 +85,13 @@ func (t *table) forProxies() *proxy.Table {
 					Name: d.Name, Path: d.Path, ServiceID: rules.ServiceID,
 				})
 			}
-			guard(&sent.Routes[i])
+			restrict(&sent.Routes[i])
 		}
 	}
 	return &sent
 }
 
-func guard(r *proxy.Route) {
+func restrict(r *proxy.Route) {
 	if !r.Restricted {
 		r.Restricted, r.Behind, r.Replicas = true, r.Replicas, nil
 	}
@@ -116,7 +116,7 @@ func routesOf(services []protocol.MeshService, unreachable map[string]bool) (rou
 				}
 			}
 			if s.Guarded {
-				guard(&r)
+				restrict(&r)
 			}
 			routes = append(routes, r)
 		}

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// silence is how long a node may say nothing, before the others go on without it.
-const silence = 15 * time.Second
+// idleTimeout is how long a node may say nothing, before the others go on without it.
+const idleTimeout = 15 * time.Second
 
 // Source is one node's answer to a [Query].
 type Source struct {
@@ -87,7 +87,7 @@ func (s *stream) read(ctx context.Context, follow bool) {
 func (s *stream) decode(ctx context.Context, follow bool, send func(Entry)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	watch := time.AfterFunc(silence, cancel)
+	watch := time.AfterFunc(idleTimeout, cancel)
 	defer watch.Stop()
 	body, err := s.Open(ctx)
 	if err == nil {
@@ -102,7 +102,7 @@ func (s *stream) decode(ctx context.Context, follow bool, send func(Entry)) erro
 			if send(e); e.isMark() && !follow {
 				return nil
 			}
-			watch.Reset(silence)
+			watch.Reset(idleTimeout)
 		}
 	}
 	return errors.New("it no longer answers")

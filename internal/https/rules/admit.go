@@ -46,15 +46,15 @@ func Warnings(snap *cluster.Snapshot, spec swarm.ServiceSpec, old map[string]str
 		}
 		return warnings
 	}
-	for _, guard := range []*settings.Setting{settings.DomainPassword, settings.DomainAllow} {
-		switch _, listed := spec.Labels[guard.Label]; {
-		case guard.Text(spec.Labels) != "":
-		case guard.Text(old) != "":
-			warn("the domains of service %s are no longer protected by --%s", spec.Name, guard.Name)
+	for _, restriction := range []*settings.Setting{settings.DomainPassword, settings.DomainAllow} {
+		switch _, listed := spec.Labels[restriction.Label]; {
+		case restriction.Text(spec.Labels) != "":
+		case restriction.Text(old) != "":
+			warn("the domains of service %s are no longer protected by --%s", spec.Name, restriction.Name)
 		case listed: // an older version has stored it
-			warn("the label %s of service %s is empty, so it does not restrict access", guard.Label, spec.Name)
+			warn("the label %s of service %s is empty, so it does not restrict access", restriction.Label, spec.Name)
 		default:
-			warnings = append(warnings, leftBehind(snap, spec, old, guard)...)
+			warnings = append(warnings, lostRestrictions(snap, spec, old, restriction)...)
 		}
 	}
 	if cluster.HasGuardedDomain(spec.Labels) && spec.EndpointSpec != nil {

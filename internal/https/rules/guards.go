@@ -68,11 +68,11 @@ func Flag(label string) string {
 }
 
 // Kept tells the user of the guards that a service has kept against a request.
-func Kept(service string, guards []string, why string) (notes []string) {
-	for _, guard := range guards {
+func Kept(service string, restrictions []string, why string) (notes []string) {
+	for _, restriction := range restrictions {
 		notes = append(notes, fmt.Sprintf("service %s keeps the access restriction %s, because %s; "+
 			"an administrator can change that with 'miniswarm service update %[2]s VALUE %[1]s'",
-			service, Flag(guard), why))
+			service, Flag(restriction), why))
 	}
 	return notes
 }
@@ -114,18 +114,18 @@ func LastOwner(snap *cluster.Snapshot, stack string, d cluster.Domain) (then *sw
 	return then, nil
 }
 
-// leftBehind says which new routes of a spec had a guard at their last service. old has the labels before.
-func leftBehind(snap *cluster.Snapshot, spec swarm.ServiceSpec, old map[string]string, guard *settings.Setting) (
+// lostRestrictions says which new routes of a spec had a guard at their last service. old has the labels before.
+func lostRestrictions(snap *cluster.Snapshot, spec swarm.ServiceSpec, old map[string]string, restriction *settings.Setting) (
 	texts []string,
 ) {
 	for _, d := range domain.Of(&spec) {
 		if slices.ContainsFunc(domain.InLabels(old), d.SameRoute) {
 			continue
 		}
-		if then, _ := LastOwner(snap, spec.Labels[stacklabel.Key], d); then != nil && guard.Text(then.Labels) != "" {
+		if then, _ := LastOwner(snap, spec.Labels[stacklabel.Key], d); then != nil && restriction.Text(then.Labels) != "" {
 			texts = append(texts, fmt.Sprintf("%s is no longer protected by --%s, as it was at service %s: "+
 				"give service %s that access restriction too, unless this is intended",
-				d.URL(), guard.Name, then.Name, spec.Name))
+				d.URL(), restriction.Name, then.Name, spec.Name))
 		}
 	}
 	return texts
@@ -145,16 +145,16 @@ func OpenPaths(snap *cluster.Snapshot) (texts []string) {
 // openPathsBeside is OpenPaths for the paths in which one spec has a part.
 func openPathsBeside(snap *cluster.Snapshot, spec swarm.ServiceSpec) (texts []string) {
 	for other := range snap.Services() {
-		guarded, open := &spec, &other.Spec
-		if !cluster.HasGuardedDomain(guarded.Labels) {
-			guarded, open = open, guarded
+		restricted, open := &spec, &other.Spec
+		if !cluster.HasGuardedDomain(restricted.Labels) {
+			restricted, open = open, restricted
 		}
 		if other.Spec.Name == spec.Name ||
-			!cluster.HasGuardedDomain(guarded.Labels) || cluster.HasGuardedDomain(open.Labels) {
+			!cluster.HasGuardedDomain(restricted.Labels) || cluster.HasGuardedDomain(open.Labels) {
 			continue
 		}
 		for _, d := range domain.Of(open) {
-			for _, parent := range domain.Of(guarded) {
+			for _, parent := range domain.Of(restricted) {
 				if domain.Covers(parent, d) && !parent.SameRoute(d) { // the same route is being handed over
 					texts = append(texts, fmt.Sprintf("%s is open to everyone, although %s is protected: "+
 						"give its service --domain-password or --domain-allow too, unless it is meant to be open",

@@ -92,14 +92,14 @@ func Users(snap *cluster.Snapshot, k cluster.Kind, name string) (users []string)
 
 // Logs returns the services that a domain or a service's name means: those with a log, and those without. host is empty
 // for a service. A name without a path means all its paths.
-func Logs(snap *cluster.Snapshot, name string) (logged, silent []*cluster.Service, host string) {
+func Logs(snap *cluster.Snapshot, name string) (logged, unlogged []*cluster.Service, host string) {
 	asked, _ := domain.Parse(name) // none for most names of services
-	isAsked := func(d cluster.Domain) bool {
+	isRequested := func(d cluster.Domain) bool {
 		return len(asked) == 1 && d.Name == asked[0].Name && (asked[0].Path == "" || d.Path == asked[0].Path)
 	}
 	for svc := range snap.Services() {
 		switch {
-		case slices.ContainsFunc(domain.Claimed(&svc.Spec), isAsked):
+		case slices.ContainsFunc(domain.Claimed(&svc.Spec), isRequested):
 			host = asked[0].Name
 		case !strings.EqualFold(svc.Spec.Name, name) || !cluster.HasDomain(svc.Spec.Labels):
 			continue
@@ -107,8 +107,8 @@ func Logs(snap *cluster.Snapshot, name string) (logged, silent []*cluster.Servic
 		if settings.DomainLog.Bool(svc.Spec.Labels) {
 			logged = append(logged, svc)
 		} else {
-			silent = append(silent, svc)
+			unlogged = append(unlogged, svc)
 		}
 	}
-	return logged, silent, host
+	return logged, unlogged, host
 }

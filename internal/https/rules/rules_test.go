@@ -11,7 +11,7 @@ import (
 )
 
 // An older manager stores such labels unchecked. Without its list or its logins, the domain would be open to everybody.
-func TestAGuardThatCannotBeReadClosesTheDomain(t *testing.T) {
+func TestARestrictionThatCannotBeReadClosesTheDomain(t *testing.T) {
 	for _, c := range []struct{ name, allow, password, clients, cause string }{
 		{"no guard", "", "", "[]", ""},
 		{"a list", "192.0.2.7, 10.1.0.0/16", "", "[192.0.2.7/32 10.1.0.0/16]", ""},

@@ -31,10 +31,10 @@ type conn struct {
 	reader *bufio.Reader // reads from the conn itself
 	cut    func()        // closes it
 
-	left     int64     // bytes that Read may still return
-	received bool      // something has arrived for this request
-	failure  error     // of Read; the parser of answers does not always pass it on
-	answered time.Time // when the last head arrived
+	left         int64     // bytes that Read may still return
+	received     bool      // something has arrived for this request
+	failure      error     // of Read; the parser of answers does not always pass it on
+	lastResponse time.Time // when the last head arrived
 
 	doubt   time.Duration // see watch
 	probing bool
@@ -55,7 +55,7 @@ func (c *conn) Close() error {
 	return nil
 }
 
-func (c *conn) expired() bool { return time.Since(c.answered) >= idleLimit }
+func (c *conn) expired() bool { return time.Since(c.lastResponse) >= idleLimit }
 
 func (c *conn) Read(p []byte) (int, error) {
 	if c.left <= 0 {
@@ -107,7 +107,7 @@ func (c *conn) probe(every, limit time.Duration) {
 func (c *conn) readHead(r *http.Request) (*http.Response, error) {
 	c.left = maxHead
 	resp, err := http.ReadResponse(c.reader, r)
-	c.left, c.answered = math.MaxInt64, time.Now()
+	c.left, c.lastResponse = math.MaxInt64, time.Now()
 	if c.failure != nil {
 		return nil, c.failure
 	}

@@ -23,8 +23,8 @@ func (q *Request) GRPC() bool { return q.grpc }
 // Expired reports whether the answer only says that the deadline of a gRPC call has passed. The client has chosen that.
 func (q *Request) Expired() bool { return q.grpcStatus == "4" }
 
-// isServerFault reports whether a gRPC status is Unknown, Unimplemented, Internal, Unavailable or DataLoss.
-func isServerFault(status string) bool {
+// isServerError reports whether a gRPC status is Unknown, Unimplemented, Internal, Unavailable or DataLoss.
+func isServerError(status string) bool {
 	return slices.Contains([]string{"2", "12", "13", "14", "15"}, status)
 }
 

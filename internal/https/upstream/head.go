@@ -22,9 +22,9 @@ func wellFormed(r *http.Request) bool {
 		!strings.Contains(r.URL.RawQuery, " ") && httpguts.ValidHostHeader(r.Host)
 }
 
-// ofOneHop reports whether a header concerns only the connection on which it came. connection is the header of that
+// isHopByHop reports whether a header concerns only the connection on which it came. connection is the header of that
 // name, which can list more.
-func ofOneHop(name string, connection []string) bool {
+func isHopByHop(name string, connection []string) bool {
 	switch name {
 	case "Connection", "Proxy-Connection", "Keep-Alive", "Proxy-Authenticate", "Proxy-Authorization", "Te", "Trailer",
 		"Transfer-Encoding", "Upgrade":
@@ -52,7 +52,7 @@ func (q *Request) headers() iter.Seq2[string, string] {
 			case "Expect": // net/http has answered it, or will
 				continue
 			}
-			if ofOneHop(name, connection) {
+			if isHopByHop(name, connection) {
 				continue
 			}
 			for _, value := range values {
@@ -104,7 +104,7 @@ func namesOf(h http.Header) string { return strings.Join(slices.Sorted(maps.Keys
 func copyHeaders(to, from http.Header) {
 	connection := from["Connection"]
 	for name, values := range from {
-		if !ofOneHop(name, connection) {
+		if !isHopByHop(name, connection) {
 			to[name] = values
 		}
 	}

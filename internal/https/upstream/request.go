@@ -140,7 +140,7 @@ func (q *Request) Repeatable() bool { return q.in.ContentLength == 0 && safeMeth
 
 // Failed reports whether the answer blames the backend, after Send has succeeded. For gRPC, that may show only after
 // Answer.
-func (q *Request) Failed() bool { return q.status >= 500 || isServerFault(q.grpcStatus) }
+func (q *Request) Failed() bool { return q.status >= 500 || isServerError(q.grpcStatus) }
 
 // Send sends the request to a backend and waits for the head of the answer. For a repeatable request it also waits
 // for a body of up to 64 KiB, so that the client has seen nothing if the backend fails in between. The end of ctx ends
