@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// form is the body that one kind of receiver asks for. The texts of a message quote names and errors, so each form
+// webhookFormat is the body that one kind of receiver asks for. The texts of a message quote names and errors, so each form
 // keeps its receiver from reading mentions or markup in them.
-type form struct {
+type webhookFormat struct {
 	// name is shown to users. As the fragment of a URL, which is never sent, it chooses the form.
 	name string
 	// address matches the host and path of the URLs that have this form without a fragment.
@@ -20,9 +20,9 @@ type form struct {
 
 type object = map[string]any
 
-// forms ends with the one for all other receivers. With [maxText], every body is within its receiver's limit, of which
+// webhookFormats ends with the one for all other receivers. With [maxText], every body is within its receiver's limit, of which
 // the lowest is Discord's 2,000 characters.
-var forms = []form{
+var webhookFormats = []webhookFormat{
 	{"slack", regexp.MustCompile(`^hooks\.slack(-gov)?\.com/services/`), func(m Message) any {
 		return object{"text": slackEscapes.Replace(m.Text), "mrkdwn": false, "unfurl_links": false}
 	}},
@@ -65,20 +65,20 @@ func adaptiveCard(m Message) any {
 	}{m, "message", []object{{"contentType": "application/vnd.microsoft.card.adaptive", "content": card}}}
 }
 
-func formOf(u *url.URL) form {
-	for _, f := range forms {
+func formatOf(u *url.URL) webhookFormat {
+	for _, f := range webhookFormats {
 		if strings.EqualFold(u.Fragment, f.name) {
 			return f
 		}
 	}
 	query := u.Query()
 	hasTemplate := query.Has("tpl") || query.Has("template") // with which ntfy picks fields of the JSON
-	for _, f := range forms {
+	for _, f := range webhookFormats {
 		if !hasTemplate && f.address.MatchString(strings.ToLower(u.Hostname())+u.Path) {
 			return f
 		}
 	}
-	return forms[len(forms)-1]
+	return webhookFormats[len(webhookFormats)-1]
 }
 
 // Form returns the name of the form in which messages are posted to a URL.
@@ -87,10 +87,10 @@ func Form(address string) string {
 	if err != nil || address == "" {
 		return ""
 	}
-	return formOf(u).name
+	return formatOf(u).name
 }
 
-func (f form) encode(m Message) (body []byte, contentType string, err error) {
+func (f webhookFormat) encode(m Message) (body []byte, contentType string, err error) {
 	value := f.body(m)
 	if text, ok := value.(string); ok {
 		return []byte(text), "text/plain; charset=utf-8", nil

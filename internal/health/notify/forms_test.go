@@ -129,8 +129,8 @@ func loopbackOnly(l net.Listener) http.RoundTripper {
 
 func TestAlertArrivesAsText(t *testing.T) {
 	const hostile = "``` @channel @everyone @ann <!here> <users/all> *bold* [a](http://b.test) <http://c.test|d> &lt; "
-	says, cure := "shop_web_1: "+hostile+strings.Repeat("<!ä", maxText), strings.Repeat("<@", maxText)
-	m := messageAbout(cluster.Alert{Says: cut(says, maxText), Cure: cut(cure, maxText)}, "c1")
+	says, hint := "shop_web_1: "+hostile+strings.Repeat("<!ä", maxText), strings.Repeat("<@", maxText)
+	m := messageAbout(cluster.Alert{Says: cut(says, maxText), Cure: cut(hint, maxText)}, "c1")
 	readable := regexp.MustCompile("^(```\n)?Failure: shop_web_1: .* \\*bold\\* .* &lt; ")
 	for address, read := range map[string]chat{
 		"https://hooks.slack.com/services/T0/B0/x":                             slack,
@@ -165,15 +165,15 @@ func TestOtherReceiversKeepTheirJSON(t *testing.T) {
 		"https://ntfy.sh/topic#json", "https://discord.com/api/webhooks/1/x/slack", "https://hooks.slack.com/triggers/x",
 		"https://example.test/chat.googleapis.com/", "https://chat.googleapis.com.example.test/",
 	} {
-		if form := Form(address); form != "json" {
-			t.Errorf("%s has the form %s", address, form)
+		if webhookFormat := Form(address); webhookFormat != "json" {
+			t.Errorf("%s has the form %s", address, webhookFormat)
 		}
 	}
 }
 
 func TestRefusalIsShortAndKeepsTheSecret(t *testing.T) {
 	const status = "HTTP/1.1 400 Bad Request\r\n"
-	for answer, want := range map[string]string{
+	for response, want := range map[string]string{
 		status + "\r\nno_text\x1b\n":                   "it returned 400 Bad Request: no_text",
 		status + "\r\ncannot REQUEST":                  "cannot POST /***/***?token=*** HTTP/1.1",
 		status + "\r\n%2Ft0ps3cretpath t0ps3cretp":     "400 Bad Request: %*** ***",
@@ -186,12 +186,12 @@ func TestRefusalIsShortAndKeepsTheSecret(t *testing.T) {
 			_, _ = io.Copy(io.Discard, r.Body)
 			conn, _, _ := http.NewResponseController(w).Hijack()
 			defer conn.Close()
-			_, _ = io.WriteString(conn, strings.ReplaceAll(answer, "REQUEST", "POST "+r.RequestURI+" HTTP/1.1"))
+			_, _ = io.WriteString(conn, strings.ReplaceAll(response, "REQUEST", "POST "+r.RequestURI+" HTTP/1.1"))
 		}))
 		got := fmt.Sprint(Post(t.Context(), nil, server.URL+"/echo/t0ps3cretpath?token=k3y", Message{}))
 		server.Close()
 		if !strings.Contains(got, want) || len(got) > 2*maxReason || regexp.MustCompile(`echo|t0ps|k3y|<p`).MatchString(got) {
-			t.Errorf("%.60q: got %.500q, want %q", answer, got, want)
+			t.Errorf("%.60q: got %.500q, want %q", response, got, want)
 		}
 	}
 }
@@ -200,7 +200,7 @@ func FuzzShowable(f *testing.F) {
 	f.Add("no /a/t0ps3cret\x00 here", "\xff")
 	u := &url.URL{Host: "h", Path: "/a/t0ps3cret"}
 	f.Fuzz(func(t *testing.T, before, after string) {
-		got := showable(before+"t0ps3cret"+after, u)
+		got := redact(before+"t0ps3cret"+after, u)
 		if strings.Contains(got, "t0ps3cret") || len(got) > maxReason+3 || strings.ContainsFunc(got, unicode.IsControl) {
 			t.Errorf("got %q", got)
 		}

@@ -197,7 +197,7 @@ func TestUnknownIsNotOver(t *testing.T) {
 	})
 }
 
-func TestReceiverIsAwayAcrossAnElection(t *testing.T) {
+func TestReceiverIsDownAcrossAnElection(t *testing.T) {
 	withWorld(t, func(w *world, first *Reporter) {
 		w.during(0, func() { w.status = http.StatusBadGateway })
 		w.failing(time.Minute, "a")

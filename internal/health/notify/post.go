@@ -50,13 +50,13 @@ func Post(ctx context.Context, transport http.RoundTripper, address string, m Me
 		return nil
 	}
 	if withURL, ok := errors.AsType[*url.Error](err); ok {
-		err = errors.New(showable(withURL.Err.Error(), u)) // it quotes an answer that is not HTTP
+		err = errors.New(redact(withURL.Err.Error(), u)) // it quotes an answer that is not HTTP
 	}
 	return fmt.Errorf("%s did not accept a notification: %w", u.Host, err)
 }
 
 func post(ctx context.Context, transport http.RoundTripper, u *url.URL, m Message) error {
-	f := formOf(u)
+	f := formatOf(u)
 	body, contentType, err := f.encode(m)
 	if err != nil {
 		return err

@@ -26,7 +26,7 @@ func refusalOf(resp *http.Response, u *url.URL) refusal {
 	r := refusal{status: resp.StatusCode}
 	if !strings.Contains(resp.Header.Get("Content-Type"), "html") { // the beginning of a page says nothing
 		body, _ := io.ReadAll(io.LimitReader(resp.Body, maxRead)) // the status is enough
-		r.reason = showable(string(body), u)
+		r.reason = redact(string(body), u)
 	}
 	return r
 }
@@ -43,9 +43,9 @@ func isFinal(err error) bool {
 
 var word = regexp.MustCompile(`[\pL\pN]+`)
 
-// showable returns a receiver's text as one short line without the secret parts of its URL, which error pages often
+// redact returns a receiver's text as one short line without the secret parts of its URL, which error pages often
 // repeat. It compares words, so that it also finds a part that the receiver has escaped or cut off.
-func showable(text string, u *url.URL) string {
+func redact(text string, u *url.URL) string {
 	password, _ := u.User.Password()
 	login := u.User.Username() + ":" + password
 	parts := []string{u.Path, u.EscapedPath(), login, base64.StdEncoding.EncodeToString([]byte(login))}

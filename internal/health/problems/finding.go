@@ -57,11 +57,11 @@ func Note(check, says string, args ...any) Finding {
 }
 
 // Bad returns a warning. cure says what to do.
-func Bad(check, cure, says string, args ...any) Finding {
-	return Finding{Check: check, Level: Warning, Cure: cure, Says: fmt.Sprintf(says, args...)}
+func Bad(check, hint, says string, args ...any) Finding {
+	return Finding{Check: check, Level: Warning, Cure: hint, Says: fmt.Sprintf(says, args...)}
 }
 
 // Broken returns a failure. cure says what to do.
-func Broken(check, cure, says string, args ...any) Finding {
-	return Finding{Check: check, Level: Failure, Cure: cure, Says: fmt.Sprintf(says, args...)}
+func Broken(check, hint, says string, args ...any) Finding {
+	return Finding{Check: check, Level: Failure, Cure: hint, Says: fmt.Sprintf(says, args...)}
 }

@@ -33,7 +33,7 @@ func List(findings ...[]Finding) (list []Finding) {
 
 // Stored returns the part of the list that needs no leader, causes before their effects.
 func Stored(snap *cluster.Snapshot, managers []simulate.Manager, now time.Time) []Finding {
-	var leader, silent []Finding
+	var leader, unreachable []Finding
 	if len(managers) > 0 && !slices.ContainsFunc(managers, func(m simulate.Manager) bool { return m.Leader }) {
 		leader = append(leader, Broken("leader",
 			"Start managers until more than half of them are running and can reach each other.",
@@ -41,14 +41,14 @@ func Stored(snap *cluster.Snapshot, managers []simulate.Manager, now time.Time) 
 	}
 	for _, m := range managers {
 		if !m.Reachable {
-			silent = append(silent, SilentManager(snap, m.NodeID, "its cluster port"))
+			unreachable = append(unreachable, SilentManager(snap, m.NodeID, "its cluster port"))
 		}
 	}
 	volumes := &volumelist.List{}
 	if snap.Len(cluster.KindVolume) > 0 {
 		volumes = volumelist.Of(snap, now)
 	}
-	return List(leader, Nodes(snap), silent, Services(snap, now), MissingVolumes(snap, volumes), StaleCopies(volumes),
+	return List(leader, Nodes(snap), unreachable, Services(snap, now), MissingVolumes(snap, volumes), StaleCopies(volumes),
 		Backup(snap, false, now))
 }
 

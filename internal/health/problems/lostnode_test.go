@@ -40,7 +40,7 @@ func TestAdviceForADeadNodeNamesItsVolumes(t *testing.T) {
 	expect("no standby copy")
 	expect("recover from a backup with 'miniswarm volume import data NODE --from-backup FILE --key-file KEY'; " +
 		"to start without")
-	spare := cluster.SpareCopy{From: nodes[0].ID, Node: nodes[1].ID, Taken: w.Now()}
-	step(w.Commit(cluster.CreateOf(&cluster.Volume{Name: "data", Copies: []cluster.SpareCopy{spare}})))
+	standby := cluster.SpareCopy{From: nodes[0].ID, Node: nodes[1].ID, Taken: w.Now()}
+	step(w.Commit(cluster.CreateOf(&cluster.Volume{Name: "data", Copies: []cluster.SpareCopy{standby}})))
 	expect("volume move --from-copy data node2")
 }

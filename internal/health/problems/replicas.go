@@ -47,8 +47,8 @@ func replicasOf(snap *cluster.Snapshot, s *cluster.Service) (all []*replica) {
 	return all
 }
 
-// lastEnd returns why the last task ended, or "".
-func (r *replica) lastEnd() string {
+// lastExit returns why the last task ended, or "".
+func (r *replica) lastExit() string {
 	if len(r.ended) == 0 {
 		return ""
 	}
@@ -68,15 +68,15 @@ func (r *replica) history(rule outcome.CrashRule) outcome.History {
 func (r *replica) problem(s *cluster.Service, rule outcome.CrashRule, now time.Time) string {
 	t := r.current
 	// A first start, which may pull a large image, has as long as an update would give it.
-	patience := outcome.StartTimeout(s)
+	timeout := outcome.StartTimeout(s)
 	age := wallclock.Age(t.CreatedAt, now)
 	waits := readiness.Unproven(t) || statuscode.CauseOf(t) == cluster.CauseAwaitsHealth
 	onlySlow := t.Status.Err == "" || t.Running() || waits
 	h := r.history(rule)
-	switch ends, why := len(h.RecentCrashes(now)), r.lastEnd(); {
+	switch ends, why := len(h.RecentCrashes(now)), r.lastExit(); {
 	case h.IsResting(t.Task):
 		return ""
-	case t.Replaces == "" && ends == 0 && age <= patience && onlySlow:
+	case t.Replaces == "" && ends == 0 && age <= timeout && onlySlow:
 		return ""
 	case waits && ends == 0 && age <= readinessWait:
 		return ""

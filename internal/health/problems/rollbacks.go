@@ -31,10 +31,10 @@ func rolledBack(snap *cluster.Snapshot, s *cluster.Service, now time.Time) []Fin
 	if t := snap.Task(details.FailedTask); t != nil && t.Status.Err != "" {
 		why = ": " + t.Status.Err
 	}
-	cure := fmt.Sprintf("1. Find the reason: 'miniswarm service ps %s' and 'miniswarm service logs %[1]s'. "+
+	hint := fmt.Sprintf("1. Find the reason: 'miniswarm service ps %s' and 'miniswarm service logs %[1]s'. "+
 		"2. Deploy a corrected version, or run 'miniswarm service update %[1]s' to stay with the old one.", name)
 	subject := fmt.Sprint("rollback/", name, "/", cmp.Or(u.StartedAt, &time.Time{}).Unix())
-	return []Finding{Bad("services", cure, "the update of %s failed and was rolled back%s", name, why).
+	return []Finding{Bad("services", hint, "the update of %s failed and was rolled back%s", name, why).
 		About(subject).At(s.ID)}
 }
 

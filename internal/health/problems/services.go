@@ -109,7 +109,7 @@ func service(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f Findi
 	rule := outcome.CrashRuleOf(snap, s, now)
 	for _, r := range replicasOf(snap, s) {
 		if r.current == nil {
-			gaveUp = cmp.Or(gaveUp, r.lastEnd())
+			gaveUp = cmp.Or(gaveUp, r.lastExit())
 			continue
 		}
 		want++
@@ -182,7 +182,7 @@ func furtherTasks(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f 
 		rule := outcome.CrashRuleOf(snap, s, now)
 		for _, r := range replicasOf(snap, s) {
 			if r.current != nil && len(r.history(rule).RecentCrashes(now)) > 1 { // only completing is a recovery
-				return Bad("services", findReason(name), "%s: its tasks keep failing: %s", name, r.lastEnd()), false
+				return Bad("services", findReason(name), "%s: its tasks keep failing: %s", name, r.lastExit()), false
 			}
 		}
 	}

@@ -205,7 +205,7 @@ func TestFailedJobIsNoPausedUpdate(t *testing.T) {
 	}
 }
 
-func TestTheLogsExplainBadAnswers(t *testing.T) {
+func TestTheLogsExplainBadResponses(t *testing.T) {
 	svc, state := &cluster.Service{}, cluster.NewState()
 	svc.ID, svc.Spec.Name = "s", "web"
 	svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused, Message: statuscode.AnswersWorse.Text("all")}

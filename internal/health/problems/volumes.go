@@ -12,26 +12,26 @@ import (
 // MissingVolumes has a finding for each volume that has gone from its node after it was moved or copied.
 func MissingVolumes(snap *cluster.Snapshot, l *volumelist.List) (found []Finding) {
 	for _, e := range l.Volumes {
-		if old, cure := volumeplace.UnrestoredOn(snap, volumeplace.Place{Volume: e.Name, Node: e.NodeID}); old != "" {
-			found = append(found, Bad("volumes", "To bring it back, "+cure+".",
+		if old, hint := volumeplace.UnrestoredOn(snap, volumeplace.Place{Volume: e.Name, Node: e.NodeID}); old != "" {
+			found = append(found, Bad("volumes", "To bring it back, "+hint+".",
 				"the recovery has not restored volume %s from %s", e.Name, old).About("unrestored/"+e.Name+"/"+e.NodeID))
 		}
 		if !e.Gone {
 			continue
 		}
 		report := Bad
-		cure := fmt.Sprintf("If it was deleted on purpose, run 'miniswarm volume rm --node %s %s'", e.Node, e.Name)
+		hint := fmt.Sprintf("If it was deleted on purpose, run 'miniswarm volume rm --node %s %s'", e.Node, e.Name)
 		if len(e.Services) > 0 {
 			report = Broken
-			cure = fmt.Sprintf("To start without the data, run 'miniswarm service update --force %s'",
+			hint = fmt.Sprintf("To start without the data, run 'miniswarm service update --force %s'",
 				e.Services[0].Name)
 		}
 		if back := volumeplace.WayBack(snap, volumeplace.Place{Volume: e.Name, Node: e.NodeID}); back != "" {
-			cure = strings.ToUpper(back[:1]) + back[1:] + ". " + cure
+			hint = strings.ToUpper(back[:1]) + back[1:] + ". " + hint
 		} else {
-			cure = "To recover from a backup, run " + volumeplace.FromBackup(e.Name) + ". " + cure
+			hint = "To recover from a backup, run " + volumeplace.FromBackup(e.Name) + ". " + hint
 		}
-		found = append(found, report("volumes", cure+".", "volume %s is missing: node %s no longer has it",
+		found = append(found, report("volumes", hint+".", "volume %s is missing: node %s no longer has it",
 			e.Name, e.Node).About("missing/"+e.Name+"/"+e.NodeID).At(e.NodeID))
 	}
 	return found
