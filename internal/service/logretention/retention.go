@@ -34,8 +34,8 @@ type file struct {
 	newest        time.Time // of its lines
 }
 
-// room returns how many bytes the files may take on a disk that has them already.
-func room(size int64, files []file, disk diskspace.Space) int64 {
+// allowedSize returns how many bytes the files may take on a disk that has them already.
+func allowedSize(size int64, files []file, disk diskspace.Space) int64 {
 	if disk.Inodes > 0 && disk.FreeInodes < reservedInodes {
 		return 0
 	}
@@ -56,7 +56,7 @@ func surplus(files []file, limits protocol.LogKeeping, now time.Time) (gone []fi
 	}
 	var total int64
 	repeats, others := map[string]*group{}, map[string]*group{}
-	for _, f := range slices.SortedFunc(slices.Values(files), byWorth) {
+	for _, f := range slices.SortedFunc(slices.Values(files), sortForRemoval) {
 		if !limits.Keeps(f.service) || now.Sub(f.newest) > limits.Age {
 			gone = append(gone, f)
 			continue
@@ -88,8 +88,8 @@ func surplus(files []file, limits protocol.LogKeeping, now time.Time) (gone []fi
 	return gone
 }
 
-// byWorth sorts the files of a service in the order in which they go.
-func byWorth(a, b file) int {
+// sortForRemoval sorts the files of a service in the order in which they go.
+func sortForRemoval(a, b file) int {
 	switch {
 	case (a.class == firstCrash) == (b.class == firstCrash):
 		return cmp.Or(a.newest.Compare(b.newest), cmp.Compare(a.name, b.name))

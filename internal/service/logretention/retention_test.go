@@ -38,7 +38,7 @@ func TestSurplus(t *testing.T) {
 	}
 }
 
-func TestRoom(t *testing.T) {
+func TestAllowedSize(t *testing.T) {
 	const size, gib = 4 << 30, 1 << 30
 	for _, tt := range []struct {
 		disk diskspace.Space
@@ -51,7 +51,7 @@ func TestRoom(t *testing.T) {
 		{diskspace.Space{Total: 1000 * gib, Free: 1 * gib}, 0},
 		{diskspace.Space{Total: 20 * gib, Free: 10 * gib, Inodes: 1e6, FreeInodes: 10}, 0},
 	} {
-		if got := room(size, []file{{size: 2 * gib}}, tt.disk); got != tt.want {
+		if got := allowedSize(size, []file{{size: 2 * gib}}, tt.disk); got != tt.want {
 			t.Errorf("%+v: %d, want %d", tt.disk, got, tt.want)
 		}
 	}

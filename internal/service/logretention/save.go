@@ -96,7 +96,7 @@ func (s *Store) append(key fileKey, data []byte, newest int64) (path string, err
 	if err != nil {
 		return "", err
 	}
-	if limits.Size, err = s.room(limits.Size, files); err != nil || !limits.Keeps(key.service) {
+	if limits.Size, err = s.allowedSize(limits.Size, files); err != nil || !limits.Keeps(key.service) {
 		return "", err
 	}
 	if limits.Size == 0 {

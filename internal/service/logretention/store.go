@@ -101,7 +101,7 @@ func (s *Store) pruneLocked() (left int, err error) {
 	if len(files) == 0 {
 		return 0, err
 	}
-	if limits.Size, err = s.room(limits.Size, files); err != nil {
+	if limits.Size, err = s.allowedSize(limits.Size, files); err != nil {
 		return len(files), err
 	}
 	gone := surplus(files, limits, now)
@@ -117,9 +117,9 @@ func (s *Store) pruneLocked() (left int, err error) {
 	return len(files) - len(gone), err
 }
 
-func (s *Store) room(size int64, files []file) (int64, error) {
+func (s *Store) allowedSize(size int64, files []file) (int64, error) {
 	disk, err := s.space(filepath.Dir(s.dir))
-	return room(size, files, disk), err
+	return allowedSize(size, files, disk), err
 }
 
 // files lists the files, whose names are SERVICE.CLASS.RANDOM.
