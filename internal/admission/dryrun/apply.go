@@ -37,7 +37,7 @@ func withoutCode(err error) error {
 func (s *Simulation) Commit(changes []cluster.Change) error {
 	for _, c := range changes {
 		if n, ok := c.Object.(*cluster.Network); ok {
-			s.answer.Networks = append(s.answer.Networks, n.Spec.Name)
+			s.response.Networks = append(s.response.Networks, n.Spec.Name)
 		}
 		if c.Kind != cluster.KindService {
 			continue
@@ -56,7 +56,7 @@ func (s *Simulation) Commit(changes []cluster.Change) error {
 				p.Action = "none"
 			}
 		}
-		s.answer.Services = append(s.answer.Services, p)
+		s.response.Services = append(s.response.Services, p)
 	}
 	return s.commit(changes...)
 }

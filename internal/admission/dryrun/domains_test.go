@@ -85,8 +85,8 @@ func TestDomains(t *testing.T) {
 		if err := sim.Apply(&Request{Services: []Service{req}}); err != nil {
 			text = err.Error()
 		} else {
-			answer := sim.Run(func() bool { return true })
-			starts, text = len(answer.Services[0].Start), strings.Join(answer.Services[0].Notes, "\n")
+			response := sim.Run(func() bool { return true })
+			starts, text = len(response.Services[0].Start), strings.Join(response.Services[0].Notes, "\n")
 		}
 		if starts != step.starts || !strings.Contains(text, step.says) {
 			t.Fatalf("%s with %q starts %d tasks and says %q; want %d and %q", step.service, step.domains, starts, text,

@@ -12,8 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// NodesAnswer is the answer of POST /miniswarm/plan/nodes.
-type NodesAnswer struct {
+// NodesResponse is the answer of POST /miniswarm/plan/nodes.
+type NodesResponse struct {
 	Moves []simulate.Move
 	// Warnings name the replicas that the change parts from their volumes.
 	Warnings []string `json:",omitempty"`
@@ -23,7 +23,7 @@ type NodesAnswer struct {
 }
 
 // RunNodes is [Simulation.Run] for changes of nodes. It returns what happened to the replicas of all services.
-func (s *Simulation) RunNodes(more func() bool) NodesAnswer {
+func (s *Simulation) RunNodes(more func() bool) NodesResponse {
 	var b strings.Builder
 	b.WriteString(nothingChanged)
 	var warnings []string
@@ -64,7 +64,7 @@ func (s *Simulation) RunNodes(more func() bool) NodesAnswer {
 	if !result.Settled {
 		b.WriteString(notSettled)
 	}
-	return NodesAnswer{Moves: moves, Warnings: warnings, Settled: result.Settled, Text: b.String()}
+	return NodesResponse{Moves: moves, Warnings: warnings, Settled: result.Settled, Text: b.String()}
 }
 
 func countManagers(snap *cluster.Snapshot) (all, ready int) {

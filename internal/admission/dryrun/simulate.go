@@ -134,10 +134,10 @@ type Simulation struct {
 	// LabelsOf, if set, returns the labels of a new secret or config, of which a request has only the name.
 	LabelsOf func(name string) map[string]string
 
-	before *cluster.Snapshot
-	ids    cluster.IDs
-	now    time.Time
-	answer Answer
+	before   *cluster.Snapshot
+	ids      cluster.IDs
+	now      time.Time
+	response Answer
 }
 
 // New copies the cluster.
@@ -158,12 +158,12 @@ func (s *Simulation) Apply(req *Request) error {
 		}
 	}
 	for _, x := range req.Secrets {
-		if err := s.setContent(cluster.KindSecret, x, &s.answer.Secrets); err != nil {
+		if err := s.setContent(cluster.KindSecret, x, &s.response.Secrets); err != nil {
 			return err
 		}
 	}
 	for _, x := range req.Configs {
-		if err := s.setContent(cluster.KindConfig, x, &s.answer.Configs); err != nil {
+		if err := s.setContent(cluster.KindConfig, x, &s.response.Configs); err != nil {
 			return err
 		}
 	}
@@ -191,7 +191,7 @@ func (s *Simulation) setContent(k cluster.Kind, x Object, created *[]string) err
 	v := contentversions.Of(snap.Object(k, x.ID))
 	if current, exists := contentversions.Current(snap, k, x.Name); exists {
 		v.Spec.Labels = current.Spec.Labels
-		s.answer.NewContent = append(s.answer.NewContent, k.String()+" "+x.Name)
+		s.response.NewContent = append(s.response.NewContent, k.String()+" "+x.Name)
 	} else {
 		*created = append(*created, x.Name)
 		if s.LabelsOf != nil {
@@ -212,7 +212,7 @@ func (s *Simulation) createNetwork(spec swarm.NetworkSpec) error {
 	}
 	n := &cluster.Network{}
 	n.ID, n.Spec = s.ids.Next(), spec
-	s.answer.Networks = append(s.answer.Networks, spec.Name)
+	s.response.Networks = append(s.response.Networks, spec.Name)
 	return s.commit(cluster.CreateOf(n))
 }
 
@@ -227,7 +227,7 @@ func (s *Simulation) commit(changes ...cluster.Change) (err error) {
 
 // plan makes the changes of one service.
 func (s *Simulation) plan(p ServicePlan, changes ...cluster.Change) error {
-	s.answer.Services = append(s.answer.Services, p)
+	s.response.Services = append(s.response.Services, p)
 	return s.commit(changes...)
 }
 
@@ -306,7 +306,7 @@ func (s *Simulation) applyService(req Service) error {
 	// A service that first gives up a port is updated twice. It gets one plan with all its changes.
 	if first := s.before.Service(old.ID); first != nil && first.Version != old.Version {
 		old = first
-		s.answer.Services = slices.DeleteFunc(s.answer.Services, func(p ServicePlan) bool { return p.ID == old.ID })
+		s.response.Services = slices.DeleteFunc(s.response.Services, func(p ServicePlan) bool { return p.ID == old.ID })
 	}
 	p := ServicePlan{ID: old.ID, Name: spec.Name, Action: "update", Changes: fieldChanges(old.Spec, next.Spec)}
 	p.Notes = serviceNotes(snap, old, &next, notes)
@@ -407,14 +407,14 @@ func (s *Simulation) Run(more func() bool) Answer {
 			}
 		}
 	}
-	for i := range s.answer.Services {
-		s.addTasks(&s.answer.Services[i], &result, why)
+	for i := range s.response.Services {
+		s.addTasks(&s.response.Services[i], &result, why)
 	}
-	s.answer.MemberOrders = memberOrders(result.Snapshot, s.answer.Services)
-	s.answer.PlacementGroups = placementGroups(result.Snapshot, s.answer.Services)
-	s.answer.Settled = result.Settled
-	s.answer.Text = s.answer.text()
-	return s.answer
+	s.response.MemberOrders = memberOrders(result.Snapshot, s.response.Services)
+	s.response.PlacementGroups = placementGroups(result.Snapshot, s.response.Services)
+	s.response.Settled = result.Settled
+	s.response.Text = s.response.text()
+	return s.response
 }
 
 // addTasks adds the tasks that start, stop and stay to the plan of their service.

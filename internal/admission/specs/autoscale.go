@@ -26,8 +26,8 @@ func validateAutoscale(spec swarm.ServiceSpec, current *cluster.Service) error {
 			"remove --autoscale, or the label %s", ModeName(spec.Mode), cluster.LabelAutoscale)
 	}
 	// A deployment that moves a domain takes it away for a moment.
-	asksAnew := current == nil || settings.ScalingPolicyOf(&current.Spec).Requests == 0
-	if p.Requests > 0 && asksAnew && !cluster.HasDomain(spec.Labels) {
+	newlyRequested := current == nil || settings.ScalingPolicyOf(&current.Spec).Requests == 0
+	if p.Requests > 0 && newlyRequested && !cluster.HasDomain(spec.Labels) {
 		return httpapi.InvalidArgumentf("autoscaling by requests needs a domain, because only the proxy counts them: " +
 			"give the service one (--domain), or scale by cpu or connections")
 	}
@@ -41,17 +41,17 @@ func validateAutoscale(spec swarm.ServiceSpec, current *cluster.Service) error {
 
 // autoscaleWarnings names the parts of a policy that do not work as they are written.
 func autoscaleWarnings(spec swarm.ServiceSpec) (warnings []string) {
-	asked, used := settings.ScalingPolicyOf(&spec), autoscale.PolicyOf(&spec)
-	if used.CPU < asked.CPU-1e-9 {
+	requested, used := settings.ScalingPolicyOf(&spec), autoscale.PolicyOf(&spec)
+	if used.CPU < requested.CPU-1e-9 {
 		warnings = append(warnings, fmt.Sprintf("autoscaling targets %.4g CPUs per replica, not %g: "+
-			"a replica that is closer to its CPU limit is throttled", used.CPU, asked.CPU))
+			"a replica that is closer to its CPU limit is throttled", used.CPU, requested.CPU))
 	}
-	if asked.Requests > 0 && !cluster.HasDomain(spec.Labels) {
+	if requested.Requests > 0 && !cluster.HasDomain(spec.Labels) {
 		warnings = append(warnings,
 			"autoscaling by requests is paused while the service has no domain: only the proxy counts them")
 	}
 	onHost := func(p swarm.PortConfig) bool { return p.PublishMode == swarm.PortConfigPublishModeHost }
-	if e := spec.EndpointSpec; asked.On() && e != nil && slices.ContainsFunc(e.Ports, onHost) {
+	if e := spec.EndpointSpec; requested.On() && e != nil && slices.ContainsFunc(e.Ports, onHost) {
 		warnings = append(warnings, "autoscaling changes which nodes answer on a port with mode=host, "+
 			"and nothing tells its clients: put a load balancer with health checks in front, or use the routing mesh")
 	}
@@ -60,13 +60,13 @@ func autoscaleWarnings(spec swarm.ServiceSpec) (warnings []string) {
 
 // ScaledOtherwise returns a warning if autoscaling gives a stored spec another number of replicas than a request has
 // asked for. asked is 0 if the request named none.
-func ScaledOtherwise(asked int, stored swarm.ServiceSpec) []string {
+func ScaledOtherwise(requested int, stored swarm.ServiceSpec) []string {
 	p, has := settings.ScalingPolicyOf(&stored), settings.Replicas(&stored)
-	if !p.On() || asked == 0 || asked == has {
+	if !p.On() || requested == 0 || requested == has {
 		return nil
 	}
 	return []string{fmt.Sprintf("%s has %s, not %d: autoscaling sets their number, from %d to %d; "+
-		"'--autoscale off' disables it", stored.Name, plural.Count(has, "replica"), asked, p.Min, p.Max)}
+		"'--autoscale off' disables it", stored.Name, plural.Count(has, "replica"), requested, p.Min, p.Max)}
 }
 
 // AutoscaleNotes says in a dry run what autoscaling does with a service.

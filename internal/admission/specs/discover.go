@@ -13,8 +13,8 @@ import (
 
 // The usual folders that hold a socket with all rights, and the names of such sockets.
 var (
-	socketFolders = []string{"/", "/run", "/var", "/var/run"}
-	socketNames   = []string{"docker.sock", "miniswarm.sock", "containerd.sock"}
+	socketDirs  = []string{"/", "/run", "/var", "/var/run"}
+	socketNames = []string{"docker.sock", "miniswarm.sock", "containerd.sock"}
 )
 
 // validateDiscover refuses miniswarm.socket=discover beside a mount that leads past the restricted socket.
@@ -29,7 +29,7 @@ func validateDiscover(c *swarm.ContainerSpec) error {
 		} else if m.Type != mount.TypeBind || cluster.MountsDaemonSocket(c, m) {
 			continue
 		}
-		if p := path.Clean(source); slices.Contains(socketFolders, p) || slices.Contains(socketNames, path.Base(p)) {
+		if p := path.Clean(source); slices.Contains(socketDirs, p) || slices.Contains(socketNames, path.Base(p)) {
 			return httpapi.InvalidArgumentf("%s=discover cannot limit the mount of %s, which exposes a socket with "+
 				"full access: bind /var/run/docker.sock instead, or remove the label", cluster.LabelSocket, source)
 		}

@@ -41,7 +41,7 @@ func CheckDomains(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *clust
 	for _, d := range domain.Claimed(&spec) {
 		if route := domain.Route(d); owners[route] != nil {
 			other := owners[route].Spec.Name
-			return spareOtherStack(apierror.DomainInUse.Mark(
+			return withOtherStackAdvice(apierror.DomainInUse.Mark(
 				httpapi.InvalidArgumentf("the domain %s belongs to service %s", route, other), route.String(), other,
 			), spec, owners[route])
 		}

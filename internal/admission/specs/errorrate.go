@@ -13,8 +13,8 @@ import (
 // errorRateWarnings says why a greatest error rate has no effect.
 func errorRateWarnings(spec swarm.ServiceSpec) []string {
 	_, set := settings.MaxErrorRateOf(spec.Labels)
-	switch _, judged := errorrate.Limit(&spec); {
-	case !set || judged:
+	switch _, hasLimit := errorrate.Limit(&spec); {
+	case !set || hasLimit:
 		return nil
 	case !cluster.HasDomain(spec.Labels):
 		return []string{"--update-max-error-rate has no effect: only requests to a domain are counted, " +
@@ -25,21 +25,21 @@ func errorRateWarnings(spec swarm.ServiceSpec) []string {
 
 // ErrorRateNotes says in a dry run how an update is judged.
 func ErrorRateNotes(spec swarm.ServiceSpec) []string {
-	limit, judged := errorrate.Limit(&spec)
-	if !judged {
+	limit, hasLimit := errorrate.Limit(&spec)
+	if !hasLimit {
 		return nil
 	}
 	return []string{fmt.Sprintf("an update watches each new replica for %s, and fails if the error rate is more than %s "+
 		"above that of the old ones; a dry run has no requests", errorrate.Watch(&spec), errorrate.Percent(limit))}
 }
 
-// answersAsBefore reports whether an update asks again for replicas that have answered worse, with the same limit. To
+// repeatsErrorRateFailure reports whether an update asks again for replicas that have answered worse, with the same limit. To
 // go on would cost another good replica, or call the bad ones a success.
-func answersAsBefore(svc, old *cluster.Service) bool {
+func repeatsErrorRateFailure(svc, old *cluster.Service) bool {
 	was, _ := errorrate.Limit(&old.Spec)
-	is, judged := errorrate.Limit(&svc.Spec)
+	is, hasLimit := errorrate.Limit(&svc.Spec)
 	template := func(s *cluster.Service) swarm.ServiceSpec {
 		return swarm.ServiceSpec{TaskTemplate: s.Spec.TaskTemplate, EndpointSpec: s.Spec.EndpointSpec}
 	}
-	return errorrate.Failed(old) && judged && is == was && SameMeaning(template(svc), template(old))
+	return errorrate.Failed(old) && hasLimit && is == was && SameMeaning(template(svc), template(old))
 }

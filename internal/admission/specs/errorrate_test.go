@@ -12,24 +12,24 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-func judgedSpec(image, rate string) swarm.ServiceSpec {
+func specWithErrorLimit(image, rate string) swarm.ServiceSpec {
 	spec := webSpec(image, 2)
 	spec.Labels = map[string]string{cluster.LabelDomain: "a.test:80", settings.UpdateMaxErrorRate.Label: rate}
 	return spec
 }
 
-func TestRepeatingAnUpdateThatAnswersWorse(t *testing.T) {
+func TestRepeatingAnUpdateWithAHigherErrorRate(t *testing.T) {
 	for _, c := range []struct {
 		spec swarm.ServiceSpec
 		want swarm.UpdateState
 	}{
-		{judgedSpec("app:2", "2%"), swarm.UpdateStatePaused},
-		{judgedSpec("app:2", "off"), ""},
-		{judgedSpec("app:2", "50%"), ""},
-		{judgedSpec("app:3", "2%"), ""},
+		{specWithErrorLimit("app:2", "2%"), swarm.UpdateStatePaused},
+		{specWithErrorLimit("app:2", "off"), ""},
+		{specWithErrorLimit("app:2", "50%"), ""},
+		{specWithErrorLimit("app:3", "2%"), ""},
 	} {
 		old := secondVersion(swarm.UpdateStatePaused)
-		old.Spec, old.UpdateStatus.Message = judgedSpec("app:2", "2%"), statuscode.AnswersWorse.Text("all fail")
+		old.Spec, old.UpdateStatus.Message = specWithErrorLimit("app:2", "2%"), statuscode.AnswersWorse.Text("all fail")
 		task := &cluster.Task{AppliedAt: time.Now().Add(-time.Hour)}
 		task.ID, task.ServiceID, task.Slot, task.Spec = "task", old.ID, 1, old.Spec.TaskTemplate
 		task.Status.State, task.DesiredState = swarm.TaskStateRunning, swarm.TaskStateRunning
@@ -47,7 +47,7 @@ func TestRepeatingAnUpdateThatAnswersWorse(t *testing.T) {
 }
 
 func TestRequestsNeedADomain(t *testing.T) {
-	spec := judgedSpec("app:1", "2%")
+	spec := specWithErrorLimit("app:1", "2%")
 	spec.Labels[cluster.LabelAutoscale] = "max=3,requests=100"
 	if err, warnings := validateAutoscale(spec, nil), errorRateWarnings(spec); err != nil || warnings != nil {
 		t.Errorf("with a domain: %v, %v", err, warnings)

@@ -10,9 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
-// spareOtherStack replaces the advice to take a domain or a port from its holder, if that is part of another stack. The
+// withOtherStackAdvice replaces the advice to take a domain or a port from its holder, if that is part of another stack. The
 // usual cause is a wrong name, and the advice would take the other stack offline.
-func spareOtherStack(refusal error, spec swarm.ServiceSpec, holder *cluster.Service) error {
+func withOtherStackAdvice(refusal error, spec swarm.ServiceSpec, holder *cluster.Service) error {
 	own, other := spec.Labels[stacklabel.Key], holder.Spec.Labels[stacklabel.Key]
 	if other == "" || other == own {
 		return refusal

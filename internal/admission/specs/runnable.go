@@ -41,8 +41,8 @@ func validateRunnable(c *swarm.ContainerSpec, current *cluster.Service) error {
 	}
 	targets := map[string]bool{}
 	for _, m := range c.Mounts {
-		if fault := mountFault(m); fault != "" {
-			return httpapi.InvalidArgumentf("ContainerSpec: %s", fault)
+		if problem := mountProblem(m); problem != "" {
+			return httpapi.InvalidArgumentf("ContainerSpec: %s", problem)
 		}
 		target := path.Clean(m.Target)
 		if targets[target] {
@@ -59,8 +59,8 @@ func isTemplate(text string) bool { return strings.Contains(text, "{{") }
 // mayBeAbsolute reports whether a path is absolute, or begins with a template that may make it so.
 func mayBeAbsolute(p string) bool { return path.IsAbs(p) || strings.HasPrefix(p, "{{") }
 
-// mountFault returns why the engine or runc refuses the mount on every node, "" if they may not.
-func mountFault(m mount.Mount) string {
+// mountProblem returns why the engine or runc refuses the mount on every node, "" if they may not.
+func mountProblem(m mount.Mount) string {
 	switch target, bind := path.Clean(m.Target), m.Type == mount.TypeBind; {
 	case m.Type == mount.TypeNamedPipe:
 		return "invalid mount type, named pipes exist on Windows only: " + m.Target

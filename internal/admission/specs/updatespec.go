@@ -128,7 +128,7 @@ func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) 
 	paused := state == swarm.UpdateStatePaused || state == swarm.UpdateStateRollbackPaused
 	was, is := replicas(old.Spec), replicas(svc.Spec)
 	switch {
-	case answersAsBefore(svc, old), relabeled, unready && checksAsBefore(svc.Spec, old.Spec):
+	case repeatsErrorRateFailure(svc, old), relabeled, unready && checksAsBefore(svc.Spec, old.Spec):
 		svc.UpdateStatus = old.UpdateStatus
 	case was != is && sameButReplicas(old.Spec, svc.Spec) && !resumes:
 		// Scaling down removes the replicas that have failed, so the update would go on with the healthy ones. Scaling

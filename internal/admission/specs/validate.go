@@ -346,11 +346,11 @@ func validatePorts(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *clus
 			}
 			switch {
 			case p.PublishMode != swarm.PortConfigPublishModeHost:
-				return spareOtherStack(apierror.PortInUse.Mark(
+				return withOtherStackAdvice(apierror.PortInUse.Mark(
 					httpapi.InvalidArgumentf("port '%d' is already in use by service '%s' (%s) as an ingress port",
 						p.PublishedPort, svc.Spec.Name, svc.ID)), spec, svc)
 			case slices.ContainsFunc(clashes, onMesh):
-				return spareOtherStack(apierror.HostPortInUse.Mark(httpapi.InvalidArgumentf(
+				return withOtherStackAdvice(apierror.HostPortInUse.Mark(httpapi.InvalidArgumentf(
 					"port '%d' is already in use by service '%s' (%s) as a host-published port", p.PublishedPort,
 					svc.Spec.Name, svc.ID,
 				), fmt.Sprint(p.PublishedPort), svc.Spec.Name), spec, svc)
@@ -363,17 +363,17 @@ func validatePorts(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *clus
 // heldPorts returns the ports that a service asks for or was allocated. A port that an update has just given up is left
 // out: the orchestrator frees it in its next pass, and allocates it to no other service before.
 func heldPorts(svc *cluster.Service) (held []swarm.PortConfig) {
-	var asked []swarm.PortConfig
+	var requested []swarm.PortConfig
 	if svc.Spec.EndpointSpec != nil {
-		asked = svc.Spec.EndpointSpec.Ports
+		requested = svc.Spec.EndpointSpec.Ports
 	}
 	for _, p := range svc.Endpoint.Ports {
 		inherits := func(a swarm.PortConfig) bool { return a.PublishedPort == 0 && a.TargetPort == p.TargetPort }
-		if !slices.Contains(svc.Endpoint.Spec.Ports, p) || slices.ContainsFunc(asked, inherits) {
+		if !slices.Contains(svc.Endpoint.Spec.Ports, p) || slices.ContainsFunc(requested, inherits) {
 			held = append(held, p)
 		}
 	}
-	return append(held, asked...)
+	return append(held, requested...)
 }
 
 // portsByNumber has ports by their published number.
