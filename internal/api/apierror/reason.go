@@ -68,7 +68,7 @@ func (r *Reason) match(err error) (values []string, ok bool) {
 	}
 	e := Of(err)
 	if e.Code == "" {
-		e = recall(e.Message)
+		e = findReceived(e.Message)
 	}
 	if e != nil {
 		return e.Values, e.Code == r.code
@@ -84,7 +84,7 @@ func (r *Reason) match(err error) (values []string, ok bool) {
 
 // AdviceFor returns what to do about the refusals that one line of a command's error quotes.
 func AdviceFor(line string) (advice []string) {
-	if e := recall(line); e != nil && e.Advice != "" {
+	if e := findReceived(line); e != nil && e.Advice != "" {
 		return []string{e.Advice}
 	}
 	for _, r := range reasons {
@@ -102,14 +102,14 @@ func AdviceFor(line string) (advice []string) {
 	return advice
 }
 
-// heard has the last refusals with a code that this process received, oldest first. Docker's client drops all but the
+// received has the last refusals with a code that this process received, oldest first. Docker's client drops all but the
 // message, and Docker's commands join errors as text, so the message is the only key that reaches the printing code.
-var heard struct {
+var received struct {
 	sync.Mutex
 	errors []Error
 }
 
-const maxHeard = 256
+const maxReceived = 256
 
 // Remember keeps the reason of a received error for [Reason.Caused] and [AdviceFor].
 func Remember(e Error) {
@@ -117,17 +117,17 @@ func Remember(e Error) {
 	if e.Code == "" || e.Message == "" {
 		return
 	}
-	heard.Lock()
-	defer heard.Unlock()
-	heard.errors = append(heard.errors[max(0, len(heard.errors)+1-maxHeard):], e)
+	received.Lock()
+	defer received.Unlock()
+	received.errors = append(received.errors[max(0, len(received.errors)+1-maxReceived):], e)
 }
 
-// recall returns the last received error that text quotes, or nil.
-func recall(text string) *Error {
-	heard.Lock()
-	defer heard.Unlock()
+// findReceived returns the last received error that text quotes, or nil.
+func findReceived(text string) *Error {
+	received.Lock()
+	defer received.Unlock()
 	text = WithoutRPCCode(text)
-	for _, e := range slices.Backward(heard.errors) {
+	for _, e := range slices.Backward(received.errors) {
 		if strings.Contains(text, e.Message) {
 			return &e
 		}

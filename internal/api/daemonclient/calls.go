@@ -75,15 +75,15 @@ func SetContent(
 
 // DrainLosses says which replicas lose anonymous volumes or writable files if a node is drained.
 func DrainLosses(ctx context.Context, cl client.APIClient, node string) ([]string, error) {
-	answer, err := call[api.NodeWarningsAnswer](ctx, cl, api.NodeWarnings.Method(), api.NodeWarnings.Path()+"?losses=1",
+	response, err := call[api.NodeWarningsAnswer](ctx, cl, api.NodeWarnings.Method(), api.NodeWarnings.Path()+"?losses=1",
 		api.PlannedNode{ID: node}, "")
-	return answer.Losses, err
+	return response.Losses, err
 }
 
 // NodeWarnings says which replicas a change of a node parts from their volumes.
 func NodeWarnings(ctx context.Context, cl client.APIClient, node api.PlannedNode) ([]string, error) {
-	answer, err := call[api.NodeWarningsAnswer](ctx, cl, api.NodeWarnings.Method(), api.NodeWarnings.Path(), node, "")
-	return answer.Warnings, err
+	response, err := call[api.NodeWarningsAnswer](ctx, cl, api.NodeWarnings.Method(), api.NodeWarnings.Path(), node, "")
+	return response.Warnings, err
 }
 
 // Notify sets the URL to which the cluster reports failures, or removes it if url is empty.

@@ -83,7 +83,7 @@ func HostError(host string, err error) error {
 
 // These errors tell the end of a connection from the end of a file.
 var (
-	errNoAnswer   = errors.New("the daemon did not answer")
+	errNoResponse = errors.New("the daemon did not answer")
 	errIncomplete = errors.New("the daemon did not finish its answer")
 )
 
@@ -129,12 +129,12 @@ func Do(ctx context.Context, cl client.APIClient, method, path string, request a
 		body = bytes.NewReader(encoded)
 		header.Set("Content-Type", "application/json")
 	}
-	answer, err := Open(ctx, cl, method, path, header, body)
+	response, err := Open(ctx, cl, method, path, header, body)
 	if err != nil {
 		return nil, err
 	}
-	defer answer.Close()
-	all, err := io.ReadAll(answer)
+	defer response.Close()
+	all, err := io.ReadAll(response)
 	if err != nil {
 		return nil, markChange(method, path, fmt.Errorf("%w to the request %s: %w", errIncomplete, path, err))
 	}
@@ -189,17 +189,17 @@ func Open(
 		if failed, ok := errors.AsType[*url.Error](err); ok {
 			err = failed.Err // without the URL, which repeats the path
 		}
-		return nil, markChange(method, path, fmt.Errorf("%w the request %s: %w", errNoAnswer, path, err))
+		return nil, markChange(method, path, fmt.Errorf("%w the request %s: %w", errNoResponse, path, err))
 	}
 	if resp.StatusCode < 300 {
 		return resp.Body, nil
 	}
 	defer resp.Body.Close()
-	answer, err := io.ReadAll(resp.Body)
+	response, err := io.ReadAll(resp.Body)
 	if err != nil {
 		return nil, fmt.Errorf("%w to the request %s: %w", errIncomplete, path, err)
 	}
-	refusal := apierror.Read(resp.StatusCode, answer, resp.Status)
+	refusal := apierror.Read(resp.StatusCode, response, resp.Status)
 	refused := &RefusalError{resp.StatusCode, apierror.WithoutRPCCode(refusal.Message)}
 	if refused.Status == http.StatusNotFound && apierror.NoSuchRoute.Caused(refusal) {
 		return nil, oldManagerError{refused}
@@ -219,7 +219,7 @@ func WithAdvice(err error, host string) error {
 	op, isNetwork := errors.AsType[*net.OpError](err)
 	ended := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 	interrupted := isNetwork && (op.Op == "read" || op.Op == "write") ||
-		ended && (errors.Is(err, errNoAnswer) || errors.Is(err, errIncomplete))
+		ended && (errors.Is(err, errNoResponse) || errors.Is(err, errIncomplete))
 	// Docker's inspect commands return only the text of an error.
 	denied := dockerDenied.MatchString(err.Error())
 	unreachable := isNetwork && op.Op == "dial" || denied ||
@@ -265,7 +265,7 @@ type withoutURL struct{ err error }
 func (e withoutURL) Unwrap() error { return e.err }
 
 func (e withoutURL) Error() string {
-	text := dockerFailed.ReplaceAllString(e.err.Error(), errNoAnswer.Error())
+	text := dockerFailed.ReplaceAllString(e.err.Error(), errNoResponse.Error())
 	return dockerDenied.ReplaceAllString(text, "cannot connect to the miniswarm daemon at $1: permission denied")
 }
 

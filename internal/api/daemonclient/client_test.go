@@ -59,7 +59,7 @@ func TestWithAdvice(t *testing.T) {
 			errors.New("Cannot connect to the Docker daemon at http://docker.example.com. Is the docker daemon running?"),
 			"cannot connect to the miniswarm daemon at ssh://guest@vm1: it does not run, or that user is not in the group",
 		},
-		{DefaultHost, fmt.Errorf("%w: %w", errNoAnswer, io.EOF), "the daemon did not answer: EOF\nThe connection"},
+		{DefaultHost, fmt.Errorf("%w: %w", errNoResponse, io.EOF), "the daemon did not answer: EOF\nThe connection"},
 		{
 			DefaultHost,
 			errors.New("permission denied while trying to connect to the Docker daemon socket at unix:///a: " +

@@ -50,11 +50,11 @@ func (p *Push) Upload(ctx context.Context, b cluster.Blob, content io.Reader) er
 		content = compressed
 		header.Set("Content-Encoding", "gzip")
 	}
-	answer, err := Open(ctx, p.cl, api.UploadBlob.Method(), path, header, io.NopCloser(content))
+	response, err := Open(ctx, p.cl, api.UploadBlob.Method(), path, header, io.NopCloser(content))
 	if err != nil {
 		return err
 	}
-	return answer.Close()
+	return response.Close()
 }
 
 // compress returns content in the format of gzip. Its goroutine ends with content, or when the result is closed.

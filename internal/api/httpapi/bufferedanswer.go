@@ -8,36 +8,36 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
-// BufferedAnswer is a ResponseWriter that keeps a short answer.
-type BufferedAnswer struct {
+// BufferedResponse is a ResponseWriter that keeps a short answer.
+type BufferedResponse struct {
 	header http.Header
 	Status int
 	Body   bytes.Buffer
 }
 
 // NewBufferedAnswer returns an empty answer with the status 200.
-func NewBufferedAnswer() *BufferedAnswer {
-	return &BufferedAnswer{header: http.Header{}, Status: http.StatusOK}
+func NewBufferedAnswer() *BufferedResponse {
+	return &BufferedResponse{header: http.Header{}, Status: http.StatusOK}
 }
 
-func (a *BufferedAnswer) Header() http.Header         { return a.header }
-func (a *BufferedAnswer) Write(p []byte) (int, error) { return a.Body.Write(p) }
-func (a *BufferedAnswer) WriteHeader(status int) {
+func (a *BufferedResponse) Header() http.Header         { return a.header }
+func (a *BufferedResponse) Write(p []byte) (int, error) { return a.Body.Write(p) }
+func (a *BufferedResponse) WriteHeader(status int) {
 	if status >= http.StatusOK { // 1xx answers precede the final one
 		a.Status = status
 	}
 }
 
 // Message returns the text of an error, or "" for another answer.
-func (a *BufferedAnswer) Message() string { return a.Refusal().Message }
+func (a *BufferedResponse) Message() string { return a.Refusal().Message }
 
 // Refusal returns the error in the answer. It has no message and no code if the answer is no error.
-func (a *BufferedAnswer) Refusal() *apierror.Error {
+func (a *BufferedResponse) Refusal() *apierror.Error {
 	return apierror.Read(a.Status, a.Body.Bytes(), "")
 }
 
 // SendTo sends the answer to the client.
-func (a *BufferedAnswer) SendTo(w http.ResponseWriter) {
+func (a *BufferedResponse) SendTo(w http.ResponseWriter) {
 	maps.Copy(w.Header(), a.header)
 	w.WriteHeader(a.Status)
 	_, _ = w.Write(a.Body.Bytes()) // fails only if the client is gone

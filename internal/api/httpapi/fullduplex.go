@@ -42,9 +42,9 @@ func (b *trackedBody) Read(p []byte) (int, error) {
 // CloseAfterAnswer closes the client's connection after the answer if the request's body was not read to its end. The
 // proxy may still be reading the body, and would otherwise read the next request. An upgraded connection has no next
 // request.
-func CloseAfterAnswer(answer http.Header, request *http.Request) {
+func CloseAfterAnswer(response http.Header, request *http.Request) {
 	b, ok := request.Context().Value(bodyKey{}).(*trackedBody)
-	if ok && !b.ended.Load() && answer.Get("Upgrade") == "" {
-		answer.Set("Connection", "close")
+	if ok && !b.ended.Load() && response.Get("Upgrade") == "" {
+		response.Set("Connection", "close")
 	}
 }
