@@ -63,11 +63,11 @@ func Run(ctx context.Context, s scenario.Scenario, seeds []uint64, strategies []
 type Spread struct{ Mean, Min, Max float64 }
 
 // Spread returns the spread of a figure. The column must have an outcome.
-func (c Column) Spread(figure func(Outcome) float64) Spread {
+func (c Column) Spread(metric func(Outcome) float64) Spread {
 	var values []float64
 	sum := 0.0
 	for _, o := range c.Outcomes {
-		v := float64(figure(o)) // rounded, so that no platform fuses a product in it with the sum
+		v := float64(metric(o)) // rounded, so that no platform fuses a product in it with the sum
 		values, sum = append(values, v), sum+v
 	}
 	return Spread{sum / float64(len(values)), slices.Min(values), slices.Max(values)}

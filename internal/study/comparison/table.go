@@ -20,7 +20,7 @@ type Row struct {
 	Spreads []Spread
 }
 
-var figures = []struct {
+var metrics = []struct {
 	Row
 	of func(Outcome) float64
 }{
@@ -48,7 +48,7 @@ func Rows(columns []Column) (rows []Row) {
 	loaded := slices.ContainsFunc(columns, func(c Column) bool {
 		return slices.ContainsFunc(c.Outcomes, func(o Outcome) bool { return o.Answered+o.Failed > 0 })
 	})
-	for _, f := range figures {
+	for _, f := range metrics {
 		for _, c := range columns {
 			f.Spreads = append(f.Spreads, c.Spread(f.of))
 		}

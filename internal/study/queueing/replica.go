@@ -40,7 +40,7 @@ type terms struct {
 	users bool
 	cost  float64
 	// away is the time that a user spends outside the queue for each request, patience the longest time inside.
-	away, patience float64
+	away, queueTimeout float64
 	// stay is the share of the doomed requests that still wait a second later.
 	stay float64
 }
@@ -49,7 +49,7 @@ func termsOf(l *Load) terms {
 	timeout := l.Timeout.Seconds()
 	return terms{
 		users: l.Users, cost: l.Cost.Seconds(), away: (l.Think + l.Wait).Seconds(),
-		patience: (l.Timeout - l.Wait).Seconds(), stay: timeout / (timeout + 1),
+		queueTimeout: (l.Timeout - l.Wait).Seconds(), stay: timeout / (timeout + 1),
 	}
 }
 
@@ -120,7 +120,7 @@ func (r *Replica) work(t terms) {
 	answered = min(answered, r.wanted/t.cost)
 	queue = max(queue, r.Queue+r.Arrived-answered)
 	// What could not be answered in time fails, and costs nothing.
-	if longest := mul(r.Available/t.cost, t.patience); queue > longest {
+	if longest := mul(r.Available/t.cost, t.queueTimeout); queue > longest {
 		left := r.Queue - answered - longest
 		if t.users { // those who wait for their timeout ask for nothing else
 			r.Arrived = max(0, -left, (r.Users-longest-mul(t.stay, r.Doomed+left))/(t.away+t.stay))
@@ -128,7 +128,7 @@ func (r *Replica) work(t terms) {
 		queue, r.Failed = longest, max(0, left+r.Arrived)
 	}
 	if r.Answered, r.CPU, r.Took = answered, mul(answered, t.cost), 0; answered > 0 {
-		r.Took = min(t.patience, max(t.cost, queue/answered)) // Little's law
+		r.Took = min(t.queueTimeout, max(t.cost, queue/answered)) // Little's law
 	}
 	r.Queue, r.Doomed = orNone(queue), orNone(mul(t.stay, r.Doomed+r.Failed))
 }

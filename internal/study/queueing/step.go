@@ -207,7 +207,7 @@ func (s *Service) work(sum *Second) {
 	}
 	if wait := s.Load.Wait.Seconds(); times > 0 {
 		// The slow replicas have most of the slow requests, so they count for more.
-		sum.Mean, sum.P95 = wait+times/sum.Answered, wait+min(t.patience, mul(tail, squares/times))
+		sum.Mean, sum.P95 = wait+times/sum.Answered, wait+min(t.queueTimeout, mul(tail, squares/times))
 	}
 	sum.Overloaded = troubled > mul(overloadedShare, sum.Answered+sum.Failed)
 }

@@ -39,8 +39,8 @@ const (
 	}}`
 )
 
-// story returns the frames of a cluster that has a private value wherever one can be.
-func story(t testing.TB) ([]simulate.Frame, swarm.ServiceSpec) {
+// sampleFrames returns the frames of a cluster that has a private value wherever one can be.
+func sampleFrames(t testing.TB) ([]simulate.Frame, swarm.ServiceSpec) {
 	w, key := simulate.New(simulate.Options{}), []byte(private)
 	c := *w.Snapshot().Cluster()
 	c.RootCAKey, c.MeshKey, c.UnlockKeys, c.Rotation = key, key, key, &cluster.RootRotation{RootCAKey: key}
@@ -92,7 +92,7 @@ func decode(text string) (frames []simulate.Frame, _ error) {
 }
 
 func TestRecordingHasNothingPrivate(t *testing.T) {
-	frames, _ := story(t)
+	frames, _ := sampleFrames(t)
 	w := simulate.FromFrame(frames[len(frames)-1], simulate.Options{})
 	failed := swarm.TaskStatus{State: swarm.TaskStateFailed, Err: "mount smb://me:hunter2@nas: password=hunter2,ro"}
 	for task := range w.Snapshot().Tasks() {
@@ -123,7 +123,7 @@ func TestRecordingHasNothingPrivate(t *testing.T) {
 }
 
 func TestFramesAreReadAsWritten(t *testing.T) {
-	want, _ := story(t)
+	want, _ := sampleFrames(t)
 	text := encode(t, "", want...)
 	var zipped bytes.Buffer
 	z := gzip.NewWriter(&zipped)
@@ -158,7 +158,7 @@ func TestFramesAreReadAsWritten(t *testing.T) {
 }
 
 func TestTheLimitCountsBytesWithoutCompression(t *testing.T) {
-	frames, _ := story(t)
+	frames, _ := sampleFrames(t)
 	text := encode(t, "key", frames...)
 	var packed bytes.Buffer
 	w := gzip.NewWriter(&packed)
@@ -183,7 +183,7 @@ func TestDifferentDecisionsAreShownInWords(t *testing.T) {
 }
 
 func TestFollowConnectsAgainAndCanMaskSpecs(t *testing.T) {
-	frames, spec := story(t)
+	frames, spec := sampleFrames(t)
 	synctest.Test(t, func(t *testing.T) {
 		var failed []bool
 		for f, err := range Follow(t.Context(), func(_ context.Context, _ string, h http.Header) (io.ReadCloser, error) {
@@ -229,7 +229,7 @@ func TestFollowKeepsTheLogIndexOfADeadManager(t *testing.T) {
 
 // Whatever the reader accepts can be shown and written again.
 func FuzzRead(f *testing.F) {
-	frames, _ := story(f)
+	frames, _ := sampleFrames(f)
 	f.Add(encode(f, "key", frames[:3]...))
 	f.Fuzz(func(t *testing.T, text string) {
 		frames, _ := decode(text)

@@ -42,7 +42,7 @@ func (q Question) answerAboutLoad(f simulate.Frame) (Answer, error) {
 	case q.Autoscaling != "":
 		return Answer{Value: string(d.Code), Why: "Autoscaling " + d.String() + "."}, nil
 	case q.Verdict != "":
-		v := verdictOf(f, s.ID)
+		v := bottleneckOf(f, s.ID)
 		return Answer{Value: v.Code, Why: bottleneck.Sentence(v)}, nil
 	case q.FailedInAll != "":
 		t := simload.Sum(f.Traffic.Seconds(s.ID, time.Time{}, f.Time))
@@ -58,7 +58,7 @@ func (q Question) answerAboutLoad(f simulate.Frame) (Answer, error) {
 	return number(1000 * last.P95)
 }
 
-func verdictOf(f simulate.Frame, serviceID string) usage.Verdict {
+func bottleneckOf(f simulate.Frame, serviceID string) usage.Verdict {
 	return bottleneck.Of(bottleneck.Gather(f.Traffic.History(f.Time), f.Snapshot, f.Snapshot.Service(serviceID), f.Time))
 }
 

@@ -14,7 +14,7 @@ import (
 
 // After so many seconds without a change, the verdict is final. The autoscaler remembers failures for longer.
 const (
-	calmForVerdict    = 20
+	calmForDiagnosis  = 20
 	calmForAutoscaler = 65
 )
 
@@ -31,7 +31,7 @@ func (s *State) Stirred(now time.Time) *State {
 }
 
 // Changing reports whether the figures or the verdict may differ from those of the second before.
-func (s *State) Changing() bool { return s != nil && s.calm <= calmForVerdict }
+func (s *State) Changing() bool { return s != nil && s.calm <= calmForDiagnosis }
 
 // resting reports whether the next seconds would be like the last, so that they need not be played.
 func (s *State) resting() bool {
@@ -40,7 +40,7 @@ func (s *State) resting() bool {
 			return false
 		}
 	}
-	return s.calm >= calmForVerdict
+	return s.calm >= calmForDiagnosis
 }
 
 // Due returns the end of the next second to play, and false if nothing will change by itself. s may be nil.
@@ -110,7 +110,7 @@ func (p *Player) Play(s *State, c Cluster, now time.Time) (*State, []autoscale.S
 	if last == nil || last.layout != r.layout || !slices.EqualFunc(s.past.services, next.past.services, alike) {
 		next.calm = 0
 	}
-	next.rounds = append(slices.Clip(s.rounds[max(0, len(s.rounds)+1-keptRounds):]), r)
+	next.rounds = append(slices.Clip(s.rounds[max(0, len(s.rounds)+1-retainedRounds):]), r)
 	if next.led, next.decisions = s.led+1, nil; !c.Led {
 		next.led = 0
 	}

@@ -49,8 +49,8 @@ type round struct {
 	services []queueing.Service
 }
 
-// keptRounds is more than the verdict and the autoscaler look back.
-const keptRounds = 36
+// retainedRounds is more than the verdict and the autoscaler look back.
+const retainedRounds = 36
 
 // With returns the state in which a service has a load, whose curve begins at since. s may be nil.
 func (s *State) With(serviceID string, l queueing.Load, now, since time.Time) *State {

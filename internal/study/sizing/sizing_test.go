@@ -112,7 +112,7 @@ func TestNeeds(t *testing.T) {
 	}
 }
 
-func TestOtherServicesKeepTheirProcessorTime(t *testing.T) {
+func TestOtherServicesKeepTheirCPUTime(t *testing.T) {
 	s := parse(t, "nodes: 1\nstack: {services: {web: {image: web}, db: {image: db}}}")
 	r, err := s.Run(t.Context(), scenario.RunOptions{})
 	if err != nil {
