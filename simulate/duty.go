@@ -53,4 +53,4 @@ func (w *World) doDuty() {
 }
 
 // Silent returns the ids of the nodes that are off or cut off. The caller must not change the map.
-func (w *World) Silent() map[string]bool { return w.silent }
+func (w *World) Silent() map[string]bool { return w.unreachable }

@@ -28,7 +28,7 @@ func (w *World) hasLeader() bool { return len(w.managers) == 0 || w.leader() != 
 
 func (w *World) reachableManagers() (n int) {
 	for _, m := range w.managers {
-		if !w.silent[m.NodeID] {
+		if !w.unreachable[m.NodeID] {
 			n++
 		}
 	}
@@ -41,7 +41,7 @@ func (w *World) hasQuorum() bool { return w.reachableManagers() > len(w.managers
 func (w *World) checkLeader() {
 	w.traffic = w.traffic.Stirred(w.now) // machines or managers have changed
 	for i := range w.managers {
-		w.managers[i].Reachable = !w.silent[w.managers[i].NodeID]
+		w.managers[i].Reachable = !w.unreachable[w.managers[i].NodeID]
 	}
 	if m := w.leader(); m != nil && (!m.Reachable || !w.hasQuorum()) {
 		m.Leader = false

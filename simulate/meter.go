@@ -45,7 +45,7 @@ type Meter struct {
 
 // Observe takes the next frame.
 func (m *Meter) Observe(f Frame) {
-	silent := m.last.Silent
+	unreachable := m.last.Silent
 	m.last = f
 	if m.ranOn == nil {
 		m.ranOn, m.lost = make(map[replica]string), make(map[replica]time.Time)
@@ -57,11 +57,11 @@ func (m *Meter) Observe(f Frame) {
 	}
 	if len(f.Notes) > 0 { // only events change Silent
 		for id := range f.Silent {
-			if !silent[id] {
+			if !unreachable[id] {
 				m.observeNode(id)
 			}
 		}
-		for id := range silent {
+		for id := range unreachable {
 			if !f.Silent[id] {
 				m.observeNode(id)
 			}

@@ -137,10 +137,10 @@ func (w *World) Disconnect(nodes ...*cluster.Node) {
 }
 
 func (w *World) silence(nodes []*cluster.Node) {
-	w.silent = maps.Clone(w.silent)
+	w.unreachable = maps.Clone(w.unreachable)
 	for _, n := range nodes {
-		if !w.silent[n.ID] {
-			w.silent[n.ID] = true
+		if !w.unreachable[n.ID] {
+			w.unreachable[n.ID] = true
 			w.expectDown(n)
 		}
 	}
@@ -156,9 +156,9 @@ func (w *World) expectDown(n *cluster.Node) {
 // Recover brings back machines that were off or cut off.
 func (w *World) Recover(nodes ...*cluster.Node) {
 	w.Notef("power and network work again on %s", nodeNames(nodes))
-	w.silent = maps.Clone(w.silent)
+	w.unreachable = maps.Clone(w.unreachable)
 	for _, n := range nodes {
-		delete(w.silent, n.ID)
+		delete(w.unreachable, n.ID)
 		w.timers.set(timer{timerKey: timerKey{nodeStatus, n.ID}, at: w.now})
 		for t := range w.Snapshot().TasksOfNode(n.ID) {
 			w.expectReport(t)
@@ -173,7 +173,7 @@ func (w *World) appendNodeStatus(changes []cluster.Change, n *cluster.Node) []cl
 		return changes
 	}
 	status := swarm.NodeStatus{State: swarm.NodeStateReady, Addr: n.Status.Addr}
-	if w.silent[n.ID] {
+	if w.unreachable[n.ID] {
 		status.State, status.Message = swarm.NodeStateDown, "heartbeat failure"
 	}
 	if status.State == n.Status.State {

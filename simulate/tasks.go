@@ -99,7 +99,7 @@ type report struct {
 }
 
 func (w *World) nextReport(t *cluster.Task) report {
-	if !t.Live() || w.silent[t.NodeID] {
+	if !t.Live() || w.unreachable[t.NodeID] {
 		return report{}
 	}
 	do, after := w.behaviorOf(t)

@@ -67,7 +67,7 @@ func (w *World) trafficDue() bool {
 // a frame even if nothing was stored.
 func (w *World) playTraffic() bool {
 	snap := w.Snapshot()
-	c := simload.Cluster{Snapshot: snap, Silent: w.silent, Led: w.hasLeader()}
+	c := simload.Cluster{Snapshot: snap, Silent: w.unreachable, Led: w.hasLeader()}
 	w.traffic, w.frame.Autoscaling = w.player.Play(w.traffic, c, w.now)
 	var changes []cluster.Change
 	for _, step := range w.frame.Autoscaling {

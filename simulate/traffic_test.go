@@ -51,8 +51,8 @@ func waves(seconds int, peak float64) (c queueing.Curve) {
 	return c
 }
 
-// story tells all that a reader of the frames could see.
-func story(frames []Frame, id string) (lines []string) {
+// transcript tells all that a reader of the frames could see.
+func transcript(frames []Frame, id string) (lines []string) {
 	for _, f := range frames {
 		last, _ := f.Traffic.Latest(id)
 		lines = append(lines, fmt.Sprint(f.Time.Sub(Start), f.Lines(), last, f.Traffic.Stats(f.Snapshot, f.Time).Services))
@@ -63,16 +63,16 @@ func story(frames []Frame, id string) (lines []string) {
 func TestACloneGoesOnLikeItsWorld(t *testing.T) {
 	w, id := loadedWorld(t, 4, 2, "max=20,cpu=0.5,shrink-after=1m", waves(500, 500))
 	early := slices.Collect(w.Until(Start.Add(200 * time.Second)))
-	told, clone := story(early, id), w.Clone()
+	told, clone := transcript(early, id), w.Clone()
 	var stepped []Frame
 	for f, ok := clone.Step(); ok; f, ok = clone.Step() {
 		stepped = append(stepped, f)
 	}
 	later := slices.Collect(w.Until(Start.Add(time.Hour)))
-	if a, b := story(later, id), story(stepped, id); !slices.Equal(a, b) {
+	if a, b := transcript(later, id), transcript(stepped, id); !slices.Equal(a, b) {
 		t.Errorf("the world has %d frames and its clone %d, or they differ", len(a), len(b))
 	}
-	if !slices.Equal(told, story(early, id)) {
+	if !slices.Equal(told, transcript(early, id)) {
 		t.Error("earlier frames have changed")
 	}
 	if n := simload.Sum(w.Traffic().Seconds(id, Start.Add(200*time.Second), w.Now())).Changes; n < 2 {

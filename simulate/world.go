@@ -100,8 +100,8 @@ type model struct {
 	behaviors []Behavior
 	// managers is empty in a world without elections, which always has a leader.
 	managers []Manager
-	// silent has the nodes that are off or cut off. Frames share it, so it is replaced and never changed.
-	silent map[string]bool
+	// unreachable has the nodes that are off or cut off. Frames share it, so it is replaced and never changed.
+	unreachable map[string]bool
 	// killed has the tasks whose containers ended with their machine, until that is reported.
 	killed map[string]bool
 	// joined counts the nodes that were added.
@@ -142,13 +142,13 @@ func FromFrame(f Frame, opts Options) *World {
 		// The index keeps a world that continues another one from drawing the same ids again.
 		seed:   opts.Seed*0x9e3779b97f4a7c15 + snap.Index()<<32,
 		timers: newTimers(), managers: slices.Clone(f.Managers),
-		silent: make(map[string]bool), killed: make(map[string]bool), joined: snap.Len(cluster.KindNode),
+		unreachable: make(map[string]bool), killed: make(map[string]bool), joined: snap.Len(cluster.KindNode),
 		traffic: f.Traffic, loadSet: f.Time, scorer: f.Scorer,
 	}}
 	w.load(snap, f.Failures)
 	for n := range snap.Nodes() {
 		if n.Status.State != swarm.NodeStateReady || f.Silent[n.ID] {
-			w.silent[n.ID] = true
+			w.unreachable[n.ID] = true
 			w.expectDown(n)
 		}
 	}
@@ -205,7 +205,7 @@ func (w *World) takeFrame() Frame {
 }
 
 func (w *World) complete(f Frame) Frame {
-	f.Time, f.Snapshot, f.Managers, f.Silent, f.Mask = w.now, w.Snapshot(), slices.Clone(w.managers), w.silent, w.mask
+	f.Time, f.Snapshot, f.Managers, f.Silent, f.Mask = w.now, w.Snapshot(), slices.Clone(w.managers), w.unreachable, w.mask
 	f.Traffic, f.Scorer = w.traffic, w.scorer
 	return f
 }

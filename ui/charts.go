@@ -47,8 +47,8 @@ type mark struct {
 	Text string `json:"text"`
 }
 
-// figure says how to get one chart from samples.
-type figure[S usage.Sample] struct {
+// metric says how to get one chart from samples.
+type metric[S usage.Sample] struct {
 	title, unit, limitName string
 	// of returns the value and its limit.
 	of func(S) (value, limit usage.Value)
@@ -62,8 +62,8 @@ type (
 	value   = usage.Value
 )
 
-// measuredFigures are those that nodes measure. replicaFigures adds what the proxies count.
-var measuredFigures = []figure[replica]{
+// measuredMetrics are those that nodes measure. replicaMetrics adds what the proxies count.
+var measuredMetrics = []metric[replica]{
 	{"CPU", "cores", "limit", func(r replica) (_, _ value) { return r.CPU, r.CPULimit }, 0},
 	{"Memory", "bytes", "limit", func(r replica) (_, _ value) { return r.Memory, r.MemoryLimit }, 0},
 	{"Throttled", "share", "", func(r replica) (_, none value) { return r.Throttled, none }, 0.01},
@@ -72,14 +72,14 @@ var measuredFigures = []figure[replica]{
 	{"Open connections", "count", "", func(r replica) (_, none value) { return r.OpenConnections, none }, 0.01},
 }
 
-var replicaFigures = slices.Concat(measuredFigures, []figure[replica]{
+var replicaMetrics = slices.Concat(measuredMetrics, []metric[replica]{
 	{"Requests/s", "count", "", func(r replica) (_, none value) { return r.Requests, none }, 0},
 	{"Failed requests/s", "count", "", func(r replica) (_, none value) { return r.Errors, none }, 0.001},
 	{"Response time", "millis", "", func(r replica) (_, none value) { return r.RequestMillis, none }, 0},
 	{"Open requests", "count", "", func(r replica) (_, none value) { return r.OpenRequests, none }, 0.01},
 })
 
-var nodeFigures = []figure[machine]{
+var nodeMetrics = []metric[machine]{
 	{"CPU", "cores", "capacity", func(n machine) (_, _ value) { return n.Busy, n.CPUs }, 0},
 	{"CPU steal", "cores", "", func(n machine) (_, none value) { return n.Steal, none }, 0.05},
 	{"Memory", "bytes", "capacity", func(n machine) (_, _ value) { return n.Memory, n.MemoryTotal }, 0},
@@ -96,15 +96,15 @@ func (l *Live) charts(ctx context.Context, m *moment, about selection, span time
 		for t := range m.snap.TasksOfNode(about.ID) {
 			services[t.ServiceID] = true
 		}
-		c, err = readCharts(ctx, l, api.NodeSeries.URL(query, about.ID), nodeFigures, span)
+		c, err = readCharts(ctx, l, api.NodeSeries.URL(query, about.ID), nodeMetrics, span)
 	case "task":
 		if t := m.snap.Task(about.ID); t != nil {
 			services[t.ServiceID] = true
 		}
-		c, err = readCharts(ctx, l, api.TaskSeries.URL(query, about.ID), replicaFigures, span)
+		c, err = readCharts(ctx, l, api.TaskSeries.URL(query, about.ID), replicaMetrics, span)
 	default:
 		services[about.ID] = true
-		c, err = readCharts(ctx, l, api.ServiceSeries.URL(query, about.ID), replicaFigures, span)
+		c, err = readCharts(ctx, l, api.ServiceSeries.URL(query, about.ID), replicaMetrics, span)
 	}
 	if err != nil {
 		return c, fmt.Errorf("cannot load charts: %w", err)
@@ -114,13 +114,13 @@ func (l *Live) charts(ctx context.Context, m *moment, about selection, span time
 }
 
 func readCharts[S usage.Sample](
-	ctx context.Context, l *Live, path string, figures []figure[S], span time.Duration,
+	ctx context.Context, l *Live, path string, metrics []metric[S], span time.Duration,
 ) (charts, error) {
 	series, err := read[usage.Series[S]](ctx, l, path)
-	return chartsOf(series, figures, span), err
+	return chartsOf(series, metrics, span), err
 }
 
-func chartsOf[S usage.Sample](series usage.Series[S], figures []figure[S], span time.Duration) charts {
+func chartsOf[S usage.Sample](series usage.Series[S], metrics []metric[S], span time.Duration) charts {
 	c := charts{
 		From: series.Time.Add(-span).UnixMilli(), To: series.Time.UnixMilli(), Since: series.Since.UnixMilli(),
 		Times: []int64{}, Charts: []chart{},
@@ -130,7 +130,7 @@ func chartsOf[S usage.Sample](series usage.Series[S], figures []figure[S], span 
 		c.Latest = p.Time.UnixMilli()
 		c.Times = append(c.Times, c.Latest)
 	}
-	for _, f := range figures {
+	for _, f := range metrics {
 		one := chart{Title: f.title, Unit: f.unit, LimitName: f.limitName}
 		for _, p := range points {
 			v, limit := f.of(p.Use)

@@ -140,7 +140,7 @@ func (m *fakeManager) serve(t *testing.T, allowChanges bool) *site {
 }
 
 func (m *fakeManager) open(ctx context.Context, path string, _ http.Header) (io.ReadCloser, error) {
-	if answer := m.answer(path); answer != nil {
+	if answer := m.response(path); answer != nil {
 		return answer, nil
 	}
 	if strings.HasPrefix(path, "/miniswarm/tasks/") {

@@ -21,39 +21,39 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// answer returns the fake leader's answer about use or volumes, nil for other paths. node4 has an older miniswarm.
-func (m *fakeManager) answer(path string) io.ReadCloser {
+// response returns the fake leader's answer about use or volumes, nil for other paths. node4 has an older miniswarm.
+func (m *fakeManager) response(path string) io.ReadCloser {
 	at := m.cluster.at(maxSteps)
 	now := at.frame().Time.Add(30 * time.Second)
-	var answer any
+	var response any
 	switch path, _, _ = strings.Cut(path, "?"); {
 	case path == api.Volumes.Path():
-		answer = volumelist.Of(at.snap, now)
+		response = volumelist.Of(at.snap, now)
 	case path == api.Stacks.Path():
-		answer = someStacks(at)
+		response = someStacks(at)
 	case path == api.Domains.Path():
 		d := api.Domain{
 			Name: "db.example", Service: "db", ServiceID: at.snap.ServiceNamed("db").ID, State: api.DomainAtRisk,
 			Issuer: "Some CA", Expires: now, Says: "the CA refused: " + markup, Cure: "Open port 80.",
 		}
-		answer = api.DomainList{Domains: []api.Domain{d, d}}
+		response = api.DomainList{Domains: []api.Domain{d, d}}
 	case path == api.Problems.Path():
-		if answer = problems.Stored(at.snap, at.managers, now); m.overloaded {
-			answer = leadersList(at)
+		if response = problems.Stored(at.snap, at.managers, now); m.overloaded {
+			response = leadersList(at)
 		}
 	case path == api.Images.Path():
-		answer = someImages(now)
+		response = someImages(now)
 	case path == api.Stats.Path():
-		answer = m.stats(at.snap)
+		response = m.stats(at.snap)
 	case strings.HasPrefix(path, api.NodeSeries.Path()):
-		answer = seriesUntil(now, func(level float64) usage.Node {
+		response = seriesUntil(now, func(level float64) usage.Node {
 			return usage.Node{
 				CPUs: usage.Known(4), Busy: usage.Known(4 * level), Memory: usage.Known(3 << 30),
 				MemoryTotal: usage.Known(8 << 30), DiskFree: usage.Known(40 << 30), DiskTotal: usage.Known(100 << 30),
 			}
 		})
 	case strings.HasPrefix(path, api.Stats.Path()):
-		answer = seriesUntil(now, func(level float64) usage.Replica {
+		response = seriesUntil(now, func(level float64) usage.Replica {
 			return usage.Replica{
 				CPU: usage.Known(2 * level), CPULimit: usage.Known(2),
 				Memory:      usage.Known((300 + 100*level) * (1 << 20)),
@@ -63,7 +63,7 @@ func (m *fakeManager) answer(path string) io.ReadCloser {
 	default:
 		return nil
 	}
-	text, _ := json.Marshal(answer)
+	text, _ := json.Marshal(response)
 	return io.NopCloser(bytes.NewReader(text))
 }
 

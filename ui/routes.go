@@ -18,7 +18,7 @@ import (
 var errReadOnly = errors.New("this view can preview changes but not make them; " +
 	"to change a live cluster, run 'miniswarm ui --allow-changes'")
 
-var errNoAnswerYet = errors.New("the cluster has not responded yet; the web UI keeps trying")
+var errNoResponseYet = errors.New("the cluster has not responded yet; the web UI keeps trying")
 
 func (s *Server) routes() http.Handler {
 	mux := http.NewServeMux()
@@ -47,7 +47,7 @@ func (s *Server) API() http.Handler {
 		return s.openLink(r.Context(), string(text), "")
 	}))
 	mux.Handle("POST /api/run", withTrial(s.runScript))
-	mux.Handle("POST /api/challenges/{id}", withTrial(s.judge))
+	mux.Handle("POST /api/challenges/{id}", withTrial(s.gradeChallenge))
 	mux.Handle("POST /api/figures", withTrial(measureSandbox))
 	if s.live != nil {
 		s.addLiveRoutes(mux)
@@ -99,7 +99,7 @@ func (s *Server) API() http.Handler {
 // addLiveRoutes adds what only a live cluster has, and only for the present.
 func (s *Server) addLiveRoutes(mux *http.ServeMux) {
 	about := func(r *http.Request) selection { return selection{r.FormValue("kind"), r.FormValue("id")} }
-	for name, answer := range map[string]endpoint{
+	for name, response := range map[string]endpoint{
 		"logs": func(r *http.Request) (any, error) {
 			return s.live.logs(r.Context(), s.source(kindLive).latest(), about(r), r.FormValue("search"))
 		},
@@ -121,12 +121,12 @@ func (s *Server) addLiveRoutes(mux *http.ServeMux) {
 			}
 			m := s.source(kindLive).at(math.MaxInt)
 			if m == nil {
-				return nil, errNoAnswerYet
+				return nil, errNoResponseYet
 			}
 			return s.live.charts(r.Context(), m, about(r), time.Duration(minutes)*time.Minute)
 		},
 	} {
-		mux.Handle("GET /api/"+name, answer)
+		mux.Handle("GET /api/"+name, response)
 	}
 }
 
@@ -134,7 +134,7 @@ func (s *Server) addLiveRoutes(mux *http.ServeMux) {
 type endpoint func(*http.Request) (any, error)
 
 func (e endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	answer, err := e(r)
+	response, err := e(r)
 	switch {
 	case errors.Is(err, errReadOnly):
 		http.Error(w, err.Error(), http.StatusForbidden)
@@ -142,22 +142,22 @@ func (e endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, plainText(err), http.StatusBadRequest)
 	default:
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(answer) // fails if the browser has gone
+		_ = json.NewEncoder(w).Encode(response) // fails if the browser has gone
 	}
 }
 
-func (s *Server) withSource(answer func(*http.Request, *source) (any, error)) endpoint {
+func (s *Server) withSource(response func(*http.Request, *source) (any, error)) endpoint {
 	return func(r *http.Request) (any, error) {
 		src := s.source(r.PathValue("source"))
 		if src == nil {
 			return nil, errors.New("'miniswarm ui' no longer has what this tab shows, as happens when it is " +
 				"restarted; reload the page to start over")
 		}
-		return answer(r, src)
+		return response(r, src)
 	}
 }
 
-func (s *Server) withMoment(answer func(*http.Request, *moment) (any, error)) endpoint {
+func (s *Server) withMoment(response func(*http.Request, *moment) (any, error)) endpoint {
 	return s.withSource(func(r *http.Request, src *source) (any, error) {
 		number, err := intParameter(r, "step")
 		if err != nil {
@@ -165,9 +165,9 @@ func (s *Server) withMoment(answer func(*http.Request, *moment) (any, error)) en
 		}
 		m := src.at(number)
 		if m == nil {
-			return nil, errNoAnswerYet
+			return nil, errNoResponseYet
 		}
-		return answer(r, m)
+		return response(r, m)
 	})
 }
 

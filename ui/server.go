@@ -90,7 +90,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	server := &http.Server{Handler: s.guard(s.routes()), ReadTimeout: 10 * time.Second}
+	server := &http.Server{Handler: s.authorize(s.routes()), ReadTimeout: 10 * time.Second}
 	running.Go(func() {
 		<-ctx.Done()
 		_ = server.Close()
@@ -105,9 +105,9 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 	return nil
 }
 
-// guard refuses requests that do not come from the page. The secret keeps out other users of the machine. The checks
+// authorize refuses requests that do not come from the page. The secret keeps out other users of the machine. The checks
 // of Host and Origin keep out other sites in the same browser. Any port is accepted, because a tunnel may change it.
-func (s *Server) guard(next http.Handler) http.Handler {
+func (s *Server) authorize(next http.Handler) http.Handler {
 	next = http.StripPrefix("/"+s.secret, next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Security-Policy", contentPolicy)

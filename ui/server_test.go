@@ -43,7 +43,7 @@ func placement(m clusterMap) map[string]string {
 	return nodes
 }
 
-func TestOnlyThePageIsAnswered(t *testing.T) {
+func TestOnlyThePageIsServed(t *testing.T) {
 	s := serve(t, Options{SandboxNodes: 1})
 	page := "/" + s.secret + "/"
 	for _, c := range []struct {
@@ -65,7 +65,7 @@ func TestOnlyThePageIsAnswered(t *testing.T) {
 		req, w := httptest.NewRequest(http.MethodGet, c.path, nil), httptest.NewRecorder()
 		req.Host = c.host
 		req.Header.Set("Origin", c.origin)
-		s.guard(s.routes()).ServeHTTP(w, req)
+		s.authorize(s.routes()).ServeHTTP(w, req)
 		if w.Code != c.want || w.Code == 403 && strings.Contains(w.Body.String(), s.secret) {
 			t.Errorf("%+v: status %d: %s", c, w.Code, w.Body)
 		}

@@ -37,12 +37,12 @@ type trialResult struct {
 	Outcomes []challenge.Outcome `json:"outcomes,omitempty"`
 	// Unseen confirms a script that has passed with all Outcomes.
 	Unseen  []challenge.Outcome `json:"unseen,omitempty"`
-	Figures []figureRow         `json:"figures,omitempty"`
+	Figures []metricRow         `json:"figures,omitempty"`
 	Mistake *mistake            `json:"mistake,omitempty"`
 }
 
-// figureRow is a row of the table of "miniswarm simulate", with a value for each workload. A negative one is unknown.
-type figureRow struct {
+// metricRow is a row of the table of "miniswarm simulate", with a value for each workload. A negative one is unknown.
+type metricRow struct {
 	Name     string    `json:"name"`
 	Decimals int       `json:"decimals"`
 	Values   []float64 `json:"values"`
@@ -86,9 +86,9 @@ func (s *Server) runScript(r *http.Request, t trial) (result trialResult, err er
 	return result, err
 }
 
-// judge plays a challenge on the seeds from 1 on, whichever the map shows. A script that passes them may only have
+// gradeChallenge plays a challenge on the seeds from 1 on, whichever the map shows. A script that passes them may only have
 // learned them, so it also plays seeds that follow from its text.
-func (s *Server) judge(r *http.Request, t trial) (result trialResult, err error) {
+func (s *Server) gradeChallenge(r *http.Request, t trial) (result trialResult, err error) {
 	c, err := s.challenge(r.PathValue("id"))
 	if err != nil {
 		return result, err
@@ -100,7 +100,7 @@ func (s *Server) judge(r *http.Request, t trial) (result trialResult, err error)
 		result.Unseen, err = t.playSeeds(r.Context(), c, challenge.UnseenSeed(t.Script), func(int, simulate.Frame) {})
 	}
 	if err == nil {
-		result.Figures, err = figuresOf(runs)
+		result.Figures, err = metricsOf(runs)
 	}
 	return result, err
 }
@@ -143,11 +143,11 @@ func measureSandbox(r *http.Request, t trial) (result trialResult, err error) {
 		f.Scorer = budgeted(f.Scorer, budgetOf(r.Context())) // one figure places all tasks anew
 		runs[0].Observe(f)
 	}
-	result.Figures, err = figuresOf(runs)
+	result.Figures, err = metricsOf(runs)
 	return result, err
 }
 
-func figuresOf(runs []scenario.Result) (figures []figureRow, err error) {
+func metricsOf(runs []scenario.Result) (figures []metricRow, err error) {
 	columns := make([]comparison.Column, len(runs)) // one for each run, because the page draws each
 	for i := range runs {
 		if err := runs[i].Finish(); err != nil {
@@ -156,7 +156,7 @@ func figuresOf(runs []scenario.Result) (figures []figureRow, err error) {
 		columns[i].Outcomes = []comparison.Outcome{comparison.OutcomeOf(&runs[i])}
 	}
 	for _, row := range comparison.Rows(columns) {
-		f := figureRow{Name: row.Name, Decimals: row.Decimals}
+		f := metricRow{Name: row.Name, Decimals: row.Decimals}
 		for _, spread := range row.Spreads {
 			f.Values = append(f.Values, spread.Mean)
 		}

@@ -135,7 +135,7 @@ KNOWN = [` + known + "]"
 func TestTrialsHaveTheFiguresOfTheTable(t *testing.T) {
 	s := serve(t, Options{SandboxNodes: 1})
 	values := func(r trialResult, name string) []float64 {
-		return r.Figures[slices.IndexFunc(r.Figures, func(f figureRow) bool { return f.Name == name })].Values
+		return r.Figures[slices.IndexFunc(r.Figures, func(f metricRow) bool { return f.Name == name })].Values
 	}
 	got := call[trialResult](s, "challenges/room", form{"strategy": "spread"})
 	for i, o := range got.Outcomes {

@@ -75,8 +75,8 @@ func (m *moment) simulatedLoad(nodes []nodeView) *load {
 	return &out
 }
 
-// trafficFigures are the charts that only a simulation has. They come before those of a live service.
-var trafficFigures = []struct {
+// trafficMetrics are the charts that only a simulation has. They come before those of a live service.
+var trafficMetrics = []struct {
 	title, unit string
 	of          func(simload.Second) value
 }{
@@ -98,10 +98,10 @@ func (m *moment) simulatedCharts(about selection, span time.Duration) *charts {
 	switch since := m.now.Add(-detailSpan); about.Kind {
 	case "node":
 		points := past.History(m.now).Node(about.ID, since)
-		c = chartsOf(usage.Series[machine]{Time: m.now, Since: since, Points: points}, nodeFigures, detailSpan)
+		c = chartsOf(usage.Series[machine]{Time: m.now, Since: since, Points: points}, nodeMetrics, detailSpan)
 	case "task":
 		points := past.History(m.now).Replica(about.ID, since)
-		c = chartsOf(usage.Series[replica]{Time: m.now, Since: since, Points: points}, replicaFigures, detailSpan)
+		c = chartsOf(usage.Series[replica]{Time: m.now, Since: since, Points: points}, replicaMetrics, detailSpan)
 	default:
 		span = min(max(span, time.Minute), usage.Retention)
 		c, services[about.ID] = trafficCharts(past.Seconds(about.ID, m.now.Add(-span), m.now), m.now), true
@@ -117,15 +117,15 @@ func trafficCharts(seconds []simload.Second, now time.Time) charts {
 	if len(seconds) == 0 {
 		return charts{}
 	}
-	own, series := make([]chart, len(trafficFigures)), usage.Series[replica]{Time: now}
+	own, series := make([]chart, len(trafficMetrics)), usage.Series[replica]{Time: now}
 	stride := 1 + (len(seconds)-1)/maxChartPoints
 	for i := (len(seconds) - 1) % stride; i < len(seconds); i += stride {
 		series.Points = append(series.Points, usage.Point[replica]{Time: seconds[i].End, Use: seconds[i].Use})
-		for j, f := range trafficFigures {
+		for j, f := range trafficMetrics {
 			own[j] = chart{Title: f.title, Unit: f.unit, Values: append(own[j].Values, f.of(seconds[i]))}
 		}
 	}
-	c := chartsOf(series, measuredFigures, max(10*time.Second, now.Sub(seconds[0].End)))
+	c := chartsOf(series, measuredMetrics, max(10*time.Second, now.Sub(seconds[0].End)))
 	flat := func(one chart) bool {
 		return !slices.ContainsFunc(one.Values, func(v value) bool { return v.Or(0) > 0 })
 	}

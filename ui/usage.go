@@ -14,8 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
-// answerTimeout limits the wait for the leader's answers about the present.
-const answerTimeout = 5 * time.Second
+// responseTimeout limits the wait for the leader's answers about the present.
+const responseTimeout = 5 * time.Second
 
 // load is what the cluster uses now. A real leader keeps that in its memory only, so it is not in its frames.
 type load struct {
@@ -89,15 +89,15 @@ func loadOf(stats usage.Stats, nodes []string) load {
 }
 
 // read returns the leader's answer to a request.
-func read[A any](ctx context.Context, l *Live, path string) (answer A, err error) {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+func read[A any](ctx context.Context, l *Live, path string) (response A, err error) {
+	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 	body, err := l.Open(ctx, path, http.Header{})
 	if apierror.NoSuchRoute.Caused(err) {
-		return answer, errors.New("this manager or the leader runs an older miniswarm")
+		return response, errors.New("this manager or the leader runs an older miniswarm")
 	} else if err != nil {
-		return answer, err
+		return response, err
 	}
 	defer body.Close()
-	return answer, json.NewDecoder(body).Decode(&answer)
+	return response, json.NewDecoder(body).Decode(&response)
 }

@@ -21,8 +21,8 @@ import (
 var ErrStopped = errors.New("docker.service is stopped ('systemctl start docker' starts it)")
 
 const (
-	// askTimeout limits the wait for systemd. Without its answer the dialer connects.
-	askTimeout = 2 * time.Second
+	// queryTimeout limits the wait for systemd. Without its answer the dialer connects.
+	queryTimeout = 2 * time.Second
 	// stoppedFor is how long the answer "stopped" is reused: all tasks of a node keep trying to reach the engine. The
 	// answer "running" is never reused, because one late connection would start the engine.
 	stoppedFor = 500 * time.Millisecond
@@ -30,8 +30,8 @@ const (
 
 // Dialer connects to one engine. The zero value is ready for concurrent use.
 type Dialer struct {
-	show   func() (string, error) // replaces showUnits in tests
-	asking singleflight.Group
+	show     func() (string, error) // replaces showUnits in tests
+	querying singleflight.Group
 
 	mu        sync.Mutex
 	stoppedAt time.Time   // guarded by mu; when systemd last said that the engine is stopped
@@ -42,9 +42,9 @@ type Dialer struct {
 func (d *Dialer) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
 	if network == "unix" {
 		select {
-		case answer := <-d.asking.DoChan(addr, func() (any, error) { return nil, d.check(addr) }):
-			if answer.Err != nil {
-				return nil, answer.Err
+		case response := <-d.querying.DoChan(addr, func() (any, error) { return nil, d.check(addr) }):
+			if response.Err != nil {
+				return nil, response.Err
 			}
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -89,7 +89,7 @@ func showUnits() (string, error) {
 	if _, err := os.Stat("/run/systemd/system"); err != nil { // see sd_booted(3)
 		return "", nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, "systemctl", "show",
 		"--property=Listen,ActiveState,InactiveEnterTimestampMonotonic", "docker.socket", "docker.service").Output()

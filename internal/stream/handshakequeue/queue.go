@@ -55,8 +55,8 @@ func Refused(err error) bool {
 }
 
 // Wrap returns a server's configuration with a queue, which gives handshakes about half of the processors.
-func Wrap(server *tls.Config, processors int) *tls.Config {
-	q := &queue{turns: make(chan struct{}, max(1, processors/2))}
+func Wrap(server *tls.Config, cpus int) *tls.Config {
+	q := &queue{turns: make(chan struct{}, max(1, cpus/2))}
 	return q.wrap(server)
 }
 

@@ -14,10 +14,10 @@ const (
 	// nextManagerDelay is the time after which the next manager is asked too. A manager whose machine has died does not
 	// even refuse a connection, and the other managers must not wait for it.
 	nextManagerDelay = 200 * time.Millisecond
-	// askAgainDelay is the time after which a manager that knew no leader is asked again, while other managers have not
+	// retryDelay is the time after which a manager that knew no leader is asked again, while other managers have not
 	// answered. Those may be dead. That takes [Timeout] to find out, and by then a newly elected leader would have
 	// marked this node as down.
-	askAgainDelay = 300 * time.Millisecond
+	retryDelay = 300 * time.Millisecond
 )
 
 // Connect asks the managers for a session, in the order of addrs, until one accepts. It returns the stream and the
@@ -30,14 +30,14 @@ func Connect(
 	ctx context.Context, dial DialFunc, addrs []string, minPause time.Duration,
 ) (s *upgrade.Conn, addr string, err error) {
 	ctx, cancel := context.WithCancel(ctx)
-	c := &connector{dial: dial, queue: addrs, answers: make(chan answer), asked: map[string]bool{}}
+	c := &connector{dial: dial, queue: addrs, responses: make(chan response), tried: map[string]bool{}}
 	defer func() {
 		cancel()
 		c.closeRest()
 	}()
 	for {
 		for c.pending == 0 && len(c.queue) > 0 {
-			c.askNext(ctx)
+			c.tryNext(ctx)
 		}
 		if c.pending == 0 {
 			return nil, "", errors.Join(c.errs...)
@@ -45,15 +45,15 @@ func Connect(
 		var next, again <-chan time.Time
 		if len(c.queue) > 0 {
 			next = time.After(nextManagerDelay)
-		} else if c.silent > 0 && len(c.leaderless) > 0 {
-			again = time.After(max(askAgainDelay, minPause))
+		} else if c.unresponsive > 0 && len(c.leaderless) > 0 {
+			again = time.After(max(retryDelay, minPause))
 		}
 		select {
 		case <-next:
-			c.askNext(ctx)
+			c.tryNext(ctx)
 		case <-again:
-			c.askLeaderlessAgain(ctx)
-		case a := <-c.answers:
+			c.retryLeaderless(ctx)
+		case a := <-c.responses:
 			c.pending--
 			if a.err == nil {
 				return a.stream, a.addr, nil
@@ -65,41 +65,41 @@ func Connect(
 
 // connector is the state of one call of [Connect].
 type connector struct {
-	dial    DialFunc
-	answers chan answer
+	dial      DialFunc
+	responses chan response
 
-	queue      []string        // managers that were not asked yet
-	asked      map[string]bool // by address
-	pending    int             // requests without an answer
-	silent     int             // managers that have never answered
-	leaderless []string        // managers to ask again, because they knew no leader that answers
-	errs       []error         // first answer of each manager
+	queue        []string        // managers that were not asked yet
+	tried        map[string]bool // by address
+	pending      int             // requests without an answer
+	unresponsive int             // managers that have never answered
+	leaderless   []string        // managers to ask again, because they knew no leader that answers
+	errs         []error         // first answer of each manager
 }
 
-// answer is the result of one request to a manager.
-type answer struct {
+// response is the result of one request to a manager.
+type response struct {
 	addr   string
 	stream *upgrade.Conn
 	err    error
 	again  bool // the manager had answered before
 }
 
-// ask asks a manager for the first time.
-func (c *connector) ask(ctx context.Context, addr string) {
-	if !c.asked[addr] {
-		c.asked[addr] = true
-		c.silent++
+// try asks a manager for the first time.
+func (c *connector) try(ctx context.Context, addr string) {
+	if !c.tried[addr] {
+		c.tried[addr] = true
+		c.unresponsive++
 		c.request(ctx, addr, false)
 	}
 }
 
-func (c *connector) askNext(ctx context.Context) {
+func (c *connector) tryNext(ctx context.Context) {
 	addr := c.queue[0]
 	c.queue = c.queue[1:]
-	c.ask(ctx, addr)
+	c.try(ctx, addr)
 }
 
-func (c *connector) askLeaderlessAgain(ctx context.Context) {
+func (c *connector) retryLeaderless(ctx context.Context) {
 	for _, addr := range c.leaderless {
 		c.request(ctx, addr, true)
 	}
@@ -110,30 +110,30 @@ func (c *connector) request(ctx context.Context, addr string, again bool) {
 	c.pending++
 	go func() {
 		s, err := Open(handshakequeue.ForSession(ctx), c.dial, addr, protocol.PathSession)
-		c.answers <- answer{addr, s, err, again}
+		c.responses <- response{addr, s, err, again}
 	}()
 }
 
 // refused records that a manager accepted no session, and asks the leader that it named or the next manager.
-func (c *connector) refused(ctx context.Context, a answer) {
+func (c *connector) refused(ctx context.Context, a response) {
 	if !a.again {
-		c.silent--
+		c.unresponsive--
 		c.errs = append(c.errs, &managerError{a.addr, a.err})
 	}
 	if mayKnowLeaderSoon(a.err) {
 		c.leaderless = append(c.leaderless, a.addr)
 	}
 	if notLeader, ok := errors.AsType[*NotLeaderError](a.err); ok && notLeader.Leader != "" {
-		c.ask(ctx, notLeader.Leader)
+		c.try(ctx, notLeader.Leader)
 	} else if len(c.queue) > 0 {
-		c.askNext(ctx)
+		c.tryNext(ctx)
 	}
 }
 
 // closeRest waits for the remaining answers and closes their streams.
 func (c *connector) closeRest() {
 	for ; c.pending > 0; c.pending-- {
-		if a := <-c.answers; a.stream != nil {
+		if a := <-c.responses; a.stream != nil {
 			_ = a.stream.Close()
 		}
 	}

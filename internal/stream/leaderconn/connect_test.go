@@ -31,7 +31,7 @@ func manager(respond func() string) net.Conn {
 	return client
 }
 
-func TestManagerThatNeverAnswersTimesOut(t *testing.T) {
+func TestManagerThatNeverRespondsTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dial := func(context.Context, string) (net.Conn, error) {
 			client, server := net.Pipe()
@@ -62,7 +62,7 @@ func TestNewLeaderIsFoundWhileADeadManagerTimesOut(t *testing.T) {
 // findNewLeader has a manager that answers with refusal until it is elected.
 func findNewLeader(t *testing.T, refusal string) {
 	synctest.Test(t, func(t *testing.T) {
-		const elected = nextManagerDelay + askAgainDelay/2
+		const elected = nextManagerDelay + retryDelay/2
 		began := time.Now()
 		dial := func(ctx context.Context, addr string) (net.Conn, error) {
 			if addr == "dead" {
@@ -82,7 +82,7 @@ func findNewLeader(t *testing.T, refusal string) {
 			t.Fatalf("connected to %q: %v", addr, err)
 		}
 		defer s.Close()
-		if d := time.Since(began); d > elected+askAgainDelay {
+		if d := time.Since(began); d > elected+retryDelay {
 			t.Errorf("connected after %s, the leader was elected after %s", d, elected)
 		}
 	})

@@ -40,7 +40,7 @@ func Open(ctx context.Context, dial DialFunc, addr, path string) (*upgrade.Conn,
 		return nil, fmt.Errorf("cannot reach manager %s: %w", addr, err)
 	}
 	unblock := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	s, err := ask(conn, addr, path)
+	s, err := requestUpgrade(conn, addr, path)
 	if !unblock() && (err == nil || errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe)) {
 		// The connection was closed because ctx has ended, which is the reason to report.
 		err = fmt.Errorf("no answer from manager %s: %w", addr, context.Cause(ctx))
@@ -52,7 +52,7 @@ func Open(ctx context.Context, dial DialFunc, addr, path string) (*upgrade.Conn,
 	return s, nil
 }
 
-func ask(conn net.Conn, addr, path string) (*upgrade.Conn, error) {
+func requestUpgrade(conn net.Conn, addr, path string) (*upgrade.Conn, error) {
 	s, resp, err := upgrade.Ask(conn, upgrade.NewRequest(http.MethodGet, addr, path), protocol.UpgradeStream)
 	switch _, unsent := errors.AsType[upgrade.SendError](err); {
 	case unsent:

@@ -20,13 +20,13 @@ import (
 
 // Managers use Go's HTTP server with TLS, so this test does too, on loopback.
 func TestOpenOverTLS(t *testing.T) {
-	answer := make(chan http.HandlerFunc, 1)
+	response := make(chan http.HandlerFunc, 1)
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != protocol.PathSession || r.Header.Get("Upgrade") != protocol.UpgradeStream ||
 			r.Header.Get("Connection") != "Upgrade" {
 			t.Errorf("request %s with %v", r.URL, r.Header)
 		}
-		(<-answer)(w, r)
+		(<-response)(w, r)
 	}))
 	server.TLS = &tls.Config{NextProtos: []string{"http/1.1"}}
 	server.StartTLS()
@@ -37,7 +37,7 @@ func TestOpenOverTLS(t *testing.T) {
 			"tcp", addr)
 	}
 
-	answer <- func(w http.ResponseWriter, _ *http.Request) {
+	response <- func(w http.ResponseWriter, _ *http.Request) {
 		conn, rw, err := w.(http.Hijacker).Hijack()
 		if err != nil {
 			t.Error(err)
@@ -80,8 +80,8 @@ func TestOpenOverTLS(t *testing.T) {
 	}
 
 	for _, tt := range []struct {
-		answer http.HandlerFunc
-		want   string
+		response http.HandlerFunc
+		want     string
 	}{
 		{func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set(protocol.HeaderLeader, "10.0.0.9:2377")
@@ -98,7 +98,7 @@ func TestOpenOverTLS(t *testing.T) {
 		{func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) },
 			"refuses the connection: 503 Service Unavailable"},
 	} {
-		answer <- tt.answer
+		response <- tt.response
 		if s, err := Open(t.Context(), dial, addr, protocol.PathSession); err == nil ||
 			!strings.Contains(err.Error(), tt.want) {
 			t.Errorf("got %v, %v; want %s", s, err, tt.want)

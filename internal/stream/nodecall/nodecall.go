@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
-const maxAnswer, maxRefusal = 16 << 20, 4 << 10
+const maxResponse, maxRefusal = 16 << 20, 4 << 10
 
 // Dial opens a stream to a node's agent.
 type Dial = func(ctx context.Context, nodeID string) (net.Conn, error)
@@ -30,10 +30,10 @@ func (e *StatusError) Error() string {
 }
 
 // Open sends the question as JSON, unless it is nil. The caller closes the answer.
-func Open(ctx context.Context, dial Dial, nodeID, method, path string, question any) (_ io.ReadCloser, err error) {
+func Open(ctx context.Context, dial Dial, nodeID, method, path string, payload any) (_ io.ReadCloser, err error) {
 	var body []byte
-	if question != nil {
-		if body, err = json.Marshal(question); err != nil {
+	if payload != nil {
+		if body, err = json.Marshal(payload); err != nil {
 			return nil, err
 		}
 	}
@@ -58,14 +58,14 @@ func Open(ctx context.Context, dial Dial, nodeID, method, path string, question 
 }
 
 // Ask is [Open] for an answer in JSON.
-func Ask[T any](ctx context.Context, dial Dial, nodeID, method, path string, question any) (answer T, err error) {
-	body, err := Open(ctx, dial, nodeID, method, path, question)
+func Ask[T any](ctx context.Context, dial Dial, nodeID, method, path string, payload any) (response T, err error) {
+	body, err := Open(ctx, dial, nodeID, method, path, payload)
 	if err != nil {
-		return answer, err
+		return response, err
 	}
 	defer body.Close()
-	if err = json.NewDecoder(io.LimitReader(body, maxAnswer)).Decode(&answer); err != nil {
+	if err = json.NewDecoder(io.LimitReader(body, maxResponse)).Decode(&response); err != nil {
 		err = fmt.Errorf("cannot read the node's answer: %w", err)
 	}
-	return answer, err
+	return response, err
 }

@@ -43,7 +43,7 @@ type stream struct {
 	readers int // guarded by the client's mu
 }
 
-const cannotAsk = "cannot ask for the log of task %s: %w; this is a bug in miniswarm, please report it"
+const cannotRequest = "cannot ask for the log of task %s: %w; this is a bug in miniswarm, please report it"
 
 // Read calls each for every line of a log. It returns nil at the end of the log. Errors of dial and each are returned
 // as they are.
@@ -52,11 +52,11 @@ func (c *Client) Read(
 ) error {
 	body, err := json.Marshal(req)
 	if err != nil {
-		return fmt.Errorf(cannotAsk, req.TaskID, err)
+		return fmt.Errorf(cannotRequest, req.TaskID, err)
 	}
 	post, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://node"+Path, bytes.NewReader(body))
 	if err != nil {
-		return fmt.Errorf(cannotAsk, req.TaskID, err)
+		return fmt.Errorf(cannotRequest, req.TaskID, err)
 	}
 	s := c.acquire(ctx, dial)
 	defer c.release(s)

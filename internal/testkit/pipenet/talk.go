@@ -24,8 +24,8 @@ func (l *Listener) Talk(ctx context.Context, pause time.Duration, parts ...strin
 			_, _ = io.WriteString(conn, part) // the answer shows what has arrived
 		}
 	}()
-	answer, err := io.ReadAll(conn)
+	response, err := io.ReadAll(conn)
 	_ = conn.Close()
 	<-sent
-	return string(answer), err
+	return string(response), err
 }
