@@ -1,4 +1,4 @@
-// Package simulate plays a cluster in virtual time, with the orchestrator and the scheduler that run in production.
+// Package simulate is the cluster simulator. It runs the production orchestrator and scheduler in virtual time.
 //
 // A [World] has the tables of a cluster and a model of everything around the leader: machines that fail or are cut
 // off, elections, and tasks that start, stop or crash as a [Behavior] says. [Timing] says how long these take. An

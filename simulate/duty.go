@@ -14,7 +14,7 @@ type Duty interface {
 	Reset()
 }
 
-// duty is a world's Duty with its last answer.
+// duty is a world's Duty with its last result.
 type duty struct {
 	work  Duty
 	again time.Time
@@ -52,5 +52,6 @@ func (w *World) doDuty() {
 	}
 }
 
-// Silent returns the ids of the nodes that are off or cut off. The caller must not change the map.
+// Silent returns the ids of the unreachable nodes: those that are powered off or partitioned. The caller must not
+// change the map.
 func (w *World) Silent() map[string]bool { return w.unreachable }

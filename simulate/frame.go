@@ -30,7 +30,8 @@ type Frame struct {
 
 	// Notes say what a simulated world did: "power fails on node2".
 	Notes []string
-	// Silent has the ids of the simulated nodes that are off or cut off, also before the leader has noticed.
+	// Silent has the ids of the simulated nodes that are unreachable (powered off or partitioned), also before the
+	// leader has noticed.
 	Silent map[string]bool
 	// Err says why a scheduled event was refused, or why Scorer has failed.
 	Err error
@@ -43,7 +44,7 @@ type Frame struct {
 	Pass *Pass
 	// Autoscaling has the steps in which the leader's autoscaler changed a number of replicas, or the reason for it.
 	Autoscaling []autoscale.Step
-	// Replayable is set in a full frame from which a real leader's orchestrator has started anew.
+	// Replayable is set in a full frame from which a real leader's orchestrator has started from scratch.
 	Replayable bool
 	// Mask hides the private values of a spec as they are hidden in Snapshot. It is nil if that is not possible.
 	Mask func(swarm.ServiceSpec) swarm.ServiceSpec

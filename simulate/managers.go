@@ -37,7 +37,8 @@ func (w *World) reachableManagers() (n int) {
 
 func (w *World) hasQuorum() bool { return w.reachableManagers() > len(w.managers)/2 }
 
-// checkLeader ends the term of a leader that is silent or has no majority, and starts an election if one can succeed.
+// checkLeader ends the term of a leader that is unreachable or has no majority, and starts an election if one can
+// succeed.
 func (w *World) checkLeader() {
 	w.traffic = w.traffic.Stirred(w.now) // machines or managers have changed
 	for i := range w.managers {

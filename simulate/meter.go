@@ -13,14 +13,15 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// Figures say how good the placement is at the end of some frames, and what it took to get there.
+// Figures are the metrics of a simulation: how good the placement is at the end of some frames, and what it took to get
+// there.
 type Figures struct {
 	// Running and Waiting count tasks.
 	Running, Waiting int
 	// Nodes counts the nodes that are ready and not drained, NodesInUse those with a replica of a replicated service.
 	Nodes, NodesInUse int
-	// NodesNeeded is an estimate of how few of these nodes would hold the placed replicas if the strategy placed all anew.
-	// It is -1 if a [Scorer] fails on fewer nodes.
+	// NodesNeeded is an estimate of how few of these nodes would hold the placed replicas if the strategy placed all
+	// from scratch. It is -1 if a [Scorer] fails on fewer nodes.
 	NodesNeeded int
 	// FewestTasks and MostTasks are the extremes of tasks per node.
 	FewestTasks, MostTasks int
@@ -96,7 +97,7 @@ func (m *Meter) observeNode(id string) {
 	}
 }
 
-// observeTask notes that the task's replica runs. If the task was hit by a fault, the replica may be lost.
+// observeTask notes that the task's replica runs. If the task was hit by a failure, the replica may be lost.
 func (m *Meter) observeTask(t *cluster.Task, hit bool) {
 	if perNode(t) || t.JobIteration != nil {
 		return

@@ -14,7 +14,7 @@ type timerKind uint8
 
 const (
 	election   timerKind = iota // a manager becomes the leader
-	nodeStatus                  // the leader notices that a node is silent, or back
+	nodeStatus                  // the leader notices that a node is unreachable, or back
 	taskReport                  // a task reports its next state
 )
 

@@ -29,7 +29,8 @@ func (s *Server) routes() http.Handler {
 	return mux
 }
 
-// API returns the handler of the page's requests, whose paths begin with /api/. Unlike Serve, it answers anybody.
+// API returns the handler of the page's requests, whose paths begin with /api/. Unlike Serve, it does not authenticate
+// clients.
 func (s *Server) API() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /api/catalog", endpoint(s.catalog))

@@ -1,5 +1,5 @@
-// Package ui serves the page of "miniswarm ui": a map of a cluster, the reasons for each placement, previews of
-// changes, a time line and lessons.
+// Package ui serves the web UI of "miniswarm ui": a map of a cluster, the reasons for each placement, previews of
+// changes, a timeline and lessons.
 //
 // A live cluster, a recording, a sandbox and a lesson are all a source: a numbered list of steps, each with the whole
 // cluster after it. The page chooses a step and asks for views of it, so the server keeps nothing for a browser. The
@@ -105,8 +105,9 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 	return nil
 }
 
-// authorize refuses requests that do not come from the page. The secret keeps out other users of the machine. The checks
-// of Host and Origin keep out other sites in the same browser. Any port is accepted, because a tunnel may change it.
+// authorize refuses requests that do not come from the page. The secret keeps out other users of the machine. The
+// checks of Host and Origin keep out other sites in the same browser. Any port is accepted, because a tunnel may change
+// it.
 func (s *Server) authorize(next http.Handler) http.Handler {
 	next = http.StripPrefix("/"+s.secret, next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

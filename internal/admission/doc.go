@@ -1,5 +1,5 @@
-// Package admission is the room of what stands between a client's request and the cluster's state. It has no code of
-// its own.
+// Package admission is the subsystem that validates a client's request before it changes the cluster's state. It also
+// provides dry runs and placement explanations. It has no code of its own.
 //
 // "miniswarm service update" reaches the leader in manager/engineapi/services.go, which takes the specification through
 // package specs:
@@ -12,10 +12,10 @@
 //
 // The manager commits the result to the raft log (package raftstore), and package orchestrator makes the tasks follow.
 //
-// With --dry-run, package dryrun takes the same steps in a copy of the cluster, plays that copy with package simulate,
-// and tells which tasks would start and stop (simulate.go, dryruntext.go). Nothing is stored.
+// With --dry-run, package dryrun takes the same steps in a copy of the cluster, simulates that copy with package
+// simulate, and tells which tasks would start and stop (simulate.go, dryruntext.go). Nothing is stored.
 //
-// Two packages serve the way back to the client. Package objects finds objects by name or id (lookup.go), and gives
-// them the form of Docker's API (clientview.go). Package explain answers "miniswarm service explain" from the
-// orchestrator's decisions and the scheduler's accounts (explainer.go).
+// Two packages build responses for the client. Package objects finds objects by name or id (lookup.go), and gives them
+// the form of Docker's API (clientview.go). Package explain serves "miniswarm service explain" from the orchestrator's
+// decisions and the scheduler's accounts (explainer.go).
 package admission

@@ -9,20 +9,20 @@ const (
 	RemoveGrant Route = "DELETE /miniswarm/access/grants/{name}" // only a status
 	// StackAccess answers 403 if a key may not deploy the stack, or with ?remove=true not remove all its services.
 	StackAccess Route = "GET /miniswarm/stacks/{id}/access"
-	// ServeGrant upgrades the connection to one on which only the grant's requests are answered.
+	// ServeGrant upgrades the connection to one on which only the grant's requests are served.
 	ServeGrant Route = "POST /miniswarm/access/grants/{name}/serve"
 	// AsGrant precedes the path of a grant's request that a manager forwards. An older leader answers it with 404.
 	AsGrant Route = " /miniswarm/access/as/{grant}/"
 )
 
-// HeaderUnchanged marks the answer to an update that has asked for what was there. The access log leaves that out.
+// HeaderUnchanged marks the answer to an update that changed nothing. The audit log omits such updates.
 const HeaderUnchanged = "Miniswarm-Unchanged"
 
 // HeaderRestrict names the label of an access restriction that the user has set or removed with a flag. An update
 // sends the whole spec, so the leader could not otherwise tell that from a value that is only repeated or omitted.
 const HeaderRestrict = "Miniswarm-Restrict"
 
-// GrantRequest asks for a grant. The leader chooses its ID and time.
+// GrantRequest creates a grant: the permissions of a deploy key or read-only key. The leader chooses its ID and time.
 type GrantRequest struct {
 	Grant cluster.Grant
 	// Replace allows to change a grant that exists.

@@ -2,13 +2,13 @@ package api
 
 import "github.com/miniswarm/miniswarm/cluster"
 
-// The routes of the access log.
+// The routes of the audit log, the record of who did what. They are named after the command "miniswarm access log".
 const (
 	AccessLog       Route = "GET /miniswarm/access/log"  // AccessLogAnswer
 	AppendAccessLog Route = "POST /miniswarm/access/log" // only between managers: []cluster.AccessEntry
 )
 
-// AccessLogAnswer has the access log, the oldest line first.
+// AccessLogAnswer contains the audit log, oldest entry first.
 type AccessLogAnswer struct {
 	// On is set if the cluster logs requests at present.
 	On      bool

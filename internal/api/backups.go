@@ -6,7 +6,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// The routes by which the commands of 'backup --all' take turns, and say what they have saved.
+// The routes by which a full backup ('backup --all') takes and releases the backup lock, and reports what it saved.
 const (
 	LastBackup    Route = "GET /miniswarm/backup/last"  // cluster.Backup
 	BackupTurn    Route = "POST /miniswarm/backup/turn" // BackupRun; BackupTurnAnswer
@@ -31,7 +31,7 @@ type SavedBackup struct {
 // BackupTurnAnswer says whether the run may make its backup now.
 type BackupTurnAnswer struct {
 	Granted bool
-	// Host is the machine whose turn it is.
+	// Host is the machine that holds the lock.
 	Host string
 	Last cluster.Backup
 	// Now is the leader's time.

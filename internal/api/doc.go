@@ -8,9 +8,9 @@
 //     connects to the daemon's socket.
 //  2. manager/engineapi/routes.go leads the route to its handler. If only the leader can answer,
 //     manager/engineapi/leaderforward.go passes the request on.
-//  3. The handler reads the request and writes the answer with package httpapi, in the way of Docker's API. The room
-//     admission checks a change, and package raftstore stores it.
+//  3. The handler reads the request and writes the answer with package httpapi, in the way of Docker's API. The
+//     admission subsystem validates a change, and package raftstore stores it.
 //  4. A refusal is an error of package apierror: Docker's status and text, and a reason from its reasons.go. The
 //     constructors in httpapi/apierror.go add the gRPC codes that Swarm has in its texts.
-//  5. Back in the command, package advice adds what to do.
+//  5. Back in the command, package advice adds a hint.
 package api

@@ -31,7 +31,7 @@ type Domain struct {
 	Issuer  string    `json:",omitempty"`
 	Expires time.Time `json:",omitzero"`
 	State   DomainState
-	// Code names for programs what Says describes. Cure says what to do.
+	// Code identifies the problem for programs. Says is its message, and Cure the hint that says what to do.
 	Code, Says, Cure string `json:",omitempty"`
 	// Next is the time of the next renewal or attempt, zero if none is planned.
 	Next time.Time `json:",omitzero"`

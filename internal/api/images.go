@@ -8,8 +8,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// The routes of the images that the cluster keeps. A push asks which blobs are missing, uploads them, and commits. Its
-// requests carry one random id, by which the managers keep its blobs until the commit.
+// The routes of the image store. A push asks which blobs are missing, uploads them, and commits. Its requests carry one
+// random id, by which the managers keep its blobs until the commit.
 const (
 	MissingBlobs Route = "POST /miniswarm/images/pushes/{id}/missing"       // Blobs; Blobs
 	UploadBlob   Route = "PUT /miniswarm/images/pushes/{id}/blobs/{digest}" // ?size=; the bytes
@@ -78,5 +78,5 @@ type RemovedImage struct {
 const AnonymousData Route = "GET /miniswarm/services/{id}/anonymous-data" // []string
 
 // ImageVolumes takes a list of images, and answers with the paths that each declares as a VOLUME, by image. It leaves
-// out the images that neither the cluster keeps nor a node has.
+// out the images that neither the cluster stores nor a node has.
 const ImageVolumes Route = "POST /miniswarm/plan/image-volumes" // []string; map[string][]string

@@ -11,7 +11,7 @@ type StackPlacement struct {
 // HostDirectory is a bind mount of data on the nodes' own disks. It lists only nodes that meet the constraints, by id.
 type HostDirectory struct {
 	Path string
-	// Nodes have the directory, and on Filled it is not empty. Silent have not responded.
+	// Nodes have the directory, and on Filled it is not empty. Silent lists the unreachable nodes.
 	Nodes, Filled, Silent []string `json:",omitempty"`
 	// Only is set if one node has the directory, and others lack it.
 	Only bool `json:",omitempty"`

@@ -1,9 +1,9 @@
-// Package base is the room of small things that every other room may use. Its packages import nothing of this module
-// but cluster.
+// Package base contains the utilities that every subsystem may use. Its packages import nothing of this module but
+// cluster.
 //
-// These are facts that have one home. They are pure, so the planner may use them:
+// These are pure, so the planner may use them:
 //
-//   - nodename says what messages call a node.
+//   - nodename returns a node's display name.
 //   - tasktime says when a task got its state, and how long a new task is watched by default.
 //   - wallclock has the rules for times from a clock that was wrong.
 //   - stacklabel has the label that names an object's stack.
@@ -14,10 +14,11 @@
 // These touch the machine, the clock or goroutines:
 //
 //   - release names the version of this binary, and those of the nodes.
-//   - safefile writes a file so that a crash leaves the old content or the new one.
-//   - diskspace asks how full a file system is.
+//   - safefile writes a file atomically, so that a crash leaves the old content or the new one.
+//   - diskspace reports free disk space.
 //   - enginedial connects to a Docker Engine.
-//   - retry spaces attempts, wakeup wakes a loop, and logthrottle keeps a repeated failure from filling the log.
+//   - retry computes backoff delays, wakeup wakes a loop, and logthrottle keeps a repeated failure from filling the
+//     log.
 //   - beat makes periodic loops wake at the same moments.
 //   - protoconflict lets two libraries register the same protobuf name.
 package base

@@ -1,4 +1,4 @@
-// Package health is the room for what is wrong with a cluster, and for telling people about it.
+// Package health is the subsystem that detects a cluster's problems and sends alerts about them.
 //
 // A problem goes this way:
 //
@@ -6,16 +6,16 @@
 //     volumes.go. Each result is a Finding with a cure, and list.go keeps those that say that something is wrong now.
 //  2. node/internal/checkup adds what only a running daemon knows, such as the state of its network and its proxy.
 //     timedcheck limits how long such checks take.
-//  3. 'miniswarm doctor' (node/doctor), 'miniswarm top' (cmd/miniswarm/topview.go) and the page (ui/problems.go) show
+//  3. 'miniswarm doctor' (node/doctor), 'miniswarm top' (cmd/miniswarm/topview.go) and the web UI (ui/problems.go) show
 //     the findings. No finding is stored for them.
 //
 // An alert goes on from there:
 //
-//  1. The user's URL (cmd/miniswarm/notify.go) reaches manager/engineapi/notify.go, which stores it in raft as a
+//  1. The webhook URL (cmd/miniswarm/notify.go) reaches manager/engineapi/notify.go, which stores it in raft as a
 //     cluster.Notifier.
 //  2. node/notifications.go gives the list of problems to notify. Its tracker.go turns those that last into alerts.
-//  3. reporter.go stores each alert in the Notifier, has post.go send it in one of the forms of forms.go, and marks it
-//     when the receiver has accepted it. So a new leader neither repeats nor forgets one.
+//  3. reporter.go stores each alert in the Notifier, has post.go send it in one of the webhook formats of forms.go, and
+//     marks it when the receiver has accepted it. So a new leader neither repeats nor forgets one.
 //
 // The health of a single container is not here: agent/docker follows its health check, and
 // internal/rollout/readiness stands in for a missing one during an update.

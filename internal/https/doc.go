@@ -1,4 +1,5 @@
-// Package https is the room of domains: a service gets a name, a certificate and a proxy on every node. It has no code.
+// Package https is the subsystem for domains: it gives a service a hostname, a TLS certificate and a reverse proxy on
+// every node. It has no code.
 //
 // From "service create --domain" to the disk:
 //
@@ -13,12 +14,13 @@
 //
 // From a client to a replica, in that process:
 //
-//  1. Package proxy ends TLS (serve.go), finds the route (routes.go), chooses a replica (choose.go), and turns to
-//     another one if that is safe (delivery.go). While the only replica is replaced, requests wait (handover.go).
+//  1. Package proxy terminates TLS (serve.go), finds the route (routes.go), chooses a replica (choose.go), and retries
+//     on another one if that is safe (delivery.go). While the only replica is replaced, requests wait (handover.go).
 //  2. Package upstream sends the request and passes the answer on. "miniswarm lb --http" uses it too.
 //  3. The proxy's counts go back through proxyhost to the agent, and join the samples of internal/load.
 //
-// Rules are labels too. Package rules reads them on the leader, and they travel with the certificates. The proxy
-// applies them (rules.go), with package htpasswd for logins and package requestlog for "domain logs". Package
-// restriction keeps deploy keys and automatic rollbacks from weakening what an administrator has set.
+// A domain's rules, such as basic auth, the IP allowlist, redirects and maintenance mode, are labels too. Package rules
+// reads them on the leader, and they travel with the certificates. The proxy applies them (rules.go), with package
+// htpasswd for basic auth and package requestlog for the HTTP access log. Package restriction keeps deploy keys and
+// automatic rollbacks from weakening what an administrator has set.
 package https

@@ -1,11 +1,12 @@
-// Package image is the room of the images that the cluster keeps without a registry. It has no code.
+// Package image is the subsystem for the cluster's image store, which allows deploying without a registry. It has no
+// code.
 //
 // From "image push" to the disk:
 //
 //  1. Package imagepush reads the image from the user's Docker, and uploads the blobs that a manager lacks.
 //  2. Package imagestore writes each blob to a file (disk.go), and the other managers fetch it (fetch.go). When a
 //     majority has all, the leader writes the image's record into raft's log (push.go).
-//  3. Package storedimages decides about records: it moves names (record.go), and gives a spec the digest (pin.go).
+//  3. Package storedimages manages the records: it moves names (record.go), and gives a spec the digest (pin.go).
 //
 // From the disk to a container:
 //

@@ -1,5 +1,5 @@
-// Package network is the room of what managers and nodes must both know about addresses and names. The kernel's
-// routes and rules are in package ingress.
+// Package network is the subsystem for the addresses, subnets and DNS settings that both managers and nodes use. The
+// kernel's routes and rules are in package ingress.
 //
 //   - hostrange describes the addresses that a machine uses outside the cluster.
 //   - dualstack derives the IPv6 addresses of an overlay network from its IPv4 addresses.
@@ -17,5 +17,5 @@
 //  4. The dispatcher sends the network to the nodes with the routing table (manager/dispatcher/meshtable.go).
 //  5. A node makes the table the input of its mesh (agent/internal/dataplane/planinput.go). The engine makes the
 //     bridge (agent/docker/bridgenetworks.go), and ingress/mesh.go writes devices, routes and rules.
-//  6. Containers ask the node's name server (agent/docker/containerdns.go, ingress/names).
+//  6. Containers query the node's name server (agent/docker/containerdns.go, ingress/names).
 package network

@@ -1,8 +1,8 @@
-// Package service is the room for the life of a service beyond placing its tasks: whether an update works, how a
-// deployment has ended, jobs, and new content for secrets and configs. Its packages decide, and commit nothing.
-// Package logretention has what outlasts a task: its log, on its node.
+// Package service is the subsystem for a service's lifecycle beyond scheduling: jobs and cron jobs, one-off commands,
+// rotation of secrets and configs, replicated stores and log retention. Its packages make decisions, but commit
+// nothing. Package logretention retains the logs of removed tasks on their nodes.
 //
-// An update goes this way:
+// A rolling update takes this path, on which readiness, errorrate and outcome are packages of internal/rollout:
 //
 //  1. The command sends the spec to manager/engineapi/services.go. internal/admission/specs checks it, and
 //     updatespec.go there decides whether an earlier update goes on. The leader stores the service in raft.
@@ -16,11 +16,12 @@
 // Each step leaves a sentence for people in the status of a task or an update, and details for programs beside it
 // (cluster/details.go). statuscode has the sentences in table.go, and reads the details in details.go.
 //
-// A job is a service whose tasks end. jobs counts how far it has come, jobschedule reads its schedule, and jobstarter
-// says which runs are due. contentversions gives a secret or config new content, and finds the versions that nothing
-// needs. manager/timedwork.go asks jobstarter, contentversions and errorrate at each tick, and commits their changes.
+// A job is a service whose tasks run to completion. jobs computes its progress, jobschedule reads its schedule, and
+// jobstarter says which runs are due. contentversions gives a secret or config new content, and finds the versions that
+// nothing needs. manager/timedwork.go asks jobstarter, contentversions and errorrate at each tick, and commits their
+// changes.
 //
 // members recognizes the services of a replicated store, which orchestrator/members.go updates one at a time.
 //
-// oneoff has the tasks of "service run", which are no replicas.
+// oneoff has the tasks of "service run", which are not replicas.
 package service

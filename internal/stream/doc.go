@@ -1,15 +1,15 @@
-// Package stream is the room of long connections between commands, managers and nodes. It has no code, and nothing in
-// it reaches a disk.
+// Package stream is the subsystem for long-lived connections between the CLI, managers and nodes, such as those for
+// logs and port forwarding. It has no code, and nothing in it reaches a disk.
 //
 // A stream begins as an HTTP request, and package upgrade has the handshake. Nobody connects to a worker, so a node
 // opens each of its streams itself:
 //
-//  1. Package leaderconn finds the leader, and opens the agent's session. On the manager, package handshakequeue makes
-//     the TLS handshakes of new sessions take turns.
+//  1. Package leaderconn finds the leader, and opens the agent's session. On the manager, package handshakequeue
+//     rate-limits the TLS handshakes of new sessions.
 //  2. A command that needs a node reaches the leader, which asks the node for a stream over the session
 //     (manager/dispatcher/streams.go).
-//  3. The agent opens that with leaderconn, and serves HTTP on it (agent/leaderstreams.go).
-//     The leader's own agent uses a pair of sockets instead (node/localstream.go). Package nodecall asks there.
+//  3. The agent opens that with leaderconn, and serves HTTP on it (agent/leaderstreams.go). The leader's own agent uses
+//     a pair of sockets instead (node/localstream.go). Package nodecall sends requests over such a stream.
 //
 // Three framings run over such streams. Released nodes speak them, so each stays as it is:
 //

@@ -1,5 +1,6 @@
-// Package study is the room for looking at the cluster's decisions without changing a cluster. It has no code of its
-// own. Its packages build on package simulate, which plays the real orchestrator and scheduler in virtual time.
+// Package study is the subsystem for simulation scenarios, recordings, simulated load and custom placement strategies.
+// They show the cluster's decisions without changing a cluster. It has no code of its own. Its packages build on
+// package simulate, which runs the real orchestrator and scheduler in virtual time.
 //
 // "miniswarm simulate FILE" (cmd/miniswarm/simulate.go) takes this way:
 //
@@ -19,6 +20,6 @@
 // frames (manager/engineapi/framestream.go). Package recording masks what is private (mask.go), writes and reads the
 // frames (writer.go, reader.go), and checks that this program decides as the leader did (replay.go).
 //
-// Package ui shows the same worlds and recordings in a browser. Package challenge has the workloads on which it judges
+// Package ui shows the same worlds and recordings in a browser. Package challenge has the workloads on which it grades
 // a student's strategy.
 package study

@@ -1,5 +1,5 @@
-// Package dryrun tells what a change of services would do, without storing anything: it makes the change in a copy of
-// the cluster and simulates the orchestrator and the tasks there.
+// Package dryrun implements --dry-run. It previews a change of services without storing anything, by applying it to a
+// copy of the cluster and simulating the orchestrator and the tasks there.
 package dryrun
 
 import (

@@ -1,4 +1,5 @@
-// Package explain says in words why tasks are on their nodes, and where the next replica of a service would go.
+// Package explain implements "service explain": why tasks were placed on their nodes or are pending, and where the next
+// replica would go.
 package explain
 
 import (
@@ -41,8 +42,8 @@ type Service struct {
 	Next *scheduler.Decision `json:",omitempty"`
 	// Without are the nodes that cannot run a task of a global service or global job.
 	Without []NodeLack `json:",omitempty"`
-	// Verdict says what limits the service. Autoscale is the state of its autoscaler, and Scalings has its last changes.
-	// Only a leader knows the first two, so an Explainer leaves these fields to its caller.
+	// Verdict is the diagnosis of the service's bottleneck. Autoscale is the state of its autoscaler, and Scalings has
+	// its last changes. Only a leader knows the first two, so an Explainer leaves these fields to its caller.
 	Verdict   usage.Verdict     `json:",omitzero"`
 	Autoscale string            `json:",omitempty"`
 	Scalings  []cluster.Scaling `json:",omitempty"`

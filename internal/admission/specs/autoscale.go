@@ -58,8 +58,8 @@ func autoscaleWarnings(spec swarm.ServiceSpec) (warnings []string) {
 	return warnings
 }
 
-// ScaledOtherwise returns a warning if autoscaling gives a stored spec another number of replicas than a request has
-// asked for. asked is 0 if the request named none.
+// ScaledOtherwise returns a warning if autoscaling gives a stored spec a replica count other than the requested one.
+// requested is 0 if the request named none.
 func ScaledOtherwise(requested int, stored swarm.ServiceSpec) []string {
 	p, has := settings.ScalingPolicyOf(&stored), settings.Replicas(&stored)
 	if !p.On() || requested == 0 || requested == has {

@@ -11,7 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
-// The usual folders that hold a socket with all rights, and the names of such sockets.
+// The directories that usually contain a socket with full privileges, and the names of such sockets.
 var (
 	socketDirs  = []string{"/", "/run", "/var", "/var/run"}
 	socketNames = []string{"docker.sock", "miniswarm.sock", "containerd.sock"}

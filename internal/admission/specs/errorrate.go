@@ -23,7 +23,7 @@ func errorRateWarnings(spec swarm.ServiceSpec) []string {
 	return []string{"--update-max-error-rate has no effect with --update-failure-action continue"}
 }
 
-// ErrorRateNotes says in a dry run how an update is judged.
+// ErrorRateNotes tells the user of a dry run how the update's error rate will be evaluated.
 func ErrorRateNotes(spec swarm.ServiceSpec) []string {
 	limit, hasLimit := errorrate.Limit(&spec)
 	if !hasLimit {
@@ -33,8 +33,8 @@ func ErrorRateNotes(spec swarm.ServiceSpec) []string {
 		"above that of the old ones; a dry run has no requests", errorrate.Watch(&spec), errorrate.Percent(limit))}
 }
 
-// repeatsErrorRateFailure reports whether an update asks again for replicas that have answered worse, with the same limit. To
-// go on would cost another good replica, or call the bad ones a success.
+// repeatsErrorRateFailure reports whether an update requests the same replicas that have just exceeded the error rate
+// limit, with the same limit. Resuming it would cost another good replica, or report the bad ones as a success.
 func repeatsErrorRateFailure(svc, old *cluster.Service) bool {
 	was, _ := errorrate.Limit(&old.Spec)
 	is, hasLimit := errorrate.Limit(&svc.Spec)

@@ -10,8 +10,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
-// Clients of Docker 29 decode name servers as addresses. One other text makes them fail to list any service or task.
-// Earlier versions of miniswarm have stored such texts.
+// Clients of Docker 29 decode name servers as addresses. A single other value makes them fail to list any service or
+// task. Earlier versions of miniswarm have stored such values.
 
 func isNoAddress(text string) bool {
 	return new(netip.Addr).UnmarshalText([]byte(text)) != nil
@@ -24,7 +24,7 @@ func nameserversOf(c *swarm.ContainerSpec) []string {
 	return c.DNSConfig.Nameservers
 }
 
-// validateNameservers refuses a name server that is no address.
+// validateNameservers refuses a name server that is not an IP address.
 func validateNameservers(c *swarm.ContainerSpec) error {
 	for _, server := range nameserversOf(c) {
 		if isNoAddress(server) {
@@ -35,7 +35,7 @@ func validateNameservers(c *swarm.ContainerSpec) error {
 	return nil
 }
 
-// WithValidNameservers returns a task's specification without the name servers that are no addresses.
+// WithValidNameservers returns a task's specification without the name servers that are not IP addresses.
 func WithValidNameservers(t swarm.TaskSpec) swarm.TaskSpec {
 	if servers := nameserversOf(t.ContainerSpec); slices.ContainsFunc(servers, isNoAddress) {
 		return withNameservers(t, slices.DeleteFunc(slices.Clone(servers), isNoAddress))

@@ -1,5 +1,5 @@
-// Package specs checks the specifications of services and networks, fills in their defaults, and updates the
-// specifications of services.
+// Package specs validates the specs of services and networks, fills in their defaults, and applies updates and
+// rollbacks to service specs.
 package specs
 
 import (

@@ -260,8 +260,8 @@ func sameJSON(a, b swarm.ServiceSpec) bool {
 	return err == nil && bytes.Equal(first, second)
 }
 
-// RollBack exchanges the service's current and previous specification. A second rollback exchanges them again. The
-// guards of its domains admit no more than before.
+// RollBack exchanges the service's current and previous specification. A second rollback exchanges them again. It never
+// weakens the access restrictions of the service's domains.
 func RollBack(svc *cluster.Service) error {
 	if svc.PreviousSpec == nil {
 		return apierror.NoPreviousSpec.Mark(

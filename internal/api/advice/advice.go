@@ -1,4 +1,4 @@
-// Package advice adds to an error what the reader can do about it.
+// Package advice adds a hint to an error: what the user can do about it.
 //
 // The error comes first, on a line of its own and worded as Go errors are. The advice follows in full sentences.
 package advice

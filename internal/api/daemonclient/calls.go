@@ -91,7 +91,7 @@ func Notify(ctx context.Context, cl client.APIClient, url string) (api.NotifyAns
 	return call[api.NotifyAnswer](ctx, cl, api.Notify.Method(), api.Notify.Path(), api.NotifyRequest{URL: url}, "")
 }
 
-// BackupTurn asks for the turn to make a backup, or extends it.
+// BackupTurn acquires or extends the backup lock.
 func BackupTurn(ctx context.Context, cl client.APIClient, run api.BackupRun) (api.BackupTurnAnswer, error) {
 	return call[api.BackupTurnAnswer](ctx, cl, api.BackupTurn.Method(), api.BackupTurn.Path(), run, "request")
 }

@@ -32,8 +32,8 @@ type Push struct {
 // NewPush returns a push. It sends nothing yet.
 func NewPush(cl client.APIClient) *Push { return &Push{cl: cl, id: rand.Text()} }
 
-// Missing returns the blobs that must be uploaded. It may be called many times. It fails if the cluster cannot keep
-// images, or if the manager has no room for these blobs.
+// Missing returns the blobs that must be uploaded. It may be called many times. It fails if the cluster cannot store
+// images, or if the manager has no disk space for these blobs.
 func (p *Push) Missing(ctx context.Context, blobs ...cluster.Blob) ([]cluster.Blob, error) {
 	r := api.MissingBlobs
 	missing, err := call[api.Blobs](ctx, p.cl, r.Method(), r.Path(p.id), api.Blobs{Blobs: blobs}, "push")

@@ -1,5 +1,5 @@
-// Package httpapi reads requests and writes answers in the way of Docker's Engine API: its errors with their status and
-// text, its JSON bodies and its query parameters.
+// Package httpapi reads requests and writes responses by the conventions of Docker's Engine API: its errors with their
+// status and text, its JSON bodies and its query parameters.
 package httpapi
 
 import (
@@ -58,13 +58,13 @@ func rpcError(status int, code, format string, args ...any) error {
 // ErrOutOfSequence refuses an update that is based on an old version of its object.
 var ErrOutOfSequence = apierror.OutOfSequence.Mark(Unknownf("update out of sequence"))
 
-// StatusOf returns the HTTP status and the text with which an error is answered.
+// StatusOf returns the HTTP status and message of the response for an error.
 func StatusOf(err error) (int, string) {
 	e := apierror.Of(InDockersWords(err))
 	return e.Status, e.Message
 }
 
-// InDockersWords returns the error with which err is answered: errors of the store get Docker's status and text.
+// InDockersWords converts err to the error that the client gets: errors of the store get Docker's status and text.
 func InDockersWords(err error) error {
 	var coded interface{ StatusCode() int }
 	_, tooOld := errors.AsType[*cluster.FeatureLevelError](err)

@@ -1,5 +1,5 @@
-// Package beat makes the periodic work of a process fall on the same moments. Waking an idle process costs more than
-// most of what the daemon then does, so one wake-up serves all loops.
+// Package beat aligns the timers of a process's periodic loops, so that they fire together. Waking an idle process
+// costs more than most of what the daemon then does, so one wake-up serves all loops.
 //
 // The beats of a period are its multiples. Loops share beats if their periods are multiples of [Base].
 package beat

@@ -1,4 +1,4 @@
-// Package diskspace asks how full a file system is.
+// Package diskspace reports the free disk space of a file system.
 package diskspace
 
 import "golang.org/x/sys/unix"

@@ -1,4 +1,4 @@
-// Package logthrottle limits the log lines of a failure that lasts.
+// Package logthrottle rate-limits the log lines of a persistent failure.
 //
 // A daemon that retries the same operation would log the same line again and again, and hide everything else. A failure
 // is worth a line when it begins, when its kind changes, and when it ends. While it lasts it is logged again after one

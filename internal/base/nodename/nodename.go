@@ -1,4 +1,4 @@
-// Package nodename says what messages call a node.
+// Package nodename returns the display name of a node, for messages.
 package nodename
 
 import (

@@ -57,7 +57,7 @@ func name(reported string, level cluster.FeatureLevel) string {
 }
 
 // Mixed returns the names of the nodes by version, or nil unless their versions are known to differ. reported has the
-// versions by node id. A node without one, such as a node that is down, is judged by its feature level.
+// versions by node id. A node without one, such as a node that is down, is compared by its feature level.
 func Mixed(snap *cluster.Snapshot, reported map[string]string) map[string][]string {
 	nodes, levels, builds := map[string][]string{}, map[cluster.FeatureLevel]bool{}, map[string]bool{}
 	for n := range snap.Nodes() {

@@ -1,5 +1,5 @@
-// Package retry has the pauses between attempts. The loop stays with the caller, because each loop waits for other
-// events too.
+// Package retry computes the backoff delays between attempts. The loop stays with the caller, because each loop waits
+// for other events too.
 package retry
 
 import (

@@ -1,4 +1,4 @@
-// Package safefile replaces a file in one step, through the temporary file PATH.new. A reader finds the old content or
+// Package safefile replaces a file atomically, through the temporary file PATH.new. A reader finds the old content or
 // the new one. Only one writer at a time may replace a path. Errors name the operation and the file.
 package safefile
 

@@ -1,4 +1,4 @@
-// Package systemd asks this machine's systemd about its units, and writes logs as its journal takes them.
+// Package systemd queries the state of this machine's systemd units, and formats logs for the journal.
 package systemd
 
 import (

@@ -1,4 +1,4 @@
-// Package tasktime has the times by which tasks are judged.
+// Package tasktime provides the timestamps of tasks, and the timeouts by which tasks are evaluated.
 package tasktime
 
 import (

@@ -1,4 +1,5 @@
-// Package wallclock limits the damage of a clock that is far ahead for a while. It has two rules:
+// Package wallclock limits the damage of clock skew and clock jumps, such as a clock that is far ahead for a while. It
+// has two rules:
 //
 //   - A stored time from the future counts as long ago, so that nothing waits for it. See [Past] and [Age].
 //   - Data is deleted for its age only once the clock has run steadily. See [Watch]. Cleanup does not apply the first

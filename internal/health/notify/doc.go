@@ -1,4 +1,5 @@
-// Package notify posts a message to a URL when a failure of the cluster begins, and another when it ends.
+// Package notify sends alerts to a webhook, such as Slack's or Discord's: one when a failure begins, and another when
+// it is resolved.
 //
 // The leader looks for problems every few seconds. A [tracker] turns those that last into alerts, which are stored in
 // [cluster.Notifier] before they are posted, and marked when the receiver has accepted them. So a new leader neither

@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// webhookFormat is the body that one kind of receiver asks for. The texts of a message quote names and errors, so each form
-// keeps its receiver from reading mentions or markup in them.
+// webhookFormat is the request body that one kind of receiver expects. Alerts quote names and errors, so each format
+// keeps its receiver from interpreting mentions or markup in them.
 type webhookFormat struct {
-	// name is shown to users. As the fragment of a URL, which is never sent, it chooses the form.
+	// name is shown to users. As the fragment of a URL, which is never sent, it chooses the format.
 	name string
-	// address matches the host and path of the URLs that have this form without a fragment.
+	// address matches the host and path of the URLs that have this format without a fragment.
 	address *regexp.Regexp
 	// body returns a value that is sent as JSON, or a string that is sent as it is.
 	body func(Message) any
@@ -20,8 +20,8 @@ type webhookFormat struct {
 
 type object = map[string]any
 
-// webhookFormats ends with the one for all other receivers. With [maxText], every body is within its receiver's limit, of which
-// the lowest is Discord's 2,000 characters.
+// webhookFormats ends with the one for all other receivers. With [maxText], every body is within its receiver's limit,
+// of which the lowest is Discord's 2,000 characters.
 var webhookFormats = []webhookFormat{
 	{"slack", regexp.MustCompile(`^hooks\.slack(-gov)?\.com/services/`), func(m Message) any {
 		return object{"text": slackEscapes.Replace(m.Text), "mrkdwn": false, "unfurl_links": false}
@@ -81,7 +81,7 @@ func formatOf(u *url.URL) webhookFormat {
 	return webhookFormats[len(webhookFormats)-1]
 }
 
-// Form returns the name of the form in which messages are posted to a URL.
+// Form returns the name of the webhook format in which messages are posted to a URL.
 func Form(address string) string {
 	u, err := url.Parse(address)
 	if err != nil || address == "" {

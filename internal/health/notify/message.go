@@ -12,8 +12,7 @@ import (
 // maxText is the length in bytes of each of an alert's two texts. Chat services refuse long messages.
 const maxText = 900
 
-// Message is what a post says, and its body in the form "json".
-// docs/monitoring.md describes the fields.
+// Message is what a post says, and its body in the format "json". docs/monitoring.md describes the fields.
 type Message struct {
 	Text    string    `json:"text"`
 	ID      string    `json:"id"`

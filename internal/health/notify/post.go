@@ -39,8 +39,8 @@ func Receiver(address string) string {
 	return u.Host
 }
 
-// Post sends a message in the form of its receiver. Its errors name the receiver's host, and nothing else of the URL.
-// transport may be nil.
+// Post sends a message in the webhook format of its receiver. Its errors name the receiver's host, and nothing else of
+// the URL. transport may be nil.
 func Post(ctx context.Context, transport http.RoundTripper, address string, m Message) error {
 	u, err := url.Parse(address)
 	if err != nil {

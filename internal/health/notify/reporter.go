@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// interval is the time between two surveys.
+	// interval is the time between two checks for problems.
 	interval = 5 * time.Second
 	// maxPause is the longest wait before a message that was refused is sent again.
 	maxPause = time.Minute

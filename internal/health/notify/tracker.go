@@ -12,7 +12,7 @@ const (
 	// AlertDelay is how long a problem must last, or be gone, before that is reported. It outlasts an election, a restart
 	// of a daemon, and one restart of a replica.
 	AlertDelay = 15 * time.Second
-	// maxAlerts bounds the stored object while the receiver is away, or when everything fails at once.
+	// maxAlerts bounds the stored object while the receiver is unreachable, or when everything fails at once.
 	maxAlerts = 500
 	// refusedFor is how long after its end a failure is still sent to a receiver that refuses it.
 	refusedFor = 24 * time.Hour
@@ -21,7 +21,7 @@ const (
 // Problem is something that is wrong now. The fields are those of [cluster.Alert].
 type Problem struct{ Key, Says, Cure string }
 
-// Survey is the result of looking for problems.
+// Survey is the result of one check of the cluster for problems.
 type Survey struct {
 	// Problems have different keys.
 	Problems []Problem

@@ -19,9 +19,9 @@ type Finding struct {
 	// Check is the constant name of the check, one or two words: "disk", "clock", "quorum".
 	Check string
 	Level Level
-	// Says is the result, with its numbers.
+	// Says is the message, with its numbers.
 	Says string
-	// Cure says what to do, "" if there is nothing to do.
+	// Cure is the hint that tells the user what to do, or "". The name is part of the API.
 	Cure string `json:",omitempty"`
 	// Notable is set if the finding is shown along with the problems, although its level is Ok.
 	Notable bool `json:",omitempty"`

@@ -1,5 +1,5 @@
-// Package problems has the one list of what is wrong with a cluster, which doctor, top, the page and the notifications
-// all show.
+// Package problems detects a cluster's problems, such as unreachable nodes, crash loops and failed updates. Doctor,
+// top, the web UI and alerts all show this one list.
 //
 // This package finds what the stored state shows, so it also works for a recording or without a leader. The leader adds
 // what only it knows, in package node/internal/checkup, and serves the whole list.

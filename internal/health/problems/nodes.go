@@ -11,7 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// StartMachine is the first step for a node that does not answer.
+// StartMachine is the hint for an unreachable node.
 const StartMachine = "Start that machine, or run 'miniswarm start' on it."
 
 // NodeSubject returns the subject of all findings that say that a node is out of service.
@@ -83,8 +83,8 @@ func Nodes(snap *cluster.Snapshot) []Finding {
 	return append(out, Good(check, "%s", says))
 }
 
-// startManager is the first step for a manager that does not answer. After a restart it may be locked, which only the
-// manager itself knows.
+// startManager is the hint for an unreachable manager. After a restart it may be locked, which only the manager itself
+// knows.
 func startManager(snap *cluster.Snapshot) string {
 	if c := snap.Cluster(); c != nil && c.Spec.EncryptionConfig.AutoLockManagers {
 		return StartMachine + " If it already runs, the manager may be locked: run 'miniswarm unlock' there."

@@ -47,7 +47,7 @@ func replicasOf(snap *cluster.Snapshot, s *cluster.Service) (all []*replica) {
 	return all
 }
 
-// lastExit returns why the last task ended, or "".
+// lastExit returns why the last task exited, or "".
 func (r *replica) lastExit() string {
 	if len(r.ended) == 0 {
 		return ""

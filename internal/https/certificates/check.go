@@ -25,7 +25,8 @@ const (
 	maxProbes     = 16
 )
 
-// precheckResult is how a name looks from the leader.
+// precheckResult is the outcome of the leader's own DNS lookup and HTTP-01 probes of a name, made before it orders a
+// certificate.
 type precheckResult struct {
 	// missing is set if the name has no address. If the resolver has failed, nothing is known.
 	missing bool
@@ -37,7 +38,7 @@ type precheckResult struct {
 // String goes into a stored digest. Without it, fmt would print the addresses with pointers of this process.
 func (s precheckResult) String() string { return fmt.Sprint(s.missing, s.addrs, s.unreachable) }
 
-// precheck does what the CA will do: it asks each address of a name for a challenge.
+// precheck does what the CA will do: it resolves a name, and requests a challenge from each of its addresses.
 func (n network) precheck(ctx context.Context, name, thumbprint string) (s precheckResult) {
 	lookupCtx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
@@ -82,7 +83,7 @@ func (n network) servesChallenge(ctx context.Context, addr netip.Addr, name, thu
 	return string(body) == token+"."+thumbprint
 }
 
-// precheckProblem returns what speaks against an order, the zero problem if nothing does.
+// precheckProblem returns why an order would probably fail, or the zero problem.
 func (s precheckResult) precheckProblem(snap *cluster.Snapshot, name string) problem {
 	if s.missing {
 		return problemf(codeNoRecord,

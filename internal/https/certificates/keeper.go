@@ -28,7 +28,7 @@ type Store interface {
 	Update(ctx context.Context, build func(*cluster.Snapshot) (*cluster.Txn, error)) (uint64, error)
 }
 
-// Keeper keeps the certificates of a cluster while its manager leads.
+// Keeper is the controller that issues and renews the cluster's certificates while its manager is the leader.
 type Keeper struct {
 	store  Store
 	logger *slog.Logger
@@ -37,7 +37,7 @@ type Keeper struct {
 	// Tests replace these.
 	net network
 	now func() time.Time
-	// poll is the pause between questions about an order, precheckInterval that between checks of a name that waits.
+	// poll is the pause between polls of an order, precheckInterval that between checks of a name that waits.
 	poll, precheckInterval time.Duration
 
 	// registering lets only one job at a time create the account.

@@ -49,7 +49,7 @@ func digest(parts ...any) string {
 }
 
 // allDrained reports whether the cluster may be the trial of a backup. Its orders would succeed, because the real nodes
-// answer for the same account, and would use up the real cluster's limits.
+// respond to challenges for the same account, and would use up the real cluster's limits.
 func allDrained(snap *cluster.Snapshot) bool {
 	for n := range snap.Nodes() {
 		if n.Spec.Availability != swarm.NodeAvailabilityDrain {

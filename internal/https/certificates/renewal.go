@@ -10,7 +10,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
-// The functions of this file are pure. Their figures stay below those of Let's Encrypt, which are in parentheses.
+// The functions of this file are pure. Their limits stay below the rate limits of Let's Encrypt, which are in
+// parentheses.
 const (
 	day  = 24 * time.Hour
 	week = 7 * day
@@ -22,11 +23,11 @@ const (
 	maxOrders    = 100
 	ordersPeriod = 3 * time.Hour
 
-	// precheckDelay is how long a failed check of the leader delays an order.
+	// precheckDelay is how long a failed precheck delays an order.
 	precheckDelay = 2 * time.Minute
 	// maxRenewalInfoInterval is the longest time between two requests for renewal information.
 	maxRenewalInfoInterval = 12 * time.Hour
-	// maxOutages is how many attempts an order gets that the CA does not answer.
+	// maxOutages is how many attempts an order gets while the CA does not respond.
 	maxOutages = 8
 )
 
@@ -62,7 +63,7 @@ func followSuggestion(c *cluster.Certificate, info *acme.RenewalInfo, now time.T
 	if info == nil || !info.HasWindow() {
 		return
 	}
-	// A new draw at each question would favor the beginning of the window.
+	// A new draw at each request would favor the beginning of the window.
 	if c.RenewAt.Before(info.SuggestedWindow.Start) || c.RenewAt.After(info.SuggestedWindow.End) {
 		c.RenewAt = info.SelectedTime
 	}

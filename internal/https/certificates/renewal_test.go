@@ -139,7 +139,7 @@ func TestOrdersStayBelowTheLimits(t *testing.T) {
 	}
 }
 
-// Nothing is dialed here: the function below the guard only takes notes.
+// Nothing is dialed here: the function behind the check only records its calls.
 func TestNoTestReachesAPublicCA(t *testing.T) {
 	var dialed []string
 	n := newNetwork(network{dial: func(_ context.Context, _, addr string) (net.Conn, error) {

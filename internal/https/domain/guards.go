@@ -7,7 +7,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// Restrictions are the labels of the rules that keep visitors out.
+// Restrictions lists the labels of a domain's access restrictions: basic auth and the IP allowlist.
 var Restrictions = []string{cluster.LabelDomainPassword, cluster.LabelDomainAllow}
 
 // HasRestriction reports whether a service has one of the [Restrictions].
@@ -15,8 +15,8 @@ func HasRestriction(svc *cluster.Service, restriction string) bool {
 	return strings.TrimSpace(svc.Spec.Labels[restriction]) != ""
 }
 
-// KeepRestrictions returns labels with the guards that present has, and the labels of the guards that this changes. It does
-// not modify labels.
+// KeepRestrictions returns labels with each access restriction of present carried over. kept lists the restrictions
+// whose values this changed. It does not modify labels.
 func KeepRestrictions(labels, present map[string]string) (_ map[string]string, kept []string) {
 	for _, restriction := range Restrictions {
 		if strings.TrimSpace(present[restriction]) != "" && labels[restriction] != present[restriction] {

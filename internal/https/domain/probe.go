@@ -9,7 +9,7 @@ import (
 // ProbePath is where a node takes a [Probe] from the leader.
 const ProbePath = "/probe-domains"
 
-// Probe asks a node what visitors get. The answer has a status for each domain, 0 if none came within the limit.
+// Probe asks a node for the status that visitors get. The response has one for each domain, 0 after a timeout.
 type Probe struct {
 	Domains []cluster.Domain
 	Limit   time.Duration

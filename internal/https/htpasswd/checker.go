@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// queueTimeout is how long a login waits for its turn.
+	// queueTimeout limits how long a login waits for its password to be checked.
 	queueTimeout = 10 * time.Second
 	// maxRemembered bounds the logins that need no further check. Only right passwords add to them.
 	maxRemembered = 10_000

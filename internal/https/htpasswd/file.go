@@ -1,4 +1,5 @@
-// Package htpasswd reads files of logins as "htpasswd -B" writes them, and checks passwords with bounded work.
+// Package htpasswd verifies basic auth credentials. It parses the files that "htpasswd -B" writes, and limits the CPU
+// time spent on bcrypt.
 package htpasswd
 
 import (

@@ -13,7 +13,7 @@ import (
 // betweenRounds is the pause before the replicas are tried again, after all have failed.
 const betweenRounds = 100 * time.Millisecond
 
-// delivery is one request's search for a replica that answers.
+// delivery is the retry loop of one request: it tries replicas until one responds.
 type delivery struct {
 	proxy      *Proxy
 	w          http.ResponseWriter
@@ -29,7 +29,7 @@ type delivery struct {
 	again       bool              // the first round is over
 	failures    int               // for which the request may be to blame
 	began       time.Time         // when it first failed or found no replica
-	timeoutFrom time.Time         // from when its patience counts: began, unless it was held
+	timeoutFrom time.Time         // the start of its retry timeout: began, unless it was held
 	held        bool              // it has a place in Proxy.held
 }
 
@@ -48,7 +48,7 @@ func (d *delivery) run(options upstream.Options) {
 			d.noRoute()
 			return
 		}
-		if !d.admit(route.rules) { // a request that has waited must not pass a guard that came meanwhile
+		if !d.admit(route.rules) { // a request that has waited must not bypass a restriction added meanwhile
 			return
 		}
 		if route.rules != nil && route.rules.Stopped {

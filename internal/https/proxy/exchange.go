@@ -39,7 +39,7 @@ func (e *exchange) count(took time.Duration, failed bool) {
 	}
 }
 
-// forwardResponse passes on the answer, whose head has come after took.
+// forwardResponse sends the replica's response to the client. took is the time until its headers arrived.
 func (e *exchange) forwardResponse(took time.Duration) {
 	e.responded.Store(true)
 	if e.req.Expired() {
@@ -64,7 +64,7 @@ func (e *exchange) abandoned(waited time.Duration) {
 	e.count(waited, waited >= minHang && e.req.Waits() && e.to.times.overdue(e.target, waited, unresponsive))
 }
 
-// countIfHanging counts a request that hangs, so that a patient client does not hide the failure.
+// countIfHanging counts a request that hangs, so that a client with a long timeout does not hide the failure.
 func (e *exchange) countIfHanging(now time.Time) {
 	waited := now.Sub(e.began)
 	if waited >= minOpenHang && !e.responded.Load() && e.req.Waits() && e.to.times.overdue(e.target, waited, false) {

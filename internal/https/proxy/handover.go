@@ -2,8 +2,8 @@ package proxy
 
 import "time"
 
-// maxHeld limits how many requests a proxy holds during handovers. Each has a connection and up to 64 KiB of its body.
-// Further requests have the usual patience.
+// maxHeld limits how many requests a proxy holds during a handover, which is the replacement of a service's only
+// replica. Each has a connection and up to 64 KiB of its body. Further requests get the usual retry timeout.
 const maxHeld = 1024
 
 // awaitsSuccessor reports whether a new request is worth holding. If the old replica has gone and nothing has changed
@@ -13,7 +13,7 @@ func (r *route) awaitsSuccessor(now time.Time, limit time.Duration) bool {
 	return r.listed.Handover && (len(r.draining) > 0 || !dead && now.Sub(r.changed) < limit)
 }
 
-// hold renews the patience of a request, up to the limit for a handover.
+// hold restarts the retry timeout of a request, up to the time limit for a handover.
 func (d *delivery) hold() {
 	if !d.held {
 		select {

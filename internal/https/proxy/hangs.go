@@ -28,7 +28,7 @@ func targetOf(r *http.Request) uint64 {
 }
 
 // responseTimes has the longest times that the replicas of one service have lately taken to begin an answer. Only
-// answers make it forget, so it keeps what it knows while all requests hang.
+// responses make it forget, so it keeps what it knows while all requests hang.
 type responseTimes struct {
 	mu              sync.Mutex
 	began           time.Time // of recent
@@ -51,7 +51,7 @@ func (a *responseTimes) add(target uint64, took time.Duration, now time.Time) {
 }
 
 // overdue reports whether a request has waited twice as long as any answer for its target took. If there was none, the
-// request may be a long poll. It is then overdue only if its replica is mute, and by the times of all targets.
+// request may be a long poll. It is then overdue only if its replica is unresponsive, and by the times of all targets.
 func (a *responseTimes) overdue(target uint64, waited time.Duration, unresponsive bool) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -1,9 +1,10 @@
-// Package proxy is the HTTP and HTTPS proxy of domains. It knows nothing of the cluster: a [Table] tells it the names,
-// their certificates, their rules and their replicas.
+// Package proxy is the reverse proxy that serves domains over HTTP and HTTPS. It knows nothing of the cluster: a
+// [Table] tells it the names, their certificates, their rules (such as basic auth and IP allowlists) and their
+// replicas.
 //
 // Each request goes to the replica with the fewest open requests, or to the one that belongs to the client's address.
 // If the replica cannot be reached, the request goes to another one. If it fails later, only GET, HEAD, OPTIONS and
-// TRACE without a body are repeated. Package upstream does the sending.
+// TRACE without a body are retried. Package upstream does the sending.
 //
 // Requests read the table without a lock. What a replica has (connections, counts) lives outside of the table, so that
 // a new table disturbs nothing that it does not change. All methods are safe for concurrent use.

@@ -34,7 +34,7 @@ func (w *statusWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 
 func (w *statusWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// logRequest adds the request to the log of a service, when its answer has ended.
+// logRequest adds the request to the HTTP access log of a service, when its answer has ended.
 func (d *delivery) logRequest(serviceID string, w *statusWriter, began time.Time) {
 	d.proxy.requests.Add(serviceID, requestlog.Entry{
 		Client: d.client.String(), User: d.user, Method: d.r.Method, Host: d.name, Target: targetURI(d.r),

@@ -31,7 +31,8 @@ func (d *delivery) deliverByRules(route *route, options upstream.Options) {
 	}
 }
 
-// admit reports whether the rules let the client in, and answers if they do not. rules may be nil.
+// admit enforces the access restrictions: the IP allowlist and basic auth. It reports whether the client may pass, and
+// otherwise writes the error response. rules may be nil.
 func (d *delivery) admit(rules *Rules) bool {
 	if rules == nil || rules == d.admitted {
 		return true
@@ -89,7 +90,7 @@ func targetURI(r *http.Request) string {
 	return "/" + strings.TrimPrefix(upstream.ValidURL(r.URL).RequestURI(), "/")
 }
 
-// unavailable answers with 503, and with the service's page if it has one. rules may be nil.
+// unavailable answers with 503, and with the service's error page if it has one. rules may be nil.
 func (d *delivery) unavailable(rules *Rules) {
 	h := d.w.Header()
 	h.Set("Retry-After", "1")

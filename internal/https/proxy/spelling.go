@@ -14,8 +14,8 @@ var (
 	parameters  = regexp.MustCompile(`;[^/]*`)
 )
 
-// bypassesRestriction reports whether a program could read a path that leads to chosen as one that another service guards. The
-// two services may well run the same program, and /Admin;x is /admin to some.
+// bypassesRestriction reports whether an application could interpret a path that is routed to chosen as a path that
+// another service restricts. Both services may run the same program, and some treat /Admin;x as /admin.
 func (s *host) bypassesRestriction(u *url.URL, chosen *route) bool {
 	isOther := func(r *route) bool { return r.restricted && r.service != chosen.service }
 	if !s.restricted || !slices.ContainsFunc(s.routes, isOther) {

@@ -30,8 +30,8 @@ type Route struct {
 	// Handover is as in protocol.MeshService. Requests that find no replica are then held for longer.
 	Handover bool `json:",omitempty"`
 	Replicas []Replica
-	// Restricted is set if the route may be served only with rules that guard it. Its replicas are then in Behind, where a
-	// version that knows no rules does not find them.
+	// Restricted is set if the route may be served only with its access restrictions. Its replicas are then in Behind,
+	// where a version that knows no rules does not find them.
 	Restricted bool      `json:"Guarded,omitempty"`
 	Behind     []Replica `json:",omitempty"`
 }

@@ -1,11 +1,12 @@
-// Package proxyhost runs a node's proxy as a process of its own, and keeps its table up to date.
+// Package proxyhost supervises a node's reverse proxy, which runs as a separate process, and keeps its routing table up
+// to date.
 //
 // The process is the daemon's binary under another name (child.go). The daemon opens ports 80 and 443 and a control
-// socket, and the process inherits them, gives up root and opens nothing. The process outlives the daemon. The next
-// daemon finds the control socket, and gets the ports, the log and the table back through it.
+// socket, and the process inherits them, drops root privileges and opens nothing. The process outlives the daemon. The
+// next daemon finds the control socket, and gets the ports, the log and the table back through it.
 //
 // If the daemon's binary is not the proxy's, the daemon starts a successor on the same sockets, so no connection is
-// refused. The predecessor stops accepting, gets tables like the successor, and ends with its last connection.
+// refused. The predecessor stops accepting, gets tables like the successor, and exits with its last connection.
 //
 // A [Host] is the daemon's side. The keys of certificates exist only in the memory of these processes, and in the
 // managers' stores. So after a boot the ports stay closed until the node reaches the leader or has the certificates

@@ -33,7 +33,7 @@ const (
 type Config struct {
 	// Dir has the control sockets. It exists only while there are domains, and should not outlive a boot.
 	Dir string
-	// LogDir has the logs of requests.
+	// LogDir has the HTTP access logs.
 	LogDir string
 	// StoredSites returns the certificates that a manager has in its store, or nil. They are used if no leader sends
 	// any. It may be nil.
@@ -45,7 +45,7 @@ type Config struct {
 	// Tests set these.
 	plain, secure []netip.AddrPort
 	binary        string
-	tick          time.Duration // see patience
+	tick          time.Duration // see timeoutTicks
 	leaderFirst   time.Duration
 }
 
@@ -265,7 +265,7 @@ func (h *Host) SetUnreachable(nodeIDs map[string]bool) {
 	})
 }
 
-// UpdateSites applies a leader's message. answer is called if the message has a check, unless a later one replaces it.
+// UpdateSites applies a leader's message. respond is called if the message has a check, unless a later one replaces it.
 func (h *Host) UpdateSites(update *protocol.Sites, respond func(protocol.ProxyStatus)) {
 	h.change(func() {
 		h.next.table.updateCertificates(update)

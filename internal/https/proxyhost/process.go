@@ -20,7 +20,8 @@ import (
 
 const (
 	self = "/proc/self/exe" // also after an upgrade has replaced the file
-	// A proxy that does not answer for patience ticks hangs. A pause of the whole machine counts as one tick.
+	// A proxy that does not respond within timeoutTicks ticks counts as hung. A pause of the whole machine counts as
+	// one tick.
 	timeoutTicks = 10
 	// socketSuffix follows the pid in the name of a control socket. The daemon gives the name, because it must not
 	// send signals to a pid that a process without root has told it. packaging/preremove.sh reads these names too.

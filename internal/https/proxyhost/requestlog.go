@@ -68,5 +68,5 @@ func (h *Host) collectLogs(ctx context.Context) error {
 	return nil
 }
 
-// ServeLog answers an [requestlog.Query].
+// ServeLog serves a [requestlog.Query] for the HTTP access log.
 func (h *Host) ServeLog(w http.ResponseWriter, r *http.Request) { h.logs.Serve(w, r, h.collectLogs) }

@@ -19,7 +19,7 @@ const (
 	maxPredecessors = 3
 	// minPause and maxPause bound the time between two starts of a proxy.
 	minPause, maxPause = 100 * time.Millisecond, 5 * time.Second
-	// busyPause is the time between two questions to a proxy that has requests open to draining replicas.
+	// busyPause is the time between two polls of a proxy that has requests open to draining replicas.
 	busyPause = 100 * time.Millisecond
 )
 
@@ -82,7 +82,7 @@ func (s *supervisor) connect(ctx context.Context, p *process) error {
 }
 
 // converge returns when every proxy that runs has the table, and one runs if that is possible. It returns the counts
-// and the logs of requests if the round asks for them.
+// and the HTTP access logs if the round asks for them.
 func (s *supervisor) converge(ctx context.Context, r *round) reply {
 	t := r.table
 	taken := s.update(ctx, t, request{Counts: r.count, Logs: r.takeLogs})
@@ -115,7 +115,7 @@ func (s *supervisor) awaitTable(expected bool) {
 
 func (s *supervisor) upToDate() bool { return s.current != nil && s.current.Binary == s.cfg.binary }
 
-// update calls all processes at the same time. It returns the counts and logs that ask asks for.
+// update calls all processes at the same time. It returns the counts and logs that base requests.
 func (s *supervisor) update(ctx context.Context, t table, base request) (all reply) {
 	replies := make([]reply, len(s.processes))
 	var calls sync.WaitGroup

@@ -69,8 +69,8 @@ func (t *table) updateCertificates(update *protocol.Sites) {
 	t.certificates++
 }
 
-// forProxies returns the table in which each domain that the rules guard has a guarded route. The routes may be older
-// than the rules, such as those from the disk, and the proxy may be of a version that ignores rules.
+// forProxies returns the table in which each domain with an access restriction has a restricted route. The routes may
+// be older than the rules, such as those from the disk, and the proxy may be of a version that ignores rules.
 func (t *table) forProxies() *proxy.Table {
 	sent := t.Table
 	sent.Routes = slices.Clone(t.Routes)

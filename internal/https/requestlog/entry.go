@@ -1,4 +1,4 @@
-// Package requestlog keeps the requests to domains, for "miniswarm domain logs".
+// Package requestlog is the HTTP access log of domains, which "miniswarm domain logs" shows.
 //
 // The proxy opens no file and waits for no disk: it adds each request to a bounded [Buffer]. Its daemon takes that a
 // few times a second, and appends it to the [Files] of the service. The leader asks each node for a stream
@@ -33,7 +33,7 @@ type Entry struct {
 	// Status is 499 if the client left before the answer.
 	Status  int     `json:",omitempty"`
 	Seconds float64 `json:",omitempty"`
-	// Replica is empty if the proxy has answered. Nodes write the id of a task; the leader adds names.
+	// Replica is empty if the proxy itself responded. Nodes write the id of a task; the leader adds names.
 	Replica string `json:",omitempty"`
 	Node    string `json:",omitempty"`
 	// Notice says that requests are missing, and why.

@@ -15,7 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// CheckLabels refuses a label that looks like a guard and guards nothing, unless old, the stored spec, has it already.
+// CheckLabels rejects a label that looks like an access restriction but restricts nothing, unless old, the stored spec,
+// already has it.
 func CheckLabels(spec, old swarm.ServiceSpec) error {
 	known := append(cluster.DomainRuleLabels(), settings.DomainCertificate.Label)
 	for _, label := range newLabels(spec.Labels, old.Labels) {
@@ -67,7 +68,8 @@ func Flag(label string) string {
 	return "--domain-" + strings.TrimPrefix(label, cluster.LabelDomain+".")
 }
 
-// Kept tells the user of the guards that a service has kept against a request.
+// Kept returns notes for the user about the access restrictions that a service kept although a request would have
+// changed them.
 func Kept(service string, restrictions []string, why string) (notes []string) {
 	for _, restriction := range restrictions {
 		notes = append(notes, fmt.Sprintf("service %s keeps the access restriction %s, because %s; "+
@@ -114,7 +116,8 @@ func LastOwner(snap *cluster.Snapshot, stack string, d cluster.Domain) (then *sw
 	return then, nil
 }
 
-// lostRestrictions says which new routes of a spec had a guard at their last service. old has the labels before.
+// lostRestrictions says which new routes of a spec had this restriction in the service that last served them. old has
+// the labels before.
 func lostRestrictions(snap *cluster.Snapshot, spec swarm.ServiceSpec, old map[string]string, restriction *settings.Setting) (
 	texts []string,
 ) {

@@ -1,6 +1,6 @@
-// Package rules is the leader's part of the rules for domains. It turns a service's labels, its secret and its config
-// into what the proxies get (rules.go), and refuses or warns of changes (admit.go, guards.go).
-// It has no state.
+// Package rules is the leader's side of the options of domains, such as basic auth, IP allowlists, maintenance mode and
+// error pages. It turns a service's labels, secret and config into rules for the reverse proxies (rules.go), and
+// rejects or warns about changes (admit.go, restrictions.go). It has no state.
 package rules
 
 import (
@@ -37,7 +37,8 @@ func Of(snap *cluster.Snapshot, svc *cluster.Service) (protocol.DomainRules, err
 	return r, err
 }
 
-// nameOf returns the name of the secret with a service's logins, or of the config with its page, or "".
+// nameOf returns the name of the secret with a service's basic auth credentials, or of the config with its error page,
+// or "".
 func nameOf(snap *cluster.Snapshot, k cluster.Kind, labels map[string]string) string {
 	setting := settings.DomainPassword
 	if k == cluster.KindConfig {

@@ -14,8 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 )
 
-// Answer passes on the answer that Send has got, to its end. If that fails, it panics with http.ErrAbortHandler, so
-// that the client does not take a part for the whole.
+// Answer forwards the whole response that Send received to the client. If that fails, it panics with
+// http.ErrAbortHandler, so that the client does not mistake a truncated response for a complete one.
 func (q *Request) Answer() {
 	defer q.Drop()
 	if q.resp.StatusCode == http.StatusSwitchingProtocols {

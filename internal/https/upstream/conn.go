@@ -94,8 +94,8 @@ func (c *conn) unwatch() {
 	c.doubt, c.probing = 0, false
 }
 
-// probe sets how often the kernel asks a silent peer, and how long it waits for any acknowledgement. Zeros are the
-// defaults.
+// probe sets how often the kernel sends keepalive probes to an idle peer, and how long it waits for any
+// acknowledgement. Zeros are the defaults.
 func (c *conn) probe(every, limit time.Duration) {
 	if tcp, ok := c.Conn.(*net.TCPConn); ok {
 		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: every, Interval: every}) // as above

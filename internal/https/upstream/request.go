@@ -33,11 +33,12 @@ var ErrClient = errors.New("the client did not send its whole request")
 // Options are the settings for one request.
 type Options struct {
 	Origin Origin
-	// Silence is how long the client may take to send the next part of its body, or to accept the next part of the
-	// answer. Zero: no limit. It does not hold for reading from gRPC streams and upgraded connections.
+	// Silence is the client's idle timeout: how long the client may take to send the next part of its body, or to
+	// accept the next part of the answer. Zero: no limit. It does not hold for reading from gRPC streams and upgraded
+	// connections.
 	Silence time.Duration
-	// Doubt is how long a repeatable request waits for its answer until the backend's machine has to show that it is
-	// alive. Zero: for ever. Connections then get Go's default for keep-alive.
+	// Doubt is the delay of the liveness check: how long a repeatable request waits for its answer until the backend's
+	// machine has to show that it is alive. Zero: for ever. Connections then get Go's default for keep-alive.
 	Doubt time.Duration
 	// Hold is how long Send waits for the rest of a short answer. Zero: for ever.
 	Hold time.Duration

@@ -1,6 +1,6 @@
-// Package blobfetch reads the images that the cluster keeps from the managers' cluster port. Any manager may have a
-// blob. If one lacks it, is dead or is slow, the next one continues where that one stopped. Every blob is checked
-// against its digest. Agents and managers both read in this way. The package keeps no connection.
+// Package blobfetch downloads the blobs of stored images from the managers' cluster port. Any manager may have a blob.
+// If one lacks it, is dead or is slow, the next one continues where that one stopped. Every blob is checked against its
+// digest. Agents and managers both read in this way. The package keeps no connection.
 package blobfetch
 
 import (
@@ -52,7 +52,7 @@ func New(dial func(ctx context.Context, addr string) (net.Conn, error), managers
 
 // From returns a fetcher that asks these managers, the first one first.
 func From(managers []Manager) *Fetcher {
-	// The address is no key: a machine that was installed anew may have joined before its old member was removed.
+	// The address is no key: a machine that was reinstalled may have joined before its old member was removed.
 	var keys []string
 	for i := range managers {
 		keys = append(keys, strconv.Itoa(i))

@@ -17,7 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/leaderconn"
 )
 
-// A manager counts as slow if it takes longer than the patience for its answer, or for the next stride of bytes.
+// A manager counts as slow if it exceeds the timeout for its response, or for the next stride of bytes.
 const (
 	shortTimeout = 3 * time.Second
 	// longTimeout is for when all managers are slow. The cause is then probably this node's own connection.
@@ -37,8 +37,8 @@ type Manager struct {
 	Transport http.RoundTripper
 }
 
-// Post sends question as JSON, and decodes the answer unless that is nil. The manager may be silent for patience at a
-// time. A refusal is an [*apierror.Error].
+// Post sends payload as JSON, and decodes the body into response unless that is nil. timeout limits each period in
+// which the manager sends nothing. A rejected request returns an [*apierror.Error].
 func (m Manager) Post(ctx context.Context, path string, payload, response any, timeout time.Duration) error {
 	encoded, err := json.Marshal(payload)
 	if err != nil {

@@ -1,8 +1,8 @@
 // Package hiddenfiles finds the files that a new image has changed, but that a named volume hides. The engine copies an
 // image's files only into an empty volume, so later versions of static assets never arrive there.
 //
-// The leader compares the layers of two images that the cluster keeps, with [Changed]. Nodes compare the result with
-// their volumes, in [Handler], because a volume may be new, or the program may have refreshed it.
+// The leader compares the layers of two stored images, with [Changed]. Nodes compare the result with their volumes, in
+// [Handler], because a volume may be new, or the program may have refreshed it.
 package hiddenfiles
 
 import (

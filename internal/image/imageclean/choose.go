@@ -134,5 +134,5 @@ func sameName(ref, name string) bool {
 	return errA == nil && errB == nil && a.String() == b.String()
 }
 
-// short reports whether a file system has too little room.
+// short reports whether a file system has too little free space.
 func short(used, free uint64) bool { return free < min((used+free)/100*shortPercent, shortBytes) }

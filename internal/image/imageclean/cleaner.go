@@ -1,8 +1,10 @@
-// Package imageclean removes images that the cluster has pulled from a node's Docker Engine.
+// Package imageclean does image cleanup: it frees disk space by removing unused images that the cluster has pulled into
+// a node's Docker Engine.
 //
-// An image goes only if no container has it, and a manager has just said that it neither runs nor can be rolled back
-// to. An image that the cluster keeps then goes at once, because nothing else can use it. An image from a registry goes
-// only while the engine's disk is short. An image that the engine had before, or that somebody has given a name, stays.
+// An image is removed only if no container uses it, and a manager has just said that it neither runs nor can be rolled
+// back to. A stored image is then removed at once, because nothing else can use it. An image from a registry is removed
+// only while the engine is low on disk space. An image that the engine had before, or that somebody has given a name,
+// stays.
 //
 // choose.go decides, ledger.go remembers the pulls, and cleaner.go calls the engine.
 package imageclean
@@ -30,7 +32,8 @@ const (
 	ledgerName = "images.json"
 	// settle is the pause between a pull and the cleaning, which must not slow down the deployment.
 	settle = 10 * time.Second
-	// diskPeriod is the time between two looks at the disk, and cleanPeriod between two rounds while it has room.
+	// diskPeriod is the interval between checks of free disk space, and cleanPeriod that between cleanups while there
+	// is enough.
 	diskPeriod, cleanPeriod = time.Minute, 10 * time.Minute
 	roundLimit              = 5 * time.Minute
 	// recordLimit limits the call after a pull, which goes on when its task has ended.
@@ -144,8 +147,8 @@ func (c *Cleaner) clean(ctx context.Context, isShort func() bool) error {
 	return errors.Join(append(errs, c.removeUnneededNames(ctx, records))...)
 }
 
-// removeUnneededNames takes the names of removed services from a kept image that another service needs. Stacks that build
-// the same files share an image, and each adds a name to it.
+// removeUnneededNames takes the names of removed services from a kept image that another service needs. Stacks that
+// build the same files share an image, and each adds a name to it.
 func (c *Cleaner) removeUnneededNames(ctx context.Context, records []record) error {
 	name := func(r record) string { return docker.EngineName(r.Ref) } // the ref is needed whenever its digest is
 	seen, names := map[string]bool{}, []string(nil)
@@ -224,7 +227,8 @@ func (c *Cleaner) Leave(ctx context.Context) {
 	}
 }
 
-// diskIsLow returns a function that looks at the engine's disks. A disk that cannot be seen is not short.
+// diskIsLow returns a function that reports whether one of the engine's disks is low on space. It ignores disks that
+// the daemon cannot see.
 func (c *Cleaner) diskIsLow(ctx context.Context) func() bool {
 	dirs, _ := c.cfg.Store.Directories(ctx)
 	return func() bool {

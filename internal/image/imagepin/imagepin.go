@@ -1,4 +1,4 @@
-// Package imagepin keeps the digest of a service's image while the registry cannot tell a newer one. Without the
+// Package imagepin keeps a service pinned to its image digest while the registry cannot resolve the tag. Without the
 // digest the image would differ, and all replicas would be replaced.
 package imagepin
 

@@ -1,4 +1,4 @@
-// Package imageproxy brings the images that the cluster keeps into a node's Docker Engine.
+// Package imageproxy lets a node's Docker Engine pull stored images from the cluster's image store.
 //
 // Engines pull from loopback addresses without TLS and without a setting. So while a pull runs, the agent is a
 // read-only registry on 127.0.0.1, with a password that only the engine gets, and passes on what it reads from the

@@ -1,4 +1,4 @@
-// Package imagepush sends images to the cluster, which keeps them without a registry.
+// Package imagepush uploads images to the cluster's image store, for "image push" and for deploying without a registry.
 //
 // [Push] takes an image from the user's Docker. From the containerd store it reads single blobs, and leaves out the
 // layers that the cluster has. Otherwise it reads the archive of "docker save" in all its forms: that of Docker 20.10,
@@ -6,5 +6,5 @@
 // attestations. The same image gives the same digest either way, and only the blobs that the cluster lacks travel.
 // Until they do, they lie in a temporary file, so that memory does not grow with the image.
 //
-// [Files] keeps one tar archive like an image.
+// [Files] stores one tar archive like an image.
 package imagepush

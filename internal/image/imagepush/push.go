@@ -34,7 +34,7 @@ type Request struct {
 	Images []string
 	// Names are what the cluster will call the image.
 	Names []string
-	// Kept are the images of the cluster. One that is among them need not be read.
+	// Kept lists the stored images. An image that is among them need not be read.
 	Kept []api.Image
 	// Reading and Sending may be nil.
 	Reading, Sending Progress

@@ -26,7 +26,7 @@ type spool struct {
 		io.ReaderAt
 		io.WriterAt
 	}
-	// has asks the cluster. Large blobs that it has take no room in the file.
+	// has reports whether the cluster already stores a blob. Large blobs that it stores are not written to the file.
 	has func(cluster.Blob) (bool, error)
 
 	end int64

@@ -41,7 +41,7 @@ func (s *Store) checkPush(push string, blobs ...cluster.Blob) error {
 	return checkBlobs(blobs...)
 }
 
-// Missing returns the blobs that this manager lacks, if it has room for them. It keeps the others for the push.
+// Missing returns the blobs that this manager lacks, if it has disk space for them. It keeps the others for the push.
 func (s *Store) Missing(push string, blobs []cluster.Blob) ([]cluster.Blob, error) {
 	if err := s.checkPush(push, blobs...); err != nil {
 		return nil, err

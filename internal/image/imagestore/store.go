@@ -1,13 +1,14 @@
-// Package imagestore keeps the bytes of the cluster's images on the managers' disks, as one file for each blob, named
-// after its digest. The log has only the records, [cluster.Image]; package storedimages decides about those.
+// Package imagestore is the cluster's image store. It replicates blobs on the managers' disks, one file per blob, named
+// after its digest. The Raft log holds only the records, [cluster.Image], which package storedimages manages.
 //
 // A push uploads blobs to one manager, from which the others fetch each complete one. At its commit the leader asks
 // every manager to hold all blobs, and writes the record when a majority does. Until a manager sees the record, a lease
 // keeps it from removing the blobs.
 //
 // Blobs travel between managers in one way only: the manager that lacks one fetches it. While there are images, the
-// leader asks each manager every few seconds what it has, and records the holders. The question also makes that manager
-// fetch what it lacks, and remove what no record names. A cluster without images has no directory and no timer.
+// leader requests each manager's inventory every few seconds, and records the holders of each image (inventory.go). The
+// request also makes that manager fetch missing blobs and delete unreferenced ones (reconcile.go). A cluster without
+// images has no directory and no timer.
 package imagestore
 
 import (

@@ -11,10 +11,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
-// inventoryInterval is how often the leader asks the managers for their blobs, and how long it waits for them.
+// inventoryInterval is how often the leader requests each manager's list of blobs. It is also the requests' timeout.
 const inventoryInterval = 5 * time.Second
 
-// Lead records who holds which image, and removes the records that have expired, until ctx ends. The leader runs it.
+// Lead is the leader's loop of the image store, and runs until ctx ends. It collects an inventory of blobs from every
+// manager, records which managers have a complete copy of each image, and removes the records of expired images.
 func (s *Store) Lead(ctx context.Context) {
 	var clock wallclock.Watch
 	for {
@@ -44,10 +45,11 @@ func (s *Store) Lead(ctx context.Context) {
 	}
 }
 
-// inventory has the sizes of a manager's blobs by digest. It is nil for a manager that has not answered.
+// inventory maps the digest of each blob on a manager's disk to its size. It is nil if the manager did not respond.
 type inventory map[string]int64
 
-// reportInventory answers the leader, and makes this manager tidy its disk.
+// reportInventory lists this manager's blobs for the leader. It also wakes reconcileLoop, which fetches missing blobs
+// and deletes unreferenced ones.
 func (s *Store) reportInventory() (inventory, error) {
 	defer s.reconcileNow.Send()
 	files, err := s.disk.list()
@@ -84,8 +86,9 @@ func (s *Store) collectInventories(ctx context.Context) map[string]inventory {
 	return inventories
 }
 
-// updateRecords returns the changes of the records. The inventories were taken after before, so they say nothing about an
-// image that was pushed since.
+// updateRecords returns the transaction that removes expired images and updates the holders of the others. before is
+// the state from just before the inventories were collected. An image that was pushed since then keeps its holders,
+// because the inventories may predate its blobs.
 func updateRecords(
 	before, snap *cluster.Snapshot, inventories map[string]inventory, now time.Time, steady wallclock.Steady,
 ) *cluster.Txn {
@@ -112,7 +115,8 @@ func updateRecords(
 	return txn
 }
 
-// holders returns the ordered ids of the managers that have an image. One that has not answered stays what it was.
+// holders returns the sorted ids of the managers that have every blob of an image. A holder that did not respond
+// remains a holder.
 func holders(img *cluster.Image, inventories map[string]inventory) (ids []string) {
 	for id, sizes := range inventories {
 		lacks := func(b cluster.Blob) bool { size, ok := sizes[b.Digest]; return !ok || size != b.Size }

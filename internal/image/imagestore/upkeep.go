@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// reconcileInterval is how often a manager with blobs looks at them if no leader asks.
+	// reconcileInterval is how often a manager checks its blobs if no inventory request from a leader triggers that.
 	reconcileInterval = time.Minute
 	// verifyAfter is how long a blob that nobody reads may be damaged without notice.
 	verifyAfter = 7 * 24 * time.Hour
@@ -62,10 +62,10 @@ func (s *Store) reconcileLoop(ctx context.Context) {
 	}
 }
 
-// reconcile removes what is damaged or not wanted, which makes room, and then fetches what is missing.
+// reconcile deletes damaged and unreferenced blobs, which frees disk space, and then fetches the missing ones.
 func (s *Store) reconcile(ctx context.Context, files map[string]fs.FileInfo) error {
 	errs := s.verify(ctx, files)
-	// Only a state with every acknowledged record can tell that a blob is not wanted.
+	// Only a state with every acknowledged record can tell that a blob is unreferenced.
 	snap, err := s.read(ctx)
 	if err != nil {
 		return errors.Join(errs...) // others report that there is no leader

@@ -59,8 +59,8 @@ func identity(ref string) string {
 }
 
 // namedAfterService reports whether a name has the form STACK_SERVICE:latest, which a deployment gives to a build
-// without a name. Each deployment builds such an image anew, so nothing asks for it once its stack has gone. A name
-// such as my_app that the user has chosen looks the same; its deployment builds what the cluster lacks.
+// without a name. Each deployment rebuilds such an image, so nothing needs it once its stack has gone. A name such as
+// my_app that the user has chosen looks the same; its deployment builds what the cluster lacks.
 func namedAfterService(name string) bool {
 	return strings.Contains(name, "_") && !strings.Contains(name, "/") && strings.HasSuffix(name, ":latest")
 }
@@ -96,7 +96,7 @@ func Grace(img *cluster.Image) time.Duration {
 	return grace
 }
 
-// Expired returns the images that the cluster no longer keeps. Their removal needs the [RemovalPreconditions].
+// Expired returns the images that the cluster no longer retains. Their removal needs the [RemovalPreconditions].
 func Expired(snap *cluster.Snapshot, now time.Time) []*cluster.Image {
 	for r := range snap.Releases() {
 		// A deployment names an image only when it writes the service, however long that waits for others.
@@ -141,8 +141,8 @@ func Unused(snap *cluster.Snapshot, now time.Time) (names []string) {
 	return names
 }
 
-// RemovalPreconditions refuse a removal if something may have come to need the image. A new task needs only what its service
-// names.
+// RemovalPreconditions refuse a removal if something may have come to need the image. A new task needs only what its
+// service names.
 func RemovalPreconditions(snap *cluster.Snapshot) []cluster.Guard {
 	return []cluster.Guard{
 		{Kind: cluster.KindService, Index: snap.Index()}, {Kind: cluster.KindRelease, Index: snap.Index()},

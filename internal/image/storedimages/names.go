@@ -1,5 +1,6 @@
-// Package storedimages decides about the images that the cluster keeps: which one a name stands for, what a spec calls
-// it, and when it may go. Its functions read a snapshot and return values or changes. Package imagestore has the bytes.
+// Package storedimages manages the records of stored images, which the cluster holds in its own image store: it
+// resolves names, pins specs to digests, and decides on image retention. Its functions read a snapshot and return
+// values or changes. Package imagestore stores the blobs.
 package storedimages
 
 import (
@@ -41,7 +42,7 @@ func repository(name string) string {
 // Internal reports whether a reference names the cluster as its registry. No registry may be asked about it.
 func Internal(ref string) bool { return strings.HasPrefix(ref, cluster.ImageHost+"/") }
 
-// Find returns the image that a reference means, and its stored name. It returns nil if the cluster keeps none. With a
+// Find returns the image that a reference means, and its stored name. It returns nil if the cluster stores none. With a
 // digest, former names count too.
 func Find(snap *cluster.Snapshot, ref string) (_ *cluster.Image, name string) {
 	if snap.Len(cluster.KindImage) == 0 {

@@ -15,7 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// Pin gives spec the digest and the platforms of the image, if the cluster keeps one of its name. It refuses an image
+// Pin gives spec the digest and the platforms of the image, if the cluster stores one of its name. It refuses an image
 // that none of the service's nodes can run. old is the service that is updated, or nil. Pin modifies nothing that spec
 // points to.
 func Pin(snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service) error {
@@ -110,8 +110,9 @@ func checkPlatforms(snap *cluster.Snapshot, img *cluster.Image, placement swarm.
 		Title(img), strings.Join(has, ", "), strings.Join(nodes, ",")), strings.Join(nodes, ","))
 }
 
-// Require refuses a spec that names an image which the cluster does not keep. The guards keep the images from going
-// before the spec is stored. There are none for other specs, because older managers cannot read them.
+// Require rejects a spec that refers to a stored image which does not exist. The transaction preconditions that it
+// returns prevent the image's removal before the spec is committed. Other specs get none, because older managers cannot
+// read them.
 func Require(snap *cluster.Snapshot, spec *swarm.ServiceSpec) ([]cluster.Guard, error) {
 	ids := cluster.KeptImages(&spec.TaskTemplate)
 	if len(ids) == 0 {

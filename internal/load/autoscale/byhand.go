@@ -8,8 +8,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// CheckByHand refuses to scale a service whose autoscaler would keep its number of replicas. The API cannot refuse
-// that: it gets the same request from a deployment.
+// CheckByHand rejects manual scaling of a service whose replica count the autoscaler controls. The API cannot reject
+// it, because a deployment sends the same request.
 func CheckByHand(spec *swarm.ServiceSpec, replicas int) error {
 	p, present := settings.ScalingPolicyOf(spec), settings.Replicas(spec)
 	if !p.On() || replicas == 0 || present == 0 || replicas == present {

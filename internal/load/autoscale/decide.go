@@ -1,6 +1,7 @@
-// Package autoscale decides how many replicas a service should have. It has no I/O, clock or goroutines: once a second,
-// the caller turns samples into a [Situation] with [Observe], and gives it to [Decide] with the [Memory] of the last
-// call. An [Input] is all that a decision depends on, so recordings store it. See docs/scaling.md.
+// Package autoscale is the autoscaler: it decides when to scale a service up or down, and to how many replicas. It has
+// no I/O, clock or goroutines: once a second, the caller turns samples into a [Situation] with [Observe], and gives it
+// to [Decide] with the [Memory] of the last call. An [Input] is all that a decision depends on, so recordings store it.
+// See docs/scaling.md.
 package autoscale
 
 import (
@@ -16,15 +17,15 @@ import (
 const (
 	// Interval is the time between two decisions about a service.
 	Interval = time.Second
-	// A service grows when each of the last fastSteps loads, or the mean of the last slowSteps, is above its target by
-	// more than tolerance.
+	// A service scales up when each of the last fastSteps loads, or the mean of the last slowSteps, is above its target
+	// by more than tolerance.
 	fastSteps = 5
 	slowSteps = 20
 	tolerance = 0.1
-	// It grows sooner when each of the last surgeSteps loads is over surge times its target.
+	// It scales up sooner when each of the last surgeSteps loads is over surge times its target.
 	surgeSteps = 2
 	surge      = 1.5
-	// A load that is high on the mean of lastingSteps is no burst. The replicas of a burst stay for a part of the
+	// A load that is high on the mean of lastingSteps is not a burst. The replicas of a burst stay for a part of the
 	// policy's delay, but at least for minBurstDelay. docs/explanation/benchmarks.md has what these numbers were chosen
 	// by.
 	lastingSteps  = 90
@@ -38,13 +39,13 @@ type Input struct {
 	Clock  time.Duration
 	Policy settings.ScalingPolicy
 	Situation
-	// Capacity says how many more replicas would find a node. It may be nil, which means all. It costs a scheduler's pass,
-	// so callers fill it in only when the decision would be to grow.
+	// Room is the free capacity for more replicas, or nil for no limit. Recordings store it under this name. It costs a
+	// scheduler pass, so callers set it only when the decision would be to scale up.
 	Room   *Capacity `json:",omitempty"`
 	Memory Memory
 }
 
-// Capacity is the result of placing new replicas.
+// Capacity says how many more replicas the scheduler could place.
 type Capacity struct {
 	Replicas int
 	// Why is the scheduler's reason why no more fit.
@@ -52,7 +53,7 @@ type Capacity struct {
 }
 
 // Memory is what one decision passes on to the next. With the zero Memory, as after an election, a service waits the
-// whole time of its policy before it shrinks.
+// whole time of its policy before it scales down.
 type Memory struct {
 	// Replicas is the number that Needed and Peaks belong to.
 	Replicas int
@@ -140,7 +141,7 @@ func (in *Input) remember() Memory {
 		if unknown {
 			return in.Replicas
 		}
-		// A silent replica may be as busy as it should be.
+		// A replica without samples may be running at its target.
 		return min(in.Replicas, roundUp(in.needs(meanOf(m.Recent, steps)))+in.Silent)
 	}
 	m.Lasting = in.withPeak(m.Lasting, needed(lastingSteps))
@@ -164,7 +165,7 @@ func (in *Input) within(delay time.Duration, p Peak) bool {
 	return p.Clock >= in.Clock-delay+fastSteps*Interval
 }
 
-// roundUp rounds a number of replicas up, except for the error of the samples' digits.
+// roundUp rounds a number of replicas up, ignoring the rounding error of the samples.
 func roundUp(replicas float64) int { return int(math.Ceil(min(replicas, math.MaxInt32) - 0.001)) }
 
 func (in *Input) hold(code Code, format string, args ...any) Decision {
@@ -197,7 +198,7 @@ func (in *Input) decide() Decision {
 	return in.scaleDown()
 }
 
-// overload returns the load to grow for, if there is one.
+// overload returns the load to scale up for, if there is one.
 func (in *Input) overload() (Load, bool) {
 	recent, n := in.Memory.Recent, float64(in.Replicas)
 	if len(recent) < fastSteps {

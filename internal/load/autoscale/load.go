@@ -61,7 +61,7 @@ func (in *Input) needs(l Load) float64 {
 	return max(cpu, connections, requests)
 }
 
-// describe names the figure of a load that decides, with its target.
+// describe names the metric of a load that decides, with its target.
 func (in *Input) describe(l Load) string {
 	cpu, connections, requests := in.byTarget(l)
 	if in.Policy.Requests > 0 && requests >= max(cpu, connections) {

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// warmUp is the longest time for which a new replica's processor time counts as the cost of starting. It ends
-	// sooner, when the replica has been below its target for calmSamples in a row.
+	// warmUp is the longest time for which a new replica's CPU time counts as the cost of starting. It ends sooner,
+	// when the replica has been below its target for calmSamples in a row.
 	warmUp      = 30 * time.Second
 	calmSamples = 3
 	// failingFor is how long a failed task counts against its slot.
@@ -41,7 +41,7 @@ type Situation struct {
 	Pending, Failing int `json:",omitempty"`
 	// Updating and Paused are the state of an update or a rollback.
 	Updating, Paused bool `json:",omitempty"`
-	// NodesFull has the verdict's text if the replicas lack processor time, and no node has any.
+	// NodesFull has the bottleneck's description if the replicas lack CPU time, and no node has any.
 	NodesFull string `json:",omitempty"`
 	// Volume names a local volume that binds the replicas. The API refuses that, but an older version stores any label.
 	Volume string `json:",omitempty"`
@@ -80,7 +80,7 @@ func Observe(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now
 		}
 	}
 	s.Load, s.Measured, s.Silent, s.Serving = m.load(), m.measured, m.silent, m.serving
-	if starved && s.NodesFull == "" { // other nodes have room, and the full ones hide the demand as a limit does
+	if starved && s.NodesFull == "" { // other nodes have capacity; the full ones hide the demand as a limit does
 		s.Load.CPU *= 2
 	}
 	if m.total.Connections > 0 {
@@ -122,7 +122,7 @@ type meter struct {
 
 	total                             Load
 	measured, silent, serving, unused int
-	// starting has the processor time of the tasks that are set aside.
+	// starting has the CPU time of the tasks that are set aside.
 	starting []float64
 }
 
@@ -183,9 +183,9 @@ func (m *meter) load() Load {
 	return load
 }
 
-// demand returns the cores that a replica would use without its limit. Throttled time counts only near the limit:
-// below it, all work gets done, if a little later. The kernel adds that time up over all processors, so it counts for
-// at most as much as the replica has used.
+// demand returns the cores that a replica would use without its limit. Throttled time counts only near the limit: below
+// it, all work gets done, if a little later. The kernel adds that time up over all CPUs, so it counts for at most as
+// much as the replica has used.
 func demand(use usage.Replica) float64 {
 	cpu := use.CPU.Or(0)
 	if use.CPU.Per(use.CPULimit).Or(0) < 0.9 {

@@ -1,5 +1,6 @@
-// Package bottleneck says what limits a service, from the samples of its replicas and their nodes. It has no I/O, clock or
-// goroutines: [Gather] copies the samples, and [Of] judges them. docs/monitoring.md has the rules in words.
+// Package bottleneck diagnoses what limits a slow service, from the metrics of its replicas and their nodes. It has no
+// I/O, clock or goroutines: [Gather] copies the samples, and [Of] returns the diagnosis, a [usage.Verdict].
+// docs/monitoring.md describes the rules.
 package bottleneck
 
 import (
@@ -8,7 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
-// The codes of verdicts. Programs compare them, so they never change.
+// The codes of bottlenecks. Programs compare them, so they never change.
 const (
 	NodesFull      = "nodes-full"
 	Throttled      = "throttled"
@@ -23,7 +24,7 @@ const (
 const (
 	// window is the time over which samples are averaged.
 	window = 10 * time.Second
-	// A verdict counts when it has held for steadySteps periods in a row. Until then the one before it stays, for at
+	// A diagnosis counts when it has held for steadySteps periods in a row. Until then the one before it stays, for at
 	// most maxSteps periods.
 	steadySteps = 4
 	maxSteps    = 20
@@ -38,12 +39,12 @@ type Input struct {
 	Replicas []Replica
 	// Nodes has the nodes of the replicas, by id.
 	Nodes map[string]Node
-	// FreeNodes has the names of the nodes that have processor time and may run the service. It matters only if a replica's
+	// FreeNodes names the nodes that have free CPU capacity and may run the service. It matters only if a replica's
 	// node is full.
 	FreeNodes []string
 	// Volume names a local volume that binds the replicas to their nodes.
 	Volume string
-	// Killed counts the tasks that have just ended for lack of memory.
+	// Killed counts the tasks that were recently OOM-killed.
 	Killed int
 }
 
@@ -68,7 +69,7 @@ func (in *Input) window() (span time.Duration, enough int) {
 	return max(window, 3*in.Period), 2
 }
 
-// Of returns the verdict. A service at the edge between two verdicts keeps the one that it had.
+// Of returns the diagnosis. A service at the threshold between two diagnoses keeps the one that it had.
 func Of(in Input) usage.Verdict {
 	present, diagnosed := in.at(in.Now)
 	// Lack of memory is urgent. With longer periods, single samples are means already.
@@ -95,16 +96,16 @@ func Of(in Input) usage.Verdict {
 	if _, enough := in.at(in.Now.Add(-maxSteps * time.Second)); enough && len(newest) > 1 {
 		return unknown("the load changes too fast to identify a bottleneck", "")
 	}
-	return present // the replicas are new, and have had no steady verdict yet
+	return present // the replicas are new, and have had no steady diagnosis yet
 }
 
-// Latest returns the verdict of the last seconds alone. It follows a change sooner than [Of], and is less steady.
+// Latest returns the diagnosis of the last seconds alone. It follows a change sooner than [Of], and is less steady.
 func Latest(in Input) usage.Verdict {
 	v, _ := in.at(in.Now)
 	return v
 }
 
-// at returns the verdict of the window that ends at a time, and whether there are enough samples for one.
+// at returns the diagnosis of the window that ends at a time, and whether there are enough samples for one.
 func (in *Input) at(end time.Time) (v usage.Verdict, diagnosed bool) {
 	f := in.metrics(end)
 	if in.Killed > 0 {
@@ -127,7 +128,7 @@ func (in *Input) at(end time.Time) (v usage.Verdict, diagnosed bool) {
 	return f.withUnknown(f.withRequests(f.idle())), true
 }
 
-// Sentence returns a verdict as one line for people.
+// Sentence returns a diagnosis as one line for people.
 func Sentence(v usage.Verdict) string {
 	if v.Advice == "" {
 		return v.Text

@@ -20,7 +20,7 @@ var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 type use struct {
 	cpu, limit, throttled, waiting, memory, kills, arriving, open float64
 	unanswered                                                    usage.Value
-	// proxied has the figures of the proxies.
+	// proxied has the metrics of the proxies.
 	proxied usage.Replica
 }
 
@@ -40,7 +40,7 @@ func (u use) sample() usage.Replica {
 // stage is a service whose replicas are spread over nodes with two cores. Nodes beyond the replicas are empty.
 type stage struct {
 	nodes, replicas int
-	// others is the processor time of other work on each node with a replica, steal the part of it that is stolen.
+	// others is the CPU time of other work on each node with a replica, steal the part of it that is stolen.
 	others, steal float64
 	use           func(replica, second int) use
 	// unsampled reports whether a node sends nothing.
@@ -63,7 +63,7 @@ func from(first int, u use) func(int, int) use {
 
 func each(u use) func(int, int) use { return func(int, int) use { return u } }
 
-// play returns the verdict after each second.
+// play returns the diagnosis after each second.
 func (s stage) play(seconds int) (diagnoses []usage.Verdict) {
 	state, svc := cluster.NewState(), &cluster.Service{}
 	svc.ID, svc.Spec.Name, svc.Spec.Mode.Replicated = "web", "web", &swarm.ReplicatedService{}

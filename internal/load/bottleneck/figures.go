@@ -7,11 +7,12 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
-// metrics are the means of one window.
+// metrics holds a service's samples, averaged over one window. It is the input of the rules in rules.go.
 type metrics struct {
 	replicas []replica
 	total    usage.Replica
-	// unsampled counts the replicas that should have samples and have too few, young those that have only just started.
+	// unsampled counts the replicas that should have samples but have too few. justStarted counts those that are too
+	// new to have enough.
 	unsampled, justStarted int
 	freeNodes              []string
 	volume                 string
@@ -28,7 +29,7 @@ type replica struct {
 type node struct {
 	usage.Node
 	name string
-	// own is the processor time of this service on the node.
+	// own is the CPU usage of this service on the node.
 	own float64
 }
 
@@ -84,14 +85,14 @@ func (in *Input) metrics(end time.Time) *metrics {
 		}
 	}
 	f.total = usage.Sum(means)
-	if len(failing) > 0 { // a replica that is too new to be judged must not hide its errors
+	if len(failing) > 0 { // a replica that is too new to be evaluated must not hide its errors
 		all := usage.Sum(append(means, failing...))
 		f.total.Requests, f.total.Errors, f.total.RequestMillis = all.Requests, all.Errors, all.RequestMillis
 	}
 	return f
 }
 
-// replicasWhere returns the replicas of which is holds, and whether they are at least half of all.
+// replicasWhere returns the replicas that satisfy a predicate, and whether they are at least half of all.
 func (f *metrics) replicasWhere(is func(replica) bool) (found []replica, most bool) {
 	for _, r := range f.replicas {
 		if is(r) {
@@ -101,7 +102,7 @@ func (f *metrics) replicasWhere(is func(replica) bool) (found []replica, most bo
 	return found, 2*len(found) >= len(f.replicas)
 }
 
-// mean returns the mean of a figure of replicas.
+// mean returns the mean of a metric of replicas.
 func mean(replicas []replica, of func(replica) float64) (sum float64) {
 	for _, r := range replicas {
 		sum += of(r)
@@ -114,7 +115,7 @@ func (r replica) latest() usage.Replica { return r.samples[len(r.samples)-1].Use
 
 func cpuOf(r replica) float64 { return r.cpu }
 
-// fullFrom is the share of its processors from which a node is full.
+// fullFrom is the CPU utilization from which a node counts as full.
 const fullFrom = 0.9
 
 func full(n usage.Node) bool { return n.Busy.Per(n.CPUs).Or(0) >= fullFrom }
@@ -143,14 +144,14 @@ func (r replica) onOneCore() bool {
 	return busy && r.cpu <= 1.15 && !slices.ContainsFunc(r.samples, more)
 }
 
-// waitsForCPU reports whether the replica is ready to run nearly all the time, and often gets no processor. Its node need
-// not be full for that: a limit may cover several containers, or it may be bound to some of the cores.
+// waitsForCPU reports whether the replica is ready to run nearly all the time, and often gets no CPU. Its node need not
+// be full for that: a limit may cover several containers, or it may be bound to some of the cores.
 func (r replica) waitsForCPU() bool {
 	waiting := r.Waiting.Or(0)
 	return r.cpu >= 0.02 && waiting >= 0.25 && r.cpu+waiting >= 0.8
 }
 
-// starved reports whether the replica would use more processor time than its full node gives it.
+// starved reports whether the replica would use more CPU time than its full node gives it.
 func (r replica) starved() bool {
 	share := r.node.own / r.node.CPUs.Or(1)
 	waiting, known := r.Waiting.Get()

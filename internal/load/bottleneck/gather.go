@@ -15,7 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// recentOOMKill is how long a task that ended for lack of memory decides the verdict.
+// recentOOMKill is how long an OOM-killed task determines the diagnosis.
 const recentOOMKill = time.Minute
 
 // Gather copies what [Of] needs from a history. The result shares nothing with the history.
@@ -72,7 +72,7 @@ func fullAt(p usage.Point[usage.Node]) bool { return full(p.Use) }
 const (
 	// freeBelow leaves a gap to fullFrom: a node that is almost full is no help.
 	freeBelow = 0.75
-	// maxFreeNodes is how many nodes with room are named.
+	// maxFreeNodes limits how many nodes with free CPU capacity the advice names.
 	maxFreeNodes = 3
 )
 
@@ -81,7 +81,7 @@ func hasFreeCPU(samples []usage.Point[usage.Node]) bool {
 	return use.Busy.Per(use.CPUs).Or(1) < freeBelow
 }
 
-// nodesWithFreeCPU returns some nodes that have processor time and meet the service's constraints.
+// nodesWithFreeCPU returns some nodes that have free CPU capacity and meet the service's constraints.
 func nodesWithFreeCPU(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, after time.Time) (names []string) {
 	var constraints []scheduler.Constraint
 	if p := svc.Spec.TaskTemplate.Placement; p != nil {

@@ -6,7 +6,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
-// The rules for a service that meets no limit. It is idle only if its clients can be seen, and have their answers.
+// The rules for a service that reaches no limit. It is idle only if its clients are visible and none is waiting for a
+// response.
 
 // use says what the replicas use.
 func (f *metrics) use() string {

@@ -20,7 +20,7 @@ func (f *metrics) proxied() bool { return f.total.Requests.Or(0)+f.total.OpenReq
 
 // requestsWait finds requests that are slow although no limit of the replicas is met.
 func (f *metrics) requestsWait() (usage.Verdict, bool) {
-	// Open requests include streams, which have their answer. Little's law tells how many wait for theirs, and the
+	// Open requests include streams, which have their response. Little's law tells how many wait for theirs, and the
 	// kernel also knows those that have not ended yet.
 	open, ended := f.total.OpenRequests.Or(0), f.total.Requests.Or(0)
 	byTime, unanswered := ended*f.total.RequestMillis.Or(0)/1000, f.total.Unanswered.Or(0)
@@ -53,7 +53,7 @@ func (f *metrics) requestsFail() (usage.Verdict, bool) {
 		"'miniswarm service logs' or 'miniswarm domain ls' may show why"), true
 }
 
-// withRequests adds the figures of requests as evidence.
+// withRequests adds the request metrics as evidence.
 func (f *metrics) withRequests(v usage.Verdict) usage.Verdict {
 	requests := f.total.Requests.Or(0)
 	if requests == 0 {

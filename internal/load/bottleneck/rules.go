@@ -31,7 +31,7 @@ func (f *metrics) tooFewSamples() (usage.Verdict, bool) {
 	}
 }
 
-// withUnknown says which replicas the verdict leaves out.
+// withUnknown says which replicas the diagnosis leaves out.
 func (f *metrics) withUnknown(v usage.Verdict) usage.Verdict {
 	if f.unsampled > 0 {
 		v.Text += " (excluding " + plural.Count(f.unsampled, "replica") + " without metrics)"
@@ -106,7 +106,7 @@ func (f *metrics) uneven() (usage.Verdict, bool) {
 
 func connections(n float64) string { return plural.Count(int(math.Round(n)), "open connection") }
 
-// targetUtilization is the share of their processors that nodes should use after machines were added.
+// targetUtilization is the CPU utilization that nodes should have after machines were added.
 const targetUtilization = 0.7
 
 func (f *metrics) nodesFull() (usage.Verdict, bool) {
@@ -215,7 +215,7 @@ const (
 
 func (r replica) quiet() bool { return r.cpu < 0.5*min(cmp.Or(r.CPULimit.Or(0), 1), 1) }
 
-// waiting needs requests without an answer. If the nodes do not tell which connections have one, it needs connections
+// waiting needs requests without a response. If the nodes do not tell which connections have one, it needs connections
 // that keep arriving: open ones alone may be a pool that nobody uses.
 func (f *metrics) waiting() (usage.Verdict, bool) {
 	_, quiet := f.replicasWhere(replica.quiet)

@@ -14,8 +14,8 @@ const unified = ""
 // mount is a mounted hierarchy: dir shows the group root.
 type mount struct{ dir, root string }
 
-// hierarchies has the mounts of control groups by controller. A machine with version 1 may have the unified hierarchy
-// too, without controllers. Its groups still tell their pressure.
+// hierarchies has the mounts of cgroups by controller. A machine with version 1 may have the unified hierarchy too,
+// without controllers. Its groups still tell their pressure.
 type hierarchies map[string]mount
 
 func findHierarchies(proc string) hierarchies {
@@ -74,7 +74,7 @@ func within(group, parent string) bool {
 	return strings.HasPrefix(group+"/", strings.TrimSuffix(parent, "/")+"/")
 }
 
-// group has the open files of one control group, in all hierarchies.
+// group has the open files of one cgroup, in all hierarchies.
 type group struct {
 	cpuV1, memoryV1 bool
 
@@ -82,7 +82,7 @@ type group struct {
 	memory, memoryStat, memoryLimit, memoryEvents    file
 }
 
-// openCPU opens the files about processors. dir returns the group's directory in a hierarchy, "" if it has none.
+// openCPU opens the CPU controller's files. dir returns the group's directory in a hierarchy, "" if it has none.
 func (g *group) openCPU(all *files, h hierarchies, dir func(hierarchy string) string) {
 	cpu := dir(h.of("cpu"))
 	g.cpuStat, g.pressure = all.open(cpu, "cpu.stat"), all.open(dir(unified), "cpu.pressure")

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// BenchmarkSample50 samples 50 replicas, each with its own open files of a real control group. It needs root.
+// BenchmarkSample50 samples 50 replicas, each with its own open files of a real cgroup. It needs root.
 func BenchmarkSample50(b *testing.B) {
 	m := New("", b.TempDir())
 	defer m.Release()
@@ -24,14 +24,14 @@ func BenchmarkSample50(b *testing.B) {
 	}
 	var cost time.Duration
 	for range b.N {
-		time.Sleep(time.Second) // the processor's caches are cold in real life too
+		time.Sleep(time.Second) // the CPU's caches are cold in real life too
 		cost += cpuTimeOf(func() { m.Sample(containers).Encode() })
 	}
 	b.ReportMetric(float64(cost)/float64(b.N), "ns/op")
 	b.ReportMetric(100*cost.Seconds()/float64(b.N), "%core")
 }
 
-// startInGroups starts a process in a new network namespace and in new control groups with that name.
+// startInGroups starts a process in a new network namespace and in new cgroups with that name.
 func startInGroups(b testing.TB, h hierarchies, name string, argv ...string) (pid int) {
 	if os.Geteuid() != 0 {
 		b.Skip("needs root")

@@ -14,8 +14,8 @@ import (
 // Numbers in this package are NaN if they are unknown. So is whatever is computed from them.
 var unknown = math.NaN()
 
-// file is an open file of the kernel. The zero value is a missing one. It is no os.File, which would add each file to
-// the runtime's poller and read it twice.
+// file is an open file of the kernel. The zero value is a missing one. It is not an os.File, which would add each file
+// to the runtime's poller and read it twice.
 type file struct {
 	fd   int
 	open bool

@@ -9,7 +9,7 @@ const (
 	// A request counts from slowFrom. After staleFrom, what the client sent last may have been no request, but for
 	// example the reply to a ping.
 	slowFrom, staleFrom = 20 * time.Millisecond, 5 * time.Second
-	// ackedFrom is the time after which the kernel has acknowledged data that got no answer. It waits 40 ms for one.
+	// ackedFrom is the time after which the kernel has acknowledged data that got no response. It waits 40 ms for one.
 	ackedFrom = 60 * time.Millisecond
 )
 
@@ -32,12 +32,13 @@ type socketInfo struct {
 // turn is what an earlier look at a connection has found. The zero value stands for a new connection.
 type turn struct {
 	received, bareAcks int64
-	// clients is set if the client had sent last, within the tick of an answer.
+	// clients is set if the client had sent last, within the tick of a response.
 	clients bool
 }
 
-// after returns the turn after another look. Clients of databases send a request within the tick of the answer before,
-// so the times do not tell who was last. But the kernel acknowledges alone only a request that gets no quick answer.
+// after returns the turn after another look. Clients of databases send a request within the tick of the response
+// before, so the times do not tell who was last. But the kernel acknowledges alone only a request that gets no quick
+// response.
 func (t turn) after(e socketInfo) turn {
 	switch {
 	case e.sinceReceived < ackedFrom:

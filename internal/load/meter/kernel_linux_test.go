@@ -11,8 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
-// The other tests have files that imitate the kernel's. This one has the machine's own control groups, of either
-// version, with a name as the driver systemd chooses it.
+// The other tests have files that imitate the kernel's. This one has the machine's own cgroups, of either version, with
+// a name as the driver systemd chooses it.
 func TestRealGroup(t *testing.T) {
 	m := New("", t.TempDir())
 	defer m.Release()

@@ -21,8 +21,8 @@ type machine struct {
 	total, busy, steal, used, stalled counter
 }
 
-// nodeCgroups names the control groups that limit a node which is itself a container, or a host of a lab. A group is ""
-// if there is no limit.
+// nodeCgroups names the cgroups that limit a node which is itself a container, or a host of a lab. A group is "" if
+// there is no limit.
 type nodeCgroups struct{ cpu, memory string }
 
 // findNodeCgroups returns the groups with the lowest limits among those around the node's first process. That process's
@@ -95,7 +95,7 @@ func (m *Meter) sampleMachine() usage.Node {
 	return use
 }
 
-// sampleCPUs returns the figures of the processors, for the seconds since the last call.
+// sampleCPUs returns the node's CPU metrics for the seconds since the last call.
 func (n *machine) sampleCPUs(b *buffer, seconds float64) usage.Node {
 	t := parseStat(b.read(n.stat))
 	total, busy, steal := n.total.growth(t.total), n.busy.growth(t.busy), n.steal.growth(t.steal)
@@ -111,7 +111,7 @@ func (n *machine) sampleCPUs(b *buffer, seconds float64) usage.Node {
 	}
 }
 
-// ticks are the times of all processors together.
+// ticks are the times of all CPUs together.
 type ticks struct{ cpus, total, busy, steal float64 }
 
 // parseStat reads /proc/stat.

@@ -1,6 +1,6 @@
-// Package meter measures what a node and its containers use. It reads the kernel's counters, from control groups of
-// version 1 or 2 and from /proc, and asks the Docker Engine nothing. Files stay open between samples, because opening
-// them costs more than reading. What the kernel does not tell is unknown.
+// Package meter collects the CPU, memory, disk and connection metrics of a node and its containers. It reads the
+// kernel's counters from cgroups (v1 or v2) and /proc, and never calls Docker Engine. Files stay open between samples,
+// because opening them costs more than reading. A metric that the kernel does not provide is unknown.
 package meter
 
 import (
@@ -47,8 +47,8 @@ func New(proc, stateDir string) *Meter {
 	return m
 }
 
-// Survey takes note of what seldom changes: the directories in which the engine keeps its data, and the control groups
-// that limit the whole node. It returns their limit in cores, 0 for none. Any goroutine may call it.
+// Survey records the configuration that rarely changes: the directories in which the engine keeps its data, and the
+// cgroups that limit the whole node. It returns their limit in cores, 0 for none. Any goroutine may call it.
 func (m *Meter) Survey(engineDirs []string) (cpuLimit float64) {
 	var e nodeCgroups
 	// A daemon that does not see the engine's data is in a container of its own, whose limits are not the node's.

@@ -15,7 +15,7 @@ import (
 // The files in these tests have the formats of the kernel's Documentation/admin-guide/cgroup-v2.rst, cgroup-v1/,
 // accounting/psi.rst and filesystems/proc.rst.
 
-// kernel is a directory with proc and cg, where control groups are mounted.
+// kernel is a directory with proc and cg, where cgroups are mounted.
 type kernel struct {
 	t   *testing.T
 	dir string

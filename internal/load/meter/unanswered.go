@@ -6,15 +6,15 @@ import (
 )
 
 const (
-	// Asking the kernel about each connection takes too much memory for more than maxQueried.
+	// maxQueried limits how many connections are queried from the kernel. More would take too much memory.
 	maxQueried = 5000
 	// listenerPause is the longest time between two looks at a replica that listens on no port. The first ones come
 	// sooner, because a server needs a moment to start.
 	listenerPause = 10 * time.Second
 )
 
-// unanswered counts the connections on which a client waits for an answer. The number of open connections cannot tell
-// them from those that are kept for later use. As with scans, the more it costs to ask, the less often that is done.
+// unanswered counts the connections on which a client waits for a response. The number of open connections cannot tell
+// them from those that are kept for later use. As with scans, the more a query costs, the less often it runs.
 type unanswered struct {
 	kernel interface {
 		io.Closer

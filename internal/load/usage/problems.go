@@ -31,7 +31,7 @@ const (
 	// fullShare is the share of a capacity from which it counts as used up. A node's memory has no caches in
 	// it, and counts from fullMemoryShare.
 	fullShare, fullMemoryShare = 0.9, 0.95
-	// A replica suffers if it waits for a processor for that share of the time, and not because of its own limit.
+	// A replica suffers if it waits for a CPU for that share of the time, and not because of its own limit.
 	sufferingShare, throttledShare = 0.25, 0.1
 )
 
@@ -82,8 +82,8 @@ func (h *History) Problems(snap *cluster.Snapshot, now time.Time) (found []Probl
 	return found
 }
 
-// FullNodes names the nodes whose processors have been full for a time, if there are any. A node counts only if that
-// matters to the cluster: its replicas use half of the processors, or one of them has to wait.
+// FullNodes names the nodes whose CPUs have been full for a time, if there are any. A node counts only if that matters
+// to the cluster: its replicas use half of the CPUs, or one of them has to wait.
 func (h *History) FullNodes(snap *cluster.Snapshot, now time.Time, lasting time.Duration) (p Problem, found bool) {
 	lasting = max(lasting, 2*h.period)
 	var names []string

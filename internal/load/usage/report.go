@@ -19,7 +19,7 @@ type TaskSample struct {
 }
 
 // Encode returns the report as a node sends it: the number of columns, the node's row, and for each task the length of
-// its id, the id and its row. A figure takes four bytes.
+// its id, the id and its row. A metric takes four bytes.
 func (r Report) Encode() []byte {
 	data := appendRow(append(make([]byte, 0, (1+len(r.Tasks))*(32+4*measured)), measured), rowOf(r.Node))
 	for _, t := range r.Tasks {
@@ -39,7 +39,7 @@ func appendRow(data []byte, r row) []byte {
 
 var errCutOff = errors.New("the samples are truncated")
 
-// Decode reads what [Report.Encode] of any version returned. Figures that no machine can have are unknown.
+// Decode reads what [Report.Encode] of any version returned. Values that no machine can have are unknown.
 func Decode(data []byte) (Report, error) {
 	if len(data) == 0 || len(data) < 1+4*int(data[0]) {
 		return Report{}, errCutOff
@@ -57,7 +57,7 @@ func Decode(data []byte) (Report, error) {
 	return r, nil
 }
 
-// The greatest figures that are believed.
+// The largest plausible values.
 var (
 	mostCores, mostBytes, mostCount, whole = Known(1 << 14), Known(1 << 60), Known(1 << 30), Known(1)
 

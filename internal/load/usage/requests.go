@@ -99,7 +99,7 @@ func (r rates) metrics() Replica {
 	return use
 }
 
-// AddRequests stores the report of a node's proxy. Its figures appear in the samples after the next [History.Advance].
+// AddRequests stores the report of a node's proxy. Its metrics appear in the samples after the next [History.Advance].
 func (h *History) AddRequests(snap *cluster.Snapshot, now time.Time, nodeID string, r ProxyReport) {
 	tr := &h.traffic
 	held := tr.held - len(tr.latest[nodeID].Counts) + len(r.Counts)

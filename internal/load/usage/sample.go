@@ -1,21 +1,22 @@
-// Package usage has what nodes and replicas use: the samples that agents send, the leader's bounded [History] of them,
-// and the answers of the stats routes. It has no I/O, clock or goroutines. Samples never enter the raft log.
+// Package usage stores the resource usage metrics of nodes and replicas: the samples that agents send, the leader's
+// bounded [History] of them, and the responses for "service stats" and "node stats". It has no I/O, clock or
+// goroutines. Samples never enter the raft log.
 //
-// Processor time is in cores: 0.5 is half a second in each second. Memory and disks are in bytes. A share is between 0
-// and 1. Every figure is a [Value], for which unknown is not zero.
+// CPU time is in cores: 0.5 is half a second in each second. Memory and disks are in bytes. A share is between 0 and 1.
+// Every metric is a [Value], for which unknown is not zero.
 package usage
 
 import "time"
 
 // Replica is what one replica has used since its last sample.
 type Replica struct {
-	// CPU is the processor time. CPULimit is the limit that the kernel enforces, 0 for none.
+	// CPU is the usage in cores. CPULimit is the limit that the kernel enforces, 0 for none.
 	CPU, CPULimit Value
 	// Throttled is the share of the kernel's periods (100 ms) in which the replica met its limit. ThrottledTime is how
 	// long it was held back then, in cores.
 	Throttled, ThrottledTime Value
-	// Waiting is the share of the time in which a thread was ready but had no processor: the kernel's CPU pressure. It
-	// also rises while the replica is throttled.
+	// Waiting is the share of the time in which a thread was ready but had no CPU: the kernel's CPU pressure. It also
+	// rises while the replica is throttled.
 	Waiting Value
 	// Memory leaves out inactive file pages, as "docker stats" does. MemoryLimit is 0 for none.
 	Memory, MemoryLimit Value
@@ -25,19 +26,19 @@ type Replica struct {
 	Threads Value
 	// NewConnections, in each second, and OpenConnections are those through published ports and virtual IPs.
 	NewConnections, OpenConnections Value
-	// Unanswered estimates on how many of the open connections a client waits for an answer. It is unknown for a
+	// Unanswered estimates on how many of the open connections a client waits for a response. It is unknown for a
 	// replica that listens on no port. Pending counts others on which a client may wait: see docs/monitoring.md.
 	Unanswered Value
 	Pending    Value `json:",omitzero"`
-	// Cache is the part of Memory that has copies of files. The kernel drops them when it needs the room.
+	// Cache is the part of Memory that has copies of files. The kernel drops them when it needs the memory.
 	Cache Value `json:",omitzero"`
 
-	// The other figures are known only for a service with a domain. They are sums over the proxies of all nodes.
+	// The other metrics are known only for a service with a domain. They are sums over the proxies of all nodes.
 
-	// Requests have ended, in each second. Errors are those of them with a status from 500 or without an answer.
+	// Requests have ended, in each second. Errors are those of them with a status from 500 or without a response.
 	Requests, Errors Value `json:",omitzero"`
-	// RequestMillis is their mean time until the answer began, and LongestMillis the longest. Both are unknown without
-	// requests.
+	// RequestMillis is their mean time until the response began, and LongestMillis the longest. Both are unknown
+	// without requests.
 	RequestMillis, LongestMillis Value `json:",omitzero"`
 	// OpenRequests are under way. That includes streams and WebSockets.
 	OpenRequests Value `json:",omitzero"`
@@ -59,7 +60,7 @@ func (r Replica) AtMemoryLimit() bool {
 	return limit > 0 && used >= 0.9*limit && used-r.Cache.Or(0) >= 0.75*limit
 }
 
-// withRequests returns r with the proxies' figures of another sample.
+// withRequests returns r with the proxies' metrics of another sample.
 func (r Replica) withRequests(from Replica) Replica {
 	r.Requests, r.Errors, r.OpenRequests = from.Requests, from.Errors, from.OpenRequests
 	r.RequestMillis, r.LongestMillis = from.RequestMillis, from.LongestMillis
@@ -71,7 +72,7 @@ type Node struct {
 	// CPUs is the capacity. Busy is the part of it that was not free, including Steal, which the hypervisor gave to
 	// other machines. ReplicaCPU is the part that the cluster's replicas used.
 	CPUs, Busy, Steal, ReplicaCPU Value
-	// Waiting is the share of the time in which a thread was ready but had no processor.
+	// Waiting is the share of the time in which a thread was ready but had no CPU.
 	Waiting Value
 	// Memory leaves out the caches that the kernel can drop.
 	Memory, MemoryTotal Value
@@ -81,7 +82,7 @@ type Node struct {
 }
 
 const (
-	// columns is the number of figures of a sample. The first of them are measured by the node. Their order is part of
+	// columns is the number of metrics of a sample. The first of them are measured by the node. Their order is part of
 	// its message: new ones go to their end.
 	columns, measured = measured + 5, 14
 	// These columns of a replica are no plain sums or means.
@@ -102,7 +103,7 @@ func (n *Node) fields() [columns]*Value {
 		&n.DiskFree, &n.DiskTotal, &n.StateFree, &n.StateTotal}
 }
 
-// Sample is the figures of a replica or of a node.
+// Sample holds the metrics of a replica or of a node.
 type Sample interface{ Replica | Node }
 
 func fieldsOf[S Sample](s *S) [columns]*Value {
@@ -126,7 +127,7 @@ func sampleOf[S Sample](r row) (s S) {
 	return s
 }
 
-// fill sets the first figures of a sample.
+// fill sets the first metrics of a sample.
 func fill[S Sample](s *S, values []Value) {
 	fields := fieldsOf(s)
 	for i, v := range values {
@@ -142,8 +143,8 @@ type Point[S Sample] struct {
 	Use  S
 }
 
-// Mean returns the mean of each figure over the points that know it. Times of requests are the mean and the longest
-// of all requests.
+// Mean returns the mean of each metric over the points that know it. Times of requests are the mean and the longest of
+// all requests.
 func Mean[S Sample](points []Point[S]) S {
 	var t total
 	for _, p := range points {
@@ -152,7 +153,7 @@ func Mean[S Sample](points []Point[S]) S {
 	return sampleOf[S](t.mean())
 }
 
-// total adds up the known figures of rows.
+// total adds up the known metrics of rows.
 type total struct {
 	sums   [columns]float64
 	counts [columns]int32

@@ -35,7 +35,7 @@ func (s *series) add(e entry, step time.Duration) {
 	s.recent.keep(e, Detail)
 }
 
-// entries is a list, the oldest first. It has room for the figures of requests only once an entry has had some.
+// entries is a list, the oldest first. It allocates columns for request metrics only once an entry has had some.
 type entries struct {
 	times []int64
 	// values has width of them for each time.

@@ -10,8 +10,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// Stats is the answer of the stats route: what is used now. Figures of processors, new connections and requests are
-// means over [Smoothing]; the others are the latest.
+// Stats is the response of the stats route: what is used now. CPU usage, new connections and requests are means over
+// [Smoothing]; the others are the latest.
 type Stats struct {
 	// Time is the leader's time. Since is when its history began.
 	Time, Since time.Time
@@ -26,7 +26,7 @@ type Stats struct {
 // Smoothing is the time over which [Stats] averages rates.
 const Smoothing = 5 * time.Second
 
-// NodeStats is what a node uses. Its figures are unknown if its last sample is older than [History.MaxAge].
+// NodeStats is what a node uses. Its metrics are unknown if its last sample is older than [History.MaxAge].
 type NodeStats struct {
 	ID, Hostname string
 	// State is the node's state, such as "ready".
@@ -41,7 +41,7 @@ type NodeStats struct {
 // ServiceStats is the [Sum] of a service's replicas.
 type ServiceStats struct {
 	ID, Name string
-	// HasDomain is set if the figures of requests apply to it.
+	// HasDomain is set if the request metrics apply to it.
 	HasDomain bool `json:",omitempty"`
 	// Running counts the replicas, and Sampled those whose use is known.
 	Running, Sampled int
@@ -64,7 +64,7 @@ type ReplicaStats struct {
 	Replica
 }
 
-// Verdict says what limits a service.
+// Verdict is the diagnosis of a service's bottleneck. Package bottleneck computes it.
 type Verdict struct {
 	// Code is one word for programs, such as "nodes-full".
 	Code string
@@ -77,7 +77,7 @@ type Verdict struct {
 // String returns the code, which is what a template prints.
 func (v Verdict) String() string { return cmp.Or(v.Code, "unknown") }
 
-// Series is the answer of the route for charts. A service and a replica have figures of the type [Replica].
+// Series is the response of the route for charts. A service and a replica have metrics of the type [Replica].
 type Series[S Sample] struct {
 	// Time is the leader's time. Since is when its history began.
 	Time, Since time.Time
@@ -85,7 +85,7 @@ type Series[S Sample] struct {
 	Points []Point[S]
 }
 
-// Stats returns the use of all nodes, and of the services, with their replicas but without verdicts.
+// Stats returns the use of all nodes, and of the services, with their replicas but without diagnoses.
 func (h *History) Stats(snap *cluster.Snapshot, now time.Time, services []*cluster.Service) Stats {
 	stats := Stats{
 		Time: now, Since: h.began, PeriodSeconds: h.period.Seconds(), Nodes: []NodeStats{}, Services: []ServiceStats{},
@@ -124,7 +124,7 @@ func listed(snap *cluster.Snapshot, t *cluster.Task) bool {
 	return n != nil && (t.Wanted() || n.State() == swarm.NodeStateReady)
 }
 
-// ServiceStats returns what a service and each of its replicas use now, without a verdict.
+// ServiceStats returns what a service and each of its replicas use now, without a diagnosis.
 func (h *History) ServiceStats(snap *cluster.Snapshot, now time.Time, s *cluster.Service) ServiceStats {
 	var tasks []*cluster.Task
 	for t := range snap.TasksOfService(s.ID) {

@@ -48,7 +48,7 @@ func (w *world) apply(changes ...cluster.Change) {
 	}
 }
 
-// pass lets time pass, in which that many nodes report the same figures.
+// pass lets time pass, in which that many nodes report the same metrics.
 func (w *world) pass(d time.Duration, nodes int, n Node, r Replica) {
 	for end := w.now.Add(d); w.now.Before(end); w.Advance(w.snap(), w.now) {
 		w.now = w.now.Add(w.Period())

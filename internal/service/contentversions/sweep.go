@@ -37,7 +37,7 @@ func (s *Sweeper) Due(snap *cluster.Snapshot, now time.Time) *cluster.Txn {
 			return nil
 		}
 	}
-	// A new task takes its spec from its service or from another task, so tasks need no guard.
+	// A new task takes its spec from its service or from another task, so tasks need no transaction precondition.
 	txn := &cluster.Txn{Time: now, Guards: []cluster.Guard{
 		{Kind: cluster.KindService, Index: snap.Index()}, {Kind: cluster.KindRelease, Index: snap.Index()},
 	}}

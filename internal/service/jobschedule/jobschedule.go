@@ -1,4 +1,4 @@
-// Package jobschedule reads the schedule of a job from the job's labels, and computes when its runs are due.
+// Package jobschedule parses the schedule of a cron job from its labels, and computes when its runs are due.
 package jobschedule
 
 import (

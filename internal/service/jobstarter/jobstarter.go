@@ -1,4 +1,4 @@
-// Package jobstarter decides when jobs with a schedule run, for real leaders and simulated ones.
+// Package jobstarter decides when to start cron jobs, for both real and simulated leaders.
 package jobstarter
 
 import (

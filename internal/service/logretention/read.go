@@ -24,8 +24,8 @@ type reading struct {
 	problem  error // the first file that could not be read
 }
 
-// Read calls each for the kept lines that req.Kept asks for, in the order of time. With req.Kept.TailOfAll it may pass
-// more lines than the tail. A damaged file is reported after the lines of the others.
+// Read calls each for the retained lines that req.Kept asks for, in the order of time. With req.Kept.TailOfAll it may
+// pass more lines than the tail. A damaged file is reported after the lines of the others.
 func (s *Store) Read(req protocol.LogRequest, each func(protocol.LogMessage) error) error {
 	r := &reading{LogRequest: req, to: math.MaxInt64}
 	since, _ := time.Parse(time.RFC3339Nano, req.Since) // zero if there is none

@@ -15,7 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/tasklog"
 )
 
-// A file gets chunks until it has a fileShare of the allowed size or age. So little goes at once, and files are few.
+// Rotate a file at 1/fileShare of the size or age limit, so that expiry drops little at a time and files stay few.
 const fileShare = 64
 
 var errDiskFull = errors.New("the disk of the daemon's state directory is nearly full")
@@ -24,8 +24,8 @@ var errDiskFull = errors.New("the disk of the daemon's state directory is nearly
 type Task struct {
 	protocol.RemovedTask
 	Container string
-	// Crashed says that the task has ended although it should have gone on. Only then Ended and Release count. Release
-	// is the same for tasks that run the same program in the same way.
+	// Crashed says that the task exited although it should have kept running. Only then Ended and Release count.
+	// Release is the same for tasks that run the same program in the same way.
 	Crashed bool
 	Ended   time.Time
 	Release string

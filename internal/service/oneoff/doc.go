@@ -1,5 +1,5 @@
-// Package oneoff decides about one-off tasks: a task that runs one command with the spec of a service, and is none of
-// its replicas (see [cluster.OneOff]). "service run" goes this way:
+// Package oneoff implements one-off commands. A one-off task runs a single command with the spec of a service, but is
+// not one of its replicas (see [cluster.OneOff]). "service run" goes this way:
 //
 //  1. cmd/miniswarm/internal/dockercli/servicerun.go sends an [api.RunRequest], and keeps that request open.
 //  2. manager/engineapi/oneoff.go stores the result of [NewTask], and answers with each change of its [Status].

@@ -1,5 +1,5 @@
-// Package statuscode says what the texts of statuses mean: errors and messages of tasks, messages of updates, and
-// reasons of decisions. Writers make such a text with its [Code].
+// Package statuscode defines and recognizes status messages: the errors and messages of tasks, the messages of updates,
+// and the reasons of decisions. Writers make such a text with its [Code].
 //
 // No new decision reads a text. It gets a field in [cluster.StatusDetails] or [cluster.UpdateDetails], and asks
 // [CauseOf] or [UpdateOf]. These fall back to the patterns in table.go where the field is missing.

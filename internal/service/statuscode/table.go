@@ -99,8 +99,8 @@ var (
 	TaskFailed  = code("due to failure or early termination of task %s", `failure or early termination of task (\w+)`)
 )
 
-// Parts of the messages of updates with a greatest error rate. AnswersWorse is why one has failed. The others are notes
-// of one that goes on or is completed.
+// Parts of the messages of updates that have a maximum error rate. AnswersWorse says that the error rate has failed the
+// update. The others are notes on an update that is in progress or completed.
 var (
 	AnswersWorse      = code("because the new replicas answer worse: %s", `because the new replicas answer worse`)
 	ErrorRateFine     = code("error rate: within the limit", `error rate: within the limit`)

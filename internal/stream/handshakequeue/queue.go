@@ -1,7 +1,7 @@
-// Package handshakequeue makes the TLS handshakes of new sessions take turns on a manager.
+// Package handshakequeue rate-limits the TLS handshakes of new agent sessions on a manager.
 //
-// The handshake is the dearest part of a new session. If thousands run at once, all of them time out, the agents try
-// again, and the heartbeats of other nodes wait behind them. So a handshake waits for its turn before the manager
+// The handshake is the most expensive part of a new session. If thousands run at once, all of them time out, the agents
+// try again, and the heartbeats of other nodes wait behind them. So a handshake waits for its turn before the manager
 // computes anything, and is refused if the queue is too long. Other connections, such as those of raft, never wait.
 package handshakequeue
 

@@ -84,7 +84,7 @@ type response struct {
 	again  bool // the manager had answered before
 }
 
-// try asks a manager for the first time.
+// try sends the first session request to a manager.
 func (c *connector) try(ctx context.Context, addr string) {
 	if !c.tried[addr] {
 		c.tried[addr] = true

@@ -1,5 +1,5 @@
-// Package nodecall lets the leader ask a node's agent over HTTP. Each request has a stream of its own, which ends with
-// it. The package sets no time limits.
+// Package nodecall sends HTTP requests from the leader to a node's agent. Each request has a stream of its own, which
+// ends with it. The package sets no timeouts.
 package nodecall
 
 import (
@@ -29,7 +29,7 @@ func (e *StatusError) Error() string {
 	return fmt.Sprintf("the node answered %d: %s", e.Code, e.Reason)
 }
 
-// Open sends the question as JSON, unless it is nil. The caller closes the answer.
+// Open sends the payload as JSON, unless it is nil. The caller closes the answer.
 func Open(ctx context.Context, dial Dial, nodeID, method, path string, payload any) (_ io.ReadCloser, err error) {
 	var body []byte
 	if payload != nil {

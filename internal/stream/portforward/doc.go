@@ -1,5 +1,5 @@
-// Package portforward carries TCP connections from a port on the user's machine to a port inside a task's container, as
-// "miniswarm service forward" does.
+// Package portforward implements port forwarding. It carries TCP connections from a port on the user's machine to a
+// port inside a task's container, as "miniswarm service forward" does.
 //
 // Each connection has a stream of its own, an upgraded HTTP request that takes the way of "service exec": to any
 // manager, from there to the leader, and on to the node over a connection that the node opens. So it shares nothing

@@ -1,4 +1,4 @@
-// Package comparison plays a scenario with several strategies and seeds, and sets their figures side by side for
+// Package comparison simulates a scenario with several placement strategies and seeds, and tabulates their metrics for
 // "miniswarm simulate".
 package comparison
 

@@ -1,5 +1,5 @@
-// Package queueing says what becomes of the requests to some services, second by second: how many are answered, how
-// many fail, and how long they take. docs/simulated-load.md has the assumptions in words.
+// Package queueing is the queueing model behind simulated load. For each second, it computes how many requests to some
+// services succeed, how many fail, and their latency. docs/simulated-load.md has the assumptions in words.
 //
 // It is a fluid model: it follows the mean number of requests at each replica, and draws no random numbers. In each
 // second, a replica works as fast as a queue in balance would with that number of requests (the pointwise stationary
@@ -33,7 +33,7 @@ const (
 type Load struct {
 	// Curve has the requests a second or, if Users is set, the number of users.
 	Curve Curve
-	// Users wait for their answer and then for the time Think, before they ask again.
+	// Users wait for their answer and then for the time Think, before their next request.
 	Users bool
 	Think time.Duration
 	// Cost is the processor time of a request. Wait is further time that needs no processor, as for a database.

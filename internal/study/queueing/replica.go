@@ -7,7 +7,7 @@ type Replica struct {
 	// Node is an index into the nodes. Limit is its CPU limit in cores, 0 for none.
 	Node  int
 	Limit float64
-	// Dead is set if it answers nothing, but has not been taken out of service yet.
+	// Dead is set if it does not respond, but has not been taken out of service yet.
 	Dead bool
 
 	// Queue is the number of requests that have or want a processor. Doomed is the number of further ones whose clients
@@ -39,7 +39,7 @@ func (r *Replica) Busy() float64 {
 type terms struct {
 	users bool
 	cost  float64
-	// away is the time that a user spends outside the queue for each request, patience the longest time inside.
+	// away is the time that a user spends outside the queue for each request, queueTimeout the longest time inside.
 	away, queueTimeout float64
 	// stay is the share of the doomed requests that still wait a second later.
 	stay float64

@@ -7,7 +7,8 @@ type Service struct {
 	Load *Load
 	// Level is the value of the load's curve in this second.
 	Level float64
-	// LeastBusy sends requests where there is most room, as the proxy does. Otherwise the replicas get them in turn.
+	// LeastBusy sends requests to the replica with the most free capacity, as the proxy does. Otherwise the replicas
+	// get them in turn.
 	LeastBusy bool
 	Replicas  []Replica
 	// Lost is the queue of the replicas that have crashed since the last second, and Handed that of those that were

@@ -1,5 +1,5 @@
 // Package simload puts the loads of package queueing on a simulated cluster, and turns the results into the samples
-// that real nodes would send. So the verdict and the autoscaler of production read them from a [usage.History].
+// that real nodes would send. So the real bottleneck diagnosis and autoscaler read them from a [usage.History].
 //
 // A [State] is immutable, which lets every frame of a simulation keep its own. The package is pure.
 package simload

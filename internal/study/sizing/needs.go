@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// Comfortable is the share of the processor time that they can get which replicas may use, as in the verdict's advice.
+	// Comfortable is the target utilization of the CPU time that replicas can get, as in the advice of package
+	// bottleneck.
 	Comfortable = 0.7
 	// mostBusy allows for the rounding of a replica that is exactly that busy.
 	mostBusy = Comfortable + 0.002
@@ -66,7 +67,7 @@ type search struct {
 }
 
 // Needs searches for the fewest machines, and then few replicas, with which a service bears the peak of its load in a
-// frame. The scheduler places the replicas anew. Other services stay as they are, with their loads.
+// frame. The scheduler places the replicas from scratch. Other services stay as they are, with their loads.
 func Needs(ctx context.Context, f simulate.Frame, serviceID string) (Need, error) {
 	s := &search{ctx: ctx, service: f.Snapshot.Service(serviceID)}
 	s.load, _, _ = f.Traffic.Load(serviceID, f.Time)
@@ -96,7 +97,7 @@ func Needs(ctx context.Context, f simulate.Frame, serviceID string) (Need, error
 	return need, err
 }
 
-// withVolume completes the need of a service whose replicas keep data. More of them are no answer, so it tries those
+// withVolume completes the need of a service whose replicas keep data. More of them would not help, so it tries those
 // that there are.
 func (s *search) withVolume(f simulate.Frame, need Need) (Need, error) {
 	volume := volumeplace.First(s.service.Spec.TaskTemplate.ContainerSpec)

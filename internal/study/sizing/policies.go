@@ -1,6 +1,6 @@
-// Package sizing answers questions about the size of a service under a simulated load: [Compare] plays one load with
-// several scaling policies, [Needs] searches for enough replicas and machines, and [CostOf] reads the cost of a request
-// from a live cluster's samples. docs/simulated-load.md has the rules.
+// Package sizing does capacity planning for a service under a simulated load: [Compare] plays one load with several
+// scaling policies, [Needs] searches for enough replicas and machines, and [CostOf] reads the cost of a request from a
+// live cluster's samples. docs/simulated-load.md has the rules.
 package sizing
 
 import (

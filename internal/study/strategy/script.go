@@ -1,5 +1,5 @@
-// Package strategy runs a student's placement strategy in simulations: a Starlark script with a function
-// score(task, node). docs/strategies.md describes what a script sees.
+// Package strategy runs a custom placement strategy in simulations: a Starlark script with a function score(task,
+// node). docs/strategies.md describes what a script sees.
 //
 // script.go compiles and calls a script, values.go has the task and the nodes that it sees, score.go reads what it
 // returns, and steps.go bounds its time and memory. Nothing here reads a clock or depends on the platform.

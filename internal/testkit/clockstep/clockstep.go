@@ -1,4 +1,4 @@
-// Package clockstep makes the times that a program reads after its machine's clock was set.
+// Package clockstep simulates clock jumps: it returns the times that a program reads after its machine's clock was set.
 package clockstep
 
 import (

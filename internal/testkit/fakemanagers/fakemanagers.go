@@ -22,7 +22,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/testkit/pipenet"
 )
 
-// Fault is what is wrong with a manager.
+// Fault is a failure that a test injects into a manager.
 type Fault int
 
 // The faults. Those from Damages on concern only blobs of at least [Large] bytes.
