@@ -5,7 +5,7 @@
 //
 //  1. Package imagepush reads the image from the user's Docker, and uploads the blobs that a manager lacks.
 //  2. Package imagestore writes each blob to a file (disk.go), and the other managers fetch it (fetch.go). When a
-//     majority has all, the leader writes the image's record into raft's log (push.go).
+//     majority has all, the leader writes the image's record into the Raft log (push.go).
 //  3. Package storedimages manages the records: it moves names (record.go), and gives a spec the digest (pin.go).
 //
 // From the disk to a container:
@@ -16,6 +16,6 @@
 // Garbage collection has three steps. storedimages/garbagecollection.go says which records expire, imagestore/upkeep.go
 // removes the files that no record names, and package imageclean removes unneeded images from each node's engine.
 //
-// Package imagepin is for images of a registry: it keeps a service's digest while the registry does not answer.
+// Package imagepin is for images of a registry: it keeps a service's digest while the registry does not respond.
 // Package registryerror classifies a registry's errors.
 package image

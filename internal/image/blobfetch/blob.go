@@ -132,7 +132,7 @@ func (b *Blob) failed(addr string, err error) {
 	}
 }
 
-// lacks reports whether a manager has answered that it has no such blob, or one that is too short.
+// lacks reports whether a manager has responded that it has no such blob, or one that is too short.
 func lacks(err error) bool {
 	r, ok := errors.AsType[*apierror.Error](err)
 	return ok && (r.Status == http.StatusNotFound || r.Status == http.StatusRequestedRangeNotSatisfiable)

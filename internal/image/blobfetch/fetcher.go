@@ -25,9 +25,9 @@ const (
 )
 
 var (
-	// ErrUnreachable means that a manager which may have the blob did not answer. A later attempt may succeed.
+	// ErrUnreachable means that a manager which may have the blob did not respond. A later attempt may succeed.
 	ErrUnreachable = errors.New("no reachable manager has it")
-	// ErrMissing means that all managers have answered, and none has the blob.
+	// ErrMissing means that all managers have responded, and none has the blob.
 	ErrMissing = errors.New("no manager has it")
 	// ErrDamaged means that the bytes did not match the digest.
 	ErrDamaged = errors.New("the managers' copy is damaged")
@@ -52,7 +52,7 @@ func New(dial func(ctx context.Context, addr string) (net.Conn, error), managers
 
 // From returns a fetcher that asks these managers, the first one first.
 func From(managers []Manager) *Fetcher {
-	// The address is no key: a machine that was reinstalled may have joined before its old member was removed.
+	// The address is not a key: a machine that was reinstalled may have joined before its old member was removed.
 	var keys []string
 	for i := range managers {
 		keys = append(keys, strconv.Itoa(i))

@@ -157,7 +157,7 @@ func TestManifests(t *testing.T) {
 func TestNeededRequiresAResponse(t *testing.T) {
 	withLayer(t, func(t *testing.T, m *fake.Managers, _ string, _ []byte) {
 		m.Need("web:2")
-		m.Fail(fake.Lacks, fake.Silent) // a manager of an older version answers 404
+		m.Fail(fake.Lacks, fake.Silent) // a manager of an older version responds with 404
 		got, err := m.Fetcher().Needed(t.Context(), []string{"web:1", "web:2"})
 		if err != nil || !slices.Equal(got, []string{"web:2"}) {
 			t.Errorf("got %v, %v", got, err)

@@ -25,7 +25,7 @@ const (
 	blobStride  = 256 << 10
 )
 
-// maxResponse bounds the answer to a Post. The longest is the list of all blobs of a manager.
+// maxResponse bounds the response to a Post. The longest is the list of all blobs of a manager.
 const maxResponse = 64 << 20
 
 var errSlow = errors.New("it is too slow or is not responding")

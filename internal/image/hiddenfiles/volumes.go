@@ -22,7 +22,7 @@ type Engine interface {
 	NamedVolumes(context.Context) ([]*volume.Volume, error)
 }
 
-// Handler takes a list of [File], and answers with a warning for each volume that hides one. engine may be nil.
+// Handler takes a list of [File], and responds with a warning for each volume that hides one. engine may be nil.
 func Handler(engine Engine) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var files []File

@@ -74,7 +74,7 @@ func choose(records []record, images []docker.StoredImage, now time.Time) (candi
 			continue
 		}
 		if slices.ContainsFunc(image.Names, func(name string) bool { return !explained(pulls, name) }) {
-			// Only the names of kept images can be taken from it safely. The containerd store removes a tag together
+			// Only the names of stored images can be taken from it safely. The containerd store removes a tag together
 			// with the digest of its repository.
 			for _, r := range pulls {
 				if !r.isStored() {

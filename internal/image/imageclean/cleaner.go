@@ -147,7 +147,7 @@ func (c *Cleaner) clean(ctx context.Context, isShort func() bool) error {
 	return errors.Join(append(errs, c.removeUnneededNames(ctx, records))...)
 }
 
-// removeUnneededNames takes the names of removed services from a kept image that another service needs. Stacks that
+// removeUnneededNames takes the names of removed services from a stored image that another service needs. Stacks that
 // build the same files share an image, and each adds a name to it.
 func (c *Cleaner) removeUnneededNames(ctx context.Context, records []record) error {
 	name := func(r record) string { return docker.EngineName(r.Ref) } // the ref is needed whenever its digest is
@@ -207,8 +207,8 @@ func (c *Cleaner) remove(ctx context.Context, image candidate) error {
 	return err
 }
 
-// Leave removes the images that the cluster keeps, for a node that leaves it. Those from registries stay for good. Run
-// must have ended. An image that cannot be removed stays too, because it must not keep the node from leaving.
+// Leave removes stored images, for a node that leaves it. Those from registries stay for good. Run must have ended. An
+// image that cannot be removed stays too, because it must not keep the node from leaving.
 func (c *Cleaner) Leave(ctx context.Context) {
 	if records := c.ledger.read(); slices.ContainsFunc(records, record.isStored) {
 		images, err := c.cfg.Store.Images(ctx)

@@ -29,7 +29,7 @@ const (
 	maxPulls = 6
 )
 
-// Engine is an engine whose Image and Pull also work for the images that the cluster keeps.
+// Engine is an engine whose Image and Pull also work for stored images.
 type Engine struct {
 	docker.Engine
 	store    docker.ImageStore
@@ -39,7 +39,7 @@ type Engine struct {
 	damagePause time.Duration
 }
 
-// New returns an engine that reads kept images with blobs. It opens no port yet.
+// New returns an engine that reads stored images with blobs. It opens no port yet.
 func New(e docker.Engine, store docker.ImageStore, blobs *blobfetch.Fetcher, log *slog.Logger) *Engine {
 	return &Engine{Engine: e, store: store, registry: newRegistry(blobs), log: log, damagePause: time.Second / 2}
 }
@@ -49,7 +49,7 @@ func (e *Engine) Image(ctx context.Context, ref string) (string, error) {
 	return e.Engine.Image(ctx, docker.EngineName(ref))
 }
 
-// Pull implements docker.Engine. The error for a kept image may match the errors of package blobfetch.
+// Pull implements docker.Engine. The error for a stored image may match the errors of package blobfetch.
 func (e *Engine) Pull(ctx context.Context, ref, auth string, responded func()) error {
 	name, ours := strings.CutPrefix(ref, cluster.ImageHost+"/")
 	if !ours {

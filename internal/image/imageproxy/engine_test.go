@@ -50,7 +50,7 @@ func setUp(t *testing.T) (*Engine, *puller, *fake.Managers) {
 	return New(p, p, m.Fetcher(), slog.New(slog.DiscardHandler)), p, m
 }
 
-// request sends a request for a path below the repository of ref, and reads the answer.
+// request sends a request for a path below the repository of ref, and reads the response.
 func request(ctx context.Context, method, ref, auth, path string) (status int, err error) {
 	repository, _, _ := strings.Cut(ref, "@")
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+strings.Replace(repository, "/", "/v2/", 1)+path, nil)

@@ -158,7 +158,7 @@ func (g *registry) serveManifest(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(content) // fails only if the engine is gone
 }
 
-// serveBlob ignores a Range, because only a whole blob can be checked. Engines then skip what they have, or begin anew.
+// serveBlob ignores a Range, because only a whole blob can be checked. Engines then skip what they have, or start over.
 func (g *registry) serveBlob(w http.ResponseWriter, r *http.Request) {
 	blob, err := g.blobs.Open(r.Context(), r.PathValue("digest"))
 	if err != nil {

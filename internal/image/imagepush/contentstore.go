@@ -42,7 +42,7 @@ func (Docker) Blobs(ctx context.Context, read func(CopyBlob) error) error {
 }
 
 // copyBlob uses two of protobuf's own messages, whose fields have the numbers and types of containerd's: the request
-// has the digest as 1, and each answer has bytes as 2. That saves the modules which containerd's messages need.
+// has the digest as 1, and each response has bytes as 2. That saves the modules which containerd's messages need.
 func copyBlob(ctx context.Context, conn *grpc.ClientConn, to io.Writer, digest string) error {
 	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, readMethod)
 	if err == nil {

@@ -21,7 +21,7 @@ type variant struct {
 // errAbsent is the error for a file that the archive names, but does not have.
 var errAbsent = errors.New("is missing")
 
-// incompleteImageHint is the cure for an image whose layers the containerd store has only in unpacked form.
+// incompleteImageHint is the hint for an image whose layers the containerd store has only in unpacked form.
 const incompleteImageHint = "Docker does not fetch a layer that it has unpacked already, so remove the image and all " +
 	"images and containers that share its layers, then pull or build it again"
 

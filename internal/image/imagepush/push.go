@@ -115,7 +115,7 @@ func readImage(ctx context.Context, from Source, id string, s *spool, progress i
 	return found, incomplete, err
 }
 
-// findStored returns the kept image that consists of just the images with these ids.
+// findStored returns the stored image that consists of just the images with these ids.
 func findStored(stored []api.Image, ids []string) (root cluster.Blob, blobs []cluster.Blob) {
 	for _, image := range stored {
 		index := func(id string) int {

@@ -84,7 +84,7 @@ func Files(tar io.ReaderAt, size int64) (Archive, error) {
 	return Archive{manifestOf(config, layer), config, layer}, nil
 }
 
-// ID returns the id that the cluster keeps the archive under.
+// ID returns the id under which the cluster stores the archive.
 func (a Archive) ID() string { return a.manifest.Digest }
 
 // Push sends the archive, unless the cluster has it.

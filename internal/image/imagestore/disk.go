@@ -41,7 +41,7 @@ var digestPattern = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
 // errWrongBytes says that content does not have the size or digest of its blob.
 var errWrongBytes = apierror.BadRequest("the content does not match its digest and size")
 
-// checkBlobs refuses what is no blob. A digest becomes a file's name, so every digest from outside passes here.
+// checkBlobs refuses what is not a blob. A digest becomes a file's name, so every digest from outside passes here.
 func checkBlobs(blobs ...cluster.Blob) error {
 	for _, b := range blobs {
 		if !digestPattern.MatchString(b.Digest) {

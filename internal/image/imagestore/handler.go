@@ -60,7 +60,7 @@ func (s *Store) serveBlob(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// ServeChecked answers with a blob that is known to be right. If this manager lacks it or finds it damaged, it fetches
+// ServeChecked responds with a blob that is known to be right. If this manager lacks it or finds it damaged, it fetches
 // it first. The request's path has the digest.
 func (s *Store) ServeChecked(w http.ResponseWriter, r *http.Request, b cluster.Blob) error {
 	if err := checkBlobs(b); err != nil {

@@ -67,13 +67,13 @@ func checkPlatforms(platforms []swarm.Platform) error {
 	return nil
 }
 
-// Volumes returns the paths that a kept image declares as a VOLUME, for any of its platforms.
+// Volumes returns the paths that a stored image declares as a VOLUME, for any of its platforms.
 func (s *Store) Volumes(ctx context.Context, img *cluster.Image) ([]string, error) {
 	r, err := s.inspect(ctx, img)
 	return r.volumes, err
 }
 
-// Layers returns the layers of a kept image's first platform, from the bottom up.
+// Layers returns the layers of a stored image's first platform, from the bottom up.
 func (s *Store) Layers(ctx context.Context, img *cluster.Image) ([]cluster.Blob, error) {
 	r, err := s.inspect(ctx, img)
 	return r.layers, err
@@ -167,7 +167,7 @@ func (r *imageReader) manifest(b cluster.Blob) error {
 		return err
 	}
 	var runs struct{ Volumes map[string]any }
-	_ = json.Unmarshal(d.Config, &runs) // the engine judges the configuration
+	_ = json.Unmarshal(d.Config, &runs) // the engine validates the configuration
 	r.volumes = slices.AppendSeq(r.volumes, maps.Keys(runs.Volumes))
 	p := swarm.Platform{OS: d.OS, Architecture: d.Architecture}
 	if p.OS != "" && p.OS != "unknown" && !slices.Contains(r.image.Platforms, p) { // attestations say "unknown"

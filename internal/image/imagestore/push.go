@@ -176,7 +176,7 @@ func (s *Store) CommitIf(
 	return response, nil
 }
 
-// withKnownHolders adds the holders of an earlier push: a manager that does not answer has not lost its copy.
+// withKnownHolders adds the holders of an earlier push: a manager that does not respond has not lost its copy.
 func withKnownHolders(snap *cluster.Snapshot, img cluster.Image) cluster.Image {
 	if old := snap.Image(img.ID); old != nil {
 		img.Holders = slices.Compact(slices.Sorted(slices.Values(slices.Concat(img.Holders, old.Holders))))

@@ -49,7 +49,7 @@ func Pin(snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service) 
 	return checkPlatforms(snap, img, placement)
 }
 
-// Notes says so if [Pin] is about to take a kept image for a name that has a registry's host: whoever pushes to that
+// Notes says so if [Pin] is about to take a stored image for a name that has a registry's host: whoever pushes to that
 // registry would otherwise believe that the service gets that image.
 func Notes(snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service) []string {
 	c := spec.TaskTemplate.ContainerSpec
