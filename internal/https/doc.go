@@ -6,7 +6,7 @@
 //  1. The command writes the label cluster.LabelDomain, the only stored form. Package domain reads it, and
 //     internal/admission/specs/domains.go refuses what cannot work.
 //  2. On the leader, package certificates plans a certificate for each name (plan.go), decides when it is due
-//     (renewal.go) and orders it (order.go). Each step, the key and the chain go into raft's log.
+//     (renewal.go) and orders it (order.go). Each step, the key and the chain go into the Raft log.
 //  3. The dispatcher sends each node the certificates (manager/dispatcher/domaincertificates.go) and the replicas
 //     (manager/dispatcher/meshdomains.go). Nodes keep both in memory only.
 //  4. Package proxyhost makes a table of them (table.go), and gives it to a process that outlives the daemon
@@ -16,7 +16,7 @@
 //
 //  1. Package proxy terminates TLS (serve.go), finds the route (routes.go), chooses a replica (choose.go), and retries
 //     on another one if that is safe (delivery.go). While the only replica is replaced, requests wait (handover.go).
-//  2. Package upstream sends the request and passes the answer on. "miniswarm lb --http" uses it too.
+//  2. Package upstream sends the request and passes the response on. "miniswarm lb --http" uses it too.
 //  3. The proxy's counts go back through proxyhost to the agent, and join the samples of internal/load.
 //
 // A domain's rules, such as basic auth, the IP allowlist, redirects and maintenance mode, are labels too. Package rules

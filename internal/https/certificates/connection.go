@@ -16,17 +16,17 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 )
 
-// maxResponse bounds what is read of a CA's answer.
+// maxResponse bounds what is read of a CA's response.
 const maxResponse = 1 << 20
 
-// connection is a client of the CA for one goroutine. It keeps what acmez does not tell about the last answer.
+// connection is a client of the CA for one goroutine. It keeps what acmez does not tell about the last response.
 type connection struct {
 	*acme.Client
 	transport *http.Transport
 	now       func() time.Time
 	email     string
 
-	status     int // 0 without an answer
+	status     int // 0 without a response
 	retryAfter time.Time
 	body       []byte
 }
@@ -76,7 +76,7 @@ func (c *connection) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// toldToWait reports whether the last answer asks for a pause.
+// toldToWait reports whether the last response asks for a pause.
 func (c *connection) toldToWait() bool {
 	return c.status == http.StatusTooManyRequests || c.status == http.StatusServiceUnavailable && !c.retryAfter.IsZero()
 }
@@ -90,7 +90,7 @@ type (
 func (r refusal) Unwrap() error      { return r.error }
 func (e accountError) Unwrap() error { return e.error }
 
-// failure says what the error of an attempt means, after that many attempts in a row without an answer.
+// failure says what the error of an attempt means, after that many attempts in a row without a response.
 func (c *connection) failure(err error, outages int) (f failure) {
 	cause := err.Error()
 	p, isProblem := errors.AsType[acme.Problem](err)

@@ -44,7 +44,7 @@ func (a *attempt) run(ctx context.Context, c *cluster.Certificate, account *clus
 	return a.collect(ctx, order, key)
 }
 
-// signIn finds the account of the key, or creates it. So a CA that has lost its accounts is no special case.
+// signIn finds the account of the key, or creates it. So a CA that has lost its accounts is not a special case.
 func (a *attempt) signIn(ctx context.Context, stored *cluster.Issuer) error {
 	key, err := parseKey(stored.Key)
 	if err != nil {
@@ -126,8 +126,8 @@ func (a *attempt) place(ctx context.Context, c *cluster.Certificate) (acme.Order
 }
 
 // findLost returns the order that a leader has placed but not stored, or the zero order. Dogtag lists an account's
-// orders, on one page. Let's Encrypt lists none, but answers the repetition of an open order with that order. Other CAs
-// get a second order, and the first one expires.
+// orders, on one page. Let's Encrypt lists none, but responds to the repetition of an open order with that order. Other
+// CAs get a second order, and the first one expires.
 func (a *attempt) findLost(ctx context.Context) acme.Order {
 	if a.account.Orders == "" {
 		return acme.Order{}

@@ -167,7 +167,7 @@ func (s dyingStore) Update(ctx context.Context, build func(*cluster.Snapshot) (*
 	})
 }
 
-// A step is a change that is not stored any more, or a request whose answer the leader does not get any more.
+// A step is a change that is not stored any more, or a request whose response the leader does not get any more.
 func TestOneOrderWhenTheLeaderDiesAtEachStep(t *testing.T) {
 	s := newRig(t)
 	for fatal := 1; ; fatal++ {

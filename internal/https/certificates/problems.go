@@ -41,7 +41,8 @@ func problemf(code, hint, says string, args ...any) problem {
 	return problem{Code: code, Says: strings.ToValidUTF8(says, ""), Cure: hint}
 }
 
-// isPrecheckProblem reports whether the leader's own check has found the problem. The CA may well see the name otherwise.
+// isPrecheckProblem reports whether the leader's own check has found the problem. The CA may well see the name
+// otherwise.
 func isPrecheckProblem(p problem) bool {
 	return p.Code == codeNoRecord || p.Code == codeWrongRecord || p.Code == codeNoResponse
 }

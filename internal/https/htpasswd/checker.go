@@ -28,8 +28,8 @@ var (
 	ErrBusy  = errors.New("too many login attempts")
 )
 
-// Checker checks the passwords of all domains of a node. Wrong ones get an eighth of its processors, or half of one if
-// that is more. It is safe for concurrent use.
+// Checker checks the passwords of all domains of a node. Wrong ones get an eighth of its CPUs, or half of one if that
+// is more. It is safe for concurrent use.
 type Checker struct {
 	compare func(hash, password []byte) error
 	seed    maphash.Seed

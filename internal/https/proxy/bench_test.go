@@ -61,7 +61,7 @@ func BenchmarkRules(b *testing.B) {
 	}
 }
 
-// fetch reads an answer that must have that size.
+// fetch reads a response that must have that size.
 func (c client) fetch(size int) {
 	resp := must(c.RoundTrip(newRequest("GET", "/", nil)))
 	defer resp.Body.Close()
@@ -75,7 +75,7 @@ func responseOf(size int) []byte {
 		size, strings.Repeat("x", size))
 }
 
-// respondToAll gives the same answer to each request.
+// respondToAll gives the same response to each request.
 func respondToAll(ln net.Listener, response []byte) {
 	for {
 		conn, err := ln.Accept()

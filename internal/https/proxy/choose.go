@@ -77,8 +77,8 @@ func (r *route) choose(client netip.Addr, tried map[*replica]bool, now time.Time
 	return r.leastBusy(tried, now)
 }
 
-// chooseDraining is like choose, for a route that has only draining replicas. One that has drained for long is finishing a
-// slow request, and with stop-first its replacement waits for that. The site must not be down meanwhile.
+// chooseDraining is like choose, for a route that has only draining replicas. One that has drained for long is
+// finishing a slow request, and with stop-first its replacement waits for that. The site must not be down meanwhile.
 func (r *route) chooseDraining(tried map[*replica]bool, drainedBefore time.Time) *replica {
 	if len(r.members) > 0 {
 		return nil

@@ -14,10 +14,10 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// minCompressed is the length below which an answer fits into a packet anyway.
+// minCompressed is the length below which a response fits into a packet anyway.
 const minCompressed = 1024
 
-// compressor compresses an answer if its head suits. It uses the pooled encoders of gzhttp, but not its handler: that
+// compressor compresses a response if its head suits. It uses the pooled encoders of gzhttp, but not its handler: that
 // keeps the head of a stream back until the first part of the body.
 type compressor struct {
 	http.ResponseWriter
@@ -52,7 +52,7 @@ func codingFor(accepted string) (best string) {
 	return best
 }
 
-// compressible reports whether an answer is long text, and whole, and may be changed.
+// compressible reports whether a response is long text, and whole, and may be changed.
 func compressible(status int, h http.Header) bool {
 	if length, err := strconv.Atoi(h.Get("Content-Length")); err == nil && length < minCompressed ||
 		status < http.StatusOK || status == http.StatusNoContent || status == http.StatusPartialContent ||

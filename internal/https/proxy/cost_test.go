@@ -21,8 +21,8 @@ import (
 // measuredProxy is the variable that makes this program a proxy: its kind and the address of its replica.
 const measuredProxy = "MINISWARM_TEST_PROXY"
 
-// BenchmarkCost measures the processor time for a request, beside httputil.ReverseProxy behind the same TLS. Each proxy
-// has a process of its own, so the time has its garbage collection, but neither client nor replica.
+// BenchmarkCost measures the CPU time for a request, beside httputil.ReverseProxy behind the same TLS. Each proxy has a
+// process of its own, so the time has its garbage collection, but neither client nor replica.
 //
 //	go test -run - -bench Cost ./internal/https/proxy
 func BenchmarkCost(b *testing.B) {
@@ -102,7 +102,7 @@ func init() {
 	os.Exit(0)
 }
 
-// bufferPool spares ReverseProxy a new buffer for each answer, as Caddy and Traefik do.
+// bufferPool spares ReverseProxy a new buffer for each response, as Caddy and Traefik do.
 type bufferPool struct{ pool sync.Pool }
 
 func (p *bufferPool) Put(b []byte) { p.pool.Put(&b) }

@@ -110,8 +110,8 @@ func (d *delivery) pause(rs *routes, route *route) {
 	}
 }
 
-// attempt sends the request to a replica from choose, and reports whether the client has got an answer. If awaited
-// is set, the replica may not listen yet.
+// attempt sends the request to a replica from choose, and reports whether the client has got a response. If awaited is
+// set, the replica may not listen yet.
 func (d *delivery) attempt(e *exchange, awaited bool) (done bool) {
 	req, to, began := e.req, e.to, e.began
 	d.task = to.task
@@ -131,7 +131,7 @@ func (d *delivery) attempt(e *exchange, awaited bool) (done bool) {
 		d.unavailable(d.admitted)
 		return true
 	case err == nil:
-		d.release() // an answer may never end
+		d.release() // a response may never end
 		to.missed.Store(nil)
 		e.forwardResponse(took)
 		return true

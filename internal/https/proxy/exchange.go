@@ -7,7 +7,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/upstream"
 )
 
-// exchange is one request at one replica, from its sending to the end of the answer.
+// exchange is one request at one replica, from its sending to the end of the response.
 type exchange struct {
 	req    *upstream.Request
 	to     *replica
@@ -15,7 +15,7 @@ type exchange struct {
 	began  time.Time
 	// late is set if the replica was draining already. Such requests would keep it from ever stopping.
 	late      bool
-	responded atomic.Bool // the head of the answer has come
+	responded atomic.Bool // the head of the response has come
 	counted   atomic.Bool
 }
 

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// scripted does what a request's query says: it waits, and then answers, or begins an answer of some type.
+// scripted does what a request's query says: it waits, and then responds, or begins a response of some type.
 func scripted(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	wait, _ := time.ParseDuration(query.Get("wait"))
@@ -69,7 +69,7 @@ func (r *rig) failures() string {
 func TestWhichRequestsWithoutAResponseAreErrors(t *testing.T) {
 	const poll = "/?wait=25s"
 	for name, c := range map[string]struct {
-		before, meanwhile string // what the old and the new replica have answered
+		before, meanwhile string // what the old and the new replica have responded
 		path, accept      string
 		retryTimeout      time.Duration
 		errors            int

@@ -153,7 +153,7 @@ func (r *rig) replica(task string, handle http.HandlerFunc) Replica {
 	return replica
 }
 
-// saying returns a replica that answers with its task and the request's body.
+// saying returns a replica that responds with its task and the request's body.
 func (r *rig) saying(task string) Replica {
 	return r.replica(task, func(w http.ResponseWriter, req *http.Request) {
 		body, _ := io.ReadAll(req.Body)
@@ -161,7 +161,7 @@ func (r *rig) saying(task string) Replica {
 	})
 }
 
-// raw returns a replica that reads the head of one request on each connection, writes answer, and closes.
+// raw returns a replica that reads the head of one request on each connection, writes response, and closes.
 func (r *rig) raw(task, response string) Replica {
 	return r.replica(task, func(w http.ResponseWriter, _ *http.Request) {
 		conn, _, _ := http.NewResponseController(w).Hijack()
@@ -259,9 +259,9 @@ func (c client) post(path, body string) string {
 	return summary(c.RoundTrip(req))
 }
 
-// ask writes a request as it is, and reads the head of the answer.
+// ask writes a request as it is, and reads the head of the response.
 func ask(conn net.Conn, request string) (*http.Response, error) {
-	go func() { _, _ = io.WriteString(conn, request) }() // the answer shows what has arrived
+	go func() { _, _ = io.WriteString(conn, request) }() // the response shows what has arrived
 	return http.ReadResponse(bufio.NewReader(conn), nil)
 }
 

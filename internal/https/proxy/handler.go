@@ -12,7 +12,7 @@ import (
 
 const challengePath = "/.well-known/acme-challenge/"
 
-// handle answers a request itself, or hands it to a delivery.
+// handle responds to a request itself, or hands it to a delivery.
 func (p *Proxy) handle(w http.ResponseWriter, r *http.Request, from *clientConn) {
 	rs, name := p.routes.Load(), nameOf(r.Host)
 	if r.TLS == nil && !rs.trusts(from.addr) {
@@ -73,7 +73,7 @@ func (p *Proxy) handle(w http.ResponseWriter, r *http.Request, from *clientConn)
 	}
 }
 
-// redirect answers a request that came without TLS. Such a request never reaches a replica.
+// redirect responds to a request that came without TLS. Such a request never reaches a replica.
 func redirect(w http.ResponseWriter, r *http.Request, name string, s *host) {
 	if s.certificate == nil {
 		w.Header().Set("Retry-After", "10")

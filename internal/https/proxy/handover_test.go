@@ -95,7 +95,7 @@ func TestHowLongARequestIsHeld(t *testing.T) {
 func TestOnlySoManyRequestsAreHeld(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, r *rig) {
 		r.held = make(chan struct{}, 3)
-		// Each round needs the places of the one before: of requests that have failed, and of answers that go on.
+		// Each round needs the places of the one before: of requests that have failed, and of responses that go on.
 		endless := r.replica("b", func(w http.ResponseWriter, req *http.Request) {
 			_ = http.NewResponseController(w).Flush()
 			<-req.Context().Done()

@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// A request without an answer may hang, or may be a long poll. Only the answers that the service has given before can
-// tell which.
+// A request without a response may hang, or may be a long poll. Only the responses that the service has given before
+// can tell which.
 
 const (
 	// minHang is the least time after which a client that leaves has waited in vain. minOpenHang is the same for a
-	// client that stays, and that may still get its answer.
+	// client that stays, and that may still get its response.
 	minHang, minOpenHang = 1500 * time.Millisecond, 10 * time.Second
-	// unresponsiveAfter is the time without any answer after which a replica is to blame also for unknown targets.
+	// unresponsiveAfter is the time without any response after which a replica is to blame also for unknown targets.
 	unresponsiveAfter = time.Minute
 	// A generation of responseTimes ends after so long, or with so many targets.
 	generationTime, generationSize = 10 * time.Minute, 1024
@@ -27,7 +27,7 @@ func targetOf(r *http.Request) uint64 {
 	return maphash.Comparable(targetSeed, [...]string{r.Method, r.Host, r.RequestURI})
 }
 
-// responseTimes has the longest times that the replicas of one service have lately taken to begin an answer. Only
+// responseTimes has the longest times that the replicas of one service have lately taken to begin a response. Only
 // responses make it forget, so it keeps what it knows while all requests hang.
 type responseTimes struct {
 	mu              sync.Mutex
@@ -50,8 +50,9 @@ func (a *responseTimes) add(target uint64, took time.Duration, now time.Time) {
 	a.recent.longest = max(a.recent.longest, took)
 }
 
-// overdue reports whether a request has waited twice as long as any answer for its target took. If there was none, the
-// request may be a long poll. It is then overdue only if its replica is unresponsive, and by the times of all targets.
+// overdue reports whether a request has waited twice as long as any response for its target took. If there was none,
+// the request may be a long poll. It is then overdue only if its replica is unresponsive, and by the times of all
+// targets.
 func (a *responseTimes) overdue(target uint64, waited time.Duration, unresponsive bool) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

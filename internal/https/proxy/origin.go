@@ -68,9 +68,9 @@ var addressHeaders = []string{
 	"Fastly-Client-Ip",
 }
 
-// removeUntrustedHeaders removes the headers that programs take for the word of their proxy, except those that a trusted peer may
-// have set. Few balancers look at Forwarded, so it is the client's. Programs that get headers as variables cannot tell
-// an underscore from a hyphen, but balancers can.
+// removeUntrustedHeaders removes the headers that programs take for the word of their proxy, except those that a
+// trusted peer may have set. Few balancers look at Forwarded, so it is the client's. Programs that get headers as
+// variables cannot tell an underscore from a hyphen, but balancers can.
 func removeUntrustedHeaders(h http.Header, trusted bool) {
 	for name := range h {
 		read := name

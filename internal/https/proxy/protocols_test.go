@@ -238,7 +238,7 @@ func (r *rig) webSocket(path string) *websocket.Conn {
 
 var echoWebSocket = websocket.Handler(func(conn *websocket.Conn) { _, _ = io.Copy(conn, conn) }).ServeHTTP
 
-// withWebSockets returns a table in which "a" answers, except that /ws echoes.
+// withWebSockets returns a table in which "a" responds, except that /ws echoes.
 func (r *rig) withWebSockets() Table {
 	table, echoing := r.table(r.saying("a")), r.replica("ws", echoWebSocket)
 	table.Routes = append(table.Routes, Route{Name: shop, Path: "/ws", Replicas: []Replica{echoing}})

@@ -152,7 +152,7 @@ func (p *Proxy) Busy() (tasks []string) {
 }
 
 // TakeCounts returns the counts since its last call, sorted by service and task, without those that are all zero. An
-// attempt that fails is an error of its replica, also if another one then answers. So is a request that hangs.
+// attempt that fails is an error of its replica, also if another one then responds. So is a request that hangs.
 func (p *Proxy) TakeCounts() []Counts {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -32,8 +32,8 @@ type replica struct {
 
 	open         atomic.Int64
 	failing      atomic.Bool               // at least two of the last eight requests were errors
-	missed       atomic.Pointer[time.Time] // when it could not be reached; nil after an answer
-	lastResponse atomic.Pointer[time.Time] // when its last answer began
+	missed       atomic.Pointer[time.Time] // when it could not be reached; nil after a response
+	lastResponse atomic.Pointer[time.Time] // when its last response began
 	draining     atomic.Pointer[time.Time] // since when it drains; nil if it does not
 	// failures never recovers, so that a replica which fails every other request cannot fill the log.
 	failures logthrottle.Failure
@@ -66,7 +66,7 @@ func (r *replica) avoided(now time.Time) bool {
 	return missed != nil && now.Sub(*missed) < avoidFor
 }
 
-// count records a request that was answered or has failed.
+// count records a request that has got a response or has failed.
 func (r *replica) count(took time.Duration, failed bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 // clientLeft is the status that nginx has made common for a request whose client did not wait.
 const clientLeft = 499
 
-// statusWriter notes the status of an answer.
+// statusWriter notes the status of a response.
 type statusWriter struct {
 	http.ResponseWriter
 	status int
@@ -34,7 +34,7 @@ func (w *statusWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 
 func (w *statusWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// logRequest adds the request to the HTTP access log of a service, when its answer has ended.
+// logRequest adds the request to the HTTP access log of a service, when its response has ended.
 func (d *delivery) logRequest(serviceID string, w *statusWriter, began time.Time) {
 	d.proxy.requests.Add(serviceID, requestlog.Entry{
 		Client: d.client.String(), User: d.user, Method: d.r.Method, Host: d.name, Target: targetURI(d.r),

@@ -90,7 +90,7 @@ func targetURI(r *http.Request) string {
 	return "/" + strings.TrimPrefix(upstream.ValidURL(r.URL).RequestURI(), "/")
 }
 
-// unavailable answers with 503, and with the service's error page if it has one. rules may be nil.
+// unavailable responds with 503, and with the service's error page if it has one. rules may be nil.
 func (d *delivery) unavailable(rules *Rules) {
 	h := d.w.Header()
 	h.Set("Retry-After", "1")
@@ -119,7 +119,7 @@ func typeOfPage(page []byte) string {
 	return http.DetectContentType(page)
 }
 
-// prefersPage reports whether the page replaces a replica's answer: a 503 for a browser that is no page itself.
+// prefersPage reports whether the page replaces a replica's response: a 503 for a browser that is not a page itself.
 func (d *delivery) prefersPage(req *upstream.Request) bool {
 	if d.admitted == nil || d.admitted.Page == nil {
 		return false

@@ -23,7 +23,7 @@ type connKey struct{}
 
 // Serve accepts HTTP on plain and HTTPS on secure, which are TCP listeners, until ctx ends or one of them fails. Then
 // it closes them, and returns when all connections have ended. It interrupts no request, stream or WebSocket. The next
-// answer on a keep-alive connection tells the client to make a new one, which a successor on the same sockets gets.
+// response on a keep-alive connection tells the client to make a new one, which a successor on the same sockets gets.
 func (p *Proxy) Serve(ctx context.Context, plain, secure []net.Listener) error {
 	var stopping atomic.Bool
 	// A balancer that ends TLS comes without it. Other clients of the plain port keep no connection: see handle.

@@ -128,7 +128,7 @@ func TestSuccessorsTakeOverUnderLoad(t *testing.T) {
 	}
 }
 
-// A replica that writes more than its answer must not answer another client's request with that.
+// A replica that writes more than its response must not answer another client's request with that.
 func TestAConnectionThatTheReplicaHasUsedMeanwhileIsNotTaken(t *testing.T) {
 	for _, meanwhile := range []string{"", "HTTP/1.1 408 Request Timeout\r\nContent-Length: 0\r\n\r\n"} {
 		r := onLoopback(t)

@@ -62,10 +62,10 @@ type Counts struct {
 	ServiceID string
 	// TaskID is empty for the requests that found no replica. Those that are still waiting for one are open.
 	TaskID string
-	// Requests have been answered or have failed. Errors are those of them with a status from 500, with a gRPC
-	// status that blames the server, or without an answer.
+	// Requests counts those that got a response or failed. Errors are those of them with a status from 500, with a gRPC
+	// status that blames the server, or without a response.
 	Requests, Errors uint64
-	// Time is the sum of their times until the head of the answer, and Longest the longest of them.
+	// Time is the sum of their times until the head of the response, and Longest the longest of them.
 	Time, Longest time.Duration
 	// Open is how many are under way.
 	Open int

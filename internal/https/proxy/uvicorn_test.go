@@ -46,7 +46,7 @@ func startUvicorn(t *testing.T) string {
 }
 
 // slowToClose relays connections to a server. When the server closes one, that news stays on its way until the client
-// sends again, as it can on any network. ended gets a value when a connection has ended after an answer.
+// sends again, as it can on any network. ended gets a value when a connection has ended after a response.
 func slowToClose(t *testing.T, server string) (addr netip.AddrPort, ended <-chan struct{}) {
 	ln, end := must(net.Listen("tcp", "127.0.0.1:0")), make(chan struct{}, 10)
 	t.Cleanup(func() { ln.Close() })

@@ -113,8 +113,8 @@ func runChild(binary, plainText, secureText string, log *slog.Logger) error {
 	return <-ended
 }
 
-// dropPrivileges leaves no capability. The process has started as root, because other users may not read the binary. The
-// daemon has set no_new_privs.
+// dropPrivileges leaves no capability. The process has started as root, because other users may not read the binary.
+// The daemon has set no_new_privs.
 func dropPrivileges() error {
 	_ = os.WriteFile("/proc/self/comm", []byte(processName), 0) // ps and ss would show "exe"
 	if limit := (syscall.Rlimit{}); syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) == nil && limit.Max < openFiles {

@@ -11,8 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/requestlog"
 )
 
-// On a control connection the proxy first sends its descriptors, then a greeting. From then on it answers each request
-// with a reply. All three are JSON, and must stay readable for other versions of miniswarm.
+// On a control connection the proxy first sends its descriptors, then a greeting. From then on it responds to each
+// request with a reply. All three are JSON, and must stay readable for other versions of miniswarm.
 
 // greeting describes a proxy to a daemon.
 type greeting struct {

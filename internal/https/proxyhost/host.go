@@ -209,7 +209,7 @@ func (h *Host) finish(r *round, st Status, taken reply) {
 
 type countKey struct{ serviceID, taskID string }
 
-// addCounts adds one answer of each proxy to sums. Open is no sum over time.
+// addCounts adds one response of each proxy to sums. Open is not a sum over time.
 func addCounts(sums map[countKey]proxy.Counts, counts []proxy.Counts) {
 	for id, sum := range sums {
 		sum.Open = 0

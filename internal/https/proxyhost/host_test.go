@@ -87,7 +87,7 @@ func (m *machine) startDaemon(binary string) {
 
 func (m *machine) sendCertificates(s protocol.Sites) { m.UpdateSites(&s, nil) }
 
-// check returns the answer to a check.
+// check returns the response to a check.
 func (m *machine) check(n uint64) protocol.ProxyStatus {
 	response := make(chan protocol.ProxyStatus)
 	m.UpdateSites(&protocol.Sites{Check: n}, func(st protocol.ProxyStatus) { response <- st })
@@ -101,13 +101,13 @@ func (m *machine) route(services ...protocol.MeshService) {
 	<-done
 }
 
-// serve gives the daemon a certificate and a replica that answers with its name.
+// serve gives the daemon a certificate and a replica that responds with its name.
 func (m *machine) serve(name string) {
 	m.sendCertificates(protocol.Sites{Complete: true, Put: []protocol.Site{m.certificate}})
 	m.route(m.service(name))
 }
 
-// service returns a service with one replica. A request for /hold gets the head of an answer that never ends.
+// service returns a service with one replica. A request for /hold gets the head of a response that never ends.
 func (m *machine) service(name string) protocol.MeshService {
 	replica := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if fmt.Fprint(w, name); r.URL.Path == "/hold" {

@@ -9,7 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/proxy"
 )
 
-// ServeProbe answers a [domain.Probe] by the table that the node's proxy has.
+// ServeProbe serves a [domain.Probe] by the table that the node's proxy has.
 func (h *Host) ServeProbe(w http.ResponseWriter, r *http.Request) {
 	h.mu.Lock()
 	t := h.next.table

@@ -55,7 +55,7 @@ func (s *supervisor) adopt(ctx context.Context) (t *proxy.Table) {
 
 // connect adds a process to the list. Its readers end with ctx.
 func (s *supervisor) connect(ctx context.Context, p *process) error {
-	in, err := p.greet(ctx, 2*s.cfg.tick) // a start takes longer than an answer
+	in, err := p.greet(ctx, 2*s.cfg.tick) // a start takes longer than a response
 	if err != nil {
 		if p.conn.Close(); ctx.Err() == nil {
 			p.kill()

@@ -24,13 +24,13 @@ const (
 
 // Entry is a request, a notice, or only a time: the mark that no earlier entry will follow.
 type Entry struct {
-	// Time is when the answer ended.
+	// Time is when the response ended.
 	Time   time.Time
 	Client string `json:",omitempty"`
 	// User has logged in with the right password.
 	User                 string `json:",omitempty"`
 	Method, Host, Target string `json:",omitempty"`
-	// Status is 499 if the client left before the answer.
+	// Status is 499 if the client left before the response.
 	Status  int     `json:",omitempty"`
 	Seconds float64 `json:",omitempty"`
 	// Replica is empty if the proxy itself responded. Nodes write the id of a task; the leader adds names.

@@ -13,10 +13,10 @@ import (
 // idleTimeout is how long a node may say nothing, before the others go on without it.
 const idleTimeout = 15 * time.Second
 
-// Source is one node's answer to a [Query].
+// Source is one node's response to a [Query].
 type Source struct {
 	Node string
-	// Open returns the answer. The end of ctx must end the reading too.
+	// Open returns the response. The end of ctx must end the reading too.
 	Open func(ctx context.Context) (io.ReadCloser, error)
 }
 

@@ -44,7 +44,7 @@ func withTail(n *int, each func(Entry), produce func(each func(Entry))) {
 	}
 	var last []Entry
 	produce(func(e Entry) {
-		if e.Time.IsZero() { // it is about the whole answer
+		if e.Time.IsZero() { // it is about the whole response
 			each(e)
 		} else if last = append(last, e); len(last) > *n {
 			last = last[1:]
@@ -55,7 +55,7 @@ func withTail(n *int, each func(Entry), produce func(each func(Entry))) {
 	}
 }
 
-// Serve answers a Query on a node: the requests so far and a mark, and with Follow more of both. collect brings the
+// Serve responds to a Query on a node: the requests so far and a mark, and with Follow more of both. collect brings the
 // files up to date.
 func (f *Files) Serve(w http.ResponseWriter, r *http.Request, collect func(context.Context) error) {
 	var q Query

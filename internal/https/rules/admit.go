@@ -37,7 +37,7 @@ func CheckContent(snap *cluster.Snapshot, next contentversions.Version) error {
 	return nil
 }
 
-// Warnings says where the rules of a service do not hold, and which guard it loses. old has the labels before.
+// Warnings says where the rules of a service do not hold, and which restriction it loses. old has the labels before.
 func Warnings(snap *cluster.Snapshot, spec swarm.ServiceSpec, old map[string]string) (warnings []string) {
 	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
 	if !cluster.HasDomain(spec.Labels) {
@@ -88,7 +88,7 @@ func olderNodes(snap *cluster.Snapshot, labels map[string]string) string {
 	return strings.Join(names, ", ")
 }
 
-// Closed says which services serve nobody because a guard cannot be read, and why.
+// Closed says which services serve nobody because a restriction cannot be read, and why.
 func Closed(snap *cluster.Snapshot) (texts []string) {
 	for svc := range snap.Services() {
 		if cluster.HasGuardedDomain(svc.Spec.Labels) {

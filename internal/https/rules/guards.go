@@ -134,7 +134,7 @@ func lostRestrictions(snap *cluster.Snapshot, spec swarm.ServiceSpec, old map[st
 	return texts
 }
 
-// OpenPaths says which paths below a guarded domain belong to a service without a guard.
+// OpenPaths says which paths below a restricted domain belong to a service without a restriction.
 func OpenPaths(snap *cluster.Snapshot) (texts []string) {
 	for svc := range snap.Services() {
 		if cluster.HasGuardedDomain(svc.Spec.Labels) {

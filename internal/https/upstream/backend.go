@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// idleLimit is how long after the head of its last answer a connection may be used again. A backend that closes an
+// idleLimit is how long after the head of its last response a connection may be used again. A backend that closes an
 // idle connection loses the request that is on its way, and a POST cannot be repeated. gunicorn closes after 2 s,
 // uvicorn, Node.js and Apache after 5 s.
 const idleLimit = time.Second
@@ -111,7 +111,7 @@ func (b *Backend) take() *conn {
 	}
 }
 
-// keep takes back a connection whose answer was read to its end.
+// keep takes back a connection whose response was read to its end.
 func (b *Backend) keep(c *conn) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

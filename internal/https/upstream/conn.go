@@ -12,12 +12,12 @@ import (
 	"time"
 )
 
-// maxHead limits the head of a backend's answer.
+// maxHead limits the head of a backend's response.
 const maxHead = 1 << 20
 
 var errLongHead = errors.New("the response headers exceed 1 MiB")
 
-// Lost reports whether an error of Send means that the backend's machine no longer answers, or that [Backend.Cut] was
+// Lost reports whether an error of Send means that the backend's machine no longer responds, or that [Backend.Cut] was
 // called. The request is then not to blame.
 func Lost(err error) bool {
 	return errors.Is(err, net.ErrClosed) || errors.Is(err, syscall.ETIMEDOUT) ||
@@ -33,7 +33,7 @@ type conn struct {
 
 	left         int64     // bytes that Read may still return
 	received     bool      // something has arrived for this request
-	failure      error     // of Read; the parser of answers does not always pass it on
+	failure      error     // of Read; the parser of responses does not always pass it on
 	lastResponse time.Time // when the last head arrived
 
 	doubt   time.Duration // see watch
@@ -78,7 +78,7 @@ func (c *conn) Read(p []byte) (int, error) {
 }
 
 // watch makes Read fail if, after it has waited for doubt, the backend's machine acknowledges nothing for twice as
-// long. A slow program does not count, because its kernel still answers. Most answers come sooner, and cost no call
+// long. A slow program does not count, because its kernel still responds. Most responses come sooner, and cost no call
 // of the kernel.
 func (c *conn) watch(doubt time.Duration) {
 	c.doubt = doubt
@@ -103,7 +103,7 @@ func (c *conn) probe(every, limit time.Duration) {
 	}
 }
 
-// readHead reads the head of the next answer to r.
+// readHead reads the head of the next response to r.
 func (c *conn) readHead(r *http.Request) (*http.Response, error) {
 	c.left = maxHead
 	resp, err := http.ReadResponse(c.reader, r)

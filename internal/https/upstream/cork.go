@@ -9,7 +9,7 @@ import (
 var corked = &pool{size: largeSize + 2*smallSize}
 
 // Cork is a connection that can gather writes. TLS writes each 16 KiB on its own, and the kernel takes much less time
-// for one large write: without this, an answer of 1 MiB costs 14 % more processor time (proxy.BenchmarkCost).
+// for one large write: without this, a response of 1 MiB costs 14 % more CPU time (proxy.BenchmarkCost).
 type Cork struct {
 	net.Conn
 

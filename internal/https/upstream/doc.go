@@ -17,5 +17,5 @@
 // and hides the connection. Decision 14 in docs/decisions has the measurements. Only gRPC, which needs HTTP/2, uses an
 // http.Transport.
 //
-// Nothing limits how long a request takes, or how long a backend whose machine is alive may be silent.
+// Nothing limits how long a request takes, or how long a backend whose machine is alive may send nothing.
 package upstream

@@ -20,7 +20,8 @@ func isGRPC(r *http.Request) bool {
 // GRPC reports whether the request is a call of gRPC.
 func (q *Request) GRPC() bool { return q.grpc }
 
-// Expired reports whether the answer only says that the deadline of a gRPC call has passed. The client has chosen that.
+// Expired reports whether the response only says that the deadline of a gRPC call has passed. The client has chosen
+// that.
 func (q *Request) Expired() bool { return q.grpcStatus == "4" }
 
 // isServerError reports whether a gRPC status is Unknown, Unimplemented, Internal, Unavailable or DataLoss.

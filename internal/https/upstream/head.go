@@ -100,7 +100,7 @@ func appendField(b []byte, name, value string) []byte {
 
 func namesOf(h http.Header) string { return strings.Join(slices.Sorted(maps.Keys(h)), ", ") }
 
-// copyHeaders adds the headers of an answer that are meant for the client.
+// copyHeaders adds the headers of a response that are meant for the client.
 func copyHeaders(to, from http.Header) {
 	connection := from["Connection"]
 	for name, values := range from {

@@ -9,12 +9,12 @@ const eventStream = "text/event-stream"
 
 // Stream reports whether the request need not end by itself: a WebSocket, an event stream or a gRPC stream. Any
 // goroutine may call it. gRPC does not say which calls are streams. Other calls send their whole request at once, and
-// end with the beginning of the answer.
+// end with the beginning of the response.
 func (q *Request) Stream() bool { return q.endless.Load() || q.grpc && q.sending.Load() }
 
-// Waits reports whether the client waits for the head of an answer, and for nothing else. Any goroutine may call it.
-// A long upload never does, because its time is the client's. Nor does a gRPC call without a deadline: it may be a
-// stream that has nothing to say yet.
+// Waits reports whether the client waits for the head of a response, and for nothing else. Any goroutine may call it. A
+// long upload never does, because its time is the client's. Nor does a gRPC call without a deadline: it may be a stream
+// that has nothing to say yet.
 func (q *Request) Waits() bool { return q.prompt && !q.sending.Load() && !q.endless.Load() }
 
 // classify sets what the request alone tells about Stream and Waits.
@@ -29,7 +29,7 @@ func (q *Request) classify() {
 	}
 }
 
-// isStream reports whether an answer need not end by itself.
+// isStream reports whether a response need not end by itself.
 func isStream(resp *http.Response) bool {
 	kind := resp.Header.Get("Content-Type")
 	return resp.StatusCode == http.StatusSwitchingProtocols || resp.ContentLength < 0 &&

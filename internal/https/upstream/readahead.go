@@ -6,8 +6,8 @@ import (
 )
 
 // lengthWait is how long a body of unknown length may take to end, so that the backend can be told its length. Many
-// programs take a chunked body for an empty one. A client that waits for the answer before it sends more waits so much
-// longer.
+// programs take a chunked body for an empty one. A client that waits for the response before it sends more waits so
+// much longer.
 const lengthWait = time.Second
 
 // part is the result of one Read.

@@ -23,7 +23,7 @@ const (
 	// maxShortBody is the size up to which a request's body is read first, and then sent with the head. It fits into
 	// the buffer of a socket, so that writing it does not wait for the backend.
 	maxShortBody = 16 << 10
-	// restOfBody is how long net/http may read a body that nobody wants. Closing at once could destroy the answer.
+	// restOfBody is how long net/http may read a body that nobody wants. Closing at once could destroy the response.
 	restOfBody = 10 * time.Second
 )
 
@@ -34,13 +34,13 @@ var ErrClient = errors.New("the client did not send its whole request")
 type Options struct {
 	Origin Origin
 	// Silence is the client's idle timeout: how long the client may take to send the next part of its body, or to
-	// accept the next part of the answer. Zero: no limit. It does not hold for reading from gRPC streams and upgraded
+	// accept the next part of the response. Zero: no limit. It does not hold for reading from gRPC streams and upgraded
 	// connections.
 	Silence time.Duration
-	// Doubt is the delay of the liveness check: how long a repeatable request waits for its answer until the backend's
-	// machine has to show that it is alive. Zero: for ever. Connections then get Go's default for keep-alive.
+	// Doubt is the delay of the liveness check: how long a repeatable request waits for its response until the
+	// backend's machine has to show that it is alive. Zero: for ever. Connections then get Go's default for keep-alive.
 	Doubt time.Duration
-	// Hold is how long Send waits for the rest of a short answer. Zero: for ever.
+	// Hold is how long Send waits for the rest of a short response. Zero: for ever.
 	Hold time.Duration
 	// Cork, if it is set, is below the TLS of the client's connection.
 	Cork *Cork
@@ -48,7 +48,7 @@ type Options struct {
 
 // Request is a client's request on its way. Only the handler's goroutine may use it.
 type Request struct {
-	// Last makes Send ask the backend to close the connection after its answer.
+	// Last makes Send ask the backend to close the connection after its response.
 	Last bool
 
 	w       http.ResponseWriter
@@ -63,7 +63,7 @@ type Request struct {
 	prompt           bool
 	sending, endless atomic.Bool
 
-	// Of the last answer:
+	// Of the last response:
 	status     int
 	grpcStatus string
 
@@ -115,13 +115,13 @@ func (q *Request) readShortBody() error {
 	return err
 }
 
-// Refuse answers with a line of text, without waiting for the request's body.
+// Refuse responds with a line of text, without waiting for the request's body.
 func Refuse(w http.ResponseWriter, r *http.Request, status int, text string) {
 	SkipBody(w, r)
 	http.Error(w, text, status)
 }
 
-// SkipBody prepares an answer that does not wait for the request's body.
+// SkipBody prepares a response that does not wait for the request's body.
 func SkipBody(w http.ResponseWriter, r *http.Request) {
 	if r.ProtoMajor == 1 {
 		limit, control := time.Now().Add(restOfBody), http.NewResponseController(w)
@@ -133,17 +133,17 @@ func SkipBody(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// Head returns the status and the headers of the answer, between Send and Answer.
+// Head returns the status and the headers of the response, between Send and Answer.
 func (q *Request) Head() (status int, h http.Header) { return q.status, q.resp.Header }
 
 // Repeatable reports whether the request may be sent again after a backend has got it.
 func (q *Request) Repeatable() bool { return q.in.ContentLength == 0 && safeMethod(q.in.Method) }
 
-// Failed reports whether the answer blames the backend, after Send has succeeded. For gRPC, that may show only after
+// Failed reports whether the response blames the backend, after Send has succeeded. For gRPC, that may show only after
 // Answer.
 func (q *Request) Failed() bool { return q.status >= 500 || isServerError(q.grpcStatus) }
 
-// Send sends the request to a backend and waits for the head of the answer. For a repeatable request it also waits
+// Send sends the request to a backend and waits for the head of the response. For a repeatable request it also waits
 // for a body of up to 64 KiB, so that the client has seen nothing if the backend fails in between. The end of ctx ends
 // the attempt, also during Answer. Send may be called again after an error or Drop.
 func (q *Request) Send(ctx context.Context, to *Backend) error {
@@ -201,7 +201,7 @@ func (q *Request) sendOn(c *conn) error {
 	return err
 }
 
-// receive reads the answer as far as Send promises.
+// receive reads the response as far as Send promises.
 func (q *Request) receive() error {
 	for {
 		resp, err := q.conn.readHead(q.in)
@@ -227,7 +227,8 @@ func (q *Request) receive() error {
 	}
 }
 
-// holdBody reads the short body of an answer. If that takes longer than Options.Hold, the answer is passed on in parts.
+// holdBody reads the short body of a response. If that takes longer than Options.Hold, the response is passed on in
+// parts.
 func (q *Request) holdBody() error {
 	c, resp := q.conn, q.resp
 	if q.options.Hold > 0 && int64(c.reader.Buffered()) < resp.ContentLength {
@@ -248,7 +249,7 @@ func (q *Request) holdBody() error {
 	return nil
 }
 
-// inform passes on an answer that precedes the real one, such as Early Hints.
+// inform passes on a response that precedes the real one, such as Early Hints.
 func (q *Request) inform(resp *http.Response) {
 	if resp.StatusCode == http.StatusContinue || !q.in.ProtoAtLeast(1, 1) || q.upload != nil {
 		return // during an upload, net/http may be writing its own "100 Continue"

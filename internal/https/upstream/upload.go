@@ -56,7 +56,7 @@ func (b *clientBody) interrupt() {
 	_ = b.control.SetReadDeadline(time.Unix(1, 0)) // if it fails, so does Read
 }
 
-// upload sends a long body while the request's goroutine waits for the answer, which may come first.
+// upload sends a long body while the request's goroutine waits for the response, which may come first.
 type upload struct {
 	from   *clientBody
 	to     *conn
@@ -93,7 +93,7 @@ func (u *upload) run(r *http.Request) error {
 	left := r.ContentLength
 	readErr, writeErr := pump(u.from, r.ContentLength > 0, func(p []byte, last bool) error {
 		if left -= int64(len(p)); last || left == 0 {
-			u.read.Store(true) // before the backend can answer
+			u.read.Store(true) // before the backend can respond
 		}
 		return write(p, last)
 	})
@@ -112,7 +112,7 @@ func (u *upload) end(reusable bool) bool {
 		select {
 		case all := <-u.sent:
 			return all
-		case <-time.After(50 * time.Millisecond): // the backend has answered without reading all
+		case <-time.After(50 * time.Millisecond): // the backend has responded without reading all
 		}
 	}
 	u.to.cut()
