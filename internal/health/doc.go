@@ -1,9 +1,9 @@
 // Package health is the subsystem that detects a cluster's problems and sends alerts about them.
 //
-// A problem goes this way:
+// A problem takes this path:
 //
 //  1. problems finds what the stored state shows: nodes.go, services.go with replicas.go and rollbacks.go, and
-//     volumes.go. Each result is a Finding with a cure, and list.go keeps those that say that something is wrong now.
+//     volumes.go. Each result is a Finding with a hint, and list.go keeps those that say that something is wrong now.
 //  2. node/internal/checkup adds what only a running daemon knows, such as the state of its network and its proxy.
 //     timedcheck limits how long such checks take.
 //  3. 'miniswarm doctor' (node/doctor), 'miniswarm top' (cmd/miniswarm/topview.go) and the web UI (ui/problems.go) show

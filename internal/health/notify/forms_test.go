@@ -58,7 +58,7 @@ func discord(r *http.Request, body []byte) (string, string, error) {
 		return "", "", errors.New(`{"message": "Cannot send an empty message", "code": 50006}`)
 	case utf8.RuneCountInString(m.Content) > 2000:
 		return "", "", errors.New(`{"content": ["Must be 2000 or fewer in length."]}`)
-	case r.FormValue("wait") != "true": // it may be dropped after the answer
+	case r.FormValue("wait") != "true": // it may be dropped after the response
 		return "", "", nil
 	case m.Allowed == nil || len(m.Allowed.Parse) > 0:
 		return m.Content, m.Content, nil

@@ -50,7 +50,7 @@ func Post(ctx context.Context, transport http.RoundTripper, address string, m Me
 		return nil
 	}
 	if withURL, ok := errors.AsType[*url.Error](err); ok {
-		err = errors.New(redact(withURL.Err.Error(), u)) // it quotes an answer that is not HTTP
+		err = errors.New(redact(withURL.Err.Error(), u)) // it quotes a response that is not HTTP
 	}
 	return fmt.Errorf("%s did not accept a notification: %w", u.Host, err)
 }
@@ -67,7 +67,7 @@ func post(ctx context.Context, transport http.RoundTripper, u *url.URL, m Messag
 	if err != nil {
 		return err
 	}
-	if query := u.Query(); f.name == "discord" { // which otherwise answers before it knows whether it takes the message
+	if query := u.Query(); f.name == "discord" { // which otherwise responds before it has accepted the message
 		query.Set("wait", "true")
 		req.URL.RawQuery = query.Encode()
 	}

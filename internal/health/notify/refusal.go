@@ -16,7 +16,7 @@ import (
 // Of a receiver's reason, maxRead bytes are read and maxReason are shown.
 const maxRead, maxReason = 4096, 200
 
-// refusal is an answer whose status is not from 200 to 299.
+// refusal is a response whose status is not from 200 to 299.
 type refusal struct {
 	status int
 	reason string

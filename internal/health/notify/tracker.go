@@ -25,7 +25,7 @@ type Problem struct{ Key, Says, Cure string }
 type Survey struct {
 	// Problems have different keys.
 	Problems []Problem
-	// Unknown reports whether a key could not be checked, as on a node that does not answer. It may be nil.
+	// Unknown reports whether a key could not be checked, as on a node that does not respond. It may be nil.
 	Unknown func(key string) bool
 }
 

@@ -56,12 +56,12 @@ func Note(check, says string, args ...any) Finding {
 	return Finding{Check: check, Level: Ok, Says: fmt.Sprintf(says, args...), Notable: true}
 }
 
-// Bad returns a warning. cure says what to do.
+// Bad returns a warning. hint says what to do.
 func Bad(check, hint, says string, args ...any) Finding {
 	return Finding{Check: check, Level: Warning, Cure: hint, Says: fmt.Sprintf(says, args...)}
 }
 
-// Broken returns a failure. cure says what to do.
+// Broken returns a failure. hint says what to do.
 func Broken(check, hint, says string, args ...any) Finding {
 	return Finding{Check: check, Level: Failure, Cure: hint, Says: fmt.Sprintf(says, args...)}
 }

@@ -52,7 +52,7 @@ func Stored(snap *cluster.Snapshot, managers []simulate.Manager, now time.Time) 
 		Backup(snap, false, now))
 }
 
-// Shortage returns the finding about something that has run out. It is a note, because a peak is no failure.
+// Shortage returns the finding about something that has run out. It is a note, because a peak is not a failure.
 func Shortage(p usage.Problem) Finding {
 	f := Note("load", "%s", p.Text).About("load/" + p.Code)
 	f.Cure = p.Advice

@@ -20,7 +20,7 @@ type Report struct {
 	Findings []Finding
 }
 
-// Cluster contains the leader's findings about the cluster, and the reports of all nodes that answered.
+// Cluster contains the leader's findings about the cluster, and the reports of all nodes that responded.
 type Cluster struct {
 	Findings []Finding
 	Nodes    []Report

@@ -37,7 +37,7 @@ func MissingVolumes(snap *cluster.Snapshot, l *volumelist.List) (found []Finding
 	return found
 }
 
-// StaleCopies has a finding for each spare copy whose last renewal has failed or is overdue.
+// StaleCopies has a finding for each standby copy whose last renewal has failed or is overdue.
 func StaleCopies(l *volumelist.List) (found []Finding) {
 	for _, e := range l.Volumes {
 		c := e.Copy
