@@ -22,7 +22,7 @@ import (
 // prunePeriod is how often a node that has logs looks at their age and at its disk.
 const prunePeriod = time.Minute
 
-// Store has the kept logs of a node. It is safe for concurrent use.
+// Store has the retained logs of a node. It is safe for concurrent use.
 type Store struct {
 	dir     string // exists only while it has files
 	space   func(dir string) (diskspace.Space, error)
