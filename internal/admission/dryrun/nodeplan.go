@@ -12,7 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// NodesResponse is the answer of POST /miniswarm/plan/nodes.
+// NodesResponse is the response of POST /miniswarm/plan/nodes.
 type NodesResponse struct {
 	Moves []simulate.Move
 	// Warnings name the replicas that the change parts from their volumes.

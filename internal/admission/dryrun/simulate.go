@@ -70,7 +70,7 @@ func (r *Request) MaxTasks(nodes int) (n uint64) {
 	return n
 }
 
-// Answer is the answer of POST /miniswarm/plan.
+// Answer is the response of POST /miniswarm/plan.
 type Answer struct {
 	// Networks, Secrets and Configs are the names of the objects that would be created before the services.
 	Networks, Secrets, Configs []string `json:",omitempty"`

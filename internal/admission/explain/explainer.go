@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// Task is the answer of GET /miniswarm/tasks/{id}/explain.
+// Task is the response of GET /miniswarm/tasks/{id}/explain.
 type Task struct {
 	Task swarm.Task
 	// Service is the name of the task's service.
@@ -29,7 +29,7 @@ type Task struct {
 	Text string
 }
 
-// Service is the answer of GET /miniswarm/services/{id}/explain.
+// Service is the response of GET /miniswarm/services/{id}/explain.
 type Service struct {
 	Service swarm.Service
 	// Tasks are the service's current tasks, by slot.

@@ -49,8 +49,8 @@ func CheckDomains(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *clust
 	return cmp.Or(checkRunningImage(snap, spec, old), checkReplacedPort(snap, domains, old))
 }
 
-// CheckRestrictions refuses a guard that is newly misspelt, misplaced or empty. current is nil for a new service. It is no
-// part of [Validate], because such a label in an earlier release must not hold up a rollback.
+// CheckRestrictions refuses a restriction that is newly misspelt, misplaced or empty. current is nil for a new service.
+// It is not part of [Validate], because such a label in an earlier release must not hold up a rollback.
 func CheckRestrictions(spec swarm.ServiceSpec, current *cluster.Service) error {
 	if err := rules.CheckLabels(spec, cmp.Or(current, &cluster.Service{}).Spec); err != nil {
 		return httpapi.InvalidArgumentf("%v", err)

@@ -8,8 +8,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// CheckFurtherReplicas refuses replicas that would serve a site without its data. It is no part of [Validate],
-// because nothing may hold up a rollback.
+// CheckFurtherReplicas refuses replicas that would serve a site without its data. It is not part of [Validate], because
+// nothing may hold up a rollback.
 func CheckFurtherReplicas(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.Service) error {
 	if why := volumeplace.SplitSite(snap, current, &cluster.Service{Service: swarm.Service{Spec: spec}}); why != "" {
 		return httpapi.InvalidArgumentf("%s", why)

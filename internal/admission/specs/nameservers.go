@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
-// Clients of Docker 29 decode name servers as addresses. A single other value makes them fail to list any service or
+// Clients of Docker 29 decode DNS servers as addresses. A single other value makes them fail to list any service or
 // task. Earlier versions of miniswarm have stored such values.
 
 func isNoAddress(text string) bool {
@@ -24,7 +24,7 @@ func nameserversOf(c *swarm.ContainerSpec) []string {
 	return c.DNSConfig.Nameservers
 }
 
-// validateNameservers refuses a name server that is not an IP address.
+// validateNameservers refuses a DNS server that is not an IP address.
 func validateNameservers(c *swarm.ContainerSpec) error {
 	for _, server := range nameserversOf(c) {
 		if isNoAddress(server) {
@@ -35,7 +35,7 @@ func validateNameservers(c *swarm.ContainerSpec) error {
 	return nil
 }
 
-// WithValidNameservers returns a task's specification without the name servers that are not IP addresses.
+// WithValidNameservers returns a task's specification without the DNS servers that are not IP addresses.
 func WithValidNameservers(t swarm.TaskSpec) swarm.TaskSpec {
 	if servers := nameserversOf(t.ContainerSpec); slices.ContainsFunc(servers, isNoAddress) {
 		return withNameservers(t, slices.DeleteFunc(slices.Clone(servers), isNoAddress))
@@ -43,7 +43,7 @@ func WithValidNameservers(t swarm.TaskSpec) swarm.TaskSpec {
 	return t
 }
 
-// keepHiddenNameservers keeps the stored name servers in an update that scales, and has sent back those that clients
+// keepHiddenNameservers keeps the stored DNS servers in an update that scales, and has sent back those that clients
 // see. Otherwise scaling would replace the tasks. Any other update removes the hidden ones.
 func keepHiddenNameservers(next *swarm.ServiceSpec, stored swarm.ServiceSpec) {
 	all := nameserversOf(stored.TaskTemplate.ContainerSpec)

@@ -10,8 +10,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
-// withOtherStackAdvice replaces the advice to take a domain or a port from its holder, if that is part of another stack. The
-// usual cause is a wrong name, and the advice would take the other stack offline.
+// withOtherStackAdvice replaces the advice to take a domain or a port from its holder, if that is part of another
+// stack. The usual cause is a wrong name, and the advice would take the other stack offline.
 func withOtherStackAdvice(refusal error, spec swarm.ServiceSpec, holder *cluster.Service) error {
 	own, other := spec.Labels[stacklabel.Key], holder.Spec.Labels[stacklabel.Key]
 	if other == "" || other == own {

@@ -16,7 +16,7 @@ type UnknownNetworkError struct{ Name string }
 // Error implements error.
 func (e *UnknownNetworkError) Error() string { return "network " + e.Name + " not found" }
 
-// StatusCode returns the HTTP status that Docker answers with.
+// StatusCode returns the HTTP status that Docker responds with.
 func (e *UnknownNetworkError) StatusCode() int { return http.StatusInternalServerError }
 
 // Resolve replaces the names of networks by their ids. A service may also use its nodes' networks host, bridge and

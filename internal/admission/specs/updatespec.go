@@ -153,8 +153,8 @@ func scalesUnchecked(old *cluster.Service, spec swarm.ServiceSpec) bool {
 	return old.DomainCheck != nil && !old.DomainCheck.Failed && wentForward && sameButReplicas(old.Spec, spec)
 }
 
-// ResumesWithNewVersion reports whether an update has new tasks to judge, although it has none to replace. The version
-// may also have changed earlier, while the service had 0 replicas.
+// ResumesWithNewVersion reports whether an update has new tasks to evaluate, although it has none to replace. The
+// version may also have changed earlier, while the service had 0 replicas.
 func ResumesWithNewVersion(snap *cluster.Snapshot, old *cluster.Service, next swarm.ServiceSpec) bool {
 	resumes := outcome.IsStopped(&old.Spec) && !outcome.IsStopped(&next)
 	if !resumes || keepsSwarmSemantics(snap, next) {
