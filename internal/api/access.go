@@ -7,15 +7,16 @@ const (
 	Grants      Route = "GET /miniswarm/access/grants"           // []cluster.Grant
 	CreateGrant Route = "POST /miniswarm/access/grants"          // GrantRequest; GrantAnswer
 	RemoveGrant Route = "DELETE /miniswarm/access/grants/{name}" // only a status
-	// StackAccess answers 403 if a key may not deploy the stack, or with ?remove=true not remove all its services.
+	// StackAccess responds with 403 if a key may not deploy the stack, or with ?remove=true not remove all its
+	// services.
 	StackAccess Route = "GET /miniswarm/stacks/{id}/access"
 	// ServeGrant upgrades the connection to one on which only the grant's requests are served.
 	ServeGrant Route = "POST /miniswarm/access/grants/{name}/serve"
-	// AsGrant precedes the path of a grant's request that a manager forwards. An older leader answers it with 404.
+	// AsGrant precedes the path of a grant's request that a manager forwards. An older leader responds with 404.
 	AsGrant Route = " /miniswarm/access/as/{grant}/"
 )
 
-// HeaderUnchanged marks the answer to an update that changed nothing. The audit log omits such updates.
+// HeaderUnchanged marks the response to an update that changed nothing. The audit log omits such updates.
 const HeaderUnchanged = "Miniswarm-Unchanged"
 
 // HeaderRestrict names the label of an access restriction that the user has set or removed with a flag. An update

@@ -23,7 +23,7 @@ type SourcesAnswer struct {
 	Nodes []NodeSources
 	// LostImages are those of the request that no manager has, as after a recovery.
 	LostImages []string `json:",omitempty"`
-	// Unsupported says why the cluster can neither keep files nor create folders yet.
+	// Unsupported says why the cluster can neither keep files nor create directories yet.
 	Unsupported string `json:",omitempty"`
 	// PlacementGroups is set if all managers have that feature.
 	PlacementGroups bool `json:",omitempty"`
@@ -35,9 +35,9 @@ type NodeSources struct {
 	// Services are those whose constraints the node meets.
 	Services []string
 	Drained  bool `json:",omitempty"`
-	// Old is set if its version can neither receive files nor create folders.
+	// Old is set if its version can neither receive files nor create directories.
 	Old bool `json:",omitempty"`
-	// Silent is set if the node has not answered. Otherwise it has all paths but the Missing ones.
+	// Silent is set if the node has not responded. Otherwise it has all paths but the Missing ones.
 	Silent  bool     `json:",omitempty"`
 	Missing []string `json:",omitempty"`
 	// Kinds describes the paths that it has. A version before 0.7 gives none.

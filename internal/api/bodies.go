@@ -95,7 +95,7 @@ type ServiceWarning struct {
 	Note bool `json:",omitempty"`
 }
 
-// Summary is an explanation or a plan in words. The full answers have this field too.
+// Summary is an explanation or a plan in words. The full responses have this field too.
 type Summary struct{ Text string }
 
 // Verdicts is the part of a task's explanation that says which nodes fit. It leaves out the names of the filters, so

@@ -42,7 +42,7 @@ type CommitAnswer struct {
 	Notes []string `json:",omitempty"`
 }
 
-// Image is an image that the cluster keeps.
+// Image is a stored image: one in the cluster's image store.
 type Image struct {
 	// ID is the digest of the manifest or index.
 	ID string
@@ -73,10 +73,10 @@ type RemovedImage struct {
 	Notes []string `json:",omitempty"`
 }
 
-// AnonymousData answers with the paths at which a service's running replicas have written to anonymous volumes. It
+// AnonymousData responds with the paths at which a service's running replicas have written to anonymous volumes. It
 // fails if one of their nodes cannot tell.
 const AnonymousData Route = "GET /miniswarm/services/{id}/anonymous-data" // []string
 
-// ImageVolumes takes a list of images, and answers with the paths that each declares as a VOLUME, by image. It leaves
+// ImageVolumes takes a list of images, and responds with the paths that each declares as a VOLUME, by image. It leaves
 // out the images that neither the cluster stores nor a node has.
 const ImageVolumes Route = "POST /miniswarm/plan/image-volumes" // []string; map[string][]string

@@ -53,7 +53,7 @@ type Release struct {
 	Changes  []string `json:",omitempty"`
 	// Withheld has the edits that were not deployed.
 	Withheld []cluster.WithheldEdit `json:",omitempty"`
-	// OvertakenBy is set in the answer to a report, if the stack's newest release is another one. It is its number.
+	// OvertakenBy is set in the response to a report, if the stack's newest release is another one. It is its number.
 	OvertakenBy int `json:",omitempty"`
 }
 
@@ -77,7 +77,7 @@ type BeginRequest struct {
 	DependsOn []cluster.Dependency `json:",omitempty"`
 }
 
-// ReleaseReport says how far a deployment has come. The answer has the number 0 if the history does not keep the
+// ReleaseReport says how far a deployment has come. The response has the number 0 if the history does not keep the
 // release, because it has changed nothing.
 type ReleaseReport struct {
 	// State is deploying, succeeded or failed; or interrupted, if the command ends without knowing the outcome.
@@ -99,7 +99,7 @@ type ReleaseReport struct {
 // DomainAnswer is what a visitor gets at a domain of a stack.
 type DomainAnswer struct {
 	URL, Service string
-	// Status is 0 if no answer came in time.
+	// Status is 0 if no response came in time.
 	Status int
 	// Result describes what happened if the application sent no HTTP status. Status is then the closest one.
 	Result string `json:",omitempty"`

@@ -11,7 +11,7 @@ type Route string
 // Prefix begins the path of every route.
 const Prefix = "/miniswarm"
 
-// The routes, with the bodies of request and answer. A body that has behaviour lives in the package that makes it.
+// The routes, with the bodies of request and response. A body that has behaviour lives in the package that makes it.
 const (
 	Check           Route = "POST /miniswarm/check"                   // CheckRequest; CheckAnswer
 	CheckImage      Route = "GET /miniswarm/images/check"             // only a status
@@ -45,8 +45,8 @@ const (
 	NodePage        Route = "GET /miniswarm/nodes/{id}/{page}"        // that node's page
 )
 
-// StaleHeader in a request allows a manager to answer from its own, perhaps outdated, copy of the cluster's state.
-// In the response it says how old that copy is.
+// StaleHeader in a request allows a manager to respond from its own, perhaps outdated, copy of the cluster's state. In
+// the response it says how old that copy is.
 const StaleHeader = "Miniswarm-Stale"
 
 // Method returns the HTTP method.

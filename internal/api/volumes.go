@@ -15,7 +15,7 @@ const (
 	InspectTransfer Route = "GET /miniswarm/transfers/{id}"           // Transfer
 )
 
-// TransferRequest asks for a move or a spare copy.
+// TransferRequest asks for a move or a standby copy.
 type TransferRequest struct {
 	// Node is the target. From is the source, which is needed if several nodes have a volume of the name.
 	Node string `json:",omitempty"`
@@ -99,20 +99,20 @@ const (
 	RemoveVolume Route = "POST /miniswarm/volumes/{name}/remove" // volumelist.RemoveRequest; volumelist.RemoveAnswer
 )
 
-// The values of the parameter "ask" of [Volumes]. Without it, the answer has only what the nodes have reported.
+// The values of the parameter "ask" of [Volumes]. Without it, the response has only what the nodes have reported.
 const (
 	AskDisks = "disks" // the nodes add free space, containers, labels and their latest sizes
 	AskSizes = "sizes" // they also measure the volumes
 )
 
-// The routes that carry a volume as a tar archive. A dry run answers with an [ArchivePlan]. Any other request is
+// The routes that carry a volume as a tar archive. A dry run responds with an [ArchivePlan]. Any other request is
 // upgraded to a link of package volumecopy, whose first message is that plan.
 const (
 	ExportVolume Route = "GET /miniswarm/volumes/{name}/export"
 	ImportVolume Route = "POST /miniswarm/volumes/{name}/import"
 )
 
-// VolumeContents asks a node what it has under a name. The answer is a volumecopy.Info.
+// VolumeContents asks a node what it has under a name. The response is a volumecopy.Info.
 const VolumeContents Route = "GET /miniswarm/nodes/{id}/volumes/{name}"
 
 // ArchivePlan says what an export or import does.
@@ -123,7 +123,7 @@ type ArchivePlan struct {
 	Bytes, Free int64
 	// Pauses names the containers that an export pauses.
 	Pauses []string `json:",omitempty"`
-	// Outdated says that an export reads a spare copy, or data that has moved away.
+	// Outdated says that an export reads a standby copy, or data that has moved away.
 	Outdated bool `json:",omitempty"`
 	// Replaces says that an import deletes data.
 	Replaces bool     `json:",omitempty"`

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// Error says why a request was refused. It is also the body of the answer.
+// Error says why a request was refused. It is also the body of the response.
 type Error struct {
 	Status  int    `json:"-"`
 	Message string `json:"message"`          // Docker's text, where Docker has one
@@ -67,7 +67,7 @@ func Of(err error) *Error {
 	return e
 }
 
-// Write answers a request with an error.
+// Write responds to a request with an error.
 func Write(w http.ResponseWriter, err error) {
 	e := Of(err)
 	w.Header().Set("Content-Type", "application/json")
@@ -80,7 +80,7 @@ func Write(w http.ResponseWriter, err error) {
 // MaxBody bounds the body of an error.
 const MaxBody = 1 << 20
 
-// Read returns the error in the body of an answer. If the body has no message, the error has the text fallback.
+// Read returns the error in the body of a response. If the body has no message, the error has the text fallback.
 func Read(status int, body []byte, fallback string) *Error {
 	e := &Error{Status: status}
 	_ = json.Unmarshal(body, e)

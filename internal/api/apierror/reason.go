@@ -13,8 +13,8 @@ import (
 // Reason is a cause of refusals that programs can tell from others, whatever the message says.
 type Reason struct {
 	code, field, advice string
-	// An answer without a code has this reason if it contains frozen or matches pattern. These are the words of released
-	// daemons and of Docker: they stay when a message is reworded.
+	// A response without a code has this reason if it contains frozen or matches pattern. These are the words of
+	// released daemons and of Docker: they stay when a message is reworded.
 	frozen  string
 	pattern *regexp.Regexp
 }
@@ -102,8 +102,9 @@ func AdviceFor(line string) (advice []string) {
 	return advice
 }
 
-// received has the last refusals with a code that this process received, oldest first. Docker's client drops all but the
-// message, and Docker's commands join errors as text, so the message is the only key that reaches the printing code.
+// received has the last refusals with a code that this process received, oldest first. Docker's client drops all but
+// the message, and Docker's commands join errors as text, so the message is the only key that reaches the printing
+// code.
 var received struct {
 	sync.Mutex
 	errors []Error

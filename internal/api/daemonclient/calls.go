@@ -13,7 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
-// call sends a request and decodes the answer. If that fails, the error names the operation, unless it is empty.
+// call sends a request and decodes the response. If that fails, the error names the operation, unless it is empty.
 func call[A any](ctx context.Context, cl client.APIClient, method, path string, req any, op string) (a A, err error) {
 	body, err := Do(ctx, cl, method, path, req)
 	if err != nil {
@@ -25,7 +25,7 @@ func call[A any](ctx context.Context, cl client.APIClient, method, path string, 
 	return a, err
 }
 
-// Read returns the answer to a route that takes no body. A is the type that the route's comment names.
+// Read returns the response to a route that takes no body. A is the type that the route's comment names.
 func Read[A any](ctx context.Context, cl client.APIClient, r api.Route, query url.Values, ids ...string) (A, error) {
 	return call[A](ctx, cl, r.Method(), r.URL(query, ids...), nil, "")
 }

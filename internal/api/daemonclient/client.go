@@ -116,8 +116,8 @@ func Get(ctx context.Context, cl client.APIClient, path string) ([]byte, error) 
 	return Do(ctx, cl, http.MethodGet, path, nil)
 }
 
-// Do sends a request that Docker's client has no method for and returns the body of the answer.
-// The request is sent as JSON; nil sends no body.
+// Do sends a request that Docker's client has no method for and returns the body of the response. The request is sent
+// as JSON; nil sends no body.
 func Do(ctx context.Context, cl client.APIClient, method, path string, request any) ([]byte, error) {
 	header := make(http.Header)
 	var body io.Reader
@@ -144,7 +144,7 @@ func Do(ctx context.Context, cl client.APIClient, method, path string, request a
 // refusalPrefix begins the daemon's refusals, as in Docker's client.
 const refusalPrefix = "Error response from daemon:"
 
-// RefusalError is the daemon's answer to a request that it refuses.
+// RefusalError is the daemon's response to a request that it refuses.
 type RefusalError struct {
 	Status  int
 	Message string
@@ -163,7 +163,7 @@ func (oldManagerError) Error() string {
 	return "this manager or the leader runs an older miniswarm, which cannot do this; upgrade the managers"
 }
 
-// Open sends a request and returns the body of the answer as a stream, which the caller closes. If the daemon refuses
+// Open sends a request and returns the body of the response as a stream, which the caller closes. If the daemon refuses
 // the request, the error has the daemon's message.
 func Open(
 	ctx context.Context, cl client.APIClient, method, path string, header http.Header, body io.Reader,
@@ -269,7 +269,7 @@ func (e withoutURL) Error() string {
 	return dockerDenied.ReplaceAllString(text, "cannot connect to the miniswarm daemon at $1: permission denied")
 }
 
-// AdviseVersions adds what to do to the error about an answer that cannot be decoded.
+// AdviseVersions adds what to do to the error about a response that cannot be decoded.
 func AdviseVersions(err error) error {
 	return advice.Add(err, "This command and the daemon may be of different versions; 'miniswarm version' shows both.")
 }

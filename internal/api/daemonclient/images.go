@@ -20,7 +20,7 @@ import (
 // Push sends one image to the cluster. The managers keep the blobs that it has asked about or uploaded until its
 // commit, or for an hour after its last request. Its methods may be called concurrently.
 type Push struct {
-	// Compress makes uploads smaller and costs processor time. That pays on a slow line.
+	// Compress makes uploads smaller and costs CPU time. That pays on a slow line.
 	Compress bool
 	// ForDeployment is as in [api.CommitRequest].
 	ForDeployment bool
@@ -75,7 +75,7 @@ func (p *Push) Commit(ctx context.Context, root cluster.Blob, names ...string) (
 	return call[api.CommitAnswer](ctx, p.cl, r.Method(), r.Path(p.id), req, "push")
 }
 
-// Images lists the images that the cluster keeps, the last push first.
+// Images lists stored images, the last push first.
 func Images(ctx context.Context, cl client.APIClient) ([]api.Image, error) {
 	return Read[[]api.Image](ctx, cl, api.Images, nil)
 }

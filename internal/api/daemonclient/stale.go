@@ -12,7 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
-// Staleness is an HTTP transport that allows stale answers and remembers how old the last answer was.
+// Staleness is an HTTP transport that allows stale responses and remembers how old the last response was.
 type Staleness struct {
 	http.RoundTripper
 
@@ -35,7 +35,7 @@ func (s *Staleness) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// Print writes how old the answers were.
+// Print writes how old the responses were.
 func (s *Staleness) Print(w io.Writer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -56,7 +56,8 @@ func (s *Staleness) Print(w io.Writer) {
 		"this manager last heard from a leader %s s ago.\n", index, age)
 }
 
-// NewStale returns a client that accepts stale answers from the daemon at host, and the transport that knows their age.
+// NewStale returns a client that accepts stale responses from the daemon at host, and the transport that knows their
+// age.
 func NewStale(host, version string) (*client.Client, *Staleness, error) {
 	plain, err := New(host, version)
 	if err != nil {

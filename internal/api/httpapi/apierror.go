@@ -105,10 +105,10 @@ func plainTimeout(err error) string {
 	return strings.ReplaceAll(err.Error(), context.DeadlineExceeded.Error(), "timed out")
 }
 
-// WriteError answers a request with an error.
+// WriteError responds to a request with an error.
 func WriteError(w http.ResponseWriter, err error) { apierror.Write(w, InDockersWords(err)) }
 
-// ReadError returns the error that a server answered with. The server is named where the answer has no text.
+// ReadError returns the error that a server responded with. The server is named where the response has no text.
 func ReadError(resp *http.Response, server string) error {
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, apierror.MaxBody))
 	return apierror.Read(resp.StatusCode, body, server+" answered "+resp.Status+" and gave no reason; see its log")

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 )
 
-// FullDuplex allows an answer while the request's body is still being read, which HTTP/1 servers do not allow by
+// FullDuplex allows a response while the request's body is still being read, which HTTP/1 servers do not allow by
 // default. It also tracks the body for CloseAfterAnswer. Call it right before the request is passed on: servers report
 // an error if a handler leaves such a body unread.
 func FullDuplex(w http.ResponseWriter, r *http.Request) *http.Request {
@@ -39,7 +39,7 @@ func (b *trackedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// CloseAfterAnswer closes the client's connection after the answer if the request's body was not read to its end. The
+// CloseAfterAnswer closes the client's connection after the response if the request's body was not read to its end. The
 // proxy may still be reading the body, and would otherwise read the next request. An upgraded connection has no next
 // request.
 func CloseAfterAnswer(response http.Header, request *http.Request) {

@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
-// WriteJSON answers a request with v. Errors of the connection are ignored: the client is gone.
+// WriteJSON responds to a request with v. Errors of the connection are ignored: the client is gone.
 func WriteJSON(w http.ResponseWriter, status int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
