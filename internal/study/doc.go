@@ -2,7 +2,7 @@
 // They show the cluster's decisions without changing a cluster. It has no code of its own. Its packages build on
 // package simulate, which runs the real orchestrator and scheduler in virtual time.
 //
-// "miniswarm simulate FILE" (cmd/miniswarm/simulate.go) takes this way:
+// "miniswarm simulate FILE" (cmd/miniswarm/simulate.go) takes this path:
 //
 //  1. Package scenario reads the file (scenario.go, decode.go), and makes a world with its nodes and its stack.
 //  2. Package leaderwork gives the world's leaders their work beside the planner: schedules, automatic rebalancing, and

@@ -1,6 +1,6 @@
 // Package challenge has the exercises in which a student's strategy must beat Swarm's. Each makes a workload from a
-// seed, plays it in a simulated world, and measures one figure, of which less is better. Their texts and solutions are
-// in the folder texts.
+// seed, plays it in a simulated world, and measures one metric, of which less is better. Their texts and solutions are
+// in the directory texts.
 package challenge
 
 import (
@@ -41,7 +41,7 @@ type Challenge struct {
 	// Figure names what is measured, and Bound says why nobody gets less than the bound.
 	Figure string `json:"figure"`
 	Bound  string `json:"bound"`
-	// Slack is how far above the bound a figure still passes.
+	// Slack is how far above the bound a metric still passes.
 	Slack    float64 `json:"slack"`
 	Solution string  `json:"solution"`
 	Reasons  string  `json:"reasons"`
@@ -77,7 +77,7 @@ type Outcome struct {
 	Passed  bool `json:"passed"`
 }
 
-// Play plays the workload of a seed in an empty world, which has the strategy to be judged. It hands each frame to
+// Play plays the workload of a seed in an empty world, which has the strategy to be evaluated. It hands each frame to
 // observe, and gives up if that returns false.
 func (c *Challenge) Play(w *simulate.World, seed uint64, observe func(simulate.Frame) bool) (Outcome, error) {
 	load := c.generate(dice{rand.New(rand.NewPCG(seed, 0))})

@@ -151,7 +151,7 @@ func TestFewerMachinesThanTheBoundAreTooSmall(t *testing.T) {
 	}
 }
 
-// The figure is computed before the zone fails. It must be what then happens.
+// The metric is computed before the zone fails. It must be what then happens.
 func TestTheZoneTakesTheServicesThatTheFigureCounts(t *testing.T) {
 	each(t, func(t *testing.T, c *Challenge) {
 		for seed := uint64(0); c.ID == "zone" && seed < 20; seed++ {

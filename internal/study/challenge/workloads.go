@@ -22,7 +22,7 @@ type workload struct {
 	// services are deployed one after the other. finale, which may be nil, happens when they run.
 	services []service
 	finale   simulate.EventFunc
-	// measure returns the figure, from the frames before and after the finale. No placement gets less than bound.
+	// measure returns the metric, from the frames before and after the finale. No placement gets less than bound.
 	measure func(placed, end simulate.Frame) float64
 	bound   float64
 }

@@ -59,10 +59,10 @@ func Run(ctx context.Context, s scenario.Scenario, seeds []uint64, strategies []
 	return columns, nil
 }
 
-// Spread is a figure over all seeds.
+// Spread is a metric over all seeds.
 type Spread struct{ Mean, Min, Max float64 }
 
-// Spread returns the spread of a figure. The column must have an outcome.
+// Spread returns the spread of a metric. The column must have an outcome.
 func (c Column) Spread(metric func(Outcome) float64) Spread {
 	var values []float64
 	sum := 0.0

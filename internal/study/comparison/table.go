@@ -8,10 +8,10 @@ import (
 	"strconv"
 )
 
-// Row is one figure of all strategies.
+// Row is one metric of all strategies.
 type Row struct {
 	Name string
-	// Decimals is how many are worth showing. Load is set for figures about requests.
+	// Decimals is how many are worth showing. Load is set for metrics about requests.
 	Decimals int
 	Load     bool
 	// zeroIsNone is set for the duration of what may never happen.
@@ -43,7 +43,7 @@ var metrics = []struct {
 	{Row{Name: "worst P95 (ms)", Decimals: 1, Load: true}, func(o Outcome) float64 { return 1e3 * o.WorstP95Seconds }},
 }
 
-// Rows returns the table of the columns. It has figures about requests only if there were any.
+// Rows returns the table of the columns. It has metrics about requests only if there were any.
 func Rows(columns []Column) (rows []Row) {
 	loaded := slices.ContainsFunc(columns, func(c Column) bool {
 		return slices.ContainsFunc(c.Outcomes, func(o Outcome) bool { return o.Answered+o.Failed > 0 })
@@ -59,7 +59,7 @@ func Rows(columns []Column) (rows []Row) {
 	return rows
 }
 
-// Cell returns the figure of column i: "4", or "4.2 (3 to 6)" if the seeds differ.
+// Cell returns the metric of column i: "4", or "4.2 (3 to 6)" if the seeds differ.
 func (r Row) Cell(i int) string {
 	s := r.Spreads[i]
 	if r.zeroIsNone && s.Max == 0 {
@@ -75,7 +75,7 @@ func (r Row) Cell(i int) string {
 	return fmt.Sprintf("%.*f (%s to %s)", max(r.Decimals, 1), s.Mean, low, high)
 }
 
-// WriteCSV writes the table, with a line for each strategy and figure.
+// WriteCSV writes the table, with a line for each strategy and metric.
 func WriteCSV(w io.Writer, columns []Column) error {
 	number := func(f float64) string { return strconv.FormatFloat(f, 'f', 3, 64) }
 	lines, rows := [][]string{{"strategy", "figure", "seeds", "mean", "min", "max"}}, Rows(columns)

@@ -33,16 +33,16 @@ const (
 type Load struct {
 	// Curve has the requests a second or, if Users is set, the number of users.
 	Curve Curve
-	// Users wait for their answer and then for the time Think, before their next request.
+	// Users wait for their response and then for the time Think, before their next request.
 	Users bool
 	Think time.Duration
-	// Cost is the processor time of a request. Wait is further time that needs no processor, as for a database.
+	// Cost is the CPU time of a request. Wait is further time that needs no CPU, as for a database.
 	Cost, Wait time.Duration
-	// Timeout is how long a client waits for its answer.
+	// Timeout is how long a client waits for its response.
 	Timeout time.Duration
 	// Cores is the most that a replica can use, 1 for a program with one thread, and 0 for all.
 	Cores float64
-	// Background marks a load that only stands for processor time that is in use. Its requests mean nothing.
+	// Background marks a load that only stands for CPU time that is in use. Its requests mean nothing.
 	Background bool
 }
 
@@ -150,5 +150,5 @@ func (c Curve) Times(factor float64) Curve {
 	return scaled
 }
 
-// mul returns a rounded product. Without the conversion, some processors would round only the sum that follows.
+// mul returns a rounded product. Without the conversion, some CPUs would round only the sum that follows.
 func mul(a, b float64) float64 { return float64(a * b) }

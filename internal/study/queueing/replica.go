@@ -10,15 +10,15 @@ type Replica struct {
 	// Dead is set if it does not respond, but has not been taken out of service yet.
 	Dead bool
 
-	// Queue is the number of requests that have or want a processor. Doomed is the number of further ones whose clients
-	// wait for their timeout.
+	// Queue is the number of requests that have or want a CPU. Doomed is the number of further ones whose clients wait
+	// for their timeout.
 	Queue, Doomed float64
 
 	// Users is the number that are connected to it. The other three count the requests of the last second.
 	Users, Arrived, Answered, Failed float64
 	// CPU is the cores that it has used, and Available those that it could have got.
 	CPU, Available float64
-	// Took is the mean time of an answer in seconds, without the load's Wait.
+	// Took is the mean response time in seconds, without the load's Wait.
 	Took float64
 
 	// most is the cores that it could use on an empty node, and wanted a bound of what it uses in this second.
@@ -27,7 +27,7 @@ type Replica struct {
 	mostFree, free float64
 }
 
-// Busy returns the share that it has used of the processor time that it could get.
+// Busy returns the share that it has used of the CPU time that it could get.
 func (r *Replica) Busy() float64 {
 	if r.Available == 0 {
 		return 0
@@ -35,7 +35,7 @@ func (r *Replica) Busy() float64 {
 	return r.CPU / r.Available
 }
 
-// terms are the figures of a load in seconds.
+// terms are the parameters of a load in seconds.
 type terms struct {
 	users bool
 	cost  float64
@@ -141,9 +141,9 @@ func orNone(requests float64) float64 {
 	return requests
 }
 
-// Pressure returns what the kernel would report: the share of its periods in which the replica met its limit, the
-// cores that it was denied then, and the share of the time in which it waited for a processor. They are estimates that
-// rise steeply as the replica gets busy.
+// Pressure returns what the kernel would report: the share of its periods in which the replica met its limit, the cores
+// that it was denied then, and the share of the time in which it waited for a CPU. They are estimates that rise steeply
+// as the replica gets busy.
 func (r *Replica) Pressure(l *Load, nodeCores float64) (throttled, denied, waiting float64) {
 	u := r.Busy()
 	cube := mul(u, mul(u, u))

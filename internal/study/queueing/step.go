@@ -20,7 +20,7 @@ type Service struct {
 type Second struct {
 	// A request that will not be answered in time counts as failed when it arrives.
 	Arrived, Answered, Failed float64
-	// Queue is the number of requests that have or want a processor at the end.
+	// Queue is the number of requests that have or want a CPU at the end.
 	Queue float64
 	// Mean is the time of an answered request in seconds. P95 estimates the time that 95 % of them stay below.
 	Mean, P95 float64

@@ -15,7 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// Opener sends a GET request to the daemon and returns the body of a successful answer.
+// Opener sends a GET request to the daemon and returns the body of a successful response.
 type Opener func(ctx context.Context, path string, header http.Header) (io.ReadCloser, error)
 
 const reconnectPause = 500 * time.Millisecond

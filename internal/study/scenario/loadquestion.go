@@ -62,7 +62,7 @@ func bottleneckOf(f simulate.Frame, serviceID string) usage.Verdict {
 	return bottleneck.Of(bottleneck.Gather(f.Traffic.History(f.Time), f.Snapshot, f.Snapshot.Service(serviceID), f.Time))
 }
 
-// DescribeSecond tells the figures of a second in a sentence.
+// DescribeSecond tells the metrics of a second in a sentence.
 func DescribeSecond(s simload.Second) string {
 	if s.Answered == 0 {
 		return fmt.Sprintf("Each second, no requests succeed and %.0f fail.", s.Failed)

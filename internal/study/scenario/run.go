@@ -40,7 +40,7 @@ type RunOptions struct {
 	Then Event
 }
 
-// Entry is a line of the time line. Seconds count from the beginning.
+// Entry is a line of the timeline. Seconds count from the beginning.
 type Entry struct {
 	Seconds float64
 	simulate.Line
@@ -131,7 +131,7 @@ func (r *Result) answer(at time.Duration) (err error) {
 	return nil
 }
 
-// Finish computes the figures and the remaining answers after the last frame.
+// Finish computes the metrics and the remaining answers after the last frame.
 func (r *Result) Finish() error {
 	r.Figures, r.Nodes, r.Loads = r.meter.Figures(), nodeUsage(r.Last), loadResults(r.Last, r.waits.longest)
 	err := r.answer(0)
@@ -139,7 +139,7 @@ func (r *Result) Finish() error {
 	return err
 }
 
-// nodeUsage returns the usage of all nodes. A node that is down has no tasks and nothing free, as in the figures. The
+// nodeUsage returns the usage of all nodes. A node that is down has no tasks and nothing free, as in the metrics. The
 // leader counts otherwise, because such a node never reports that its tasks have ended.
 func nodeUsage(f simulate.Frame) []scheduler.NodeUsage {
 	nodes := scheduler.Usage(f.Snapshot)
@@ -208,7 +208,7 @@ func (s *Scenario) Run(ctx context.Context, opts RunOptions) (*Result, error) {
 	if r.Settled = w.Settled(); before != nil {
 		r.Moves = append([]simulate.Move{}, simulate.Moves(before, w.Snapshot())...)
 	}
-	return r, cmp.Or(r.Finish(), ctx.Err()) // an interrupted script leaves wrong figures
+	return r, cmp.Or(r.Finish(), ctx.Err()) // an interrupted script leaves wrong metrics
 }
 
 // play plays the scenario's own events, and answers the questions that have a time.

@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// Copy makes a spare copy of a volume, as "volume copy" does.
+// Copy makes a standby copy of a volume, as "volume copy" does.
 type Copy struct {
 	Volume   string  `yaml:"volume"`
 	To       string  `yaml:"to"`
@@ -107,7 +107,7 @@ func placeOf(snap *cluster.Snapshot, ref string) (Answer, error) {
 	return Answer{Value: simulate.List(nodes)}, err
 }
 
-// copyAgeOf answers how old the newest spare copy of a volume is, in whole minutes.
+// copyAgeOf answers how old the newest standby copy of a volume is, in whole minutes.
 func copyAgeOf(snap *cluster.Snapshot, ref string, now time.Time) (Answer, error) {
 	volume, err := findVolume(snap, ref)
 	var newest cluster.SpareCopy

@@ -12,7 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/study/queueing"
 )
 
-// After so many seconds without a change, the verdict is final. The autoscaler remembers failures for longer.
+// After so many seconds without a change, the diagnosis is final. The autoscaler remembers failures for longer.
 const (
 	calmForDiagnosis  = 20
 	calmForAutoscaler = 65
@@ -30,7 +30,7 @@ func (s *State) Stirred(now time.Time) *State {
 	return &next
 }
 
-// Changing reports whether the figures or the verdict may differ from those of the second before.
+// Changing reports whether the metrics or the diagnosis may differ from those of the second before.
 func (s *State) Changing() bool { return s != nil && s.calm <= calmForDiagnosis }
 
 // resting reports whether the next seconds would be like the last, so that they need not be played.

@@ -83,7 +83,7 @@ func (s *State) History(now time.Time) *usage.History {
 }
 
 // Stats returns what the stats route of a real leader would, for the services that have a load: with their replicas,
-// verdicts and the autoscaler's decisions. It costs some microseconds for each replica.
+// diagnoses and the autoscaler's decisions. It costs some microseconds for each replica.
 func (s *State) Stats(snap *cluster.Snapshot, now time.Time) usage.Stats {
 	var services []*cluster.Service
 	for _, id := range s.Services() {

@@ -49,7 +49,7 @@ type round struct {
 	services []queueing.Service
 }
 
-// retainedRounds is more than the verdict and the autoscaler look back.
+// retainedRounds is more than the diagnosis and the autoscaler look back.
 const retainedRounds = 36
 
 // With returns the state in which a service has a load, whose curve begins at since. s may be nil.

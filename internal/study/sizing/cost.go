@@ -18,7 +18,7 @@ const (
 	MinRate     = 5
 )
 
-// Cost is the measured processor time of a request.
+// Cost is the measured CPU time of a request.
 type Cost struct {
 	Each time.Duration
 	// Requests is how many were counted. ByConnections is set if new connections stood for them.
@@ -57,7 +57,7 @@ func costBy(points []usage.Point[usage.Replica], least float64, rateOf func(usag
 	return Cost{Each: max(time.Microsecond, each.Round(time.Microsecond)), Requests: int(requests)}, true
 }
 
-// WithPresentUse returns a frame in which the services go on using the processor time that they use now.
+// WithPresentUse returns a frame in which the services go on using the CPU time that they use now.
 func WithPresentUse(f simulate.Frame, services []usage.ServiceStats) simulate.Frame {
 	for _, s := range services {
 		if cpu := s.CPU.Or(0); cpu >= 0.01 && f.Snapshot.Service(s.ID) != nil {

@@ -43,7 +43,7 @@ type Size struct {
 
 // Need is what a load needs.
 type Need struct {
-	// Rate is the requests a second at the load's peak, and Cores the processor time that they take.
+	// Rate is the requests a second at the load's peak, and Cores the CPU time that they take.
 	Rate, Cores float64
 	// Like is the hostname of the node that added machines resemble, and LikeCores its size.
 	Like      string

@@ -26,8 +26,8 @@ type Outcome struct {
 	// Policy is "miniswarm", "kubernetes" or such as "fixed at 4".
 	Policy string
 	simload.Totals
-	// The rest is what the figures rest on, at the end: the nodes that take tasks with all their CPUs, the processor
-	// time of a request, and the most cores that a replica can use, 0 for all.
+	// The rest is what the metrics rest on, at the end: the nodes that take tasks with all their CPUs, the CPU time of
+	// a request, and the most cores that a replica can use, 0 for all.
 	Nodes       int
 	CPUs        float64
 	CostSeconds float64
