@@ -4,9 +4,9 @@
 // off, elections, and tasks that start, stop or crash as a [Behavior] says. [Timing] says how long these take. An
 // [Event] changes a world from outside.
 //
-// Whatever happens is reported as a [Frame]. A real leader reports frames too, so the functions that read them work
-// for simulations, recordings and live clusters alike: [Frame.Lines] tells what happened, [Why] explains a placement,
-// [Moves] compares two moments, and a [Meter] computes figures.
+// Whatever happens is reported as a [Frame]. A real leader reports frames too, so the functions that read them work for
+// simulations, recordings and live clusters alike: [Frame.Lines] tells what happened, [Why] explains a placement,
+// [Moves] compares two moments, and a [Meter] computes metrics.
 //
 // The package is pure: equal options and events give equal frames, ids and ties included. Package sim is something
 // else: it tests the real daemons on a simulated network.

@@ -17,7 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// Line is one line of a time line.
+// Line is one line of a timeline.
 type Line struct {
 	// Kind is "event", "node", "service", "task" or an [orchestrator.Kind].
 	Kind, Text string

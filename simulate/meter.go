@@ -131,7 +131,7 @@ func (m *Meter) usable(nodeID string) bool {
 	return m.last.reachable(nodeID) && m.last.Snapshot.Node(nodeID).Spec.Availability != swarm.NodeAvailabilityDrain
 }
 
-// Figures returns the figures up to the last frame. Its cost grows with the size of the cluster.
+// Figures returns the metrics up to the last frame. Its cost grows with the size of the cluster.
 func (m *Meter) Figures() Figures {
 	out, snap := m.figures, m.last.Snapshot
 	out.Unrepaired = len(m.lost)

@@ -11,7 +11,7 @@ const maxPrinted = 20
 // Scorer is a strategy of one's own, which ranks the nodes in place of the cluster's strategy.
 type Scorer interface {
 	Name() string
-	// Begin returns the function for one pass of the scheduler over snap. It may give print lines for the time line.
+	// Begin returns the function for one pass of the scheduler over snap. It may give print lines for the timeline.
 	Begin(snap *cluster.Snapshot, print func(string)) scheduler.ScoreFunc
 }
 

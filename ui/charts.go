@@ -169,7 +169,7 @@ func withGaps[S usage.Sample](points []usage.Point[S]) (out []usage.Point[S]) {
 	return out
 }
 
-// marks returns the scalings and updates of services after a time. The time line has those since the page's server
+// marks returns the scalings and updates of services after a time. The timeline has those since the page's server
 // started. Of earlier ones, a service remembers its last update and the autoscaler's changes.
 func (m *moment) marks(services map[string]bool, after time.Time) []mark {
 	marks := []mark{}

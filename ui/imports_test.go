@@ -13,7 +13,7 @@ import (
 func TestModulesImportInNoCircle(t *testing.T) {
 	statement := regexp.MustCompile(`(?:\bfrom|\bimport) ['"]\./([^'"]+)['"]`)
 	imports := map[string][]string{}
-	for _, pattern := range []string{"page/*.js", "site/*.js"} { // the site has both in one folder
+	for _, pattern := range []string{"page/*.js", "site/*.js"} { // the site has both in one directory
 		files, err := filepath.Glob(pattern)
 		must(t, err)
 		for _, file := range files {

@@ -21,7 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// response returns the fake leader's answer about use or volumes, nil for other paths. node4 has an older miniswarm.
+// response returns the fake leader's response about use or volumes, nil for other paths. node4 has an older miniswarm.
 func (m *fakeManager) response(path string) io.ReadCloser {
 	at := m.cluster.at(maxSteps)
 	now := at.frame().Time.Add(30 * time.Second)
@@ -122,7 +122,7 @@ func seriesUntil[S usage.Sample](now time.Time, sample func(level float64) S) us
 }
 
 // serveIncident serves a cluster in which web was scaled and is at its limit, and node5 has died with a volume. Another
-// volume has an outdated and a spare copy, and is moving.
+// volume has an outdated and a standby copy, and is moving.
 func serveIncident(t *testing.T) (*fakeManager, *site) {
 	m := newFakeManager(t)
 	m.overloaded = true

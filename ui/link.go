@@ -21,7 +21,7 @@ const (
 	maxLinkEvents   = 200
 	maxLinkNodes    = 1000
 	maxLinkReplicas = 5000
-	// These limit the time line before an event: its simulated time, and its changes of objects.
+	// These limit the timeline before an event: its simulated time, and its changes of objects.
 	maxLinkSpan    = 24 * time.Hour
 	maxLinkChanges = 200_000
 )

@@ -69,7 +69,7 @@ func TestLinkRestoresACopyOfALesson(t *testing.T) {
 	expectRestored(t, src)
 }
 
-// Release 7eaade2a made this link: it scales web to 7, and lets node3 fail. The figures are what it showed.
+// Release 7eaade2a made this link: it scales web to 7, and lets node3 fail. The metrics are what it showed.
 func TestAReleasedLinkOpens(t *testing.T) {
 	s := newServer(t, 1)
 	id, err := s.openLink(t.Context(), "nodes=3&changes=eJxkzDEKAjEQQNG7_HoaFRHmKmIRsxMMxl2ZrFosc3dJZWH1q__OG6ms5uhuL5T"+

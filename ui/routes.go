@@ -131,7 +131,7 @@ func (s *Server) addLiveRoutes(mux *http.ServeMux) {
 	}
 }
 
-// endpoint answers with JSON, or with an error as plain text that the page shows.
+// endpoint responds with JSON, or with an error as plain text that the page shows.
 type endpoint func(*http.Request) (any, error)
 
 func (e endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {

@@ -3,10 +3,10 @@
 //
 // A live cluster, a recording, a sandbox and a lesson are all a source: a numbered list of steps, each with the whole
 // cluster after it. The page chooses a step and asks for views of it, so the server keeps nothing for a browser. The
-// views have bounded sizes, however large the cluster is. The page is in the folder page: ES modules without a build
-// step. page/types.js describes the answers of this package.
+// views have bounded sizes, however large the cluster is. The page is in the directory page: ES modules without a build
+// step. page/types.js describes the responses of this package.
 //
-// The package also builds for WebAssembly. "make site" puts it behind the same page, with the folders site and
+// The package also builds for WebAssembly. "make site" puts it behind the same page, with the directories site and
 // internal/engine.
 package ui
 

@@ -21,7 +21,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// buildSite returns the folder of a new site.
+// buildSite returns the directory of a new site.
 func buildSite(t testing.TB) string {
 	dir := t.TempDir()
 	cmd := exec.CommandContext(t.Context(), "go", "-C", "../packaging", "run", "./site", "-manual=false", "-out", dir)
@@ -46,8 +46,8 @@ func bytesToLoad(t testing.TB, dir string) (size float64) {
 	return size
 }
 
-// serveFiles serves a folder below a sub-path, as a server that neither compresses nor knows WebAssembly. replaced has
-// other contents for some files. A request for anything else fails the test.
+// serveFiles serves a directory below a sub-path, as a server that neither compresses nor knows WebAssembly. replaced
+// has other contents for some files. A request for anything else fails the test.
 func serveFiles(t testing.TB, dir string, replaced map[string]string) *site {
 	const path = "/some/where/"
 	files := http.StripPrefix(path, http.FileServer(http.Dir(dir)))

@@ -23,7 +23,7 @@ const (
 const (
 	// maxSteps is how many steps a source keeps. Beyond that, it forgets the oldest tenth.
 	maxSteps = 10_000
-	// timelineWait is how long a request for the time line waits for news.
+	// timelineWait is how long a request for the timeline waits for news.
 	timelineWait = 10 * time.Second
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
-// stacksView has the stacks and the kept images of a live cluster. Frames lack both: a recording shows no history.
+// stacksView has the stacks and the stored images of a live cluster. Frames lack both: a recording shows no history.
 type stacksView struct {
 	Stacks     []stackView `json:"stacks,omitempty"`
 	MoreStacks int         `json:"moreStacks"`

@@ -11,10 +11,10 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// maxLines is how many lines the time line shows for one step.
+// maxLines is how many lines the timeline shows for one step.
 const maxLines = 12
 
-// step is a frame on the time line.
+// step is a frame on the timeline.
 type step struct {
 	Number int    `json:"number"`
 	Time   int64  `json:"time"` // Unix milliseconds

@@ -86,8 +86,8 @@ func (s *Server) runScript(r *http.Request, t trial) (result trialResult, err er
 	return result, err
 }
 
-// gradeChallenge plays a challenge on the seeds from 1 on, whichever the map shows. A script that passes them may only have
-// learned them, so it also plays seeds that follow from its text.
+// gradeChallenge plays a challenge on the seeds from 1 on, whichever the map shows. A script that passes them may only
+// have learned them, so it also plays seeds that follow from its text.
 func (s *Server) gradeChallenge(r *http.Request, t trial) (result trialResult, err error) {
 	c, err := s.challenge(r.PathValue("id"))
 	if err != nil {
@@ -126,7 +126,7 @@ func (t trial) playSeeds(
 	return outcomes, nil
 }
 
-// measureSandbox returns the figures of a sandbox before its changes.
+// measureSandbox returns the metrics of a sandbox before its changes.
 func measureSandbox(r *http.Request, t trial) (result trialResult, err error) {
 	l, err := decodeLink(t.Link)
 	if err != nil {
@@ -140,7 +140,7 @@ func measureSandbox(r *http.Request, t trial) (result trialResult, err error) {
 	}
 	runs := make([]scenario.Result, 1)
 	for _, f := range src.frames {
-		f.Scorer = budgeted(f.Scorer, budgetOf(r.Context())) // one figure places all tasks anew
+		f.Scorer = budgeted(f.Scorer, budgetOf(r.Context())) // one metric places all tasks again
 		runs[0].Observe(f)
 	}
 	result.Figures, err = metricsOf(runs)

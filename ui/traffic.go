@@ -31,13 +31,13 @@ type traffic struct {
 	Cost     string  `json:"cost"`
 	Answered float64 `json:"answered"`
 	Failed   float64 `json:"failed"`
-	// Millis is the mean time of an answer.
+	// Millis is the mean time of a response.
 	Millis float64 `json:"millis"`
 }
 
 // taskTraffic is what a simulated replica does in one second.
 type taskTraffic struct {
-	// Busy is the percentage that it uses of the processor time that it can get.
+	// Busy is the percentage that it uses of the CPU time that it can get.
 	Busy     int     `json:"busy"`
 	Answered float64 `json:"answered"`
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
-// responseTimeout limits the wait for the leader's answers about the present.
+// responseTimeout limits the wait for the leader's responses about the present.
 const responseTimeout = 5 * time.Second
 
 // load is what the cluster uses now. A real leader keeps that in its memory only, so it is not in its frames.
@@ -88,7 +88,7 @@ func loadOf(stats usage.Stats, nodes []string) load {
 	return out
 }
 
-// read returns the leader's answer to a request.
+// read returns the leader's response to a request.
 func read[A any](ctx context.Context, l *Live, path string) (response A, err error) {
 	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()

@@ -7,7 +7,7 @@
 //   - resolvconf reads the machine's DNS settings, and derives those of containers.
 //   - sockdiag lists the TCP sockets of a container.
 //
-// A network goes this way from 'miniswarm network create' to the kernel:
+// A network takes this path from 'miniswarm network create' to the kernel:
 //
 //  1. Each node reads its ranges (ingress/overlay/hostranges.go) and reports them in its description
 //     (agent/nodedescription.go).
@@ -17,5 +17,5 @@
 //  4. The dispatcher sends the network to the nodes with the routing table (manager/dispatcher/meshtable.go).
 //  5. A node makes the table the input of its mesh (agent/internal/dataplane/planinput.go). The engine makes the
 //     bridge (agent/docker/bridgenetworks.go), and ingress/mesh.go writes devices, routes and rules.
-//  6. Containers query the node's name server (agent/docker/containerdns.go, ingress/names).
+//  6. Containers query the node's DNS server (agent/docker/containerdns.go, ingress/names).
 package network

@@ -1,4 +1,4 @@
-// Opens sources, moves along the time line, and loads what the current step shows.
+// Opens sources, moves along the timeline, and loads what the current step shows.
 
 import { get, messageOf, post } from './api.js';
 import { byID } from './dom.js';
@@ -79,7 +79,7 @@ export const openRecording = file => post('recording', { name: file.name }, file
 export const copyToSandbox = () => post(sourcePath('copy'), { step: state.step }).then(openSource, showError);
 
 /**
- * Adds steps as they come. The server answers each request when there is something new.
+ * Adds steps as they come. The server responds to each request when there is something new.
  * @param {AbortSignal} signal
  */
 async function followTimeline(signal) {
@@ -116,7 +116,7 @@ function addSteps({ revision, first, start, problem, unsettled, mistake, link, n
 }
 
 /**
- * Loads what is not part of the cluster's state, and so not on the time line.
+ * Loads what is not part of the cluster's state, and so not on the timeline.
  * @param {AbortSignal} signal
  */
 async function followPresent(signal) {

@@ -79,7 +79,7 @@ export function comparisonView(editor) {
 }
 
 /**
- * Draws the figure by which a challenge is judged.
+ * Draws the metric by which a challenge is graded.
  * @param {Entrant[]} shown Swarm is the first.
  */
 function judgedViews(shown) {

@@ -1,4 +1,4 @@
-// The stacks of a live cluster with their history, and the images that the cluster keeps.
+// The stacks of a live cluster with their history, and the stored images.
 
 import { h } from './dom.js';
 import { bytes, capitalized, count, dayAndTime, sentence } from './format.js';

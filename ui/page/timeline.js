@@ -1,4 +1,4 @@
-// The time line: the player at the bottom, and the list of events and decisions in the side panel.
+// The timeline: the player at the bottom, and the list of events and decisions in the side panel.
 
 import { goTo, goToEnd, runOn, select, togglePlay } from './actions.js';
 import { h, memoize } from './dom.js';

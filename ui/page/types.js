@@ -1,4 +1,4 @@
-// The answers of the server, as its Go types define them. Empty lists are left out. This file is only read by tsc.
+// The responses of the server, as its Go types define them. Empty lists are left out. This file is only read by tsc.
 
 /**
  * @typedef {{id: string, kind: 'live'|'recording'|'sandbox'|'lesson', title: string, canChange: boolean}} Source
@@ -115,7 +115,7 @@
  * @property {string} serviceName
  * @property {string} answer
  * @property {string} note
- * @property {number} placedAt The step of the decision, -1 if it is not on the time line.
+ * @property {number} placedAt The step of the decision, -1 if it is not on the timeline.
  * @property {string} second
  * @property {string[]} [alternatives] The smallest change comes first.
  * @property {number} nodes

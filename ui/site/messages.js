@@ -3,7 +3,7 @@
 /** @typedef {{id: number, method: string, url: string, body: Blob}} ToWorker */
 
 /**
- * An answer, the share of the module that has arrived, or why the worker has stopped.
+ * A response, the share of the module that has arrived, or why the worker has stopped.
  * @typedef {{id: number, status: number, text: string}|{loaded: number}|{failure: string}} FromWorker
  */
 

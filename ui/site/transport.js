@@ -56,7 +56,7 @@ export async function send(address, { method = 'GET', body = '', signal }) {
   const id = ++lastID;
   const abort = () => pending.get(id)?.reject(signal?.reason);
   let slow = false;
-  // A request for the time line waits for news, and at first the cover shows that the page waits.
+  // A request for the timeline waits for news, and at first the cover shows that the page waits.
   const timer = address.includes('/timeline?') || !running ? 0
     : setTimeout(() => (slow = true, countSlow(1)), patience);
   try {

@@ -21,10 +21,10 @@ import (
 var ErrStopped = errors.New("docker.service is stopped ('systemctl start docker' starts it)")
 
 const (
-	// queryTimeout limits the wait for systemd. Without its answer the dialer connects.
+	// queryTimeout limits the wait for systemd. Without its response the dialer connects.
 	queryTimeout = 2 * time.Second
-	// stoppedFor is how long the answer "stopped" is reused: all tasks of a node keep trying to reach the engine. The
-	// answer "running" is never reused, because one late connection would start the engine.
+	// stoppedFor is how long the response "stopped" is reused: all tasks of a node keep trying to reach the engine. The
+	// response "running" is never reused, because one late connection would start the engine.
 	stoppedFor = 500 * time.Millisecond
 )
 

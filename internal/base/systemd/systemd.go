@@ -25,7 +25,7 @@ type Unit struct {
 	Disabled bool
 }
 
-// Show returns the state of a unit. It is zero if there is no such unit, or no systemd that answers.
+// Show returns the state of a unit. It is zero if there is no such unit, or no systemd that responds.
 func Show(ctx context.Context, name string) (u Unit) {
 	if !Runs() {
 		return u

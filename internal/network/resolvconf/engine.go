@@ -49,7 +49,7 @@ func (m Machine) engineFlags() map[string][]string {
 	return flags
 }
 
-// EngineServers returns the name servers of the engine's dns setting. Containers use them instead of the machine's.
+// EngineServers returns the DNS servers of the engine's dns setting. Containers use them instead of the machine's.
 func (m Machine) EngineServers() (all []netip.Addr) {
 	for _, list := range m.engine().Servers {
 		for text := range strings.SplitSeq(list, ",") {

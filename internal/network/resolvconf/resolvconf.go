@@ -1,4 +1,4 @@
-// Package resolvconf reads the machine's DNS settings, and derives those of containers that use the node's name server.
+// Package resolvconf reads the machine's DNS settings, and derives those of containers that use the node's DNS server.
 package resolvconf
 
 import (
@@ -36,7 +36,7 @@ func (m Machine) values(file, keyword string) (all []string) {
 	return all
 }
 
-// Servers returns the machine's name servers.
+// Servers returns the machine's DNS servers.
 func (m Machine) Servers() (all []netip.Addr) {
 	for _, text := range append(m.values(systemFile, "nameserver"), m.values(resolvedFile, "nameserver")...) {
 		if a, err := netip.ParseAddr(text); err == nil {
@@ -48,7 +48,7 @@ func (m Machine) Servers() (all []netip.Addr) {
 
 // ContainerOptions returns the options for a container that asks for own, which may be empty. They are those that the
 // engine would choose, without ndots. If ndots has any value, the engine's resolver does not forward names without a
-// dot, so the node's name server never gets the names of services. The result is never empty, because the engine would
+// dot, so the node's DNS server never gets the names of services. The result is never empty, because the engine would
 // then choose again.
 func (m Machine) ContainerOptions(own []string) []string {
 	if len(own) == 0 {

@@ -22,7 +22,7 @@ const (
 	// RetryAfter is how long a refused agent waits at least. A TLS alert cannot name a time.
 	RetryAfter = time.Second
 
-	// turnTime is about the processor time of one handshake. A turn ends by time, so a slow client holds up nobody.
+	// turnTime is about the CPU time of one handshake. A turn ends by time, so a slow client holds up nobody.
 	turnTime = time.Millisecond
 	// waitLimit leaves a client most of its time for the handshake itself.
 	waitLimit = time.Second
@@ -54,7 +54,7 @@ func Refused(err error) bool {
 	return ok && op.Op == "remote error" && op.Err.Error() == internalError.Error()
 }
 
-// Wrap returns a server's configuration with a queue, which gives handshakes about half of the processors.
+// Wrap returns a server's configuration with a queue, which gives handshakes about half of the CPUs.
 func Wrap(server *tls.Config, cpus int) *tls.Config {
 	q := &queue{turns: make(chan struct{}, max(1, cpus/2))}
 	return q.wrap(server)

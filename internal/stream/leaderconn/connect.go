@@ -15,7 +15,7 @@ const (
 	// even refuse a connection, and the other managers must not wait for it.
 	nextManagerDelay = 200 * time.Millisecond
 	// retryDelay is the time after which a manager that knew no leader is asked again, while other managers have not
-	// answered. Those may be dead. That takes [Timeout] to find out, and by then a newly elected leader would have
+	// responded. Those may be dead. That takes [Timeout] to find out, and by then a newly elected leader would have
 	// marked this node as down.
 	retryDelay = 300 * time.Millisecond
 )
@@ -25,7 +25,7 @@ const (
 //
 // The next manager is asked after a short delay, or at once when a manager has refused. A leader that a follower names
 // is asked before all others. A manager that may soon lead or know a new leader is asked again, after minPause at the
-// earliest, until every manager has answered or timed out.
+// earliest, until every manager has responded or timed out.
 func Connect(
 	ctx context.Context, dial DialFunc, addrs []string, minPause time.Duration,
 ) (s *upgrade.Conn, addr string, err error) {
@@ -70,10 +70,10 @@ type connector struct {
 
 	queue        []string        // managers that were not asked yet
 	tried        map[string]bool // by address
-	pending      int             // requests without an answer
-	unresponsive int             // managers that have never answered
-	leaderless   []string        // managers to ask again, because they knew no leader that answers
-	errs         []error         // first answer of each manager
+	pending      int             // requests without a response
+	unresponsive int             // managers that have never responded
+	leaderless   []string        // managers to ask again, because they knew no leader that responds
+	errs         []error         // first error of each manager
 }
 
 // response is the result of one request to a manager.
@@ -81,7 +81,7 @@ type response struct {
 	addr   string
 	stream *upgrade.Conn
 	err    error
-	again  bool // the manager had answered before
+	again  bool // the manager had responded before
 }
 
 // try sends the first session request to a manager.
@@ -130,7 +130,7 @@ func (c *connector) refused(ctx context.Context, a response) {
 	}
 }
 
-// closeRest waits for the remaining answers and closes their streams.
+// closeRest waits for the remaining responses and closes their streams.
 func (c *connector) closeRest() {
 	for ; c.pending > 0; c.pending-- {
 		if a := <-c.responses; a.stream != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/handshakequeue"
 )
 
-// manager returns a connection to a manager in memory that answers every request with what respond returns.
+// manager returns a connection to a manager in memory that responds to every request with what respond returns.
 func manager(respond func() string) net.Conn {
 	client, server := net.Pipe()
 	go func() {
@@ -59,7 +59,7 @@ func TestNewLeaderIsFoundWhileADeadManagerTimesOut(t *testing.T) {
 	findNewLeader(t, "421 Misdirected Request\r\n"+protocol.HeaderLeader+": dead")
 }
 
-// findNewLeader has a manager that answers with refusal until it is elected.
+// findNewLeader has a manager that responds with refusal until it is elected.
 func findNewLeader(t *testing.T, refusal string) {
 	synctest.Test(t, func(t *testing.T) {
 		const elected = nextManagerDelay + retryDelay/2

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// NotLeaderError is the answer of a manager that is not the leader.
+// NotLeaderError is the response of a manager that is not the leader.
 type NotLeaderError struct {
 	Addr   string // of the manager
 	Leader string // the leader's address, "" if the manager knows no leader
@@ -20,7 +20,7 @@ func (e *NotLeaderError) Error() string {
 	return fmt.Sprintf("manager %s says that the leader is %s", e.Addr, e.Leader)
 }
 
-// unavailableError is the answer of a manager that cannot accept sessions at the moment.
+// unavailableError is the response of a manager that cannot accept sessions at the moment.
 type unavailableError struct {
 	error
 	retryAfter time.Duration
@@ -62,7 +62,7 @@ func RetryAfter(err error) (pause time.Duration) {
 	return pause
 }
 
-// mayKnowLeaderSoon reports whether the manager that answered with err should be asked again: it has no leader yet,
+// mayKnowLeaderSoon reports whether the manager that responded with err should be asked again: it has no leader yet,
 // names one that may be dead, or is restarting.
 func mayKnowLeaderSoon(err error) bool {
 	_, notLeader := errors.AsType[*NotLeaderError](err)

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// Timeout limits one attempt to reach a manager: connection, TLS handshake and answer.
+	// Timeout limits one attempt to reach a manager: connection, TLS handshake and response.
 	Timeout = 3 * time.Second
 	// MaxErrorBody limits how much of a manager's error response is read.
 	MaxErrorBody = 4 << 10
@@ -28,7 +28,7 @@ const (
 // DialFunc opens a connection to a manager's cluster port.
 type DialFunc func(ctx context.Context, addr string) (net.Conn, error)
 
-// Open opens a stream at a path of one manager. A manager that is not the leader answers with a [*NotLeaderError].
+// Open opens a stream at a path of one manager. A manager that is not the leader responds with a [*NotLeaderError].
 func Open(ctx context.Context, dial DialFunc, addr, path string) (*upgrade.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()

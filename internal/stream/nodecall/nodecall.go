@@ -19,7 +19,7 @@ const maxResponse, maxRefusal = 16 << 20, 4 << 10
 // Dial opens a stream to a node's agent.
 type Dial = func(ctx context.Context, nodeID string) (net.Conn, error)
 
-// StatusError is an answer that reports no success.
+// StatusError is a response that reports no success.
 type StatusError struct {
 	Code   int
 	Reason string
@@ -29,7 +29,7 @@ func (e *StatusError) Error() string {
 	return fmt.Sprintf("the node answered %d: %s", e.Code, e.Reason)
 }
 
-// Open sends the payload as JSON, unless it is nil. The caller closes the answer.
+// Open sends the payload as JSON, unless it is nil. The caller closes the response.
 func Open(ctx context.Context, dial Dial, nodeID, method, path string, payload any) (_ io.ReadCloser, err error) {
 	var body []byte
 	if payload != nil {
@@ -57,7 +57,7 @@ func Open(ctx context.Context, dial Dial, nodeID, method, path string, payload a
 	return resp.Body, nil
 }
 
-// Ask is [Open] for an answer in JSON.
+// Ask is [Open] for a response in JSON.
 func Ask[T any](ctx context.Context, dial Dial, nodeID, method, path string, payload any) (response T, err error) {
 	body, err := Open(ctx, dial, nodeID, method, path, payload)
 	if err != nil {

@@ -118,7 +118,7 @@ func (f Forwarder) open(ctx context.Context, port uint16) (*upgrade.Conn, error)
 	return nil, fmt.Errorf("task %s: %w", task, err)
 }
 
-// request asks for the upgrade and reads the answer.
+// request asks for the upgrade and reads the response.
 func request(daemon net.Conn, task string, port uint16) (*upgrade.Conn, error) {
 	path := fmt.Sprintf("%s/ports/%d", api.TaskEngine.Path(task), port)
 	stream, resp, err := upgrade.Ask(daemon, upgrade.NewRequest(http.MethodPost, "miniswarm", path), protocol)

@@ -19,7 +19,7 @@ const (
 	maxConnections = 256
 )
 
-// Handler is the node's end. It never answers 404, which means that a node is too old to know the route.
+// Handler is the node's end. It never responds with 404, which means that a node is too old to know the route.
 type Handler struct {
 	dial  func(ctx context.Context, task string, port uint16) (*net.TCPConn, error)
 	slots chan struct{}

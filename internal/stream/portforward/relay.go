@@ -89,7 +89,7 @@ func receive(w io.Writer, r io.Reader) error {
 	}
 }
 
-// tolerantWriter drops what a program no longer reads. The program may have sent an answer, which must still arrive.
+// tolerantWriter drops what a program no longer reads. The program may have sent a response, which must still arrive.
 type tolerantWriter struct {
 	conn   *net.TCPConn
 	failed atomic.Bool

@@ -22,13 +22,13 @@ const (
 	MaxLogs = 4000
 )
 
-// The answer is a series of frames: kind (1 byte), time in Unix nanoseconds (8), length of the details (4), length of
+// The response is a series of frames: kind (1 byte), time in Unix nanoseconds (8), length of the details (4), length of
 // the text (4), details, text. The text of the last frame is an error, or empty.
 const (
 	kindEnd = iota
 	kindStdout
 	kindStderr
-	kindTask // only in the answer to a request for kept logs: the text is the next lines' task, in JSON
+	kindTask // only in the response to a request for retained logs: the text is the next lines' task, in JSON
 
 	headerSize = 17
 )

@@ -31,7 +31,7 @@ func CloseWrite(conn net.Conn) error {
 	return errors.ErrUnsupported
 }
 
-// Hijack takes a request's connection over from the server, without a deadline. [Conn.Confirm] answers the request.
+// Hijack takes a request's connection over from the server, without a deadline. [Conn.Confirm] responds to the request.
 func Hijack(w http.ResponseWriter) (*Conn, error) {
 	conn, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {

@@ -62,7 +62,7 @@ type CA struct {
 	intercept Interceptor
 }
 
-// Interceptor answers a request, or leaves it to pebble.
+// Interceptor responds to a request, or leaves it to pebble.
 type Interceptor func(w http.ResponseWriter, r *http.Request, pebble http.Handler)
 
 // Start starts a CA that ends with the test. No name has an address yet.
@@ -179,7 +179,7 @@ func (ca *CA) IssuersPEM(t testing.TB) string {
 	return string(read(t, resp, err))
 }
 
-// Suggest answers a request for renewal information with a window of two seconds that ends at a time.
+// Suggest responds to a request for renewal information with a window of two seconds that ends at a time.
 func Suggest(w http.ResponseWriter, end time.Time) {
 	w.Header().Set("Content-Type", "application/json")
 	fmt.Fprintf(w, `{"suggestedWindow": {"start": %q, "end": %q}}`, end.Add(-2*time.Second).Format(time.RFC3339),

@@ -21,7 +21,7 @@ func (l *Listener) Talk(ctx context.Context, pause time.Duration, parts ...strin
 			if i > 0 {
 				time.Sleep(pause)
 			}
-			_, _ = io.WriteString(conn, part) // the answer shows what has arrived
+			_, _ = io.WriteString(conn, part) // the response shows what has arrived
 		}
 	}()
 	response, err := io.ReadAll(conn)

@@ -1,4 +1,4 @@
-// Command engine is package ui in a browser's worker. It answers the requests that the page would otherwise send to
+// Command engine is package ui in a browser's worker. It responds to the requests that the page would otherwise send to
 // "miniswarm ui". ui/site/worker.js starts it.
 package main
 
@@ -28,7 +28,7 @@ func main() {
 	select {}
 }
 
-// serve answers a request of the worker.
+// serve responds to a request of the worker.
 func serve(api http.Handler, request js.Value) {
 	w := &response{header: http.Header{}, status: http.StatusOK}
 	defer func() {
