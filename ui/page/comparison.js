@@ -126,7 +126,7 @@ function entrantView({ name, script }, values, top, { passes, decimals, doubt })
 }
 
 /** @param {Editor} editor @param {Challenge} challenge */
-export function verdictView(editor, challenge) {
+export function gradeView(editor, challenge) {
   const { seed, script, revealed, running, mistake } = editor;
   const tries = entrantsOf(editor).filter(e => e.script);
   const last = !running && !mistake && tries.find(e => e.script === script);

@@ -101,7 +101,7 @@ function loadView(totals, services) {
  * Says what limits a service, and what its autoscaler does.
  * @param {string} id
  */
-function verdictView(id) {
+function bottleneckView(id) {
   const load = hasLoad() ? state.load?.services[id] : undefined;
   return load && [
     load.running > 0 && h('div.callout', { id: 'verdict', class: isLimit(load.verdict) && 'limited' },
@@ -162,7 +162,7 @@ function serviceView(details) {
       h('b', {}, `Update: ${service.update}`), bar(updated, wanted),
       `${number(updated)} of ${number(wanted)} are up to date.`, h('div.dim', {}, details.updateMessage)),
     certificateSection(id),
-    verdictView(id),
+    bottleneckView(id),
     chartsView(),
     h('h3', {}, 'What if it…'),
     h('div.actions', {},

@@ -2,7 +2,7 @@
 
 import { openSource, sourceSignal } from './actions.js';
 import { messageOf, post } from './api.js';
-import { comparisonView, enter, verdictView } from './comparison.js';
+import { comparisonView, enter, gradeView } from './comparison.js';
 import { h, valueOf } from './dom.js';
 import { edit, endEdit, linkTo, maxLinkLength, openChallenge, replaceScript, update } from './draft.js';
 import { examples, reference } from './examples.js';
@@ -131,7 +131,7 @@ export function editorView(editor) {
             [['', 'Start from an example…'], ...Object.keys(examples).map(name => [name, name])],
             name => replaceScript(examples[name]))),
         mistake && h('p.callout.problem.mistake', { role: 'alert' }, mistake.text),
-        challenge && verdictView(editor, challenge),
+        challenge && gradeView(editor, challenge),
         h('details', { key: 'reference' }, h('summary.dim', {}, 'Script reference'),
           h('p', {}, prose(reference.rule)), facts(reference.fields))),
       comparisonView(editor)),

@@ -47,8 +47,8 @@ export const bar = (part, whole) => h('span.bar', {}, h('i', { style: `width:${p
  */
 export const prose = text => text.split('`').map((piece, i) => i % 2 ? h('code', {}, piece) : piece);
 
-/** @param {string} verdict */
-export const isLimit = verdict => verdict !== 'idle' && verdict !== 'unknown';
+/** @param {string} bottleneck */
+export const isLimit = bottleneck => bottleneck !== 'idle' && bottleneck !== 'unknown';
 
 const resources = /** @type {const} */ ([['cpu', 'CPU', cpus], ['memory', 'GiB', gibibytes]]);
 

@@ -3,7 +3,7 @@
 export const inBrowser = true;
 
 /** How long a request may take, in milliseconds, before the page says that it waits. */
-const patience = 1000;
+const slowAfterMillis = 1000;
 
 /** @type {Map<number, {resolve: (response: Response) => void, reject: (error: unknown) => void}>} */
 const pending = new Map();
@@ -58,7 +58,7 @@ export async function send(address, { method = 'GET', body = '', signal }) {
   let slow = false;
   // A request for the timeline waits for news, and at first the cover shows that the page waits.
   const timer = address.includes('/timeline?') || !running ? 0
-    : setTimeout(() => (slow = true, countSlow(1)), patience);
+    : setTimeout(() => (slow = true, countSlow(1)), slowAfterMillis);
   try {
     signal?.addEventListener('abort', abort);
     /** @type {import('./messages.js').ToWorker} */

@@ -8,4 +8,4 @@ type socketDiag struct{}
 
 func openSocketDiag(string) (*socketDiag, error)       { return nil, errors.ErrUnsupported }
 func (*socketDiag) Close() error                       { return nil }
-func (*socketDiag) clients() ([]exchange, bool, error) { return nil, false, errors.ErrUnsupported }
+func (*socketDiag) clients() ([]socketInfo, bool, error) { return nil, false, errors.ErrUnsupported }
