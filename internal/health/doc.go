@@ -14,8 +14,8 @@
 //  1. The webhook URL (cmd/miniswarm/notify.go) reaches manager/engineapi/notify.go, which stores it in raft as a
 //     cluster.Notifier.
 //  2. node/notifications.go gives the list of problems to notify. Its tracker.go turns those that last into alerts.
-//  3. reporter.go stores each alert in the Notifier, has post.go send it in one of the webhook formats of forms.go, and
-//     marks it when the receiver has accepted it. So a new leader neither repeats nor forgets one.
+//  3. reporter.go stores each alert in the Notifier, has post.go send it in one of the formats of webhookformats.go,
+//     and marks it when the receiver has accepted it. So a new leader neither repeats nor forgets one.
 //
 // The health of a single container is not here: agent/docker follows its health check, and
 // internal/rollout/readiness stands in for a missing one during an update.

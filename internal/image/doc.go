@@ -13,8 +13,9 @@
 //  1. Package imageproxy is a registry on the loopback address while the node's engine pulls.
 //  2. Package blobfetch reads the blobs from any manager, and checks them. Managers use it among themselves too.
 //
-// Garbage collection has three steps. storedimages/garbagecollection.go says which records expire, imagestore/upkeep.go
-// removes the files that no record names, and package imageclean removes unneeded images from each node's engine.
+// Garbage collection has three steps. storedimages/garbagecollection.go says which records expire,
+// imagestore/reconcile.go removes the files that no record names, and package imageclean removes unneeded images from
+// each node's engine.
 //
 // Package imagepin is for images of a registry: it keeps a service's digest while the registry does not respond.
 // Package registryerror classifies a registry's errors.
