@@ -147,18 +147,18 @@ func (e endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (s *Server) withSource(response func(*http.Request, *source) (any, error)) endpoint {
+func (s *Server) withSource(respond func(*http.Request, *source) (any, error)) endpoint {
 	return func(r *http.Request) (any, error) {
 		src := s.source(r.PathValue("source"))
 		if src == nil {
 			return nil, errors.New("'miniswarm ui' no longer has what this tab shows, as happens when it is " +
 				"restarted; reload the page to start over")
 		}
-		return response(r, src)
+		return respond(r, src)
 	}
 }
 
-func (s *Server) withMoment(response func(*http.Request, *moment) (any, error)) endpoint {
+func (s *Server) withMoment(respond func(*http.Request, *moment) (any, error)) endpoint {
 	return s.withSource(func(r *http.Request, src *source) (any, error) {
 		number, err := intParameter(r, "step")
 		if err != nil {
@@ -168,7 +168,7 @@ func (s *Server) withMoment(response func(*http.Request, *moment) (any, error)) 
 		if m == nil {
 			return nil, errNoResponseYet
 		}
-		return response(r, m)
+		return respond(r, m)
 	})
 }
 

@@ -18,7 +18,7 @@ const maxCompared = 32
 // route chooses among the replicas that serve one path of one name.
 type route struct {
 	path       string
-	loosePath  string // see loosely
+	loosePath  string // see lenientPath
 	service    string
 	rules      *Rules // nil without any
 	restricted bool   // also while the rules have not come

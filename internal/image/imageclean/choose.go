@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// A disk is short if less than this share of it is free, and less than shortBytes. The share is the kubelet's.
-	shortPercent = 15
-	shortBytes   = 20 << 30
+	// A disk is low if less than this share of it is free, and less than lowBytes. The share is the kubelet's.
+	lowPercent = 15
+	lowBytes   = 20 << 30
 	// minIdle is how long an image from a registry stays after its last use. A service that was removed is often
 	// created again, and the registry may be slow or limit pulls.
 	minIdle = time.Hour
@@ -134,5 +134,5 @@ func sameName(ref, name string) bool {
 	return errA == nil && errB == nil && a.String() == b.String()
 }
 
-// short reports whether a file system has too little free space.
-func short(used, free uint64) bool { return free < min((used+free)/100*shortPercent, shortBytes) }
+// lowOnSpace reports whether a file system has too little free space.
+func lowOnSpace(used, free uint64) bool { return free < min((used+free)/100*lowPercent, lowBytes) }

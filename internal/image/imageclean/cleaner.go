@@ -234,7 +234,7 @@ func (c *Cleaner) diskIsLow(ctx context.Context) func() bool {
 	return func() bool {
 		return slices.ContainsFunc(dirs, func(dir string) bool {
 			used, free, err := c.space(dir)
-			return err == nil && short(used, free)
+			return err == nil && lowOnSpace(used, free)
 		})
 	}
 }

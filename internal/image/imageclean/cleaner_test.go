@@ -24,7 +24,7 @@ import (
 
 func digest(n int) string { return fmt.Sprintf("sha256:%064x", n) }
 
-func isStored(n int) string { return cluster.KeptRef("web:latest", digest(n)) }
+func storedRef(n int) string { return cluster.KeptRef("web:latest", digest(n)) }
 
 // world is an engine, its disk and the managers. Each image takes a tenth of the disk.
 type world struct {
@@ -151,8 +151,8 @@ func TestHundredDeploymentsLeaveWhatCanBeRolledBackTo(t *testing.T) {
 	inWorld(t, func(w *world, c *Cleaner) {
 		w.run(c)
 		for n := 1; n <= 100; n++ {
-			w.set(func() { w.needed = []string{isStored(n - 2), isStored(n - 1), isStored(n)} })
-			w.pull(c, isStored(n), fmt.Sprint(n))
+			w.set(func() { w.needed = []string{storedRef(n - 2), storedRef(n - 1), storedRef(n)} })
+			w.pull(c, storedRef(n), fmt.Sprint(n))
 			time.Sleep(3 * time.Second)
 		}
 		w.expect(2*settle, "98 99 100")
@@ -194,12 +194,12 @@ func TestImagesOfOthersStayOnAFullDisk(t *testing.T) {
 		}
 		w.pull(c, "same:1", "same")
 		w.pull(c, "moved:1", "new")
-		w.pull(c, isStored(1), "built")
+		w.pull(c, storedRef(1), "built")
 		w.pull(c, "loaded@"+digest(2), "loaded")
 		w.pull(c, "ours:1", "ours")
 		w.run(c)
 		w.expect(2*minIdle, "unnamed same old built loaded new")
-		if _, err := w.Image(w.t.Context(), isStored(1)); err == nil {
+		if _, err := w.Image(w.t.Context(), storedRef(1)); err == nil {
 			t.Error("the user's image keeps the cluster's name")
 		}
 	})
@@ -246,14 +246,14 @@ func TestImageStays(t *testing.T) {
 		"without an answer": func(w *world, _ *Cleaner) { w.asking = func() error { return errors.New("no leader") } },
 		"if a task has come": func(w *world, c *Cleaner) {
 			w.asking = func() error {
-				_, err := c.Image(w.t.Context(), isStored(1))
+				_, err := c.Image(w.t.Context(), storedRef(1))
 				return err
 			}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(w *world, c *Cleaner) {
-				w.pull(c, isStored(1), "one")
+				w.pull(c, storedRef(1), "one")
 				reason(w, c)
 				w.run(c)
 				w.expect(time.Hour, "one")
@@ -267,12 +267,12 @@ func TestTaskDoesNotFindAnImageThatIsBeingRemoved(t *testing.T) {
 		found := make(chan error)
 		w.removing = func() {
 			go func() {
-				_, err := c.Image(w.t.Context(), isStored(1))
+				_, err := c.Image(w.t.Context(), storedRef(1))
 				found <- err
 			}()
 			time.Sleep(time.Second)
 		}
-		w.pull(c, isStored(1), "one")
+		w.pull(c, storedRef(1), "one")
 		w.run(c)
 		if err := <-found; !cerrdefs.IsNotFound(err) {
 			t.Errorf("got %v, want not found", err)
@@ -282,7 +282,7 @@ func TestTaskDoesNotFindAnImageThatIsBeingRemoved(t *testing.T) {
 
 func TestDamagedListLeavesTheImagesAndCostsNothing(t *testing.T) {
 	inWorld(t, func(w *world, c *Cleaner) {
-		w.pull(c, isStored(1), "one")
+		w.pull(c, storedRef(1), "one")
 		must(w.t, os.WriteFile(filepath.Join(w.dir, ledgerName), []byte(`[{"Ref`), 0o600))
 		w.run(w.cleaner())
 		w.expect(24*time.Hour, "one")
@@ -294,7 +294,7 @@ func TestDamagedListLeavesTheImagesAndCostsNothing(t *testing.T) {
 
 func TestLeaveRemovesOnlyStoredImages(t *testing.T) {
 	inWorld(t, func(w *world, c *Cleaner) {
-		w.pull(c, isStored(1), "one")
+		w.pull(c, storedRef(1), "one")
 		w.pull(c, "db:1", "db")
 		time.Sleep(2 * minIdle)
 		c.Leave(w.t.Context())
@@ -316,8 +316,8 @@ func TestWhichNamesAPullExplains(t *testing.T) {
 		{"nginx:1", "mirror.example/nginx@" + digest(1), false},
 		{"nginx:1@" + digest(1), "nginx@" + digest(1), true},
 		{"nginx:1@" + digest(1), "nginx:1", false},
-		{isStored(1), docker.EngineName(isStored(1)), true},
-		{isStored(1), "web:latest", false},
+		{storedRef(1), docker.EngineName(storedRef(1)), true},
+		{storedRef(1), "web:latest", false},
 	} {
 		if got := (record{Ref: c.ref}).explains(c.name); got != c.want {
 			t.Errorf("pull of %s explains %s: %v", c.ref, c.name, got)
@@ -326,7 +326,7 @@ func TestWhichNamesAPullExplains(t *testing.T) {
 }
 
 func TestLargeDiskIsNotShortByItsShare(t *testing.T) {
-	if short(3900<<30, 100<<30) || !short(3990<<30, 10<<30) || short(0, 0) {
+	if lowOnSpace(3900<<30, 100<<30) || !lowOnSpace(3990<<30, 10<<30) || lowOnSpace(0, 0) {
 		t.Error("wrong limit")
 	}
 }

@@ -12,8 +12,8 @@ import (
 const (
 	headerSize = 2
 	maxFrame   = 32 << 10
-	// lastResponse is how long a program that has stopped reading may still send.
-	lastResponse = time.Second
+	// lastResponseTimeout is how long a program that has stopped reading may still send.
+	lastResponseTimeout = time.Second
 )
 
 // relay copies between a TCP connection and a stream until both directions have ended, one has failed, or ctx ends. It
@@ -101,7 +101,7 @@ func (w *tolerantWriter) Write(p []byte) (int, error) {
 	}
 	if _, err := w.conn.Write(p); err != nil {
 		w.failed.Store(true)
-		_ = w.conn.SetReadDeadline(time.Now().Add(lastResponse))
+		_ = w.conn.SetReadDeadline(time.Now().Add(lastResponseTimeout))
 	}
 	return len(p), nil
 }
