@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file is the simulator's event loop: it advances virtual time to the next event or timer, and runs the
+// orchestrator.
+
 type scheduled struct {
 	at    time.Time
 	event Event

@@ -12,6 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file builds the details of a selected task or node, and serves the search.
+
 const (
 	// maxCandidates is how many nodes the ranking of a task lists. The others can be asked for by name.
 	maxCandidates = 30

@@ -17,6 +17,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file loads the lessons: scenarios that ask the user to predict what the cluster will do.
+
 type lessonInfo struct {
 	ID      string `json:"id"`
 	Title   string `json:"title"`

@@ -14,6 +14,8 @@ import (
 	"time"
 )
 
+// This file encodes the events of a sandbox as a shareable link, and decodes such links.
+
 // The limits of a link. Anybody can send one, so it must not cost its reader much time or memory.
 const (
 	maxLinkLength   = 8000

@@ -13,6 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file serves "What if?": it simulates a change, and shows which replicas would move.
+
 type preview struct {
 	Title     string     `json:"title"`
 	Answer    string     `json:"answer"`

@@ -12,6 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file rebuilds a sandbox from a shared link, and keeps the link current as the sandbox changes.
+
 // maxRestoreTime ends a link that is slow within its other limits.
 const maxRestoreTime = 20 * time.Second
 

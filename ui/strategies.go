@@ -18,6 +18,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file serves the editor for custom placement strategies: it runs a script, and grades it on a challenge.
+
 // challengeID is the id of a sandbox that began as a challenge.
 const challengeID = "challenge"
 

@@ -16,6 +16,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file shows the simulated load on services, and reads the form that changes it.
+
 const (
 	// maxChartPoints is about as many as a chart is wide.
 	maxChartPoints = 300

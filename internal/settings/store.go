@@ -7,6 +7,8 @@ import (
 	"strings"
 )
 
+// This file parses the setting that names the replicated store, such as a database cluster, to which a service belongs.
+
 var (
 	storeName = regexp.MustCompile(`^[a-z][a-z0-9_.-]{0,62}$`)
 	// switchWords are meant as a switch. As names, they would join unrelated services into one store.

@@ -7,6 +7,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 )
 
+// This file formats the result of a dry run as the text that the CLI prints.
+
 const (
 	nothingChanged = "Dry run: nothing was changed.\n"
 	notSettled     = "\nThe change takes more steps than a dry run simulates; the rest is not shown.\n"

@@ -19,6 +19,8 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file formats the text that "service explain" prints.
+
 // compactText has a line for each task, and says where the next replica would go.
 func (e *Explainer) compactText(svc *cluster.Service, s *Service) string {
 	var b strings.Builder

@@ -9,6 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/network/bridgeoptions"
 )
 
+// This file validates network isolation: the network none, and bridge options that overlay networks cannot enforce.
+
 // driverNone is the engine's driver of the network none. Nodes of every version know that network by it.
 const driverNone = "null"
 

@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// errorRateWarnings says why a greatest error rate has no effect.
+// errorRateWarnings says why a maximum error rate has no effect.
 func errorRateWarnings(spec swarm.ServiceSpec) []string {
 	_, set := settings.MaxErrorRateOf(spec.Labels)
 	switch _, hasLimit := errorrate.Limit(&spec); {

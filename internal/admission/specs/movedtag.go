@@ -8,6 +8,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/imagepin"
 )
 
+// This file tells the user when replicas are replaced because an image's tag now points to another digest.
+
 // labelStackImage repeats the image as the Compose file has it.
 const labelStackImage = "com.docker.stack.image"
 

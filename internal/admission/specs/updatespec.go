@@ -23,6 +23,8 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
+// This file applies an update or a rollback to a service: it sets the current and previous spec, and the update status.
+
 // ModeName returns the name that Docker's filters have for a service mode.
 func ModeName(m swarm.ServiceMode) string {
 	switch {

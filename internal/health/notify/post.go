@@ -11,6 +11,8 @@ import (
 	"time"
 )
 
+// This file delivers one alert to the webhook URL.
+
 const (
 	postTimeout = 10 * time.Second
 	maxURL      = 4096

@@ -13,6 +13,8 @@ import (
 	"unicode"
 )
 
+// This file turns a webhook's error response into a message that does not reveal the secret URL.
+
 // Of a receiver's reason, maxRead bytes are read and maxReason are shown.
 const maxRead, maxReason = 4096, 200
 

@@ -8,6 +8,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file debounces problems into alerts, and decides which alert is sent next.
+
 const (
 	// AlertDelay is how long a problem must last, or be gone, before that is reported. It outlasts an election, a restart
 	// of a daemon, and one restart of a replica.

@@ -14,6 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
+// This file finds what is wrong with a single replica, such as a crash loop or a start that takes too long.
+
 const (
 	// settleTime is how long a replica may take to start or to open its ports, and must run after a crash loop.
 	settleTime = 30 * time.Second

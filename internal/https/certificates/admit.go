@@ -13,6 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 )
 
+// This file validates the secrets with custom certificates when a service or a secret changes.
+
 // Users returns the sorted names of the services that take certificates from a secret.
 func Users(snap *cluster.Snapshot, secret string) (users []string) {
 	for svc := range snap.Services() {

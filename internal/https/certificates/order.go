@@ -17,6 +17,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
+// This file takes one ACME order through its steps: account, order, challenge and certificate download.
+
 // attempt takes an order as far as it goes. It stores the key before the order exists, and then the order's URL.
 type attempt struct {
 	*job

@@ -10,6 +10,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file is the cluster's own CA, which provides local HTTPS for private names such as shop.test.
+
 const (
 	// rootLifetime is long, because users install the root by hand.
 	rootLifetime = 30 * 365 * day

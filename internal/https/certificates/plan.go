@@ -19,6 +19,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// This file decides where each name's certificate comes from (a secret, the cluster's CA or ACME), and removes unused
+// certificates.
+
 const (
 	// A name that no service has keeps its ordered certificate and its back-off for keepUnused, so that removing and
 	// deploying a stack costs no order. No more than maxUnused names do.

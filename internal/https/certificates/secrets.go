@@ -11,6 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// This file reads custom certificates, including wildcard certificates, from secrets.
+
 // secretNames returns the names of the secrets from which a service with these labels takes certificates.
 func secretNames(snap *cluster.Snapshot, labels map[string]string) (names []string) {
 	for _, name := range settings.Items(settings.DomainCertificate.Text(labels)) {

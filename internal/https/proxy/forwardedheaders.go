@@ -10,6 +10,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/upstream"
 )
 
+// This file derives the forwarded headers, such as X-Forwarded-For. It accepts incoming ones only from trusted proxies.
+
 // originOf returns what replicas are told about a request's client, and the client's address. peer has sent the
 // request. Unless it is trusted, its own claims are removed from the headers.
 func (rs *routes) originOf(r *http.Request, peer netip.Addr, peerText string) (upstream.Origin, netip.Addr) {

@@ -15,6 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/upstream"
 )
 
+// This file applies a domain's rules to a request: redirects, the IP allowlist, basic auth, maintenance mode and the
+// error page.
+
 // deliverByRules is delivery.run for a route that has rules.
 func (d *delivery) deliverByRules(route *route, options upstream.Options) {
 	switch {

@@ -20,6 +20,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/proxy"
 )
 
+// This file runs inside the reverse proxy's process. It drops privileges, serves the inherited sockets, and takes
+// commands from the daemon over the control socket.
+
 const (
 	// processName is the first argument of a process that is a proxy. The others are the id of the binary and the
 	// numbers of sockets for HTTP and for HTTPS.

@@ -18,6 +18,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file is the daemon's handle on one reverse proxy process: it starts or finds the process, sends it commands, and
+// stops it.
+
 const (
 	self = "/proc/self/exe" // also after an upgrade has replaced the file
 	// A proxy that does not respond within timeoutTicks ticks counts as hung. A pause of the whole machine counts as

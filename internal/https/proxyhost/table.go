@@ -14,6 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/proxy"
 )
 
+// This file builds the reverse proxy's table from the routes, certificates and rules that the leader sends.
+
 // versions count the changes of a table's parts. A part with 0 is not known yet. The rules are part of the
 // certificates.
 type versions struct{ routes, certificates uint64 }

@@ -16,6 +16,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
+// This file stores and rotates the HTTP access log of each service on the node's disk.
+
 const (
 	// maxFile bounds each of the two files of a service.
 	maxFile = 10 << 20

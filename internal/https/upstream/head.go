@@ -11,6 +11,8 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
+// This file writes the head of a request (its first line and headers) for a backend, and filters hop-by-hop headers.
+
 // Origin is what a backend is told about the client, in X-Forwarded-For, X-Forwarded-Host and X-Forwarded-Proto. These
 // replace the request's own.
 type Origin struct{ For, Host, Proto string }

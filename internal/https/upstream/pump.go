@@ -5,6 +5,8 @@ import (
 	"sync"
 )
 
+// This file copies bodies between connections through pooled buffers.
+
 const (
 	smallSize = 4 << 10
 	largeSize = 64 << 10

@@ -12,6 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/imageproxy"
 )
 
+// This file selects the pulled images that image cleanup may remove from the node's engine.
+
 const (
 	// A disk is low if less than this share of it is free, and less than lowBytes. The share is the kubelet's.
 	lowPercent = 15

@@ -23,6 +23,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
 )
 
+// This file is the temporary registry on the loopback address from which the node's engine pulls stored images.
+
 const (
 	user = "miniswarm"
 	// repositories is followed by the number of a pull.

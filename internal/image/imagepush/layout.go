@@ -11,6 +11,8 @@ import (
 	oci "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
+// This file finds an image's manifests and layers in the archive of "docker save".
+
 // variant is an image for one platform.
 type variant struct {
 	platform oci.Platform

@@ -15,6 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
+// This file parses and validates an image's index, manifests and configurations.
+
 // The limits of an image. Its record must fit into the log, and its descriptions into memory.
 const (
 	maxDescription = 4 << 20

@@ -19,6 +19,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
+// This file is the managers' side of "image push": it receives blobs, replicates them to a majority of the managers,
+// and commits the image's record.
+
 const (
 	// parallelFetches is how many blobs of a push a manager fetches at a time.
 	parallelFetches = 3

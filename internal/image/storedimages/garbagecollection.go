@@ -9,6 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file has the rules of image retention: which stored images are still needed, and when the others expire.
+
 const (
 	// retainedTags is how many tags of one repository stay although nothing needs them.
 	retainedTags = 10

@@ -29,7 +29,7 @@ func meanOf(loads []Load, n int) (mean Load) {
 }
 
 // ofLimit is the highest CPU target as a share of the replicas' limit. Nearer to the limit, they are throttled at their
-// target, and the service would grow and shrink in turns.
+// target, and the service would scale up and down in turns.
 const ofLimit = 0.8
 
 // PolicyOf returns the policy by which a service is scaled: the user's, with a CPU target that its limit allows.

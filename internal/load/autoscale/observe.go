@@ -16,6 +16,8 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file turns a service's tasks and their metrics into a [Situation], the input of the autoscaler.
+
 const (
 	// warmUp is the longest time for which a new replica's CPU time counts as the cost of starting. It ends sooner,
 	// when the replica has been below its target for calmSamples in a row.

@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
+// This file has the rules that diagnose a bottleneck: memory, uneven load, full nodes, CPU throttling, a single thread,
+// or waiting. Each returns a diagnosis, and whether it applies.
+
 func unknown(text, advice string) usage.Verdict {
 	return usage.Verdict{Code: Unknown, Text: text, Advice: advice}
 }

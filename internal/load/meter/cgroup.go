@@ -8,6 +8,8 @@ import (
 	"strings"
 )
 
+// This file finds the cgroups of a process, in v1 or v2, and reads their CPU and memory counters.
+
 // unified stands for the hierarchy of version 2 where the name of a controller is expected.
 const unified = ""
 

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// scanPause is how many times as long as the scans of sockets take the pauses between them are.
+// scanPause is the pause between socket scans, as a multiple of the time that the scans take.
 const scanPause = 400
 
 // connections counts the TCP connections that clients have made to a container.

@@ -5,6 +5,8 @@ import (
 	"time"
 )
 
+// This file infers from the kernel's TCP statistics whether the client of a connection is waiting for a response.
+
 const (
 	// A request counts from slowFrom. After staleFrom, what the client sent last may have been no request, but for
 	// example the reply to a ping.

@@ -11,6 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file aggregates the counts of all reverse proxies into request rates, error rates and latencies.
+
 // ProxyReport has what the proxy of one node has counted since its last report.
 type ProxyReport struct {
 	// Span is the time that the counts cover.

@@ -9,6 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/diskspace"
 )
 
+// This file decides which retained logs are deleted when they exceed the age or size limit.
+
 const (
 	// loopPause is how long a replica must not crash before its next crash counts as a first one.
 	loopPause = time.Hour

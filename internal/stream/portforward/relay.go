@@ -9,6 +9,8 @@ import (
 	"time"
 )
 
+// This file copies data in both directions between a TCP connection and the framed stream of a forwarded port.
+
 const (
 	headerSize = 2
 	maxFrame   = 32 << 10

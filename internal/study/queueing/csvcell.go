@@ -10,6 +10,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/timetext"
 )
 
+// This file parses the times and request rates in the cells of a CSV file with a load curve.
+
 // dateOrder rewrites a match of slashed.
 type dateOrder string
 

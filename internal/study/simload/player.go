@@ -12,6 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/study/queueing"
 )
 
+// This file advances the simulated load second by second, and runs the autoscaler on the results.
+
 // After so many seconds without a change, the diagnosis is final. The autoscaler remembers failures for longer.
 const (
 	calmForDiagnosis  = 20
