@@ -205,7 +205,8 @@ func (w *World) takeFrame() Frame {
 }
 
 func (w *World) complete(f Frame) Frame {
-	f.Time, f.Snapshot, f.Managers, f.Silent, f.Mask = w.now, w.Snapshot(), slices.Clone(w.managers), w.unreachable, w.mask
+	f.Time, f.Snapshot, f.Managers = w.now, w.Snapshot(), slices.Clone(w.managers)
+	f.Silent, f.Mask = w.unreachable, w.mask
 	f.Traffic, f.Scorer = w.traffic, w.scorer
 	return f
 }

@@ -19,8 +19,8 @@
 //  2. Package upstream sends the request and passes the response on. "miniswarm lb --http" uses it too.
 //  3. The proxy's counts go back through proxyhost to the agent, and join the samples of internal/load.
 //
-// A domain's rules, such as basic auth, the IP allowlist, redirects and maintenance mode, are labels too. Package rules
-// reads them on the leader, and they travel with the certificates. The proxy applies them (rules.go), with package
-// htpasswd for basic auth and package requestlog for the HTTP access log. Package restriction keeps deploy keys and
-// automatic rollbacks from weakening what an administrator has set.
+// A domain's rules, such as basic auth, the IP allowlist, redirects and the error page for maintenance mode, are labels
+// too. Package rules reads them on the leader, and they travel with the certificates. The proxy applies them
+// (rules.go), with package htpasswd for basic auth and package requestlog for the HTTP access log. Package restriction
+// keeps deploy keys and automatic rollbacks from weakening what an administrator has set.
 package https

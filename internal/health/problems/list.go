@@ -48,8 +48,8 @@ func Stored(snap *cluster.Snapshot, managers []simulate.Manager, now time.Time) 
 	if snap.Len(cluster.KindVolume) > 0 {
 		volumes = volumelist.Of(snap, now)
 	}
-	return List(leader, Nodes(snap), unreachable, Services(snap, now), MissingVolumes(snap, volumes), StaleCopies(volumes),
-		Backup(snap, false, now))
+	return List(leader, Nodes(snap), unreachable, Services(snap, now), MissingVolumes(snap, volumes),
+		StaleCopies(volumes), Backup(snap, false, now))
 }
 
 // Shortage returns the finding about something that has run out. It is a note, because a peak is not a failure.

@@ -93,7 +93,7 @@ func describeOrdering(
 		next = time.Time{}
 	}
 	switch {
-	case o.Failure.Code == codeRefused && isPrecheckProblem(c.Problem): // the leader knows the cause, and the CA confirms it
+	case o.Failure.Code == codeRefused && isPrecheckProblem(c.Problem): // the CA confirms the precheck
 		p = c.Problem
 		p.Says += "; " + o.Failure.Says
 		return p, true, next

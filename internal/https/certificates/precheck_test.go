@@ -28,7 +28,8 @@ func TestMessagesAboutAnUnreachableAddress(t *testing.T) {
 		n := *w.Snapshot().Node("n")
 		n.Status.Addr, n.Status.State = c.node, c.state
 		w.commit(cluster.UpdateOf(&n))
-		got := precheckResult{unreachable: []netip.Addr{netip.MustParseAddr(c.record)}}.precheckProblem(w.Snapshot(), "shop.example")
+		result := precheckResult{unreachable: []netip.Addr{netip.MustParseAddr(c.record)}}
+		got := result.precheckProblem(w.Snapshot(), "shop.example")
 		if got.Code != c.code || !strings.Contains(got.Cure, c.hint) {
 			t.Errorf("%+v: got %+v", c, got)
 		}

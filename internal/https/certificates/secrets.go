@@ -42,7 +42,9 @@ func (c secretCache) read(v contentversions.Version) customCertificate {
 }
 
 // choose returns the certificate for a name that lasts longest. If the secrets have none, it says why.
-func (c secretCache) choose(snap *cluster.Snapshot, secrets []string, name string, now time.Time) (customCertificate, problem) {
+func (c secretCache) choose(
+	snap *cluster.Snapshot, secrets []string, name string, now time.Time,
+) (customCertificate, problem) {
 	var best customCertificate
 	var broken, uncovered problem
 	for _, secret := range secrets {

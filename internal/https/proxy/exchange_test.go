@@ -71,17 +71,17 @@ func TestWhichRequestsWithoutAResponseAreErrors(t *testing.T) {
 	for name, c := range map[string]struct {
 		before, meanwhile string // what the old and the new replica have responded
 		path, accept      string
-		retryTimeout      time.Duration
+		timeout           time.Duration
 		errors            int
 	}{
-		"it was answered before":        {before: "/", path: "/", retryTimeout: 3 * time.Second, errors: 1},
-		"only one path hangs":           {before: "/", meanwhile: "/ok", path: "/", retryTimeout: 3 * time.Second, errors: 1},
-		"nothing is answered":           {path: "/", retryTimeout: 3 * time.Second, errors: 1},
-		"the visitor leaves quickly":    {before: "/", path: "/", retryTimeout: time.Second},
-		"a long poll":                   {before: poll, path: poll, retryTimeout: 20 * time.Second},
-		"a long poll with a new target": {before: poll, path: "/?n=2", retryTimeout: 20 * time.Second},
-		"a long poll without any end":   {meanwhile: "/ok", path: "/poll", retryTimeout: time.Hour},
-		"a silent event stream":         {before: "/", path: "/", accept: "text/event-stream", retryTimeout: time.Hour},
+		"it was answered before":        {before: "/", path: "/", timeout: 3 * time.Second, errors: 1},
+		"only one path hangs":           {before: "/", meanwhile: "/ok", path: "/", timeout: 3 * time.Second, errors: 1},
+		"nothing is answered":           {path: "/", timeout: 3 * time.Second, errors: 1},
+		"the visitor leaves quickly":    {before: "/", path: "/", timeout: time.Second},
+		"a long poll":                   {before: poll, path: poll, timeout: 20 * time.Second},
+		"a long poll with a new target": {before: poll, path: "/?n=2", timeout: 20 * time.Second},
+		"a long poll without any end":   {meanwhile: "/ok", path: "/poll", timeout: time.Hour},
+		"a silent event stream":         {before: "/", path: "/", accept: "text/event-stream", timeout: time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, r *rig) {
@@ -98,10 +98,10 @@ func TestWhichRequestsWithoutAResponseAreErrors(t *testing.T) {
 				r.TakeCounts()
 				req := newRequest("GET", c.path, nil)
 				req.Header.Set("Accept", c.accept)
-				ended := later(func() string { return client.within(c.retryTimeout, req) })
+				ended := later(func() string { return client.within(c.timeout, req) })
 				requests := 1
 				if c.meanwhile != "" {
-					time.Sleep(c.retryTimeout - time.Second)
+					time.Sleep(c.timeout - time.Second)
 					expect(t, client.get(c.meanwhile), "200")
 					requests++
 				}

@@ -118,9 +118,9 @@ func LastOwner(snap *cluster.Snapshot, stack string, d cluster.Domain) (then *sw
 
 // lostRestrictions says which new routes of a spec had this restriction in the service that last served them. old has
 // the labels before.
-func lostRestrictions(snap *cluster.Snapshot, spec swarm.ServiceSpec, old map[string]string, restriction *settings.Setting) (
-	texts []string,
-) {
+func lostRestrictions(
+	snap *cluster.Snapshot, spec swarm.ServiceSpec, old map[string]string, restriction *settings.Setting,
+) (texts []string) {
 	for _, d := range domain.Of(&spec) {
 		if slices.ContainsFunc(domain.InLabels(old), d.SameRoute) {
 			continue

@@ -1,4 +1,4 @@
-// Package rules is the leader's side of the options of domains, such as basic auth, IP allowlists, maintenance mode and
+// Package rules is the leader's side of the options of domains, such as basic auth, IP allowlists, compression and
 // error pages. It turns a service's labels, secret and config into rules for the reverse proxies (rules.go), and
 // rejects or warns about changes (admit.go, restrictions.go). It has no state.
 package rules

@@ -340,17 +340,17 @@ func TestBottlenecksWithRequests(t *testing.T) {
 
 func TestANewReplicaDoesNotHideItsErrors(t *testing.T) {
 	now, k := time.Unix(1e9, 0), usage.Known
-	old, justStarted, node := Replica{NodeID: "n"}, Replica{NodeID: "n", Started: now.Add(-2 * time.Second)}, Node{}
+	old, young, node := Replica{NodeID: "n"}, Replica{NodeID: "n", Started: now.Add(-2 * time.Second)}, Node{}
 	for age := 9 * time.Second; age >= 0; age -= time.Second {
 		at := now.Add(-age)
 		node.Samples = append(node.Samples, usage.Point[usage.Node]{Time: at, Use: usage.Node{CPUs: k(2), Busy: k(0.1)}})
 		p := usage.Point[usage.Replica]{Time: at, Use: usage.Replica{CPU: k(0.03), Requests: k(6), Errors: k(0)}}
-		if old.Samples = append(old.Samples, p); at.After(justStarted.Started) {
+		if old.Samples = append(old.Samples, p); at.After(young.Started) {
 			p.Use.Errors = k(6)
-			justStarted.Samples = append(justStarted.Samples, p)
+			young.Samples = append(young.Samples, p)
 		}
 	}
-	v := Latest(Input{Now: now, Period: time.Second, Replicas: []Replica{old, justStarted}, Nodes: map[string]Node{"n": node}})
+	v := Latest(Input{Now: now, Period: time.Second, Replicas: []Replica{old, young}, Nodes: map[string]Node{"n": node}})
 	if v.Code != Unknown || !strings.Contains(v.Text, "50% errors") {
 		t.Errorf("%s: %s", v.Code, v.Text)
 	}

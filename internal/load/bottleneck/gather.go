@@ -82,7 +82,9 @@ func hasFreeCPU(samples []usage.Point[usage.Node]) bool {
 }
 
 // nodesWithFreeCPU returns some nodes that have free CPU capacity and meet the service's constraints.
-func nodesWithFreeCPU(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, after time.Time) (names []string) {
+func nodesWithFreeCPU(
+	h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, after time.Time,
+) (names []string) {
 	var constraints []scheduler.Constraint
 	if p := svc.Spec.TaskTemplate.Placement; p != nil {
 		constraints, _ = scheduler.ParseConstraints(p.Constraints) // the scheduler, too, ignores what does not parse

@@ -43,7 +43,7 @@ func (f *metrics) unseen() (usage.Verdict, bool) {
 
 // unloaded reports whether no more arrives than health checks, or a person who tries the service out.
 func (f *metrics) unloaded() bool {
-	_, most := f.replicasWhere(func(r replica) bool { return r.NewConnections.Or(0) <= ProbeRate })
+	_, most := f.where(func(r replica) bool { return r.NewConnections.Or(0) <= ProbeRate })
 	return most && f.total.Clients().Or(0) < 0.5 && f.total.Requests.Or(0) <= ProbeRate
 }
 

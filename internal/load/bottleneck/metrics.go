@@ -92,8 +92,8 @@ func (in *Input) metrics(end time.Time) *metrics {
 	return f
 }
 
-// replicasWhere returns the replicas that satisfy a predicate, and whether they are at least half of all.
-func (f *metrics) replicasWhere(is func(replica) bool) (found []replica, most bool) {
+// where returns the replicas that satisfy a predicate, and whether they are at least half of all.
+func (f *metrics) where(is func(replica) bool) (found []replica, most bool) {
 	for _, r := range f.replicas {
 		if is(r) {
 			found = append(found, r)

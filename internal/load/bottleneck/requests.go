@@ -27,7 +27,7 @@ func (f *metrics) requestsWait() (usage.Verdict, bool) {
 	// Requests that end together after a long wait bring more time than the window has, so only the open ones count.
 	work := max(min(byTime, open), unanswered)
 	use := f.use()
-	_, quiet := f.replicasWhere(replica.quiet)
+	_, quiet := f.where(replica.quiet)
 	switch slow := max(byTime, unanswered) >= slowFrom*ended; {
 	case slow && quiet && work >= 3:
 		return usage.Verdict{

@@ -71,7 +71,7 @@ func (f *metrics) memory() (usage.Verdict, bool) {
 	}
 	// The mean of memory that grows lags behind.
 	memoryOf := func(r replica) float64 { return max(r.Memory.Or(0), r.latest().Memory.Or(0)) }
-	at, _ := f.replicasWhere(func(r replica) bool {
+	at, _ := f.where(func(r replica) bool {
 		return r.AtMemoryLimit() || r.latest().AtMemoryLimit() || r.MemoryLimit.Or(0) > 0 && kills(r)
 	})
 	if len(at) == 0 {
@@ -88,7 +88,7 @@ func (f *metrics) memory() (usage.Verdict, bool) {
 func (f *metrics) uneven() (usage.Verdict, bool) {
 	top := slices.MaxFunc(f.replicas, func(a, b replica) int { return cmp.Compare(a.cpu, b.cpu) })
 	open := top.Clients().Or(0)
-	unused, _ := f.replicasWhere(func(r replica) bool {
+	unused, _ := f.where(func(r replica) bool {
 		return r.cpu <= top.cpu/3 && r.Clients().Or(open) <= open/10 && r.NewConnections.Or(0) <= ProbeRate &&
 			r.Requests.Or(0) <= top.Requests.Or(0)/10
 	})
@@ -113,11 +113,11 @@ func connections(n float64) string { return plural.Count(int(math.Round(n)), "op
 const targetUtilization = 0.7
 
 func (f *metrics) nodesFull() (usage.Verdict, bool) {
-	starved, most := f.replicasWhere(replica.starved)
-	if _, single := f.replicasWhere(replica.onOneCore); !most || len(f.freeNodes) > 0 && single {
+	starved, most := f.where(replica.starved)
+	if _, single := f.where(replica.onOneCore); !most || len(f.freeNodes) > 0 && single {
 		return usage.Verdict{}, false
 	}
-	if _, limited := f.replicasWhere(replica.atLimit); limited && len(f.freeNodes) > 0 {
+	if _, limited := f.where(replica.atLimit); limited && len(f.freeNodes) > 0 {
 		return usage.Verdict{}, false
 	}
 	var capacity, busy, steal, own float64
@@ -151,7 +151,7 @@ func (f *metrics) nodesFull() (usage.Verdict, bool) {
 }
 
 func (f *metrics) throttled() (usage.Verdict, bool) {
-	at, most := f.replicasWhere(replica.atLimit)
+	at, most := f.where(replica.atLimit)
 	if !most {
 		return usage.Verdict{}, false
 	}
@@ -161,7 +161,7 @@ func (f *metrics) throttled() (usage.Verdict, bool) {
 		text += fmt.Sprintf(", throttled in %.0f%% of periods",
 			100*mean(at, func(r replica) float64 { return r.Throttled.Or(0) }))
 	}
-	if _, crowded := f.replicasWhere(func(r replica) bool { return full(r.node.Node) }); crowded && len(f.freeNodes) == 0 {
+	if _, crowded := f.where(func(r replica) bool { return full(r.node.Node) }); crowded && len(f.freeNodes) == 0 {
 		text += ", on nodes saturated by other workloads"
 	}
 	advice := f.unlessVolume("raise it with --limit-cpu, or add replicas", "raise it with --limit-cpu")
@@ -177,7 +177,7 @@ func (f *metrics) unlessVolume(advice, other string) string {
 }
 
 func (f *metrics) singleThreaded() (usage.Verdict, bool) {
-	at, most := f.replicasWhere(replica.onOneCore)
+	at, most := f.where(replica.onOneCore)
 	if !most {
 		return usage.Verdict{}, false
 	}
@@ -191,19 +191,19 @@ func (f *metrics) singleThreaded() (usage.Verdict, bool) {
 // unclear finds the services that fit no rule, and of which it is not sure that they keep up.
 func (f *metrics) unclear() (usage.Verdict, bool) {
 	const look = "check the nodes with 'miniswarm top'"
-	if some, _ := f.replicasWhere(func(r replica) bool { return r.starved() || r.atLimit() || r.onOneCore() }); len(some) > 0 {
+	if some, _ := f.where(func(r replica) bool { return r.starved() || r.atLimit() || r.onOneCore() }); len(some) > 0 {
 		return unknown(fmt.Sprintf("%s more CPU time, and the others do not", f.subject(some, "need")), look), true
 	}
-	if held, most := f.replicasWhere(replica.waitsForCPU); most {
+	if held, most := f.where(replica.waitsForCPU); most {
 		return unknown(fmt.Sprintf("%s for a CPU %.0f%% of the time, although some CPUs are idle",
 			f.subject(held, "wait"), 100*mean(held, func(r replica) float64 { return r.Waiting.Or(0) })), look), true
 	}
-	workers, most := f.replicasWhere(func(r replica) bool { return r.cpu > 1.5 && math.Abs(r.cpu-math.Round(r.cpu)) < 0.15 })
+	workers, most := f.where(func(r replica) bool { return r.cpu > 1.5 && math.Abs(r.cpu-math.Round(r.cpu)) < 0.15 })
 	if most {
 		return unknown(fmt.Sprintf("%s %.2f cores", f.subject(workers, "use"), mean(workers, cpuOf)),
 			"if that is the number of its worker processes, add workers or replicas"), true
 	}
-	crowded, most := f.replicasWhere(func(r replica) bool { return full(r.node.Node) && !r.Waiting.Known() && r.cpu >= 0.25 })
+	crowded, most := f.where(func(r replica) bool { return full(r.node.Node) && !r.Waiting.Known() && r.cpu >= 0.25 })
 	if most {
 		return unknown(fmt.Sprintf("%s %.2f cores on a full node whose kernel does not report CPU pressure",
 			f.subject(crowded, "use"), mean(crowded, cpuOf)), look), true
@@ -221,7 +221,7 @@ func (r replica) quiet() bool { return r.cpu < 0.5*min(cmp.Or(r.CPULimit.Or(0), 
 // waiting needs requests without a response. If the nodes do not tell which connections have one, it needs connections
 // that keep arriving: open ones alone may be a pool that nobody uses.
 func (f *metrics) waiting() (usage.Verdict, bool) {
-	_, quiet := f.replicasWhere(replica.quiet)
+	_, quiet := f.where(replica.quiet)
 	open, arriving := f.total.OpenConnections.Or(0), f.total.NewConnections.Or(0)
 	work, told := f.total.Unanswered.Get()
 	what, least := fmt.Sprintf("%.0f of %s await a response", work, connections(open)), 3.0
@@ -233,7 +233,7 @@ func (f *metrics) waiting() (usage.Verdict, bool) {
 	}
 	text := fmt.Sprintf("%s only %.2f cores, but work is queuing up: %s", f.subject(f.replicas, "use"),
 		mean(f.replicas, cpuOf), what)
-	_, steady := f.replicasWhere(replica.keepsGettingConnections)
+	_, steady := f.where(replica.keepsGettingConnections)
 	steady = steady && arriving >= 2
 	// By Little's law, this is how long a connection waits. One that lasts much longer is kept for later use.
 	switch seconds := work / arriving; {
@@ -261,7 +261,7 @@ func (r replica) keepsGettingConnections() bool {
 
 // openRises reports whether most replicas get more open connections with most samples.
 func (f *metrics) openRises() bool {
-	_, most := f.replicasWhere(func(r replica) bool {
+	_, most := f.where(func(r replica) bool {
 		rises := 0
 		for i, p := range r.samples[1:] {
 			if p.Use.OpenConnections.Or(0) > r.samples[i].Use.OpenConnections.Or(0) {
