@@ -165,8 +165,8 @@ func TestOtherReceiversKeepTheirJSON(t *testing.T) {
 		"https://ntfy.sh/topic#json", "https://discord.com/api/webhooks/1/x/slack", "https://hooks.slack.com/triggers/x",
 		"https://example.test/chat.googleapis.com/", "https://chat.googleapis.com.example.test/",
 	} {
-		if webhookFormat := Form(address); webhookFormat != "json" {
-			t.Errorf("%s has the form %s", address, webhookFormat)
+		if format := Form(address); format != "json" {
+			t.Errorf("%s has the form %s", address, format)
 		}
 	}
 }
