@@ -64,7 +64,7 @@ site: ## Build the sandbox, lessons and manual as a static site in out/site (SOU
 
 test: ## Run the unit tests, samples of the slow tests, and a smoke test on three engines (needs root; installs dependencies)
 	scripts/setup.sh test
-	$(TESTRUN) -steps 2 "go test ./..." "go -C scheduler/swarmkit test -parallel 100 ." "MINISWARM_LAB=1 $(LAB_TEST) ./test/e2e -run ^TestStory$$"
+	$(TESTRUN) -steps 2 "go test ./..." "go -C scheduler/swarmkit test -parallel 100 ." "MINISWARM_LAB=1 $(LAB_TEST) ./test/e2e -run ^TestSmoke$$"
 
 # Labs have the machine to themselves. Beside them the simulator would starve their daemons, and Chromium would give up
 # its requests whenever a lab adds an address to the machine.
@@ -113,7 +113,7 @@ apps: SHELL = /bin/bash -o pipefail
 apps: ## Run the lifecycle tests of examples/apps, or of APP=name; PUBLIC_IMAGES=1 uses the public images (needs root and micromamba)
 	scripts/setup.sh test-gate
 	@mkdir -p out && echo "out/apps.log gets every command and its output."
-	$(ON_ENGINE) MINISWARM_APPS=$(or $(APP),all) $(LAB_TEST) -timeout 120m -parallel 4 -v ./test/e2e -run '^TestWeek$$' | \
+	$(ON_ENGINE) MINISWARM_APPS=$(or $(APP),all) $(LAB_TEST) -timeout 120m -parallel 4 -v ./test/e2e -run '^TestLifecycle$$' | \
 		tee out/apps.log | grep --line-buffered -E '^(\| |ok|FAIL|panic| *--- FAIL)|no application'
 
 oracle: ## Compare with Docker Swarm, Docker Compose and swarmkit's scheduler (needs root; installs dependencies)

@@ -16,6 +16,6 @@
 //  3. The network gets a subnet that hides no node's range (orchestrator/internal/alloc/subnets.go) and is stored.
 //  4. The dispatcher sends the network to the nodes with the routing table (manager/dispatcher/meshtable.go).
 //  5. A node makes the table the input of its mesh (agent/internal/dataplane/planinput.go). The engine makes the
-//     bridge (agent/docker/bridgenetworks.go), and ingress/mesh.go writes devices, routes and rules.
+//     bridge (agent/docker/internal/bridges), and ingress/mesh.go writes devices, routes and rules.
 //  6. Containers query the node's DNS server (agent/docker/containerdns.go, ingress/names).
 package network

@@ -9,7 +9,7 @@
 //  2. orchestrator/update.go replaces the tasks, and orchestrator/updatefailure.go pauses or rolls back.
 //  3. readiness says what a new replica must do: meet the baseline that manager/dispatcher/baselines.go has observed.
 //     The dispatcher sends that to the node, and agent/docker/readiness.go checks it.
-//  4. errorrate compares the responses of new and old replicas. manager/updatejudge.go stores the result.
+//  4. errorrate compares the responses of new and old replicas. manager/errorrate.go stores the result.
 //  5. On the leader, outcome says whether the rollout has succeeded or failed, both to the waiting command
 //     (cmd/miniswarm/internal/converge) and to the history of a stack (internal/stack/releases).
 //

@@ -2,7 +2,7 @@
 // They show the cluster's decisions without changing a cluster. It has no code of its own. Its packages build on
 // package simulate, which runs the real orchestrator and scheduler in virtual time.
 //
-// "miniswarm simulate FILE" (cmd/miniswarm/simulate.go) takes this path:
+// "miniswarm simulate FILE" (cmd/miniswarm/internal/simulation/simulate.go) takes this path:
 //
 //  1. Package scenario reads the file (scenario.go, decode.go), and makes a world with its nodes and its stack.
 //  2. Package leaderwork gives the world's leaders their work beside the planner: schedules, automatic rebalancing, and
@@ -16,7 +16,7 @@
 // Package strategy runs a script that ranks the nodes in such a world, and package comparison plays scenarios with
 // several strategies and seeds.
 //
-// "miniswarm record" (cmd/miniswarm/record.go) is the way from a real cluster to the disk. The leader streams its
+// "miniswarm record" (record.go, beside simulate.go) leads from a real cluster to the disk. The leader streams its
 // frames (manager/engineapi/framestream.go). Package recording masks what is private (mask.go), writes and reads the
 // frames (writer.go, reader.go), and checks that this program decides as the leader did (replay.go).
 //

@@ -29,7 +29,7 @@ const appsVariable = "MINISWARM_APPS"
 const appLimit = 5 * time.Minute
 
 // Every application of examples/apps goes through lifecycleSteps on three managers of its own, and through its good
-// release under Docker Compose. The test prints the tables of docs/applications.md.
+// release under Docker Compose. The test prints the results that docs/applications.md summarizes.
 func TestLifecycle(t *testing.T) {
 	var rows []lifecycleRow
 	t.Cleanup(func() { printLifecycleTables(rows) })

@@ -18,7 +18,7 @@ type lifecycleRow struct {
 	compose *stepCells // of the release
 }
 
-// printLifecycleTables prints the measured tables of docs/applications.md, in that page's order and format.
+// printLifecycleTables prints each application's results, which docs/applications.md summarizes.
 func printLifecycleTables(rows []lifecycleRow) {
 	var steps []string
 	for _, step := range lifecycleSteps {

@@ -15,10 +15,10 @@ func TestGlossaryHasStatesAndVerdicts(t *testing.T) {
 		{"Outcomes of releases", "internal/api/releases.go", "cluster.ReleaseState"},
 		{"States of volumes", "internal/volume/volumelist/list.go", "State|Doubt"},
 		{"States of domains", "internal/api/domains.go", "DomainState"},
-		{"Verdicts", "internal/load/bottleneck/verdict.go", ""},
+		{"Verdicts", "internal/load/bottleneck/bottleneck.go", ""},
 		{"Decisions of the autoscaler", "internal/load/autoscale/decide.go", "Code"},
 		{"Findings and results", "internal/health/problems/finding.go", "Level"},
-		{"Findings and results", "cluster/accessentry.go", "AccessResult"},
+		{"Findings and results", "cluster/auditlog.go", "AccessResult"},
 	} {
 		_, section, _ := strings.Cut(glossary, "\n### "+kind.section+"\n")
 		section, _, _ = strings.Cut(section, "\n#")

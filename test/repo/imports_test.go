@@ -30,7 +30,7 @@ var layers = [][]string{
 // forbidden has the imports that the layers would allow: the first of a pair does not import the second.
 var forbidden = [][2]string{
 	{"manager", "agent"}, {"agent", "manager"}, // they talk only through cluster/protocol
-	{"internal", "raftstore"}, // a room gets a snapshot, or an interface with what it needs of the store
+	{"internal", "raftstore"}, // a subsystem gets a snapshot, or an interface with what it needs of the store
 	{"lab", "node"},           // the lab runs the binary, of any release
 }
 
@@ -132,7 +132,7 @@ func TestImportsGoDown(t *testing.T) {
 	for _, p := range packages(t) {
 		layer, name := layerOf(p.ImportPath)
 		if name == "" {
-			t.Errorf("%s is in no layer: a new package belongs into a room below internal/", p.ImportPath)
+			t.Errorf("%s is in no layer: a new package belongs in a subsystem below internal/", p.ImportPath)
 			continue
 		}
 		for _, imp := range p.Imports {

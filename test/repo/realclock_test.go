@@ -15,7 +15,7 @@ import (
 // mayTimeOnTheRealClock has files of `make test-all` whose comparisons no slow machine can fail: they are lower bounds,
 // end a hang, or concern a certificate. None of their tests is in the gate.
 var mayTimeOnTheRealClock = []string{
-	"test/e2e/externalca_test.go", "test/e2e/faults_disk_test.go", "test/e2e/load_test.go", "test/e2e/verdict_test.go",
+	"test/e2e/externalca_test.go", "test/e2e/faults_disk_test.go", "test/e2e/load_test.go", "test/e2e/bottleneck_test.go",
 }
 
 // A test that compares a duration on the real clock fails on a slow machine. Logging one is harmless.

@@ -1,7 +1,7 @@
 // Command testrun runs several `go test` commands and ends with a summary: which test failed, what it said, and the
 // command that runs it again.
 //
-//	testrun [-steps 2] 'go test ./...' 'MINISWARM_LAB=1 go test ./test/e2e -run ^TestStory$'
+//	testrun [-steps 2] 'go test ./...' 'MINISWARM_LAB=1 go test ./test/e2e -run ^TestSmoke$'
 //
 // Each argument is one step: environment variables and a go test command, separated by blanks. -steps is how many of
 // them run at the same time. The argument "wait" lets all earlier steps end first. A failed step does not stop the
