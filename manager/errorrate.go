@@ -17,12 +17,12 @@ func evaluateErrorRates(
 	snap *cluster.Snapshot, readUsage func(func(*usage.History)) bool, now time.Time,
 ) (changed []*cluster.Service) {
 	for svc := range snap.Services() {
-		if !errorrate.Judging(&svc.Service) {
+		if !errorrate.IsEvaluated(&svc.Service) {
 			continue
 		}
 		var tallies map[uint64][]usage.Tally
 		readUsage(func(h *usage.History) { tallies = h.Tallies(svc.ID) })
-		if j := errorrate.Judge(snap, svc, tallies, now); j.Result != "" {
+		if j := errorrate.Evaluate(snap, svc, tallies, now); j.Result != "" {
 			changed = append(changed, withErrorRateResult(snap, svc, j))
 		}
 	}
@@ -30,7 +30,7 @@ func evaluateErrorRates(
 }
 
 // withErrorRateResult returns a copy of the service whose update status records j. A failure in j fails the update.
-func withErrorRateResult(snap *cluster.Snapshot, svc *cluster.Service, j errorrate.Judgement) *cluster.Service {
+func withErrorRateResult(snap *cluster.Snapshot, svc *cluster.Service, j errorrate.Evaluation) *cluster.Service {
 	next := new(*svc)
 	if j.Failure != "" {
 		next = orchestrator.FailUpdate(snap, svc, j.Failure)

@@ -12,12 +12,13 @@ import (
 )
 
 func TestErrorRateResultIsStoredInAFieldFromItsLevelOn(t *testing.T) {
-	for level, why := range map[cluster.FeatureLevel]string{2: statuscode.AnswersWorse.Text("all fail"), 3: "reworded"} {
+	reasons := map[cluster.FeatureLevel]string{2: statuscode.ErrorRateExceeded.Text("all fail"), 3: "reworded"}
+	for level, why := range reasons {
 		state, c, svc := cluster.NewState(), &cluster.Cluster{FeatureLevel: level}, &cluster.Service{}
 		c.ID, c.Spec.Name = "c", cluster.ClusterName
 		state.Restore(c)
 		svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: new(time.Now())}
-		next := withErrorRateResult(state.Snapshot(), svc, errorrate.Judgement{Result: cluster.ErrorRateWorse, Failure: why})
+		next := withErrorRateResult(state.Snapshot(), svc, errorrate.Evaluation{Result: cluster.ErrorRateWorse, Failure: why})
 		if !errorrate.Failed(next) || next.UpdateStatus.Message != "update paused "+why ||
 			(next.UpdateDetails != nil) != (level == 3) {
 			t.Errorf("level %d: the update is %+v with %+v", level, next.UpdateStatus, next.UpdateDetails)

@@ -118,7 +118,7 @@ func (m *Manager) lead(ctx context.Context, former dispatcher.Former) error {
 	g.Go(func() error { return m.transfers.Run(ctx) })
 	g.Go(func() error { m.keepCertificates(ctx, d); return nil })
 	if m.cfg.Images != nil {
-		g.Go(func() error { m.cfg.Images.Lead(ctx); return nil })
+		g.Go(func() error { m.cfg.Images.RunLeader(ctx); return nil })
 	}
 	return g.Wait()
 }

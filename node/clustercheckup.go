@@ -88,7 +88,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		return strings.Compare(a.Hostname+a.NodeID, b.Hostname+b.NodeID)
 	})
 	volumes := volumelist.Of(snap, time.Now())
-	volumes.Complete(ctx, lm.manager.Dial, volumereport.Question{})
+	volumes.Complete(ctx, lm.manager.Dial, volumereport.Query{})
 	now := time.Now()
 	standing, _ := lm.problemCollector.findings(snap, volumes, now)
 	c.Findings = slices.Concat(

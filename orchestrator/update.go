@@ -344,7 +344,7 @@ func completeUpdate(tx *draft, s *service) {
 		if details.RolledBack {
 			status.Message += ": " + s.obj.UpdateStatus.Message
 		}
-	} else if errorrate.Judging(&s.obj.Service) {
+	} else if errorrate.IsEvaluated(&s.obj.Service) {
 		details.ErrorRate = cmp.Or(details.ErrorRate, cluster.ErrorRateUnjudged) // no leader may have evaluated it
 		status.Message += "; " + statuscode.NoteOn(details.ErrorRate)
 	} else {

@@ -136,7 +136,7 @@ func (c *change) readServiceChange(f form, snap *cluster.Snapshot) error {
 		c.editService = func(spec *swarm.ServiceSpec) {
 			spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &replicas}
 		}
-		return cmp.Or(err, autoscale.CheckByHand(&s.Spec, int(replicas)))
+		return cmp.Or(err, autoscale.CheckManualScaling(&s.Spec, int(replicas)))
 	case "update":
 		if s.Spec.TaskTemplate.ContainerSpec == nil {
 			return fmt.Errorf("service %s runs no containers, so it has no image; choose another service", s.Spec.Name)

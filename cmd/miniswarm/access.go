@@ -144,7 +144,7 @@ func createGrant(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 	if err != nil {
 		return err
 	}
-	var a api.GrantAnswer
+	var a api.GrantResponse
 	if err := json.Unmarshal(body, &a); err != nil {
 		return daemonclient.AdviseVersions(fmt.Errorf("cannot read the daemon's response: %w", err))
 	}
@@ -168,7 +168,7 @@ func createGrant(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 
 // serveCommand returns the forced command for a key's line in authorized_keys. It depends neither on PATH nor on
 // environment variables.
-func serveCommand(a api.GrantAnswer) string {
+func serveCommand(a api.GrantResponse) string {
 	command := clikit.ShellWord(cmp.Or(a.Program, "/usr/bin/miniswarm")) + " access serve " + a.Grant.Name
 	if a.Socket != "" && "unix://"+a.Socket != daemonclient.DefaultHost {
 		command += " --socket " + clikit.ShellWord(a.Socket)

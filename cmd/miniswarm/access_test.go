@@ -16,7 +16,7 @@ func TestTheForcedCommandNamesProgramAndSocket(t *testing.T) {
 
 		"/srv/a b.sock": "'/my bin/miniswarm' access serve ci --socket '/srv/a b.sock'",
 	} {
-		response := api.GrantAnswer{Grant: cluster.Grant{Name: "ci"}, Program: "/my bin/miniswarm", Socket: socket}
+		response := api.GrantResponse{Grant: cluster.Grant{Name: "ci"}, Program: "/my bin/miniswarm", Socket: socket}
 		if got := serveCommand(response); got != want {
 			t.Errorf("%s:\n got %s\nwant %s", socket, got, want)
 		}

@@ -37,7 +37,7 @@ func printAuditLog(e *cmdenv.Env, c *cli.Context, cl *client.Client) error {
 	if c.NArg() > 0 {
 		return clikit.UsageError("miniswarm access log takes no argument; choose a grant or login with --who NAME")
 	}
-	log, err := daemonclient.Read[api.AccessLogAnswer](c.Context, cl, api.AccessLog, nil)
+	log, err := daemonclient.Read[api.AuditLogResponse](c.Context, cl, api.AuditLog, nil)
 	if err != nil {
 		return err
 	}

@@ -63,7 +63,7 @@ func (f *fakeDaemon) check(*http.Request) (any, error) {
 	if !f.newLeader {
 		return nil, refusal{http.StatusNotFound, "page not found"}
 	}
-	return api.CheckAnswer{FeatureLevel: cluster.CurrentFeatureLevel}, nil
+	return api.CheckResponse{FeatureLevel: cluster.CurrentFeatureLevel}, nil
 }
 
 // dialSocket connects to a unix socket whatever is asked for.

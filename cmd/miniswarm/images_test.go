@@ -85,7 +85,7 @@ func (p *project) response(r *http.Request) (any, int) {
 	case strings.HasSuffix(r.URL.Path, "/commit"):
 		var req api.CommitRequest
 		_ = json.NewDecoder(r.Body).Decode(&req)
-		response := api.CommitAnswer{Image: api.Image{
+		response := api.CommitResponse{Image: api.Image{
 			ID: req.Root.Digest, Names: req.Names, Pushed: time.Now(), Platforms: make([]swarm.Platform, 1),
 		}}
 		for _, name := range req.Names {

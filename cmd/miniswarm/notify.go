@@ -71,7 +71,7 @@ func updateNotify(e *cmdenv.Env, c *cli.Context, cl client.APIClient, url string
 		}
 	}
 	if c.Bool("notify-test") {
-		a, err := daemonclient.Read[api.NotifyAnswer](c.Context, cl, api.NotifyTest, nil)
+		a, err := daemonclient.Read[api.NotifyResponse](c.Context, cl, api.NotifyTest, nil)
 		if err != nil {
 			return cmdenv.WithAdvice(err, c)
 		}

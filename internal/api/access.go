@@ -5,7 +5,7 @@ import "github.com/miniswarm/miniswarm/cluster"
 // The routes of keys with restricted access.
 const (
 	Grants      Route = "GET /miniswarm/access/grants"           // []cluster.Grant
-	CreateGrant Route = "POST /miniswarm/access/grants"          // GrantRequest; GrantAnswer
+	CreateGrant Route = "POST /miniswarm/access/grants"          // GrantRequest; GrantResponse
 	RemoveGrant Route = "DELETE /miniswarm/access/grants/{name}" // only a status
 	// StackAccess responds with 403 if a key may not deploy the stack, or with ?remove=true not remove all its
 	// services.
@@ -30,8 +30,8 @@ type GrantRequest struct {
 	Replace bool `json:",omitempty"`
 }
 
-// GrantAnswer has the stored grant, and the one that had its name before. They have the same ID if nothing changed.
-type GrantAnswer struct {
+// GrantResponse has the stored grant, and the one that had its name before. They have the same ID if nothing changed.
+type GrantResponse struct {
 	Grant  cluster.Grant
 	Before *cluster.Grant `json:",omitempty"`
 	// Program and Socket are the paths of miniswarm and of its socket on the manager that was asked.

@@ -4,12 +4,12 @@ import "github.com/miniswarm/miniswarm/cluster"
 
 // The routes of the audit log, the record of who did what. They are named after the command "miniswarm access log".
 const (
-	AccessLog       Route = "GET /miniswarm/access/log"  // AccessLogAnswer
-	AppendAccessLog Route = "POST /miniswarm/access/log" // only between managers: []cluster.AccessEntry
+	AuditLog       Route = "GET /miniswarm/access/log"  // AuditLogResponse
+	AppendAuditLog Route = "POST /miniswarm/access/log" // only between managers: []cluster.AccessEntry
 )
 
-// AccessLogAnswer contains the audit log, oldest entry first.
-type AccessLogAnswer struct {
+// AuditLogResponse contains the audit log, oldest entry first.
+type AuditLogResponse struct {
 	// On is set if the cluster logs requests at present.
 	On      bool
 	Entries []*cluster.AccessEntry

@@ -9,7 +9,7 @@ import (
 // The routes by which a full backup ('backup --all') takes and releases the backup lock, and reports what it saved.
 const (
 	LastBackup    Route = "GET /miniswarm/backup/last"  // cluster.Backup
-	BackupTurn    Route = "POST /miniswarm/backup/turn" // BackupRun; BackupTurnAnswer
+	BackupTurn    Route = "POST /miniswarm/backup/turn" // BackupRun; BackupTurnResponse
 	EndBackupTurn Route = "POST /miniswarm/backup/end"  // BackupRun
 )
 
@@ -28,8 +28,8 @@ type SavedBackup struct {
 	Volumes int
 }
 
-// BackupTurnAnswer says whether the run may make its backup now.
-type BackupTurnAnswer struct {
+// BackupTurnResponse says whether the run may make its backup now.
+type BackupTurnResponse struct {
 	Granted bool
 	// Host is the machine that holds the lock.
 	Host string

@@ -1,7 +1,7 @@
 package api
 
 // BindSources asks the nodes for paths, so that a deployment can decide what becomes of its bind mounts.
-const BindSources Route = "POST /miniswarm/plan/bind-sources" // SourcesRequest; SourcesAnswer
+const BindSources Route = "POST /miniswarm/plan/bind-sources" // SourcesRequest; SourcesResponse
 
 // SourcesRequest names what a deployment must know of each node.
 type SourcesRequest struct {
@@ -18,8 +18,8 @@ type SourcesRequest struct {
 	SeedsOf []string `json:",omitempty"`
 }
 
-// SourcesAnswer has all nodes, ordered by name.
-type SourcesAnswer struct {
+// SourcesResponse has all nodes, ordered by name.
+type SourcesResponse struct {
 	Nodes []NodeSources
 	// LostImages are those of the request that no manager has, as after a recovery.
 	LostImages []string `json:",omitempty"`

@@ -22,8 +22,8 @@ type CheckRequest struct {
 	Placement *StackPlacement `json:",omitempty"`
 }
 
-// CheckAnswer has the problems of all objects of a [CheckRequest].
-type CheckAnswer struct {
+// CheckResponse has the problems of all objects of a [CheckRequest].
+type CheckResponse struct {
 	FeatureLevel cluster.FeatureLevel // the leader's
 	Problems     []Problem
 	// Baselines is set if all managers have [cluster.FeatureBaselines].
@@ -67,8 +67,8 @@ type PlannedNode struct {
 	MoveVolumes bool `json:",omitempty"`
 }
 
-// RebalanceAnswer says which replicas move.
-type RebalanceAnswer struct {
+// RebalanceResponse says which replicas move.
+type RebalanceResponse struct {
 	// Moves includes the moves of an earlier rebalance that are still under way.
 	Moves   []ReplicaMove
 	Skipped []SkippedService
@@ -80,8 +80,8 @@ type ReplicaMove struct{ Replica, From, To, ServiceID, TaskID string }
 // SkippedService is a service that is not rebalanced.
 type SkippedService struct{ Service, Reason string }
 
-// WarningsAnswer has the warnings about a service.
-type WarningsAnswer struct {
+// WarningsResponse has the warnings about a service.
+type WarningsResponse struct {
 	Warnings []ServiceWarning
 	// URLs are the addresses of the service's domains.
 	URLs []string `json:",omitempty"`
@@ -98,9 +98,9 @@ type ServiceWarning struct {
 // Summary is an explanation or a plan in words. The full responses have this field too.
 type Summary struct{ Text string }
 
-// Verdicts is the part of a task's explanation that says which nodes fit. It leaves out the names of the filters, so
-// that it can be read from a newer daemon that has more of them.
-type Verdicts struct {
+// FilterResults is the part of a task's explanation that says which nodes fit. It leaves out the names of the filters,
+// so that it can be read from a newer daemon that has more of them.
+type FilterResults struct {
 	Now struct {
 		Table []struct {
 			Hostname string
@@ -114,8 +114,8 @@ type Verdicts struct {
 	}
 }
 
-// NodeWarningsAnswer says which replicas a change of a node parts from their volumes, and how to keep the data.
-type NodeWarningsAnswer struct {
+// NodeWarningsResponse says which replicas a change of a node parts from their volumes, and how to keep the data.
+type NodeWarningsResponse struct {
 	Warnings []string
 	// Losses name the implicit data that a drain loses. The query "losses" asks for them instead.
 	Losses []string `json:",omitempty"`

@@ -4,7 +4,7 @@ import "github.com/docker/docker/api/types/swarm"
 
 // The routes that give a secret or config new content. They change no service.
 const (
-	SecretContent Route = "POST /miniswarm/secrets/{id}/content" // ContentRequest; ContentAnswer
+	SecretContent Route = "POST /miniswarm/secrets/{id}/content" // ContentRequest; ContentResponse
 	ConfigContent Route = "POST /miniswarm/configs/{id}/content" // the same
 )
 
@@ -17,8 +17,8 @@ type ContentRequest struct {
 	DryRun     bool          `json:",omitempty"`
 }
 
-// ContentAnswer describes the version that has the content.
-type ContentAnswer struct {
+// ContentResponse describes the version that has the content.
+type ContentResponse struct {
 	// ID is empty in a dry run if the version would be new.
 	ID, Name string
 	// Stack is the stack that the secret or config belongs to.

@@ -14,7 +14,7 @@ const (
 	MissingBlobs Route = "POST /miniswarm/images/pushes/{id}/missing"       // Blobs; Blobs
 	UploadBlob   Route = "PUT /miniswarm/images/pushes/{id}/blobs/{digest}" // ?size=; the bytes
 	ReadBlob     Route = "GET /miniswarm/images/blobs/{digest}"             // ?size=; the bytes
-	CommitImage  Route = "POST /miniswarm/images/pushes/{id}/commit"        // CommitRequest; CommitAnswer
+	CommitImage  Route = "POST /miniswarm/images/pushes/{id}/commit"        // CommitRequest; CommitResponse
 	Images       Route = "GET /miniswarm/images"                            // []Image
 	RemoveImage  Route = "DELETE /miniswarm/images"                         // ?image=; RemovedImage
 )
@@ -33,8 +33,8 @@ type CommitRequest struct {
 	ForDeployment bool `json:",omitempty"`
 }
 
-// CommitAnswer says that a majority of the managers has the image.
-type CommitAnswer struct {
+// CommitResponse says that a majority of the managers has the image.
+type CommitResponse struct {
 	Image Image
 	// Refs has, for each name of the request, what a spec calls the image: "miniswarm.internal/NAME:TAG@sha256:...".
 	Refs []string `json:",omitempty"`

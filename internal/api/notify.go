@@ -2,15 +2,15 @@ package api
 
 // The routes of notifications.
 const (
-	Notify     Route = "POST /miniswarm/notify"      // NotifyRequest; NotifyAnswer
-	NotifyTest Route = "POST /miniswarm/notify/test" // NotifyAnswer
+	Notify     Route = "POST /miniswarm/notify"      // NotifyRequest; NotifyResponse
+	NotifyTest Route = "POST /miniswarm/notify/test" // NotifyResponse
 )
 
 // NotifyRequest sets the URL to which failures are reported. An empty one ends the reports.
 type NotifyRequest struct{ URL string }
 
-// NotifyAnswer has the host of the URL, whose other parts are secret.
-type NotifyAnswer struct {
+// NotifyResponse has the host of the URL, whose other parts are secret.
+type NotifyResponse struct {
 	Receiver string
 	// Form is the kind of receiver for which messages are written, such as "slack". Older leaders leave it out.
 	Form string `json:",omitempty"`

@@ -13,8 +13,8 @@ const (
 	StackHistory  Route = "GET /miniswarm/stacks/{id}/releases"            // Stack
 	BeginRelease  Route = "POST /miniswarm/stacks/{id}/releases"           // BeginRequest; Release
 	ReportRelease Route = "POST /miniswarm/stacks/{id}/releases/{release}" // ReleaseReport; Release
-	RollBackStack Route = "POST /miniswarm/stacks/{id}/rollback"           // RollbackRequest; RollbackAnswer
-	ProbeStack    Route = "GET /miniswarm/stacks/{id}/domains"             // []DomainAnswer
+	RollBackStack Route = "POST /miniswarm/stacks/{id}/rollback"           // RollbackRequest; RollbackResponse
+	ProbeStack    Route = "GET /miniswarm/stacks/{id}/domains"             // []DomainResponse
 )
 
 // HeaderRelease has the id of the release for which a request writes. The leader refuses the request if another release
@@ -96,8 +96,8 @@ type ReleaseReport struct {
 	Expected map[string]int `json:",omitempty"`
 }
 
-// DomainAnswer is what a visitor gets at a domain of a stack.
-type DomainAnswer struct {
+// DomainResponse is what a visitor gets at a domain of a stack.
+type DomainResponse struct {
 	URL, Service string
 	// Status is 0 if no response came in time.
 	Status int
@@ -128,8 +128,8 @@ type RollbackRequest struct {
 	Last     bool     `json:",omitempty"`
 }
 
-// RollbackAnswer says what a rollback has changed.
-type RollbackAnswer struct {
+// RollbackResponse says what a rollback has changed.
+type RollbackResponse struct {
 	// To is the release that is brought back.
 	To Release
 	// Release is the new one. It is nil after a dry run, and if there was nothing to change.

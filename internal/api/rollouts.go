@@ -24,8 +24,8 @@ type ReleaseOutcome struct {
 	// Reason says why it has failed, or what it waits for.
 	Reason string `json:",omitempty"`
 	// ServiceID is set if the reason is a service, and Broken if it is domains that have become worse.
-	ServiceID string         `json:",omitempty"`
-	Broken    []DomainAnswer `json:",omitempty"`
+	ServiceID string           `json:",omitempty"`
+	Broken    []DomainResponse `json:",omitempty"`
 	// Open has the domains that need more probes, or after a failure those that may recover.
 	Open []OpenDomain `json:"-"`
 	// Unchecked is set if a domain could not be probed.
@@ -41,7 +41,7 @@ type OpenDomain struct {
 }
 
 // String says what visitors get.
-func (a DomainAnswer) String() string {
+func (a DomainResponse) String() string {
 	site := a.URL
 	if a.Restricted {
 		site += ", behind its access restriction,"
@@ -50,7 +50,7 @@ func (a DomainAnswer) String() string {
 }
 
 // Comparison says what visitors get, and what they got with the last good release.
-func (a DomainAnswer) Comparison() string {
+func (a DomainResponse) Comparison() string {
 	return a.String() + ", but returned " + statusText(a.Expected) + " before"
 }
 

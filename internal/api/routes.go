@@ -13,12 +13,12 @@ const Prefix = "/miniswarm"
 
 // The routes, with the bodies of request and response. A body that has behaviour lives in the package that makes it.
 const (
-	Check           Route = "POST /miniswarm/check"                   // CheckRequest; CheckAnswer
+	Check           Route = "POST /miniswarm/check"                   // CheckRequest; CheckResponse
 	CheckImage      Route = "GET /miniswarm/images/check"             // only a status
 	Plan            Route = "POST /miniswarm/plan"                    // dryrun.Request; dryrun.Answer
 	PlanNodes       Route = "POST /miniswarm/plan/nodes"              // NodesRequest; dryrun.NodesAnswer
-	NodeWarnings    Route = "POST /miniswarm/plan/node-warnings"      // PlannedNode; NodeWarningsAnswer
-	Rebalance       Route = "POST /miniswarm/rebalance"               // RebalanceAnswer
+	NodeWarnings    Route = "POST /miniswarm/plan/node-warnings"      // PlannedNode; NodeWarningsResponse
+	Rebalance       Route = "POST /miniswarm/rebalance"               // RebalanceResponse
 	Resources       Route = "GET /miniswarm/resources"                // []scheduler.NodeUsage
 	Stats           Route = "GET /miniswarm/stats"                    // usage.Stats
 	ServiceSeries   Route = "GET /miniswarm/stats/services/{id}"      // usage.Series[usage.Replica]
@@ -26,7 +26,7 @@ const (
 	NodeSeries      Route = "GET /miniswarm/stats/nodes/{id}"         // usage.Series[usage.Node]
 	ExplainTask     Route = "GET /miniswarm/tasks/{id}/explain"       // explain.Task, or Verdicts
 	ExplainService  Route = "GET /miniswarm/services/{id}/explain"    // explain.Service, or Summary
-	ServiceWarnings Route = "GET /miniswarm/services/{id}/warnings"   // WarningsAnswer
+	ServiceWarnings Route = "GET /miniswarm/services/{id}/warnings"   // WarningsResponse
 	StackLogs       Route = "GET /miniswarm/stacks/{id}/logs"         // Docker's multiplexed stream
 	ServiceLogs     Route = "GET /miniswarm/services/{id}/logs"       // the same
 	TaskLogs        Route = "GET /miniswarm/tasks/{id}/logs"          // the same

@@ -96,7 +96,7 @@ type CarriedReplica struct {
 // The routes that show and remove the volumes of all nodes.
 const (
 	Volumes      Route = "GET /miniswarm/volumes"                // volumelist.List
-	RemoveVolume Route = "POST /miniswarm/volumes/{name}/remove" // volumelist.RemoveRequest; volumelist.RemoveAnswer
+	RemoveVolume Route = "POST /miniswarm/volumes/{name}/remove" // volumelist.RemoveRequest; volumelist.RemoveResponse
 )
 
 // The values of the parameter "ask" of [Volumes]. Without it, the response has only what the nodes have reported.

@@ -48,12 +48,12 @@ func newAuditLog(f *forwarder) *audit.Log {
 		if err != nil {
 			return err
 		}
-		r, err := http.NewRequestWithContext(ctx, http.MethodPost, api.AppendAccessLog.Path(), bytes.NewReader(body))
+		r, err := http.NewRequestWithContext(ctx, http.MethodPost, api.AppendAuditLog.Path(), bytes.NewReader(body))
 		if err != nil {
 			return err
 		}
 		r.Header.Set("Content-Type", "application/json")
-		response := httpapi.NewBufferedAnswer()
+		response := httpapi.NewBufferedResponse()
 		f.onLeader(takesJSON(appendAuditLog)).ServeHTTP(response, r)
 		if response.Status != http.StatusNoContent {
 			return response.Refusal()
@@ -79,7 +79,7 @@ func showAuditLog(f *forwarder, log *audit.Log) http.Handler {
 		if err != nil {
 			return err
 		}
-		return reply(w, http.StatusOK, api.AccessLogAnswer{On: audit.IsOn(snap), Entries: audit.Entries(snap)})
+		return reply(w, http.StatusOK, api.AuditLogResponse{On: audit.IsOn(snap), Entries: audit.Entries(snap)})
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_ = log.Flush(r.Context()) // they are sent again later

@@ -24,7 +24,7 @@ func (w *world) loggedInAs(login string) *world {
 
 func (w *world) auditLog() (lines []string) {
 	w.t.Helper()
-	for _, e := range must[api.AccessLogAnswer](w, http.StatusOK, "GET", api.AccessLog.Path(), nil).Entries {
+	for _, e := range must[api.AuditLogResponse](w, http.StatusOK, "GET", api.AuditLog.Path(), nil).Entries {
 		lines = append(lines, fmt.Sprintf("%s: %s: %s", e.Who, e.What, e.Result))
 	}
 	return lines
@@ -43,7 +43,7 @@ func TestAuditLogAndAuthorsThroughAFollower(t *testing.T) {
 			f = f.loggedInAs("zoë")
 			f.do("POST", api.BeginRelease.Path("shop"), api.BeginRequest{},
 				headerLogin, "mallory", "Connection", headerLogin)
-			f.refused("POST", api.AppendAccessLog.Path(), []cluster.AccessEntry{{ID: "forged"}}, 404, "page not found")
+			f.refused("POST", api.AppendAuditLog.Path(), []cluster.AccessEntry{{ID: "forged"}}, 404, "page not found")
 
 			want := []string{"zoë: stack deploy shop: started", "zoë: POST /miniswarm/access/log: failed"}
 			author := "zoë"
@@ -70,7 +70,7 @@ func TestAuditLogHasAGrantFromItsBeginningToItsEnd(t *testing.T) {
 	viewer.api = nil // Docker's document has no status 403 here
 	viewer.do("GET", "/v1.44/services", nil)
 	viewer.do("DELETE", "/v1.44/services/svc1", nil)
-	viewer.do("GET", api.AccessLog.Path(), nil)
+	viewer.do("GET", api.AuditLog.Path(), nil)
 	ann.do("POST", api.ServeGrant.Path("gone"), nil)
 	ann.do("DELETE", api.RemoveGrant.Path("viewer"), nil)
 	ann.do("DELETE", "/services/svc1", nil)
@@ -93,8 +93,8 @@ func TestAuditLogHasWhatTheCheckRefuses(t *testing.T) {
 	c.ID = "cluster"
 	w.control.put(t, c)
 	ci := w.grant(cluster.Grant{Name: "ci", Stacks: []string{"shop"}})
-	must[api.CheckAnswer](ci, http.StatusOK, "POST", api.Check.Path(), api.CheckRequest{})
-	must[api.CheckAnswer](ci, http.StatusOK, "POST", api.Check.Path(),
+	must[api.CheckResponse](ci, http.StatusOK, "POST", api.Check.Path(), api.CheckRequest{})
+	must[api.CheckResponse](ci, http.StatusOK, "POST", api.Check.Path(),
 		api.CheckRequest{Services: []swarm.ServiceSpec{serviceSpec("other_web")}})
 	want := []string{"key ci: deploy service other_web: refused", "unknown: access create ci: done"}
 	if got := slices.Sorted(slices.Values(w.auditLog())); !slices.Equal(got, want) {

@@ -43,7 +43,7 @@ func (b *backupTurns) take(c Manager, w http.ResponseWriter, r *http.Request, ru
 	if err != nil {
 		return err
 	}
-	return reply(w, http.StatusOK, api.BackupTurnAnswer{
+	return reply(w, http.StatusOK, api.BackupTurnResponse{
 		Granted: holder.ID == run.ID, Host: holder.Host, Last: snap.LastBackup(), Now: time.Now(),
 	})
 }

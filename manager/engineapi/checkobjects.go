@@ -69,7 +69,7 @@ func checkObjects(c Manager, w http.ResponseWriter, r *http.Request, req api.Che
 			check.add("service", valid[i].Name, checkProxyPorts(r.Context(), c, valid[i]))
 		}
 	}
-	httpapi.WriteJSON(w, http.StatusOK, api.CheckAnswer{
+	httpapi.WriteJSON(w, http.StatusOK, api.CheckResponse{
 		Problems: check.problems, FeatureLevel: cluster.CurrentFeatureLevel, ImplicitData: implicitdata.Supported(snap),
 		Baselines: snap.CheckFeature(cluster.FeatureBaselines) == nil, Groups: check.groups,
 		InitServices: snap.CheckFeature(cluster.FeatureInitServices) == nil, HostPID: hostPIDSupport(snap, r),
@@ -210,7 +210,7 @@ func objectNamed[T cluster.Object](snap *cluster.Snapshot, k cluster.Kind, name 
 	return found
 }
 
-// hostPIDSupport returns [api.CheckAnswer.HostPID]. It only informs the client: admission and the nodes decide.
+// hostPIDSupport returns [api.CheckResponse.HostPID]. It only informs the client: admission and the nodes decide.
 func hostPIDSupport(snap *cluster.Snapshot, r *http.Request) *api.HostPID {
 	if restricted(r) {
 		return &api.HostPID{Denied: true}

@@ -53,7 +53,7 @@ func TestCheckOfBindSources(t *testing.T) {
 		{"/srv/new", "==vm1", "exists on no node", true},
 	} {
 		services := []swarm.ServiceSpec{binding("setup", "/srv", "==vm1"), binding("web", c.source, c.host)}
-		got := must[api.CheckAnswer](
+		got := must[api.CheckResponse](
 			w, 200, "POST", "/miniswarm/check", api.CheckRequest{Services: services}).Problems
 		if len(got) != min(len(c.says), 1) ||
 			len(got) > 0 && (!strings.Contains(got[0].Message, c.says) || got[0].Warning != c.warning) {
@@ -78,7 +78,7 @@ func TestCheckLetsAPortMove(t *testing.T) {
 	old.Endpoint = swarm.Endpoint{Spec: ports, Ports: ports.Ports}
 	w.control.put(t, ingress, old)
 	for want, services := range [][]swarm.ServiceSpec{{serviceSpec("old"), next}, {next}} {
-		got := must[api.CheckAnswer](
+		got := must[api.CheckResponse](
 			w, 200, "POST", "/miniswarm/check", api.CheckRequest{Services: services}).Problems
 		if len(got) != want {
 			t.Errorf("got %+v, want %d problems", got, want)
@@ -94,7 +94,7 @@ func TestCheckTakesAStackThatIsLargerThanOtherRequests(t *testing.T) {
 		spec.Labels = map[string]string{"text": strings.Repeat("x", 450_000)}
 		req.Services = append(req.Services, spec)
 	}
-	got := must[api.CheckAnswer](newWorld(t), 200, "POST", "/miniswarm/check", req).Problems
+	got := must[api.CheckResponse](newWorld(t), 200, "POST", "/miniswarm/check", req).Problems
 	if len(got) != 1 || got[0].Name != "not.valid" {
 		t.Errorf("got %+v", got)
 	}

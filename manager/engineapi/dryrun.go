@@ -30,7 +30,7 @@ type (
 	PlanRequest    = dryrun.Request
 	PlannedObject  = dryrun.Object
 	PlannedService = dryrun.Service
-	PlanAnswer     = dryrun.Answer
+	PlanAnswer     = dryrun.Response
 	ServicePlan    = dryrun.ServicePlan
 	PlannedTask    = dryrun.Task
 	FieldChange    = dryrun.FieldChange

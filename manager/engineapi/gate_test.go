@@ -24,7 +24,7 @@ func (w *world) grant(g cluster.Grant) *world {
 	w.control.mu.Lock()
 	w.control.inTouch = true
 	w.control.mu.Unlock()
-	must[api.GrantAnswer](w, http.StatusOK, "POST", api.CreateGrant.Path(), api.GrantRequest{Grant: g})
+	must[api.GrantResponse](w, http.StatusOK, "POST", api.CreateGrant.Path(), api.GrantRequest{Grant: g})
 	return w.throughRelay(g.Name)
 }
 

@@ -51,13 +51,13 @@ func createGrant(c Manager, w http.ResponseWriter, r *http.Request, req api.Gran
 	}
 	id := c.IDs().Next()
 	g.Created = time.Now().UTC()
-	var response api.GrantAnswer
+	var response api.GrantResponse
 	_, err = c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 		before, _ := grants.Named(snap, g.Name) // nil for a new one
 		if g.ID = id; before != nil {
 			g.ID = before.Origin() + "." + id
 		}
-		switch response = (api.GrantAnswer{Grant: g, Before: before}); {
+		switch response = (api.GrantResponse{Grant: g, Before: before}); {
 		case before == nil && req.Replace:
 			return nil, apierror.New(http.StatusNotFound, "there is no grant named %s to replace: check the name with "+
 				"'miniswarm access ls', or leave out --replace to create it", g.Name)

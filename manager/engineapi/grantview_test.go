@@ -193,7 +193,7 @@ func TestAConnectionEndsWithItsGrant(t *testing.T) {
 				t.Fatal(events, err)
 			}
 			defer events.Body.Close()
-			again := must[api.GrantAnswer](w, http.StatusOK, "POST", api.CreateGrant.Path(), api.GrantRequest{Grant: viewer})
+			again := must[api.GrantResponse](w, http.StatusOK, "POST", api.CreateGrant.Path(), api.GrantRequest{Grant: viewer})
 			if again.Before == nil || again.Before.ID != again.Grant.ID {
 				t.Errorf("repeating the request has changed the grant: %+v", again)
 			}
@@ -244,7 +244,7 @@ func TestTheMasksInAKeysFramesTellNothing(t *testing.T) {
 func TestANewGrantHasThePathsOfTheManagerThatWasAsked(t *testing.T) {
 	f := follower(t, withAllRoutes(t, http.NotFound))
 	f.api.cfg.Socket = "/srv/follower.sock"
-	got := must[api.GrantAnswer](f, http.StatusOK, "POST", api.CreateGrant.Path(),
+	got := must[api.GrantResponse](f, http.StatusOK, "POST", api.CreateGrant.Path(),
 		api.GrantRequest{Grant: cluster.Grant{Name: "viewer", Read: true}})
 	if got.Socket != f.api.cfg.Socket || got.Program == "" {
 		t.Errorf("got %+v", got)

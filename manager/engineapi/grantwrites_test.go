@@ -251,7 +251,7 @@ func TestKeysAreRefusedOnEveryWay(t *testing.T) {
 			key.refusedAt(c.field, "POST", key.updatePath("shop_web"), bad)
 			key.refusedAt(c.field, "POST", api.Plan.Path(), planOf(dryrun.Service{Spec: fresh}))
 			key.refusedAt(c.field, "POST", api.Plan.Path(), planOf(dryrun.Service{ID: "shop_web", Spec: bad}))
-			check := must[api.CheckAnswer](key, http.StatusOK, "POST", api.Check.Path(),
+			check := must[api.CheckResponse](key, http.StatusOK, "POST", api.Check.Path(),
 				api.CheckRequest{Services: []swarm.ServiceSpec{bad}})
 			if len(check.Problems) == 0 && c.field != "" && !strings.Contains(c.patch, "private") {
 				t.Error("the check of a deployment finds no problem")
@@ -497,7 +497,7 @@ func TestADeploymentPassesALockedServiceThatWasRestartedAndScaled(t *testing.T) 
 	stored, inFile := shopSpec(t, "shop_store", patch), shopSpec(t, "shop_store", patch)
 	stored.TaskTemplate.ForceUpdate, stored.Mode.Replicated.Replicas = 1, new(uint64(3))
 	must[any](admin, http.StatusCreated, "POST", "/services/create", stored)
-	check := must[api.CheckAnswer](key, http.StatusOK, "POST", api.Check.Path(),
+	check := must[api.CheckResponse](key, http.StatusOK, "POST", api.Check.Path(),
 		api.CheckRequest{Services: []swarm.ServiceSpec{inFile}})
 	if len(check.Problems) > 0 {
 		t.Errorf("the check finds %+v", check.Problems)
@@ -525,7 +525,7 @@ func TestKeysLearnBeforehandWhichStacksTheyMayChange(t *testing.T) {
 func TestAChangedGrantKeepsItsImages(t *testing.T) {
 	admin, _ := withNeighbours(t)
 	set := func(g cluster.Grant, replace bool) *cluster.Grant {
-		return new(must[api.GrantAnswer](admin, http.StatusOK, "POST", api.CreateGrant.Path(),
+		return new(must[api.GrantResponse](admin, http.StatusOK, "POST", api.CreateGrant.Path(),
 			api.GrantRequest{Grant: g, Replace: replace}).Grant)
 	}
 	g := cluster.Grant{Name: "cd", Stacks: []string{"shop"}}

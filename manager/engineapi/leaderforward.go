@@ -224,11 +224,11 @@ func (f *forwarder) forward(c Manager, id, addr string, w http.ResponseWriter, r
 			if resp.StatusCode == http.StatusMisdirectedRequest {
 				return errMisdirected
 			}
-			httpapi.CloseAfterAnswer(resp.Header, resp.Request)
+			httpapi.CloseAfterResponse(resp.Header, resp.Request)
 			return nil
 		},
 		ErrorHandler: func(w http.ResponseWriter, out *http.Request, err error) {
-			httpapi.CloseAfterAnswer(w.Header(), out)
+			httpapi.CloseAfterResponse(w.Header(), out)
 			failed = f.forwardError(ctx, r, addr, err)
 		},
 	}

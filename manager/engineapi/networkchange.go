@@ -65,7 +65,7 @@ func (s *Server) createAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 	if snap := s.snapshot(r.Context()); snap != nil && snap.NetworkNamed(req.Name) != nil {
 		return specs.NetworkExists(req.Name)
 	}
-	response := httpapi.NewBufferedAnswer()
+	response := httpapi.NewBufferedResponse()
 	s.engine.ServeHTTP(response, rewrite.WithBody(r, body))
 	// The engine leaves drivers with global scope to its own swarm, which it does not have.
 	if notManager == nil && strings.Contains(response.Message(), "This node is not a swarm manager") {
@@ -272,7 +272,7 @@ func (s *Server) deleteOnLeader(r *http.Request, path string) int {
 	if err != nil {
 		return http.StatusInternalServerError
 	}
-	w := httpapi.NewBufferedAnswer()
+	w := httpapi.NewBufferedResponse()
 	s.Cluster().ServeHTTP(w, req)
 	return w.Status
 }

@@ -90,11 +90,11 @@ func (s *Server) nodeProxy(c Manager, nodeID, operation string) *httputil.Revers
 		},
 		ErrorLog: slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug),
 		ModifyResponse: func(resp *http.Response) error {
-			httpapi.CloseAfterAnswer(resp.Header, resp.Request)
+			httpapi.CloseAfterResponse(resp.Header, resp.Request)
 			return nil
 		},
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
-			httpapi.CloseAfterAnswer(w.Header(), r)
+			httpapi.CloseAfterResponse(w.Header(), r)
 			if r.Context().Err() == nil {
 				// The operation has the node's name. Its id would read like a second node.
 				cause := strings.ReplaceAll(err.Error(), "node "+nodeID, "the node")

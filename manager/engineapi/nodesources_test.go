@@ -28,7 +28,7 @@ func TestNodeSourcesTellUnreachableNodesFromMissingPaths(t *testing.T) {
 		conn, _ := net.Dial("tcp", agent.Listener.Addr().String())
 		return conn
 	}}
-	got := must[api.SourcesAnswer](w, 200, "POST", api.BindSources.Path(), api.SourcesRequest{
+	got := must[api.SourcesResponse](w, 200, "POST", api.BindSources.Path(), api.SourcesRequest{
 		Paths: []string{"/a", "/b"}, Volumes: []string{"data", "other"}, Images: []string{"sha256:1"},
 		Constraints: map[string][]string{"web": {"node.hostname==vm2"}},
 	})

@@ -33,7 +33,7 @@ func setNotify(c Manager, w http.ResponseWriter, r *http.Request, req api.Notify
 	if err != nil {
 		return err
 	}
-	return reply(w, http.StatusOK, api.NotifyAnswer{Receiver: notify.Receiver(req.URL), Form: notify.Form(req.URL)})
+	return reply(w, http.StatusOK, api.NotifyResponse{Receiver: notify.Receiver(req.URL), Form: notify.Form(req.URL)})
 }
 
 // testNotify sends a test message from the leader, which also sends the real ones.
@@ -50,5 +50,5 @@ func testNotify(c Manager, w http.ResponseWriter, r *http.Request) error {
 	if err := notify.Post(r.Context(), nil, n.URL, notify.TestMessage(snap.Cluster().ID, time.Now())); err != nil {
 		return apierror.New(http.StatusFailedDependency, "%v; check the URL, and that the managers reach it", err)
 	}
-	return reply(w, http.StatusOK, api.NotifyAnswer{Receiver: notify.Receiver(n.URL), Form: notify.Form(n.URL)})
+	return reply(w, http.StatusOK, api.NotifyResponse{Receiver: notify.Receiver(n.URL), Form: notify.Form(n.URL)})
 }

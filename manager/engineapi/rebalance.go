@@ -46,7 +46,7 @@ func startRebalance(c Manager, w http.ResponseWriter, r *http.Request, snap *clu
 			}
 		}
 	}
-	response := api.RebalanceAnswer{Moves: []api.ReplicaMove{}, Skipped: []api.SkippedService{}}
+	response := api.RebalanceResponse{Moves: []api.ReplicaMove{}, Skipped: []api.SkippedService{}}
 	for _, m := range slices.Concat(plan.Underway, plan.Moves) {
 		response.Moves = append(response.Moves, api.ReplicaMove{
 			Replica: m.Task.ServiceAnnotations.Name + "." + m.Task.SlotName(),

@@ -98,7 +98,7 @@ func (s *Server) rollBackStack(c Manager, w http.ResponseWriter, r *http.Request
 			return err
 		}
 	}
-	return editStack(c, w, r, func(s *releases.Stack) (api.RollbackAnswer, error) {
+	return editStack(c, w, r, func(s *releases.Stack) (api.RollbackResponse, error) {
 		s.Before = before
 		return s.RollBack(req, c.IDs())
 	})
@@ -121,7 +121,7 @@ func dryRunRollback(
 	if err := sim.Commit(stack.Changes()); err != nil {
 		return err
 	}
-	return respondWithDryRun(w, r, func(goOn func() bool) api.RollbackAnswer {
+	return respondWithDryRun(w, r, func(goOn func() bool) api.RollbackResponse {
 		response.Release, response.Plan = nil, sim.Run(goOn).Text
 		return response
 	})

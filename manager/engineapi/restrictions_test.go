@@ -60,7 +60,7 @@ func TestAKeyKeepsTheRestrictionsThatItLeavesOut(t *testing.T) {
 		admin, key := withLogins(t)
 		admin.updated(site(t, "shop_web", "shop.test", "1", g[:]...), "")
 		file := site(t, "shop_web", "shop.test", "2")
-		check := must[api.CheckAnswer](key, http.StatusOK, "POST", api.Check.Path(),
+		check := must[api.CheckResponse](key, http.StatusOK, "POST", api.Check.Path(),
 			api.CheckRequest{Services: []swarm.ServiceSpec{file}})
 		if len(check.Problems) > 0 {
 			t.Errorf("%s: the check finds %+v", g, check.Problems)
@@ -69,7 +69,7 @@ func TestAKeyKeepsTheRestrictionsThatItLeavesOut(t *testing.T) {
 		key.hasLabel("shop_web", g[0], g[1])
 
 		before := key.control.snapshot().ServiceNamed("shop_web")
-		plan := must[dryrun.Answer](key, http.StatusOK, "POST", api.Plan.Path(),
+		plan := must[dryrun.Response](key, http.StatusOK, "POST", api.Plan.Path(),
 			planOf(dryrun.Service{ID: before.ID, Spec: file})).Services[0]
 		contains(t, plan.Action+fmt.Sprint(plan.Notes), "none[service shop_web keeps the access restriction")
 		key.updated(file, "")

@@ -19,7 +19,7 @@ import (
 // setContent returns the endpoint that gives a secret or config new content.
 func setContent(k cluster.Kind) endpoint {
 	return takesJSON(func(c Manager, w http.ResponseWriter, r *http.Request, req api.ContentRequest) error {
-		var response api.ContentAnswer
+		var response api.ContentResponse
 		_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 			old, next, err := versionFor(snap, k, r, req)
 			if err != nil {
@@ -28,7 +28,7 @@ func setContent(k cluster.Kind) endpoint {
 			if next.ID == "" && !req.DryRun {
 				next.ID = c.IDs().Next()
 			}
-			response = api.ContentAnswer{
+			response = api.ContentResponse{
 				ID: next.ID, Name: next.Spec.Name, Stack: next.Stack(), Changed: next.ID != old.ID,
 				Outdated: usersOf(snap, k, next.Spec.Name, func(id string) bool { return id != next.ID }),
 			}

@@ -16,9 +16,9 @@ func TestNewContentUnderTheSameName(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			w, list := newWorld(t), "/"+kind+"s"
 			route := "/miniswarm" + list + "/key/content"
-			set := func(content string, dry bool) api.ContentAnswer {
+			set := func(content string, dry bool) api.ContentResponse {
 				t.Helper()
-				return must[api.ContentAnswer](w, 200, "POST", route, api.ContentRequest{Data: []byte(content), DryRun: dry})
+				return must[api.ContentResponse](w, 200, "POST", route, api.ContentRequest{Data: []byte(content), DryRun: dry})
 			}
 			wantListed := func(id string) {
 				t.Helper()

@@ -27,7 +27,7 @@ func (s *Server) completeServiceResponses(next http.Handler) handler {
 		if err != nil {
 			return err
 		}
-		response := httpapi.NewBufferedAnswer()
+		response := httpapi.NewBufferedResponse()
 		next.ServeHTTP(response, rewrite.WithBody(r, body))
 		name := apierror.UnknownNetwork.Value(response.Refusal(), 1)
 		if name != "" && s.engine.HasNetwork(r.Context(), name) {

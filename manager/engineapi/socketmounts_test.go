@@ -37,7 +37,7 @@ func TestWhatIsSaidAboutSocketMounts(t *testing.T) {
 		if c.host != "" {
 			spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==" + c.host}}
 		}
-		got := must[api.CheckAnswer](
+		got := must[api.CheckResponse](
 			w, 200, "POST", "/miniswarm/check", api.CheckRequest{Services: []swarm.ServiceSpec{spec}}).Problems
 		if len(got) != min(len(c.problem), 1) ||
 			len(got) > 0 && (!strings.Contains(got[0].Message, c.problem) || got[0].Warning == c.refused) {

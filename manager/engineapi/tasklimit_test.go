@@ -100,7 +100,7 @@ func TestCheckAddsUpTheTasksOfAStack(t *testing.T) {
 	req := api.CheckRequest{
 		Services: []swarm.ServiceSpec{aService("", "a", 150_000).Spec, aService("", "b", 150_000).Spec},
 	}
-	got := must[api.CheckAnswer](w, 200, "POST", "/miniswarm/check", req).Problems
+	got := must[api.CheckResponse](w, 200, "POST", "/miniswarm/check", req).Problems
 	if len(got) != 1 || got[0].Name != "b" || !strings.Contains(got[0].Message, "too many tasks") {
 		t.Errorf("got %+v", got)
 	}

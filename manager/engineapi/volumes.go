@@ -36,7 +36,7 @@ func listVolumes(c Manager, w http.ResponseWriter, r *http.Request) error {
 	}
 	list := volumelist.Of(snap, time.Now(), names...)
 	if ask != "" {
-		list.Complete(r.Context(), c.Dial, volumereport.Question{Names: names, Measure: ask == api.AskSizes})
+		list.Complete(r.Context(), c.Dial, volumereport.Query{Names: names, Measure: ask == api.AskSizes})
 	}
 	if restricted(r) { // the options of a share have its password
 		for i, v := range list.Volumes {
@@ -60,7 +60,7 @@ func removeVolume(c Manager, w http.ResponseWriter, r *http.Request, req volumel
 		if err := removeVolumeEntry(ctx, c, e); err != nil && i == 0 {
 			return err
 		} else if err != nil {
-			return reply(w, http.StatusOK, volumelist.RemoveAnswer{Removed: plan.Removed[:i], Error: err.Error()})
+			return reply(w, http.StatusOK, volumelist.RemoveResponse{Removed: plan.Removed[:i], Error: err.Error()})
 		}
 	}
 	return reply(w, http.StatusOK, plan)
@@ -68,17 +68,17 @@ func removeVolume(c Manager, w http.ResponseWriter, r *http.Request, req volumel
 
 func planVolumeRemoval(
 	ctx context.Context, c Manager, name string, req volumelist.RemoveRequest,
-) (volumelist.RemoveAnswer, error) {
-	choose := func(ask bool) (volumelist.RemoveAnswer, error) {
+) (volumelist.RemoveResponse, error) {
+	choose := func(ask bool) (volumelist.RemoveResponse, error) {
 		ctx, cancel := context.WithTimeout(ctx, managerTimeout)
 		defer cancel()
 		snap, err := c.Read(ctx)
 		if err != nil {
-			return volumelist.RemoveAnswer{}, err
+			return volumelist.RemoveResponse{}, err
 		}
 		list := volumelist.Of(snap, time.Now(), name)
 		if ask {
-			list.Complete(ctx, c.Dial, volumereport.Question{Names: []string{name}, Measure: true})
+			list.Complete(ctx, c.Dial, volumereport.Query{Names: []string{name}, Measure: true})
 		}
 		return volumelist.Choose(snap, list, name, req)
 	}

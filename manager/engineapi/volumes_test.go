@@ -38,7 +38,7 @@ func TestRemovalFailsIfTheOutdatedDirectoryStays(t *testing.T) {
 		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if link, err := volumecopy.Accept(w, r); err == nil {
 				defer link.Close()
-				_ = link.Reply(volumecopy.Answer{DirectoryGone: gone}, link.Receive(new(volumecopy.Request), nil))
+				_ = link.Reply(volumecopy.Response{DirectoryGone: gone}, link.Receive(new(volumecopy.Request), nil))
 				link.Finish()
 			}
 		}))

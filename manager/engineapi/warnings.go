@@ -17,10 +17,10 @@ func nodeWarnings(c Manager, w http.ResponseWriter, r *http.Request, req api.Pla
 	}
 	if r.URL.Query().Has("losses") {
 		losses := warnings.DrainLosses(r.Context(), c.Dial, snap, n)
-		return reply(w, http.StatusOK, api.NodeWarningsAnswer{Warnings: []string{}, Losses: losses})
+		return reply(w, http.StatusOK, api.NodeWarningsResponse{Warnings: []string{}, Losses: losses})
 	}
 	messages := append([]string{}, volumeplace.NodeWarnings(snap, n, req.Spec)...) // a list in JSON
-	return reply(w, http.StatusOK, api.NodeWarningsAnswer{Warnings: messages})
+	return reply(w, http.StatusOK, api.NodeWarningsResponse{Warnings: messages})
 }
 
 // readinessSource knows which tasks of updates could not be compared with the old replicas. It is no part of [Manager],

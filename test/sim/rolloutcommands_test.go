@@ -297,7 +297,7 @@ func (c *commands) rollBackService(name string) error {
 
 // rollBackStack is "stack rollback", to a release or with 0 to the last good one.
 func (c *commands) rollBackStack(to int) error {
-	var plan api.RollbackAnswer
+	var plan api.RollbackResponse
 	req := api.RollbackRequest{To: to, InOrder: true}
 	if err := c.call(http.MethodPost, api.RollBackStack.Path(stackName), req, &plan); err != nil {
 		return err

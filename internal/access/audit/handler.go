@@ -100,7 +100,7 @@ func (a action) result(status int, refusal []byte, clientLeft bool) (_ cluster.A
 
 // refusedIn returns the first object that a key may not deploy. 'stack deploy' learns that from [api.Check], and stops.
 func refusedIn(response *watchedResponse) *api.Problem {
-	var checked api.CheckAnswer
+	var checked api.CheckResponse
 	if !response.mayRefuse || json.Unmarshal(response.refusal.bytes, &checked) != nil {
 		return nil
 	}

@@ -126,8 +126,8 @@ var Table = map[api.Route]Class{
 	api.CreateGrant:           Refused,
 	api.RemoveGrant:           Refused,
 	api.ServeGrant:            Refused,
-	api.AccessLog:             Refused,
-	api.AppendAccessLog:       Refused,
+	api.AuditLog:              Refused,
+	api.AppendAuditLog:        Refused,
 	api.AsGrant:               Refused,
 
 	// The data in volumes.

@@ -14,7 +14,7 @@ const (
 	notSettled     = "\nThe change takes more steps than a dry run simulates; the rest is not shown.\n"
 )
 
-func (a *Answer) text() string {
+func (a *Response) text() string {
 	var b strings.Builder
 	b.WriteString(nothingChanged)
 	for _, created := range []struct {

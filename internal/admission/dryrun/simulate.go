@@ -70,8 +70,8 @@ func (r *Request) MaxTasks(nodes int) (n uint64) {
 	return n
 }
 
-// Answer is the response of POST /miniswarm/plan.
-type Answer struct {
+// Response is the response of POST /miniswarm/plan.
+type Response struct {
 	// Networks, Secrets and Configs are the names of the objects that would be created before the services.
 	Networks, Secrets, Configs []string `json:",omitempty"`
 	// NewContent has the secrets and configs that would get new content, each as its kind, a space and its name.
@@ -137,7 +137,7 @@ type Simulation struct {
 	before   *cluster.Snapshot
 	ids      cluster.IDs
 	now      time.Time
-	response Answer
+	response Response
 }
 
 // New copies the cluster.
@@ -391,7 +391,7 @@ func (s *Simulation) play(more func() bool) history {
 
 // Run simulates the cluster until nothing is left to do or more returns false, and returns what happened to the
 // services. more is called before each step.
-func (s *Simulation) Run(more func() bool) Answer {
+func (s *Simulation) Run(more func() bool) Response {
 	result := s.play(more)
 	why := make(map[string]string) // by task id
 	for i := range result.Decisions {

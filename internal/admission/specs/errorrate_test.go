@@ -29,7 +29,7 @@ func TestRepeatingAnUpdateWithAHigherErrorRate(t *testing.T) {
 		{specWithErrorLimit("app:3", "2%"), ""},
 	} {
 		old := secondVersion(swarm.UpdateStatePaused)
-		old.Spec, old.UpdateStatus.Message = specWithErrorLimit("app:2", "2%"), statuscode.AnswersWorse.Text("all fail")
+		old.Spec, old.UpdateStatus.Message = specWithErrorLimit("app:2", "2%"), statuscode.ErrorRateExceeded.Text("all fail")
 		task := &cluster.Task{AppliedAt: time.Now().Add(-time.Hour)}
 		task.ID, task.ServiceID, task.Slot, task.Spec = "task", old.ID, 1, old.Spec.TaskTemplate
 		task.Status.State, task.DesiredState = swarm.TaskStateRunning, swarm.TaskStateRunning

@@ -120,7 +120,8 @@ func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) 
 		svc.PreviousRegistryAuth = old.PreviousRegistryAuth
 	}
 	resumes := ResumesWithNewVersion(snap, old, svc.Spec)
-	if changedWhileStopped(snap, old) && !SameMeaning(old.Spec, svc.Spec) { // that version has never run, so a rollback skips it
+	if changedWhileStopped(snap, old) && !SameMeaning(old.Spec, svc.Spec) {
+		// That version has never run, so a rollback skips it.
 		previous := *old.PreviousSpec
 		previous.Mode = old.Spec.Mode
 		svc.PreviousSpec, svc.PreviousSpecVersion = &previous, old.PreviousSpecVersion

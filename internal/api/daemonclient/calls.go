@@ -31,8 +31,8 @@ func Read[A any](ctx context.Context, cl client.APIClient, r api.Route, query ur
 }
 
 // Check returns why the cluster would refuse the objects of a stack.
-func Check(ctx context.Context, cl client.APIClient, req api.CheckRequest) (api.CheckAnswer, error) {
-	return call[api.CheckAnswer](ctx, cl, api.Check.Method(), api.Check.Path(), req, "")
+func Check(ctx context.Context, cl client.APIClient, req api.CheckRequest) (api.CheckResponse, error) {
+	return call[api.CheckResponse](ctx, cl, api.Check.Method(), api.Check.Path(), req, "")
 }
 
 // Plan says what a change of services would do.
@@ -47,14 +47,14 @@ func PlanNodes(ctx context.Context, cl client.APIClient, req api.NodesRequest) (
 }
 
 // Rebalance starts to spread the replicas of services, or of all if it names none.
-func Rebalance(ctx context.Context, cl client.APIClient, services []string, dry bool) (api.RebalanceAnswer, error) {
+func Rebalance(ctx context.Context, cl client.APIClient, services []string, dry bool) (api.RebalanceResponse, error) {
 	path := api.Rebalance.URL(url.Values{"service": services, "dry-run": {strconv.FormatBool(dry)}})
-	return call[api.RebalanceAnswer](ctx, cl, api.Rebalance.Method(), path, nil, "rebalance")
+	return call[api.RebalanceResponse](ctx, cl, api.Rebalance.Method(), path, nil, "rebalance")
 }
 
 // BindSources returns which nodes have some paths and volumes.
-func BindSources(ctx context.Context, cl client.APIClient, req api.SourcesRequest) (api.SourcesAnswer, error) {
-	return call[api.SourcesAnswer](ctx, cl, api.BindSources.Method(), api.BindSources.Path(), req, "")
+func BindSources(ctx context.Context, cl client.APIClient, req api.SourcesRequest) (api.SourcesResponse, error) {
+	return call[api.SourcesResponse](ctx, cl, api.BindSources.Method(), api.BindSources.Path(), req, "")
 }
 
 // ImageVolumes returns the paths that images declare as a VOLUME, for those that the cluster or a node has.
@@ -65,35 +65,35 @@ func ImageVolumes(ctx context.Context, cl client.APIClient, images []string) (ma
 // SetContent gives a secret or config new content. kind is "secret" or "config".
 func SetContent(
 	ctx context.Context, cl client.APIClient, kind, name string, req api.ContentRequest,
-) (api.ContentAnswer, error) {
+) (api.ContentResponse, error) {
 	route := api.SecretContent
 	if kind == "config" {
 		route = api.ConfigContent
 	}
-	return call[api.ContentAnswer](ctx, cl, route.Method(), route.Path(name), req, "new content")
+	return call[api.ContentResponse](ctx, cl, route.Method(), route.Path(name), req, "new content")
 }
 
 // DrainLosses says which replicas lose anonymous volumes or writable files if a node is drained.
 func DrainLosses(ctx context.Context, cl client.APIClient, node string) ([]string, error) {
-	response, err := call[api.NodeWarningsAnswer](ctx, cl, api.NodeWarnings.Method(), api.NodeWarnings.Path()+"?losses=1",
-		api.PlannedNode{ID: node}, "")
+	response, err := call[api.NodeWarningsResponse](ctx, cl, api.NodeWarnings.Method(),
+		api.NodeWarnings.Path()+"?losses=1", api.PlannedNode{ID: node}, "")
 	return response.Losses, err
 }
 
 // NodeWarnings says which replicas a change of a node parts from their volumes.
 func NodeWarnings(ctx context.Context, cl client.APIClient, node api.PlannedNode) ([]string, error) {
-	response, err := call[api.NodeWarningsAnswer](ctx, cl, api.NodeWarnings.Method(), api.NodeWarnings.Path(), node, "")
+	response, err := call[api.NodeWarningsResponse](ctx, cl, api.NodeWarnings.Method(), api.NodeWarnings.Path(), node, "")
 	return response.Warnings, err
 }
 
 // Notify sets the URL to which the cluster reports failures, or removes it if url is empty.
-func Notify(ctx context.Context, cl client.APIClient, url string) (api.NotifyAnswer, error) {
-	return call[api.NotifyAnswer](ctx, cl, api.Notify.Method(), api.Notify.Path(), api.NotifyRequest{URL: url}, "")
+func Notify(ctx context.Context, cl client.APIClient, url string) (api.NotifyResponse, error) {
+	return call[api.NotifyResponse](ctx, cl, api.Notify.Method(), api.Notify.Path(), api.NotifyRequest{URL: url}, "")
 }
 
 // BackupTurn acquires or extends the backup lock.
-func BackupTurn(ctx context.Context, cl client.APIClient, run api.BackupRun) (api.BackupTurnAnswer, error) {
-	return call[api.BackupTurnAnswer](ctx, cl, api.BackupTurn.Method(), api.BackupTurn.Path(), run, "request")
+func BackupTurn(ctx context.Context, cl client.APIClient, run api.BackupRun) (api.BackupTurnResponse, error) {
+	return call[api.BackupTurnResponse](ctx, cl, api.BackupTurn.Method(), api.BackupTurn.Path(), run, "request")
 }
 
 // Transfer asks for moves or copies of volumes. name is that of the volume or node in the route.

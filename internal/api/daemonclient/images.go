@@ -70,9 +70,9 @@ func compress(content io.Reader) io.ReadCloser {
 }
 
 // Commit ends the push. It returns when a majority of the managers has the image.
-func (p *Push) Commit(ctx context.Context, root cluster.Blob, names ...string) (api.CommitAnswer, error) {
+func (p *Push) Commit(ctx context.Context, root cluster.Blob, names ...string) (api.CommitResponse, error) {
 	r, req := api.CommitImage, api.CommitRequest{Root: root, Names: names, ForDeployment: p.ForDeployment}
-	return call[api.CommitAnswer](ctx, p.cl, r.Method(), r.Path(p.id), req, "push")
+	return call[api.CommitResponse](ctx, p.cl, r.Method(), r.Path(p.id), req, "push")
 }
 
 // Images lists stored images, the last push first.

@@ -29,6 +29,6 @@ func ReportRelease(
 // RollBackStack brings back an earlier release of a stack.
 func RollBackStack(
 	ctx context.Context, cl client.APIClient, stack string, req api.RollbackRequest,
-) (api.RollbackAnswer, error) {
-	return call[api.RollbackAnswer](ctx, cl, api.RollBackStack.Method(), api.RollBackStack.Path(stack), req, "rollback")
+) (api.RollbackResponse, error) {
+	return call[api.RollbackResponse](ctx, cl, api.RollBackStack.Method(), api.RollBackStack.Path(stack), req, "rollback")
 }

@@ -15,8 +15,8 @@ type BufferedResponse struct {
 	Body   bytes.Buffer
 }
 
-// NewBufferedAnswer returns an empty response with the status 200.
-func NewBufferedAnswer() *BufferedResponse {
+// NewBufferedResponse returns an empty response with the status 200.
+func NewBufferedResponse() *BufferedResponse {
 	return &BufferedResponse{header: http.Header{}, Status: http.StatusOK}
 }
 

@@ -8,8 +8,8 @@ import (
 )
 
 // FullDuplex allows a response while the request's body is still being read, which HTTP/1 servers do not allow by
-// default. It also tracks the body for CloseAfterAnswer. Call it right before the request is passed on: servers report
-// an error if a handler leaves such a body unread.
+// default. It also tracks the body for CloseAfterResponse. Call it right before the request is passed on: servers
+// report an error if a handler leaves such a body unread.
 func FullDuplex(w http.ResponseWriter, r *http.Request) *http.Request {
 	if r.Body == nil || r.Body == http.NoBody {
 		return r
@@ -39,10 +39,10 @@ func (b *trackedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// CloseAfterAnswer closes the client's connection after the response if the request's body was not read to its end. The
-// proxy may still be reading the body, and would otherwise read the next request. An upgraded connection has no next
-// request.
-func CloseAfterAnswer(response http.Header, request *http.Request) {
+// CloseAfterResponse closes the client's connection after the response if the request's body was not read to its end.
+// The proxy may still be reading the body, and would otherwise read the next request. An upgraded connection has no
+// next request.
+func CloseAfterResponse(response http.Header, request *http.Request) {
 	b, ok := request.Context().Value(bodyKey{}).(*trackedBody)
 	if ok && !b.ended.Load() && response.Get("Upgrade") == "" {
 		response.Set("Connection", "close")

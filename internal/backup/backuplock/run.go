@@ -30,7 +30,7 @@ type Run struct {
 	// recorded only if it is the scheduled one, which is the one with IfOlderThan.
 	Excludes func() bool
 	// Take and End send [api.BackupTurn] and [api.EndBackupTurn].
-	Take func(context.Context, api.BackupRun) (api.BackupTurnAnswer, error)
+	Take func(context.Context, api.BackupRun) (api.BackupTurnResponse, error)
 	End  func(context.Context, api.BackupRun) error
 	// Messages gets the lines for the user.
 	Messages io.Writer
@@ -58,7 +58,7 @@ func (r Run) Do(ctx context.Context, save func() (api.SavedBackup, error)) error
 	return err
 }
 
-func (r *Run) take(ctx context.Context) (api.BackupTurnAnswer, error) {
+func (r *Run) take(ctx context.Context) (api.BackupTurnResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
 	return r.Take(ctx, api.BackupRun{ID: r.ID, Host: r.Host})

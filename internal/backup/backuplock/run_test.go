@@ -32,14 +32,14 @@ func (w *world) kill(host string, err error) {
 	w.dead[host] = err
 }
 
-func (w *world) take(_ context.Context, run api.BackupRun) (api.BackupTurnAnswer, error) {
+func (w *world) take(_ context.Context, run api.BackupRun) (api.BackupTurnResponse, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err := w.dead[run.Host]; err != nil {
-		return api.BackupTurnAnswer{}, err
+		return api.BackupTurnResponse{}, err
 	}
 	holder := w.turn.Take(run, time.Now())
-	return api.BackupTurnAnswer{
+	return api.BackupTurnResponse{
 		Granted: holder.ID == run.ID, Host: holder.Host, Last: w.cluster.LastBackup, Now: time.Now(),
 	}, nil
 }

@@ -41,7 +41,7 @@ func Stored(snap *cluster.Snapshot, managers []simulate.Manager, now time.Time) 
 	}
 	for _, m := range managers {
 		if !m.Reachable {
-			unreachable = append(unreachable, SilentManager(snap, m.NodeID, "its cluster port"))
+			unreachable = append(unreachable, UnreachableManager(snap, m.NodeID, "its cluster port"))
 		}
 	}
 	volumes := &volumelist.List{}

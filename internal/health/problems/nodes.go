@@ -96,8 +96,8 @@ func removeManager(ref string) string {
 	return "'miniswarm node demote " + ref + "' and " + removeNode(ref)
 }
 
-// SilentManager is the finding about a manager that the leader cannot reach at an address.
-func SilentManager(snap *cluster.Snapshot, id, addr string) Finding {
+// UnreachableManager is the finding about a manager that the leader cannot reach at an address.
+func UnreachableManager(snap *cluster.Snapshot, id, addr string) Finding {
 	name, ref := id, id
 	if n := snap.Node(id); n != nil {
 		name, ref = nodename.Of(n), Reference(snap, n)

@@ -208,7 +208,9 @@ func TestFailedJobIsNoPausedUpdate(t *testing.T) {
 func TestTheLogsExplainBadResponses(t *testing.T) {
 	svc, state := &cluster.Service{}, cluster.NewState()
 	svc.ID, svc.Spec.Name = "s", "web"
-	svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused, Message: statuscode.AnswersWorse.Text("all")}
+	svc.UpdateStatus = &swarm.UpdateStatus{
+		State: swarm.UpdateStatePaused, Message: statuscode.ErrorRateExceeded.Text("all"),
+	}
 	state.Restore(svc)
 	if found := Services(state.Snapshot(), time.Time{}); !strings.Contains(found[0].Cure, "service logs web") {
 		t.Error(found)

@@ -26,7 +26,7 @@ func MissingVolumes(snap *cluster.Snapshot, l *volumelist.List) (found []Finding
 			hint = fmt.Sprintf("To start without the data, run 'miniswarm service update --force %s'",
 				e.Services[0].Name)
 		}
-		if back := volumeplace.WayBack(snap, volumeplace.Place{Volume: e.Name, Node: e.NodeID}); back != "" {
+		if back := volumeplace.RecoveryHint(snap, volumeplace.Place{Volume: e.Name, Node: e.NodeID}); back != "" {
 			hint = strings.ToUpper(back[:1]) + back[1:] + ". " + hint
 		} else {
 			hint = "To recover from a backup, run " + volumeplace.FromBackup(e.Name) + ". " + hint

@@ -30,7 +30,8 @@ func CheckLabels(spec, old swarm.ServiceSpec) error {
 		}
 	}
 	for _, label := range newLabels(ofContainers(spec), ofContainers(old)) {
-		isHarmless := slices.Contains(known, label) && (spec.Labels[label] != "" || !slices.Contains(domain.Restrictions, label))
+		isEmptyRestriction := spec.Labels[label] == "" && slices.Contains(domain.Restrictions, label)
+		isHarmless := slices.Contains(known, label) && !isEmptyRestriction
 		if looksLikeRule(label) && !isHarmless {
 			return fmt.Errorf("the label %q is on the containers, so it would not restrict access: "+
 				"check its spelling, and use --label, or deploy.labels in a Compose file", label)
@@ -57,7 +58,10 @@ func newLabels(labels, old map[string]string) []string {
 func looksLikeRule(label string) bool {
 	const typos = 3
 	label = strings.ToLower(label)
-	return strings.HasPrefix(label, cluster.LabelDomain+".") || slices.ContainsFunc(domain.Restrictions, func(g string) bool {
+	if strings.HasPrefix(label, cluster.LabelDomain+".") {
+		return true
+	}
+	return slices.ContainsFunc(domain.Restrictions, func(g string) bool {
 		lacksDomain := label == strings.Replace(g, ".domain", "", 1)
 		return lacksDomain || len(label) <= len(g)+typos && smetrics.WagnerFischer(label, g, 1, 1, 1) <= typos
 	})

@@ -54,7 +54,7 @@ func Push(ctx context.Context, from Source, to Target, req Request) (Result, err
 			return Result{}, err
 		} else if len(missing) == 0 {
 			response, err := to.Commit(ctx, root, req.Names...)
-			return Result{CommitAnswer: response}, err
+			return Result{CommitResponse: response}, err
 		}
 	}
 	file, err := tempFile()

@@ -46,12 +46,12 @@ func (c *fakeCluster) Upload(_ context.Context, b cluster.Blob, content io.Reade
 	return nil
 }
 
-func (c *fakeCluster) Commit(_ context.Context, root cluster.Blob, names ...string) (api.CommitAnswer, error) {
+func (c *fakeCluster) Commit(_ context.Context, root cluster.Blob, names ...string) (api.CommitResponse, error) {
 	image := api.Image{ID: root.Digest, Names: names, Blobs: []cluster.Blob{root}}
 	for i := 0; i < len(image.Blobs); i++ {
 		b := image.Blobs[i]
 		if c.blobs[b.Digest] == nil || b.MediaType == "" {
-			return api.CommitAnswer{}, fmt.Errorf("blob %+v is missing, or has no type", b)
+			return api.CommitResponse{}, fmt.Errorf("blob %+v is missing, or has no type", b)
 		}
 		var node struct {
 			Manifests, Layers []cluster.Blob
@@ -66,7 +66,7 @@ func (c *fakeCluster) Commit(_ context.Context, root cluster.Blob, names ...stri
 		}
 	}
 	c.stored = append(c.stored, image)
-	return api.CommitAnswer{Image: image}, nil
+	return api.CommitResponse{Image: image}, nil
 }
 
 // saved is an image of a fakeDocker.

@@ -23,12 +23,12 @@ import (
 type Target interface {
 	Missing(ctx context.Context, blobs ...cluster.Blob) ([]cluster.Blob, error)
 	Upload(ctx context.Context, b cluster.Blob, content io.Reader) error
-	Commit(ctx context.Context, root cluster.Blob, names ...string) (api.CommitAnswer, error)
+	Commit(ctx context.Context, root cluster.Blob, names ...string) (api.CommitResponse, error)
 }
 
 // Result describes a push that has succeeded.
 type Result struct {
-	api.CommitAnswer
+	api.CommitResponse
 	// Sent is the size of the blobs that the cluster lacked.
 	Sent int64
 }

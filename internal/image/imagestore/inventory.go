@@ -14,9 +14,9 @@ import (
 // inventoryInterval is how often the leader requests each manager's list of blobs. It is also the requests' timeout.
 const inventoryInterval = 5 * time.Second
 
-// Lead is the leader's loop of the image store, and runs until ctx ends. It collects an inventory of blobs from every
-// manager, records which managers have a complete copy of each image, and removes the records of expired images.
-func (s *Store) Lead(ctx context.Context) {
+// RunLeader is the leader's loop of the image store, and runs until ctx ends. It collects an inventory of blobs from
+// every manager, records which managers have a complete copy of each image, and removes the records of expired images.
+func (s *Store) RunLeader(ctx context.Context) {
 	var clock wallclock.Watch
 	for {
 		var again <-chan time.Time

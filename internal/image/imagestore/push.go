@@ -112,7 +112,7 @@ func (s *Store) hold(ctx context.Context, req holdRequest) error {
 }
 
 // Commit records an image when a majority of the managers has its blobs. Only the leader can do that.
-func (s *Store) Commit(ctx context.Context, push string, req api.CommitRequest) (api.CommitAnswer, error) {
+func (s *Store) Commit(ctx context.Context, push string, req api.CommitRequest) (api.CommitResponse, error) {
 	return s.CommitIf(ctx, push, req, func(_ *cluster.Snapshot, _ *cluster.Image, names []string) ([]string, error) {
 		return names, nil
 	})
@@ -128,7 +128,7 @@ func (s *Store) Blobs(ctx context.Context, root cluster.Blob) ([]cluster.Blob, e
 func (s *Store) CommitIf(
 	ctx context.Context, push string, req api.CommitRequest,
 	admit func(*cluster.Snapshot, *cluster.Image, []string) ([]string, error),
-) (response api.CommitAnswer, err error) {
+) (response api.CommitResponse, err error) {
 	if err := s.checkPush(push, req.Root); err != nil {
 		return response, err
 	}

@@ -21,8 +21,8 @@ func NewStaging(dir string) *Staging {
 	return s
 }
 
-// CheckRoom refuses blobs that do not fit.
-func (s *Staging) CheckRoom(bytes int64) error { return s.store.checkFreeSpace(bytes) }
+// CheckFreeSpace refuses blobs that do not fit.
+func (s *Staging) CheckFreeSpace(bytes int64) error { return s.store.checkFreeSpace(bytes) }
 
 // Put stores a blob and checks its digest.
 func (s *Staging) Put(b cluster.Blob, content io.Reader) error {

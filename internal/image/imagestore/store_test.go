@@ -153,7 +153,7 @@ func inGroup(t *testing.T, test func(t *testing.T, g *group, a, b, c *testManage
 			running.Go(func() { m.Run(ctx) })
 		}
 		defer cancel()
-		running.Go(func() { g.managers[0].Lead(ctx) })
+		running.Go(func() { g.managers[0].RunLeader(ctx) })
 		synctest.Wait()
 		test(t, g, g.managers[0], g.managers[1], g.managers[2])
 	})
@@ -238,11 +238,11 @@ func (g *group) upload(to *testManager, push string, layers ...string) (root clu
 	return root, uploads
 }
 
-func (g *group) commit(push string, root cluster.Blob, names ...string) (api.CommitAnswer, error) {
+func (g *group) commit(push string, root cluster.Blob, names ...string) (api.CommitResponse, error) {
 	return g.managers[0].Commit(g.t.Context(), push, api.CommitRequest{Root: root, Names: names})
 }
 
-func (g *group) push(to *testManager, push, name string, layers ...string) api.CommitAnswer {
+func (g *group) push(to *testManager, push, name string, layers ...string) api.CommitResponse {
 	g.t.Helper()
 	root, _ := g.upload(to, push, layers...)
 	response, err := g.commit(push, root, name)

@@ -8,9 +8,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// CheckByHand rejects manual scaling of a service whose replica count the autoscaler controls. The API cannot reject
-// it, because a deployment sends the same request.
-func CheckByHand(spec *swarm.ServiceSpec, replicas int) error {
+// CheckManualScaling rejects manual scaling of a service whose replica count the autoscaler controls. The API cannot
+// reject it, because a deployment sends the same request.
+func CheckManualScaling(spec *swarm.ServiceSpec, replicas int) error {
 	p, present := settings.ScalingPolicyOf(spec), settings.Replicas(spec)
 	if !p.On() || replicas == 0 || present == 0 || replicas == present {
 		return nil

@@ -19,7 +19,8 @@ func TestManualScaling(t *testing.T) {
 		{usual, 0, 3, "<nil>"},
 		{"off", 4, 5, "<nil>"},
 	} {
-		if err := CheckByHand(&newModel(t, c.policy, c.from).svc.Spec, c.to); !strings.Contains(fmt.Sprint(err), c.want) {
+		err := CheckManualScaling(&newModel(t, c.policy, c.from).svc.Spec, c.to)
+		if !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}

@@ -46,15 +46,15 @@ func (c Check) sites(yield func(*cluster.Service, cluster.Domain) bool) {
 }
 
 // Domains returns the domains to check, and their descriptions without a status.
-func (c Check) Domains() (domains []cluster.Domain, answers []api.DomainAnswer) {
+func (c Check) Domains() (domains []cluster.Domain, responses []api.DomainResponse) {
 	for svc, d := range c.sites {
-		domains, answers = append(domains, d), append(answers, describe(svc, d, c.Expected[d.URL()]))
+		domains, responses = append(domains, d), append(responses, describe(svc, d, c.Expected[d.URL()]))
 	}
-	return domains, answers
+	return domains, responses
 }
 
-func describe(svc *cluster.Service, d cluster.Domain, expected int) api.DomainAnswer {
-	return api.DomainAnswer{
+func describe(svc *cluster.Service, d cluster.Domain, expected int) api.DomainResponse {
+	return api.DomainResponse{
 		URL: d.URL(), Service: svc.Spec.Name, Expected: outcome.AsHTTP(max(0, expected)),
 		ReadyTimeout: settings.ReadyTimeoutOf(svc.Spec.Labels), Restricted: cluster.HasGuardedDomain(svc.Spec.Labels),
 	}
@@ -153,7 +153,7 @@ func (c Check) Evaluate(probes Probes) api.ReleaseOutcome {
 }
 
 // WithStatus returns the description of a domain with the status of a probe.
-func WithStatus(a api.DomainAnswer, status int) api.DomainAnswer {
+func WithStatus(a api.DomainResponse, status int) api.DomainResponse {
 	a.Status, a.Result = outcome.AsHTTP(status), outcome.Describe(status)
 	return a
 }

@@ -37,7 +37,7 @@ const (
 // enough returns the number of requests of which one would fail at the limit, within bounds.
 func enough(limit float64) uint64 { return uint64(min(max(math.Ceil(1/limit), 20), 200)) }
 
-// Compare judges the requests of new and old replicas. limit is a share.
+// Compare evaluates the requests of new and old replicas. limit is a share.
 func Compare(limit float64, new, old Counts) Outcome {
 	// Newcombe's interval for the difference of two shares, from Wilson's for each.
 	low, _ := wilson(new)

@@ -137,12 +137,12 @@ func TestJudge(t *testing.T) {
 			}
 			state.Restore(task)
 		}
-		j := Judge(state.Snapshot(), svc, c.tallies, now)
+		j := Evaluate(state.Snapshot(), svc, c.tallies, now)
 		got := j.Message
 		if j.Failure != "" {
 			got = "failure: " + j.Failure
 		}
-		if !Judging(&svc.Service) || !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
+		if !IsEvaluated(&svc.Service) || !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
@@ -174,7 +174,7 @@ func TestASlowStartIsNoErrorRate(t *testing.T) {
 		state := cluster.NewState()
 		state.Restore(old)
 		state.Restore(next)
-		j := Judge(state.Snapshot(), svc, map[uint64][]usage.Tally{1: seconds(-60, 0, 20, 0), 2: c.tallies}, at(20))
+		j := Evaluate(state.Snapshot(), svc, map[uint64][]usage.Tally{1: seconds(-60, 0, 20, 0), 2: c.tallies}, at(20))
 		if (j.Failure != "") != c.fails {
 			t.Errorf("%s: %+v", name, j)
 		}

@@ -133,7 +133,7 @@ func Evaluate(rollout Rollout) Result {
 			return result.failed(failure, "")
 		}
 	case update.State == swarm.UpdateStateRollbackStarted && !r.Rollback: // the next command must not interrupt it
-	case !errorrate.Judging(&svc):
+	case !errorrate.IsEvaluated(&svc):
 		result.State = Succeeded
 	}
 	return result

@@ -135,7 +135,7 @@ func TestEvaluate(t *testing.T) {
 	on := func(node string) func(*swarm.Task) { return func(t *swarm.Task) { t.Slot, t.NodeID = 0, node } }
 	desired := func(s swarm.TaskState) func(*swarm.Task) { return func(t *swarm.Task) { t.DesiredState = s } }
 	held := func(t *swarm.Task) { t.Status.ContainerStatus = &swarm.ContainerStatus{PID: 7} }
-	patient := func(r *Rollout, _ int) { r.FinalOnly = true }
+	finalOnly := func(r *Rollout, _ int) { r.FinalOnly = true }
 	asked := func(r *Rollout, _ int) { r.Rollback = true }
 	unchanged := func(r *Rollout, _ int) { r.Service.UpdatedAt = at(longAgo) }
 	old, completed := runsFrom(longAgo), updateIs("completed", 0)
@@ -175,9 +175,9 @@ func TestEvaluate(t *testing.T) {
 		"exits with 0 after a slow pull": {facts{during(20, never, func(r *Rollout, _ int) {
 			r.Tasks = append(r.Tasks, replica("complete", 0, 20), replica("ready", 20, 20))
 		})}, ErrBlocked, 50},
-		"with --timeout":    {facts{loop, patient}, "", never},
-		"no restart":        {facts{has("failed", 0), noRestart, patient}, ErrNoRestart, 5},
-		"a clock was ahead": {facts{has("failed", nextYear), noRestart, patient}, "", never},
+		"with --timeout":    {facts{loop, finalOnly}, "", never},
+		"no restart":        {facts{has("failed", 0), noRestart, finalOnly}, ErrNoRestart, 5},
+		"a clock was ahead": {facts{has("failed", nextYear), noRestart, finalOnly}, "", never},
 		"attempts allowed": {
 			facts{crashes("failed", 5, 4, 8), restartPolicy(swarm.RestartPolicy{MaxAttempts: new(uint64(9))})}, "", 50},
 
@@ -185,9 +185,9 @@ func TestEvaluate(t *testing.T) {
 		"no node for an update":    {facts{has("pending", 0), updateIs("updating", 0)}, ErrBlocked, 30},
 		"long delay":               {facts{has("ready", 0)}, ErrBlocked, 30},
 		"the old replica finishes": {facts{has("ready", 0), newDomain("a.test")}, ErrBlocked, 150},
-		"its volume moves":         {facts{has("pending", 0, says(statuscode.VolumeMoving.Text("v"))), patient}, "", never},
+		"its volume moves":         {facts{has("pending", 0, says(statuscode.VolumeMoving.Text("v"))), finalOnly}, "", never},
 		"its volume is on two nodes": {
-			facts{has("pending", 0, says(statuscode.VolumeUndecided.Text("why"))), patient}, ErrNeedsData, 5},
+			facts{has("pending", 0, says(statuscode.VolumeUndecided.Text("why"))), finalOnly}, ErrNeedsData, 5},
 
 		"a domain without a port":   {facts{noPort, newDomain("a.test")}, ErrNoDomainPort, 0},
 		"the domain has got a port": {facts{noPort, newDomain("a.test:80"), runsFrom(5)}, "", 10},

@@ -4,8 +4,8 @@
 //  1. The leader records that as the service's baseline ([Observe], manager/dispatcher/baselines.go). Before an update
 //     stops a replica, it looks again, and excuses what is broken already ([Baseline.Update]).
 //  2. It sends each new task its part of the baseline ([Of]).
-//  3. The agent keeps the task STARTING until its container meets it (agent/docker/readiness.go). In an update, the task
-//     fails at the ready timeout, or sooner if it keeps returning errors ([MayReject]). Otherwise it runs after a
+//  3. The agent keeps the task STARTING until its container meets it (agent/docker/readiness.go). In an update, the
+//     task fails at the ready timeout, or sooner if it keeps returning errors ([MayReject]). Otherwise it runs after a
 //     minute at most, and its status names a closed port.
 //  4. Meanwhile it gets traffic only if no other replica serves ([Unproven]). Then the timeout fails the update, but
 //     does not stop the task ([SurvivesTimeout]).
@@ -145,8 +145,8 @@ func goesBack(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) boo
 		(newest.State == cluster.ReleaseDeploying || slices.ContainsFunc(newest.Services, restores))
 }
 
-// SurvivesTimeout reports whether a task keeps running after its timeout, because it is all that its service has. An update that
-// tolerates failures needs the task to end, or it could not go on.
+// SurvivesTimeout reports whether a task keeps running after its timeout, because it is all that its service has. An
+// update that tolerates failures needs the task to end, or it could not go on.
 func SurvivesTimeout(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) bool {
 	c := cmp.Or(svc.Spec.UpdateConfig, &swarm.UpdateConfig{})
 	if !Unproven(t) || !t.StartAfter.IsZero() ||

@@ -154,7 +154,7 @@ func TestWhichUpdatesAreRollbacks(t *testing.T) {
 	}
 }
 
-func TestTheTimeoutSparesAReplicaThatServes(t *testing.T) {
+func TestAReplicaThatServesSurvivesTheTimeout(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		other  swarm.TaskState
@@ -170,7 +170,8 @@ func TestTheTimeoutSparesAReplicaThatServes(t *testing.T) {
 		svc.Spec.UpdateConfig, svc.UpdateStatus = c.config, nil // a later change of the service may have cleared it
 		next := task("new", svc, swarm.TaskStateStarting)
 		next.Status.Err, next.Status.ContainerStatus = "not ready yet", &swarm.ContainerStatus{PID: 7}
-		if got := readiness.SurvivesTimeout(snapshot(next, task("old", version(1, "80"), c.other)), svc, next); got != c.want {
+		got := readiness.SurvivesTimeout(snapshot(next, task("old", version(1, "80"), c.other)), svc, next)
+		if got != c.want {
 			t.Errorf("%s: %t", c.name, got)
 		}
 	}

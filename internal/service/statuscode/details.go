@@ -39,7 +39,7 @@ var errorRates = map[cluster.ErrorRate]*Code{
 	cluster.ErrorRateFine:     ErrorRateFine,
 	cluster.ErrorRateShared:   ErrorRateShared,
 	cluster.ErrorRateAlone:    ErrorRateAlone,
-	cluster.ErrorRateWorse:    AnswersWorse,
+	cluster.ErrorRateWorse:    ErrorRateExceeded,
 }
 
 // NoteOn returns the words for the error rate of an update that goes on or is completed.

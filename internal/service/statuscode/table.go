@@ -99,10 +99,10 @@ var (
 	TaskFailed  = code("due to failure or early termination of task %s", `failure or early termination of task (\w+)`)
 )
 
-// Parts of the messages of updates that have a maximum error rate. AnswersWorse says that the error rate has failed the
-// update. The others are notes on an update that is in progress or completed.
+// Parts of the messages of updates that have a maximum error rate. ErrorRateExceeded says that the error rate has
+// failed the update. The others are notes on an update that is in progress or completed.
 var (
-	AnswersWorse      = code("because the new replicas answer worse: %s", `because the new replicas answer worse`)
+	ErrorRateExceeded = code("because the new replicas answer worse: %s", `because the new replicas answer worse`)
 	ErrorRateFine     = code("error rate: within the limit", `error rate: within the limit`)
 	ErrorRateShared   = code("error rate: high in old and new replicas alike", `error rate: high in old and new`)
 	ErrorRateAlone    = code("error rate: high in new replicas, nothing to compare with", `error rate: high in new`)

@@ -23,7 +23,7 @@ var all = map[*Code][]any{
 	TaskFailed: {"t1"}, NodeDown: {"vm1"}, NodeDrained: {"vm1"}, EngineLost: {"vm1"},
 	VolumeMoving: {"data"}, VolumeUndecided: {"why"}, VolumeLost: {"data", "vm1", "advice"},
 	VolumeExcluded: {"vm1", "data", "advice"}, VolumeMissing: {"data", "vm1", "advice"},
-	AnswersWorse: {"all fail"}, ErrorRateFine: nil, ErrorRateShared: nil, ErrorRateUnjudged: nil,
+	ErrorRateExceeded: {"all fail"}, ErrorRateFine: nil, ErrorRateShared: nil, ErrorRateUnjudged: nil,
 	ErrorRateAlone: nil, NotHealthyYet: {"why"}, HealthOverdue: {"why"},
 }
 

@@ -58,11 +58,11 @@ type holders struct {
 // decider has the facts for the decisions of one deployment.
 type decider struct {
 	*Project
-	api.SourcesAnswer
+	api.SourcesResponse
 }
 
 // Decide returns what becomes of the bind mounts.
-func (p *Project) Decide(nodes api.SourcesAnswer) *Plan {
+func (p *Project) Decide(nodes api.SourcesResponse) *Plan {
 	plan := &Plan{decider: decider{p, nodes}}
 	for _, b := range p.binds {
 		d := plan.decide(b)

@@ -116,7 +116,7 @@ func describe(s *swarm.ServiceSpec) string {
 	return strings.Join(words, " ")
 }
 
-func (w *world) response(q api.SourcesRequest) (a api.SourcesAnswer) {
+func (w *world) response(q api.SourcesRequest) (a api.SourcesResponse) {
 	a.LostImages, a.PlacementGroups = w.lost, w.kinds != nil
 	if w.oldLead {
 		a.Unsupported = "upgrade the managers"

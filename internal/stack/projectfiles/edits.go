@@ -80,7 +80,7 @@ func (p *Plan) isEdited(d decision) bool {
 
 // HoldBackEdits finds the volumes that cannot take the edits of their directories. Their services keep their seeds, so
 // that no task is replaced in vain.
-func (p *Plan) HoldBackEdits(response api.SourcesAnswer) {
+func (p *Plan) HoldBackEdits(response api.SourcesResponse) {
 	p.heldBack, p.checks = make(map[string]string), make(map[string]api.EditCheck)
 	for _, d := range p.decisions {
 		if !p.isEdited(d) {

@@ -32,7 +32,7 @@ func (s *Stack) domainCheck(expected map[string]int) domaincheck.Check {
 }
 
 // Domains returns the domains by which a release is evaluated, and their descriptions without a status.
-func (s *Stack) Domains() ([]cluster.Domain, []api.DomainAnswer) {
+func (s *Stack) Domains() ([]cluster.Domain, []api.DomainResponse) {
 	return s.domainCheck(cmp.Or(s.newest(), &cluster.Release{}).Expected).Domains()
 }
 

@@ -305,7 +305,7 @@ func TestWhichDomainsAreAsked(t *testing.T) {
 		s := newShop(t)
 		s.write(service("web", "app:1", withDomain, c.edit))
 		_, responses := s.stack().Domains()
-		waits := func(a api.DomainAnswer, d time.Duration) bool { return a.ReadyTimeout == d }
+		waits := func(a api.DomainResponse, d time.Duration) bool { return a.ReadyTimeout == d }
 		if !slices.EqualFunc(responses, c.want, waits) {
 			t.Errorf("%s: got %+v, want %v", name, responses, c.want)
 		}

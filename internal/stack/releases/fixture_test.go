@@ -207,7 +207,7 @@ func (s *shop) finish(id string, specs ...swarm.ServiceSpec) {
 }
 
 // rollBack makes a rollback, and lets a minute pass.
-func (s *shop) rollBack(to int) api.RollbackAnswer {
+func (s *shop) rollBack(to int) api.RollbackResponse {
 	s.t.Helper()
 	stack := s.stack()
 	response, err := stack.RollBack(api.RollbackRequest{To: to}, s.IDs())

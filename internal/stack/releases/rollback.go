@@ -25,18 +25,18 @@ import (
 
 // RollBack gives the stack the services of an earlier release, as a new release. It overtakes a deployment that is
 // under way. After an error the stack's edits must not be committed.
-func (s *Stack) RollBack(req api.RollbackRequest, ids cluster.IDs) (api.RollbackAnswer, error) {
+func (s *Stack) RollBack(req api.RollbackRequest, ids cluster.IDs) (api.RollbackResponse, error) {
 	if req.Continue != "" {
 		return s.continueRollback(req, ids)
 	}
 	if last := s.newest(); last != nil && last.ID == req.Undo && last.State == cluster.ReleaseDeploying {
 		// The report of the failure was lost, perhaps with a leader.
 		if _, err := s.Report(last.ID, api.ReleaseReport{State: cluster.ReleaseFailed}); err != nil {
-			return api.RollbackAnswer{}, err
+			return api.RollbackResponse{}, err
 		}
 	}
 	if err := s.checkRollback(req); err != nil {
-		return api.RollbackAnswer{}, err
+		return api.RollbackResponse{}, err
 	}
 	if last := s.newest(); last.State == cluster.ReleaseDeploying {
 		s.overtaken = last.ID
@@ -44,7 +44,7 @@ func (s *Stack) RollBack(req api.RollbackRequest, ids cluster.IDs) (api.Rollback
 	s.closeNewest()
 	to, err := s.target(req)
 	if err != nil {
-		return api.RollbackAnswer{}, err
+		return api.RollbackResponse{}, err
 	}
 	b, err := s.planRollback(to, ids, nil, false)
 	if err != nil || !b.isRelease() {
@@ -140,7 +140,7 @@ type rollback struct {
 	*Stack
 	to       *cluster.Release
 	ids      cluster.IDs
-	response api.RollbackAnswer
+	response api.RollbackResponse
 	// skips reports whether a service belongs to another step of the rollback. It is nil if there is only one step.
 	skips func(name string) bool
 	// early is set in all steps but the last. Added services stay that long, because newer ones may need them.
@@ -165,7 +165,7 @@ type rollback struct {
 func (s *Stack) planRollback(
 	to *cluster.Release, ids cluster.IDs, skips func(string) bool, early bool,
 ) (b *rollback, err error) {
-	b = &rollback{Stack: s, to: to, ids: ids, skips: skips, early: early, response: api.RollbackAnswer{To: viewOf(to)}}
+	b = &rollback{Stack: s, to: to, ids: ids, skips: skips, early: early, response: api.RollbackResponse{To: viewOf(to)}}
 	if b.after, err = b.plan(); err != nil {
 		err = apierror.Conflict(
 			"cannot restore release %d of stack %s: %s", to.Number, s.name, apierror.WithoutRPCCode(err.Error()))

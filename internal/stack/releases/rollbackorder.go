@@ -66,13 +66,13 @@ func (b *rollback) restarts(name string) bool {
 }
 
 // continueRollback changes the services whose wait is over.
-func (s *Stack) continueRollback(req api.RollbackRequest, ids cluster.IDs) (api.RollbackAnswer, error) {
+func (s *Stack) continueRollback(req api.RollbackRequest, ids cluster.IDs) (api.RollbackResponse, error) {
 	if err := checkNewest(s.snap, req.Continue); err != nil {
-		return api.RollbackAnswer{}, err
+		return api.RollbackResponse{}, err
 	}
 	last := s.newest()
 	if last == nil || last.ID != req.Continue || last.Written || s.numbered(last.Restores) == nil {
-		return api.RollbackAnswer{}, apierror.Conflict("stack %s has no rollback in progress", s.name)
+		return api.RollbackResponse{}, apierror.Conflict("stack %s has no rollback in progress", s.name)
 	}
 	to := s.numbered(last.Restores)
 	b, err := s.planRollback(to, ids, func(name string) bool { return !slices.Contains(req.Ready, name) }, !req.Last)

@@ -27,7 +27,7 @@ func (s *shop) deployInOrder(order string, specs ...swarm.ServiceSpec) {
 }
 
 // step makes a request of a rollback, and compares what it changes and what waits.
-func (s *shop) step(req api.RollbackRequest, want string) api.RollbackAnswer {
+func (s *shop) step(req api.RollbackRequest, want string) api.RollbackResponse {
 	s.t.Helper()
 	stack := s.stack()
 	response, err := stack.RollBack(req, s.IDs())

@@ -115,7 +115,7 @@ func (j *job) run(
 		return nil
 	}
 	result, err := work(link)
-	if link.Reply(volumecopy.Answer{Result: result}, err) == nil {
+	if link.Reply(volumecopy.Response{Result: result}, err) == nil {
 		link.Finish()
 	}
 	return nil

@@ -21,7 +21,7 @@ type Barrier struct {
 
 // WaitAt reports a barrier, and returns the argument of the other side's [Link.Continue].
 func (l *Link) WaitAt(b Barrier) (retry bool, err error) {
-	if err := l.Send(Answer{Barrier: &b}); err != nil {
+	if err := l.Send(Response{Barrier: &b}); err != nil {
 		return false, err
 	}
 	var req Request

@@ -51,10 +51,10 @@ func (c Client) RemoveCopy(ctx context.Context, node, volume string) error {
 	return err
 }
 
-func (c Client) call(ctx context.Context, node string, req Request) (Answer, error) {
+func (c Client) call(ctx context.Context, node string, req Request) (Response, error) {
 	p, err := c.open(ctx, node)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	defer p.Close()
 	return p.ask(req, nil, nil)
@@ -88,9 +88,9 @@ func (c Client) open(ctx context.Context, node string) (_ *peer, err error) {
 }
 
 // ask sends a request and returns its response, see [Link.Await].
-func (p *peer) ask(req Request, data io.Writer, progress func(Progress)) (Answer, error) {
+func (p *peer) ask(req Request, data io.Writer, progress func(Progress)) (Response, error) {
 	if err := p.Send(req); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	a, err := p.Await(data, progress)
 	if a.Refusal != nil {

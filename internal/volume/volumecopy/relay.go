@@ -183,7 +183,7 @@ func (r *relay) report(p Progress) {
 }
 
 // pipe passes the data that one request sends to another that reads it. It returns the response of the first.
-func pipe(from *peer, sends Op, to *peer, reads Op, progress func(Progress)) (sent Answer, err error) {
+func pipe(from *peer, sends Op, to *peer, reads Op, progress func(Progress)) (sent Response, err error) {
 	if err := to.Send(Request{Op: reads}); err != nil {
 		return sent, err
 	}

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Path is where a node upgrades a request to a [Link]. The leader sends a [Request] on it, and waits for the [Answer].
+// Path is where a node upgrades a request to a [Link]. The leader sends a [Request] on it, and waits for the
+// [Response].
 const Path = "/volume-copies"
 
 // Op is a kind of request.
@@ -64,8 +65,8 @@ type Request struct {
 	KeepOutsideLinks bool          `json:",omitempty"`
 }
 
-// Answer is a response on a [Link]. It ends the request, unless it has Progress.
-type Answer struct {
+// Response is a response on a [Link]. It ends the request, unless it has Progress.
+type Response struct {
 	Progress *Progress `json:",omitempty"`
 	Refusal  *Refusal  `json:",omitempty"`
 	// Error is a failure that may pass.
@@ -79,22 +80,22 @@ type Answer struct {
 }
 
 // Reply ends a request with a response or an error.
-func (l *Link) Reply(a Answer, err error) error {
+func (l *Link) Reply(a Response, err error) error {
 	if r, ok := errors.AsType[*Refusal](err); ok {
-		a = Answer{Refusal: &Refusal{Code: r.Code, Message: err.Error()}}
+		a = Response{Refusal: &Refusal{Code: r.Code, Message: err.Error()}}
 	} else if err != nil {
-		a = Answer{Error: err.Error()}
+		a = Response{Error: err.Error()}
 	}
 	return l.Send(a)
 }
 
 // Report sends progress. A link that has failed also fails the work that is reported.
-func (l *Link) Report(p Progress) { _ = l.Send(Answer{Progress: &p}) }
+func (l *Link) Report(p Progress) { _ = l.Send(Response{Progress: &p}) }
 
 // Await returns the response to a request. data and progress get what comes before it, and may be nil.
-func (l *Link) Await(data io.Writer, progress func(Progress)) (Answer, error) {
+func (l *Link) Await(data io.Writer, progress func(Progress)) (Response, error) {
 	for {
-		var a Answer
+		var a Response
 		switch err := l.Receive(&a, data); {
 		case err != nil:
 			return a, err
@@ -112,7 +113,7 @@ func (l *Link) Await(data io.Writer, progress func(Progress)) (Answer, error) {
 
 // Feed sends the data that produce writes, and returns the response. If the other side refuses early, the link ends and
 // produce's writes fail.
-func (l *Link) Feed(produce func(io.Writer) error, progress func(Progress)) (a Answer, err error) {
+func (l *Link) Feed(produce func(io.Writer) error, progress func(Progress)) (a Response, err error) {
 	responded := make(chan struct{})
 	go func() {
 		defer close(responded)

@@ -235,7 +235,7 @@ func (c *conversation) serveImport() error {
 	if err := c.newIncoming(); err != nil {
 		return err
 	}
-	return c.steps(volumecopy.Answer{}, func(req volumecopy.Request) (a volumecopy.Answer, err error) {
+	return c.steps(volumecopy.Response{}, func(req volumecopy.Request) (a volumecopy.Response, err error) {
 		switch req.Op {
 		case volumecopy.OpReceive:
 			a.Result, err = c.unpack()

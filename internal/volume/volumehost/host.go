@@ -82,7 +82,7 @@ func (h *Host) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // volumeName is the engine's rule. Such a name is also safe as the name of a directory.
 var volumeName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$`)
 
-func (c *conversation) serve() (a volumecopy.Answer, err error) {
+func (c *conversation) serve() (a volumecopy.Response, err error) {
 	op := c.req.Op
 	if !volumeName.MatchString(c.req.Volume) {
 		return a, volumecopy.Refuse(volumecopy.NoVolume, "%q is not a valid volume name: use two or more letters, "+
@@ -166,7 +166,7 @@ func (c *conversation) claimed(alone bool, f func() error) error {
 // steps confirms the first request, and handles further ones until one fails or is the last, or the link ends. It
 // leaves the last response to ServeHTTP, which gives it when the volume is free for the leader's next request.
 func (c *conversation) steps(
-	a volumecopy.Answer, step func(volumecopy.Request) (volumecopy.Answer, error),
+	a volumecopy.Response, step func(volumecopy.Request) (volumecopy.Response, error),
 ) (err error) {
 	for {
 		if err := c.link.Reply(a, err); err != nil {

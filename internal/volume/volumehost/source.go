@@ -62,7 +62,7 @@ func (c *conversation) serveSource() error {
 	defer wakeup.Send(c.needsCleanup)
 	defer done(!c.req.Standby && !c.req.Unused)
 	var last treecopy.Stats
-	return c.steps(volumecopy.Answer{Info: info}, func(req volumecopy.Request) (a volumecopy.Answer, err error) {
+	return c.steps(volumecopy.Response{Info: info}, func(req volumecopy.Request) (a volumecopy.Response, err error) {
 		switch {
 		case req.Op == volumecopy.OpLearn:
 			err = c.readData(func(r io.Reader) error { return e.source.Learn(c.ctx, r) })

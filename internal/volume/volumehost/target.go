@@ -50,9 +50,9 @@ func (c *conversation) serveTarget() (err error) {
 		}
 	})
 	defer func() { done(!c.req.Standby && !c.req.Unused && !isFull(err)) }()
-	var ready volumecopy.Answer
+	var ready volumecopy.Response
 	ready.Info.Directory.Known = c.req.Directory != ""
-	return c.steps(ready, func(req volumecopy.Request) (a volumecopy.Answer, err error) {
+	return c.steps(ready, func(req volumecopy.Request) (a volumecopy.Response, err error) {
 		switch req.Op {
 		case volumecopy.OpDescribe:
 			return a, c.writeData(func(w io.Writer) error { return e.target.Describe(c.ctx, w) })

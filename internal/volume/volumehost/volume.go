@@ -232,7 +232,7 @@ func (c *conversation) inspect() (info volumecopy.Info, err error) {
 }
 
 // remove deletes the volume. The ended containers of tasks are only kept for their logs.
-func (c *conversation) remove(a *volumecopy.Answer) error {
+func (c *conversation) remove(a *volumecopy.Response) error {
 	v, err := c.volume(c.ctx, c.req.Volume)
 	if err != nil || !v.exists {
 		return err

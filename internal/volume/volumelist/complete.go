@@ -15,7 +15,7 @@ import (
 const questionsAtOnce = 64
 
 // Complete asks the nodes of the list for what their reports lack. It waits no longer than volumereport.AskLimit.
-func (l *List) Complete(ctx context.Context, dial volumereport.Dial, q volumereport.Question) {
+func (l *List) Complete(ctx context.Context, dial volumereport.Dial, q volumereport.Query) {
 	byNode := map[string][]*Entry{}
 	for i, e := range l.Volumes {
 		if e.Doubt == "" && (e.State == Current || e.State == Outdated) {
@@ -46,9 +46,9 @@ func (l *List) Complete(ctx context.Context, dial volumereport.Dial, q volumerep
 }
 
 // take adds a node's response, which is nil if there was none.
-func (e *Entry) take(a *volumereport.Answer) {
+func (e *Entry) take(a *volumereport.Response) {
 	if a == nil {
-		e.Doubt = NoAnswer
+		e.Doubt = NoResponse
 		return
 	}
 	i := slices.IndexFunc(a.Volumes, func(v volumereport.Volume) bool { return v.Name == e.Name })

@@ -53,7 +53,7 @@ const (
 	NodeDown    Doubt = "down"
 	NodeRemoved Doubt = "removed"
 	NodeTooOld  Doubt = "unknown" // the node does not report volumes
-	NoAnswer    Doubt = "no answer"
+	NoResponse  Doubt = "no answer"
 	Missing     Doubt = "missing" // the node should have the volume, but does not report it
 )
 

@@ -28,8 +28,8 @@ type RemoveRequest struct {
 	DryRun bool `json:",omitempty"`
 }
 
-// RemoveAnswer is the response to a [RemoveRequest]: what was removed, or would be.
-type RemoveAnswer struct {
+// RemoveResponse is the response to a [RemoveRequest]: what was removed, or would be.
+type RemoveResponse struct {
 	Removed []Entry
 	// Notes tell what follows from the removal.
 	Notes []string `json:",omitempty"`
@@ -53,7 +53,7 @@ func (e Entry) HostDirectory() string {
 
 // Choose returns the entries of the list that a request means. It refuses the whole request if one must stay. The list
 // has the entries of one name.
-func Choose(snap *cluster.Snapshot, l *List, name string, req RemoveRequest) (a RemoveAnswer, err error) {
+func Choose(snap *cluster.Snapshot, l *List, name string, req RemoveRequest) (a RemoveResponse, err error) {
 	if len(l.Volumes) == 0 {
 		return a, apierror.NotFound.Mark(apierror.New(http.StatusNotFound,
 			"volume %s not found; 'miniswarm volume ls' shows the volumes of all nodes", name))
@@ -180,7 +180,7 @@ func checkUnused(snap *cluster.Snapshot, e Entry, stays []Entry) error {
 	case e.Doubt == NodeTooOld:
 		return refuse("node %s runs an older miniswarm, which cannot remove volumes; run 'docker volume rm %s' there",
 			e.Node, e.Name)
-	case e.Doubt == NoAnswer:
+	case e.Doubt == NoResponse:
 		return apierror.New(http.StatusServiceUnavailable,
 			"node %s or its Docker Engine is not responding; try again, and if this repeats, run 'miniswarm doctor'",
 			e.Node)

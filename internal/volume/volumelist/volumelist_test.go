@@ -140,7 +140,7 @@ func TestList(t *testing.T) {
 func TestUnreachableNodeKeepsItsReport(t *testing.T) {
 	l := Of(stateOf([]cluster.Object{up("a", "db")}).Snapshot(), now)
 	l.Complete(t.Context(), func(context.Context, string) (net.Conn, error) { return nil, errors.New("no session") },
-		volumereport.Question{})
+		volumereport.Query{})
 	if got, want := lines(l), "db a (no answer) ~2.0 KiB [] current"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

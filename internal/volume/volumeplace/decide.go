@@ -255,7 +255,7 @@ func (d *decision) hasNothingAtHome(n *cluster.Node, name string, v *cluster.Vol
 	if d.uses[name][d.home].has(n) {
 		return false
 	}
-	isRecoverable := slices.Contains(v.Expected(), d.home) && WayBack(d.snap, Place{name, d.home}) != ""
+	isRecoverable := slices.Contains(v.Expected(), d.home) && RecoveryHint(d.snap, Place{name, d.home}) != ""
 	return !isRecoverable
 }
 

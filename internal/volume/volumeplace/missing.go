@@ -8,9 +8,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
-// WayBack returns a hint on how to recover a missing volume from a standby or outdated copy. It returns "" if there is
-// no copy.
-func WayBack(snap *cluster.Snapshot, p Place) string {
+// RecoveryHint returns a hint on how to recover a missing volume from a standby or outdated copy. It returns "" if
+// there is no copy.
+func RecoveryHint(snap *cluster.Snapshot, p Place) string {
 	if restore := failoverCommand(snap, p); restore != "" {
 		return "to recover from its standby copy, run " + restore
 	}
@@ -45,7 +45,7 @@ func (d *decision) missing(node string) string {
 		if !d.snap.VolumeMissing(p.Volume, node) || d.givesUp(p) {
 			continue
 		}
-		if back := WayBack(d.snap, p); back != "" {
+		if back := RecoveryHint(d.snap, p); back != "" {
 			return statuscode.VolumeMissing.Text(p.Volume, nodeName(d.snap, node), fmt.Sprintf(
 				"%s; to start without the data, run 'miniswarm service update --force %s'", back, d.service.Spec.Name))
 		}
@@ -68,7 +68,9 @@ func (d *decision) withoutMissing(name string, nodes []string) []string {
 }
 
 // waitsForRestore reports whether the task still needs a missing volume, and a copy can bring that back.
-func (d *decision) waitsForRestore(p Place) bool { return !d.givesUp(p) && WayBack(d.snap, p) != "" }
+func (d *decision) waitsForRestore(p Place) bool {
+	return !d.givesUp(p) && RecoveryHint(d.snap, p) != ""
+}
 
 // vanished returns the warning for a task that starts although one of its volumes is gone, "" if none is.
 func (ix *Index) vanished(snap *cluster.Snapshot, t *cluster.Task, slot []*cluster.Task, v Destination) string {

@@ -69,7 +69,7 @@ func hasFileSince(ctx context.Context, dir string, since time.Time) (has bool) {
 }
 
 // TargetsOf returns the sorted paths at which a task has [Unnamed] data.
-func (a *Answer) TargetsOf(taskID string) (targets []string) {
+func (a *Response) TargetsOf(taskID string) (targets []string) {
 	for _, v := range a.Unnamed {
 		if v.TaskID == taskID {
 			targets = append(targets, v.Target)

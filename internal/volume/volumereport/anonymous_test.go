@@ -34,7 +34,7 @@ func TestAnonymousVolumesWithData(t *testing.T) {
 		ended, plain := task, task
 		ended.State, plain.Labels = container.StateExited, nil
 		engine.containers = []container.Summary{task, ended, plain}
-		a, err := NewTracker(engine, func() {}).respond(t.Context(), Question{Unnamed: true})
+		a, err := NewTracker(engine, func() {}).respond(t.Context(), Query{Unnamed: true})
 		if err != nil || !slices.Equal(a.Unnamed, []Unnamed{{"t", "/data"}}) {
 			t.Errorf("got %v, %v", a.Unnamed, err)
 		}

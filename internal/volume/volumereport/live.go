@@ -28,8 +28,8 @@ const (
 	taskLabel = "com.docker.swarm.task.id"
 )
 
-// Question asks a node about its volumes.
-type Question struct {
+// Query asks a node about its volumes.
+type Query struct {
 	// Names are those of the volumes, none for all.
 	Names []string
 	// Measure asks for exact sizes. Otherwise the response has the latest ones and costs the node little.
@@ -38,8 +38,8 @@ type Question struct {
 	Unnamed bool
 }
 
-// Answer is a node's response to a [Question]: the volumes that it has now.
-type Answer struct {
+// Response is a node's response to a [Query]: the volumes that it has now.
+type Response struct {
 	Volumes []Volume
 	// Omitted is the number of volumes beyond the [Limit].
 	Omitted int       `json:",omitempty"`
@@ -72,7 +72,7 @@ func (t *Tracker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	q := r.URL.Query()
-	a, err := t.respond(r.Context(), Question{Names: q["name"], Measure: q.Has("measure"), Unnamed: q.Has("unnamed")})
+	a, err := t.respond(r.Context(), Query{Names: q["name"], Measure: q.Has("measure"), Unnamed: q.Has("unnamed")})
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadGateway)
 		return
@@ -80,7 +80,7 @@ func (t *Tracker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(a) // the leader does without a response
 }
 
-func (t *Tracker) respond(ctx context.Context, q Question) (a Answer, err error) {
+func (t *Tracker) respond(ctx context.Context, q Query) (a Response, err error) {
 	if q.Unnamed {
 		a.Unnamed, a.Incomplete, err = t.findAnonymous(ctx)
 		return a, err
@@ -140,7 +140,7 @@ func plainContainers(all []container.Summary) (names []string) {
 type Dial func(ctx context.Context, nodeID string) (net.Conn, error)
 
 // Ask asks a node about its volumes.
-func Ask(ctx context.Context, dial Dial, nodeID string, q Question) (*Answer, error) {
+func Ask(ctx context.Context, dial Dial, nodeID string, q Query) (*Response, error) {
 	query := url.Values{"name": q.Names}
 	if q.Measure {
 		query.Set("measure", "1")
@@ -148,7 +148,7 @@ func Ask(ctx context.Context, dial Dial, nodeID string, q Question) (*Answer, er
 	if q.Unnamed {
 		query.Set("unnamed", "1")
 	}
-	a, err := nodecall.Ask[Answer](ctx, dial, nodeID, http.MethodGet, Path+"?"+query.Encode(), nil)
+	a, err := nodecall.Ask[Response](ctx, dial, nodeID, http.MethodGet, Path+"?"+query.Encode(), nil)
 	if err != nil {
 		return nil, fmt.Errorf("cannot ask the node for its volumes: %w", err)
 	}

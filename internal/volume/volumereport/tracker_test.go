@@ -220,7 +220,7 @@ func TestAskMeasuresLikeDu(t *testing.T) {
 			dial := func(context.Context, string) (net.Conn, error) {
 				return net.Dial("tcp", server.Listener.Addr().String())
 			}
-			a, err := Ask(t.Context(), dial, "n1", Question{Names: []string{name}, Measure: true})
+			a, err := Ask(t.Context(), dial, "n1", Query{Names: []string{name}, Measure: true})
 			if err != nil || len(a.Volumes) != 1 {
 				t.Fatalf("%+v, %v", a, err)
 			}

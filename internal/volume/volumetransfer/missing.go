@@ -35,7 +35,7 @@ func noteReports(snap *cluster.Snapshot) (changes []cluster.Change) {
 // missingText says that a volume has gone from its node, and what to do.
 func missingText(snap *cluster.Snapshot, volume, node string) string {
 	text := fmt.Sprintf("%s no longer has volume %s", nodename.In(snap, node), volume)
-	if back := volumeplace.WayBack(snap, volumeplace.Place{Volume: volume, Node: node}); back != "" {
+	if back := volumeplace.RecoveryHint(snap, volumeplace.Place{Volume: volume, Node: node}); back != "" {
 		text += "; " + back
 	}
 	return text

@@ -36,7 +36,7 @@ func Quorum(st raftstore.Status, snap *cluster.Snapshot) []doctor.Finding {
 			responsive++
 			continue
 		}
-		out = append(out, problems.SilentManager(snap, m.NodeID, m.Addr))
+		out = append(out, problems.UnreachableManager(snap, m.NodeID, m.Addr))
 	}
 	majority := voters/2 + 1
 	spare := responsive - majority

@@ -183,7 +183,7 @@ func intended(snap *cluster.Snapshot, entries []volumelist.Entry) bool {
 func AskForUnnamed(ctx context.Context, dial volumereport.Dial, id string) (_ []volumereport.Unnamed, timedOut bool) {
 	ctx, cancel := context.WithTimeout(ctx, timedcheck.ResponseLimit)
 	defer cancel()
-	if a, err := volumereport.Ask(ctx, dial, id, volumereport.Question{Unnamed: true}); err == nil {
+	if a, err := volumereport.Ask(ctx, dial, id, volumereport.Query{Unnamed: true}); err == nil {
 		return a.Unnamed, a.Incomplete
 	}
 	return nil, ctx.Err() != nil
@@ -194,7 +194,7 @@ func AskForUnnamed(ctx context.Context, dial volumereport.Dial, id string) (_ []
 func UncheckedVolumes(list *volumelist.List, slow []string) []doctor.Finding {
 	nodes := slices.Clone(slow)
 	for _, e := range list.Volumes {
-		if e.Doubt == volumelist.NoAnswer {
+		if e.Doubt == volumelist.NoResponse {
 			nodes = append(nodes, e.Node)
 		}
 	}

@@ -126,7 +126,7 @@ func (s *Source) CheckImageSpace() error {
 	if s.full == nil || len(s.full.index.Blobs) == 0 {
 		return nil
 	}
-	return s.full.images.CheckRoom(s.full.imageBytes())
+	return s.full.images.CheckFreeSpace(s.full.imageBytes())
 }
 
 // Unpack reads and verifies the rest of the backup. Unless dryRun is set, it stages the images and the chosen volumes.

@@ -24,7 +24,7 @@ func newBackupLock(e *cmdenv.Env, c *cli.Context, cl client.APIClient) (backuplo
 	host, _ := os.Hostname() // it is only shown
 	run := backuplock.Run{
 		BackupRun: api.BackupRun{ID: rand.Text(), Host: host}, Messages: e.Stderr,
-		Take: func(ctx context.Context, run api.BackupRun) (api.BackupTurnAnswer, error) {
+		Take: func(ctx context.Context, run api.BackupRun) (api.BackupTurnResponse, error) {
 			a, err := daemonclient.BackupTurn(ctx, cl, run)
 			return a, cmdenv.WithAdvice(err, c)
 		},

@@ -191,13 +191,13 @@ func lacksNode(t swarm.Task) bool { return t.NodeID == "" && time.Since(t.Create
 
 // pendingReasons returns for each node why it cannot take a task.
 func pendingReasons(ctx context.Context, cl client.APIClient, taskID string) []message {
-	answer, err := daemonclient.Read[api.Verdicts](ctx, cl, api.ExplainTask, nil, taskID)
+	response, err := daemonclient.Read[api.FilterResults](ctx, cl, api.ExplainTask, nil, taskID)
 	if err != nil {
 		return nil
 	}
 	var out []message
 	more := 0
-	for _, row := range answer.Now.Table {
+	for _, row := range response.Now.Table {
 		if row.Fits {
 			continue
 		}
@@ -222,15 +222,15 @@ func pendingReasons(ctx context.Context, cl client.APIClient, taskID string) []m
 
 // globalServiceReasons returns for each node why it has no task of a global service.
 func globalServiceReasons(ctx context.Context, cl client.APIClient, svc swarm.Service) []message {
-	answer, err := daemonclient.Read[explain.Service](ctx, cl, api.ExplainService, url.Values{"limit": {"0"}}, svc.ID)
+	response, err := daemonclient.Read[explain.Service](ctx, cl, api.ExplainService, url.Values{"limit": {"0"}}, svc.ID)
 	if err != nil {
 		return nil
 	}
 	var out []message
-	for i, n := range answer.Without {
+	for i, n := range response.Without {
 		if i == maxReasons {
 			more := fmt.Sprintf("%d more cannot take a task; 'miniswarm service explain -v %s' shows why",
-				len(answer.Without)-i, svc.Spec.Name)
+				len(response.Without)-i, svc.Spec.Name)
 			return append(out, message{ID: "other nodes", Status: more})
 		}
 		out = append(out, message{ID: cmp.Or(n.Hostname, n.ID), Status: n.Lacks})

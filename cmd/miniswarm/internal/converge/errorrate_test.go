@@ -15,7 +15,7 @@ import (
 )
 
 func TestCommandsAwaitTheErrorRate(t *testing.T) {
-	worse := statuscode.AnswersWorse.Text("9 of 9 requests failed")
+	worse := statuscode.ErrorRateExceeded.Text("9 of 9 requests failed")
 	for want, end := range map[string]swarm.UpdateStatus{
 		"had too few requests": {State: swarm.UpdateStateCompleted, Message: statuscode.ErrorRateUnjudged.Text()},
 		"old and new replicas": {State: swarm.UpdateStateCompleted, Message: statuscode.ErrorRateShared.Text()},
@@ -33,7 +33,7 @@ func TestCommandsAwaitTheErrorRate(t *testing.T) {
 		}
 		for command, wait := range commands {
 			synctest.Test(t, func(t *testing.T) {
-				r, _, out := startRollout(t, map[string]story{"web": judged})
+				r, _, out := startRollout(t, map[string]timeline{"web": judged})
 				err := wait(t.Context(), r)
 				if (err == nil) != (end.State == swarm.UpdateStateCompleted) || !strings.Contains(fmt.Sprint(out, err), want) {
 					t.Errorf("%s: no %q in %s%v", command, want, out, err)

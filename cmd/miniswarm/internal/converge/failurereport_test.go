@@ -45,7 +45,7 @@ func paused(svc *swarm.Service, _ time.Duration) []swarm.Task {
 }
 
 // edited changes the service and each task of a story.
-func edited(s story, edit func(*swarm.Service, *swarm.Task)) story {
+func edited(s timeline, edit func(*swarm.Service, *swarm.Task)) timeline {
 	return func(svc *swarm.Service, age time.Duration) []swarm.Task {
 		tasks := s(svc, age)
 		for i := range tasks {
@@ -55,7 +55,7 @@ func edited(s story, edit func(*swarm.Service, *swarm.Task)) story {
 	}
 }
 
-func withError(s story, pid int, text string) story {
+func withError(s timeline, pid int, text string) timeline {
 	return edited(s, func(_ *swarm.Service, t *swarm.Task) {
 		t.Status.Err, t.Status.ContainerStatus = text, &swarm.ContainerStatus{PID: pid}
 	})
@@ -71,10 +71,10 @@ func TestFailureIsPrintedOnce(t *testing.T) {
 	const output = OutputPrefix + "hello"
 	hangs := edited(runsAfter(0), func(_ *swarm.Service, t *swarm.Task) { t.Status.State = swarm.TaskStateStarting })
 	for name, c := range map[string]struct {
-		story story
-		limit time.Duration
-		once  []string
-		never string
+		timeline timeline
+		limit    time.Duration
+		once     []string
+		never    string
 	}{
 		"crash loop": {keepsFailing, time.Hour, []string{"boom", output}, "start-first"},
 		"paused":     {paused, time.Hour, []string{"update paused; web.1 failed", "boom", output, "start-first"}, "due to"},
@@ -109,7 +109,7 @@ func TestFailureIsPrintedOnce(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithTimeoutCause(t.Context(), c.limit, timeout.ErrExpired)
 				defer cancel()
-				r, _, out := startRollout(t, map[string]story{"web": c.story})
+				r, _, out := startRollout(t, map[string]timeline{"web": c.timeline})
 				err := wait(ctx, r)
 				got := fmt.Sprint(out, err)
 				notOnce := func(part string) bool { return strings.Count(got, part) != 1 }
@@ -124,7 +124,7 @@ func TestFailureIsPrintedOnce(t *testing.T) {
 func TestFailedInitStepEndsWithItsAdvice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const hint = `set restart: "no"`
-		r, _, out := startRollout(t, map[string]story{"init": keepsExiting})
+		r, _, out := startRollout(t, map[string]timeline{"init": keepsExiting})
 		r.Add(Written{ID: "init", Name: "init", InitStepAdvice: hint})
 		if got := fmt.Sprint(r.Wait(t.Context())); !strings.HasSuffix(got, hint) || strings.Contains(out.String(), hint) {
 			t.Errorf("%s%s", out, got)
@@ -134,7 +134,7 @@ func TestFailedInitStepEndsWithItsAdvice(t *testing.T) {
 
 func TestAMemberThatKeepsRunningIsNotCalledFailed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, _, out := startRollout(t, map[string]story{"db2": func(svc *swarm.Service, _ time.Duration) []swarm.Task {
+		r, _, out := startRollout(t, map[string]timeline{"db2": func(svc *swarm.Service, _ time.Duration) []swarm.Task {
 			svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused, StartedAt: &svc.UpdatedAt}
 			return nil
 		}})
@@ -146,7 +146,7 @@ func TestAMemberThatKeepsRunningIsNotCalledFailed(t *testing.T) {
 }
 
 func TestOutputOfChangedServices(t *testing.T) {
-	r, _, _ := startRollout(t, map[string]story{"proxy": runsAfter(0), "api": runsAfter(0)})
+	r, _, _ := startRollout(t, map[string]timeline{"proxy": runsAfter(0), "api": runsAfter(0)})
 	for _, s := range []Written{{ID: "proxy", Name: "proxy", Unchanged: true}, written("api")} {
 		r.Add(s)
 		got := r.WithOutput(t.Context(), errors.New("broken"), []string{"proxy"}).Error()

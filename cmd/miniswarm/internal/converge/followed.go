@@ -70,7 +70,7 @@ func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, result outcome
 	case len(f.Awaited) > 0:
 		f.status += "; other services wait until it " + conditionText[f.Awaited[0].Condition]
 		return false, nil
-	case errorrate.Judging(&svc):
+	case errorrate.IsEvaluated(&svc):
 		f.status += "; watching the error rate"
 	case result.State == outcome.Succeeded:
 		if c.Running+c.Complete == c.Needed { // the tasks may be older than the result

@@ -24,7 +24,7 @@ func TestNoRollbackWhileAMigrationRuns(t *testing.T) {
 		{time.Minute, time.Second, refusal},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			r, d, _ := startRollout(t, map[string]story{"migrate": runsAfter(0)})
+			r, d, _ := startRollout(t, map[string]timeline{"migrate": runsAfter(0)})
 			d.rollouts = func(w http.ResponseWriter, _ *http.Request) {
 				fmt.Fprintf(w, `{"migrate": {"State": "progressing", "Migrating": %t}}`, time.Since(d.began) < c.lasts)
 			}

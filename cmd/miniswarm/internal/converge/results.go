@@ -43,19 +43,19 @@ var ErrUnknown = errors.New("cannot tell whether the change works")
 func AskLeader[T any](ctx context.Context, notice func(string), read func() (T, error)) (T, error) {
 	began := time.Now()
 	for attempt := 0; ; attempt++ {
-		answer, err := read()
+		response, err := read()
 		switch {
 		case err == nil:
-			return answer, nil
+			return response, nil
 		case ctx.Err() != nil:
-			return answer, context.Cause(ctx)
+			return response, context.Cause(ctx)
 		case LeaderIsOld(err), time.Since(began) >= reconnectTimeout:
-			return answer, fmt.Errorf("%w: %w", ErrUnknown, advice.FailedRead(err))
+			return response, fmt.Errorf("%w: %w", ErrUnknown, advice.FailedRead(err))
 		case attempt == 0:
 			notice("Waiting for the managers to respond.")
 		}
 		if !retry.Sleep(ctx, time.Second) {
-			return answer, context.Cause(ctx)
+			return response, context.Cause(ctx)
 		}
 	}
 }

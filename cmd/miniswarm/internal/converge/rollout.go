@@ -208,7 +208,7 @@ func (r *Rollout) look(ctx context.Context, mayGiveUp func(*followed) bool) erro
 
 // succeed ends the wait for services, and prints what nodes know to be wrong with them.
 func (r *Rollout) succeed(ctx context.Context, ready []*followed) {
-	warnings := make([]api.WarningsAnswer, len(ready))
+	warnings := make([]api.WarningsResponse, len(ready))
 	var g errgroup.Group // a silent node delays each answer
 	g.SetLimit(r.parallel)
 	for i, f := range ready {

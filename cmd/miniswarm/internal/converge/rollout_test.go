@@ -26,14 +26,14 @@ import (
 	"github.com/miniswarm/miniswarm/internal/testkit/pipenet"
 )
 
-// story tells what a service and its up-to-date tasks are like some time after the beginning.
-type story func(svc *swarm.Service, age time.Duration) []swarm.Task
+// timeline tells what a service and its up-to-date tasks are like some time after the beginning.
+type timeline func(svc *swarm.Service, age time.Duration) []swarm.Task
 
 // storyDaemon answers for services whose ids are their names. A service without a story does not exist.
 type storyDaemon struct {
 	client.APIClient // leads to ServeHTTP
 	began            time.Time
-	stories          map[string]story
+	stories          map[string]timeline
 	lists            int
 	// rollouts serves the results. Without it, the daemon is a leader before 0.6.
 	rollouts http.HandlerFunc
@@ -93,7 +93,7 @@ func (d *storyDaemon) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func startRollout(t *testing.T, stories map[string]story) (*Rollout, *storyDaemon, *strings.Builder) {
+func startRollout(t *testing.T, stories map[string]timeline) (*Rollout, *storyDaemon, *strings.Builder) {
 	ln := pipenet.Listen()
 	cl, err := client.NewClientWithOpts(client.WithHost("tcp://daemon.invalid:1"), client.WithDialContext(ln.Dial))
 	if err != nil {
@@ -125,7 +125,7 @@ func on(node string, t swarm.Task) swarm.Task {
 	return t
 }
 
-func runsAfter(start time.Duration) story {
+func runsAfter(start time.Duration) timeline {
 	return func(svc *swarm.Service, age time.Duration) []swarm.Task {
 		if age < start {
 			return []swarm.Task{task(svc, 0, swarm.TaskStatePreparing, 0)}
@@ -171,46 +171,46 @@ func TestWhenARolloutEnds(t *testing.T) {
 	const s, running = time.Second, swarm.TaskStateRunning
 	global := swarm.ServiceMode{Global: &swarm.GlobalService{}}
 	for name, c := range map[string]struct {
-		story     story
+		timeline  timeline
 		unchanged bool
 		took      time.Duration
 		line, err string
 	}{
-		"new":                  {story: runsAfter(2 * s), took: 7 * s, line: "web: 1/1 running"},
-		"only a label changed": {story: runsAfter(-time.Hour), line: "web: 1/1 running"},
-		"unchanged":            {story: runsAfter(-time.Hour), unchanged: true, line: "web"},
-		"unchanged but young":  {story: runsAfter(-2 * s), unchanged: true, took: 3 * s, line: "web"},
+		"new":                  {timeline: runsAfter(2 * s), took: 7 * s, line: "web: 1/1 running"},
+		"only a label changed": {timeline: runsAfter(-time.Hour), line: "web: 1/1 running"},
+		"unchanged":            {timeline: runsAfter(-time.Hour), unchanged: true, line: "web"},
+		"unchanged but young":  {timeline: runsAfter(-2 * s), unchanged: true, took: 3 * s, line: "web"},
 		"removed":              {line: "web: removed", err: "removed during the deployment"},
-		"keeps failing":        {story: keepsFailing, took: 11 * s, line: "web: failed", err: "keeps failing"},
-		"rolled back":          {story: rollsBack, took: 20 * s, line: "web: failed", err: "was rolled back"},
+		"keeps failing":        {timeline: keepsFailing, took: 11 * s, line: "web: failed", err: "keeps failing"},
+		"rolled back":          {timeline: rollsBack, took: 20 * s, line: "web: failed", err: "was rolled back"},
 		"the port of a domain never opens": {took: 5 * time.Minute, line: "web: failed", err: "not listening",
-			story: func(svc *swarm.Service, _ time.Duration) []swarm.Task {
+			timeline: func(svc *swarm.Service, _ time.Duration) []swarm.Task {
 				t := task(svc, 0, running, 0)
 				t.Status.Err = "a replica is not listening"
 				return []swarm.Task{t}
 			}},
 		"another domain": {took: 5 * s, line: "web: 1/1 running",
-			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
+			timeline: func(svc *swarm.Service, age time.Duration) []swarm.Task {
 				svc.PreviousSpec, svc.Spec.Labels = &swarm.ServiceSpec{}, map[string]string{"miniswarm.domain": "a.test"}
 				return runsAfter(-time.Hour)(svc, age)
 			}},
 		"rolled back earlier": {unchanged: true, line: "web",
-			story: func(svc *swarm.Service, _ time.Duration) []swarm.Task {
+			timeline: func(svc *swarm.Service, _ time.Duration) []swarm.Task {
 				svc.UpdatedAt = svc.UpdatedAt.Add(-time.Minute)
 				return rollsBack(svc, time.Hour)
 			}},
 		"paused": {line: "web: failed", err: "is paused",
-			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
+			timeline: func(svc *swarm.Service, age time.Duration) []swarm.Task {
 				svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
 				return runsAfter(-time.Hour)(svc, age)
 			}},
 		"an update has tolerated the failure of one replica": {line: "web: 1/2 running",
-			story: func(svc *swarm.Service, _ time.Duration) []swarm.Task {
+			timeline: func(svc *swarm.Service, _ time.Duration) []swarm.Task {
 				svc.Spec.UpdateConfig = &swarm.UpdateConfig{MaxFailureRatio: 0.5}
 				return oneOfTwoFails(svc, 0)
 			}},
 		"scaled to 0": {took: s, line: "web: 0/0 running",
-			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
+			timeline: func(svc *swarm.Service, age time.Duration) []swarm.Task {
 				*svc.Spec.Mode.Replicated.Replicas = 0
 				old := task(svc, 0, running, -time.Hour)
 				if age >= s {
@@ -219,7 +219,7 @@ func TestWhenARolloutEnds(t *testing.T) {
 				return []swarm.Task{old}
 			}},
 		"a long job": {took: 8 * s, line: "web: 1/1 complete",
-			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
+			timeline: func(svc *swarm.Service, age time.Duration) []swarm.Task {
 				svc.Spec.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{TotalCompletions: new(uint64(1))}}
 				svc.JobStatus = &swarm.JobStatus{}
 				run := task(svc, 0, running, 0)
@@ -229,7 +229,7 @@ func TestWhenARolloutEnds(t *testing.T) {
 				return []swarm.Task{run}
 			}},
 		"global, with nodes that it has left": {unchanged: true, line: "web",
-			story: func(svc *swarm.Service, _ time.Duration) []swarm.Task {
+			timeline: func(svc *swarm.Service, _ time.Duration) []swarm.Task {
 				svc.Spec.Mode = global
 				down := on("down", task(svc, 1, running, -time.Hour))
 				down.DesiredState = swarm.TaskStateShutdown
@@ -237,7 +237,7 @@ func TestWhenARolloutEnds(t *testing.T) {
 				return []swarm.Task{on("a", task(svc, 0, running, -time.Hour)), down, drained}
 			}},
 		"global, with a delay between nodes": {took: 35 * s, line: "web: 2/2 running",
-			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
+			timeline: func(svc *swarm.Service, age time.Duration) []swarm.Task {
 				svc.Spec.Mode, svc.ServiceStatus = global, &swarm.ServiceStatus{DesiredTasks: 2}
 				svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating}
 				tasks := []swarm.Task{on("a", task(svc, 0, running, 0)), on("b", task(svc, 1, running, 30*s))}
@@ -246,7 +246,7 @@ func TestWhenARolloutEnds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r, d, out := startRollout(t, map[string]story{"web": c.story})
+				r, d, out := startRollout(t, map[string]timeline{"web": c.timeline})
 				r.Add(Written{ID: "web", Name: "web", Headline: "web", Unchanged: c.unchanged})
 				err := r.Wait(t.Context())
 				r.Close()
@@ -264,7 +264,7 @@ func TestWhenARolloutEnds(t *testing.T) {
 
 func TestServicesAreAwaitedSideBySide(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, d, out := startRollout(t, map[string]story{})
+		r, d, out := startRollout(t, map[string]timeline{})
 		for i := range 8 {
 			d.stories[fmt.Sprint(i)] = runsAfter(time.Duration(8-i) * rolloutInterval)
 			r.Add(written(fmt.Sprint(i)))
@@ -281,7 +281,7 @@ func TestServicesAreAwaitedSideBySide(t *testing.T) {
 
 func TestWaitingForADependency(t *testing.T) {
 	for name, c := range map[string]struct {
-		db  story
+		db  timeline
 		err string
 	}{
 		"slow":        {db: runsAfter(50 * time.Second)},
@@ -294,7 +294,7 @@ func TestWaitingForADependency(t *testing.T) {
 				ctx, cancel := context.WithTimeoutCause(t.Context(), time.Minute, timeout.ErrExpired)
 				defer cancel()
 				// The proxy fails until a service exists that is written later.
-				r, _, out := startRollout(t, map[string]story{"db": c.db, "proxy": keepsFailing})
+				r, _, out := startRollout(t, map[string]timeline{"db": c.db, "proxy": keepsFailing})
 				db := written("db")
 				db.Awaited = []compose.Dependency{{Service: "db", Condition: compose.Healthy}}
 				r.Add(written("proxy"))
@@ -317,7 +317,7 @@ func TestTimeoutNamesEveryServiceThatIsNotReady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeoutCause(t.Context(), 12*time.Second, timeout.ErrExpired)
 		defer cancel()
-		r, _, out := startRollout(t, map[string]story{"a": runsAfter(time.Hour), "b": runsAfter(0), "c": keepsFailing})
+		r, _, out := startRollout(t, map[string]timeline{"a": runsAfter(time.Hour), "b": runsAfter(0), "c": keepsFailing})
 		for _, name := range []string{"a", "b", "c"} {
 			r.Add(written(name))
 		}
@@ -332,7 +332,7 @@ func TestTimeoutNamesEveryServiceThatIsNotReady(t *testing.T) {
 
 func TestTerminalKeepsOneLineForEachService(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, d, out := startRollout(t, map[string]story{})
+		r, d, out := startRollout(t, map[string]timeline{})
 		r.board.size = func() (uint, uint) { return 4, 20 }
 		var want []string
 		for i := range 6 {
@@ -361,7 +361,7 @@ func TestTerminalKeepsOneLineForEachService(t *testing.T) {
 func TestReportOfAFailedRelease(t *testing.T) {
 	for _, ofRelease := range []bool{false, true} {
 		for _, quiet := range []bool{false, true} {
-			r, _, out := startRollout(t, map[string]story{"web": paused})
+			r, _, out := startRollout(t, map[string]timeline{"web": paused})
 			r.w.OfRelease, r.board.quiet = ofRelease, quiet
 			r.Add(written("web"))
 			report := fmt.Sprint(r.Wait(t.Context()))
@@ -376,7 +376,7 @@ func TestReportOfAFailedRelease(t *testing.T) {
 
 func TestLogHasALineForEachChangeThatMatters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, _, out := startRollout(t, map[string]story{"web": func(svc *swarm.Service, age time.Duration) []swarm.Task {
+		r, _, out := startRollout(t, map[string]timeline{"web": func(svc *swarm.Service, age time.Duration) []swarm.Task {
 			svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating}
 			if age >= 20*time.Second {
 				svc.UpdateStatus.State = swarm.UpdateStateCompleted
@@ -400,7 +400,7 @@ Updated service web: 1/1 running
 func TestLogTellsOfTheFirstReplicasTrial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const trial = "update waits: the first replicas must run for 5s"
-		r, _, out := startRollout(t, map[string]story{"web": func(svc *swarm.Service, age time.Duration) []swarm.Task {
+		r, _, out := startRollout(t, map[string]timeline{"web": func(svc *swarm.Service, age time.Duration) []swarm.Task {
 			if age < 5*time.Second {
 				*svc.Spec.Mode.Replicated.Replicas = 2
 				svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, Message: trial}
@@ -425,7 +425,7 @@ func TestRollbackWaitsOnlyForMigrations(t *testing.T) {
 					t.Status.State = swarm.TaskStateComplete
 				}
 			})
-			r, d, _ := startRollout(t, map[string]story{"web": paused, "slow": slow})
+			r, d, _ := startRollout(t, map[string]timeline{"web": paused, "slow": slow})
 			r.w.FailFast = true
 			r.Add(written("web"))
 			r.Add(written("slow"))
@@ -452,7 +452,7 @@ func TestLeaderDecides(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer time.AfterFunc(70*time.Second, cancel).Stop()
-				r, d, _ := startRollout(t, map[string]story{"web": runsAfter(-time.Hour)})
+				r, d, _ := startRollout(t, map[string]timeline{"web": runsAfter(-time.Hour)})
 				d.rollouts = func(w http.ResponseWriter, _ *http.Request) {
 					if time.Since(d.began) < c.election {
 						apierror.Write(w, apierror.Unavailable("no leader"))

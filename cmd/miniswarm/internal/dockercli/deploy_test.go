@@ -35,7 +35,7 @@ type oneService struct {
 	updates    int
 	written    []string // the paths with implicit data
 	searches   int      // for those paths
-	checked    api.CheckAnswer
+	checked    api.CheckResponse
 	imageCheck int // the status of the response; 0 drops the connection
 }
 
@@ -197,7 +197,7 @@ func TestExposeIsSentOnlyIfAllManagersKnowIt(t *testing.T) {
 	}
 	for known, want := range map[bool]string{true: "80,9000", false: ""} {
 		d := startOneService(t)
-		d.edit(func() { d.checked = api.CheckAnswer{FeatureLevel: cluster.CurrentFeatureLevel, Baselines: known} })
+		d.edit(func() { d.checked = api.CheckResponse{FeatureLevel: cluster.CurrentFeatureLevel, Baselines: known} })
 		out := d.run("stack deploy -d -c " + file + " s")
 		d.edit(func() {
 			if got := d.service.Spec.Labels[readiness.LabelExpose]; got != want || d.updates != 1 {

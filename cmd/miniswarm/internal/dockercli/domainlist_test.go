@@ -21,7 +21,7 @@ func TestTheTableOfDomainsShowsOtherScripts(t *testing.T) {
 
 func TestTheLogsExplainBadResponses(t *testing.T) {
 	var out strings.Builder
-	status := swarm.UpdateStatus{State: swarm.UpdateStatePaused, Message: statuscode.AnswersWorse.Text("all fail")}
+	status := swarm.UpdateStatus{State: swarm.UpdateStatePaused, Message: statuscode.ErrorRateExceeded.Text("all fail")}
 	if printPausedUpdate(&out, swarm.Service{UpdateStatus: &status}); !strings.Contains(out.String(), "service logs") {
 		t.Error(out.String())
 	}

@@ -23,7 +23,7 @@ import (
 // SetContent gives a secret or config new content, or adds that to the dry run.
 func (c *recordingCLI) SetContent(
 	ctx context.Context, kind, name string, req api.ContentRequest,
-) (api.ContentAnswer, error) {
+) (api.ContentResponse, error) {
 	rec := c.recorder()
 	req.DryRun = rec.plan != nil
 	response, err := daemonclient.SetContent(ctx, rec.APIClient, kind, name, req)

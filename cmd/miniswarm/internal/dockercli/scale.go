@@ -101,7 +101,7 @@ func adviseOnScale(rc *recordingCLI, cmd *cobra.Command, growing url.Values) {
 			if err != nil {
 				continue
 			}
-			if err := autoscale.CheckByHand(&svc.Spec, int(replicas)); err != nil {
+			if err := autoscale.CheckManualScaling(&svc.Spec, int(replicas)); err != nil {
 				if len(args) > 1 {
 					return advice.Add(err, "The other services were not scaled either.")
 				}

@@ -115,7 +115,7 @@ func (r *run) readExport(e *export) {
 	}
 	pipe, data := io.Pipe()
 	responded := make(chan struct{})
-	var response volumecopy.Answer
+	var response volumecopy.Response
 	var failure error
 	go func() {
 		defer close(responded)

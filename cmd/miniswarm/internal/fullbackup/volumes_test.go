@@ -79,7 +79,7 @@ func manager() http.Handler {
 			}
 			_ = out.Close()
 		}
-		_ = link.Reply(volumecopy.Answer{}, err)
+		_ = link.Reply(volumecopy.Response{}, err)
 		link.Finish()
 	})
 	return mux

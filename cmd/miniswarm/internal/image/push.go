@@ -75,7 +75,7 @@ type Pusher struct {
 }
 
 // Push sends images of the user's Docker, one for each platform, to the cluster as one image with these names.
-func (p Pusher) Push(ctx context.Context, images, names []string) (api.CommitAnswer, error) {
+func (p Pusher) Push(ctx context.Context, images, names []string) (api.CommitResponse, error) {
 	what, line := strings.Join(names, ", "), p.statusLine()
 	to := daemonclient.NewPush(p.CLI.Client())
 	to.ForDeployment = p.ForDeployment
@@ -87,7 +87,7 @@ func (p Pusher) Push(ctx context.Context, images, names []string) (api.CommitAns
 	})
 	line.clear()
 	if err != nil {
-		return api.CommitAnswer{}, fmt.Errorf("cannot push image %s: %w", what, err)
+		return api.CommitResponse{}, fmt.Errorf("cannot push image %s: %w", what, err)
 	}
 	if id := shortID(pushed.Image.ID); !p.Quiet && pushed.Sent == 0 {
 		fmt.Fprintf(p.CLI.Out(), "The cluster already has %s (%s)\n", what, id)
@@ -98,7 +98,7 @@ func (p Pusher) Push(ctx context.Context, images, names []string) (api.CommitAns
 	for _, note := range pushed.Notes {
 		fmt.Fprintln(p.CLI.Err(), note)
 	}
-	return pushed.CommitAnswer, nil
+	return pushed.CommitResponse, nil
 }
 
 // statusLine is a line of a terminal that each text replaces. Without a terminal it shows nothing.

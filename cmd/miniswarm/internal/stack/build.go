@@ -198,7 +198,7 @@ func isAbsent(context string) bool {
 }
 
 // run builds each platform on its own, because Docker's classic store has no images of several platforms.
-func (b *builder) run(ctx context.Context, job *buildJob) (response api.CommitAnswer, err error) {
+func (b *builder) run(ctx context.Context, job *buildJob) (response api.CommitResponse, err error) {
 	if b.dry {
 		return response, nil
 	}

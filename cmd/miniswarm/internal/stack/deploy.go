@@ -38,7 +38,7 @@ type CLI interface {
 	// Waiter waits for the services that the client has written so far.
 	Waiter() converge.Waiter
 	// SetContent gives a secret or config new content, or adds that to the dry run.
-	SetContent(ctx context.Context, kind, name string, req api.ContentRequest) (api.ContentAnswer, error)
+	SetContent(ctx context.Context, kind, name string, req api.ContentRequest) (api.ContentResponse, error)
 	// Describe words an error that is printed instead of returned.
 	Describe(error) string
 }
@@ -111,11 +111,11 @@ type deployment struct {
 	newContent newContent
 	// placement has the directories that pin services.
 	placement api.StackPlacement
-	// hasBaselines is [api.CheckAnswer.Baselines].
+	// hasBaselines is [api.CheckResponse.Baselines].
 	hasBaselines bool
-	// keepsImplicitData is [api.CheckAnswer.ImplicitData].
+	// keepsImplicitData is [api.CheckResponse.ImplicitData].
 	keepsImplicitData bool
-	// hasInitServices is [api.CheckAnswer.InitServices].
+	// hasInitServices is [api.CheckResponse.InitServices].
 	hasInitServices bool
 	// deployed has the services that the stack had before, by their names in the cluster.
 	deployed map[string]swarm.Service

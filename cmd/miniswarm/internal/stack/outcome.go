@@ -141,7 +141,7 @@ func (r *release) warnOfOldLeader(ctx context.Context) {
 // checkUnchanged returns an error if a command has had nothing to change, and the newest release still breaks a domain.
 func (r *release) checkUnchanged(ctx context.Context) error {
 	// Older leaders cannot probe. visitorsGet then says nothing either.
-	responses, _ := daemonclient.Read[[]api.DomainAnswer](ctx, r.dc.Client(), api.ProbeStack, nil, r.stack)
+	responses, _ := daemonclient.Read[[]api.DomainResponse](ctx, r.dc.Client(), api.ProbeStack, nil, r.stack)
 	for _, a := range responses {
 		if outcome.Worse(a.Expected, a.Status) {
 			return advice.Add(errors.New(a.Comparison()),
@@ -155,7 +155,7 @@ func (r *release) checkUnchanged(ctx context.Context) error {
 func (r *release) visitorsGet(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*reportTimeout)
 	defer cancel()
-	responses, err := daemonclient.Read[[]api.DomainAnswer](ctx, r.dc.Client(), api.ProbeStack, nil, r.stack)
+	responses, err := daemonclient.Read[[]api.DomainResponse](ctx, r.dc.Client(), api.ProbeStack, nil, r.stack)
 	if err != nil || len(responses) == 0 {
 		return ""
 	}

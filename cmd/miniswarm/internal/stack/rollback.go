@@ -61,7 +61,7 @@ type rollback struct {
 	detach, quiet bool
 
 	// response is set once the leader has accepted the request.
-	response api.RollbackAnswer
+	response api.RollbackResponse
 }
 
 func (b *rollback) run(ctx context.Context) (err error) {
@@ -198,7 +198,7 @@ func (b *rollback) wait(ctx context.Context, r *release) error {
 // nextStep waits until some of the waiting services may go back, and has the leader change them.
 func (b *rollback) nextStep(
 	ctx context.Context, rollout *converge.Rollout, waiting map[string][]cluster.Dependency, id string,
-) (api.RollbackAnswer, error) {
+) (api.RollbackResponse, error) {
 	req := api.RollbackRequest{To: b.response.To.Number, Continue: id}
 	isUnmet := func(dep cluster.Dependency) bool { return !rollout.Met(dep.On, compose.Condition(dep.Condition)) }
 	_, err := rollout.Until(ctx, func() bool {
@@ -210,7 +210,7 @@ func (b *rollback) nextStep(
 		return len(req.Ready) > 0
 	})
 	if err != nil {
-		return api.RollbackAnswer{}, err
+		return api.RollbackResponse{}, err
 	}
 	req.Last = len(req.Ready) == len(waiting)
 	return daemonclient.RollBackStack(ctx, b.dc.Client(), b.stack, req)

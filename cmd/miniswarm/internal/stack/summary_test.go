@@ -30,7 +30,7 @@ func TestNextStepAfterAFailureCanBeTaken(t *testing.T) {
 }
 
 func TestARestrictedSiteIsNotDescribedAsOpen(t *testing.T) {
-	got := fmt.Sprint(api.DomainAnswer{URL: "https://shop.test", Status: http.StatusOK, Restricted: true})
+	got := fmt.Sprint(api.DomainResponse{URL: "https://shop.test", Status: http.StatusOK, Restricted: true})
 	if want := "https://shop.test, behind its access restriction, returns 200 OK"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

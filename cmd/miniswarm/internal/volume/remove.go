@@ -54,7 +54,7 @@ func remove(ctx context.Context, dc CLI, name string, req volumelist.RemoveReque
 	if err != nil {
 		return err
 	}
-	var response volumelist.RemoveAnswer
+	var response volumelist.RemoveResponse
 	if err := json.Unmarshal(body, &response); err != nil {
 		return daemonclient.AdviseVersions(fmt.Errorf("cannot read what was removed of volume %s: %w", name, err))
 	}

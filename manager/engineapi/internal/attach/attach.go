@@ -192,7 +192,7 @@ func (p *Proxy) detach(r *http.Request, part, containerID string) error {
 	if err != nil {
 		return fmt.Errorf("cannot disconnect container %s from network %s: %w", containerID, part, err)
 	}
-	response := httpapi.NewBufferedAnswer()
+	response := httpapi.NewBufferedResponse()
 	p.engine.PassForNetwork(response, rewrite.WithBody(r, body), part, "/disconnect")
 	if response.Status >= http.StatusBadRequest {
 		return apierror.New(response.Status, "%s", response.Message())
@@ -211,7 +211,7 @@ func (p *Proxy) AfterDetach(next handler) handler {
 			return err
 		}
 		r = rewrite.WithBody(r, body)
-		response := httpapi.NewBufferedAnswer()
+		response := httpapi.NewBufferedResponse()
 		if err := next(response, r); err != nil {
 			return err
 		}

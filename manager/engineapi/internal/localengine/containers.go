@@ -17,7 +17,7 @@ const labelTaskID = "com.docker.swarm.task.id"
 
 // InspectContainer shows a container with the ids of the cluster's networks.
 func (e *Engine) InspectContainer(w http.ResponseWriter, r *http.Request) error {
-	response := httpapi.NewBufferedAnswer()
+	response := httpapi.NewBufferedResponse()
 	e.ServeHTTP(response, r)
 	if networkIDField.Match(response.Body.Bytes()) {
 		body := e.NetworkIDs(r.Context()).replaceIn(response.Body.Bytes())

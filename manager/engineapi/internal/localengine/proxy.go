@@ -69,11 +69,11 @@ func New(address string, logger *slog.Logger) (*Engine, error) {
 		ErrorLog:      slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 		ModifyResponse: func(resp *http.Response) error {
 			e.info.storeHeaders(resp.Header)
-			httpapi.CloseAfterAnswer(resp.Header, resp.Request)
+			httpapi.CloseAfterResponse(resp.Header, resp.Request)
 			return nil
 		},
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
-			httpapi.CloseAfterAnswer(w.Header(), r)
+			httpapi.CloseAfterResponse(w.Header(), r)
 			if r.Context().Err() == nil {
 				httpapi.WriteError(w, e.unreachable(err))
 			}

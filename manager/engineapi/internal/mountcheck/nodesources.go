@@ -23,9 +23,11 @@ import (
 const seedCheckTimeout = 15 * time.Second
 
 // Locate reports which nodes have the host paths and volumes in req.
-func Locate(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, req api.SourcesRequest) api.SourcesAnswer {
+func Locate(
+	ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, req api.SourcesRequest,
+) api.SourcesResponse {
 	nodes := slices.Collect(snap.Nodes())
-	response := api.SourcesAnswer{Nodes: make([]api.NodeSources, len(nodes))}
+	response := api.SourcesResponse{Nodes: make([]api.NodeSources, len(nodes))}
 	if err := snap.CheckFeature(cluster.FeatureProjectMounts); err != nil {
 		response.Unsupported = err.Error()
 	}

@@ -24,12 +24,12 @@ func AnonymousData(
 	ctx, cancel := context.WithTimeout(ctx, volumereport.AskLimit)
 	defer cancel()
 	nodes := nodesRunning(snap, svc)
-	responses := make([]*volumereport.Answer, len(nodes))
+	responses := make([]*volumereport.Response, len(nodes))
 	var g errgroup.Group
 	g.SetLimit(warningQueries)
 	for i, id := range nodes {
 		g.Go(func() (err error) {
-			responses[i], err = volumereport.Ask(ctx, dial, id, volumereport.Question{Unnamed: true})
+			responses[i], err = volumereport.Ask(ctx, dial, id, volumereport.Query{Unnamed: true})
 			if err == nil && responses[i].Incomplete {
 				return context.DeadlineExceeded
 			}
@@ -73,8 +73,8 @@ func nodesRunning(snap *cluster.Snapshot, svc *cluster.Service) (ids []string) {
 func DrainLosses(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, n *cluster.Node) (losses []string) {
 	ctx, cancel := context.WithTimeout(ctx, volumereport.AskLimit)
 	defer cancel()
-	ask := sync.OnceValues(func() (*volumereport.Answer, error) {
-		return volumereport.Ask(ctx, dial, n.ID, volumereport.Question{Unnamed: true})
+	ask := sync.OnceValues(func() (*volumereport.Response, error) {
+		return volumereport.Ask(ctx, dial, n.ID, volumereport.Query{Unnamed: true})
 	})
 	for t := range snap.TasksOfNode(n.ID) {
 		svc := snap.Service(t.ServiceID)

@@ -60,7 +60,7 @@ type Options struct {
 // ForService collects the warnings of the nodes and the leader about a service, and groups the nodes by message.
 func ForService(
 	parent context.Context, c Manager, snap *cluster.Snapshot, svc *cluster.Service, options Options,
-) api.WarningsAnswer {
+) api.WarningsResponse {
 	ports := slices.DeleteFunc(slices.Clone(svc.Endpoint.Ports), func(p swarm.PortConfig) bool {
 		return p.PublishMode == swarm.PortConfigPublishModeHost // a conflict there fails the task
 	})
@@ -121,7 +121,7 @@ func ForService(
 		slices.Sort(nodes[m])
 		warnings = append(warnings, api.ServiceWarning{Nodes: slices.Compact(nodes[m]), Message: m, Note: isNote[m]})
 	}
-	return api.WarningsAnswer{Warnings: warnings, URLs: domain.URLs(domains)}
+	return api.WarningsResponse{Warnings: warnings, URLs: domain.URLs(domains)}
 }
 
 // nodesWithWarnings returns the nodes that may have warnings about a service: all for ports in the routing mesh, and

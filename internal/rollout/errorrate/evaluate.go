@@ -17,11 +17,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// MinWatch is the shortest time for which a new replica is watched: nodes report, and the leader judges, once a second.
-// An error counts only after one more report, from the replica's own node.
+// MinWatch is the shortest time for which a new replica is watched: nodes report, and the leader evaluates, once a
+// second. An error counts only after one more report, from the replica's own node.
 const MinWatch = 4 * time.Second
 
-// Limit returns the greatest error rate of a service, and whether its updates are judged by it.
+// Limit returns the greatest error rate of a service, and whether its updates are evaluated by it.
 func Limit(spec *swarm.ServiceSpec) (limit float64, judged bool) {
 	if !cluster.HasDomain(spec.Labels) {
 		return 0, false
@@ -31,7 +31,7 @@ func Limit(spec *swarm.ServiceSpec) (limit float64, judged bool) {
 	return limit, set && action != swarm.UpdateFailureActionContinue
 }
 
-// Watch returns for how long an update waits after it has started a replica, 0 if it is not judged.
+// Watch returns for how long an update waits after it has started a replica, 0 if it is not evaluated.
 func Watch(spec *swarm.ServiceSpec) time.Duration {
 	if _, judged := Limit(spec); !judged {
 		return 0
@@ -39,8 +39,8 @@ func Watch(spec *swarm.ServiceSpec) time.Duration {
 	return max(cmp.Or(cmp.Or(spec.UpdateConfig, &swarm.UpdateConfig{}).Monitor, tasktime.DefaultMonitor), MinWatch)
 }
 
-// Judging reports whether a service has an update under way that is judged. A rollback is not.
-func Judging(svc *swarm.Service) bool {
+// IsEvaluated reports whether a service has an update under way that is evaluated. A rollback is not.
+func IsEvaluated(svc *swarm.Service) bool {
 	u := svc.UpdateStatus
 	return u != nil && u.State == swarm.UpdateStateUpdating && u.StartedAt != nil && Watch(&svc.Spec) > 0
 }
@@ -51,15 +51,17 @@ func Failed(svc *cluster.Service) bool {
 	return u != nil && u.State == swarm.UpdateStatePaused && statuscode.UpdateOf(svc).ErrorRate == cluster.ErrorRateWorse
 }
 
-// Judgement is what is to be stored about an update. It is zero if there is nothing new.
-type Judgement struct {
+// Evaluation is what is to be stored about an update. It is zero if there is nothing new.
+type Evaluation struct {
 	Result cluster.ErrorRate
 	// Failure says why the update has failed. Otherwise, Message is the new message of the update.
 	Failure, Message string
 }
 
-// Judge judges the update of a service for which [Judging] holds, by its [usage.History.Tallies].
-func Judge(snap *cluster.Snapshot, svc *cluster.Service, tallies map[uint64][]usage.Tally, now time.Time) Judgement {
+// Evaluate evaluates the update of a service for which [IsEvaluated] holds, by its [usage.History.Tallies].
+func Evaluate(
+	snap *cluster.Snapshot, svc *cluster.Service, tallies map[uint64][]usage.Tally, now time.Time,
+) Evaluation {
 	limit, _ := Limit(&svc.Spec)
 	newOnes, oldOnes, watched := sortOut(snap, svc, tallies, now)
 	var new, old Counts
@@ -72,7 +74,7 @@ func Judge(snap *cluster.Snapshot, svc *cluster.Service, tallies map[uint64][]us
 	was, result := statuscode.UpdateOf(svc).ErrorRate, cluster.ErrorRateUnjudged
 	switch Compare(limit, new, old) {
 	case Worse:
-		return Judgement{Result: cluster.ErrorRateWorse, Failure: statuscode.AnswersWorse.Text(fmt.Sprintf(
+		return Evaluation{Result: cluster.ErrorRateWorse, Failure: statuscode.ErrorRateExceeded.Text(fmt.Sprintf(
 			"%s requests failed, and %s with the old ones; the limit is %s more", new, old, Percent(limit)))}
 	case Fine:
 		result = cluster.ErrorRateFine
@@ -82,17 +84,17 @@ func Judge(snap *cluster.Snapshot, svc *cluster.Service, tallies map[uint64][]us
 		result = cluster.ErrorRateAlone
 	case TooFew:
 		if !watched || was != "" { // an earlier leader knew more
-			return Judgement{}
+			return Evaluation{}
 		}
 	}
 	if result == was {
-		return Judgement{}
+		return Evaluation{}
 	}
 	message, note := svc.UpdateStatus.Message, statuscode.NoteOn(result)
 	if before, _, waits := statuscode.UpdateWaits.Cut(message); waits {
 		note += "; " + strings.TrimPrefix(message[len(before):], "; ")
 	}
-	return Judgement{Result: result, Message: note}
+	return Evaluation{Result: result, Message: note}
 }
 
 func (c Counts) plus(t usage.Tally) Counts {
