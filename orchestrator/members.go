@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/members"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -241,8 +242,7 @@ func failedInSameRollout(tx *draft, m members.Member, began time.Time) bool {
 		return false
 	}
 	for r := range tx.snap.Releases() {
-		isUnderWay := r.State == cluster.ReleaseDeploying || r.State == cluster.ReleaseRollingOut
-		if r.Stack == stackOf(m.Service) && isUnderWay {
+		if r.Stack == stackOf(m.Service) && outcome.IsUnderWay(r) {
 			began = earlier(began, r.CreatedAt)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator/internal/intset"
 )
@@ -230,10 +231,7 @@ func updating(s *cluster.Service) bool {
 func (s *service) updating() bool { return updating(s.obj) }
 
 // paused reports whether an update or a rollback is paused.
-func paused(s *cluster.Service) bool {
-	st := updateState(s)
-	return st == swarm.UpdateStatePaused || st == swarm.UpdateStateRollbackPaused
-}
+func paused(s *cluster.Service) bool { return outcome.IsPaused(s.UpdateStatus) }
 
 // matchUpdate forgets the progress of an earlier update when another one has started.
 func (s *service) matchUpdate() {

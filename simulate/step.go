@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -75,9 +76,7 @@ func (w *World) Settled() bool {
 	}
 	snap := w.Snapshot()
 	for s := range snap.Services() {
-		if u := s.UpdateStatus; u != nil &&
-			(u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted) &&
-			!w.hasWaitingTask(s) {
+		if outcome.IsUpdating(s.Service) && !w.hasWaitingTask(s) {
 			return false
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -89,8 +90,7 @@ func (m *moment) preview(ctx context.Context, c *change, query url.Values) (prev
 
 func updatingServices(snap *cluster.Snapshot) (names []string) {
 	for s := range snap.Services() {
-		u := s.UpdateStatus
-		if u != nil && (u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted) {
+		if outcome.IsUpdating(s.Service) {
 			names = append(names, s.Spec.Name)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
 // In a stop-first update, a replica stops when its replacement has a container. A large service does not wait for that
@@ -48,9 +49,7 @@ func (s *meshService) stoppedEarly(snap *cluster.Snapshot) (ids []string) {
 // mayDrainEarly reports whether the service can do without the replicas that are being replaced. It cannot if its
 // replicas differ in their endpoints: the last ones with some port or alias might be among them.
 func (s *meshService) mayDrainEarly() bool {
-	status := s.obj.UpdateStatus
-	return status != nil &&
-		(status.State == swarm.UpdateStateUpdating || status.State == swarm.UpdateStateRollbackStarted) &&
+	return outcome.IsUpdating(s.obj.Service) &&
 		len(s.groups) == 1 && s.serving >= max(minEarlyService, earlyShare*len(s.replaces))
 }
 

@@ -128,7 +128,7 @@ func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) 
 		svc.PreviousRegistryAuth = old.PreviousRegistryAuth
 	}
 	KeepNameOnRollback(svc)
-	paused := state == swarm.UpdateStatePaused || state == swarm.UpdateStateRollbackPaused
+	paused := outcome.IsPaused(old.UpdateStatus)
 	was, is := replicas(old.Spec), replicas(svc.Spec)
 	switch {
 	case repeatsErrorRateFailure(svc, old), relabeled, unready && checksAsBefore(svc.Spec, old.Spec):

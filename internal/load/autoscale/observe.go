@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/load/bottleneck"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -55,10 +56,7 @@ func Observe(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now
 	if volumeplace.Stays(svc) {
 		s.Volume = volumeplace.First(svc.Spec.TaskTemplate.ContainerSpec)
 	}
-	if u := svc.UpdateStatus; u != nil {
-		s.Updating = u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted
-		s.Paused = u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused
-	}
+	s.Updating, s.Paused = outcome.IsUpdating(svc.Service), outcome.IsPaused(svc.UpdateStatus)
 	starved := false
 	if bottleneck.OnFullNode(h, snap, svc, now) {
 		v := bottleneck.Latest(bottleneck.Gather(h, snap, svc, now))

@@ -9,6 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
@@ -181,10 +182,7 @@ func listens(t *cluster.Task, node *cluster.Node) bool {
 }
 
 // Paused reports whether the member's update or rollback is paused.
-func (m Member) Paused() bool {
-	u := m.UpdateStatus
-	return u != nil && (u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused)
-}
+func (m Member) Paused() bool { return outcome.IsPaused(m.UpdateStatus) }
 
 // followsCrash reports whether the restart policy created t after an exit. The history may no longer have before.
 func followsCrash(t, before *cluster.Task) bool {

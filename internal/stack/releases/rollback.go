@@ -16,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
 	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
@@ -314,7 +315,7 @@ func (b *rollback) write(spec swarm.ServiceSpec) error {
 
 func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
 	state := cmp.Or(old.UpdateStatus, &swarm.UpdateStatus{}).State
-	paused := state == swarm.UpdateStatePaused || state == swarm.UpdateStateRollbackPaused
+	paused := outcome.IsPaused(old.UpdateStatus)
 	spec.Labels = volumeplace.GroupAfterRollback(spec.Labels, old.Spec.Labels)
 	isRight := sameSpec(old.Spec, spec)
 	if isRight {
