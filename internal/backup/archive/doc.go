@@ -1,4 +1,4 @@
-// Package archive writes and reads a full backup as a stream, in bounded memory.
+// Package archive implements the backup format. It writes and reads a full backup as a stream, in bounded memory.
 //
 // The backup is one tar archive in the pax format. Unless it is plain, it is encrypted by age with the key as
 // passphrase. Its parts are, in this order:

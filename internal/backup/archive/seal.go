@@ -10,6 +10,9 @@ import (
 	"golang.org/x/crypto/scrypt"
 )
 
+// A seal follows each part of a backup. It has the part's SHA-256 and an HMAC of that sum, to detect corruption and
+// tampering.
+
 const (
 	// workFactor is scrypt's cost, as for the state: 64 MiB. age's default takes 256 MiB.
 	workFactor = 16

@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	// askLimit limits one request. The leader that it went to may have died.
+	// askLimit is the timeout of one request, in case the leader has died.
 	askLimit = 20 * time.Second
 	// leaderTimeout is how long a waiting command retries without a response. The machine that it waits for may have
 	// been the leader.
 	leaderTimeout = 2 * time.Minute
 )
 
-// Run is the command's side of a turn.
+// Run is the client of the leader's backup lock, the [Turn], for one run of the backup command.
 type Run struct {
 	api.BackupRun
 	// IfOlderThan skips the backup if a complete one began at most this long before the run. 0 never skips.

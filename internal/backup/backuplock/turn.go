@@ -1,9 +1,9 @@
-// Package backuplock lets the commands that back up a cluster go one after the other, and records the last complete
-// backup. So every manager may have the nightly timer: the first command saves, and the others wait and then find that
-// nothing is left to do, or take over.
+// Package backuplock serializes a cluster's backups, and records the last complete backup. So every manager may run the
+// timer for nightly backups: the first command saves, and the others wait and then find that nothing is left to do, or
+// take over.
 //
-// The turn is in the leader's memory only. A new leader gives it to whoever asks first, which at worst makes a second
-// backup.
+// The turn is the lock that a backup command holds, as a lease that it must renew. It is in the leader's memory only. A
+// new leader gives it to whoever asks first, which at worst makes a second backup.
 package backuplock
 
 import (

@@ -1,4 +1,4 @@
-// Package contents decides from a cluster's state what a full backup has, and names what it cannot have.
+// Package contents decides from a cluster's state what a full backup includes, and lists what is not backed up.
 package contents
 
 import (
@@ -33,7 +33,7 @@ type Plan struct {
 	// LeftOut is not meant to be in the backup. Missing is, but cannot be found.
 	LeftOut, Missing []archive.Omission
 	Warnings         []string
-	// Notes name the detected stores.
+	// Notes name the detected replicated stores.
 	Notes []string
 	// Devices has the names that a service declares as a directory, disk or export. Only a node can tell whether that is
 	// so: its engine keeps a plain volume that had the name before.

@@ -1,5 +1,5 @@
 // Package hiddenfiles finds the files that a new image has changed, but that a named volume hides. The engine copies an
-// image's files only into an empty volume, so later versions of static assets never arrive there.
+// image's files only into an empty volume, so a new image never updates the static files in a volume.
 //
 // The leader compares the layers of two stored images, with [Changed]. Nodes compare the result with their volumes, in
 // [Handler], because a volume may be new, or the program may have refreshed it.
@@ -146,7 +146,7 @@ func whiteout(name string) (removed string, ok bool) {
 	return dir + base, ok
 }
 
-// locate returns the place of a file in its volume, if its innermost mount is filled from the image.
+// locate returns the location of a file in its volume, if its innermost mount is filled from the image.
 func locate(name string, mounts []mount.Mount) (File, bool) {
 	var inner mount.Mount
 	for _, m := range mounts {

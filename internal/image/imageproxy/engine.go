@@ -56,7 +56,7 @@ func (e *Engine) Pull(ctx context.Context, ref, auth string, responded func()) e
 		return e.Engine.Pull(ctx, ref, auth, responded)
 	}
 	name, id, pinned := strings.Cut(name, "@")
-	if !pinned { // the engine would ask DNS for the host, and send the login there
+	if !pinned { // the engine would ask DNS for the host, and send the credentials there
 		return fmt.Errorf(
 			"an image stored in the cluster needs its digest; name it as %s, and see 'miniswarm image ls'", name)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/opencontainers/go-digest"
 )
 
-// Docker is the user's docker command. Unlike a client of the Engine API, it knows contexts, logins and builders.
+// Docker is the user's docker command. Unlike a client of the Engine API, it knows contexts, credentials and builders.
 type Docker struct{}
 
 // Command returns "docker ARGS...". When ctx ends, the command is interrupted, so that it can end its build.

@@ -15,7 +15,7 @@ const leaseTime = time.Hour
 // beforeStart stands for the pushes that the daemon has forgotten by a restart.
 const beforeStart = ""
 
-// leases keeps the blobs that no record names yet from being removed.
+// leases protects the blobs of unfinished pushes from garbage collection, until an image's record refers to them.
 type leases struct {
 	mu     sync.Mutex
 	byPush map[string]*lease // guarded by mu

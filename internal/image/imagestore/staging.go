@@ -14,7 +14,7 @@ import (
 // may be on a disk of its own. What a crash leaves of it is removed like any partial file.
 type Staging struct{ store, staged disk }
 
-// NewStaging returns an empty staging place for the store in dir. It writes nothing yet.
+// NewStaging returns an empty staging directory for the store in dir. It writes nothing yet.
 func NewStaging(dir string) *Staging {
 	s := &Staging{disk{dir, freeSpace}, disk{filepath.Join(dir, partialPrefix+"backup"), freeSpace}}
 	s.Close()

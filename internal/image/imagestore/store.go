@@ -57,7 +57,7 @@ type Store struct {
 	suspects sync.Map // digests of blobs that a reader has found wrong
 
 	reconcileNow wakeup.Signal    // wakes Run
-	inventoryNow wakeup.Signal    // wakes Lead
+	inventoryNow wakeup.Signal    // wakes RunLeader
 	early        chan holdRequest // for Run: uploads that the other managers should fetch before the commit
 }
 

@@ -6,8 +6,8 @@ import "regexp"
 
 var (
 	notFound = regexp.MustCompile(`manifest unknown|name unknown`)
-	// A code stands alone, unlike the word in "connect: permission denied". For a registry with basic auth, the engine
-	// itself notices that it has no login.
+	// A code stands alone, unlike the word in "connect: permission denied". For a private registry with basic auth, the
+	// engine itself notices that it has no credentials.
 	denied = regexp.MustCompile(`(?m)(^|: )(denied|unauthorized|no basic auth credentials)(:|$)`)
 	// A response that is not JSON has no code.
 	rateLimited = regexp.MustCompile(`toomanyrequests|HTTP 429 |429 Too Many Requests`)

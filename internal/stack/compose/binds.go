@@ -54,7 +54,7 @@ func (s *Stack) Bind(key string, m mount.Mount) (b Bind) {
 	return b
 }
 
-// VolumeError returns a text with the place of the item of a service's volumes that has the target.
+// VolumeError returns a text with the file and line of the item of a service's volumes that has the target.
 func (s *Stack) VolumeError(key, target, text string) *FileError {
 	at := s.services[key].item("volumes", target)
 	at.path = strings.TrimSuffix(at.path, ".target")

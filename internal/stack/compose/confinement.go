@@ -20,7 +20,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
 
-// A service is never more open than its file says: what confines it is honored or refused, and never ignored.
+// This file handles the Compose keys that confine a container, such as security_opt and network_mode. Each is applied
+// or rejected, never ignored, so that a service is never less isolated than its file says.
 
 const wouldBeMoreOpen = "the service would be less confined than written"
 

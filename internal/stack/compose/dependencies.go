@@ -10,6 +10,8 @@ import (
 	model "github.com/compose-spec/compose-go/v2/types"
 )
 
+// This file derives the startup order of a stack's services from depends_on.
+
 // Condition is a condition of depends_on.
 type Condition string
 
@@ -78,8 +80,8 @@ func (s *Stack) checkDependency(name string, svc *service, condition Condition) 
 	return ""
 }
 
-// canComplete reports whether a service stays ended after its tasks have completed. If the file sets no restart policy,
-// canComplete sets the policy none, because Docker Compose also runs such a service only once.
+// canComplete reports whether a service stays stopped after its tasks have completed. If the file sets no restart
+// policy, canComplete sets the policy none, because Docker Compose also runs such a service only once.
 func (s *Stack) canComplete(svc *service) bool {
 	if strings.HasSuffix(svc.Deploy.Mode, "-job") {
 		return true

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// The names that Docker Compose looks for, in its order.
+// The default names of Compose files and override files, in the order in which Docker Compose looks for them.
 var (
 	usualFiles     = []string{"compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"}
 	usualOverrides = []string{

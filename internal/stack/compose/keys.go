@@ -219,7 +219,7 @@ var keysByPath = func() map[string]*Key {
 
 // isUnused reports whether compose-go need not decode a key. Its value then need not have the right type.
 func isUnused(path string) bool {
-	if path == "services.*.container_name" || path == "services.*.links" { // see readOtherNames
+	if path == "services.*.container_name" || path == "services.*.links" { // see readAliasKeys
 		return true
 	}
 	key := keysByPath[path]

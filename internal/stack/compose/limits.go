@@ -10,12 +10,13 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
 
-// The package inputfile counts the text of files. This file counts what Compose makes of that text.
+// This file limits how far a Compose file may expand through variables, port ranges and extends. Package inputfile
+// limits the size of the text itself.
 
 // maxExtends limits a chain of services that extend each other.
 const maxExtends = 100
 
-// count adds to the cost of the stack, and returns an error at the place if it is then too large.
+// count adds to the cost of the stack, and returns an error with the location if it is then too large.
 func (s *Stack) count(at place, size inputfile.Size) error {
 	if err := s.budget.Add(0, size); err != nil {
 		return at.error(err.Error())

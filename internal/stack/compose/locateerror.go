@@ -16,7 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
-// withPlace gives an error a place, unless it has one.
+// withPlace adds a location (file, line and key) to an error, unless it has one.
 func withPlace(err error, at place) error {
 	if _, ok := errors.AsType[*FileError](err); ok {
 		return err
@@ -66,7 +66,7 @@ func looksMalformed(pattern, value string) bool {
 
 var namedPath = regexp.MustCompile(`\b(services|networks|volumes|secrets|configs)(\.[\w-]+)*`)
 
-// locateLoadError gives an error of compose-go its place. object is the failing object, if it is known.
+// locateLoadError adds the file and line to an error of compose-go. object is the failing object, if it is known.
 func (s *Stack) locateLoadError(err error, object ...string) error {
 	found := s.firstRefused(object)
 	if object == nil { // values that cannot be merged are correct alone

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// place is where a key or an item of a list is written.
+// place is the location of a key or list item in a Compose file.
 type place struct {
 	file string
 	line int

@@ -9,7 +9,7 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// scan checks an entry and everything below it, and records their places. pattern is the path as Keys has it.
+// scan checks an entry and everything below it, and records their locations. pattern is the path as Keys has it.
 func (d *document) scan(e entry, r *rule, path []string, pattern string) error {
 	s, n := d.stack, e.value
 	at := place{file: d.name, line: e.line, path: strings.Join(path, ".")}

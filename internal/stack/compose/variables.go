@@ -21,6 +21,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
 
+// This file implements variable interpolation and the env file syntax, for both .env and env_file.
+
 const (
 	projectName     = "COMPOSE_PROJECT_NAME"
 	invalidVariable = "invalid variable: write ${NAME} or ${NAME:-default}, or $$ for a dollar sign"

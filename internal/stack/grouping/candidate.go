@@ -11,7 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// candidate is a group that may yet fail to be formed.
+// candidate is a proposed placement group: services that should share a node, if a suitable one exists.
 type candidate struct {
 	members []*member
 	// reason is empty for a service that needs no group.

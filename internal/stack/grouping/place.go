@@ -13,7 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// openAccounts prepares the booking of groups. The services in no group are placed in between, as depends_on has it.
+// openAccounts creates the two models of free capacity in which groups reserve resources. a.crowded also counts the new
+// services that are in no group, because depends_on may start them before a group is complete.
 func (a *assigner) openAccounts(services []*cluster.Service, candidates []candidate) {
 	grouped := make(map[string]bool)
 	for _, c := range candidates {

@@ -19,7 +19,7 @@ type fate int
 const (
 	// stays leaves the mount as it is. The check of the deployment names the nodes that lack its source.
 	stays fate = iota
-	// sent makes it a bind mount of files that the cluster keeps.
+	// sent makes it a bind mount of uploaded files, which the managers store.
 	sent
 	// created makes it a volume that stands for a directory which the node creates.
 	created
@@ -137,7 +137,7 @@ func send(b *bind) decision {
 	return decision{fate: sent}
 }
 
-// decideData decides for a directory that is written to, and that some node lacks.
+// decideData handles data directories, which services write to, if some node lacks them.
 func (x *decider) decideData(b *bind, at holders) decision {
 	isHere := b.local.Kind == Directory || b.relative && b.local.Kind == EmptyDirectory
 	switch {

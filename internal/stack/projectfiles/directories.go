@@ -8,7 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// Placement returns the directories that pin services. Call it before [Plan.Apply].
+// Placement returns the host directories that tie services to nodes. Call it before [Plan.Apply].
 func (p *Plan) Placement() api.StackPlacement {
 	placement := api.StackPlacement{
 		Directories: make(map[string][]api.HostDirectory), Generated: make(map[string]string),

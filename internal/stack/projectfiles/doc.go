@@ -1,15 +1,24 @@
-// Package projectfiles decides what becomes of the bind mounts of a Compose project, whose sources are on the user's
-// machine, on some nodes, or nowhere. It also packs the files that are sent.
+// Package projectfiles handles bind mounts and project files for "stack deploy". The source of a bind mount may exist
+// on the user's machine, on some nodes, or nowhere. So the package decides whether to leave the mount as it is, upload
+// its files, or replace it with a volume.
 //
-// A deployment calls [Inspect] for each source of the project, asks the nodes the [Project.Question], lets
-// [Project.Decide] make a [Plan], and packs each of the [Plan.Archives]. With their ids, [Plan.Identify] finds the
-// directories that were edited, and [Plan.HoldBackEdits] those whose volumes cannot take that. The deployment then
-// stores the remaining archives, and applies the plan to its services. Only Inspect and Pack do I/O.
+// A writable directory of the project that no node has becomes a volume. The uploaded archive that fills the volume is
+// its seed. An edit is a later change to the local directory, which gives a new seed.
+//
+// A deployment has these steps:
+//
+//  1. [Inspect] examines each source on the user's machine.
+//  2. [Project.Question] builds the query for which sources and volumes the nodes have.
+//  3. [Project.Decide] turns their responses into a [Plan].
+//  4. [Pack] writes each of the [Plan.Archives] as a tar archive.
+//  5. [Plan.Identify] compares the archives' ids with the deployed seeds, to find edits.
+//  6. [Plan.HoldBackEdits] drops the edits that nodes cannot apply safely, as when they conflict with a task's writes.
+//  7. The caller uploads the remaining archives, and [Plan.Apply] rewrites the services' mounts.
 //
 // Three rules keep a service from starting without its data:
 //
-//   - What is deployed stays what it is, whatever the nodes have now.
-//   - The name of a volume follows from the stack and the path. So the nodes' reports of their volumes, which outlast
-//     the stack and a node's silence, show what an earlier deployment has decided.
-//   - A directory is created only if every node that may run the service has said that it lacks it.
+//   - A deployed data directory stays a bind mount or a volume, whichever nodes have its path now.
+//   - A volume's name derives from the stack and the path. So the nodes' volume reports show what an earlier deployment
+//     decided, even if the stack was removed or the node is unreachable.
+//   - A directory is created only if every node that may run the service has reported that the directory is missing.
 package projectfiles

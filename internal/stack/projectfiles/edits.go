@@ -13,13 +13,17 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
+// This file decides which edits reach a volume, and warns when file changes are not deployed. A seed is the uploaded
+// archive of a project directory, which fills a volume. An edit is a later change to that directory. An obstacle is a
+// reason why a node cannot apply the edit, such as a conflict with files that tasks have written.
+
 // The beginnings of the warnings about a directory.
 const (
 	wasEdited   = "was edited, and the edit is NOT deployed: "
 	mayBeEdited = "may have an edit that is NOT deployed: "
 )
 
-// WaysOut says how a directory gets to a service whose volume cannot take it.
+// WaysOut returns the hint for an edit that cannot be applied to a volume.
 func WaysOut(volume string) string {
 	return "Mount data separately from source files, " +
 		"or copy files with 'miniswarm service cp'. If the service only reads the directory, add :ro. " +
@@ -37,8 +41,8 @@ func (p *Plan) DoWithout(source string, err error) bool {
 	return !slices.Contains(p.Archives(), source)
 }
 
-// Identify tells the plan the id of each of its [Plan.Archives]. It returns what [Plan.HoldBackEdits] must know of the
-// nodes, which is nothing unless the request has seeds.
+// Identify records the id of each of the [Plan.Archives], by source. It returns the query whose response
+// [Plan.HoldBackEdits] needs. If the query has no seeds, nothing was edited, and it need not be sent.
 func (p *Plan) Identify(ids map[string]string) api.SourcesRequest {
 	p.ids = ids
 	seeds := make(map[string]string)
@@ -50,7 +54,8 @@ func (p *Plan) Identify(ids map[string]string) api.SourcesRequest {
 	return api.SourcesRequest{Volumes: slices.Sorted(maps.Keys(seeds)), Seeds: seeds}
 }
 
-// Listings describes the edited directories, by volume. Nodes withhold an edit without one if any task has written.
+// Listings lists the files of the edited directories, by volume. Without a listing, a node rejects an edit if any task
+// has written to the volume.
 func (p *Plan) Listings() map[string]api.Listing {
 	if !p.PlacementGroups { // a manager below feature level 6 may refuse a request of this size
 		return nil
@@ -67,8 +72,7 @@ func (p *Plan) Listings() map[string]api.Listing {
 	return listings
 }
 
-// isEdited reports whether a node has the volume of a directory, and the service does not have the directory as it is
-// now.
+// isEdited reports whether a directory's volume exists on a node, and the directory differs from the deployed seed.
 func (p *Plan) isEdited(d decision) bool {
 	source, ok := p.archiveOf(d)
 	if d.fate != seeded || !ok || len(p.nodesWithVolume(p.volumeOf(d))) == 0 {
@@ -78,8 +82,8 @@ func (p *Plan) isEdited(d decision) bool {
 	return seed != p.ids[source]
 }
 
-// HoldBackEdits finds the volumes that cannot take the edits of their directories. Their services keep their seeds, so
-// that no task is replaced in vain.
+// HoldBackEdits drops the edits that cannot be applied. The affected services keep their deployed seeds, so that their
+// tasks are not replaced needlessly.
 func (p *Plan) HoldBackEdits(response api.SourcesResponse) {
 	p.heldBack, p.checks = make(map[string]string), make(map[string]api.EditCheck)
 	for _, d := range p.decisions {
@@ -126,8 +130,8 @@ func (p *Plan) changesNothing(d decision) bool {
 	return seed != "" && p.checks[p.volumeOf(d)].SameAs == seed
 }
 
-// obstacle returns why a volume cannot take an edit, or "". An unreachable node decides by itself when it is back,
-// provided that the edit arrives somewhere now.
+// obstacle returns why an edit cannot be applied to a volume, or "". An unreachable node blocks the edit only if no
+// other node accepts it. Otherwise that node checks the edit itself when it returns.
 func obstacle(volume string, nodes []api.NodeSources) (why string) {
 	arrives := false
 	for _, n := range nodes {
@@ -155,7 +159,8 @@ func obstacle(volume string, nodes []api.NodeSources) (why string) {
 	return why
 }
 
-// leftOutUser names a service that would bring its own version of the directory back at its next start.
+// leftOutUser returns a warning if a service outside this deployment also mounts the volume. That service would undo
+// the edit at its next start, because it keeps the old seed.
 func (p *Plan) leftOutUser(volume string) string {
 	for _, name := range slices.Sorted(maps.Keys(p.Deployed)) {
 		old := p.Deployed[name]

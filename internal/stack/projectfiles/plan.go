@@ -22,9 +22,9 @@ type Plan struct {
 	decisions []decision
 	// pins has the nodes that services must run on, by the names of the services.
 	pins map[string]*api.NodeSources
-	// ids has those of the archives, by source.
+	// ids has the ids of the archives, by source.
 	ids map[string]string
-	// heldBack says why volumes do not get the edits of their directories, by their names.
+	// heldBack says why the changes to a local directory are not deployed, by the name of its volume.
 	heldBack map[string]string
 	// checks has what the nodes say about those edits, by volume.
 	checks map[string]api.EditCheck
@@ -97,7 +97,8 @@ func (p *Plan) archiveOf(d decision) (source string, ok bool) {
 	return "", false
 }
 
-// deployedSeed returns the seed that a volume has in the stack now, which may be none.
+// deployedSeed returns the id of the volume's seed in the deployed stack, if any. A seed is the uploaded archive that
+// fills a volume.
 func (p *Plan) deployedSeed(d decision) (id string, ok bool) {
 	m, ok := p.deployedVolume(d.service, p.volumeOf(d))
 	if id, _ = cluster.Seed(m); slices.Contains(p.LostImages, id) {

@@ -106,7 +106,7 @@ func (b *bind) covered() (paths []string) {
 	return paths
 }
 
-// Question returns what [Project.Decide] must know of the nodes.
+// Question returns the query to the nodes whose response [Project.Decide] needs.
 func (p *Project) Question() api.SourcesRequest {
 	q := api.SourcesRequest{Constraints: make(map[string][]string)}
 	for _, b := range p.binds {

@@ -8,6 +8,6 @@
 //	DIGEST/tasks/TASK/           says that the task uses the archive
 //	DIGEST/tasks/TASK/N/content  the task's own copy, for its writable mount N
 //
-// Everything is unpacked beside its place and then renamed, so what is there is complete. The package has no goroutine,
-// and no directory while no task uses it.
+// Everything is unpacked beside its destination and then renamed, so what is there is complete. The package has no
+// goroutine, and no directory while no task uses it.
 package projectmounts

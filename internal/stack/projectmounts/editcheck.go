@@ -14,6 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
 )
 
+// This file tells a deployment whether the node can apply an [edit], which updates a volume to a newly uploaded version
+// of its project directory (a seed). An obstacle is a reason why it cannot.
+
 // CheckEdit says what becomes, or has become, of an edit of a volume. It does not change the volume.
 func (s *Store) CheckEdit(ctx context.Context, name string, req api.EditRequest) (check api.EditCheck) {
 	err := s.withVolume(ctx, name, func(v volume.Volume) error {

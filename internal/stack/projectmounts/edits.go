@@ -21,6 +21,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 )
 
+// This file implements how edits reach a volume. A seed is the uploaded archive of a project directory, which fills a
+// volume. When the user changes the directory and deploys again, an edit updates the volume to the new seed.
+
 // asidePrefix begins the name of a directory beside a volume's data, with the files that an edit has taken out.
 const asidePrefix = "miniswarm-replaced-"
 
@@ -259,7 +262,8 @@ func checkNoWriter(root *os.Root, path string) error {
 	return nil
 }
 
-// sweep deletes the files aside that have what was sent, and no others. It returns an error if this edit leaves any.
+// sweep deletes the files that were moved aside, but only if they still match an uploaded version. It returns an error
+// if any file of this edit remains.
 func (e *edit) sweep() error {
 	isSent := make(map[string]bool)
 	for _, l := range append(slices.Clip(e.old), e.next) {

@@ -6,6 +6,9 @@ import (
 	"slices"
 )
 
+// This file has the rules of a three-way merge between the old and the new upload of a project directory (the seeds)
+// and the volume, to which tasks have written.
+
 // difference is a path that differs between two seeds, with its state in a volume to which tasks have written.
 type difference struct {
 	path string

@@ -14,6 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
 )
 
+// This file does the I/O for merge.go, which merges a new upload of a project directory (a seed) into a volume to which
+// tasks have written.
+
 // originAttribute is an extended attribute of a file whose history the volume's seed does not show. If it is lost, a
 // file that the seed lacks counts as a task's.
 const originAttribute = "user.miniswarm.origin"

@@ -24,6 +24,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
 )
 
+// A seed is the uploaded archive of a project directory, which fills a volume. This file records which seeds a volume
+// has received, and a listing of each seed's files. Comparing the volume with the listings shows what tasks have
+// written.
+
 // seedAttribute is an extended attribute of a volume's directory, so it travels with moves, copies and archives. It has
 // the id of the seed, or several ids while each file may be from any of them. Without it, the volume's label counts.
 const seedAttribute = "user.miniswarm.seed"

@@ -18,6 +18,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
 )
 
+// This file creates the volumes that replace bind mounts. A new volume may be filled with a seed, the uploaded archive
+// of a project directory.
+
 // Volumes is the part of the engine that makes volumes; docker.CopyEngine implements it.
 type Volumes interface {
 	InspectVolume(ctx context.Context, name string) (volume.Volume, error)

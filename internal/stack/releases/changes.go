@@ -187,7 +187,7 @@ func shortImage(image, old string) string {
 	return short + "@" + hex[:min(len(hex), 12)]
 }
 
-// sameRegistry reports whether the login for one service's image is meant for the other's, too.
+// sameRegistry reports whether two services' images can use the same registry credentials.
 func sameRegistry(a, b *swarm.ServiceSpec) bool {
 	registry := func(spec *swarm.ServiceSpec) string {
 		image := cmp.Or(spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{}).Image

@@ -7,9 +7,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
+// This file handles concurrent deployments of a stack: the one that began last overtakes the others.
+
 // Fenced returns a function that builds the same transactions as build, but only while a release is the newest of its
-// stack. They fail if another release begins before they are committed. So no command holds a lock that it could die
-// with: the one that began last writes.
+// stack. They fail if another release begins before they are committed. So a command that is killed leaves no stale
+// lock.
 func Fenced(
 	id string, build func(*cluster.Snapshot) (*cluster.Txn, error),
 ) func(*cluster.Snapshot) (*cluster.Txn, error) {

@@ -15,6 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
+// This file applies domain checks to a release: it fails if a domain responds with a worse HTTP status than expected.
+// The expected statuses come from probes before the deployment, and from earlier checks that have not passed yet.
+
 // brokenDomain begins the stored reason of a release, also from a command of 0.5. It serves as a code and must stay.
 const brokenDomain = "the release has broken a domain: "
 
@@ -36,7 +39,7 @@ func (s *Stack) Domains() ([]cluster.Domain, []api.DomainResponse) {
 	return s.domainCheck(cmp.Or(s.newest(), &cluster.Release{}).Expected).Domains()
 }
 
-// owed returns the statuses that earlier changes have not been seen to match.
+// owed returns the HTTP statuses, by URL, that the domain checks of earlier releases and updates still expect.
 func (s *Stack) owed() map[string]int {
 	owed := make(map[string]int)
 	if len(s.history) > 0 && len(s.stored) > 0 {

@@ -328,7 +328,7 @@ func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
 	if err := specs.Update(&next, spec, old.Version.Index, specs.Credentials{}); err != nil {
 		return err
 	}
-	if old.RegistryAuth == "" || !sameRegistry(&old.Spec, &spec) { // otherwise the newer login is the better one
+	if old.RegistryAuth == "" || !sameRegistry(&old.Spec, &spec) { // otherwise keep the newer credentials
 		next.RegistryAuth = b.to.Logins[spec.Name]
 	}
 	// Two services that exchange their ports would each wait for the other to give up its own.

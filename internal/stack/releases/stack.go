@@ -1,4 +1,4 @@
-// Package releases keeps the history of stacks, and brings back an earlier release.
+// Package releases keeps the release history of stacks, and can roll back a stack to an earlier release.
 //
 // A deployment begins a release before it changes anything, and reports until it ends. The leader copies the stored
 // specs into the release, so a rollback needs no Compose file. [Stack.Outcome] decides how it ends, with or without a
@@ -33,7 +33,7 @@ const (
 type Stack struct {
 	// Author is recorded in a release that begins.
 	Author string
-	// ByKey is set if a key asks for a rollback.
+	// ByKey is set if a deploy key asks for a rollback.
 	ByKey bool
 	// Before has the statuses of the domains by URL, for a release that begins or fails.
 	Before map[string]int

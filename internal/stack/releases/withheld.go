@@ -6,6 +6,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// A withheld edit is a change to a project directory that a deployment could not apply to the directory's volume.
+
 // maxWithheld bounds what a client can store in a release.
 const maxWithheld = 32
 

@@ -16,6 +16,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
 )
 
+// A journal is a write-ahead log for updating a complete copy. Incoming passes (sets of changes) are stored first, and
+// applied only at the commit, so that recovery from a crash yields either the old copy or the new one.
+
 // The files of a journal.
 const (
 	passPrefix  = "pass-"

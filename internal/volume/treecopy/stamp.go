@@ -8,6 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file decides which files an incremental copy can skip. A stamp is a fingerprint of a file's identity and ctime.
+// It is trusted only if every later write is certain to change it.
+
 // stamp sums up a file's identity and change time, which no program can set. While a file keeps the stamp that an
 // index has for it, the file is not read again. An index has the stamp 0 for a file that could change and keep its
 // stamp.

@@ -1,5 +1,5 @@
-// Package volumearchive is the leader's part of 'volume export' and 'volume import': it chooses the node, refuses what
-// would lose or confuse data, and relays the archive between the command and the node.
+// Package volumearchive is the leader's part of volume export and import: it chooses the node, refuses what would lose
+// or confuse data, and relays the archive between the command and the node.
 package volumearchive
 
 import (
@@ -25,7 +25,7 @@ type origin struct {
 	standby bool
 }
 
-// chooseOrigin never takes old data unless its node was named. ref may be empty.
+// chooseOrigin selects the data to export. It takes an old copy only if ref, which may be empty, names its node.
 func chooseOrigin(snap *cluster.Snapshot, name, ref string, standby bool) (origin, error) {
 	v := snap.Volume(name)
 	var copies []string

@@ -54,7 +54,7 @@ type Import struct {
 	Staged func() error
 }
 
-// Import unpacks an archive in the node's staging place, and activates it.
+// Import unpacks an archive in the node's staging directory, and activates it.
 func (c Client) Import(ctx context.Context, node string, i Import, archive io.Reader) (Result, error) {
 	p, err := c.open(ctx, node)
 	if err != nil {

@@ -1,7 +1,8 @@
 package volumecopy
 
-// Stage is a point at which a synchronized export waits until those on other nodes have reached or passed it. This
-// makes their pauses overlap, so that the archives are what a power failure of all the nodes would leave.
+// Stage is a step of a synchronized export, which reads volumes on several nodes for a consistent backup. At each
+// stage, a node waits until all others have reached or passed it. So all nodes have their writing containers paused at
+// the same time, and the archives are crash-consistent: they have what a power failure of all nodes would leave.
 type Stage int
 
 // The stages of one attempt, in order. An export that has no writers, or cannot pause them, skips to the last.
@@ -12,7 +13,7 @@ const (
 	StageCaptured                  // the writers run again; it sends its archives next, or retries
 )
 
-// Barrier is where a synchronized export waits for [OpContinue].
+// Barrier is a node's message that its export has reached a [Stage], and waits there for [OpContinue].
 type Barrier struct {
 	Stage Stage
 	// TooBusy says that the attempt has failed. Without a retry, the export ends with that refusal.

@@ -12,7 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 )
 
-// Client asks nodes. It has no time limits but those of Dial and of the contexts.
+// Client sends the leader's volume requests to nodes. Its only timeouts are those of Dial and of the contexts.
 type Client struct {
 	// Dial opens a stream to a node's agent.
 	Dial func(ctx context.Context, nodeID string) (net.Conn, error)
@@ -38,8 +38,8 @@ func (c Client) Discard(ctx context.Context, node, volume, id string) (activated
 	return a.Activated, err
 }
 
-// Remove deletes the Docker volume, and the ended containers of tasks that keep it. It refuses with [InUse] if other
-// containers use it. A volume that does not exist is no error.
+// Remove deletes the Docker volume, and the exited task containers that still mount it. It refuses with [InUse] if
+// other containers use it. A volume that does not exist is no error.
 func (c Client) Remove(ctx context.Context, node, volume string) error {
 	_, err := c.call(ctx, node, Request{Op: OpRemove, Activation: Activation{Volume: volume}})
 	return err
@@ -99,7 +99,7 @@ func (p *peer) ask(req Request, data io.Writer, progress func(Progress)) (Respon
 	return a, err
 }
 
-// named says in a refusal that it is this node's, unless it is another's.
+// named records this node as the sender of a [Refusal], unless the refusal names another node.
 func (p *peer) named(err error) error {
 	if r, ok := errors.AsType[*Refusal](err); ok && r.Node == "" {
 		r.Node = p.node

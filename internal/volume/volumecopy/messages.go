@@ -30,8 +30,8 @@ type Info struct {
 	// Free is the free space on the file system of the node's volumes.
 	Free   int64
 	Labels map[string]string `json:",omitempty"`
-	// Origin tells the volume from one that is made under its name after its deletion. Moves and restores take it
-	// along, and an import keeps that of the volume which it replaces.
+	// Origin identifies the volume, to distinguish it from a later one with the same name. Moves and restores preserve
+	// the origin. An imported volume inherits the origin of the volume that it replaces.
 	Origin string `json:",omitempty"`
 	// Users are the containers that mount the volume, running or not.
 	Users []User `json:",omitempty"`

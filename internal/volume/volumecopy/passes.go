@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// This file makes a consistent copy of a volume that is in use. Each pass copies what has changed since the previous
+// one. Then the writers, the containers that write to the volume, are paused while the last changes are read.
+
 const (
 	// DefaultMaxPause is how long the writers of a volume are paused at most.
 	DefaultMaxPause = 10 * time.Second

@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// Precopy copies the volume to the target's staging place while it is in use, in several passes, until little is left.
-// It refuses what is not [Compatible] or does not fit. progress may be nil; it is called from one goroutine at a time.
+// Precopy copies the volume to the target's staging directory while it is in use, in several passes, until little is
+// left. It refuses what is not [Compatible] or does not fit. progress may be nil; it is called from one goroutine at a
+// time.
 func (c Client) Precopy(ctx context.Context, t Transfer, progress func(Progress)) (Result, error) {
 	return c.relay(ctx, t, Request{}, progress, func(r *relay) error {
 		if err := r.Begin(); err != nil {

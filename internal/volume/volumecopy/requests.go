@@ -6,56 +6,60 @@ import (
 	"time"
 )
 
-// Path is where a node upgrades a request to a [Link]. The leader sends a [Request] on it, and waits for the
-// [Response].
+// This file defines the protocol with which the leader moves, copies, exports and imports volumes. The leader opens a
+// [Link] to a node and sends requests, and the node responds. A conversation is a series of requests on one link, about
+// one volume. A pass is one round of incremental copying: it carries what has changed since the previous pass.
+
+// Path is the HTTP path at which a node upgrades a connection to a [Link].
 const Path = "/volume-copies"
 
-// Op is a kind of request.
+// Op is the operation that a [Request] asks the node to perform.
 type Op string
 
-// Requests that are the only one on their link.
+// Operations that need only one request and one response.
 const (
-	OpInspect    Op = "inspect"
-	OpActivate   Op = "activate"
-	OpDiscard    Op = "discard"
-	OpRemove     Op = "remove"
-	OpRemoveCopy Op = "remove-copy"
+	OpInspect    Op = "inspect"     // returns the volume's size, containers and standby copy
+	OpActivate   Op = "activate"    // turns a complete copy into the node's Docker volume
+	OpDiscard    Op = "discard"     // cancels a transfer on its target, and deletes the staged files
+	OpRemove     Op = "remove"      // deletes the Docker volume
+	OpRemoveCopy Op = "remove-copy" // deletes the standby copy
 )
 
-// Requests that begin a conversation, each followed by its steps. An error ends the conversation, except in OpCapture.
-// So do OpCommit and OpActivate.
+// Operations of conversations. The first of each group below opens a conversation, and the others are its steps. A
+// conversation ends after OpCommit, OpActivate or an error. Only a step that is refused as [TooBusy] leaves it open.
 const (
-	OpSource  Op = "source"
-	OpLearn   Op = "learn"   // reads data: what the target has
-	OpSend    Op = "send"    // sends data: one pass
-	OpCapture Op = "capture" // pauses the writers, and keeps their changes for the next pass
-	OpConfirm Op = "confirm" // nobody has used the volume since OpSource
+	OpSource  Op = "source"  // makes the node the source of a transfer
+	OpLearn   Op = "learn"   // the source reads the target's file index, to skip what is already there
+	OpSend    Op = "send"    // the source sends one pass
+	OpCapture Op = "capture" // the source pauses writing containers, and saves their changes for the next pass
+	OpConfirm Op = "confirm" // the source checks that no container has used the volume since OpSource
 
-	OpTarget   Op = "target"
-	OpDescribe Op = "describe" // sends data
-	OpReceive  Op = "receive"  // reads data
-	OpCommit   Op = "commit"   // the copy is complete
+	OpTarget   Op = "target"   // makes the node the target of a transfer
+	OpDescribe Op = "describe" // the target sends the index of the files that it has, for OpLearn
+	OpReceive  Op = "receive"  // the target reads one pass, or the tar archive of an import
+	OpCommit   Op = "commit"   // the target records its copy as complete
 
-	OpImport Op = "import" // OpReceive and OpActivate follow
+	OpImport Op = "import" // begins the import of a tar archive; OpReceive and OpActivate follow
 
-	OpExport   Op = "export"   // sends data
-	OpContinue Op = "continue" // passes a barrier of a synchronized export
+	OpExport   Op = "export"   // the node sends the volume as a tar archive
+	OpContinue Op = "continue" // resumes an export that waits for other nodes, see [Barrier]
 )
 
 // Request has the arguments of an [Op].
 type Request struct {
 	Op Op
 	Activation
-	// Volumes are captured in one pause. Each has a conversation with the same ID. For an export, see [Export.With].
+	// Volumes lists the volumes that OpCapture reads during one pause of their containers. Each needs an open OpSource
+	// conversation with the same transfer ID. For OpExport, see [Export.With].
 	Volumes []string `json:",omitempty"`
-	// Standby says that the target or the export is the standby copy.
+	// Standby is set if the request is for making or exporting a standby copy.
 	Standby bool `json:"Spare,omitempty"`
-	// Synchronized makes an export wait at each [Stage]. For Retry, see [Link.Continue].
+	// Synchronized makes an export wait at each [Stage] for the exports on other nodes. For Retry, see [Link.Continue].
 	Synchronized bool `json:",omitempty"`
 	Retry        bool `json:",omitempty"`
-	// Unused says that no container may use the source.
+	// Unused requires that no running container uses the source volume, as in the last pass of a move.
 	Unused bool `json:",omitempty"`
-	// Directory is [Transfer.Directory].
+	// Directory is the path of the host directory that is moved, if any. See [Transfer.Directory].
 	Directory string `json:",omitempty"`
 	// Source describes the source to the target.
 	Source Info `json:",omitzero"`
@@ -65,17 +69,17 @@ type Request struct {
 	KeepOutsideLinks bool          `json:",omitempty"`
 }
 
-// Response is a response on a [Link]. It ends the request, unless it has Progress.
+// Response is a node's reply to a [Request]. One with Progress or Barrier is an interim reply, and more follow.
 type Response struct {
 	Progress *Progress `json:",omitempty"`
 	Refusal  *Refusal  `json:",omitempty"`
-	// Error is a failure that may pass.
+	// Error is a transient failure: unlike after a Refusal, a retry may succeed.
 	Error     string   `json:",omitempty"`
 	Info      Info     `json:",omitzero"`
 	Result    Result   `json:",omitzero"`
 	Activated bool     `json:",omitempty"`
 	Barrier   *Barrier `json:",omitempty"`
-	// DirectoryGone is the result of [Client.RemoveOutdated].
+	// DirectoryGone reports whether the volume's host directory is gone after [Client.RemoveOutdated].
 	DirectoryGone bool `json:",omitempty"`
 }
 
@@ -89,10 +93,11 @@ func (l *Link) Reply(a Response, err error) error {
 	return l.Send(a)
 }
 
-// Report sends progress. A link that has failed also fails the work that is reported.
+// Report sends progress. It ignores errors, because a broken link also fails the operation itself.
 func (l *Link) Report(p Progress) { _ = l.Send(Response{Progress: &p}) }
 
-// Await returns the response to a request. data and progress get what comes before it, and may be nil.
+// Await waits for the response to a request. Meanwhile it writes incoming data to data, and passes progress reports to
+// progress. Both may be nil.
 func (l *Link) Await(data io.Writer, progress func(Progress)) (Response, error) {
 	for {
 		var a Response

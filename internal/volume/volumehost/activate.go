@@ -18,6 +18,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
+// Activation is the last step of a move, import or restore: a rename turns the staged copy into the Docker volume.
+
 // engineLimit limits calls to the engine that must not end with their request.
 const engineLimit = 30 * time.Second
 
@@ -29,7 +31,7 @@ type activation struct {
 	Inode uint64
 	// Origin is what the volume inherits.
 	Origin string `json:",omitempty"`
-	// Directory is that of the record.
+	// Directory is the host directory that the files are for, or empty.
 	Directory string `json:",omitempty"`
 	// Created says that the engine had no such volume before.
 	Created bool
@@ -178,7 +180,7 @@ func (p place) exchange(s stagingDir, dir string) error {
 	return nil
 }
 
-// settle ends an activation that has begun: it has happened, or it leaves no trace.
+// settle resolves an activation that has begun: it completes it if the directories were swapped, or else undoes it.
 func (h *Host) settle(ctx context.Context, p place) error {
 	var a activation
 	if found, err := p.read(activationFile, &a); !found || a.Done {

@@ -9,12 +9,16 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
+// A claim is a request's shared or exclusive lock on a volume. A conflicting request waits for a short operation.
+// During a long one (a transfer, export or import) it is refused as busy, unless it belongs to the same transfer: then
+// it cancels the earlier request and takes over.
+
 // maxDiscarded ids are remembered. A late request is never older than its session, so few are needed.
 const maxDiscarded = 256
 
 var errReplaced = errors.New("a later request of the same transfer has taken over")
 
-// claims keep requests about one volume out of each other's way.
+// claims is the node's table of volume locks.
 type claims struct {
 	mu        sync.Mutex
 	held      []*claim // guarded by mu
@@ -29,7 +33,7 @@ type claim struct {
 	done   chan struct{}
 }
 
-// lasts reports whether the claim is for a conversation, which nobody should wait for.
+// lasts reports whether a long operation holds the claim, and has not been canceled.
 func (c *claim) lasts() bool {
 	long := []volumecopy.Op{volumecopy.OpSource, volumecopy.OpTarget, volumecopy.OpExport, volumecopy.OpImport}
 	return c.ctx.Err() == nil && slices.Contains(long, c.req.Op)

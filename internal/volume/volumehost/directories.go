@@ -20,8 +20,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
-// A host directory that miniswarm created is a volume with bind options. It moves like other volumes, but it is not the
-// engine's alone: a path may have other files, or other users.
+// This file is a node's side of moving a host directory. One that miniswarm created is a volume with bind options. It
+// moves like other volumes, but needs more checks: the path may hold unrelated files, or other containers may mount it.
 
 func bindOptions(directory string) map[string]string {
 	return map[string]string{"type": "none", "o": "bind", "device": directory}

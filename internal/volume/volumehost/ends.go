@@ -8,8 +8,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 )
 
-// ends has the sources and targets of transfers. They remember which files they have read, so they are kept between the
-// calls of a move: its last pass is then short.
+// ends caches this node's endpoints of transfers. An endpoint remembers which files it has read, so keeping it between
+// the requests of a move shortens the last pass, during which the service is down.
 type ends struct {
 	mu  sync.Mutex
 	all map[endKey]*end // guarded by mu
@@ -17,7 +17,7 @@ type ends struct {
 
 type endKey struct{ volume, id string }
 
-// end has a source or a target.
+// end is one endpoint of a transfer: its source or its target.
 type end struct {
 	source *treecopy.Source
 	target *treecopy.Target

@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
+// This file cleans up after interrupted transfers. A [place] is the directory in which the node stages one volume's
+// copies, and an [end] is the cached source or target of a transfer.
+
 const (
 	// cleanupInterval is the period of garbage collection while something is left that may expire. Idle ends are kept
 	// as long.
@@ -22,7 +25,7 @@ const (
 	unfinishedLife = 24 * time.Hour
 )
 
-// Run resumes containers that an earlier daemon left paused, and keeps the places in order, until ctx ends.
+// Run resumes containers that an earlier daemon left paused, and collects garbage, until ctx ends.
 func (h *Host) Run(ctx context.Context) error {
 	defer h.ends.forget(func(endKey, *end) bool { return true })
 	h.pauser.resumeLeftover(ctx)
@@ -60,7 +63,7 @@ func (d disk) names() (names []string, err error) {
 	return names, err
 }
 
-// collectGarbage puts all places in order that are not in use. left says that something may expire later.
+// collectGarbage cleans up all places that are not in use. left says that something may expire later.
 func (h *Host) collectGarbage(ctx context.Context) (left bool, err error) {
 	left = h.ends.forget(func(_ endKey, e *end) bool { return time.Since(e.idle) >= cleanupInterval }) > 0
 	d, err := findDisk(ctx, h.engine)

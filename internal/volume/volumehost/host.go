@@ -1,8 +1,8 @@
 // Package volumehost is a node's side of moves, standby copies, exports and imports of volumes. It handles the requests
 // of package volumecopy, and leaves the files to package treecopy.
 //
-// Data arrives in a place beside the engine's volumes, on the same file system (see [place]), and becomes a volume by
-// one rename. Whatever a crash leaves there is put in order before the place is used again.
+// Data arrives in a staging directory beside the engine's volumes, on the same file system (see [place]), and becomes a
+// volume by one rename. Whatever a crash leaves there is completed or undone before that directory is used again.
 package volumehost
 
 import (
@@ -29,7 +29,7 @@ import (
 type Host struct {
 	// Filled is told of a volume that has got new data, for which the engine has no event. It is set before any request.
 	Filled func(volume string)
-	// RemoveContainer removes the container of an ended task that has a volume. It is set before any request.
+	// RemoveContainer removes the container of an exited task that has a volume. It is set before any request.
 	RemoveContainer func(ctx context.Context, id string) error
 
 	engine       docker.CopyEngine
@@ -135,10 +135,10 @@ func (c *conversation) serve() (a volumecopy.Response, err error) {
 var errUnknownRequest = volumecopy.Refuse(volumecopy.TooOld,
 	"the node's version of miniswarm does not support the request; upgrade it")
 
-// beside runs f, which only reads the volume, while nothing replaces or removes it.
+// beside runs f with a shared lock on the volume, so that nothing replaces or removes the volume while f reads it.
 func (c *conversation) beside(f func() error) error { return c.claimed(false, f) }
 
-// alone runs f as the only user of the volume's place, which is then in order.
+// alone runs f with an exclusive lock on the volume, after it has resolved any interrupted activation.
 func (c *conversation) alone(f func() error) error {
 	defer wakeup.Send(c.needsCleanup)
 	return c.claimed(true, func() error {

@@ -9,6 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
+// A volume's origin is an identifier that changes if the volume is deleted and recreated, but survives moves. It keeps
+// a new, empty volume from overwriting the standby copy of an earlier one with the same name.
+
 // inheritance says that the directory Identity has taken the place of another one on purpose, and keeps its Origin.
 type inheritance struct{ Identity, Origin string }
 

@@ -112,8 +112,8 @@ func (h *Host) awaitStarted(ctx context.Context, volumes []volume) error {
 // noted is one run of a container that this daemon has paused. A note is a file with such runs.
 type noted struct{ ID, StartedAt string }
 
-// pauser pauses containers. It writes a note first. Three parties resume what a note names: the pauser, its watchdog if
-// the daemon dies or hangs, and the next daemon if both die.
+// pauser pauses containers. It first lists them in a file, the note, so that they are resumed in any case: by the
+// pauser, by its watchdog process if the daemon dies or hangs, or by the next daemon if both die.
 type pauser struct {
 	engine docker.CopyEngine
 	dirs   []string // for notes; the second is for when the state directory's disk is full
@@ -202,7 +202,7 @@ func (p *pauser) pause(note string, containers []noted) error {
 	}
 	var ours []noted
 	for i, c := range containers {
-		if !cerrdefs.IsConflict(errs[i]) { // it has ended, or somebody else has paused it
+		if !cerrdefs.IsConflict(errs[i]) { // it has exited, or somebody else has paused it
 			ours = append(ours, c)
 		}
 	}

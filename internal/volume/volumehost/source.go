@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
-// serveSource sends passes.
+// serveSource is the source node's side of a move or standby copy. It sends the volume in incremental passes.
 func (c *conversation) serveSource() error {
 	v, err := c.volume(c.ctx, c.req.Volume)
 	if err != nil {

@@ -231,7 +231,7 @@ func (c *conversation) inspect() (info volumecopy.Info, err error) {
 	return info, err
 }
 
-// remove deletes the volume. The ended containers of tasks are only kept for their logs.
+// remove deletes the volume. The exited containers of tasks are only kept for their logs.
 func (c *conversation) remove(a *volumecopy.Response) error {
 	v, err := c.volume(c.ctx, c.req.Volume)
 	if err != nil || !v.exists {

@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 )
 
+// The watchdog is a helper process that unpauses containers if the daemon dies or hangs while it copies their volume.
+// It reads their ids from a file, the note, which the [pauser] writes.
+
 const (
 	// watchdogName is the first argument of a process that is a watchdog.
 	watchdogName = "miniswarm-unpause"
@@ -93,7 +96,7 @@ func startWatchdog(address, note string, limit time.Duration) (*watchdog, error)
 	return &watchdog{cmd, life}, nil
 }
 
-// release lets the watchdog end. It does so at once if the note is gone, and otherwise within watchdogLife.
+// release lets the watchdog exit. It does so at once if the note is gone, and otherwise within watchdogLife.
 func (w *watchdog) release() {
 	_ = w.life.Close()
 	go func() { _ = w.cmd.Wait() }()

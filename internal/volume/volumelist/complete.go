@@ -11,7 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 )
 
-// questionsAtOnce is how many nodes are asked at a time.
+// questionsAtOnce is how many nodes are queried concurrently.
 const questionsAtOnce = 64
 
 // Complete asks the nodes of the list for what their reports lack. It waits no longer than volumereport.AskLimit.

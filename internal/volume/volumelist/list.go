@@ -1,4 +1,4 @@
-// Package volumelist shows what the cluster knows about volumes, and decides what 'volume rm' may remove.
+// Package volumelist has the rules for listing and removing volumes ('volume ls' and 'volume rm').
 //
 // The list joins the nodes' reports, the moves and copies that users have asked for, and the services. Commands, doctor
 // and the web page all show the same list.

@@ -8,8 +8,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
-// Barred returns why the task must not use its volumes on a node, "" if it may. outdated is set if that will not end
-// by itself.
+// Barred returns why the task must not use its volumes on a node, "" if it may. Either a move is in progress, or a
+// volume has moved away. Only the second case is permanent, and sets outdated.
 func Barred(snap *cluster.Snapshot, t *cluster.Task, node string) (why string, outdated bool) {
 	if snap.Len(cluster.KindVolume) == 0 {
 		return "", false

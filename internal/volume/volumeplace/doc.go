@@ -1,5 +1,5 @@
-// Package volumeplace decides where a task with local volumes may run. Each node has its own volumes, so on a node
-// that lacks the volume a task would start without its data.
+// Package volumeplace decides replica placement for services with local volumes. Each node has its own volumes, so on a
+// node that lacks the volume a task would start without its data.
 //
 // An [Index] knows where the volumes are: from the reports of nodes, and from tasks, which show a volume before its
 // node has reported it and on nodes that report nothing. [Index.Decide] returns the node for a task, or why it waits.

@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// A replica's home is the node that has its volumes. Each task passes the home on to the next task of its slot in a
+// label, so that the replica returns to its data.
+
 // Stays reports whether the tasks of a service go where their local volumes are.
 func Stays(s *cluster.Service) bool {
 	if isGlobal(&s.Spec) {

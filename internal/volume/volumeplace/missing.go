@@ -8,6 +8,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
+// This file handles missing volumes, which a node once had and no longer reports. A task waits if a copy can restore
+// the volume, unless the user gives up the data.
+
 // RecoveryHint returns a hint on how to recover a missing volume from a standby or outdated copy. It returns "" if
 // there is no copy.
 func RecoveryHint(snap *cluster.Snapshot, p Place) string {

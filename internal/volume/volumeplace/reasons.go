@@ -13,6 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file builds the messages that explain why a task waits for its volumes, and the hints that go with them.
+
 // maxNamed is how many nodes or volumes a text names.
 const maxNamed = 6
 

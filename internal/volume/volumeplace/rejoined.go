@@ -8,8 +8,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// A machine that joins again, or is recovered without its state, is a new node, and Docker's volumes are still on its
-// disk. Reports have no id of a disk, so this is a guess: it changes what people are told, never where a task runs.
+// This file gives hints about rejoining with existing volumes. A machine that joins again, or is recovered without its
+// state, is a new node, and Docker's volumes are still on its disk. Reports have no id of a disk, so this is a guess:
+// it changes what people are told, never where a task runs.
 
 // Successor returns the ready node that has joined later with the host name and address of a node that is not ready,
 // nil if there is none.

@@ -21,7 +21,7 @@ import (
 const Path = "/volume-report"
 
 const (
-	// measureLimit is how long a node measures for one question. AskLimit is how long the leader waits for all nodes.
+	// measureLimit is how long a node measures for one query. AskLimit is how long the leader waits for all nodes.
 	measureLimit = 1500 * time.Millisecond
 	AskLimit     = 3 * time.Second
 	// taskLabel is on the containers of tasks.

@@ -1,7 +1,7 @@
 // Package volumereport finds the named volumes on a node's own disk, and their sizes.
 //
-// A [Tracker] makes the report that is part of the node's description. Every change of that is a write to the log, so
-// the sizes in it are rough and change rarely. The leader asks for exact ones with [Ask].
+// A [Tracker] makes the report that is part of the node's description. Every change of the report is a write to the
+// Raft log, so the sizes in it are rough and change rarely. The leader asks for exact ones with [Ask].
 package volumereport
 
 import (

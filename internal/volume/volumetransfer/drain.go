@@ -12,6 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file implements moving all volumes off a node.
+
 // maxReasons is how many nodes a refusal names.
 const maxReasons = 5
 

@@ -11,7 +11,7 @@ import (
 // keptEnds is how many ended transfers a volume remembers, for commands that ask late.
 const keptEnds = 4
 
-// end ends the volume's transfer, and with it the hold.
+// end ends the volume's transfer, which lets the replicas that it kept stopped start again.
 func end(v *cluster.Volume, why string, now time.Time) {
 	t := *v.Transfer
 	t.Hold, t.Ended, t.Error = false, now, why

@@ -14,11 +14,11 @@ import (
 const (
 	// defaultInterval is the engine's default for a health check.
 	defaultInterval = 30 * time.Second
-	// notableWait is about as long as all the rest of a move keeps a replica away.
+	// notableWait is roughly the downtime that the rest of a move causes.
 	notableWait = 2 * time.Second
 )
 
-// slowCheckNote says that a replica will be away for longer than its start on the node takes, "" if it will not. Only
+// slowCheckNote says that a replica will be down for longer than its start on the node takes, "" if it will not. Only
 // engines before 25 wait a whole interval before the first check. Managers do not know the check of an image.
 func slowCheckNote(u user, to *cluster.Node) string {
 	if !u.active || !outcome.HasHealthCheck(&u.task.Spec) ||

@@ -7,6 +7,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file cleans up when a move fails or a transfer is canceled. A leftover is the record that the target may still
+// have files of the transfer. If those may already be a Docker volume, that volume is marked as outdated, so that no
+// task uses it.
+
 // reportDelay is how long a node's report of its volumes may be under way.
 const reportDelay = 5 * time.Second
 

@@ -16,6 +16,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file is the state machine for moving a volume; the package comment lists its steps. The hold is the period in
+// which the orchestrator keeps the volume's tasks stopped, so that the last changes can be copied.
+
 const (
 	// unreachableTimeout is how long calls may fail to reach a node. heldUnreachableTimeout applies instead while
 	// replicas wait.
@@ -131,7 +134,7 @@ func failure(snap *cluster.Snapshot, g group, a attempt, now time.Time) string {
 	return ""
 }
 
-// passes reports whether a call may succeed if it is repeated. A node is busy while an earlier call ends there.
+// passes reports whether an error is transient. That includes a node that is still busy with an earlier call.
 func passes(err error) bool {
 	code := volumecopy.CodeOf(err)
 	return code == "" || code == volumecopy.Busy
@@ -205,7 +208,7 @@ func hold(snap *cluster.Snapshot, g group, now time.Time) []cluster.Change {
 	})
 }
 
-// obstacle returns what has come in the way of a move since its request, "" if nothing has.
+// obstacle returns why a move that was accepted is no longer possible, or "".
 func obstacle(snap *cluster.Snapshot, g group, users []user, now time.Time) string {
 	from, to := nodename.In(snap, g.From), nodename.In(snap, g.To)
 	if tasks := writers(snap, g.To, g.names()); len(tasks) > 0 && !g.Replace {

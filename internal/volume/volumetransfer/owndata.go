@@ -9,7 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// A node may have data of its own under a name, as after an import. A restore can go on with that, too.
+// A failover (see restore.go) can also switch to a volume of the same name that the target already has, as after an
+// import. That volume is the target's own data, and the other nodes with a volume of that name are its rivals.
 
 // ownMoment stands for the transfer that has made a node's own data.
 const ownMoment = "own"

@@ -208,7 +208,7 @@ func (p *preflight) reachable(node string) error {
 	return nil
 }
 
-// reachableSource is reachable with the way out.
+// reachableSource is like reachable, but its error suggests how to recover from a standby copy or a backup.
 func (p *preflight) reachableSource(volume, node string) error {
 	why := absence(p.snap, node)
 	if why == "" {
@@ -273,7 +273,7 @@ func (p *preflight) free(volumes []string, kind cluster.TransferKind) error {
 	return nil
 }
 
-// volumeSet is a volume with all that is tied to it on its node.
+// volumeSet has volumes that must be transferred together, because the same replicas use them. See [tied].
 type volumeSet struct {
 	from    string
 	volumes []string

@@ -9,6 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
+// This file plans the failover to a standby copy, here called a restore: a move that activates the copy which the
+// target already has, instead of reading the source.
+
 // held is a complete copy from which a restore can go on: a standby copy, or else a volume that a move has left behind.
 type held struct {
 	// of is the node whose data it is a copy of.

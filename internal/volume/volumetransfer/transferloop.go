@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// idleLook is the time between two looks at the cluster, and heldLook the time while replicas wait. A look at a
-	// cluster that has never moved or copied a volume reads one number.
+	// idleLook is the interval at which the loop polls the cluster's state, and heldLook the interval while a move
+	// keeps replicas stopped. In a cluster that has never moved or copied a volume, a poll reads only one number.
 	idleLook = time.Second
 	heldLook = 20 * time.Millisecond
 	// maxCopies is how many transfers make their first copy at a time.

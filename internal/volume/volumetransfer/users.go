@@ -104,7 +104,8 @@ func volumesOf(snap *cluster.Snapshot, t *cluster.Task, node string) []string {
 	return volumeplace.Names(t, snap.Node(node))
 }
 
-// tied returns the volume with all that its users, and theirs, have besides. It also returns those users.
+// tied returns the volumes that must move together: the given one and, transitively, all other volumes of its users. It
+// also returns those users.
 func tied(all []user, volume string) (volumes []string, users []user) {
 	volumes, rest := []string{volume}, slices.Clone(all)
 	for i := 0; i < len(volumes); i++ {
