@@ -2,7 +2,7 @@ package api
 
 import "github.com/miniswarm/miniswarm/cluster"
 
-// The routes of keys with restricted access.
+// The routes of deploy keys and read-only keys. A grant is the stored set of a key's permissions.
 const (
 	Grants      Route = "GET /miniswarm/access/grants"           // []cluster.Grant
 	CreateGrant Route = "POST /miniswarm/access/grants"          // GrantRequest; GrantResponse

@@ -1,6 +1,10 @@
 package api
 
-// BindSources asks the nodes for paths, so that a deployment can decide what becomes of its bind mounts.
+// This file has the query that a deployment sends before it converts bind mounts. A seed is the version of a project
+// directory that fills a volume. edits.go defines edits and obstacles.
+
+// BindSources asks which host paths and volumes exist on each node, so that a deployment can decide what becomes of its
+// bind mounts.
 const BindSources Route = "POST /miniswarm/plan/bind-sources" // SourcesRequest; SourcesResponse
 
 // SourcesRequest names what a deployment must know of each node.
@@ -8,7 +12,7 @@ type SourcesRequest struct {
 	Paths, Volumes []string
 	// Images has ids of images that the cluster should keep.
 	Images []string
-	// Constraints has those of each service, by its name.
+	// Constraints has the placement constraints of each service, by its name.
 	Constraints map[string][]string
 	// Seeds has, for some of the Volumes, the id of the files that they should get.
 	Seeds map[string]string `json:",omitempty"`
@@ -44,7 +48,8 @@ type NodeSources struct {
 	Kinds map[string]PathKind `json:",omitempty"`
 	// Volumes are from its last report.
 	Volumes []string `json:",omitempty"`
-	// Obstacles says for each of its Volumes why it cannot get its seed, "" if it can. An earlier release gives none.
+	// Obstacles says for each of the node's Volumes why the seed cannot be applied, "" if it can. Older nodes omit this
+	// field.
 	Obstacles map[string]string `json:",omitempty"`
 	// Edits has the details, from feature level 6.
 	Edits map[string]EditCheck `json:",omitempty"`

@@ -2,6 +2,11 @@ package api
 
 import "io/fs"
 
+// This file has the messages that preview how changed project files reach a volume. A seed is one version of a project
+// directory that fills a volume, identified by an id. An edit is the change from the volume's seed to another seed. A
+// node withholds (does not apply) changes that could damage the data that tasks have written; an obstacle is the reason
+// for withholding a whole edit.
+
 // Listing has the entries of a project's directory, by relative path.
 type Listing map[string]ListedFile
 
@@ -20,7 +25,7 @@ const (
 	ListedLink      = "link to "
 )
 
-// EditRequest asks a node what becomes of a version of a project's directory in its volume.
+// EditRequest asks a node whether it can apply a seed to its volume.
 type EditRequest struct {
 	Seed string
 	// Listing describes the version before it is uploaded. Commands of 0.6 send none.

@@ -1,6 +1,6 @@
 package api
 
-// The routes of notifications.
+// The routes that set and test the webhook for alerts.
 const (
 	Notify     Route = "POST /miniswarm/notify"      // NotifyRequest; NotifyResponse
 	NotifyTest Route = "POST /miniswarm/notify/test" // NotifyResponse

@@ -42,7 +42,7 @@ type RunStatus struct {
 	// Stopping is why the cluster stops the task.
 	Stopping string `json:",omitempty"`
 	// Ended is set in the last status, with the exit code that "docker run" would have. Exited is set if the command
-	// has run and ended by itself. Failure has what the exit code does not say.
+	// has run and exited by itself. Failure has what the exit code does not say.
 	Ended, Exited bool   `json:",omitempty"`
 	ExitCode      int    `json:",omitempty"`
 	Failure       string `json:",omitempty"`

@@ -51,7 +51,7 @@ type Release struct {
 	State    cluster.ReleaseState
 	Reason   string   `json:",omitempty"`
 	Changes  []string `json:",omitempty"`
-	// Withheld has the edits that were not deployed.
+	// Withheld has the changes to project files that were not applied to their volumes.
 	Withheld []cluster.WithheldEdit `json:",omitempty"`
 	// OvertakenBy is set in the response to a report, if the stack's newest release is another one. It is its number.
 	OvertakenBy int `json:",omitempty"`
@@ -72,7 +72,7 @@ func (r Release) Origin() string {
 type BeginRequest struct {
 	// Services names the services in the files.
 	Services []string `json:",omitempty"`
-	// Once names the services whose end others wait for. A rollback does not run them again.
+	// Once names the services whose exit others wait for. A rollback does not run them again.
 	Once      []string             `json:",omitempty"`
 	DependsOn []cluster.Dependency `json:",omitempty"`
 }
@@ -88,7 +88,7 @@ type ReleaseReport struct {
 	Written bool `json:",omitempty"`
 	// Unchecked is as in [ReleaseOutcome].
 	Unchecked bool `json:",omitempty"`
-	// Withheld has the edits that were not deployed.
+	// Withheld has the changes to project files that were not applied to their volumes.
 	Withheld []cluster.WithheldEdit `json:",omitempty"`
 	// Notes has the digests of all notes that apply, in the last report.
 	Notes []string `json:",omitempty"`
@@ -107,7 +107,7 @@ type DomainResponse struct {
 	Expected int `json:",omitempty"`
 	// ReadyTimeout is how long the domain may be unavailable at the end of a deployment.
 	ReadyTimeout time.Duration `json:"Patience"`
-	// Restricted is set if Status is what a visitor gets who has passed a password or a list of clients.
+	// Restricted is set if Status is what a visitor gets who has passed basic auth or an IP allowlist.
 	Restricted bool `json:"Guarded,omitempty"`
 }
 

@@ -15,8 +15,8 @@ const Prefix = "/miniswarm"
 const (
 	Check           Route = "POST /miniswarm/check"                   // CheckRequest; CheckResponse
 	CheckImage      Route = "GET /miniswarm/images/check"             // only a status
-	Plan            Route = "POST /miniswarm/plan"                    // dryrun.Request; dryrun.Answer
-	PlanNodes       Route = "POST /miniswarm/plan/nodes"              // NodesRequest; dryrun.NodesAnswer
+	Plan            Route = "POST /miniswarm/plan"                    // dryrun.Request; dryrun.Response
+	PlanNodes       Route = "POST /miniswarm/plan/nodes"              // NodesRequest; dryrun.NodesResponse
 	NodeWarnings    Route = "POST /miniswarm/plan/node-warnings"      // PlannedNode; NodeWarningsResponse
 	Rebalance       Route = "POST /miniswarm/rebalance"               // RebalanceResponse
 	Resources       Route = "GET /miniswarm/resources"                // []scheduler.NodeUsage
@@ -24,7 +24,7 @@ const (
 	ServiceSeries   Route = "GET /miniswarm/stats/services/{id}"      // usage.Series[usage.Replica]
 	TaskSeries      Route = "GET /miniswarm/stats/tasks/{id}"         // the same
 	NodeSeries      Route = "GET /miniswarm/stats/nodes/{id}"         // usage.Series[usage.Node]
-	ExplainTask     Route = "GET /miniswarm/tasks/{id}/explain"       // explain.Task, or Verdicts
+	ExplainTask     Route = "GET /miniswarm/tasks/{id}/explain"       // explain.Task, or FilterResults
 	ExplainService  Route = "GET /miniswarm/services/{id}/explain"    // explain.Service, or Summary
 	ServiceWarnings Route = "GET /miniswarm/services/{id}/warnings"   // WarningsResponse
 	StackLogs       Route = "GET /miniswarm/stacks/{id}/logs"         // Docker's multiplexed stream

@@ -86,7 +86,7 @@ type Transfer struct {
 type CarriedReplica struct {
 	Name    string
 	Running bool
-	// Away is the time from the beginning of the hold until the replica ran again.
+	// Away is the time of the outage: from when the move barred tasks from the volume until the replica ran again.
 	Away time.Duration `json:",omitempty"`
 	// Problem says why the replica does not run yet. Stuck is set if waiting is unlikely to help.
 	Problem string `json:",omitempty"`

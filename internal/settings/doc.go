@@ -1,5 +1,5 @@
-// Package settings has every setting of a cluster, and those that miniswarm adds to nodes, services and containers:
-// name, scope, type, default and help, once. Flags, validation, the warning about unknown labels, 'miniswarm info' and
+// Package settings defines the cluster settings, and those that miniswarm adds to nodes, services and containers: name,
+// scope, type, default and help, once. Flags, validation, the warning about unknown labels, 'miniswarm info' and
 // docs/reference/settings.md follow from the table in table.go.
 //
 // A setting is stored in a field of Docker's types if there is one, and otherwise as a label, which every client of

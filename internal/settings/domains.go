@@ -127,8 +127,8 @@ func DomainAllowOf(labels map[string]string) ([]netip.Prefix, error) {
 	return ranges, nil
 }
 
-// RestrictionsAfterRollback is [domain.KeepRestrictions] for every rollback, because an earlier list or password may
-// admit those who are shut out now. An earlier list that admits no others comes back.
+// RestrictionsAfterRollback is [domain.KeepRestrictions] for every rollback, because an earlier IP allowlist or
+// password may admit clients that are denied now. An earlier list that admits no others comes back.
 func RestrictionsAfterRollback(earlier, present map[string]string) (_ map[string]string, kept []string) {
 	was, _ := DomainAllowOf(earlier) // an invalid list has no ranges, so the present one stays
 	is, _ := DomainAllowOf(present)

@@ -26,15 +26,15 @@ import (
 type Result struct {
 	// Changes also record new volumes, and leave out updates that change nothing in a locked service.
 	Changes []cluster.Change
-	// Pulls are the images that are new to their stacks. The changes may be stored only if the registry hands out each
-	// one, because a node would start its own copy of another stack's private image without asking.
+	// Pulls are the images that are new to their stacks. The changes may be stored only if the registry grants access
+	// to each one, because a node would start its own copy of another stack's private image without asking.
 	Pulls []Pull
 }
 
-// Pull is an image of a registry, with the login that its service has.
+// Pull is an image of a registry, with its service's credentials for a private registry.
 type Pull struct{ Service, Image, Login string }
 
-// Refuse returns the refusal for an image that its registry has not handed out.
+// Refuse returns the refusal for an image to which its registry has not granted access.
 func (p Pull) Refuse(grant *cluster.Grant, cause error) error {
 	return refusal(grant, "service "+p.Service, &denial{"TaskTemplate.ContainerSpec.Image",
 		fmt.Sprintf("the registry does not serve %s (%v)", p.Image, cause),
@@ -62,8 +62,8 @@ func refusal(grant *cluster.Grant, object string, f *denial) error {
 	return e
 }
 
-// Changes returns what to store for the changes of one transaction, or a refusal. login is the registry login that
-// came with the request. Nothing that the arguments point to is modified.
+// Changes returns what to store for the changes of one transaction, or a refusal. login holds the registry credentials
+// that came with the request. Nothing that the arguments point to is modified.
 func Changes(snap *cluster.Snapshot, grant *cluster.Grant, login string, changes []cluster.Change) (Result, error) {
 	changes = Request{Sender: cluster.GuardByKey}.WithAuthors(snap, changes)
 	az := &authorizer{snap: snap, grant: grant, login: login, changes: changes, claims: map[string]string{}}
@@ -139,7 +139,8 @@ func (az *authorizer) task(c cluster.Change, t *cluster.Task) *denial {
 	return az.locked(svc)
 }
 
-// Enter refuses a command in a task, unless the key could have deployed both the task and its service.
+// Enter refuses an exec into a task's container, unless the deploy key could have deployed both the task and its
+// service.
 func Enter(snap *cluster.Snapshot, grant *cluster.Grant, t *cluster.Task) error {
 	svc := snap.Service(t.Owner())
 	if svc == nil {

@@ -9,6 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/rules"
 )
 
+// This file records whether an administrator or a deploy key owns each access restriction (basic auth or IP allowlist)
+// of a service's domains. The owner is also called the author. A key cannot weaken an administrator's restriction.
+
 // Request has what decides who owns the access restrictions that a request writes.
 type Request struct {
 	Sender cluster.GuardAuthor

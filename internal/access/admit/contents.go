@@ -14,6 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// This file authorizes a deploy key's use of secrets and configs, and its changes to them.
+
 // use is a secret or config that a service needs, with the field that names it. Its id is empty in a label.
 type use struct {
 	field string
@@ -60,8 +62,8 @@ func (az *authorizer) references(stack string, spec *swarm.ServiceSpec) *denial 
 	return nil
 }
 
-// stillNamed refuses to remove what a label means, now or after a failed update. The leader goes back without asking,
-// and the same name would then mean a secret or config outside the stack.
+// stillNamed refuses to remove a secret or config that a service's label refers to, now or after a failed update. An
+// automatic rollback is not authorized again, and the same name would then mean a secret or config outside the stack.
 func (az *authorizer) stillNamed(v contentversions.Version) *denial {
 	if v.Replaced || slices.ContainsFunc(az.changes, func(c cluster.Change) bool {
 		return c.Kind == v.Kind && c.Object != nil && annotations(c.Object).Name == v.Spec.Name // its next version

@@ -14,6 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// This file lists the spec fields and reserved labels that are within deploy key permissions.
+
 // allowedFields has the fields of Docker's types that a key may set. The other files check the values of some.
 var allowedFields = map[string]string{
 	"swarm.Annotations":       "Name Labels",

@@ -16,6 +16,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
+// This file authorizes the images that a deploy key deploys or pushes, and its use of private registry credentials.
+
 // storedImages refuses images and files that the cluster stores for other owners. Missing ones are refused later,
 // except in a dry run.
 func (az *authorizer) storedImages(stack string, task *swarm.TaskSpec) *denial {
@@ -47,16 +49,16 @@ func HasImage(snap *cluster.Snapshot, grant *cluster.Grant, img *cluster.Image) 
 	return slices.ContainsFunc(grant.Stacks, func(stack string) bool { return az.mayUse(stack, img) })
 }
 
-// SameRepository reports whether two images differ at most in tag and digest. A stored login serves only these: with
-// another image, the key could send it to a registry of its own, or read other private images.
+// SameRepository reports whether two images differ at most in tag and digest. Stored registry credentials apply only
+// within one repository: otherwise the key could send them to a registry of its own, or read other private images.
 func SameRepository(a, b string) bool {
 	first, err := reference.ParseNormalizedNamed(a)
 	second, otherErr := reference.ParseNormalizedNamed(b)
 	return cmp.Or(err, otherErr) == nil && first.Name() == second.Name()
 }
 
-// checkRegistryImage removes a registry login that was given for another repository. If the image is new to the stack,
-// it adds it to [Result.Pulls].
+// checkRegistryImage removes registry credentials that were given for another repository. If the image is new to the
+// stack, it adds it to [Result.Pulls].
 func (az *authorizer) checkRegistryImage(stack string, next *cluster.Service) {
 	image := containerOf(&next.Spec).Image
 	isGiven := next.RegistryAuth == az.login

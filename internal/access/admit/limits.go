@@ -15,6 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file enforces a deploy key's quotas for replicas and reservations, and restricts its placement constraints.
+
 // maxObjects limits each kind of object in a stack, because all managers keep them in memory.
 const maxObjects = 200
 
@@ -52,7 +54,7 @@ func (az *authorizer) total(stack string, each func(*swarm.TaskSpec) float64) (b
 		}
 		update := cmp.Or(svc.Spec.UpdateConfig, &swarm.UpdateConfig{})
 		if svc.PreviousSpec != nil && update.FailureAction == swarm.UpdateFailureActionRollback {
-			return max(of(&svc.Spec), of(svc.PreviousSpec)) // the leader may go back without asking
+			return max(of(&svc.Spec), of(svc.PreviousSpec)) // the leader may roll back automatically
 		}
 		return of(&svc.Spec)
 	}

@@ -21,6 +21,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
+// This file authorizes a deploy key's mounts, and records which stack owns each volume. A locked service is one that
+// the key may not change; see the package comment.
+
 var (
 	// sentSource does not match a template, which could expand to a path of the host.
 	sentSource = regexp.MustCompile(`^/` + regexp.QuoteMeta(cluster.ImageHost) + `/[\w.-]+@sha256:[0-9a-f]{64}$`)

@@ -54,8 +54,8 @@ func (az *authorizer) networks(stack string, spec *swarm.ServiceSpec) *denial {
 		if f := foreign(stack, field, cluster.KindNetwork, cmp.Or(annotations(n).Name, a.Target), n); f != nil {
 			return f
 		}
-		// Names count only on the stack's own networks, so they can mislead only a guest that an administrator has let
-		// in.
+		// DNS names resolve only on the stack's own networks, so they can mislead only a guest: a service outside the
+		// stack that an administrator has attached.
 		guest := az.serviceOutside(stack, func(other *swarm.ServiceSpec) bool {
 			return slices.ContainsFunc(other.TaskTemplate.Networks, func(b swarm.NetworkAttachmentConfig) bool {
 				return b.Target == a.Target

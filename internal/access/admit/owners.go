@@ -15,6 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 )
 
+// This file enforces stack ownership: a deploy key may change only the objects of its own stacks.
+
 const stackField = "Labels[" + stacklabel.Key + "]"
 
 func annotations(o cluster.Object) swarm.Annotations {
@@ -55,7 +57,7 @@ func notOwned(grant *cluster.Grant, stack string) *denial {
 	return &denial{stackField, "the key may deploy only " + strings.Join(grant.Stacks, ", "), hint}
 }
 
-// owner checks whose an object is before and after a change. One of the two may be nil.
+// owner checks which stack owns an object before and after a change. Either old or next may be nil.
 func (az *authorizer) owner(old, next cluster.Object) *denial {
 	o := cmp.Or(old, next)
 	switch {

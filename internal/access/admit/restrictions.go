@@ -14,6 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/rules"
 )
 
+// This file keeps a deploy key from weakening the basic auth or IP allowlist that an administrator has set on a domain.
+
 // Spec adds the access restrictions that a key's spec omits, and returns notes about them. old is nil for a new
 // service. It comes before the checks that hold for everybody, and refuses what these would reject with details of
 // other stacks. explicit is as in [Request].

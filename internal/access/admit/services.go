@@ -15,6 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/restriction"
 )
 
+// This file authorizes a deploy key's changes to services. The package comment defines a locked service.
+
 const containerField = "TaskTemplate.ContainerSpec."
 
 // service adds a change of a service to the result, or refuses it.
@@ -24,7 +26,7 @@ func (az *authorizer) service(c cluster.Change) *denial {
 	if old != nil {
 		if f := az.locked(old); f != nil {
 			if requested != nil && specs.SameMeaning(old.Spec, requested.Spec) {
-				return nil // storing it would run a job again, or exchange the login
+				return nil // storing it would run a job again, or replace the registry credentials
 			}
 			return f
 		}
@@ -38,7 +40,7 @@ func (az *authorizer) service(c cluster.Change) *denial {
 		if f := az.checkSpec(stack, &next.Spec); f != nil {
 			return f
 		}
-		// A failed update goes back by itself, so the key could choose an administrator's earlier spec.
+		// A failed update rolls back automatically, so the key could choose an administrator's earlier spec.
 		if before := next.PreviousSpec; before != nil && old != nil && !az.mayReturnTo(stack, before) {
 			next.PreviousSpec, next.PreviousSpecVersion = &old.Spec, old.SpecVersion
 			next.PreviousRegistryAuth = old.RegistryAuth

@@ -14,6 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
+// This file says which API requests enter the audit log, and how each is described there.
+
 // action says how the log describes a route's requests.
 type action struct {
 	// words name the command. Without them the log has the method and the path.
@@ -36,7 +38,7 @@ const (
 	mayBeDry
 	// ofGrants requests switch the log on or off, and belong in it.
 	ofGrants
-	// opens requests count as refused whenever they fail.
+	// opens marks the request that opens a key's restricted connection. Any failure of it is logged as a refusal.
 	opens
 	// unlogged requests are those whose refusal commands such as 'service scale' and 'node ls' pass over.
 	unlogged

@@ -21,7 +21,7 @@ const (
 	uncounted                        = "further requests"
 )
 
-// Log has the lines of one manager on their way to the leader. It is safe for concurrent use.
+// Log queues one manager's audit log entries (lines) until the leader has stored them. It is safe for concurrent use.
 type Log struct {
 	state  func() *cluster.Snapshot
 	store  func(context.Context, []*cluster.AccessEntry) error

@@ -51,7 +51,7 @@ func WithPeer(ctx context.Context, conn net.Conn) context.Context {
 	}))
 }
 
-// WithLogin adds the login at the other end of the request's connection to its caller.
+// WithLogin adds the Unix user at the other end of the request's connection to its caller.
 func WithLogin(ctx context.Context) context.Context {
 	c := Of(ctx)
 	if find, ok := ctx.Value(peerKey{}).(func() string); ok && c.Grant == nil {

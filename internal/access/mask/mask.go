@@ -1,4 +1,5 @@
-// Package mask knows which parts of a spec may be private. Recordings and the views of grants replace them.
+// Package mask redacts the parts of a spec that may be sensitive, for recordings and for the responses to deploy keys
+// and read-only keys.
 package mask
 
 import (

@@ -1,5 +1,6 @@
-// Package relay has both ends of a grant's connection. sshd starts [Run], which asks the daemon to restrict one
-// connection, and passes the client's bytes only after the daemon has confirmed that. The daemon calls [Serve].
+// Package relay connects the SSH session of a deploy key or read-only key to the daemon, restricted to the key's
+// permissions (its grant). sshd starts [Run], which asks the daemon to restrict one connection, and passes the client's
+// bytes only after the daemon has confirmed that. The daemon calls [Serve].
 package relay
 
 import (

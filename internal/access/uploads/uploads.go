@@ -1,5 +1,5 @@
-// Package uploads remembers which blobs each restricted key has sent to this manager. A digest alone must not give a
-// key the layer of another stack, so it may push only what it has sent or has already.
+// Package uploads remembers which blobs each deploy key has sent to this manager. A digest alone must not give a key
+// the layer of another stack, so it may push only what it has sent or has already.
 package uploads
 
 import (

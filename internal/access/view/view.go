@@ -30,8 +30,8 @@ var forDiscovery = []cluster.Kind{
 	cluster.KindCluster, cluster.KindNode, cluster.KindNetwork, cluster.KindService, cluster.KindTask,
 }
 
-// Of returns what g sees of snap. Its own stacks are whole, except for the content of secrets and the logins at
-// registries. With others, the other stacks are there without their private values; otherwise they are missing.
+// Of returns what g sees of snap. Its own stacks are whole, except for the content of secrets and registry credentials.
+// With others, the other stacks are there without their private values; otherwise they are missing.
 func Of(snap *cluster.Snapshot, g *cluster.Grant, others bool) *cluster.Snapshot {
 	v := viewer{
 		grant: g, others: others, networks: map[string]*cluster.Network{}, specs: map[specKey]swarm.ServiceSpec{},

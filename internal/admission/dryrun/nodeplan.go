@@ -17,7 +17,7 @@ type NodesResponse struct {
 	Moves []simulate.Move
 	// Warnings name the replicas that the change parts from their volumes.
 	Warnings []string `json:",omitempty"`
-	// Settled and Text are as in [Answer].
+	// Settled and Text are as in [Response].
 	Settled bool
 	Text    string
 }

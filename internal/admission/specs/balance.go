@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file has the notes and warnings about sticky sessions (--balance source), where the client IP selects the
+// replica.
+
 // BalanceNotes says what balancing by source does to a service that asks for it, or where it has no effect.
 func BalanceNotes(snap *cluster.Snapshot, spec swarm.ServiceSpec) []string {
 	if warnings := BalanceWarnings(snap, spec); warnings != nil || settings.Balance.Text(spec.Labels) != "source" {

@@ -11,13 +11,15 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
+// This file validates restricted access to the Docker socket in containers, which serves only service discovery.
+
 // The directories that usually contain a socket with full privileges, and the names of such sockets.
 var (
 	socketDirs  = []string{"/", "/run", "/var", "/var/run"}
 	socketNames = []string{"docker.sock", "miniswarm.sock", "containerd.sock"}
 )
 
-// validateDiscover refuses miniswarm.socket=discover beside a mount that leads past the restricted socket.
+// validateDiscover refuses miniswarm.socket=discover beside a mount that bypasses the restricted socket.
 func validateDiscover(c *swarm.ContainerSpec) error {
 	if !cluster.OnlyDiscovers(c) {
 		return nil

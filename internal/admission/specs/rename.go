@@ -11,8 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 )
 
-// A stack's service that takes the domain of one that is removed is the same service under a new name. It is updated in
-// place, so the update order, the failure action and the access restrictions apply as in any other update.
+// This file implements renaming a service. A stack's new service that takes the domain of a removed service is the same
+// service under a new name. It is updated in place, so the update order, the failure action and the access restrictions
+// apply as in any other update.
 
 // FeatureRename is needed of a leader that renames a service.
 var FeatureRename = cluster.Feature{Level: 6, Name: "renaming a service"}

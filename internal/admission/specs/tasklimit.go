@@ -10,7 +10,7 @@ import (
 )
 
 // Every manager keeps every task in memory, also one that waits for a node. A number that is too large for the leader
-// would end one leader after the other. See docs/services.md, How many tasks.
+// would crash one leader after the other. See docs/services.md, How many tasks.
 const (
 	// managerBytesPerTask is about twice what a leader needs for a task. The rest is for ended tasks and the machine.
 	managerBytesPerTask = 8 << 10

@@ -105,10 +105,10 @@ func Update(svc *cluster.Service, spec swarm.ServiceSpec, version uint64, creds 
 	return nil
 }
 
-// Redeploy does what an update from old to svc means besides its specification. Replicas that were given up get a new
-// task, unless the service is only scaled. The status says so at once, so that no client takes their failure for the
-// result of this update. A specification that has never worked does not become the previous one, unless the update
-// goes back by itself: a rollback must return to one that works, and must have an effect.
+// Redeploy applies the side effects of an update from old to svc. Replicas that were given up get a new task, unless
+// the service is only scaled. The status says so at once, so that no client takes their failure for the result of this
+// update. A specification that has never worked does not become the previous one, unless the update rolls back
+// automatically: a rollback must return to one that works, and must have an effect.
 func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) {
 	state, unready := updateState(old), readiness.FailedAlone(snap, old)
 	// New labels, such as more time for a replica to become ready, are for the update that is under way.
@@ -212,7 +212,8 @@ func sameButReplicas(a, b swarm.ServiceSpec) bool {
 	return SameMeaning(a, b)
 }
 
-// checksAsBefore reports whether a spec asks the same of the same replicas. More time comes too late for them.
+// checksAsBefore reports whether spec differs from old at most in labels, keeps its domains, and has readiness checks
+// on. A longer ready timeout comes too late for the existing replicas.
 func checksAsBefore(spec, old swarm.ServiceSpec) bool {
 	return sameButLabels(spec, old) && spec.Labels[cluster.LabelDomain] == old.Labels[cluster.LabelDomain] &&
 		settings.ReadyTimeoutOf(spec.Labels) > 0

@@ -9,8 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// WidenedPorts returns a warning if a change opens on all addresses what had a host address. That is easy to miss in a
-// rollback, and when docker stack deploy drops the addresses of a file. Both arguments may be nil.
+// WidenedPorts returns a warning if a change publishes a port on all addresses that was bound to localhost or one IP.
+// That is easy to miss in a rollback, and when docker stack deploy drops the addresses of a file. Both arguments may be
+// nil.
 func WidenedPorts(before, after *swarm.EndpointSpec) (warnings []string) {
 	if p, ok := firstWidened(before, after); ok {
 		return []string{fmt.Sprintf("the container's port %d/%s was published on %s only, "+

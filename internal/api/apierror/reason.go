@@ -10,7 +10,7 @@ import (
 	"sync"
 )
 
-// Reason is a cause of refusals that programs can tell from others, whatever the message says.
+// Reason is a machine-readable cause of an API error, independent of the message's wording.
 type Reason struct {
 	code, field, advice string
 	// A response without a code has this reason if it contains frozen or matches pattern. These are the words of

@@ -2,5 +2,5 @@
 
 package daemonclient
 
-// sharingFlags returns no flags, because the ssh of Windows cannot share a login.
+// sharingFlags returns no flags, because the ssh of Windows cannot share a connection.
 func sharingFlags(string) []string { return nil }

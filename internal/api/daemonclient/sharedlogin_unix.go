@@ -12,6 +12,9 @@ import (
 	"github.com/docker/cli/cli/connhelper/ssh"
 )
 
+// This file implements SSH connection sharing. A login is one authenticated SSH connection, and the master is the ssh
+// process that holds it open for the others.
+
 // sharedLogins has a sharedLogin for each host that this process has dialed.
 var sharedLogins sync.Map
 
@@ -24,8 +27,9 @@ type sharedLogin struct {
 	cleaner *exec.Cmd
 }
 
-// cleanUp ends the master in the directory $1 when its input ends, so also after this process was killed. The directory
-// is renamed first, so that an ssh that is still logging in cannot become a master afterwards.
+// cleanUp is a shell script that stops the master in the directory $1 when the script's stdin closes, so also after
+// this process was killed. The directory is renamed first, so that an ssh that is still logging in cannot become a
+// master afterwards.
 const cleanUp = `read -r line; mv "$1" "$1.ended"; ssh -F /dev/null -S "$1.ended/s" -O exit host; rm -rf "$1.ended"`
 
 // sharingFlags returns the flags of ssh that share the login to host. Without any, each connection works on its own.

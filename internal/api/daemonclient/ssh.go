@@ -21,8 +21,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 )
 
-// Connections to ssh://USER@HOST/SOCKET are made as the docker command makes them: ssh runs "docker system dial-stdio"
-// on that machine.
+// This file implements remote access over SSH. Connections to ssh://USER@HOST/SOCKET are made as the docker command
+// makes them: ssh runs "docker system dial-stdio" on that machine.
 
 func isSSH(host string) bool { return strings.HasPrefix(host, "ssh://") }
 
@@ -36,8 +36,8 @@ func ParallelRequests(host string) int {
 	return 16
 }
 
-// CheckStackAccess returns the refusal for a restricted key that may not deploy a stack, or not remove it. Such keys
-// come by ssh. Other errors, such as those of an older daemon, are left to the command's own requests.
+// CheckStackAccess returns the refusal for a deploy key or read-only key that may not deploy a stack, or not remove it.
+// Such keys come by ssh. Other errors, such as those of an older daemon, are left to the command's own requests.
 func CheckStackAccess(ctx context.Context, cl client.APIClient, host, stack string, remove bool) error {
 	if !isSSH(host) {
 		return nil

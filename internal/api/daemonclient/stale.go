@@ -12,6 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
+// This file implements stale reads: a manager responds from its own, possibly outdated copy of the cluster's state.
+
 // Staleness is an HTTP transport that allows stale responses and remembers how old the last response was.
 type Staleness struct {
 	http.RoundTripper

@@ -13,6 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
+// This file handles the delivery and retries of alerts. A key identifies one problem across surveys (periodic checks).
+
 const (
 	// interval is the time between two checks for problems.
 	interval = 5 * time.Second

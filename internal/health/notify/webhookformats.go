@@ -46,7 +46,7 @@ var webhookFormats = []webhookFormat{
 
 var (
 	slackEscapes = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
-	// noMentions breaks the sequences with which a text calls people or hides a link.
+	// noMentions breaks the sequences with which a text mentions users or hides a link.
 	noMentions = strings.NewReplacer("<!", "< !", "<@", "< @", "<#", "< #", "<http", "< http", "<users/", "< users/",
 		"@all", "@ all", "@here", "@ here", "@channel", "@ channel", "@everyone", "@ everyone")
 )

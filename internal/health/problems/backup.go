@@ -12,6 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 )
 
+// This file is for monitoring backups: it reports when the last full backup is overdue.
+
 // DescribeBackup says when a backup was made, and what it has.
 func DescribeBackup(b cluster.Backup, now time.Time) string {
 	if b.Taken.IsZero() {

@@ -17,10 +17,10 @@ import (
 )
 
 // rollbackShown is how long a rollback is a problem if nobody deploys again. The old version works, so it must not keep
-// doctor from being content for ever.
+// doctor from passing for ever.
 const rollbackShown = 24 * time.Hour
 
-// rolledBack finds an update that the cluster has taken back by itself. Any further update clears that status. The
+// rolledBack finds an update that the cluster has rolled back automatically. Any further update clears that status. The
 // subject has the update's time, so that each attempt is reported.
 func rolledBack(snap *cluster.Snapshot, s *cluster.Service, now time.Time) []Finding {
 	u, details, name := s.UpdateStatus, statuscode.UpdateOf(s), s.Spec.Name

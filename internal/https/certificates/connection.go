@@ -19,7 +19,8 @@ import (
 // maxResponse bounds what is read of a CA's response.
 const maxResponse = 1 << 20
 
-// connection is a client of the CA for one goroutine. It keeps what acmez does not tell about the last response.
+// connection is an ACME client for one goroutine. It keeps what the acmez library does not expose about the last
+// response.
 type connection struct {
 	*acme.Client
 	transport *http.Transport

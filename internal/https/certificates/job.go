@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file orders and renews the ACME certificate of one domain name. The term (keeper.go) starts such jobs while this
+// manager leads. The thumbprint is the digest of the account key, with which proxies answer HTTP-01 challenges.
+
 // attemptTimeout bounds the work with the CA. An order that takes longer is continued by the next attempt.
 const attemptTimeout = 3 * time.Minute
 

@@ -17,7 +17,7 @@ const LocalOnlyVariable = "MINISWARM_ACME_LOCAL_ONLY"
 
 var errLocalOnly = errors.New("labs and tests reach a CA only at localhost or a private IP address")
 
-// network is the only way out of this package.
+// network makes all DNS lookups and connections of this package.
 type network struct {
 	dial   func(ctx context.Context, network, addr string) (net.Conn, error)
 	lookup func(ctx context.Context, network, name string) ([]netip.Addr, error)

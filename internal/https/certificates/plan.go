@@ -51,8 +51,8 @@ func digest(parts ...any) string {
 	return fmt.Sprintf("%x", sum[:12])
 }
 
-// allDrained reports whether the cluster may be the trial of a backup. Its orders would succeed, because the real nodes
-// respond to challenges for the same account, and would use up the real cluster's limits.
+// allDrained reports whether the cluster may be a test restore of a backup. Its orders would succeed, because the real
+// nodes respond to challenges for the same account, and would use up the real cluster's limits.
 func allDrained(snap *cluster.Snapshot) bool {
 	for n := range snap.Nodes() {
 		if n.Spec.Availability != swarm.NodeAvailabilityDrain {
@@ -166,7 +166,7 @@ func (p *planner) sign(c *cluster.Certificate) error {
 	return err
 }
 
-// delegate gives c the account's thumbprint, which makes it the work of jobs.
+// delegate gives c the account's thumbprint, which marks c to be ordered by ACME (job.go).
 func (p *planner) delegate(c *cluster.Certificate) error {
 	id := p.settings.accountID()
 	account, err := p.issuer(id, func() (*cluster.Issuer, error) {

@@ -15,10 +15,13 @@ import (
 	"golang.org/x/crypto/bcrypt"
 )
 
+// This file rate-limits basic auth checks and caches the successful ones. A turn is a client's permit to queue one
+// check.
+
 const (
-	// queueTimeout limits how long a login waits for its password to be checked.
+	// queueTimeout limits how long a request waits for its password to be checked.
 	queueTimeout = 10 * time.Second
-	// maxRemembered bounds the logins that need no further check. Only right passwords add to them.
+	// maxRemembered bounds the cache of verified credentials.
 	maxRemembered = 10_000
 )
 
@@ -54,8 +57,8 @@ func NewChecker() *Checker {
 	return c
 }
 
-// Check returns nil, [ErrWrong] or [ErrBusy]. A login that was right before is not checked again and does not wait.
-// That holds only for the same client: others could otherwise guess at the speed of this shortcut.
+// Check returns nil, [ErrWrong] or [ErrBusy]. Credentials that were verified before pass at once. That holds only for
+// the same client: others could otherwise guess at the speed of this shortcut.
 func (c *Checker) Check(ctx context.Context, f File, client netip.Addr, user, password string) error {
 	network := networkOf(client)
 	hash, known := f[user]

@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// This file is the reverse proxy's load balancing: by fewest open requests, or by a hash of the client's address.
+// This file is the reverse proxy's load balancing: by fewest open requests, or by a hash of the client IP for
+// sticky sessions.
 
 // maxCompared limits how many replicas are compared for one request. The best of so many is as good as the best of all.
 const maxCompared = 32

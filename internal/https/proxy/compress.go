@@ -17,8 +17,8 @@ import (
 // minCompressed is the length below which a response fits into a packet anyway.
 const minCompressed = 1024
 
-// compressor compresses a response if its head suits. It uses the pooled encoders of gzhttp, but not its handler: that
-// keeps the head of a stream back until the first part of the body.
+// compressor compresses a response if its status and headers allow it. It uses the pooled encoders of gzhttp, but not
+// its handler: that keeps the headers of a stream back until the first part of the body.
 type compressor struct {
 	http.ResponseWriter
 	coding  string // empty if the client accepts none

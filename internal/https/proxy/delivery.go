@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/upstream"
 )
 
+// This file implements the reverse proxy's retries. A round tries each replica at most once. A held request is waiting
+// for the replacement of a service's only replica (handover.go).
+
 // betweenRounds is the pause before the replicas are tried again, after all have failed.
 const betweenRounds = 100 * time.Millisecond
 

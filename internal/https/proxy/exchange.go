@@ -15,7 +15,7 @@ type exchange struct {
 	began  time.Time
 	// late is set if the replica was draining already. Such requests would keep it from ever stopping.
 	late      bool
-	responded atomic.Bool // the head of the response has come
+	responded atomic.Bool // the response headers have arrived
 	counted   atomic.Bool
 }
 

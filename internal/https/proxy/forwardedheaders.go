@@ -37,7 +37,7 @@ func (rs *routes) originOf(r *http.Request, peer netip.Addr, peerText string) (u
 		return o, peer
 	}
 	o.For = chain + ", " + peerText
-	// Each proxy has added its own peer. What is left of the first one that is not trusted, anybody can have written.
+	// Each proxy has added its own peer. Entries to the left of the nearest untrusted address may be forged.
 	client := peer
 	for _, hop := range slices.Backward(strings.Split(chain, ",")) {
 		addr, ok := parseHop(strings.TrimSpace(hop))
@@ -70,9 +70,9 @@ var addressHeaders = []string{
 	"Fastly-Client-Ip",
 }
 
-// removeUntrustedHeaders removes the headers that programs take for the word of their proxy, except those that a
-// trusted peer may have set. Few balancers look at Forwarded, so it is the client's. Programs that get headers as
-// variables cannot tell an underscore from a hyphen, but balancers can.
+// removeUntrustedHeaders removes the headers that applications assume their proxy has set, except those that a trusted
+// peer may have set. Few balancers look at Forwarded, so it is the client's. Programs that get headers as variables
+// cannot tell an underscore from a hyphen, but balancers can.
 func removeUntrustedHeaders(h http.Header, trusted bool) {
 	for name := range h {
 		read := name

@@ -2,12 +2,15 @@ package proxy
 
 import "time"
 
+// This file avoids errors when replacing a single replica: the proxy holds requests, that is, keeps them waiting beyond
+// the usual retry timeout, until the new replica responds.
+
 // maxHeld limits how many requests a proxy holds during a handover, which is the replacement of a service's only
 // replica. Each has a connection and up to 64 KiB of its body. Further requests get the usual retry timeout.
 const maxHeld = 1024
 
 // awaitsSuccessor reports whether a new request is worth holding. If the old replica has gone and nothing has changed
-// for as long as a request is held, the site is down. So it is if all of its replicas are on dead nodes.
+// for as long as a request is held, the site is down. The site is also down if all of its replicas are on dead nodes.
 func (r *route) awaitsSuccessor(now time.Time, limit time.Duration) bool {
 	dead := len(r.members) == 0 && len(r.listed.Replicas)+len(r.listed.Behind) > 0
 	return r.listed.Handover && (len(r.draining) > 0 || !dead && now.Sub(r.changed) < limit)

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// A request without a response may hang, or may be a long poll. Only the responses that the service has given before
-// can tell which.
+// This file detects hanging requests, which count as errors. A request without a response may hang, or may be a long
+// poll. Only the responses that the service has given before can tell which.
 
 const (
 	// minHang is the least time after which a client that leaves has waited in vain. minOpenHang is the same for a

@@ -40,7 +40,7 @@ type clientConn struct {
 	closed sync.Once
 
 	// The first Read sets these, so they are final when there is a request.
-	addr        netip.Addr // of the peer, or the one that it has announced
+	addr        netip.Addr // of the peer, or from its PROXY protocol header
 	addrText    string
 	mayAnnounce bool   // the PROXY protocol counts, and has not been looked for
 	ahead       []byte // was read while looking
@@ -57,7 +57,7 @@ func (c *clientConn) Read(p []byte) (int, error) {
 	if c.mayAnnounce {
 		c.mayAnnounce = false
 		if err := c.readProxyHeader(); err != nil {
-			_ = c.Close() // nothing may be read after half an announcement
+			_ = c.Close() // nothing may be read after a partial PROXY protocol header
 			return 0, err
 		}
 	}

@@ -1,5 +1,5 @@
 // Package proxy is the reverse proxy that serves domains over HTTP and HTTPS. It knows nothing of the cluster: a
-// [Table] tells it the names, their certificates, their rules (such as basic auth and IP allowlists) and their
+// [Table] tells it the domain names, their certificates, their rules (such as basic auth and IP allowlists) and their
 // replicas.
 //
 // Each request goes to the replica with the fewest open requests, or to the one that belongs to the client's address.
@@ -37,7 +37,7 @@ type Options struct {
 
 // limits are fixed, except in tests.
 type limits struct {
-	head         time.Duration // for a handshake, and for the head of a request
+	head         time.Duration // for a handshake, and for the request headers
 	idle         time.Duration // of a client's connection without a request
 	balancerIdle time.Duration // the same for a trusted proxy on the plain port
 	silence      time.Duration // see upstream.Options
@@ -65,7 +65,7 @@ var defaultLimits = limits{
 	redial:       3 * time.Second,
 }
 
-// Proxy serves the names of a table. Use New.
+// Proxy serves the domains of a table. Use New.
 type Proxy struct {
 	log    *slog.Logger
 	linger time.Duration

@@ -24,7 +24,7 @@ type routes struct {
 	replaced chan struct{} // closed when there is a newer one
 }
 
-// host is all that belongs to one name.
+// host is all that belongs to one domain name.
 type host struct {
 	thumbprint  string
 	chain, key  []byte // from which certificate was made

@@ -15,8 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/upstream"
 )
 
-// This file applies a domain's rules to a request: redirects, the IP allowlist, basic auth, compression and the error
-// page.
+// This file applies a domain's rules to a request: redirects, the IP allowlist, basic auth, compression and the
+// error page for maintenance mode.
 
 // deliverByRules is delivery.run for a route that has rules.
 func (d *delivery) deliverByRules(route *route, options upstream.Options) {

@@ -15,7 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
-// maxHead limits the head of a request. Large cookies and Kerberos tickets fit.
+// maxHead limits the size of the request headers. Large cookies and Kerberos tickets fit.
 const maxHead = 64 << 10
 
 // connKey is the key under which a request's context has its *clientConn.
@@ -26,7 +26,8 @@ type connKey struct{}
 // response on a keep-alive connection tells the client to make a new one, which a successor on the same sockets gets.
 func (p *Proxy) Serve(ctx context.Context, plain, secure []net.Listener) error {
 	var stopping atomic.Bool
-	// A balancer that ends TLS comes without it. Other clients of the plain port keep no connection: see handle.
+	// A balancer that terminates TLS connects to the plain port. Other clients of the plain port keep no connection:
+	// see handle.
 	plainServer, secureServer := p.newServer(&stopping, p.limits.balancerIdle), p.newServer(&stopping, p.limits.idle)
 	plainServer.DisableGeneralOptionsHandler = true // net/http would answer OPTIONS *, and keep the connection
 	serving, stop := context.WithCancelCause(ctx)

@@ -36,7 +36,7 @@ type Route struct {
 	Behind     []Replica `json:",omitempty"`
 }
 
-// Replica is one place to which the requests of a route can go.
+// Replica is one backend to which the requests of a route can go.
 type Replica struct {
 	TaskID string
 	Addr   netip.AddrPort
@@ -48,7 +48,7 @@ type Replica struct {
 	Unreachable bool `json:",omitempty"`
 }
 
-// Site has what TLS needs for one name.
+// Site has what TLS needs for one domain name.
 type Site struct {
 	Name string
 	// Chain and Key are in PEM, and empty while there is no certificate.
@@ -65,7 +65,7 @@ type Counts struct {
 	// Requests counts those that got a response or failed. Errors are those of them with a status from 500, with a gRPC
 	// status that blames the server, or without a response.
 	Requests, Errors uint64
-	// Time is the sum of their times until the head of the response, and Longest the longest of them.
+	// Time is the sum of their times until the response headers, and Longest the longest of them.
 	Time, Longest time.Duration
 	// Open is how many are under way.
 	Open int

@@ -22,7 +22,7 @@ type greeting struct {
 	// Plain is the number of sockets for HTTP. The descriptors are the log, these sockets, and those for HTTPS. A proxy
 	// that has retired has only the log.
 	Plain int
-	// Table is nil before the first one.
+	// Table is nil until the proxy has received a routing table.
 	Table *proxy.Table
 }
 
@@ -30,7 +30,7 @@ type request struct {
 	Table *proxy.Table `json:",omitempty"`
 	// KeepSites says that the certificates and rules are those of the last table.
 	KeepSites bool `json:",omitempty"`
-	// Retire makes the proxy stop accepting, and end with its last connection.
+	// Retire makes the proxy stop accepting, and exit when its last connection closes.
 	Retire bool `json:",omitempty"`
 	Counts bool `json:",omitempty"`
 	Logs   bool `json:",omitempty"`

@@ -86,7 +86,7 @@ type Host struct {
 	toldBusy    []string // to onBusy
 }
 
-// round is the work of one pass of Run.
+// round is the work of one iteration of Run: the table to send to the proxy processes, and what to collect from them.
 type round struct {
 	table    table
 	services []protocol.MeshService

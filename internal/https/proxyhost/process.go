@@ -86,7 +86,7 @@ func start(dir, binary string, s sockets) (*process, error) {
 	return p, nil
 }
 
-// spawn starts the process, and collects it if it ends before the daemon.
+// spawn starts the process, and reaps it if it exits before the daemon.
 func spawn(control *net.UnixListener, binary string, s sockets) (*os.Process, error) {
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
@@ -227,7 +227,7 @@ func (p *process) call(ctx context.Context, tick time.Duration, req request) (re
 	return r, nil
 }
 
-// ended reports whether the connection has ended. The process is then gone, or is about to end after SIGTERM.
+// ended reports whether the connection has ended. The process is then gone, or is about to exit after SIGTERM.
 func (p *process) ended() bool {
 	select {
 	case _, open := <-p.replies:
@@ -240,14 +240,14 @@ func (p *process) ended() bool {
 // terminate returns when the process has let go of the ports. Its open requests have endLimit to finish.
 func (p *process) terminate(ctx context.Context, tick time.Duration) {
 	defer p.watch(ctx, tick)()
-	_ = p.Signal(syscall.SIGTERM) // it may have ended already
+	_ = p.Signal(syscall.SIGTERM) // it may have exited already
 	for range p.replies {
 	}
 	p.forget()
 }
 
 func (p *process) kill() {
-	_ = p.Kill() // it may have ended already
+	_ = p.Kill() // it may have exited already
 	p.forget()
 }
 

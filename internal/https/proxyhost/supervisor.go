@@ -14,6 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/proxy"
 )
 
+// This file handles proxy restarts after crashes and upgrades. A predecessor is the proxy process of an earlier binary.
+// It is retired: it accepts no new connections, and exits when its open ones have closed.
+
 const (
 	// maxPredecessors is how many proxies of earlier binaries may still have connections.
 	maxPredecessors = 3

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// idleLimit is how long after the head of its last response a connection may be used again. A backend that closes an
+// idleLimit is how long after the headers of its last response a connection may be used again. A backend that closes an
 // idle connection loses the request that is on its way, and a POST cannot be repeated. gunicorn closes after 2 s,
 // uvicorn, Node.js and Apache after 5 s.
 const idleLimit = time.Second
@@ -27,7 +27,7 @@ func Unsent(err error) bool {
 }
 
 // Backend has the connections to one address. Set the exported fields before its first use. It is safe for concurrent
-// use, and needs no end: idle connections close by themselves.
+// use, and needs no Close: idle connections close by themselves.
 type Backend struct {
 	// Addr is the Host of requests that have none.
 	Addr string

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// maxHead limits the head of a backend's response.
+// maxHead limits the size of a backend's response headers.
 const maxHead = 1 << 20
 
 var errLongHead = errors.New("the response headers exceed 1 MiB")
@@ -34,7 +34,7 @@ type conn struct {
 	left         int64     // bytes that Read may still return
 	received     bool      // something has arrived for this request
 	failure      error     // of Read; the parser of responses does not always pass it on
-	lastResponse time.Time // when the last head arrived
+	lastResponse time.Time // when the last headers arrived
 
 	doubt   time.Duration // see watch
 	probing bool
@@ -77,9 +77,9 @@ func (c *conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// watch makes Read fail if, after it has waited for doubt, the backend's machine acknowledges nothing for twice as
-// long. A slow program does not count, because its kernel still responds. Most responses come sooner, and cost no call
-// of the kernel.
+// watch makes Read fail if, after it has waited for the duration doubt ([Options.Doubt]), the backend's machine
+// acknowledges nothing for twice as long. A slow program does not count, because its kernel still responds. Most
+// responses come sooner, and cost no call of the kernel.
 func (c *conn) watch(doubt time.Duration) {
 	c.doubt = doubt
 	_ = c.SetReadDeadline(time.Now().Add(doubt)) // if it fails, so does Read
@@ -103,7 +103,7 @@ func (c *conn) probe(every, limit time.Duration) {
 	}
 }
 
-// readHead reads the head of the next response to r.
+// readHead reads the status line and headers of the next response to r.
 func (c *conn) readHead(r *http.Request) (*http.Response, error) {
 	c.left = maxHead
 	resp, err := http.ReadResponse(c.reader, r)

@@ -12,7 +12,7 @@ const eventStream = "text/event-stream"
 // end with the beginning of the response.
 func (q *Request) Stream() bool { return q.endless.Load() || q.grpc && q.sending.Load() }
 
-// Waits reports whether the client waits for the head of a response, and for nothing else. Any goroutine may call it. A
+// Waits reports whether the client waits for the response headers, and for nothing else. Any goroutine may call it. A
 // long upload never does, because its time is the client's. Nor does a gRPC call without a deadline: it may be a stream
 // that has nothing to say yet.
 func (q *Request) Waits() bool { return q.prompt && !q.sending.Load() && !q.endless.Load() }

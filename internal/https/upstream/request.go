@@ -20,7 +20,7 @@ import (
 const MaxSends = 3
 
 const (
-	// maxShortBody is the size up to which a request's body is read first, and then sent with the head. It fits into
+	// maxShortBody is the size up to which a request's body is read first, and then sent with the headers. It fits into
 	// the buffer of a socket, so that writing it does not wait for the backend.
 	maxShortBody = 16 << 10
 	// restOfBody is how long net/http may read a body that nobody wants. Closing at once could destroy the response.
@@ -143,9 +143,9 @@ func (q *Request) Repeatable() bool { return q.in.ContentLength == 0 && safeMeth
 // Answer.
 func (q *Request) Failed() bool { return q.status >= 500 || isServerError(q.grpcStatus) }
 
-// Send sends the request to a backend and waits for the head of the response. For a repeatable request it also waits
-// for a body of up to 64 KiB, so that the client has seen nothing if the backend fails in between. The end of ctx ends
-// the attempt, also during Answer. Send may be called again after an error or Drop.
+// Send sends the request to a backend and waits for the response headers. For a repeatable request it also waits for a
+// body of up to 64 KiB, so that the client has seen nothing if the backend fails in between. The end of ctx ends the
+// attempt, also during Answer. Send may be called again after an error or Drop.
 func (q *Request) Send(ctx context.Context, to *Backend) error {
 	q.ctx, q.to = ctx, to
 	err := q.send()

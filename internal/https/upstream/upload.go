@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// clientBody reads the body of a request, and limits the client's silence.
+// clientBody reads the body of a request, and enforces the client's idle timeout ([Options.Silence]).
 type clientBody struct {
 	body    io.Reader
 	control *http.ResponseController

@@ -1,6 +1,6 @@
-// Package dualstack computes the IPv6 addresses of overlay networks. The managers allocate IPv4 addresses only. An
-// IPv6 address has the same offset in its subnet: 10.0.1.5 in 10.0.1.0/24 is fd00::5 in fd00::/64. So every node knows
-// both addresses of a task, also in a cluster whose state is older than IPv6.
+// Package dualstack computes the addresses of IPv6 networks, which are dual-stack overlays. The managers allocate IPv4
+// addresses only. An IPv6 address has the same offset in its subnet: 10.0.1.5 in 10.0.1.0/24 is fd00::5 in fd00::/64.
+// So every node knows both addresses of a task, also in a cluster whose state is older than IPv6.
 package dualstack
 
 import (

@@ -1,4 +1,4 @@
-// Package resolvconf reads the machine's DNS settings, and derives those of containers that use the node's DNS server.
+// Package resolvconf reads the host DNS settings, and derives those of containers that use the node's DNS server.
 package resolvconf
 
 import (
@@ -46,10 +46,10 @@ func (m Machine) Servers() (all []netip.Addr) {
 	return all
 }
 
-// ContainerOptions returns the options for a container that asks for own, which may be empty. They are those that the
-// engine would choose, without ndots. If ndots has any value, the engine's resolver does not forward names without a
-// dot, so the node's DNS server never gets the names of services. The result is never empty, because the engine would
-// then choose again.
+// ContainerOptions returns the options for a container whose spec has the resolver options own, which may be empty.
+// They are those that the engine would choose, without ndots. If ndots has any value, the engine's resolver does not
+// forward names without a dot, so the node's DNS server never gets the names of services. The result is never empty,
+// because the engine would then choose again.
 func (m Machine) ContainerOptions(own []string) []string {
 	if len(own) == 0 {
 		own = m.engine().Options
@@ -65,8 +65,8 @@ func (m Machine) ContainerOptions(own []string) []string {
 	return options
 }
 
-// HidesInternalNames reports whether an engine of that version forwards no DNS question of a container whose networks
-// are all internal, not even to a server on those networks. That began with the fix of CVE-2024-29018.
+// HidesInternalNames reports whether an engine of that version forwards no DNS query of a container whose networks are
+// all internal, not even to a server on those networks. That began with the fix of CVE-2024-29018.
 func HidesInternalNames(engineVersion string) bool {
 	var major, minor, patch int
 	if _, err := fmt.Sscanf(engineVersion, "%d.%d.%d", &major, &minor, &patch); err != nil {

@@ -1,8 +1,10 @@
-// Package domaincheck decides whether a change has broken a domain of its stack. It does no I/O.
+// Package domaincheck implements domain checks: it decides whether a change has broken a domain of its stack. It does
+// no I/O.
 //
-// The status that a domain must match comes from its service's baseline. Before a change, the leader probes again,
-// and [Expect] excuses those that the last good version fails too. A release stores the result in itself, and any other
-// update in its service. Once the replicas are ready, [Check.Evaluate] compares new probes with it.
+// The status that a domain must match comes from its service's baseline, the record of how the last good version
+// responded. Before a change, the leader probes again, and [Expect] excuses (does not blame the change for) the domains
+// that are already broken. A release stores the result in itself, and any other update in its service. Once the
+// replicas are ready, [Check.Evaluate] compares new probes with it.
 package domaincheck
 
 import (

@@ -19,6 +19,8 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
+// This file runs the domain check for an update of a single service outside a release (a stack deployment).
+
 // Of returns the check for an update of one service. It has the domains of the whole stack.
 func Of(snap *cluster.Snapshot, svc *cluster.Service) Check {
 	c := Check{Snapshot: snap, Services: []*cluster.Service{svc}}
@@ -70,7 +72,7 @@ func Open(snap *cluster.Snapshot, old, next *cluster.Service, before map[string]
 	return &cluster.DomainCheck{Expected: Expect(c, before, resumes)}
 }
 
-// isActive reports whether a service has a check, and no release is under way. That has its own.
+// isActive reports whether a service has a check, and no release is under way. A release has its own check.
 func isActive(snap *cluster.Snapshot, svc *cluster.Service) bool {
 	return svc.DomainCheck != nil && !outcome.IsUnderWay(outcome.NewestRelease(snap, svc.Spec.Labels[stacklabel.Key]))
 }

@@ -1,6 +1,7 @@
-// Package errorrate decides whether the new replicas of an update answer worse than the old ones. It has no I/O, clock
-// or goroutines. The orchestrator only gives new replicas time; the leader calls [Judge] beside it with the proxies'
-// tallies, and stores nothing but the result. docs/updates.md has the rules in words.
+// Package errorrate implements the error rate limit: it decides whether the new replicas of an update fail more
+// requests than the old ones. It has no I/O, clock or goroutines. The orchestrator only gives new replicas time; the
+// leader calls [Evaluate] with the proxies' request counts (tallies), and stores nothing but the result.
+// docs/updates.md has the rules in words.
 package errorrate
 
 import (

@@ -45,7 +45,7 @@ func IsEvaluated(svc *swarm.Service) bool {
 	return u != nil && u.State == swarm.UpdateStateUpdating && u.StartedAt != nil && Watch(&svc.Spec) > 0
 }
 
-// Failed reports whether the service's update is paused because its new replicas answer worse.
+// Failed reports whether the service's update is paused because its new replicas exceeded the error rate limit.
 func Failed(svc *cluster.Service) bool {
 	u := svc.UpdateStatus
 	return u != nil && u.State == swarm.UpdateStatePaused && statuscode.UpdateOf(svc).ErrorRate == cluster.ErrorRateWorse

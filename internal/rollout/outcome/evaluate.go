@@ -1,7 +1,8 @@
 // Package outcome decides whether a rollout is progressing, has succeeded or has failed, and why.
 //
-// [Evaluate] does that for a service, and [EvaluateSite] for a domain. The leader calls them for a command that waits,
-// and for the history of a stack if none does. Package readiness decides when a single replica is running.
+// [Evaluate] does that for a service, and [EvaluateSite] for a domain. The leader calls them for a command that is
+// waiting for a deployment, and for the history of a stack if none does. Package readiness decides when a single
+// replica is running.
 package outcome
 
 import (

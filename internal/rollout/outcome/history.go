@@ -67,7 +67,7 @@ func (h History) IsCrashLoop(current swarm.Task, minUptime time.Duration, now ti
 	return len(h.RecentCrashes(now)) > 1 && !recovered
 }
 
-// recoveryTime returns how long a task must run to show that it does not end like the one before it.
+// recoveryTime returns how long a task must run to show that it does not exit like the one before it.
 func (h History) recoveryTime() time.Duration {
 	if h.suspect == nil || diedStarting(h.suspect) {
 		return 0 // a task that runs has come further
@@ -81,7 +81,7 @@ func diedStarting(t *cluster.Task) bool {
 	return refusedByNode(t) || t.Status.Message == string(swarm.TaskStateStarting)
 }
 
-// IsResting reports whether the replica is between two rounds, with nothing in the way of the next.
+// IsResting reports whether the replica is a periodic worker between two runs, with nothing in the way of the next.
 func (h History) IsResting(current swarm.Task) bool {
 	return h.Repeats && cluster.Before(current.Status.State, swarm.TaskStateRunning) && current.Status.Err == ""
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
+// This file recognizes database migrations and other steps: services that are meant to exit during a deployment.
+
 // NoHealthTimeout is the time that a migration gets to become healthy. It is a duration so that older nodes obey it.
 const NoHealthTimeout = 1_000_000 * time.Hour
 

@@ -5,6 +5,8 @@ import (
 	"time"
 )
 
+// This file evaluates the probes of one domain in a domain check.
+
 const (
 	// ProbeTimeout limits one request. It must fit into the API request of a command that waits.
 	ProbeTimeout = 15 * time.Second

@@ -37,7 +37,7 @@ func Worse(before, now int) bool {
 		return false
 	case before < statusBadRequest:
 		return IsBroken(now)
-	case before == statusUnauthorized: // frameworks disagree on the status for a missing login
+	case before == statusUnauthorized: // frameworks disagree on the status for missing credentials
 		return IsBroken(now) && now != statusForbidden
 	}
 	return IsDown(now) // an API has no page to lose

@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
+// A baseline records the open ports and HTTP statuses of a service's last good version. This file derives from it what
+// a new replica must do to be ready. A target is a port or domain to probe.
+
 // LabelExpose is a service label with the TCP ports of Compose's expose key, separated by commas.
 const LabelExpose = "io.miniswarm.expose"
 

@@ -15,10 +15,13 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// This file probes running replicas to record the baseline: the open ports and HTTP statuses that new replicas must
+// match.
+
 // maxObserved is how many replicas of a service are observed. A single one might be the only one that is broken.
 const maxObserved = 3
 
-// Replicas asks the nodes of running tasks what these do.
+// Replicas probes running tasks through their nodes.
 type Replicas interface {
 	// Probe returns the list with the task's responses, and with their statuses if its node reports those.
 	Probe(t *cluster.Task, at []protocol.Expectation) ([]protocol.Expectation, error)

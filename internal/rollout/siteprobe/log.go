@@ -26,7 +26,7 @@ const (
 	maxIdle = time.Minute
 )
 
-// Log keeps the probes of checks in memory. The zero value is ready, and it is safe for concurrent use.
+// Log keeps the probe results of domain checks in memory. The zero value is ready, and it is safe for concurrent use.
 type Log struct {
 	mu     sync.Mutex
 	checks map[string]entry

@@ -9,8 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// Sweeper finds the replaced versions that nothing needs. It costs nothing in a cluster that has no such versions. The
-// zero Sweeper is ready for use.
+// Sweeper finds the old versions of secrets and configs that nothing needs. It costs nothing in a cluster that has no
+// such versions. The zero Sweeper is ready for use.
 type Sweeper struct {
 	// replaced has the replaced versions as of the log index listed.
 	replaced map[Reference]cluster.Object

@@ -1,4 +1,4 @@
-// Package jobs computes the progress of a job. A job is a service whose tasks run to completion: a number of times
+// Package jobs computes the progress of batch jobs. A job is a service whose tasks run to completion: a number of times
 // (replicated job), or once on each node (global job).
 package jobs
 

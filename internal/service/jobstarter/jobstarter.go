@@ -41,7 +41,7 @@ func (s *Starter) Due(snap *cluster.Snapshot, now time.Time) (started, skipped [
 		s.readJobs(snap, now)
 	}
 	if len(s.jobs) > 0 && allDrained(snap) {
-		return nil, nil // as in the trial of a backup; the runs stay due
+		return nil, nil // as in a test restore of a backup; the runs stay due
 	}
 	for _, j := range s.jobs {
 		if j.next.IsZero() || now.Before(j.next) {

@@ -19,7 +19,8 @@ const (
 	blockSize                  = 4096
 )
 
-// class says how much a log is worth. It is part of a file's name.
+// class ranks a log for deletion: its task did not crash, crashed first in a crash loop, or crashed again. It is part
+// of a file's name.
 type class string
 
 const (

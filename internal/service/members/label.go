@@ -11,6 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// This file handles declaring members of a replicated store with the label miniswarm.store.
+
 // Declared returns the name of the store in a service's label, "" for none.
 func Declared(spec *swarm.ServiceSpec) string {
 	name, _ := settings.StoreOf(spec.Labels)

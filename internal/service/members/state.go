@@ -14,6 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// This file derives the state of each member (service) of a replicated store from its tasks.
+
 // HealthWait is how long the others wait for a member that listens but is not healthy, unless its monitor or start
 // period is longer. Some stores, such as MinIO, become healthy only when enough members have the same version.
 const HealthWait = 30 * time.Second

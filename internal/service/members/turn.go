@@ -10,17 +10,21 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// The members of a replicated store keep their majority by taking turns: only one is replaced or moved at a time, and
+// that period is its turn. This file decides when the next member may stop.
+
 // Wait says for which member an update or a move waits.
 type Wait struct {
 	For *Member
-	// Problem continues the member's name. It is empty if the member is making progress.
+	// Problem follows the member's name in a message, as in "is not ready yet". It is empty if the member is making
+	// progress.
 	Problem string
 	// Deadline is when to give up on a problem.
 	Deadline time.Time
 }
 
-// BeforeStop returns what must happen before a member may stop, or nil. The caller has been waiting since the time.
-// This is the rule for both updates and moves.
+// BeforeStop returns what must happen before a member may stop, or nil. since is when the caller began to wait. This is
+// the rule for both updates and moves.
 func (s Store) BeforeStop(id string, since time.Time) *Wait {
 	if !s.Needs(id) {
 		return nil
@@ -47,7 +51,8 @@ func (s Store) AwaitChange(id string, since time.Time) *Wait {
 	}
 }
 
-// Needs reports whether stopping a member can harm the store. It cannot if either is down, so a repair never waits.
+// Needs reports whether stopping a member can harm the store. It cannot if the member or the store is already down, so
+// a repair never waits.
 func (s Store) Needs(id string) bool { return len(s) > 1 && s.Member(id).Serves && !s.IsDown() }
 
 // IsDown reports whether the store lacks a majority, even with the member whose turn it is. If several members are

@@ -22,7 +22,8 @@ const (
 	// RetryAfter is how long a refused agent waits at least. A TLS alert cannot name a time.
 	RetryAfter = time.Second
 
-	// turnTime is about the CPU time of one handshake. A turn ends by time, so a slow client holds up nobody.
+	// turnTime is about the CPU time of one handshake. A turn, the permit to begin a handshake, expires after this
+	// time, so a slow client holds up nobody.
 	turnTime = time.Millisecond
 	// waitLimit leaves a client most of its time for the handshake itself.
 	waitLimit = time.Second

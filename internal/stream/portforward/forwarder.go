@@ -19,7 +19,7 @@ import (
 const (
 	// openLimit is how long it may take to choose a replica and to reach it.
 	openLimit = time.Minute
-	// acceptPause follows an error that may pass, such as a lack of files.
+	// acceptPause follows a transient error of Accept, such as too many open files.
 	acceptPause = 100 * time.Millisecond
 	maxRefusal  = 64 << 10
 )

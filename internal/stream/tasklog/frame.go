@@ -23,7 +23,8 @@ const (
 )
 
 // The response is a series of frames: kind (1 byte), time in Unix nanoseconds (8), length of the details (4), length of
-// the text (4), details, text. The text of the last frame is an error, or empty.
+// the text (4), details, text. kindStdout and kindStderr carry a log line. kindEnd marks the last frame, whose text is
+// an error, or empty.
 const (
 	kindEnd = iota
 	kindStdout

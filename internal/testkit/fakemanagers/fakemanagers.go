@@ -25,7 +25,7 @@ import (
 // Fault is a failure that a test injects into a manager.
 type Fault int
 
-// The faults. Those from Damages on concern only blobs of at least [Large] bytes.
+// The faults. Damages and the faults after it affect only blobs of at least [Large] bytes.
 const (
 	None     Fault = iota
 	Refuses        // connections
