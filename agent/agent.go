@@ -67,8 +67,8 @@ type Config struct {
 	VolumeList volumereport.Engine
 	// VolumeCopies is the engine for moves, copies, exports and imports of volumes; nil: the node refuses them.
 	VolumeCopies *docker.Adapter
-	// ImageStore names and removes the engine's images; nil: the node cannot run images that the cluster keeps, and
-	// removes none.
+	// ImageStore tags and removes the engine's images; nil: the node cannot run images stored in the cluster, and does
+	// no image cleanup.
 	ImageStore docker.ImageStore
 	// Processes finds the processes of containers while the engine is gone; nil: their tasks wait for the engine.
 	Processes docker.Processes
@@ -86,7 +86,7 @@ type Config struct {
 	// Mesh is the node's data plane; nil if another daemon on this machine has it. Without a data plane the engine
 	// chooses the addresses of containers, and published ports do not lead to them.
 	Mesh Mesh
-	// Proxy serves the domains; nil: the node serves none. The agent runs it.
+	// Proxy is the reverse proxy for domains; nil: the node serves none. The agent runs it.
 	Proxy *proxyhost.Host
 	// Names is the DNS server of the node's containers; nil: they use the engine's DNS only.
 	Names Names
@@ -221,7 +221,7 @@ func New(cfg Config) (*Agent, error) {
 	}
 	a := &Agent{cfg: cfg, log: cfg.Logger, networks: cfg.Networks, managers: cfg.Managers, epoch: cfg.Epoch}
 
-	// Every part is made after the parts that it uses. The signals are for the opposite direction.
+	// Each component is created after its dependencies, which notify it through signals.
 	triggers, cleanup := dataplane.NewTriggers(), wakeup.New()
 	a.recorder = taskdb.NewRecorder(a.log)
 	a.reporter = newStatusReporter()

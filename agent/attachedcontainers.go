@@ -28,10 +28,10 @@ const (
 	endpointsMaxAge = time.Second
 )
 
-// attachedContainers watches the containers that people have attached to networks of the cluster. Every attachment is a
-// task of its own kind, see [attachmentTask]. It holds the container's address as long as the engine has a container
-// with that address on the network, running or not. Only the engine's response counts. So changes that people make
-// while the agent does not run are noticed too.
+// attachedContainers watches the standalone containers that users have attached to networks of the cluster. Each
+// attachment is a special task, see [attachmentTask]. The task reserves an IP address as long as the engine has a
+// container with that address on the network, running or not. The engine is the source of truth, so changes that users
+// make while the agent is stopped are noticed too.
 type attachedContainers struct {
 	engine   docker.Engine
 	networks *docker.Networks

@@ -71,7 +71,8 @@ func (c *cleaner) cleanUp(ctx context.Context) error {
 	if _, _, ok := c.known(); !ok {
 		return nil
 	}
-	// No other failure may keep the original of a start-first copy: the replica's next task would go back to it.
+	// Collect runs even if removeUnknown fails. Otherwise the data from before a start-first update would remain, and
+	// the replica's next task would inherit it instead of the newer copy.
 	return errors.Join(c.removeUnknown(ctx), c.implicit.Collect())
 }
 

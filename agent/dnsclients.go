@@ -13,8 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/members"
 )
 
-// dnsClients returns the containers of this node by their addresses on overlay networks. Containers that do not run yet
-// are included: a process looks up names before it is healthy. A task that waits to inherit an address gets it last.
+// dnsClients returns the containers of this node by their addresses on overlay networks. Starting containers are
+// included, because a process sends DNS queries before it is healthy. A task that waits to inherit an address has the
+// lowest priority for that address.
 func (w *worker) dnsClients() map[netip.Addr]names.Client {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -8,7 +8,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/projectmounts"
 )
 
-// serveEditChecks tells the leader what becomes of the edits of some volumes.
+// serveEditChecks tells the leader, for each requested volume, whether changes to the project directory that filled the
+// volume can be applied, and which paths are skipped. projectfiles.go defines the terms.
 func serveEditChecks(project *projectmounts.Store) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var requests map[string]api.EditRequest // by volume
@@ -20,6 +21,6 @@ func serveEditChecks(project *projectmounts.Store) http.HandlerFunc {
 		for name, req := range requests {
 			checks[name] = project.CheckEdit(r.Context(), name, req)
 		}
-		_ = json.NewEncoder(w).Encode(checks) // the leader does without a response
+		_ = json.NewEncoder(w).Encode(checks) // the leader tolerates a missing response
 	}
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
-// engineAccess gives the managers limited access to this node's engine. Below /tasks/{id} they can run commands in the
-// container of that task and copy files. The container in the path is ignored; the task's container is always used.
+// engineAccess gives the managers limited access to this node's engine. Below /tasks/{id} they can
+// exec into a container and copy files. The container in the path is ignored; the task's container is always used.
 type engineAccess struct {
 	engine docker.Engine
 	// container returns the container of a task.

@@ -20,7 +20,7 @@ func (a *Agent) serveImageQuery(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(struct{ Missing bool }{err != nil}) // fails only if the leader is gone
 }
 
-// serveImageVolumes tells the leader the VOLUME paths of those of some images that the engine has. engine may be nil.
+// serveImageVolumes tells the leader the VOLUME paths of each requested image that is on this node. engine may be nil.
 func serveImageVolumes(engine *docker.Adapter) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var images []string

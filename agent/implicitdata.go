@@ -20,6 +20,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 )
 
+// Implicit data is what a replica writes to its anonymous volumes and to writable uploaded project files. The replica's
+// next task on the same node inherits that data. This file connects package implicitstore to the lifecycle of tasks.
+
 // writtenLimit is how long the report of a task's end waits to learn whether the task leaves any data.
 const writtenLimit = 500 * time.Millisecond
 
@@ -38,7 +41,7 @@ func (a *Agent) openImplicitStore() {
 	}
 }
 
-// replicaOf returns what the tasks of one replica have in common, "" for tasks that never pass data on.
+// replicaOf returns a key that identifies the task's replica, or "" for tasks that never pass data on.
 func replicaOf(t *cluster.Task) string {
 	if t.OneOff != nil || t.JobIteration != nil || t.ServiceAnnotations.Labels[stacklabel.Key] == "" {
 		return ""

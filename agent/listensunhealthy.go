@@ -7,7 +7,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
-// showListensUnhealthy uses the status message, because the error and the cause belong to the health check.
+// showListensUnhealthy reports that a starting container listens on a port but is not healthy yet. It uses the status
+// message, because the error and the cause describe the health check.
 func (r *runner) showListensUnhealthy() {
 	r.update(func(st *swarm.TaskStatus) {
 		if st.State == swarm.TaskStateStarting {

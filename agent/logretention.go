@@ -35,7 +35,8 @@ const (
 	removalWait = 5 * time.Second
 )
 
-// logRetainer is an engine that saves the log of a task's container before it removes the container.
+// logRetainer implements log retention. It wraps an engine, and saves the log of a task's container before removing the
+// container.
 type logRetainer struct {
 	docker.Engine
 	store   *logretention.Store
@@ -46,7 +47,7 @@ type logRetainer struct {
 	failure logthrottle.Failure
 }
 
-// Remove implements docker.Engine. A log that cannot be saved does not keep the container. If ctx ends, it stays.
+// Remove implements docker.Engine. It removes the container even if the log cannot be saved, unless ctx has ended.
 func (lr *logRetainer) Remove(ctx context.Context, id string) error {
 	var saveErr error
 	if _, done := lr.saved.Load(id); !done && lr.store.Limits().Age > 0 {

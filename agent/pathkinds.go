@@ -9,7 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
-// pathKinds returns the kinds of those paths that can be read.
+// pathKinds classifies bind mount sources as empty local directories, local directories with content, or anything else.
+// It omits paths for which stat fails.
 func pathKinds(paths []string) map[string]api.PathKind {
 	kinds := make(map[string]api.PathKind)
 	for _, path := range paths {
@@ -26,7 +27,7 @@ func pathKinds(paths []string) map[string]api.PathKind {
 	return kinds
 }
 
-// isEmptyDir also accepts the root of a new file system.
+// isEmptyDir reports whether a directory is empty or contains only lost+found.
 func isEmptyDir(path string) bool {
 	dir, err := os.Open(path)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"syscall"
 )
 
-// servePaths serves the leader's request about some sources of bind mounts. The daemon sees the same files as the
-// engine: secrets need that, too.
+// servePaths returns a handler that runs inspect on the bind mount sources that the leader lists. It assumes that the
+// daemon and the engine see the same file system, as mounting secrets does.
 func servePaths[T any](inspect func(paths []string) T) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var paths []string
@@ -24,7 +24,7 @@ func servePaths[T any](inspect func(paths []string) T) http.HandlerFunc {
 		go func() { responses <- inspect(paths) }()
 		select {
 		case response := <-responses:
-			_ = json.NewEncoder(w).Encode(response) // the leader does without a response
+			_ = json.NewEncoder(w).Encode(response) // the leader tolerates a missing response
 		case <-r.Context().Done():
 		}
 	}

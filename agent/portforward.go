@@ -9,7 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 )
 
-// dialTask connects to a port inside the container of a task, for "miniswarm service forward".
+// dialTask connects to a port inside a task's container, for port forwarding with "miniswarm service forward".
 func (w *worker) dialTask(ctx context.Context, taskID string, port uint16) (*net.TCPConn, error) {
 	r := w.runnerOf(taskID)
 	if r == nil {

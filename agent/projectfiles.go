@@ -14,7 +14,13 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/projectmounts"
 )
 
-// newProjectStore returns the place of the files that deployments send along.
+// Project files are the files and directories that a Compose project bind-mounts and "stack deploy" uploads. An
+// uploaded directory can become a volume. The volume's seed is the version of the directory that fills it, identified
+// by the id of the upload. An edit is a later deployment's change to the directory, which the node merges into the
+// existing volume. An obstacle is a reason why an edit cannot be applied. Package projectmounts does the work; this
+// file connects it to the leader's requests and to the node's tasks.
+
+// newProjectStore returns the store that unpacks uploaded project files below the node's state directory.
 func newProjectStore(cfg Config, blobs projectmounts.Blobs) *projectmounts.Store {
 	var volumes projectmounts.Volumes
 	if cfg.VolumeCopies != nil {
@@ -24,7 +30,8 @@ func newProjectStore(cfg Config, blobs projectmounts.Blobs) *projectmounts.Store
 	return projectmounts.New(dir, blobs, volumes)
 }
 
-// serveSeedObstacles tells the leader for some volumes why they cannot get the seeds in the request, "" if they can.
+// serveSeedObstacles tells a 0.6 leader whether volumes can be updated to new seeds. The request maps volume names to
+// seed ids. The response maps each name to its obstacle, or to "" if there is none. See also serveEditChecks.
 func serveSeedObstacles(project *projectmounts.Store) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var seeds map[string]string // by volume
@@ -39,12 +46,14 @@ func serveSeedObstacles(project *projectmounts.Store) http.HandlerFunc {
 				obstacles[name] = err.Error()
 			}
 		}
-		_ = json.NewEncoder(w).Encode(obstacles) // the leader does without a response
+		_ = json.NewEncoder(w).Encode(obstacles) // the leader tolerates a missing response
 	}
 }
 
-// takeBackEdits gives the tasks that outlast one of another version their own version of the project's directories
-// again. After a start-first update has failed, no task starts that would do so.
+// takeBackEdits reverts the edits of a failed start-first update. Edits are applied when a task starts, so the failed
+// task has already changed the volumes that the old tasks still use, and no new task will start and change them back.
+// If the service's remaining tasks on this node all have the same mounts, and the ended task had different mounts,
+// takeBackEdits applies the remaining tasks' seeds again.
 func takeBackEdits(w *worker, ended *cluster.Task, st swarm.TaskStatus) {
 	c := ended.Spec.ContainerSpec
 	if !cluster.Terminal(st.State) || c == nil || !slices.ContainsFunc(c.Mounts, cluster.IsProjectMount) {
@@ -52,7 +61,7 @@ func takeBackEdits(w *worker, ended *cluster.Task, st swarm.TaskStatus) {
 	}
 	w.runners.Go(func() {
 		left := startedTasks(w, ended.Owner())
-		// Versions do not tell: scaling makes a new one.
+		// Compare mounts instead of spec versions, because scaling also changes the version.
 		differs := func(t *cluster.Task) bool {
 			return !reflect.DeepEqual(t.Spec.ContainerSpec.Mounts, left[0].Spec.ContainerSpec.Mounts)
 		}
@@ -62,7 +71,7 @@ func takeBackEdits(w *worker, ended *cluster.Task, st swarm.TaskStatus) {
 	})
 }
 
-// startedTasks returns the tasks of a service that start or run on this node, and are to run.
+// startedTasks returns a service's starting and running tasks on this node, except those that were told to stop.
 func startedTasks(w *worker, serviceID string) (tasks []*cluster.Task) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

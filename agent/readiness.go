@@ -15,7 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
-// serveProbe tells the leader what a replica does, so that a new one can be compared with it.
+// serveProbe probes a replica's ports and domains for the leader. The results form the service's baseline, which new
+// replicas must meet to be ready.
 func serveProbe(runnerOf func(taskID string) *runner) http.HandlerFunc {
 	return func(w http.ResponseWriter, req *http.Request) {
 		var list []protocol.Expectation
@@ -70,7 +71,7 @@ func (r *runner) container() (c *docker.Controller) {
 	return c
 }
 
-// readiness returns what the leader has said about the task, nil for nothing.
+// readiness returns the readiness criteria that the leader has sent for the task, or nil.
 func (r *runner) readiness() *protocol.Readiness {
 	if c := r.container(); c != nil {
 		if now, known := c.Readiness.Get(); known {
@@ -80,8 +81,8 @@ func (r *runner) readiness() *protocol.Readiness {
 	return nil
 }
 
-// setReadiness uses a message of the leader about the task, and reports whether there was something to use. A leader
-// that says nothing in its complete list is not finding out anything.
+// setReadiness applies the task's readiness criteria from the leader's assignments, and reports whether it did. If
+// complete assignments have no criteria for a task that awaits them, none will come, so the task stops waiting.
 func (r *runner) setReadiness(a *protocol.Assignments, taskID string) bool {
 	next, said := a.Readiness[taskID]
 	before := r.readiness()
@@ -96,8 +97,9 @@ func (r *runner) setReadiness(a *protocol.Assignments, taskID string) bool {
 	return said && c != nil
 }
 
-// showProblem shows in the status of a task what its container does not do yet, or with "" that it does. A
-// starting task on a network with names also reports its process, which puts it into tasks.NAME; see [outcome.Held].
+// showProblem sets the task's status error to the reason why its container is not ready; "" clears it. A starting task
+// on a network other than ingress also reports its process, which adds the task to the DNS records of tasks.NAME for
+// peer discovery; see [outcome.Held].
 func (r *runner) showProblem(text string) {
 	t, _ := r.current()
 	named := slices.ContainsFunc(t.NetworksAttachments, func(a swarm.NetworkAttachment) bool {

@@ -10,8 +10,9 @@ import (
 // announcementInterval is how often a reboot is announced until the leader has stored it. The leader may be changing.
 const announcementInterval = 200 * time.Millisecond
 
-// AnnounceReboot tells the leader that this machine will be back soon, so that replicas wait for their implicit data.
-// It reports whether the leader has stored that before ctx ended. A node without such data announces nothing.
+// AnnounceReboot tells the leader that this machine will be back soon, so that replicas with implicit data, such as
+// anonymous volumes, wait for it. It reports whether the leader stored the announcement before ctx ended. A node
+// without such data announces nothing.
 func (a *Agent) AnnounceReboot(ctx context.Context) bool {
 	if len(a.worker.implicit.Tasks()) == 0 {
 		return false

@@ -8,7 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
-// requestReporter turns the counts of the node's proxy into reports.
+// requestReporter turns the HTTP request counters of the node's reverse proxy into reports for the leader.
 type requestReporter struct {
 	proxy *proxyhost.Host // may be nil
 	// taken is when the counts were last taken, zero if they cover an unknown time.

@@ -16,11 +16,11 @@ import (
 // survivorsLimit is how long the first session waits for the engine's list of containers.
 const survivorsLimit = time.Second
 
-// runningTasks tells the leader which tasks can continue, if it has given the node up for a while.
+// runningTasks lists the tasks that still run, so that a leader that had marked this node Down can resume them.
 type runningTasks struct {
 	once sync.Once
-	// lost has the tasks whose containers ended while no agent ran, as in a reboot. Their runners find that out too, but
-	// perhaps after the first Hello.
+	// lost has the tasks whose containers exited while no agent ran, as in a reboot. Their runners detect the exit too,
+	// but perhaps only after the first session's Hello message.
 	lost map[string]bool
 }
 

@@ -18,10 +18,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/openfiles"
 )
 
-// serveServiceWarnings tells the leader what only this node knows to be wrong with a service that counts as running.
-// The request has the service's ports in the routing mesh, and in its query those of the domains. With
-// only=domains, it gets only the warnings about these. With notes=apart, it gets [api.ReplicaWarnings] instead of
-// a list.
+// serveServiceWarnings tells the leader about problems of a running service that only this node can detect. The request
+// lists the service's published ports, and its query lists the domains' ports. With only=domains, the response covers
+// only the domains' ports. With notes=apart, the response is an [api.ReplicaWarnings] instead of a list.
 func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 	var published []swarm.PortConfig
 	if err := json.NewDecoder(r.Body).Decode(&published); err != nil {
@@ -57,7 +56,7 @@ func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Query().Get("notes") == "apart" {
 		response = api.ReplicaWarnings{Warnings: distinct(warnings), Notes: distinct(notes)}
 	}
-	_ = json.NewEncoder(w).Encode(response) // the leader does without a response
+	_ = json.NewEncoder(w).Encode(response) // the leader tolerates a missing response
 }
 
 // portWarnings returns warnings about the ports of a service that the data plane's error reports as closed.

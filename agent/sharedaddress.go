@@ -34,7 +34,8 @@ func (c *attachedContainers) share(req protocol.AttachRequest) *attachmentTask {
 	return nil
 }
 
-// release lets an attachment end, unless it was shared again since it had that number of shares.
+// release lets an attachment end. It returns false if another container has begun to share the address since the caller
+// read the counter shares.
 func (c *attachedContainers) release(t *attachmentTask, shares int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -45,8 +46,8 @@ func (c *attachedContainers) release(t *attachmentTask, shares int64) bool {
 	return true
 }
 
-// withNamesOfHolders returns the names of a further container, and then those of the containers that have the address
-// already: one of them may be the one that runs.
+// withNamesOfHolders appends to a new container's DNS names the names of the containers that already have its address,
+// because any of these containers may be the running one.
 func (t *attachmentTask) withNamesOfHolders(ctx context.Context, names []string) ([]string, error) {
 	if err := t.Prepare(ctx); err != nil { // a restarted agent has not done that yet
 		return nil, err

@@ -9,7 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/imageproxy"
 )
 
-// newImageCleaner returns the engine through which tasks get their images, or nil without an image store.
+// newImageCleaner returns the engine wrapper through which tasks pull images and which does the node's image cleanup.
+// It returns nil without an image store.
 func newImageCleaner(cfg Config, blobs *blobfetch.Fetcher) *imageclean.Cleaner {
 	if cfg.ImageStore == nil {
 		return nil

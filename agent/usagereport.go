@@ -13,7 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
-// Meter measures what the node and its containers use; *meter.Meter implements it.
+// Meter measures the CPU and memory usage of the node and its containers; *meter.Meter implements it.
 type Meter interface {
 	Sample([]meter.Container) usage.Report
 	Release()

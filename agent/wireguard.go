@@ -6,7 +6,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// wireGuard returns the node's public keys for a hello. The result is never nil.
+// wireGuard returns the node's WireGuard public keys for the first message of a session. The result is never nil.
 func (a *Agent) wireGuard() *cluster.WireGuard {
 	if a.cfg.WireGuard == nil {
 		return &cluster.WireGuard{}

@@ -184,7 +184,7 @@ func (w *worker) runLocked(saved taskdb.Task) {
 	r = newRunner(t, st, nil, log, report)
 	r.failures = &w.failures
 	if volumeplace.First(t.Spec.ContainerSpec) != "" {
-		// While this node was off, its replica may have gone on from a copy elsewhere. There must be no second writer.
+		// While this node was off, the replica may have failed over to a standby copy. There must be no second writer.
 		r.confirmed = w.informed
 	}
 	var err error

@@ -16,9 +16,9 @@ func quotaOf(cpus float64) time.Duration {
 	return time.Duration(cpus * float64(cpuPeriod)).Round(time.Microsecond)
 }
 
-// limitCapacity limits the group of a host's containers to Options.CPUs. It puts the host's first process into that
-// group, by which the daemon recognises the limit as its node's. Engine and daemon stay outside, so that a full host
-// still starts containers quickly.
+// limitCapacity limits the cgroup of a host's containers to Options.CPUs. It moves the host's init process into that
+// cgroup, so that the daemon recognizes the limit as its node's. Engine and daemon stay outside, so that a saturated
+// host still starts containers quickly.
 func (l *Lab) limitCapacity(h hostRecord) error {
 	if l.opts.CPUs == 0 {
 		return nil

@@ -13,20 +13,20 @@ import (
 // cgroupRoot is where the machine mounts its cgroups: one hierarchy (v2), or one below it for each controller.
 const cgroupRoot = "/sys/fs/cgroup"
 
-// cgroupTimeout bounds the wait for the kernel to let go of groups whose last process has just ended.
+// cgroupTimeout bounds the wait for the kernel to release cgroups whose last process has just exited.
 const cgroupTimeout = 10 * time.Second
 
-// groupsRoot holds the groups of all labs. Engines that share a kernel would otherwise share /docker, and nobody
-// could tell whose group is whose after a power failure.
+// groupsRoot is the parent cgroup of all labs. Engines that share a kernel would otherwise share /docker, and the
+// cgroups left by a simulated power failure could not be traced to their host.
 const groupsRoot = "/miniswarm-lab"
 
-// labGroup is the group that all hosts of the lab in dir have theirs in.
+// labGroup returns the parent cgroup of all hosts of the lab in dir.
 func labGroup(dir string) string { return filepath.Join(groupsRoot, labID(dir)) }
 
-// hostGroup is the group below which a host's engine creates its containers.
+// hostGroup returns the cgroup below which a host's engine creates its containers.
 func hostGroup(dir, host string) string { return filepath.Join(labGroup(dir), host) }
 
-// removeCgroups removes a group whose processes have ended and all groups in it.
+// removeCgroups removes a cgroup and its descendants, after their processes have exited.
 func removeCgroups(ctx context.Context, group string) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, cgroupTimeout, fmt.Errorf("its processes have not ended after %s",
 		cgroupTimeout))

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// SetClock sets the clock of a host's daemon ahead of the machine's by whole seconds, or behind it if the offset is
-// negative. The daemon sees the date jump. 0 and Resume end it. A daemon that starts later has the changed clock from
-// the beginning.
+// SetClock simulates clock skew: it sets the clock of a host's daemon ahead of the machine's by whole seconds, or
+// behind it if the offset is negative. The daemon sees the date jump. An offset of 0, or Resume, restores the clock. A
+// daemon that starts later has the changed clock from the beginning.
 //
 // SetClock changes the code (vDSO) through which the kernel gives this one process the time. The engine, containers and
 // commands keep the machine's clock.

@@ -21,7 +21,7 @@ import (
 // clockSymbol is what programs call to learn the time, in the code that the kernel maps into them (vdso(7)).
 const clockSymbol = "__vdso_clock_gettime"
 
-// jumpSize is the size of the jump that is put where it begins.
+// jumpSize is the size of the jump instruction that overwrites the start of clockSymbol.
 const jumpSize = 5
 
 // errNotReady says that a process did not stop at the point where its clock can be changed.
@@ -30,8 +30,8 @@ var errNotReady = errors.New("the daemon's process does not respond")
 // errKernelClock says that the kernel's vDSO is missing or cannot be changed.
 var errKernelClock = fmt.Errorf("%w: the lab cannot change clocks on this kernel", errors.ErrUnsupported)
 
-// clockCode is what the function jumps to: it asks the kernel by a system call, and adds to the seconds if
-// CLOCK_REALTIME was asked for. Registers that it changes are those that a function may change.
+// clockCode returns x86-64 code that replaces clockSymbol. It makes the clock_gettime system call, and adds the offset
+// for CLOCK_REALTIME. It changes only caller-saved registers.
 func clockCode(ahead time.Duration) []byte {
 	code := []byte{
 		0xb8, unix.SYS_CLOCK_GETTIME & 0xff, 0, 0, 0, // mov eax, SYS_clock_gettime
@@ -46,8 +46,7 @@ func clockCode(ahead time.Duration) []byte {
 		0xc3) // ret
 }
 
-// shiftClock changes the code in a process by which it learns the date. If the process runs, it is stopped for that
-// moment.
+// shiftClock patches the vDSO of a process to shift its clock. A running process is stopped meanwhile.
 func shiftClock(ctx context.Context, p process, ahead time.Duration, running bool) error {
 	if runtime.GOARCH != "amd64" {
 		return fmt.Errorf("%w: the lab can change clocks on amd64 only", errors.ErrUnsupported)
@@ -92,7 +91,7 @@ func shiftClock(ctx context.Context, p process, ahead time.Duration, running boo
 	return nil
 }
 
-// vdso is where the kernel's code is in a process.
+// vdso is the location of the vDSO in a process's memory.
 func vdso(pid int) (start int64, size int, err error) {
 	maps, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "maps"))
 	if err != nil {
@@ -111,7 +110,7 @@ func vdso(pid int) (start int64, size int, err error) {
 	return 0, 0, fmt.Errorf("%w (no vDSO library in process %d)", errKernelClock, pid)
 }
 
-// clockEntry finds the function in the image.
+// clockEntry finds clockSymbol in the vDSO's ELF image.
 func clockEntry(image []byte) (int, error) {
 	f, err := elf.NewFile(bytes.NewReader(image))
 	if err != nil {
@@ -181,8 +180,8 @@ func stopped(pid int, entry int64) (allStopped, inside bool, err error) {
 	return true, inside, nil
 }
 
-// atExec does something to a process that has stopped itself, when it has become the program that it executes next, and
-// before that runs.
+// atExec lets a process that has stopped itself continue to its next exec, and runs a callback before the new program's
+// first instruction.
 func atExec(ctx context.Context, p process, do func() error) error {
 	if err := until(ctx, time.Millisecond, func() (bool, error) {
 		state, _, err := stat(p.PID)

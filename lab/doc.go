@@ -12,7 +12,7 @@
 // The bridge has its own namespace. The machine's firewall would otherwise filter bridged frames where br_netfilter is
 // loaded. Removing the namespace removes all ports of the bridge.
 //
-// # Fault injection
+// # Failure injection
 //
 //   - Power failure: [Lab.Fail] removes the network port first, so that no peer receives a FIN or RST from dying
 //     sockets. Then it kills the first process of the host, and with it the whole pid namespace: engine, containers

@@ -13,6 +13,9 @@ import (
 	"strings"
 )
 
+// The lab's "switch" is a Linux bridge in its own network namespace. A "cable" is the veth pair that connects a host,
+// or the machine, to a port of that bridge.
+
 // registryPort is where the lab's registry listens, on the switch's address.
 const registryPort = 5000
 
@@ -186,7 +189,7 @@ func freeSubnet(ctx context.Context, taken []netip.Prefix) (netip.Prefix, error)
 	}
 	for line := range strings.Lines(routes) {
 		for _, word := range strings.Fields(line) {
-			// A default route covers everything and takes nothing.
+			// A default route overlaps every subnet, but is no conflict.
 			if p, err := netip.ParsePrefix(word); err == nil && p.Bits() > 0 {
 				taken = append(taken, p)
 			}

@@ -72,10 +72,10 @@ func stat(pid int) (state byte, start uint64, err error) {
 	return fields[0][0], start, err
 }
 
-// kill ends the process at once and returns when it has ended.
+// kill kills the process and waits until it has exited.
 func (p process) kill(ctx context.Context) error { return p.end(ctx, sigKill) }
 
-// stop asks the process to end and returns when it has ended.
+// stop asks the process to terminate and waits until it has exited.
 func (p process) stop(ctx context.Context) error { return p.end(ctx, sigTerm) }
 
 func (p process) end(ctx context.Context, sig syscall.Signal) error {

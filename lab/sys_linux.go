@@ -21,11 +21,11 @@ func hostAttr() *syscall.SysProcAttr {
 // detachedAttr starts a process that a Ctrl-C at the terminal does not reach.
 func detachedAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
 
-// groupAttr starts a process as the head of a group, so that killGroup reaches its children too.
+// groupAttr starts a process as a process group leader, so that killGroup reaches its children too.
 func groupAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
-// keepDescriptors keeps what this program has inherited, a shell's pipe say, from being inherited by a host, which
-// would hold it open for as long as it lives. What Go opens is closed on exec anyway.
+// keepDescriptors keeps hosts from inheriting this program's inherited file descriptors, such as a shell's pipe, which
+// a host would hold open for as long as it runs. Files that Go opens are closed on exec anyway.
 func keepDescriptors() { _ = unix.CloseRange(3, ^uint(0), unix.CLOSE_RANGE_CLOEXEC) }
 
 func killGroup(pid int) error { return unix.Kill(-pid, unix.SIGKILL) }
@@ -80,7 +80,7 @@ func hideLower(dir string) error {
 	return nil
 }
 
-// fillFile makes a file as large as there is room.
+// fillFile grows a file until its file system is full.
 func fillFile(path string) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -104,8 +104,7 @@ func fillFile(path string) error {
 	return f.Sync()
 }
 
-// holdWrites makes every write on the file system that a directory is on wait, or lets them go on. One that is as it
-// should be is left so.
+// holdWrites freezes the file system of dir, which blocks all writes, or thaws it. It is idempotent.
 func holdWrites(dir string, hold bool) error {
 	const fiFreeze, fiThaw = 0xc0045877, 0xc0045878 // linux/fs.h: FIFREEZE, FITHAW
 	f, err := os.Open(dir)

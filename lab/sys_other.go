@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Elsewhere the package compiles, and preflight turns every caller away before any of this is reached.
+// These stubs let the package compile on systems other than Linux, where [Check] fails before any of them is called.
 
 const linux = false
 

@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
+// This file handles changing IP addresses, as after a new DHCP lease. The node restarts its membership, which is the
+// agent, the data plane and any manager, with the new address.
+
 const (
 	// addressInterval is how often a node checks whether its machine still has the advertised address.
 	addressInterval = 500 * time.Millisecond

@@ -8,6 +8,9 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
+// The cluster's epoch is a number that grows with every recovery; see cluster.NextEpoch. A removed manager compares
+// epochs to tell an ordinary demotion from a recovery that has left it out.
+
 // saveRemovalEpoch saves the epoch in which the other managers removed this manager. The node was either demoted, or
 // the cluster was recovered without it. The difference shows when the agent hears the cluster's present epoch.
 func (m *membership) saveRemovalEpoch(lm *localManager) {

@@ -14,13 +14,14 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
-// A cluster may have been recovered on one of its workers while its managers were away. A recovered cluster tells
-// nobody, so a manager that returns asks the nodes that it knows. It must not follow a backup that somebody tries out
-// beside a working cluster. A working cluster marks such a node as down, and nodes that were down are not asked.
-// A manager also stays if its log shows that its cluster has worked after the recovery.
+// This file handles old managers that return after their cluster was recovered on one of its workers. A recovered
+// cluster does not announce itself, so the old manager queries the nodes that it knows for their epoch, a number that
+// grows with every recovery. If it finds a recovery, it "follows" it: it rejoins as a worker. It must not follow a
+// trial restore beside a working cluster. A working cluster marks the trial's node Down, so nodes that were Down are
+// not queried. A manager also stays if its log shows that its own cluster has made changes after the recovery.
 
 const (
-	// searchPause is the pause between two rounds of questions. It is longer than an election.
+	// searchPause is the pause between two rounds of queries. It is longer than an election.
 	searchPause = 3 * time.Second
 	// retrySearchPause is the pause after a failed attempt to follow, which may have restarted the manager.
 	retrySearchPause = 15 * time.Second

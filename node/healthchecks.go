@@ -24,7 +24,7 @@ func (n *Node) localState() (swarm.LocalNodeState, error) {
 	return n.local, n.failed
 }
 
-// healthChecks returns the checks that nothing hangs. They fail only for what a restart of the daemon may repair.
+// healthChecks returns the liveness checks, which detect hangs. They fail only if restarting the daemon may help.
 func (n *Node) healthChecks() []health.Check {
 	checks := []health.Check{{Name: "daemon", Ask: func(context.Context) error { n.Info(); return nil }}}
 	m := n.current()

@@ -16,7 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
-// Join implements engineapi.Local.
+// Join implements engineapi.Local: it adds this machine to an existing cluster as a node.
 func (n *Node) Join(ctx context.Context, req swarm.JoinRequest) error {
 	n.changing.Lock()
 	defer n.changing.Unlock()
@@ -126,7 +126,7 @@ func (n *Node) joinAsManager(ctx context.Context, state *statedir.State) ([]prot
 	return response.Members, nil
 }
 
-// newJoinRequest asks for a place in the raft group, and says what this version can do.
+// newJoinRequest returns a request for membership in the raft group, which states what this version supports.
 func newJoinRequest(addr, instance string, fresh bool) protocol.JoinRequest {
 	return protocol.JoinRequest{
 		Addr: addr, Fresh: fresh, Instance: instance, WireGuard: true, FeatureLevel: cluster.CurrentFeatureLevel,

@@ -32,7 +32,7 @@ const (
 // errLeaving ends the membership at leave.
 var errLeaving = errors.New("another command made this node leave the cluster")
 
-// Leave implements engineapi.Local.
+// Leave implements engineapi.Local: this node leaves its cluster, and removes its containers and state.
 func (n *Node) Leave(ctx context.Context, force bool) error {
 	n.changing.Lock()
 	defer n.changing.Unlock()

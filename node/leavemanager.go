@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// countTimeout bounds the question to the leader which managers are reachable.
+	// countTimeout bounds the request that asks the leader which managers are reachable.
 	countTimeout = 5 * time.Second
 	// demoteTimeout bounds the demotion of a manager that leaves with --force. Its progress is checked every
 	// demoteInterval.

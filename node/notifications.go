@@ -8,6 +8,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/health/notify"
 )
 
+// This file connects alerts to a manager. The leader reports the cluster's problems, and a manager that has no leader
+// reports that itself.
+
 func newReporter(lm *localManager) *notify.Reporter {
 	return &notify.Reporter{
 		Store: lm.store, Logger: lm.membership.logger,

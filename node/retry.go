@@ -22,8 +22,8 @@ const (
 	maxRetryPause = 10 * time.Second
 )
 
-// retryable reports whether a failure may pass by itself: a full disk gets space again, a port becomes free. A
-// removal by the cluster is final.
+// retryable reports whether an error may be transient, such as a full disk or a port in use. Only a removal from the
+// cluster or the raft group is permanent.
 func retryable(err error) bool {
 	_, removed := errors.AsType[*agent.RemovedError](err)
 	return err != nil && !removed && !errors.Is(err, raftstore.ErrRemoved)
@@ -73,7 +73,7 @@ func (n *Node) restartAfterFailure(ctx context.Context) {
 	n.resumeLocked()
 }
 
-// setFailed logs and shows why this node takes no part in its cluster. If the reason may pass, the membership
+// setFailed logs and shows why this node takes no part in its cluster. After a transient error, the membership
 // restarts.
 func (n *Node) setFailed(message string, err error) {
 	kind := err.Error()

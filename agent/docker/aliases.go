@@ -173,7 +173,7 @@ func Bridge(n swarm.Network, gateway netip.Prefix) ingress.BridgeNetwork {
 // NetworkMTU returns the MTU inside containers: the driver option's value less the overhead of VXLAN, as in Swarm.
 func NetworkMTU(n swarm.Network) int { return bridges.NetworkMTU(n) }
 
-// HasDevice reports whether this machine has a network device of that name. In doubt it has.
+// HasDevice reports whether this machine has a network device of that name. If it cannot tell, it returns true.
 func HasDevice(name string) bool { return bridges.HasDevice(name) }
 
 // Images pulls images. Tasks that need the same image at the same time share one pull. It is safe for concurrent

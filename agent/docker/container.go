@@ -41,7 +41,7 @@ type Node struct {
 	Allowed cluster.Allowance
 	// Names is set if the node has a DNS server for its containers.
 	Names bool
-	// Resolver is the address of that DNS server for this container; invalid if its networks have no names.
+	// Resolver is the address of that DNS server for this container; invalid if none of its networks has DNS.
 	Resolver netip.Addr
 }
 

@@ -62,7 +62,7 @@ type exitInfo struct {
 // respond to that signal with any exit code.
 //
 // Exit code 0 counts only if it was watched. Otherwise a service with restart condition on-failure might not come back.
-// Nothing repeats a one-off task, so its 0 also counts if the engine has run since before its end.
+// A one-off task is never retried, so its exit code 0 also counts if the engine started before the container exited.
 func (e exitInfo) cutShort() bool {
 	switch {
 	case e.watched:

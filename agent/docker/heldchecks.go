@@ -9,6 +9,10 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker/internal/healthcheck"
 )
 
+// During a hold, a node makes new connections to a service wait while the service's only replica is being replaced. The
+// health checks of that service's clients may then fail. This file discounts such failures, so that the clients are not
+// restarted.
+
 const (
 	// heldCheckTime is after how long a failed check counts as hung. Few programs have a shorter connect timeout.
 	heldCheckTime = time.Second

@@ -11,7 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
-// maxInitTime tells an init service from a worker that exits with 0 in order to be restarted, as after an hour.
+// maxInitTime distinguishes an init service, which does some setup and exits, from a long-running worker that
+// periodically exits with 0 in order to be restarted.
 const maxInitTime = 10 * time.Minute
 
 // containerRun is what one uninterrupted event stream has told about a container since its start. Only events show that

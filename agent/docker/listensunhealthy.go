@@ -14,8 +14,8 @@ import (
 const unhealthyListenerPoll = time.Second
 
 // watchUnhealthyListener calls ListensUnhealthy once the container has listened for [members.HealthWait] between start
-// and stop. The leader then knows that a store member is not slow, but may be waiting for its peers. Both results may
-// be called repeatedly.
+// and stop. The leader then knows that a member of a replicated store, such as etcd, is not slow, but may be waiting
+// for its peers. Both returned functions may be called repeatedly.
 func (c *Controller) watchUnhealthyListener(ctx context.Context) (start, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup

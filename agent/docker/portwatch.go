@@ -13,8 +13,8 @@ import (
 // lateRecheckInterval is the time between two probes of a running container that has not met its baseline.
 const lateRecheckInterval = 10 * time.Second
 
-// watchPorts shows in the task's status that the running container has not opened a port, until it has. It checks again
-// when the domains change. The caller calls the result to end that.
+// watchPorts reports a closed port of the running container in the task's status, until the port opens. It checks again
+// when the domains change. The returned function stops the watch.
 func (c *Controller) watchPorts(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -87,7 +87,7 @@ func (c *Controller) exposesWithoutListening() bool {
 	return c.rt.Listeners != nil && len(c.allExposedPorts()) > 0 && len(c.newProbe().tcp()) == 0
 }
 
-// reportFirstListener takes back that mark.
+// reportFirstListener clears the mark of noteIfNotListening once the container listens on a TCP port.
 func (c *Controller) reportFirstListener(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lenientTimeout)
 	defer cancel()

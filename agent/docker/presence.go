@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// pingEvery is the pause between two pings of an engine that responds, lookEvery of one that is gone.
+	// pingEvery is the interval between pings while the engine is up, and lookEvery the interval while it is down.
 	pingEvery, lookEvery = 2 * time.Second, 500 * time.Millisecond
 	// hangLimit is how long an engine may take to respond to a ping. An overloaded machine needs seconds.
 	hangLimit = 15 * time.Second
 )
 
-// Presence knows whether the engine is there. An engine is gone while it is stopping, stopped or starting, and while
-// it hangs. A nil Presence says that the engine is always there.
+// Presence tracks whether Docker Engine is available. The engine is "gone" while it is stopping, stopped, starting or
+// hung. A nil Presence always reports the engine as available.
 type Presence struct {
 	engine  Engine
 	ping    func(context.Context) error

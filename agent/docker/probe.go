@@ -20,10 +20,13 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 )
 
+// Readiness probes compare a container with its service's baseline, which readiness.go defines. A probe's target is a
+// port on which the container must listen, or a domain for which it must also respond to an HTTP request.
+
 // runningProbeTimeout limits a request to a container that has started up.
 const runningProbeTimeout = 5 * time.Second
 
-// Probe returns the list with what the running container does at each target.
+// Probe returns a copy of list with the result for each target: whether the container listens, and the HTTP status.
 func (c *Controller) Probe(ctx context.Context, list []protocol.Expectation) []protocol.Expectation {
 	list = slices.Clone(list)
 	p := c.newProbe()
@@ -45,7 +48,7 @@ func (c *Controller) Probe(ctx context.Context, list []protocol.Expectation) []p
 	return list
 }
 
-// Responses is [Controller.Probe] as nodes before 0.7 can repeat it: without redirects and gRPC.
+// Responses is [Controller.Probe] limited to what nodes before 0.7 support: no redirects and no gRPC.
 func (c *Controller) Responses(ctx context.Context, targets []protocol.Target) (responses []protocol.Response) {
 	ctx, cancel := context.WithTimeout(ctx, runningProbeTimeout) // their leaders wait no longer
 	defer cancel()
@@ -80,12 +83,12 @@ func (c *Controller) Exposed(runs bool) (list []protocol.Expectation) {
 // shortfall is the first way in which a container misses its baseline. Its text is "" if there is none.
 type shortfall struct {
 	text string
-	// listens is set if the container has all ports. status is then that of the domain.
+	// listens is set if all expected ports are open. status is then the domain's HTTP status.
 	listens bool
 	status  int
 }
 
-// isError reports whether the shortfall is not that of a usual slow start.
+// isError reports whether the container listens but responds with an error that a slow start does not explain.
 func (s shortfall) isError() bool {
 	return s.text != "" && s.listens && !outcome.MayBeStarting(s.status)
 }
@@ -136,7 +139,7 @@ func (c *Controller) listensOnAny(expected []protocol.Expectation) bool {
 	return slices.ContainsFunc(expected, func(e protocol.Expectation) bool { return p.whyClosed(e.Target) == "" })
 }
 
-// probe is one look at a running container.
+// probe is a single check of a running container's ports and domains.
 type probe struct {
 	tcp, udp  func() map[uint16]int
 	misbound  func() map[uint16]string
@@ -186,7 +189,7 @@ func (p probe) whyClosed(target protocol.Target) string {
 	return "nothing listens on port " + name + " at 0.0.0.0"
 }
 
-// get returns the status of a domain.
+// get sends the container an HTTP request for a domain, and returns the status code.
 func (p probe) get(ctx context.Context, e protocol.Expectation, limit time.Duration) int {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

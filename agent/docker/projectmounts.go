@@ -17,7 +17,7 @@ import (
 
 // ProjectMounts prepares the mounts that "stack deploy" makes of a project's files and directories.
 type ProjectMounts interface {
-	// Provide changes the sources of mounts to what the engine must mount. It calls adapt for all that it creates.
+	// Provide rewrites the mounts' sources to what the engine must mount. It calls adapt for each file that it creates.
 	Provide(ctx context.Context, taskID string, mounts []mount.Mount, adapt func(string, fs.FileInfo) error) error
 }
 
@@ -35,13 +35,14 @@ func (c *Controller) provideProjectMounts(ctx context.Context, want *Container) 
 	return c.rt.Project.Provide(ctx, c.task.ID, want.Host.Mounts, adapt)
 }
 
-// ProjectEdits brings the edits of a project's directories to the volumes that were made of them.
+// ProjectEdits applies edits, which are changes to a project's directories between deployments, to the volumes that
+// were filled from those directories.
 type ProjectEdits interface {
 	BringEdits(ctx context.Context, mounts []mount.Mount, adapt func(string, fs.FileInfo) error) error
 }
 
-// BringEdits gives a task's volumes the version of the project's directories that its spec names. If that fails, the
-// task runs with what they have, and the deployment warns.
+// BringEdits updates a task's volumes to the version of the project's directories that its spec names. If that fails,
+// the task runs with the volumes' existing files, and the deployment warns.
 func BringEdits(ctx context.Context, rt *Runtime, t *cluster.Task) {
 	if c := t.Spec.ContainerSpec; rt.Edits == nil || c == nil || !slices.ContainsFunc(c.Mounts, cluster.IsProjectMount) {
 		return
@@ -56,7 +57,8 @@ func BringEdits(ctx context.Context, rt *Runtime, t *cluster.Task) {
 	}
 }
 
-// fileAdapter returns a function that gives a file the owner and the label that the engine's containers need.
+// fileAdapter returns a function that makes a file accessible to containers: it sets the SELinux label and shifts the
+// owner for userns-remap, if the engine uses these features.
 func fileAdapter(ctx context.Context, rt *Runtime) (func(string, fs.FileInfo) error, error) {
 	info, err := rt.info.get(ctx, rt.Engine, rt.Watcher.Epoch())
 	if err != nil {

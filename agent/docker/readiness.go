@@ -22,6 +22,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
+// A service's baseline records on which ports its last good version listened, and with which HTTP status its domains
+// responded. The leader sends the baseline as a list of expectations. In a rolling update, a new container is ready
+// only once it meets them. Outside an update the wait is lenient: after a timeout, the container counts as running
+// anyway. A shortfall is the first expectation that a container misses.
+
 const (
 	// maxReadyPause is the longest pause between two checks of a container that is not ready.
 	maxReadyPause = time.Second
@@ -34,8 +39,8 @@ const (
 	lenientErrorTimeout = 10 * time.Second
 )
 
-// Readiness has what the leader has said about when a task counts as working; see internal/rollout/readiness. It is
-// safe for concurrent use. Without a word of the leader, nothing is checked.
+// Readiness holds the leader's criteria for when a task is ready; see internal/rollout/readiness. It is safe for
+// concurrent use. If the leader has sent no criteria, nothing is checked.
 type Readiness struct {
 	mu      sync.Mutex
 	now     protocol.Readiness
@@ -46,7 +51,7 @@ type Readiness struct {
 	domainsChanged wakeup.Signal
 }
 
-// Set takes a message of the leader.
+// Set applies the criteria that the leader has sent.
 func (r *Readiness) Set(next protocol.Readiness) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -71,7 +76,7 @@ func (r *Readiness) Get() (now protocol.Readiness, known bool) {
 	return r.now, r.known
 }
 
-// awaitLeader waits until the leader has found out what the old replicas do. They keep running that long.
+// awaitLeader waits until the leader has probed the old replicas for the baseline. They keep running meanwhile.
 func (r *Readiness) awaitLeader(ctx context.Context) error {
 	for {
 		if now, _ := r.Get(); !now.Pending {
@@ -113,7 +118,7 @@ func (r *Readiness) Cause() cluster.Cause {
 	return r.cause
 }
 
-// Missed returns for each target what the container had to do there, if it never became ready. Leaders of 0.5 ask.
+// Missed returns the expected response for each target, if the container never became ready. It serves 0.5 leaders.
 func (r *Readiness) Missed(targets []protocol.Target) []protocol.Response {
 	expected, _ := r.expected()
 	responses := make([]protocol.Response, len(targets))
@@ -225,7 +230,7 @@ func (c *Controller) awaitReadiness(ctx context.Context, sub *Subscription, have
 		if over, err := c.reportShortfall(&w, expected, timeout); over {
 			return err
 		}
-		// Looks at the ports are cheap. Requests are in the program's log, and each may leave a traceback there.
+		// Port checks are cheap, but HTTP requests appear in the program's log, and each may leave a traceback there.
 		if pauses.Max = min(maxCheckPause+time.Since(w.began)/20, maxReadyPause); lack.listens {
 			pauses.Min, pauses.Max = maxCheckPause, maxReadyPause
 		}

@@ -16,6 +16,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
+// Published ports and domains deliver traffic to a container's ingress address, but some programs listen only on the
+// address of their host name. A redirect is a set of NAT rules in the container's network namespace that translates the
+// first address to the second; see [nft.Redirect].
+
 // A container with its own firewall may flush all rules, most likely when it starts. The pause between two checks grows
 // from minRedirectPause to maxRedirectPause.
 const (

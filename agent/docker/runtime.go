@@ -39,8 +39,8 @@ type Runtime struct {
 	Hosts *Files
 	// ServiceNames returns the names and aliases of the services on a network. It may be nil.
 	ServiceNames func(networkID string) []string
-	// Held reports whether the node held connections to another service between two times, and whether that service is
-	// on a network of the task. It may be nil.
+	// Held reports whether the node delayed connections to another service between two times (see heldchecks.go), and
+	// whether that service shares a network with the task. It may be nil.
 	Held func(t *cluster.Task, from, to time.Time) (anywhere, onNetwork bool)
 	// Project is nil if tasks with a project's files are rejected.
 	Project ProjectMounts

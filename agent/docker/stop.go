@@ -16,8 +16,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
-// Shutdown stops the container with the grace period of its spec. It first waits until the container has accepted
-// all waiting connections. It does nothing if the container does not run or does not exist.
+// Shutdown performs a graceful shutdown of the container, with the grace period of its spec. It first waits until the
+// container has accepted all queued connections. It does nothing if the container does not run or does not exist.
 func (c *Controller) Shutdown(ctx context.Context) error {
 	c.waitForAccepts(ctx)
 	c.forgetClosed(ctx)

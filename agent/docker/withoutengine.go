@@ -38,7 +38,7 @@ type mainProcess struct {
 	mayRun     bool      // the container was or may have been started
 	stopSignal string    // as the engine has it; it may come from the image
 	exited     time.Time // when the process was first missed
-	// unconfirmed is set if the task has ended without the engine's word that the container has.
+	// unconfirmed is set if the task has ended, but the engine has not confirmed that the container has exited.
 	unconfirmed bool
 }
 

@@ -1,6 +1,6 @@
-// Package health serves /healthz and /readyz: a list of named checks, with status 503 if one of them fails. These
-// are for monitoring systems. The checks for people, with hints, are in the packages node/doctor and
-// node/internal/checkup.
+// Package health serves the node health endpoints /healthz and /readyz: a list of named checks, with status 503 if one
+// of them fails. These are for monitoring systems. The checks for people, with hints, are in the packages node/doctor
+// and node/internal/checkup.
 package health
 
 import (

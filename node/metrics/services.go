@@ -79,7 +79,7 @@ var serviceSeries = []series{
 	},
 }
 
-// eachService reads a series of every job, or of every other service.
+// eachService returns a reader that calls read for every job or, if job is false, for every service that is no job.
 func eachService(job bool, read func(*Leader, *cluster.Service, emit)) func(*View, emit) {
 	return leader(func(l *Leader, emit emit) {
 		for s := range l.Snapshot.Services() {

@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
-// nameTable returns the names on the overlay networks that this node takes part in, for the node's containers.
+// nameTable returns the DNS records for service discovery on this node's overlay networks.
 func nameTable(node *cluster.Node, networks []*cluster.Network, services []protocol.MeshService,
 	clients map[netip.Addr]names.Client,
 ) names.Table {
@@ -61,9 +61,9 @@ func nameTable(node *cluster.Node, networks []*cluster.Network, services []proto
 	return t
 }
 
-// holdMovingServices returns next, but with the old entry of each service that is changing its networks. The name of
-// such a service leads to the network with the most replicas, so the kernel must know a new replica first. held reports
-// whether there is such a service.
+// holdMovingServices returns next, but with the old entry of each service that is changing its networks. The DNS name
+// of such a service resolves on the network with the most replicas, so the kernel needs the routes to a new replica
+// before DNS changes. held reports whether any old entry was kept.
 func holdMovingServices(old, next []protocol.MeshService) (services []protocol.MeshService, held bool) {
 	services, before := next, protocol.Mesh{Services: old}
 	for i, s := range next {
@@ -81,8 +81,8 @@ func holdMovingServices(old, next []protocol.MeshService) (services []protocol.M
 	return services, held
 }
 
-// encryptedFirst returns the clients with their encrypted networks before their others. A name that exists on both
-// kinds then leads through encryption.
+// encryptedFirst returns the clients with their encrypted networks sorted first. A DNS name that exists on both an
+// encrypted and an unencrypted network then resolves to its address on the encrypted network.
 func encryptedFirst(clients map[netip.Addr]names.Client, networks []*cluster.Network) map[netip.Addr]names.Client {
 	rank := map[string]int{}
 	for _, n := range networks {

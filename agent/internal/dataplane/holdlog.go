@@ -17,7 +17,7 @@ const (
 	firstSYNGap, lastSYNGap = time.Second, 64 * time.Second
 )
 
-// holdLog has the recent periods in which this node held connections.
+// holdLog records recent holds: periods in which this node made new connections to a service wait (see holds.go).
 type holdLog []holdPeriod
 
 type holdPeriod struct {
@@ -46,8 +46,8 @@ func (l *holdLog) record(services []protocol.MeshService, held []string, now tim
 	}
 }
 
-// overlaps reports whether a client may have been waiting between from and to. It waits until its next SYN, which can
-// take as long again as the hold.
+// overlaps reports whether a client may have been waiting between from and to. After a hold, a client still waits until
+// it retransmits its SYN, which can double the delay.
 func (p holdPeriod) overlaps(from, to time.Time) bool {
 	if to.Before(p.start) {
 		return false

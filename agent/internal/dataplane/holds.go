@@ -7,6 +7,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
+// A handover is the planned replacement or move of a service's only replica. Meanwhile the leader requests a hold:
+// nodes make new TCP connections to the service wait, instead of refusing them.
+
 // holds limits how long new connections wait for a service, see [protocol.MeshService.Hold]. The node uses its own
 // clock, so that a hold also ends without a leader.
 type holds struct {

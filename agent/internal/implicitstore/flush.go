@@ -11,7 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
 )
 
-// flush makes a mount's content survive a power loss. A shipped file that was cut short would count as a task's change.
+// flush syncs a mount's content to disk. Otherwise a power loss could truncate a file from the image or the project,
+// which would then count as changed by a task.
 func flush(source string) error {
 	f, err := os.Open(source)
 	if err != nil {

@@ -7,6 +7,10 @@ import (
 	"slices"
 )
 
+// Each task of a replica has its own version of a mount's data. Before a new task starts, it takes over the data of an
+// earlier version. In a start-first update the old task still runs, so the new task gets a copy, and the old task's
+// version remains the original.
+
 // ErrInUse matches errors that mean that a replica's data is not free yet. Repeat the call.
 var ErrInUse = errors.New("waiting for the previous task to release the data")
 
@@ -115,8 +119,8 @@ func original(versions []record, states map[string]State) (record, bool) {
 	return record{}, false
 }
 
-// Adopt records a mount of a container that was started without [Store.TakeOver], as by an earlier release. One that
-// has stopped counts only if there is no other version: it may have handed its data over already.
+// Adopt records a mount of a container that was started without [Store.TakeOver], as by an older miniswarm. A stopped
+// container is ignored if another version of the data exists, because a later task may already have inherited its data.
 func (s *Store) Adopt(m Mount, running bool) error {
 	versions, recorded := s.versions(m)
 	mayHaveHandedOver := len(versions) > 0 && !running

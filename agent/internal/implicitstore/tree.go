@@ -16,7 +16,10 @@ import (
 	"time"
 )
 
-// stamp is what shows whether a task has changed a file.
+// A file is "shipped" if it came from the image or the uploaded project, and "written" if a task has created or changed
+// it. The store tells them apart by recording a stamp of each file before the container starts.
+
+// stamp is the file metadata that is compared to detect a task's changes.
 type stamp struct {
 	Access         access
 	Size, Modified int64

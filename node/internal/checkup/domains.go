@@ -16,8 +16,8 @@ import (
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
-// Domains finds the names that have no valid certificate, or will soon have none. It says nothing about a cluster
-// without domains.
+// Domains finds the domains whose TLS certificate is missing, invalid or about to expire. It reports nothing for a
+// cluster without domains.
 func Domains(snap *cluster.Snapshot, now time.Time) (found []doctor.Finding) {
 	const check = "domains"
 	valid := 0
@@ -81,12 +81,13 @@ func WrongPorts(name string, texts []string) (found []doctor.Finding) {
 const (
 	// failingSpan is the shortest period whose requests are evaluated together.
 	failingSpan = 30 * time.Second
-	// fewErrors are no state yet. Counts that are made from rates are not whole.
+	// fewErrors is the error count that a domain must exceed to count as failing. It is fractional because the counts
+	// are computed from rates.
 	fewErrors = 2.5
 )
 
-// FailingDomains finds the services whose domains fail most requests. unknown has the subjects of those with too few
-// requests to tell: that nobody asks does not mean that a site works again.
+// FailingDomains finds the services whose domains fail most requests. unknown has the problem subjects of the services
+// with too few requests to tell, because a lack of traffic does not mean that a site works again.
 func FailingDomains(
 	h *usage.History, snap *cluster.Snapshot, now time.Time,
 ) (found []doctor.Finding, unknown []string) {

@@ -10,7 +10,7 @@ import (
 // maxServices is how many services are named for each kind of finding.
 const maxServices = 20
 
-// Shortened returns findings of which only the first ones about services are left.
+// Shortened truncates the findings about services to maxServices, and keeps all other findings.
 func Shortened(all []doctor.Finding) []doctor.Finding {
 	var services, others []doctor.Finding
 	for _, f := range all {

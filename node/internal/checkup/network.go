@@ -195,7 +195,7 @@ func pingWithRetries(ctx context.Context, addrs []netip.Addr) (map[netip.Addr]bo
 	return responded, nil
 }
 
-// allRespond says that all other nodes respond, and how many of them on each way that is in use.
+// allRespond returns the message that all other nodes are reachable, with counts for direct, VXLAN and WireGuard paths.
 func allRespond(total, direct, vxlan, tunneled int) string {
 	names := []string{"without a tunnel", "through a VXLAN tunnel", "through a WireGuard tunnel"}
 	var ways []string
@@ -250,7 +250,8 @@ func firewalls(blocked []ingress.Blocked, err error) (out []doctor.Finding) {
 	return out
 }
 
-// Balancing finds services that ask for balancing by source and do not get it, as after an older node has joined.
+// Balancing finds services that ask for sticky sessions (balancing by source) and do not get them, as after an older
+// node has joined.
 func Balancing(snap *cluster.Snapshot) (found []doctor.Finding) {
 	for s := range snap.Services() {
 		for _, warning := range specs.BalanceWarnings(snap, s.Spec) {

@@ -102,7 +102,8 @@ func RootExpiry(bundle []byte) (first time.Time) {
 // setClocks is the hint for clocks that differ.
 const setClocks = "Synchronize the clocks of both machines with NTP (chrony or systemd-timesyncd)."
 
-// Clock checks how far a machine's clock is ahead of the leader's. whose names the machine: "this machine's".
+// Clock checks for clock skew: how far a machine's clock is ahead of the leader's. whose names the machine in the
+// message, as in "this machine's".
 func Clock(whose string, ahead time.Duration) doctor.Finding {
 	const check = "clock"
 	direction := "ahead of"
@@ -119,8 +120,8 @@ func Clock(whose string, ahead time.Duration) doctor.Finding {
 	return doctor.Good(check, "within %s of the leader's", clockWarning)
 }
 
-// ClockOffset returns how far this machine's clock is certainly ahead of one that showed theirs at some time between
-// sent and received. A slow response is thus not mistaken for a wrong clock.
+// ClockOffset returns the smallest offset of this machine's clock from a remote clock that showed the time theirs
+// between sent and received. A slow response is thus not mistaken for a wrong clock.
 func ClockOffset(sent, received, theirs time.Time) time.Duration {
 	return max(sent.Sub(theirs), min(received.Sub(theirs), 0))
 }

@@ -96,7 +96,7 @@ func someOf(entries []volumelist.Entry, text func(volumelist.Entry) string) stri
 	return strings.Join(parts, ", ")
 }
 
-// repeatedNames has a finding for each name with current data on several nodes, unless that is plainly intended.
+// repeatedNames reports each volume name that has current data on several nodes, unless that is plainly intended.
 func repeatedNames(snap *cluster.Snapshot, l *volumelist.List) (found []doctor.Finding) {
 	byName := map[string][]volumelist.Entry{}
 	for _, e := range l.Volumes {

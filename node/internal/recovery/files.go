@@ -12,9 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
-// A recovery replaces several files of the state directory at once. It writes the new ones to newDir and then renames
-// newDir to readyDir. From that moment on they count: a crash before leaves everything as it was, and after a later
-// crash [Finish] moves the remaining files into place.
+// A recovery replaces several files of the state directory atomically. It writes the new files to newDir, and commits
+// them by renaming newDir to readyDir. A crash before the commit leaves everything as it was. After a later crash,
+// [Finish] moves the remaining files into place.
 const (
 	readyDir = "recovery"
 	newDir   = readyDir + ".new"
@@ -31,7 +31,7 @@ func Names() []string {
 // files in certificates.
 var replacedNames = []string{statedir.RaftDir, statedir.DataKeysFile, "certificates", statedir.StateFile}
 
-// Unfinished reports whether a recovery was interrupted after its files began to count.
+// Unfinished reports whether a recovery was interrupted after it had committed its files.
 func Unfinished(stateDir string) bool { return statedir.Exists(filepath.Join(stateDir, readyDir)) }
 
 // Write puts the recovered cluster on disk, all of it or nothing. This machine's manager must have ended.
@@ -114,7 +114,7 @@ func (m *Machine) writeFiles(p *Plan, dir string) error {
 	return p.state.Save(dir)
 }
 
-// commit makes the new files count.
+// commit renames newDir to readyDir, which makes the recovery take effect.
 func commit(stateDir string) error {
 	from, to := filepath.Join(stateDir, newDir), filepath.Join(stateDir, readyDir)
 	if err := statedir.SyncParent(filepath.Join(from, "any")); err != nil {
@@ -126,8 +126,8 @@ func commit(stateDir string) error {
 	return statedir.SyncParent(to)
 }
 
-// Finish completes a recovery that was interrupted after its files began to count, and removes the files of one that
-// was interrupted before. A daemon calls it before it reads its state.
+// Finish completes a recovery that was interrupted after its commit, and removes the files of an uncommitted recovery.
+// A daemon calls it before it reads its state.
 func Finish(stateDir string) error {
 	if err := os.RemoveAll(filepath.Join(stateDir, newDir)); err != nil {
 		return fmt.Errorf("cannot remove the files of an unfinished recovery: %w", err)

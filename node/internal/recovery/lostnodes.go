@@ -21,13 +21,14 @@ import (
 
 // After the loss of all machines, the nodes are removed, and their data counts as moved to this machine. So replicas
 // follow their volumes as after a move, and wait for those that are not restored as after the removal of a node.
+// A "place" is a volume's location: its name and the id of its node.
 
 // volumeLevel is the feature level that records of volumes need.
 const volumeLevel cluster.FeatureLevel = 2
 
-// oneOfEachName chooses among the volumes that several nodes had under one name: a machine can have only one. Those
-// that replicas use win. They come from one node if possible, so that volumes which belong together stay together, and
-// one new node for each other old one is enough. That is the node of a first replica, or else that with the most data.
+// oneOfEachName chooses which volume to restore when several nodes had volumes of the same name. It prefers a volume
+// that a replica uses, then the node with the lowest replica slot, then the node with the most data. The chosen volumes
+// thus come from one node if possible, so that volumes which belong together stay together.
 func oneOfEachName(snap *cluster.Snapshot, volumes []archive.Volume) []archive.Volume {
 	count, sizes := map[string]int{}, map[string]int64{}
 	for _, v := range volumes {
@@ -104,8 +105,8 @@ func unassigned(t *cluster.Task, now time.Time) *cluster.Task {
 	return &next
 }
 
-// arrivals returns the places whose users go on on this machine: those that are restored, and those without data to
-// wait for. Those that are unrestored have false.
+// arrivals maps an old volume location to true if its tasks can continue on this machine: the volume is restored, is a
+// cache, or was never created. The locations that [fullBackup.unrestored] returns map to false.
 func (w *fullBackup) arrivals(snap *cluster.Snapshot) map[volumeplace.Place]bool {
 	places := map[volumeplace.Place]bool{}
 	for _, p := range w.unrestored(snap) {
@@ -145,8 +146,8 @@ func (w *fullBackup) unrestored(snap *cluster.Snapshot) (places []volumeplace.Pl
 	})
 }
 
-// moveVolumes records that the data of the places is on the node now, or, for false, that it is not restored. Transfers
-// and standby copies have gone with the machines. The host names keep a volume outdated if its old machine joins again.
+// moveVolumes records each location in places as moved to node (true) or as not restored (false). Transfers and standby
+// copies were lost with the machines. The recorded host names keep a volume outdated if its old machine joins again.
 func moveVolumes(snap *cluster.Snapshot, places map[volumeplace.Place]bool, node string, now time.Time) (
 	changes []cluster.Change, warnings []string,
 ) {

@@ -1,5 +1,5 @@
-// Package recovery implements recovery from a loss of quorum, and disaster recovery from a backup. It turns the data of
-// a cluster that has lost its managers into a cluster whose only manager is this machine.
+// Package recovery implements recovery from a lost quorum, and disaster recovery from a backup. It turns the data of a
+// cluster that has lost its managers into a cluster whose only manager is this machine.
 //
 // [Machine.Plan] reads the source and works out the new cluster in memory. [Machine.Write] puts it on disk. A crash
 // at any moment leaves the former state or the recovered one: see [Finish]. Package node stops the running manager
@@ -323,8 +323,8 @@ func (m *Machine) chooseAddresses(req backup.RecoverRequest, former *statedir.St
 	return state, err
 }
 
-// checkTrial refuses a trial that the real cluster would notice. A trial has a greater epoch than the real cluster, so
-// nodes that find it would follow it.
+// checkTrial makes testing a restore ('recover --trial') safe: it refuses a trial that the real cluster would notice. A
+// trial has a greater epoch (recovery number) than the real cluster, so nodes that find it would switch to it.
 func (m *Machine) checkTrial(p *Plan, own *remains) error {
 	r := &p.Report
 	switch {
@@ -340,7 +340,7 @@ func (m *Machine) checkTrial(p *Plan, own *remains) error {
 	return nil
 }
 
-// imageWarnings says how many of the cluster's images this machine lacks, and what it has of others.
+// imageWarnings warns of stored images that this machine lacks, and of image files that the cluster has no record of.
 func imageWarnings(snap *cluster.Snapshot, stateDir string, full *fullBackup) (warnings []string) {
 	var arriving map[string]bool
 	if full != nil {

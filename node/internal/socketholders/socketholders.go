@@ -42,8 +42,8 @@ func (h Holders) list(ctx context.Context) ([]container.InspectResponse, error) 
 	return h.Socket.Holders(ctx, engine)
 }
 
-// Renew gives the present socket to all that have an old one, or could not start without one. It waits for the engine
-// until ctx ends.
+// Renew mounts the current socket in the containers that have a stale socket, and starts the containers that failed for
+// lack of the socket. It waits for the engine until ctx ends.
 func (h Holders) Renew(ctx context.Context, log *slog.Logger) {
 	all, err := h.list(ctx)
 	for errors.Is(err, docker.ErrUnavailable) {

@@ -101,7 +101,7 @@ func (ns *Networks) lost(b ingress.BridgeNetwork) bool {
 	return ns.HasDevice != nil && b.Bridge != "" && !ns.HasDevice(b.Bridge)
 }
 
-// HasDevice reports whether this machine has a network device of that name. In doubt it has.
+// HasDevice reports whether this machine has a network device of that name. If it cannot tell, it returns true.
 func HasDevice(name string) bool {
 	const settings = "/proc/sys/net/ipv4/conf/" // unlike /sys, this follows the reader's network namespace
 	_, err := os.Stat(settings + name)

@@ -14,7 +14,7 @@ const jsonFile = "json-file"
 // logLimit is the limit that Docker's driver "local" has by default.
 var logLimit = map[string]string{"max-size": "20m", "max-file": "5"}
 
-// LimitLogs returns an engine whose new containers have logs of a limited size, unless the container or the engine's
+// LimitLogs returns an engine that turns on log rotation for new containers, unless the container or the engine's
 // settings choose a size or another driver. epoch numbers the engine's event streams; see docker.Watcher.Epoch.
 //
 // An engine does not tell its log options, except in a container that it has created. So the first container after
@@ -33,7 +33,7 @@ type logLimiter struct {
 	trials map[string]string
 }
 
-// trialResult is what an engine did with a container that chose no size.
+// trialResult records the engine's log defaults, as seen in a trial container that was created without a size limit.
 type trialResult struct {
 	epoch     uint64
 	unlimited bool

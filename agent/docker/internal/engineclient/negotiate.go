@@ -83,7 +83,7 @@ func acquire(ctx context.Context, slots chan struct{}) (release func(), err erro
 	}
 }
 
-// call is callNow for short requests. They wait for their turn, so f must not make another one.
+// call is callNow for short requests, whose concurrency is limited. f must not use call again, which could deadlock.
 func call[T any](ctx context.Context, a *Adapter, f func(*client.Client) (T, error)) (result T, err error) {
 	release, err := acquire(ctx, a.calls)
 	if err != nil {
