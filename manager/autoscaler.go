@@ -46,7 +46,7 @@ func (a *autoscaler) decision(serviceID string) (d autoscale.Decision, ok bool) 
 func (a *autoscaler) run(ctx context.Context, readUsage func(func(*usage.History))) error {
 	defer a.decisions.Store(nil)
 	var scaler autoscale.Scaler
-	// This node measures on the same beat. A decision on it would see that sample or not, by chance.
+	// This node samples its usage on the same tick. A decision on that tick would race with the sample.
 	for beat.Wait(ctx, autoscale.Interval) && retry.Sleep(ctx, beat.Base) {
 		snap, now := a.store.Snapshot(), time.Now()
 		if len(scaler.Services(snap)) == 0 {
@@ -65,7 +65,7 @@ func (a *autoscaler) run(ctx context.Context, readUsage func(func(*usage.History
 	return context.Cause(ctx)
 }
 
-// apply stores and records a step, and returns what came of it. A change that fails is decided again.
+// apply stores and records an autoscaling step, and returns the outcome. A change that fails is decided again.
 func (a *autoscaler) apply(ctx context.Context, svc *cluster.Service, step autoscale.Step) autoscale.Decision {
 	d, from := step.Decision, step.Input.Replicas
 	last, _ := a.decision(svc.ID)

@@ -11,6 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
+// This file enforces the error rate limit of rolling updates.
+
 // evaluateErrorRates compares the error rates of old and new replicas in the current updates. It returns a modified
 // copy of each service with a new result, for the caller to store. The request counts stay out of the Raft log.
 func evaluateErrorRates(

@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// A recording is a sequence of frames ([simulate.Frame]). The first is a full frame, with the cluster's whole state.
+// Each later frame has one pass of the orchestrator and the changes that followed it.
+
 // frameBuffer is how many frames a subscriber may lag behind before it is dropped. The leader never waits for one.
 const frameBuffer = 4096
 

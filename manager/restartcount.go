@@ -36,7 +36,7 @@ func (c *restartCount) observe(batch []cluster.Event) {
 	}
 }
 
-// Restarts returns how many replicas have ended by themselves during this manager's terms, by the id of their service.
+// Restarts returns how many replicas have exited on their own during this manager's terms, by service id.
 func (m *Manager) Restarts() map[string]uint64 {
 	m.restarts.mu.Lock()
 	defer m.restarts.mu.Unlock()

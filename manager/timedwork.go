@@ -12,10 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
-// runTimedWork makes the changes that a user could make by hand at the right time: it starts the runs of jobs with a
-// schedule, and automatic rebalances. They are not part of the orchestrator's pass, so that a dry run comes to an end.
-// It also removes the one-off tasks and the versions of secrets and configs that nothing needs, and evaluates the error
-// rates of updates.
+// runTimedWork makes the changes that a user could make by hand at the right time: it starts the runs of cron jobs, and
+// automatic rebalancing. They are not part of the orchestrator's pass, so that a dry run terminates. It also removes
+// unneeded one-off tasks and versions of secrets and configs, and evaluates the error rates of updates.
 func (m *Manager) runTimedWork(ctx context.Context) error {
 	const todo = "the leader tries again if it is still due; if this repeats, run 'miniswarm doctor'"
 	worthWarning := func(err error) bool { return ctx.Err() == nil && !cluster.Retryable(err) }

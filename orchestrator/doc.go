@@ -81,7 +81,7 @@
 //   - An update does not stop old tasks while new ones have no node, image, ports or addresses.
 //   - An update tries the slots that have failed first, and stops no other replica until these have run for Monitor.
 //     So must the first new replica of a service that has no health check, port or domain.
-//   - With stop-first, a task waits without a time limit for one of another version to stop (stopwait.go).
+//   - With stop-first, a task waits without a time limit for a task of another spec version to stop (stopwait.go).
 //   - The members of a replicated store are updated one at a time, and first placed apart (members.go).
 //   - While an update is paused, no further slot gets its spec (pausedupdate.go).
 //   - A task that completes is no failure of an update if its restart policy leaves it at that.

@@ -31,7 +31,7 @@ func servesTraffic(t *cluster.Task) bool {
 	return t.Endpoint != nil && len(t.Endpoint.Spec.Ports) > 0
 }
 
-// Ended has the last task of each replica that is not restarted.
+// Ended has the last task of each replica that has exited and is not restarted.
 type Ended struct {
 	// Done are the tasks that have done their work, see [Done].
 	Done []*cluster.Task

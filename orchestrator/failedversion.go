@@ -36,8 +36,8 @@ func lasted(t, before *cluster.Task, monitor time.Duration) bool {
 	return statusTime(t).Sub(start) > monitor+startAllowance
 }
 
-// endedServing reports whether a task that is done has taken the place of a running one, in a slot that has never
-// completed with another spec. Then it is a server that has quit.
+// endedServing reports whether t, which has exited with 0, is a server that has quit instead of a one-time command: it
+// replaced a running task, and no task of another spec version has completed in its slot.
 func endedServing(tx *draft, sl *slot, t *cluster.Task) bool {
 	old := tx.task(t.Replaces)
 	if old == nil || old.SpecVersion == t.SpecVersion {

@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// A failed update's failure action is a pause or an automatic rollback to the previous spec. A migration that is still
+// running postpones the rollback. updatefailure.go decides when failed tasks fail an update.
+
 // FailUpdate returns a service whose last update is paused or rolled back, as its settings say. It is for failures that
 // tasks do not show, or show only after the update has completed. why continues the words "update paused".
 func FailUpdate(snap *cluster.Snapshot, s *cluster.Service, why string) *cluster.Service {

@@ -11,6 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator/internal/alloc"
 )
 
+// This file implements the update order, start-first or stop-first: when an old task stops for its replacement.
+
 // handover names the two wanted tasks of a slot while one replaces the other. With start-first, the old task stops when
 // the next one runs. With stop-first, it stops when the next one is READY: that task has a node, its image and a
 // container, so no replica stops for one that cannot be created.

@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
-// trimHistory removes the oldest finished tasks of a slot beyond the history limit (swarm-semantics.md, 2.5). The
+// trimHistory removes the oldest finished tasks of a slot beyond the task history limit (swarm-semantics.md, 2.5). The
 // newest task always stays, because it explains the state of the slot.
 func trimHistory(tx *draft, sl *slot, limit int) {
 	if len(sl.tasks) == 0 || limit < 0 {

@@ -14,8 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// A replica prefers the node that has its implicit data, such as anonymous volumes (see package implicitdata), but does
-// not depend on it.
+// A replica's implicit data is its anonymous volumes and writable uploaded files (package implicitdata). The replica
+// prefers the node that has this data, but can start without it elsewhere. The holder is the task that marks that node.
 
 // How long a replica waits for the node with its implicit data. It never waits for one that has failed or is drained.
 const (
@@ -41,8 +41,9 @@ func implicitDataHolder(tx *draft, s *service, tasks []*cluster.Task) (holder *c
 	return holder
 }
 
-// holdsBetter orders two tasks with data. On one node, the newer has inherited it. Two nodes have data only while the
-// replica has never become ready on the second, so the first counts as long as it is available.
+// holdsBetter reports whether the implicit data of t is preferred to the data of other. On the same node the newer task
+// wins, because it has inherited the data. Otherwise an available node wins, and then the older task: two nodes have
+// data only while the replica has never become ready on the second.
 func holdsBetter(tx *draft, t, other *cluster.Task) bool {
 	newer := tasktime.Compare(&t.Task, &other.Task) > 0
 	if t.NodeID == other.NodeID {
@@ -62,7 +63,7 @@ func implicitDataSource(tx *draft, s *service, t *cluster.Task) *cluster.Task {
 	return implicitDataHolder(tx, s, tx.tasksOf(s, t.Slot, nil))
 }
 
-// withImplicitData makes a destination that leaves a choice prefer the node with the task's implicit data.
+// withImplicitData adds a preference for the node with the task's implicit data to v, unless v leaves no choice.
 func (pc *placer) withImplicitData(s *service, t *cluster.Task, v volumeplace.Destination) volumeplace.Destination {
 	holder := implicitDataSource(pc.tx, s, t)
 	if v.Node != "" || v.Wait != "" {

@@ -10,9 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// Jobs are services whose tasks run until they complete (swarm-semantics.md, 4.5 and 4.6). Every change of the spec
-// starts another run, a JobIteration: tasks of earlier runs are removed, and each slot must complete once more. The
-// slots of jobs are reconciled like those of other services. This file has the differences only: when a slot has
+// Batch jobs are services whose tasks run until they complete (swarm-semantics.md, 4.5 and 4.6). Every change of the
+// spec starts another run, a JobIteration: tasks of earlier runs are removed, and each slot must complete once more.
+// The slots of jobs are reconciled like those of other services. This file has the differences only: when a slot has
 // completed, what is restarted, and how many slots of a replicated job run at the same time.
 
 // iteration returns the number of the job's current run, 0 for a service that is not a job.

@@ -8,8 +8,8 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator/internal/intset"
 )
 
-// The leader starts the runs of a job with a schedule by raising its JobIteration. The planner treats such a job like
-// any other, but it creates no task before the first run and keeps the tasks of earlier runs as history.
+// A cron job is a job with a schedule. The leader starts each run by raising its JobIteration. The planner treats it
+// like any other job, but creates no task before the first run and keeps the tasks of earlier runs as history.
 
 // scheduled reports whether the service is a job with a schedule.
 func (s *service) scheduled() bool {

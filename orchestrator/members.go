@@ -17,8 +17,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// The members of a replicated store are separate services, but their updates take turns, so that the store keeps its
-// majority. The turn follows from the stored tasks, so it needs no waiting command and survives a change of leader.
+// A replicated store is a group of services, its members, such as etcd1, etcd2 and etcd3 (package members). They are
+// updated by taking turns, so that the store keeps its quorum: a member has the turn when its update may advance. The
+// turn is derived from the stored tasks, so it needs no waiting CLI command and survives a change of leader.
 
 // memberIndex has the services that may be members, by stack.
 type memberIndex map[string]*stackMembers
@@ -82,7 +83,7 @@ func yieldsToMembers(tx *draft, s *service, pc *placer) bool {
 		return true // the turn follows from stored tasks, and this pass has restarted the member
 	}
 	if !store.Member(s.id).Serves && !recovers(tx, s) {
-		return false // the update may be its repair
+		return false // the member is down, and the update may fix it
 	}
 	began := cmp.Or(s.updateStarted, tx.now)
 	failed := store.Other(s.id, func(m members.Member) bool { return failedInSameRollout(tx, m, began) })
@@ -117,8 +118,8 @@ func observeStore(tx *draft, s *service) members.Store {
 	return store
 }
 
-// waitForTurn returns what the update of a member waits for, or nil. It is asked before the new task is created, and
-// again when that is prepared, because a pull may take long.
+// waitForTurn returns what the update of a member waits for, or nil. It is called before the new task is created, and
+// again before the old task stops, because the image pull in between may take long.
 func waitForTurn(tx *draft, s *service, store members.Store, began time.Time) *members.Wait {
 	switch {
 	case store.IsDown():
@@ -148,7 +149,8 @@ func goesFirst(tx *draft, m members.Member, s *service) bool {
 	return hasPriority && updateIsDue(tx, m)
 }
 
-// giveUpTurn pauses or rolls back the update of s because of another member. With mayContinue, a pause says how.
+// giveUpTurn pauses or rolls back the update of s because of another member. With mayContinue, the message of a paused
+// update says how to resume it.
 func giveUpTurn(tx *draft, s *service, other *members.Member, why string, mayContinue bool) {
 	status := swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: new(cmp.Or(s.updateStarted, tx.now))}
 	if s.rollingBack() {

@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// reconcileOneOff gives a one-off task its node, or stops it. Such a task has no slot, and nothing replaces it.
+// reconcileOneOff places or stops the task of a one-off command. Such a task has no slot, and nothing replaces it.
 func reconcileOneOff(tx *draft, pc *placer, t *cluster.Task) {
 	svc, n := tx.snap.Service(t.Owner()), tx.nodes[t.NodeID]
 	switch {

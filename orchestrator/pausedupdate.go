@@ -9,12 +9,12 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
-// The version of a paused update has failed. So no further slot gets it, whatever makes the slot need a new task.
-// The same holds while the first replica of a site has yet to show that it works, which may take minutes.
+// The new spec of a paused update has failed, so a slot that still has the old spec keeps it when it needs a new task.
+// The same applies while the first new replica of a service with ports or domains is starting, which may take minutes.
 
-// keepsSpecOf reports whether the replacement of old gets the spec of old. A rollback is there because that spec has
-// failed, so a task that crashes does not keep it then. The two specs must agree on the volume, because the present one
-// decides where the replica may run.
+// keepsSpecOf reports whether the replacement of old gets old's spec instead of the service's current spec. In a paused
+// rollback, old's spec is the one that failed, so it is not kept after a crash. Both specs must have the same local
+// volume, because the current spec decides where the replica may run.
 func keepsSpecOf(tx *draft, s *service, old *cluster.Task) bool {
 	if s.mode.job() || !s.diffOf(old).different {
 		return false
@@ -79,8 +79,8 @@ func modelForNewSlots(tx *draft, s *service) *cluster.Task {
 	return nil
 }
 
-// withdrawPaused stops the tasks that a paused update has begun beside an old one, if that needs a restart and they
-// do not run. They would take its place.
+// withdrawPaused stops a paused update's new tasks that do not run yet, if the slot's old task needs a restart.
+// Otherwise a task with the failed spec would take over the slot.
 func withdrawPaused(tx *draft, sl *slot) {
 	needsRestart := func(t *cluster.Task) bool {
 		if !t.Wanted() || !keepsSpecOf(tx, sl.service, t) {

@@ -11,8 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// Package volumeplace sends the members of a placement group to its data. This file places the groups that have none,
-// and makes running members follow their group.
+// A placement group is a set of services, its members, that must run on one node, for example to share a volume.
+// Package volumeplace sends them to the node with their data. This file places the groups that have no data, and makes
+// running members follow their group.
 
 func (s *service) inGroup() bool { return s.group.Name != "" }
 

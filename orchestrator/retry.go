@@ -158,7 +158,7 @@ func takesTasks(tx *draft, sl *slot) bool {
 
 // openRetries are the retries of a service that have not ended.
 type openRetries struct {
-	// down counts those of all in whose slot no earlier task serves.
+	// all counts the open retries, and down those in whose slot no earlier task still runs.
 	all, down int
 	// due has the slots that need a new task, in the order in which they get one.
 	due []int
@@ -167,7 +167,7 @@ type openRetries struct {
 }
 
 // firstTrialEnd returns when the first new replica will have run for the monitor period, or zero if the update does not
-// wait for that. A queue's worker shows only by running on that it works.
+// wait for that. For a service without checks, such as a queue worker, not exiting is the only sign that it works.
 func firstTrialEnd(tx *draft, s *service, config swarm.UpdateConfig) (end time.Time) {
 	if !needsFirstTrial(s, config) {
 		return noTime

@@ -9,9 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
-// Programs remember the addresses of their peers, so a task inherits the addresses of the task before it in its slot.
-// One rule keeps two containers from sharing an address: a task may start only when every other task with one of its
-// addresses is known to have stopped.
+// Programs cache their peers' addresses, so replica IP addresses are stable: a task inherits them from the previous
+// task in its slot. One rule keeps two containers from sharing an address: a task may start only when every other task
+// with one of its addresses is known to have stopped.
 //
 // A task that is held back gets the address earlier, because its container is created with it. If it must start
 // without that knowledge after all, release substitutes a task with new addresses.
@@ -37,7 +37,7 @@ func shareAddress(t, other *cluster.Task) bool {
 	})
 }
 
-// endedByLeader reports whether the task has ended without its node's word, so that its container may still run.
+// endedByLeader reports whether the leader, not the node, set the task's final state. Its container may still run.
 func endedByLeader(t *cluster.Task) bool {
 	return t.Status.State == swarm.TaskStateOrphaned || statuscode.CauseOf(t) == cluster.CauseEvicted
 }

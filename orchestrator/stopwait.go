@@ -9,6 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 )
 
+// A replacement waits for the graceful shutdown of the earlier tasks in its slot. This file decides for how long.
+
 // allowsOverlap reports whether the user lets two versions of a replica run at once. If updates may, so may the
 // rollback of one.
 func (s *service) allowsOverlap() bool {

@@ -18,6 +18,8 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator/internal/intset"
 )
 
+// This file implements rolling updates. A worker is one unit of an update's parallelism, not a node or a goroutine.
+
 // updateConfig returns the service's update settings, or its rollback settings during a rollback.
 func updateConfig(s *service) swarm.UpdateConfig {
 	c := s.obj.Spec.UpdateConfig

@@ -13,7 +13,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
-// dependencyPoll is how often a slot that waits for another service is checked. Changes of that one do not mark it.
+// This file decides whether crashes fail an update. A new task fails early if it exits before the monitor period is
+// over, or is not ready in time. An exit is excused if a dependency was still starting; the task's restart is then
+// judged instead, and is said to be on trial.
+
+// dependencyPoll is how often a slot that waits for another service is checked. That service's events do not wake it.
 const dependencyPoll = time.Second
 
 // failures counts the tasks of one slot that an update created and that failed early; last is the latest of them.
@@ -70,8 +74,8 @@ func earlyExit(tx *draft, sl *slot, t *cluster.Task) outcome.Exit {
 	return outcome.Crash
 }
 
-// usedToKeepRunning reports whether the previous version never exited, although it had the same restart delay. Then
-// that delay is no schedule.
+// usedToKeepRunning reports whether the previous version never exited, although it had the same restart delay. If so,
+// the service is not one that exits on purpose and uses the delay to run periodically.
 func usedToKeepRunning(tx *draft, sl *slot, t *cluster.Task) bool {
 	didRound := func(o *cluster.Task) bool { return hasCompleted(o) && sl.diffOf(o).different }
 	old := tx.task(t.Replaces)
@@ -84,8 +88,8 @@ func usedToKeepRunning(tx *draft, sl *slot, t *cluster.Task) bool {
 	return !slices.ContainsFunc(sl.tasks, didRound)
 }
 
-// onTrial returns the task that decides about one that an update created: that task, or its restart if a starting
-// dependency excuses its exit, and so on.
+// onTrial returns the task by which t, a task of an update, is judged: t itself or, after each excused exit, its
+// restart.
 func onTrial(tx *draft, sl *slot, t *cluster.Task) *cluster.Task {
 	if updateConfig(sl.service).FailureAction == swarm.UpdateFailureActionContinue {
 		return t

@@ -1,7 +1,7 @@
 // Package backup reads and writes the encrypted file with a cluster's backup, and has the request and response types
 // of backup and recovery. The content of the file is opaque here; package raftstore writes and reads it.
 //
-// # File format
+// # Backup format
 //
 //	miniswarm backup 1 \n
 //	header as JSON, space, CRC-32C of the header in hexadecimal \n

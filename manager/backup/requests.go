@@ -107,7 +107,7 @@ type Restored struct {
 	Waiting []string
 	// Resume has the services whose replicas wait only for Namesakes, and need a forced update after the imports.
 	Resume []string `json:",omitempty"`
-	// Domains are the names that must lead to this machine.
+	// Domains are the domains whose DNS records must point to this machine.
 	Domains []string
 }
 

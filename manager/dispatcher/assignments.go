@@ -109,8 +109,8 @@ func (a *sentAssignments) difference(
 	return msg
 }
 
-// withoutUnknownSocket takes the socket from a task that only discovers, if its node was downgraded after it got the
-// task. That node would mount the engine's.
+// withoutUnknownSocket removes the Docker socket mount from a task with miniswarm.socket=discover, if its node was
+// downgraded to a version without that setting. Such a node would mount the engine's unrestricted socket.
 func withoutUnknownSocket(t *cluster.Task, n *cluster.Node) *cluster.Task {
 	if !cluster.OnlyDiscovers(t.Spec.ContainerSpec) || n.FeatureLevel() >= cluster.FeatureDiscover.Level {
 		return t

@@ -23,6 +23,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 )
 
+// A service's baseline records how its working replicas respond on their ports and domains. The new replicas of an
+// update must match it to become ready (package readiness). An observation refreshes the baseline by asking a node to
+// probe a running replica.
+
 const (
 	// maxObservations is how many services are observed at a time in the background.
 	maxObservations = 16
@@ -43,8 +47,8 @@ type baselines struct {
 
 // observedService is what this leader has seen of a service.
 type observedService struct {
-	// observing is full during an observation, and guards refreshedFor: the spec whose update has had its observation.
-	// It is held across requests, so a wait for it must end with its context.
+	// observing is a lock that is held during an observation. It is a channel so that a wait for it can be canceled. It
+	// guards refreshedFor, the spec version of the update for which an observation has confirmed the baseline.
 	observing    chan struct{}
 	refreshedFor swarm.Version
 
@@ -52,7 +56,8 @@ type observedService struct {
 	baseline readiness.Baseline
 	digest   string
 	known    bool
-	// next belongs to this version, and to the replica's status of the time reported. It is zero if none is to come.
+	// next is when the next observation is due, or zero for never. It is reset when the service's spec version differs
+	// from version, or the time of the replica's status from reported.
 	version        swarm.Version
 	reported, next time.Time
 }
@@ -79,9 +84,10 @@ func (b *baselines) service(id string) *observedService {
 	return b.services[id]
 }
 
-// observe updates the baseline of a service, and returns what an update must match now. ok is false if no replica
-// could be asked. next is nil, or a task of an update. Its tasks are not compared again before their start once the
-// baseline is confirmed; a difference may be brief, as when the same release restarts the database.
+// observe updates the baseline of a service, and returns what an update must match now. ok is false if no replica could
+// be probed. next is a new task of an update, or nil for a background observation. Once an observation has confirmed
+// the baseline, the update's other unstarted tasks reuse it. A differing result is not reused: it may be transient, as
+// when the same release restarts the database.
 func (b *baselines) observe(ctx context.Context, serviceID string, next *cluster.Task) (_ readiness.Baseline, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, observationTimeout)
 	defer cancel()
@@ -165,8 +171,8 @@ func (b *baselines) takeDue(snap *cluster.Snapshot, svc *cluster.Service, now ti
 	return true
 }
 
-// unstored forgets removed services, and returns the changes that bring the store up to date. Nobody has asked for an
-// observation, so it does not raise the feature level.
+// unstored forgets removed services, and returns the changes that bring the stored baselines up to date. It returns
+// none if they would raise the feature level, which background work must not do.
 func (b *baselines) unstored(snap *cluster.Snapshot) (changes []cluster.Change) {
 	const maxChanges = 200
 	b.mu.Lock()
@@ -238,7 +244,7 @@ func (n replicaNodes) Exposed(t *cluster.Task) ([]protocol.Expectation, error) {
 	return askReplica[protocol.Expectation](n.ctx, n.d, t, http.MethodGet, protocol.PathReadiness, nil)
 }
 
-// askReplica returns what the node of a task says about it. Nodes of earlier releases do not tell.
+// askReplica sends a request about a task to its node. It fails if the node's version has no readiness checks.
 func askReplica[T any](
 	ctx context.Context, d *Dispatcher, t *cluster.Task, method, path string, body any,
 ) ([]T, error) {

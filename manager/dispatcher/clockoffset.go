@@ -14,7 +14,7 @@ const (
 	maxClockOffset = 2 * time.Second
 )
 
-// clockOffset measures how far a node's clock is ahead of this machine's clock.
+// clockOffset measures clock skew: how far a node's clock is ahead of this machine's clock.
 type clockOffset struct {
 	mu       sync.Mutex
 	samples  [clockSamples]time.Duration // guarded by mu; a ring

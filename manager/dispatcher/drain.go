@@ -14,8 +14,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 )
 
-// drain keeps a replica running that is to stop, until every node sends new connections elsewhere, and the requests of
-// proxies have ended.
+// This file implements connection draining for zero-downtime updates and other planned stops. A mesh is one numbered
+// version of the routing table, which each node acknowledges once it has applied it.
+
+// drain delays the stop of a replica until every node sends new connections elsewhere, and the reverse proxies have
+// finished their requests to it.
 type drain struct {
 	nodeID    string // the node that runs the replica
 	serviceID string

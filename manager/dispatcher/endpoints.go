@@ -11,7 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
-// The functions in this file read from services and tasks by which ports, addresses and names they are reached.
+// The functions in this file derive the ports, IP addresses and DNS names of services and tasks, which nodes need for
+// the routing mesh and for service discovery.
 
 // ingressPorts returns the ports that are published through the routing mesh.
 func ingressPorts(ports []swarm.PortConfig) []swarm.PortConfig {
@@ -92,9 +93,9 @@ func virtualIP(s *cluster.Service, networkID string) string {
 	return ""
 }
 
-// attachedContainer returns the entry of a container that a person attached to networks, or nil if it has none. Its
-// names resolve like those of a service with one replica and no virtual IP. No traffic is balanced to the
-// container, because it may end at any time and is not replaced.
+// attachedContainer returns the routing table entry of a standalone container, or nil if it has none. Its DNS names
+// resolve like those of a service with one replica and no virtual IP. No traffic is balanced to the container, because
+// it may exit at any time and is not replaced.
 func attachedContainer(t *cluster.Task) *protocol.MeshService {
 	if t == nil || !t.Attachment() || t.Status.State != swarm.TaskStateRunning || !t.Wanted() {
 		return nil
@@ -152,7 +153,7 @@ func addressOf(cidr string) string {
 // shortIDLength is the length of the container ids that engines use as host names.
 const shortIDLength = 12
 
-// taskNames returns the names of a task: its container's name and the short container id.
+// taskNames returns the DNS names of a task: its container's name and the short container id.
 func taskNames(t *cluster.Task) []string {
 	names := []string{t.FullName()}
 	if c := t.Status.ContainerStatus; c != nil && len(c.ContainerID) >= shortIDLength {

@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
 )
 
+// A replica's implicit data is its anonymous volumes and writable uploaded files, which its next task on the same node
+// inherits. The data becomes stale once the replica runs on another node. See package implicitdata.
+
 // maxPathsLength limits what a node can add to a stored task.
 const maxPathsLength = 1024
 
@@ -51,7 +54,8 @@ func hasStaleData(t *cluster.Task, snap *cluster.Snapshot) bool {
 	return hadData && implicitdata.Stale(t) && implicitdata.Kept(snap, snap.Service(t.ServiceID))
 }
 
-// storeImplicitData stores where tasks have implicit data. That precedes their states, on which the planner acts.
+// storeImplicitData stores the paths at which tasks report implicit data. They must be stored before the task states of
+// the same reports, on which the planner acts.
 func (s *session) storeImplicitData(ctx context.Context, batch []protocol.Status) error {
 	reported := make(map[string]string)
 	for _, r := range batch {

@@ -13,6 +13,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
 
+// This file implements failure detection. A node's silence is the time since its last message. A short silence makes
+// the node suspect, so that new connections avoid it. A longer one marks it Down, so that its tasks are replaced.
+// timing.go has both limits, and overload.go extends the wait in a mass silence, when many nodes are silent at once.
+
 // minCheckInterval is the shortest time between two checks. In a large cluster, one check covers many nodes.
 const minCheckInterval = 25 * time.Millisecond
 

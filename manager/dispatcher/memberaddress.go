@@ -8,6 +8,10 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
+// This file supplies the addresses that DNS for replicated stores needs. A store here is a group of services, its
+// members, such as etcd1, etcd2 and etcd3 (package members). Members identify each other by IP address, so for them a
+// member's name resolves to its replica's address instead of its virtual IP.
+
 // observeMembers marks the store members whose address in the table an event may change.
 func (m *meshTable) observeMembers(ev cluster.Event) {
 	for _, o := range [2]cluster.Object{ev.Old, ev.New} {
@@ -32,7 +36,7 @@ func (m *meshTable) markMembers() {
 	}
 }
 
-// readStores finds the stores again if a marked service may have changed them.
+// readStores recomputes the replicated stores if the spec of a possible member has changed.
 func (m *meshTable) readStores(snap *cluster.Snapshot) {
 	possible := func(s *cluster.Service) bool { return s != nil && members.Possible(&s.Spec) }
 	for id := range m.changedServices {

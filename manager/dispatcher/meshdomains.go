@@ -23,7 +23,7 @@ func domainsOf(s *cluster.Service) serviceDomains {
 	return serviceDomains{obj: s, list: domain.Of(&s.Spec), restricted: cluster.HasGuardedDomain(s.Spec.Labels)}
 }
 
-// addDomains completes the entry of the service.
+// addDomains adds the domains to the service's routing table entry.
 func (d *serviceDomains) addDomains(s *protocol.MeshService) {
 	if s.Domains, s.Guarded = d.list, d.restricted; d.restricted {
 		s.Domains = nil
@@ -33,7 +33,7 @@ func (d *serviceDomains) addDomains(s *protocol.MeshService) {
 	}
 }
 
-// addPorts completes the entry of a task's replica.
+// addPorts adds the ports at which a task serves the domains to its routing table entry.
 func (d *serviceDomains) addPorts(b *protocol.Backend, t *cluster.Task) {
 	if len(d.list) == 0 {
 		return
@@ -55,8 +55,9 @@ func (d *serviceDomains) addPorts(b *protocol.Backend, t *cluster.Task) {
 	}
 }
 
-// otherPorts returns the domains that a task serves at another port than the spec names. A new port alone holds for all
-// replicas at once. A port that comes with a new image or command holds only for the replicas that have these.
+// otherPorts returns the domains that a task serves at a different port than the current spec says. If an update
+// changes only the port, all replicas use the new port at once. If it also changes the image or command, outdated
+// replicas keep their old port.
 func (d *serviceDomains) otherPorts(t *cluster.Task, exposed protocol.ExposedPorts) []cluster.Domain {
 	if outdated, _ := t.Differs(d.obj); !outdated {
 		return nil
@@ -76,7 +77,7 @@ func (d *serviceDomains) otherPorts(t *cluster.Task, exposed protocol.ExposedPor
 		if i < 0 || was[i].Port == now.Port {
 			continue
 		}
-		// The task's own copy may have a wrong port that was corrected two updates ago. Only its image can tell.
+		// The task's labels may have a wrong port that was corrected two updates ago, so its exposed ports decide.
 		old, next := cmp.Or(was[i].Port, exposed.Only()), cmp.Or(now.Port, exposed.Only())
 		if certain || slices.Contains(exposed, old) || !slices.Contains(exposed, next) {
 			own = append(own, was[i])

@@ -21,8 +21,8 @@ type replica struct {
 	group             *replicaGroup
 	stopping, suspect bool
 	starting          bool
-	// founding is set if the task was starting while no replica served. It then stays in tasks.NAME, or the first member
-	// to become healthy would hide the others from each other.
+	// founding is set if the task was starting while no replica served. It then stays in the DNS records of tasks.NAME
+	// for peer discovery. Otherwise the first member to become healthy would hide the others from each other.
 	founding bool
 }
 
@@ -66,7 +66,7 @@ func (s *meshService) readTask(id string, snap *cluster.Snapshot, suspects map[s
 		b.Addr = ""
 	}
 	if len(b.Networks) > 0 {
-		b.Names = taskNames(t) // the ingress network has no names
+		b.Names = taskNames(t) // the ingress network has no DNS names
 	} else if b.Addr == "" {
 		return
 	}

@@ -27,7 +27,7 @@ func (all strandedTasks) read(snap *cluster.Snapshot, serviceID, id string) {
 	}
 }
 
-// affectedBy returns the tasks of which an event may change whether they are kept.
+// affectedBy returns the stranded tasks for which an event may change the result of orchestrator.Kept.
 func (all strandedTasks) affectedBy(ev cluster.Event) (affected []*cluster.Task) {
 	add := func(tasks map[string]*cluster.Task, matches func(*cluster.Task) bool) {
 		for _, t := range tasks {

@@ -6,7 +6,7 @@ import "time"
 // task before it acknowledges the mesh that drains the task. So the acknowledgement itself waits for no request.
 type openRequests map[string][]string
 
-// reportOpenRequests replaces what the session's node has said before, also in an earlier session.
+// reportOpenRequests records the node's latest list of busy tasks, replacing any list from this or an earlier session.
 func (s *session) reportOpenRequests() {
 	s.d.mu.Lock()
 	defer s.d.mu.Unlock()
@@ -17,8 +17,8 @@ func (s *session) reportOpenRequests() {
 	}
 }
 
-// busyUntilLocked returns, by task id, until when the reports of open requests hold if their nodes fall silent. A proxy
-// outlives its daemon, so a report holds until the node is taken for dead.
+// busyUntilLocked returns, by task id, when the reports of open requests expire if their nodes send nothing more. A
+// reverse proxy outlives its daemon, so a report is valid until the node's heartbeat timeout.
 func (d *Dispatcher) busyUntilLocked(now time.Time) map[string]time.Time {
 	busy := map[string]time.Time{}
 	for nodeID, tasks := range d.openRequests {

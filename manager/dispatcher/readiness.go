@@ -17,6 +17,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
+// Nodes run the readiness checks, and the leader tells them which responses to expect from each task. For a task of an
+// update, a comparison first probes the old replicas to refresh those expectations (baselines.go). A task is open while
+// its node needs this information, see [readiness.Open].
+
 // sessionReadiness tells a node when its tasks count as ready. Only the session's writer uses it.
 type sessionReadiness struct {
 	s    *session
@@ -29,11 +33,11 @@ type sessionReadiness struct {
 
 type sentReadiness struct {
 	protocol.Readiness
-	about    *cluster.Service // from which it was derived
+	about    *cluster.Service // the service from which Readiness was derived
 	reviewed bool             // see review
 }
 
-// comparison is the result of a look at the old replicas.
+// comparison is the result of probing the old replicas: what to expect of a new task, or that the task is rejected.
 type comparison struct {
 	expected []protocol.Expectation
 	rejected bool
@@ -115,20 +119,20 @@ func nodesToTellReadiness(snap *cluster.Snapshot, ev cluster.Event) (ids []strin
 func (r *sessionReadiness) understood(snap *cluster.Snapshot, now protocol.Readiness) []protocol.Expectation {
 	n := snap.Node(r.s.nodeID)
 	if now.Lenient && !now.Rollback && (n == nil || n.FeatureLevel() < cluster.FeatureBaselines.Level) {
-		return nil // it would stop the container at the timeout
+		return nil // an older node would stop the container at the timeout
 	}
 	expected := slices.Clone(now.Expected)
 	for i, e := range expected {
 		if e.Status == outcome.GRPC && !comparesStatus(n) {
-			expected[i].Response = protocol.Listens // it would wait for an HTTP response
+			expected[i].Response = protocol.Listens // an older node would wait for an HTTP response
 		}
 	}
 	return slices.DeleteFunc(expected, func(e protocol.Expectation) bool {
-		return e.Exposed && !r.s.checksExposed.Load() // it would wait for ports that the new image has given up
+		return e.Exposed && !r.s.checksExposed.Load() // an older node would wait for ports that the new image lacks
 	})
 }
 
-// compare observes the old replicas for a task of an update, so that it is not blamed for what is broken already.
+// compare probes the old replicas, so that t, a new task of an update, is not blamed for what is broken already.
 func (r *sessionReadiness) compare(ctx context.Context, snap *cluster.Snapshot, t *cluster.Task) {
 	baseline, observed := r.s.d.baselines.observe(ctx, t.ServiceID, t)
 	expected := baseline.Expected(snap, t, snap.Service(t.ServiceID).Spec.Labels)
@@ -183,7 +187,7 @@ func (r *sessionReadiness) send(taskID string, result comparison) {
 // readinessLevel is the feature level from which every node checks the new tasks of updates.
 const readinessLevel cluster.FeatureLevel = 4
 
-// noteUncheckedTasks notes the new tasks of updates on a node whose release checks none.
+// noteUncheckedTasks records the new tasks of updates on a node that is too old to run readiness checks.
 func noteUncheckedTasks(d *Dispatcher, snap *cluster.Snapshot, nodeID string) {
 	if n := snap.Node(nodeID); n == nil || n.FeatureLevel() >= readinessLevel {
 		return

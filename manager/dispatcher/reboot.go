@@ -9,11 +9,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
 )
 
-// minOutage is the time without a leader that is more than a slow election.
+// minOutage is how long the cluster must have had no leader for that to count as an outage, not a slow election.
 const minOutage = 15 * time.Second
 
-// storesReboot reports whether the reboot of a node is stored. Raising the feature level rules out a downgrade, so a
-// reboot does that only to save data.
+// storesReboot reports whether to store that a node is rebooting. Storing it may raise the feature level, which rules
+// out a downgrade. That is accepted only if a task on the node has implicit data to lose (implicitdata.go).
 func storesReboot(snap *cluster.Snapshot, nodeID string) bool {
 	if snap.FeatureLevel() >= cluster.FeatureReboots.Level {
 		return true

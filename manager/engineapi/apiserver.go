@@ -49,7 +49,8 @@ type Server struct {
 	events    *eventstream.Hub
 	auditLog  *audit.Log
 
-	// The remaining fields are the in-memory state of endpoints that run on the leader.
+	// The remaining fields are the in-memory state of endpoints that run on the leader. Every manager, not only the
+	// leader, maintains nodeVersions from the cluster's events (run.go).
 	simulations  simulationLimiter
 	explainIndex explainIndex
 	nodeVersions nodeVersions

@@ -12,7 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/backup/backuplock"
 )
 
-// backupTurns serves the lock that lets only one full backup run at a time (package backuplock).
+// backupTurns serves the lock that lets only one full backup run at a time (package backuplock). A backup's turn is the
+// time for which it holds the lock.
 type backupTurns struct{ turn backuplock.Turn }
 
 func showLastBackup(c Manager, w http.ResponseWriter, r *http.Request) error {
@@ -37,7 +38,7 @@ func (b *backupTurns) take(c Manager, w http.ResponseWriter, r *http.Request, ru
 	if err := checkBackupRun(run); err != nil {
 		return err
 	}
-	// The turn comes first: the run before has recorded its backup by the time it ends its turn.
+	// Take the lock before reading the state: the previous holder records its backup before it releases the lock.
 	holder := b.turn.Take(run, time.Now())
 	snap, err := c.Read(r.Context())
 	if err != nil {

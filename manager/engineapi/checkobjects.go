@@ -58,7 +58,7 @@ func checkObjects(c Manager, w http.ResponseWriter, r *http.Request, req api.Che
 		if err != nil {
 			return err
 		}
-		// A key learns nothing of the services and volumes that it may not deploy.
+		// A deploy key learns nothing of the services and volumes that it may not deploy.
 		if restricted(r) && len(valid) < len(req.Services) {
 			check.groups, check.groupProblems = nil, nil
 		}
@@ -135,7 +135,7 @@ func (c *objectCheck) add(kind, name string, err error) {
 // returns the services that are accepted.
 func (c *objectCheck) apply(r *http.Request, req *api.CheckRequest) (valid []swarm.ServiceSpec, err error) {
 	sim := dryrun.New(c.snap, time.Now())
-	admitIn(sim, r) // the request has no logins, so the registries are asked later
+	admitIn(sim, r) // the request has no registry credentials, so the registries are queried later
 	if err := sim.Apply(&dryrun.Request{Remove: req.Remove}); err != nil {
 		return nil, err
 	}
@@ -200,7 +200,7 @@ func inSameStack(a, b map[string]string) bool {
 	return a[stacklabel.Key] == b[stacklabel.Key]
 }
 
-// objectNamed returns the object that has a name, or nil. Unlike objects.Find, it takes no name for the start of an id.
+// objectNamed returns the object with that name, or nil. Unlike objects.Find, it does not match id prefixes.
 func objectNamed[T cluster.Object](snap *cluster.Snapshot, k cluster.Kind, name string) (found T) {
 	for _, o := range snap.Matches(k, name) {
 		if strings.EqualFold(o.ObjectName(), name) {

@@ -20,6 +20,8 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
+// These endpoints show and update the cluster settings, including autolock, the join tokens and the root CA.
+
 var (
 	errClusterName = apierror.BadRequest(`swarm spec must be named "default"`)
 	// errNoCluster is the response of a new manager that does not have the cluster object yet.

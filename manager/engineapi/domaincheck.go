@@ -14,6 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file checks that the proxy ports are free. For the domain check of a deployment, see rollouts.go.
+
 // proxyCheckTimeout limits the wait for all nodes. A node that does not respond is no reason for a refusal.
 const proxyCheckTimeout = 2 * time.Second
 

@@ -42,7 +42,7 @@ func listDomains(c Manager, w http.ResponseWriter, r *http.Request) error {
 			list.Warnings = append(list.Warnings, strings.Join(p.Nodes, ", ")+" does not serve the domains: "+p.Message)
 		}
 	}
-	if g == nil { // a view lacks the secrets that rules name
+	if g == nil { // the filtered state that deploy keys and read-only keys see lacks the secrets that rules refer to
 		list.Warnings = append(list.Warnings, rules.Closed(snap)...)
 		list.Warnings = append(list.Warnings, rules.OpenPaths(snap)...)
 	}
@@ -76,7 +76,7 @@ func checkCertificates(snap *cluster.Snapshot, spec swarm.ServiceSpec, old *clus
 	return warnings, nil
 }
 
-// checkPlannedCertificates is checkCertificates for a dry run. It leaves out one that writes secrets or configs,
+// checkPlannedCertificates is checkCertificates for a dry run. It skips a dry run that writes secrets or configs,
 // because the request does not have their content.
 func checkPlannedCertificates(snap *cluster.Snapshot, req dryrun.Request) error {
 	for _, svc := range req.Services {

@@ -19,7 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/logs"
 )
 
-// domainLogs responds with the requests that all nodes have logged for a domain.
+// domainLogs responds with the HTTP access log of a domain, collected from all nodes.
 func domainLogs(c Manager, w http.ResponseWriter, r *http.Request, q requestlog.Query) error {
 	ctx, cancel := context.WithTimeout(r.Context(), managerTimeout)
 	snap, err := c.Read(ctx)

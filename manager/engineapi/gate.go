@@ -18,7 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
-// grantPoll is how often an open connection looks whether its grant is still there.
+// grantPoll is how often an open connection checks whether its grant has been revoked.
 const grantPoll = 200 * time.Millisecond
 
 // gate is the entry point for the requests of deploy keys and read-only keys, whose permissions are stored as a grant.
@@ -59,8 +59,8 @@ func (g gate) serve(w http.ResponseWriter, r *http.Request) error {
 		}))))
 }
 
-// checkGrant returns an error if the grant is gone, or if this machine could have missed that. It lasts through an
-// election.
+// checkGrant returns an error if the grant was revoked, or if this manager has had no leader for longer than
+// electionTimeout, and so could have missed a revocation.
 func (g gate) checkGrant(grant *cluster.Grant) error {
 	c, err := g.forwarder.manager()
 	if err != nil {
@@ -74,8 +74,8 @@ func (g gate) checkGrant(grant *cluster.Grant) error {
 	return err
 }
 
-// forwarded handles a request that another manager has got from a grant. Only the id counts: the leader looks up what
-// the grant allows.
+// forwarded handles a request of a deploy key or read-only key that another manager has forwarded. The request carries
+// only the grant's id: the leader looks up the permissions itself.
 func (g gate) forwarded(w http.ResponseWriter, r *http.Request) error {
 	c, err := g.forwarder.control(r)
 	if err != nil {
@@ -106,7 +106,7 @@ func (gate) authorize(mux *http.ServeMux, next http.Handler) http.Handler {
 		if err := routes.Check(caller.Of(r.Context()).Grant, pattern, r); err != nil {
 			return err
 		}
-		if routes.Of(pattern) == routes.Read { // these responses have more sources than the view
+		if routes.Of(pattern) == routes.Read { // these responses also have data from outside the filtered snapshot
 			mask.Responses(next).ServeHTTP(w, r)
 		} else {
 			next.ServeHTTP(w, r)

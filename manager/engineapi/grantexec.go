@@ -17,12 +17,12 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
-// execCalls are the calls of "service exec" and "service run". The node puts in the task's container, checks whose a
-// command is, and allows attach, resize and kill only for a one-off task.
+// execCalls matches the Engine API calls of "service exec" and "service run". The node substitutes the task's
+// container, checks that an exec instance belongs to it, and allows attach, resize and kill only for a one-off task.
 var execCalls = regexp.MustCompile(`^(?:(?:GET|HEAD) (?:v[0-9.]+/)?(?:_ping|(?:containers|exec)/\w[\w.-]*/json)|` +
 	`POST (?:v[0-9.]+/)?(?:containers/\w[\w.-]*/(?:exec|attach|resize|kill)|exec/\w+/(?:start|resize)))$`)
 
-// admitExec refuses what a grant may not do in the container of a task.
+// admitExec refuses calls to a task's container that the permissions (the grant) of the caller's deploy key forbid.
 func admitExec(snap *cluster.Snapshot, t *cluster.Task, r *http.Request) error {
 	g, call := caller.Of(r.Context()).Grant, r.PathValue("rest")
 	if g == nil {
@@ -41,7 +41,7 @@ func admitExec(snap *cluster.Snapshot, t *cluster.Task, r *http.Request) error {
 	if err := admit.Exec(g, options); err != nil {
 		return err
 	}
-	body, err := json.Marshal(options) // the engine gets what was checked, and no field that only it knows
+	body, err := json.Marshal(options) // re-encoding drops unknown fields, which were not checked
 	r.Body, r.ContentLength, r.TransferEncoding = io.NopCloser(bytes.NewReader(body)), int64(len(body)), nil
 	return err
 }

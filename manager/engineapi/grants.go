@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
+// These endpoints create, change and revoke grants. A grant is the named set of permissions of a deploy key or a
+// read-only key. gate.go enforces it.
+
 func addGrantRoutes(s *Server) {
 	s.handleBoth(api.Grants, s.forwarder.onLeader(listGrants))
 	create := s.forwarder.onLeader(takesJSON(createGrant))
@@ -22,7 +25,8 @@ func addGrantRoutes(s *Server) {
 	s.swarm.Handle(string(api.AsGrant), handler(gate{s}.forwarded))
 }
 
-// These headers have the paths of the manager that was asked, for the leader's response. The leader's own may differ.
+// These headers carry the executable and socket paths of the manager that received the request. The leader returns them
+// in its response, because its own paths may differ.
 const headerProgram, headerSocket = "Miniswarm-Program", "Miniswarm-Socket"
 
 func withOwnPaths(cfg *Config, next http.Handler) http.Handler {
@@ -43,7 +47,7 @@ func listGrants(c Manager, w http.ResponseWriter, r *http.Request) error {
 	return reply(w, http.StatusOK, append([]cluster.Grant{}, grants.All(snap)...))
 }
 
-// createGrant stores a grant. A changed one gets a new id, which ends the connections of the former.
+// createGrant stores a grant. A changed grant gets a new id, which closes the connections opened under the old id.
 func createGrant(c Manager, w http.ResponseWriter, r *http.Request, req api.GrantRequest) error {
 	g, err := grants.Clean(req.Grant)
 	if err != nil {

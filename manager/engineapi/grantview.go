@@ -16,6 +16,9 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
+// Deploy keys and read-only keys read the cluster through a view: a snapshot that is filtered by the key's permissions,
+// which are called its grant.
+
 // restricted reports whether a request has only the permissions of a grant, as those of deploy keys do.
 func restricted(r *http.Request) bool { return caller.IsKey(r.Context()) }
 
@@ -25,7 +28,8 @@ func readsAllLogs(r *http.Request) bool {
 	return g == nil || g.Logs
 }
 
-// managerFor returns this machine's manager as the endpoint of a request may use it.
+// managerFor returns this machine's manager. For a request with a grant it returns a read-only view, except on the
+// routes that deploy.
 func (f *forwarder) managerFor(r *http.Request) (Manager, error) {
 	c, err := f.manager()
 	g := caller.Of(r.Context()).Grant

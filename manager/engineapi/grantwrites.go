@@ -24,6 +24,10 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
+// This file enforces deploy key permissions and stack ownership on writes, by the rules of package admit. A grant is a
+// deploy key's permissions; an administrator's request has none. To admit a change is to authorize it. To prove a pull
+// is to check that the registry serves the image with the credentials that the deploy key may use.
+
 // admitted authorizes the changes of a request, which may come from a deploy key, and returns what to store.
 func admitted(r *http.Request, snap *cluster.Snapshot, changes []cluster.Change) (admit.Result, error) {
 	g := caller.Of(r.Context()).Grant
@@ -37,7 +41,7 @@ func admitted(r *http.Request, snap *cluster.Snapshot, changes []cluster.Change)
 	return admit.Changes(snap, g, r.Header.Get(headerRegistryAuth), changes)
 }
 
-// byAdministrator describes a request that no key has sent.
+// byAdministrator describes an administrator's request for package admit.
 func byAdministrator(r *http.Request) admit.Request {
 	return admit.Request{
 		Sender:   cluster.GuardByAdministrator,
@@ -46,8 +50,8 @@ func byAdministrator(r *http.Request) admit.Request {
 	}
 }
 
-// admittedSpec comes before the other checks of a spec, and adds the access restrictions that a key has omitted. It
-// returns notes about them. old is nil for a new service.
+// admittedSpec authorizes a spec before its other checks, and adds the access restrictions that a deploy key has
+// omitted. It returns notes about them. old is nil for a new service.
 func admittedSpec(
 	r *http.Request, snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service,
 ) (notes []string, err error) {
@@ -110,7 +114,7 @@ func provePulls(ctx context.Context, engine *localengine.Engine, pulls []admit.P
 	return nil
 }
 
-// admitIn makes a dry run refuse what the real requests would. pulls collects the images that these would ask for.
+// admitIn makes a dry run authorize changes as real requests do. pulls collects the image pulls that must be proved.
 func admitIn(sim *dryrun.Simulation, r *http.Request) (pulls *[]admit.Pull) {
 	pulls = new([]admit.Pull)
 	sim.Admit = func(snap *cluster.Snapshot, changes []cluster.Change) ([]cluster.Change, error) {
@@ -154,7 +158,7 @@ func admitContent(r *http.Request, snap *cluster.Snapshot, o cluster.Object) err
 	return err
 }
 
-// owned refuses an object that is not in a stack of the request's grant, if it has one.
+// owned refuses an object outside the stacks of the request's grant. Administrators are never refused.
 func owned(r *http.Request, o cluster.Object) error {
 	if g := caller.Of(r.Context()).Grant; g != nil {
 		return admit.Owns(g, o)
@@ -162,8 +166,8 @@ func owned(r *http.Request, o cluster.Object) error {
 	return nil
 }
 
-// checkNamed refuses a grant's request whose path names what belongs to another stack. The endpoint could otherwise
-// tell something without writing, such as whether a secret has the content that was sent.
+// checkNamed refuses a deploy key's request whose path refers to an object of another stack. The endpoint could
+// otherwise leak information without writing, such as whether a secret has the content that was sent.
 func checkNamed(c Manager, r *http.Request) error {
 	before, _, namesOne := strings.Cut(r.Pattern, "s/{id}")
 	if !restricted(r) || routes.Of(r.Pattern) != routes.Deploy || !namesOne {
@@ -185,14 +189,15 @@ func checkNamed(c Manager, r *http.Request) error {
 		if k == cluster.KindTask {
 			o, err = objects.FindTask(snap, ref)
 		}
-		if err == nil { // otherwise the endpoint says so in its own words
+		if err == nil { // otherwise the endpoint reports the failed lookup
 			return owned(r, o)
 		}
 	}
 	return nil
 }
 
-// stackAccess lets a command refuse before its first step. checkNamed has refused the stacks of others.
+// stackAccess lets the CLI check its permission for a stack before it changes anything. checkNamed has already checked
+// the ownership. With remove=true, the removal of the stack's services must be allowed too.
 func stackAccess(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {
@@ -211,7 +216,8 @@ func stackAccess(c Manager, w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// withUsableLogin returns a service without its registry login, if a grant must not use that for the image.
+// withUsableLogin returns svc, but without its registry credentials if the caller may not use them for image. A deploy
+// key may use only the credentials of its own services, and only for the same repository.
 func withUsableLogin(ctx context.Context, svc *cluster.Service, image string) *cluster.Service {
 	g := caller.Of(ctx).Grant
 	if g == nil || svc == nil || admit.Owns(g, svc) == nil && admit.SameRepository(imagecheck.ImageOf(svc.Spec), image) {

@@ -9,7 +9,7 @@ import (
 
 // checkImage handles GET /miniswarm/images/check: 422 if the image is known to be missing, otherwise 204. With
 // on-all-nodes=true, it returns 204 only if every node that is up has the image. The parameter service names the
-// service whose stored login applies, and is empty for a new service.
+// service whose stored registry credentials apply, and is empty for a new service.
 func (s *Server) checkImage(c Manager, w http.ResponseWriter, r *http.Request) error {
 	image := r.URL.Query().Get("image")
 	if image == "" {
@@ -26,7 +26,8 @@ func (s *Server) checkImage(c Manager, w http.ResponseWriter, r *http.Request) e
 	return nil
 }
 
-// loginForCheck returns the request's login, or else that of the service it names. Clients before 0.6 name none.
+// loginForCheck returns the credentials for a private registry: the request's, or else those stored with the service in
+// the query. Clients before 0.6 do not send the service.
 func loginForCheck(c Manager, r *http.Request, image string) imagecheck.Login {
 	query := r.URL.Query()
 	login := imagecheck.Login{Auth: r.Header.Get(headerRegistryAuth), Uncertain: !query.Has("service")}

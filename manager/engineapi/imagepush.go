@@ -53,7 +53,7 @@ func (p *pushes) upload(c Manager, w http.ResponseWriter, r *http.Request) error
 	}).serve(c, w, r)
 }
 
-// ifSent lets the commit of a grant go on to the leader only if the grant has all blobs of the image.
+// ifSent passes on the request that commits a push. It refuses a deploy key that has not sent all blobs of the image.
 func (p *pushes) ifSent(f *forwarder, commit http.Handler) http.Handler {
 	return handler(func(w http.ResponseWriter, r *http.Request) error {
 		if restricted(r) {

@@ -19,7 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
-// nodePages are the pages about a node that every manager can show.
+// nodePages are the node health endpoints and diagnostics, called pages here, that a manager serves for any node.
 var nodePages = map[string]bool{"metrics": true, "healthz": true, "readyz": true, "doctor": true}
 
 // addNodePages adds the pages about nodes. Docker's API has none of these paths.

@@ -8,9 +8,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// nodeVersions remembers which versions of a node look alike to clients. A node's version also rises with what they do
-// not see, such as its volumes, and that must not make their updates fail. A version that is not remembered counts as
-// outdated.
+// nodeVersions remembers which versions of a node object look alike to API clients. The version also rises when hidden
+// fields change, such as the node's volumes, and that must not make a client's update fail. A version that is not
+// remembered counts as outdated.
 type nodeVersions struct {
 	mu    sync.Mutex
 	alike map[string]versionRange // guarded by mu; by node id
@@ -18,7 +18,7 @@ type nodeVersions struct {
 
 type versionRange struct{ first, last uint64 }
 
-// note takes any change of the cluster.
+// note extends a node's range of versions if an event changes only hidden fields, and otherwise forgets the range.
 func (v *nodeVersions) note(ev *cluster.Event) {
 	old, ok := ev.Old.(*cluster.Node)
 	if !ok {

@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/health/notify"
 )
 
-// setNotify sets or removes the URL to which failures are reported.
+// setNotify sets or removes the webhook URL to which alerts are sent.
 func setNotify(c Manager, w http.ResponseWriter, r *http.Request, req api.NotifyRequest) (err error) {
 	if req.URL != "" {
 		if req.URL, err = notify.CleanURL(req.URL); err != nil {
@@ -25,7 +25,7 @@ func setNotify(c Manager, w http.ResponseWriter, r *http.Request, req api.Notify
 		case old == nil, old.URL == req.URL:
 		case req.URL == "":
 			txn.Changes = append(txn.Changes, cluster.RemoveOf(old))
-		default: // without the alerts, so that the new receiver hears of what is wrong now
+		default: // drop the stored alerts, so that the new webhook is sent the current problems
 			txn.Changes = append(txn.Changes, cluster.UpdateOf(&cluster.Notifier{ID: old.ID, Meta: old.Meta, URL: req.URL}))
 		}
 		return txn, nil

@@ -19,7 +19,7 @@ import (
 // runHeartbeat is how often an unchanged status is sent again. Only a write finds out that a client's machine is gone.
 const runHeartbeat = 30 * time.Second
 
-// runOneOff creates a one-off task, and reports on it for as long as the client listens.
+// runOneOff creates the task of a one-off command, and streams its status for as long as the client is connected.
 func runOneOff(c Manager, w http.ResponseWriter, r *http.Request, req api.RunRequest) error {
 	if c.OneOffs() == nil {
 		return errNoSuchPage

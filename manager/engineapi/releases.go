@@ -12,6 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
 )
 
+// These endpoints record and show the release history, and roll back a stack. A release is one deployment of a stack.
+
 func listStacks(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {
@@ -92,7 +94,7 @@ func (s *Server) rollBackStack(c Manager, w http.ResponseWriter, r *http.Request
 		})(c, w, r)
 	}
 	var before map[string]int
-	if req.Undo == "" && req.Continue == "" { // otherwise the newest release has the statuses
+	if req.Undo == "" && req.Continue == "" { // otherwise the newest release has the domains' HTTP statuses
 		var err error
 		if before, err = statusesBefore(c, r); err != nil {
 			return err

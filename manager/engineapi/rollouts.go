@@ -18,6 +18,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
 )
 
+// The CLI uses these endpoints while waiting for a deployment. They also probe domains for the domain check, which
+// compares each domain's HTTP status after a change with its status before.
+
 // rollouts responds with the state of the rollouts of the services in the query. It leaves out those that do not exist.
 func rollouts(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
@@ -59,7 +62,7 @@ func (s *Server) releaseOutcome(c Manager, w http.ResponseWriter, r *http.Reques
 	return reply(w, http.StatusOK, stack.Outcome(r.URL.Query().Get("patient") == "true"))
 }
 
-// statusesBefore returns [releases.Stack.Before] for the stack that the request names.
+// statusesBefore probes the requested stack's domains, and returns their HTTP statuses for [releases.Stack.Before].
 func statusesBefore(c Manager, r *http.Request) (map[string]int, error) {
 	snap, err := c.Read(r.Context())
 	if err != nil {
@@ -69,7 +72,7 @@ func statusesBefore(c Manager, r *http.Request) (map[string]int, error) {
 	return siteprobe.Before(r.Context(), c.Dial, snap, domains), nil
 }
 
-// statusesAtFailure is a quick [statusesBefore]. It must fit into the time for which a command waits for its report.
+// statusesAtFailure is [statusesBefore] with a short timeout, so that the CLI's report of a failure does not time out.
 func statusesAtFailure(c Manager, r *http.Request) map[string]int {
 	ctx, cancel := context.WithTimeout(r.Context(), 2*time.Second)
 	defer cancel()
@@ -100,7 +103,7 @@ func statusesBeforeUpdate(c Manager, r *http.Request, spec swarm.ServiceSpec, is
 
 func isPartOfRelease(r *http.Request) bool { return r.Header.Get(api.HeaderRelease) != "" }
 
-// probeStack responds with what visitors get at the domains of a stack.
+// probeStack probes the domains of a stack, and responds with their HTTP statuses.
 func probeStack(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 )
 
-// setContent returns the endpoint that gives a secret or config new content.
+// setContent returns the endpoint that is used to update or rotate a secret or config. New content is a new version.
 func setContent(k cluster.Kind) endpoint {
 	return takesJSON(func(c Manager, w http.ResponseWriter, r *http.Request, req api.ContentRequest) error {
 		var response api.ContentResponse
@@ -86,7 +86,7 @@ func versionFor(
 	return old, next, validateConfig(r, spec)
 }
 
-// checkReference refuses a short text that only happens to begin the id of an object: it may be a mistyped name.
+// checkReference refuses a short id prefix, because it may be a mistyped name that matches by accident.
 func checkReference(o cluster.Object, ref string) error {
 	const minIDPrefix = 8
 	if o.ObjectName() != ref && len(ref) < minIDPrefix {
@@ -95,7 +95,7 @@ func checkReference(o cluster.Object, ref string) error {
 	return nil
 }
 
-// usersOf returns the sorted names of the services that use a secret or config in a version whose id counts.
+// usersOf returns the sorted names of the services that use a version of a secret or config for which counts is true.
 func usersOf(snap *cluster.Snapshot, k cluster.Kind, name string, counts func(id string) bool) (users []string) {
 	for svc := range snap.Services() {
 		for ref := range contentversions.References(&svc.Spec.TaskTemplate) {

@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// trustedIdle is less than a leader needs to lose its power, boot, and be elected again.
+// trustedIdle is how long idle connections are safe to reuse: no leader reboots and is elected again that quickly.
 const trustedIdle = time.Second
 
-// staleConnections keeps changes off connections that the leader has forgotten in a reboot. Such a connection fails at
-// its next use. A read is then repeated, but a change cannot be, because nobody knows whether it has arrived.
+// staleConnections keeps forwarded writes off pooled connections that predate a reboot of the leader. Such a connection
+// fails at its next use. A read is then retried, but a write cannot be, because it may have arrived.
 type staleConnections struct {
 	mu         sync.Mutex
 	lastChange time.Time // guarded by mu

@@ -15,7 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// readUsage calls read with the leader's history.
+// readUsage calls read with the leader's metrics history.
 func readUsage(c Manager, read func(*usage.History)) error {
 	if c.Usage(read) {
 		return nil
@@ -27,7 +27,7 @@ func readUsage(c Manager, read func(*usage.History)) error {
 	return apierror.Unavailable("resource usage is only available from the leader: %s", hint)
 }
 
-// showStats responds with what all nodes, and all or the named services, use now.
+// showStats responds with the current node stats, and the service stats of all or the named services.
 func showStats(c Manager, w http.ResponseWriter, r *http.Request) error {
 	replicas, err1 := httpapi.Bool(r, "replicas")
 	nodesOnly, err2 := httpapi.Bool(r, "nodes-only")

@@ -44,7 +44,7 @@ func (e imageEndpoint) serve(c Manager, w http.ResponseWriter, r *http.Request) 
 	return reply(w, http.StatusOK, response)
 }
 
-// addImageRoutes adds the routes of stored images. Blobs go to the manager behind the socket, which need not lead.
+// addImageRoutes adds the routes of the image store. Blobs go to the manager behind the socket, which need not lead.
 func addImageRoutes(f *forwarder, socket, swarm *http.ServeMux, handleBoth func(api.Route, http.Handler)) {
 	var p pushes
 	for route, e := range map[api.Route]endpoint{

@@ -12,7 +12,8 @@ import (
 
 var errNoTransfers = apierror.Unavailable("volume transfers require a leader: try again when there is one")
 
-// addTransferRoutes adds the routes of moves and copies. Measuring a large volume takes longer than other requests may.
+// addTransferRoutes adds the routes for moving a volume and copying it. Measuring a large volume can exceed the usual
+// request timeout.
 func addTransferRoutes(f *forwarder, handle func(api.Route, http.Handler)) {
 	type body = api.TransferRequest
 	type carrier = volumetransfer.Carrier

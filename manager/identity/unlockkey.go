@@ -19,8 +19,8 @@ const (
 // ErrMalformedUnlockKey is returned for a text that is not an unlock key. It has Docker's text.
 var ErrMalformedUnlockKey = errors.New("invalid key string")
 
-// UnlockKey decrypts the keys on the disk of a locked manager. It is too long to be guessed. nil means that managers do
-// not lock themselves.
+// UnlockKey decrypts the keys on the disk of a locked manager. It is too long to be guessed. nil means that autolock is
+// off.
 type UnlockKey []byte
 
 // NewUnlockKey returns a new key. If random is nil, crypto/rand is used.

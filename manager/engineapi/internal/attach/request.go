@@ -55,7 +55,7 @@ func (c *containerRequest) endpoint(ref string) (e network.EndpointSettings) {
 	return e
 }
 
-// names returns the container's names on a network.
+// names returns the container's DNS names on a network.
 func (c *containerRequest) names(name, ref string) []string {
 	var hostname string
 	_ = c.all.Read("Hostname", &hostname) // the engine refuses anything but text

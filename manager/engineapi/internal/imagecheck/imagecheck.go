@@ -54,10 +54,10 @@ func New(engine *localengine.Engine, logger *slog.Logger) *Checker {
 	return &Checker{engine: engine, logger: logger}
 }
 
-// Login is the registry login with which an image is checked.
+// Login has the credentials with which an image in a private registry is checked.
 type Login struct {
 	Auth string
-	// Uncertain means that nodes may pull with another login, so a denial proves nothing.
+	// Uncertain means that nodes may pull with other credentials, so a denial proves nothing.
 	Uncertain bool
 }
 

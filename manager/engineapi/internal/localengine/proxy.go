@@ -124,7 +124,7 @@ func (e *Engine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	e.pass(w, apiversion.Restore(r))
 }
 
-// pass refuses the request of a grant, whichever endpoint has come here: the engine would do anything for it.
+// pass refuses all requests of deploy keys and read-only keys, because the engine would not enforce their permissions.
 func (e *Engine) pass(w http.ResponseWriter, r *http.Request) {
 	if g := caller.Of(r.Context()).Grant; g != nil {
 		httpapi.WriteError(w, routes.Refusal(g, r))

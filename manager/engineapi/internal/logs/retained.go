@@ -17,6 +17,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// With log retention, nodes keep the logs of removed tasks. This file reads those retained logs.
+
 // noTask replaces the task id in a request for a node's retained logs: those of removed tasks. Its value is
 // transmitted, and so keeps the former term.
 const noTask = "kept"

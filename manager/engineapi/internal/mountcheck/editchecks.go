@@ -9,7 +9,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 )
 
-// deployedSeeds returns the seeds that services mount, by volume. A seed has the project files that fill a volume.
+// A seed is the set of project files that fills a volume. An edit is a change to those files that a later deployment
+// applies to the existing volume. An obstacle is a node's reason for not applying an edit.
+
+// deployedSeeds returns the ids of the seeds that the named services mount, by volume name.
 func deployedSeeds(snap *cluster.Snapshot, services []string) map[string]string {
 	seeds := make(map[string]string)
 	for _, name := range services {
@@ -26,7 +29,8 @@ func deployedSeeds(snap *cluster.Snapshot, services []string) map[string]string 
 	return seeds
 }
 
-// checkEdits adds to out what a node says about the seeds of its volumes. It adds nothing if the node does not respond.
+// checkEdits asks a node whether the seeds in req can be applied to its volumes, and adds the results to out. Older
+// nodes report only obstacles. It adds nothing if the node does not respond.
 func checkEdits(
 	ctx context.Context, dial nodecall.Dial, n *cluster.Node, req api.SourcesRequest, out *api.NodeSources,
 ) {

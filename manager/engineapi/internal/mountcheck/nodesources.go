@@ -19,7 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// seedCheckTimeout leaves a node the time to fetch a seed, and to compare a volume with it.
+// seedCheckTimeout gives a node time to fetch a volume's project files (its seed), and to compare the volume with them.
 const seedCheckTimeout = 15 * time.Second
 
 // Locate reports which nodes have the host paths and volumes in req.
@@ -38,7 +38,7 @@ func Locate(
 	if len(req.SeedsOf) > 0 {
 		req.Seeds = deployedSeeds(snap, req.SeedsOf)
 	}
-	if g := caller.Of(ctx).Grant; g != nil { // obstacles name the files in a volume
+	if g := caller.Of(ctx).Grant; g != nil { // the results of checkEdits reveal the names of a volume's files
 		maps.DeleteFunc(req.Seeds, func(name, _ string) bool { return !admit.HasVolume(snap, g, name) })
 	}
 	if len(req.SeedsOf) > 0 {
@@ -60,7 +60,7 @@ func Locate(
 			continue
 		}
 		g.Go(func() error {
-			if out.Missing, out.Silent = req.Paths, false; !caller.IsKey(ctx) { // a key may not use host paths
+			if out.Missing, out.Silent = req.Paths, false; !caller.IsKey(ctx) { // deploy keys may not use host paths
 				missing, err := missingPaths(ctx, dial, n.ID, req.Paths)
 				if err == nil && len(missing) < len(req.Paths) && n.FeatureLevel() >= cluster.FeaturePlacementGroups.Level {
 					out.Kinds, err = nodecall.Ask[map[string]api.PathKind](
@@ -91,7 +91,7 @@ func storedSources(snap *cluster.Snapshot, n *cluster.Node, req api.SourcesReque
 		}
 	}
 	for _, name := range req.Volumes {
-		// A volume that has gone from its node is still the service's, which waits for a copy of it.
+		// A volume that is missing from its node still counts, because its service waits for a copy of it.
 		if _, has := n.Volume(name); has && !snap.Volume(name).OutdatedOn(n.ID) || snap.VolumeMissing(name, n.ID) {
 			out.Volumes = append(out.Volumes, name)
 		}

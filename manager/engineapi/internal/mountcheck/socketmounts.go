@@ -14,8 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
-// SocketMounts warns of nodes whose version gives the bare engine to a task that mounts /var/run/docker.sock. Such
-// services are not refused: many need no more than the engine, and already run there.
+// SocketMounts warns of older nodes on which a task that mounts /var/run/docker.sock gets Docker Engine's own socket
+// instead of the cluster's API. Such services are not refused: many need only the engine, and already run there.
 func SocketMounts(snap *cluster.Snapshot, services []swarm.ServiceSpec) (problems []api.Problem) {
 	for _, spec := range services {
 		c := spec.TaskTemplate.ContainerSpec
