@@ -117,7 +117,8 @@ func List(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// Fail turns machines off. Their containers end, and the leader notices after [Timing.Down].
+// Fail simulates a node failure by turning machines off. Their containers stop, and the leader notices after
+// [Timing.Down].
 func (w *World) Fail(nodes ...*cluster.Node) {
 	w.Notef("power fails on %s", nodeNames(nodes))
 	for _, n := range nodes {

@@ -8,7 +8,7 @@ import (
 // maxPrinted is how many lines of a [Scorer] a world shows.
 const maxPrinted = 20
 
-// Scorer is a strategy of one's own, which ranks the nodes in place of the cluster's strategy.
+// Scorer is a custom strategy, which ranks the nodes in place of the cluster's strategy.
 type Scorer interface {
 	Name() string
 	// Begin returns the function for one pass of the scheduler over snap. It may give print lines for the timeline.

@@ -194,7 +194,8 @@ func (w *World) expireTimers() {
 	w.store(append(volumeReports(snap, changes), changes...)...)
 }
 
-// pass runs the orchestrator once. A pass without new tasks leaves the seed, so that a clone draws the same ids.
+// pass runs the orchestrator once. A pass without new tasks does not advance the random seed, so that a clone draws the
+// same ids.
 func (w *World) pass() {
 	if w.scorer != nil {
 		w.planner.SetScores(scheduler.Strategy(w.scorer.Name()), w.scorer.Begin(w.Snapshot(), w.print))

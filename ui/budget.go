@@ -8,6 +8,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file limits how long the script of a custom strategy may run. A budget counts Starlark execution steps.
+
 // maxScriptSteps is what a script may spend in one request, since somebody waits for the page. Steps, unlike seconds,
 // are the same on every machine.
 const maxScriptSteps = 50_000_000

@@ -8,7 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
-// certificateView is the certificate of a name, as "miniswarm domain ls" shows it.
+// certificateView is the TLS certificate of a domain, as "miniswarm domain ls" shows it.
 type certificateView struct {
 	Name    string          `json:"name"`
 	State   api.DomainState `json:"state"`

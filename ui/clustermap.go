@@ -14,6 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file builds the cluster map, which shows the nodes and their tasks at one step of the timeline (a moment).
+
 const (
 	// maxNodes is how many nodes the map shows one by one. More are shown in groups.
 	maxNodes = 200

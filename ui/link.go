@@ -33,7 +33,7 @@ var (
 	errLinkTooLong = fmt.Errorf("a link holds at most %d changes and %d characters", maxLinkEvents, maxLinkLength)
 )
 
-// link is how a sandbox came about. A simulation repeats itself exactly, so that is enough to restore it.
+// link records how a sandbox was created and changed. Simulations are deterministic, so that is enough to restore it.
 type link struct {
 	// A sandbox begins with a number of nodes, as a copy of a lesson at a step, or with a seed of a challenge.
 	nodes     int
@@ -58,7 +58,7 @@ type event struct {
 	excess error
 }
 
-// encode returns the link as the fragment of an address, or says why it does not fit into one.
+// encode returns the link as a URL fragment, or says why it does not fit into one.
 func (l link) encode() (string, error) {
 	text := "nodes=" + strconv.Itoa(l.nodes)
 	switch {
@@ -98,7 +98,7 @@ func (l link) encode() (string, error) {
 	return text, nil
 }
 
-// decodeLink reads the fragment of an address. It does not check the forms.
+// decodeLink parses a URL fragment. It does not check the forms.
 func decodeLink(text string) (l link, err error) {
 	if len(text) > maxLinkLength {
 		return l, errLinkTooLong

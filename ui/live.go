@@ -13,7 +13,7 @@ import (
 	"github.com/docker/docker/client"
 )
 
-// maxRecordingBytes sets no limit: maxSteps does. A browser has one.
+// maxRecordingBytes is unlimited, because maxSteps bounds the memory. The browser build has a limit (live_js.go).
 const maxRecordingBytes = math.MaxInt64
 
 // Live is the connection to a manager of a real cluster.

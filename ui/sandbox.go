@@ -13,6 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// A sandbox is a simulated cluster that the user can change at any step of its timeline.
+
 // After a change, a sandbox is simulated until it settles or reaches one of these limits. Tasks that crash never
 // settle.
 const (
@@ -103,7 +105,7 @@ func (m *moment) copyToSandbox() *source {
 func (m *moment) world(ctx context.Context) (*simulate.World, error) {
 	for _, c := range slices.Backward(m.source.checkpoints) {
 		if c.step <= m.number {
-			world := spending(c.world.Clone(), nil) // these steps have been paid for
+			world := spending(c.world.Clone(), nil) // replayed steps do not count against the script's budget
 			for range m.number - c.step {
 				if ended(ctx) {
 					return nil, ctx.Err()

@@ -88,8 +88,8 @@ func (s *Server) runScript(r *http.Request, t trial) (result trialResult, err er
 	return result, err
 }
 
-// gradeChallenge plays a challenge on the seeds from 1 on, whichever the map shows. A script that passes them may only
-// have learned them, so it also plays seeds that follow from its text.
+// gradeChallenge plays a challenge with the random seeds from 1 on, whichever seed the map shows. A script that passes
+// them may be overfitted to them, so it also plays seeds that follow from its text.
 func (s *Server) gradeChallenge(r *http.Request, t trial) (result trialResult, err error) {
 	c, err := s.challenge(r.PathValue("id"))
 	if err != nil {

@@ -27,6 +27,8 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 )
 
+// This file has "miniswarm ca", which displays or rotates the root CA. "The root" is the CA's certificate.
+
 func caCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
 		Name: "ca", Usage: "Display or rotate the root CA certificate", Category: cmdenv.GroupCluster,

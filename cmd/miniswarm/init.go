@@ -128,7 +128,7 @@ func runInit(ctx context.Context, e *cmdenv.Env, c *cli.Context) error {
 	return nil
 }
 
-// confirmAutolock returns an error if init was asked for a lock, and the cluster that existed before has none.
+// confirmAutolock returns an error if init was asked for autolock, but the cluster already existed without it.
 func confirmAutolock(ctx context.Context, c *cli.Context, cl *client.Client) error {
 	if !c.Bool("autolock") {
 		return nil

@@ -10,6 +10,8 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/lb"
 )
 
+// This file has "miniswarm lb", an external load balancer that runs in front of the nodes.
+
 func lbCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
 		Name: "lb", Usage: "Run a load balancer in front of the nodes", Category: cmdenv.GroupTools,

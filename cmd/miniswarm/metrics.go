@@ -20,6 +20,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
+// This file has "miniswarm metrics", which prints a node's metrics or serves them to Prometheus.
+
 func metricsCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
 		Name:      "metrics",

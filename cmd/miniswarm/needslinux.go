@@ -6,7 +6,7 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// needLinux has the commands that a client lacks, and what to do instead.
+// needLinux has the commands that the client-only build lacks, and what to do instead.
 var needLinux = map[string]string{
 	"daemon": "Install miniswarm on a Linux machine, and run 'miniswarm init' or 'miniswarm join' there.",
 	"start":  "Run it on the node: ssh USER@HOST sudo miniswarm start",

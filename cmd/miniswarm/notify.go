@@ -28,7 +28,7 @@ func notifyFlags() []cli.Flag {
 	}
 }
 
-// notifyURL returns the URL that --notify names, "" for none.
+// notifyURL returns the webhook URL that --notify names, "" for none.
 func notifyURL(e *cmdenv.Env, c *cli.Context) (string, error) {
 	text := strings.TrimSpace(c.String("notify"))
 	switch {
@@ -48,7 +48,7 @@ func notifyURL(e *cmdenv.Env, c *cli.Context) (string, error) {
 	return notify.CleanURL(text)
 }
 
-// updateNotify does what the flags ask for.
+// updateNotify applies --notify and --notify-test.
 func updateNotify(e *cmdenv.Env, c *cli.Context, cl client.APIClient, url string) error {
 	if c.IsSet("notify") {
 		a, err := daemonclient.Notify(c.Context, cl, url)

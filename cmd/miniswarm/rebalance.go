@@ -25,6 +25,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 )
 
+// This file has the command for rebalancing, which redistributes replicas evenly across nodes.
+
 func rebalanceCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
 		Name: "rebalance", Usage: "Redistribute replicas evenly across nodes", Category: cmdenv.GroupServices,

@@ -18,6 +18,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 )
 
+// This file has the commands for autolock: "unlock" unlocks a manager after a restart, and "unlock-key" shows or
+// rotates the unlock key.
+
 func unlockCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
 		Name: "unlock", Usage: "Unlock the manager on this machine after a restart", Category: cmdenv.GroupCluster,

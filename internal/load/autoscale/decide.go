@@ -75,7 +75,7 @@ type Peak struct {
 // Code says why a service has its number of replicas. Recordings store the codes.
 type Code string
 
-// The codes.
+// The codes. With all but Grows and Shrinks, the service holds: it keeps its replica count.
 const (
 	Grows     Code = "grows"
 	Shrinks   Code = "shrinks"
@@ -85,12 +85,12 @@ const (
 	Updating  Code = "updating"   // fewer would do, after the update
 	Starting  Code = "starting"   // replicas have yet to start
 	NoSamples Code = "no-samples" // the use of replicas is unknown
-	AtMax     Code = "at-max"
-	NoNode    Code = "no-node"
-	NoCPU     Code = "no-cpu"
-	NoTraffic Code = "no-traffic"
-	Failing   Code = "failing"
-	HasVolume Code = "has-volume"
+	AtMax     Code = "at-max"     // more are needed, but the maximum is reached
+	NoNode    Code = "no-node"    // another replica cannot be scheduled
+	NoCPU     Code = "no-cpu"     // no node has CPU capacity for another replica
+	NoTraffic Code = "no-traffic" // clients keep their connections, so a new replica would be idle
+	Failing   Code = "failing"    // replicas keep failing
+	HasVolume Code = "has-volume" // a new replica would lack the data of a local volume
 	NotStored Code = "not-stored" // set by a caller that could not store a change
 )
 
@@ -131,7 +131,7 @@ func Decide(in Input) (Decision, Memory) {
 // remember returns the memory with the present load.
 func (in *Input) remember() Memory {
 	m := in.Memory
-	// Full nodes hide the demand, and a new leader does not know what was.
+	// Full nodes hide the demand, and a new leader does not know the earlier load.
 	unknown := in.Measured == 0 || in.NodesFull != "" || m.Replicas == 0
 	if m.Replicas != in.Replicas {
 		m.Replicas, m.Needed, m.Peaks = in.Replicas, in.Clock, nil

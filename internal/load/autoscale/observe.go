@@ -122,7 +122,7 @@ type meter struct {
 
 	total                             Load
 	measured, silent, serving, unused int
-	// starting has the CPU time of the tasks that are set aside.
+	// starting has the CPU time of the tasks that are still warming up.
 	starting []float64
 }
 
@@ -170,7 +170,7 @@ func (m *meter) wasCalm(samples []usage.Point[usage.Replica]) bool {
 	return false
 }
 
-// load returns the total. A task that is set aside has taken over its share of the requests, so it counts, but for no
+// load returns the total. A task that is warming up has taken over its share of the requests, so it counts, but for no
 // more than the others do on average.
 func (m *meter) load() Load {
 	if m.measured == 0 {

@@ -9,7 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
-// The codes of bottlenecks. Programs compare them, so they never change.
+// The codes of bottlenecks, which docs/monitoring.md explains. Programs compare them, so they never change.
 const (
 	NodesFull      = "nodes-full"
 	Throttled      = "throttled"

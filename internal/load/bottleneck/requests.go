@@ -6,8 +6,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
-// The rules for a service that gets requests through the proxies. Its connections are mostly their pools, and say
-// nothing about its clients.
+// The rules for a service that gets requests through the proxies. Its connections mostly belong to the proxies'
+// connection pools, and say nothing about its clients.
 
 const (
 	// slowFrom is the time in seconds from which requests count as waiting.
@@ -44,7 +44,7 @@ func (f *metrics) requestsWait() (usage.Verdict, bool) {
 }
 
 func (f *metrics) requestsFail() (usage.Verdict, bool) {
-	// A few errors of a quiet service are no state, unless little else happens.
+	// A few errors of a quiet service do not count as failing, unless little else happens.
 	share := f.total.Errors.Per(f.total.Requests).Or(0)
 	if share < failingFrom || share < 0.5 && f.total.Errors.Or(0) < 0.5 {
 		return usage.Verdict{}, false

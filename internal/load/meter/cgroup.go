@@ -17,7 +17,7 @@ const unified = ""
 type mount struct{ dir, root string }
 
 // hierarchies has the mounts of cgroups by controller. A machine with version 1 may have the unified hierarchy too,
-// without controllers. Its groups still tell their pressure.
+// without controllers. Its groups still report pressure stall information (PSI).
 type hierarchies map[string]mount
 
 func findHierarchies(proc string) hierarchies {
@@ -56,7 +56,7 @@ func (h hierarchies) of(controller string) string {
 // groupsOf returns the groups of a process by hierarchy, relative to the mounts. It leaves out those that no mount
 // shows.
 func (h hierarchies) groupsOf(process string) map[string]string {
-	text, _ := os.ReadFile(process + "/cgroup") // a process that has ended is in no group
+	text, _ := os.ReadFile(process + "/cgroup") // a process that has exited is in no group
 	groups := map[string]string{}
 	for line := range strings.Lines(string(text)) {
 		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
@@ -146,7 +146,7 @@ func (g *group) memoryUsed(b *buffer) (used, cache float64) {
 	return max(0, number(b.read(g.memory))-inactive), active
 }
 
-// memoryMax returns the group's limit, 0 for none. Version 1 has a number near the greatest for that.
+// memoryMax returns the group's limit, 0 for none. cgroup v1 reports no limit as a huge number.
 func (g *group) memoryMax(b *buffer) float64 {
 	text := b.read(g.memoryLimit)
 	if limit := number(text); !bytes.HasPrefix(text, []byte("max")) && !(limit >= 1<<62) {

@@ -90,7 +90,7 @@ func (m *Meter) Sample(containers []Container) usage.Report {
 	return report
 }
 
-// Release closes all files. They keep the network namespaces of ended containers alive, so call it when no sample
+// Release closes all files. They keep the network namespaces of exited containers alive, so call it when no sample
 // follows soon. The next sample is a first one.
 func (m *Meter) Release() {
 	for _, r := range m.replicas {

@@ -21,7 +21,7 @@ type replica struct {
 	used, throttled, periods, throttledPeriods, stalled counter
 }
 
-// openReplica returns nil if the daemon does not see the container's process, or if the process has ended.
+// openReplica returns nil if the daemon does not see the container's process, or if the process has exited.
 func openReplica(proc string, h hierarchies, c Container) *replica {
 	process := path.Join(proc, strconv.Itoa(c.PID))
 	groups := h.groupsOf(process)
@@ -46,7 +46,7 @@ func openReplica(proc string, h hierarchies, c Container) *replica {
 	return r
 }
 
-// sample returns what the replica has used. It is one of that many on the node.
+// sample returns what the replica has used. replicas is the number of replicas on the node.
 func (r *replica) sample(b *buffer, now time.Time, replicas int) usage.Replica {
 	seconds, cpu := r.watch.lap(now), r.group.cpuTimes(b)
 	memory, cache := r.group.memoryUsed(b)

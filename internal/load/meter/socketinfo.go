@@ -6,6 +6,8 @@ import (
 )
 
 // This file infers from the kernel's TCP statistics whether the client of a connection is waiting for a response.
+// Client and server are assumed to take turns, so a client that sent data last is waiting. A bare ACK is a segment
+// without data.
 
 const (
 	// A request counts from slowFrom. After staleFrom, what the client sent last may have been no request, but for
@@ -23,7 +25,7 @@ type socketInfo struct {
 	// sinceReceived and sinceSent are the ages of the last data, and sinceAcked that of the client's last
 	// acknowledgement, in steps of the kernel's tick of up to 10 ms.
 	sinceReceived, sinceSent, sinceAcked time.Duration
-	// received and sent count segments with data. bareAcks were sent without, and clientAcks received without.
+	// received and sent count segments with data. bareAcks counts the server's bare ACKs, and clientAcks the client's.
 	received, sent, bareAcks, clientAcks int64
 	// unsent is set if the server has written more than the network or the client has taken.
 	unsent bool
@@ -31,16 +33,16 @@ type socketInfo struct {
 	cookie uint64
 }
 
-// turn is what an earlier look at a connection has found. The zero value stands for a new connection.
+// turn records which side had sent last at the previous sample. The zero value stands for a new connection.
 type turn struct {
 	received, bareAcks int64
 	// clients is set if the client had sent last, within the tick of a response.
 	clients bool
 }
 
-// after returns the turn after another look. Clients of databases send a request within the tick of the response
-// before, so the times do not tell who was last. But the kernel acknowledges alone only a request that gets no quick
-// response.
+// after returns the turn after another sample. Database clients send a request in the same kernel tick as the previous
+// response, so the times do not tell who was last. But the kernel sends a bare ACK only for a request that gets no
+// quick response.
 func (t turn) after(e socketInfo) turn {
 	switch {
 	case e.sinceReceived < ackedFrom:
@@ -48,7 +50,7 @@ func (t turn) after(e socketInfo) turn {
 	case e.received == t.received: // only probes of keepalive have come
 	case e.sinceReceived != e.sinceSent || e.sinceAcked != e.sinceSent || e.received < t.received+2:
 		t.clients = false
-	case t.received == 0: // both sides acknowledge their first data alone, and the handshake has two such segments
+	case t.received == 0: // both sides send a bare ACK for their first data, and the handshake has two such segments
 		t.clients = e.bareAcks >= 2 && e.bareAcks >= e.clientAcks-1
 	default:
 		t.clients = e.bareAcks > t.bareAcks
@@ -61,7 +63,7 @@ type state int
 const (
 	answered state = iota
 	waiting
-	pending // a client that waits looks the same as one that is content
+	pending // the client may be waiting or idle
 	states
 )
 
@@ -82,7 +84,7 @@ func (e socketInfo) clientWasLast(t turn) bool {
 	case e.sent == 0, t.clients && t.received == e.received && e.sinceSent == e.sinceReceived:
 		return true
 	case e.sinceReceived == e.sinceSent:
-		// For a server that is always slow, most requests are acknowledged alone. So are the probes of keepalive.
+		// For a server that is always slow, most requests get a bare ACK. So do keepalive probes.
 		return e.sinceReceived <= staleFrom && e.bareAcks >= 3 && 2*e.bareAcks > e.received
 	}
 	return e.sinceReceived < e.sinceSent

@@ -8,7 +8,7 @@ import (
 const (
 	// maxQueried limits how many connections are queried from the kernel. More would take too much memory.
 	maxQueried = 5000
-	// listenerPause is the longest time between two looks at a replica that listens on no port. The first ones come
+	// listenerPause is the longest time between two checks of a replica that listens on no port. The first ones come
 	// sooner, because a server needs a moment to start.
 	listenerPause = 10 * time.Second
 )

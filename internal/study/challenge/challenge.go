@@ -1,6 +1,6 @@
 // Package challenge has the exercises in which a student's strategy must beat Swarm's. Each makes a workload from a
-// seed, plays it in a simulated world, and measures one metric, of which less is better. Their texts and solutions are
-// in the directory texts.
+// random seed, plays it in a simulated world, and measures one metric, of which less is better. Their texts and
+// solutions are in the directory texts.
 package challenge
 
 import (
@@ -22,10 +22,10 @@ import (
 //go:embed texts
 var texts embed.FS
 
-// Seeds is the number of seeds in a row on which a solution must hold.
+// Seeds is the number of consecutive random seeds with which a solution must pass.
 const Seeds = 10
 
-// UnseenSeed returns the first of the further seeds on which a script must hold. They change with its text, so it
+// UnseenSeed returns the first of the further seeds on which a script must pass. They change with its text, so it
 // cannot be fitted to them. They lie above the first [Seeds], and are small enough for a link.
 func UnseenSeed(script string) uint64 {
 	return Seeds + 1 + uint64(crc32.ChecksumIEEE([]byte(script))%1_000_000)
@@ -38,7 +38,7 @@ type Challenge struct {
 	Summary   string `json:"summary"`
 	Situation string `json:"situation"`
 	Question  string `json:"question"`
-	// Figure names what is measured, and Bound says why nobody gets less than the bound.
+	// Figure names what is measured, and Bound says why no placement can get below the metric's lower bound.
 	Figure string `json:"figure"`
 	Bound  string `json:"bound"`
 	// Slack is how far above the bound a metric still passes.

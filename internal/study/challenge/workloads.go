@@ -16,7 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// workload is what a seed makes of a challenge.
+// workload has the machines and services that a challenge generates from one random seed.
 type workload struct {
 	machines []simulate.Machine
 	// services are deployed one after the other. finale, which may be nil, happens when they run.
@@ -80,7 +80,7 @@ func mixedSizes(d dice) *workload {
 		need.MemoryBytes += int64(s.replicas) * s.reserves.MemoryBytes
 		l.services = append(l.services, s)
 	}
-	// No machines have more than as many of the largest ones.
+	// Taking the largest machines first gives a lower bound on their number.
 	for ; need.NanoCPUs > 0 || need.MemoryBytes > 0; l.bound++ {
 		next := size(4, 16)
 		if l.bound < float64(large) {

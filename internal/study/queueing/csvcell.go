@@ -67,7 +67,7 @@ func parseLevel(cell string) (float64, error) {
 	return x, nil
 }
 
-// checkMark refuses a number whose mark may separate thousands or decimals.
+// checkMark rejects a number whose comma or period could be either a thousands separator or a decimal point.
 func checkMark(cell string, separator rune) error {
 	if m := grouped.FindStringSubmatch(cell); m != nil && (m[1] == "," || separator == ';') {
 		return fmt.Errorf("%q is ambiguous: save the numbers without a thousands separator, "+

@@ -35,7 +35,7 @@ func (q quota) waiting(cores, g float64) float64 {
 }
 
 // answered returns the requests a second, up to capacity, with which the balance holds. No formula gives them, but the
-// queue grows with them, so halving finds them.
+// queue grows with them, so bisection finds them.
 func (q quota) answered(b balance, cost, capacity, g float64) (low float64) {
 	high := min(capacity, b.total/(mul(b.perQueued, q.alone)+b.perAnswered))
 	for range 40 {

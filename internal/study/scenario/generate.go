@@ -9,7 +9,7 @@ import (
 // maxGenerated limits the generated services, which are deployed one by one.
 const maxGenerated = 999
 
-// Generate describes services that are drawn from the scenario's seed. Each one gets one value of each list.
+// Generate describes services that are drawn from the scenario's random seed. Each one gets one value of each list.
 type Generate struct {
 	Services int      `yaml:"services"`
 	Replicas []uint64 `yaml:"replicas"`

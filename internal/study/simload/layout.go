@@ -11,7 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/study/queueing"
 )
 
-// layout is a cluster as the model sees it. The seconds between two changes share one.
+// layout is a cluster as the queueing model sees it. Rounds (simulated seconds) share it until the cluster or a load
+// changes.
 type layout struct {
 	Cluster
 	// nodes has the ids of the ready nodes, and cores their sizes.
@@ -70,7 +71,8 @@ func limitOf(t *cluster.Task) float64 {
 	return 0
 }
 
-// handOver gives the replicas of s, whose tasks have the ids, what they had in this round.
+// handOver carries this round's request queues over to s, the service in the next round, whose tasks have the ids. The
+// queue of a replica that is gone is lost if the replica failed, and otherwise passed to the others.
 func (r *round) handOver(serviceID string, s *queueing.Service, ids []string, c Cluster) {
 	i := indexOf(r.loads, serviceID)
 	if i < 0 {

@@ -12,7 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/study/queueing"
 )
 
-// This file advances the simulated load second by second, and runs the autoscaler on the results.
+// This file advances the simulated load second by second, and runs the autoscaler on the results. To play a second is
+// to simulate it. Once nothing has changed for long enough, the traffic rests: seconds are skipped until a load or the
+// cluster changes.
 
 // After so many seconds without a change, the diagnosis is final. The autoscaler remembers failures for longer.
 const (
@@ -20,7 +22,7 @@ const (
 	calmForAutoscaler = 65
 )
 
-// Stirred returns the state after a change to the cluster. s may be nil.
+// Stirred returns the state after a change to the cluster, which ends any rest. s may be nil.
 func (s *State) Stirred(now time.Time) *State {
 	if s == nil || s.calm == 0 {
 		return s

@@ -34,7 +34,7 @@ const (
 
 const tooLittleTime = "replicas stay on nodes that have too little CPU time"
 
-// Size is enough for a load, unless Obstacle says why nothing is.
+// Size is a number of replicas and machines that can serve a load. If none can, Obstacle gives the reason.
 type Size struct {
 	// Machines counts the nodes that take tasks, and Added those among them that the cluster lacks.
 	Replicas, Machines, Added int
@@ -266,7 +266,7 @@ func (s *search) scale(w *simulate.World, replicas int) error {
 
 func (s *search) settle(w *simulate.World) error { return runUntil(s.ctx, w, w.Now().Add(settleTime)) }
 
-// obstacle applies the load, and returns what is wrong then.
+// obstacle applies the load, and returns why the replicas cannot serve it, or "" if they can.
 func (s *search) obstacle(w *simulate.World) (string, error) {
 	for t := range w.Snapshot().TasksOfService(s.service.ID) {
 		if simulate.Waiting(t) {

@@ -1,10 +1,10 @@
 package strategy
 
-// Budget limits all passes of the scripts that share it. It is not for concurrent use.
+// Budget limits the Starlark execution steps of all scripts that share it. It is not for concurrent use.
 type Budget struct {
 	// Steps is how many are left.
 	Steps uint64
-	// Err is the first mistake of a script or, once the steps are spent, the [*Error] that says so.
+	// Err is the first error of a script or, once the steps are spent, the [*Error] that says so.
 	Err error
 }
 

@@ -38,7 +38,7 @@ type File struct {
 	syncing       errgroup.Group
 }
 
-// Write lets the disk work beside the writer, so that little is left for Commit.
+// Write periodically starts an fsync in the background, so that Commit has little left to flush.
 func (f *File) Write(p []byte) (int, error) {
 	if f.unsynced += len(p); f.unsynced >= syncEvery && !f.Streams() && f.syncing.TryGo(f.Sync) {
 		f.unsynced = 0
@@ -50,7 +50,7 @@ func fileExists(name string) error {
 	return fmt.Errorf("%s exists; use another name, or --force to replace it", name)
 }
 
-// Create fails early if the file cannot be written. A dry run opens no pipe, which would end its reader.
+// Create fails early if the file cannot be written. A dry run does not open a pipe, whose reader would get EOF.
 func Create(name string, replace, dryRun bool) (f *File, err error) {
 	f = &File{name: name, replace: replace}
 	f.syncing.SetLimit(1)
@@ -87,7 +87,7 @@ func Create(name string, replace, dryRun bool) (f *File, err error) {
 	return f, nil
 }
 
-// removeAbandoned removes what killed runs have left, as far as it may.
+// removeAbandoned removes the partial files of killed commands, where permissions allow.
 func removeAbandoned(dir string) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {

@@ -96,7 +96,7 @@ func importSteps(skipped []backup.RestoredVolume, addr string) (steps []string) 
 	return steps
 }
 
-// trialSteps returns what to do after 'recover --trial'. r is nil without --all.
+// trialSteps returns what to do after testing a restore with 'recover --trial'. r is nil without --all.
 func trialSteps(r *backup.Restored) []string {
 	const look = "Inspect the restored data: miniswarm service ls, secret ls, config ls\n" +
 		"Do not make this node active, and do not let any machine join or rejoin it."

@@ -70,7 +70,7 @@ func (w Waiter) conclude(
 	return nil
 }
 
-// hasSucceeded takes a last look at a service after the time is up.
+// hasSucceeded checks a service once more after the timeout.
 func (w Waiter) hasSucceeded(ctx context.Context, id string) bool {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTimeout)
 	defer cancel()
@@ -144,7 +144,7 @@ func (w Waiter) watchTasks(
 		case len(current) > 0 && !slices.ContainsFunc(current, mayStillRun): // Docker's display would wait forever
 			out.message(message{ID: "verify", Status: "Service " + w.ServiceName(id) + ": all tasks are complete"})
 			return svc, nil
-		case svc.JobStatus == nil && s.result.Counts.Complete > 0: // so it would for a worker between two rounds
+		case svc.JobStatus == nil && s.result.Counts.Complete > 0: // Docker's display would wait here too
 			out.message(message{ID: "verify", Status: "Service " + w.ServiceName(id) + ": tasks have exited with code 0"})
 			return svc, nil
 		case displaying == nil:

@@ -7,7 +7,7 @@ import (
 
 const (
 	// excerptLines is how many lines of a program's output a report has. finalLines of them are from its end, because a
-	// program may word its last complaint in any way.
+	// program may word its last error in any way.
 	excerptLines = 10
 	finalLines   = 3
 	// gap stands for lines that an excerpt leaves out.
@@ -17,7 +17,7 @@ const (
 var (
 	errorLine = regexp.MustCompile(`(?i)error|exception|fatal|panic|\b(emerg|crit|fail|cannot|can't|could not|unable|` +
 		`invalid|unknown|unrecogni|denied|refused|missing|not found|no such|bad )`)
-	// usageLine begins the help text that follows a complaint about the command line.
+	// usageLine begins the help text that follows an error about the command line.
 	usageLine = regexp.MustCompile(`(?i)^\s*usage\b`)
 	// stackFrame matches the frames of Java, Node.js, .NET, Python, Ruby, PHP and Go.
 	stackFrame = regexp.MustCompile(`^\s+(at |from |File "|\.\.\. \d+ |[~^]+$|\S+\.go:\d)|^#\d+ |^[\w./*()-]+\(.*\)$`)

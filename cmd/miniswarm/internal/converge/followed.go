@@ -98,7 +98,7 @@ func (f *followed) fullStatus() string {
 	return f.status
 }
 
-// checkAwaited strikes out the conditions that are met. It returns an error if one cannot be met any more.
+// checkAwaited removes the depends_on conditions that are met. It returns an error if one can no longer be met.
 func (f *followed) checkAwaited(svc swarm.Service, current []swarm.Task, needed int) (err error) {
 	f.Awaited = slices.DeleteFunc(f.Awaited, func(dep compose.Dependency) bool {
 		met, failure := checkCondition(dep.Condition, svc, current)

@@ -8,6 +8,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
+// An init step is a service that is meant to run once and exit with 0. This file prints advice when the restart policy
+// runs such a step again and again.
+
 // adviseInitStep prints the service's advice, once, if its up-to-date tasks call for it.
 func (r *Rollout) adviseInitStep(f *followed, tasks []swarm.Task) {
 	if f.InitStepAdvice == "" || !repeatsInitStep(tasks, time.Now()) {

@@ -29,8 +29,8 @@ import (
 // reconnectTimeout is how long a wait goes on without a leader.
 const reconnectTimeout = time.Minute
 
-// LeaderIsOld reports whether a request has failed because the leader does not evaluate rollouts. It refuses a key's
-// request for a route that it does not know.
+// LeaderIsOld reports whether a request failed because the leader is too old to evaluate rollouts. Such a leader
+// responds that the route is unknown or, to a deploy key, that it is not permitted.
 func LeaderIsOld(err error) bool {
 	return apierror.NoSuchRoute.Caused(err) || apierror.KeyMayNot.Caused(err)
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
-// rolloutInterval is the time between two looks at a rollout. Each link in a chain of depends_on may cost that much.
+// rolloutInterval is the time between two polls of a rollout. Each link in a chain of depends_on may cost that much.
 const rolloutInterval = 100 * time.Millisecond
 
-// Rollout waits for many services at once, and prints a line for each. However many they are, one look takes three
+// Rollout waits for many services at once, and prints a line for each. However many they are, one poll takes three
 // requests, one after the other, so that a command over ssh needs no further login. One goroutine uses a Rollout.
 type Rollout struct {
 	w        Waiter
@@ -66,7 +66,7 @@ func (r *Rollout) Met(name string, c compose.Condition) bool {
 	})
 }
 
-// Until waits until ready returns true, which it asks after every look. If an awaited condition cannot be met, or the
+// Until waits until ready returns true, which it calls after every poll. If an awaited condition cannot be met, or the
 // time is up, it returns the name of the service that others wait for and the reasons.
 func (r *Rollout) Until(ctx context.Context, ready func() bool) (culprit string, err error) {
 	isAwaited := func(f *followed) bool { return len(f.Awaited) > 0 }
@@ -184,7 +184,7 @@ func (r *Rollout) look(ctx context.Context, mayGiveUp func(*followed) bool) erro
 			continue
 		}
 		f.monitor.noteFailures(s.service, s.tasks)
-		if s.result.State == outcome.Succeeded { // also a worker between two rounds, or one that was already failing
+		if s.result.State == outcome.Succeeded { // also if it restarts after exit 0, or was already failing
 			awaitsStart := func(d compose.Dependency) bool { return d.Condition == compose.Started }
 			f.Awaited = slices.DeleteFunc(f.Awaited, awaitsStart)
 		}
@@ -209,7 +209,7 @@ func (r *Rollout) look(ctx context.Context, mayGiveUp func(*followed) bool) erro
 // succeed ends the wait for services, and prints what nodes know to be wrong with them.
 func (r *Rollout) succeed(ctx context.Context, ready []*followed) {
 	warnings := make([]api.WarningsResponse, len(ready))
-	var g errgroup.Group // a silent node delays each answer
+	var g errgroup.Group // an unreachable node delays each response
 	g.SetLimit(r.parallel)
 	for i, f := range ready {
 		g.Go(func() error {

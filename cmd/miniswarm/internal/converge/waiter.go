@@ -18,7 +18,7 @@ type Waiter struct {
 	Out, Err *streams.Out
 	// Terminal is standard output for the display of progress, which has escape codes of its own.
 	Terminal *streams.Out
-	// OfRelease is set if the services belong to a release of a stack, which is taken back as a whole.
+	// OfRelease is set if the services belong to a release of a stack, which is rolled back as a whole.
 	OfRelease bool
 	// Since is as in [outcome.Options].
 	Since time.Time

@@ -21,6 +21,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
+// This file adds the flags of "node update" that help with draining a node for maintenance.
+
 // addDrainWait adds --wait to "node update".
 func addDrainWait(rc *recordingCLI, update *cobra.Command) {
 	const usage = "With --availability drain: wait until the node's tasks have stopped and their " +
@@ -88,7 +90,7 @@ func waitForDrain(ctx context.Context, rc *recordingCLI, node string, tasks []sw
 	if err != nil {
 		return err
 	}
-	// The leader also knows the replicas that were stranded before this command. One of an earlier release does not.
+	// The leader also knows the replicas that were stranded before this command. An older leader does not.
 	warnings, _ := daemonclient.NodeWarnings(ctx, rec, api.PlannedNode{ID: node, Spec: &n.Spec})
 	if len(warnings) == 0 {
 		return errors.Join(stranded...)

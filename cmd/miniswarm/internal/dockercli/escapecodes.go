@@ -10,15 +10,16 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 )
 
-// The streams of a command spell out escape codes (screen.Escaping). This file has the exceptions.
+// The output streams of a command show terminal escape codes as text (screen.Escaping). This file has the exceptions.
 
-// markTerminals tells Docker's streams whether they end in a terminal. They only see that of a bare file.
+// markTerminals tells Docker's streams whether they write to a terminal. They cannot detect one through the escaping
+// writer.
 func markTerminals(dc command.Cli, e Env) {
 	dc.Out().SetIsTerminal(streams.NewOut(screen.Raw(e.Stdout)).IsTerminal())
 	dc.Err().SetIsTerminal(streams.NewOut(screen.Raw(e.Stderr)).IsTerminal())
 }
 
-// passDataOn gives the bare streams to the subcommands that print data.
+// passDataOn gives the raw, unescaped streams to the subcommands that print data.
 func passDataOn(dc *command.DockerCli, noun *cobra.Command, e Env) {
 	for _, sub := range noun.Commands() {
 		run := sub.RunE

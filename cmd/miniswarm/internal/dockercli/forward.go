@@ -13,7 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/portforward"
 )
 
-// forwardService is "service forward".
+// forwardService returns "service forward", the command for port forwarding to a replica.
 func forwardService(dc command.Cli) *cobra.Command {
 	return &cobra.Command{
 		Use:               "forward SERVICE[.SLOT]|TASK [LOCAL:]PORT...",

@@ -20,8 +20,8 @@ import (
 // imageResolver gives images their tag, digest and platforms, for real requests and dry runs alike. Docker's client
 // would do that too, but drops a service's digest if the registry does not respond.
 type imageResolver struct {
-	// responses caches one response for each image and login: the services of a stack get the same digest, and wait
-	// only once for an unreachable registry.
+	// responses caches one response for each image and its credentials: the services of a stack get the same digest,
+	// and wait only once for an unreachable registry.
 	responses sync.Map // registryResponse by [2]string
 }
 

@@ -10,5 +10,6 @@ import (
 
 var merge = plaincopy.Merge
 
-// mayBeCopied is false, because a client makes no links. So /tmp and /var, which are links on macOS, can take a copy.
+// mayBeCopied is false, because "service cp" creates no symlinks in the client-only build. So it can copy into /tmp and
+// /var, which are symlinks on macOS.
 func mayBeCopied(fs.FileInfo, bool) bool { return false }

@@ -24,7 +24,8 @@ func merge(ctx context.Context, dir string, archive io.Reader, from, to string, 
 	return stats.Bytes, err
 }
 
-// mayBeCopied reports whether an earlier copy may have made a link. Of the destination itself that is assumed.
+// mayBeCopied reports whether an earlier "service cp" may have created a symlink. A symlink that is the destination
+// itself always counts.
 func mayBeCopied(link fs.FileInfo, isDestination bool) bool {
 	return isDestination || treecopy.IsUnpacked(link.ModTime())
 }

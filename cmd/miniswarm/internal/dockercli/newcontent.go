@@ -40,7 +40,7 @@ func (c *recordingCLI) SetContent(
 	return response, err
 }
 
-// addContentUpdate adds "update" to the noun "secret" or "config".
+// addContentUpdate adds "secret update" or "config update", with which users rotate a secret or change a config.
 func addContentUpdate(rc *recordingCLI, noun *cobra.Command) {
 	kind, names, arg, example := cluster.KindSecret, secretNames, "SECRET", "db-password ./password.txt"
 	if noun.Name() == "config" {

@@ -187,8 +187,8 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 	return root, nil
 }
 
-// customHeaders returns the headers that Docker's own client would send. That refuses a malformed variable, in
-// checkHostFirst.
+// customHeaders returns the HTTP headers that Docker's own client would send. A malformed environment variable is
+// rejected in checkHostFirst.
 func customHeaders(configured map[string]string) map[string]string {
 	fields, err := csv.NewReader(strings.NewReader(os.Getenv("DOCKER_CUSTOM_HEADERS"))).Read()
 	if err != nil {
@@ -202,8 +202,8 @@ func customHeaders(configured map[string]string) map[string]string {
 	return headers
 }
 
-// checkHostFirst makes the subcommands refuse a malformed address. Docker's code would end the process, with no hint.
-// The check does not connect.
+// checkHostFirst makes the subcommands refuse a malformed address. Docker's code would exit without a hint. The check
+// does not connect.
 func checkHostFirst(dc *command.DockerCli, noun *cobra.Command, opts *flags.ClientOptions, host string) {
 	for _, sub := range noun.Commands() {
 		run := sub.RunE

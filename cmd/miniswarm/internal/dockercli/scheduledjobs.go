@@ -20,7 +20,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/jobschedule"
 )
 
-// listRuns returns "service runs".
+// listRuns returns "service runs", which lists the runs of a cron job or batch job.
 func listRuns(dc command.Cli) *cobra.Command {
 	return &cobra.Command{
 		Use:               "runs JOB",

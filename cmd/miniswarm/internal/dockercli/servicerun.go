@@ -28,7 +28,7 @@ import (
 const (
 	// waitNoticeDelay is how long "service run" waits for a node without saying so.
 	waitNoticeDelay = 5 * time.Second
-	// cleanupLimit is how long it tries to remove its task. After that the leader does.
+	// cleanupLimit is how long the command tries to remove its task before leaving that to the leader.
 	cleanupLimit = 3 * time.Second
 )
 
@@ -38,7 +38,7 @@ var errRunLost = errors.New("lost the connection to the task, so its output may 
 // oneOffExit is the result of "service run" if it is not 0.
 type oneOffExit struct{ cli.StatusError }
 
-// runService is "service run".
+// runService returns "service run", which runs a one-off command in a temporary task of a service.
 func runService(dc command.Cli) *cobra.Command {
 	var req api.RunRequest
 	var entrypoint string
@@ -119,7 +119,7 @@ func runOneOff(ctx context.Context, dc *replicaCLI, service string, req api.RunR
 		fmt.Fprintln(dc.Out(), st.TaskID)
 		return api.RunStatus{}, nil
 	}
-	if req.Detach && err != nil && (ctx.Err() == nil || st.TaskID == "") { // a stored task needs no request
+	if req.Detach && err != nil && (ctx.Err() == nil || st.TaskID == "") { // a detached task outlives the request
 		if st.TaskID != "" {
 			fmt.Fprintln(dc.Out(), st.TaskID)
 		}

@@ -144,7 +144,7 @@ func (r *run) writeEnd() error {
 	})
 }
 
-// goOn notes what a failure has cost. It returns an error if the backup cannot go on without that.
+// goOn records the data that an error leaves out of the backup. It returns an error if the backup must be aborted.
 func (r *run) goOn(ctx context.Context, err error, lost ...archive.Omission) error {
 	if err == nil {
 		return nil
@@ -159,8 +159,8 @@ func (r *run) goOn(ctx context.Context, err error, lost ...archive.Omission) err
 	return r.checkWanted()
 }
 
-// checkWanted refuses to give a program an incomplete backup. It would list it like any other, and its retention would
-// remove the last backups that have the missing data.
+// checkWanted refuses to pass an incomplete backup to the --to-command program. A tool such as restic would treat it as
+// complete, and eventually expire the older backups that have the missing data.
 func (r *run) checkWanted() error {
 	if r.Command == "" || r.KeepIncomplete || r.result.Complete() {
 		return nil

@@ -16,6 +16,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
+// This file exports volumes from several nodes as of one point in time. Each export stops after every stage (a
+// barrier), and continues only when the others have finished that stage too. So all nodes have paused their writing
+// containers before any node reads its last changes. [volumecopy.Stage] lists the stages.
+
 // export is the export of volumes of one node.
 type export struct {
 	volumes  []archive.Volume

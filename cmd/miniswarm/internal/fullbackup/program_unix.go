@@ -45,7 +45,8 @@ func startProgram(ctx context.Context, line string, stdout, stderr io.Writer) (d
 	defer orders.Close()
 	cmd := exec.Command("sh", "-c", watchdogScript, "sh", line)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.ExtraFiles = stdin, stdout, stderr, []*os.File{orders, input}
-	// In a mere group of its own, a program that asks the terminal for a password would be stopped for ever.
+	// In a new process group without a new session, a program that asks the terminal for a password would be stopped
+	// for ever.
 	cmd.SysProcAttr, cmd.WaitDelay = &syscall.SysProcAttr{Setsid: true}, time.Second
 	if err := cmd.Start(); err != nil {
 		return nil, errors.Join(fmt.Errorf("cannot start %q: %w", line, err),

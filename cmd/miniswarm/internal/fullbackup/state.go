@@ -17,7 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
 
-// FetchState copies the sealed state from the daemon to w.
+// FetchState copies the encrypted cluster state from the daemon to w.
 func FetchState(ctx context.Context, cl client.APIClient, secret backup.Secret, w io.Writer) (int64, error) {
 	body, err := json.Marshal(backup.Request{Secret: secret.Text()})
 	if err != nil {

@@ -15,12 +15,15 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
+// This file implements build cleanup: it removes from the user's Docker the images of earlier deployments that newer
+// builds have replaced. It recognizes them by an extra tag, called a mark.
+
 // ownRepository has the tags that miniswarm adds for itself. One of the form CLUSTER-NAME-TAG[-STAGE] is a mark. It
 // says that a build for a NAME in a CLUSTER has given the image a TAG, or has left the image as an earlier stage. Each
-// key counts as a cluster of its own, because it may see only its own images.
+// deploy key counts as a cluster of its own, because it may see only its own images.
 //
-// Only marks and marked tags are taken from an image, so Docker keeps one that has any other name. A label could not do
-// this: it changes the image, and other images inherit it.
+// Only marks and marked tags are removed from an image, so Docker keeps one that has any other name. A label could not
+// do this: it changes the image, and other images inherit it.
 const ownRepository = "miniswarm-build:"
 
 // listedOwner is the CLUSTER of a tag that build.tags lists too. No cluster has that name, so the tag stays, and its
@@ -62,7 +65,7 @@ func (b finishedBuild) marks(host string, names []string, pushed api.Image) loca
 	for i, tag := range b.tags {
 		tag, _ = Tagged(tag) // Docker has accepted it
 		name, tagged := names[max(0, slices.Index(names, tag))], "-"+shortHash(tag+b.id)
-		if pushed.ID != "" && !slices.Contains(pushed.Names, name) { // a key gets only names of its stacks
+		if pushed.ID != "" && !slices.Contains(pushed.Names, name) { // a deploy key gets only names of its stacks
 			name = pushed.ID
 		}
 		owner := host
@@ -182,8 +185,8 @@ func pairs(out []byte) iter.Seq2[string, string] {
 	}
 }
 
-// RemoveFormerBuilds follows all builds of a deployment, which may use the former ones as their cache. What cannot be
-// removed, as an image that a container has, keeps its mark for the next deployment.
+// RemoveFormerBuilds runs after all builds of a deployment, which may use the former ones as their cache. An image that
+// cannot be removed, for example because a container uses it, keeps its mark for the next deployment.
 func (p Pusher) RemoveFormerBuilds(ctx context.Context) {
 	local := listTags(ctx) // first, because another deployment marks its builds after their push
 	stored, err := Stored(ctx, p.CLI.Client())

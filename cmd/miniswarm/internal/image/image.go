@@ -1,5 +1,5 @@
 // Package image has the command "miniswarm image", for the images stored in the cluster, and builds and pushes the
-// images of a deployment.
+// images of a deployment, so that users can deploy without a registry.
 package image
 
 import (

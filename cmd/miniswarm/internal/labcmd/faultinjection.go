@@ -15,6 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
+// This file has the lab's commands for failure injection, such as packet loss and clock skew.
+
 // forEachHost returns an action that does something to each host of the command line and prints the returned text. It
 // stops at the first error.
 func forEachHost(e *cmdenv.Env, do func(c *cli.Context, l *lab.Lab, host string) (string, error)) cli.ActionFunc {
@@ -42,7 +44,7 @@ func hostCommand(
 	}
 }
 
-// undoneBy adds to the help of a fault injection command the lab command that undoes it.
+// undoneBy adds to the help of a failure injection command the lab command that undoes it.
 func undoneBy(undo string, c *cli.Command) *cli.Command {
 	c.Description = "To undo this, run 'miniswarm lab " + undo + " HOST'."
 	return c

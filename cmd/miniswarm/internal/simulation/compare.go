@@ -18,7 +18,7 @@ import (
 
 const maxSeeds = 1000
 
-// strategiesOfFlags returns the strategies of --strategy. Each has what the other flags let happen at the end.
+// strategiesOfFlags returns the run options for each --strategy. Each run applies the event then at its end.
 func strategiesOfFlags(c *cli.Context, then scenario.Event) (all []scenario.RunOptions, err error) {
 	for _, name := range c.StringSlice("strategy") {
 		opts := scenario.RunOptions{}
@@ -46,10 +46,10 @@ func defaultStrategies(s *scenario.Scenario, then scenario.Event) []scenario.Run
 	return []scenario.RunOptions{{Then: then}, {Then: then, Strategy: other}}
 }
 
-// onlyFigures reports whether the flags ask for the table of figures alone.
+// onlyFigures reports whether the flags ask for the table of metrics alone.
 func onlyFigures(c *cli.Context) bool { return c.IsSet("seeds") || c.String("format") == "csv" }
 
-// compareStrategies prints the figures of the strategies over all seeds.
+// compareStrategies prints the metrics of the strategies over all random seeds.
 func compareStrategies(e *cmdenv.Env, c *cli.Context, s *scenario.Scenario, strategies []scenario.RunOptions) error {
 	seeds := []uint64{s.Seed}
 	for i := 1; i < c.Int("seeds"); i++ {

@@ -36,7 +36,7 @@ func newSimulationText(out io.Writer, c *cli.Context) simulationText {
 	return simulationText{out, clikit.Choose(c.Bool("all"), math.MaxInt/8, shortList)}
 }
 
-// printSimulation prints the first result, and the figures of all results side by side.
+// printSimulation prints the first result, and the metrics of all results side by side.
 func printSimulation(e *cmdenv.Env, c *cli.Context, title string, results []*scenario.Result) error {
 	out := bufio.NewWriter(e.Stdout)
 	if format := c.String("format"); format != "" {
@@ -147,7 +147,7 @@ func (t simulationText) waiting(snap *cluster.Snapshot) {
 	t.endList(len(lines) - t.most)
 }
 
-// waitingTasks counts the tasks of a service that have no place, and returns the reason of one.
+// waitingTasks counts the tasks of a service that have no node, and returns the reason of one.
 func waitingTasks(snap *cluster.Snapshot, s *cluster.Service) (n int, reason string) {
 	for t := range snap.TasksOfService(s.ID) {
 		if simulate.Waiting(t) {

@@ -35,7 +35,7 @@ type buildJob struct {
 	keys, names []string
 }
 
-// buildImages returns the images that a dry run has left unbuilt. Nobody knows them, so nobody should be asked.
+// buildImages returns the images that a dry run has left unbuilt. They do not exist yet, so they must not be looked up.
 func buildImages(ctx context.Context, d *deployment, waves [][]string, dry bool) (unbuilt []string, err error) {
 	keys := slices.DeleteFunc(slices.Concat(waves...), func(key string) bool { // a Dockerfile may begin with another's
 		hasBuild, _ := d.stack.HasBuild(key)
@@ -118,7 +118,7 @@ func (b *builder) plan(ctx context.Context, keys []string) (jobs []*buildJob, er
 	return jobs, nil
 }
 
-// locate adds the place of a service's key build to an error.
+// locate adds to an error the position of a service's "build" key in the Compose file.
 func (b *builder) locate(key string, err error) error {
 	return fmt.Errorf("%s: services.%s.build: %w", b.d.stack.Position("services", key, "build"), key, err)
 }

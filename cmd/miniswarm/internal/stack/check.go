@@ -25,7 +25,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
-// check finds all that would end the deployment halfway.
+// check validates the stack, to find the errors that would otherwise abort the deployment halfway.
 func (d *deployment) check(ctx context.Context, steps []deployStep) error {
 	d.noteOldEngine(d.specs.Services)
 	d.noteHealthCheckHosts()
@@ -180,7 +180,7 @@ func (d *deployment) missingImages(ctx context.Context, found map[string]bool) [
 		isOff := mode != nil && mode.Replicas != nil && *mode.Replicas == 0
 		isScheduled := spec.Labels[cluster.LabelSchedule] != "" // the daemon would refuse it halfway
 		old, exists := d.deployed[spec.Name]
-		key := [2]string{image, old.ID} // each deployed service may have its own stored login
+		key := [2]string{image, old.ID} // each deployed service may have its own stored credentials
 		if found[image] || seen[key] || image == old.Spec.Labels[compose.LabelImage] ||
 			slices.Contains(d.unbuilt, image) || !exists && !isScheduled && (isOff || d.resolveImage == "never") {
 			continue

@@ -11,8 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 )
 
-// claims are what a service keeps from other services: its published ports and its domains. A domain also keeps ports
-// 80 and 443 from being published.
+// claims are what a service uses exclusively: its published ports and its domains. A domain also prevents other
+// services from publishing ports 80 and 443.
 type claims struct {
 	ports   []swarm.PortConfig
 	domains []cluster.Domain
@@ -22,7 +22,7 @@ func claimsOf(spec swarm.ServiceSpec) claims {
 	return claims{cmp.Or(spec.EndpointSpec, &swarm.EndpointSpec{}).Ports, domain.Claimed(&spec)}
 }
 
-// keys returns the keys under which an index has the claims, and those under which it has the claims that may clash.
+// keys returns map keys for finding conflicts: own to index these claims, and rivals to look up those that may clash.
 func (c claims) keys() (own, rivals []string) {
 	const anyDomain, proxyPort = "a domain", "a port of the proxy"
 	for _, p := range c.ports {

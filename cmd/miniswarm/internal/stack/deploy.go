@@ -33,7 +33,7 @@ type CLI interface {
 	StartDryRun(*cobra.Command) bool
 	// PrintPlan prints what the collected changes would do.
 	PrintPlan(ctx context.Context, unbuilt ...string) error
-	// ResolveImages looks up images in their registries, each with its login. The client caches the responses.
+	// ResolveImages looks up images in their registries, each with its credentials. The client caches the responses.
 	ResolveImages(ctx context.Context, logins map[string]string) (found map[string]bool)
 	// Waiter waits for the services that the client has written so far.
 	Waiter() converge.Waiter

@@ -14,6 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
+// The container label miniswarm.socket=discover restricts a mounted Docker socket. A leader that is too old for the
+// label could expose the whole Docker Engine instead, so this file rejects such services.
+
 var errNoDiscovery = errors.New("miniswarm.socket=discover needs a newer miniswarm: the leader does not know it, and " +
 	"the container could get the whole Docker Engine; upgrade miniswarm on the managers to 0.4 or later")
 

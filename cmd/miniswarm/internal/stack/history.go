@@ -29,7 +29,7 @@ const (
 // imageWithDigest matches the change of an image whose name has stayed.
 var imageWithDigest = regexp.MustCompile(`: image \S+@[0-9a-f]+`)
 
-// HistoryCommand returns "stack history".
+// HistoryCommand returns "stack history", which prints the release history.
 func HistoryCommand(dc CLI) *cobra.Command {
 	var format string
 	var noTrunc bool

@@ -14,8 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
-// withholdHostPID ignores "pid: host", with a note, where it would refuse, stop or move a service. Versions before 0.7
-// always ignore the key, and their files must keep working.
+// withholdHostPID ignores "pid: host", with a note, where applying it would get a service rejected, stopped or moved.
+// Versions before 0.7 always ignore the key, and their files must keep working.
 func (d *deployment) withholdHostPID(ctx context.Context) error {
 	for _, spec := range d.specs.Services {
 		c, old := spec.TaskTemplate.ContainerSpec, d.deployed[spec.Name]

@@ -75,7 +75,7 @@ func (s *imageSources) find(ctx context.Context, service, written, buildContext 
 	case isAbsent(buildContext):
 		return "because the directory " + shownPath(buildContext) + " does not exist"
 	case imagepin.HasDigest(old.Spec.TaskTemplate) && repository(had) == repository(written):
-		// The registry has worked. It may be down, or want the login that the service has stored.
+		// The registry has worked. It may be down, or need the credentials that the service has stored.
 		query := url.Values{"image": {written}}
 		if missing, _ := checkImage(ctx, s.d.dc.Client(), query, s.d.login(written)); missing == nil {
 			return "from its registry"

@@ -14,8 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
-// withInitLabel lets a service stay stopped if it turns out to be an init service. It waits until all managers know the
-// label: an older leader would restart a task that the command counts as finished.
+// withInitLabel lets a service stay stopped if it turns out to be an init service, which runs once and exits with 0.
+// The label is set only if all managers know it: an older leader would restart a task that the command counts as
+// finished.
 func (d *deployment) withInitLabel(ctx context.Context, spec swarm.ServiceSpec) (_ swarm.ServiceSpec, err error) {
 	if !d.hasInitServices || !compose.MayBeInit(d.stack, d.key(spec.Name)) {
 		return spec, nil

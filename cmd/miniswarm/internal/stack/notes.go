@@ -13,8 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
-// printNotesOf prints the new notes about the files that ask for an action. A dry run has all, and so has a stack with
-// services but without a history: another program has deployed that, and the notes say what it did otherwise.
+// printNotesOf prints the new notes about the Compose files that ask for an action. It prints all notes in a dry run,
+// and for a stack that has services but no history: another tool deployed that stack, and the notes explain the
+// differences.
 func printNotesOf(ctx context.Context, d *deployment, dry bool) {
 	var history api.Stack
 	if len(d.deployed) > 0 && !dry { // after an error, all notes are new

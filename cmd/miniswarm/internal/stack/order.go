@@ -11,6 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
+// This file determines the startup order of a stack's services, from depends_on and from the ports and domains that
+// move between services.
+
 // deployStep creates or updates one service.
 type deployStep struct {
 	spec swarm.ServiceSpec

@@ -17,6 +17,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
+// This file guards against deploying to the wrong stack.
+
 // signs are indications that the Compose files belong to another project than the deployed stack, as after using the
 // wrong stack name or directory. Each has ordinary causes too, so one alone is only reported.
 type signs struct {
@@ -92,8 +94,8 @@ func (d *deployment) checkProject(dry bool) error {
 	return err
 }
 
-// checkClaims refuses domains and ports that are taken, before images are built and pushed under a name that may be a
-// slip. All other problems may depend on the images, and are left to the check that follows.
+// checkClaims refuses domains and ports that are taken, before images are built and pushed under a name that may be
+// wrong. All other problems may depend on the images, and are left to the check that follows.
 func (d *deployment) checkClaims(ctx context.Context) error {
 	problems, _ := d.checkWithLeader(ctx, d.steps(d.waves))
 	var errs []error

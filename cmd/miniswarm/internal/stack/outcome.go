@@ -25,6 +25,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// This file waits for the outcome of a release, which the leader decides. That includes the domain check: once the
+// replicas are ready, the leader probes the stack's domains, and fails a release that has broken one.
+
 // outcomeInterval is the time between two requests for the outcome, and so between two probes of a broken site.
 const outcomeInterval = 500 * time.Millisecond
 
@@ -55,7 +58,7 @@ func (r *release) awaitOutcome(ctx context.Context, rollout *converge.Rollout) e
 	for {
 		result, err := converge.AskLeader(ctx, func(text string) { fmt.Fprintln(r.dc.Err(), text) }, read)
 		switch {
-		case converge.LeaderIsOld(err) && r.outcome.State == "": // otherwise the previous leader had doubts
+		case converge.LeaderIsOld(err) && r.outcome.State == "": // otherwise a previous leader was still checking
 			r.warnOfOldLeader(ctx)
 			return nil
 		case errors.Is(err, timeout.ErrExpired):

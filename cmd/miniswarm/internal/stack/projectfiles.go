@@ -20,7 +20,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
 )
 
-// placeFiles decides what becomes of the bind mounts, sends the project's files, and changes the specs to match.
+// placeFiles decides what becomes of the bind mounts, sends the project files, and changes the specs to match.
 func (d *deployment) placeFiles(ctx context.Context, dry bool) error {
 	project := &projectfiles.Project{
 		Stack: d.name, Dir: path.Clean(localpath.ForNode(runtime.GOOS, d.stack.Dir())), Services: d.specs.Services,
@@ -116,8 +116,8 @@ func (d *deployment) reportFiles(lines []projectfiles.Line, dry bool) error {
 	return nil
 }
 
-// packAsDeployed leaves out what other mounts cover, unless an earlier release has deployed the source with that, and
-// the source is as it was. Another id would replace the tasks.
+// packAsDeployed archives a source without the paths that other mounts cover. It includes them if an earlier release
+// did and the source is unchanged, because a new archive id would replace the tasks.
 func packAsDeployed(plan *projectfiles.Plan, source string) (imagepush.Archive, error) {
 	covered := plan.Covered(source)
 	archive, err := pack(source, covered)

@@ -26,6 +26,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
+// A release is one deployment or rollback in a stack's history. The command sends the leader reports of its state,
+// periodically and at the end. Of concurrent deployments, the one that began last wins: it overtakes the others.
+
 // reportTimeout limits a report. The last one follows the command's own time limit, or Ctrl-C.
 const reportTimeout = 5 * time.Second
 
@@ -230,7 +233,8 @@ func (r *release) end(ctx context.Context, report api.ReleaseReport) api.Release
 	return recorded
 }
 
-// undo prints a failure, rolls back, and returns what has become of the stack.
+// undo performs the automatic rollback of --rollback-on-failure. It prints the failure, and returns an error that
+// describes the stack's state.
 func (r *release) undo(ctx context.Context, failure error, quiet bool) error {
 	fmt.Fprintf(r.dc.Err(), "%s\n%s.\n", r.dc.Describe(failure), r.summary("failed after"))
 	deployment := ctx

@@ -89,7 +89,7 @@ func (d *deployment) queryRegistries(ctx context.Context) (found map[string]bool
 	return d.dc.ResolveImages(ctx, logins)
 }
 
-// login returns the user's login for an image's registry, if --with-registry-auth is given.
+// login returns the user's credentials for an image's private registry, if --with-registry-auth is given.
 func (d *deployment) login(image string) (auth string) {
 	if d.sendAuth {
 		auth, _ = command.RetrieveAuthTokenFromImage(d.dc.ConfigFile(), image) // writeService reports an error

@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
+// A replicated store is a group of services, its members, that replicate data among themselves and so must stop one at
+// a time.
+
 // noteStores names the replicated stores that are new or have other members now. A dry run names all.
 func noteStores(d *deployment, dry bool) {
 	var before []swarm.ServiceSpec

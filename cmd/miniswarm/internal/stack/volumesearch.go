@@ -58,7 +58,8 @@ func hasStatus(err error, status int) bool {
 	return ok && refusal.Status == status
 }
 
-// find sets the states of the places. Unless all are needed, one reported volume ends the search.
+// find records for each volume and node whether the volume exists there. Unless all are needed, one reported volume
+// ends the search.
 func (s *volumeSearch) find(ctx context.Context, places []volumePlace, all bool) error {
 	has := func(state volumeState) bool {
 		return slices.ContainsFunc(places, func(p volumePlace) bool { return p.state == state })

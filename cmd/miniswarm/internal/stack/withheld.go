@@ -13,13 +13,18 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
 )
 
-// edits has what a release knows about the edits of the project's writable directories.
+// A writable directory of the project is deployed as a volume, which starts with the directory's files (its seed). An
+// edit is a later change to those files. A node withholds an edit that it cannot safely copy into the volume, for
+// example because a task has changed the same file. An obstacle is a reason that applies to the whole volume. This file
+// collects the withheld edits, to tell the user which file changes are not deployed.
+
+// edits tracks which of a release's edits have been withheld.
 type edits struct {
 	// services are those whose volumes are checked at the end, because a task may write until it has stopped.
 	services []string
-	// directories has the project's names for the volumes. It is nil in a rollback.
+	// directories maps volume names to the project's directories. It is nil in a rollback.
 	directories map[string]string
-	// edited has the volumes to which a deployment brings another version.
+	// edited has the volumes whose directories have changed in this deployment.
 	edited   []string
 	withheld []cluster.WithheldEdit
 }
@@ -60,7 +65,7 @@ func (e *edits) sentence() string {
 	return "Edits NOT deployed: " + describeWithheld(e.withheld)
 }
 
-// print is the last line of a command that prints no summary.
+// print reports the withheld edits, for a command that prints no summary.
 func (e *edits) print(dc CLI) {
 	if text := e.sentence(); text != "" {
 		fmt.Fprintln(dc.Err(), text)

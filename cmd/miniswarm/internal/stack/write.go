@@ -184,7 +184,8 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (done co
 	}
 	keepSpelling(&spec, old.Spec)
 	opts := swarm.ServiceUpdateOptions{EncodedRegistryAuth: auth, QueryRegistry: resolve}
-	// An unchanged service is sent too: that renews its registry login, and makes the cluster retry what has failed.
+	// An unchanged service is sent too: that renews its registry credentials, and makes the cluster retry what has
+	// failed.
 	if err := d.updateService(ctx, old.ID, spec, opts); err != nil {
 		return done, err
 	}

@@ -9,6 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
+// This file has "volume copy", which creates or refreshes a standby copy of a volume on another node.
+
 func copyCommand(dc CLI) *cobra.Command {
 	var o transferOptions
 	var schedule string

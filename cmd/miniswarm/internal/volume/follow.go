@@ -113,7 +113,7 @@ func reportReplicas(out io.Writer, t api.Transfer, node string) error {
 		case !r.Running:
 			errs = append(errs, advice.Add(fmt.Errorf("%s does not run on %s: %s", r.Name, node, r.Problem),
 				"'miniswarm service ps %s' shows its tasks.", service))
-		case t.Kind == cluster.TransferRestore: // it may have been away for long before
+		case t.Kind == cluster.TransferRestore: // the replica may have been down long before
 			fmt.Fprintf(out, "%s runs on %s.\n", r.Name, node)
 		default:
 			fmt.Fprintf(out, "%s runs on %s; downtime was %s.\n", r.Name, node, secondsText(r.Away))

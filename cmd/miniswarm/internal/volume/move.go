@@ -15,6 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
+// This file has the command for moving a volume, and the replicas that use it, to another node.
+
 // transferOptions are those that "move" and "copy" share.
 type transferOptions struct {
 	api.TransferRequest

@@ -1,4 +1,4 @@
-// Package volume has the command "miniswarm volume": the named volumes of all nodes, seen and carried from any manager.
+// Package volume has the command "miniswarm volume": the named volumes of all nodes, managed from any manager.
 //
 // Docker's "volume" command knows one engine only, so none of its code is used. Each subcommand has a file here.
 package volume
