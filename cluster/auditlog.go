@@ -14,7 +14,7 @@ type AccessEntry struct {
 	swarm.Meta `json:"-"`
 	// Time is when the request was answered, by the clock of the manager that got it.
 	Time time.Time
-	// Who, What and Reason are texts for people.
+	// Who, What and Reason are human-readable text.
 	Who, What string
 	Result    AccessResult
 	Reason    string `json:",omitempty"`

@@ -9,8 +9,8 @@ var FeatureBaselines = Feature{Level: 5, Name: "the baseline of a service"}
 // nodes that compare it.
 var FeatureDomainStatus = Feature{Level: 6, Name: "comparing an update's domains with the last good version"}
 
-// Baseline is what the last good version of a service did. It has the ID of its service, but is a separate object, so
-// that an observation does not change the service's version.
+// Baseline records the ports on which the last good version of a service listened, and how its domains responded. It
+// has the ID of its service, but is a separate object, so that an observation does not change the service's version.
 type Baseline struct {
 	ID string
 	swarm.Meta
@@ -19,9 +19,10 @@ type Baseline struct {
 	Digest string `json:",omitempty"`
 }
 
-// DomainCheck marks a changed service until the domains of its stack have been seen to work. It is immutable.
+// DomainCheck is the state of a domain check. It marks a changed service until the domains of its stack have been seen
+// to work. It is immutable.
 type DomainCheck struct {
-	// Expected has the HTTP status that each URL must match. The baselines have those of other URLs.
+	// Expected has the HTTP status that each URL must match. Other URLs are compared with the baselines.
 	Expected map[string]int `json:",omitempty"`
 	// Failed is set once the change has failed, and the check only watches for a recovery.
 	Failed bool `json:",omitempty"`
@@ -37,7 +38,7 @@ type BaselinePort struct {
 	Exposed bool
 	// Responds is set if a request for the domain got a status below 500.
 	Listens, Responds bool
-	// Status is that status, or 0 if it is unknown.
+	// Status is the HTTP status of the domain's response, or 0 if it is unknown.
 	Status int `json:",omitempty"`
 }
 

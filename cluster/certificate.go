@@ -7,17 +7,17 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// Certificate is the TLS certificate that the reverse proxy presents for one name, with the state of its renewal.
+// Certificate is the TLS certificate that the reverse proxy presents for one host name, with the state of its renewal.
 type Certificate struct {
-	// ID is the name.
+	// ID is the host name.
 	ID string
 	swarm.Meta
 	// Name is as in [Domain].
 	Name string
 	// Chain and Key are in PEM, and empty until the first certificate is there. The API never returns the key.
 	Chain, Key []byte
-	// Thumbprint is that of the ACME account that orders for this name, empty if none does. With it every node can
-	// answer the CA's challenges.
+	// Thumbprint is the key thumbprint of the ACME account that orders this certificate, empty if none does. With it
+	// every node can answer the CA's challenges.
 	Thumbprint string `json:",omitempty"`
 
 	// Source and Origin say where Chain came from. Origin is the URL of an ACME directory, or the id of a secret.
@@ -28,11 +28,11 @@ type Certificate struct {
 	NotBefore, NotAfter time.Time `json:",omitzero"`
 	// RenewAt is the time that the CA suggests for the renewal, zero if it suggests none. AskAt is when it is asked again.
 	RenewAt, AskAt time.Time `json:",omitzero"`
-	// UnusedSince is set while no service has the name. Such a certificate is only kept for the name's return.
+	// UnusedSince is set while no service has the name. Such a certificate is kept in case the name is used again.
 	UnusedSince time.Time `json:",omitzero"`
-	// Problem is what the leader has found to be in the way of the next certificate.
+	// Problem says why the leader cannot obtain the next certificate.
 	Problem CertificateProblem `json:",omitzero"`
-	// Ordering is the state of the work with an ACME directory.
+	// Ordering is the state of the ACME order and its retries.
 	Ordering Ordering `json:",omitzero"`
 	// Issued has the certificates that CAs have issued for the name in the last week, oldest first.
 	Issued []Issuance `json:",omitempty"`
@@ -41,7 +41,7 @@ type Certificate struct {
 // CertificateSource is a way to get a certificate.
 type CertificateSource string
 
-// The sources of certificates.
+// The sources of certificates: an ACME CA, the cluster's own CA, or a secret with a custom certificate.
 const (
 	SourceACME    CertificateSource = "acme"
 	SourceCluster CertificateSource = "cluster"
@@ -66,11 +66,11 @@ type Ordering struct {
 	// Failure describes the last attempt, and Circumstances is a digest of the settings and DNS records that it had.
 	Failure       CertificateProblem `json:",omitzero"`
 	Circumstances string             `json:",omitempty"`
-	// RetryAt is the time of the next attempt. Other circumstances bring it forward, but not before Earliest.
+	// RetryAt is the time of the next attempt. A change of Circumstances brings it forward, but not before Earliest.
 	RetryAt, Earliest time.Time `json:",omitzero"`
 }
 
-// Issuance is a certificate that counts against the limits of a CA.
+// Issuance is a certificate that counts against the rate limits of a CA.
 type Issuance struct {
 	Directory string
 	Time      time.Time

@@ -2,8 +2,9 @@ package cluster
 
 import "time"
 
-// Docker's statuses of tasks and updates have only sentences. The types in this file say the same for programs. They
-// may be missing, so programs read them through package statuscode, which then falls back to the sentence.
+// Docker's statuses of tasks and updates have only free-text messages. The types in this file, the details, are their
+// machine-readable form. They may be missing, so programs read them through package statuscode, which then falls back
+// to the message.
 
 // FeatureDetails is needed of managers that store [StatusDetails], [UpdateDetails] and [Task.Retry].
 var FeatureDetails = Feature{Level: 3, Name: "the details of a status"}
@@ -28,7 +29,7 @@ const (
 	CauseChecked       Cause = "checked"        // it has passed a health check, or responded at its domains
 	CauseListening     Cause = "listening"      // it listens on the ports that were expected
 	CauseNotListening  Cause = "not-listening"  // it is the first of its slot, exposes ports, and has opened none yet
-	CauseVolumeMoving  Cause = "volume-moving"  // it waits for the end of a move
+	CauseVolumeMoving  Cause = "volume-moving"  // it waits for a volume move to finish
 	CauseVolumeLost    Cause = "volume-lost"    // it waits because the node with its data was removed
 	CauseVolumeMissing Cause = "volume-missing" // it waits because its data has gone from the node
 	CauseExited        Cause = "exited"         // the command of a one-off task has run, and its exit code is not 0
@@ -44,10 +45,10 @@ type StatusDetails struct {
 	ListensUnhealthy bool `json:",omitempty"`
 }
 
-// ErrorRate is what the requests have said about an update, "" for nothing. The values are stored.
+// ErrorRate is the result of checking an update against its error rate limit, or "". The values are stored.
 type ErrorRate string
 
-// The results of an update with a greatest error rate. Only the last one ends the update.
+// The results of an update with an error rate limit. Only ErrorRateWorse fails the update.
 const (
 	ErrorRateUnjudged ErrorRate = "unjudged" // the new replicas have had too few requests
 	ErrorRateFine     ErrorRate = "fine"     // they are within the limit
@@ -61,7 +62,7 @@ var FeatureDeferredRollback = Feature{Level: 6, Name: "a rollback that waits for
 
 // UpdateDetails belong to the status of one update of a service. They are immutable.
 type UpdateDetails struct {
-	// StartedAt is that of the update. The details say nothing about a status with another one.
+	// StartedAt identifies the update. The details do not apply to an update status with a different start time.
 	StartedAt time.Time `json:",omitzero"`
 	ErrorRate ErrorRate `json:",omitempty"`
 	// FailedTask is the id of the task whose failure has ended the update.
@@ -71,7 +72,7 @@ type UpdateDetails struct {
 	// RollbackDue is set if the update is paused only until a migration has exited, and is then rolled back for the
 	// reason in Why.
 	RollbackDue bool `json:",omitempty"`
-	// RolledBack is set if the cluster takes the update back by itself. Why then continues the words "rolled back".
+	// RolledBack is set for an automatic rollback. Why then continues the words "rolled back".
 	RolledBack bool   `json:",omitempty"`
 	Why        string `json:",omitempty"`
 }

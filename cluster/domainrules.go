@@ -6,7 +6,10 @@ import (
 	"strings"
 )
 
-// FeatureDomainRules is needed of the managers to give a domain a rule. An older leader would serve it without.
+// Domain rules are the options that the reverse proxy applies to all domains of a service: basic auth, an IP allowlist,
+// redirects, a custom error page, compression and the HTTP access log.
+
+// FeatureDomainRules is needed of the managers to give a domain a rule. An older leader would ignore the rule.
 var FeatureDomainRules = Feature{3, "a rule for a domain"}
 
 // The labels of a service that hold the rules for all its domains.

@@ -55,9 +55,9 @@ type WireGuard struct {
 	Next string `json:",omitempty"`
 	// Generation counts the keys before Key.
 	Generation uint32 `json:",omitempty"`
-	// Public is set if the node is behind address translation. It is the address that other nodes see.
+	// Public is set if the node is behind NAT. It is the address that other nodes see.
 	Public netip.Addr `json:",omitzero"`
-	// Sees has the UDP endpoints at which this node sees nodes behind address translation, by node id. Only the manager
+	// Sees has the UDP endpoints at which this node sees nodes behind NAT, by node id. Only the manager
 	// that relays reports them.
 	Sees map[string]netip.AddrPort `json:",omitempty"`
 
@@ -80,7 +80,7 @@ func (w *WireGuard) Equal(o *WireGuard) bool {
 		w.Unsupported == o.Unsupported && w.Manager == o.Manager && w.Rotation == o.Rotation && maps.Equal(w.Sees, o.Sees)
 }
 
-// Translated reports whether the node is behind address translation. w may be nil.
+// Translated reports whether the node is behind NAT. w may be nil.
 func (w *WireGuard) Translated() bool { return w != nil && w.Public.IsValid() }
 
 // WireGuard returns what [WithWireGuard] has stored in the node's description.

@@ -2,7 +2,9 @@ package cluster
 
 import "time"
 
-// epochShift leaves the lowest bits of an epoch to chance, so that two recoveries in the same millisecond differ.
+// Epochs resolve a split brain after recoveries. Each recovery gives the cluster a higher epoch, and the highest wins.
+
+// epochShift is the number of random low bits in an epoch, so that two recoveries in the same millisecond differ.
 const epochShift = 16
 
 // NextEpoch returns the epoch of a cluster that is recovered at the time now. former is the epoch of the cluster

@@ -11,10 +11,14 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
+// Feature levels make it safe to run mixed versions during an upgrade. They also decide when a downgrade is no longer
+// possible: a manager below the cluster's level cannot read the Raft log.
+
 // FeatureLevel says what a version of miniswarm can store and run. Each level includes the ones below it.
 //
 // Every node reports its level. The cluster has the highest level that it has ever used: the leader raises it with the
-// first change that needs more, if all managers have that much. It never falls, because the log keeps such changes.
+// first change that needs a higher level, if all managers support that level. It never falls, because the log keeps
+// such changes.
 type FeatureLevel int
 
 const (
@@ -53,7 +57,7 @@ type specParts struct {
 }
 
 // specFeatures lists what a spec can ask for that an older node would store without complaint, and then get wrong. The
-// scheduler calls used for every group of tasks, so it must cost little.
+// scheduler calls each entry's used function for every group of tasks, so it must be cheap.
 var specFeatures = []struct {
 	Feature
 	used func(specParts) bool

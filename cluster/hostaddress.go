@@ -10,9 +10,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// A published port may have a host address, the only address on which it is open. Docker's type has no field for it,
-// so it is part of the protocol: "tcp@127.0.0.1". A program that knows no host addresses then sees an unknown protocol,
-// and refuses the port or leaves it closed. It would ignore a label, and open the port on all addresses.
+// A published port may be bound to localhost or one IP, which is called its host address. Docker's type has no field
+// for it, so it is part of the protocol: "tcp@127.0.0.1". A program that knows no host addresses then sees an unknown
+// protocol, and refuses the port or leaves it closed. It would ignore a label, and open the port on all addresses.
 const hostAddressMark = "@"
 
 // ParseHostAddress parses a host address as users write it. The result is invalid for "" and "::", which mean all

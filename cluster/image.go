@@ -9,7 +9,8 @@ import (
 )
 
 // ImageHost stands in the place of a registry in the name of a stored image, as in
-// "miniswarm.internal/shop_web:latest@sha256:...". Nobody looks it up: a node gets such an image from the managers.
+// "miniswarm.internal/shop_web:latest@sha256:...". It is never resolved in DNS: a node gets such an image from the
+// managers.
 const ImageHost = "miniswarm.internal"
 
 // FeatureImages is needed of managers that store images, and of nodes that run them.
@@ -37,7 +38,7 @@ type Image struct {
 	Push   string
 	// ForDeployment is set if a deployment made that push. It names the image by its id, perhaps after further builds.
 	ForDeployment bool `json:",omitempty"`
-	// PushedBy has the [Grant.Origin] of the grants that have pushed it.
+	// PushedBy has the [Grant.Origin] of the deploy keys that have pushed it.
 	PushedBy []string `json:",omitempty"`
 }
 

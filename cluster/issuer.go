@@ -9,8 +9,8 @@ import (
 // OwnIssuerID is the id of the [Issuer] that is the cluster's CA for private names.
 const OwnIssuerID = "cluster"
 
-// Issuer is a key with which the leader gets certificates for domains: that of an ACME account, or that of the
-// cluster's CA for private names. It has nothing to do with the certificates of nodes.
+// Issuer holds a private key with which the leader obtains TLS certificates for domains. The key belongs to an ACME
+// account, or to the cluster's CA for private host names. It has nothing to do with the certificates of nodes.
 type Issuer struct {
 	// ID is [OwnIssuerID], or a digest of the URL of the ACME directory.
 	ID string

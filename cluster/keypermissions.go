@@ -10,7 +10,7 @@ var FeatureAccess = Feature{Level: 3, Name: "keys with restricted access"}
 
 // Grant has the permissions of a deploy key or read-only key: what the holder of that ssh key may do. It is immutable.
 type Grant struct {
-	// ID tells a grant from an earlier one of the same name. That of a changed grant is "ORIGIN.NEW".
+	// ID distinguishes grants that reuse a name. After a change of permissions it is "ORIGIN.NEW", see [Grant.Origin].
 	ID      string    `json:",omitempty"`
 	Name    string    `json:",omitempty"`
 	Created time.Time `json:",omitzero"`
@@ -22,7 +22,8 @@ type Grant struct {
 	// Domains and Ports, such as "8080/tcp", may be added to these stacks.
 	Domains []string `json:",omitempty"`
 	Ports   []string `json:",omitempty"`
-	// MaxReplicas limits the replicas of each stack, and MaxBytes the images and files that the key has pushed.
+	// These are the key's quotas. MaxReplicas limits the replicas of each stack, and MaxBytes the images and files that
+	// the key has pushed.
 	MaxReplicas uint64 `json:",omitempty"`
 	MaxBytes    int64  `json:",omitempty"`
 }

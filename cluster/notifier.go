@@ -9,7 +9,7 @@ import (
 // NotifierID is the id of the only [Notifier].
 const NotifierID = "default"
 
-// Notifier says where failures are reported, and what has been reported. It exists only while that is switched on.
+// Notifier has the webhook to which alerts are sent, and their delivery state. It exists only while alerts are enabled.
 type Notifier struct {
 	ID string
 	swarm.Meta
@@ -19,7 +19,7 @@ type Notifier struct {
 	Alerts []Alert `json:",omitempty"`
 }
 
-// Alert is a failure that lasts, or whose end the receiver has not accepted yet.
+// Alert is an ongoing problem, or a resolved one whose resolution has not been delivered to the webhook yet.
 type Alert struct {
 	// Key says what has failed. It stays the same while numbers in the text change.
 	Key string
@@ -27,7 +27,7 @@ type Alert struct {
 	Says, Cure string
 	Began      time.Time
 	Ended      time.Time `json:",omitzero"`
-	// Told is set when the receiver has accepted the beginning.
+	// Told is set once the webhook has accepted the notification that the problem began.
 	Told bool `json:",omitempty"`
 }
 

@@ -129,7 +129,7 @@ type Cluster struct {
 	// JoinTokens are the current tokens, in Swarm's text form.
 	JoinTokens swarm.JoinTokens
 	// RootCA is the root certificate in PEM. RootCAKey is its private key in PEM, empty if an external CA has it. The
-	// key never leaves the managers, and is sealed on disk with the rest of the log.
+	// key never leaves the managers, and is encrypted on disk with the rest of the log.
 	RootCA, RootCAKey []byte
 	// Rotation is the root that is replacing RootCA, nil if there is none.
 	Rotation *RootRotation
@@ -146,11 +146,11 @@ type Cluster struct {
 	Epoch uint64
 	// FeatureLevel is the highest level that the cluster has used, or 0 for the base level. Only the store sets it.
 	FeatureLevel FeatureLevel `json:",omitempty"`
-	// LastBackup is the last complete backup of everything.
+	// LastBackup is the last full backup.
 	LastBackup Backup `json:",omitzero"`
 	// Grants has the permissions of the deploy keys and read-only keys, ordered by name.
 	Grants []Grant `json:",omitempty"`
-	// VolumeOwners has the stack of each volume that a restricted key has deployed, by the volume's name.
+	// VolumeOwners has the stack of each volume that a deploy key has deployed, by the volume's name.
 	VolumeOwners map[string]string `json:",omitempty"`
 	// PastLevel2 is set with a higher FeatureLevel. Managers of level 2 do not compare levels, and stop only at a field
 	// that they do not know. A label alone would not keep them from leading.
@@ -261,8 +261,9 @@ type Task struct {
 // ([Task.Attachment]).
 const OptionAddress = "miniswarm.address"
 
-// Attachment reports whether the task stands for a container that a user attached to a network (swarm-semantics.md,
-// 5.6). Such a task has no service. Its node runs nothing for it, but creates the network and watches the container.
+// Attachment reports whether the task stands for a standalone container that a user attached to a network
+// (swarm-semantics.md, 5.6). Such a task has no service. Its node runs nothing for it, but creates the network and
+// watches the container.
 func (t *Task) Attachment() bool { return t.Spec.NetworkAttachmentSpec != nil }
 
 // FullName returns the task's name as Docker shows it on nodes: service.slot.id. Tasks without a slot (of global

@@ -8,11 +8,11 @@ var FeatureOneOff = Feature{3, "a one-off task"}
 // OneOff marks a task that runs one command with the spec of a service, and is none of its replicas. It is immutable.
 //
 // The ServiceID of such a task is empty. So whatever counts, updates or routes the tasks of a service cannot find it,
-// and what shows it must ask with [Task.Owner] or [Snapshot.OneOffs]. Its Slot is that of the replica whose volumes it
-// has.
+// and code that lists it must use [Task.Owner] or [Snapshot.OneOffs]. It has the Slot of the replica whose volumes it
+// mounts.
 type OneOff struct {
 	ServiceID string `json:",omitempty"`
-	// Detached is set if the task goes on without the command that has asked for it.
+	// Detached is set if the task outlives the CLI command that started it.
 	Detached bool `json:",omitempty"`
 	// Height and Width are the first size of its terminal, 0 if that is not known.
 	Height, Width uint16 `json:",omitempty"`

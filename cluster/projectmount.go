@@ -6,6 +6,10 @@ import (
 	"github.com/docker/docker/api/types/mount"
 )
 
+// A project mount gives a container a file or directory of a Compose project. The node must prepare its source, which
+// is one of three kinds: uploaded ("sent") files that the managers store like an image, a volume with a seed (its
+// initial files), or a volume backed by a host directory that the node creates.
+
 // FeatureProjectMounts is needed of a node that must prepare a mount for its engine.
 var FeatureProjectMounts = Feature{Level: 2, Name: "a mount of a project's file or folder"}
 

@@ -6,16 +6,21 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
+// Releases make up a stack's release history. An edit is a change to the files of a project directory that is mounted
+// as a writable volume. A deployment withholds an edit, that is, does not copy it, if it could damage the volume's
+// data.
+
 // FeatureReleases is needed of managers that keep the history of stacks.
 var FeatureReleases = Feature{Level: 2, Name: "the history of a stack"}
 
 // FeatureReleaseOrder is needed of managers that keep the order of a release.
 var FeatureReleaseOrder = Feature{Level: 3, Name: "the order of a release's services"}
 
-// FeatureOnFailure is needed of managers that remember which rollbacks followed a failure by themselves.
+// FeatureOnFailure is needed of managers that remember which rollbacks were automatic.
 var FeatureOnFailure = Feature{Level: 3, Name: "reporting the rollback of a deployment"}
 
-// FeatureDomainCheck is needed of managers that remember what a release's domains must show, and of nodes that ask.
+// FeatureDomainCheck is needed of managers that store a release's expected HTTP statuses, and of nodes that probe
+// domains.
 var FeatureDomainCheck = Feature{Level: 4, Name: "judging a release by its domains"}
 
 // FeatureWithheldEdits is needed of managers that record withheld edits, and of nodes that check edits file by file.
@@ -27,14 +32,15 @@ var FeatureExistingProblems = Feature{Level: 6, Name: "recording the problems th
 // FeatureNotes is needed of managers that remember which notes a deployment has printed.
 var FeatureNotes = Feature{Level: 6, Name: "remembering the notes of a deployment"}
 
-// Release is one deployment of a stack, with all that is needed to bring it back.
+// Release is one deployment of a stack, with all that is needed to roll back to it.
 type Release struct {
 	ID string
 	swarm.Meta
 	Stack string
 	// Number counts the stack's deployments, from 1.
 	Number int
-	// Found is set if no deployment made this release: the next one found the stack so.
+	// Found is set if no deployment made this release: it records the state in which the next deployment found the
+	// stack.
 	Found bool
 	// Restores is the number of the release that a rollback has brought back, 0 for any other release.
 	Restores int
@@ -64,11 +70,11 @@ type Release struct {
 	Services []swarm.ServiceSpec
 	// Deploys names the services in the deployed files. If it is nil, the outcome depends on all services of the stack.
 	Deploys []string `json:",omitempty"`
-	// Once names the services that run to their end at a deployment, as a migration does.
+	// Once names the services that run to completion at a deployment, as a migration does.
 	Once []string
 	// DependsOn has the order in which the services were deployed. It is empty if a manager was too old for it.
 	DependsOn []Dependency
-	// Logins has the [Service.RegistryAuth] of the services that have one, by name.
+	// Logins has the private registry credentials ([Service.RegistryAuth]), by service name.
 	Logins map[string]string
 	// Networks has the specs of the networks that the services use, by id.
 	Networks map[string]swarm.NetworkSpec
@@ -104,7 +110,7 @@ const (
 	ReleaseRollingOut ReleaseState = "rolling out"
 	ReleaseSucceeded  ReleaseState = "succeeded"
 	ReleaseFailed     ReleaseState = "failed"
-	// ReleaseInterrupted means that the command ended before it had stored all services.
+	// ReleaseInterrupted means that the command exited before it had stored all services.
 	ReleaseInterrupted ReleaseState = "interrupted"
 	// ReleaseSuperseded means that the stack was changed again before the release had an outcome.
 	ReleaseSuperseded ReleaseState = "superseded"

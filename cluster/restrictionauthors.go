@@ -9,7 +9,7 @@ var FeatureGuardAuthors = Feature{4, "recording who has set a guard"}
 // Empty means an administrator.
 type GuardAuthor string
 
-// The authors of access restrictions.
+// An access restriction is set by a deploy key or by an administrator.
 const (
 	GuardByKey           GuardAuthor = "key"
 	GuardByAdministrator GuardAuthor = "administrator"
@@ -18,7 +18,8 @@ const (
 // GuardAuthors has the authors of a service's access restrictions, by the label of each restriction.
 type GuardAuthors map[string]GuardAuthor
 
-// With returns a copy with one more author, if the cluster can store that. Without keys it raises no feature level.
+// With returns a copy with one more author, if the cluster can store that. Without deploy keys it raises no feature
+// level.
 func (a GuardAuthors) With(snap *Snapshot, restriction string, author GuardAuthor) GuardAuthors {
 	hasKeys := snap.Cluster() != nil && len(snap.Cluster().Grants) > 0
 	mayStore := snap.FeatureLevel() >= FeatureGuardAuthors.Level ||

@@ -8,6 +8,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
+// This file decides which server is behind the Docker socket in containers: the daemon or Docker Engine.
+
 // Values of [LabelSocket].
 const (
 	SocketCluster  = "cluster"
@@ -27,13 +29,13 @@ func socketLabel(c *swarm.ContainerSpec) string {
 }
 
 // MountsDaemonSocket reports whether a mount of a container gets a socket of its node's daemon. In Docker Swarm the
-// engine's socket serves the cluster, so tools ask for that one.
+// engine's socket serves the cluster, so tools mount docker.sock.
 func MountsDaemonSocket(c *swarm.ContainerSpec, m mount.Mount) bool {
 	served := slices.Contains([]string{"", SocketCluster, SocketDiscover}, socketLabel(c))
 	return isInRun(m, "miniswarm.sock") || isInRun(m, "docker.sock") && served
 }
 
-// MountsDockerSocket reports whether a mount is that of /var/run/docker.sock, whichever server the container gets.
+// MountsDockerSocket reports whether a mount has the source /var/run/docker.sock, whichever server the container gets.
 func MountsDockerSocket(m mount.Mount) bool { return isInRun(m, "docker.sock") }
 
 // isInRun reports whether the source of a bind mount is a file in /run or /var/run, which is a link to it.

@@ -8,8 +8,12 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// Volume is what users have decided about the volumes of one name: moves and standby copies. It exists only after such
-// a request. Which nodes have a volume of the name is in their reports, see [Node.Volumes].
+// A transfer copies a volume between two nodes, for a move or a standby copy. The hold is the part of a move during
+// which no task may use the volume, so that the last changes can be copied. A volume's users are the tasks that mount
+// it.
+
+// Volume is what operators have requested about the volumes of one name: moves and standby copies. It exists only after
+// such a request. Which nodes have a volume of the name is in their reports, see [Node.Volumes].
 //
 // Its methods can be called on nil, which stands for a name about which nothing was decided.
 type Volume struct {
@@ -78,8 +82,8 @@ type TransferStep string
 // The steps, in their order. A standby copy has only the first.
 const (
 	StepCopy     TransferStep = "copy"     // the data travels while it is in use, and the target pulls images
-	StepWait     TransferStep = "wait"     // jobs that use the volume end
-	StepStop     TransferStep = "stop"     // the hold begins, and the volume's users end
+	StepWait     TransferStep = "wait"     // jobs that use the volume finish
+	StepStop     TransferStep = "stop"     // the hold begins, and the volume's users stop
 	StepFinish   TransferStep = "finish"   // what has changed is copied and verified
 	StepActivate TransferStep = "activate" // the copy becomes the target's volume
 )
@@ -95,7 +99,7 @@ type VolumeTransfer struct {
 	Step TransferStep `json:",omitempty"`
 	// Size is the number of bytes on disk.
 	Size int64 `json:",omitempty"`
-	// Replace allows a restore to delete current data on To, and a copy to overwrite that of another volume.
+	// Replace allows a restore to delete current data on To, and a copy to overwrite the copy of another volume.
 	// InPlace makes a restore go on with the volume that To has.
 	Replace bool `json:",omitempty"`
 	InPlace bool `json:",omitempty"`
@@ -149,7 +153,7 @@ func (v *Volume) Follow(node string) string {
 	return node
 }
 
-// Originals returns the ordered ids of the nodes of whose data there are standby or outdated copies.
+// Originals returns the ordered ids of the nodes whose data has standby or outdated copies.
 func (v *Volume) Originals() (nodes []string) {
 	if v == nil {
 		return nil

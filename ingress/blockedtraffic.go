@@ -7,6 +7,8 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/internal/firewallcheck"
 )
 
+// This file checks that the firewall ports which the cluster needs are open on this machine.
+
 // Blocked is traffic of the cluster that a firewall of this machine does not allow, with the command that allows it.
 type Blocked = firewallcheck.Blocked
 

@@ -160,8 +160,8 @@ func (m *Mesh) bridgeOf(n plan.Network) (BridgeNetwork, bool) {
 // should be applied first: there may be such networks, and the published ports do not depend on them.
 func (m *Mesh) withExistingBridges(in plan.Input) (_ plan.Input, ok bool) {
 	if m.bridges == nil {
-		// The engine was not asked yet. If a former process has made all bridges, routes need not wait for the
-		// response.
+		// The engine's networks have not been listed yet. If a former process has made all bridges, routes need not
+		// wait for the response.
 		missing := func(n plan.Network) bool { return !m.kernel.Has(plan.BridgeName(n.ID)) }
 		return in, !slices.ContainsFunc(in.Networks, missing)
 	}

@@ -14,6 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// Bridge filtering (br_netfilter) preserves the client IP of connections to virtual IPs.
+
 // filterBridges enables br_netfilter on the bridges that can have virtual IPs, and reports whether all of them have it.
 // A failure is only logged, because virtual IPs then work with masquerading.
 func (m *Mesh) filterBridges(ctx context.Context, overlays []plan.Overlay) bool {

@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/beat"
 )
 
+// A peer is another node. It is suspect while the leader misses its heartbeats, and dead if its machine has also
+// stopped responding to pings. This failure detection affects only where this node sends traffic.
+
 const (
 	// While no peer is suspect, all peers are pinged every pingAllInterval. A machine that does not respond counts as
 	// dead only if it responded before. Peers that have never responded are pinged every pingNewInterval at first,

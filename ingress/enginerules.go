@@ -11,9 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// The engine masquerades what containers send to other machines. A firewall's reload may delete these rules, and the
+// The engine masquerades what containers send to other machines. Reloading a firewall may delete these rules, and the
 // engine makes them again only when it starts. The mesh does not replace them: the rules of the engine's own
-// networks and those that close internal networks are gone as well. So it only finds out.
+// networks and those that close internal networks are gone as well. So it only detects the loss.
 //
 // An engine may also be configured to make no rules. Rules count as lost only if the mesh has seen some.
 
@@ -44,7 +44,7 @@ func (m *Mesh) sawEngineRules() bool {
 	return m.runDir != "" && err == nil
 }
 
-// engineRules returns a function that reports whether the engine has rules for a bridge whose name begins so.
+// engineRules returns a function that reports whether the engine has rules for a bridge with a given name prefix.
 func (m *Mesh) engineRules(ctx context.Context) (has func(bridge string) bool, err error) {
 	if found, err := nft.HasEngineTable(); found || err != nil {
 		return func(string) bool { return found }, err
@@ -53,8 +53,8 @@ func (m *Mesh) engineRules(ctx context.Context) (has func(bridge string) bool, e
 	return func(bridge string) bool { return strings.Contains(list, "! -o "+bridge) }, err
 }
 
-// EngineLostRules reports whether containers have no way out, because the engine's firewall rules were deleted. In
-// doubt it returns false.
+// EngineLostRules reports whether containers cannot reach the internet, because the engine's firewall rules were
+// deleted. In doubt it returns false.
 func (m *Mesh) EngineLostRules(ctx context.Context) bool {
 	if !m.sawEngineRules() {
 		return false

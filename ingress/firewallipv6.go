@@ -12,7 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// chains returns the chains of others in which the mesh has rules.
+// chains returns the chains that the mesh adds rules to but does not own.
 func (f *firewall) chains() []iptablesChain {
 	if f.ipv6 {
 		return []iptablesChain{dockerUserChain, inputChain, forwardChain, outputChain}

@@ -14,8 +14,8 @@ func Taken() bool {
 	return bytes.Contains(sockets, []byte(" @"+lockName+"\n"))
 }
 
-// HasRules reports whether the calling thread's network namespace has the nftables table of a mesh. In doubt it
-// has not.
+// HasRules reports whether the calling thread's network namespace has the nftables table of a mesh. On an error it
+// returns false.
 func HasRules() bool {
 	found, _ := nft.HasTable()
 	return found

@@ -25,7 +25,7 @@ type legacyTable struct {
 // readLegacyTables describes the tables of iptables-legacy in which the mesh has rules, without starting a process. It
 // leaves out those that it cannot read: Verify checks their rules too.
 func readLegacyTables() (all []legacyTable) {
-	// A question about a table that does not exist would create it.
+	// Querying a table that does not exist would create it.
 	existing, _ := os.ReadFile("/proc/thread-self/net/ip_tables_names")
 	if len(existing) == 0 {
 		return nil

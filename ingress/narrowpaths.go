@@ -23,7 +23,7 @@ const (
 	leastPlainPing = 1200
 )
 
-// NarrowPath is a path to another node that silently drops large packets.
+// NarrowPath is a path to another node that silently drops large packets, because its MTU is lower than expected.
 type NarrowPath struct {
 	NodeID string
 	Addr   netip.Addr

@@ -21,7 +21,7 @@ type repairs struct {
 	lost []string
 }
 
-// checkObjects records the objects of the last plan that the next one has too, and that have lacks.
+// checkObjects records the objects that are in both plans, last and next, but missing from the kernel's state, have.
 func (r *repairs) checkObjects(ctx context.Context, k *overlay.Kernel, last, next, have plan.State) {
 	if !r.complete {
 		return

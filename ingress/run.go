@@ -150,11 +150,11 @@ func (m *Mesh) logFailure(
 	}
 }
 
-// listed is the engine's response.
+// listed is the result of listing the engine's networks.
 type listed struct {
 	bridges map[string]BridgeNetwork
 	err     error
-	changes uint64 // the mesh's bridgeChanges before the question
+	changes uint64 // the mesh's bridgeChanges before the request
 }
 
 func (m *Mesh) list(ctx context.Context) listed {

@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore/internal/transport"
 )
 
-// onlyManagers ends the refusal of a request that no manager would send.
+// onlyManagers is the suffix of the error for a request that no manager would send.
 const onlyManagers = "; this route is only for traffic between managers"
 
 // checkSender returns the sender of a request. If the sender may not send to this member, checkSender writes an error
@@ -50,11 +50,11 @@ func (s *Store) checkSender(w http.ResponseWriter, r *http.Request) (m protocol.
 	return protocol.Member{RaftID: from, NodeID: node, Addr: r.Header.Get(transport.HeaderAddr)}, true
 }
 
-// certificateSlack is how much older than its true age a certificate may look. Certificates begin one hour before they
-// are issued, and clocks may differ by nearly as much.
+// certificateSlack is how much older than its true age a certificate may look. Certificates are valid from one hour
+// before they are issued, and clocks may differ by nearly as much.
 const certificateSlack = 2 * time.Hour
 
-// certifiedSince returns the beginning of the sender's certificate, or zero without one.
+// certifiedSince returns the NotBefore time of the sender's certificate, or zero without one.
 func certifiedSince(r *http.Request) time.Time {
 	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
 		return time.Time{}
@@ -62,7 +62,7 @@ func certifiedSince(r *http.Request) time.Time {
 	return r.TLS.PeerCertificates[0].NotBefore
 }
 
-// staleSenderReason returns why a node may not send as member from, or "" if it may. since is the beginning of the
+// staleSenderReason returns why a node may not send as member from, or "" if it may. since is the NotBefore time of the
 // node's certificate.
 //
 // An unknown member is usually allowed: it may have joined, and become the leader, while this member was away. That is

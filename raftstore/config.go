@@ -16,7 +16,8 @@ type Config struct {
 	Dir string
 	// NodeID is the cluster node that this member runs on.
 	NodeID string
-	// RaftID is this member's id in the group. If it is 0 the id comes from Dir, or is drawn when bootstrapping.
+	// RaftID is this member's id in the group. If it is 0 the id comes from Dir, or is chosen at random when
+	// bootstrapping.
 	RaftID uint64
 	// ClusterID, if set, must be the one that the directory was created with.
 	ClusterID string
@@ -31,7 +32,7 @@ type Config struct {
 	Transport Transport
 	// Key encrypts what is written to Dir: KeySize bytes. Each member can have its own.
 	Key []byte
-	// OlderKeys open records that were written before Key was in use. Nothing new is encrypted with them.
+	// OlderKeys decrypt records that were written before Key was in use. Nothing new is encrypted with them.
 	OlderKeys [][]byte
 	// Logger may be nil.
 	Logger *slog.Logger

@@ -1,5 +1,6 @@
-// Package raftstore replicates the tables of package cluster between managers. etcd's raft decides the order of
-// transactions, etcd's write-ahead log stores them, and every member applies them to its own cluster.State.
+// Package raftstore replicates the tables of package cluster between managers, for high availability. etcd's raft
+// decides the order of transactions, etcd's write-ahead log stores them, and every member applies them to its own
+// cluster.State.
 //
 // A [Store] is one member. [Open] reads its directory, [Store.Run] makes it take part. Writes go to the leader
 // ([Store.Update], [Store.Propose]) and return when a majority has them on disk and the leader has applied them. Reads

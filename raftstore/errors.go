@@ -29,7 +29,7 @@ var (
 	ErrNoMember = transport.ErrNoMember
 )
 
-// errBug ends errors that only a bug can cause.
+// errBug is appended to errors that only a bug can cause.
 var errBug = errors.New("this is a bug in miniswarm, please report it")
 
 // errJustRemoved is [ErrNoMember] for a member that was removed while its address was being changed. The text

@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore/internal/codec"
 )
 
+// This file keeps the log readable in a cluster with mixed versions. The cluster's feature level rises only with the
+// first transaction that needs it, so a downgrade stays possible until then.
+
 // encodeForAll encodes a transaction so that every manager can apply it, or returns a [*cluster.FeatureLevelError]. If
 // txn is the first to need a higher feature level, the returned transaction also raises the level of the cluster.
 func encodeForAll(snap *cluster.Snapshot, id codec.ProposalID, txn *cluster.Txn) (*cluster.Txn, []byte, error) {
@@ -62,8 +65,8 @@ func featureOfSpecs(snap *cluster.Snapshot, txn *cluster.Txn) (newest cluster.Fe
 		if f.Level == 0 {
 			continue
 		}
-		// Once all managers know the access restriction that an older leader has stored, none that ignores it may
-		// return.
+		// Once all managers know the access restriction that an older leader has stored, raise the level, so that no
+		// manager can be downgraded to a version that ignores the restriction.
 		if cluster.HasGuardedDomain(svc.Spec.Labels) && snap.CheckFeature(f) == nil {
 			newest = newest.Or(f)
 		}

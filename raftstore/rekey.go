@@ -5,6 +5,8 @@ import (
 	"fmt"
 )
 
+// Autolock uses Rekey to replace the key that encrypts a manager's Raft data.
+
 // Rekey encrypts everything with another key from now on. It returns when no file in Dir needs an older key any more: a
 // new snapshot has replaced the entries under the old keys. After an error Rekey may be called again. Until it has
 // succeeded once, opening the store needs the older keys too. It works only while Run runs.

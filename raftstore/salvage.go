@@ -17,6 +17,8 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore/internal/disk"
 )
 
+// Recovery from a lost quorum starts here: Salvage reads one manager's Raft data from disk, without the other managers.
+
 // Salvaged is everything that one member knows of its group. [CreateGroup] makes a new group of it.
 type Salvaged struct {
 	// State has the tables. They belong to the owner of the Salvaged.
@@ -58,8 +60,8 @@ const salvageTries = 20
 // record that a crash has torn. Any other damage is an error that names file and offset.
 //
 // Uncommitted entries count, because one member cannot know which of its last entries a majority has. An entry that was
-// not committed has no response yet, or one of unknown outcome, so it may happen. An entry that was committed may be
-// acknowledged, and must not be lost.
+// not committed has no response yet, or one of unknown outcome, so applying it is allowed. An entry that was committed
+// may be acknowledged, and must not be lost.
 //
 // older are former keys that may still be needed; see [Config].
 func Salvage(dir string, key []byte, log *slog.Logger, older ...[]byte) (*Salvaged, error) {

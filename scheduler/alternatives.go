@@ -129,7 +129,7 @@ func (d *requirements) whatIfsAgainst(t *cluster.Task, nd *node) []whatIf {
 			fmt.Sprintf("had less than %s free instead of %s", bytesize.Text(d.mem), bytesize.Text(free)))
 		c.node.Description.Resources.MemoryBytes = nd.usedMem + d.mem - 1
 	}
-	// A pause always turns the decision and tells little, so it ranks after the added tasks.
+	// Pausing the node always changes the decision and tells little, so it ranks after the added tasks.
 	add(mostTasks+1, "were paused").node.Spec.Availability = swarm.NodeAvailabilityPause
 	return all
 }

@@ -6,6 +6,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
+// A booking reserves a node's resources for a task that was placed but is not stored yet, so that later decisions of
+// the same orchestrator pass count it.
+
 // bookings lists the provisional bookings since the last Rollback. It has few pointers, because a pass may book a
 // million tasks.
 type bookings struct {

@@ -9,9 +9,11 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// ScoreFunc ranks nodes for a task in place of the cluster's strategy. It gets all nodes, ordered by id, and returns a
-// score for each one that fits; nil excludes the node. Equal arguments must give equal scores. Only simulations have
-// one, because it looks at every node for every task.
+// This file places tasks by custom strategies, which score nodes in simulations.
+
+// ScoreFunc is a custom strategy. It ranks nodes for a task in place of the cluster's strategy. It gets all nodes,
+// ordered by id, and returns a score for each one that fits; nil excludes the node. Equal arguments must give equal
+// scores. Only simulations have one, because it looks at every node for every task.
 type ScoreFunc func(t *cluster.Task, nodes []NodeState) ([]Score, error)
 
 // Score says how good a node is for a task. The highest wins.
@@ -80,7 +82,7 @@ type scoredNode struct {
 	branches []int
 }
 
-// compareScored ranks two nodes. Between equal scores, what ranks nodes without scores decides.
+// compareScored ranks two nodes. The usual ranking breaks ties.
 func compareScored(x, y scoredNode) int {
 	return cmp.Or(y.score.Compare(x.score), slices.Compare(x.branches, y.branches), x.compareFully(&y.candidate))
 }

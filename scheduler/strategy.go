@@ -7,7 +7,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// Strategy says how the nodes that pass all filters are ranked.
+// This file defines the built-in strategies, the placement strategies from which a cluster can choose.
+
+// Strategy is a placement strategy. It says how the nodes that pass all filters are ranked.
 type Strategy string
 
 const (

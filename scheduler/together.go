@@ -1,5 +1,7 @@
 package scheduler
 
+// The services of a placement group must share a node. To book a task is to reserve its resources until the pass ends.
+
 // BookTogether books all tasks of the groups on one node. If they do not all fit, it books none, and returns false.
 func (a *Accounts) BookTogether(groups []Group, nodeID string) bool {
 	nd, start := a.byID[nodeID], len(a.bookings.groups)

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// LogKeeping configures log retention: which logs of removed tasks an agent retains. It replaces the one before, and
-// precedes the assignments that it concerns.
+// LogKeeping configures log retention: which logs of removed tasks an agent retains. It replaces the previous
+// LogKeeping, and precedes the assignments that it concerns.
 type LogKeeping struct {
 	// Age and Size limit the logs of the node. Both are 0 if it keeps none.
 	Age  time.Duration
@@ -24,7 +24,7 @@ func (k LogKeeping) Keeps(serviceID string) bool {
 
 // KeptLogs selects retained logs, which are those of removed tasks.
 type KeptLogs struct {
-	// Services has ids, and is empty for all services. Task is the beginning of an id.
+	// Services has ids, and is empty for all services. Task is an id prefix.
 	Services []string `json:",omitempty"`
 	Task     string   `json:",omitempty"`
 	// Until is the time of the latest line, or zero.

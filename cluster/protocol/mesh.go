@@ -10,7 +10,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// Mesh is the table of the data plane: the endpoints behind published ports, and the names and addresses on overlay
+// A handover is the planned replacement or move of a service's only replica. During it, nodes hold new TCP connections:
+// clients wait for the new replica instead of being refused.
+
+// Mesh is the table of the data plane: the endpoints behind published ports, and the DNS names and addresses on overlay
 // networks. If Complete is set, it replaces everything that was sent before. Otherwise its services and peers replace
 // their earlier versions, and the others stay. [Mesh.Apply] merges an update into a table.
 type Mesh struct {
@@ -55,7 +58,8 @@ type MeshService struct {
 	Ports     []swarm.PortConfig `json:",omitempty"`
 	// Networks are the overlay networks of the service without ingress, in the order of its spec.
 	Networks []MeshNetwork `json:",omitempty"`
-	// BySource is set if a client's address chooses the replica. Otherwise connections go to the replicas in turn.
+	// BySource is set for sticky sessions: the client IP chooses the replica. Otherwise connections go to the replicas
+	// in turn.
 	BySource bool `json:",omitempty"`
 	// Domains lead to the replicas that have an address on the ingress network.
 	Domains []cluster.Domain `json:",omitempty"`
@@ -64,7 +68,7 @@ type MeshService struct {
 	// the routes, and no replica for them.
 	Guarded bool `json:",omitempty"`
 	// Handover is set if the service has domains, and the cluster has chosen to replace or move its only replica. It
-	// stays set while the successor runs, because only a proxy finds out when that begins to listen.
+	// stays set while the successor runs, because only a proxy finds out when the successor begins to listen.
 	Handover bool `json:",omitempty"`
 	// Hold is set in a handover until the successor runs and is no longer monitored, with or without domains. New TCP
 	// connections then wait instead of being refused. It is never set for a member of a replicated store.
@@ -82,7 +86,8 @@ type MeshNetwork struct {
 	VIP string `json:",omitempty"`
 	// Aliases are further names of the service on this network.
 	Aliases []string `json:",omitempty"`
-	// Member is set for a member of a replicated store. It has an address only if that outlasts its tasks.
+	// Member is set for a member of a replicated store. It has an address only if the address stays the same across its
+	// tasks.
 	Member StoreMember `json:",omitzero"`
 }
 
@@ -104,17 +109,18 @@ type Backend struct {
 	Addr string `json:",omitempty"`
 	// Networks has the task's addresses on other overlay networks.
 	Networks []BackendAddr `json:",omitempty"`
-	// Names belong to this task only, on all its networks: the name of the container and its short id. A reverse
-	// lookup of its addresses returns the first one.
+	// Names are the DNS names of this task only, on all its networks: the name of the container and its short id. A
+	// reverse lookup of its addresses returns the first one.
 	Names []string `json:",omitempty"`
 	// Draining is set if the replica gets no new connections. Existing ones continue.
 	Draining bool `json:",omitempty"`
-	// Listed and Inside are for a replica that is starting, and so is Draining: published ports, domains and nodes of
-	// earlier releases leave it out. Listed puts it into tasks.NAME and gives it its own names. With Inside, the names
-	// and virtual IPs of its service lead to it too.
+	// Listed and Inside allow peer discovery during startup. A starting replica is also marked Draining, so published
+	// ports, domains and nodes of earlier releases leave it out. Listed puts it into tasks.NAME and gives it its own
+	// names. With Inside, the names and virtual IPs of its service lead to it too.
 	Listed bool `json:",omitempty"`
 	Inside bool `json:",omitempty"`
-	// Own has what the replica was started with, or is nil if that is what its MeshService has.
+	// Own has the ports, networks and aliases that the replica was started with, or is nil if they match its
+	// MeshService.
 	Own *Endpoints `json:",omitempty"`
 	// IPv6 is empty for a replica that is reached over IPv4 only.
 	IPv6 IPv6 `json:",omitempty"`
@@ -124,7 +130,8 @@ type Backend struct {
 	ExposedPort uint16 `json:",omitempty"`
 	// OwnDomains has those domains of its MeshService that the replica serves at another port, until it is replaced.
 	OwnDomains []cluster.Domain `json:",omitempty"`
-	// GuardedPorts replaces these two if its MeshService is Guarded. It has a port, or 0, for each of the domains.
+	// GuardedPorts replaces ExposedPort and OwnDomains if the MeshService is Guarded. It has a port, or 0, for each of
+	// the domains.
 	GuardedPorts []uint16 `json:",omitempty"`
 }
 
@@ -203,10 +210,10 @@ type Peer struct {
 	Addr string
 	// Attachments maps a network id to the node's address in the network, in CIDR form.
 	Attachments map[string]string
-	// WireGuard is nil if the node has no key and is not behind address translation.
+	// WireGuard is nil if the node has no key and is not behind NAT.
 	WireGuard *cluster.WireGuard `json:",omitempty"`
 	// Down is set if the node must not get traffic. The table keeps those of its replicas that have no other place to
-	// run. They are the exception for as long as the machine responds to pings.
+	// run. These replicas still get traffic as long as the machine responds to pings.
 	Down bool `json:",omitempty"`
 	// Suspect is set if heartbeats of the node's daemon are missing. The nodes that send it traffic then probe its
 	// kernel to find out whether the machine is still running.

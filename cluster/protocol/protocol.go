@@ -73,8 +73,8 @@ type FromAgent struct {
 	Busy      *Busy        `json:",omitempty"`
 }
 
-// Busy lists the draining tasks to which the node's proxy has requests open, without streams. It replaces the list
-// before, and precedes the MeshAck of the update that drains a task. A session begins with an empty list.
+// Busy lists the draining tasks to which the node's proxy has requests open, without streams. It replaces the previous
+// list, and precedes the MeshAck of the update that drains a task. A session begins with an empty list.
 type Busy struct{ Tasks []string }
 
 // Usage says what a node and its replicas use. An agent sends it only if the leader's [Welcome] asks for it.
@@ -112,7 +112,8 @@ type Hello struct {
 	// DataAddr is the underlay address of this node for overlay traffic. If it is empty, the manager uses the address
 	// of the connection.
 	DataAddr string
-	// FromDataAddr says that the session's source is DataAddr. If the leader sees another one, a router translates it.
+	// FromDataAddr says that the session's source is DataAddr. If the leader sees a different source, the node is
+	// behind NAT.
 	FromDataAddr bool `json:",omitempty"`
 	// WireGuard has the node's public keys. It is nil only if the agent's version has no WireGuard.
 	WireGuard *cluster.WireGuard `json:",omitempty"`
@@ -179,7 +180,7 @@ type TaskStatus struct {
 	// Details may be nil. Older agents send none, and older leaders ignore them.
 	Details *cluster.StatusDetails `json:",omitempty"`
 	// ImplicitData has the paths of the anonymous volumes and writable files that the next task could take over. Nil
-	// says nothing, while an empty list withdraws an earlier one.
+	// changes nothing, while an empty list withdraws an earlier one.
 	ImplicitData []string `json:",omitzero"`
 }
 
@@ -248,7 +249,8 @@ type Assignments struct {
 	RemoveNetworks []string           `json:",omitempty"`
 	// Drained has the ids of unhealthy tasks to which no node opens connections any more.
 	Drained []string `json:",omitempty"`
-	// StaleData has the ids of tasks whose implicit data must be deleted, because their replica has moved or is gone.
+	// StaleData has the ids of tasks whose anonymous volumes and writable files must be deleted, because their replica
+	// has moved or is gone.
 	StaleData []string `json:",omitempty"`
 	// Readiness says when tasks count as working, by id. It has those for which that is new or has changed.
 	Readiness map[string]Readiness `json:",omitempty"`
@@ -266,7 +268,7 @@ type LogRequest struct {
 	// Since is a time in RFC 3339 or Unix seconds, as Docker takes it. Tail is "all" or a number.
 	Since string
 	Tail  string
-	// Kept asks for the retained logs of removed tasks instead of that of TaskID.
+	// Kept asks for the retained logs of removed tasks instead of the log of TaskID.
 	Kept *KeptLogs `json:",omitempty"`
 }
 
@@ -330,7 +332,7 @@ type JoinRequest struct {
 	Fresh bool `json:",omitempty"`
 	// WireGuard says that the caller's version knows encrypted networks.
 	WireGuard bool `json:",omitempty"`
-	// FeatureLevel is that of the caller's version, 0 for the base level.
+	// FeatureLevel is the caller's feature level, 0 for the base level.
 	FeatureLevel cluster.FeatureLevel `json:",omitempty"`
 	// Instance identifies the run of the caller's daemon, see [Hello].
 	Instance string `json:",omitempty"`
@@ -340,9 +342,9 @@ type JoinRequest struct {
 type JoinResponse struct {
 	RaftID  uint64
 	Members []Member
-	// UnlockKey is the key with which managers seal their keys, empty if autolock is off. LockVersion is the version of
-	// the cluster object that it comes from. Only callers without a log get it, so that their log is sealed from the
-	// start.
+	// UnlockKey is the key with which managers encrypt their keys, empty if autolock is off. LockVersion is the version
+	// of the cluster object that it comes from. Only callers without a log get it, so that their log is protected from
+	// the start.
 	UnlockKey   []byte `json:",omitempty"`
 	LockVersion uint64 `json:",omitempty"`
 }

@@ -6,11 +6,14 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// A service's baseline records the ports on which its last good version listened, and how its domains responded. The
+// leader sends it to agents as a list of expectations, which a new task must meet to count as ready.
+
 // PathReadiness is a prefix on a stream to an agent. The leader posts a list of [Target] to it, with the id of a
 // task, and gets a [Response] for each. A GET returns an [Expectation] for each exposed port on which the task listens.
 const PathReadiness = "/readiness/"
 
-// PathProbe is like [PathReadiness], but takes a list of [Expectation], and returns it with what the task does.
+// PathProbe is like [PathReadiness], but takes a list of [Expectation], and returns it with the observed results.
 const PathProbe = "/probe/"
 
 // Readiness tells an agent when a task counts as working; see package internal/rollout/readiness. It is not in the log.
@@ -51,9 +54,9 @@ type Target struct {
 type Response uint8
 
 const (
-	// Closed means that no program has the port.
+	// Closed means that no process listens on the port.
 	Closed Response = iota
-	// Listens means that a program has the port, on another address than localhost.
+	// Listens means that a process listens on the port, at an address other than localhost.
 	Listens
 	// Answers means that a GET of the domain has a status below 500.
 	Answers

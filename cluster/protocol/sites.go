@@ -16,7 +16,7 @@ type Sites struct {
 	// RemoveRules has ids of services.
 	PutRules    []DomainRules `json:",omitempty"`
 	RemoveRules []string      `json:",omitempty"`
-	// Trusted has the proxies in front of the nodes. Every message has the whole list.
+	// Trusted has the addresses of the trusted proxies in front of the nodes. Every message has the whole list.
 	Trusted []netip.Prefix `json:",omitempty"`
 	// Check, unless it is 0, asks for a [ProxyStatus] with this number once the proxy has these sites.
 	Check uint64 `json:",omitempty"`
@@ -38,14 +38,16 @@ type Site struct {
 type DomainRules struct {
 	ServiceID string
 	Domains   []cluster.Domain
-	// Redirects are names that lead to the first of Domains.
+	// Redirects are host names that redirect to the first of Domains.
 	Redirects []cluster.Domain `json:",omitempty"`
-	// Logins has a bcrypt hash for each user, and Allow the clients that may come. Without them, everybody may.
+	// Logins has the basic auth credentials, as a bcrypt hash by user name. Allow is the IP allowlist. If both are nil,
+	// access is unrestricted.
 	Logins map[string]string `json:",omitempty"`
 	Allow  []netip.Prefix    `json:",omitempty"`
-	// Closed is set if one of these two is asked for and cannot be read. Then nobody may come.
+	// Closed is set if basic auth or an allowlist is configured but cannot be read. All clients are then denied.
 	Closed bool `json:",omitempty"`
-	// Page is the body of a 503. Stopped is set beside it if the service is to have no replica, so no request waits.
+	// Page is the custom error page for a 503. Stopped is set with it if the service is scaled to 0, so no request
+	// waits.
 	Page     []byte `json:",omitempty"`
 	Stopped  bool   `json:",omitempty"`
 	Compress bool   `json:",omitempty"`

@@ -1,7 +1,7 @@
-// Package conntrack removes tracked connections whose translation has become invalid. The kernel sends the packets
-// of a tracked connection to the same backend as long as it tracks the connection. After the backend is gone, they
-// would be lost. When the kernel no longer tracks the connection, the next TCP packet gets a reset, and the next UDP
-// packet goes to another backend. A TCP client is made to send that packet at once.
+// Package conntrack removes connection tracking entries whose destination NAT has become invalid. The kernel sends the
+// packets of a tracked connection to the same backend as long as it tracks the connection. After the backend is gone,
+// they would be lost. When the kernel no longer tracks the connection, the next TCP packet gets a reset, and the next
+// UDP packet goes to another backend. A TCP client is made to send that packet at once.
 //
 // A call reads the kernel's whole table of connections, however few belong to the mesh.
 package conntrack

@@ -179,8 +179,8 @@ func (be *backend) forget(conn net.Conn) {
 	delete(be.conns, conn)
 }
 
-// isLocalError reports whether an error was caused by this machine and not by the backend: it has no free files,
-// ports or memory.
+// isLocalError reports whether an error was caused by this machine and not by the backend: it has no free file
+// descriptors, ports or memory.
 func isLocalError(err error) bool {
 	return slices.ContainsFunc([]error{
 		syscall.EMFILE, syscall.ENFILE, syscall.EADDRNOTAVAIL, syscall.ENOBUFS, syscall.ENOMEM,

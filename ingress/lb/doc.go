@@ -1,4 +1,4 @@
-// Package lb is the load balancer in front of a cluster: `miniswarm lb --listen :80 --to vm1:80,vm2:80,vm3:80`.
+// Package lb is a cluster's external load balancer: `miniswarm lb --listen :80 --to vm1:80,vm2:80,vm3:80`.
 //
 // The routing mesh responds on every node. But a client that uses the address of one node loses the service when that
 // node fails, although other nodes still offer it. A [Balancer] gives clients one address that always works. It knows

@@ -70,7 +70,7 @@ func (f *httpFront) wait() {
 	f.work.Wait()
 }
 
-// newKept returns the connections to one backend in HTTP mode.
+// newKept returns the pool of keep-alive connections to one backend in HTTP mode.
 func (b *Balancer) newKept(be *backend) *upstream.Backend {
 	return &upstream.Backend{
 		Addr:   be.address,
@@ -134,9 +134,9 @@ func (b *Balancer) deliver(ctx context.Context, req *upstream.Request) error {
 	}
 }
 
-// attempt sends req to one backend. If that responds, it passes the response on and releases the backend. With
-// mayGiveUp the request is canceled if the backend is marked down or does not respond in time. That is possible until
-// the response begins or, if it is short, until it is complete.
+// attempt sends req to one backend. If the backend responds, attempt passes the response on and releases the backend.
+// With mayGiveUp the request is canceled if the backend is marked down or does not respond in time. That is possible
+// until the response begins or, if it is short, until it is complete.
 func (b *Balancer) attempt(ctx context.Context, req *upstream.Request, be *backend, mayGiveUp bool) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -53,7 +53,7 @@ func (f *tcpFront) serve(ln net.Listener) error {
 		if !isTemporary(err) {
 			return fmt.Errorf("stopped listening: %w", err)
 		}
-		// The process has no free files, or the client has gone. Without a pause this loop would use a whole
+		// The process has no free file descriptors, or the client has gone. Without a pause this loop would use a whole
 		// CPU.
 		pause := pauses.Next()
 		f.balancer.cfg.Log.Warn("cannot accept a client, retrying", "err", err, "pause", pause,

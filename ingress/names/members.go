@@ -5,9 +5,10 @@ import (
 	"slices"
 )
 
-// The programs of a replicated store identify each other by address. They see a member connect from its own address,
-// so its name must resolve to that one, or they count the member twice. Other clients keep the virtual IP, which never
-// changes, and refuses connections at once while the member is down.
+// This file implements DNS for replicated stores, such as Redis with Sentinel. Their members identify each other by
+// address. They see a member connect from its own address, so its name must resolve to that address, or they count the
+// member twice. Other clients keep the virtual IP, which never changes, and refuses connections at once while the
+// member is down.
 
 // Member describes a service that is a member of a replicated store.
 type Member struct {

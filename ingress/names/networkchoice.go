@@ -21,8 +21,8 @@ func servicesByName(networks []Network) map[serviceName]*Service {
 }
 
 // chooseNetwork returns the client with the networks on which to look up a name. While an update changes the networks
-// of a service, the client's first one may have no replica yet, or none any more. The network with the most replicas
-// of the same service then counts.
+// of a service, the client's first network may have no replica yet, or none any more. The network with the most
+// replicas of the same service is then used.
 func (x *index) chooseNetwork(c Client, name string) Client {
 	if len(c.Networks) < 2 {
 		return c

@@ -31,7 +31,7 @@ func (s Service) names() iter.Seq2[string, string] {
 	}
 }
 
-// preferOwnStack returns the name to look up: that in the client's stack, if one of its networks has it.
+// preferOwnStack returns the name to look up: the name qualified by the client's stack, if one of its networks has it.
 func (x *index) preferOwnStack(c Client, name string) string {
 	if c.Stack == "" {
 		return name

@@ -11,7 +11,7 @@ import (
 
 // Table has everything that the server knows. It must not be changed after [Server.Set].
 type Table struct {
-	// Networks are the overlay networks of the node, without ingress, which has no names.
+	// Networks are the overlay networks of the node, without ingress, which has no DNS records.
 	Networks []Network
 	// Clients are the node's containers, by each of their addresses on overlay networks.
 	Clients map[netip.Addr]Client
@@ -38,8 +38,8 @@ type Service struct {
 	// the tasks.
 	VIP   netip.Addr
 	Tasks []Task
-	// PartialRank is 0 if all replicas are on this network. Otherwise it is the network's place among those of the
-	// service, from 1. Networks that the service is leaving come last.
+	// PartialRank is 0 if all replicas are on this network. Otherwise it is the network's position in the service's
+	// list of networks, from 1. Networks that the service is leaving come last.
 	PartialRank int
 	// Member is zero unless the service is a member of a replicated store.
 	Member Member
@@ -88,7 +88,7 @@ type zone struct {
 	suffix   string // "." and the network's name
 	subnets  dualstack.Subnets
 	internal bool
-	// fill makes the maps for the first question, so that changes of routes do not wait for them.
+	// fill makes the maps for the first query, so that changes of routes do not wait for them.
 	fill    func()
 	hosts   map[string][]netip.Addr
 	reverse map[netip.Addr]string
@@ -190,7 +190,7 @@ func (z *zone) add(name string, addrs ...netip.Addr) {
 }
 
 // client returns the client with an address. If the address is not a container of this node, the client gets the
-// names of the network on which the question arrived, for example for this node itself. Clients from other networks
+// names of the network on which the query arrived, for example for this node itself. Clients from other networks
 // get no response.
 func (x *index) client(from, listen netip.Addr) Client {
 	if c, ok := x.clients[from]; ok {

@@ -42,8 +42,8 @@ type upstreams struct {
 	servers []netip.Addr // guarded by mu
 }
 
-// ask forwards a question to servers, or else to the engine's, or else to the node's own. It returns the first
-// useful response. It skips the addresses for which own returns true: a node may be its own DNS server.
+// ask forwards a query to servers, or else to the engine's DNS servers, or else to the host DNS servers. It returns the
+// first useful response. It skips the addresses for which own returns true: a node may be its own DNS server.
 func (u *upstreams) ask(
 	ctx context.Context,
 	q *dns.Msg,

@@ -10,7 +10,7 @@ import (
 type family struct {
 	table, bridgeTable *nftables.Table
 	addrType           nftables.SetDatatype
-	// sourceOffset is the place of the source address in the header. The destination address follows it.
+	// sourceOffset is the offset of the source address in the header. The destination address follows it.
 	sourceOffset uint32
 	// portUnreachable is the ICMP code for a closed port.
 	portUnreachable uint8

@@ -10,10 +10,11 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// A held connection gets no response, so its client retransmits the SYN. Without a backend, the node drops the SYN.
-// With a backend that does not listen yet, it drops the reset. Each retransmission is translated afresh: conntrack
-// never confirms a connection whose first packet is dropped, and deletes one whose first reply is a reset.
-// Where it can, the node also queues the SYN, so that the client need not wait for its next retransmission (queue.go).
+// While a service's only replica is replaced, new TCP connections are held: they wait instead of being refused. A held
+// connection gets no response, so its client retransmits the SYN. Without a backend, the node drops the SYN. With a
+// backend that does not listen yet, it drops the reset. Each retransmission is translated afresh: conntrack never
+// confirms a connection whose first packet is dropped, and deletes one whose first reply is a reset. Where it can, the
+// node also queues the SYN, so that the client need not wait for its next retransmission (queue.go).
 
 const (
 	setHeldPorts    = "held-ports"    // protocol . port
@@ -41,7 +42,7 @@ func heldSet(k plan.PortKey) string {
 	return setHeldPorts
 }
 
-// holdSYN applies an action to only a first packet. Later ones still get the reset that tells a client that its replica
+// holdSYN applies an action to SYN packets only. Later packets still get the reset that tells a client that its replica
 // is gone.
 func holdSYN(comment string, to, action []expr.Any) rule {
 	return rule{comment, match(protocol(unix.IPPROTO_TCP), firstOfTCP(), to, action)}

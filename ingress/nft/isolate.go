@@ -10,10 +10,14 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// This file implements network isolation within the ingress network. A replica is confined if its service has a port
+// bound to one host address, or a domain with an access restriction. Other containers must not connect to it directly,
+// which would bypass the restriction.
+
 const (
 	setReachable        = "reachable"         // replicas that other containers on the ingress network may connect to
 	setReachableBridged = "reachable-bridged" // the same, of family bridge
-	setExempt           = "exempt"            // source . destination that may connect all the same
+	setExempt           = "exempt"            // source . destination that may connect despite confinement
 	setExemptBridged    = "exempt-bridged"    // the same, of family bridge
 )
 

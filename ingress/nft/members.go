@@ -16,6 +16,9 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// Members are the other nodes of the cluster. A stranger is any other machine that sends this node VXLAN packets with
+// one of the cluster's VXLAN ids.
+
 const (
 	setMembers = "members" // addresses of the other nodes
 	setVNIs    = "vnis"    // VXLAN ids, as the second word of VXLAN's header

@@ -10,8 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// protectContainers returns the rules that keep other machines and other networks away from containers. The engine's
-// rules are not enough: they depend on its version, on the network's gateway mode and on the policy of FORWARD.
+// protectContainers returns the rules for network isolation, which keep other machines and other networks away from
+// containers. The engine's rules are not enough: they depend on its version, on the network's gateway mode and on the
+// policy of FORWARD.
 func (f *family) protectContainers(base plan.Base) []rule {
 	const destinationTranslated = 1 << 5 // IPS_DST_NAT
 	accept, drop := verdict(expr.VerdictAccept), verdict(expr.VerdictDrop)
@@ -48,7 +49,7 @@ func loadDevices() []expr.Any {
 }
 
 // protectNames returns the rule that keeps other machines away from the DNS server of containers. A container that
-// was disconnected from its overlay network keeps its DNS server, and asks through another bridge.
+// was disconnected from its overlay network keeps its DNS server, and sends queries through another bridge.
 func protectNames(proto byte) rule {
 	return rule{"the name server is for containers only", match(
 		protocol(proto), toDNSServer(),
@@ -61,13 +62,13 @@ func protectNames(proto byte) rule {
 	)}
 }
 
-// keepNames returns the rule that keeps a published port 53 from taking the questions for the node's DNS servers.
+// keepNames returns the rule that keeps a published port 53 from intercepting queries for the node's DNS servers.
 func keepNames() rule {
 	return rule{"name servers keep their port", match(toDNSServer(), verdict(expr.VerdictAccept))}
 }
 
-// awaitNames returns the rule that makes a lookup wait while the daemon restarts. A resolver asks again after silence,
-// but gives up at once if the kernel says that the port is closed.
+// awaitNames returns the rule that makes a DNS lookup wait while the daemon restarts. A resolver retries after a
+// timeout, but gives up at once if the kernel says that the port is closed.
 func awaitNames() rule {
 	const unreachable, port, quoted = 3, 3, 8 // ICMP's type and code, and where it quotes the packet
 	return rule{"lookups wait for the name server", match(

@@ -15,6 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// A slot here is an index in a port's map of backends, not the slot of a task. Each new connection picks one slot.
+
 // TableName is the name of the mesh's two tables. The one of family ip has all rules of the mesh. The one of family
 // bridge keeps ARP packets for virtual IPs on their node, and containers away from confined replicas.
 const TableName = "miniswarm"

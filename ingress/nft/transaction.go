@@ -21,7 +21,7 @@ type socket interface {
 var encodeMu sync.Mutex
 
 // encode returns the netlink messages that the library makes for f. The transaction must also have a message that
-// the library cannot encode. With two transactions, a process that ends in between would leave a table without its
+// the library cannot encode. With two transactions, a process that exits in between would leave a table without its
 // last rule. The library offers its messages only to a socket for tests.
 func encode(f func(*nftables.Conn) error) ([]netlink.Message, error) {
 	encodeMu.Lock()

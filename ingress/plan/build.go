@@ -11,7 +11,7 @@ import (
 const (
 	// hintBug follows an error about input that the managers never send.
 	hintBug = "; this is a bug in miniswarm, please report it"
-	// hintConflict follows an error about two objects that have what only one may have.
+	// hintConflict follows an error about two objects that share a value which must be unique.
 	hintConflict = "; if this persists, it is a bug in miniswarm: please report it with the output of 'miniswarm doctor'"
 )
 

@@ -7,6 +7,9 @@ import (
 	"slices"
 )
 
+// This file implements sticky sessions (--balance source): the client IP selects the replica. A slot here is a hash
+// bucket in a port's list of backends, not the slot of a task.
+
 // sourceSlots is the number of slots of a port that balances by source. The kernel hashes a client's address to one of
 // them. The number must be the same on all nodes and for any number of replicas, or clients would change their slots.
 const sourceSlots = 2048
@@ -57,7 +60,7 @@ func slotsBySource6(four Port, backends []Backend) []netip.AddrPort {
 	return slotsBySource(serving, 0)
 }
 
-// balancesBySource reports whether a port or virtual IP of the input does.
+// balancesBySource reports whether any port or virtual IP has sticky sessions.
 func balancesBySource(in Input) bool {
 	return slices.ContainsFunc(in.Ports, func(p PublishedPort) bool { return p.BySource }) ||
 		slices.ContainsFunc(in.Virtuals, func(v Virtual) bool { return v.BySource })

@@ -7,10 +7,13 @@ import (
 	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
+// While a service's only replica is replaced, its ports and virtual IPs are held: new TCP connections wait instead of
+// being refused. The rules for that are in ingress/nft/hold.go.
+
 const (
 	// SYNQueue is the number of the netfilter queue in which held connections wait. Other programs count from 0.
 	SYNQueue = 0x6d73
-	// MarkQueueProbe marks the packets that find out whether they can proceed.
+	// MarkQueueProbe marks the probes that test whether held connections can proceed.
 	MarkQueueProbe = MarkEntry | 3
 )
 

@@ -7,6 +7,8 @@ import (
 	"strings"
 )
 
+// A published port that is bound to localhost or one IP has that IP as its host address.
+
 // Key returns the key of the port as its clients see it.
 func (p PublishedPort) Key() PortKey {
 	return PortKey{Protocol: p.Protocol, Port: p.Published, Addr: p.Addr}

@@ -119,7 +119,7 @@ func backendLists(in Input) []*[]Backend {
 	return lists
 }
 
-// addressSet is a set that is quick to ask for addresses that it does not have. The zero value is empty.
+// addressSet is a set with fast lookups of absent addresses. The zero value is empty.
 type addressSet struct {
 	addrs     map[netip.Addr]bool
 	lastBytes [256]bool // of addrs

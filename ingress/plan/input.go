@@ -33,7 +33,7 @@ type Input struct {
 	Virtuals []Virtual
 	// Held are the sorted ids of the services whose new TCP connections wait instead of being refused.
 	Held []string
-	// Queued are those of them that have no running replica. The node keeps the SYNs of their connections.
+	// Queued are the held services that have no running replica. The node keeps the SYNs of their connections.
 	Queued []string
 	// ProbeKey authenticates probes between nodes. It is the same on all nodes of a cluster. Without a key no direct
 	// route is probed, and all traffic between nodes uses VXLAN. The plan itself does not depend on it.
@@ -147,7 +147,7 @@ type Backend struct {
 	TaskID, NodeID string
 	// Addr is the replica's address on the network that carries the connection: ingress for a published port.
 	Addr netip.Addr
-	// Draining replicas get no new connections. Existing connections continue.
+	// Draining is set during connection draining: the replica gets no new connections, and existing ones continue.
 	Draining bool
 	// IPv6 is set if the replica also gets the connections of IPv6 clients.
 	IPv6 bool

@@ -7,6 +7,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
+// This file derives the plan for IPv6 networks and IPv6 clients from the IPv4 plan.
+
 // MarkProxied marks an IPv6 connection to a published port that the daemon accepts itself. No node has the number 0.
 const MarkProxied = MarkServing
 

@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// Lost names the objects that two successive plans both have, and that have lacks. It leaves out the nftables table,
-// and the settings of the mesh's own devices: udev and the engine change these when a device is new.
+// Lost names the objects that are in both plans, last and next, but missing from the kernel's state, have. It leaves
+// out the nftables table, and the settings of the mesh's own devices: udev and the engine change these when a device is
+// new.
 func Lost(last, next, have State) []string {
 	settings := slices.DeleteFunc(lacking(last.Sysctls, next.Sysctls, have.Sysctls, compareSysctl), func(s Sysctl) bool {
 		return strings.Contains(s.Key, "/"+BridgeName("")) || strings.Contains(s.Key, "/"+VXLANName(""))

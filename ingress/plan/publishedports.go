@@ -8,6 +8,8 @@ import (
 	"slices"
 )
 
+// A slot here is an index in a port's list of backends, not the slot of a task. Each new connection picks one slot.
+
 // published adds the published ports, and a host route to each replica on another node, also to those of
 // domains.
 func (b *builder) published(prev *State) {

@@ -125,7 +125,7 @@ const (
 )
 
 // Sysctl is one kernel setting. For reverse path filtering (rp_filter), value 0 means no filtering, and 2 means
-// loose filtering at most. A time limit is the least value.
+// loose filtering at most. For a timeout, the value is a minimum.
 type Sysctl struct {
 	// Key is the path below /proc/sys.
 	Key   string
@@ -155,7 +155,7 @@ type Table struct {
 	Reachable []netip.Addr
 	// Exempt are connections that pass although their destination is not Reachable.
 	Exempt []Loop
-	// Entries has the address for each of these marks, for IPv6 only.
+	// Entries has the entry node's address for each mark in Peers, for IPv6 only.
 	Entries []Entry
 	// Ports are the published ports. A port without a replica refuses connections.
 	Ports []Port

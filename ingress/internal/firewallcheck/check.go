@@ -165,7 +165,7 @@ func (n Node) flows(h host) (all []flow) {
 		if o.Ingress {
 			all = append(all, flow{toReplica, plan.TCP, o.Device, client, netip.AddrPortFrom(container, 8000), o})
 		}
-		// The ingress network has no names. On a new node it stands for the networks to come.
+		// The ingress network has no DNS server. On a new node it is tested in place of future networks.
 		if i < maxNetworks && (!o.Ingress || len(n.Overlays) == 1) {
 			for _, protocol := range []plan.Protocol{plan.UDP, plan.TCP} {
 				all = append(all, flow{dnsServer, protocol, o.Bridge, container, netip.AddrPortFrom(o.Gateway, 53), o})

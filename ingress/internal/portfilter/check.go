@@ -13,6 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// A stranger is a client whose address is not among the sources that the rules name.
+
 // Host describes a node.
 type Host struct {
 	IPv4, IPv6 Rules

@@ -40,11 +40,13 @@ func substituteAddr(client netip.Addr) netip.Addr {
 }
 
 const (
-	// maxClients limits the TCP connections or UDP flows of a port, so that clients cannot use up the daemon's files.
+	// maxClients limits the TCP connections or UDP flows of a port, so that clients cannot use up the daemon's file
+	// descriptors.
 	maxClients = 4096
-	// dialLimit outlasts a held port: the first SYN after 30 s is sent at 31 s, or at 35 s since Linux 6.5.
+	// dialLimit outlasts the time that connections wait while a service's only replica is replaced: the first SYN after
+	// 30 s is sent at 31 s, or at 35 s since Linux 6.5.
 	dialLimit = 40 * time.Second
-	// errorPause follows an error that may pass, such as a lack of files.
+	// errorPause follows a transient error, such as too many open files.
 	errorPause = 50 * time.Millisecond
 )
 
@@ -128,7 +130,7 @@ func (p *Proxy) listenTCP(ctx context.Context, at netip.AddrPort) error {
 	return nil
 }
 
-// serve copies in both directions. It passes an end on as an end, and a failure as a reset.
+// serve copies in both directions. It forwards EOF as EOF, and an error as a TCP reset.
 func (p *Proxy) serve(ctx context.Context, client *net.TCPConn) {
 	defer client.Close()
 	conn, err := p.connect(client.RemoteAddr().(*net.TCPAddr).AddrPort().Addr())

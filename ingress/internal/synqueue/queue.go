@@ -1,5 +1,7 @@
-// Package synqueue lets a held TCP connection proceed as soon as its replica listens. Without it, the connection waits
-// for its client's next SYN, which can take as long again as the downtime.
+// Package synqueue implements the SYN queue. While a service's only replica is replaced, new TCP connections are held:
+// they get no response instead of a refusal. The queue lets a held connection proceed as soon as the new replica
+// listens. Without the queue, the connection waits for its client's next SYN, which can take as long again as the
+// downtime.
 //
 // The rules in ingress/nft/queue.go put the SYNs to held ports into a netfilter queue, before conntrack and any
 // firewall see them. A [Queue] leaves them there, and probes their destination until it responds. The SYNs then

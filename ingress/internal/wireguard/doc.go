@@ -8,7 +8,7 @@
 // machine's namespace, and their socket is in this one. So these networks cannot send or receive plain text, whatever
 // happens to keys, firewall rules, routes or the daemon.
 //
-// # Keys
+// # Key rotation
 //
 // A node announces its next key some seconds before it uses it. Peers accept both keys in that time. WireGuard allows a
 // source address for one key only, so a node has two source addresses, and changes its address with its key.

@@ -16,9 +16,12 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
 )
 
+// Key rotation has three steps: a node generates its next key, the leader distributes the public key to all nodes, and
+// the node switches to it. Nodes switch one at a time ("take turns"), in the order of their ids.
+
 const (
 	keyLifetime = 12 * time.Hour
-	// A node uses its next key keyNotice after the leader has spread it, plus a random part of keySpread.
+	// A node uses its next key keyNotice after the leader has distributed it, plus a random part of keySpread.
 	keyNotice = 2 * time.Second
 	keySpread = 4 * time.Second
 	// Two nodes that change their keys at the same moment lose their tunnel, and WireGuard repeats a handshake only after
@@ -36,14 +39,14 @@ type state struct {
 	Key, Next  wgtypes.Key
 	Generation uint32
 	Created    time.Time
-	// Rotation is the last request for new keys that the node has followed; nil until the leader has spread Key.
+	// Rotation is the last request for new keys that the node has followed; nil until the leader has distributed Key.
 	Rotation *string
-	// Endpoints has the endpoints at which peers behind address translation last responded, by node id.
+	// Endpoints has the endpoints at which peers behind NAT last responded, by node id.
 	Endpoints map[string]netip.AddrPort
 
 	switchAt time.Time
 	waited   time.Time // when another node last had its turn
-	// inherited is set while Key is that of a former process. ignored is set while peers do not respond.
+	// inherited is set while Key is the one loaded from disk. ignored is set while peers do not respond.
 	inherited, ignored bool
 }
 
@@ -106,7 +109,7 @@ func (s *state) rotate(now time.Time, spread *cluster.WireGuard) (changed bool, 
 		s.Rotation = new(spread.Rotation)
 	case s.Next == none:
 		// Peers drop handshakes that are older than the last one of their key, and the clock may have gone back during
-		// a boot. Behind address translation the peers' own handshakes do not arrive either.
+		// a boot. Behind NAT the peers' own handshakes do not arrive either.
 		due := *s.Rotation != spread.Rotation || now.Sub(s.Created).Abs() >= keyLifetime || s.inherited && s.ignored
 		if !due || spread.Key != public(s.Key) {
 			return false, nil

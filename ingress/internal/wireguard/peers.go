@@ -27,7 +27,7 @@ type peer struct {
 	endpoint   netip.AddrPort // that the device uses
 }
 
-// Indirect reports whether VXLAN alone cannot be expected to work between two nodes: one is behind address translation,
+// Indirect reports whether VXLAN alone cannot be expected to work between two nodes: one is behind NAT,
 // or their addresses have different IP versions.
 func Indirect(a, b *plan.Node) bool {
 	return a.WireGuard.Translated() || b.WireGuard.Translated() || a.Underlay.Is6() != b.Underlay.Is6()

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pinger sends pings inside the namespace. The peer's kernel responds to them. No method waits.
+// pinger sends pings inside the namespace. The peer's kernel responds to them. No method blocks.
 type pinger struct{ fd int }
 
 func openPinger(n *namespace, from netip.Addr) (*pinger, error) {

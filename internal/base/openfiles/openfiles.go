@@ -1,5 +1,6 @@
-// Package openfiles divides a daemon's file descriptors among the things whose number a spec chooses. The rest stays
-// free for the API, raft and the connections between nodes, so that a spec can always be removed again.
+// Package openfiles prevents "too many open files". It divides a daemon's file descriptors among the uses that grow
+// with users' specs, such as published ports and networks. The rest stays free for the API, raft and the connections
+// between nodes, so that a spec can always be removed again.
 package openfiles
 
 import (

@@ -40,7 +40,7 @@ func replace(path string, content []byte, perm fs.FileMode, sync bool) error {
 	return os.Rename(f.Name(), path)
 }
 
-// Rename gives a synced file its final name, durably. It is for places that users choose, and so accepts a directory
+// Rename gives a synced file its final name, durably. It is for paths that users choose, and so accepts a directory
 // that cannot be synced: one that is write-only, or on some network file systems, or on Windows.
 func Rename(from, to string) error {
 	if err := os.Rename(from, to); err != nil || runtime.GOOS == "windows" {

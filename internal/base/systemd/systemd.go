@@ -17,9 +17,9 @@ func Runs() bool {
 
 // Unit is the state of a unit.
 type Unit struct {
-	// PID is the main process of a service. If that has ended, it is the last one.
+	// PID is the main process of a service. After that process exits, PID keeps its value.
 	PID int
-	// Active says that the unit runs. Restarting says that its process has ended, and will be started again.
+	// Active says that the unit runs. Restarting says that its process has exited, and will be started again.
 	Active, Restarting bool
 	// Disabled says that the unit could be enabled to start at boot, and is not.
 	Disabled bool

@@ -49,8 +49,8 @@ func Duration(text string) (d time.Duration, ok bool) {
 	}
 }
 
-// Time reads a date, a time of today, Unix seconds, or how long before now it was. A time without a zone is in that of
-// now, and a day stands for its beginning.
+// Time reads a date, a time of today, Unix seconds, or how long before now it was. A time without a zone uses now's
+// time zone, and a date alone means the start of that day.
 func Time(text string, now time.Time) (t time.Time, ok bool) {
 	text = strings.ToUpper(strings.Join(strings.Fields(text), " "))
 	if d, ok := Duration(strings.TrimSuffix(text, " AGO")); ok && text != "0" {

@@ -13,7 +13,7 @@ import "time"
 const (
 	// maxLead is how far a time may be in the future and still count. The clocks of nodes may differ by that much.
 	maxLead = time.Hour
-	// minStep is the smallest change of the clock that counts as a step.
+	// minStep is the smallest change of the clock that counts as a step, that is, a clock jump.
 	minStep = 10 * time.Second
 	// TrustedAfter is how long a clock must run without a step before it is trusted with any age.
 	TrustedAfter = time.Hour

@@ -7,6 +7,8 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore/internal/codec"
 )
 
+// These hints tell an operator what to do about damaged files in a manager's Raft directory.
+
 // DamageHint is the hint for a manager whose raft data cannot be used. It follows a full stop.
 const DamageHint = "Waiting will not help. " +
 	"If the other managers have a leader: (1) run 'miniswarm leave --force' here, " +

@@ -31,7 +31,7 @@ type Dir struct {
 	wal    *wal.WAL
 }
 
-// Identity is written at the head of each segment of the log.
+// Identity is written at the start of each segment of the log.
 type Identity struct {
 	Format    int
 	RaftID    uint64
@@ -120,7 +120,7 @@ func (d *Dir) logError(err error) error {
 	return fmt.Errorf("write to write-ahead log %s: %w", walDir(d.path), err)
 }
 
-// UseKey seals with another key from now on. The former keys still open older records; see [Dir.ResealSnapshot].
+// UseKey encrypts with another key from now on. The former keys still decrypt older records; see [Dir.ResealSnapshot].
 func (d *Dir) UseKey(key []byte) error { return d.sealer.use(key) }
 
 // Close closes the log.

@@ -24,7 +24,7 @@ import (
 // Log is the content of a write-ahead log from the newest snapshot on.
 type Log struct {
 	State *raftpb.HardState
-	// Entries are those after the snapshot, with their data opened.
+	// Entries are those after the snapshot, with their data decrypted.
 	Entries []*raftpb.Entry
 	// Snapshot is the newest valid one. Its index is 0 if there is none yet.
 	Snapshot *walpb.Snapshot
@@ -186,7 +186,8 @@ func (d *Dir) locateDamage(err error) error {
 	return fmt.Errorf("%s: %w", walDir(d.path), err)
 }
 
-// isReadFailure reports whether the system could not read a file. The data may be intact, and DamageHint deletes it.
+// isReadFailure reports whether the system could not read a file. The data may be intact, so DamageHint, which advises
+// deleting it, does not apply.
 func isReadFailure(err error) bool {
 	_, ok := errors.AsType[*os.PathError](err)
 	return ok

@@ -23,7 +23,7 @@ var ErrCannotOpen = errors.New("cannot decrypt a record: the key is wrong, or th
 // random for every record of a store's whole life. The purpose and the position of a record are authenticated with it,
 // so records cannot be exchanged.
 //
-// A Sealer seals with its newest key and opens with all its keys.
+// A Sealer seals (encrypts) with its newest key and opens (decrypts) with all its keys.
 type Sealer struct{ keys atomic.Pointer[[]sealKey] } // newest first
 
 type sealKey struct {

@@ -56,7 +56,7 @@ const (
 	maxFrame       = codec.MaxTxnBytes + 4<<20
 )
 
-// The requests of a member.
+// The paths and headers of requests between members.
 const (
 	PathStream   = protocol.PathRaft + "/stream"
 	PathSnapshot = protocol.PathRaft + "/snapshot"

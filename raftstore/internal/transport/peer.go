@@ -147,7 +147,7 @@ func (p *httpPeer) run(ctx context.Context) {
 		}
 		p.switchAddr()
 		if wasConnected {
-			// The connection broke and cannot be opened again: the peer's process has probably ended.
+			// The connection broke and cannot be opened again: the peer's process has probably exited.
 			p.local.Gone(p.member.RaftID)
 			wasConnected = false
 		}

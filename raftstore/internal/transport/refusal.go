@@ -13,7 +13,7 @@ import (
 // refusalGrace is how long a refusal must last to be worth a warning. Short ones are normal while a role changes.
 const refusalGrace = 10 * time.Second
 
-// statusError is a response without success.
+// statusError is an HTTP error response from a peer.
 type statusError struct {
 	status int
 	reason string
@@ -26,13 +26,13 @@ func (e *statusError) Is(target error) bool {
 	return target == ErrRemoved && e.status == http.StatusGone
 }
 
-// responseError returns the error that a response without success means.
+// responseError converts an HTTP error response to an error.
 func responseError(resp *http.Response) error {
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1024))
 	return &statusError{resp.StatusCode, apierror.Text(resp.Status, text)}
 }
 
-// refusals decides which failed attempts to connect to one peer a person must hear of.
+// refusals decides which failed attempts to connect to one peer are logged as warnings.
 type refusals struct {
 	began, last time.Time // of the first and the latest refusal in a row
 	throttle    logthrottle.Failure

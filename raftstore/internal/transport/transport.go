@@ -59,7 +59,7 @@ type Local interface {
 	Receive(m *raftpb.Message) error
 	// Unreachable reports that messages to a peer are being lost.
 	Unreachable(raftID uint64)
-	// Gone reports that the connection to the peer broke and a new one was refused: its process has probably ended.
+	// Gone reports that the connection to the peer broke and a new one was refused: its process has probably exited.
 	Gone(raftID uint64)
 	// Removed reports that a peer says that this member is not part of the group any more.
 	Removed()
