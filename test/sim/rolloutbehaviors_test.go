@@ -236,8 +236,7 @@ func brokenBehaviors() []*behavior {
 		}},
 		{name: "failed-migration", symptom: exits, subject: "migrate", old: withMigration(s, 0), new: withMigration(8*s, 1)},
 		{name: "lone-migration-fails-late", symptom: exits, subject: "migrate",
-			only: func(c rolloutCase) bool { return c.history == afterGood }, // otherwise it may be a worker
-			old:  withLoneMigration(s, 0), new: withLoneMigration(90*s, 1)},
+			old: withLoneMigration(s, 0), new: withLoneMigration(90*s, 1)},
 		{name: "never-listens", symptom: closedPort, old: plain, new: neverListens(program{}), failsCheck: true},
 		{name: "closes-second-port", symptom: closedPort, only: isExposed,
 			old: site(program{ports: []uint16{mainPort, secondPort}}),

@@ -38,6 +38,13 @@ var blindSpots = []struct {
 		},
 	},
 	{
+		"a lone migration looks like a worker, so only a command waits, and only if it has completed before",
+		func(c rolloutCase) bool {
+			isAwaited := c.history == afterGood && c.command != detachedDeploy
+			return c.name == "lone-migration-fails-late" && !isAwaited
+		},
+	},
+	{
 		"maintenance mode looks like a broken release unless the last good version runs and responds alike",
 		func(c rolloutCase) bool { return c.maintenance && hasDomain(c) && isUpdate(c) && !c.oldVersionRuns() },
 	},

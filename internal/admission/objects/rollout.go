@@ -21,9 +21,6 @@ func Rollout(snap *cluster.Snapshot, svc *cluster.Service, options outcome.Optio
 			r.Migrating = r.Migrating || outcome.Migrating(snap, svc, t, now)
 		}
 	}
-	if r.Migrating && outcome.IsMigration(snap, svc) {
-		r.AwaitsExit = outcome.StartTimeout(svc)
-	}
 	r.Dependencies = outcome.CrashRuleOf(snap, svc, now).Dependencies
 	if c := snap.Cluster(); c != nil {
 		r.HistoryLimit = c.Spec.Orchestration.TaskHistoryRetentionLimit

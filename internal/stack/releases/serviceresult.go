@@ -24,6 +24,10 @@ const conditionStarted = "service_started"
 // Evaluate returns the state of a service's rollout for a command, which may be waiting for a release.
 func Evaluate(snap *cluster.Snapshot, svc *cluster.Service, options outcome.Options, now time.Time) outcome.Result {
 	rollout := objects.Rollout(snap, svc, options, now)
+	if rollout.Migrating && outcome.IsMigration(snap, svc) {
+		// An exit code is final. The history need not wait, because it is corrected if the migration fails later.
+		rollout.AwaitsExit = outcome.StartTimeout(svc)
+	}
 	result := outcome.Evaluate(rollout)
 	if result.State == outcome.Succeeded || options.Since.IsZero() { // a command for one service sends no time
 		return result
