@@ -53,7 +53,7 @@ type Server struct {
 	// leader, maintains nodeVersions from the cluster's events (run.go).
 	simulations  simulationLimiter
 	explainIndex explainIndex
-	nodeVersions nodeVersions
+	nodeVersions *nodeVersions
 	siteProbes   *siteprobe.Log
 }
 
@@ -77,7 +77,7 @@ func NewServer(cfg Config, manager func() (Manager, error)) (*Server, error) {
 		forwarder:    &forwarder{local: cfg.Local, manager: manager, engine: e, logger: cfg.Logger},
 		simulations:  make(simulationLimiter, 1),
 		siteProbes:   &siteprobe.Log{},
-		nodeVersions: nodeVersions{alike: map[string]versionRange{}},
+		nodeVersions: &nodeVersions{alike: map[string]versionRange{}},
 	}
 	s.auditLog = newAuditLog(s.forwarder)
 	s.addRoutes()

@@ -12,7 +12,7 @@ type Export struct {
 	// With are further volumes, which are read at the same moment. Their archives follow that of Volume.
 	With []string
 	// Standby takes the standby copy in place of the volume.
-	Standby bool `json:"Spare"`
+	Standby bool
 	// MaxPause is 0 for [DefaultMaxPause].
 	MaxPause time.Duration
 	// WaitAt, if set, synchronizes the export with others: see [Stage] and [Link.WaitAt].
