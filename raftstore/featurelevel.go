@@ -31,7 +31,8 @@ func encodeForAll(snap *cluster.Snapshot, id codec.ProposalID, txn *cluster.Txn)
 	return txn, data, err
 }
 
-// featureEven keeps out older leaders, which would spread instead, and refuse every change of the cluster's settings.
+// featureEven is the scheduling strategy "even". An older leader would use "spread" instead, and refuse every change of
+// the cluster's settings.
 var featureEven = cluster.Feature{Level: 3, Name: "the strategy even"}
 
 func isEven(c *cluster.Cluster) bool {
@@ -52,7 +53,8 @@ func featureOfSpecs(snap *cluster.Snapshot, txn *cluster.Txn) (newest cluster.Fe
 		if c, _ := txn.Changes[i].Object.(*cluster.Cluster); isEven(c) && !isEven(snap.Cluster()) {
 			newest = newest.Or(featureEven)
 		}
-		// The leader never raises the level by itself, so a deployment does that for the baselines of its domains.
+		// After a deployment, the leader records the HTTP status of its domains in the background, but only if the level
+		// already allows that. So the deployment raises it.
 		r, _ := txn.Changes[i].Object.(*cluster.Release)
 		if deploysDomain(r) && snap.CheckFeature(cluster.FeatureDomainStatus) == nil {
 			newest = newest.Or(cluster.FeatureDomainStatus)

@@ -9,6 +9,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
+// Placement preferences arrange the nodes in a tree, with one leaf for each combination of label values, such as a
+// zone. Without preferences, the root is the only leaf. Place divides the tasks between the leaves, and each leaf gives
+// its share to its best nodes. To book a task is to count it on its node before it is stored.
+
 // Group is a number of interchangeable tasks: tasks of the same service and spec version.
 type Group struct {
 	// Task is one of them. It has no node yet; its networks and ports are allocated.
@@ -32,7 +36,7 @@ type Result struct {
 	// Explanation is Swarm's text for the tasks that fit nowhere, for Status.Err: "no suitable node (...)". It is empty
 	// if all fit.
 	Explanation string
-	// Decision says why, in its short form.
+	// Decision says why, without the table of all nodes.
 	Decision Decision
 }
 
@@ -92,11 +96,11 @@ type groupPlacement struct {
 
 	left       int
 	placements []Placement
-	// leaves has the placements on the leaves, in the order in which they were started.
+	// leaves has the state of each leaf that the group has reached, in that order.
 	leaves []*leafPlacement
 
-	// passed is set when a node has passed all filters. fullNodes counts, as Swarm does, the full nodes since a node
-	// last passed.
+	// passed is set when a node has passed all filters. fullNodes counts the nodes that could take no further task,
+	// by filter. As in Swarm, the count restarts whenever a node passes.
 	passed    bool
 	fullNodes filterCounts
 	// examined counts the nodes that the search has checked, rejected those of them that a filter excluded.

@@ -15,6 +15,10 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// A frame is one step of a simulation, with the cluster before and after it. It records only a summary of each
+// scheduling decision. To show how every node ranked, this file rebuilds the scheduler's state ([scheduler.Accounts])
+// from before the decision, repeats the decision, and checks that the same nodes win.
+
 // Explanation says why a task is on its node, or why it has none.
 type Explanation struct {
 	// Task is the name of the replica. Summary is the answer in a sentence.
@@ -26,7 +30,7 @@ type Explanation struct {
 	Time      time.Time
 	// NodeID is the task's node, SecondID the best of the others. Each is "" if there is none.
 	NodeID, SecondID string
-	// Decision has its full form.
+	// Decision includes the table of all nodes.
 	Decision     scheduler.Decision
 	Alternatives []scheduler.Alternative
 }
@@ -42,7 +46,7 @@ func Why(frames []Frame, taskID string) (Explanation, error) {
 		if t == nil {
 			continue
 		}
-		if f.Scorer != nil && perNode(t) { // its node was given
+		if f.Scorer != nil && perNode(t) { // a global task is created for its node, so no strategy has chosen that
 			f = new(*f)
 			f.Scorer = nil
 		}
@@ -83,7 +87,7 @@ func (e *Explanation) asDecided(f *Frame, k int, t *cluster.Task) {
 	if f.Decisions[k].Placement != nil && e.placeAgain(f, k, &bare) {
 		return
 	}
-	// The task's node was given, or the recording is of a version that ranks otherwise.
+	// The task could go to only one node, or the recording is of a version that ranks otherwise.
 	d := accountsAt(f, k, e.Time).Explain(&bare, e.Time)
 	d.Why, d.Explanation, d.Winners = "it was "+f.Decisions[k].Reason, "", nil
 	switch {
@@ -103,23 +107,23 @@ const globalReason = "a global service has a task on every suitable node"
 
 // placeAgain lets the scheduler place the task's group again, and explains the task if that has the recorded result.
 func (e *Explanation) placeAgain(f *Frame, k int, t *cluster.Task) bool {
-	short := f.Decisions[k].Placement
+	recorded := f.Decisions[k].Placement
 	first, earlier := placedBefore(f, k, t.ID, e.NodeID)
-	g := scheduler.Group{Task: t, N: min(short.Wanted, f.Snapshot.Len(cluster.KindTask))}
+	g := scheduler.Group{Task: t, N: min(recorded.Wanted, f.Snapshot.Len(cluster.KindTask))}
 	// For a replacement, the orchestrator leaves out tasks that are about to stop: all, or only the one in its slot.
 	all, own := predecessors(f, t)
 	for _, leaving := range [][]*cluster.Task{all, own, nil} {
-		a := accountsAt(f, first, short.Time)
+		a := accountsAt(f, first, recorded.Time)
 		for _, old := range leaving {
 			a.SetTask(old, nil)
 		}
-		for nodeID, n := range short.Failing {
+		for nodeID, n := range recorded.Failing {
 			a.SetFailures([]scheduler.Failures{{
 				ServiceID: t.ServiceID, SpecVersion: t.SpecVersion.Index, NodeID: nodeID,
-				Times: slices.Repeat([]time.Time{short.Time}, min(max(n, 0), MaxTasks)),
+				Times: slices.Repeat([]time.Time{recorded.Time}, min(max(n, 0), MaxTasks)),
 			}})
 		}
-		res := a.Place(g, short.Time)
+		res := a.Place(g, recorded.Time)
 		a.Rollback()
 		var here []int
 		for i, p := range res.Placements {
@@ -127,11 +131,11 @@ func (e *Explanation) placeAgain(f *Frame, k int, t *cluster.Task) bool {
 				here = append(here, i)
 			}
 		}
-		if earlier >= len(here) || !slices.Equal(res.Decision.Winners, short.Winners) {
+		if earlier >= len(here) || !slices.Equal(res.Decision.Winners, recorded.Winners) {
 			continue
 		}
 		i := here[earlier]
-		e.Decision, e.Alternatives = a.ExplainInGroup(g, i, short.Time), a.Alternatives(g, i, short.Time)
+		e.Decision, e.Alternatives = a.ExplainInGroup(g, i, recorded.Time), a.Alternatives(g, i, recorded.Time)
 		e.Summary = fmt.Sprintf("%s went to %s: %s.", e.Task, NodeName(f.Before, e.NodeID), e.Decision.Why)
 		if len(leaving) > 0 {
 			e.Summary += " Tasks that were about to be replaced did not count."
@@ -166,8 +170,8 @@ func placedBefore(f *Frame, k int, taskID, nodeID string) (first, earlier int) {
 	return first, earlier
 }
 
-// predecessors returns the tasks of t's service that go on while a newer task is in their slot, and those among them in
-// the slot of t. Both are empty unless t has such a predecessor.
+// predecessors returns the tasks of t's service that still run while a newer task is in their slot, and those among
+// them in the slot of t. Both are empty unless t has such a predecessor.
 func predecessors(f *Frame, t *cluster.Task) (all, own []*cluster.Task) {
 	for old := range f.Before.TasksOfService(t.ServiceID) {
 		if now := f.Snapshot.Task(old.ID); now == nil || !old.Live() || !now.Wanted() {

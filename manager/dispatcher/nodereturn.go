@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// resumeAttempts limits how often a node's return is proposed with the tasks that continue. After that they restart.
+	// resumeAttempts limits the attempts to resume a node's tasks in the transaction that marks it as Ready. After that,
+	// the node becomes Ready without them, and they restart.
 	resumeAttempts = 3
 	// stopOrdersLimit is how long a node's return waits for the orchestrator.
 	stopOrdersLimit = time.Second
@@ -24,6 +25,7 @@ func (s *session) awaitStopOrders(ctx context.Context, running []string) {
 		snap := s.d.cfg.Store.Snapshot()
 		due := slices.ContainsFunc(running, func(id string) bool {
 			t := snap.Task(id)
+			// The task could resume, and its node is Down, but the orchestrator has not told it to stop yet.
 			return t != nil && t.Wanted() && orchestrator.Kept(snap, t)
 		})
 		if !due || !retry.Sleep(ctx, minCheckInterval) {
@@ -44,7 +46,7 @@ func (s *session) storeReturn(ctx context.Context, ready cluster.Change, running
 		}
 		_, err := store.Propose(ctx, &cluster.Txn{Time: time.Now(), Changes: append([]cluster.Change{ready}, resume...)})
 		switch {
-		case len(resume) == 0: // whatever has refused the tasks, such as their size, must not keep the node Down
+		case len(resume) == 0: // the last attempt, so that tasks too large for one transaction cannot keep the node Down
 			return err
 		case err == nil:
 			s.d.cfg.Logger.Info("returned node keeps its tasks", "node", s.nodeID)

@@ -16,8 +16,8 @@ import (
 
 // This file builds the reverse proxy's table from the routes, certificates and rules that the leader sends.
 
-// versions count the changes of a table's parts. A part with 0 is not known yet. The rules are part of the
-// certificates.
+// versions count the changes of a table's parts. A part with 0 is not known yet. The access rules arrive in one
+// message with the certificates ([protocol.Sites]), and share their count.
 type versions struct{ routes, certificates uint64 }
 
 // table is what the proxies are to have. Its lists are replaced, never modified.
@@ -93,6 +93,8 @@ func (t *table) forProxies() *proxy.Table {
 	return &sent
 }
 
+// restrict moves a route's replicas to a field that only proxies with basic auth and IP allowlists know. An older proxy
+// then finds no replica, and so fails closed.
 func restrict(r *proxy.Route) {
 	if !r.Restricted {
 		r.Restricted, r.Behind, r.Replicas = true, r.Replicas, nil
