@@ -5,7 +5,7 @@ import "time"
 // FeatureLastBackup is needed of managers that remember the last backup.
 var FeatureLastBackup = Feature{Level: 3, Name: "recording the last backup"}
 
-// Backup describes a full backup. The zero Backup means none.
+// Backup describes a complete full backup. The zero Backup means none.
 type Backup struct {
 	// Taken is when it began, by the leader's clock.
 	Taken time.Time `json:",omitzero"`
@@ -15,7 +15,7 @@ type Backup struct {
 	Volumes int    `json:",omitempty"`
 }
 
-// LastBackup returns the last full backup.
+// LastBackup returns the last full backup that was complete.
 func (s *Snapshot) LastBackup() Backup {
 	if c := s.Cluster(); c != nil {
 		return c.LastBackup

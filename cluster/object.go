@@ -146,7 +146,7 @@ type Cluster struct {
 	Epoch uint64
 	// FeatureLevel is the highest level that the cluster has used, or 0 for the base level. Only the store sets it.
 	FeatureLevel FeatureLevel `json:",omitempty"`
-	// LastBackup is the last full backup.
+	// LastBackup is the last full backup that was complete.
 	LastBackup Backup `json:",omitzero"`
 	// Grants has the permissions of the deploy keys and read-only keys, ordered by name.
 	Grants []Grant `json:",omitempty"`

@@ -147,7 +147,7 @@ type Backend struct {
 	TaskID, NodeID string
 	// Addr is the replica's address on the network that carries the connection: ingress for a published port.
 	Addr netip.Addr
-	// Draining is set during connection draining: the replica gets no new connections, and existing ones continue.
+	// Draining replicas get no new connections, as during connection draining or startup. Existing ones continue.
 	Draining bool
 	// IPv6 is set if the replica also gets the connections of IPv6 clients.
 	IPv6 bool

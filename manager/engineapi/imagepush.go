@@ -53,7 +53,8 @@ func (p *pushes) upload(c Manager, w http.ResponseWriter, r *http.Request) error
 	}).serve(c, w, r)
 }
 
-// ifSent passes on the request that commits a push. It refuses a deploy key that has not sent all blobs of the image.
+// ifSent passes on the request that commits a push. A deploy key must have sent each blob of the image, or have it in
+// one of its stored images.
 func (p *pushes) ifSent(f *forwarder, commit http.Handler) http.Handler {
 	return handler(func(w http.ResponseWriter, r *http.Request) error {
 		if restricted(r) {

@@ -20,8 +20,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
 
-// This file handles the Compose keys that confine a container, such as security_opt and network_mode. Each is applied
-// or rejected, never ignored, so that a service is never less isolated than its file says.
+// This file handles the Compose keys that confine a container, such as security_opt and network_mode. A value that
+// confines is applied or rejected, never ignored, so that a service is never less isolated than its file says.
 
 const wouldBeMoreOpen = "the service would be less confined than written"
 

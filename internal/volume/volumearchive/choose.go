@@ -25,7 +25,8 @@ type origin struct {
 	standby bool
 }
 
-// chooseOrigin selects the data to export. It takes an old copy only if ref, which may be empty, names its node.
+// chooseOrigin selects the data to export. It takes an old copy only with standby, or if ref names its node. ref may be
+// empty.
 func chooseOrigin(snap *cluster.Snapshot, name, ref string, standby bool) (origin, error) {
 	v := snap.Volume(name)
 	var copies []string
