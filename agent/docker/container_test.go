@@ -174,18 +174,18 @@ func TestTranslateNetworks(t *testing.T) {
 	}{
 		{name: "none: the engine's default", node: vm1},
 		{name: "ingress alone", node: vm1, attachments: both[:1], mode: "ingress", want: []Connection{
-			{"ingress", network.EndpointSettings{GwPriority: 1,
+			{Network: "ingress", Endpoint: network.EndpointSettings{GwPriority: 1,
 				IPAMConfig: &network.EndpointIPAMConfig{IPv4Address: "10.0.0.7"}}}}},
 		{name: "several", node: vm1, attachments: both, mode: "ingress", sysctls: loose, want: []Connection{
-			{"ingress", network.EndpointSettings{GwPriority: 1,
+			{Network: "ingress", Endpoint: network.EndpointSettings{GwPriority: 1,
 				DriverOpts: map[string]string{"com.docker.network.endpoint.ifname": "eth1"},
 				IPAMConfig: &network.EndpointIPAMConfig{IPv4Address: "10.0.0.7"}}},
-			{"app_default-net2", network.EndpointSettings{Aliases: []string{"api"}, GwPriority: 4,
+			{Network: "app_default-net2", Endpoint: network.EndpointSettings{Aliases: []string{"api"}, GwPriority: 4,
 				DriverOpts: map[string]string{"com.docker.network.endpoint.ifname": "eth0"},
 				IPAMConfig: &network.EndpointIPAMConfig{IPv4Address: "10.0.1.7"}}}}},
 		{name: "without the data plane", node: noAddresses, attachments: both[1:], mode: "app_default-net2",
 			want: []Connection{
-				{"app_default-net2", network.EndpointSettings{Aliases: []string{"api"}}}}},
+				{Network: "app_default-net2", Endpoint: network.EndpointSettings{Aliases: []string{"api"}}}}},
 		{name: "the machine's own", node: vm1, attachments: []swarm.NetworkAttachment{predefinedHost}, mode: "host"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
