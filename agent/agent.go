@@ -177,8 +177,8 @@ type Agent struct {
 	cleaner     *cleaner
 	logRetainer *logRetainer
 	noSession   logthrottle.Failure
-	// rebooting is set by AnnounceReboot.
-	rebooting atomic.Bool
+	// restarting is set by AnnounceRestart.
+	restarting atomic.Bool
 	// descriptionChanges counts the calls of Redescribe.
 	descriptionChanges atomic.Uint64
 	// reconnectWindow is the ReconnectWindow of the last leader's welcome, or follows from a busy leader's refusal.

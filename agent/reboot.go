@@ -2,29 +2,30 @@ package agent
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
-// announcementInterval is how often a reboot is announced until the leader has stored it. The leader may be changing.
+// announcementInterval is how often a restart is announced until the leader has stored it. The leader may be changing.
 const announcementInterval = 200 * time.Millisecond
 
-// AnnounceReboot tells the leader that this machine will be back soon, so that replicas with implicit data, such as
-// anonymous volumes, wait for it. It reports whether the leader stored the announcement before ctx ended. A node
-// without such data announces nothing.
-func (a *Agent) AnnounceReboot(ctx context.Context) bool {
+// AnnounceRestart tells the leader that this node will be back soon, as after a reboot, so that replicas with implicit
+// data, such as anonymous volumes, wait for it. It returns once the leader has stored the announcement. A node without
+// such data announces nothing.
+func (a *Agent) AnnounceRestart(ctx context.Context) error {
 	if len(a.worker.implicit.Tasks()) == 0 {
-		return false
+		return nil
 	}
-	a.rebooting.Store(true)
+	a.restarting.Store(true)
 	for {
 		a.Redescribe()
 		if !retry.Sleep(ctx, announcementInterval) {
-			return false
+			return fmt.Errorf("no leader has confirmed it: %w", ctx.Err())
 		}
-		if node, _ := a.node.get(); node != nil && node.Rebooting {
-			return true
+		if node, _ := a.node.get(); node != nil && node.Restarting() {
+			return nil
 		}
 	}
 }

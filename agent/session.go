@@ -215,13 +215,13 @@ func (s *session) sendHello(running ...string) error {
 	defer s.describing.Unlock()
 	cfg := s.a.cfg
 	description := cluster.WithVolumes(s.a.describer.description(), s.a.inventory.Report())
+	description = cluster.WithRestarting(description, s.a.restarting.Load())
 	logServices, retainsLogs := s.a.logRetainer.services()
 	return s.send(protocol.FromAgent{Hello: &protocol.Hello{
 		Description: cluster.WithFeatureLevel(description, cluster.CurrentFeatureLevel),
 		DataAddr:    cfg.DataAddr,
 		DataPlane:   cfg.Mesh != nil,
 		EngineGone:  s.a.presence.Gone(),
-		Rebooting:   s.a.rebooting.Load(),
 		Version:     cfg.Version,
 		Epoch:       s.a.currentEpoch(),
 		LogStream:   true,

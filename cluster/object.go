@@ -167,9 +167,6 @@ type RootRotation struct {
 	CrossSigned []byte
 }
 
-// FeatureReboots is needed of managers that store [Node.Rebooting].
-var FeatureReboots = Feature{Level: 6, Name: "waiting for a node that reboots"}
-
 // Node is one machine. Spec is what the user wants; the other fields were observed or allocated.
 type Node struct {
 	swarm.Node
@@ -181,9 +178,6 @@ type Node struct {
 	ManagerAddr string
 	// DownSince is when the node became DOWN, zero if it is not.
 	DownSince time.Time
-	// Rebooting is set if the node is expected back soon: it has announced a reboot, or has not returned yet from an
-	// outage of the whole cluster. It needs [FeatureReboots].
-	Rebooting bool `json:",omitempty"`
 	// DataAddr is the underlay IP address that carries the node's overlay and mesh traffic.
 	DataAddr string
 	// NoDataPlane is set if the node's daemon runs without a data plane. Tasks on the node then have no published ports

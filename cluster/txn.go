@@ -131,8 +131,6 @@ type NodePatch struct {
 	RaftID       uint64
 	ManagerAddr  string
 	ClearManager bool
-	// Rebooting belongs to Status: every new status replaces it.
-	Rebooting bool `json:",omitempty"`
 }
 
 // Guard is a precondition. It rejects a transaction if the table of Kind has changed after the log index Index.
@@ -227,7 +225,7 @@ func (p *TaskPatch) apply(t *Task) *Task {
 func (p *NodePatch) apply(n *Node, now time.Time) *Node {
 	c := *n
 	if p.Status != nil {
-		c.Status, c.Rebooting = *p.Status, p.Rebooting
+		c.Status = *p.Status
 		switch down := c.Status.State == swarm.NodeStateDown; {
 		case !down:
 			c.DownSince = time.Time{}

@@ -206,7 +206,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error {
 		select {
 		case <-stopRequested:
-			n.announceReboot(gctx) // the agent and the manager must still run for this
+			n.announceRestart(gctx) // the agent and the manager must still run for this
 			cancel()
 		case <-gctx.Done():
 		}

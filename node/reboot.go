@@ -7,16 +7,21 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/systemd"
 )
 
-// rebootAnnouncementTimeout is how long a reboot waits for the leader. It allows for an election.
-const rebootAnnouncementTimeout = 5 * time.Second
+// restartAnnouncementTimeout is how long a stopping daemon waits for the leader. It allows for an election.
+const restartAnnouncementTimeout = 5 * time.Second
 
-// announceReboot tells the leader if the daemon is stopping because its machine reboots.
-func (n *Node) announceReboot(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, rebootAnnouncementTimeout)
+// announceRestart tells the leader that the stopping daemon will probably be back soon. A signal does not say whether
+// a reboot, an upgrade or nothing will follow. Waiting in vain costs minutes, but a needless failover deletes
+// anonymous volumes, so every stop counts as a restart unless the machine is known to be powering off.
+func (n *Node) announceRestart(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, restartAnnouncementTimeout)
 	defer cancel()
 	m := n.current()
-	if m == nil || !systemd.Rebooting(ctx) {
+	if m == nil || systemd.PoweringOff(ctx) {
 		return
 	}
-	n.cfg.Logger.Info("machine is rebooting", "announced", m.agent.AnnounceReboot(ctx))
+	if err := m.agent.AnnounceRestart(ctx); err != nil {
+		n.cfg.Logger.Warn("cannot announce the restart; a failover would delete this node's implicit data", "err", err,
+			"todo", "unless the whole cluster is stopping, start the daemon again at once")
+	}
 }

@@ -21,7 +21,7 @@ import (
 const (
 	// implicitDataGrace is for a node that is up, but whose engine is restarting or still stopping the previous task.
 	implicitDataGrace = 30 * time.Second
-	// rebootGrace is for a node that reboots. A server's firmware alone can take minutes.
+	// rebootGrace is for a node whose daemon has stopped, as in a reboot. A server's firmware alone can take minutes.
 	rebootGrace = 5 * time.Minute
 )
 
@@ -74,7 +74,7 @@ func (pc *placer) withImplicitData(s *service, t *cluster.Task, v volumeplace.De
 		return v
 	}
 	n := pc.tx.nodes[holder.NodeID]
-	if n.rebooting() && pc.tx.now.Before(graceEnd(pc.tx, t, holder)) {
+	if n.restarting() && pc.tx.now.Before(graceEnd(pc.tx, t, holder)) {
 		v.Wait = waitReason(n, "the data in "+holder.Labels[implicitdata.LabelPaths])
 		return v
 	}
@@ -127,8 +127,8 @@ func returnsToImplicitData(tx *draft, t *cluster.Task, node string) bool {
 func waitReason(n *node, data string) string {
 	grace, why := implicitDataGrace, "the previous task is still stopping"
 	switch {
-	case n.rebooting():
-		grace, why = rebootGrace, "it is rebooting; to start without the data, drain the node"
+	case n.restarting():
+		grace, why = rebootGrace, "it is rebooting, or its daemon is stopped; to start without the data, drain the node"
 	case n.obj.EngineGone():
 		why = "its Docker Engine is unavailable"
 	}
@@ -150,7 +150,7 @@ func (pc *placer) isBrieflyBlocked(s *service, t *cluster.Task, n *node) bool {
 // graceEnd returns when t stops waiting for the node of holder.
 func graceEnd(tx *draft, t, holder *cluster.Task) time.Time {
 	n, created := tx.nodes[holder.NodeID], cmp.Or(t.CreatedAt, tx.now)
-	if n.rebooting() {
+	if n.restarting() {
 		return tx.clampTime(n.obj.DownSince).Add(rebootGrace)
 	}
 	events := []time.Time{created, statusTime(holder)}

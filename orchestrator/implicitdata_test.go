@@ -82,10 +82,7 @@ func TestAReplicaWaitsForARebootOfTheNodeWithItsImplicitData(t *testing.T) {
 		{name: "opt-out", stays: "false", away: time.Second, want: "n1"},
 	} {
 		s, _ := simWithImplicitData(t, "deployed", tc.stays)
-		s.commit(cluster.PatchNode("n2",
-			cluster.NodePatch{Status: &swarm.NodeStatus{State: swarm.NodeStateDown}, Rebooting: true}))
-		s.down["n2"] = true
-		s.settle()
+		s.beginReboot("n2")
 		s.runScript(tc.meanwhile)
 		if s.run(tc.away); s.runsOn("other") != "n1 n1" {
 			t.Errorf("%s: a service without data waits:\n%s", tc.name, s.table("other"))
@@ -93,6 +90,32 @@ func TestAReplicaWaitsForARebootOfTheNodeWithItsImplicitData(t *testing.T) {
 		s.runScript("node up n2")
 		if s.run(time.Minute); s.runsOn("db") != tc.want {
 			t.Errorf("%s: want db on %s:\n%s", tc.name, tc.want, s.table("db"))
+		}
+	}
+}
+
+func (s *sim) beginReboot(node string) {
+	s.commit(cluster.PatchNode(node, cluster.NodePatch{
+		Status:      &swarm.NodeStatus{State: swarm.NodeStateDown},
+		Description: new(cluster.WithRestarting(s.state.Snapshot().Node(node).Description, true)),
+	}))
+	s.down[node] = true
+	s.settle()
+}
+
+func TestAGroupWaitsForARebootOfTheNodeWithAMembersImplicitData(t *testing.T) {
+	for away, want := range map[time.Duration]string{rebootGrace - time.Second: "n2", rebootGrace + time.Second: "n1"} {
+		s, _ := simWithImplicitData(t, "deployed", "true")
+		for _, name := range []string{"db", "other"} {
+			s.setService(name, func(c *cluster.Service) {
+				c.Spec.Labels = map[string]string{stacklabel.Key: "deployed", cluster.LabelPlacementGroup: `{"Name":"db"}`}
+			})
+		}
+		s.beginReboot("n2")
+		s.run(away)
+		s.runScript("node up n2")
+		if s.run(time.Minute); s.runsOn("db") != want || s.runsOn("other") != want+" "+want {
+			t.Errorf("after %s, want the group on %s:\n%s%s", away, want, s.table("db"), s.table("other"))
 		}
 	}
 }

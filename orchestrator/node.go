@@ -34,12 +34,12 @@ func (n *node) keepsTasks() bool {
 	return !n.lost() && n.obj.Spec.Availability != swarm.NodeAvailabilityDrain
 }
 
-// rebooting reports whether the node is down, but is expected to take its tasks back soon.
-func (n *node) rebooting() bool {
+// restarting reports whether the node is down, but is expected to take its tasks back soon.
+func (n *node) restarting() bool {
 	if n == nil || n.obj == nil {
 		return false
 	}
-	return n.lost() && n.obj.Rebooting && n.obj.Spec.Availability != swarm.NodeAvailabilityDrain
+	return n.lost() && n.obj.Restarting() && n.obj.Spec.Availability != swarm.NodeAvailabilityDrain
 }
 
 func (n *node) paused() bool { return n.obj.Spec.Availability == swarm.NodeAvailabilityPause }

@@ -133,7 +133,7 @@ func awaitedHolder(tx *draft, s *service) *cluster.Task {
 		}
 		n := tx.nodes[t.NodeID]
 		if !n.keepsTasks() {
-			return n.rebooting()
+			return n.restarting()
 		}
 		stopsThere := func(o *cluster.Task) bool { return o.NodeID == n.id && o.Live() && !o.Wanted() }
 		return n.obj.EngineGone() || slices.ContainsFunc(tasks, stopsThere)

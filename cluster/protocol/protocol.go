@@ -122,8 +122,6 @@ type Hello struct {
 	DataPlane bool
 	// EngineGone says that the node's Docker Engine does not respond.
 	EngineGone bool `json:",omitempty"`
-	// Rebooting says that the node's machine is about to reboot.
-	Rebooting bool `json:",omitempty"`
 	// Version is the agent's miniswarm version.
 	Version string
 	// Epoch is the greatest epoch of the cluster that this node has seen, see cluster.NextEpoch. A leader with a

@@ -168,7 +168,10 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 			silent > d.downAfterLocked(n.ID, now):
 			status := n.Status
 			status.State, status.Message = swarm.NodeStateDown, "heartbeat failure"
-			patch := cluster.NodePatch{Status: &status, Rebooting: d.isRebootingLocked(snap, n)}
+			patch := cluster.NodePatch{Status: &status}
+			if d.mayStillBootLocked(n) {
+				patch.Description = new(cluster.WithRestarting(n.Description, true))
+			}
 			changes = append(changes, cluster.PatchNode(n.ID, patch))
 			lost = append(lost, lostNode{n, silent})
 			if s != nil {

@@ -289,7 +289,6 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 		DataAddr:    s.addr,
 		NoDataPlane: &noDataPlane,
 		Instance:    h.Instance,
-		Rebooting:   h.Rebooting && storesReboot(s.d.cfg.Store.Snapshot(), s.nodeID),
 	}
 	if err := s.storeReturn(ctx, cluster.PatchNode(s.nodeID, patch), h.Running); err != nil {
 		return explainedError{fmt.Errorf("cannot mark node %s as Ready: %w", s.nodeID, err)}

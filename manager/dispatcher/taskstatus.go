@@ -11,14 +11,11 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
-// storeDescription stores a changed description of the node, whether its engine is gone, and whether it reboots.
+// storeDescription stores a changed description of the node, and whether its engine is gone.
 func (s *session) storeDescription(ctx context.Context, h *protocol.Hello) error {
 	patch := cluster.NodePatch{Description: s.description(h)}
 	if s.engineGone.Swap(h.EngineGone) != h.EngineGone {
 		patch.Status = new(s.status())
-	}
-	if h.Rebooting && storesReboot(s.d.cfg.Store.Snapshot(), s.nodeID) {
-		patch.Status, patch.Rebooting = new(s.status()), true
 	}
 	change := cluster.PatchNode(s.nodeID, patch)
 	_, err := s.d.cfg.Store.Propose(ctx, &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{change}})

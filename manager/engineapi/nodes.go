@@ -28,7 +28,7 @@ import (
 func storedClientNode(n *cluster.Node) swarm.Node {
 	out := n.Node
 	out.Status.State = n.State()
-	out.Description = openfiles.With(out.Description, 0)
+	out.Description = cluster.WithRestarting(openfiles.With(out.Description, 0), false)
 	out.Description = cluster.WithWireGuard(hostrange.With(out.Description, nil), cluster.WireGuard{})
 	out.Description = cluster.WithFeatureLevel(cluster.WithVolumes(out.Description, nil), cluster.BaseFeatureLevel)
 	if out.Spec.Labels == nil {

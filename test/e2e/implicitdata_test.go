@@ -55,7 +55,9 @@ func TestImplicitData(t *testing.T) {
 		}
 		return s.out + s.err
 	}
+	c.typed(t, "node update --availability pause vm1") // the data belongs on the worker, whose absence is noticed
 	deploy(1, "null", "stop-first", 0)
+	c.typed(t, "node update --availability active vm1")
 	db := c.waitRunning(t, "app_db", 1)[0]
 	write := func(text string) {
 		c.runScript(t, db.host, fmt.Sprintf("cd /proc/$(docker inspect -f {{.State.Pid}} %s)/root; "+
@@ -117,6 +119,18 @@ func TestImplicitData(t *testing.T) {
 	c.untilPrinted(t, "service ps --no-trunc app_db", "which has the data in /app.db, /data:")
 	check(c.StartEngine(t.Context(), db.host))
 	expectNext("rows-b", "db-b")
+
+	// A slow restart of the daemon, and then a reboot without systemd.
+	c.typed(t, "update --dispatcher-heartbeat 1s")
+	for _, reboots := range []bool{false, true} {
+		check(c.StopDaemon(t.Context(), db.host))
+		if reboots {
+			check(c.Fail(t.Context(), db.host))
+		}
+		c.untilPrinted(t, "service ps --no-trunc app_db", "its daemon is stopped")
+		check(c.Start(t.Context(), db.host))
+		expectNext("rows-b", "db-b")
+	}
 
 	c.waitForOutput(t, "vm1", "doctor", "app_db has data at /app.db")
 	const loss = "app_db.1 loses its data in /app.db, /data when"

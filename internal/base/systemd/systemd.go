@@ -47,12 +47,12 @@ func Show(ctx context.Context, name string) (u Unit) {
 	return u
 }
 
-// Rebooting reports whether systemd is shutting this machine down in order to start it again.
-func Rebooting(ctx context.Context) bool {
+// PoweringOff reports whether systemd is shutting this machine down without starting it again.
+func PoweringOff(ctx context.Context) bool {
 	if !Runs() {
 		return false
 	}
 	out, _ := exec.CommandContext(ctx, "systemctl", "list-jobs", "--no-legend", "--full",
-		"reboot.target", "soft-reboot.target", "kexec.target").Output()
+		"poweroff.target", "halt.target").Output()
 	return strings.Contains(string(out), ".target")
 }

@@ -68,9 +68,6 @@ var laterFields = map[string]cluster.Feature{
 	"cluster.WithheldEdit.Directory": cluster.FeatureWithheldEdits,
 	"cluster.WithheldEdit.Files":     cluster.FeatureWithheldEdits,
 
-	"cluster.Node.Rebooting":      cluster.FeatureReboots,
-	"cluster.NodePatch.Rebooting": cluster.FeatureReboots,
-
 	"cluster.UpdateDetails.RollbackDue": cluster.FeatureDeferredRollback,
 
 	"cluster.Release.Notes": cluster.FeatureNotes,
