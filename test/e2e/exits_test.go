@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -80,6 +81,28 @@ func TestExitsThatFailNoRelease(t *testing.T) {
 		time.Sleep(5 * time.Second) // no rollback may begin
 		kill(t, "late_step")
 		command.Wait()
+	})
+
+	t.Run("a migration that nothing depends on", func(t *testing.T) {
+		migrate := func(work string) []string {
+			return deploy(t, "lone", `migrate: {image: "WITNESS:1", restart: "no", command: work `+work+`}`)
+		}
+		c.printed(t, migrate("1s")...)
+		awaitOutput(t, "Complete", "service", "ps", "lone_migrate")
+		withoutRollback := slices.DeleteFunc(migrate("15s 3"), func(arg string) bool { return arg == "--rollback-on-failure" })
+		for range 2 {
+			c.failure(t, withoutRollback, "service lone_migrate", "exit (3)")
+		}
+		expectParts(t, c.printed(t, migrate("15s")...), "for its exit", "1/1 complete")
+	})
+
+	t.Run("a failure action waits for a migration", func(t *testing.T) {
+		const rollsBack = "deploy: {update_config: {failure_action: rollback}}"
+		c.printed(t, deploy(t, "due", web(1, rollsBack), `step: {image: "WITNESS:1", restart: "no", command: work 1h}`)...)
+		c.printed(t, "service", "update", "--detach", "--entrypoint", "/missing", "due_web")
+		awaitOutput(t, "when the migration due_step has exited", "service", "inspect", "due_web")
+		kill(t, "due_step")
+		awaitOutput(t, "rollback_completed", "service", "inspect", "due_web")
 	})
 
 	t.Run("a timeout does not interrupt a migration", func(t *testing.T) {

@@ -38,9 +38,9 @@ var blindSpots = []struct {
 		},
 	},
 	{
-		"a lone migration looks like a worker, so only a command waits, and only if it has completed before",
+		"a lone migration looks like a worker until it has completed once, and --detach does not wait for it",
 		func(c rolloutCase) bool {
-			isAwaited := c.history == afterGood && c.command != detachedDeploy
+			isAwaited := isUpdate(c) && c.command != detachedDeploy
 			return c.name == "lone-migration-fails-late" && !isAwaited
 		},
 	},

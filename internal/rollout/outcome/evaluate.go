@@ -98,6 +98,8 @@ type Result struct {
 	Warning string `json:",omitempty"`
 	// Migrating is set while the service runs a migration, which no rollback may interrupt.
 	Migrating bool `json:",omitempty"`
+	// AwaitsExit is as in [Rollout].
+	AwaitsExit time.Duration `json:",omitempty"`
 }
 
 // Err returns nil, or the reason of a failure. The error matches its [Failure].
@@ -122,7 +124,7 @@ func Evaluate(rollout Rollout) Result {
 	update := r.ownUpdate()
 	r.Since = r.latest(cmp.Or(r.Since, *cmp.Or(update.StartedAt, &svc.UpdatedAt)))
 
-	result := Result{State: Progressing, Counts: r.count(), Migrating: r.Migrating}
+	result := Result{State: Progressing, Counts: r.count(), Migrating: r.Migrating, AwaitsExit: r.AwaitsExit}
 	switch {
 	case IsPaused(&update):
 		return result.failed(ErrPaused, update.Message)

@@ -1,6 +1,7 @@
 package outcome
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -17,7 +18,7 @@ import (
 const NoHealthTimeout = 1_000_000 * time.Hour
 
 // IsMigration reports whether a service is known to run to completion at a deployment: it is a job, others wait for
-// its exit, or it has completed in the previous release.
+// its exit, or it has completed in a release and has not proved to be a worker since.
 func IsMigration(snap *cluster.Snapshot, svc *cluster.Service) bool {
 	if svc.JobStatus != nil {
 		return svc.Spec.Labels[cluster.LabelSchedule] == ""
@@ -25,13 +26,40 @@ func IsMigration(snap *cluster.Snapshot, svc *cluster.Service) bool {
 	if restartsAlways(svc.Spec.TaskTemplate.RestartPolicy) && svc.Spec.Labels[cluster.LabelMaybeInit] != "true" {
 		return false
 	}
-	newest := NewestRelease(snap, svc.Spec.Labels[stacklabel.Key])
+	return !HasPortOrDomain(&svc.Spec) && completesInReleases(snap, svc)
+}
+
+// completesInReleases reports whether the newest release that shows how a service behaves lists it as running once.
+func completesInReleases(snap *cluster.Snapshot, svc *cluster.Service) bool {
+	var history []*cluster.Release // the newest first
 	for r := range snap.Releases() {
-		if r.Stack == newest.Stack && r.Number >= newest.Number-1 && slices.Contains(r.Once, svc.Spec.Name) {
-			return !HasPortOrDomain(&svc.Spec)
+		if r.Stack == svc.Spec.Labels[stacklabel.Key] {
+			history = append(history, r)
+		}
+	}
+	slices.SortFunc(history, func(a, b *cluster.Release) int { return cmp.Compare(b.Number, a.Number) })
+	for i, r := range history {
+		if slices.Contains(r.Once, svc.Spec.Name) {
+			return true
+		}
+		if i > 0 && hadTimeToComplete(svc, r, history[i-1]) {
+			return false
 		}
 	}
 	return false
+}
+
+// hadTimeToComplete reports whether a migration would have completed in release r, before the next one began. That is
+// not so if r has failed, has not run the service, or was soon repeated, as after Ctrl-C.
+func hadTimeToComplete(svc *cluster.Service, r, next *cluster.Release) bool {
+	wasStopped := slices.ContainsFunc(r.Services, func(spec swarm.ServiceSpec) bool {
+		return spec.Name == svc.Spec.Name && IsStopped(&spec)
+	})
+	if r.State != cluster.ReleaseSucceeded || wasStopped {
+		return false
+	}
+	// A found release records what other commands have changed at an unknown, earlier time.
+	return r.Found || next.CreatedAt.Sub(r.CreatedAt) >= StartTimeout(svc)
 }
 
 // IsStep reports whether a service is probably meant to exit: it is never restarted, and serves nothing.
@@ -53,8 +81,7 @@ func Migrating(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, no
 	return mayBeOne || IsMigration(snap, svc)
 }
 
-// RunningMigration returns the name of another service of the stack that is running a migration, or "". A job that is
-// older than the change of svc does not count: it may be a batch that takes days.
+// RunningMigration returns the name of another service of the stack that is running a migration, or "".
 func RunningMigration(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) string {
 	release := NewestRelease(snap, svc.Spec.Labels[stacklabel.Key])
 	if release.ID == "" { // Docker's commands keep Swarm's semantics
@@ -70,13 +97,21 @@ func RunningMigration(snap *cluster.Snapshot, svc *cluster.Service, now time.Tim
 			if n := snap.Node(t.NodeID); n == nil || n.Status.State == swarm.NodeStateDown {
 				continue
 			}
-			isEarlierJob := peer.JobStatus != nil && t.CreatedAt.Before(began)
-			if hasStarted && !isEarlierJob && Migrating(snap, peer, t, now) {
+			if hasStarted && !predates(peer, t, began) && Migrating(snap, peer, t, now) {
 				return peer.Spec.Name
 			}
 		}
 	}
 	return ""
+}
+
+// predates reports whether a task is too old to belong to a change that began at that time. It may be a batch job that
+// takes days, or a worker that used to be a migration.
+func predates(svc *cluster.Service, t *cluster.Task, began time.Time) bool {
+	if svc.JobStatus != nil {
+		return t.CreatedAt.Before(began)
+	}
+	return began.Sub(t.CreatedAt) >= StartTimeout(svc)
 }
 
 // changeBegan returns when the last update of a service began, or the release of which that is a part.

@@ -150,7 +150,8 @@ func (w Waiter) watchTasks(
 		case displaying == nil:
 			return svc, nil
 		}
-		if text := outcome.Waits(svc, current); text != "" { // Docker's display cuts that short, or leaves it out
+		// Docker's display cuts these reasons short, or leaves them out.
+		if text := cmp.Or(outcome.Waits(svc, current), awaitedExit(svc, s.result)); text != "" {
 			out.message(message{ID: svc.Spec.Name, Status: text})
 		}
 		if len(current) == 0 && time.Since(monitor.began) > pendingGrace {

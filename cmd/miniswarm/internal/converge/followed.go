@@ -1,6 +1,7 @@
 package converge
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -83,7 +84,7 @@ func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, result outcome
 		}
 		return true, nil
 	case svc.JobStatus == nil && c.Running+c.Complete == c.Needed && countReady(current) >= c.Running:
-		f.status += "; watching for early failures"
+		f.status += "; " + cmp.Or(awaitedExit(svc, result), "watching for early failures")
 	case update.Message != "" && outcome.Waits(svc, current) == update.Message, statuscode.AwaitsTurn(&update):
 		f.status, f.updateWaits = f.status+"; "+update.Message, true
 	}

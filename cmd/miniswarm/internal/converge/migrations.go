@@ -7,6 +7,8 @@ import (
 
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
 // AwaitMigrations waits until no service of a stack runs a migration. A rollback could remove the migration, or replace
@@ -50,4 +52,13 @@ func (w *Waiter) runningMigration(ctx context.Context, stack filters.Args) (stri
 		}
 	}
 	return "", err
+}
+
+// awaitedExit says why a running service is not ready if the leader takes it for a migration, and otherwise returns "".
+func awaitedExit(svc swarm.Service, result outcome.Result) string {
+	if result.AwaitsExit == 0 || svc.JobStatus != nil {
+		return ""
+	}
+	return fmt.Sprintf("waiting up to %s for its exit, because it has completed before "+
+		"(a worker needs 'restart: always')", result.AwaitsExit)
 }
