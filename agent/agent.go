@@ -38,6 +38,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 )
 
+// This file assembles the agent from its components and runs them. "The engine" is the node's Docker Engine. A session
+// is the agent's long-lived connection to the leader, which accepts it with a Welcome message (session.go).
+
 const (
 	// Containers are created and started a few at a time. On two CPUs, four to six at a time were as fast overall
 	// as eight, and the first container was ready sooner.

@@ -17,8 +17,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
-// attachmentTask is the [controller] of a task that attaches one container to a network. It makes the network. A person
-// creates and removes the container.
+// attachmentTask is the [controller] of a task that attaches one container to a network. Such a task only reserves an
+// IP address for a standalone container, as from "docker run --network". The controller creates the network in Docker
+// Engine; the user creates and removes the container.
 type attachmentTask struct {
 	all  *attachedContainers
 	task *cluster.Task

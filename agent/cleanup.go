@@ -18,6 +18,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/projectmounts"
 )
 
+// This file garbage-collects what removed tasks leave on the node: containers, secrets and configs, /etc/hosts files,
+// uploaded project files, and implicit data (anonymous volumes and writable files that a replica's next task inherits).
+// Nothing is removed before the leader has sent a complete list of the node's tasks.
+
 const (
 	minCleanupRetry = time.Second
 	maxCleanupRetry = 30 * time.Second

@@ -13,6 +13,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/members"
 )
 
+// The node's DNS server identifies a container by the source address of its query, and resolves names on that
+// container's networks. This file builds that table of clients from the node's tasks. An attachment task stands for a
+// standalone container on one network (attachmenttask.go).
+
 // dnsClients returns the containers of this node by their addresses on overlay networks. Starting containers are
 // included, because a process sends DNS queries before it is healthy. A task that waits to inherit an address has the
 // lowest priority for that address.

@@ -9,7 +9,8 @@ import (
 )
 
 // serveEditChecks tells the leader, for each requested volume, whether changes to the project directory that filled the
-// volume can be applied, and which paths are skipped. projectfiles.go defines the terms.
+// volume can be applied, and which paths are skipped. Such a change, an "edit", comes from a later deployment of the
+// Compose project; see projectfiles.go.
 func serveEditChecks(project *projectmounts.Store) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var requests map[string]api.EditRequest // by volume

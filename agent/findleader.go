@@ -16,6 +16,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 )
 
+// This file has the agent's reconnect loop: it finds the leader among the known managers and opens a session, the
+// long-lived connection of session.go. The cluster's epoch rises with each recovery. A node never follows a leader with
+// a lower epoch than it has seen, so that it does not return to the managers that a recovery has replaced.
+
 const (
 	minReconnect = 50 * time.Millisecond
 	maxReconnect = time.Second

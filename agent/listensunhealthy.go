@@ -7,8 +7,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
-// showListensUnhealthy reports that a starting container listens on a port but is not healthy yet. It uses the status
-// message, because the error and the cause describe the health check.
+// showListensUnhealthy reports that a starting container listens on a port but is not healthy yet. The leader can then
+// tell a slow start from a member of a replicated store, such as etcd, that may be waiting for its peers. It uses the
+// status message, because the error and the cause describe the health check.
 func (r *runner) showListensUnhealthy() {
 	r.update(func(st *swarm.TaskStatus) {
 		if st.State == swarm.TaskStateStarting {

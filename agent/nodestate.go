@@ -22,7 +22,8 @@ const addressLimit = 30 * time.Second
 // errNoAddress has Swarm's text.
 var errNoAddress = errors.New("node is missing network attachments, ip addresses may be exhausted")
 
-// nodeState has this node's object and its networks, as the leader last sent them.
+// nodeState has this node's object and its networks, as the leader last sent them. It also saves them to the task
+// database, so that they are known after a restart without a leader.
 type nodeState struct {
 	recorder *taskdb.Recorder
 

@@ -15,8 +15,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
-// serveProbe probes a replica's ports and domains for the leader. The results form the service's baseline, which new
-// replicas must meet to be ready.
+// A service's baseline records the ports on which its last good version listened, and how its domains responded. This
+// file serves the leader's probes of running replicas, from which the baseline is made. It also passes the resulting
+// readiness criteria to each new task's controller, and shows in the task's status why it is not ready yet.
+
+// serveProbe probes a replica's ports and domains for the leader.
 func serveProbe(runnerOf func(taskID string) *runner) http.HandlerFunc {
 	return func(w http.ResponseWriter, req *http.Request) {
 		var list []protocol.Expectation
@@ -29,7 +32,8 @@ func serveProbe(runnerOf func(taskID string) *runner) http.HandlerFunc {
 	}
 }
 
-// serveResponses is serveProbe for leaders before 0.7. It also tells what a replica has failed to do.
+// serveResponses is serveProbe for leaders before 0.7. For a replica that is not running, it returns the responses that
+// were expected of it.
 func serveResponses(runnerOf func(taskID string) *runner) http.HandlerFunc {
 	return func(w http.ResponseWriter, req *http.Request) {
 		var targets []protocol.Target

@@ -42,7 +42,8 @@ type controller interface {
 	Status() (swarm.ContainerStatus, swarm.PortStatus)
 }
 
-// runner moves one task towards its desired state. run is its goroutine. The other methods may be called from any
+// runner moves one task towards its desired state: it repeatedly asks nextStep (step.go) for the next step, has the
+// controller perform it, and reports the new status. run is its goroutine. The other methods may be called from any
 // goroutine.
 type runner struct {
 	ctl    controller // nil for a task that can never run
@@ -57,7 +58,8 @@ type runner struct {
 	confirmed <-chan struct{}
 	// beforeRemove returns when the container of an ended task may be removed. It may be nil.
 	beforeRemove func(context.Context)
-	// staleData is set when the leader says that no task may inherit this one's implicit data.
+	// staleData is set when the leader says that no task may inherit this one's implicit data: its anonymous volumes
+	// and writable files.
 	staleData atomic.Bool
 	// cannotStop limits the log lines about a container that does not stop.
 	cannotStop logthrottle.Failure
@@ -70,7 +72,7 @@ type runner struct {
 	task      *cluster.Task           // replaced when its desired state changes
 	status    swarm.TaskStatus        // as reported
 	cause     cluster.Cause           // of the task's end
-	listened  bool                    // for a while before it was healthy
+	listened  bool                    // the container listened on a port for a while before it was healthy
 	removed   bool                    // the task is no longer assigned: stop and remove its container, then end
 	interrupt context.CancelCauseFunc // cancels the step in progress; nil if that must not be interrupted
 	moved     chan struct{}           // closed and replaced when status or removed changes
@@ -377,7 +379,7 @@ func (r *runner) update(change func(*swarm.TaskStatus)) {
 	if r.ctl != nil && reportsContainer(r.task, st.State) {
 		cs, ports := r.ctl.Status()
 		if c := r.container(); c != nil && st.State == swarm.TaskStateStarting && r.awaitsHealth(c, st) {
-			cs.PID = 0 // with a process, the task could get traffic; see outcome.Held
+			cs.PID = 0 // a starting task that reports a PID could get traffic; see outcome.Held
 		}
 		st.ContainerStatus, st.PortStatus = &cs, ports
 	}
@@ -396,8 +398,8 @@ func (r *runner) update(change func(*swarm.TaskStatus)) {
 	}
 }
 
-// mayGetTraffic reports whether the leader may route to a task. That includes a starting task whose status says what it
-// lacks; see readiness.Unproven.
+// mayGetTraffic reports whether the leader may route to a task. That includes a starting task whose container runs, and
+// whose status error says which readiness check it has not passed; see readiness.Unproven.
 func mayGetTraffic(st swarm.TaskStatus) bool {
 	if st.State == swarm.TaskStateStarting {
 		return st.Err != ""

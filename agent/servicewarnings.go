@@ -20,7 +20,8 @@ import (
 
 // serveServiceWarnings tells the leader about problems of a running service that only this node can detect. The request
 // lists the service's published ports, and its query lists the domains' ports. With only=domains, the response covers
-// only the domains' ports. With notes=apart, the response is an [api.ReplicaWarnings] instead of a list.
+// only the domains' ports. With notes=apart, the response is an [api.ReplicaWarnings] instead of a list. That separates
+// the warnings from the notes, which describe conditions that may be intended.
 func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 	var published []swarm.PortConfig
 	if err := json.NewDecoder(r.Body).Decode(&published); err != nil {

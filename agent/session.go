@@ -23,6 +23,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/leaderconn"
 )
 
+// A session is the agent's long-lived connection to the leader, with JSON messages in both directions. The agent opens
+// it with a Hello, which describes the node, and the leader accepts it with a Welcome. The agent then sends heartbeats
+// and task statuses, and receives assignments (this node's tasks) and mesh updates (the routing table).
+
 const (
 	// welcomeLimit is how long the leader may take to accept a session. It has to store the node first.
 	welcomeLimit = 10 * time.Second

@@ -9,10 +9,12 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
-// Containers of one node that ask for the same address share its attachment, because 'docker compose up' creates a new
-// container before it removes the old one. They are on one bridge, so the engine refuses to run two of them at a time.
+// An attachment is the task that reserves an IP address on a cluster network for a standalone container. Containers of
+// one node that ask for the same address share its attachment, because 'docker compose up' creates a new container
+// before it removes the old one. They are on one bridge, so the engine refuses to run two of them at a time.
 
-// share is creationBegins for the attachment that has the requested address. It returns nil if this node has none.
+// share returns the attachment that has the requested address, or nil if this node has none. Like creationBegins, it
+// keeps the attachment from ending while the new container is being created.
 func (c *attachedContainers) share(req protocol.AttachRequest) *attachmentTask {
 	addr, err := netip.ParseAddr(req.Address)
 	if err != nil {

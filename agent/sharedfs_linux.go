@@ -6,6 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file detects network and cluster file systems. pathkinds.go uses that to tell a bind mount source whose data is
+// local to this node from one that other nodes may share.
+
 // Types of cluster file systems for which package unix has no constant.
 const (
 	gfs2Magic   = 0x01161970

@@ -7,7 +7,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
-// step moves a task from one state to the next.
+// step moves a task from one state to the next. The states are ordered: NEW, ALLOCATED, PENDING, ASSIGNED, ACCEPTED,
+// PREPARING, READY, STARTING, RUNNING, and then the terminal ones. This file only chooses steps; runner.go performs
+// them.
 type step uint8
 
 const (

@@ -9,6 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/imageproxy"
 )
 
+// Stored images are those that the managers keep in place of a registry. This file sets up how the node pulls them:
+// their blobs (layers and manifests) are fetched from the managers.
+
 // newImageCleaner returns the engine wrapper through which tasks pull images and which does the node's image cleanup.
 // It returns nil without an image store.
 func newImageCleaner(cfg Config, blobs *blobfetch.Fetcher) *imageclean.Cleaner {

@@ -11,6 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
+// This file takes a failed task out of load balancing. A container that fails its health check is drained before it is
+// stopped: the leader confirms when no node routes new connections to it any more.
+
 // drainMargin is how much longer than the leader's own limit an unhealthy container waits to be drained. If no leader
 // has named a limit, it is the whole wait, which is then as long as Swarm's.
 const drainMargin = 2 * time.Second

@@ -20,6 +20,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// The worker applies the leader's assignments: it starts a runner (runner.go), the goroutine that drives one task, for
+// each new task, and tells runners about changed desired states and removals. Assignments are either incremental or a
+// "complete list" of the node's tasks, which also removes every task that it omits.
+
 // workerParts are the parts of the agent that the worker uses.
 type workerParts struct {
 	log      *slog.Logger
@@ -44,7 +48,7 @@ type worker struct {
 	runners sync.WaitGroup
 	// routes is nil on a node without a data plane.
 	routes *dataplane.Syncer
-	// implicit has the data that tasks pass on to the next one of their replica.
+	// implicit has the anonymous volumes and writable files that a task passes on to its replica's next task.
 	implicit *implicitstore.Store
 	// drainLimit is the DrainLimit of the last leader's welcome.
 	drainLimit atomic.Int64

@@ -9,8 +9,9 @@ var FeatureBaselines = Feature{Level: 5, Name: "the baseline of a service"}
 // nodes that compare it.
 var FeatureDomainStatus = Feature{Level: 6, Name: "comparing an update's domains with the last good version"}
 
-// Baseline records the ports on which the last good version of a service listened, and how its domains responded. It
-// has the ID of its service, but is a separate object, so that an observation does not change the service's version.
+// Baseline records the ports on which the last good version of a service listened, and how its domains responded. In an
+// update, a new task must match it to count as ready. It has the ID of its service, but is a separate object, so that
+// an observation does not change the service's version.
 type Baseline struct {
 	ID string
 	swarm.Meta

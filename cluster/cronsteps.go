@@ -23,7 +23,8 @@ var cronFields = []cronField{
 
 // WithoutLongSteps replaces each range of a cron expression whose step reaches beyond its end, such as */60 for
 // minutes, by its first value. That is what it means in a crontab, but the parser of schedules refuses it, and so
-// managers of the base level would never start the job. Any other expression is returned as it is.
+// managers of the first feature level (versions 0.1 and 0.2) would never start the job. Any other expression is
+// returned as it is.
 func WithoutLongSteps(expression string) string {
 	if !strings.Contains(expression, "/") {
 		return expression

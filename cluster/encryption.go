@@ -9,6 +9,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
+// Encrypted overlay networks send their traffic between nodes through WireGuard tunnels. This file has the labels and
+// options that turn encryption on, and the WireGuard data that each node publishes to the others.
+
 const (
 	// OptionEncrypted is the driver option of an overlay network whose traffic between nodes is encrypted.
 	OptionEncrypted = "encrypted"

@@ -63,7 +63,8 @@ type Release struct {
 	Changes []string
 	// Withheld has the edits of writable project directories that did not reach their volumes.
 	Withheld []WithheldEdit `json:",omitempty"`
-	// Notes has the digests of the notes about the stack's files that the user has seen.
+	// Notes has the digests of the notes, informational messages about the stack's files, that the user has already
+	// seen.
 	Notes []string `json:",omitempty"`
 
 	// Services has the specs as the cluster stored them, ordered by name.

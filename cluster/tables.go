@@ -9,6 +9,9 @@ import (
 	"github.com/tidwall/btree"
 )
 
+// This file is the state machine behind the Raft log: in-memory tables of all objects, to which every manager applies
+// the same transactions. The tables are copy-on-write B-trees, which makes snapshots cheap.
+
 // Event is one change of one object. Events are in the order in which the changes were applied. Old is nil for a new
 // object, New for a removed one. A patch is reported as Update, if it changed something.
 type Event struct {

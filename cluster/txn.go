@@ -8,6 +8,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
+// This file defines transactions, the only way to change the cluster's objects. The leader writes them to the Raft log,
+// and every manager applies them (tables.go). Concurrency control is optimistic: a transaction is refused if an object
+// or a guarded table has changed since its writer read it.
+
 // Reasons to refuse a transaction. The texts are Swarm's, because clients compare them.
 var (
 	// ErrOutOfSequence means that the object has changed since the writer read it. Read again and retry.

@@ -15,7 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
 
-// Controller controls the container of one task. Its steps are called one at a time, Status at any time.
+// Controller controls the container of one task. The agent calls its steps one at a time: Prepare, Start, Wait,
+// Shutdown and Remove (prepare.go, start.go, wait.go, stop.go). Status may be called at any time.
 type Controller struct {
 	// Drain is called before Wait stops an unhealthy container. It returns when the container gets no new connections.
 	// It may be nil.
@@ -25,8 +26,8 @@ type Controller struct {
 	IPv6Changed func()
 	// ListensUnhealthy, if set, is called when the starting container has listened for a while without being healthy.
 	ListensUnhealthy func()
-	// Readiness says when the container counts as working. Problem is called with what it lacks for that, and with ""
-	// in the first seconds of such a wait, and when a container that counts as running lacks nothing any more. Problem
+	// Readiness has the leader's criteria for when the container is ready. Problem is called with the reason why it is
+	// not. The reason is "" in the first seconds of the wait, and once a running container meets the criteria. Problem
 	// may be nil.
 	Readiness *Readiness
 	Problem   func(text string)
@@ -38,8 +39,8 @@ type Controller struct {
 	rt   *Runtime
 	task *cluster.Task
 	log  *slog.Logger
-	// runningEpoch is the watcher's epoch in which the container was last seen running or was started. Only steps
-	// use it.
+	// runningEpoch identifies the engine's event stream ([Watcher.Epoch]) during which the container was last seen
+	// running or was started. Only steps use it.
 	runningEpoch uint64
 	// extraFiles are the files of the task that are neither secrets nor configs. Only steps use them.
 	extraFiles []File

@@ -21,6 +21,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// A container that mounts /var/run/docker.sock normally gets the miniswarm daemon's socket instead, because that serves
+// the cluster's API. With the label miniswarm.socket=discover it gets a restricted socket for service discovery. This
+// file substitutes the mount, and renews it in running containers after the daemon has restarted.
+
 // withDaemonSocket returns the mounts with the node's socket as the source of those that ask for the daemon's socket.
 // On a node without one they stay as they are, unless that would give a container more than it has asked for.
 func withDaemonSocket(mounts []mount.Mount, spec *swarm.ContainerSpec, n Node) ([]mount.Mount, error) {

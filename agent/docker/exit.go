@@ -14,6 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
+// This file interprets a container's exit: whether its task has completed or failed, and with which error. The hard
+// case is an exit that the agent did not watch, which a shutdown of the engine or the machine may have caused.
+
 const (
 	exitCodeOfTerm = 143
 	exitCodeOfKill = 137

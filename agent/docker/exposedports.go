@@ -15,6 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 )
 
+// A domain forwards requests to one port of a container. If the domain names no port (port 0), that is the only TCP
+// port that the image exposes. This file finds the exposed ports, and checks that each domain leads to a usable port.
+
 // exposedPorts returns the TCP ports that a task's container exposes, sorted. The engine has taken them from the image,
 // and has added the targets of ports in host mode.
 func exposedPorts(have container.InspectResponse) (ports protocol.ExposedPorts) {

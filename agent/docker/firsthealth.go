@@ -14,6 +14,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
+// This file handles the wait for a new container's first successful health check. Swarm stops a container as soon as
+// the check has used up its retries. Here the leader may allow a slow start more time (HealthTimeout), during which the
+// check is "overdue". A migration, a service that is meant to exit during a deployment, need not become healthy.
+
 // awaitFirstHealth waits until a container that has not been healthy yet should be inspected again. It stops one that
 // has used up both its retries and the time that the leader allows.
 func (c *Controller) awaitFirstHealth(ctx context.Context, sub *Subscription, have container.InspectResponse) error {
@@ -92,8 +96,9 @@ func (c *Controller) inheritedCheck(have container.InspectResponse) string {
 // setupPoll is how often a container is inspected while it [Controller.mayBeInSetup].
 const setupPoll = 250 * time.Millisecond
 
-// mayBeInSetup reports whether an early check may have passed too soon. Databases initialize with a temporary server
-// that opens no TCP port, but satisfies pg_isready or mysqladmin. The declared check would have come after it.
+// mayBeInSetup reports whether an early check, one of the extra health checks right after the start, may have passed
+// too soon. Databases initialize with a temporary server that opens no TCP port, but satisfies pg_isready or
+// mysqladmin. A check at the configured interval would have come after that setup.
 func (c *Controller) mayBeInSetup(have container.InspectResponse) bool {
 	if c.rt.Listeners == nil || len(c.allExposedPorts()) == 0 {
 		return false

@@ -11,7 +11,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
-// errUnhealthy has the engine's text, as in Swarm, and what the health check printed. That is in no log.
+// This file stops a container that has failed its health check, and builds the error with which its task fails.
+
+// errUnhealthy returns Swarm's error for an unhealthy container, plus the health check's output, which appears in no
+// log.
 func (c *Controller) errUnhealthy() error {
 	return errors.New(protocol.UnhealthyText + c.checkOutput())
 }

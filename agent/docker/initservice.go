@@ -11,8 +11,12 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
-// maxInitTime distinguishes an init service, which does some setup and exits, from a long-running worker that
-// periodically exits with 0 in order to be restarted.
+// This file detects init services: Compose services without a restart policy that do some setup and exit with 0. Such a
+// task is not restarted. A deployment marks the candidates with [cluster.LabelMaybeInit], and the node decides from the
+// container's behavior.
+
+// maxInitTime distinguishes an init service from a long-running worker that periodically exits with 0 in order to be
+// restarted.
 const maxInitTime = 10 * time.Minute
 
 // containerRun is what one uninterrupted event stream has told about a container since its start. Only events show that

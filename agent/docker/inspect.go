@@ -13,6 +13,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file finds and inspects a task's container, and caches its state in the controller for the task's status. The
+// health that inspect returns is corrected for the extra checks after a start (package healthcheck), and for failures
+// while this node delayed connections to another service (heldchecks.go).
+
 // removedError is the name of a container that no longer exists.
 type removedError string
 

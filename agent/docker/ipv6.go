@@ -19,6 +19,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
+// This file gives a container its IPv6 addresses, and detects on which published ports it listens over IPv6. The
+// result, a list of words such as "networks 8000/tcp" ([protocol.IPv6]), reaches the leader in the task's status and
+// tells all nodes which IPv6 traffic they can route to the replica.
+
 // A program may begin to listen at any time. The pause between two checks grows from minIPv6Pause to maxIPv6Pause.
 const (
 	minIPv6Pause = 250 * time.Millisecond

@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// misboundPorts describes, with the fix, each TCP port on which the container listens only where the routing mesh and
-// the proxy do not deliver. The texts are equal for all replicas.
+// misboundPorts describes, with the fix, each TCP port that the container has bound only to addresses to which the
+// routing mesh and the proxy do not deliver, such as 127.0.0.1. They deliver to its ingress address, from which NAT
+// rules may redirect to the address of its host name (redirect.go). The texts are equal for all replicas.
 func (c *Controller) misboundPorts() map[uint16]string {
 	st, _ := c.Status()
 	if c.rt.ListenAddresses == nil || st.PID == 0 {

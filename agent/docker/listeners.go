@@ -23,9 +23,11 @@ const (
 	maxCheckPause = 50 * time.Millisecond
 )
 
-// waitForListeners gives a container without a health check time to open the ports of the routing mesh and of domains
-// that are in no baseline, as at a first start. That is a moment, or longer while all are closed and there is reason to
-// expect one: the image exposes it, or this version has run before. It returns early if the container exits.
+// waitForListeners gives a container without a health check time to open its published ports and the ports of its
+// domains, so that it gets no traffic before it listens. This covers ports that are in no baseline (the record of how
+// the last good version listened), as at a first start. The wait is a few seconds. It is longer while all ports are
+// closed and one is likely to open: the image exposes it, or this is a rollback to a version that has run before. It
+// returns early if the container exits.
 func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, have container.InspectResponse) error {
 	ports, exposed := c.servedPorts(), c.allExposedPorts()
 	promised := slices.ContainsFunc(ports, func(p uint16) bool { return slices.Contains(exposed, p) })

@@ -19,8 +19,10 @@ type VolumeInspector interface {
 	InspectVolume(ctx context.Context, name string) (volume.Volume, error)
 }
 
-// checkOwnVolumes refuses a volume of a deploy key if this node has something else under that name. The engine
-// would mount it as it is, and its options may lead to the host's files or to a server.
+// checkOwnVolumes keeps a deploy key from reaching other data through a volume's name. The leader lists the task's
+// volumes that a deploy key has deployed, its "own" volumes, in a label. Such a volume is refused if it already exists
+// on this node with a driver, with options, or for another stack. The engine would mount it as it is, and its options
+// may lead to the host's files or to a server.
 func (c *Controller) checkOwnVolumes(ctx context.Context, mounts []mount.Mount) error {
 	own := strings.Split(c.task.Labels[cluster.LabelOwnVolumes], ",")
 	for _, m := range mounts {

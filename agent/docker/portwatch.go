@@ -10,6 +10,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
+// This file watches the ports of a container that already counts as running, and reports problems in its task's status.
+// It compares them with the service's domains and its baseline: how the last good version listened and responded
+// (readiness.go). A "late" container has not met the baseline in time, but was left running.
+
 // lateRecheckInterval is the time between two probes of a running container that has not met its baseline.
 const lateRecheckInterval = 10 * time.Second
 
@@ -72,8 +76,9 @@ func (c *Controller) closedPort(ctx context.Context) string {
 	return ""
 }
 
-// noteIfNotListening marks a stack's new replica that may be a database in its first initialization. The leader excuses
-// the crashes of its clients meanwhile. Waiting instead would hold up every worker that has the image of a server.
+// noteIfNotListening marks a stack's new replica that may be a database in its first initialization. Meanwhile the
+// leader does not hold the crashes of its clients against them. Waiting instead would hold up every worker that has the
+// image of a server.
 func (c *Controller) noteIfNotListening() {
 	told, _ := c.Readiness.Get()
 	isNewInStack := told.HealthTimeout > 0 && c.task.Replaces == ""

@@ -12,6 +12,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// A Compose project may bind-mount a directory that does not exist. Compose would create it for root; here an empty
+// volume (one with an empty seed) replaces it, and gets its owner from the image. A container that runs as root without
+// CAP_DAC_OVERRIDE, "limited root", may be unable to write there, so root's group gets access at first use.
+
 // newDirectories is an optional part of [ProjectMounts].
 type newDirectories interface {
 	FirstUse(ctx context.Context, volume string, limitedRoot bool, rootUID, rootGID int) error

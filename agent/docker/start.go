@@ -14,10 +14,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
-// Start starts the container. It returns when the container runs and, if it has a health check, is healthy. Without
-// a health check it returns when the container listens on its ports in the routing mesh, or after a few seconds. In
-// an update, it must also meet the baseline. A container that was started before is not started again. If
-// it has exited with code 0 and nothing was expected of it, Start succeeds.
+// Start starts the container. It returns when the container runs and, if it has a health check, is healthy. Without a
+// health check it returns when the container listens on its ports in the routing mesh, or after a few seconds. In an
+// update, it must also meet the baseline: listen and respond as the last good version did (readiness.go). A container
+// that was started before is not started again. If it has exited with code 0 and nothing was expected of it, Start
+// succeeds.
 func (c *Controller) Start(ctx context.Context) error {
 	defer c.watchForServer(ctx)()
 	err := c.rt.Presence.during(ctx, c.startAndAwaitHealth)

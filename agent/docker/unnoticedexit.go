@@ -11,9 +11,10 @@ import (
 // only for a runtime whose processes this daemon does not recognize.
 const exitNoticeLimit = 10 * time.Second
 
-// awaitUnnoticedExit returns the result of a container whose process has exited although the engine says that it runs.
-// The engine first cleans up, which takes seconds on a busy machine. If such a task counted as running, an update would
-// go on and stop the next healthy replica.
+// awaitUnnoticedExit detects a container whose process has exited although the engine still says that it runs. It waits
+// for the engine to catch up, and returns the result of the exit. The engine reports an exit only after its cleanup,
+// which takes seconds on a busy machine. If such a task counted as running, an update would go on and stop the next
+// healthy replica.
 func (c *Controller) awaitUnnoticedExit(
 	ctx context.Context, sub *Subscription, have container.InspectResponse,
 ) (exited bool, err error) {

@@ -12,8 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/template"
 )
 
-// VolumeWarnings is like [Controller.Warnings] for volumes that existed with other options than the task asks for. The
-// engine then uses them as they are. volumes lists those of the node.
+// VolumeWarnings returns a warning for each volume that already existed with other driver options than the task asks
+// for. The engine then uses them as they are. volumes lists those of the node.
 func (c *Controller) VolumeWarnings(volumes func() []*volume.Volume) []string {
 	spec := c.task.Spec.ContainerSpec
 	if spec == nil || !slices.ContainsFunc(spec.Mounts, hasDriverOptions) {
@@ -36,7 +36,8 @@ func setsDriverOptions(o *mount.VolumeOptions) bool {
 	return o != nil && o.DriverConfig != nil && len(o.DriverConfig.Options) > 0
 }
 
-// staleOptions names the options in which volumes differ from their mounts. Their values may be passwords.
+// staleOptions names the options in which volumes differ from their mounts. It omits their values, which may be
+// passwords.
 func staleOptions(mounts []mount.Mount, volumes []*volume.Volume) (warnings []string) {
 	for _, m := range mounts {
 		i := slices.IndexFunc(volumes, func(v *volume.Volume) bool { return v.Name == m.Source })

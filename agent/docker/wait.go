@@ -12,7 +12,9 @@ import (
 )
 
 // Wait waits until the container has exited. It returns nil for exit code 0, and an [ExitError] otherwise. It stops a
-// container that becomes unhealthy. While the engine is gone, it watches the container's process.
+// container that becomes unhealthy. While the engine is gone, it watches the container's process. For the duration of
+// the wait, background goroutines maintain the container's NAT rules, announce its addresses, and report changes of its
+// listening ports.
 func (c *Controller) Wait(ctx context.Context) error {
 	defer c.keepRedirect(ctx)()
 	defer c.watchIPv6()()

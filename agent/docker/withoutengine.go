@@ -15,6 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
+// Containers can outlive Docker Engine, for example with live-restore. While the engine is unavailable ("gone"), this
+// file watches a container's main process through /proc and stops it with signals, so that its task can still end.
+
 const (
 	// processPoll is how often a container's process is looked for while the engine is gone.
 	processPoll = 50 * time.Millisecond

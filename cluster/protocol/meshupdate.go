@@ -6,8 +6,10 @@ import (
 	"sort"
 )
 
-// Apply returns the complete table that results from an update. m is nil or a result of Apply. Tables are never
-// modified and share the lists that have not changed. Their services and peers are sorted by id.
+// Apply returns the complete routing table that results from an update. A [Mesh] is either the whole table (services
+// with their replicas, and peer nodes) or the changes to it that the leader sends to an agent. m is nil or a result of
+// Apply. Tables are never modified and share the lists that have not changed. Their services and peers are sorted by
+// id.
 func (m *Mesh) Apply(update *Mesh) *Mesh {
 	next := Mesh{Complete: true, DataPathPort: update.DataPathPort, Key: update.Key}
 	if m != nil && !update.Complete {

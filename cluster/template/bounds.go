@@ -8,6 +8,10 @@ import (
 	"text/template/parse"
 )
 
+// Users write the templates in a service's spec, and managers expand them, so a template must not exhaust memory or run
+// forever. text/template has no such limits. This file caps the output, and inserts a counting call into the parse tree
+// for each "round": a template call or an iteration of a range.
+
 // Limits of one expansion, far above what a service needs.
 const (
 	maxText   = 1 << 20

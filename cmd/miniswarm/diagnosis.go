@@ -15,7 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
 
-// diagnosis is everything that doctor shows. Its exported fields are the output of --format json.
+// diagnosis is everything that "miniswarm doctor" shows: findings, each the result of one check, with a message (Says)
+// and a hint (Cure). Its exported fields are the output of --format json.
 type diagnosis struct {
 	// Node is the report of this machine.
 	Node problems.Report

@@ -22,6 +22,9 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/lb"
 )
 
+// This file supplies the backends of "miniswarm lb", the external load balancer in front of the nodes: a fixed list
+// from --to, or the cluster's nodes, polled from a manager.
+
 const (
 	// nodesInterval is the time between two requests for the list of nodes. The balancer's health checks notice a
 	// node that fails in between.

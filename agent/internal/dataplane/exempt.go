@@ -10,8 +10,12 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// onlyRestricted returns the services that are confined only for a domain's access restriction. A host address has no
-// exemptions.
+// All services with published ports or domains share the ingress network. A service is "confined" if other containers
+// must not reach it there, because that would bypass an access restriction (basic auth or an IP allowlist) or a port
+// that is published on one host address only. This file computes the exceptions to that firewall rule.
+
+// onlyRestricted returns the services that are confined only for a domain's access restriction. A service with a port
+// on one host address gets no exemptions.
 func onlyRestricted(in *plan.Input) []string {
 	bound := plan.ConfinedServices(in.Ports)
 	return slices.DeleteFunc(in.ToConfine(), func(id string) bool { return slices.Contains(bound, id) })

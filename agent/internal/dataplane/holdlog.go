@@ -17,7 +17,9 @@ const (
 	firstSYNGap, lastSYNGap = time.Second, 64 * time.Second
 )
 
-// holdLog records recent holds: periods in which this node made new connections to a service wait (see holds.go).
+// holdLog records recent holds: periods in which this node made new connections to a service wait while its only
+// replica was being replaced (see holds.go). The agent uses it to discount health checks that failed because of that
+// wait.
 type holdLog []holdPeriod
 
 type holdPeriod struct {

@@ -8,8 +8,9 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// markIPv6 marks the backends of a service's ports that serve IPv6 clients. Each port has one backend for each replica
-// with a valid address, in the order of the replicas.
+// markIPv6 marks the backends of a service's ports that serve IPv6 clients. A backend is a replica as a target of load
+// balancing. Its node reports the ports on which it listens over IPv6 as words such as "8000/tcp". Each port has one
+// backend for each replica with a valid address, in the order of the replicas.
 func markIPv6(ports []plan.PublishedPort, replicas []protocol.Backend) {
 	if !slices.ContainsFunc(replicas, func(b protocol.Backend) bool { return b.IPv6 != "" }) {
 		return

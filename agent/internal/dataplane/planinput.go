@@ -74,7 +74,8 @@ func planInput(nodeID, dataAddr string, node *cluster.Node, networks []*cluster.
 	return in, errors.Join(errs...)
 }
 
-// markKept returns the peers, with Kept set for those that are down and still have replicas in the table.
+// markKept returns the peers, with Kept set for those that are down and still have replicas in the table. Those
+// replicas can run nowhere else, so they keep their traffic while the machine responds to pings.
 func markKept(peers []plan.Node, services []protocol.MeshService) []plan.Node {
 	down := map[string]int{} // index by node id
 	for i := range peers {

@@ -88,7 +88,8 @@ type Config struct {
 }
 
 // Syncer merges the leader's routing updates into one table and applies it. Applying has a goroutine of its own, which
-// waits only for the kernel. Updates that arrive meanwhile are applied together.
+// waits only for the kernel. Updates that arrive meanwhile are applied together. The table goes to the kernel, the DNS
+// server and the reverse proxy. The leader waits for the acknowledgement before it lets a removed replica stop.
 type Syncer struct {
 	cfg Config
 	// hasRestrictions is set while the data plane depends on the node's tasks, see exempt.
@@ -98,12 +99,14 @@ type Syncer struct {
 	table *protocol.Mesh // complete, from a leader or from disk; nil if there is none
 	peers parsedPeers
 	holds holds
-	// holdLog outlasts the holds, because health checks are evaluated later.
+	// During a hold, new connections to a service wait while its only replica is replaced. holdLog outlasts the holds,
+	// because health checks are evaluated later.
 	holdLog holdLog
 	// withdrawn has this node's replicas that get no new connections, whatever the table says: service id by task id.
 	withdrawn map[string]string
-	// leaderless is set while no leader reports the state of the peers. Every peer is suspect then, so that a machine
-	// that is cut off finds out which peers it cannot reach, and serves its own clients with its own replicas.
+	// leaderless is set while no leader reports the state of the peers. Every peer is suspect then, which makes the
+	// node probe it, so that a machine that is cut off finds out which peers it cannot reach, and serves its own
+	// clients with its own replicas.
 	leaderless bool
 	// fromDisk is set while the table is the one from disk. Routes that the kernel still has are newer.
 	fromDisk bool

@@ -6,7 +6,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
-// Withdraw stops this node from opening connections to one of its own replicas, at once and without a leader.
+// Withdraw stops this node from opening connections to one of its own replicas, at once and without a leader. It is for
+// a replica that is unhealthy or has exited, and overrides the leader's routing table.
 func (s *Syncer) Withdraw(serviceID, taskID string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

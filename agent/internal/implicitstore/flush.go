@@ -11,8 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
 )
 
-// flush syncs a mount's content to disk. Otherwise a power loss could truncate a file from the image or the project,
-// which would then count as changed by a task.
+// flush syncs an anonymous volume or a mounted file to disk, before a replica's new task starts with it. Otherwise a
+// power loss could truncate a file from the image or the project, which would then count as changed by a task.
 func flush(source string) error {
 	f, err := os.Open(source)
 	if err != nil {

@@ -7,9 +7,9 @@ import (
 	"slices"
 )
 
-// Each task of a replica has its own version of a mount's data. Before a new task starts, it takes over the data of an
-// earlier version. In a start-first update the old task still runs, so the new task gets a copy, and the old task's
-// version remains the original.
+// Each task of a replica has its own version of a mount's data (an anonymous volume or a writable uploaded file).
+// Before a new task starts, it takes over the data of an earlier version. In a start-first update the old task still
+// runs, so the new task gets a copy, and the old task's version remains the original.
 
 // ErrInUse matches errors that mean that a replica's data is not free yet. Repeat the call.
 var ErrInUse = errors.New("waiting for the previous task to release the data")

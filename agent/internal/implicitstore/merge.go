@@ -15,6 +15,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 )
 
+// This file carries a replica's data from an earlier task's mount (an anonymous volume or a writable uploaded file)
+// into the new task's mount, as a three-way merge. A file is "shipped" if it came from the image or the project, and
+// "written" if a task has created or changed it. An adopted mount has no list of shipped files. top is the mount's
+// root.
+
 // maxPasses limits how often the files that a running task has changed meanwhile are copied again.
 const maxPasses = 8
 

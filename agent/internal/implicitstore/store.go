@@ -17,6 +17,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
 )
 
+// A replica's next task on the same node inherits its anonymous volumes and writable uploaded files. This file keeps
+// the records, one JSON file each, of which task's mount holds that data. The records of one replica and target path
+// are its "versions". handover.go chooses among them.
+
 // Mount is an anonymous volume or a writable file of one task's container.
 type Mount struct {
 	Task, Replica string

@@ -52,7 +52,7 @@ const top = "."
 type tree struct {
 	Mount
 	root *os.Root // the directory above the source, which has nothing of other mounts
-	// shipped is nil for a mount that was adopted.
+	// shipped is nil for a mount that was adopted: recorded only after its container had started.
 	shipped map[string]stamp
 }
 

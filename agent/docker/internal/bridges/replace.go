@@ -14,6 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/ingress"
 )
 
+// On each node, a cluster network is a bridge network in Docker Engine. Before one is created, this file decides for
+// each existing network whether it can be reused, is unrelated, or is in the way and must be removed.
+
 // reuseOrRemove returns the name of an existing network if it is the wanted one. It removes the network if that
 // prevents making the wanted one.
 func (ns *Networks) reuseOrRemove(

@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
+// On each node, a cluster (overlay) network is a bridge network in Docker Engine, which the data plane connects to the
+// other nodes. This file converts between the two descriptions.
+
 // Labels of the engine's networks that belong to networks of the cluster.
 const (
 	LabelNetworkNode = "miniswarm.node.id"

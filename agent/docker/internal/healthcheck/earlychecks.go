@@ -9,8 +9,9 @@ import (
 )
 
 // An engine runs the first health check after a whole interval, and only a healthy replica gets traffic. So a container
-// gets a start period that lasts until its first success, with a short start interval. The engine counts no failure in
-// a start period, so the controller counts the failures that the declared check would have had.
+// gets a start period that lasts until its first success, with a short start interval. The checks in that period are
+// "early checks", and the user's configuration is the "declared check". The engine counts no failure in a start period,
+// so the controller counts the failures that the declared check would have had.
 
 const (
 	// These are the engine's defaults.

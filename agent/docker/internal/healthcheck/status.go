@@ -27,7 +27,8 @@ func Status(have container.InspectResponse) container.HealthStatus {
 
 // awaitsProbe reports whether the container is unhealthy only because it is or was paused. The engine sets that status
 // whenever it stops checking, and keeps it until a check passes. The count of failures stays true. The same applies
-// after the controller has discounted failures that held connections may have caused.
+// after the agent has discounted failures from a time when the node delayed connections to a service whose only replica
+// was being replaced.
 func awaitsProbe(have container.InspectResponse) bool {
 	h := have.State.Health
 	return h != nil && h.Status == container.Unhealthy && h.FailingStreak < Retries(have)

@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Announce tells a running container's neighbors the addresses of each device that has one of these IPv4 addresses.
+// Announce tells a running container's neighbors the addresses of each device that has one of these IPv4 addresses. It
+// uses gratuitous ARP and its IPv6 counterpart, because the address may have belonged to a task on another node.
 // Neighbors learn its MAC address from that, and bridges and VXLAN devices learn where it is.
 func Announce(containerID string, pid int, addrs []netip.Addr) error {
 	return InNetwork(containerID, pid, func() error {

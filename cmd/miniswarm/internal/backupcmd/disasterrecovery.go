@@ -13,6 +13,10 @@ import (
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
 
+// This file prints the result of a disaster recovery ("recover --all"), which restores a whole cluster on one machine,
+// and the next steps. "Namesakes" are volumes that it skips, because several old nodes had a volume of that name and
+// one node can have only one. "Forgotten" are the old nodes.
+
 // printRestored prints the lines that 'recover --all' adds to the report.
 func printRestored(r *backup.Restored, line func(label, format string, args ...any)) {
 	list := func(label string, texts []string) {

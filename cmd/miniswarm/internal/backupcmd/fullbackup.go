@@ -22,6 +22,9 @@ import (
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
 
+// This file has "miniswarm backup --all". A full backup contains the stored images and the volumes as well as the
+// cluster's state. Package fullbackup collects the data; this file has the flags and the output.
+
 const (
 	flagToCommand = "to-command"
 	howToMakeKey  = "To make a key, run '(set -C; umask 077; head -c 32 /dev/urandom | base64 > %s)'.\n" +

@@ -14,6 +14,10 @@ import (
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
 
+// This file prints the report of "miniswarm recover", which makes this machine the cluster's only manager. In the
+// report, All is set after a disaster recovery (--all), and its Namesakes are volumes that were skipped because another
+// has the same name. Dropped has the old managers, and Awaited the workers that have yet to reconnect.
+
 // printReport prints what was recovered, or would be, and the next steps.
 func printReport(w io.Writer, r *backup.Report) {
 	switch {

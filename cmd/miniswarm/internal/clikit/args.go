@@ -7,9 +7,9 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// FlagsFirst moves flags in front of the arguments. The library stops looking for flags at the first argument, but
-// people type "join HOST --token X". It leaves Docker's commands, the command of "lab exec", and everything after
-// "--" as they are.
+// FlagsFirst moves flags in front of the arguments. The library, urfave/cli, stops looking for flags at the first
+// argument, but people type "join HOST --token X". It leaves Docker's commands, the command of "lab exec", and
+// everything after "--" as they are.
 func FlagsFirst(app *cli.App, args []string) []string {
 	if len(args) == 0 {
 		return args

@@ -10,11 +10,11 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 )
 
-// slowAfter is how long a service may take before a log, which cannot show progress in place, is told why.
+// slowAfter is how long a service may take before the reason is printed, if the output is not a terminal.
 const slowAfter = 10 * time.Second
 
-// board prints the line of each service of a [Rollout] when its wait ends. Below these lines, a terminal shows in place
-// how far the other services are.
+// board is the progress display of a command that waits for several services (a [Rollout]). It prints a permanent line
+// for each service when its wait ends. On a terminal, the services that are still open are redrawn below these lines.
 type board struct {
 	w     Waiter
 	quiet bool

@@ -25,6 +25,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
+// This file makes a command such as "service update" wait until one service has converged, that is, runs as specified.
+// The leader decides the outcome. Docker's own progress display runs alongside, and this file adds what it leaves out,
+// such as why a task has no node.
+
 const (
 	// pollInterval is the time between two requests for the state that a command waits for. Docker's display uses the
 	// same.

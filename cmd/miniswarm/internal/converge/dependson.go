@@ -14,6 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
+// "stack deploy" sends a service to the cluster only when the services in its Compose depends_on have met their
+// conditions: started, healthy or completed. This file evaluates such a condition from a service's tasks.
+
 // replacementWait is how long the orchestrator may take to replace a task that has attempts left.
 const replacementWait = 5 * time.Second
 

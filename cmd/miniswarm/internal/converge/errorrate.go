@@ -9,7 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
-// errorRateWarning says why a completed update has not shown that its error rate is within the limit, "" if it has.
+// errorRateWarning says why a completed update has not shown that its error rate is within the limit, "" if it has. The
+// limit (--update-max-error-rate) applies to the share of HTTP requests that the new replicas fail, compared with the
+// old ones.
 func errorRateWarning(svc swarm.Service) string {
 	if u := svc.UpdateStatus; u == nil || u.State != swarm.UpdateStateCompleted {
 		return ""

@@ -5,6 +5,9 @@ import (
 	"slices"
 )
 
+// When a task fails, the CLI quotes a few lines of its container's log. This file chooses them: the last messages, then
+// lines that look like errors and their neighbors. It skips repetitions, and avoids stack frames and shutdown messages.
+
 const (
 	// excerptLines is how many lines of a program's output a report has. finalLines of them are from its end, because a
 	// program may word its last error in any way.

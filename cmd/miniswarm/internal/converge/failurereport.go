@@ -19,6 +19,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
+// This file builds the error that a command prints when a service does not converge: which task failed or is stuck and
+// why, an excerpt of its output, and what to do next.
+
 const (
 	// reportTimeout limits the requests that explain a failure. They follow the command's own time limit.
 	reportTimeout = 10 * time.Second

@@ -16,17 +16,19 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
-// followed is a service of a [Rollout]. Its Awaited has only the conditions that are not yet met.
+// followed is the progress of one service that a command such as "stack deploy" waits for (see [Rollout]). Each poll
+// updates its status line. Its Awaited has the depends_on conditions that other services wait for and that it has not
+// met yet.
 type followed struct {
 	Written
 	monitor *serviceMonitor
 
 	status       string // the end of the service's line
-	phase        string // the part of status whose change is worth no line in a log
+	phase        string // the part of status whose changes are shown only on a terminal
 	warning      string // is printed when it is ready
 	updateWaits  bool   // status says what the update waits for
 	isJob        bool
-	skipped      bool // its update was paused before it had a task, as when another member of its store fails
+	skipped      bool // its update was paused before it had a task, as when a peer in its etcd cluster fails
 	ended, ready bool
 	err          error
 }

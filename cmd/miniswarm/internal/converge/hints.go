@@ -16,6 +16,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
+// This file has the advice that a command prints when a service does not converge. The advice depends on the command:
+// OfRelease is set for a stack deployment, and FailFast if a rollback follows the first failure. The ready timeout is
+// how long a new replica may take to meet the baseline: to listen and respond as the last good version did.
+
 // taskHints say what to do about frequent errors of tasks. The first row that fits counts.
 var taskHints = []struct {
 	code *statuscode.Code

@@ -11,6 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
+// A migration is a service that is meant to exit during a deployment, such as a database migration. The leader
+// recognizes them (outcome.IsMigration). This file makes a rollback wait until they have exited.
+
 // AwaitMigrations waits until no service of a stack runs a migration. A rollback could remove the migration, or replace
 // its database. It returns an error if it cannot tell, or if one still runs once expired is closed.
 func (w Waiter) AwaitMigrations(ctx context.Context, stack filters.Args, expired <-chan struct{}) error {

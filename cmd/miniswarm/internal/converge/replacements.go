@@ -17,8 +17,8 @@ import (
 // ErrStranded says that a replica cannot leave a node that has its volume.
 var ErrStranded = errors.New("a replica is stranded")
 
-// Replacements waits until some slots of a service run on other nodes, or are not to run any more. It returns
-// [ErrStranded] if that is so for all but those that wait for their volumes.
+// Replacements is the wait of a node's drain. It waits until some slots of a service run on other nodes, or are not to
+// run any more. It returns [ErrStranded] if the only slots left are those that wait for their volumes.
 func (w Waiter) Replacements(ctx context.Context, node, service string, slots []int) error {
 	monitor := &serviceMonitor{}
 	w.Since = w.ClusterTime(ctx)

@@ -26,6 +26,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
+// This file polls the state of the services that a command waits for. The leader evaluates each rollout to a "result":
+// still in progress, succeeded or failed. Leaders before 0.6 cannot, so the client then runs the same evaluation
+// itself.
+
 // reconnectTimeout is how long a wait goes on without a leader.
 const reconnectTimeout = time.Minute
 
@@ -137,7 +141,7 @@ func (w *Waiter) read(
 	return services, tasks, tasksErr
 }
 
-// evaluate applies the leader's function to what a client sees.
+// evaluate computes a result as the leader would, from the data that Docker's API returns.
 func (w *Waiter) evaluate(ctx context.Context, svc swarm.Service, tasks []swarm.Task) outcome.Result {
 	r := outcome.Rollout{
 		Options: outcome.Options{Since: w.Since, FinalOnly: timeout.IsSet(ctx), Rollback: w.Rollback},

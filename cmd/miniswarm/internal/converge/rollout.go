@@ -17,8 +17,9 @@ import (
 // rolloutInterval is the time between two polls of a rollout. Each link in a chain of depends_on may cost that much.
 const rolloutInterval = 100 * time.Millisecond
 
-// Rollout waits for many services at once, and prints a line for each. However many they are, one poll takes three
-// requests, one after the other, so that a command over ssh needs no further login. One goroutine uses a Rollout.
+// Rollout waits for many services at once, as for "stack deploy", and prints a line for each. A service is "open" until
+// its wait has ended. However many services there are, one poll takes three requests, one after the other, so that a
+// command over ssh needs no further login. One goroutine uses a Rollout.
 type Rollout struct {
 	w        Waiter
 	parallel int
@@ -34,9 +35,10 @@ type Written struct {
 	Headline, Done string
 	// Unchanged is set if the request has left the service as it was.
 	Unchanged bool
-	// Awaited has what other services wait for before they are written.
+	// Awaited has the depends_on conditions that this service must meet before other services are sent to the cluster.
 	Awaited []compose.Dependency
-	// InitStepAdvice is printed once if the service behaves like an init step that is restarted.
+	// InitStepAdvice is printed once if the service behaves like an init step, which is meant to run once, but is
+	// restarted.
 	InitStepAdvice string
 }
 
@@ -101,7 +103,8 @@ func (r *Rollout) Wait(ctx context.Context) error {
 	return errors.Join(r.failures(), err)
 }
 
-// mayFailFast reports whether any failure ends the wait. A migration finishes first, because a rollback may remove it.
+// mayFailFast reports whether any failure ends the wait. A migration, a service that is meant to exit, finishes first,
+// because a rollback may remove it.
 func (r *Rollout) mayFailFast() bool {
 	isStep := func(f *followed) bool { return f.isJob || f.monitor.awaitsExit }
 	return r.w.FailFast && !slices.ContainsFunc(r.open(), isStep)

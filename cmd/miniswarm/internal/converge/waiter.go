@@ -20,11 +20,13 @@ type Waiter struct {
 	Terminal *streams.Out
 	// OfRelease is set if the services belong to a release of a stack, which is rolled back as a whole.
 	OfRelease bool
-	// Since is as in [outcome.Options].
+	// Since is when the change began; see [outcome.Options].
 	Since time.Time
-	// FailFast is set if a rollback follows the first failure. It must begin while connections are still held.
+	// FailFast is set if a rollback follows the first failure. The rollback must begin while nodes still make new
+	// connections wait for the replica that is being replaced.
 	FailFast bool
-	// IsNewNote reports whether the user has yet to see a note about a service. If it is nil, all notes are printed.
+	// IsNewNote reports whether the user has yet to see a note, a warning about something that may be intended, for a
+	// service. If it is nil, all notes are printed.
 	IsNewNote func(service, text string) bool
 
 	// oldLeader is set once a leader has not known the route for results.

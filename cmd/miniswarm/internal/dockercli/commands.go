@@ -16,6 +16,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// This file lists the top-level commands that run on Docker's CLI code, and attaches miniswarm's additions to them.
+// Most additions wrap a subcommand's RunE. recordingCLI is the environment of these commands: its API client records
+// what they change, for waiting and dry runs.
+
 //lint:file-ignore SA1019 Docker intends to make its commands internal. Until then, with the version pinned, using them
 // is the only way to behave exactly like Docker.
 

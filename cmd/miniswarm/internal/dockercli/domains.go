@@ -19,6 +19,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// This file adds domains, the host names at which the reverse proxy serves a service, to Docker's service commands: the
+// flags that edit them, and their URLs in the output. Docker's code knows nothing about domains, so recordingClient,
+// the wrapper of its API client, remembers them, and the printed text is edited afterward.
+
 const flagDomainAdd, flagDomainRemove = "domain-add", "domain-rm"
 
 // addDomainFlags gives "service update" the flags that edit the list of --domain. Both that command and "service

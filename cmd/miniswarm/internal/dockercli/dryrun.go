@@ -15,6 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
+// This file implements --dry-run. Docker's command runs as usual with its output muted, but its API client
+// (recordingClient) collects the changes in a plan instead of sending them. The daemon then simulates that plan.
+
 // addPlanned adds a secret or config once.
 func addPlanned(all []dryrun.Object, name string) []dryrun.Object {
 	p := dryrun.Object{ID: plannedID(name), Name: name}

@@ -16,6 +16,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// A host address binds a published port to one IP, as in "-p 127.0.0.1:8080:80". Docker's API has no field for it, so
+// it is stored in the port's protocol, as "tcp@127.0.0.1". This file converts between the two forms in the flags and
+// the output of Docker's service commands.
+
 // portFlag is Docker's flag for ports, which also accepts a host address.
 type portFlag struct{ *swarmopts.PortOpt }
 

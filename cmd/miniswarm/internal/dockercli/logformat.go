@@ -17,6 +17,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 )
 
+// This file prints the output of "service logs" and "stack logs". The daemon sends Docker's multiplexed stream, in
+// which a frame is an 8-byte header and a piece of output. A frame's "details" are key=value pairs that identify its
+// task and node, from which the line's prefix is made.
+
 // logFormat says how log lines are printed. Without color they look like those of "docker service logs".
 type logFormat struct {
 	raw, timestamps, details, noResolve, noTaskIDs, noTrunc, color bool

@@ -12,7 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 )
 
-// merge unpacks the entry from of an archive as dir/to, and returns the size of its files.
+// merge unpacks the archive that "service cp" gets from a replica: the entry named from becomes dir/to. It returns the
+// size of the files. The container is not trusted, so entries that lead outside the destination are refused.
 func merge(ctx context.Context, dir string, archive io.Reader, from, to string, progress func(int64)) (int64, error) {
 	stats, err := treecopy.Merge(ctx, dir, archive, treecopy.MergeOptions{
 		From: from, To: to, Progress: func(s treecopy.Stats) { progress(s.Bytes) },

@@ -19,6 +19,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
+// This file wraps Docker's commands that change nodes. It orders demotions, retries updates that conflict with a role
+// change, and warns about replicas that a change separates from their volumes.
+
 // nodeUpdateAttempts limits how often the update of a node is tried.
 const nodeUpdateAttempts = 4
 

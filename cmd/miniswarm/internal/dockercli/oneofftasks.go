@@ -18,6 +18,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
+// A one-off task runs a single command with a service's spec ("service run"), and is not one of its replicas. This file
+// shows such tasks in Docker's task tables, and has "task stop".
+
 // listOneOffs makes the commands that print a table of tasks show the one-off tasks too.
 func listOneOffs(rc *recordingCLI, noun *cobra.Command) {
 	for _, sub := range noun.Commands() {

@@ -47,8 +47,8 @@ func adaptScale(rc *recordingCLI, cmd *cobra.Command) {
 	}
 }
 
-// noteUnevenness makes "service scale" say if the strategy even would have placed the new replicas better. It is only
-// advice, so it ignores errors.
+// noteUnevenness makes "service scale" say if the placement strategy "even" would have placed the new replicas better.
+// It is only advice, so it ignores errors.
 func noteUnevenness(rc *recordingCLI, cmd *cobra.Command, growing url.Values) {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

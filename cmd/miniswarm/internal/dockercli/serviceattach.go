@@ -20,6 +20,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
+// This file attaches the terminal to the one-off task of "service run", as "docker run" does for a container. The
+// task's container is created but not started until the streams are connected, so that no output is lost.
+
 const (
 	// maxInterrupts is the number of termination signals after which "service run" stops waiting, as "docker run" does.
 	maxInterrupts = 3

@@ -12,6 +12,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 )
 
+// A service update is rejected as "out of sequence" if the service has changed since the command read it. This file
+// makes recordingClient, the wrapper of Docker's API client, remember what was read, so that it can retry when that is
+// safe.
+
 // serviceUpdateAttempts limits how often the update of a service is tried.
 const serviceUpdateAttempts = 4
 
@@ -48,8 +52,8 @@ func (r *recordingClient) ServiceInspectWithRaw(
 	return s, raw, err
 }
 
-// imageAndForce returns a copy of the image, the platforms and ForceUpdate. Docker's commands edit the spec that they
-// have read.
+// imageAndForce returns a copy of the image, the platforms and ForceUpdate. It is a copy because Docker's commands edit
+// the spec that they have read.
 func imageAndForce(t swarm.TaskSpec) swarm.TaskSpec {
 	kept := swarm.TaskSpec{ForceUpdate: t.ForceUpdate}
 	if t.ContainerSpec != nil {

@@ -18,8 +18,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// addSettingFlags gives a command "create" or "update" the flags for the settings of a scope. They work through
-// Docker's own flags for labels, so that every client of Docker's API can read and set the same.
+// addSettingFlags gives a command "create" or "update" the flags for miniswarm's own settings of a scope: node, service
+// or container. Settings are stored as labels. The flags work through Docker's own flags for labels, so that every
+// client of Docker's API can read and set the same.
 func addSettingFlags(cmd *cobra.Command, scope settings.Scope) {
 	when, label, add := settings.AtCreation, "label", ""
 	if cmd.Name() == "update" {
@@ -69,7 +70,9 @@ func addSettingFlags(cmd *cobra.Command, scope settings.Scope) {
 	}
 }
 
-// announceRestrictions tells the leader which access restrictions the flags of "service update" set or remove.
+// announceRestrictions tells the leader which access restrictions the flags of "service update" set or remove. These
+// are basic auth and the IP allowlist. An update sends the whole spec, so the leader could not otherwise tell a
+// deliberate change from a value that is only repeated or omitted.
 func announceRestrictions(cmd *cobra.Command) error {
 	for _, flag := range []string{"label-add", "label-rm"} {
 		for _, item := range cmd.Flags().Lookup(flag).Value.(*opts.ListOpts).GetSlice() {
