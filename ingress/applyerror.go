@@ -6,6 +6,8 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/ports"
 )
 
+// This file tells whether an error of Mesh.Apply, which joins everything that failed, has left the routes outdated.
+
 // RoutesApplied reports whether the kernel has the new routes after an Apply that returned err. No route depends on a
 // network that waits for its last containers, and none leads through a port that this node could not open.
 func RoutesApplied(err error) bool {

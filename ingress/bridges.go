@@ -12,6 +12,10 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// On each node, an overlay network is an ordinary bridge network of Docker Engine, which the mesh connects to other
+// nodes with VXLAN. This file creates and removes these bridge networks, without letting a hung engine delay routing
+// changes.
+
 // Networks makes the container engine's bridge networks, one for each overlay network of the node. Calls may be
 // repeated. List may be called at the same time as the other methods, which are called one at a time. An error that
 // matches context.DeadlineExceeded means that the engine hangs. The mesh then does not ask it again until List

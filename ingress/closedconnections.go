@@ -8,7 +8,8 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/conntrack"
 )
 
-// closedConnections has a socket and a lock of its own, so that containers that stop do not delay changes of routes.
+// closedConnections removes the conntrack entries of closed connections to containers that are about to stop. It has
+// its own socket and lock, so that stopping containers do not delay routing changes.
 type closedConnections struct {
 	mu      sync.Mutex
 	tracked conntrack.Conn // guarded by mu

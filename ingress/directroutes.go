@@ -15,6 +15,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 )
 
+// A direct route sends the mesh's packets to another node (a peer) on the same layer 2 segment without VXLAN. Many
+// clouds drop such packets, so the route is used only while it is proven: while the peer responds to the probes of
+// package probe. A peer's Underlay is its machine's address.
+
 // firstProbes probes are sent at firstProbeInterval after the peers have changed.
 const (
 	firstProbeInterval = probe.Interval / 4

@@ -7,6 +7,10 @@ import (
 	"time"
 )
 
+// DOCKER-USER is the iptables chain in which administrators filter traffic to containers. It must apply only to
+// clients' packets on the node where they enter the cluster. This file keeps the mesh's ACCEPT rules (exceptions) for
+// all its other traffic at the top of that chain. The connection marks are defined in firewallchain.go.
+
 // clusterTraffic exempts the cluster's own traffic from DOCKER-USER after the engine has moved its jump to the top of
 // FORWARD, until the daemon moves the mesh's jump in front again.
 var clusterTraffic = []exception{

@@ -12,7 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// exception is a rule at the top of a chain that accepts packets which later rules may drop.
+// exception is an iptables rule that the mesh adds to a chain of Docker or the administrator, usually at the top, to
+// accept packets which other rules may drop. Its comment identifies it as the mesh's.
 type exception struct {
 	chain iptablesChain
 	// key is how the rule begins when iptables prints it. Versions of iptables print the rest differently.

@@ -12,6 +12,10 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// This file has what the mesh's rules in ip6tables need beyond those in iptables. An exception is a rule that the mesh
+// adds to a chain that it does not own (firewallexceptions.go). MarkEntry marks connections that this node has
+// translated to a replica, and MarkProxied those that the daemon's IPv6-to-IPv4 proxy serves.
+
 // chains returns the chains that the mesh adds rules to but does not own.
 func (f *firewall) chains() []iptablesChain {
 	if f.ipv6 {

@@ -176,8 +176,9 @@ func (m *Mesh) convergeIPv6(ctx context.Context, in plan.Input, four plan.State,
 	return changed
 }
 
-// listen opens a proxy for each port that has replicas or is held, and closes the others. It returns the ports that
-// have one. A port on which another process responds to IPv6 clients is left to that process.
+// listen opens a proxy for each port that has replicas or is held (its connections wait while the only replica is
+// replaced), and closes the others. It returns the ports that have one. A port on which another process responds to
+// IPv6 clients is left to that process.
 func (v *IPv6) listen(in plan.Input) (open []plan.PublishedPort, err error) {
 	published := slices.DeleteFunc(slices.Clone(in.Ports), func(p plan.PublishedPort) bool {
 		return len(p.Backends) == 0 && !in.Holds(p.ServiceID) || p.Published == 0 || p.Addr.Is4()
@@ -213,7 +214,8 @@ func (v *IPv6) listen(in plan.Input) (open []plan.PublishedPort, err error) {
 	return open, err
 }
 
-// apply performs steps 3 to 5 of the package comment.
+// apply adds routes and rules, switches the nftables table, and then removes what is unused: steps 3 to 5 of the
+// package comment.
 func (v *IPv6) apply(ctx context.Context, want plan.State) (changed bool, err error) {
 	v.installed.Store(true)
 	have := withoutTable(v.want)

@@ -11,6 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file detects changes to the tables of iptables-legacy, as by a firewall reload, so that the mesh can restore its
+// rules there. Unlike nftables, these tables have to be polled.
+
 // legacyInterval is how often the tables of iptables-legacy are compared. The kernel does not report their changes.
 const legacyInterval = 400 * time.Millisecond
 

@@ -14,6 +14,10 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// Published ports and domains lead to a container's address on the ingress network. A program written for Compose may
+// listen only on the address of its host name, or send UDP replies through another network. A redirect is a set of NAT
+// rules inside the container that makes both work (nft/redirect.go).
+
 // ApplyRedirect sets up the container in whose network namespace the calling thread is. The call may be repeated.
 func ApplyRedirect(r nft.Redirect) error {
 	if !slices.ContainsFunc(r.Ports, func(p plan.PortKey) bool { return p.Protocol == plan.UDP }) {

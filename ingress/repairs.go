@@ -11,8 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// repairs finds out which differences between the kernel and the plan of one address family another program has caused.
-// Most are the mesh's own: the plan has changed, or the last attempt has failed.
+// repairs records drift for the log and the statistics: the differences between the kernel and the plan (the desired
+// state) of one address family that another program has caused. Most differences are the mesh's own: the plan has
+// changed, or the last attempt has failed.
 type repairs struct {
 	family string // as the nft command names it
 	// complete is set if the kernel had the whole last plan, and the engine has made no bridge since.

@@ -8,6 +8,10 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// While a service's only replica is replaced, the SYN queue keeps the first packets of new TCP connections in a
+// netfilter queue, and releases them when the new replica listens. This file connects it to the mesh; package synqueue
+// implements it.
+
 // openSYNQueue sets m.queue, if the kernel supports it.
 func (m *Mesh) openSYNQueue(table *nft.Table) {
 	err := errors.New("the kernel has neither nft_queue nor xt_NFQUEUE")

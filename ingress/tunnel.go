@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// This file connects the mesh to its WireGuard tunnels (package wireguard). They carry encrypted networks, and all
+// traffic to indirect peers: nodes that plain VXLAN may not reach, because of NAT or a different IP version.
+
 // TunnelStatus describes a node's WireGuard tunnels, and TunnelPeer one of them.
 type (
 	TunnelStatus = wireguard.Status

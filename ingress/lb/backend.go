@@ -23,12 +23,13 @@ const downUserTimeout = time.Second
 // errMarkedDown ends the wait for a backend that was marked down.
 var errMarkedDown = errors.New("backend was marked down")
 
-// backend is one address with its state.
+// backend is one address to which "miniswarm lb" forwards, usually a node's published port, with its health and its
+// open connections.
 type backend struct {
 	address string
 	log     *slog.Logger
 	onDown  func()            // called after the backend was marked down
-	kept    *upstream.Backend // of HTTP mode; nil in TCP mode
+	kept    *upstream.Backend // pool of keep-alive connections in HTTP mode; nil in TCP mode
 
 	active          atomic.Int64 // present connections or requests, including attempts
 	total           atomic.Int64

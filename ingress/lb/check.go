@@ -13,6 +13,9 @@ import (
 	"github.com/pires/go-proxyproto"
 )
 
+// This file has the active health checks of "miniswarm lb". A backend is marked down after Check.Fall failures in a
+// row.
+
 // watchers runs one watcher for each backend of the pool, until ctx ends.
 func (b *Balancer) watchers(ctx context.Context) {
 	running := map[*backend]*watcher{}

@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/upstream"
 )
 
+// This file has the HTTP mode of "miniswarm lb", which balances single requests over backends. A failed request goes to
+// another backend if it was certainly not sent, or if it is repeatable: it has a safe method, such as GET, and no body.
+
 // maxGivenUp limits how often a request is canceled because a backend is slow. After that the next backend may take
 // its time. More attempts would only add load.
 const maxGivenUp = 2

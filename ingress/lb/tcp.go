@@ -17,7 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/upstream"
 )
 
-// tcpFront balances connections.
+// tcpFront is the TCP mode of "miniswarm lb": it accepts clients, connects each to a backend, and copies the data.
 type tcpFront struct {
 	balancer *Balancer
 	lives    context.Context // of connections

@@ -5,6 +5,10 @@ import (
 	"strings"
 )
 
+// This file chooses the network on which the DNS server resolves a service's name for a container (a Client) that is on
+// several networks. A service's PartialRank is 0 if all its replicas are on the network. Otherwise it is the network's
+// position in the service's list, and the lower rank breaks a tie.
+
 // serviceName is a name or an alias of a service on a network, in lower case.
 type serviceName struct{ network, name string }
 

@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// Several stacks may have a service db, and share a network. A task then means the db of its own stack. So each alias
-// of a stack's service also exists with the stack's name, in a form that no query can have.
+// Several stacks may have a service db, and share a network. A DNS query for db must then resolve to the db of the
+// client's own stack. So each alias of a stack's service is also indexed with the stack's name, in a form that no query
+// can have.
 
 func inStack(stack, alias string) string { return strings.ToLower(stack + " " + alias) }
 

@@ -13,6 +13,10 @@ import (
 	"github.com/miekg/dns"
 )
 
+// This file responds to the DNS queries of containers: from the table of service names (table.go), or else by
+// forwarding them upstream. A Confined client, such as a container with only internal networks, has no queries
+// forwarded.
+
 // TTL is how long clients may cache a response. Swarm uses ten minutes. With that, clients would connect to tasks
 // that no longer exist.
 const TTL = 5 * time.Second

@@ -189,9 +189,9 @@ func (z *zone) add(name string, addrs ...netip.Addr) {
 	z.hosts[name] = append(z.hosts[name], addrs...)
 }
 
-// client returns the client with an address. If the address is not a container of this node, the client gets the
-// names of the network on which the query arrived, for example for this node itself. Clients from other networks
-// get no response.
+// client returns the client with an address. If the address is not a container of this node, the client gets the names
+// of the network on which the query arrived, for example for this node itself. Clients from other networks get no
+// names, and their queries are not forwarded.
 func (x *index) client(from, listen netip.Addr) Client {
 	if c, ok := x.clients[from]; ok {
 		return c

@@ -10,6 +10,10 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// This file turns a plan.TableDiff into the operations of one nftables transaction. Each published port or virtual IP
+// has a chain, and a map from slots (indexes, not the slots of tasks) to backends. A dispatch map leads to that chain.
+// All other data is in shared sets; plan.Table explains each, such as Held and Guarded.
+
 // rebuild makes the tables anew. It deletes and creates them in one transaction, so that no packet sees an empty
 // table and connections stay translated.
 func (t *Table) rebuild(conn *nftables.Conn, want plan.Table) error {

@@ -10,6 +10,10 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// This file preserves the client IP of containers that connect to a service's virtual IP. Such a connection has
+// MarkVirtual, and is masqueraded so that its replies return through this node. With br_netfilter, the bridge can
+// reverse the NAT instead; the connection then gets MarkVirtualBridged, and keeps its source address.
+
 // setSelf has "backend . the same backend". The kernel adds and removes its elements.
 const setSelf = "self"
 

@@ -13,6 +13,10 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// This file encodes the values of a plan.Table as elements of nftables sets and maps, and parses them back. A slot is
+// an index in a port's map of backends, a dispatch element leads to a port's chain, a loop is a pair of source and
+// destination address, and a guarded element is a device name.
+
 // Keys and values have the kernel's encoding: parts of a concatenation are padded to 4 bytes, numbers made by the
 // kernel are in host byte order, and numbers from packets in network byte order.
 

@@ -11,6 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// This file has the building blocks of the mesh's nftables rules: expressions that load a field into a register,
+// compare it, or act on the packet. As in nft's syntax, "a . b" is a concatenated key.
+
 // Registers. Register 1 has 16 bytes, which are also the 4 byte registers 8 to 11. Concatenated keys use consecutive
 // 4 byte registers.
 const (

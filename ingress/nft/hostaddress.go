@@ -11,7 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// Ports with a host address have a set and a map of their own, whose keys begin with the address.
+// A host address is the one IP to which a published port is bound, such as 127.0.0.1. Such ports have a set and a map
+// of their own, whose keys begin with the address. For IPv6, a port without a backend gets MarkProxied: the daemon's
+// proxy accepts its clients, and passes them on over IPv4.
 const (
 	setBoundDispatch = "bound-dispatch" // address . protocol . port : chain of the port
 	setBound         = "bound"          // address . protocol . port

@@ -12,6 +12,10 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// This file has the nftables rules that only IPv6 needs. The proxy is the daemon's fallback, which accepts IPv6 clients
+// and passes them on over IPv4. The entry node is the one to which a client has connected; a connection's mark
+// identifies it.
+
 // setEntries maps the mark of an entry node to its address. Only the table for IPv6 has it.
 const setEntries = "entries"
 
@@ -106,7 +110,8 @@ func (f *family) leaveOverlays() []rule {
 		bridge(expr.MetaKeyOIFNAME, expr.CmpOpNeq), []expr.Any{&expr.Masq{}})})
 }
 
-// keepSolicitations is the IPv6 form of the rules for ARP in keepChain.
+// keepSolicitations keeps neighbor solicitations for virtual IPs on this node, because every node has these addresses.
+// It is the IPv6 form of the rules for ARP in keepChain.
 func keepSolicitations() []rule {
 	const neighborSolicitation, targetOffset = 135, 8
 	return []rule{{"virtual addresses are not asked for elsewhere", match(

@@ -9,6 +9,10 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// This file has source NAT rules for connections to replicas on the ingress network. The entry node is the one to which
+// the client has connected. A connection has MarkEntry there, and MarkServing on the replica's node if that is another
+// one.
+
 // masqueradedClients returns the rule for clients that their entry node has masqueraded, such as containers on a bridge
 // with a name of its own (see engineClients).
 // Through VXLAN they arrive with that node's address on the ingress network, which a replica would look for on its own

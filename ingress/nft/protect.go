@@ -10,6 +10,10 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// This file has the nftables rules that isolate containers and protect their DNS server ("names"). setInside has the
+// subnets of the overlay networks and loopback, and setBridges pairs each overlay bridge with itself. For IPv6,
+// setGuarded has the bridges whose containers must not connect to the outside.
+
 // protectContainers returns the rules for network isolation, which keep other machines and other networks away from
 // containers. The engine's rules are not enough: they depend on its version, on the network's gateway mode and on the
 // policy of FORWARD.

@@ -12,6 +12,10 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// While a service's only replica is replaced, new TCP connections are held: they wait instead of being refused
+// (hold.go). The rules in this file pass their SYNs to a netfilter queue. Package synqueue releases them when its
+// probes find that the new replica listens.
+
 // queueStatements returns two ways to pass a packet to the package synqueue, or to accept it if no daemon runs. A
 // kernel without nft_queue may still have the target of iptables.
 func queueStatements() []expr.Any {

@@ -14,6 +14,10 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// This file reads the mesh's nftables tables back from the kernel into a plan.Table, so that drift can be repaired and
+// a restarted daemon changes only what differs. Rules are compared by their comments and lengths. plan.Table explains
+// the sets, such as Held and Guarded. A slot is an index in a port's map of backends.
+
 // hintBadEntry follows the error about an element that this version does not write.
 const hintBadEntry = "; to fix this, delete the tables named " + TableName + " that 'nft list tables' shows, " +
 	"and miniswarm creates them again"

@@ -15,7 +15,10 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// A slot here is an index in a port's map of backends, not the slot of a task. Each new connection picks one slot.
+// This file defines the mesh's nftables sets and rules. A slot here is an index in a port's map of backends, not the
+// slot of a task. Each new connection picks one slot. The entry node is the one to which the client has connected. A
+// connection has MarkEntry there, and MarkServing on the replica's node if that is another one. Held connections wait
+// while a service's only replica is replaced (hold.go).
 
 // TableName is the name of the mesh's two tables. The one of family ip has all rules of the mesh. The one of family
 // bridge keeps ARP packets for virtual IPs on their node, and containers away from confined replicas.

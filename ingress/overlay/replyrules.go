@@ -9,6 +9,10 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// The mesh adds an IPv6 address on the ingress network to a replica's container (ipv6.go). The policy routing rules in
+// this file send replies from published ports back through that network, and leave the routes of the container's own
+// connections unchanged.
+
 // replyTable is the routing table for replies inside a container.
 const replyTable = routeProtocol
 

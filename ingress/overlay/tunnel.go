@@ -11,6 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// A tunnel device is a VXLAN device whose packets pass through WireGuard, because its UDP socket is in WireGuard's
+// network namespace. A network can have one beside its plain VXLAN device.
+
 // SetTunnelNamespace names the namespace of WireGuard, in which tunnel devices have their sockets. The caller keeps it
 // open until the next call. Without one, no tunnel device is made.
 func (k *Kernel) SetTunnelNamespace(ns netns.NsHandle) { k.tunnel = ns }

@@ -8,6 +8,10 @@ import (
 	"slices"
 )
 
+// This file computes a node's desired kernel state. Peers are the other nodes. The entry node is the one to which a
+// client connects: it translates only the destination, so replies must return through it. The replica's node recognizes
+// it by its MAC address, and stores that in a connection mark, which selects the route of the replies.
+
 const (
 	// hintBug follows an error about input that the managers never send.
 	hintBug = "; this is a bug in miniswarm, please report it"

@@ -6,6 +6,10 @@ import (
 	"slices"
 )
 
+// This file compares two desired kernel states, so that a node applies only the difference. State and Table in state.go
+// explain the fields, such as Held and Guarded. A slot here is an index in a port's list of backends, not the slot of a
+// task.
+
 // Diff has the changes from one State to another. Make additions before removals, so that the network works at every
 // moment.
 type Diff struct {

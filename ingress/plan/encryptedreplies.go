@@ -2,9 +2,10 @@ package plan
 
 import "net/netip"
 
-// encryptedReplies keeps replies to the cluster's own clients inside an encrypted ingress network. Replies lose their
-// mark when a firewall flushes all rules, and then follow the main routing table. So these clients do not get their
-// node's address, but one whose route ends at the tunnel device.
+// encryptedReplies keeps replies to masqueraded clients, such as containers, inside an encrypted ingress network.
+// Replies are normally routed by their connection mark. They lose it when a firewall flushes all rules, and then follow
+// the main routing table, unencrypted. So these clients do not get their node's address as source, but dummySource,
+// whose route leads to the VXLAN device that sends through WireGuard.
 func (b *builder) encryptedReplies() {
 	if b.ingress == nil || !b.ingress.Tunnel {
 		return

@@ -7,7 +7,9 @@ import (
 	"strings"
 )
 
-// A published port that is bound to localhost or one IP has that IP as its host address.
+// A published port that is bound to localhost or one IP has that IP as its host address. A service with such a port, or
+// with an access restriction on a domain (Guarded), is confined: other containers on the ingress network must not
+// connect to its replicas directly, which would bypass the restriction.
 
 // Key returns the key of the port as its clients see it.
 func (p PublishedPort) Key() PortKey {

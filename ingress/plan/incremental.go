@@ -7,6 +7,9 @@ import (
 	"slices"
 )
 
+// This file is an optimization for large clusters: it updates a node's desired kernel state (State) without rebuilding
+// all of it. Backends are replicas, and peers are other nodes. A slot is an index in a port's list of backends.
+
 // Incremental computes the same States as [Build], apart from the order of slots. If only some backends and peers have
 // changed since the last call, it builds a plan of these alone, before and after, and applies the difference to the
 // last State. The zero value is ready to use.

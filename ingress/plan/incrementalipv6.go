@@ -2,6 +2,9 @@ package plan
 
 import "slices"
 
+// This file extends Incremental (incremental.go) to IPv6. If the last Build has only patched the IPv4 state (four) for
+// some changed replicas and nodes, the IPv6 state is patched for the same ones, instead of being derived in full.
+
 // lastIPv6 is what an Incremental keeps for its IPv6 states.
 type lastIPv6 struct {
 	state State

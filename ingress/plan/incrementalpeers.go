@@ -5,6 +5,10 @@ import (
 	"slices"
 )
 
+// Incremental (incremental.go) updates a node's desired kernel state by planning only what has changed. This file finds
+// the other nodes (peers) that have changed, and checks that they can be planned apart from the rest. A node's Underlay
+// is its machine's address, and its Gateways are its addresses on overlay networks.
+
 // changedPeers returns the ids of the peers that were added, changed or removed. It returns more than these if the
 // lists are not sorted by id. Addresses on other networks than the given ones do not matter.
 func changedPeers(old, now []Node, networks []Network) map[string]bool {

@@ -7,7 +7,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
-// This file derives the plan for IPv6 networks and IPv6 clients from the IPv4 plan.
+// This file derives the plan for IPv6 networks and IPv6 clients from the IPv4 plan (four). Each IPv6 address follows
+// from an IPv4 address (To6). The entry node is the one to which a client has connected; a connection's mark identifies
+// it, so that replies return through it.
 
 // MarkProxied marks an IPv6 connection to a published port that the daemon accepts itself. No node has the number 0.
 const MarkProxied = MarkServing

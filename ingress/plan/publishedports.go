@@ -8,7 +8,9 @@ import (
 	"slices"
 )
 
-// A slot here is an index in a port's list of backends, not the slot of a task. Each new connection picks one slot.
+// This file plans the load balancing of published ports. A slot here is an index in a port's list of backends, not the
+// slot of a task. Each new connection picks one slot. A peer (another node) gets traffic if it is Alive or Kept: down,
+// but with replicas that can run nowhere else. It is reached without VXLAN if probes have Proven a direct route.
 
 // published adds the published ports, and a host route to each replica on another node, also to those of
 // domains.

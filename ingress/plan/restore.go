@@ -1,5 +1,8 @@
 package plan
 
+// A direct route reaches another node (a peer) on the same layer 2 segment without VXLAN. It is Proven once probes have
+// passed in both directions. Only the kernel remembers these routes while the daemon restarts.
+
 // Recall finds the direct routes that a former process has left in the kernel, by the marks of peers in the nftables
 // table and by the routes. So replies to connections that arrived without VXLAN are still routed correctly. The
 // result is by node id.

@@ -1,5 +1,9 @@
 package plan
 
+// A replica's node must route replies back to the node through which a connection entered. If that node is on the same
+// layer 2 segment and sends without VXLAN, it is recognized by its source MAC address, which selects the connection's
+// mark. This file decides which node a MAC address stands for. Proven means that a probe has found the node there.
+
 // segmentMAC is the MAC address of a machine on a shared segment.
 type segmentMAC struct {
 	device string

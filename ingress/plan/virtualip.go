@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// virtuals adds the virtual IPs of services. Every node has them on the network's bridge. So a container
-// reaches its own node, whose rules choose the replica.
+// virtuals adds the virtual IPs of services. Every node has them on the network's bridge. So a container reaches its
+// own node, whose rules choose the replica. Replicas on a node that is down are left out, unless the node is Kept: its
+// replicas can run nowhere else, and it still responds to pings.
 func (b *builder) virtuals(prev *State) {
 	bridges := map[string]*Overlay{}
 	for i := range b.out.Overlays {

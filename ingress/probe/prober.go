@@ -18,6 +18,9 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// This file exchanges the authenticated UDP probes that test whether another node on the same network segment can be
+// reached without VXLAN. Such a direct route is proven while responses arrive (message.go).
+
 // Peer is a neighbour to probe.
 type Peer struct {
 	// Addr is its address on the ingress network.

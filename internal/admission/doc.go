@@ -17,5 +17,5 @@
 //
 // Two packages build responses for the client. Package objects finds objects by name or id (lookup.go), and gives them
 // the form of Docker's API (clientview.go). Package explain serves "miniswarm service explain" from the orchestrator's
-// decisions and the scheduler's accounts (explainer.go).
+// decisions and the scheduler's state (explainer.go).
 package admission

@@ -17,6 +17,10 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// This file reads the machine's firewalls (iptables, ufw, firewalld, nftables), so that each can be tested in a network
+// namespace. It also builds the command that an administrator can run to allow a flow: one kind of connection that the
+// cluster needs (check.go).
+
 // firewall is a table of rules. A packet must pass every table, so no rule in another one can allow it.
 type firewall struct {
 	name  string

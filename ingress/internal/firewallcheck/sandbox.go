@@ -20,6 +20,10 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// This file tests a firewall without touching the real network: it copies the machine's devices and the firewall's
+// rules into new network namespaces, and sends packets there. A flow is one kind of connection that the cluster needs,
+// with its device and addresses (check.go).
+
 // host has the devices and IPv4 addresses of the real machine, without loopback.
 type host struct {
 	devices   []string

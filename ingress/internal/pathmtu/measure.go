@@ -16,6 +16,9 @@ import (
 	"golang.org/x/net/ipv4"
 )
 
+// This file sends and receives the pings that measure a path MTU; search.go chooses their sizes. Each round ends with a
+// control: a ping that should pass, whose reply shows that larger ones were dropped for their size.
+
 const (
 	roundTime = 100 * time.Millisecond
 	// timeout leaves a node time for its other checks.

@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// This file interprets iptables rules, to predict whether they drop a connection to a published port. The result is
+// "maybe" if it depends on something unknown, such as a rate limit. A stranger is a client whose address no rule names.
+
 // tristate is a value of three-valued logic, in which min is "and" and max is "or".
 type tristate int
 

@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// This file speaks the netlink protocol of NFQUEUE. The queue keeps the SYNs of new connections while a service's only
+// replica is replaced (queue.go).
+
 // These are from linux/netfilter/nfnetlink_queue.h. The usual library cannot change the length of a bound queue.
 const (
 	messageVerdict, messageConfig                 = 1, 2

@@ -16,6 +16,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
+// While a service's only replica is replaced, its ports are held: SYNs get no response instead of a refusal. This file
+// probes such a port, to find out when the queued SYNs can be released (queue.go).
+
 // Probes overlap, because the replica may be farther away than probeInterval.
 const (
 	probeInterval = 100 * time.Millisecond

@@ -8,6 +8,10 @@ import (
 	"slices"
 )
 
+// The WireGuard device is in a network namespace of its own, where each node has a /30 derived from its id: one address
+// to receive VXLAN packets, two to send them, and one for pings. WireGuard allows a source address for only one key, so
+// the two sources alternate with each key rotation (generation).
+
 // number identifies a node inside the namespace, and determines its addresses there. No other network is reachable from
 // the namespace, so any range will do.
 type number uint32

@@ -95,8 +95,8 @@ func (s *state) waitsForTurn(now time.Time, id string, others []plan.Node) bool 
 	return now.Sub(s.waited) < turnPause
 }
 
-// rotate makes the first key, or takes the next step of a rotation. spread is what the leader has told all nodes about
-// this one, and may be nil. Without a leader the key stays.
+// rotate makes the first key, or takes the next step of a rotation. spread has this node's public keys as the leader
+// has distributed them to all nodes, and may be nil. Without a leader the key stays.
 func (s *state) rotate(now time.Time, spread *cluster.WireGuard) (changed bool, err error) {
 	var none wgtypes.Key
 	switch {

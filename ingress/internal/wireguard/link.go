@@ -13,6 +13,9 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
 
+// This file opens and configures the WireGuard device inside its own network namespace (t.ns). A node's number
+// determines its addresses there, and its source address changes with each key generation (addresses.go).
+
 // link is the open device with what was written to it.
 type link struct {
 	device     device

@@ -6,6 +6,10 @@ import (
 	"time"
 )
 
+// This file has the state machine that monitors the tunnel to one peer. A round is a set of pings of different sizes.
+// If rounds stay unanswered, the peer's next UDP endpoint is tried. If only small pings return, a search finds the path
+// MTU.
+
 const (
 	// A peer that responds is pinged every pingInterval, any other one every pingTimeout.
 	pingInterval = 10 * time.Second

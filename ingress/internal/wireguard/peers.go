@@ -13,6 +13,10 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// This file computes the WireGuard device's peers: their keys, endpoints and allowed IPs. A node is Translated if it is
+// behind NAT. The relay is the manager that forwards packets between nodes that cannot reach each other. A node's
+// number determines its addresses inside the tunnel (addresses.go), and its generation counts its key rotations.
+
 // keepalive is shorter than the 30 seconds after which routers forget a UDP flow.
 const keepalive = 20 * time.Second
 

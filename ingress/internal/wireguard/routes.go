@@ -13,6 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file sets the routes inside the WireGuard device's own network namespace, through which VXLAN packets reach
+// other nodes (peers). Each peer has a block of addresses there (addresses.go). t.via returns the peer itself, or the
+// manager that relays its packets.
+
 // setRoutes gives each peer a route with the MTU of its path. Larger packets are fragmented inside the tunnel.
 func (t *Tunnel) setRoutes(wg netlink.Link) error {
 	want := map[netip.Prefix]int{}

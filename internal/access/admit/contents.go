@@ -14,7 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// This file authorizes a deploy key's use of secrets and configs, and its changes to them.
+// This file authorizes a deploy key's use of secrets and configs, and its changes to them. Changed content is stored as
+// a new version under the same name. A locked service is one that the key may not change; see the package comment.
 
 // use is a secret or config that a service needs, with the field that names it. Its id is empty in a label.
 type use struct {

@@ -16,7 +16,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
-// This file authorizes the images that a deploy key deploys or pushes, and its use of private registry credentials.
+// This file authorizes the images that a deploy key deploys or pushes, and its use of private registry credentials. A
+// grant has the key's permissions. A stored ("kept") image is one that the managers store in place of a registry.
 
 // storedImages refuses images and files that the cluster stores for other owners. Missing ones are refused later,
 // except in a dry run.

@@ -22,10 +22,12 @@ import (
 )
 
 // This file authorizes a deploy key's mounts, and records which stack owns each volume. A locked service is one that
-// the key may not change; see the package comment.
+// the key may not change; see the package comment. A seed is an archive of uploaded files with which a node fills a
+// volume.
 
 var (
-	// sentSource does not match a template, which could expand to a path of the host.
+	// sentSource matches the bind source of project files that were uploaded to the cluster. It does not match a
+	// template, which could expand to a path of the host.
 	sentSource = regexp.MustCompile(`^/` + regexp.QuoteMeta(cluster.ImageHost) + `/[\w.-]+@sha256:[0-9a-f]{64}$`)
 	volumeName = regexp.MustCompile(`^[a-zA-Z0-9][\w.-]{1,254}$`)
 	slot       = regexp.MustCompile(`\{\{ *\.Task\.Slot *\}\}`)

@@ -15,6 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// This file authorizes a deploy key's networks, and the DNS names of its services, which must not impersonate those of
+// other stacks. Each check returns a denial, or nil if it allows the change.
+
 func isNoNetwork(o cluster.Object) bool {
 	n, ok := o.(*cluster.Network)
 	return ok && reflect.DeepEqual(n.Spec, specs.PredefinedNetwork(network.NetworkNone).Spec)

@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// This file authorizes the published ports and domains of a deploy key's services. A grant has the key's permissions.
+// Each check returns a denial, or nil if it allows the spec.
+
 func portsOf(spec *swarm.ServiceSpec) []swarm.PortConfig {
 	if spec.EndpointSpec == nil {
 		return nil

@@ -15,7 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/restriction"
 )
 
-// This file authorizes a deploy key's changes to services. The package comment defines a locked service.
+// This file authorizes a deploy key's changes to services. A service is locked if its stored spec has something that
+// the key could not have set, or if it writes to a volume of a locked service. The key can only leave it unchanged.
 
 const containerField = "TaskTemplate.ContainerSpec."
 

@@ -17,6 +17,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
+// This file has the HTTP middleware that turns API requests into audit log entries. Each route has an action
+// (actions.go), which describes it. A quiet action is logged only if it is refused, and a lasting one is logged as
+// started. The log is on while the cluster has a grant: the permissions of a deploy key or read-only key.
+
 // Handler logs the requests that next handles. Their paths must not have an API version.
 func (l *Log) Handler(next http.Handler) http.Handler {
 	mux := http.NewServeMux()

@@ -15,6 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/access/grants"
 )
 
+// This file names the sender of an API request for the audit log: a deploy key or read-only key (by its grant), or else
+// the Unix user or container at the other end of the daemon's socket.
+
 // Name returns the caller as the audit log and the history of a stack show them.
 func (c Caller) Name() string {
 	switch {

@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// Flags says what a grant allows, as the flags of 'access create'.
+// Flags formats a grant, the permissions of a deploy key or read-only key, as the flags of 'access create'.
 func Flags(g cluster.Grant) string {
 	var flags []string
 	add := func(flag string, given bool, values ...string) {

@@ -7,6 +7,10 @@ import (
 	"regexp"
 )
 
+// Errors of tasks can quote commands, environment variables and mount options, which may have credentials. This file
+// redacts these quotations for callers that may not see the spec's values, such as read-only keys. Capture groups are
+// the text that is kept.
+
 // unquoted matches a value whose end nothing marks: all up to the last cause that the kernel gives, or else the rest.
 const unquoted = `(?:.*(: (?:no such file or directory|permission denied|not a directory|invalid argument|` +
 	`connection refused|connection timed out|no route to host|operation not permitted|no such device))|.*)`

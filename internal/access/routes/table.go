@@ -2,7 +2,9 @@ package routes
 
 import "github.com/miniswarm/miniswarm/internal/api"
 
-// Table has every route of the daemon. A test fails for one that is missing. Nobody changes it.
+// Table assigns every API route of the daemon a Class, which says what permissions a deploy key or read-only key needs
+// for it (routes.go). Refused routes are for administrators only. A test fails if a route is missing. Table must not be
+// modified.
 var Table = map[api.Route]Class{
 	// What clients ask first.
 	"GET /_ping":   Any,

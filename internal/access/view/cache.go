@@ -6,6 +6,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// A view is a copy of the cluster's state with only what a grant, the permissions of a deploy key or read-only key, may
+// see. With others, it also has the other stacks, without their private values (view.go).
+
 // maxCached bounds the memory of a [Cache].
 const maxCached = 8
 

@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file has two more ways to change a simulated cluster (a world), besides Simulation.Apply in simulate.go: from
+// specs that are not normalized yet, and from a finished transaction.
+
 // ApplyTo changes the services of a simulated world, with the defaults and the checks of the API. The world takes over
 // the specs in req.
 func ApplyTo(w *simulate.World, req *Request) error {

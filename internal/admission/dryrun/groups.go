@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// A placement group is a set of services that must run on one node, for example because they share a volume. This file
+// describes the groups in the output of a dry run.
+
 // placementGroups returns a line for the group of each planned service, with its reason and members.
 func placementGroups(snap *cluster.Snapshot, plans []ServicePlan) (lines []string) {
 	planned := make(map[string]bool)

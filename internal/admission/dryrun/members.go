@@ -7,6 +7,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/members"
 )
 
+// A replicated store is a group of services, its members, that replicate data among themselves and so are updated one
+// at a time. This file finds their order in the steps of a dry run's simulation.
+
 // memberOrders returns, for each replicated store whose members were replaced in turn, their names in that order.
 func memberOrders(snap *cluster.Snapshot, plans []ServicePlan) (orders [][]string) {
 	stores := members.Find(snap.Services())

@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file has the dry run of node changes, such as a drain or a removal. It simulates a copy of the cluster (the
+// World), and reports which replicas would move.
+
 // NodesResponse is the response of POST /miniswarm/plan/nodes.
 type NodesResponse struct {
 	Moves []simulate.Move

@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// This file collects the notes that a dry run prints for a service: warnings about what the service gets that its spec
+// does not show, and about settings that have no effect.
+
 // serviceNotes returns [ServicePlan.Notes]. old is nil for a new service, and others has those that are known already.
 func serviceNotes(snap *cluster.Snapshot, old, svc *cluster.Service, others []string) []string {
 	var had *swarm.ContainerSpec

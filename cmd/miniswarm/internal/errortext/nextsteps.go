@@ -9,6 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
+// This file adds hints ("next steps") to error messages. Most come from package apierror, which has advice for each
+// known reason why the daemon refuses a request.
+
 // patternSteps are for refusals whose step depends on the rest of the line. They replace the advice of the reason.
 var patternSteps = []struct {
 	refusal *regexp.Regexp

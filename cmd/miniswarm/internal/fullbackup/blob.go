@@ -13,6 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
 )
 
+// This file downloads the blobs of the images stored in the cluster, such as their layers, into a full backup.
+
 func (r *run) saveBlob(ctx context.Context, b archive.Blob) error {
 	path := api.ReadBlob.URL(url.Values{"size": {strconv.FormatInt(b.Size, 10)}}, b.Digest)
 	open := func() (body io.ReadCloser, err error) {

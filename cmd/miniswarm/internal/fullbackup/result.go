@@ -22,10 +22,11 @@ type Result struct {
 	Where      string
 	Bytes      int64
 	ImageBytes int64
-	// Volumes are those that the backup has.
+	// Volumes are those that the backup has. LeftOut is not meant to be in it; Missing is, and makes it incomplete.
 	Volumes          []archive.Volume
 	LeftOut, Missing []archive.Omission
-	// Inconsistent and VolumeTimes are [archive.End.Inconsistent] and [archive.End.Taken].
+	// Inconsistent has the groups of volumes that should be from the same point in time, but are not. VolumeTimes has
+	// the time of each volume's data, by [archive.Volume.Dir].
 	Inconsistent []archive.Omission
 	VolumeTimes  map[string]time.Time
 	// Excludes says that [Options.Excluded] has left a volume out of a new backup.

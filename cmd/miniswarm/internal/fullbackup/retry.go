@@ -13,6 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
+// This file lets a full backup (a run) survive a leader change, by retrying its requests and its volume exports.
+
 const (
 	// maxAttempts is low, because each attempt pauses containers, and may leave discarded data in the backup.
 	maxAttempts = 3

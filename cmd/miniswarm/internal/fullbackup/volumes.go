@@ -17,8 +17,12 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
-// inspect asks the nodes, and returns the volumes that can be read. batches has the numbers of those that follow each
-// other and are exported together.
+// This file saves the volumes of a full backup. A group has the volumes that must be from the same point in time. A
+// batch is the part of a group that can be exported together, with one export for each node (export.go). A volume that
+// is not saved is either LeftOut, which is intended, or Missing, which makes the backup incomplete.
+
+// inspect queries the nodes, and returns the volumes that can be read, ordered by batch. batches has the number of
+// volumes in each batch.
 func (r *run) inspect(ctx context.Context, plan contents.Plan) (volumes []archive.Volume, batches []int, err error) {
 	for _, group := range plan.Groups {
 		var found []archive.Volume

@@ -17,6 +17,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
+// This file builds images with the user's Docker, for "stack deploy". The "old builder" is Docker's legacy builder,
+// which predates BuildKit. A mark is an extra tag by which a later deployment recognizes an outdated build and removes
+// it (formerbuilds.go).
+
 const (
 	// usageStatus is the exit status of the docker command for a flag that it does not know.
 	usageStatus  = 125

@@ -16,6 +16,10 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file compares placement strategies, such as "spread" and "pack", for "miniswarm simulate". A seed is a random
+// seed for a scenario's generated workload. The argument "then" is the what-if event of flags such as --fail and
+// --scale.
+
 const maxSeeds = 1000
 
 // strategiesOfFlags returns the run options for each --strategy. Each run applies the event then at its end.

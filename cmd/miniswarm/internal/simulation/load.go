@@ -31,6 +31,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/study/sizing"
 )
 
+// This file has the capacity planning of "miniswarm simulate". A load is the simulated traffic to one service, and its
+// cost is the CPU time per request. The command either reports how many replicas and machines a load needs, or compares
+// scaling policies (--policies).
+
 // loadDetails are the flags that describe the requests of --rate and --users.
 var loadDetails = []string{"times", "cost", "wait", "think", "timeout", "cores"}
 
@@ -259,7 +263,8 @@ func printSized(e *cmdenv.Env, c *cli.Context, r *scenario.Result, loads scenari
 	return out.Flush()
 }
 
-// longStart is more seconds than the autoscaler needs to see that a new replica is calm.
+// longStart is a threshold in seconds. If autoscaling has waited longer for replicas to start, the report says so. The
+// autoscaler needs less time to see that a new replica's CPU usage is low.
 const longStart = 10
 
 func (t simulationText) load(l scenario.LoadResult) {

@@ -84,7 +84,8 @@ func runRecord(e *cmdenv.Env, c *cli.Context) (err error) {
 	return nil
 }
 
-// recordingFile is a recording that can be read after every frame, also if the command is killed.
+// recordingFile is a recording that can be read after every frame, even if the command is killed. A frame is one step
+// of the cluster's history: its state, the changes, and the leader's decisions.
 type recordingFile struct {
 	frames *recording.Writer
 	zip    *gzip.Writer // nil without compression

@@ -22,6 +22,10 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file turns the flags of "miniswarm simulate" into a scenario, and runs it or replays a recording. A frame is the
+// cluster's state at one step, with the changes that led to it. "then" is the what-if event of flags such as --fail,
+// which is applied at the scenario's end.
+
 // Command returns the command "miniswarm simulate".
 func Command(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{

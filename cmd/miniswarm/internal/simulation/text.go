@@ -23,6 +23,10 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file prints the results of "miniswarm simulate". Moves are what the what-if flags, such as --drain, did to the
+// replicas. Figures are the metrics by which placement strategies are compared. Questions come from the scenario or
+// from --why.
+
 // shortList is how many nodes or moves are shown without --all. The timeline gets four times as many lines.
 const shortList = 15
 

@@ -20,6 +20,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
+// This file builds the images of services with a "build" section, and pushes them to the cluster, which stores them in
+// place of a registry. A key is a service's name in the Compose file, without the stack's prefix. Waves are the keys in
+// the order of depends_on.
+
 // builder builds the images of a deployment, sends them to the cluster, and puts them into the specs.
 type builder struct {
 	d     *deployment

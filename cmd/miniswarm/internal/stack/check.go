@@ -25,6 +25,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
+// This file has the preflight check of "stack deploy": the leader validates all specs without storing them, and each
+// problem is reported with its position in the Compose file. The functions named lost... find settings that a leader
+// with an older miniswarm would silently ignore.
+
 // check validates the stack, to find the errors that would otherwise abort the deployment halfway.
 func (d *deployment) check(ctx context.Context, steps []deployStep) error {
 	d.noteOldEngine(d.specs.Services)

@@ -11,6 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 )
 
+// This file detects conflicts over published ports and domains. A deployment uses it to make one service release a port
+// or domain before another takes it (order.go).
+
 // claims are what a service uses exclusively: its published ports and its domains. A domain also prevents other
 // services from publishing ports 80 and 443.
 type claims struct {

@@ -89,7 +89,7 @@ type deployment struct {
 	rebuilds, sendFiles, forced     bool
 	// overridesPullPolicy is set if the command has --resolve-image.
 	overridesPullPolicy bool
-	// clusterImages is set by findPushed.
+	// clusterImages has the images stored in the cluster, if findPushed has had to list them.
 	clusterImages []api.Image
 
 	name  string
@@ -107,15 +107,15 @@ type deployment struct {
 	pushed []string
 	// reused has the services that got an existing image, and that --build would build.
 	reused []string
-	// newContent is what the check has found.
+	// newContent has the secrets and configs whose content the deployment changes.
 	newContent newContent
 	// placement has the directories that pin services.
 	placement api.StackPlacement
-	// hasBaselines is [api.CheckResponse.Baselines].
+	// hasBaselines is set if all managers can store baselines, which say what a new replica must do to be ready.
 	hasBaselines bool
-	// keepsImplicitData is [api.CheckResponse.ImplicitData].
+	// keepsImplicitData is set if all nodes pass anonymous volumes and writable files on to a replica's next task.
 	keepsImplicitData bool
-	// hasInitServices is [api.CheckResponse.InitServices].
+	// hasInitServices is set if all managers support init services, which run once and exit (initservices.go).
 	hasInitServices bool
 	// deployed has the services that the stack had before, by their names in the cluster.
 	deployed map[string]swarm.Service

@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
+// This file rejects services whose domain labels a leader with an older miniswarm (a lower feature level) would store
+// but ignore. A rule is a further label that configures how the reverse proxy serves a domain, such as basic auth.
+
 var (
 	errNoDomains = errors.New("a domain needs a newer miniswarm: the leader would store its label and serve nothing; " +
 		"upgrade miniswarm on the managers to 0.3 or later")

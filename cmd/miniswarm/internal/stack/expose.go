@@ -11,8 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
-// withExposedPorts passes the ports of a service's expose key on to the leader. The label is set only if all managers
-// know it: an older leader would refuse a deploy key's changes of the service.
+// withExposedPorts stores the ports of a service's Compose key "expose" in a label, for the readiness probes of new
+// replicas. The label is set only if all managers know it (hasBaselines): an older leader would refuse a deploy key's
+// changes of the service.
 func (d *deployment) withExposedPorts(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	if !d.hasBaselines {
 		return spec

@@ -21,6 +21,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// This file checks that the volumes which a Compose file declares as "external: true" exist. A place is one volume name
+// on one node. A volume is reported if the node has told the leader about it, so that the scheduler can place the
+// replica there. volumesearch.go does the lookups.
+
 // checkExternalVolumes refuses to start a deployed service with an external volume that does not exist, because the
 // engine would create it empty. A new service has no data to lose, and gets a warning.
 func (d *deployment) checkExternalVolumes(ctx context.Context) error {

@@ -15,6 +15,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// A placement group is a set of services that must run on one node, for example because they share a volume. The leader
+// forms the groups when it checks a stack, and the deployment stores them in a label of each service. A group may be
+// pinned to a node.
+
 // setGroups gives the services the placement groups that the leader has formed.
 func (d *deployment) setGroups(labels map[string]string) {
 	for i, spec := range d.specs.Services {

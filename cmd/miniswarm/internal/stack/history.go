@@ -19,6 +19,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
+// A release is one deployment or rollback of a stack. A withheld edit is a change to a project's files that was not
+// copied into the volume made from them, for example because a task had changed the same file (withheld.go).
+
 const (
 	historyFormat      = "table {{.Release}}\t{{.When}}\t{{.Outcome}}\t{{.Changes}}"
 	historyWithAuthors = "table {{.Release}}\t{{.When}}\t{{.Author}}\t{{.Outcome}}\t{{.Changes}}"

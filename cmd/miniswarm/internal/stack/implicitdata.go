@@ -12,6 +12,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
 )
 
+// Implicit data is what a replica writes to its anonymous volumes and to writable files uploaded from the project. Its
+// next task on the same node takes that data over. A local change to such a file is not deployed once a task has
+// written to it, and is reported as a withheld edit (withheld.go).
+
 // warnOfImplicitData names the anonymous volumes and writable files whose data a deployment cannot simply pass on.
 func warnOfImplicitData(ctx context.Context, d *deployment) {
 	hasOldNode := !d.keepsImplicitData

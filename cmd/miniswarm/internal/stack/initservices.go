@@ -33,8 +33,8 @@ func (d *deployment) withInitLabel(ctx context.Context, spec swarm.ServiceSpec) 
 	return spec, nil
 }
 
-// isWorker reports whether a service with this label and these tasks is known to keep running. A release that makes it
-// exit is broken.
+// isWorker reports whether a service with this label and these tasks is known to be long-running, unlike an init
+// service. A release that makes it exit is broken.
 func isWorker(label string, tasks []swarm.Task) bool {
 	runs := false
 	for _, t := range tasks {

@@ -17,6 +17,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
+// Docker cannot change the content of a secret or config. miniswarm stores changed content as a new version under the
+// same name. This file finds the secrets and configs of a deployment that need one, and writes it.
+
 // newContent has the secrets and configs that exist with other content than the files give them, by kind and name.
 type newContent map[[2]string]api.ContentRequest
 

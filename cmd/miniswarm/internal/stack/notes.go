@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
+// A note is advice that "stack deploy" prints only once, such as that a Compose key is ignored. A note is new unless
+// the stack's history shows that the previous deployment had it too (notelog.go).
+
 // printNotesOf prints the new notes about the Compose files that ask for an action. It prints all notes in a dry run,
 // and for a stack that has services but no history: another tool deployed that stack, and the notes explain the
 // differences.

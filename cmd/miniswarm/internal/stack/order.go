@@ -25,9 +25,9 @@ type deployStep struct {
 	releasesPorts bool
 }
 
-// steps returns the order of a deployment. A service that gives up a published port or a domain comes before the
-// service that takes it. If it cannot, because two services swap them or because of depends_on, an extra step only
-// releases the port or the domain.
+// steps returns the order of a deployment. waves has the Compose keys of the services in the order of depends_on. A
+// service that gives up a claim (a published port or a domain) comes before the service that takes it. If it cannot,
+// because two services swap them or because of depends_on, an extra step only releases the port or the domain.
 func (d *deployment) steps(waves [][]string) (steps []deployStep) {
 	specs := make(map[string]swarm.ServiceSpec)
 	held := make(map[string]swarm.ServiceSpec) // by the key of a service that is not yet updated
@@ -77,6 +77,7 @@ func (d *deployment) steps(waves [][]string) (steps []deployStep) {
 	return steps
 }
 
+// deployedStores returns the replicated stores: groups of services that replicate data, and so stop one at a time.
 func (d *deployment) deployedStores() members.Stores {
 	var services []*cluster.Service
 	for _, svc := range d.deployed {

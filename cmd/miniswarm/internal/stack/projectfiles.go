@@ -20,6 +20,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
 )
 
+// This file uploads the project's files that services bind-mount, because the nodes may not have them. A writable
+// directory becomes a volume, and the archive that fills it is its seed. An edit is a later local change to the
+// directory; it is withheld if a node cannot apply it safely. Package projectfiles makes the decisions.
+
 // placeFiles decides what becomes of the bind mounts, sends the project files, and changes the specs to match.
 func (d *deployment) placeFiles(ctx context.Context, dry bool) error {
 	project := &projectfiles.Project{

@@ -16,6 +16,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
+// This file decides whether a deployment resolves a service's image tag to a digest again, or keeps the deployed
+// digest. That depends on --resolve-image, on Compose's pull_policy, and on whether an image of that name was pushed to
+// the cluster (a stored image).
+
 // keepsImage reports whether a deployed service keeps its image, with the digest and platforms that it has.
 func (d *deployment) keepsImage(spec swarm.ServiceSpec) bool {
 	old, exists := d.deployed[spec.Name]

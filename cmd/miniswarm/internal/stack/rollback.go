@@ -22,6 +22,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
+// A release is one deployment in a stack's history, and a rollback is recorded as a new one (release.go). In the
+// leader's response, Changed services are rolled back, Kept ones already match the target release, and Waiting ones
+// follow when their depends_on conditions are met. Edits are changes to uploaded project files (withheld.go).
+
 // RollbackCommand returns "stack rollback". The caller adds --dry-run.
 func RollbackCommand(dc CLI) *cobra.Command {
 	b := rollback{dc: dc}

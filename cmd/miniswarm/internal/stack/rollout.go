@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
+// This file creates or updates the services of a deployment. Each step writes one service (order.go). A
+// converge.Rollout tracks the written services until they are ready, and shows their progress.
+
 // writeAll writes the services in their order, and waits for nothing.
 func (d *deployment) writeAll(ctx context.Context, steps []deployStep, dry bool) error {
 	for _, step := range steps {

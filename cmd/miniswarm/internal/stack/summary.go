@@ -18,6 +18,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// This file writes the closing lines of a deployment or rollback (a release): its outcome, its addresses or the HTTP
+// status of its domains, and the next step. They also name the edits of project files that were not deployed
+// (withheld.go).
+
 // maxAddresses is how many addresses the last line of a deployment names.
 const maxAddresses = 6
 

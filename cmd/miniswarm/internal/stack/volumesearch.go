@@ -16,6 +16,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
+// This file finds out which nodes have a stack's external volumes, for externalvolumes.go. A node's report is the list
+// of local volumes that it sends to the leader. Other volumes are found only by querying the node's Docker Engine.
+
 const (
 	// volumeQueryTimeout limits the query of one node's engine.
 	volumeQueryTimeout = 15 * time.Second

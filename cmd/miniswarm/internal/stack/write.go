@@ -23,6 +23,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
+// This file creates and updates the networks, secrets, configs and services of a stack that has passed its check.
+// "Content" stands for a secret or a config.
+
 // createNetworks creates the networks that the stack does not have yet.
 func (d *deployment) createNetworks(ctx context.Context) error {
 	cl := d.dc.Client()

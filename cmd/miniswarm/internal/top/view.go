@@ -21,6 +21,9 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file renders the screen of "miniswarm top". A frame is the cluster's state at one moment, with the changes that
+// led to it. Each service has a letter, and a mark is the character that shows one task in its node's row.
+
 const (
 	// topRecent is how many lines of the timeline top keeps.
 	topRecent = 10

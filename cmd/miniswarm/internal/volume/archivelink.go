@@ -15,6 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
+// This file has what "volume export" and "volume import" share. A link is the connection to the daemon that carries the
+// tar archive and progress messages. A plan is the daemon's description of what it will do.
+
 // openArchive begins an export or import, and prints its warnings. A dry run has no link.
 func openArchive(
 	ctx context.Context, dc CLI, route api.Route, name string, query url.Values, dryRun bool,

@@ -22,6 +22,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
+// This file waits for the transfers of "volume move" and "volume copy", which the leader runs, and prints their
+// progress and results. A transfer moves a volume, makes a standby copy on another node, or fails over to such a copy
+// (a restore). A plan is the leader's description of one transfer.
+
 const (
 	transferPoll = 200 * time.Millisecond
 	// managerTimeout is how long the command retries without a response, as during an election or a daemon restart.

@@ -17,6 +17,9 @@ import (
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
 
+// This file reads one volume out of a full backup, for "volume import --from-backup". A backup is a stream of parts. If
+// it has retried a volume, it has several copies of it, of which all but the last are marked as discarded.
+
 // backupOptions choose a volume in a backup of 'backup --all'.
 type backupOptions struct{ file, keyFile, volume, node string }
 

@@ -13,6 +13,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 )
 
+// This file formats the plans and the progress of volume transfers. A transfer moves a volume, makes a standby copy on
+// another node, or fails over to such a copy (a restore). Data is copied in passes, and the replicas stop or pause only
+// for the last one.
+
 func printPlans(out io.Writer, response api.TransferPlans, dryRun bool) {
 	for _, p := range response.Plans {
 		fmt.Fprintln(out, planText(p, dryRun, time.Now()))
