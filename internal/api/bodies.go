@@ -7,6 +7,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file has the JSON bodies of routes in routes.go: the check before a stack is deployed, dry runs of node changes,
+// rebalancing, warnings and explanations. Implicit data is what a replica keeps in anonymous volumes and writable
+// files.
+
 // CheckRequest has the objects of a stack that is about to be deployed.
 type CheckRequest struct {
 	Networks []network.CreateRequest

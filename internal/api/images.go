@@ -8,8 +8,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// The routes of the image store. A push asks which blobs are missing, uploads them, and commits. Its requests carry one
-// random id, by which the managers keep its blobs until the commit.
+// The routes of the image store. A blob is a manifest, configuration or layer. A push asks which blobs are missing,
+// uploads them, and commits. Its requests carry one random id, by which the managers keep its blobs until the commit.
 const (
 	MissingBlobs Route = "POST /miniswarm/images/pushes/{id}/missing"       // Blobs; Blobs
 	UploadBlob   Route = "PUT /miniswarm/images/pushes/{id}/blobs/{digest}" // ?size=; the bytes

@@ -7,7 +7,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// The routes of releases. A deployment begins one before it changes the stack, and reports until it ends.
+// The routes of releases. A release is one deployment of a stack, to which it can be rolled back. The deploying command
+// begins one before it changes the stack, and reports its progress until it ends.
 const (
 	Stacks        Route = "GET /miniswarm/stacks"                          // []Stack
 	StackHistory  Route = "GET /miniswarm/stacks/{id}/releases"            // Stack
@@ -30,7 +31,7 @@ type Stack struct {
 	// Services are ordered by name, Releases by number.
 	Services []StackService
 	Releases []Release
-	// Notes is [cluster.Release.Notes] of the newest release.
+	// Notes has the digests of the notes about the stack's files that the user has seen, as of the newest release.
 	Notes []string `json:",omitempty"`
 }
 
@@ -40,7 +41,8 @@ type StackService struct{ ID, Name string }
 // ReleaseUnchecked is shown for a release whose services ran, but whose domains were not probed.
 const ReleaseUnchecked cluster.ReleaseState = "unchecked"
 
-// Release is a deployment as clients see it; [cluster.Release] explains the fields.
+// Release is a deployment as clients see it; [cluster.Release] explains the fields. Found is set if no deployment made
+// it: it records changes by other commands. Restores is the number of the release that a rollback has brought back.
 type Release struct {
 	ID       string
 	Number   int

@@ -9,7 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// The routes by which a command that waits learns what the leader has decided.
+// The routes that a waiting command polls to learn whether a service's rollout, or a release (one deployment of a
+// stack), has succeeded. With patient=true, which a command with --timeout sends, only final failures count.
 const (
 	// Rollouts takes service (an ID, repeated), and since, patient and rollback as in outcome.Options.
 	Rollouts Route = "GET /miniswarm/rollouts" // map[string]outcome.Result
@@ -34,7 +35,7 @@ type ReleaseOutcome struct {
 	Warnings, Notes []string `json:",omitempty"`
 }
 
-// OpenDomain is a domain with the status that it must match.
+// OpenDomain is a domain that is still being probed, with the HTTP status that it must match.
 type OpenDomain struct {
 	cluster.Domain
 	Expected int

@@ -11,7 +11,8 @@ type Route string
 // Prefix begins the path of every route.
 const Prefix = "/miniswarm"
 
-// The routes, with the bodies of request and response. A body that has behaviour lives in the package that makes it.
+// The routes that miniswarm adds to Docker's API. Their comments name the bodies, as in "request; response". A body
+// that has behaviour lives in the package that makes it.
 const (
 	Check           Route = "POST /miniswarm/check"                   // CheckRequest; CheckResponse
 	CheckImage      Route = "GET /miniswarm/images/check"             // only a status

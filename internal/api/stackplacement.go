@@ -1,7 +1,8 @@
 package api
 
-// StackPlacement has what the leader must know besides the specs to form the placement groups of a stack. Its maps are
-// by the names of services.
+// StackPlacement has what the leader must know besides the specs to form the placement groups of a stack: sets of
+// services that must run on the same node, usually because they share local data (package grouping). Its maps are by
+// the names of services.
 type StackPlacement struct {
 	Directories map[string][]HostDirectory `json:",omitempty"`
 	// Generated has the constraints that the deployment has added to those in the files.

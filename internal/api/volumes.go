@@ -6,6 +6,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file has the routes and bodies for volumes. A transfer is a move or a copy between nodes. A standby copy is a
+// point-in-time copy on another node, which can be renewed on a schedule, and from which a service can continue if the
+// original is lost.
+
 // The routes that move and copy volumes.
 const (
 	MoveVolume      Route = "POST /miniswarm/volumes/{name}/move"     // TransferRequest; TransferPlans

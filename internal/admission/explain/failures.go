@@ -16,6 +16,8 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
+// This file adds a task's history to "service explain": the task that it replaces, and earlier failures in its slot.
+
 // replacement says which node has lost the task that t replaces, or returns "".
 func (e *Explainer) replacement(t *cluster.Task, recorded []orchestrator.Decision) string {
 	for _, d := range recorded {

@@ -9,8 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// Index follows the changes of a large cluster, so that a summary need not read all tasks. It is safe for concurrent
-// use.
+// Index is an incrementally updated cache for the compact text of "service explain" (a summary), which would otherwise
+// read all tasks of a large cluster. It holds the scheduler's accounts: the tasks and reserved resources of each node.
+// It is safe for concurrent use.
 type Index struct {
 	mu       sync.Mutex
 	accounts *scheduler.Accounts // guarded by mu
@@ -35,7 +36,7 @@ func (x *Index) count(t *cluster.Task, delta int) {
 	}
 }
 
-// Observe takes over the next changes.
+// Observe applies the next committed changes to the index.
 func (x *Index) Observe(events []cluster.Event) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

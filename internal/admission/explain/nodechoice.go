@@ -15,6 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file turns a scheduler decision into the reason that "service explain" gives for a task's node. "Swarm's rule"
+// is the strategy spread, which can divide a group of new tasks less evenly than the strategy even.
+
 // chosenBecause begins the reasons that count the tasks of a node.
 const chosenBecause = "chosen because that node "
 

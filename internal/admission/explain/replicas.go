@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
+// This file writes the lines of "service explain" about replicas that are no longer restarted, and about a handover:
+// the period in which a slot has both an old task and the new one that replaces it.
+
 // writeEnded names the replicas that have ended for good. They have no current task.
 func writeEnded(b *strings.Builder, snap *cluster.Snapshot, svc *cluster.Service) {
 	ended := orchestrator.EndedReplicas(snap, svc)

@@ -8,6 +8,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 )
 
+// This file converts stored objects to the form that Docker's API returns. It hides internal data, and reproduces which
+// fields Swarm leaves empty, so that existing clients work unchanged.
+
 // ClientTask returns a task as clients see it. As in Swarm, a task has no container status before it has a
 // container, and always one from its start on, if only an empty one.
 func ClientTask(t *cluster.Task) swarm.Task {

@@ -8,7 +8,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
-// Rollout returns the input of [outcome.Evaluate] for a service.
+// Rollout collects from a snapshot what [outcome.Evaluate] needs to decide whether a service's rollout is progressing,
+// has succeeded or has failed. While the update waits for another member of a replicated store, such as etcd, it has no
+// task yet but is not stuck, so only final failures count.
 func Rollout(snap *cluster.Snapshot, svc *cluster.Service, options outcome.Options, now time.Time) outcome.Rollout {
 	r := outcome.Rollout{Options: options, Now: now, Service: svc.Service}
 	r.FinalOnly = r.FinalOnly || statuscode.AwaitsTurn(svc.UpdateStatus)

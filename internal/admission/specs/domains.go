@@ -20,6 +20,10 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file validates a service's domains, and writes the warnings and dry-run notes about them. The reverse proxy
+// needs ports 80 and 443 on every node, so no service may publish those while any has a domain. A domain's rules are
+// its options, such as redirects; its restrictions are basic auth and the IP allowlist.
+
 // CheckDomains refuses domains that cannot work, and published ports that the domains of the cluster need. spec is
 // resolved. current is the service that is updated, or nil.
 func CheckDomains(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.Service) error {
@@ -58,8 +62,8 @@ func CheckRestrictions(spec swarm.ServiceSpec, current *cluster.Service) error {
 	return nil
 }
 
-// checkRules refuses a change of domains or rules that leads in a circle, or that a manager would ignore. That an older
-// leader has stored other rules before does not help.
+// checkRules refuses a change of domains or rules that would cause a redirect loop, or that an older manager would
+// ignore. The feature level is checked even if an older leader has already stored other rules.
 func checkRules(snap *cluster.Snapshot, spec swarm.ServiceSpec, old map[string]string) error {
 	differs := func(label string) bool { return spec.Labels[label] != old[label] }
 	if !cluster.HasDomainRules(spec.Labels) ||

@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// This file has the warnings, dry-run notes and retry rule for --update-max-error-rate, which fails an update if its
+// new replicas' share of failed requests exceeds that of the old ones by more than a limit (see package errorrate).
+
 // errorRateWarnings says why a maximum error rate has no effect.
 func errorRateWarnings(spec swarm.ServiceSpec) []string {
 	_, set := settings.MaxErrorRateOf(spec.Labels)

@@ -8,8 +8,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// CheckFurtherReplicas refuses replicas that would serve a site without its data. It is not part of [Validate], because
-// nothing may hold up a rollback.
+// CheckFurtherReplicas refuses additional replicas of a service with a domain if they would not share its local
+// volumes: visitors would get different files from each replica. current is nil for a new service. The check is not
+// part of [Validate], because it must not block a rollback.
 func CheckFurtherReplicas(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.Service) error {
 	if why := volumeplace.SplitSite(snap, current, &cluster.Service{Service: swarm.Service{Spec: spec}}); why != "" {
 		return httpapi.InvalidArgumentf("%s", why)

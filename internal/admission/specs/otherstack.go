@@ -10,8 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
-// withOtherStackAdvice replaces the advice to take a domain or a port from its holder, if that is part of another
-// stack. The usual cause is a wrong name, and the advice would take the other stack offline.
+// withOtherStackAdvice changes the hint of a "domain in use" or "port in use" error if holder, the service that has the
+// domain or port, belongs to another stack. The default hint says to remove it from holder. But the usual cause is a
+// wrong stack name, and following that hint would take the other stack offline.
 func withOtherStackAdvice(refusal error, spec swarm.ServiceSpec, holder *cluster.Service) error {
 	own, other := spec.Labels[stacklabel.Key], holder.Spec.Labels[stacklabel.Key]
 	if other == "" || other == own {

@@ -24,6 +24,8 @@ import (
 )
 
 // This file applies an update or a rollback to a service: it sets the current and previous spec, and the update status.
+// The previous spec is the target of a rollback, so most rules here keep it at the last version that worked. A domain
+// check probes a stack's domains after an update, and may still fail it (package domaincheck).
 
 // ModeName returns the name that Docker's filters have for a service mode.
 func ModeName(m swarm.ServiceMode) string {
@@ -105,9 +107,9 @@ func Update(svc *cluster.Service, spec swarm.ServiceSpec, version uint64, creds 
 	return nil
 }
 
-// Redeploy applies the side effects of an update from old to svc. Replicas that were given up get a new task, unless
-// the service is only scaled. The status says so at once, so that no client takes their failure for the result of this
-// update. A specification that has never worked does not become the previous one, unless the update rolls back
+// Redeploy applies the side effects of an update from old to svc. Replicas that are no longer restarted get a new task,
+// unless the service is only scaled. The status says so at once, so that no client takes their failure for the result
+// of this update. A specification that has never worked does not become the previous one, unless the update rolls back
 // automatically: a rollback must return to one that works, and must have an effect.
 func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) {
 	state, unready := updateState(old), readiness.FailedAlone(snap, old)

@@ -10,7 +10,9 @@ import (
 	"sync"
 )
 
-// Reason is a machine-readable cause of an API error, independent of the message's wording.
+// Reason is a machine-readable cause of an API error, independent of the message's wording. It has a stable code, the
+// spec field at fault, and advice for the user. The daemon attaches one with [Reason.Mark], and commands test for it
+// with [Reason.Caused]. reasons.go lists them all.
 type Reason struct {
 	code, field, advice string
 	// A response without a code has this reason if it contains frozen or matches pattern. These are the words of

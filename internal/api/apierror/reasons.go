@@ -18,7 +18,9 @@ const (
 	FieldIPAM          = "IPAM"
 )
 
-// The reasons, each with its code, field, frozen text and advice. A released code never changes.
+// The reasons: the machine-readable causes of API errors (see reason.go). Each has a code, the spec field at fault, a
+// frozen text and advice for the user. The frozen text, a regular expression for reasonLike, recognizes the error in
+// responses without a code, which Docker and older daemons send. A released code never changes.
 var (
 	InvalidSetting = reason("invalid-setting", "", " has the invalid value ", "")
 	NotGranted     = reason("not-granted", "", " may not do this (", "")

@@ -13,7 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
-// OpenArchive begins the export or import of a volume. The caller closes the link.
+// OpenArchive begins the export or import of a volume as a tar archive. It upgrades the HTTP connection to a link, the
+// stream of package volumecopy, whose first message is the daemon's plan. The caller closes the link.
 func OpenArchive(
 	ctx context.Context, cl client.APIClient, route api.Route, query url.Values, volume string,
 ) (plan api.ArchivePlan, _ *volumecopy.Link, _ error) {

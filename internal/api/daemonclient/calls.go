@@ -13,6 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
+// This file has the CLI's typed wrappers for miniswarm's own API routes. Package api documents their bodies.
+
 // call sends a request and decodes the response. If that fails, the error names the operation, unless it is empty.
 func call[A any](ctx context.Context, cl client.APIClient, method, path string, req any, op string) (a A, err error) {
 	body, err := Do(ctx, cl, method, path, req)

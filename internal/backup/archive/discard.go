@@ -7,6 +7,11 @@ import (
 	"strings"
 )
 
+// This file lets a backup retry volumes, although its stream cannot be rewound. The writer invalidates a copy with a
+// discard mark, the empty file NAME~discarded, and writes the next copy to NAME~retry/. A batch is a set of volumes
+// that are captured and retried together. A part is one item of the backup, and ends with a seal, its checksum
+// (doc.go).
+
 // ErrDiscarded ends a copy of a volume that must not be used. The backup is intact, and another copy may follow.
 var ErrDiscarded = errors.New("this copy of the volume was discarded during the backup")
 

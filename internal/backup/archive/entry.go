@@ -14,6 +14,9 @@ import (
 	"strings"
 )
 
+// This file reads and writes the raw tar headers of a backup, in the pax format. A seal is a global pax header that has
+// the checksum of the preceding part of the backup (seal.go).
+
 const (
 	blockSize = 512
 	// maxRecords is the most that archive/tar reads of a pax header.

@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// This file defines the JSON files that begin and end a full backup: the index lists what is planned, and the end says
+// what was saved. Each item of the backup is a part, and is followed by a seal with its checksum (doc.go).
+
 // format is the version that is written, and the highest that is read.
 const format = 2
 

@@ -9,6 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 )
 
+// This file finds the symbolic links that lead out of a volume, so that a backup can report that it lacks their
+// targets.
+
 // maxLinkExamples bounds the report of a volume, which may have thousands of links.
 const maxLinkExamples = 10
 
@@ -20,7 +23,7 @@ type volumeCopy struct {
 	examples []string
 }
 
-// noteLink takes an entry whose name is relative to the volume.
+// noteLink records a tar entry if it is a link that leads outside. Its name must be relative to the volume.
 func (v *volumeCopy) noteLink(e *entry) {
 	if e.kind() != tar.TypeSymlink {
 		return

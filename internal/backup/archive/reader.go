@@ -19,6 +19,10 @@ import (
 	"filippo.io/age"
 )
 
+// This file reads and verifies a full backup as a stream. The backup is a tar archive of parts: the index, the
+// cluster's state, image blobs, volumes and the end. A seal, a SHA-256 with an HMAC, follows each part, so that a part
+// can be trusted as soon as it is read. doc.go describes the format.
+
 const (
 	ageMagic = "age-encryption.org/"
 	// maxJSON bounds the index and the end.

@@ -14,6 +14,9 @@ import (
 	"filippo.io/age"
 )
 
+// This file writes a full backup as a tar stream, which age may encrypt. Each item is a part, and is followed by a
+// seal: its SHA-256 with an HMAC. doc.go describes the format.
+
 const (
 	bufferSize = 1 << 20
 	// maxSparseMap is the most that archive/tar reads.
@@ -66,7 +69,7 @@ func NewWriter(dest io.Writer, key string, index Index, plain bool) (_ *Writer, 
 // Index returns the index as it was written.
 func (w *Writer) Index() Index { return w.index }
 
-// State writes the sealed file with the cluster's state.
+// State writes the file with the cluster's state, which package manager/backup has already sealed in its own format.
 func (w *Writer) State(sealed []byte) error {
 	return w.file(stateName, int64(len(sealed)), bytes.NewReader(sealed))
 }

@@ -21,7 +21,8 @@ const (
 	leaderTimeout = 2 * time.Minute
 )
 
-// Run is the client of the leader's backup lock, the [Turn], for one run of the backup command.
+// Run is the client of the leader's backup lock, the [Turn], for one run of the backup command. The turn is a lease:
+// the run polls until it gets it, and renews it while it saves, so that only one backup runs at a time.
 type Run struct {
 	api.BackupRun
 	// IfOlderThan skips the backup if a complete one began at most this long before the run. 0 never skips.

@@ -25,6 +25,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// A place is a volume's name together with a node. A replicated store is a set of services, such as etcd1 to etcd3,
+// that replicate one data set (package members). A replica's home is the node that has its volumes.
+
 // Plan is what a backup should have.
 type Plan struct {
 	Blobs []archive.Blob

@@ -8,6 +8,8 @@ import (
 	"github.com/docker/docker/api/types/mount"
 )
 
+// This file lists the anonymous volumes that images declare with VOLUME among the data that a full backup leaves out.
+
 const whyAnonymous = "its volume is anonymous; to back it up, mount a named volume there"
 
 // Images returns the images of the services. The state does not say which volumes they declare.

@@ -9,6 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file builds the webhook message for an alert: one when a failure begins, and one when it is resolved. An alert
+// is Told once the receiver has accepted the first. A message that is sent again has the same ID.
+
 // maxText is the length in bytes of each of an alert's two texts. Chat services refuse long messages.
 const maxText = 900
 

@@ -14,6 +14,8 @@ import (
 )
 
 // This file handles the delivery and retries of alerts. A key identifies one problem across surveys (periodic checks).
+// The leader stores the cluster's alerts in Raft, so that its successor neither repeats nor forgets one. Without a
+// leader nothing can be stored, so each manager reports that failure from its own memory.
 
 const (
 	// interval is the time between two checks for problems.

@@ -8,7 +8,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// This file debounces problems into alerts, and decides which alert is sent next.
+// This file debounces problems into alerts, and decides which alert is sent next. An alert is Told once the webhook
+// (the receiver) has accepted the message that it began, and is deleted once the webhook has accepted that it ended.
 
 const (
 	// AlertDelay is how long a problem must last, or be gone, before that is reported. It outlasts an election, a restart
@@ -20,7 +21,7 @@ const (
 	refusedFor = 24 * time.Hour
 )
 
-// Problem is something that is wrong now. The fields are those of [cluster.Alert].
+// Problem is something that is wrong now. Key identifies it across checks, Says is the message, and Cure the hint.
 type Problem struct{ Key, Says, Cure string }
 
 // Survey is the result of one check of the cluster for problems.

@@ -11,6 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// This file reports nodes that are down or unreachable, each with a hint. A finding's subject identifies what has
+// failed, so that several findings about one node count as one problem (finding.go).
+
 // StartMachine is the hint for an unreachable node.
 const StartMachine = "Start that machine, or run 'miniswarm start' on it."
 

@@ -16,6 +16,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
 )
 
+// This file reports automatic rollbacks and failed releases (deployments of a stack) as problems. A finding's subject
+// is its identity: a new subject causes a new alert (finding.go).
+
 // rollbackShown is how long a rollback is a problem if nobody deploys again. The old version works, so it must not keep
 // doctor from passing for ever.
 const rollbackShown = 24 * time.Hour

@@ -16,6 +16,10 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
+// This file reports services that lack replicas or whose update has failed, for doctor and alerts. A Broken finding is
+// a failure, a Bad one a warning, and a Note needs no action (finding.go). A step is a service that is meant to run
+// once and exit, such as a migration.
+
 // Services finds services that do not run as declared, and updates that have failed.
 func Services(snap *cluster.Snapshot, now time.Time) []Finding {
 	const check = "services"

@@ -20,6 +20,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file parses a PEM certificate chain and its key, from a user's secret or from a CA, and has helpers for keys.
+
 // maxCertificates bounds the work of sorting a chain.
 const maxCertificates = 20
 

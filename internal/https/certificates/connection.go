@@ -16,6 +16,9 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 )
 
+// This file connects to an ACME CA, honors its Retry-After header, and classifies its errors as the problems that users
+// see.
+
 // maxResponse bounds what is read of a CA's response.
 const maxResponse = 1 << 20
 
@@ -82,7 +85,8 @@ func (c *connection) toldToWait() bool {
 	return c.status == http.StatusTooManyRequests || c.status == http.StatusServiceUnavailable && !c.retryAfter.IsZero()
 }
 
-// refusal ends an order, whatever its HTTP status was. accountError comes before there is one.
+// refusal is an error that ends an order, whatever its HTTP status was. accountError is a failure to sign in to the
+// ACME account, before there is an order.
 type (
 	refusal      struct{ error }
 	accountError struct{ error }

@@ -13,6 +13,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
+// This file is the leader's control loop for TLS certificates. Each pass stores the changes that need no network (the
+// planner, plan.go), and starts a job (job.go) for each domain name that has work due with the ACME CA. A certificate
+// has a Thumbprint if it is ordered by ACME.
+
 const (
 	// maxJobs is how many names are worked on at a time.
 	maxJobs = 8

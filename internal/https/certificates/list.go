@@ -11,6 +11,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 )
 
+// This file derives what "domain ls" shows about each domain's certificate: its state, its problem and the next
+// attempt. A certificate has a Thumbprint if it is ordered by ACME. The precheck is the leader's own DNS and HTTP test
+// of a name before an order (precheck.go).
+
 // List returns the domains of all services, sorted by name and path.
 func List(snap *cluster.Snapshot, now time.Time) []api.Domain {
 	list := []api.Domain{}

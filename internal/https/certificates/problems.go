@@ -7,6 +7,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file defines the reasons why a domain lacks a TLS certificate, or may not get its next one. Each problem has a
+// code, a message (Says) and a hint (Cure), which "domain ls" shows.
+
 // The codes of problems. They are stored, and part of the API.
 const (
 	// The planner finds these.

@@ -10,8 +10,12 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
-// The functions of this file are pure. Their limits stay below the rate limits of Let's Encrypt, which are in
-// parentheses.
+// This file has the pure functions that decide when to renew an ACME certificate, and when to retry. A refusal is an
+// attempt that the CA rejected, and an outage any other failed one. Doubted is when the precheck, the leader's own test
+// of a name, first failed. The circumstances are a digest of the settings and DNS records: if they change, a retry may
+// come sooner. Ordering.Key is set while an order is under way.
+
+// These limits stay below the rate limits of Let's Encrypt, which are in parentheses.
 const (
 	day  = 24 * time.Hour
 	week = 7 * day

@@ -7,6 +7,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// A host name and path can belong to only one service. This file finds that owner, and removes domains from labels.
+
 // Owners returns the service of each name and path, without the service with the id except. The keys have no port.
 func Owners(snap *cluster.Snapshot, except string) map[cluster.Domain]*cluster.Service {
 	owners := map[cluster.Domain]*cluster.Service{}

@@ -7,13 +7,16 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/upstream"
 )
 
+// This file tracks each proxied request, for the error counts of its replica and for connection draining. A request
+// hangs if it waits far longer than earlier responses for the same target, a hash of its method and URL (hangs.go).
+
 // exchange is one request at one replica, from its sending to the end of the response.
 type exchange struct {
 	req    *upstream.Request
 	to     *replica
 	target uint64
 	began  time.Time
-	// late is set if the replica was draining already. Such requests would keep it from ever stopping.
+	// late is set if the replica was already draining. Draining does not wait for such requests, or it might never end.
 	late      bool
 	responded atomic.Bool // the response headers have arrived
 	counted   atomic.Bool

@@ -10,6 +10,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/upstream"
 )
 
+// This file is the reverse proxy's entry point for each request. It answers ACME HTTP-01 challenges with the account
+// key's thumbprint, redirects HTTP to HTTPS, finds the route and rejects ambiguous paths. A delivery (delivery.go) then
+// sends the request to a replica.
+
 const challengePath = "/.well-known/acme-challenge/"
 
 // handle responds to a request itself, or hands it to a delivery.

@@ -14,6 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 )
 
+// This file wraps the reverse proxy's client connections. It counts them for a graceful shutdown, and reads the
+// client's address from a PROXY protocol header if the peer is a trusted load balancer.
+
 // listener makes a clientConn of each connection.
 type listener struct {
 	net.Listener

@@ -9,6 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/upstream"
 )
 
+// This file prevents bypassing the basic auth or IP allowlist of one path, such as /admin, with another spelling that
+// the proxy would route to a different service on the same host name.
+
 var (
 	escapedByte = regexp.MustCompile(`%[[:xdigit:]]{2}`)
 	parameters  = regexp.MustCompile(`;[^/]*`)

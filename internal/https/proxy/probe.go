@@ -15,11 +15,14 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/probe"
 )
 
+// This file requests domains as a visitor would, so that the leader can tell whether an update has broken them. It
+// builds a temporary proxy from the routing table, and connects to the replicas directly.
+
 // ProbeDial connects to a replica. Nil stands for TCP.
 type ProbeDial = func(context.Context, netip.AddrPort) (net.Conn, error)
 
-// Probe returns for each domain what a visitor whom the rules let in gets through a proxy with this table. The requests
-// are in no count and in no log.
+// Probe returns for each domain the status that a visitor who passes its access restrictions would get from a proxy
+// with this table. The requests appear in neither the metrics nor the access log.
 func Probe(ctx context.Context, t Table, req domain.Probe, dial ProbeDial) []int {
 	statuses := probeAll(ctx, t, req.Domains, dial, openfiles.Own().Probes())
 	if !req.Exact {

@@ -17,6 +17,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/upstream"
 )
 
+// This file compiles the reverse proxy's routing table into a lookup by host name and longest path prefix. A restricted
+// route has basic auth or an IP allowlist. A host's thumbprint is the ACME account's, for HTTP-01 challenges.
+
 // routes is a Table in the form in which requests look things up. It is never changed.
 type routes struct {
 	hosts    map[string]*host

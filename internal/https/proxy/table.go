@@ -7,7 +7,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
-// Table is all that a proxy needs to know. Each one replaces the one before.
+// Table is the reverse proxy's whole configuration, which the node's daemon sends it. Each one replaces the one before.
 type Table struct {
 	Routes []Route
 	Sites  []Site
@@ -17,7 +17,7 @@ type Table struct {
 	Trusted []netip.Prefix `json:",omitempty"`
 }
 
-// Rules are the rules for the domains of one service.
+// Rules are the options for the domains of one service, such as basic auth, the IP allowlist and redirects.
 type Rules = protocol.DomainRules
 
 // Route sends the requests for a name and a path to a service. The longest path that matches whole segments wins.
@@ -27,7 +27,8 @@ type Route struct {
 	ServiceID  string
 	// BySource is set if the client's address chooses the replica.
 	BySource bool `json:",omitempty"`
-	// Handover is as in protocol.MeshService. Requests that find no replica are then held for longer.
+	// Handover is set while the service's only replica is replaced. Requests that find no replica are then held for
+	// longer.
 	Handover bool `json:",omitempty"`
 	Replicas []Replica
 	// Restricted is set if the route may be served only with its access restrictions. Its replicas are then in Behind,
@@ -53,7 +54,8 @@ type Site struct {
 	Name string
 	// Chain and Key are in PEM, and empty while there is no certificate.
 	Chain, Key []byte `json:",omitempty"`
-	// Thumbprint is as in cluster.Certificate. While it is empty, challenges are requests like all others.
+	// Thumbprint is the digest of the ACME account key, with which the proxy answers HTTP-01 challenges. While it is
+	// empty, challenges are forwarded like other requests.
 	Thumbprint string `json:",omitempty"`
 }
 

@@ -11,8 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/requestlog"
 )
 
-// On a control connection the proxy first sends its descriptors, then a greeting. From then on it responds to each
-// request with a reply. All three are JSON, and must stay readable for other versions of miniswarm.
+// This file defines the protocol between the daemon and the reverse proxy's process, over a unix socket. On such a
+// control connection the proxy first sends its descriptors, then a greeting. From then on it responds to each request
+// with a reply. All three are JSON, and must stay readable for other versions of miniswarm.
 
 // greeting describes a proxy to a daemon.
 type greeting struct {
@@ -41,7 +42,7 @@ type reply struct {
 	Err    string             `json:",omitempty"`
 	Counts []proxy.Counts     `json:",omitempty"`
 	Logs   []requestlog.Batch `json:",omitempty"`
-	// Busy is the result of [proxy.Proxy.Busy] after the request. Every reply has it.
+	// Busy has the ids of the draining tasks that still have open requests. Every reply has it.
 	Busy []string `json:",omitempty"`
 }
 

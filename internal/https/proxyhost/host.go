@@ -21,6 +21,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/requestlog"
 )
 
+// This file is the daemon's interface to the node's reverse proxy, a separate process that outlives the daemon. Methods
+// record the desired routes and sites (certificates and rules), and the loop in Run applies them in rounds. A check is
+// the leader's request for the proxy's status. Counts are request metrics.
+
 const (
 	// roundLimit is how long a caller waits for a round, which a proxy that hangs would delay.
 	roundLimit = 500 * time.Millisecond

@@ -9,7 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/proxy"
 )
 
-// ServeProbe serves a [domain.Probe] by the table that the node's proxy has.
+// ServeProbe handles the leader's request to probe domains, by which it checks whether an update has broken them. It
+// uses the routing table of this node's reverse proxy, and responds with one status per domain.
 func (h *Host) ServeProbe(w http.ResponseWriter, r *http.Request) {
 	h.mu.Lock()
 	t := h.next.table

@@ -9,7 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/proxy"
 )
 
-// Simulation replaces the proxy's process and the machine's network in a simulated cluster.
+// Simulation replaces the proxy's process and the machine's network in a simulated cluster. The [Host] then
+// acknowledges each routing table, and each status request (check) of the leader, at once.
 type Simulation struct {
 	// Apply gets each table in place of a proxy. If it is set, the Host opens no port and starts no process.
 	Apply func(proxy.Table)

@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/ports"
 )
 
+// This file opens ports 80 and 443 in the daemon. The reverse proxy's process inherits the sockets, so it needs no root
+// privileges, and a restart refuses no connection.
+
 // backlog is lowered by the kernel to net.core.somaxconn.
 const backlog = 65535
 

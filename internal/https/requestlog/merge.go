@@ -10,6 +10,10 @@ import (
 	"time"
 )
 
+// This file merges the HTTP access logs of all nodes on the leader, for "domain logs". A mark is an entry with only a
+// time: a node sends one after its existing entries, and then periodically with Follow, to say that no earlier entry
+// will come. A notice is an entry that reports missing requests.
+
 // idleTimeout is how long a node may say nothing, before the others go on without it.
 const idleTimeout = 15 * time.Second
 

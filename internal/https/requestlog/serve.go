@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
+// This file serves a node's HTTP access log to the leader, for "domain logs". A mark is an entry with only a time,
+// which says that no earlier entry will follow. A notice is an entry that reports missing requests.
+
 const (
 	// Path is where a node takes a POST with a [Query].
 	Path = "/domain-log"

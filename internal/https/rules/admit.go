@@ -14,6 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// This file validates a service's domain rules, such as basic auth and the error page, and warns where they do not
+// apply. A domain whose basic auth or IP allowlist cannot be read is closed: it returns 503 to everyone.
+
 // CheckService refuses labels that newly name a secret or config which is of no use. old has the labels before.
 func CheckService(snap *cluster.Snapshot, labels, old map[string]string) error {
 	isNew := func(k cluster.Kind) bool { return nameOf(snap, k, labels) != nameOf(snap, k, old) }

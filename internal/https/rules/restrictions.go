@@ -15,6 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// This file keeps a domain from losing an access restriction (basic auth or an IP allowlist) unnoticed. It rejects
+// misspelled or empty labels, and writes the warnings about rollbacks, moved routes and unprotected paths.
+
 // CheckLabels rejects a label that looks like an access restriction but restricts nothing, unless old, the stored spec,
 // already has it.
 func CheckLabels(spec, old swarm.ServiceSpec) error {

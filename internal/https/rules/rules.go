@@ -18,7 +18,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// Of returns the rules of a service. The error says why they are Closed.
+// Of returns the rules of a service. If an access restriction cannot be read, the rules are Closed, so the proxy denies
+// all clients, and the error says why.
 func Of(snap *cluster.Snapshot, svc *cluster.Service) (protocol.DomainRules, error) {
 	labels := svc.Spec.Labels
 	r := protocol.DomainRules{

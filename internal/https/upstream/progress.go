@@ -5,6 +5,9 @@ import (
 	"strings"
 )
 
+// This file classifies a proxied request in progress. The reverse proxy does not wait for a stream when it drains a
+// replica, and counts a request as hanging only while the client waits for the response headers.
+
 const eventStream = "text/event-stream"
 
 // Stream reports whether the request need not end by itself: a WebSocket, an event stream or a gRPC stream. Any

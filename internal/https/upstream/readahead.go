@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// This file buffers the start of a request body of unknown length, so that the reverse proxy can forward a short one
+// with a Content-Length header. upload.go defines clientBody.
+
 // lengthWait is how long a body of unknown length may take to end, so that the backend can be told its length. Many
 // programs take a chunked body for an empty one. A client that waits for the response before it sends more waits so
 // much longer.
@@ -58,7 +61,8 @@ func (b *clientBody) Read(p []byte) (int, error) {
 	return b.readClient(p)
 }
 
-// End must be called before the handler returns, if the options have a Silence.
+// End stops a pending read of the body. Call it before the handler returns if [Options.Silence], the client's idle
+// timeout, is set.
 func (q *Request) End() {
 	if b := q.from; b != nil && b.pending != nil {
 		b.interrupt()

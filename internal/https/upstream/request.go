@@ -15,6 +15,9 @@ import (
 	"time"
 )
 
+// This file forwards one client request to a backend. Begin prepares it, Send makes one attempt, and Answer or Drop
+// ends that attempt. The caller chooses the backends, and decides whether to retry (doc.go has the loop).
+
 // MaxSends limits how many backends may fail one request. Otherwise a request that crashes its backend could crash
 // them all.
 const MaxSends = 3

@@ -14,6 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 )
 
+// This file copies a backend's response to the client, including streams, trailers and WebSocket tunnels. Writes are
+// limited by Options.Silence, the client's idle timeout. A cork combines TLS records into one write (cork.go).
+
 // Answer forwards the whole response that Send received to the client. If that fails, it panics with
 // http.ErrAbortHandler, so that the client does not mistake a truncated response for a complete one.
 func (q *Request) Answer() {

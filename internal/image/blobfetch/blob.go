@@ -17,6 +17,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
+// This file downloads one blob of a stored image, and verifies its digest. If a manager fails, the next one continues
+// at the same offset. A round asks each manager once.
+
 var validDigest = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
 
 // Blob is the content of a blob, read from one manager after the other. It is for one goroutine.
@@ -39,7 +42,7 @@ type Blob struct {
 	causes  map[string]error // why the others did not serve
 	// roundBegan is the offset at the beginning of the round. Only a round without progress ends reading.
 	roundBegan int64
-	patient    bool // all managers have failed once
+	patient    bool // all managers have failed once, so the long timeout applies
 }
 
 // Open opens a blob. The blob must be closed, and ends with ctx. Its Read returns [ErrDamaged] in the place of io.EOF

@@ -17,6 +17,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/leaderconn"
 )
 
+// This file sends one HTTP request to a manager's image store, and aborts it if the manager is too slow, so that the
+// caller can try another. A stride is the number of bytes that must arrive within each timeout.
+
 // A manager counts as slow if it exceeds the timeout for its response, or for the next stride of bytes.
 const (
 	shortTimeout = 3 * time.Second

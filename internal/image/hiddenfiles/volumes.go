@@ -22,7 +22,8 @@ type Engine interface {
 	NamedVolumes(context.Context) ([]*volume.Volume, error)
 }
 
-// Handler takes a list of [File], and responds with a warning for each volume that hides one. engine may be nil.
+// Handler takes from the leader a list of [File] that a new image has changed, and responds with a warning for each of
+// this node's volumes that hides one: Docker copies an image's files only into an empty volume. engine may be nil.
 func Handler(engine Engine) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var files []File

@@ -12,7 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/imageproxy"
 )
 
-// This file selects the pulled images that image cleanup may remove from the node's engine.
+// This file selects the pulled images that image cleanup may remove from the node's engine. A stored image comes from
+// the cluster's own image store, and may go as soon as it is unused. An image from a registry goes only while the disk
+// is low.
 
 const (
 	// A disk is low if less than this share of it is free, and less than lowBytes. The share is the kubelet's.

@@ -14,8 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
 )
 
-// ledger knows which images the cluster has pulled, and keeps a removal from the tasks that are about to use an image.
-// If its file is lost, the images stay. It is safe for concurrent use.
+// ledger records which images the cluster has pulled into this node's engine, because image cleanup removes only those.
+// It also prevents the removal of an image that a task is about to use. If its file is lost, the images stay. It is
+// safe for concurrent use.
 type ledger struct {
 	path string
 	log  *slog.Logger

@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file reads an image blob by blob from Docker's containerd store, which avoids a full "docker save". The blobs go
+// into the spool, a temporary file (spool.go), from which they are uploaded to the cluster.
+
 // CopyBlob writes one blob of a source.
 type CopyBlob func(to io.Writer, digest string) error
 

@@ -17,6 +17,9 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
+// This file reads single blobs from the containerd store of the user's Docker, so that "image push" can skip the layers
+// that the cluster already has.
+
 // readMethod belongs to containerd's content service. An engine offers it, read-only, beside BuildKit's own services.
 const readMethod = "/containerd.services.content.v1.Content/Read"
 

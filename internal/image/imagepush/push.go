@@ -18,6 +18,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
+// This file has the steps of "image push": read the image from the user's Docker into a temporary file (the spool),
+// upload the blobs that the cluster lacks, and commit. A variant is the image for one platform, a part is a blob with
+// its content, and the root is the top manifest or index.
+
 // Source has images. [Docker] is one.
 type Source interface {
 	// ID returns the id of an image: the digest of its configuration, or in the containerd store that of its root.

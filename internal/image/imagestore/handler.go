@@ -17,6 +17,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
+// This file serves a manager's image store to other nodes. Any node may download a blob, report one as damaged, or ask
+// which images are still needed. Managers also request an inventory (the list of blobs), or a hold: fetch the blobs of
+// a push, and keep them until its commit.
+
 // Handler serves [protocol.PathImages]. Its caller must keep workers from the paths that package protocol does not
 // name.
 func (s *Store) Handler() http.Handler {

@@ -20,7 +20,8 @@ import (
 )
 
 // This file is the managers' side of "image push": it receives blobs, replicates them to a majority of the managers,
-// and commits the image's record.
+// and commits the image's record. To hold blobs, a manager fetches those that it lacks, and leases them so that garbage
+// collection keeps them (leases.go). An image's holders are the managers that have all its blobs.
 
 const (
 	// parallelFetches is how many blobs of a push a manager fetches at a time.

@@ -14,6 +14,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
+// This file makes a manager's blob files match the image records in Raft: it deletes damaged and unreferenced blobs,
+// and fetches missing ones. A lease protects the blobs of an unfinished push (leases.go). Run also asks the other
+// managers to fetch (hold) each uploaded blob early, before the push is committed.
+
 const (
 	// reconcileInterval is how often a manager checks its blobs if no inventory request from a leader triggers that.
 	reconcileInterval = time.Minute

@@ -15,6 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file resolves the image name in a service's spec to the digest of a stored image, one in the cluster's own image
+// store, so that all replicas run the same content even if the name is pushed again.
+
 // Pin gives spec the digest and the platforms of the image, if the cluster stores one of its name. It refuses an image
 // that none of the service's nodes can run. old is the service that is updated, or nil. Pin modifies nothing that spec
 // points to.

@@ -9,6 +9,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file computes the Raft record for a push to the cluster's image store. A name that moves to the new image stays
+// on the old one as a former name. The newest tags of each repository are exempt from garbage collection
+// (garbagecollection.go).
+
 // maxNames bounds the record of an image that is pushed under ever new tags. Beyond it, only newest tags stay.
 const maxNames = 100
 

@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
+// This file implements "image rm" for the cluster's image store, and protects an image's last copy from a demotion. An
+// image is needed while it runs or can be rolled back to. Its holders are the managers that have all its blobs.
+
 // minIDLength is how much of an id names an image.
 const minIDLength = 4
 

@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// This file converts a service's total load into the number of replicas that it needs: the load divided by the
+// per-replica target of the autoscaling policy, for whichever metric needs the most.
+
 // Load is the demand on all replicas together. The number of replicas follows from it, not from their mean, so replicas
 // that get nothing or fail cannot drive that number up.
 type Load struct {

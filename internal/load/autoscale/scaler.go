@@ -9,7 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// Scaler decides about all services of a cluster, and keeps their memories. The zero Scaler is that of a new leader.
+// Scaler runs the autoscaler for all services of a cluster. It keeps each service's [Memory], the recent loads and
+// peaks that one decision passes to the next. A [Step] is one service's input and decision (decide.go). The zero Scaler
+// is that of a new leader.
 type Scaler struct {
 	// services has those with autoscaling, as of the log index seen.
 	services []*cluster.Service

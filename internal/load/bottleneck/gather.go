@@ -15,6 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file collects the input for diagnosing a service's bottleneck from the leader's history of metrics. A node is
+// full if its CPU utilization is at least fullFrom (metrics.go).
+
 // recentOOMKill is how long an OOM-killed task determines the diagnosis.
 const recentOOMKill = time.Minute
 

@@ -6,15 +6,17 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
-// The rules for a service that reaches no limit. It is idle only if its clients are visible and none is waiting for a
-// response.
+// This file has the last rules of bottleneck diagnosis, for a service that reaches no resource limit. Each returns a
+// diagnosis, which is Futile if more replicas would not help. The service is idle only if its clients are visible and
+// none is waiting for a response.
 
 // use says what the replicas use.
 func (f *metrics) use() string {
 	return fmt.Sprintf("%s %.2f cores", f.subject(f.replicas, "use"), mean(f.replicas, cpuOf))
 }
 
-// pending finds clients that may wait. Those of a locked database look like those of an empty queue.
+// pending finds connections whose clients may be waiting. The result is unknown, because the clients of a locked
+// database look like the consumers of an empty queue.
 func (f *metrics) pending() (usage.Verdict, bool) {
 	pending, open := f.total.Pending.Or(0), f.total.OpenConnections.Or(0)
 	all := pending + f.total.Unanswered.Or(0)

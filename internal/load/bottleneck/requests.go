@@ -6,8 +6,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
-// The rules for a service that gets requests through the proxies. Its connections mostly belong to the proxies'
-// connection pools, and say nothing about its clients.
+// This file has the rules of bottleneck diagnosis for a service with a domain. They use the reverse proxies' request
+// metrics, because its connections mostly belong to the proxies' connection pools, and say nothing about its clients.
 
 const (
 	// slowFrom is the time in seconds from which requests count as waiting.

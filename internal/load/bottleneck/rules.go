@@ -14,7 +14,8 @@ import (
 )
 
 // This file has the rules that diagnose a bottleneck: memory, uneven load, full nodes, CPU throttling, a single thread,
-// or waiting. Each returns a diagnosis, and whether it applies.
+// or waiting. Each returns a diagnosis, and whether it applies. A diagnosis is Futile if more replicas would not help.
+// metrics.go defines the conditions on a replica, such as starved and atLimit.
 
 func unknown(text, advice string) usage.Verdict {
 	return usage.Verdict{Code: Unknown, Text: text, Advice: advice}

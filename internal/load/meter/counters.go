@@ -11,6 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
+// This file has the helpers that read numbers from the files in /proc and cgroups, and turn cumulative counters into
+// differences between two samples.
+
 // Numbers in this package are NaN if they are unknown. So is whatever is computed from them.
 var unknown = math.NaN()
 

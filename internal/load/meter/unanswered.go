@@ -14,7 +14,9 @@ const (
 )
 
 // unanswered counts the connections on which a client waits for a response. The number of open connections cannot tell
-// them from those that are kept for later use. As with scans, the more a query costs, the less often it runs.
+// them from those that are kept for later use. It queries the kernel's TCP statistics, from which socketinfo.go infers
+// which side sent last (a turn), and whether the client is waiting or only may be (pending). The more CPU time a query
+// costs, the less often it runs.
 type unanswered struct {
 	kernel interface {
 		io.Closer

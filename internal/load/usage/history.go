@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
+// This file keeps the leader's in-memory history of metrics: one time series for each node, replica and service. Older
+// samples are averaged, and nodes report less often in a large cluster, so that memory stays bounded.
+
 // The bounds of a [History]. Together they keep it under about 70 MiB.
 const (
 	// Retention is how long samples are kept, and Detail how long each single one is.

@@ -11,6 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file finds resource shortages in the leader's recent metrics: saturated CPUs, full memory and full disks.
+
 // Problem is something that has run out, or is about to.
 type Problem struct {
 	// Code is one of the constants below.

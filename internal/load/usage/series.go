@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// This file stores one time series of the leader's metrics history compactly, and downsamples it. A row has one value
+// for each metric (column). Nodes measure the first columns, and the reverse proxies count the rest (sample.go).
+
 // entry is a stored sample. Its time is in milliseconds since the history began, which is right across steps of the
 // wall clock.
 type entry struct {

@@ -19,7 +19,9 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
-// This file runs the domain check for an update of a single service outside a release (a stack deployment).
+// This file runs the domain check for an update of a single service outside a release (a stack deployment). The check
+// probes all domains of the stack after the update, and fails the update if one responds worse than before. A domain
+// that was already broken is excused: the update is not blamed for it.
 
 // Of returns the check for an update of one service. It has the domains of the whole stack.
 func Of(snap *cluster.Snapshot, svc *cluster.Service) Check {

@@ -17,6 +17,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// This file applies --update-max-error-rate to an update in progress. It divides the tallies, the reverse proxies'
+// counts of requests and errors per second and spec version, between new and old replicas, and compares the two
+// (compare.go).
+
 // MinWatch is the shortest time for which a new replica is watched: nodes report, and the leader evaluates, once a
 // second. An error counts only after one more report, from the replica's own node.
 const MinWatch = 4 * time.Second

@@ -10,6 +10,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
+// This file decides whether a task's exit counts as a crash, and so as evidence against its version. The monitor period
+// is how long an update watches a new task. A dependency is another service of the stack that the task may need
+// (dependencies.go).
+
 // periodicDelay is the shortest restart delay that is taken for a schedule, and not for a pause between attempts.
 const periodicDelay = 30 * time.Second
 

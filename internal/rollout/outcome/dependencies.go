@@ -15,6 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// A replica may crash only because a service that it needs, such as a database, is still starting. This file finds the
+// periods in which other services of the stack were starting, so that such crashes do not fail a rollout.
+
 const (
 	// initializationTime is how long a new database may run before it listens on a port that its image exposes.
 	initializationTime = time.Minute

@@ -14,6 +14,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// This file decides when a rollout that is not ready has failed, so that a waiting command can stop: in a crash loop,
+// at the ready timeout, or when no replica can start. The ready timeout is how long a new replica may take to work. A
+// task is Held if its container runs, but has not passed its node's readiness check (tasks.go).
+
 const (
 	// maxCrashes is the length of a crash loop at which a rollout fails.
 	maxCrashes = 4

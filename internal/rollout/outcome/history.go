@@ -12,6 +12,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
+// This file detects crash loops, and recovery from them, in the past tasks of one replica. crash.go classifies each
+// exit: one by design is a clean exit of a program that is meant to be restarted, and an excused one happened while a
+// dependency was starting.
+
 const (
 	// crashWindow is the time within which two crashes of a replica are a crash loop.
 	crashWindow = 5 * time.Minute

@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 )
 
+// This file decides whether a rollout has succeeded: enough replicas must have completed, or be steady, that is, have
+// run for the update's monitor period without being in a crash loop.
+
 // Monitor returns how long a replica must have run to be steady.
 func Monitor(svc swarm.Service) time.Duration {
 	return cmp.Or(cmp.Or(svc.Spec.UpdateConfig, &swarm.UpdateConfig{}).Monitor, tasktime.DefaultMonitor)

@@ -2,7 +2,7 @@ package outcome
 
 import "github.com/miniswarm/miniswarm/cluster"
 
-// NewestRelease returns an empty release if the stack has none.
+// NewestRelease returns the latest release (deployment) of a stack, or an empty release if the stack has none.
 func NewestRelease(snap *cluster.Snapshot, stack string) *cluster.Release {
 	newest := &cluster.Release{}
 	for r := range snap.Releases() {

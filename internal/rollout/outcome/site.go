@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// This file evaluates the probes of one domain in a domain check.
+// This file evaluates the probes of one domain in a domain check, which tests whether a deployment has broken a site. A
+// probe is bad if its status is worse than the baseline, the status with the last good release (status.go).
 
 const (
 	// ProbeTimeout limits one request. It must fit into the API request of a command that waits.

@@ -1,5 +1,8 @@
 package outcome
 
+// This file classifies the status of a probe, a test request to a domain, and decides whether it has become worse after
+// an update.
+
 // A status is the HTTP status that an application has sent, or one of these. The values are stored.
 const (
 	// GRPC is the response of a server that speaks only gRPC.

@@ -12,6 +12,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
+// This file has the predicates on tasks by which rollouts are evaluated. In an update, a node keeps a new task STARTING
+// until it passes the readiness check: it must match the baseline, the open ports and HTTP statuses of the last good
+// version.
+
 // SlotOf returns the slot of a task, or its node if the service is global.
 func SlotOf(t swarm.Task) string {
 	if t.Slot == 0 {

@@ -14,7 +14,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
-// Digest returns [cluster.Baseline.Digest] for a version. Unlike a spec version, it outlasts scaling.
+// A baseline records the open ports and HTTP statuses of a service's last good version, which new replicas must match.
+// This file identifies that version, looks up the status of a domain, and keeps it from being lowered by an outage.
+
+// Digest returns the hash by which a baseline names its version. Unlike a spec version, it does not change with
+// scaling.
 func Digest(spec *swarm.TaskSpec) string {
 	data, _ := json.Marshal(spec.ContainerSpec) // it came from JSON
 	sum := sha256.Sum256(data)
@@ -78,7 +82,8 @@ func Meets(e protocol.Expectation, status int) bool {
 	return !outcome.Worse(e.Status, status)
 }
 
-// isShared returns [protocol.Expectation.Shared].
+// isShared reports whether other paths of a domain's host name lead to another service or port, so that a redirect may
+// leave the container.
 func isShared(snap *cluster.Snapshot, serviceID string, d cluster.Domain) bool {
 	if d.Name == "" {
 		return false

@@ -162,7 +162,7 @@ func SurvivesTimeout(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Ta
 }
 
 // FailedAlone reports whether an update is paused because a new replica did not become ready, and no old one runs. That
-// replica keeps running, or is restarted unchecked, and shows nothing by that.
+// replica keeps running, or is restarted unchecked, which does not show that its version works.
 func FailedAlone(snap *cluster.Snapshot, svc *cluster.Service) bool {
 	if u := svc.UpdateStatus; u == nil || u.State != swarm.UpdateStatePaused || runsOutdated(snap, svc) {
 		return false

@@ -15,6 +15,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 )
 
+// This file drives a domain check, which probes a stack's domains (sites) after a change to see whether it has broken
+// them. Each poll sends more probes to the open domains, those without a decision yet. After a failure, broken domains
+// are probed less often, to notice a recovery.
+
 const (
 	// recheckInterval is the time between two probes of a site that has failed its check.
 	recheckInterval = 10 * time.Second

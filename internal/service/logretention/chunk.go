@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/tasklog"
 )
 
+// This file defines how the logs of removed containers are stored on a node: as compressed chunks that are appended to
+// shared files. Each chunk's header has its time range, so that a query can skip it without decompressing it.
+
 // chunkSize is how many bytes of lines are compressed together. A reader holds one chunk of each task that ran at the
 // same time.
 const chunkSize = 256 << 10

@@ -17,6 +17,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
+// This file reads the retained logs of removed containers: it selects the chunks (compressed parts of a log, see
+// chunk.go) that match a request, and merges their lines by time. The request's Kept field selects services and tasks.
+// TailOfAll applies the tail to all tasks together, not to each.
+
 // reading is one call of [Store.Read].
 type reading struct {
 	protocol.LogRequest
@@ -75,7 +79,7 @@ func (r *reading) scan(chunks []chunk, path, service string) []chunk {
 	return chunks
 }
 
-// note remembers an error. It is none that a file was removed meanwhile.
+// note records the first error. It ignores a file that was removed in the meantime.
 func (r *reading) note(path string, err error) {
 	if err != nil && r.problem == nil && !errors.Is(err, fs.ErrNotExist) {
 		r.problem = fmt.Errorf("cannot read all logs in %s: %w; if this repeats, remove that file", path, err)

@@ -15,6 +15,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/tasklog"
 )
 
+// This file saves a container's log before the container is removed. It appends compressed chunks (chunk.go) to a file
+// for the service and the log's class: no crash, first crash or repeated crash. The class decides which logs are
+// deleted first (retention.go).
+
 // Rotate a file at 1/fileShare of the size or age limit, so that expiry drops little at a time and files stay few.
 const fileShare = 64
 

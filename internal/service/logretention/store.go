@@ -22,7 +22,9 @@ import (
 // prunePeriod is how often a node that has logs looks at their age and at its disk.
 const prunePeriod = time.Minute
 
-// Store has the retained logs of a node. It is safe for concurrent use.
+// Store has the logs of a node's removed containers, and deletes them by the age and size limits that the leader sends.
+// Each file has one service's logs of one class: no crash, first crash or repeated crash (retention.go). It is safe for
+// concurrent use.
 type Store struct {
 	dir     string // exists only while it has files
 	space   func(dir string) (diskspace.Space, error)
@@ -90,7 +92,7 @@ func (s *Store) Run(ctx context.Context, failed func(error)) error {
 // RemoveAll removes all logs. Nothing else may use the store.
 func (s *Store) RemoveAll() error { return os.RemoveAll(s.dir) }
 
-// pruneLocked removes the surplus, and returns the number of files that are left.
+// pruneLocked removes the files that exceed the limits, and returns the number of files that are left.
 func (s *Store) pruneLocked() (left int, err error) {
 	limits, now := s.Limits(), time.Now()
 	if !s.clock.Observe(now).AllowsExpiry(limits.Age) {

@@ -11,7 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// This file handles declaring members of a replicated store with the label miniswarm.store.
+// This file handles declaring members of a replicated store with the label miniswarm.store. Such a store is a set of
+// services, such as etcd1 to etcd3, that are updated one at a time to keep their majority. Without the label,
+// members.go detects them.
 
 // Declared returns the name of the store in a service's label, "" for none.
 func Declared(spec *swarm.ServiceSpec) string {

@@ -14,7 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// This file derives the state of each member (service) of a replicated store from its tasks.
+// This file derives the state of each member (service) of a replicated store from its tasks. Members, such as etcd1 to
+// etcd3, are replaced one at a time to keep their majority (turn.go). A new container has proved itself once it has
+// listened on its ports for its trial period, usually the update's monitor period.
 
 // HealthWait is how long the others wait for a member that listens but is not healthy, unless its monitor or start
 // period is longer. Some stores, such as MinIO, become healthy only when enough members have the same version.

@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
+// This file starts, stops and removes the one-off tasks of "service run". An attached task lives only as long as its
+// command's API request, which holds it. A detached task outlives the request.
+
 // A detached task that has ended is kept for keepFor, if it is among the last keepCount of its service.
 const (
 	keepFor   = 24 * time.Hour

@@ -17,7 +17,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// NewTask returns the one-off task that a request asks of a service, or refuses the request.
+// NewTask returns the one-off task that a request asks of a service, or refuses the request. Such a task runs the
+// command of "service run" with the service's spec and volumes. It is not a replica, so it gets no domains, network
+// aliases, health check or restarts.
 func NewTask(
 	snap *cluster.Snapshot, svc *cluster.Service, req api.RunRequest, id string, now time.Time,
 ) (*cluster.Task, error) {

@@ -14,6 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// This file warns the user of "service run" if its one-off task may see other data than the service's replicas, or
+// shares a volume with another writer.
+
 // Warnings returns what a user must know about the data of a task that has got its node.
 func Warnings(snap *cluster.Snapshot, t *cluster.Task) []string {
 	all := []string{whoseData(snap, t), secondWriter(snap, t)}

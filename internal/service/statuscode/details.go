@@ -9,6 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// Docker's statuses of tasks and updates have only free-text messages. The details are their machine-readable form,
+// which older versions do not store. This file reads the details, and falls back to matching the message (table.go).
+
 // CauseOf returns why a task waits or has ended, "" if there is no [cluster.Cause] for that.
 func CauseOf(t *cluster.Task) cluster.Cause {
 	switch st := &t.Status; {

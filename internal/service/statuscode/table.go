@@ -1,6 +1,7 @@
 package statuscode
 
-// The patterns in this file are only for texts that come without details:
+// This file lists the status messages of tasks and updates, each with the format that writes it and the pattern that
+// recognizes it. The patterns are only for texts that come without details, their machine-readable form:
 //
 //   - what released versions have stored or send, and what a cluster stores until it has feature level 3;
 //   - what commands get through Docker's API;
