@@ -20,7 +20,11 @@ import (
 	"time"
 )
 
-// boot starts the host's first process in new namespaces and plugs it in. When it fails nothing runs.
+// This file boots a simulated host of the lab: first an init process in new namespaces, then dockerd and the miniswarm
+// daemon. "The machine" is the real computer that runs all hosts, and "the record" is the lab's state file, lab.json.
+
+// boot starts the host's first process in new namespaces and connects it to the lab's bridge (network.go). After a
+// failure, nothing runs.
 func (l *Lab) boot(ctx context.Context, h hostRecord) (_ hostRecord, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, bootTimeout, tooSlow(bootTimeout))
 	defer cancel()
@@ -31,7 +35,7 @@ func (l *Lab) boot(ctx context.Context, h hostRecord) (_ hostRecord, err error) 
 	if err := errors.Join(l.writeHostFiles(h), l.prepareDisk(ctx, h)); err != nil {
 		return h, fmt.Errorf("host %s did not boot: %w", h.Name, err)
 	}
-	if err := l.fabric().unplug(ctx, h.Name); err != nil { // a cable that a killed run left
+	if err := l.fabric().unplug(ctx, h.Name); err != nil { // a veth pair that a killed run left
 		return h, fmt.Errorf("host %s did not boot, because its old network link was not removed: %w", h.Name, err)
 	}
 	ready, err := l.startInit(ctx, &h)

@@ -8,6 +8,8 @@ import (
 	"time"
 )
 
+// This file gives each simulated host of the lab a CPU limit, so that it looks like a small machine to its node.
+
 // minCPUs is the kernel's lowest quota, a millisecond in each cpuPeriod.
 const minCPUs = 0.01
 
@@ -37,7 +39,7 @@ func (l *Lab) limitCapacity(h hostRecord) error {
 	return limitCPU(filepath.Join(root, hostGroup(l.dir, h.Name)), unified, quotaOf(l.opts.CPUs))
 }
 
-// cpuAccounting returns the hierarchies beside that of "cpu" in which version 1 counts CPU time and pressure.
+// cpuAccounting returns the hierarchies beside that of "cpu" in which cgroup v1 counts CPU time and pressure.
 func cpuAccounting() (controllers []string) {
 	for _, name := range []string{"cpuacct", "unified"} {
 		if root, unified := hierarchy(name); !unified {

@@ -18,6 +18,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file simulates clock skew for one process, the daemon of a lab host (see [Lab.SetClock]). It patches the
+// process's copy of the vDSO, through which programs read the time, so the clock of the real machine stays unchanged.
+
 // clockSymbol is what programs call to learn the time, in the code that the kernel maps into them (vdso(7)).
 const clockSymbol = "__vdso_clock_gettime"
 

@@ -52,7 +52,7 @@ func (l *Lab) copyHost(ctx context.Context, h hostRecord, name string) error {
 	return l.announceAddr(ctx, r.Addr)
 }
 
-// addHost adds a host to the record.
+// addHost adds a host to the record, the lab's state file.
 func (l *Lab) addHost(ctx context.Context, engineDir string) (name string, err error) {
 	err = l.update(ctx, func(r *record) error {
 		n := len(r.Hosts) + 1

@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
 )
 
+// This file injects disk faults into a simulated host: a full disk, a hanging disk, and the loss of unsynced writes in
+// a power failure. They require the host to have its own file system, an ext4 image on a loop device.
+
 const (
 	// stateDir is the miniswarm daemon's directory in a host's own.
 	stateDir = "miniswarm"

@@ -8,6 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file simulates a power failure for the disk of a lab host, which is an ext4 image on a loop device.
+
 // shutDownDisk stops the file system of a directory without writing its journal or its cache. It refuses every file
 // system but the one in image: a shutdown of the machine's own would end all work on the machine.
 func shutDownDisk(dir, image string) error {

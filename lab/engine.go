@@ -11,6 +11,8 @@ import (
 	"strings"
 )
 
+// This file selects the version of Docker Engine that each simulated host runs, and upgrades it on request.
+
 // EnginesDir has a directory for each version of Docker Engine that `scripts/setup.sh engines` has unpacked.
 const EnginesDir = "/var/lib/miniswarm-engines"
 

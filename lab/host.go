@@ -11,6 +11,9 @@ import (
 	"time"
 )
 
+// This file starts, stops and disconnects the lab's hosts. A host is a simulated server: a set of namespaces with its
+// own dockerd and miniswarm daemon. "The machine" is the real computer, and the fabric is the bridge between the hosts.
+
 // Time limits for the steps of a start. On an idle machine each step takes less than a tenth.
 const (
 	bootTimeout   = 20 * time.Second

@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// loss is a share of the frames between two hosts that the switch drops.
+// loss is simulated packet loss: the share of the Ethernet frames between two hosts that the switch drops. The switch
+// is the Linux bridge that connects the lab's simulated hosts (network.go).
 type loss struct {
 	// From and To are names of hosts; "" is everybody, the machine and the registry included.
 	From, To string

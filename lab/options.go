@@ -14,7 +14,7 @@ const DefaultRoot = "/var/lib/miniswarm-lab"
 // maxNodes keeps host addresses (.11 and up) inside the lab's /24 with room to spare.
 const maxNodes = 200
 
-// minDiskMiB has room for the two segments that a log always keeps ready, and some.
+// minDiskMiB has room for the two segments that a manager's Raft log always has on disk, plus a margin.
 const minDiskMiB = 160
 
 // maxSocketPath is the longest path a unix socket may have (sun_path, less its final zero).

@@ -14,6 +14,9 @@ import (
 	"time"
 )
 
+// This file injects faults that stall a simulated host: freezing it, stopping one of its processes, or limiting its CPU
+// time. Each fault is recorded by name in the host's state, so that a later command can undo it.
+
 // hostPaused is the fault of a host that Pause has frozen.
 const hostPaused = "paused"
 

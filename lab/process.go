@@ -17,6 +17,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
+// This file starts, finds and stops the lab's processes. They outlive the command that started them, so the lab stores
+// their identities instead of relying on parent and child.
+
 // dirVariable is in the environment of every process a lab starts, so that Remove finds also those whose pid was
 // never written down.
 const dirVariable = "MINISWARM_LAB_DIR"

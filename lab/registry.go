@@ -11,9 +11,9 @@ import (
 
 const registryTimeout = 30 * time.Second
 
-// startRegistry runs Debian's docker-registry on the switch's own address, with its storage in the lab's
-// directory. It stands in the switch's namespace: no firewall of the machine is between it and the hosts, and
-// its port is free whatever else the machine runs.
+// startRegistry runs Debian's docker-registry on the address of the switch, the bridge that connects the lab's hosts,
+// with its storage in the lab's directory. It runs in the switch's network namespace: no firewall of the machine is
+// between it and the hosts, and its port is free whatever else the machine runs.
 func (l *Lab) startRegistry(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, registryTimeout, gaveUp(registryTimeout))
 	defer cancel()

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hostAttr starts a process as the first one of a host: in namespaces of its own, away from the terminal.
+// hostAttr starts a process as the init process of a simulated host: in new namespaces, detached from the terminal.
 func hostAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{
 		Setsid:     true,

@@ -13,10 +13,12 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
-// stepBuffer is how many steps of the autoscaler may wait for a busy orchestrator loop, which records them.
+// stepBuffer is how many steps of the autoscaler may wait for a busy orchestrator loop, which adds them to any
+// recording in progress (recorder.go).
 const stepBuffer = 256
 
-// autoscaler stores what package autoscale decides, while this manager leads.
+// autoscaler is the leader's loop that stores the replica counts that package autoscale chooses. A step is the input
+// and the decision for one service in one interval.
 type autoscaler struct {
 	store interface {
 		Snapshot() *cluster.Snapshot
@@ -42,7 +44,8 @@ func (a *autoscaler) decision(serviceID string) (d autoscale.Decision, ok bool) 
 	return d, ok
 }
 
-// run decides once in each interval, until ctx ends. readUsage calls its argument with the history of this term.
+// run decides once in each interval, until ctx ends. readUsage calls its argument with the metrics history of this
+// term.
 func (a *autoscaler) run(ctx context.Context, readUsage func(func(*usage.History))) error {
 	defer a.decisions.Store(nil)
 	var scaler autoscale.Scaler

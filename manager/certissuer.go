@@ -18,7 +18,8 @@ import (
 )
 
 // certIssuer implements [identity.Issuer]. On the leader it authorises requests, records new nodes and signs
-// certificates; on a follower it forwards requests to the leader.
+// certificates; on a follower it forwards requests to the leader. An [identity.Grant] is the node id and role that a
+// request is entitled to.
 type certIssuer struct{ m *Manager }
 
 // RootPEM implements identity.Issuer.

@@ -12,7 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
-// newHandler returns the handler of the cluster port.
+// newHandler returns the handler of the cluster port (2377/tcp), on which other nodes reach this manager over TLS.
+// Routes other than /ca/ are behind an [identity.Guard]: middleware that authorizes the caller by the role in its
+// certificate.
 func (m *Manager) newHandler() (http.Handler, error) {
 	newGuard := func(removed, demoted func(nodeID string) bool) (*identity.Guard, error) {
 		return identity.NewGuard(identity.GuardConfig{

@@ -193,7 +193,8 @@ func (m *Manager) Usage(read func(*usage.History)) bool {
 	return d != nil
 }
 
-// Unchecked reports whether a task has started without its check; see [dispatcher.Dispatcher.Unchecked].
+// Unchecked reports whether a task of an update has started without being compared with the old replicas; see
+// [dispatcher.Dispatcher.Unchecked].
 func (m *Manager) Unchecked(taskID string) bool {
 	d := m.Dispatcher()
 	return d != nil && d.Unchecked(taskID)

@@ -15,6 +15,10 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
+// This file has the leader's loop that decides whether deployments have succeeded. A release is one deployment of a
+// stack; the leader settles it (records its outcome) if the command that began it no longer waits. A domain check
+// probes a stack's domains after a service update, to detect whether the update has broken them.
+
 // runReleaseOutcomes stores the outcomes of domain checks, and of releases for which no command waits, until ctx ends.
 func (m *Manager) runReleaseOutcomes(ctx context.Context, dial nodecall.Dial) error {
 	var log siteprobe.Log
@@ -58,7 +62,8 @@ func (m *Manager) runReleaseOutcomes(ctx context.Context, dial nodecall.Dial) er
 	return context.Cause(ctx)
 }
 
-// storeUpdate stores a service, unless it is nil. A rollback depends on the domains of the other services in snap.
+// storeUpdate stores a service, unless it is nil. A rollback depends on the domains of the other services in snap, so
+// its transaction fails if any service has changed since.
 func (m *Manager) storeUpdate(ctx context.Context, snap *cluster.Snapshot, svc *cluster.Service) {
 	if svc == nil {
 		return

@@ -18,6 +18,10 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
+// This file implements autolock. A manager's data keys encrypt its Raft log and its certificate's key. With autolock,
+// they are themselves sealed (encrypted) with the cluster's unlock key, so a restarted manager stays locked until
+// 'miniswarm unlock'. Its membership, the components that run while it is in a cluster, then lacks the manager.
+
 // errUnlocked ends the membership of a locked manager, so that a complete one can start.
 var errUnlocked = errors.New("the node was unlocked")
 

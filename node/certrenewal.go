@@ -14,6 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/node/role"
 )
 
+// This file keeps a node's TLS certificate valid while the node is a member of a cluster, and follows rotations of the
+// root CA, of which the leader informs it. After each change, Redescribe sends the leader the node's new TLS state.
+
 // prepareRenewer creates the renewer of this node's certificate. It also runs when the role or the root CA changes.
 func (m *membership) prepareRenewer() (err error) {
 	m.renewer, err = identity.NewRenewer(identity.RenewerConfig{

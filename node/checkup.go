@@ -22,6 +22,10 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/checkup"
 )
 
+// This file runs the checks of 'miniswarm doctor' on one node. Each yields findings: Good, Bad (a warning) or Broken (a
+// failure). The membership is what runs while the machine is in a cluster, the session is the agent's connection to the
+// leader, and leftovers are the containers and rules of an earlier membership.
+
 // connectTimeout is how long a check waits for a TCP connection to a manager. The kernel accepts one even if the daemon
 // is slow.
 const connectTimeout = 5 * time.Second

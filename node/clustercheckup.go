@@ -26,7 +26,8 @@ import (
 // concurrentReports is how many nodes run their own checks at a time.
 const concurrentReports = 32
 
-// clusterCheckup checks the cluster on its leader, and lets all nodes check themselves.
+// clusterCheckup runs the cluster-wide checks of 'miniswarm doctor' on the leader, and collects the report of each
+// Ready node's own checks. Unnamed volumes are Docker's anonymous volumes.
 func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 	snap := lm.store.Snapshot()
 	clocks := map[string]time.Duration{}
@@ -110,7 +111,8 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 	return c
 }
 
-// mixedVersions returns the nodes by version, if they differ. A manager that does not lead knows only their levels.
+// mixedVersions returns the nodes by version, if they differ. A manager that does not lead knows only their feature
+// levels.
 func (lm *localManager) mixedVersions() map[string][]string {
 	var reported map[string]string
 	if d := lm.manager.Dispatcher(); d != nil {

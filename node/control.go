@@ -18,8 +18,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// control gives the Engine API access to the cluster while this machine is a manager. The embedded manager has
-// most methods of engineapi.Manager.
+// control gives the Engine API access to the cluster while this machine is a manager. The embedded manager has most
+// methods of engineapi.Manager. The others use m, the components that run on every node of a cluster, and lm, those
+// that only a manager runs.
 type control struct {
 	*manager.Manager
 	m  *membership
@@ -137,7 +138,8 @@ func (c control) LogIndexes(ctx context.Context) (map[uint64]uint64, error) {
 // Images implements engineapi.ImageSource.
 func (c control) Images() *imagestore.Store { return c.lm.images }
 
-// Explain implements engineapi.Control. It returns what a scheduler would decide that has yet to schedule the task.
+// Explain implements engineapi.Control. It loads the snapshot into a new scheduler, and returns where that would place
+// the task.
 func (c control) Explain(snap *cluster.Snapshot, t *cluster.Task) scheduler.Decision {
 	accounts := scheduler.New()
 	for n := range snap.Nodes() {

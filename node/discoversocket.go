@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/access/caller"
 )
 
+// This file serves a second, read-only API socket for service discovery. Containers labeled miniswarm.socket=discover
+// get it in place of the daemon's own socket, which would give them root on every node.
+
 // discoverSocket returns the path of the socket for containers with miniswarm.socket=discover.
 func discoverSocket(cfg Config) string { return filepath.Join(cfg.RunDir, "discover", "api.sock") }
 

@@ -2,6 +2,9 @@ package node
 
 import "time"
 
+// A cloned machine has the same node id as its original, and the leader refuses a session (the agent's connection) to
+// the one that connects second. This file records that refusal, so that 'miniswarm doctor' and /info can show it.
+
 // onRefused saves why the leader refuses a session with this node: another machine has the same node id and is in
 // session.
 func (m *membership) onRefused(why string) {

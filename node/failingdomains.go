@@ -18,6 +18,9 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/checkup"
 )
 
+// This file finds out why domains do not work, for 'miniswarm domain ls', 'miniswarm doctor' and deployments: replicas
+// that listen on another port, failing requests, and reverse proxies that do not run.
+
 // portsTimeout limits the wait for all nodes' responses about the ports of domains.
 const portsTimeout = 2 * time.Second
 

@@ -13,8 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/manager/identity"
 )
 
-// forceNewCluster recovers the cluster from this manager's disk. The cluster keeps its own settings, except that it
-// is locked if the request asks for that.
+// forceNewCluster implements 'init --force-new-cluster': it recovers the cluster from this manager's disk, with this
+// machine as its only manager (recover.go). The cluster keeps its own settings, except that autolock is turned on if
+// the request asks for that.
 func (n *Node) forceNewCluster(ctx context.Context, req swarm.InitRequest) (nodeID string, err error) {
 	if !hasLog(n.cfg.StateDir) {
 		return "", apierror.ErrIsWorker
@@ -36,7 +37,8 @@ func (n *Node) forceNewCluster(ctx context.Context, req swarm.InitRequest) (node
 	return report.NodeID, nil
 }
 
-// turnOnAutolock gives the cluster an unlock key unless it has one, and seals this manager's data keys with it.
+// turnOnAutolock gives the cluster an unlock key unless it has one, and uses it to seal (encrypt) the data keys, which
+// encrypt this manager's Raft log.
 func turnOnAutolock(ctx context.Context, lm *localManager) error {
 	if lm == nil {
 		return apierror.Unavailable("its manager has stopped")

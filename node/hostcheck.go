@@ -17,6 +17,9 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/checkup"
 )
 
+// This file checks whether the machine suits a cluster: its routes, firewall and Docker Engine. init and join refuse
+// some problems beforehand, and print the others afterwards as findings of 'miniswarm doctor'.
+
 // hostRanges returns the addresses that this machine uses outside the cluster. They matter only with a data plane.
 func (n *Node) hostRanges() []hostrange.Range {
 	if !n.cfg.DataPlane {

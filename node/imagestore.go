@@ -9,6 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
+// openImages opens this manager's copies of the stored images, which managers keep in place of a registry. The image
+// store reaches the other managers' copies over their cluster ports.
 func openImages(m *membership, state imagestore.State) *imagestore.Store {
 	return imagestore.Open(imagestore.Config{
 		Dir: filepath.Join(m.node.cfg.StateDir, statedir.ImagesDir), NodeID: m.nodeID, State: state, Logger: m.logger,

@@ -18,6 +18,9 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
+// This file implements 'miniswarm init'. It creates the root CA and this node's certificate, and starts the node's
+// membership (the agent, the data plane and any manager) with a new Raft store.
+
 // readyTimeout is how long init waits for its first leadership, and init and join for their first session.
 const readyTimeout = 20 * time.Second
 

@@ -18,6 +18,10 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
+// This file implements 'miniswarm leave'. It stops the node's membership (the agent, the data plane and any manager),
+// removes the cluster's containers and networks, and deletes the state on disk. Without --force a manager refuses,
+// because leaving erases its Raft log and may cost the cluster its quorum.
+
 // leaveTimeout bounds how long leave stops containers.
 const leaveTimeout = 2 * time.Minute
 
@@ -174,7 +178,8 @@ func dataNames() []string {
 	return append([]string{statedir.RaftDir, statedir.DataKeysFile, statedir.AgentDir}, recovery.Names()...)
 }
 
-// clearForNewMembership is deleteState before init or join. Nobody has asked to delete a log, so a copy is kept.
+// clearForNewMembership is deleteState before init or join. It keeps a copy of any Raft log that an earlier cluster has
+// left, because nobody has asked to delete it.
 func (n *Node) clearForNewMembership() error {
 	dir, err := recovery.KeepStrayLog(n.cfg.StateDir)
 	if err != nil {

@@ -21,8 +21,9 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
-// A machine that loses its state directory without leaving keeps the containers, networks and rules of its membership.
-// Beside another daemon that has the data plane, nothing counts as left over: it may be that daemon's.
+// This file finds and removes leftovers: the containers, networks and firewall rules that remain when a machine loses
+// its state directory without leaving its cluster. If another daemon on the machine runs the data plane
+// (ingress.Taken), nothing counts as a leftover, because it may belong to that daemon.
 
 const (
 	checkLeftovers = "leftovers"

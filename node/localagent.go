@@ -31,6 +31,9 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
+// This file wires up the agent of a membership, which is everything that runs while the machine is in a cluster. It
+// connects the agent to Docker Engine, the data plane (routing mesh, DNS server and reverse proxy) and the managers.
+
 // prepareAgent opens the engine and the data plane, and creates the agent.
 func (m *membership) prepareAgent() error {
 	dir := filepath.Join(m.node.cfg.StateDir, statedir.AgentDir)

@@ -6,8 +6,9 @@ import (
 	"syscall"
 )
 
-// localStream connects the leader to its own agent with a pair of sockets. TCP and TLS would take a third of the
-// CPU time of a backup. After a failure it returns nil, and the agent uses the cluster port.
+// localStream opens the byte stream with this id, which the leader has requested from the agent, if both run in this
+// process. It uses a socket pair, and returns the agent's end. TCP and TLS would take a third of the CPU time of a
+// backup. After a failure it returns nil, and the agent uses the cluster port.
 func (m *membership) localStream(id string) net.Conn {
 	lm := m.manager()
 	if lm == nil {

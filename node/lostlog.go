@@ -9,6 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
+// This file detects a manager that has lost its Raft log but still has its certificate. It no longer knows how it has
+// voted, so it must join the Raft group again as a new member.
+
 const (
 	// logIsLost describes a manager that has started without its raft directory, and hintLostLog says what to do.
 	logIsLost   = "this manager's copy of the cluster's data is missing"

@@ -9,7 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/node/metrics"
 )
 
-// metricsView returns the values that the node's metrics show.
+// metricsView collects the current values for /metrics from the components that run on this node: the agent, the data
+// plane, a manager's Raft store, and the leader's loops. Holds counts the tasks that are draining.
 func (n *Node) metricsView() *metrics.View {
 	state, _ := n.localState()
 	v := &metrics.View{Version: n.cfg.Version, State: state}

@@ -70,7 +70,9 @@ func (c *Config) addressFlags() statedir.Flags {
 	return statedir.Flags{Listen: c.ListenAddr, Advertise: c.AdvertiseAddr, Data: c.DataPathAddr}
 }
 
-// Node is the daemon of one machine. New creates it, Run runs it.
+// Node is the daemon of one machine. It always serves the API socket. While the machine is in a cluster, it also runs a
+// membership: the agent, the data plane and, on a manager, the Raft store and the manager. A membership can stop and
+// restart without the daemon. New creates a Node, Run runs it.
 type Node struct {
 	cfg         Config
 	keys        *datakeys.Store
@@ -82,7 +84,7 @@ type Node struct {
 	instance string
 	metrics  *metrics.Metrics
 	pages    http.Handler // health, metrics and doctor: see statusPages
-	// dialSurvivor connects to the managers that the source of a recovery names.
+	// dialSurvivor connects to the former managers during a recovery, to find those that still run.
 	dialSurvivor func(ctx context.Context, network, addr string) (net.Conn, error)
 
 	changing sync.Mutex          // held while init, join, leave, unlock or recover change the membership

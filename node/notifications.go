@@ -9,7 +9,8 @@ import (
 )
 
 // This file connects alerts to a manager. The leader reports the cluster's problems, and a manager that has no leader
-// reports that itself.
+// reports that itself. A survey is one check of the cluster for problems (problemcollector.go). A problem Says what is
+// wrong, and its Cure is a hint.
 
 func newReporter(lm *localManager) *notify.Reporter {
 	return &notify.Reporter{

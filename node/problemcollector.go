@@ -20,7 +20,8 @@ import (
 )
 
 const (
-	// reportLifetime is how long the report of a node is used. Its checks write to the disk and try the kernel.
+	// reportLifetime is how long the report of a node is used. Its checks are costly: they write to the disk and test
+	// kernel features.
 	reportLifetime = time.Minute
 	// changingLifetime applies to a report that is about to cause an alert, so that none is sent for a resolved
 	// problem.
@@ -32,7 +33,8 @@ const (
 )
 
 // problemCollector builds the leader's list of problems for 'top', the web UI and alerts, from checks of the cluster
-// and cached doctor reports of the nodes. It works only on demand.
+// and cached doctor reports of the nodes. It works only on demand: each survey, a request for the list, starts a round
+// that refreshes the expired reports.
 type problemCollector struct {
 	lm *localManager
 	// rounds asks run to renew the reports, and to close the channel then.

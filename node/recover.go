@@ -13,6 +13,10 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
+// This file implements 'miniswarm recover', for a cluster that has lost its quorum. Package recovery plans and writes
+// the new state. This file stops the node's membership (the agent, the data plane and any manager) and restarts it on
+// that state. A trial restores a backup with all nodes drained. Survivors are former managers that still run.
+
 // errRecovering ends the membership of a cluster that is being recovered.
 var errRecovering = errors.New("another command is recovering the cluster on this node")
 
@@ -97,7 +101,7 @@ func (n *Node) recoverLocked(ctx context.Context, req backup.RecoverRequest, fro
 	}
 	n.endMembership(errRecovering)
 	if from == nil {
-		// The log has grown until the manager ended.
+		// Plan again: the Raft log may have grown before the manager stopped.
 		if plan, err = n.recoveryMachine(survivors).Plan(ctx, req, nil); err != nil {
 			return nil, fmt.Errorf(recovery.NotBegun+"%w", errors.Join(err, n.startAgain()))
 		}

@@ -20,7 +20,8 @@ import (
 // activates the volumes, and writes the cluster last. So nothing runs before all is in place, and an interrupted run
 // leaves a machine that is in no cluster.
 //
-// It holds changing throughout: an agent that started meanwhile would delete what is staged.
+// It holds n.changing, the lock against init, join and leave, throughout: an agent that started meanwhile would delete
+// what is staged.
 func (n *Node) recoverAll(ctx context.Context, req backup.RecoverRequest, from *recovery.Source) (
 	*backup.Report, error,
 ) {

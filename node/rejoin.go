@@ -22,6 +22,10 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
+// This file implements 'miniswarm rejoin'. A cluster's epoch is a number that grows with every recovery, so of two
+// copies of a cluster, the one with the greater epoch is the recovered one. A membership is everything that runs on
+// this machine while it is in a cluster: the agent, the data plane and any manager.
+
 // rejoinTimeout is how long a node looks for managers at the address that a user gave.
 const rejoinTimeout = 15 * time.Second
 

@@ -15,6 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
+// This file restarts a node's membership (the agent, the data plane and any manager) after a failure, inside the
+// running daemon.
+
 // A failed membership restarts after minRetryPause. The pause doubles with each further failure, up to maxRetryPause.
 // A membership that has run for maxRetryPause resets it.
 const (

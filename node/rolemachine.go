@@ -13,7 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/node/role"
 )
 
-// machine implements role.Machine: package role decides when the manager on this machine starts and stops.
+// machine implements role.Machine: package role decides when the manager on this machine starts and stops after a
+// promotion or demotion, and these methods carry out its steps. The replica is this manager's copy of the Raft store.
+// The data keys encrypt it, and with autolock are themselves sealed (encrypted) with the unlock key.
 type machine struct{ *membership }
 
 func newSupervisor(m *membership) *role.Supervisor[*localManager] {
@@ -61,6 +63,7 @@ func (m machine) Join(ctx context.Context) (*protocol.JoinResponse, error) {
 	return response, nil
 }
 
+// Forget deletes the replica on disk, if there is one.
 func (m machine) Forget() error { return m.deleteReplica() }
 
 // Note seals the data keys with the cluster's unlock key, and then saves the raft id.
@@ -76,6 +79,8 @@ func (m machine) Open(response *protocol.JoinResponse) (*localManager, error) {
 	return m.openManager(response.RaftID, nil, response.Members)
 }
 
+// Removed is called after the Raft group has removed this manager. It keeps what is needed to tell a demotion from a
+// recovery that has left this manager out (findrecovery.go).
 func (m machine) Removed(lm *localManager) {
 	m.saveRemovalEpoch(lm)
 	search := lm.recoverySearch(true)

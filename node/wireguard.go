@@ -6,7 +6,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// wireGuard returns what this node announces for tunnels.
+// wireGuard returns what other nodes need for WireGuard tunnels to this one: its public key and, behind NAT, its public
+// address. The agent sends it to the leader with the node's description.
 func (m *membership) wireGuard() cluster.WireGuard {
 	w := m.mesh.Stats().Tunnel.Announce
 	m.mu.Lock()

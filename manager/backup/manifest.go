@@ -27,7 +27,7 @@ type Manifest struct {
 func Count(snap *cluster.Snapshot) map[string]int {
 	n := map[string]int{}
 	for _, k := range cluster.Kinds() {
-		// Most clusters have no object of the later kinds, and their manifests stay as they were.
+		// Omit empty kinds after KindConfig: older manifests lack them, and Read compares a manifest with these counts.
 		if k != cluster.KindCluster && (k <= cluster.KindConfig || snap.Len(k) > 0) {
 			n[k.String()] = snap.Len(k)
 		}

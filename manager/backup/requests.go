@@ -97,7 +97,8 @@ type Restored struct {
 	Repeated bool
 	// Forgotten has the host names of the backup's nodes.
 	Forgotten []string
-	// Volumes are on this machine now. Namesakes are only in the backup: another node's volume has taken their name.
+	// Volumes are on this machine now. Namesakes were not restored, because a volume of the same name from another node
+	// was.
 	Volumes, Namesakes []RestoredVolume
 	// Missing has texts about what an incomplete backup lacks, and LeftOut about what it was not meant to have.
 	Missing, LeftOut []string

@@ -14,6 +14,9 @@ import (
 	"golang.org/x/crypto/chacha20poly1305"
 )
 
+// This file writes and reads the encrypted backup file: a plain header with the key derivation, then chunks that are
+// each sealed (encrypted and authenticated) and checksummed. The first chunk is the manifest. doc.go has the layout.
+
 const (
 	magic     = "miniswarm backup 1\n"
 	maxHeader = 4 << 10

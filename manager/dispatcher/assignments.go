@@ -11,6 +11,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
+// This file computes a node's assignments: its tasks, and the networks, secrets and configs that they need. A session
+// (the node's connection to the leader) sends only the difference to what it has sent before. A task is drained once no
+// node routes to it (drain.go). Implicit data, such as anonymous volumes, is stale once its replica runs elsewhere.
+
 // sentAssignments records which objects a node was sent in one session. Only the session's writer uses it.
 type sentAssignments struct {
 	seq      uint64

@@ -86,8 +86,8 @@ func (b *baselines) service(id string) *observedService {
 
 // observe updates the baseline of a service, and returns what an update must match now. ok is false if no replica could
 // be probed. next is a new task of an update, or nil for a background observation. Once an observation has confirmed
-// the baseline, the update's other unstarted tasks reuse it. A differing result is not reused: it may be transient, as
-// when the same release restarts the database.
+// the baseline, the update's other unstarted tasks reuse it. A differing result, which excuses the update from what is
+// broken already, is not reused: it may be transient, as when the same release restarts the database.
 func (b *baselines) observe(ctx context.Context, serviceID string, next *cluster.Task) (_ readiness.Baseline, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, observationTimeout)
 	defer cancel()

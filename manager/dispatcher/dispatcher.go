@@ -53,7 +53,7 @@ type Config struct {
 type Counters struct {
 	// Sessions counts sessions opened.
 	// Heartbeats and Reports count messages received; a report is a message with task states.
-	// Assignments and Meshes count messages sent with changes for a node.
+	// Assignments and Meshes count messages sent with changes to a node's tasks and to its routing table.
 	// Lost counts nodes marked Down.
 	Sessions, Heartbeats, Reports, Assignments, Meshes, Lost atomic.Uint64
 }
@@ -67,14 +67,15 @@ const (
 	// setting is wrong.
 	minPeriod = 100 * time.Millisecond
 	// missedLimit is how many periods without a message make a node Down, and how many missed heartbeats make it
-	// suspect. Swarm uses the same number.
+	// suspect, so that new connections avoid it. Swarm uses the same number.
 	missedLimit = 3
 	// heartbeatsPerPeriod is how many heartbeats an agent sends in one period.
 	heartbeatsPerPeriod = 4
 )
 
-// Dispatcher serves the sessions of all agents while this manager leads. Create one for each term: liveness is counted
-// from the start of the dispatcher.
+// Dispatcher serves the sessions of all agents while this manager leads. A session is an agent's connection, over which
+// it gets its tasks and the routing table (the mesh), and sends heartbeats and task states. Create a Dispatcher for
+// each term: liveness is counted from the start of the dispatcher.
 type Dispatcher struct {
 	baselines *baselines
 	cfg       Config

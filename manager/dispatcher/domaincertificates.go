@@ -23,6 +23,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// This file sends every node's reverse proxy the certificates and rules of the domains; a protocol.Site is the
+// certificate of one host name. A check is a numbered request that each proxy answers once it has applied them.
+
 const (
 	// checkPause is how often CheckProxies looks for the responses.
 	checkPause = 10 * time.Millisecond
@@ -30,7 +33,7 @@ const (
 	maxProblemText = 500
 )
 
-// certificateTable has what all proxies get besides the mesh. It is never modified.
+// certificateTable has what all proxies get besides the routing table. It is never modified.
 type certificateTable struct {
 	byName  map[string]protocol.Site
 	rules   map[string]protocol.DomainRules // by the id of the service

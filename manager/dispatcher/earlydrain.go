@@ -10,9 +10,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
-// In a stop-first update, a replica stops when its replacement has a container. A large service does not wait for that
-// with the drain: the replica gets no new connections while the container is created. So the drain, which takes longer
-// with more nodes, adds little to each step. If the replacement fails, the replica gets connections again.
+// In a stop-first update, a replica is drained (removed from all nodes' routes, see drain.go) and stopped once its
+// replacement has a container. A large service drains early, while that container is still being created. So the drain,
+// which takes longer with more nodes, adds little to each step. If the replacement fails, the replica gets connections
+// again.
 
 const (
 	// A service drains early if at least minEarlyService replicas serve, and at most one in earlyShare is affected.

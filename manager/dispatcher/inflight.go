@@ -7,7 +7,8 @@ import (
 )
 
 // A write returns when the kernel has the message, not when the node has it. A large routing update for thousands of
-// nodes would fill the kernel's memory for TCP, and the kernel would drop heartbeats too. So sessions take turns.
+// nodes would fill the kernel's memory for TCP, and the kernel would drop heartbeats too. So the sessions (one
+// connection per node) share a budget of unacknowledged bytes, and wait when it is used up.
 
 const (
 	// maxInFlight bounds the bytes of large updates that are sent and not yet acknowledged.

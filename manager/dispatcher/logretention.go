@@ -9,7 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// sentLogKeeping is what a node was told about log retention. Only the session's writer uses it.
+// sentLogKeeping is what a node was told about log retention, by which it keeps the logs of removed tasks: the limits
+// of age and size, and which of its services still exist. Only the goroutine that writes to the node's session uses it.
 type sentLogKeeping struct {
 	services map[string]bool // ids of the services whose logs the node may have
 	setting  string

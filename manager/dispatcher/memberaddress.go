@@ -12,7 +12,8 @@ import (
 // members, such as etcd1, etcd2 and etcd3 (package members). Members identify each other by IP address, so for them a
 // member's name resolves to its replica's address instead of its virtual IP.
 
-// observeMembers marks the store members whose address in the table an event may change.
+// observeMembers marks the store members whose address an event may change, so that the next update of the routing
+// table recomputes them.
 func (m *meshTable) observeMembers(ev cluster.Event) {
 	for _, o := range [2]cluster.Object{ev.Old, ev.New} {
 		switch o := o.(type) {

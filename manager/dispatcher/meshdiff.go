@@ -10,6 +10,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
+// This file builds incremental updates of the routing table (protocol.Mesh) that the leader sends to all nodes. The
+// table's entries are peers (nodes), services and their backends (replicas). Its digest lets a node that reconnects
+// tell the leader which table it has.
+
 // meshUpdate collects the differences to a table. Each entry may be set once; nil removes the entry.
 //
 // The digest of a table is the XOR of the digests of its entries. So it depends only on the content, and an update

@@ -9,6 +9,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 )
 
+// This file adds a service's domains to its entry in the routing table, and to each backend (replica) the container
+// ports at which the reverse proxies reach it. Restricted domains have their ports in a separate field, GuardedPorts,
+// so that an older node, which would not enforce the restrictions, finds no replica for them.
+
 // serviceDomains has the domains of one version of a service, and the ports at which its replicas serve them.
 type serviceDomains struct {
 	obj  *cluster.Service

@@ -8,6 +8,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
+// This file keeps the recent updates of the routing table (the mesh), so that a node that lags or reconnects gets only
+// what it has missed. Tables are numbered, but a reconnecting agent names its table by a digest of the content, which
+// is also valid under another leader. backendChanges says that an agent accepts updates of single replicas.
+
 // minHistory is how many entries the history keeps at least. Beyond that it keeps as many as the table has: for a node
 // that is further behind, the complete table is the shorter message.
 const minHistory = 256

@@ -8,6 +8,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
 
+// This file batches changes of the routing table (the mesh) and sends them to the nodes' sessions. Every update costs
+// the leader time for each node, so it is followed by a pause that grows with the cluster. Changes that are not urgent,
+// such as a node that joins, wait longer (meshTable.urgent).
+
 // pausePerSession is a few times what it costs the leader to send one node an update and to read its acknowledgement.
 const pausePerSession = 100 * time.Microsecond
 

@@ -10,6 +10,10 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
+// This file decides which tasks are backends in the routing table, and which of them get new connections. A replica is
+// suspect if its node has missed heartbeats or is Down, and is then used only if no other replica serves. A task is
+// unproven if its container has run for a few seconds, but has not passed its readiness check.
+
 // replica is a running task with an address. A replica that is stopping gets no new connections, but keeps those it
 // has until it ends, so that requests complete. A starting task that is unproven counts as a suspect replica.
 // Any other starting task is reached only inside its networks, and only while no replica serves: its health check may

@@ -11,25 +11,27 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
-// meshService has the running replicas of one service. Each replica is reached by the ports, networks and aliases that
-// it was started with, so during an update the service has those of several specs.
+// meshService has the running replicas of one service, and computes the service's entry in the routing table (the
+// mesh). Each replica is reached by the endpoints (ports, networks and aliases) that it was started with, so during an
+// update the service has those of several specs.
 type meshService struct {
 	obj      *cluster.Service
-	bySource bool   // see protocol.MeshService
-	alias    string // see withAlias
-	// store has the members of its replicated store, if it has one.
+	bySource bool   // sticky sessions: the client IP chooses the replica
+	alias    string // an additional DNS name, from the label miniswarm.alias
+	// store has the services with which it forms a replicated store, such as etcd1 to etcd3 (memberaddress.go).
 	store    []string
 	domains  serviceDomains
 	replicas map[string]*replica // by task id
 	groups   []*replicaGroup
-	kept     []publishedPort // the service's entries in portClaims.kept
-	// serving counts the replicas that are neither stopping nor suspect. If there are none, noneServing is set and
-	// suspect replicas get new connections: the containers of an unreachable daemon may still work.
+	kept     []publishedPort // ports that only its old replicas still publish; see portClaims
+	// serving counts the replicas that are not starting, stopping or suspect (as on an unreachable node). If there are
+	// none, noneServing is set and suspect replicas get new connections: the containers of an unreachable daemon may
+	// still work.
 	serving     int
 	noneServing bool
 
 	replaces map[string]string // id of the old task by id of the replacement that is being prepared
-	early    map[string]bool   // ids of the tasks that are drained early
+	early    map[string]bool   // ids of the tasks that are drained early; see earlydrain.go
 }
 
 // replicaGroup counts the replicas that were started with the same endpoints.

@@ -6,9 +6,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// strandedTasks has the tasks that ran when their node went down, by service id and task id. The table keeps those that
-// nothing can replace, because the machine may still serve them. That depends on more than the task itself, see
-// orchestrator.Kept.
+// strandedTasks has the tasks that ran when their node went down, by service id and task id. The routing table keeps
+// those that are expected to continue when the node returns (orchestrator.Kept), because the machine may still serve
+// them. That also depends on the task's service, slot, node and volumes, so their changes must re-evaluate it.
 type strandedTasks map[string]map[string]*cluster.Task
 
 // read adds or removes a task.

@@ -13,14 +13,15 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// meshTable computes the routing table of the whole cluster. Store events only mark objects as changed. advance then
-// turns all marked objects into one update. The dispatcher's mutex guards the table.
+// meshTable computes the routing table of the whole cluster (protocol.Mesh), which lists the nodes as peers and the
+// services with their replicas as backends. Store events only mark objects as changed. advance then turns all marked
+// objects into one update. The dispatcher's mutex guards the table.
 type meshTable struct {
 	current *protocol.Mesh // complete; replaced, never modified
 	// ackSeq is the number of the last update that nodes have to acknowledge.
 	ackSeq   uint64
 	services map[string]*meshService // by id
-	suspects map[string]bool         // ids of suspect nodes
+	suspects map[string]bool         // ids of the nodes that have missed heartbeats
 	stranded strandedTasks
 	ports    portClaims
 	stores   members.Stores
@@ -107,7 +108,8 @@ func (m *meshTable) observe(ev cluster.Event) {
 	}
 }
 
-// countReplacement follows a task of a rolling update from its assignment until it runs or fails.
+// countReplacement follows a task of a rolling update from its assignment until it runs or fails, so that the changes
+// of one step can be sent together. A task is preparing while it waits on its node for the old replica to stop.
 func (m *meshTable) countReplacement(id string, before, after *cluster.Task) {
 	switch {
 	case after == nil || !cluster.Before(after.Status.State, swarm.TaskStateRunning):

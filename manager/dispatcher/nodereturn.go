@@ -10,6 +10,10 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
+// This file handles a node that reconnects after it was marked Down. The node reports which tasks still run there.
+// Those that have not been replaced are resumed: the order to stop them is canceled, so their containers need no
+// restart.
+
 const (
 	// resumeAttempts limits the attempts to resume a node's tasks in the transaction that marks it as Ready. After that,
 	// the node becomes Ready without them, and they restart.
@@ -18,8 +22,8 @@ const (
 	stopOrdersLimit = time.Second
 )
 
-// awaitStopOrders waits until the orchestrator has acted on a node that has just gone down. Orders to stop that are on
-// their way to the store would arrive after the node's return, and nothing would take them back.
+// awaitStopOrders waits until the orchestrator has acted on a node that has just gone down. Otherwise, desired states
+// of Shutdown that are being committed would arrive after the node's return, and nothing would revert them.
 func (s *session) awaitStopOrders(ctx context.Context, running []string) {
 	for began := time.Now(); time.Since(began) < stopOrdersLimit; {
 		snap := s.d.cfg.Store.Snapshot()

@@ -2,8 +2,9 @@ package dispatcher
 
 import "time"
 
-// openRequests has, by node id, the draining tasks to which the node's proxy has requests open. A node names such a
-// task before it acknowledges the mesh that drains the task. So the acknowledgement itself waits for no request.
+// openRequests has, by node id, the busy tasks: draining replicas to which the node's reverse proxy still has HTTP
+// requests in flight. They delay the replica's stop (drain.go). A node reports a busy task before it acknowledges the
+// routing table that drains it, so the acknowledgement itself need not wait for any request.
 type openRequests map[string][]string
 
 // reportOpenRequests records the node's latest list of busy tasks, replacing any list from this or an earlier session.

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// Marking a node as Down makes work: its tasks move, and every routing table changes. If the silence comes from an
-// overloaded leader or network, that work silences more nodes. This file has the rules that prevent it.
+// This file prevents cascading failures. A node that is silent (sends no heartbeats) is marked Down, which causes work:
+// its tasks move, and every routing table changes. If the cause was an overloaded leader or network, that work makes
+// more nodes miss heartbeats. So the leader extends the timeout under load, and limits how many nodes connect at once.
 
 const (
 	// A mass silence is one of more than a third of the nodes, in a cluster with at least minMassCluster ready ones.

@@ -10,7 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// withOwnVolumes returns the task with [cluster.LabelOwnVolumes], if a deploy key has deployed one of its volumes.
+// withOwnVolumes returns the task to send to its node, with [cluster.LabelOwnVolumes] listing those of its volumes that
+// a deploy key has deployed for its stack. The node refuses to mount such a volume if it has something else under that
+// name, which could give the key access to the host's files (agent/docker/ownvolumes.go).
 func withOwnVolumes(t *cluster.Task, c *cluster.Cluster) *cluster.Task {
 	stack := t.ServiceAnnotations.Labels[stacklabel.Key]
 	if c == nil || len(c.VolumeOwners) == 0 || stack == "" {

@@ -8,8 +8,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// portClaims decides whether old replicas keep a published port that their service has given up. They keep the port
-// until a spec asks for it. That includes host mode: no container can bind a port that the mesh holds.
+// portClaims decides whether, during an update, old replicas keep a published port that their service's new spec lacks.
+// They keep the port until any service's spec asks for it. That includes host mode: no container can bind a port that
+// the routing mesh has opened.
 type portClaims struct {
 	specs map[publishedPort]int    // how many specs have the port
 	kept  map[publishedPort]string // id of the service whose old replicas keep the port

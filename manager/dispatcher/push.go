@@ -10,6 +10,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
+// This file has the writer of a session, the goroutine that sends the leader's messages to one node. It has no queue of
+// changes: whenever it is woken, it compares the current state with what it has sent. The mesh is the routing table,
+// assignments are the node's tasks, and the welcome has the session's intervals and the managers' addresses.
+
 const (
 	// writeTimeout is how long a node may take to read a message. For a large message, the time for minWriteRate bytes
 	// per second is added.

@@ -8,6 +8,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// After 'miniswarm recover' has rebuilt the cluster on one manager, workers may not know that manager's address,
+// although their containers still run. The leader awaits such nodes: it delays marking them Down, which would replace
+// their tasks, so that an operator can run 'miniswarm rejoin' on them.
+
 // RejoinWait is how long the leader waits for the next node that a recovery awaits. A person has to log in to each of
 // these nodes and tell it the manager's address.
 const RejoinWait = 30 * time.Minute

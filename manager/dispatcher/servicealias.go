@@ -6,8 +6,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
-// withAlias returns the networks with one more alias on each. The setting alias names the service, so unlike an alias
-// in its spec it also leads to replicas that were started without it.
+// withAlias returns the networks of a routing table entry with one more DNS alias on each. The label miniswarm.alias
+// uses it to name the service as a whole: unlike an alias in the spec's networks, that name also resolves to replicas
+// that were started without it.
 func withAlias(networks []protocol.MeshNetwork, alias string) []protocol.MeshNetwork {
 	if alias == "" {
 		return networks

@@ -32,8 +32,10 @@ const (
 	reportQueue = 16
 )
 
-// session is one node's connection. Four goroutines serve it and end together: a reader, a writer, a reporter, and one
-// that responds to heartbeats.
+// session is one node's connection to the leader. The agent begins it with a hello, which describes the node and what
+// its version supports. It then gets its tasks and the routing table (the mesh), and sends reports of task states. Four
+// goroutines serve it and end together: a reader, a writer (push.go), a reporter that stores the reports
+// (taskstatus.go), and one that responds to heartbeats.
 type session struct {
 	d         *Dispatcher
 	nodeID    string

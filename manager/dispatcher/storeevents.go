@@ -9,7 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
 
-// followStore tells the mesh table of every committed change and wakes the sessions that need to send something.
+// followStore passes every committed change to the routing table (d.mesh), and wakes the sessions (the connections to
+// nodes) that it may concern. A woken session works out by itself what its node lacks.
 func (d *Dispatcher) followStore(ctx context.Context, events <-chan []cluster.Event) error {
 	for {
 		select {

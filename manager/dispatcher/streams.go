@@ -14,6 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 )
 
+// This file lets the leader open a byte stream to an agent, although workers accept no connections. The leader sends a
+// request over the node's session (its control connection), and the agent connects back with the request's id.
+
 // dialTimeout is how long an agent has to open a requested stream.
 const dialTimeout = 5 * time.Second
 

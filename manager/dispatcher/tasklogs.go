@@ -13,6 +13,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/tasklog"
 )
 
+// This file reads a task's log from its node. Current agents serve logs on a separate stream (streams.go). Older ones
+// send the lines in their session, the control connection, and a logRelay buffers them. A request with Kept asks for
+// the retained logs of removed tasks.
+
 // maxRelayBytes bounds the log data of one request that waits for a slow reader. The log must never block the session,
 // because heartbeats use the same connection. Beyond the bound, the request ends with an error.
 const maxRelayBytes = 64 << 20

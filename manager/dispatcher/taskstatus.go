@@ -11,6 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
+// This file commits what an agent sends in its session: reports, which are numbered lists of task states, and repeated
+// hello messages, which carry a changed description of the node.
+
 // storeDescription stores a changed description of the node, and whether its engine is gone.
 func (s *session) storeDescription(ctx context.Context, h *protocol.Hello) error {
 	patch := cluster.NodePatch{Description: s.description(h)}
@@ -93,7 +96,8 @@ func sameStatus(a, b swarm.TaskStatus) bool {
 	return a.State == b.State && a.Err == b.Err && a.Message == b.Message && a.Timestamp.Equal(b.Timestamp)
 }
 
-// storable returns the part of reported details that does not raise the cluster's level.
+// storable returns the part of reported details that the cluster's feature level allows, so that older managers can
+// still read the task.
 func storable(level cluster.FeatureLevel, d *cluster.StatusDetails) *cluster.StatusDetails {
 	if d == nil || level < cluster.FeatureDetails.Level {
 		return nil

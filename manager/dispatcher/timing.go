@@ -9,6 +9,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
 
+// This file derives heartbeat intervals and failure timeouts from the heartbeat period and the cluster's size. A node's
+// silence is the time since its last message. It first makes the node suspect, so that traffic avoids it, and then
+// Down.
+
 const (
 	// The time between heartbeats grows by heartbeatStep for every nodesPerStep nodes. So the leader never gets more
 	// than 3,200 heartbeats a second.

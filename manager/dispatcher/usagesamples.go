@@ -12,11 +12,12 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
-// maxSamplesSize bounds one report of a node. It has room for 3,000 replicas. Their requests may take twice as much.
+// maxSamplesSize bounds one report of a node. It has room for 3,000 replicas. The HTTP request metrics may take twice
+// as much.
 const maxSamplesSize = 256 << 10
 
-// usageSamples keeps what nodes say they use. Sessions only leave their reports here, so a reader of the history never
-// delays their heartbeats.
+// usageSamples keeps the resource usage that nodes report, in the leader's in-memory metrics history. Sessions only
+// leave their reports here, so a reader of the history never delays their heartbeats.
 type usageSamples struct {
 	arrived wakeup.Signal
 

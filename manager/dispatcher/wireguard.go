@@ -10,6 +10,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
+// This file distributes what nodes need for WireGuard tunnels. Each agent sends its public key in its hello, the first
+// message of its session. The leader stores it in the node's description, and passes it to all nodes in the routing
+// table (meshTable).
+
 // ErrCannotEncrypt refuses a node of a version without WireGuard.
 var ErrCannotEncrypt = errors.New("this cluster encrypts traffic between nodes, and the refused node's version of " +
 	"miniswarm cannot; upgrade miniswarm on the refused node")
@@ -38,7 +42,8 @@ func (m *meshTable) wireGuard(n *cluster.Node) *cluster.WireGuard {
 	return new(w)
 }
 
-// observeKeyRotation marks the nodes that have keys if the user has asked for new keys. c may be nil.
+// observeKeyRotation schedules the nodes that have keys for the next routing update, if the user has asked for new
+// keys. c may be nil.
 func (m *meshTable) observeKeyRotation(c *cluster.Cluster) {
 	if c == nil || c.Spec.Labels[cluster.LabelKeyRotation] == m.keyRotation {
 		return

@@ -72,7 +72,7 @@ func appendAuditLog(c Manager, w http.ResponseWriter, r *http.Request, lines []*
 	return err
 }
 
-// showAuditLog first stores the lines of this manager, so that users see what they have just done.
+// showAuditLog first stores the entries that this manager has buffered, so that users see what they have just done.
 func showAuditLog(f *forwarder, log *audit.Log) http.Handler {
 	show := f.onLeader(func(c Manager, w http.ResponseWriter, r *http.Request) error {
 		snap, err := c.Read(r.Context())

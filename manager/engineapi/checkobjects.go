@@ -24,6 +24,10 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/mountcheck"
 )
 
+// This file has the preflight check of 'stack deploy'. It validates all secrets, configs, networks and services of a
+// deployment against a simulated copy of the cluster, so that the client gets all problems at once, before anything
+// changes. A restricted request is one made with a deploy key; to admit a change is to authorize it.
+
 // checkObjects responds with the problems of all objects of a deployment. It stores nothing.
 func checkObjects(c Manager, w http.ResponseWriter, r *http.Request, req api.CheckRequest) error {
 	snap, err := c.Read(r.Context())

@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
+// These endpoints implement Docker's /configs API. Lists omit configs that are Replaced: earlier versions of a config
+// whose content was updated (secretversions.go).
+
 // maxConfig is Swarm's limit. The data must be smaller.
 const maxConfig = 1024000
 

@@ -8,7 +8,9 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
-// Discovery returns the handler of the socket that containers with miniswarm.socket=discover get.
+// Discovery returns the handler of the read-only API socket for service discovery, which containers labeled
+// miniswarm.socket=discover get in place of the daemon's own. Every request runs with the fixed permissions
+// grants.Discovery, which the gate (gate.go) enforces as for a read-only key.
 func (s *Server) Discovery() http.Handler {
 	next := s.auditLog.Handler(gate{s}.authorize(s.socket, s.awaitStartup(s.socket)))
 	return s.engine.WithHeaders(s.recoverPanics(apiversion.Strip(http.HandlerFunc(

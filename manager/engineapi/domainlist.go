@@ -20,6 +20,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/rules"
 )
 
+// This file serves 'miniswarm domain ls' and the root certificate for private domains, and validates the certificates
+// and rules (such as basic auth) that a service's labels name. A grant is the permissions of a deploy key or read-only
+// key; an administrator has none.
+
 func listDomains(c Manager, w http.ResponseWriter, r *http.Request) error {
 	askNodes, err := httpapi.Bool(r, "ask-nodes")
 	if err != nil {

@@ -25,6 +25,9 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// These endpoints serve dry runs: they apply a change to a world, a simulated copy of the cluster, run the real planner
+// on it, and report what would happen. A dry run is validated and authorized (admitted) like the real request.
+
 // The bodies of POST /miniswarm/plan.
 type (
 	PlanRequest    = dryrun.Request

@@ -17,7 +17,8 @@ const (
 	indexPause = 5 * time.Second
 )
 
-// explainIndex speeds up explanations. It is nil unless this manager leads a large cluster.
+// explainIndex speeds up 'service explain' with an index that follows the store's changes, so that a request need not
+// read all tasks. It is nil unless this manager leads a large cluster.
 type explainIndex struct{ atomic.Pointer[explain.Index] }
 
 // keep keeps the index while this manager leads a large cluster, until ctx ends.

@@ -14,6 +14,10 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file streams a recording of the leader's orchestrator, as one JSON frame per line. The first frame is full: it
+// has the whole cluster state. Each later one has a pass of the orchestrator and the changes that followed, or a change
+// in the managers' states. A replayable recording restarts the planner, so that a simulator can repeat its decisions.
+
 const (
 	// managersPoll is how often an idle stream looks whether the state of a manager has changed.
 	managersPoll = 500 * time.Millisecond

@@ -16,6 +16,10 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/rewrite"
 )
 
+// These endpoints receive an image that a client pushes to the cluster: the client asks which blobs are missing,
+// uploads them, and commits the image. The ledger records which blobs each deploy key (identified by its grant) has
+// sent, so that a key cannot obtain another stack's image just by knowing its digests.
+
 // pushes receives the blobs of images. A deploy key must also upload blobs that this manager already has for others.
 type pushes struct{ ledger uploads.Ledger }
 

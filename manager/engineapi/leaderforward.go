@@ -149,7 +149,7 @@ type leaderControl struct {
 	release string
 }
 
-// Update commits nothing for a release that has been overtaken.
+// Update commits nothing for a release (one deployment of a stack) once a newer release of that stack has begun.
 func (c leaderControl) Update(ctx context.Context, fn func(*cluster.Snapshot) (*cluster.Txn, error)) (uint64, error) {
 	if c.release != "" {
 		fn = releases.Fenced(c.release, fn)

@@ -24,7 +24,8 @@ type Manager interface {
 	OneOffSource
 }
 
-// OneOffSource removes the one-off tasks that no request holds.
+// OneOffSource tracks which one-off tasks ('service run') still have a client connected, so that the leader can remove
+// abandoned ones.
 type OneOffSource interface {
 	// OneOffs returns nil if this manager runs no such tasks.
 	OneOffs() *oneoff.Holders
@@ -55,7 +56,8 @@ type AutoscaleSource interface {
 	Autoscaling(serviceID string) (autoscale.Decision, bool)
 }
 
-// FrameSource reports what its orchestrator sees and decides.
+// FrameSource records what its orchestrator sees and decides. The first frame of a recording is full: it has the whole
+// cluster state. Each later frame has one pass of the orchestrator and the changes that followed.
 type FrameSource interface {
 	// Frames returns the frames of the leader, beginning with a full one. The channel is closed when the term ends and
 	// when its reader lags.

@@ -23,6 +23,10 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/rewrite"
 )
 
+// These endpoints create, remove and prune networks. One API covers two kinds: the cluster's networks, which the leader
+// stores, and those of this node's Docker Engine. The local part of a cluster network is the engine network that
+// implements it on this node; clients must not remove it.
+
 // createAnyNetwork creates a network of the cluster or of the engine, depending on the request.
 func (s *Server) createAnyNetwork(w http.ResponseWriter, r *http.Request) error {
 	body, err := httpapi.ReadBody(r)

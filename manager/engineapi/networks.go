@@ -22,6 +22,10 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
+// These endpoints list and inspect networks, merging the cluster's with those of this node's Docker Engine. A (local)
+// part is the engine network that implements a cluster network on this node; clients see the cluster network in its
+// place. A restricted request, made with a deploy key or read-only key, sees none of the engine's own networks.
+
 // clientNetwork returns a network of the cluster as clients see it.
 func clientNetwork(n *cluster.Network) network.Inspect {
 	out := network.Inspect{

@@ -16,6 +16,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/oneoff"
 )
 
+// These endpoints serve 'miniswarm service run'. A one-off task runs a single command with a service's spec, but is not
+// a replica. The open request holds the task: unless it is detached, the task is removed when the client disconnects.
+
 // runHeartbeat is how often an unchanged status is sent again. Only a write finds out that a client's machine is gone.
 const runHeartbeat = 30 * time.Second
 

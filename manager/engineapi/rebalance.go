@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
+// This file serves the rebalancing of replicas across nodes. Package orchestrator plans the moves, and the endpoint
+// only stores a mark on each task that is to move.
+
 // movesPerTxn keeps the transactions of a large rebalance small.
 const movesPerTxn = 500
 

@@ -23,7 +23,8 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
-// The functions of this file are for secrets and configs alike.
+// This file has the parts of Docker's API that secrets and configs share. Rotating one creates a version: a new object
+// with the same name. The earlier versions are marked as Replaced, and lists omit them (package contentversions).
 
 var secretOrConfigName = regexp.MustCompile(`^[a-zA-Z0-9]+(?:[a-zA-Z0-9-_.]*[a-zA-Z0-9])?$`)
 

@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
+// These endpoints implement Docker's /secrets API. Lists omit secrets that are Replaced: earlier versions of a secret
+// that was rotated (secretversions.go).
+
 // maxSecret is Swarm's limit. The data must be smaller.
 const maxSecret = 512000
 

@@ -28,6 +28,10 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"
 )
 
+// These endpoints implement Docker's /services API. Create and update first do the slow checks, such as querying the
+// registry. They then authorize (admit) and validate the spec inside the transaction, which is retried if the state has
+// changed. The orchestrator creates the tasks later.
+
 const headerRegistryAuth = "X-Registry-Auth"
 
 func listServices(c Manager, w http.ResponseWriter, r *http.Request) error {

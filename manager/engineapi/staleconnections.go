@@ -16,7 +16,8 @@ type staleConnections struct {
 	lastChange time.Time // guarded by mu
 }
 
-// dropBefore closes the idle connections of a transport, unless the request only reads or closely follows a change.
+// dropBefore closes the idle connections of a transport, unless the request only reads or closely follows another
+// write.
 func (s *staleConnections) dropBefore(method string, transport http.RoundTripper, now time.Time) {
 	pool, ok := transport.(interface{ CloseIdleConnections() })
 	if !ok || method == http.MethodGet || method == http.MethodHead {

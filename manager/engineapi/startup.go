@@ -14,8 +14,8 @@ import (
 // statusPaths report the daemon's status, so they are served while it starts.
 var statusPaths = []string{"/_ping", "/version", "/healthz", "/readyz", "/metrics", api.Doctor.Path()}
 
-// awaitStartup holds requests while the daemon reads its membership from disk. Until then a manager would say that it
-// is none. Docker opens its socket only afterwards, and has the same time limit.
+// awaitStartup holds requests while the daemon loads its cluster state from disk. Until then, a manager would respond
+// that it is not a manager. Docker opens its socket only afterwards, and has the same time limit.
 func (s *Server) awaitStartup(next http.Handler) http.Handler {
 	starting := func() bool { return s.cfg.Local.Info().LocalNodeState == swarm.LocalNodeStatePending }
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -24,6 +24,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 )
 
+// These endpoints serve the images that the managers store in place of a registry. A client uploads an image's blobs,
+// and the leader then commits it. A grant is the permissions of a deploy key or read-only key; an administrator has
+// none.
+
 var (
 	errNoImages = apierror.Unavailable("this manager does not store images")
 	errBlobSize = apierror.BadRequest("the parameter size must be the blob's number of bytes")
@@ -67,6 +71,7 @@ func addImageRoutes(f *forwarder, socket, swarm *http.ServeMux, handleBoth func(
 	handleBoth(api.RemoveImage, f.onLeader(imageEndpoint(removeImage).serve))
 }
 
+// readSoon returns a linearizable snapshot, or fails after managerTimeout, or sooner if there is no leader.
 func readSoon(ctx context.Context, c Manager) (*cluster.Snapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, managerTimeout)
 	defer cancel()

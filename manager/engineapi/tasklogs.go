@@ -18,6 +18,9 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/logs"
 )
 
+// These endpoints serve the logs of tasks, services and stacks; package logs reads and merges them. A subject is what
+// the logs are requested for. A query with since or until reaches back: it includes the retained logs of removed tasks.
+
 func (s *Server) serviceLogs(w http.ResponseWriter, r *http.Request) error {
 	return s.logs(w, r, func(snap *cluster.Snapshot, ref string) (*swarm.ContainerSpec, logs.Subject, error) {
 		svc, err := objects.Find[*cluster.Service](snap, cluster.KindService, ref)

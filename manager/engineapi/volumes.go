@@ -18,6 +18,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 )
 
+// These endpoints list, remove, export and import the volumes of all nodes. An entry is one volume on one node, such as
+// the current data, a standby copy, or an outdated copy. The cluster knows of volumes from the reports of their nodes.
+
 const (
 	// stoppingLimit is how long the removal of a volume waits for replicas that stop, as they do after 'stack rm'.
 	stoppingLimit = 30 * time.Second

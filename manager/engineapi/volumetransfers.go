@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// These endpoints start, cancel and inspect transfers: moves or copies of a volume to another node. The leader's
+// Carrier (package volumetransfer) carries them out.
+
 var errNoTransfers = apierror.Unavailable("volume transfers require a leader: try again when there is one")
 
 // addTransferRoutes adds the routes for moving a volume and copying it. Measuring a large volume can exceed the usual

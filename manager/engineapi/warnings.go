@@ -9,7 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/warnings"
 )
 
-// nodeWarnings tells which replicas a change of a node would part from their volumes. Nothing is stored.
+// nodeWarnings tells which replicas a change of a node would separate from their volumes. Nothing is stored.
 func nodeWarnings(c Manager, w http.ResponseWriter, r *http.Request, req api.PlannedNode) error {
 	snap, n, err := readObject[*cluster.Node](r.Context(), c, cluster.KindNode, req.ID)
 	if err != nil {
@@ -23,8 +23,8 @@ func nodeWarnings(c Manager, w http.ResponseWriter, r *http.Request, req api.Pla
 	return reply(w, http.StatusOK, api.NodeWarningsResponse{Warnings: messages})
 }
 
-// readinessSource knows which tasks of updates could not be compared with the old replicas. It is no part of [Manager],
-// because that interface is released.
+// readinessSource knows which tasks of updates could not be compared with the old replicas. It is not part of
+// [Manager], because a new method would break that public interface.
 type readinessSource interface {
 	Unchecked(taskID string) bool
 }

@@ -20,6 +20,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
+// This file has the disk checks of 'miniswarm doctor': free space, inodes and fsync latency. A finding is Good, Bad (a
+// warning) or Broken (a failure).
+
 const (
 	// Free space below failureSpace is a failure. The raft log has about ten MB. The engine's images are usually on the
 	// same file system and fill it.

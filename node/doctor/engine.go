@@ -22,6 +22,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 )
 
+// This file has the checks of 'miniswarm doctor' for Docker Engine. A finding is Good, a Note, Bad (a warning) or
+// Broken (a failure).
+
 const (
 	// engineTimeout is longer than the time after which the cluster gives up on an engine, so it marks a failure.
 	engineTimeout = timedcheck.ResponseLimit

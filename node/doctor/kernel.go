@@ -18,7 +18,8 @@ var kernelOptions = map[string]string{
 	"br_netfilter":        "CONFIG_BRIDGE_NETFILTER",
 }
 
-// kernel tries the kernel features that published ports and overlay networks need.
+// kernel tests the kernel features that published ports and overlay networks need, for 'miniswarm doctor'. A missing
+// feature is a failure (Broken), or a warning (Bad) if it is optional.
 func kernel() []Finding {
 	const check = "kernel"
 	var out []Finding

@@ -16,7 +16,9 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/rewrite"
 )
 
-// containerRequest is a request for a new container, with the parts that are about networks.
+// containerRequest is the body of POST /containers/create, with its network settings decoded. It is rewritten before
+// Docker Engine gets it: each cluster network is replaced by its local part, the engine network that implements it on
+// this node, with the address that the managers have allocated (an Attachment).
 type containerRequest struct {
 	all, host, networking rewrite.Object
 	endpoints             map[string]rewrite.Object // by network

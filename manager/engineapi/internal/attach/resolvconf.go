@@ -17,7 +17,9 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
-// resolvConfs are the resolv.conf files that the server writes for containers.
+// resolvConfs are the resolv.conf files that the API server writes for standalone containers on cluster networks. Some
+// engines forward no DNS queries from a container that has only internal networks, so it could not resolve services.
+// Such a container gets a file that names the node's DNS server directly.
 type resolvConfs struct {
 	dir    string // empty if containers always get the engine's
 	engine *localengine.Engine

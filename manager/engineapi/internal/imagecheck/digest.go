@@ -15,6 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
+// This file pins a service's image tag to a digest, so that all nodes run the same image. Docker's clients differ in
+// whether they look up the digest themselves, so the rule depends on the client and its API version.
+
 // unpinned returns an image with its tag. ok is false if the image has a digest or an invalid name.
 func unpinned(image string) (tagged string, ok bool) {
 	named, err := reference.ParseNormalizedNamed(image)

@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
+// These endpoints pass container requests to the local Docker Engine. The engine knows a cluster network only by the
+// local network that implements it, so they translate network ids in filters and responses (localparts.go).
+
 // labelTaskID marks the containers of tasks. The engine does not know that they are tasks.
 const labelTaskID = "com.docker.swarm.task.id"
 

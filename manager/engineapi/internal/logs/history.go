@@ -15,6 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
+// This file writes the existing lines of several tasks' logs in time order: one goroutine reads each log from its node,
+// and a heap merges them. logstream.go follows new lines afterwards.
+
 const (
 	// taskBuffer is how many lines of a task wait for their turn before its node has to wait.
 	taskBuffer = 32

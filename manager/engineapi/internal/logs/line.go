@@ -9,6 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
+// This file passes log lines from the readers, one goroutine for each task, to the goroutine that merges them into the
+// client's stream. It bounds their memory, and delays new lines briefly to sort them across nodes.
+
 const (
 	// longLine is the length from which on a reader waits until its line is taken. Buffers count lines, not bytes.
 	longLine = 16 << 10

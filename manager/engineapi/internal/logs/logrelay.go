@@ -16,6 +16,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/tasklog"
 )
 
+// This file lets a follower read a task's log through the leader, which relays the lines from the task's node. A
+// request with Kept asks for the retained logs of removed tasks.
+
 // errLeaderGone ends a log that was read through a leader that no longer leads. The log can be resumed through the next
 // leader.
 var errLeaderGone = errors.New("the leader, which passes on the log from the task's node, no longer answers")

@@ -35,8 +35,9 @@ const (
 	overlapTail = "200"
 )
 
-// Stream reads the logs of several tasks, each from its node, and writes them as one. The lines of one task keep their
-// order. The lines of different tasks are in the order of their times.
+// Stream reads the logs of several tasks, each from its node, and writes them as one. The subject (a task, service or
+// stack) selects the tasks. Their history is the lines that already exist (history.go). The lines of one task keep
+// their order. The lines of different tasks are in the order of their times.
 type Stream struct {
 	manager Manager
 	query   Query
@@ -53,7 +54,7 @@ type Stream struct {
 
 	// The fields below belong to the goroutine of Run.
 
-	sources map[string]bool // see Subject.Sources
+	sources map[string]bool // ids of the services or the task that may still add lines
 	started map[string]bool // by task id; existing tasks whose log has been read, or is being read
 	waiting sorter
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
-// Subject is what logs are asked of: a task, a service, or the services of a stack.
+// Subject selects the tasks whose logs are read: a task, a service, or the services of a stack.
 type Subject struct {
 	Kind cluster.Kind
 	ID   string

@@ -68,8 +68,9 @@ func nodesRunning(snap *cluster.Snapshot, svc *cluster.Service) (ids []string) {
 	return slices.Compact(ids)
 }
 
-// DrainLosses names the implicit data that the replicas of a node lose by moving. If the node cannot say which mounts
-// have been written to, it names them all.
+// DrainLosses names the implicit data (anonymous volumes and writable files) that the replicas of a node lose by
+// moving: a replica keeps it only from task to task on the same node. If the node cannot say which mounts have been
+// written to, it names them all.
 func DrainLosses(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, n *cluster.Node) (losses []string) {
 	ctx, cancel := context.WithTimeout(ctx, volumereport.AskLimit)
 	defer cancel()

@@ -17,6 +17,9 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"
 )
 
+// Docker Engine copies an image's files only into an empty volume, so an existing volume hides the files that a new
+// image has changed. This file warns of that: the leader compares the two images, and the nodes check their volumes.
+
 // layersTimeout limits the comparison of two images, for which a deployment waits.
 const layersTimeout = 5 * time.Second
 
