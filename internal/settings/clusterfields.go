@@ -10,6 +10,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
+// This file writes cluster settings into the cluster's object. A [Setting] is stored in a field of Docker's types if
+// Docker has one for it, and otherwise as a label. table.go lists the settings.
+
 // Set stores the value of a setting of the cluster, in its field or its label.
 func (s *Setting) Set(c *swarm.ClusterInfo, value string) error {
 	if s.Field == nil {

@@ -108,7 +108,8 @@ func parseRanges(value string) (ranges []netip.Prefix, err error) {
 	return ranges, nil
 }
 
-// parseClients knows no word such as "none", which could mean no list or no client.
+// parseClients parses an IP allowlist. It rejects words such as "none", which could mean either no allowlist or no
+// allowed client.
 func parseClients(value string) ([]netip.Prefix, error) {
 	ranges, err := parseRanges(value)
 	if err == nil && len(ranges) == 0 && strings.TrimSpace(value) != "" {

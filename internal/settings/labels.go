@@ -9,6 +9,9 @@ import (
 	"github.com/xrash/smetrics"
 )
 
+// This file validates the labels that store miniswarm's settings, and warns about misspelled or misplaced ones. A scope
+// is the kind of object that has a setting: the cluster, a node, a service or a container.
+
 const labelPrefix = "miniswarm"
 
 // Validate returns an error for the first setting of the scope that has an invalid value in labels.

@@ -8,6 +8,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 )
 
+// This file parses the readiness timeout: how long a new replica may take, during an update, to listen and respond like
+// the old ones.
+
 // parseReadyTimeout returns 0 for a word such as "off".
 func parseReadyTimeout(value string) (time.Duration, error) {
 	if isOff(value) {

@@ -50,7 +50,8 @@ const (
 	NoFlag
 )
 
-// Setting is one row of the table.
+// Setting defines one option of the cluster, a node, a service or a container: its CLI flag, where its value is stored,
+// and how that value is validated. table.go lists all settings.
 type Setting struct {
 	// Name is the name of the flag.
 	Name  string

@@ -17,8 +17,9 @@ import (
 // maxScannedFile bounds a mounted file that is searched for container names. Configuration files are smaller.
 const maxScannedFile = 256 << 10
 
-// noteAssumptions names the services that rely on something that only Docker Compose provides, and would run without
-// working. The evidence is a guess, so it refuses nothing.
+// noteAssumptions adds a note, a warning with a file and line, for services that would start but not work, because they
+// rely on behavior that only Docker Compose has: static IP addresses, attachable networks or fixed container names. The
+// checks are heuristics, so they never reject a file.
 func (s *Stack) noteAssumptions() {
 	keys, owners := sortedKeys(s.services), make(map[string]string) // by static address
 	for _, key := range keys {

@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/localpath"
 )
 
+// This file recovers how a bind mount was written in the Compose files, which its spec no longer shows. 'stack deploy'
+// needs that to decide whether to upload the source, create it, or leave it to the nodes (package projectfiles).
+
 // Bind has what the files say about a bind mount beyond its specification.
 type Bind struct {
 	// Relative is set if the source is written as a relative path.

@@ -14,11 +14,11 @@ import (
 	"github.com/distribution/reference"
 )
 
-// buildPath is the key build. Its value is checked only when it is used: a file whose image comes from a registry
-// deploys whatever that value is.
+// buildPath is the path of a service's build section. The section is validated only when the image is built, so an
+// invalid one does not block the deployment of an image from a registry.
 const buildPath = "services.*.build"
 
-// Build is the key build of a service, as a run of "docker build".
+// Build is a service's build section, translated into the arguments of "docker build".
 type Build struct {
 	// Context is an absolute path or a URL.
 	Context string

@@ -20,8 +20,9 @@ import (
 
 const defaultNetwork = "default"
 
-// converter makes the specification of a normalized service. Defaults and the order of lists are those of docker stack
-// deploy, because any difference would replace the tasks that it has started.
+// converter turns a Compose service, after normalizeservice.go has processed it, into a Swarm service spec. Defaults
+// and the order of lists match docker stack deploy, because any difference would replace the tasks that it has started.
+// Errors are recorded with c.fail, and c.at gives the file and line of a key.
 type converter struct {
 	service
 	stackName string

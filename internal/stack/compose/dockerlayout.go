@@ -10,11 +10,14 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 )
 
+// This file converts a loaded stack from the types of the compose-go library into those of the Docker CLI, so that
+// 'stack config' prints the same layout as 'docker stack config'.
+
 // dockerVersion matches the versions of the format that docker stack deploy reads.
 var dockerVersion = regexp.MustCompile(`^3\.(\d|1[0-3])$`)
 
-// dockerLayout returns the normalized model in the types that "docker stack config" prints. No specification is made
-// of it.
+// dockerLayout returns the stack in the Docker CLI's types. The result is for printing; service specs are not derived
+// from it.
 func (s *Stack) dockerLayout() *types.Config {
 	cfg := copyAs[types.Config](struct{ Networks, Volumes, Secrets, Configs any }{
 		s.networks, s.volumes, s.files["secrets"], s.files["configs"],

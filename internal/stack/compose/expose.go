@@ -8,6 +8,9 @@ import (
 	"github.com/docker/go-connections/nat"
 )
 
+// This file reads a service's expose key. The key opens no ports, but lists those that are checked during an update to
+// see whether a new replica is listening.
+
 const (
 	exposePath = "services.*.expose"
 	// maxExposed bounds the ports of a service that are checked, because a range may have thousands.

@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// A note is a warning about a key of a Compose file that is ignored or interpreted differently. This file summarizes
+// the notes that need no action, and omits them from later deployments, so that important ones stand out.
+
 const (
 	describesPort   = "it only describes the port"
 	dotsAreReplaced = "has - for each dot in the cluster, whose names have no dots; containers find services under both"

@@ -16,6 +16,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
+// This file finds the file, line and key that caused an error. Neither the compose-go library nor the cluster's
+// validation reports them. For the former, parts of the files are loaded separately until one fails. For the latter,
+// the error's field or wording is matched to a key.
+
 // withPlace adds a location (file, line and key) to an error, unless it has one.
 func withPlace(err error, at place) error {
 	if _, ok := errors.AsType[*FileError](err); ok {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 )
 
+// This file shortens the names STACK_KEY that exceed the cluster's length limits, and warns about affected services.
+
 const (
 	// maxName is the length of a DNS label, and so the limit for the names of services and networks.
 	maxName = 63

@@ -11,6 +11,9 @@ import (
 	"github.com/docker/go-units"
 )
 
+// This file handles the options of tmpfs and volume mounts in a Compose file. An unsupported option that restricts
+// (confines) the container, such as noexec on a volume, is an error. Others are ignored, some with a warning (a note).
+
 const (
 	tmpfsModePath = "services.*.volumes.[].tmpfs.mode"
 	noModeZero    = "a tmpfs cannot have the mode 0 here, and " + wouldBeMoreOpen + ": make it read-only"

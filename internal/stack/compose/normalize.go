@@ -9,6 +9,10 @@ import (
 	model "github.com/compose-spec/compose-go/v2/types"
 )
 
+// This file is the last step of loading a stack. The model is the untyped result of merging all Compose files with the
+// compose-go library. Compose has several spellings for many settings, and normalizing reduces each to one. A note is a
+// warning for the user, with a file and line.
+
 // normalize decodes the merged model into compose-go's types, and leaves each setting in one form that services have.
 func (s *Stack) normalize() error {
 	var first error

@@ -18,7 +18,11 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// service is a service of the merged model.
+// This file normalizes one Compose service: a setting that has several spellings is reduced to one, as mem_limit
+// becomes deploy.resources.limits.memory. convertservice.go then builds the Swarm spec. A place is the file and line of
+// a key, and a note is a warning for the user at such a place.
+
+// service is a service of the merged Compose files. raw has its untyped YAML value.
 type service struct {
 	*model.ServiceConfig
 	stack *Stack

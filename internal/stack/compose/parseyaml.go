@@ -10,6 +10,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
 
+// This file parses a Compose file into YAML nodes, which keep their line numbers, and has helpers to traverse them.
+
 // parse returns the documents of a file.
 func (s *Stack) parse(f File) ([]*yaml.Node, error) {
 	roots, err := s.budget.ParseYAML(f.Text)

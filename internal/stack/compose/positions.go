@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// This file looks up where a key is written in the Compose files, so that errors and notes can name its file and line.
+// A note is a warning about a key that is ignored or interpreted differently. scankeys.go records the locations.
+
 // place is the location of a key or list item in a Compose file.
 type place struct {
 	file string

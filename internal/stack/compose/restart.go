@@ -9,6 +9,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file maps Compose's restart key to Swarm's restart policy. Without a policy, Docker Compose runs a container
+// once, but Swarm restarts it after every exit. So the file also detects likely init steps: services, such as
+// migrations, that are meant to run once.
+
 // readRestart gives Compose's ways to write a restart policy the meaning that they have there, and notes it.
 func (c *service) readRestart() {
 	policy := c.Deploy.RestartPolicy

@@ -16,6 +16,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
 
+// This file is the first step of loading a stack. The compose-go library merges Compose files but reports no line
+// numbers, so a scan first visits every file, following include and extends. It validates the keys, records their
+// locations (scankeys.go), and counts the expanded size against a budget.
+
 // document is a YAML document of a Compose file.
 type document struct {
 	stack    *Stack

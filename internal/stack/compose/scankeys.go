@@ -9,6 +9,10 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
+// This file validates each key of a Compose file against Compose's JSON schema (a rule is a part of it), records its
+// file and line, and adds notes: warnings about keys that are ignored or interpreted differently. A pattern is a key's
+// path with wildcards, such as services.*.ports.[].
+
 // scan checks an entry and everything below it, and records their locations. pattern is the path as Keys has it.
 func (d *document) scan(e entry, r *rule, path []string, pattern string) error {
 	s, n := d.stack, e.value

@@ -13,6 +13,9 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
+// This file interprets the subset of JSON Schema that Compose's schema uses. scankeys.go applies it key by key, so that
+// an error can name the line and suggest a fix.
+
 // rule is a part of Compose's JSON schema. The zero rule allows everything.
 type rule struct {
 	Ref                                         string           `json:"$ref"`

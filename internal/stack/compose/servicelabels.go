@@ -5,8 +5,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// moveServiceLabels gives the service the labels for domains and stores that the file has among those of its
-// containers. Users of Compose write them there, and they can mean nothing else.
+// moveServiceLabels moves miniswarm's labels for domains and replicated stores from the containers (labels) to the
+// service (deploy.labels). Compose users tend to write them on the containers, where they have no other meaning.
 func (c *converter) moveServiceLabels(ofService, ofContainers map[string]string) {
 	others := []string{settings.Domain.Label, settings.DomainCertificate.Label, settings.Store.Label}
 	for _, label := range append(cluster.DomainRuleLabels(), others...) {

@@ -6,7 +6,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// expandShortForms completes the short forms of a service that miniswarm takes and compose-go refuses.
+// expandShortForms rewrites the abbreviations that miniswarm accepts but the compose-go library rejects, such as a
+// single value in place of a list. It edits the service's YAML nodes before compose-go reads them.
 func (d *document) expandShortForms(service entry) error {
 	replace := func(e entry, value any) {
 		n := d.stack.toNode(value)

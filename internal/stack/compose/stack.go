@@ -8,7 +8,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
 
-// Stack is the result of Load.
+// Stack is a Compose project after [Load] has merged and validated its files. Its unexported fields have the state of
+// loading: variables, the locations of keys, and the merged objects.
 type Stack struct {
 	// Config is the stack in Docker's types, as YAML prints it.
 	//
@@ -16,7 +17,7 @@ type Stack struct {
 	Config *types.Config
 	// Name is Options.Name, or else the value of the top-level key name, or else COMPOSE_PROJECT_NAME, or "".
 	Name string
-	// Notes are sorted by file and line.
+	// Notes are warnings about keys that are ignored or interpreted differently, sorted by file and line.
 	Notes []Note
 	// Depends has the dependencies of each service. The keys are the names of services in the files.
 	Depends map[string][]Dependency

@@ -20,6 +20,10 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file forms the placement groups of a stack: sets of services that must run on one node, because they share a
+// volume or host directory, or one of them mounts the Docker socket. A member is a service that may join a group, and a
+// candidate is a proposed group (links.go). A group is stored as a label on each of its services.
+
 // Deployment is a stack that is about to be deployed.
 type Deployment struct {
 	// Services may have several specs of one name. The last one counts.
@@ -59,7 +63,8 @@ type assigner struct {
 	now        time.Time
 	restricted bool
 	volumes    *volumeplace.Index
-	// accounts has the groups that were formed, and crowded also the new services that need no group.
+	// accounts tracks the nodes' free capacity after the groups formed so far. crowded also subtracts the new services
+	// that need no group.
 	accounts, crowded *scheduler.Accounts
 	stores            members.Stores
 	// placed has the nodes of the services in the groups that were formed, by service id.
@@ -211,7 +216,8 @@ func (a *assigner) form(c candidate) {
 	}
 }
 
-// join makes a service a member of a group on a node, unless that would cost it implicit data.
+// join makes a service a member of a group on a node, unless it would lose its anonymous volumes or writable uploaded
+// files by moving there.
 func (a *assigner) join(m *member, g volumeplace.Group, node string) {
 	if why := apart(a.snap, m.ID, node); why != "" && len(m.volumes)+len(m.paths) == 0 {
 		if m.was.Name == "" && slices.ContainsFunc(slices.Collect(a.snap.TasksOfService(m.ID)), implicitdata.Holds) {

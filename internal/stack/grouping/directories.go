@@ -9,6 +9,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// This file finds the nodes that have a service's data in bind-mounted host directories, so that its placement group
+// (services that share one node) goes to that data. A member is a service that may join such a group, and m.was is its
+// current group. Of a directory's nodes, Filled are those where it is not known to be empty, and Silent those that did
+// not respond.
+
 // location says where a member may take one of its host directories from.
 type location struct {
 	path string

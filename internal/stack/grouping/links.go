@@ -12,6 +12,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// This file decides which services of a stack must share a node: those that mount the same volume or host directory,
+// and those of a single-machine stack in which a service mounts the Docker socket. A candidate is a proposed placement
+// group of such services, its members. place.go then finds a node for it.
+
 // sharedData names a volume or a directory that both members mount, "" if there is none.
 func sharedData(a, b *member) string {
 	for _, name := range a.volumes {

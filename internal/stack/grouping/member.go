@@ -12,10 +12,11 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// member is a service of the deployment that may join a group.
+// member is a service of the deployment that may join a placement group: a set of services that run on one node,
+// usually because they share data.
 type member struct {
 	*cluster.Service
-	// old is the deployed service, or nil, and was its group.
+	// old is the currently deployed service, or nil. was is its current group.
 	old *cluster.Service
 	was volumeplace.Group
 	// volumes has the names of its local volumes, and paths its data directories, whether volumes or bind mounts.

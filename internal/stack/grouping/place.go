@@ -13,6 +13,10 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file chooses the node for a candidate, which is a proposed placement group: services that must share a node. It
+// prefers the node with their data, then the one with their tasks, and then the scheduler's ranking. Accounts are the
+// scheduler's record of free capacity, in which each group reserves (books) its resources.
+
 // openAccounts creates the two models of free capacity in which groups reserve resources. a.crowded also counts the new
 // services that are in no group, because depends_on may start them before a group is complete.
 func (a *assigner) openAccounts(services []*cluster.Service, candidates []candidate) {

@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// This file finds deployed services that should share a node, because of common data or the Docker socket, but are
+// spread over several. A candidate is such a set of services, as links.go computes it.
+
 // Split describes services that need one node, and are on several.
 type Split struct{ Text, Advice string }
 

@@ -7,6 +7,9 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
+// This file protects against input that expands enormously, as in the "billion laughs" attack. Readers of Compose
+// files, env files and simulation scenarios add each step's cost to a [Budget], and stop when it exceeds a limit.
+
 // Size is what reading costs. What an alias, an include or a variable repeats is counted each time.
 type Size struct {
 	// Bytes counts each value with the keys above it.

@@ -13,6 +13,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
+// This file decides what 'stack deploy' does with each bind mount, whose source may exist on the user's machine, on
+// some nodes, or nowhere. Data is a directory that services write to, and content is a file or read-only directory. To
+// send a source is to upload it to the managers. Mounts that are already deployed keep their form where possible, so
+// that no service starts without its data.
+
 // fate is what becomes of a bind mount.
 type fate int
 

@@ -8,6 +8,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// This file lists the bind-mounted data directories that exist on nodes, so that the leader can form placement groups
+// (services that run on one node) where the data is. A decision says what becomes of one bind mount (decide.go); only
+// those that stay bind mounts matter here. A pin is a generated node.id constraint.
+
 // Placement returns the host directories that tie services to nodes. Call it before [Plan.Apply].
 func (p *Plan) Placement() api.StackPlacement {
 	placement := api.StackPlacement{

@@ -14,7 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
-// List describes what [Pack] would write, so that nodes can check an edit before anything is uploaded.
+// List returns the path, mode and digest of each file that [Pack] would archive. With it, nodes can check whether a
+// changed project directory can be applied to their volume before anything is uploaded.
 func List(source string, covered ...string) (api.Listing, error) {
 	listing := api.Listing{}
 	err := walk(runtime.GOOS, source, covered, func(h *tar.Header, content io.Reader) (err error) {

@@ -18,6 +18,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/localpath"
 )
 
+// This file packs the source of a bind mount, a file or directory on the user's machine, into a reproducible tar
+// archive that 'stack deploy' uploads to the cluster.
+
 // The limits of one source.
 const (
 	MaxBytes   = 100 << 20

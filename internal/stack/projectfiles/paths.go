@@ -10,6 +10,9 @@ import (
 	"strings"
 )
 
+// This file classifies the sources (host paths) of a Compose project's bind mounts, and derives stable names for the
+// volumes that replace them.
+
 // isBelow reports whether a clean path is inside a directory.
 func isBelow(p, directory string) bool {
 	return p != directory && strings.HasPrefix(p, strings.TrimSuffix(directory, "/")+"/")

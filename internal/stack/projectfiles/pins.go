@@ -9,6 +9,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
+// This file pins a service to a node if only that node has a data directory that the service bind-mounts. A placement
+// group or a generated node.id constraint then enforces the pin. A decision says what becomes of one bind mount
+// (decide.go): it stays one, or becomes a volume that is created on the node or seeded with the project's files.
+
 // pinPrefix begins the constraint that keeps a service with its directory.
 const pinPrefix = "node.id=="
 

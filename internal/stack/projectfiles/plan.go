@@ -13,6 +13,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
+// This file applies the decisions of decide.go to the service specs. A bind mount is either left as it is, sent
+// (replaced by uploaded files), created (replaced by a volume for a directory that the node creates), or seeded
+// (replaced by a volume that is filled from an uploaded archive, its seed).
+
 // emptyName is the name of the files that are sent for a missing directory. No other source has it: see plainName.
 const emptyName = "-empty"
 
@@ -157,8 +161,8 @@ func (p *Plan) Apply(ids map[string]string) {
 	}
 }
 
-// directoryOptions describes a volume that only mounts a directory. Unlike a bind mount, it is reported by its node,
-// and so holds its replica.
+// directoryOptions describes a volume that only mounts a directory. Unlike a bind mount, it is reported by its node, so
+// the replica stays on that node.
 func (p *Plan) directoryOptions(d decision) *mount.VolumeOptions {
 	return &mount.VolumeOptions{
 		NoCopy: true, Labels: map[string]string{stacklabel.Key: p.Stack, cluster.LabelCreateFolder: "true"},

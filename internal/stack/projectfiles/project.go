@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// This file collects the bind mounts of a Compose project, and the facts from which decide.go chooses to keep each one,
+// upload its source (the host path), or replace it with a volume.
+
 // Project is a stack that is about to be deployed.
 type Project struct {
 	Stack string
@@ -194,7 +197,7 @@ func constraintsOf(s *swarm.ServiceSpec) []string {
 	return nil
 }
 
-// localVolumes returns the names of the volumes that hold a service's first replica.
+// localVolumes returns the names of the volumes that tie a service's first replica to a node.
 func localVolumes(spec *swarm.ServiceSpec) []string {
 	s := &cluster.Service{}
 	if s.Spec = *spec; !volumeplace.Stays(s) {

@@ -11,6 +11,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/grouping"
 )
 
+// This file builds the messages in which 'stack deploy' tells the user what becomes of each bind mount. The fates, from
+// decide.go, are: stays (unchanged), sent (uploaded), created (a directory that the node creates), seeded (a volume
+// filled with the project's files), skipped and refused. An edit is a later change to a seeded directory.
+
 // Level says how much a [Line] matters.
 type Level int
 

@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// This file guesses from a file's name whether it is code, configuration or application data. merge.go uses that when
+// it applies a changed project directory to a volume that tasks have written to, so that it does not overwrite data.
+
 // fileKind is what the name of a file says about its purpose.
 type fileKind int
 

@@ -11,7 +11,11 @@ import (
 	"github.com/docker/docker/api/types/volume"
 )
 
-// unusedMark is beside a volume that was empty before the engine gave it the image's owner, mode and files.
+// This file fixes the permissions of a volume that 'stack deploy' has substituted for a bind mount of a missing
+// directory, so that a container running as root with dropped capabilities can still write to it.
+
+// unusedMark returns the path of a marker file. It records that the volume was empty before the engine gave it the
+// image's owner, mode and files.
 func unusedMark(v volume.Volume) string {
 	return filepath.Join(filepath.Dir(v.Mountpoint), "miniswarm-unused")
 }

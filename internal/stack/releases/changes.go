@@ -20,6 +20,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// This file compares the service specs of two releases (deployments of a stack), and summarizes the differences for the
+// stack's history.
+
 // labelImage repeats the image as the Compose file has it.
 const labelImage = "com.docker.stack.image"
 

@@ -8,6 +8,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
+// A note is a warning that 'stack deploy' prints about the Compose files. A release stores the digests of the notes
+// that the user has seen, so that the next deployment prints only new ones.
+
 // These bound what a client can store in a release. Further notes are printed again.
 const maxNotes, maxDigestLength = 1000, 16
 

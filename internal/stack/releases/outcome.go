@@ -14,6 +14,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
+// This file decides whether a release (one deployment of a stack) has succeeded, failed or is still rolling out: first
+// from its services, and then from probes of its domains. r.Once names the services that run to completion, such as
+// migrations. A step is a service that is probably meant to exit, because it is never restarted and serves nothing.
+
 // recoveryUptime is how long the replicas of a failed release must run before it counts as recovered.
 const recoveryUptime = time.Minute
 

@@ -16,6 +16,11 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
+// This file records a stack's releases. The deploying command begins one and reports its progress; if the command is
+// gone, the leader settles the outcome. A release is Written once all its services are stored. A Found release records
+// changes that other commands made between deployments. Once names the services that run to completion, and Expected
+// has the HTTP statuses that the stack's domains must match again.
+
 const (
 	// abandonedAfter is how long a command may be silent before it counts as killed.
 	abandonedAfter = 4 * api.ReportInterval
@@ -255,7 +260,8 @@ func (s *Stack) push(r *cluster.Release) {
 	})
 }
 
-// tellsMore reports whether a release ends, or may end, otherwise than the one before, which has the same services.
+// tellsMore reports whether r needs its own history entry although it has the same services as last, because its
+// outcome differs or may differ.
 func tellsMore(r, last *cluster.Release) bool {
 	switch last.State {
 	case cluster.ReleaseSucceeded:

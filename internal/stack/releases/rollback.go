@@ -24,6 +24,10 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
+// This file implements 'stack rollback': it chooses an earlier release, and plans the changes that restore its service
+// specs. Services that run to completion (Once), such as migrations, are not run again. A rollback in the order of
+// depends_on takes several steps (rollbackorder.go). Notes are messages for the user.
+
 // RollBack gives the stack the services of an earlier release, as a new release. It overtakes a deployment that is
 // under way. After an error the stack's edits must not be committed.
 func (s *Stack) RollBack(req api.RollbackRequest, ids cluster.IDs) (api.RollbackResponse, error) {

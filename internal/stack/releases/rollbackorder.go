@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/members"
 )
 
+// This file makes a stack's rollback follow depends_on. The first step changes only the services that wait for no
+// other. The command then waits for their conditions, and requests each further step with continueRollback.
+
 // holdBack takes the services that have to wait for others out of a rollback that has been planned as a whole.
 func (b *rollback) holdBack() {
 	var waiting []cluster.Dependency

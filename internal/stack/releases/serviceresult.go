@@ -16,7 +16,9 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
-// A release is responsible for what has changed or broken since the last good one, until it ends.
+// This file evaluates one service as part of a release (a deployment of a stack). A release fails only for what has
+// changed or broken since the last good one, so an unchanged service that was already failing gives just a warning.
+// Until the release ends, a crash of an updated service triggers that service's failure action, such as a rollback.
 
 // conditionStarted is the only condition of depends_on that a failing service can meet.
 const conditionStarted = "service_started"

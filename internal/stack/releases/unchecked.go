@@ -12,7 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// uncheckedNotes says what the success of a release does not show.
+// uncheckedNotes returns messages that tell the user which services of a successful release were verified only weakly:
+// those without a health check, and one-time steps, such as migrations, that are still running.
 func (s *Stack) uncheckedNotes(r *cluster.Release) (notes []string) {
 	names := make(map[string][]string) // by the note's format
 	for _, svc := range s.deployed(r) {

@@ -10,8 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// Undone returns a warning if a deployment, which gives a service a spec, replaces what other commands have changed
-// since the deployment before. id is that of its release, or "" for any other request.
+// Undone returns a warning if deploying spec would overwrite changes that other commands, such as 'service update',
+// have made to the service since the previous deployment. id is that of the deployment's release, or "" if the request
+// is not part of a deployment.
 func Undone(snap *cluster.Snapshot, id string, svc *cluster.Service, spec swarm.ServiceSpec) []string {
 	own, ok := snap.Object(cluster.KindRelease, id).(*cluster.Release)
 	if !ok || sameSpec(svc.Spec, spec) {

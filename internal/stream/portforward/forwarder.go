@@ -24,7 +24,8 @@ const (
 	maxRefusal  = 64 << 10
 )
 
-// Forwarder is the user's end. Its functions are called from several goroutines.
+// Forwarder is the CLI's side of 'service forward'. It accepts TCP connections on local ports, and relays each through
+// the daemon to a port of a task's container. Its functions are called from several goroutines.
 type Forwarder struct {
 	// Choose returns the id of the task that gets a new connection.
 	Choose func(context.Context) (task string, err error)

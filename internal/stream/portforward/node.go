@@ -19,7 +19,8 @@ const (
 	maxConnections = 256
 )
 
-// Handler is the node's end. It never responds with 404, which means that a node is too old to know the route.
+// Handler is the node's side of 'service forward'. It connects to a port in a task's container, and relays the data
+// over the upgraded HTTP connection. It never responds with 404, which means that a node is too old to know the route.
 type Handler struct {
 	dial  func(ctx context.Context, task string, port uint16) (*net.TCPConn, error)
 	slots chan struct{}

@@ -16,6 +16,10 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file generates the workloads of the challenges: exercises in which a student's placement strategy must minimize
+// a metric, such as the number of machines in use. A workload is played in a simulated cluster (a world), and a frame
+// is that cluster's state at one step.
+
 // workload has the machines and services that a challenge generates from one random seed.
 type workload struct {
 	machines []simulate.Machine

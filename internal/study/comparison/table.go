@@ -8,6 +8,9 @@ import (
 	"strconv"
 )
 
+// This file formats the comparison of placement strategies for 'miniswarm simulate'. Each column is a strategy, each
+// row a metric, and a cell has the metric's mean and range (its spread) over runs with different random seeds.
+
 // Row is one metric of all strategies.
 type Row struct {
 	Name string

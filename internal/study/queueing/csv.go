@@ -13,6 +13,9 @@ import (
 	"time"
 )
 
+// This file reads the request rate over time for a simulated load from a CSV file, such as a dashboard's export. The
+// result is a [Curve], whose level is the number of requests per second.
+
 const csvForm = "each line needs a time or a second, and the requests per second from then on, as in 60,250"
 
 // ParseCSV reads lines of a time and the requests a second from then on. Time counts from the first line, which may

@@ -1,5 +1,8 @@
 package queueing
 
+// This file models how a CPU limit (a CFS quota) delays the requests of a simulated replica. It extends the queueing
+// formula of [Replica.solve], whose factor g is 1 for a fixed request rate, and lower for a small number of users.
+
 // period is the time in seconds for which the kernel grants a quota. Docker leaves it at its default.
 const period = 0.1
 

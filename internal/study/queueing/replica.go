@@ -2,6 +2,10 @@ package queueing
 
 import "math"
 
+// This file models one replica under simulated load as a queue, and advances it by one second. It is a fluid model:
+// request counts are averages, not whole numbers. A load is either a fixed request rate, or a number of users who each
+// wait for a response before they send again. mul is a product that rounds alike on all platforms.
+
 // Replica is one queue. The caller sets the first three fields, and keeps the rest from one [Step] to the next.
 type Replica struct {
 	// Node is an index into the nodes. Limit is its CPU limit in cores, 0 for none.

@@ -2,6 +2,9 @@ package queueing
 
 import "cmp"
 
+// This file advances the queueing model of simulated load by one second: it routes each service's requests to replicas,
+// divides each node's CPUs among them, and sums up the results. Request counts are averages, not whole numbers.
+
 // Service is a load with the replicas that get it.
 type Service struct {
 	Load *Load

@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
+// This file compares the decisions that a recorded leader made in one pass of the orchestrator with those of a replay.
+// It ignores the wording of messages, which may differ between versions.
+
 // action is what a decision does to one task, without any wording. Which tasks share a decision depends on its reason,
 // so decisions are compared task by task.
 type action struct {

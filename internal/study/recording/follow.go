@@ -15,6 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file streams frames from a live cluster. A frame has what the leader saw and decided in one step. A full frame
+// lists all objects, and the others only the changes.
+
 // Opener sends a GET request to the daemon and returns the body of a successful response.
 type Opener func(ctx context.Context, path string, header http.Header) (io.ReadCloser, error)
 

@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
+// This file removes or masks private data, such as keys, credentials and variables, in a recording of the leader's
+// state and decisions, so that the recording can be shared.
+
 // masker replaces private values by a keyed hash. Equal values stay equal, so the orchestrator finds the same
 // differences between specs. The key is not in the recording, so a value cannot be found by guessing.
 // Without a key, all values get the same mask.

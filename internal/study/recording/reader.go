@@ -22,6 +22,10 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file reads a recording, as 'miniswarm record' writes it, and rebuilds the cluster's state from it. A recording
+// is a series of frames in JSON lines (format.go), each with what the leader saw and decided in one step. A full frame
+// lists all objects, and the others only the changes.
+
 var (
 	// ErrCutOff ends a recording whose last frame is incomplete. The frames before it are good.
 	ErrCutOff = errors.New("it is cut off in the middle of an entry")

@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file checks that a recording of a leader is reproducible. A recording is a series of frames, each with the state
+// changes and decisions of one step. A full frame lists all objects, so a replay can begin there.
+
 // Replay gives this program's orchestrator and autoscaler what a leader saw, and compares the decisions.
 // The zero value is ready.
 type Replay struct {

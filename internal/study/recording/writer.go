@@ -13,7 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// Writer writes frames. The first one must be full, and none may be left out.
+// Writer writes a recording as JSON lines (format.go). A frame has what the leader saw and decided in one step. The
+// first frame must be full, listing all objects. The others have only changes, so none may be left out.
 type Writer struct {
 	out       *bufio.Writer
 	encoder   *json.Encoder

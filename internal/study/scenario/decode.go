@@ -14,6 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
 
+// This file decodes the scenario files of 'miniswarm simulate' strictly, with line numbers in its errors.
+
 // decode reads YAML or JSON into the struct that v points to, and refuses keys that it does not have.
 func decode(text []byte, v any) error {
 	roots, err := new(inputfile.Budget).ParseYAML(text)

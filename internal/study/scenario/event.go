@@ -21,8 +21,9 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// Event is what happens at one time. If several fields are set, they are applied in the order in which they stand here.
-// Nodes are named as for [simulate.FindNodes].
+// Event is an entry of a scenario file's events: actions that are applied to the simulated cluster (the world) at one
+// time. If several fields are set, they are applied in the order in which they stand here. Nodes are named as for
+// [simulate.FindNodes].
 type Event struct {
 	At time.Duration `yaml:"at"`
 

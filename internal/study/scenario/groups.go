@@ -14,7 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// formGroups returns the labels of the placement groups that a deployment would form.
+// formGroups returns the labels of the placement groups (services that must share a node) that a real deployment would
+// form, so that a simulated one places its services in the same way.
 func formGroups(w *simulate.World, services []swarm.ServiceSpec) (map[string]string, error) {
 	d := grouping.Deployment{Services: services}
 	d.Directories = assumedDirectories(w.Snapshot(), services)

@@ -14,6 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file handles the key "load" of a scenario file: the simulated traffic of services. A load's level is a number of
+// users or a request rate, and its curve is that level over time. [queueing.Load] describes the other parameters.
+
 // Loads has changes to the loads of services, by their names.
 type Loads map[string]*LoadChange
 

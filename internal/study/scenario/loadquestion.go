@@ -15,6 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file answers a scenario's questions about simulated traffic, such as a service's response time or bottleneck. A
+// question asks for one fact (question.go), which is looked up in a frame: the simulated cluster's state at one step.
+
 // loadService returns the service whose traffic the question is about, "" if it is about something else.
 func (q Question) loadService() string {
 	return cmp.Or(q.Answered, q.Failed, q.FailedInAll, q.MeanMS, q.P95MS, q.Replicas, q.Verdict, q.Autoscaling)

@@ -9,7 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// LoadResult is what has become of a service's load.
+// LoadResult summarizes a service's simulated traffic at the end of a scenario. It is computed from frames, each of
+// which is the simulated cluster's state at one step.
 type LoadResult struct {
 	Service, ServiceID string
 	simload.Totals

@@ -17,6 +17,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file turns the node descriptions of a scenario file into machines of the simulated cluster (the world).
+
 // Names is a list that a file may also give as a single value.
 type Names = []string
 

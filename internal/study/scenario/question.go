@@ -15,6 +15,10 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file answers the questions of a scenario file, such as where a replica runs. They serve as quizzes in lessons,
+// and as assertions if they have an expected answer. The world is the simulated cluster, and a frame is its state and
+// decisions at one step.
+
 // Question asks for one fact about a world.
 type Question struct {
 	// At is when a lesson asks its reader, before the events of that time. AnswerAt is when the fact is looked up, zero

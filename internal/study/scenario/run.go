@@ -17,6 +17,9 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file runs a scenario in a simulated cluster (the world), and collects the timeline, metrics and answers to the
+// scenario's questions. A frame is the world's state and decisions at one step; a full frame lists all objects.
+
 const (
 	// maxSettle is how long a scenario without "until" goes on after its last event.
 	maxSettle = 10 * time.Minute

@@ -14,6 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file has the events and questions of a scenario file that concern volumes in the simulated cluster (the world).
+
 // Copy makes a standby copy of a volume, as "volume copy" does.
 type Copy struct {
 	Volume   string  `yaml:"volume"`

@@ -8,6 +8,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/study/queueing"
 )
 
+// This file keeps the history of simulated traffic: each service's totals for every simulated second, in a linked list
+// that skips periods without change.
+
 // Second is one second of a service.
 type Second struct {
 	// End is when it ends.

@@ -9,6 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/study/queueing"
 )
 
+// This file converts the results of the queueing model into the usage samples that real nodes would report, so that the
+// real bottleneck diagnosis and autoscaler can run on simulated load. A round is one simulated second.
+
 // sample returns what a node would report of a replica. The model knows nothing of memory.
 func (r *round) sample(s *queueing.Service, q *queueing.Replica) usage.Replica {
 	throttled, denied, waiting := q.Pressure(s.Load, r.cores[q.Node])

@@ -9,6 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file derives inputs for a load simulation from the metrics of a live cluster: the CPU time of one request, and
+// the CPU time that services already use.
+
 // CostWindow is how far [CostOf] should look back.
 const CostWindow = 10 * time.Minute
 
@@ -57,7 +60,8 @@ func costBy(points []usage.Point[usage.Replica], least float64, rateOf func(usag
 	return Cost{Each: max(time.Microsecond, each.Round(time.Microsecond)), Requests: int(requests)}, true
 }
 
-// WithPresentUse returns a frame in which the services go on using the CPU time that they use now.
+// WithPresentUse returns the simulation's initial state f with a background load for each service, so that the services
+// keep using the CPU time that they use now.
 func WithPresentUse(f simulate.Frame, services []usage.ServiceStats) simulate.Frame {
 	for _, s := range services {
 		if cpu := s.CPU.Or(0); cpu >= 0.01 && f.Snapshot.Service(s.ID) != nil {

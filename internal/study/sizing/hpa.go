@@ -9,6 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// This file models Kubernetes' HorizontalPodAutoscaler, so that a simulation can compare miniswarm's autoscaler with
+// it.
+
 // The defaults of Kubernetes' HorizontalPodAutoscaler, in seconds, from its page "Horizontal Pod Autoscaling".
 const (
 	// hpaPeriod is the time between two decisions, and also the window of the metrics server's usual installation.

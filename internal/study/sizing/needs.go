@@ -18,6 +18,10 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file does capacity planning: it searches for the machines and replicas that a service needs for its peak load,
+// with and without a node failure. Each size is tried in a copy of the simulated cluster (a world). A frame is that
+// cluster's state at one step.
+
 const (
 	// Comfortable is the target utilization of the CPU time that replicas can get, as in the advice of package
 	// bottleneck.

@@ -14,6 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file converts the result of a custom placement strategy, a Starlark function score(task, node), into a value by
+// which the scheduler ranks the node. None excludes the node.
+
 // maxParts is the length of the longest tuple that is a score.
 const maxParts = 16
 

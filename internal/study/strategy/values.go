@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file defines the read-only arguments of score(task, node), the Starlark function with which a custom placement
+// strategy ranks nodes in a simulation.
+
 type value = starlark.Value
 
 // task is what a script sees of a task. The tasks that are placed together look alike, so it has no slot.

@@ -12,6 +12,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// This file explains when an update or rollback would lose a replica's implicit data: its anonymous volumes, and the
+// writable files that 'stack deploy' has uploaded for its bind mounts. Normally the replica's next task on the same
+// node inherits that data. The returned texts are clauses for the caller's warning.
+
 // isImplicit reports whether a mount is an anonymous volume or a writable uploaded file.
 func isImplicit(m mount.Mount) bool {
 	_, isUploaded := cluster.SentFiles(m)

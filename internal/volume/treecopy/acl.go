@@ -11,6 +11,8 @@ import (
 	"strings"
 )
 
+// This file converts POSIX ACLs between the kernel's binary extended attributes and the text form in tar archives.
+
 // aclRecords names the pax records in which tar programs keep ACLs as text.
 var aclRecords = map[string]string{accessACL: "SCHILY.acl.access", defaultACL: "SCHILY.acl.default"}
 

@@ -16,7 +16,8 @@ const (
 	maxDepth = 1000
 )
 
-// entry is all that is kept of a file except its data.
+// entry is the metadata of one file, directory or link in a tree that is copied. Source and target exchange entries in
+// encoded form, and compare those bytes to detect changes.
 type entry struct {
 	path         string // relative and clean; empty for the root
 	link         string

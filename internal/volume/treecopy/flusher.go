@@ -8,6 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file makes copied files durable. It starts writeback early and in bounded portions, so that a large copy does
+// not build up dirty pages that would stall the fsync calls of other programs.
+
 const (
 	// fewFiles are synced one by one, which does not wait for the data of other programs. For more files, one sync of
 	// the file system is faster.

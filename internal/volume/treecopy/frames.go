@@ -9,7 +9,9 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// Passes and indexes are sequences of frames. Each has a kind, a number and a body.
+// A pass is one round of incremental copying. An index lists a tree's files and block hashes, with a stamp for each
+// file: a fingerprint that shows whether it has changed (stamp.go). Passes and indexes are encoded as sequences of
+// checksummed frames. Each frame has a kind, a number and a body:
 const (
 	frameBegin  = 'H' // the format's version; in a pass, the digest of the tree that the pass changes
 	frameEntry  = 'E' // in a pass the access time, in an index the stamp; an entry

@@ -10,6 +10,10 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
+// This file writes and reads the index by which an incremental copy finds changes. An entry is a file's metadata, a
+// block record has the hash of a part of its data, and a stamp is a fingerprint of its inode and ctime (stamp.go). They
+// are stored as frames, the checksummed records of frames.go.
+
 // blockRecord is the size of a block's offset and hash. Blocks of zeros have no record.
 const blockRecord = 8 + 16
 

@@ -6,6 +6,9 @@ import (
 	"io"
 )
 
+// This file connects a [Source] and a [Target] through a pipe, to copy a directory within one machine. A session begins
+// when the source learns what the target has. Each pass then copies what has changed since the previous one.
+
 // Begin begins a session between a source and a target in one process.
 func Begin(ctx context.Context, s *Source, t *Target) error {
 	return pipe(

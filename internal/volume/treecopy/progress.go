@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Stats counts the work of a pass, an export or an import.
+// Stats counts the work of a pass (one round of incremental copying), or of a tar export or import.
 type Stats struct {
 	Entries int   // files, directories and links that were seen
 	Changed int   // entries that the pass writes or removes

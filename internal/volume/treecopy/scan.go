@@ -9,6 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file finds what has changed in a directory tree. The index lists each file's metadata (its entry) and block
+// hashes as of the previous scan. A pass is the stream of differences, as frames (frames.go), that updates the target.
+// A file is not read again if its stamp, a fingerprint of its inode and ctime, is unchanged (stamp.go).
+
 // scanner walks a tree beside the tree's old index. It writes the new index, and the differences as a pass.
 type scanner struct {
 	walker

@@ -11,6 +11,10 @@ import (
 	"time"
 )
 
+// This file is the sending side of an incremental directory copy. A session begins with the target's index, which lists
+// its files and block hashes. Each pass then carries the changes since the previous one. Stamps are fingerprints in an
+// index that allow unchanged files to be skipped (stamp.go).
+
 // Source sends a directory in passes. Its methods run one at a time. After an error, the session begins again with
 // Learn. A cancelled context does not end a blocked read or write: the caller closes the stream.
 type Source struct {

@@ -11,6 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file is the receiving side of an incremental directory copy. A session begins when the target sends its index,
+// which lists its files and block hashes. Each pass then brings the changes since the previous one, as frames
+// (frames.go), and ends with a digest of the whole tree, against which the target verifies its copy.
+
 // Target receives passes. Its methods run one at a time. After an error, the session begins again with Describe.
 // A cancelled context does not end a blocked read or write: the caller closes the stream.
 type Target struct {

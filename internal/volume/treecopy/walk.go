@@ -13,6 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file walks a directory tree that containers may be changing. It opens each file relative to its directory's
+// descriptor and follows no symbolic link, so that a concurrent change cannot lead it outside the tree.
+
 const (
 	blockSize = 16 << 10  // the unit in which a file's changes are found and sent
 	chunkSize = 256 << 10 // the unit of reading; a chunk stays in the CPU's cache until it is hashed

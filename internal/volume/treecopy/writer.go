@@ -10,6 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file creates the files of an incoming copy or tar archive. An entry is the metadata of one file, directory or
+// link. The input is not trusted, so paths that lead outside the directory are rejected.
+
 // pageSize is the smallest hole.
 const pageSize = 4096
 

@@ -23,6 +23,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
+// This file has the leader's HTTP handlers for exporting and importing a volume as a tar archive. Each inspects the
+// volume on its node and builds a plan, with sizes and warnings for the user. It then relays the archive between the
+// CLI and the node over a link, an upgraded connection. An export pauses writing containers to get a consistent state.
+
 const (
 	// stateLimit limits reading and changing the cluster's state.
 	stateLimit = 20 * time.Second

@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// This file has the leader's requests to a node for exporting and importing a volume as a tar archive. requests.go
+// defines the protocol.
+
 // Export asks a node for a tar archive.
 type Export struct {
 	ID, Volume string

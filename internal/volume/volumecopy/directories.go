@@ -2,6 +2,9 @@ package volumecopy
 
 import "context"
 
+// This file extends volume moves to host directories: those that miniswarm has created for a stack's bind mounts, and
+// registered as volumes with bind options.
+
 // DirectoryInfo is what a node says about the host directory behind a volume, see [Transfer.Directory].
 type DirectoryInfo struct {
 	// CannotLeave and CannotArrive say why the node cannot be the source or the target of a move, and what to do.

@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// This file has the data types that the leader and nodes exchange to move, copy, export and import volumes. A pass is
+// one round of incremental copying. For a consistent standby copy or export, writing containers are paused briefly.
+
 // Transfer names a move or copy.
 type Transfer struct {
 	// ID differs for every transfer, also for every renewal of a standby copy.

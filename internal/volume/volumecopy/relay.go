@@ -6,6 +6,10 @@ import (
 	"time"
 )
 
+// This file copies a volume between two nodes. Nodes do not connect to workers, so the leader opens a link to each and
+// relays the data. Each pass copies what has changed since the previous one. A move calls Precopy while the service
+// runs, and Finish once it has stopped. requests.go defines the operations.
+
 // Precopy copies the volume to the target's staging directory while it is in use, in several passes, until little is
 // left. It refuses what is not [Compatible] or does not fit. progress may be nil; it is called from one goroutine at a
 // time.

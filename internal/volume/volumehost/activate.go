@@ -18,7 +18,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
-// Activation is the last step of a move, import or restore: a rename turns the staged copy into the Docker volume.
+// Activation is the last step of a move, import or restore: a rename turns the staged copy into the Docker volume. A
+// [place] is the node's directory for one volume's staged copies (incoming and standby) and their records. A
+// [conversation] is the handling of one connection from the leader.
 
 // engineLimit limits calls to the engine that must not end with their request.
 const engineLimit = 30 * time.Second

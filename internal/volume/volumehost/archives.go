@@ -14,6 +14,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
+// This file is a node's side of exporting and importing a volume as a tar archive. An export must be consistent, so if
+// space permits, a volume in use is first copied locally in incremental passes, and its writing containers are paused
+// for the last one. A [conversation] handles one connection from the leader, and its [place] is the volume's staging
+// area.
+
 // export sends the standby copy or the volume as a tar archive, and then those that must be of the same moment.
 func (c *conversation) export() (r volumecopy.Result, err error) {
 	if c.req.Standby {

@@ -19,6 +19,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
+// This file locates Docker Engine's volumes on disk, and the directory beside them (home) in which incoming copies are
+// staged, with a subdirectory (a place) for each volume. Both must be on one mount, so that a rename can turn a copy
+// into a volume.
+
 const (
 	homeName = "miniswarm-copies"
 	// memoryDir takes temporary files when a disk is full. Its size is limited, unlike that of the daemon's memory.

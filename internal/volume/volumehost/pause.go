@@ -24,6 +24,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
+// This file pauses the containers that write to a volume, so that a copy or export can read a consistent state. Their
+// ids are first saved in a file, called a note, so that they are unpaused even if the daemon dies.
+
 const (
 	notePattern = "paused-*.json"
 	// startWait is how long a pause waits for the first health check of a writer.

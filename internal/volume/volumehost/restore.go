@@ -38,8 +38,8 @@ func NewRestore(
 	return r, r.Close(ctx)
 }
 
-// about returns a conversation without a leader. It may replace what an unfinished restore of the same backup has
-// activated.
+// about returns the request state that the import code needs (a conversation), although there is no leader. It may
+// replace what an unfinished restore of the same backup has activated.
 func (r *Restore) about(ctx context.Context, name string) *conversation {
 	c := &conversation{Host: r.host, ctx: ctx, disk: r.disk, place: r.disk.place(name)}
 	var origin string

@@ -10,7 +10,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
-// serveSource is the source node's side of a move or standby copy. It sends the volume in incremental passes.
+// This file is the source node's side of a move or standby copy. A [conversation] handles the leader's requests on one
+// connection. Each pass sends what has changed since the previous one. To capture is to save the last changes locally
+// while the writing containers are paused.
+
+// serveSource checks the volume, and then handles the leader's requests for each step of the transfer.
 func (c *conversation) serveSource() error {
 	v, err := c.volume(c.ctx, c.req.Volume)
 	if err != nil {

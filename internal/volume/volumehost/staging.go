@@ -14,6 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
+// This file manages a node's staging area for volume transfers. A copy stays there until it is activated: renamed to
+// become the Docker volume. A JSON record beside each copy says whether it is complete.
+
 // place is the directory with all that a node keeps for one volume's name, beside the volume:
 //
 //	incoming/, incoming.json   what a transfer or import has brought

@@ -2,6 +2,9 @@ package volumehost
 
 import "github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 
+// A synchronized export reads volumes on several nodes for one consistent backup. This file makes a node wait for the
+// others at each [volumecopy.Stage], so that all of them have their writing containers paused at the same time.
+
 // waitAt waits for the other nodes if the request is a synchronized export.
 func (c *conversation) waitAt(stage volumecopy.Stage) error {
 	if !c.req.Synchronized {

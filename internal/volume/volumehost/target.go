@@ -10,6 +10,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
+// This file is the target node's side of a move or standby copy. A [conversation] handles the leader's requests on one
+// connection. The data arrives in incremental passes, in the volume's staging area (its [place]): a new copy in the
+// directory incoming, and the update of a standby copy in a journal, so that the old copy survives a crash.
+
 // serveTarget receives passes: into the journal of the standby copy if that is renewed, and otherwise into incoming.
 func (c *conversation) serveTarget() (err error) {
 	if c.place.activated(c.req.ID) {

@@ -22,6 +22,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
+// This file inspects and removes a node's Docker volumes for the leader, and checks whether one can be read or
+// replaced. A [conversation] handles one connection from the leader, and its [place] is the volume's staging area.
+
 // maxUsers containers are named in a response, whose size is limited.
 const maxUsers = 200
 

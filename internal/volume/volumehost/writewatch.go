@@ -14,7 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
-// writeWatch watches that nothing begins to write volumes while they are read.
+// writeWatch detects containers that begin to write to volumes while a copy or export reads them, which would make the
+// result inconsistent. It follows the engine's mount and unpause events.
 type writeWatch struct {
 	host    *Host
 	volumes []volume

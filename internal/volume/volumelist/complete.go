@@ -11,6 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 )
 
+// The volume list is built from the nodes' stored reports, which have only names and rough sizes. This file queries the
+// nodes for the details. An entry's Doubt says why it may be out of date, as when its node does not respond.
+
 // questionsAtOnce is how many nodes are queried concurrently.
 const questionsAtOnce = 64
 

@@ -16,6 +16,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// This file has the rules of 'volume rm'. One name can have several entries (list.go): current data, standby copies,
+// and outdated data that a move has left behind, each on some node. An entry's Doubt says why it may be out of date,
+// such as a node that is down. A removal is refused if the data is in use, and needs --force if it may be the last copy
+// or would make outdated data current again.
+
 // RemoveRequest says what to remove of the things that have one name.
 type RemoveRequest struct {
 	// Nodes limits the request to these nodes, by name or id.

@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// This file determines which services use each entry of 'volume ls'. An entry is a volume, or a copy of it, on one
+// node.
+
 // use says where one service needs the volumes of one name.
 type use struct {
 	service Service

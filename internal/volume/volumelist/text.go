@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file formats the entries of 'volume ls'. An entry is a volume, or a copy of it, on one node. Its Doubt says why
+// it may be out of date, such as a node that is down.
+
 // Bytes returns a size for people.
 func Bytes(n int64) string {
 	if n == cluster.UnknownSize {

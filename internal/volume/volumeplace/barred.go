@@ -8,6 +8,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
+// This file keeps tasks away from volumes that are being moved, or were. During the hold, the last part of a move, no
+// task may use the volume on either node. Afterward the source's data is outdated, and Follow gives the new node.
+
 // Barred returns why the task must not use its volumes on a node, "" if it may. Either a move is in progress, or a
 // volume has moved away. Only the second case is permanent, and sets outdated.
 func Barred(snap *cluster.Snapshot, t *cluster.Task, node string) (why string, outdated bool) {

@@ -13,6 +13,11 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file decides where a task with local volumes may run, so that it does not start without its data. Its home is
+// the node on which its slot has run (home.go), and a holder is a node with current data under a volume's name. After a
+// move, Follow gives the data's new node, and the old one is barred. Held means that a move keeps tasks stopped. A
+// placement group is a set of services that share one node.
+
 // Destination says where a task may run. The zero value leaves that to the scheduler.
 type Destination struct {
 	// Node is the only node for the task, because it has Volume or the placement group named Group.

@@ -7,6 +7,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file predicts where a service's replicas would go because of their local volumes, before a spec is stored.
+// 'stack deploy' uses it to place groups of services, and to reject constraints that would leave data behind. A holder
+// is a node with current data under a volume's name.
+
 // forecast returns the destinations that the volumes give to the replicas of a service, with at least one replica.
 func (ix *Index) forecast(snap *cluster.Snapshot, s *cluster.Service) (all []Destination) {
 	if !Stays(s) {

@@ -14,7 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// A group's node is the one with its data, or else the one with its tasks, or else one where all of it fits.
+// This file finds the node of a placement group, a set of services that run on one node. It is the node with the
+// group's data, or else the one with its tasks, or else one where all of it fits. A group is pinned if it has data in
+// host directories that cannot move.
 
 // Groups yields the groups that have members, in no order.
 func (ix *Index) Groups() iter.Seq[GroupID] { return maps.Keys(ix.groups) }

@@ -8,6 +8,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file has the warnings about pinned placement groups: services that must share one particular node, because their
+// data is in a host directory that miniswarm cannot move.
+
 // PinnedTo returns a sentence for each placement group that cannot leave a node, because of a directory there.
 func PinnedTo(snap *cluster.Snapshot, node string) (sentences []string) {
 	members := make(map[string][]string) // by the group's directories

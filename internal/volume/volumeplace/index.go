@@ -9,6 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file tracks which nodes have each local volume, so that a replica can be placed with its data. Nodes report
+// their volumes, but with a delay, and old nodes not at all. So tasks count as evidence too.
+
 // Index has, for each name of a volume, what nodes and tasks say about it. It must be told of every change. Objects
 // without local volumes cost next to nothing. An Index must not be used concurrently.
 type Index struct {

@@ -2,6 +2,9 @@ package volumeplace
 
 import "strings"
 
+// This file supports a label from older versions of the CLI. A task whose own volumes do not exist yet prefers a node
+// that has one of the linked volumes, so that related services end up together.
+
 // LabelLinked has, with commas, the names of volumes that should be on a service's node. Commands before 0.7 write it
 // in place of a placement group.
 const LabelLinked = "io.miniswarm.linked-volumes"

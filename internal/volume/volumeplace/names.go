@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/template"
 )
 
+// This file determines which of a task's mounts are local volumes, whose data ties a replica to a node, and expands the
+// templates in their names, such as {{.Task.Slot}}.
+
 // First returns the source of a container's first local volume, with its templates, "" if it has none.
 func First(c *swarm.ContainerSpec) string {
 	if c != nil {

@@ -10,6 +10,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file builds the warnings about replicas that lose access to their local volumes when a node is drained,
+// relabeled or removed. A [Place] is a volume on a node. Its heir is a new node that seems to be the same machine after
+// it has joined again, and still has the volume (rejoined.go).
+
 // dependent is a volume of a node, with the replicas and jobs of one service that can run only there.
 type dependent struct {
 	Place

@@ -11,6 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// Each node has its own volume of a given name, so replicas on different nodes do not share data. This file warns about
+// that when a service gets more replicas, and gives the reason to refuse it for a site: a service with a domain.
+
 // furtherReplicas says that the new replicas of a service that had one do not see its data. Of a new service it says so
 // only if that has a domain: the members of a store are meant to have a volume each, and those of a site are not.
 func furtherReplicas(snap *cluster.Snapshot, old, s *cluster.Service) []string {

@@ -9,6 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// Services that share a volume need the same node. So the first of them to start should choose a node that also meets
+// the constraints of the others, its sharers. This file collects those constraints.
+
 // LabelSharers has, as a JSON list of lists, the constraints of other services that will mount one of a service's
 // volumes. Commands before 0.7 write it in place of a placement group.
 const LabelSharers = "io.miniswarm.constraints-of-sharers"

@@ -14,6 +14,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
+// This file builds the warnings about local volumes in the response to a service's creation or update. It runs the
+// placement rules of decide.go on each replica's next task, to predict which will wait or start without their data. A
+// [Place] is a volume on a node.
+
 // maxSlots is how many replicas of a service the warnings look at.
 const maxSlots = 1000
 

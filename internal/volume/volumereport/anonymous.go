@@ -11,6 +11,9 @@ import (
 	"github.com/docker/docker/api/types/mount"
 )
 
+// This file finds the data that running tasks have written outside named volumes, so that commands can warn before it
+// is lost.
+
 // Unnamed is an anonymous volume or a writable uploaded file in which a running task has data.
 type Unnamed struct{ TaskID, Target string }
 

@@ -17,6 +17,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
 )
 
+// This file lets the leader query a node for the current details of its volumes, such as exact sizes and the containers
+// that mount them. The node's regular report (tracker.go) has only names and rough sizes.
+
 // Path is where an agent handles [Ask].
 const Path = "/volume-report"
 

@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
+// This file measures the sizes of a node's volumes in the background. Each change of the node's report is a write to
+// the Raft log, so only large changes are reported, at growing intervals.
+
 const (
 	// Volumes are measured soon after an event, and then ever more rarely.
 	minMeasurePause, maxMeasurePause = 2 * time.Second, 5 * time.Minute

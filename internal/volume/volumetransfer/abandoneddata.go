@@ -7,6 +7,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// After a move, the source's copy of a volume is recorded as outdated, with the node that the data has moved to. This
+// file updates that record if that node was removed and its services now use the volume on another node. An unrestored
+// volume is one that disaster recovery did not bring back.
+
 // followGivenUp returns the changes that forget the data of a removed node once its users have gone on without it.
 // Outdated data then stays outdated. Standby copies keep their source, so that no schedule overwrites them.
 func followGivenUp(snap *cluster.Snapshot) (changes []cluster.Change) {

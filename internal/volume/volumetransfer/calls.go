@@ -12,6 +12,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
+// This file makes the leader's calls to nodes for each step of a volume transfer: a move, a standby copy, or a restore
+// (a failover to a copy). movesteps.go decides which step is due. A group has the volumes of one transfer, work is the
+// state of the current step, and a leftover is what an earlier transfer has left on a node.
+
 // Nodes are the calls to the nodes. [volumecopy.Client] implements and describes them.
 type Nodes interface {
 	Inspect(ctx context.Context, node, volume string) (volumecopy.Info, error)

@@ -9,6 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
+// This file lets a move handle host directories that miniswarm has created for a stack's bind mounts. Each is
+// registered as a volume with bind options, and keeps its path on the target node.
+
 // directoryOf returns the host directory that miniswarm created for a volume, "" for other volumes. The path comes from
 // a spec, where only an administrator can put it. A source node must not choose where its target writes.
 func directoryOf(snap *cluster.Snapshot, volume string) string {

@@ -12,7 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// This file implements moving all volumes off a node.
+// This file plans moving all volumes off a node, as when it is drained. A [preflight] validates the request and
+// collects its changes. A user is a replica or job with data on the node, and volumes are tied if they have a user in
+// common, so that they must move together (users.go).
 
 // maxReasons is how many nodes a refusal names.
 const maxReasons = 5

@@ -8,6 +8,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
+// This file computes the state changes that end a volume transfer. A successful move or restore (a failover to a copy)
+// switches to the target, and marks the source's data as outdated so that no task uses it. A failed transfer records a
+// leftover: files on the target that must be deleted. A group has the volumes of one transfer.
+
 // keptEnds is how many ended transfers a volume remembers, for commands that ask late.
 const keptEnds = 4
 

@@ -11,6 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
+// This file warns, before a volume move, about the downtime that a replica's first health check on the target adds.
+
 const (
 	// defaultInterval is the engine's default for a health check.
 	defaultInterval = 30 * time.Second

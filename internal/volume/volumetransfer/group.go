@@ -9,7 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
-// group has the volumes of one transfer. The embedded transfer is that of the first volume.
+// group has the volumes that travel together in one transfer: a move, a standby copy or a failover to a copy. Each
+// volume stores a transfer with the same ID. The embedded one is that of the first volume.
 type group struct {
 	*cluster.VolumeTransfer
 	volumes []*cluster.Volume

@@ -9,7 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/members"
 )
 
-// The members of a replicated store copy their data at the same time, but stop one at a time.
+// A replicated store is a set of services, its members, that replicate data among themselves, such as an etcd cluster.
+// When their volumes move, the members copy their data at the same time, but stop one at a time, so that the store
+// stays available. A user is a replica or job that has data in a moved volume.
 
 // storesOf returns the stores of the cluster, or nil if none of the users can be a member.
 func storesOf(snap *cluster.Snapshot, users []user) members.Stores {

@@ -9,6 +9,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// This file helps to detect a volume that has disappeared from its node. The leader records which nodes have reported a
+// volume that has standby or outdated copies (its originals), so that a later report without it means a loss, not a
+// delay.
+
 // noteReports returns the changes that keep [cluster.Volume.Reported] up to date.
 func noteReports(snap *cluster.Snapshot) (changes []cluster.Change) {
 	for stored := range snap.Volumes() {

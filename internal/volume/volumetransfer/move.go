@@ -11,6 +11,10 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file validates and begins 'volume move'; movesteps.go then carries it out. A [preflight] checks one request
+// against a snapshot and collects its changes. A user is a replica or job with data in a volume, and volumes are tied
+// if they have a user in common, so that they must move together (users.go).
+
 // Move begins to move a volume, and all that is tied to it. It refuses what is bound to fail, before anything stops.
 func (c *Carrier) Move(ctx context.Context, volume string, req api.TransferRequest) (api.TransferPlans, error) {
 	return c.request(ctx, req.DryRun, planMove(volume, req))

@@ -7,6 +7,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// A placement group is a set of services that must run on one node. This file makes a volume move take along the whole
+// group, including members without volumes. A user is a replica or job that a move affects (users.go).
+
 // moversOn is [usersOn] for a move, which takes a placement group as a whole: each member counts as a user of all the
 // group's volumes on the node.
 func moversOn(snap *cluster.Snapshot, node string) []user {

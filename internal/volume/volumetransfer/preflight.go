@@ -23,6 +23,10 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file has the checks that all requests for a volume transfer (a move, standby copy or failover) share, so that
+// one that is bound to fail is rejected before any replica stops. An accepted transfer is stored in Raft, and the
+// leader's [Carrier] runs it. A user is a replica or job with data in a volume (users.go).
+
 // feature is what managers must know to store a transfer.
 var feature = cluster.Feature{Level: 2, Name: "moving or copying a volume"}
 

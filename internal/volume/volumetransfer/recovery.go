@@ -8,9 +8,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
-// GiveUpMoves returns the changes that end the moves in a recovered state, and a warning for each. That state may be
-// older than the switch, and the target may have had the only good data ever since. So unlike a move that fails, these
-// leave the target's volume alone.
+// GiveUpMoves returns the changes that end the volume moves in a cluster state from disaster recovery, and a warning
+// for each. That state may predate the move's switch to the target, which would then have the only current data. So
+// unlike a move that fails, these leave the target's volume alone.
 func GiveUpMoves(snap *cluster.Snapshot, now time.Time) (changes []cluster.Change, warnings []string) {
 	for _, g := range groups(snap) {
 		if g.Kind != cluster.TransferMove {

@@ -10,7 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// A machine that leaves and joins again is a new node, and only its host name says that its volumes are the old ones.
+// A move leaves outdated data on its source, which is recorded by node id so that no task uses it. A machine that
+// leaves and joins again gets a new id. This file recognizes it by its host name, and marks its volume as outdated
+// again.
 
 // followRejoins returns the changes that keep outdated data outdated when its machine joins again.
 func followRejoins(snap *cluster.Snapshot) (changes []cluster.Change) {

@@ -11,6 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/jobschedule"
 )
 
+// This file renews standby copies of volumes on their cron schedules. A renewal is a transfer that updates the copy on
+// c.Node from the volume on c.From.
+
 func parseSchedule(expression, zone string) (*jobschedule.Schedule, error) {
 	return jobschedule.Parse(map[string]string{cluster.LabelSchedule: expression, cluster.LabelScheduleTimezone: zone})
 }

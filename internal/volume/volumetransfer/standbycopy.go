@@ -12,6 +12,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/jobschedule"
 )
 
+// This file validates and begins 'volume copy', which keeps a standby copy of a volume on another node for a failover.
+// A [preflight] checks one request against a snapshot and collects its changes. Volumes are tied if the same replicas
+// use them, and are then copied together.
+
 // Copy begins to make or renew a standby copy of a volume and all that is tied to it, or ends its schedule.
 func (c *Carrier) Copy(ctx context.Context, volume string, req api.TransferRequest) (api.TransferPlans, error) {
 	plan, err := planCopy(volume, req)

@@ -15,6 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
+// This file reports the progress of a volume transfer (a move, standby copy or failover) to the CLI. After the transfer
+// has ended, it reports whether the replicas that were stopped for it run again.
+
 const (
 	// A replica is stuck after maxFailures failed starts, or when it has had no task on a node for maxPending.
 	maxFailures = 3

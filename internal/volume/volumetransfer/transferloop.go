@@ -13,6 +13,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
 
+// This file is the leader's loop for volume transfers: moves, standby copies and failovers. Each look (one iteration)
+// asks the pure functions of movesteps.go what is due, commits that, and runs the calls to nodes in goroutines. A group
+// has the volumes of one transfer, and a leftover is what an ended transfer has left on a node.
+
 const (
 	// idleLook is the interval at which the loop polls the cluster's state, and heldLook the interval while a move
 	// keeps replicas stopped. In a cluster that has never moved or copied a volume, a poll reads only one number.

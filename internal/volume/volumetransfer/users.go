@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file finds the users of a node's volumes: the replicas and jobs that a move must stop and take along. It also
+// determines which volumes must move together, and whether their users fit on the target.
+
 // user is a replica or job that has data on a node.
 type user struct {
 	service *cluster.Service
