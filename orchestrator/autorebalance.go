@@ -8,6 +8,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
+// Rebalancing moves running replicas to even out the nodes (rebalance.go). This file debounces its automatic form: it
+// runs only after the nodes have not changed for a while, the quiet time, so that a flapping node causes no moves.
+
 // RebalanceAfter returns the quiet time of automatic rebalancing that the cluster's labels set, 0 if it is off.
 func RebalanceAfter(labels map[string]string) (time.Duration, error) {
 	after, mode := settings.RebalanceAfter, settings.Rebalance

@@ -8,6 +8,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/restriction"
 )
 
+// This file keeps an automatic rollback from breaking the rules for domains, the host names that the reverse proxy
+// serves. A route belongs to one service only. A restriction is basic auth or an IP allowlist, and a deploy key (a
+// Grant with stacks) must not be able to remove or bypass one by making an update fail.
+
 // dropTakenDomains removes the domains that other services have taken from a spec to which the service has rolled
 // back. The API would refuse such a rollback, but after a failed update the replicas must go back all the same. It
 // returns what to add to the message of the update.

@@ -11,6 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// A pass is one run of the planner. A task is wanted until it is told to stop, live from its assignment until it ends,
+// and held back while its desired state is READY. The accounts are the scheduler's index of resource usage by node.
+
 // draft is the transaction that a pass prepares. It collects the changes and their reasons, and shows the cluster as
 // these changes will make it. The steps of the pass call the draft; the draft calls no step.
 //

@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
+// This file finds the replicas that have exited and that their restart policy does not replace. It tells those that
+// finished their work, such as a migration or another init service of a stack, from those that were given up.
+
 // Done reports whether a task has done its work, as a migration does: it has exited with 0, and its restart policy
 // leaves it at that. A task with published ports or domains is meant to serve them, so it is never done.
 func Done(t *cluster.Task) bool {

@@ -13,7 +13,8 @@ import (
 )
 
 // These rules decide whether a version of a service has ever worked. The usual evidence is a task that has outlived the
-// monitor period of the update.
+// monitor period of the update (--update-monitor), the time in which a new task's exit counts as a failure. A task is
+// Done if it has exited with 0 and is not meant to restart, like a migration.
 
 // startAllowance is how long a task is assumed to have been starting. The store does not say when it began to run.
 const startAllowance = time.Minute

@@ -9,6 +9,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// A global service runs one task on each eligible node, so each node is one of its slots. This file starts and stops
+// these tasks as nodes change. A task is wanted until it is told to stop, and a node is lost if it is down or removed.
+// tx is the draft of the transaction that collects the changes.
+
 // reconcileAllNodes reconciles every slot of a global service or job: one for each node, and one for each removed node
 // that still has tasks.
 func (r *slotReconciler) reconcileAllNodes(s *service) {

@@ -11,7 +11,10 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator/internal/alloc"
 )
 
-// This file implements the update order, start-first or stop-first: when an old task stops for its replacement.
+// This file implements the update order, start-first or stop-first: when an old task stops for its replacement. A slot
+// is one replica with its tasks. A task is wanted until it is told to stop, outdated if an update must replace it, and
+// held back while its desired state is READY. A worker is one unit of the update's parallelism. A retry is a new
+// attempt in a slot that had failed (retry.go).
 
 // handover names the two wanted tasks of a slot while one replaces the other. With start-first, the old task stops when
 // the next one runs. With stop-first, it stops when the next one is READY: that task has a node, its image and a

@@ -10,6 +10,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
+// A slot, one replica of a service, keeps its finished tasks as history for 'service ps'. This file prunes them. The
+// history is also the planner's state, so a task stays while an update, a restart limit, an inherited IP address or the
+// location of anonymous volumes depends on its record.
+
 // trimHistory removes the oldest finished tasks of a slot beyond the task history limit (swarm-semantics.md, 2.5). The
 // newest task always stays, because it explains the state of the slot.
 func trimHistory(tx *draft, sl *slot, limit int) {
@@ -71,8 +75,8 @@ func (sl *slot) history(now time.Time) []*cluster.Task {
 	return list
 }
 
-// countedHistory returns which records may be removed of a slot whose ends are counted, the first to go first. The
-// completed task of a job stays, and so do the failures that the restart policy counts.
+// countedHistory returns the removable tasks, in the order of removal, of a slot that belongs to a job or has a restart
+// limit. The completed task of a job stays, and so do the failures that the restart policy counts.
 func (sl *slot) countedHistory(list []*cluster.Task) []*cluster.Task {
 	var lost, others, failures []*cluster.Task
 	for _, t := range list {

@@ -19,7 +19,9 @@ import (
 
 // A replicated store is a group of services, its members, such as etcd1, etcd2 and etcd3 (package members). They are
 // updated by taking turns, so that the store keeps its quorum: a member has the turn when its update may advance. The
-// turn is derived from the stored tasks, so it needs no waiting CLI command and survives a change of leader.
+// turn is derived from the stored tasks, so it needs no waiting CLI command and survives a change of leader. A member
+// Serves if it listens and is ready. It is Changing until its new container has proved itself, and Outgoing is its
+// running task while the replacement is being prepared.
 
 // memberIndex has the services that may be members, by stack.
 type memberIndex map[string]*stackMembers

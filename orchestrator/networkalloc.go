@@ -17,6 +17,10 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator/internal/alloc"
 )
 
+// This file gives each new overlay network its subnets, its VXLAN id (VNI), and its encryption and MTU options. A pass,
+// one run of the planner, writes them into tx, a draft transaction that may never be committed. So tx.undo takes the
+// reservations back, and setNetwork makes them permanent when the commit is observed.
+
 const (
 	overlayDriver = "overlay"
 	// vniOption is Swarm's option for the VXLAN ids of a network: in the spec the requested id, in the driver state the

@@ -9,6 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
+// This file creates tasks in the draft, the transaction that one pass of the planner prepares. A new task is queued in
+// its service's taskGroup, and is scheduled later in the same pass (schedule.go). A slot is one replica of a service.
+
 // newTask creates a task of the service's present spec for a slot. The placer assigns it to a node. All tasks of
 // one spec version share the spec, the annotations, the endpoint and the credentials.
 func (tx *draft) newTask(s *service, num int) *cluster.Task {

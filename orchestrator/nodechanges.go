@@ -11,6 +11,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file makes the planner react to changes of nodes. Observing a change only marks the node. The next pass, one run
+// of the planner, then marks the affected slots (replicas) as dirty, so that they are reconciled, and evicts tasks.
+// accounts is the scheduler's index of nodes and resources. To hold an attachment is to mark its IP address as used.
+
 // nodeEvent says what has changed about a node since the last pass.
 type nodeEvent uint8
 

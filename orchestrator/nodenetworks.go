@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// An attachment is a node's own IP address on an overlay network. This file allocates and frees them during a pass, one
+// run of the planner. An address in tx.booked is reserved only until the pass ends, because its transaction may fail.
+
 // attacher attaches nodes to the networks that their tasks need, and detaches them from others.
 type attacher struct {
 	tx        *draft

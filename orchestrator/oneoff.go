@@ -10,7 +10,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// reconcileOneOff places or stops the task of a one-off command. Such a task has no slot, and nothing replaces it.
+// A one-off task runs a single command with a service's spec ('miniswarm service run'). It is detached if no CLI
+// command waits for its result. A task is wanted until it is told to stop, and barred from its node if its volume or
+// placement group is moving away (volumes.go).
+
+// reconcileOneOff places or stops the task of a one-off command. Such a task is not a replica, and nothing replaces it.
 func reconcileOneOff(tx *draft, pc *placer, t *cluster.Task) {
 	svc, n := tx.snap.Service(t.Owner()), tx.nodes[t.NodeID]
 	switch {
@@ -36,7 +40,7 @@ func isOrphanedOneOff(t *cluster.Task, n *node) bool {
 	if !t.Live() || !n.lost() {
 		return false
 	}
-	// Its command cannot reach it any more. The result of a detached task counts when the node is back.
+	// The waiting CLI command cannot reach it any more. The result of a detached task counts when the node is back.
 	return n.obj == nil || !t.OneOff.Detached
 }
 

@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file is the planner's main loop body. Observed changes and expired timers mark services and slots (replicas) as
+// dirty, and a pass reconciles only these. Its steps write into tx, the draft of one transaction.
+
 // pass is one call of [Planner.Next]. It finds out from the planner's marks what has to be checked, and calls the steps
 // for that. A step is a function or a type that gets the draft and whatever else it uses, but never the pass.
 type pass struct {

@@ -13,7 +13,8 @@ import (
 
 // A placement group is a set of services, its members, that must run on one node, for example to share a volume.
 // Package volumeplace sends them to the node with their data. This file places the groups that have no data, and makes
-// running members follow their group.
+// running members follow their group. Implicit data, such as anonymous volumes, only makes a group prefer a node and
+// wait briefly for it; the holder is the task that marks that node (implicitdata.go).
 
 func (s *service) inGroup() bool { return s.group.Name != "" }
 
@@ -42,12 +43,14 @@ func (x *pass) gatherGroups() {
 				x.retryScheduling = true
 			}
 		}
-		if !x.markSeparated(members) { // otherwise the plan may be dropped
+		if !x.markSeparated(members) { // otherwise check again, as the plan may not be committed
 			delete(x.changedGroups, id)
 		}
 	}
 }
 
+// markSeparated marks for replacement the tasks that are not on their group's node, and reports whether there are any.
+// Followers are the members that no volume of their own pins to a node, except jobs.
 func (x *pass) markSeparated(members []*cluster.Service) (found bool) {
 	followers := slices.DeleteFunc(slices.Clone(members), func(s *cluster.Service) bool {
 		return volumeplace.Stays(s) || modeOf(s).job()

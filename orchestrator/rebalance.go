@@ -14,6 +14,10 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// The scheduler never moves a running task, so a node that joins or returns gets only new tasks. This file plans a
+// rebalance: it greedily takes tasks from the most loaded nodes, and asks a private copy of the scheduler's state
+// (accounts) where each would go. move.go carries out the moves.
+
 // Move is a running task whose replica is to run on another node.
 type Move struct {
 	Task *cluster.Task

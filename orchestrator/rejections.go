@@ -10,8 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// A rejection often has its cause on the node, such as a full disk. The scheduler, like Swarm's, ranks a node last only
-// after five failures, and by then a waiting command has given up. So the replica tries other nodes earlier.
+// A node rejects a task that it cannot prepare. The cause is often local to the node, such as a full disk. The
+// scheduler, like Swarm's, ranks a node last only after five failures, and by then a CLI command that waits for the
+// service has given up. So the replica tries other nodes earlier.
 
 // rejectionLimit is the number of consecutive rejections after which a replica avoids their nodes. A single one may be
 // transient, and is no reason to spread the replicas less evenly.

@@ -15,8 +15,9 @@ import (
 // only be unreachable, and then it does not receive that order. If it returns before a replacement has found a node,
 // the order is taken back: to stop a healthy container and start an equal one in its place would gain nothing.
 //
-// So nothing counts such a task as running while nobody can tell, and no rule has to predict whether a replica can
-// start elsewhere. Managers of earlier versions see nothing new; as leaders they restart the task.
+// Because the order is given first and revoked later, a task in an unknown state never counts as running, and no rule
+// has to predict whether a replica can start elsewhere. No new field is stored, so a leader of an older version simply
+// restarts the task.
 
 // Resume returns the changes that let the tasks of a node that is down continue. running has the ids of the tasks that
 // the node still runs. The changes belong into the transaction that marks the node as Ready, because the node must not

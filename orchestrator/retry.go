@@ -15,6 +15,10 @@ import (
 // the monitor period. So a deployment that is repeated, or followed by another broken one, fails again in the slots
 // that are down anyway. If no check shows whether a service works, the first slot of any update is tried in the same
 // way.
+//
+// A slot is one replica with its tasks, and a retry is an update's attempt in a slot that had failed. A worker is one
+// unit of the update's parallelism. An exit is excused if a dependency was still starting; the restarted task is then
+// evaluated instead, and is "on trial" (updatefailure.go).
 
 // retry is the state of a slot that an update tries again: it has failed, and has yet to show that it works.
 type retry struct {
@@ -37,8 +41,8 @@ func isRetry(t *cluster.Task) bool {
 	return t.Retry || !t.AttemptsSince.IsZero()
 }
 
-// markRetry makes a new task a retry. Without the field, the mark is an AttemptsSince: no other task of an update has
-// one.
+// markRetry makes a new task a retry. If the cluster's feature level does not allow the field Retry yet, AttemptsSince
+// serves as the mark: no other task of an update has one.
 func (tx *draft) markRetry(t *cluster.Task) {
 	if t.Retry = tx.snap.StoresDetails(); !t.Retry {
 		t.AttemptsSince = tx.now

@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// A slot is one numbered replica with its task history. It is known if it has any task, and occupied if it has a wanted
+// task (one that was not told to stop) or must not be restarted. tx is the draft transaction that collects the changes.
+
 // scale changes the number of a replicated service's slots to the number of replicas (swarm-semantics.md, 4.2).
 func scale(tx *draft, s *service) {
 	var refilled map[int]bool

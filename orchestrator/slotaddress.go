@@ -13,8 +13,8 @@ import (
 // task in its slot. One rule keeps two containers from sharing an address: a task may start only when every other task
 // with one of its addresses is known to have stopped.
 //
-// A task that is held back gets the address earlier, because its container is created with it. If it must start
-// without that knowledge after all, release substitutes a task with new addresses.
+// A task that is held back (desired state READY) gets the address earlier, because its container is created with it. If
+// it must start although the other task may still run, release (restart.go) substitutes a task with new addresses.
 
 // featureSlotAddress is needed on every manager, because an older leader releases a task without comparing addresses,
 // and on the task's node, because an older agent does not announce that an address has moved.

@@ -11,6 +11,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// A slot is one replica of a service, with its current and finished tasks. This file reconciles one slot at a time
+// during a pass, one run of the planner, and writes the changes into tx, a draft transaction. A task is wanted until it
+// is told to stop, live from its assignment until it ends, and held back while its desired state is READY.
+
 // slot is one slot of a service during a pass.
 type slot struct {
 	*service

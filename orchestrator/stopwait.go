@@ -9,7 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 )
 
-// A replacement waits for the graceful shutdown of the earlier tasks in its slot. This file decides for how long.
+// A replacement waits for the graceful shutdown of the earlier tasks in its slot. This file decides for how long. A
+// slot is one replica with its tasks. The waiting task is held back: its desired state is READY. A task is wanted until
+// it is told to stop.
 
 // allowsOverlap reports whether the user lets two versions of a replica run at once. If updates may, so may the
 // rollback of one.

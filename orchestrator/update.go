@@ -18,7 +18,10 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator/internal/intset"
 )
 
-// This file implements rolling updates. A worker is one unit of an update's parallelism, not a node or a goroutine.
+// This file implements rolling updates. A worker is one unit of an update's parallelism, not a node or a goroutine. A
+// slot is one replica with its tasks; service.go defines the sets of slots that track progress, such as outdated and
+// replacing. A handover is a slot whose old and new task both exist (handover.go). Retries are the slots that had
+// failed, which are updated first (retry.go).
 
 // updateConfig returns the service's update settings, or its rollback settings during a rollback.
 func updateConfig(s *service) swarm.UpdateConfig {

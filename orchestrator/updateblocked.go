@@ -8,6 +8,10 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file explains why a rolling update is stuck when its new tasks cannot be scheduled. s.replacing has the slots
+// (replicas) whose new task does not run yet; each occupies a worker, one unit of the update's parallelism. A handover
+// names a slot's old task and the next one.
+
 // blockedBy returns why the update cannot go on, "" if it can: the new tasks of all its workers have no node, and no
 // task that is stopping will make room. final is set if two settings of the service exclude each other, so that it is
 // no use to wait.

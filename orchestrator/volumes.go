@@ -12,7 +12,10 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// Package volumeplace says where tasks with local volumes may run. This file carries that out.
+// A local volume exists on one node, so its tasks must run there. Package volumeplace decides where, and this file
+// applies that during scheduling. A task is barred from a node while its volume is being moved (Volume.Held), or after
+// it has moved away (Volume.Follow names the new node). To book a node is to reserve its resources for a task. A slot
+// is one replica with its tasks.
 
 // BindingVolume returns the name of a volume that binds the service's replicas to their nodes, "" if they may move.
 func BindingVolume(s *cluster.Service) string {

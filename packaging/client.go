@@ -11,6 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/packaging/internal/notices"
 )
 
+// This file packages the CLI for macOS and Windows, which can be clients of a cluster but not nodes.
+
 // clientFormats has the kind of archive that each system opens by itself.
 var clientFormats = map[string]string{"darwin": "tar.gz", "windows": "zip"}
 

@@ -9,6 +9,10 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
+// The appender is the goroutine that writes the write-ahead log, so that the raft loop never waits for the disk. It
+// handles etcd raft's asynchronous storage messages: each has entries to persist, and responses that may be sent only
+// afterwards. s.at calls a test hook for fault injection (hooks.go).
+
 // appendWork is one request to the appender. Exactly one of m, snapshot and key is set.
 type appendWork struct {
 	// m has the entries and the hard state that raft wants to be written.

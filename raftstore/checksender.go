@@ -14,6 +14,10 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore/internal/transport"
 )
 
+// This file authorizes incoming Raft requests beyond the TLS check. It refuses managers that were removed, demoted or
+// cloned. A member is a manager in the Raft group. The epoch rises with each recovery from a lost quorum or a backup,
+// so different epochs mean that one side has missed a recovery.
+
 // onlyManagers is the suffix of the error for a request that no manager would send.
 const onlyManagers = "; this route is only for traffic between managers"
 

@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore/internal/disk"
 )
 
+// Recovery from a lost quorum ends here: the state that was salvaged from one manager's disk or from a backup
+// (salvage.go) becomes the first snapshot of a new Raft group with a single member.
+
 // NewMember returns the only member of a new group. Its raft id was never used before.
 func NewMember(nodeID, addr string) protocol.Member {
 	return protocol.Member{RaftID: newRaftID(), NodeID: nodeID, Addr: addr}

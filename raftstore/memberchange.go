@@ -15,6 +15,10 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore/internal/codec"
 )
 
+// This file adds, promotes and removes Raft members (managers) through configuration changes in the log, one at a time.
+// A new member is a non-voting learner until it has caught up. Methods of loop run in the raft loop's goroutine; Store
+// methods reach it through the inbox. Boot identifies one run of a member, and Seq a proposal within that run.
+
 // confKind is the kind of a membership change.
 type confKind string
 

@@ -8,7 +8,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
-// The methods in this file implement [Local], together with those in transfersnapshot.go.
+// The methods in this file and in transfersnapshot.go implement [Local], the callbacks through which the transport
+// delivers other managers' Raft messages and reports on connections. Most work goes to the raft loop's inbox.
 
 // Member implements [Local].
 func (s *Store) Member() protocol.Member {
@@ -18,7 +19,7 @@ func (s *Store) Member() protocol.Member {
 	return protocol.Member{RaftID: s.self, NodeID: s.cfg.NodeID, Addr: s.cfg.Addr}
 }
 
-// Epoch implements [Local].
+// Epoch implements [Local]. The epoch rises with each recovery from a lost quorum or a backup.
 func (s *Store) Epoch() (epoch uint64, known bool) {
 	if c := s.Snapshot().Cluster(); c != nil {
 		return c.Epoch, true
@@ -26,7 +27,7 @@ func (s *Store) Epoch() (epoch uint64, known bool) {
 	return 0, false
 }
 
-// Boot implements [Local].
+// Boot implements [Local]. It returns the random number that identifies this run of the member.
 func (s *Store) Boot() uint64 { return s.boot }
 
 // Receive implements [Local].
@@ -50,10 +51,10 @@ func (s *Store) Unreachable(raftID uint64) {
 	s.inbox.call(func(l *loop) { l.node.ReportUnreachable(raftID) })
 }
 
-// Gone implements [Local].
+// Gone implements [Local]. The peer's process has probably exited, so an election may begin early.
 func (s *Store) Gone(raftID uint64) {
 	s.inbox.call(func(l *loop) { l.peerGone(raftID) })
 }
 
-// Removed implements [Local].
+// Removed implements [Local]. A peer says that this member has left the group, so the store stops.
 func (s *Store) Removed() { s.fail(ErrRemoved) }

@@ -14,6 +14,10 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore/internal/codec"
 )
 
+// This file takes Raft snapshots and compacts the log. The applier, the goroutine that applies committed entries to the
+// tables, starts a snapshot. Another goroutine writes its file, and the appender, which owns the write-ahead log,
+// records it there. Only then is older data deleted.
+
 // snapshotPolicy decides when the applier takes a snapshot: after a number of entries, or when the entries are larger
 // than the tables.
 type snapshotPolicy struct {

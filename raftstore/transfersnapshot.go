@@ -10,6 +10,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 )
 
+// A follower that is too far behind for the log gets a snapshot from the leader. These methods are the transport's
+// callbacks ([Local]) on both sides: the leader opens the file and learns the result, and the follower stores the file
+// before raft sees the message that announces it.
+
 // OpenSnapshot implements [Local].
 func (s *Store) OpenSnapshot(index uint64) (SnapshotSource, error) {
 	s.snapshotMu.Lock()

@@ -15,6 +15,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 )
 
+// This file adds counterfactuals to the explanation of a placement. It changes a node or the task in the Accounts (the
+// scheduler's index of nodes and their usage), schedules the group of identical tasks again, and undoes the change.
+// Nothing is booked, that is, no resources stay reserved.
+
 // Alternative is a change with which a task would get another node.
 type Alternative struct {
 	// Text names the change and its result: "If node2 were active, the task would go to node2."

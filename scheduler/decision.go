@@ -7,6 +7,10 @@ import (
 	"time"
 )
 
+// This file defines the record that explains a placement, and fills in its short form. A group is a number of identical
+// tasks that are placed together. Placement preferences split the nodes into a tree of branches, whose leaves hold the
+// nodes (tree.go). A candidate is a node that has passed the filters.
+
 // Limits of the short form of a Decision.
 const (
 	maxWinners   = 8

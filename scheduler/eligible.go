@@ -8,7 +8,9 @@ import (
 )
 
 // Optimization: most filters depend only on the description of a node, which rarely changes. Their results are cached
-// for each set of placement rules, and updated when a node changes.
+// for each set of placement rules, and updated when a node changes. A member is a node that passes these filters. A
+// leaf holds the nodes that agree in all labels of the placement preferences (tree.go), and a node's rank is its index
+// there, in the order of ids.
 
 // maxEligible limits how many eligibleNodes are kept. Each costs a few instructions with every change of a task, and
 // about 100 KiB with 10,000 nodes. If they were dropped, they are built again when they are needed.

@@ -2,6 +2,10 @@ package scheduler
 
 import "cmp"
 
+// Swarm's algorithm divides a group of identical tasks in bulk, which can leave nodes uneven. The strategy Even ranks
+// again after each task. It descends the tree of placement preferences (tree.go), in which a branch is one label value,
+// such as a zone, and a leaf holds the nodes. inUse has the nodes of a leaf that were considered so far.
+
 // placeEvenly places the group by the strategy Even: one task at a time, each on the best node at that moment.
 func (p *groupPlacement) placeEvenly() {
 	for p.left > 0 {

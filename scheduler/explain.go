@@ -12,6 +12,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 )
 
+// This file explains why a task gets its node. It repeats the placement on the Accounts, the scheduler's index of nodes
+// and their usage, and undoes the bookings (resource reservations) afterwards. A group is a number of identical tasks
+// that are placed together. A branch is the nodes with one value of a placement preference, such as a zone.
+
 // Explain returns the full decision for one task: the results of all filters for every node, the ranking, which node
 // the task would get and why. If the task has a node, its use of resources is left out, so that the table shows what
 // the other tasks leave for it. Explain books nothing.

@@ -11,6 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 )
 
+// A node on which a service keeps failing has few tasks, so it would attract every restart. The Accounts, the
+// scheduler's index of nodes, therefore remember recent failures by node number, and the ranking puts such a node last.
+
 const (
 	// failureWindow is how long a failure counts against a node.
 	failureWindow = 5 * time.Minute

@@ -7,6 +7,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
+// Generic resources are Swarm's user-defined node resources, such as GPUs: either a count (gpu=2) or a set of names
+// (gpu=UUID1, gpu=UUID2). This file tracks which are free on a node, and picks them for a task.
+
 // genericAccount is one kind of a node's generic resources. A node has either a number of equal pieces of a kind or a
 // set of names; requests are always numbers. What exists and what is taken are kept apart, so that the node may report
 // other resources at any time.

@@ -1,8 +1,10 @@
 package scheduler
 
 // Optimization: most groups need only the few best nodes, so these are found one at a time, without sorting the
-// cluster. The order is that of candidate.compareFully. A member is a node of the leaf that is ready and meets the
-// placement rules of the task.
+// cluster. The order is that of candidate.compareFully. A group is a number of identical tasks, and a leaf holds the
+// nodes that agree in all labels of the placement preferences (tree.go). A member is a node of the leaf that is ready
+// and meets the placement rules of the task. Each round yields the members that run one particular number of the
+// service's tasks.
 
 // ranker finds the members of a leaf that pass all filters, best first, by their state before the group was placed. It
 // searches no further than it is asked to.

@@ -5,7 +5,9 @@ import (
 )
 
 // Optimization: fill works as if it had a sorted list of all suitable nodes in a leaf of the preference tree (tree.go).
-// This file builds that list only as far as it is read.
+// This file builds that list only as far as it is read. A leaf holds the nodes that agree in all labels of the
+// placement preferences. A group is a number of identical tasks, a candidate is a node that passes the filters, and a
+// visit is one call of fill (fill.go), which hands out tasks.
 
 // leafPlacement is the placement of one group on the nodes of one leaf. It finds candidates from the best on, and only
 // as many as it needs.

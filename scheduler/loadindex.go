@@ -2,7 +2,9 @@ package scheduler
 
 import "slices"
 
-// Optimization: nodes are kept ordered by load, so that the least loaded one is found without a search.
+// Optimization: nodes are kept ordered by load, so that the least loaded one is found without a search. Each leaf of
+// the tree of placement preferences (tree.go), such as the nodes of one zone, has its own index. It is a bucket queue:
+// one bitset of nodes for each number of tasks.
 
 // loadIndex has the nodes of a leaf ordered by their number of active tasks, then by id. When a node's number changes
 // by one, which is what nearly every change of the cluster comes down to, that costs a few instructions.

@@ -11,6 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file checks failover capacity for 'miniswarm doctor'. It marks each node as down in a private copy of the
+// scheduler's state (Accounts), tries to place that node's replicas elsewhere, and undoes both.
+
 // Shortage counts the replicas of a service that would find no node.
 type Shortage struct {
 	Service  string

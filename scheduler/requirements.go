@@ -9,6 +9,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file has the filters that depend on what a node already runs: resources, host ports and replicas per node. They
+// yield a capacity, so a group of identical tasks checks each node once. The results of the static filters, such as
+// constraints, are cached in eligibleNodes (eligible.go).
+
 // requirements is what a task needs of its node. It is computed once for a group.
 type requirements struct {
 	serviceID string

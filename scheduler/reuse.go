@@ -1,6 +1,7 @@
 package scheduler
 
-// Optimization: a pass may place many groups, so each reuses the memory of the one before.
+// Optimization: one scheduling pass may place many groups of tasks, so a free list saves allocations. It holds
+// leafPlacements, the scratch state for placing one group on one set of nodes (leafplacement.go).
 
 // Limits of the memory that is kept for the next group or pass.
 const (

@@ -8,7 +8,11 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// rules are the parts of a task that decide which nodes are eligible.
+// This file extracts a task's static placement rules: those that depend on a node's description, not on its load.
+// filter.go checks nodes against them.
+
+// rules are the parts of a task that decide which nodes are eligible. needs says whether the node must allow privileged
+// containers, devices or GPUs, and feature which version of miniswarm it must run.
 type rules struct {
 	constraints []Constraint
 	platforms   []swarm.Platform

@@ -5,6 +5,10 @@ import (
 	"slices"
 )
 
+// This file implements placement preferences, such as spread=node.labels.zone. They arrange the nodes in a tree
+// (tree.go): a branch is one value of a label, and a leaf holds the nodes. A group of identical tasks is divided
+// recursively among the branches, and fill (fill.go) then chooses the nodes within each leaf.
+
 // spread assigns up to want tasks to nodes of a branch and returns how many it assigned. want may be more than are
 // left.
 //

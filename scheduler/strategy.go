@@ -67,8 +67,8 @@ func (nd *node) reservedShare() int32 {
 
 func percent(share int32) float64 { return float64(share) / (wholeShare / 100) }
 
-// startPacking ranks all members of the leaf that have room. No index has this order, so the cost grows with the number
-// of nodes.
+// startPacking ranks, for the strategy Pack, all eligible nodes with room in one leaf of the preference tree (tree.go).
+// No index has this order, so the cost grows with the number of nodes.
 func (s *ranker) startPacking() {
 	s.withService, s.failing = nil, nil
 	walk := cursor{leaf: s.leaf}

@@ -1,6 +1,8 @@
 package scheduler
 
-// The services of a placement group must share a node. To book a task is to reserve its resources until the pass ends.
+// The services of a placement group must share a node, so this file checks them all or nothing, like gang scheduling. A
+// Group is something else: the identical tasks of one service. To book a task is to reserve its resources in the
+// Accounts, the scheduler's index of nodes, until the scheduling pass ends.
 
 // BookTogether books all tasks of the groups on one node. If they do not all fit, it books none, and returns false.
 func (a *Accounts) BookTogether(groups []Group, nodeID string) bool {

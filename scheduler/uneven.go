@@ -2,6 +2,10 @@ package scheduler
 
 import "fmt"
 
+// Swarm's algorithm hands out a group of identical tasks in bulk, partly round robin, so nodes that were uneven can
+// stay so. This file detects that for explanations, and changes no placement. It walks the tree of placement
+// preferences (tree.go), in which a branch is one label value and a leaf holds the nodes.
+
 // Uneven names two nodes, or two values of a placement preference, that Swarm's rule has left further apart than [Even]
 // would have: Most got tasks of the group, although Fewest had room.
 type Uneven struct {

@@ -2,6 +2,9 @@ package simulate
 
 import "time"
 
+// This file lets a World, a simulated cluster in virtual time, run the leader's background loops. A pass is one run of
+// the orchestrator, and a world has settled when nothing more is under way.
+
 // A Duty is work that a leader does beside the orchestrator's passes, such as starting jobs on their schedule. A world
 // has none unless it is given one, so that a dry run shows the effects of its own change only.
 type Duty interface {

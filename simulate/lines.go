@@ -17,6 +17,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file turns a Frame, one step of a simulated or real cluster with its decisions and changes, into the text of a
+// timeline. Tasks or nodes to which the same happened share a line: "web.1, web.2: running".
+
 // Line is one line of a timeline.
 type Line struct {
 	// Kind is "event", "node", "service", "task" or an [orchestrator.Kind].
@@ -63,7 +66,7 @@ func (gs *lineGroups) add(key lineKey, subject, taskID, nodeID string) {
 	}
 }
 
-// Lines tells the frame for people to read. Routine is left out, so there may be no line.
+// Lines describes the frame in human-readable lines. Routine changes are left out, so there may be none.
 func (f *Frame) Lines() []Line {
 	var lines []Line
 	for _, note := range f.Notes {

@@ -9,6 +9,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file models leader election and quorum in a World, a simulated cluster. No Raft runs: a reachable majority
+// elects a leader after a fixed delay, and replication is instant. traffic.Stirred tells the simulated load that the
+// cluster has changed.
+
 // Leader returns the node of the leader, nil if there is none.
 func (w *World) Leader() *cluster.Node {
 	if m := w.leader(); m != nil {

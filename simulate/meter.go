@@ -13,6 +13,10 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file measures a simulation, so that placement strategies can be compared. Its input is a sequence of frames:
+// each is one step, with the changes and the cluster after them. A full frame begins the sequence. Frame.Silent has the
+// nodes that are unreachable, even before the leader has noticed.
+
 // Figures are the metrics of a simulation: how good the placement is at the end of some frames, and what it took to get
 // there.
 type Figures struct {

@@ -14,6 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file answers "what if": it compares two snapshots of a cluster replica by replica, and previews events on a copy
+// of a World, a simulated cluster. A frame is one step of the simulation, which has settled when nothing is under way.
+
 // The kinds of a [Move].
 const (
 	KindMove    = "move"    // the replica goes to another node

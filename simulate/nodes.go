@@ -16,6 +16,10 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file has the node events of a World, a simulated cluster: join, power failure, partition, recovery, update and
+// removal. A failure changes no stored object at first; a timer marks the node as Down later, as missed heartbeats
+// would. Notef adds a line to the timeline.
+
 // Machine describes a node that joins.
 type Machine struct {
 	Spec        swarm.NodeSpec

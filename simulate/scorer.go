@@ -5,6 +5,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// A World, a simulated cluster, can place tasks with a user's script instead of a built-in strategy. This file installs
+// such a Scorer, and copies what it prints to the timeline. A Frame is one step of the simulation.
+
 // maxPrinted is how many lines of a [Scorer] a world shows.
 const maxPrinted = 20
 

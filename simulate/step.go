@@ -15,7 +15,8 @@ import (
 )
 
 // This file is the simulator's event loop: it advances virtual time to the next event or timer, and runs the
-// orchestrator.
+// orchestrator. A World is the simulated cluster, and a Frame reports one step of it. The agenda has the scheduled
+// events, a pass is one run of the orchestrator, and a Duty is other work of the leader, such as starting cron jobs.
 
 type scheduled struct {
 	at    time.Time

@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
+// This file stands in for the agents of a World, a simulated cluster. No container runs: a timer makes each task report
+// its next state, as its desired state and the configured Behavior dictate.
+
 // Action is what a simulated task does when it is told to run.
 type Action string
 

@@ -9,6 +9,9 @@ import (
 	"github.com/tidwall/btree"
 )
 
+// This file is the simulator's queue of future events in virtual time. Ties are broken by kind and id, so that a
+// simulation is deterministic.
+
 // timerKind says what happens when a timer expires. Timers of the same time expire in this order.
 type timerKind uint8
 

@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/study/simload"
 )
 
+// This file sends simulated requests to the services of a World, a simulated cluster. A queueing model advances
+// ("plays") one second at a time, and the real autoscaler acts on its metrics. A frame is one reported step.
+
 // Load is the requests that a service gets. docs/simulated-load.md describes the model.
 type Load = queueing.Load
 

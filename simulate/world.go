@@ -17,6 +17,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file holds the state of a simulation: the cluster's tables, the real orchestrator, and a model of machines and
+// time. Changes accumulate in a Frame, the record of one step. step.go has the event loop.
+
 // Limits of a world.
 const (
 	MaxNodes = 10_000

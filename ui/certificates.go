@@ -8,7 +8,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
-// certificateView is the TLS certificate of a domain, as "miniswarm domain ls" shows it.
+// certificateView is the TLS certificate of a domain, as "miniswarm domain ls" shows it. Says describes a problem, and
+// Cure is the hint for it.
 type certificateView struct {
 	Name    string          `json:"name"`
 	State   api.DomainState `json:"state"`
@@ -18,7 +19,8 @@ type certificateView struct {
 	Cure    string          `json:"cure,omitempty"`
 }
 
-// addCertificates adds the certificates of the present. m may be nil.
+// addCertificates asks a live cluster for its certificates, and adds them to the web UI's response about the current
+// load. m is the cluster at the latest step of the timeline, and may be nil.
 func (l *Live) addCertificates(ctx context.Context, m *moment, to *load) {
 	if m == nil || !hasDomains(m.snap) {
 		return

@@ -24,6 +24,9 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file parses the web UI's "What if?" form into a change, such as failing a node or scaling a service, and applies
+// it to a simulated cluster (simulate.World). A sandbox is such a simulation that the user can change.
+
 const maxFormBytes = 64 << 10
 
 // form has the fields of "What if?" as the user typed them.

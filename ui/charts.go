@@ -13,6 +13,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
+// This file builds the web UI's time series charts from usage samples, and marks scalings and updates on them. Live is
+// the connection to a real cluster. A moment is the cluster at one step of the timeline, and its frames are the steps
+// up to there.
+
 // maxMarks is how many changes a chart marks. The latest stay.
 const maxMarks = 40
 

@@ -12,7 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// This file builds the details of a selected task or node, and serves the search.
+// This file builds the details of a selected task or node, and serves the search. A moment is the cluster at one step
+// of the web UI's timeline, and its frames are the steps up to there.
 
 const (
 	// maxCandidates is how many nodes the ranking of a task lists. The others can be asked for by name.

@@ -8,7 +8,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/study/recording"
 )
 
-// follow adds the cluster's frames to src until ctx ends.
+// follow streams a live cluster's changes from its leader into src, the timeline that the web UI shows, until ctx ends.
+// Each frame is one step: the changes, the decisions behind them and the resulting state.
 func (l *Live) follow(ctx context.Context, src *source) {
 	for frame, err := range recording.Follow(ctx, l.Open) {
 		if err == nil {

@@ -9,6 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// The web UI's cluster map draws at most maxNodes nodes one by one. This file collapses a larger cluster into groups,
+// by label or by name, that the user can open. A moment is the cluster at one step of the timeline.
+
 // group stands for many nodes on the map.
 type group struct {
 	Name string `json:"name"`

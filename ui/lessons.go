@@ -17,7 +17,9 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// This file loads the lessons: scenarios that ask the user to predict what the cluster will do.
+// This file loads the lessons: scenarios that ask the user to predict what the cluster will do. Each is a YAML file in
+// examples/lessons that runs on a simulated cluster (a world). Its steps, or frames, are stored in a source, the
+// timeline that the page shows.
 
 type lessonInfo struct {
 	ID      string `json:"id"`

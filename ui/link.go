@@ -14,7 +14,9 @@ import (
 	"time"
 )
 
-// This file encodes the events of a sandbox as a shareable link, and decodes such links.
+// This file encodes the events of a sandbox as a shareable link, and decodes such links. A sandbox is a simulated
+// cluster that the user changes in the web UI, and a step is one entry of its timeline. A challenge is an exercise
+// whose workload is generated from a random seed.
 
 // The limits of a link. Anybody can send one, so it must not cost its reader much time or memory.
 const (
@@ -51,7 +53,8 @@ type event struct {
 	// After is the step that it follows.
 	After int  `json:"after"`
 	Form  form `json:"form"`
-	// Fresh is set if the simulation went on from the step's frame, without a checkpoint.
+	// Fresh is set if the simulation was rebuilt from the step's recorded state, not continued from a saved copy of the
+	// simulator (a checkpoint). A replay must do the same to get the same result.
 	Fresh bool `json:"fresh,omitempty"`
 
 	// excess says which limit the sandbox exceeded with this event.

@@ -25,7 +25,8 @@ type Live struct {
 	AllowChanges bool
 }
 
-// apply makes a change in the cluster. It edits specs as the leader has them, because those in frames are masked.
+// apply makes a change in the cluster. It edits specs as the leader has them, because the web UI's own copies have
+// their private values masked.
 func (l *Live) apply(ctx context.Context, c *change) (err error) {
 	switch {
 	case c.editNode != nil:

@@ -17,6 +17,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file serves the web UI's log viewer. It reads a live cluster's logs through Docker's API, and searches them.
+
 const (
 	// maxLogLines is how many lines the page shows, and searchedLines how many a search reads.
 	maxLogLines, searchedLines = 100, 5000
@@ -80,7 +82,7 @@ type logLines struct {
 	named  bool
 }
 
-// Write takes one frame: Docker's details, a space, and a line.
+// Write takes one frame of Docker's log stream: Docker's details, a space, and a line.
 func (l *logLines) Write(frame []byte) (int, error) {
 	details, line, _ := strings.Cut(string(frame), " ")
 	line = colorCode.ReplaceAllString(strings.TrimRight(line, "\r\n"), "")

@@ -14,7 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// This file serves "What if?": it simulates a change, and shows which replicas would move.
+// This file serves "What if?": it simulates a change, and shows which replicas would move. The simulation (a world)
+// starts from a moment, the cluster at one step of the timeline. The budget limits how long the script of a custom
+// placement strategy may run.
 
 type preview struct {
 	Title     string     `json:"title"`

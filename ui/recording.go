@@ -9,6 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/study/recording"
 )
 
+// A recording is a file with the history of a cluster, one frame for each step. The web UI replays it as a source, a
+// timeline that the user can step through.
+
 // AddRecording reads a file of "miniswarm record" and makes it the source that the page opens. It replaces an earlier
 // recording. A file that breaks off is shown as far as it goes.
 func (s *Server) AddRecording(ctx context.Context, name string, r io.Reader) error {

@@ -12,7 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// This file rebuilds a sandbox from a shared link, and keeps the link current as the sandbox changes.
+// This file rebuilds a sandbox from a shared link, and keeps the link current as the sandbox changes. A sandbox is a
+// simulated cluster; being deterministic, it is restored by replaying the user's changes. A source is its timeline, a
+// frame one step of it, and a moment the cluster at one step. A checkpoint is a saved copy of the simulator.
 
 // maxRestoreTime ends a link that is slow within its other limits.
 const maxRestoreTime = 20 * time.Second

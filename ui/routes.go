@@ -15,6 +15,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/study/challenge"
 )
 
+// This file routes the web UI's HTTP API. A source is the timeline of one cluster: live, recorded, a lesson or a
+// sandbox (a simulation that the user can change). Most requests name a source and a step, and get a JSON view of that
+// moment. A trial is a run of a custom or built-in placement strategy (strategies.go).
+
 var errReadOnly = errors.New("this view can preview changes but not make them; " +
 	"to change a live cluster, run 'miniswarm ui --allow-changes'")
 

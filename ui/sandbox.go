@@ -13,7 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// A sandbox is a simulated cluster that the user can change at any step of its timeline.
+// A sandbox is a simulated cluster that the user can change at any step of its timeline. The simulator (a world) yields
+// one frame for each step, and a source stores them. A moment is the cluster at one step. To change the past, the world
+// is restored from a checkpoint, and the later steps are discarded.
 
 // After a change, a sandbox is simulated until it settles or reaches one of these limits. Tasks that crash never
 // settle.

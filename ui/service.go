@@ -20,6 +20,9 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file builds the web UI's summary and details of a service at a moment, which is one step of the timeline. A task
+// is wanted until it is told to stop.
+
 // maxFailures is how many failed tasks the details of a service list.
 const maxFailures = 3
 

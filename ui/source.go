@@ -12,6 +12,10 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// A source is a timeline that the web UI can show: of a live cluster, a recording, a lesson, or a sandbox (a simulation
+// that the user can change). Each step has a frame, with the changes and the whole cluster after them. The page
+// long-polls for new steps, and asks for views of one step, a moment.
+
 // The kinds of sources.
 const (
 	kindLive      = "live"

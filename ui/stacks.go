@@ -8,7 +8,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 )
 
-// stacksView has the stacks and the stored images of a live cluster. Frames lack both: a recording shows no history.
+// stacksView has the stacks and the stored images of a live cluster. The steps of the web UI's timeline include
+// neither, so they are fetched from the leader, and a recording cannot show them. A release is one deployment of a
+// stack. An image's Holders are the managers that have a copy.
 type stacksView struct {
 	Stacks     []stackView `json:"stacks,omitempty"`
 	MoreStacks int         `json:"moreStacks"`

@@ -11,6 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// This file turns a frame, the record of one step of a simulated or real cluster, into an entry of the web UI's
+// timeline: a few lines of text, each classified for display and linked to the object that it is about.
+
 // maxLines is how many lines the timeline shows for one step.
 const maxLines = 12
 

@@ -18,7 +18,9 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// This file serves the editor for custom placement strategies: it runs a script, and grades it on a challenge.
+// This file serves the editor for custom placement strategies: it runs a script, and grades it on a challenge. A
+// challenge is an exercise in which a strategy must beat Swarm's on workloads that are generated from random seeds. A
+// sandbox is a simulated cluster (a world) in the web UI, a link encodes one as a URL, and a frame is one step of it.
 
 // challengeID is the id of a sandbox that began as a challenge.
 const challengeID = "challenge"

@@ -16,7 +16,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// This file shows the simulated load on services, and reads the form that changes it.
+// This file shows the simulated load on services, and reads the form that changes it. A world is the simulated cluster.
+// A moment is one step of its timeline, and that step's frame has the results of the queueing model.
 
 const (
 	// maxChartPoints is about as many as a chart is wide.

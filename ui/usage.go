@@ -14,17 +14,21 @@ import (
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
+// This file serves the web UI's current resource usage, and the bottleneck diagnosis (Verdict) of each service. Live is
+// the connection to a real cluster.
+
 // responseTimeout limits the wait for the leader's responses about the present.
 const responseTimeout = 5 * time.Second
 
-// load is what the cluster uses now. A real leader keeps that in its memory only, so it is not in its frames.
+// load is what the cluster uses now. A real leader keeps that in its memory only, so it is not part of the timeline's
+// steps and is fetched separately.
 type load struct {
 	// Nodes and Services are by id. Total is of all nodes whose use is known, and Sampled is their number.
 	Nodes    map[string]use         `json:"nodes"`
 	Services map[string]serviceLoad `json:"services"`
 	Total    use                    `json:"total"`
 	Sampled  int                    `json:"sampled"`
-	// Problems is the leader's whole list if Listed is set. Otherwise it has only what has run out.
+	// Problems is the leader's whole list if Listed is set. Otherwise it has only resource shortages.
 	Problems     []problem `json:"problems,omitempty"`
 	MoreProblems int       `json:"moreProblems,omitempty"`
 	Listed       bool      `json:"listed,omitempty"`

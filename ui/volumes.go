@@ -9,6 +9,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 )
 
+// This file builds the web UI's list of volumes, either from a moment (one step of the timeline) or from a live
+// cluster. A volume is local to a node, so one name may have several entries: the current data, standby copies, and
+// outdated copies that a move has left behind.
+
 type volumesView struct {
 	Volumes []volumeView `json:"volumes,omitempty"`
 	More    int          `json:"more"`

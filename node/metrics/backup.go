@@ -2,6 +2,7 @@ package metrics
 
 import "github.com/miniswarm/miniswarm/internal/health/problems"
 
+// backupSeries are the Prometheus metrics about full backups. They are read on each scrape, on the leader only.
 var backupSeries = []series{
 	{
 		group: "Cluster", name: "miniswarm_cluster_backup_timestamp_seconds",

@@ -2,6 +2,7 @@ package metrics
 
 import "github.com/miniswarm/miniswarm/internal/load/usage"
 
+// diskSeries are the Prometheus metrics about every node's disks. The leader exports them from the nodes' samples.
 var diskSeries = []series{
 	disks("miniswarm_cluster_disk_free_bytes", "Free space",
 		func(n *usage.NodeStats) (engine, state usage.Value) { return n.DiskFree, n.StateFree }),

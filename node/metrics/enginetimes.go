@@ -13,7 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 )
 
-// Engine returns an engine that records the times of e's requests, without streams and pulls.
+// Engine wraps a Docker Engine client to record the latency and errors of its requests as Prometheus metrics. Streams
+// and image pulls are not recorded.
 func (m *Metrics) Engine(e docker.Engine) docker.Engine { return timedEngine{e, m} }
 
 type timedEngine struct {

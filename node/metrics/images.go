@@ -2,6 +2,8 @@ package metrics
 
 import "github.com/miniswarm/miniswarm/internal/image/storedimages"
 
+// imageSeries are the Prometheus metrics about the images that managers store in place of a registry. Only the leader
+// exports them. An image's Holders are the managers that have a copy.
 var imageSeries = []series{
 	{
 		group: "Cluster", name: "miniswarm_cluster_images", labels: []string{"copies"},

@@ -7,6 +7,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/proxyhost"
 )
 
+// This file has the Prometheus metrics of the reverse proxy and of its domains' TLS certificates. A series (view.go) is
+// read from the node's state, a View, on each scrape. Predecessors are replaced proxy processes that still have
+// connections.
+
 // ofProxy returns the reader of a series that nodes have only while there are domains.
 func ofProxy(read func(proxyhost.Status) float64) func(*View, emit) {
 	return func(v *View, emit emit) {

@@ -11,6 +11,10 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file lists the Prometheus metrics that are computed on each scrape from a View, the node's current state
+// (view.go). Each read function calls emit once for each sample. The wrappers raft and leader emit nothing unless the
+// node is a manager or the leader. group is the metric's section in the documentation.
+
 // table contains all series that are read on each scrape.
 var table = slices.Concat(nodeSeries, agentSeries, resourceSeries, meshSeries, raftSeries, leaderSeries, clusterSeries,
 	diskSeries, imageSeries, backupSeries, domainSeries, serviceSeries)

@@ -11,7 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
-// serviceSeries grow with the number of services, but not with that of their replicas.
+// serviceSeries are the Prometheus metrics of each service and job, which the leader computes on each scrape. Their
+// cardinality grows with the number of services, but not with that of their replicas.
 var serviceSeries = []series{
 	{
 		group: "Services",

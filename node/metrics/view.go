@@ -16,6 +16,8 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
+// This file is the Prometheus collector: each scrape takes one View of the node, and reads all series from it.
+
 // View is the state of a node at one moment. Parts that the node does not have are nil.
 type View struct {
 	Version string
@@ -52,7 +54,7 @@ type Leader struct {
 // emit reports a value with the values of its labels.
 type emit func(value float64, labels ...string)
 
-// series is a metric that is read on each scrape for it.
+// series is a metric that is computed on each scrape. group is its section in the documentation.
 type series struct {
 	group, name, help string
 	counter           bool

@@ -2,6 +2,8 @@ package metrics
 
 import "github.com/miniswarm/miniswarm/ingress"
 
+// This file computes the Prometheus metrics of a node's WireGuard tunnels. series.go has their names and help texts.
+
 // ofTunnel returns the reader of a series that only nodes with WireGuard tunnels have.
 func ofTunnel(read func(ingress.TunnelStatus, emit)) func(*View, emit) {
 	return func(v *View, emit emit) {

@@ -14,6 +14,10 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
+// This file starts a node's manager after a promotion, and stops it after a demotion. The role in the node's
+// certificate decides. "Parts" are the components that only a manager runs, and "replica" is its copy of the Raft
+// store.
+
 const (
 	// promoteRetry is the pause after a failed attempt to become a manager.
 	promoteRetry = time.Second

@@ -12,10 +12,13 @@ import (
 	"strings"
 )
 
+// This file compiles the "engine" of the static site: the web UI's Go backend, with the simulator, as a WebAssembly
+// module that runs in the browser. It is unrelated to Docker Engine.
+
 const engine = "./ui/internal/engine"
 
-// compilerFlags leave out inlining, which saves an eighth of the module. The runtime keeps it, because everything waits
-// for the runtime.
+// compilerFlags disable inlining, which makes the module an eighth smaller. The runtime keeps inlining, because its
+// speed affects all other code.
 var compilerFlags = []string{"-trimpath", "-gcflags=all=-l", "-gcflags=runtime=", "-gcflags=internal/...="}
 
 // compile runs a go command on the engine, for WebAssembly.
@@ -51,7 +54,7 @@ func module() ([]byte, error) {
 	return packed.Bytes(), err
 }
 
-// loader returns the script with which this Go's modules start.
+// loader returns wasm_exec.js, the script that starts WebAssembly modules built by this version of Go.
 func loader() ([]byte, error) {
 	goroot, err := exec.Command("go", "-C", root, "env", "GOROOT").Output()
 	if err != nil {

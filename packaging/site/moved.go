@@ -6,6 +6,8 @@ import (
 	"strings"
 )
 
+// This file keeps old links to the published manual working. Each line of moved.txt has a page's old and new path.
+
 //go:embed moved.txt
 var moved string
 
@@ -17,7 +19,8 @@ const redirect = `<!doctype html>
 <a href="%[1]s">This page has moved.</a>
 `
 
-// addRedirects puts a redirect at the old address of each moved page, in place of its pointer in the repository.
+// addRedirects puts a redirect at the old address of each moved page, in place of the Markdown stub that the repository
+// keeps there.
 func addRedirects(files map[string]string) {
 	for line := range strings.Lines(moved) {
 		if old, now, ok := strings.Cut(strings.TrimSpace(line), " "); ok && old != "#" {

@@ -15,6 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This check of 'miniswarm doctor' simulates the loss of each node. A replica is pinned if a volume, a placement group
+// or a constraint ties it to its node. doctor.Bad is a warning, and doctor.Note is only informational.
+
 // maxLosses is how many nodes the check of spare capacity names before it ends.
 const maxLosses = 6
 

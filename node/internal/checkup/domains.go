@@ -16,6 +16,10 @@ import (
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
+// These checks of 'miniswarm doctor' cover the domains that services serve over HTTPS: certificates, ports and error
+// rates. doctor.Bad is a warning and doctor.Broken a failure. Says is a message, and Cure its hint. About gives a
+// finding a subject, the stable key by which alerts track a problem.
+
 // Domains finds the domains whose TLS certificate is missing, invalid or about to expire. It reports nothing for a
 // cluster without domains.
 func Domains(snap *cluster.Snapshot, now time.Time) (found []doctor.Finding) {
@@ -68,7 +72,8 @@ func NodesToAskForPorts(snap *cluster.Snapshot, svc *cluster.Service) []string {
 	return slices.Sorted(maps.Keys(ids))
 }
 
-// WrongPorts warns of a service whose replicas do not listen on the ports of its domains, as its nodes say in texts.
+// WrongPorts warns of a service whose replicas do not listen on the ports of its domains, as reported by its nodes.
+// texts has their messages.
 func WrongPorts(name string, texts []string) (found []doctor.Finding) {
 	for _, text := range slices.Compact(slices.Sorted(slices.Values(texts))) {
 		found = append(found, doctor.Bad("domains",

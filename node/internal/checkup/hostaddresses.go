@@ -11,7 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
-// hostAddresses lists the published ports that have a host address. own are the addresses of this machine.
+// hostAddresses tells 'miniswarm doctor' which ports are published on one IP address only, as in 10.0.0.5:80:80. Such a
+// port is closed on a node that lacks the address. own are the addresses of this machine.
 func hostAddresses(ports []plan.PortKey, own []netip.Addr) (out []doctor.Finding) {
 	const check = "host addresses"
 	var open, closed []string

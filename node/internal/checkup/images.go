@@ -13,6 +13,9 @@ import (
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
+// Managers store pushed images in place of a registry, and each should have a copy of all. An image's Holders are the
+// managers that have one. This check of 'miniswarm doctor' reports a warning as doctor.Bad, a failure as doctor.Broken.
+
 const (
 	imagesCheck = "images"
 	// maxImages is how many images a finding names.

@@ -7,6 +7,9 @@ import (
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
+// This file keeps the output of 'miniswarm doctor' short in a cluster with many services. A finding is one result of a
+// check.
+
 // maxServices is how many services are named for each kind of finding.
 const maxServices = 20
 

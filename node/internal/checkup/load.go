@@ -11,10 +11,13 @@ import (
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
+// These checks of 'miniswarm doctor' report exhausted resources and blocked autoscaling, from the leader's recent
+// metrics (usage.History). A finding's Says is its message, Cure its hint, and Subject the key that alerts track.
+
 // saturationPeriod is how long a node's CPUs must be saturated before that counts as more than a peak.
 const saturationPeriod = time.Minute
 
-// Load names what has run out. It warns of nodes whose memory is full, or whose CPUs stay full.
+// Load reports resource shortages. It warns of nodes whose memory is full, or whose CPUs stay saturated.
 func Load(h *usage.History, snap *cluster.Snapshot, now time.Time) (found []doctor.Finding) {
 	if p, full := h.FullNodes(snap, now, saturationPeriod); full {
 		f := problems.Shortage(p)

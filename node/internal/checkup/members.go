@@ -16,6 +16,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// A replicated store is a quorum-based application, such as etcd, that runs as one service for each member. This check
+// of 'miniswarm doctor' warns if the loss of a single node would cost such a store its quorum.
+
 // ReplicatedStores finds the stores that have a majority of their members on one node, although one could move.
 func ReplicatedStores(snap *cluster.Snapshot) (found []doctor.Finding) {
 	available := slices.DeleteFunc(slices.Collect(snap.Nodes()), func(n *cluster.Node) bool {

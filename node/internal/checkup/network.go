@@ -28,6 +28,9 @@ import (
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
+// These checks of 'miniswarm doctor' cover a node's data plane (the routing mesh and overlay networks), its firewalls
+// and its connectivity to other nodes. doctor.Bad is a warning, and doctor.Broken a failure.
+
 // repairRemembered is how long a repair of the kernel's rules is reported.
 const repairRemembered = 10 * time.Minute
 
@@ -111,7 +114,8 @@ func engineRules(ctx context.Context, mesh *ingress.Mesh) []doctor.Finding {
 			"containers here cannot reach anything outside the cluster")}
 }
 
-// strangers names the senders of dropped overlay packets. Ask for them after peers, whose pings cause such packets.
+// strangers reports the senders whose overlay packets were dropped because no known node has their address. Call it
+// after peers, whose pings cause such packets.
 func strangers(senders []netip.Addr, err error) []doctor.Finding {
 	switch {
 	case err != nil:

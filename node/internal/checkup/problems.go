@@ -14,6 +14,10 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
+// This file turns the findings of 'miniswarm doctor' into the cluster's list of current problems, from which the leader
+// sends alerts to a webhook. A finding's subject is the stable key of a problem, such as "node/ID". Says is its
+// message, and Cure its hint.
+
 const (
 	checkManagers      = "managers"
 	checkNotifications = "notifications"
@@ -46,8 +50,9 @@ func hasSubject(list []doctor.Finding, subject string) bool {
 	return slices.ContainsFunc(list, func(f doctor.Finding) bool { return f.Subject == subject })
 }
 
-// Survey returns the list of [Problems] for the notifications. A note neither begins nor ends an alert, nor does a
-// subject in unknown, or one of a node that has not responded or not finished its checks.
+// Survey converts the list of [Problems] into the input of alerting: the current problems, and the keys whose state is
+// unknown. An unknown key neither opens nor resolves an alert. That applies to informational findings, to the subjects
+// in unknown, and to those of a node that has not responded or not finished its checks.
 func Survey(
 	snap *cluster.Snapshot, list []doctor.Finding, unknown []string, reports map[string]doctor.Report,
 ) (s notify.Survey) {
@@ -74,7 +79,7 @@ func ReportingNode(key string) (id string, ok bool) {
 	return id, ok
 }
 
-// Notifications says where failures are reported. refused is the error of a post that is still to be repeated.
+// Notifications says where failures are reported. refused is the error of a webhook request that will be retried.
 func Notifications(snap *cluster.Snapshot, refused error) []doctor.Finding {
 	const check = checkNotifications
 	n := snap.Notifier()

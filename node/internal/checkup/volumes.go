@@ -20,6 +20,10 @@ import (
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
+// These checks of 'miniswarm doctor' cover volumes. A volume is local to a node, so a volumelist.Entry is one name on
+// one node. It is Current if it has the live data, and Outdated if the data has moved to another node. "Unnamed" means
+// anonymous volumes. doctor.Bad is a warning, and doctor.Broken a failure.
+
 const (
 	volumesCheck = "volumes"
 	// The limits of free space are those of the node's own disks.
@@ -70,7 +74,7 @@ func fullDisks(l *volumelist.List) (found []doctor.Finding) {
 		}
 		hint := fmt.Sprintf("Free space on %s or enlarge the disk, or run 'miniswarm volume move %s NODE'.",
 			largest.Node, largest.Name)
-		outdated := func(e volumelist.Entry) bool { // and not all that may be left
+		outdated := func(e volumelist.Entry) bool { // unless it may be the last copy
 			return e.State == volumelist.Outdated && !slices.ContainsFunc(l.Volumes, func(o volumelist.Entry) bool {
 				return o.Name == e.Name && o.State == volumelist.Current && (o.Unreachable() || o.Gone)
 			})
@@ -161,7 +165,8 @@ func placeText(e volumelist.Entry) string {
 }
 
 // intended reports whether the services explain why several nodes have a name: one of them runs on several nodes or is
-// free of its volumes, or each node's volume belongs to containers or to services that a constraint has put there.
+// not pinned to its volumes, or each node's volume belongs to containers or to services that a constraint has put
+// there.
 func intended(snap *cluster.Snapshot, entries []volumelist.Entry) bool {
 	placed := true
 	for _, e := range entries {
@@ -189,8 +194,8 @@ func AskForUnnamed(ctx context.Context, dial volumereport.Dial, id string) (_ []
 	return nil, ctx.Err() != nil
 }
 
-// UncheckedVolumes names the nodes that did not describe all their volumes in time: slow, and those that the list
-// shows. It is only a note, because a healthy node with many files can exceed these short limits.
+// UncheckedVolumes names the nodes that did not describe all their volumes in time: those in slow, and those that the
+// list marks as unresponsive. It is only a note, because a healthy node with many files can exceed these short limits.
 func UncheckedVolumes(list *volumelist.List, slow []string) []doctor.Finding {
 	nodes := slices.Clone(slow)
 	for _, e := range list.Volumes {
@@ -208,8 +213,8 @@ func UncheckedVolumes(list *volumelist.List, slow []string) []doctor.Finding {
 	return []doctor.Finding{f}
 }
 
-// UnnamedVolumes has a warning for each path of a service whose data ends with the replica. Nothing has failed yet, so
-// the warnings have no subject, and send no alert.
+// UnnamedVolumes has a warning for each path of a service whose data is lost with the replica. Nothing has failed yet,
+// so the warnings have no subject, and send no alert.
 func UnnamedVolumes(snap *cluster.Snapshot, unnamed []volumereport.Unnamed) (found []doctor.Finding) {
 	byName := map[string]doctor.Finding{}
 	for _, v := range unnamed {

@@ -9,9 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/manager/identity"
 )
 
-// certify issues a certificate for this machine as the cluster's managers would. If the external CA does not sign,
-// which may be as lost as the managers, the root CA's key signs, provided that the source has it.
-// current is the validity period of the certificate that is replaced, if there is one.
+// certify issues the manager certificate that this machine needs to recover a cluster whose managers are lost. An
+// external CA may be lost too. If it does not sign, the root CA's key does, provided that the recovered data includes
+// that key. current is the validity period of the certificate that is replaced, if there is one.
 func (m *Machine) certify(
 	ctx context.Context, c *cluster.Cluster, id identity.Identity, current identity.Period, r *backup.Report,
 ) (*identity.Credentials, error) {

@@ -11,7 +11,10 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
-// FormerManagerDir has the files of a manager that has followed a recovery by itself.
+// A manager that learns that the cluster was recovered without it steps down and becomes a worker. This file saves its
+// Raft log, keys and images first, in case they have data that the recovered cluster lacks.
+
+// FormerManagerDir has the files of a manager that has stepped down automatically after a recovery elsewhere.
 const FormerManagerDir = "manager.former"
 
 // KeepManager saves all that this machine's manager needs to start again, because its log may be newer than the backup
@@ -33,8 +36,8 @@ func KeepManager(stateDir string) error {
 	return nil
 }
 
-// linkImages keeps the images with a copy of the log: no backup has them. Those on a disk of their own cannot be
-// linked, and a copy might fill the log's disk.
+// linkImages saves the stored images along with a copy of the log, because a backup of the state does not include them.
+// Those on a disk of their own cannot be linked, and a copy might fill the log's disk.
 func linkImages(stateDir, to string) error {
 	if !statedir.Exists(filepath.Join(stateDir, statedir.ImagesDir)) {
 		return nil

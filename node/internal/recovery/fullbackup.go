@@ -21,6 +21,10 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
+// This file reads a full backup for disaster recovery: a stream with the cluster's state first, followed by image blobs
+// and volumes. Images and volumes are staged, that is, unpacked to a temporary location, and take effect only after the
+// whole stream is verified. A Source is the data to recover from, and a Plan the recovered cluster in memory.
+
 // logBytes is roughly what the new raft log takes. [Machine.Plan] checks the exact figure.
 const logBytes = 128 << 20
 

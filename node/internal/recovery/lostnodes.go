@@ -19,9 +19,11 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// After the loss of all machines, the nodes are removed, and their data counts as moved to this machine. So replicas
-// follow their volumes as after a move, and wait for those that are not restored as after the removal of a node.
-// A "place" is a volume's location: its name and the id of its node.
+// This file rewrites a backup's state for 'recover --all', after the loss of all machines. The old nodes are removed,
+// and their data counts as moved to this machine. So replicas follow their volumes as after a move, and wait for those
+// that are not restored as after the removal of a node. A "place" is a volume's location: its name and the id of its
+// node. A task's "home" is the node with its volumes. An OutdatedVolume records that a volume's data has moved from one
+// node to another.
 
 // volumeLevel is the feature level that records of volumes need.
 const volumeLevel cluster.FeatureLevel = 2

@@ -14,6 +14,10 @@ import (
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 )
 
+// A recovery makes this machine the cluster's only manager. This file decides what becomes of the other nodes. A
+// survivor is another manager that still responds. An awaited node keeps its tasks for a grace period, so that it can
+// rejoin without its containers being started a second time elsewhere.
+
 // otherNodes changes the nodes of the other machines, and reports them. The other managers stay, as workers. When one
 // of them comes back, its agent learns what to run, like that of any node that was away. Those that do not respond
 // count as lost, so the leader soon replaces their tasks. The survivors are awaited instead, and so are workers that

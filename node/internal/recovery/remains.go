@@ -14,6 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
+// Before it recovers a cluster, a machine reads what is left of its own state directory: state.json (its addresses),
+// raft.key (the keys that encrypt the Raft log) and its certificate. With them, it keeps its node id and addresses.
+
 // remains is what can still be read of this machine's membership. Each of its files may be damaged or missing.
 type remains struct {
 	// member says that state.json exists. state is its content, nil if it cannot be read.

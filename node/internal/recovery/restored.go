@@ -18,6 +18,10 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// This file builds the report of 'recover --all', which restores a full backup onto one new node: which volumes were
+// restored, and why some services cannot start. before is the backup's state, and after the recovered one. If several
+// nodes had a volume of the same name, only one is restored; the others are the report's Namesakes.
+
 // reportFile has the report of 'recover --all', for a user who repeats the command because its response was lost.
 const reportFile = "recovered.json"
 
@@ -69,8 +73,8 @@ func (w *fullBackup) describe(before, after *cluster.Snapshot, self string) *bac
 	return r
 }
 
-// awaitedData returns for which data replicas of the service wait. resume is set if the backup has all of it: a forced
-// update gives up what has not been imported.
+// awaitedData returns a message for each missing volume that a replica of the service waits for. resume is set if the
+// backup has all of them. Only then is it safe to advise a forced update, which abandons data that was not imported.
 func awaitedData(
 	before, after *cluster.Snapshot, ix *volumeplace.Index, s *cluster.Service, self string, r *backup.Restored,
 ) (whys []string, resume bool) {
@@ -150,7 +154,8 @@ func obstacles(snap *cluster.Snapshot, s *cluster.Service, n *cluster.Node, lack
 	return whys
 }
 
-// saveReport precedes the commit. The report counts only beside a state.json of its epoch.
+// saveReport writes the report before the recovery is committed. The report is valid only if state.json has the same
+// epoch, the number that identifies a recovery.
 func saveReport(stateDir string, r *backup.Report) error {
 	text, err := json.Marshal(r)
 	if err != nil {

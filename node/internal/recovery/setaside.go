@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
+// A recovery or a new cluster membership may replace files that hold the only copy of some data. This file keeps them
+// in a subdirectory of the daemon's state directory, for manual recovery.
+
 // AsideDir has numbered directories with files that were in the way, but may still be of use to a person. See
 // [ClearAside].
 const AsideDir = "set-aside"

@@ -14,6 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
+// This file reads the data from which a cluster that has lost its managers is recovered: a backup, or this machine's
+// own Raft log. Either yields a raftstore.Salvaged, the cluster's objects and the list of managers.
+
 // NoLog is the response to a request to recover from the disk of a worker. The cluster may have no manager left to go
 // to.
 const NoLog = "This node is a worker, so its disk has no copy of the cluster. " +

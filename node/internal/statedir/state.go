@@ -39,7 +39,8 @@ type State struct {
 	Flags Flags
 	// Interface is the network interface that had AdvertiseAddr at the latest start, "" if none had.
 	Interface string `json:",omitempty"`
-	// Epoch is the greatest epoch of the cluster that this machine has seen: see cluster.NextEpoch.
+	// Epoch is the greatest epoch of the cluster that this machine has seen. Each recovery from a lost quorum or a
+	// backup raises the epoch: see cluster.NextEpoch.
 	Epoch uint64 `json:",omitempty"`
 	// Managed is the epoch in which this machine was a manager until the other managers refused it, nil if they did not.
 	// If Managed is smaller than Epoch, the cluster was recovered without this machine.

@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// This file has the primitives of the binary format of Raft log entries and snapshots: varints, strings and times. A
+// shared value, such as the spec of a service's tasks, is written once and then referred to by number (sharedcodec.go).
+
 // maxDepth bounds how deeply values may nest, so that no input can exhaust the stack. Docker's types need about ten.
 const maxDepth = 64
 
@@ -26,7 +29,8 @@ type encoder struct {
 	// byContent finds a shared value by its encoding, for equal values at different addresses.
 	byContent map[string]uint64
 	shared    uint64
-	// feature is the newest one among the fields and kinds that were written.
+	// feature is the newest feature among the written fields and object kinds. A manager needs its level to decode
+	// them.
 	feature cluster.Feature
 }
 

@@ -2,6 +2,9 @@ package codec
 
 import "github.com/miniswarm/miniswarm/cluster"
 
+// A manager stops at a stored field that it does not know. These tables give the feature level that each newer field
+// and object kind needs, so that the leader can refuse a write until every manager's version can decode it.
+
 // laterFields has the stored fields that managers of the base feature level do not know, as "package.Type.Field". A
 // field counts only where it is not zero, because zero fields are not written. testdata/format1.txt has all other
 // fields, and TestEveryStoredFieldHasALevel finds one that is in neither list.

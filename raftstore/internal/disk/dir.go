@@ -18,7 +18,8 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore/internal/codec"
 )
 
-// Dir is the open directory of one member.
+// Dir is the open Raft directory of one manager: etcd's write-ahead log in wal/, and the snapshots in snap/. Its sealer
+// encrypts entries and snapshots.
 type Dir struct {
 	// ID says whose directory this is.
 	ID Identity

@@ -21,6 +21,10 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
+// This file reads a manager's write-ahead log, at startup or for a recovery. A torn record, which a crash left half
+// written at the end, was never acknowledged and may be cut off. Any other damage is an error, because acknowledged
+// writes may be lost. tornwrite.go tells the two apart. The log consists of files called segments.
+
 // Log is the content of a write-ahead log from the newest snapshot on.
 type Log struct {
 	State *raftpb.HardState

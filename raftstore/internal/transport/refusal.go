@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 )
 
+// Another manager may refuse this one's Raft connection with an HTTP error, for example after a demotion. This file
+// converts such responses to errors, and rate-limits the warnings about them.
+
 // refusalGrace is how long a refusal must last to be worth a warning. Short ones are normal while a role changes.
 const refusalGrace = 10 * time.Second
 
