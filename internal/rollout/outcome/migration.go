@@ -52,10 +52,10 @@ func completesInReleases(snap *cluster.Snapshot, svc *cluster.Service) bool {
 // hadTimeToComplete reports whether a migration would have completed in release r, before the next one began. That is
 // not so if r has failed, has not run the service, or was soon repeated, as after Ctrl-C.
 func hadTimeToComplete(svc *cluster.Service, r, next *cluster.Release) bool {
-	wasStopped := slices.ContainsFunc(r.Services, func(spec swarm.ServiceSpec) bool {
-		return spec.Name == svc.Spec.Name && IsStopped(&spec)
+	hasRun := slices.ContainsFunc(r.Services, func(spec swarm.ServiceSpec) bool {
+		return spec.Name == svc.Spec.Name && !IsStopped(&spec)
 	})
-	if r.State != cluster.ReleaseSucceeded || wasStopped {
+	if r.State != cluster.ReleaseSucceeded || !hasRun {
 		return false
 	}
 	// A found release records what other commands have changed at an unknown, earlier time.
@@ -97,7 +97,7 @@ func RunningMigration(snap *cluster.Snapshot, svc *cluster.Service, now time.Tim
 			if n := snap.Node(t.NodeID); n == nil || n.Status.State == swarm.NodeStateDown {
 				continue
 			}
-			if hasStarted && !predates(peer, t, began) && Migrating(snap, peer, t, now) {
+			if hasStarted && !predates(release, peer, t, began) && Migrating(snap, peer, t, now) {
 				return peer.Spec.Name
 			}
 		}
@@ -106,10 +106,14 @@ func RunningMigration(snap *cluster.Snapshot, svc *cluster.Service, now time.Tim
 }
 
 // predates reports whether a task is too old to belong to a change that began at that time. It may be a batch job that
-// takes days, or a worker that used to be a migration.
-func predates(svc *cluster.Service, t *cluster.Task, began time.Time) bool {
+// takes days, or a worker that used to be a migration. A service that the newest release knows as a migration
+// is neither.
+func predates(newest *cluster.Release, svc *cluster.Service, t *cluster.Task, began time.Time) bool {
 	if svc.JobStatus != nil {
 		return t.CreatedAt.Before(began)
+	}
+	if slices.Contains(newest.Once, svc.Spec.Name) {
+		return false
 	}
 	return began.Sub(t.CreatedAt) >= StartTimeout(svc)
 }

@@ -1,8 +1,13 @@
 package releases
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
@@ -41,4 +46,48 @@ func TestFormerMigrationDoesNotPostponeRollbacksForever(t *testing.T) {
 			t.Errorf("after %d s, a rollback waits for %q, want %q", seconds, got, want)
 		}
 	}
+}
+
+func TestRollbackWaitsForADeclaredMigrationOfAnyAge(t *testing.T) {
+	s := newShop(t)
+	s.finish(s.begin("shop_step"), service("web", "app:1"), service("step", "app:1", noRestart))
+	s.pass(600)
+	repeated := s.begin("shop_step")
+	s.pass(1)
+	s.finish(repeated, service("web", "app:2"), service("step", "app:1", noRestart))
+	if got := outcome.RunningMigration(s.Snapshot(), s.service("web"), s.Now()); got != "shop_step" {
+		t.Errorf("a rollback waits for %q, want shop_step", got)
+	}
+}
+
+func TestCommandWaitsForAMigrationThatWasRemovedToRunAgain(t *testing.T) {
+	s := newShop(t)
+	s.deploy(service("web", "app:1"), service("step", "once:1", noRestart))
+	s.deploy(service("web", "app:2"), service("step", "once:1", noRestart))
+	s.remove("step")
+	s.pass(1)
+	s.deploy(service("web", "app:2"), service("step", "app:2", noRestart))
+	if got := Evaluate(s.Snapshot(), s.service("step"), outcome.Options{}, s.Now()); got.State != outcome.Progressing {
+		t.Errorf("got %+v, want a wait for its exit", got)
+	}
+}
+
+func TestHistoryShowsALateFailureOfAMigrationThatIsRetried(t *testing.T) {
+	onFailure := func(spec *swarm.ServiceSpec) {
+		spec.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionOnFailure}
+	}
+	s := newShop(t)
+	s.deploy(service("step", "once:1", onFailure))
+	if got := s.await(service("step", "app:2", onFailure)); !strings.Contains(fmt.Sprint(got.Notes), "Still running") {
+		t.Errorf("the outcome is %+v", got)
+	}
+	for task := range s.Snapshot().Tasks() {
+		if task.Running() {
+			s.must(s.Commit(cluster.PatchTask(task.ID, cluster.TaskPatch{Status: &swarm.TaskStatus{
+				State: swarm.TaskStateFailed, Timestamp: s.Now(), ContainerStatus: &swarm.ContainerStatus{ExitCode: 1},
+			}})))
+		}
+	}
+	s.pass(2)
+	s.expectHistory("1 succeeded", "2 failed")
 }

@@ -113,10 +113,19 @@ func lastError(tasks []*cluster.Task) (text string) {
 	return text
 }
 
+// mayExitAfter reports whether a service is probably meant to exit, although a release can succeed while it runs.
+func (s *Stack) mayExitAfter(r *cluster.Release, svc *cluster.Service) bool {
+	if outcome.IsStep(s.snap, svc) {
+		return true
+	}
+	isAwaited := slices.Contains(r.Once, svc.Spec.Name)
+	return outcome.IsMigration(s.snap, svc) && !isAwaited
+}
+
 // failedStep returns why a step has failed that was still running when the release succeeded, or "".
 func (s *Stack) failedStep(r *cluster.Release) string {
 	for _, svc := range s.deployed(r) {
-		if !outcome.IsStep(s.snap, svc) {
+		if !s.mayExitAfter(r, svc) {
 			continue
 		}
 		for t := range s.snap.TasksOfService(svc.ID) {

@@ -35,7 +35,7 @@ func (s *Stack) uncheckedNote(svc *cluster.Service, r *cluster.Release) string {
 	for t := range s.snap.TasksOfService(svc.ID) {
 		switch cause := statuscode.CauseOf(t); {
 		case !t.Running():
-		case outcome.IsStep(s.snap, svc), outcome.IsMigration(s.snap, svc):
+		case s.mayExitAfter(r, svc):
 			return "Still running: %s. If a step fails later, 'miniswarm stack history' shows it."
 		case !s.sinceStartOf(r, t.CreatedAt), cause == cluster.CauseChecked, outcome.HasHealthCheck(&t.Spec):
 		case cause == cluster.CauseListening:
