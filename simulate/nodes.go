@@ -190,7 +190,11 @@ func (w *World) appendNodeStatus(changes []cluster.Change, n *cluster.Node) []cl
 			running = append(running, t.ID)
 		}
 	}
-	changes = append(changes, cluster.PatchNode(n.ID, cluster.NodePatch{Status: &status}))
+	patch := cluster.NodePatch{Status: &status}
+	if n.Restarting() && status.State == swarm.NodeStateReady { // only a copy of a real cluster has such nodes
+		patch.Description = new(cluster.WithRestarting(n.Description, false))
+	}
+	changes = append(changes, cluster.PatchNode(n.ID, patch))
 	return append(changes, orchestrator.Resume(w.Snapshot(), n.ID, running)...)
 }
 

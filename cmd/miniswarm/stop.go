@@ -18,7 +18,10 @@ func stopCommand(e *cmdenv.Env) *cli.Command {
 	return &cli.Command{
 		Name: "stop", Usage: "Stop the daemon on this machine", Category: cmdenv.GroupCluster,
 		Description: `Containers keep running, and so does the reverse proxy. After a few seconds
-the node is marked Down, and the cluster starts replacements for its tasks.`,
+the node is marked Down, and the cluster starts replacements for its tasks.
+A stack's replicas with anonymous volumes or writable uploaded files first
+wait up to 5 minutes for the node, without traffic. To move them at once,
+without that data, drain the node.`,
 		UsageText: "miniswarm stop && miniswarm start",
 		Action: func(c *cli.Context) error {
 			if err := requireLocalDaemon(c); err != nil {

@@ -168,11 +168,13 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 			silent > d.downAfterLocked(n.ID, now):
 			status := n.Status
 			status.State, status.Message = swarm.NodeStateDown, "heartbeat failure"
-			patch := cluster.NodePatch{Status: &status}
 			if d.mayStillBootLocked(n) {
-				patch.Description = new(cluster.WithRestarting(n.Description, true))
+				// Unlike a patch, an update fails if the node has just returned with a new description.
+				booting := *n
+				booting.Description = cluster.WithRestarting(n.Description, true)
+				changes = append(changes, cluster.UpdateOf(&booting))
 			}
-			changes = append(changes, cluster.PatchNode(n.ID, patch))
+			changes = append(changes, cluster.PatchNode(n.ID, cluster.NodePatch{Status: &status}))
 			lost = append(lost, lostNode{n, silent})
 			if s != nil {
 				s.end(fmt.Errorf("node %s: no heartbeat for %s", n.ID, silent.Round(time.Millisecond)))
@@ -194,8 +196,8 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 		return
 	}
 	if _, err := d.cfg.Store.Propose(ctx, &cluster.Txn{Time: now, Changes: changes}); err != nil {
-		// If a node was removed meanwhile, the next check saves the status of the others.
-		if ctx.Err() != nil || errors.Is(err, cluster.ErrNotExist) {
+		// If a node was removed or changed meanwhile, the next check saves the status of the others.
+		if ctx.Err() != nil || errors.Is(err, cluster.ErrNotExist) || cluster.Retryable(err) {
 			return
 		}
 		if log, lasting := d.storeStatusFailure.Failed(now, ""); log {

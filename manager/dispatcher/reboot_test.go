@@ -36,6 +36,24 @@ func TestNodesAreExpectedBackAfterAnOutageButNotAfterAnElection(t *testing.T) {
 	}
 }
 
+func TestANodeThatReturnsWhileItIsMarkedKeepsItsNewDescription(t *testing.T) {
+	inWorldAfter(t, func() Former { return Former{NodeID: "n1", Heard: time.Now().Add(-time.Minute)} }, func(w *world) {
+		ready := &swarm.NodeStatus{State: swarm.NodeStateReady}
+		w.commit(cluster.PatchNode("n1", cluster.NodePatch{Status: ready}))
+		stall := make(chan struct{})
+		w.store.set(func() { w.store.stall = stall })
+		time.Sleep(time.Minute) // the proposal that marks the node is under way
+		w.store.set(func() { w.store.stall = nil })
+		defer w.connectWithHello("n1", protocol.Hello{Description: swarm.NodeDescription{Hostname: "new"}}).close()
+		synctest.Wait()
+		close(stall)
+		w.expectRestarting(swarm.NodeStateReady, false)
+		if got := w.store.Snapshot().Node("n1").Description.Hostname; got != "new" {
+			t.Errorf("the node has the hostname %q, want new", got)
+		}
+	})
+}
+
 func (w *world) expectRestarting(state swarm.NodeState, want bool) {
 	w.t.Helper()
 	time.Sleep(time.Minute)

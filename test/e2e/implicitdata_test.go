@@ -120,17 +120,17 @@ func TestImplicitData(t *testing.T) {
 	check(c.StartEngine(t.Context(), db.host))
 	expectNext("rows-b", "db-b")
 
-	// A slow restart of the daemon, and then a reboot without systemd.
+	// The container outlasts a slow restart of the daemon, and its data outlasts a reboot without systemd.
 	c.typed(t, "update --dispatcher-heartbeat 1s")
-	for _, reboots := range []bool{false, true} {
-		check(c.StopDaemon(t.Context(), db.host))
-		if reboots {
-			check(c.Fail(t.Context(), db.host))
-		}
-		c.untilPrinted(t, "service ps --no-trunc app_db", "its daemon is stopped")
-		check(c.Start(t.Context(), db.host))
-		expectNext("rows-b", "db-b")
-	}
+	check(c.StopDaemon(t.Context(), db.host))
+	c.untilPrinted(t, "service ps --no-trunc app_db", "its daemon is stopped")
+	check(c.StartDaemon(t.Context(), db.host))
+	expectSameContainers(t, []replica{db}, c.waitRunning(t, "app_db", 1))
+	check(c.StopDaemon(t.Context(), db.host))
+	check(c.Fail(t.Context(), db.host))
+	c.untilPrinted(t, "service ps --no-trunc app_db", "its daemon is stopped")
+	check(c.Start(t.Context(), db.host))
+	expectNext("rows-b", "db-b")
 
 	c.waitForOutput(t, "vm1", "doctor", "app_db has data at /app.db")
 	const loss = "app_db.1 loses its data in /app.db, /data when"
