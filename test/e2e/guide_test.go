@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -31,6 +32,15 @@ func guideSteps(page string) (steps []guideStep) {
 		}
 	}
 	return steps
+}
+
+// guideBackupCommands returns the commands of docs/backups.md with the changes that docs/guide.md lists.
+func guideBackupCommands(t *testing.T) string {
+	guide := readFile(t, "../../docs/guide.md")
+	return strings.NewReplacer(
+		"RESTIC_REPOSITORY=/media/backup/miniswarm", between(guide, "- Set `", "`"),
+		between(guide, "- Omit `", "`"), "",
+	).Replace(printedBlock(t, "backups.md", "restic init"))
 }
 
 // followGuide runs the commands of docs/guide.md on three hosts that are in no cluster. Pebble stands in for Let's
@@ -62,7 +72,7 @@ func (s *shop) followGuide(t *testing.T) {
 	asUnit := strings.ReplaceAll("set -a; . "+between(unit, "EnvironmentFile=", "\n")+"; eval miniswarm"+
 		between(unit, `ExecStart="/usr/bin/miniswarm"`, "\n"), "/etc/miniswarm", s.keys)
 	chat := startReceiver(t, s.testCluster)
-	page := strings.NewReplacer(
+	inLab := strings.NewReplacer(
 		"192.168.1.10", s.hosts[0].Addr.String(),
 		"--acme-email", "--acme-directory "+ca.Directory+" --acme-root "+fileWith(t, ca.Root)+" --acme-email",
 		"https://chat.example.com/hooks/SECRET", chat.url,
@@ -74,12 +84,15 @@ func (s *shop) followGuide(t *testing.T) {
 		"/root/.ssh/authorized_keys", "/run/keys/user.pub",
 		"systemctl start miniswarm-backup", asUnit,
 		"systemctl enable --now miniswarm-backup.timer", "true",
-	).Replace(readFile(t, "../../docs/guide.md"))
+	)
+	page := inLab.Replace(readFile(t, "../../docs/guide.md"))
 	if !strings.Contains(page, "--notify "+chat.url+" ") {
 		t.Fatal("the page names another webhook than the one that the test replaces")
 	}
+	before, after, _ := strings.Cut(page, "[nightly backup commands]")
+	backups := guideStep{host: "vm1", command: inLab.Replace(guideBackupCommands(t))}
 	var token string
-	for _, step := range guideSteps(page) {
+	for _, step := range slices.Concat(guideSteps(before), []guideStep{backups}, guideSteps(after)) {
 		began, command := time.Now(), strings.ReplaceAll(step.command, "TOKEN", token)
 		if step.output != "" { // the reader, too, tries again until the certificate is there
 			eventually(t, command, stepTimeout, func() error {
