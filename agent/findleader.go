@@ -105,15 +105,15 @@ func failureKind(err error) string {
 	return ""
 }
 
-// plainWords replaces Go's names for the ways in which a connection to a manager fails.
-var plainWords = strings.NewReplacer(
+// connectionErrorWords replaces Go's names for the ways in which a connection to a manager fails.
+var connectionErrorWords = strings.NewReplacer(
 	"context deadline exceeded", "timed out",
 	": unexpected EOF", ": the connection was closed",
 	": EOF", ": the connection was closed",
 )
 
 // plainText returns the text of an error on a connection to a manager, for people.
-func plainText(err error) string { return plainWords.Replace(fmt.Sprint(err)) }
+func plainText(err error) string { return connectionErrorWords.Replace(fmt.Sprint(err)) }
 
 // runSession connects to the leader and holds one session. It calls welcomed when the leader has accepted the session.
 func (a *Agent) runSession(ctx context.Context, welcomed func()) error {

@@ -50,11 +50,11 @@ func serveSeedObstacles(project *projectmounts.Store) http.HandlerFunc {
 	}
 }
 
-// takeBackEdits reverts the edits of a failed start-first update. Edits are applied when a task starts, so the failed
+// revertEdits reverts the edits of a failed start-first update. Edits are applied when a task starts, so the failed
 // task has already changed the volumes that the old tasks still use, and no new task will start and change them back.
 // If the service's remaining tasks on this node all have the same mounts, and the ended task had different mounts,
-// takeBackEdits applies the remaining tasks' seeds again.
-func takeBackEdits(w *worker, ended *cluster.Task, st swarm.TaskStatus) {
+// revertEdits applies the remaining tasks' seeds again.
+func revertEdits(w *worker, ended *cluster.Task, st swarm.TaskStatus) {
 	c := ended.Spec.ContainerSpec
 	if !cluster.Terminal(st.State) || c == nil || !slices.ContainsFunc(c.Mounts, cluster.IsProjectMount) {
 		return

@@ -52,8 +52,8 @@ type worker struct {
 	implicit *implicitstore.Store
 	// drainLimit is the DrainLimit of the last leader's welcome.
 	drainLimit atomic.Int64
-	// informed is closed when the first complete list has been applied.
-	informed chan struct{}
+	// assignmentsApplied is closed when the first complete list has been applied.
+	assignmentsApplied chan struct{}
 
 	mu    sync.Mutex         // guards all fields below
 	tasks map[string]*runner // by task id
@@ -66,11 +66,11 @@ type worker struct {
 
 func newWorker(parts workerParts) *worker {
 	return &worker{
-		workerParts: parts,
-		tasks:       map[string]*runner{},
-		returning:   map[string]taskdb.Task{},
-		added:       make(chan struct{}),
-		informed:    make(chan struct{}),
+		workerParts:        parts,
+		tasks:              map[string]*runner{},
+		returning:          map[string]taskdb.Task{},
+		added:              make(chan struct{}),
+		assignmentsApplied: make(chan struct{}),
 	}
 }
 
@@ -138,7 +138,7 @@ func (w *worker) apply(a *protocol.Assignments) {
 			}
 		}
 		if !w.complete {
-			close(w.informed)
+			close(w.assignmentsApplied)
 		}
 		w.complete = true
 	}
@@ -176,7 +176,7 @@ func (w *worker) runLocked(saved taskdb.Task) {
 	log := w.log.With("task", t.ID, "service", t.ServiceAnnotations.Name)
 	report := func(t *cluster.Task, st protocol.TaskStatus) {
 		w.withdrawIfFailed(t, st.Status)
-		takeBackEdits(w, t, st.Status)
+		revertEdits(w, t, st.Status)
 		if st.ImplicitData = w.implicitDataOf(t, st.Status); st.ImplicitData != nil {
 			w.cleanup.Send() // another version of the data may be obsolete now
 		}
@@ -189,7 +189,7 @@ func (w *worker) runLocked(saved taskdb.Task) {
 	r.failures = &w.failures
 	if volumeplace.First(t.Spec.ContainerSpec) != "" {
 		// While this node was off, the replica may have failed over to a standby copy. There must be no second writer.
-		r.confirmed = w.informed
+		r.confirmed = w.assignmentsApplied
 	}
 	var err error
 	if t.Attachment() {

@@ -102,22 +102,22 @@ func Gather(ids []string) []string {
 	// ends[k] is the index in out for the next id with the beginning k.
 	var ends [base*base + 1]int
 	for _, id := range ids {
-		ends[beginning(id)+1]++
+		ends[idPrefixValue(id)+1]++
 	}
 	for k := range base * base {
 		ends[k+1] += ends[k]
 	}
 	out := make([]string, len(ids))
 	for _, id := range ids {
-		k := beginning(id)
+		k := idPrefixValue(id)
 		out[ends[k]] = id
 		ends[k]++
 	}
 	return out
 }
 
-// beginning returns the number that the first two digits of an id make.
-func beginning(id string) int {
+// idPrefixValue returns the number that the first two digits of an id make.
+func idPrefixValue(id string) int {
 	k := 0
 	for i := range min(2, len(id)) {
 		switch c := id[i]; {

@@ -127,7 +127,7 @@ func TestGatherOrdersByFirstDigits(t *testing.T) {
 	all = append(all, "", "x", "Other", "zz")
 	got := Gather(all)
 	for i := 1; i < len(got); i++ {
-		if beginning(got[i-1]) > beginning(got[i]) {
+		if idPrefixValue(got[i-1]) > idPrefixValue(got[i]) {
 			t.Fatalf("%q comes before %q", got[i-1], got[i])
 		}
 	}

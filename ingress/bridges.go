@@ -120,16 +120,16 @@ func (m *Mesh) readBridges(ctx context.Context) error {
 	if m.bridges != nil {
 		return nil
 	}
-	return m.ask(func() error {
+	return m.callEngine(func() error {
 		bridges, err := m.listBridges(ctx)
 		m.setBridges(bridges, err)
 		return err
 	})
 }
 
-// ask calls the engine, unless it hangs. So an engine that hangs delays one change by its time limit, and not every
-// change.
-func (m *Mesh) ask(call func() error) error {
+// callEngine calls the engine, unless it hangs. So an engine that hangs delays one change by its time limit, and not
+// every change.
+func (m *Mesh) callEngine(call func() error) error {
 	if m.hangErr != nil {
 		return m.hangErr
 	}
@@ -202,7 +202,7 @@ func (m *Mesh) ensureBridges(ctx context.Context, in plan.Input) ([]plan.Network
 		}
 		// An engine with the nftables backend refuses to make a network on a machine that does not forward.
 		errs = append(errs, m.kernel.EnableForwarding())
-		err := m.ask(func() error { return m.engine.Ensure(ctx, b) })
+		err := m.callEngine(func() error { return m.engine.Ensure(ctx, b) })
 		m.bridgeChanges.Add(1)
 		m.repairs.complete, m.ipv6.repairs.complete = false, false
 		if err != nil {
@@ -253,7 +253,7 @@ func (m *Mesh) removeBridges(ctx context.Context, want []plan.Network) error {
 		if wanted[id] {
 			continue
 		}
-		if err := m.ask(func() error { return m.engine.Remove(ctx, n) }); err != nil {
+		if err := m.callEngine(func() error { return m.engine.Remove(ctx, n) }); err != nil {
 			errs = append(errs, fmt.Errorf("clean up network %s: %w", n.Name, err))
 			continue
 		}

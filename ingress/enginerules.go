@@ -59,14 +59,14 @@ func (m *Mesh) EngineLostRules(ctx context.Context) bool {
 	if !m.sawEngineRules() {
 		return false
 	}
-	before := m.bridgesWithAWayOut()
+	before := m.nonInternalBridges()
 	has, err := m.engineRules(ctx)
-	return err == nil && slices.ContainsFunc(m.bridgesWithAWayOut(), func(bridge string) bool {
+	return err == nil && slices.ContainsFunc(m.nonInternalBridges(), func(bridge string) bool {
 		return !has(bridge) && slices.Contains(before, bridge) // networks come and go meanwhile
 	})
 }
 
-func (m *Mesh) bridgesWithAWayOut() (bridges []string) {
+func (m *Mesh) nonInternalBridges() (bridges []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, o := range m.want.Overlays {

@@ -121,7 +121,7 @@ func (l *Lab) writeHostFiles(h hostRecord) error {
 	if err := hideLower(filepath.Join(upper, "docker")); err != nil {
 		return err
 	}
-	names, err := l.names()
+	names, err := l.hostsFile()
 	if err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func (l *Lab) startEngine(ctx context.Context, h hostRecord) error {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, engineTimeout, gaveUp(engineTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, engineTimeout, timeoutCause(engineTimeout))
 	defer cancel()
 	return l.waitForAPI(ctx, h.Engine, "engine", h.Name, engineSocket, engineLog)
 }
@@ -189,7 +189,7 @@ func awaitEngineReaped(ctx context.Context, h hostRecord) error {
 	if err != nil {
 		return nil // no engine was killed
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, engineTimeout, gaveUp(engineTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, engineTimeout, timeoutCause(engineTimeout))
 	defer cancel()
 	return until(ctx, 5*time.Millisecond, func() (bool, error) {
 		_, err := os.Stat(innerPath(h, "/proc/"+strconv.Itoa(pid)))
@@ -238,7 +238,7 @@ func (l *Lab) daemonUp(ctx context.Context, h hostRecord) error {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, daemonTimeout, gaveUp(daemonTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, daemonTimeout, timeoutCause(daemonTimeout))
 	defer cancel()
 	return l.waitForAPI(ctx, h.Daemon, "miniswarm daemon", h.Name, daemonSocket, daemonLog)
 }
@@ -275,7 +275,7 @@ func (l *Lab) spawn(ctx context.Context, h hostRecord, log string, argv []string
 	cmd := exec.CommandContext(ctx, path, args...)
 	cmd.Env = l.environment()
 	cmd.SysProcAttr = groupAttr()
-	keepDescriptors()
+	closeInheritedOnExec()
 	var complaint bytes.Buffer
 	cmd.Stderr = &complaint
 	out, err := cmd.Output()

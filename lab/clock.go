@@ -31,7 +31,7 @@ func (l *Lab) setClock(ctx context.Context, host string, to time.Duration) error
 		cause := tooSlow(clockTimeout)
 		if i := slices.IndexFunc(h.Faults, endsWithResume); i >= 0 {
 			cause = hintedError{fmt.Errorf("%w; first end the fault %q with 'miniswarm lab resume %s %s'",
-				gaveUp(clockTimeout), h.Faults[i], host, flagsOf(l.dir))}
+				timeoutCause(clockTimeout), h.Faults[i], host, flagsOf(l.dir))}
 		}
 		ctx, cancel := context.WithTimeoutCause(ctx, clockTimeout, cause)
 		defer cancel()

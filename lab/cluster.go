@@ -13,9 +13,9 @@ import (
 // clusterPort is Swarm's port for managers.
 const clusterPort = 2377
 
-// form makes one cluster of the hosts with the commands a person would type: init on vm1, join on the others.
+// formCluster makes one cluster of the hosts with the commands a person would type: init on vm1, join on the others.
 // Managers join one after the other, since each changes who must agree; workers join all at once.
-func (l *Lab) form(ctx context.Context, hosts []Host, say progressFunc) error {
+func (l *Lab) formCluster(ctx context.Context, hosts []Host, say progressFunc) error {
 	start := time.Now()
 	first := hosts[0]
 	if _, err := l.miniswarm(ctx, first.Name, "init", "--advertise-addr", first.Addr.String()); err != nil {

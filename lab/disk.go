@@ -118,7 +118,7 @@ func (l *Lab) FreeDisk(ctx context.Context, host string) error {
 
 // HangDisk blocks every write and sync on the file system of the daemon's state directory until Resume.
 func (l *Lab) HangDisk(ctx context.Context, host string) error {
-	return l.injectDiskFault(ctx, host, diskHangs, func(at string) error { return holdWrites(at, true) })
+	return l.injectDiskFault(ctx, host, diskHangs, func(at string) error { return freezeFilesystem(at, true) })
 }
 
 func (l *Lab) injectDiskFault(ctx context.Context, host, fault string, do func(at string) error) error {

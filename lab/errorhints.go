@@ -55,7 +55,7 @@ func withHint(err error, hint string) error {
 
 // tooSlow is the cancellation cause for a timeout that only a busy machine exceeds.
 func tooSlow(limit time.Duration) error {
-	return hintedError{fmt.Errorf("%w; this machine may be overloaded, so try again", gaveUp(limit))}
+	return hintedError{fmt.Errorf("%w; this machine may be overloaded, so try again", timeoutCause(limit))}
 }
 
 // restartHint is the hint for a host that is in an unexpected state.

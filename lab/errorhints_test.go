@@ -27,7 +27,7 @@ func TestRegistryIsBlamedOnlyIfItHasExited(t *testing.T) {
 		if err := writeRecord(l.dir, &record{BootID: bootID(), Registry: registry}); err != nil {
 			t.Fatal(err)
 		}
-		err := l.blameRegistry(errors.New("cannot pull"))
+		err := l.withRegistryLog(errors.New("cannot pull"))
 		if got := strings.Contains(err.Error(), "registry has exited"); got != want {
 			t.Errorf("got %q; want the registry blamed: %v", err, want)
 		}

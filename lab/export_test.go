@@ -8,7 +8,7 @@ import (
 // Leftovers names what the lab in dir has on the machine: network namespace, link, cgroup.
 func Leftovers(dir string) (space, uplink, groups string) {
 	f := newFabric(dir, netip.Prefix{})
-	return f.space, f.uplink, labGroup(dir)
+	return f.netnsName, f.uplink, labGroup(dir)
 }
 
 // CPUStat returns the file in which the kernel counts the periods of a host's CPU quota.

@@ -25,7 +25,7 @@ func (l *Lab) BuildImage(ctx context.Context, host, dir, tag string) (string, er
 		return "", fmt.Errorf("build image %s: %w", tag, err)
 	}
 	if err := l.docker(ctx, host, nil, "push", "--quiet", ref); err != nil {
-		return "", l.blameRegistry(fmt.Errorf("cannot push image %s to the lab's own registry: %w", tag, err))
+		return "", l.withRegistryLog(fmt.Errorf("cannot push image %s to the lab's own registry: %w", tag, err))
 	}
 	return ref, nil
 }
@@ -41,7 +41,7 @@ func (l *Lab) Preload(ctx context.Context, ref string) error {
 		if h.On {
 			g.Go(func() error {
 				if err := l.docker(gctx, h.Name, nil, "pull", "--quiet", ref); err != nil {
-					return l.blameRegistry(fmt.Errorf("cannot pull %s on %s: %w", ref, h.Name, err))
+					return l.withRegistryLog(fmt.Errorf("cannot pull %s on %s: %w", ref, h.Name, err))
 				}
 				return nil
 			})
@@ -50,9 +50,9 @@ func (l *Lab) Preload(ctx context.Context, ref string) error {
 	return g.Wait()
 }
 
-// blameRegistry adds the registry's log to a failed push or pull, and says if the registry has exited. The error quotes
-// the log, because the caller may remove the lab.
-func (l *Lab) blameRegistry(err error) error {
+// withRegistryLog adds the registry's log to a failed push or pull, and says if the registry has exited. The error
+// quotes the log, because the caller may remove the lab.
+func (l *Lab) withRegistryLog(err error) error {
 	r, unknown := readRecord(l.dir)
 	if unknown != nil {
 		return err

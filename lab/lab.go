@@ -66,7 +66,8 @@ func Up(ctx context.Context, opts Options, w io.Writer) (*Lab, error) {
 		} else {
 			say("a step failed; removing the lab %q", l.name)
 		}
-		removal, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), removeTimeout, gaveUp(removeTimeout))
+		removal, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx),
+			removeTimeout, timeoutCause(removeTimeout))
 		defer cancel()
 		downErr := l.Down(removal)
 		if downErr != nil && errors.Is(err, context.Canceled) { // after Ctrl-C, commands print no error
@@ -334,7 +335,7 @@ func (l *Lab) build(ctx context.Context, say progressFunc) error {
 		return err
 	}
 	if l.opts.Cluster {
-		if err := l.form(ctx, hosts, say); err != nil {
+		if err := l.formCluster(ctx, hosts, say); err != nil {
 			return err
 		}
 	}

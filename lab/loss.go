@@ -69,7 +69,7 @@ func (l *Lab) changeLosses(ctx context.Context, change func(*record) error) erro
 // lose replaces the drop rules of the switch. A port of the bridge has the name of its host, so the rules stay valid
 // when the host boots again.
 func (f fabric) lose(ctx context.Context, losses []loss) error {
-	if _, err := run(ctx, lossRules(losses), "nsenter", "--net=/run/netns/"+f.space, "nft", "-f", "-"); err != nil {
+	if _, err := run(ctx, lossRules(losses), "nsenter", "--net=/run/netns/"+f.netnsName, "nft", "-f", "-"); err != nil {
 		return withHint(fmt.Errorf("cannot set the packet loss of the lab's switch: %w", err),
 			"Packet loss needs a kernel with nftables for bridges (NF_TABLES_BRIDGE) and nft_numgen. "+
 				"Cutting a host off completely does not.")

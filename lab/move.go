@@ -91,7 +91,7 @@ func (l *Lab) announceAddr(ctx context.Context, addr netip.Addr) error {
 	if err != nil {
 		return err
 	}
-	names, err := l.names()
+	names, err := l.hostsFile()
 	if err != nil {
 		return err
 	}
@@ -112,8 +112,8 @@ func (l *Lab) announceAddr(ctx context.Context, addr netip.Addr) error {
 	return errors.Join(errs...)
 }
 
-// names returns the hosts file that every host has.
-func (l *Lab) names() (string, error) {
+// hostsFile returns the hosts file that every host has.
+func (l *Lab) hostsFile() (string, error) {
 	r, err := readRecord(l.dir)
 	if err != nil {
 		return "", err

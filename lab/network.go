@@ -22,15 +22,15 @@ const registryPort = 5000
 // fabric is the lab's network: the names and addresses of its parts, all of which follow from directory and subnet.
 type fabric struct {
 	subnet netip.Prefix
-	// space is the network namespace the switch is in; uplink is the machine's own port into it.
-	space, uplink string
+	// netnsName is the network namespace the switch is in; uplink is the machine's own port into it.
+	netnsName, uplink string
 }
 
 func (l *Lab) fabric() fabric { return newFabric(l.dir, l.subnet) }
 
 func newFabric(dir string, subnet netip.Prefix) fabric {
 	id := labID(dir)
-	return fabric{subnet: subnet, space: "mslab-" + filepath.Base(dir) + "-" + id, uplink: "msl-" + id}
+	return fabric{subnet: subnet, netnsName: "mslab-" + filepath.Base(dir) + "-" + id, uplink: "msl-" + id}
 }
 
 // The addresses in a lab's subnet.
@@ -60,7 +60,7 @@ func hostName(n int) string { return "vm" + strconv.Itoa(n) }
 
 // create builds the switch and plugs the machine into it.
 func (f fabric) create(ctx context.Context) error {
-	if _, err := run(ctx, "", "ip", "netns", "add", f.space); err != nil {
+	if _, err := run(ctx, "", "ip", "netns", "add", f.netnsName); err != nil {
 		return fmt.Errorf("create the namespace of the switch: %w", err)
 	}
 	// STP is off, so a port forwards as soon as it is up.
@@ -69,14 +69,14 @@ link add br0 address %s type bridge stp_state 0 mcast_snooping 0
 addr add %s/%d dev br0
 link set br0 up
 `, mac(f.switchIP()), f.switchIP(), f.subnet.Bits())
-	if _, err := run(ctx, script, "ip", "-n", f.space, "-batch", "-"); err != nil {
+	if _, err := run(ctx, script, "ip", "-n", f.netnsName, "-batch", "-"); err != nil {
 		return withHint(fmt.Errorf("configure the switch: %w", err), hintModules)
 	}
 	if _, err := run(ctx, "", "ip", "link", "add", f.uplink, "address", mac(f.machine()), "type", "veth",
-		"peer", "name", "machine", "netns", f.space); err != nil {
+		"peer", "name", "machine", "netns", f.netnsName); err != nil {
 		return withHint(fmt.Errorf("connect this machine to the switch: %w", err), hintModules)
 	}
-	if _, err := run(ctx, "", "ip", "-n", f.space, "link", "set", "machine", "master", "br0", "up"); err != nil {
+	if _, err := run(ctx, "", "ip", "-n", f.netnsName, "link", "set", "machine", "master", "br0", "up"); err != nil {
 		return fmt.Errorf("connect this machine to the switch: %w", err)
 	}
 	script = fmt.Sprintf("addr add %s/%d dev %s\nlink set %s up\n", f.machine(), f.subnet.Bits(), f.uplink, f.uplink)
@@ -99,7 +99,7 @@ func (f fabric) tune(ctx context.Context) error {
 	const script = `for f in /proc/sys/net/bridge/bridge-nf-call-*; do if [ -e "$f" ]; then echo 0 >"$f"; fi; done
 echo 0 >/proc/sys/net/ipv4/icmp_ratelimit
 `
-	if _, err := run(ctx, script, "nsenter", "--net=/run/netns/"+f.space, "sh"); err != nil {
+	if _, err := run(ctx, script, "nsenter", "--net=/run/netns/"+f.netnsName, "sh"); err != nil {
 		return fmt.Errorf("configure the switch: %w", err)
 	}
 	return nil
@@ -107,7 +107,7 @@ echo 0 >/proc/sys/net/ipv4/icmp_ratelimit
 
 // check reports whether the switch is there. It goes when the machine is switched off, and only then.
 func (f fabric) check() error {
-	if _, err := os.Stat(filepath.Join("/run/netns", f.space)); err != nil {
+	if _, err := os.Stat(filepath.Join("/run/netns", f.netnsName)); err != nil {
 		return errors.New("this machine was restarted and the lab's network is gone")
 	}
 	return nil
@@ -118,7 +118,7 @@ func (f fabric) plug(ctx context.Context, h hostRecord, init process) error {
 	add := fmt.Sprintf(`link add %s type veth peer name eth0 address %s netns %d
 link set %s master br0 up
 `, h.Name, mac(h.home()), init.PID, h.Name)
-	if _, err := run(ctx, add, "ip", "-n", f.space, "-batch", "-"); err != nil {
+	if _, err := run(ctx, add, "ip", "-n", f.netnsName, "-batch", "-"); err != nil {
 		return fmt.Errorf("plug %s into the switch: %w", h.Name, err)
 	}
 	inside := fmt.Sprintf(`link set lo up
@@ -138,20 +138,20 @@ func (f fabric) unplug(ctx context.Context, host string) error {
 	if f.missing(ctx, host) {
 		return nil
 	}
-	if _, err := run(ctx, "", "ip", "-n", f.space, "link", "del", host); err != nil && !f.missing(ctx, host) {
+	if _, err := run(ctx, "", "ip", "-n", f.netnsName, "link", "del", host); err != nil && !f.missing(ctx, host) {
 		return fmt.Errorf("cannot disconnect %s from the lab's network: %w", host, err)
 	}
 	return nil
 }
 
 func (f fabric) missing(ctx context.Context, port string) bool {
-	_, err := run(ctx, "", "ip", "-n", f.space, "link", "show", "dev", port)
+	_, err := run(ctx, "", "ip", "-n", f.netnsName, "link", "show", "dev", port)
 	return err != nil && ctx.Err() == nil
 }
 
 // link switches a host's port on or off.
 func (f fabric) link(ctx context.Context, host, state string) error {
-	if _, err := run(ctx, "", "ip", "-n", f.space, "link", "set", host, state); err != nil {
+	if _, err := run(ctx, "", "ip", "-n", f.netnsName, "link", "set", host, state); err != nil {
 		return fmt.Errorf("cannot set the network link of host %s %s: %w", host, state, err)
 	}
 	return nil
@@ -164,8 +164,8 @@ func (f fabric) remove(ctx context.Context) error {
 		_, err := run(ctx, "", "ip", "link", "del", f.uplink)
 		errs = append(errs, err)
 	}
-	if _, err := os.Lstat(filepath.Join("/run/netns", f.space)); err == nil {
-		_, err := run(ctx, "", "ip", "netns", "del", f.space)
+	if _, err := os.Lstat(filepath.Join("/run/netns", f.netnsName)); err == nil {
+		_, err := run(ctx, "", "ip", "netns", "del", f.netnsName)
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)

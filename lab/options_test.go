@@ -94,7 +94,7 @@ func TestRecordOfAnEarlierBoot(t *testing.T) {
 }
 
 func TestTimeoutIsExplainedInOneLine(t *testing.T) {
-	ctx, cancel := context.WithTimeoutCause(t.Context(), 0, gaveUp(time.Second))
+	ctx, cancel := context.WithTimeoutCause(t.Context(), 0, timeoutCause(time.Second))
 	defer cancel()
 	never := func() (bool, error) { return false, nil }
 	err := until(ctx, time.Hour, never, func() error { return errors.New("stuck") })

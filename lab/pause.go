@@ -135,7 +135,7 @@ func (l *Lab) injectFault(ctx context.Context, host, fault string, do func(conte
 		}
 		trying, cancel := context.WithTimeoutCause(ctx, cgroupMoveTimeout,
 			hintedError{fmt.Errorf("%w; run 'miniswarm lab resume %s %s', then try again",
-				gaveUp(cgroupMoveTimeout), host, flagsOf(l.dir))})
+				timeoutCause(cgroupMoveTimeout), host, flagsOf(l.dir))})
 		defer cancel()
 		if err := do(trying, h); err != nil {
 			err = fmt.Errorf("cannot simulate the fault %q on host %s: %w", fault, host, err)
@@ -155,7 +155,7 @@ func (l *Lab) injectFault(ctx context.Context, host, fault string, do func(conte
 func endFaults(ctx context.Context, dir string, h hostRecord, cpus float64) error {
 	var errs []error
 	if h.Init.alive() && slices.Contains(h.Faults, diskHangs) {
-		errs = append(errs, holdWrites(innerPath(h, filepath.Join(dir, h.Name, stateDir)), false))
+		errs = append(errs, freezeFilesystem(innerPath(h, filepath.Join(dir, h.Name, stateDir)), false))
 	}
 	for controller, free := range map[string]func(at string, unified bool) error{
 		"freezer": func(at string, unified bool) error { return freeze(ctx, at, unified, false) },

@@ -103,7 +103,7 @@ func (l *Lab) startRecorded(cmd *exec.Cmd, save func(process) error) (process, e
 		return process{}, err
 	}
 	defer stdin.Close()
-	keepDescriptors()
+	closeInheritedOnExec()
 	if err := cmd.Start(); err != nil {
 		return process{}, err
 	}
@@ -133,8 +133,8 @@ func until(ctx context.Context, every time.Duration, done func() (bool, error), 
 	}
 }
 
-// gaveUp is the cancellation cause for a timeout that has passed.
-func gaveUp(limit time.Duration) error { return fmt.Errorf("gave up after %s", limit) }
+// timeoutCause is the cancellation cause for a timeout that has passed.
+func timeoutCause(limit time.Duration) error { return fmt.Errorf("gave up after %s", limit) }
 
 // processesOfLab lists the processes that have the directory of a lab in their environment. It misses a process that
 // is in execve(2), whose environment reads as empty.

@@ -15,7 +15,7 @@ const registryTimeout = 30 * time.Second
 // with its storage in the lab's directory. It runs in the switch's network namespace: no firewall of the machine is
 // between it and the hosts, and its port is free whatever else the machine runs.
 func (l *Lab) startRegistry(ctx context.Context) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, registryTimeout, gaveUp(registryTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, registryTimeout, timeoutCause(registryTimeout))
 	defer cancel()
 	config := fmt.Sprintf(`version: 0.1
 log:
@@ -40,7 +40,8 @@ http:
 	if err != nil {
 		return fmt.Errorf("start registry: %w", err)
 	}
-	cmd := exec.Command(nsenter, "--net=/run/netns/"+l.fabric().space, "docker-registry", "serve", l.path("registry.yml"))
+	cmd := exec.Command(nsenter, "--net=/run/netns/"+l.fabric().netnsName,
+		"docker-registry", "serve", l.path("registry.yml"))
 	cmd.Dir = "/"
 	cmd.Env = l.environment()
 	cmd.Stdout, cmd.Stderr = log, log

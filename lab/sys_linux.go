@@ -24,9 +24,9 @@ func detachedAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: t
 // groupAttr starts a process as a process group leader, so that killGroup reaches its children too.
 func groupAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
-// keepDescriptors keeps hosts from inheriting this program's inherited file descriptors, such as a shell's pipe, which
-// a host would hold open for as long as it runs. Files that Go opens are closed on exec anyway.
-func keepDescriptors() { _ = unix.CloseRange(3, ^uint(0), unix.CLOSE_RANGE_CLOEXEC) }
+// closeInheritedOnExec keeps hosts from inheriting this program's inherited file descriptors, such as a shell's pipe,
+// which a host would hold open for as long as it runs. Files that Go opens are closed on exec anyway.
+func closeInheritedOnExec() { _ = unix.CloseRange(3, ^uint(0), unix.CLOSE_RANGE_CLOEXEC) }
 
 func killGroup(pid int) error { return unix.Kill(-pid, unix.SIGKILL) }
 
@@ -104,8 +104,8 @@ func fillFile(path string) error {
 	return f.Sync()
 }
 
-// holdWrites freezes the file system of dir, which blocks all writes, or thaws it. It is idempotent.
-func holdWrites(dir string, hold bool) error {
+// freezeFilesystem freezes the file system of dir, which blocks all writes, or thaws it. It is idempotent.
+func freezeFilesystem(dir string, hold bool) error {
 	const fiFreeze, fiThaw = 0xc0045877, 0xc0045878 // linux/fs.h: FIFREEZE, FITHAW
 	f, err := os.Open(dir)
 	if err != nil {

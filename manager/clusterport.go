@@ -76,15 +76,15 @@ func (m *Manager) newHandler() (http.Handler, error) {
 			handle(path, guard, images, nodes)
 		}
 	}
-	return limitStrangers(mux), nil
+	return limitUnauthenticated(mux), nil
 }
 
 // bodyTimeout bounds how long a caller may take to send a request.
 const bodyTimeout = 10 * time.Second
 
-// limitStrangers gives each caller one request and a bounded time to send it, because anybody may connect. The limit
-// also holds after a refusal, when net/http waits for the rest of the body. It ends with the body.
-func limitStrangers(next http.Handler) http.Handler {
+// limitUnauthenticated gives each caller one request and a bounded time to send it, because anybody may connect. The
+// limit also holds after a refusal, when net/http waits for the rest of the body. It ends with the body.
+func limitUnauthenticated(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Connection", "close")
 		if r.ContentLength != 0 {

@@ -91,7 +91,7 @@ func (r *recorder) plan(
 	if len(r.subscribers) == 0 {
 		return p.Next(snap, now, ids)
 	}
-	drawn := &drawnIDs{source: ids}
+	drawn := &recordedIDs{source: ids}
 	plan := p.Next(snap, now, drawn)
 	r.frame = simulate.Frame{Before: snap, Decisions: plan.Decisions, Pass: &simulate.Pass{Time: now, IDs: drawn.ids}}
 	return plan
@@ -120,13 +120,13 @@ func (r *recorder) end() {
 	*r = recorder{}
 }
 
-// drawnIDs remembers the ids that it returns.
-type drawnIDs struct {
+// recordedIDs remembers the ids that it returns.
+type recordedIDs struct {
 	source cluster.IDs
 	ids    []string
 }
 
-func (d *drawnIDs) Next() string {
+func (d *recordedIDs) Next() string {
 	d.ids = append(d.ids, d.source.Next())
 	return d.ids[len(d.ids)-1]
 }

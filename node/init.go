@@ -56,7 +56,7 @@ func (n *Node) Init(ctx context.Context, req swarm.InitRequest) (string, error) 
 	defer n.setBecomingManager(false)
 	nodeID, err := n.createCluster(ctx, state, req)
 	if err != nil {
-		return "", errors.Join(fmt.Errorf("no cluster was created: %w", err), n.abandon())
+		return "", errors.Join(fmt.Errorf("no cluster was created: %w", err), n.discardMembership())
 	}
 	return nodeID, nil
 }

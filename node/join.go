@@ -34,7 +34,7 @@ func (n *Node) Join(ctx context.Context, req swarm.JoinRequest) error {
 		return fmt.Errorf("this machine has not joined the cluster: %w; %s", err, hintOldState)
 	}
 	if err := n.joinCluster(ctx, state, req); err != nil {
-		return errors.Join(err, n.abandon())
+		return errors.Join(err, n.discardMembership())
 	}
 	return nil
 }

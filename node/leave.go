@@ -97,7 +97,7 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 	for _, dir := range kept {
 		warnOfStrayLog(n.cfg.Logger, dir)
 	}
-	if err := errors.Join(cleanErr, n.abandon(), asideErr); err != nil {
+	if err := errors.Join(cleanErr, n.discardMembership(), asideErr); err != nil {
 		return fmt.Errorf("the node left, but not everything was cleaned up: %w", err)
 	}
 	n.cfg.Logger.Info("left cluster")
@@ -145,8 +145,8 @@ func (n *Node) cleanUpAs(ctx context.Context, nodeID string, state *statedir.Sta
 	return errors.Join(m.cleanUp(ctx), m.close())
 }
 
-// abandon ends the membership and deletes it from the disk.
-func (n *Node) abandon() error {
+// discardMembership ends the membership and deletes it from the disk.
+func (n *Node) discardMembership() error {
 	var errs []error
 	if m := n.current(); m != nil {
 		m.stop(errLeaving)

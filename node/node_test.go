@@ -111,7 +111,7 @@ func TestFailedDeletionNamesAllThatIsLeft(t *testing.T) {
 	for _, name := range []string{statedir.StateFile, statedir.RaftDir} {
 		must(t, os.MkdirAll(filepath.Join(n.cfg.StateDir, name, "sub"), 0o700))
 	}
-	err := n.abandon()
+	err := n.discardMembership()
 	for _, want := range []string{"from it: state.json, ", ", raft"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)

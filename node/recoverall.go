@@ -59,7 +59,7 @@ func (n *Node) recoverAll(ctx context.Context, req backup.RecoverRequest, from *
 		return nil, fmt.Errorf(recovery.NotBegun+"%w", err)
 	}
 	machine := n.recoveryMachine(&recovery.Survivors{Dial: n.dialSurvivor, Idle: true})
-	machine.Description = placementFacts(info)
+	machine.Description = placementDescription(info)
 	plan, err := machine.RestoreAll(ctx, req, from, volumes)
 	if err := volumes.Close(context.WithoutCancel(ctx)); err != nil {
 		n.cfg.Logger.Warn("cannot delete staged volumes", "err", err, "todo", "nothing: the node tries again later")
@@ -77,8 +77,8 @@ func (n *Node) recoverAll(ctx context.Context, req backup.RecoverRequest, from *
 	return report, err
 }
 
-// placementFacts returns what constraints can ask of the node that this machine is going to be.
-func placementFacts(info system.Info) (d swarm.NodeDescription) {
+// placementDescription returns what constraints can ask of the node that this machine is going to be.
+func placementDescription(info system.Info) (d swarm.NodeDescription) {
 	d.Hostname, d.Platform = info.Name, swarm.Platform{Architecture: info.Architecture, OS: info.OSType}
 	d.Engine.Labels = map[string]string{}
 	for _, label := range info.Labels {

@@ -19,8 +19,9 @@ import (
 // startAllowance is how long a task is assumed to have been starting. The store does not say when it began to run.
 const startAllowance = time.Minute
 
-// lasted reports whether a task has outlived the monitor period for certain. before is the task that it replaces.
-func lasted(t, before *cluster.Task, monitor time.Duration) bool {
+// outlivedMonitor reports whether a task has outlived the monitor period for certain. before is the task that it
+// replaces.
+func outlivedMonitor(t, before *cluster.Task, monitor time.Duration) bool {
 	if !cluster.Terminal(t.Status.State) {
 		return false
 	}
@@ -37,9 +38,9 @@ func lasted(t, before *cluster.Task, monitor time.Duration) bool {
 	return statusTime(t).Sub(start) > monitor+startAllowance
 }
 
-// endedServing reports whether t, which has exited with 0, is a server that has quit instead of a one-time command: it
+// serverExited reports whether t, which has exited with 0, is a server that has quit instead of a one-time command: it
 // replaced a running task, and no task of another spec version has completed in its slot.
-func endedServing(tx *draft, sl *slot, t *cluster.Task) bool {
+func serverExited(tx *draft, sl *slot, t *cluster.Task) bool {
 	old := tx.task(t.Replaces)
 	if old == nil || old.SpecVersion == t.SpecVersion {
 		return false
@@ -81,5 +82,5 @@ func NeverWorked(snap *cluster.Snapshot, s *cluster.Service, now time.Time) bool
 // hasWorked reports whether a task shows that its spec works: it is [Done], or has outlived the monitor period.
 func hasWorked(snap *cluster.Snapshot, t *cluster.Task, monitor time.Duration, now time.Time) bool {
 	runsOn := t.Running() && wallclock.Age(statusTime(t), now) > monitor
-	return Done(t) || runsOn || lasted(t, snap.Task(t.Replaces), monitor)
+	return Done(t) || runsOn || outlivedMonitor(t, snap.Task(t.Replaces), monitor)
 }

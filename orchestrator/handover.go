@@ -55,7 +55,7 @@ func stopReplaced(tx *draft, sl *slot) {
 	}
 	next := successor(tx, sl)
 	if next == nil {
-		stopOvertaken(tx, sl)
+		stopSuperseded(tx, sl)
 		return
 	}
 	for i, old := range sl.tasks {
@@ -100,9 +100,9 @@ func isObsoleteReplacement(sl *slot, next, old *cluster.Task, oldIsOutdated bool
 	return !sl.startsFirst() && !waitsFor(next, old)
 }
 
-// stopOvertaken stops a replacement that was still held back when the service changed again. It will never run, and a
+// stopSuperseded stops a replacement that was still held back when the service changed again. It will never run, and a
 // slot that is down may need its address.
-func stopOvertaken(tx *draft, sl *slot) {
+func stopSuperseded(tx *draft, sl *slot) {
 	for i, t := range sl.tasks {
 		if waitsForRunning(t, tx.task(t.Replaces)) && sl.diffOf(t).different {
 			stopTask(tx, sl, i, Update, "the service was changed again before this task had started")

@@ -20,7 +20,7 @@ func keepsSpecOf(tx *draft, s *service, old *cluster.Task) bool {
 	if s.mode.job() || !s.diffOf(old).different {
 		return false
 	}
-	return withholdsNewSpec(tx, s, old) && !lacksContent(tx.snap, old.Spec.ContainerSpec) &&
+	return withholdsNewSpec(tx, s, old) && !lacksSecretOrConfig(tx.snap, old.Spec.ContainerSpec) &&
 		localVolume(old.Spec.ContainerSpec) == localVolume(s.obj.Spec.TaskTemplate.ContainerSpec)
 }
 
@@ -32,11 +32,12 @@ func withholdsNewSpec(tx *draft, s *service, old *cluster.Task) bool {
 	if paused(s.obj) && !usesAttempt(old) {
 		return true // a rollback is paused, and old has not crashed
 	}
-	return awaitsProof(tx.snap, s) || awaitsTurn(tx, s, old)
+	return awaitsFirstRunning(tx.snap, s) || awaitsTurn(tx, s, old)
 }
 
-// awaitsProof reports whether an update of a service with ports or domains has started a replica, and none runs yet.
-func awaitsProof(snap *cluster.Snapshot, s *service) (started bool) {
+// awaitsFirstRunning reports whether an update of a service with ports or domains has started a replica, and none runs
+// yet.
+func awaitsFirstRunning(snap *cluster.Snapshot, s *service) (started bool) {
 	if updateState(s.obj) != swarm.UpdateStateUpdating || !outcome.HasPortOrDomain(&s.obj.Spec) {
 		return false
 	}
@@ -51,8 +52,8 @@ func awaitsProof(snap *cluster.Snapshot, s *service) (started bool) {
 	return started
 }
 
-// lacksContent reports whether a secret or config of a container was removed, so that it cannot start again.
-func lacksContent(snap *cluster.Snapshot, c *swarm.ContainerSpec) bool {
+// lacksSecretOrConfig reports whether a secret or config of a container was removed, so that it cannot start again.
+func lacksSecretOrConfig(snap *cluster.Snapshot, c *swarm.ContainerSpec) bool {
 	noSecret := func(r *swarm.SecretReference) bool { return snap.Secret(r.SecretID) == nil }
 	noConfig := func(r *swarm.ConfigReference) bool { return snap.Config(r.ConfigID) == nil }
 	if c == nil {

@@ -72,20 +72,20 @@ func Rebalance(snap *cluster.Snapshot, now time.Time, services []*cluster.Servic
 		}
 		var sources []*source
 		for _, h := range r.holdings(s) {
-			sources = append(sources, &source{h.load, []*holding{h}})
+			sources = append(sources, &source{h.load, []*movableTasks{h}})
 			if byNode[h.node] == nil {
 				byNode[h.node] = &source{load: load{counter(r.totals, h.node)}}
 			}
 			byNode[h.node].holdings = append(byNode[h.node].holdings, h)
 		}
-		r.relieve(sources, false)
+		r.moveFromBusiest(sources, false)
 	}
 	// The totals come last, because the moves that the services need may have evened them out.
 	var nodes []*source
 	for _, id := range slices.Sorted(maps.Keys(byNode)) {
 		nodes = append(nodes, byNode[id])
 	}
-	r.relieve(nodes, true)
+	r.moveFromBusiest(nodes, true)
 	slices.SortFunc(r.Moves, func(a, b Move) int {
 		return cmp.Or(cmp.Compare(a.Task.ServiceAnnotations.Name, b.Task.ServiceAnnotations.Name), a.Task.Slot-b.Task.Slot)
 	})
@@ -122,8 +122,8 @@ func counter(counters map[string]*int, key string) *int {
 	return counters[key]
 }
 
-// holding has the tasks of one service on one node that may still move.
-type holding struct {
+// movableTasks has the tasks of one service on one node that may still move.
+type movableTasks struct {
 	service *cluster.Service
 	counts  map[string]*int // of the service, by branch and by node
 	node    string
@@ -134,7 +134,7 @@ type holding struct {
 // source is a node that may give tasks away.
 type source struct {
 	load     load
-	holdings []*holding
+	holdings []*movableTasks
 }
 
 // countTasks counts the tasks of each node as they will be when the moves that are under way have ended.
@@ -187,8 +187,8 @@ func (r *rebalancer) skipReason(s *cluster.Service) (reason string, busy bool) {
 }
 
 // holdings counts the service's tasks and returns those that may move, by node.
-func (r *rebalancer) holdings(s *cluster.Service) (list []*holding) {
-	counts, byNode := make(map[string]*int), make(map[string]*holding)
+func (r *rebalancer) holdings(s *cluster.Service) (list []*movableTasks) {
+	counts, byNode := make(map[string]*int), make(map[string]*movableTasks)
 	for t := range r.snap.TasksOfService(s.ID) {
 		n := r.snap.Node(t.NodeID)
 		if n == nil || !t.Wanted() || !t.Live() {
@@ -196,7 +196,7 @@ func (r *rebalancer) holdings(s *cluster.Service) (list []*holding) {
 		}
 		h := byNode[n.ID]
 		if h == nil {
-			h = &holding{service: s, counts: counts, node: n.ID, load: r.loadOf(s, counts, n)}
+			h = &movableTasks{service: s, counts: counts, node: n.ID, load: r.loadOf(s, counts, n)}
 			byNode[n.ID], list = h, append(list, h)
 		}
 		h.load[:len(h.load)-1].add(1) // the totals have the task
@@ -233,8 +233,9 @@ func spreadValue(n *cluster.Node, descriptor string) string {
 	return ""
 }
 
-// relieve moves tasks away from the source with the highest load, until no source has a task that is worth a move.
-func (r *rebalancer) relieve(sources []*source, forTotals bool) {
+// moveFromBusiest moves tasks away from the source with the highest load, until no source has a task that is worth a
+// move.
+func (r *rebalancer) moveFromBusiest(sources []*source, forTotals bool) {
 	highestFirst := func(a, b *source) int { return b.load.compare(a.load) }
 	slices.SortStableFunc(sources, highestFirst)
 	for len(sources) > 0 {
@@ -251,7 +252,7 @@ func (r *rebalancer) relieve(sources []*source, forTotals bool) {
 
 // moveOne moves a task of h to the node that the scheduler chooses, if that node has the lower load. A difference in
 // the totals alone is enough only if forTotals is set.
-func (r *rebalancer) moveOne(h *holding, forTotals bool) bool {
+func (r *rebalancer) moveOne(h *movableTasks, forTotals bool) bool {
 	if len(h.tasks) == 0 {
 		return false
 	}

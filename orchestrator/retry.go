@@ -78,7 +78,7 @@ func recordRetry(tx *draft, sl *slot) {
 	var created, ended, excused bool // by the current update
 	for _, t := range sl.tasks {
 		if sl.updating() && sl.createdByUpdate(t) {
-			trial := onTrial(tx, sl, t)
+			trial := taskToEvaluate(tx, sl, t)
 			created, ended, excused = true, ended || endedByItself(trial), excused || trial != t
 		}
 	}
@@ -125,10 +125,10 @@ func isStrandedReplacement(tx *draft, t, old *cluster.Task) bool {
 	return old != nil && !old.Wanted() && displaces(tx, t, old)
 }
 
-// resumeCutOff makes t a retry if its slot is empty because only a part of a plan was committed: the end of the old
-// task, but not its replacement. The slot is down, and an update must not stop another one for it. Scaling leaves no
-// such slot, because it marks all tasks for removal.
-func resumeCutOff(tx *draft, s *service, t *cluster.Task, stored []*cluster.Task) {
+// retryAfterPartialCommit makes t a retry if its slot is empty because only a part of a plan was committed: the end of
+// the old task, but not its replacement. The slot is down, and an update must not stop another one for it. Scaling
+// leaves no such slot, because it marks all tasks for removal.
+func retryAfterPartialCommit(tx *draft, s *service, t *cluster.Task, stored []*cluster.Task) {
 	if s.mode != replicated || len(stored) == 0 {
 		return
 	}

@@ -55,7 +55,7 @@ func fillFreeSlots(tx *draft, s *service, first, n int, why string) (refilled ma
 				t.Replaces, t.DesiredState = old.ID, swarm.TaskStateReady
 			}
 		}
-		resumeCutOff(tx, s, t, buf)
+		retryAfterPartialCommit(tx, s, t, buf)
 		s.dirty[num] = struct{}{} // reconcile the slot when the task is committed
 	}
 	tx.record(d)

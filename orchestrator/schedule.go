@@ -270,7 +270,7 @@ func (pc *placer) assign(s *service, t *cluster.Task, pl scheduler.Placement, ne
 
 // keepPending writes into a task why it has no node yet. A stored task is written only if the reason has changed.
 func (pc *placer) keepPending(s *service, t *cluster.Task, state swarm.TaskState, message, err string) {
-	advised := err + nextStep(t, err)
+	advised := err + pendingHint(t, err)
 	if t.CreatedAt.IsZero() {
 		t.Status, t.Details = swarm.TaskStatus{Timestamp: pc.tx.now, State: state, Message: message, Err: advised}, nil
 		return
@@ -285,8 +285,8 @@ func (pc *placer) keepPending(s *service, t *cluster.Task, state swarm.TaskState
 	pc.tx.recordFor(Wait, s, t.ID, err)
 }
 
-// nextStep returns advice to append to the scheduler's explanation of why t waits, "" if that says enough.
-func nextStep(t *cluster.Task, explanation string) string {
+// pendingHint returns advice to append to the scheduler's explanation of why t waits, "" if that says enough.
+func pendingHint(t *cluster.Task, explanation string) string {
 	switch {
 	case statuscode.First(explanation, statuscode.NoPrivileged, statuscode.NoDevices, statuscode.NoGPUs) != nil:
 		return "; to allow what the task needs, run 'miniswarm node update --allow " +

@@ -89,14 +89,14 @@ func (pc *placer) scheduleReplacements(s *service, tasks []*cluster.Task) (other
 		}
 	}
 	if len(free) > 0 {
-		pc.countAgain(lenders)
+		pc.restoreToAccounts(lenders)
 		lenders = nil
 		nodes, why := pc.evenNodes(s, free)
 		for i, t := range free {
 			schedule(t, volumeplace.Destination{}, nodes[i], why)
 		}
 	}
-	pc.countAgain(lenders)
+	pc.restoreToAccounts(lenders)
 	return others
 }
 
@@ -115,8 +115,8 @@ func placedOneByOne(tx *draft, s *service) bool {
 	return len(nodesOfMembers(tx, s)) > 0 // the members of a replicated store are placed apart
 }
 
-// countAgain gives tasks back to the scheduler that were left out of its accounts.
-func (pc *placer) countAgain(tasks []*cluster.Task) {
+// restoreToAccounts gives tasks back to the scheduler that were left out of its accounts.
+func (pc *placer) restoreToAccounts(tasks []*cluster.Task) {
 	for _, t := range tasks {
 		pc.tx.accounts.SetTask(nil, t)
 	}
@@ -134,7 +134,7 @@ func (pc *placer) evenNodes(s *service, tasks []*cluster.Task) ([]string, *sched
 	}
 	res := pc.tx.accounts.Place(scheduler.Group{Task: tasks[0], N: len(tasks)}, pc.tx.now)
 	pc.tx.accounts.Unbook(res.Placements)
-	pc.countAgain(leaving)
+	pc.restoreToAccounts(leaving)
 	places := make(map[string]int)
 	for _, pl := range res.Placements {
 		places[pl.NodeID]++

@@ -61,8 +61,8 @@ type service struct {
 	busy map[int]time.Time
 	// startEnds has for each slot the time at which its last new task of this update finished starting. settled is the
 	// latest of these times, zero if it must be computed.
-	startEnds map[int]time.Time
-	settled   time.Time
+	startEnds    map[int]time.Time
+	lastStartEnd time.Time
 	// touched has the slots in which this update has created a task, failures those in which such tasks failed early.
 	touched  intset.Set
 	failures map[int]failures
@@ -171,8 +171,8 @@ func (s *service) forgetSlot(num int) {
 	delete(s.failures, num)
 	if at, ok := s.startEnds[num]; ok {
 		delete(s.startEnds, num)
-		if at.Equal(s.settled) {
-			s.settled = noTime
+		if at.Equal(s.lastStartEnd) {
+			s.lastStartEnd = noTime
 		}
 	}
 }
@@ -194,19 +194,19 @@ func (s *service) forgetUpdate() {
 	clear(s.busy)
 	clear(s.failures)
 	clear(s.startEnds)
-	s.settled, s.checked = noTime, false
+	s.lastStartEnd, s.checked = noTime, false
 }
 
 // settledAt returns when the last new task of the update finished starting, zero if none has.
 func (s *service) settledAt(c *clock) time.Time {
-	if s.settled.IsZero() {
+	if s.lastStartEnd.IsZero() {
 		for _, at := range s.startEnds {
-			if at := c.clampTime(at); at.After(s.settled) {
-				s.settled = at
+			if at := c.clampTime(at); at.After(s.lastStartEnd) {
+				s.lastStartEnd = at
 			}
 		}
 	}
-	return s.settled
+	return s.lastStartEnd
 }
 
 // replicas returns the wanted number of tasks of a replicated service.

@@ -100,7 +100,7 @@ func recordUpdate(tx *draft, sl *slot) (busy bool) {
 			continue
 		}
 		s.touched.Put(sl.num, true)
-		t = onTrial(tx, sl, t)
+		t = taskToEvaluate(tx, sl, t)
 		recordFailure(tx, sl, t)
 		if cluster.Before(t.Status.State, swarm.TaskStateRunning) {
 			continue
@@ -112,8 +112,8 @@ func recordUpdate(tx *draft, sl *slot) (busy bool) {
 			s.startEnds[sl.num] = end
 		}
 		end = tx.clampTime(end)
-		if !s.settled.IsZero() && end.After(s.settled) {
-			s.settled = end
+		if !s.lastStartEnd.IsZero() && end.After(s.lastStartEnd) {
+			s.lastStartEnd = end
 		}
 		if end.After(s.busy[sl.num]) {
 			s.busy[sl.num] = end

@@ -88,9 +88,9 @@ func usedToKeepRunning(tx *draft, sl *slot, t *cluster.Task) bool {
 	return !slices.ContainsFunc(sl.tasks, didRound)
 }
 
-// onTrial returns the task by which t, a task of an update, is judged: t itself or, after each excused exit, its
+// taskToEvaluate returns the task by which t, a task of an update, is judged: t itself or, after each excused exit, its
 // restart.
-func onTrial(tx *draft, sl *slot, t *cluster.Task) *cluster.Task {
+func taskToEvaluate(tx *draft, sl *slot, t *cluster.Task) *cluster.Task {
 	if updateConfig(sl.service).FailureAction == swarm.UpdateFailureActionContinue {
 		return t
 	}
@@ -107,8 +107,8 @@ func onTrial(tx *draft, sl *slot, t *cluster.Task) *cluster.Task {
 	return t
 }
 
-// failedEarly reports whether a task [onTrial] counts as a failure. Besides an early exit, that is a task that is not
-// ready in time, but is left running because no other replica serves or because it may only be slow.
+// failedEarly reports whether a task [taskToEvaluate] counts as a failure. Besides an early exit, that is a task that
+// is not ready in time, but is left running because no other replica serves or because it may only be slow.
 func failedEarly(tx *draft, sl *slot, t *cluster.Task) bool {
 	if outcome.Overdue(t) {
 		waits := outcome.Migrating(tx.snap, sl.obj, t, tx.now) || crashRule(tx, sl.service).MissesDependency(t, tx.now)
@@ -136,7 +136,7 @@ func recordFailure(tx *draft, sl *slot, t *cluster.Task) {
 	f := sl.failures[sl.num]
 	f.count++
 	if f.last == nil || later(t, f.last) {
-		f.last, f.done = t, Done(t) && !endedServing(tx, sl, t)
+		f.last, f.done = t, Done(t) && !serverExited(tx, sl, t)
 	}
 	sl.failures[sl.num] = f
 }

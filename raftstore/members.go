@@ -112,7 +112,7 @@ func (s *Store) RemoveMember(ctx context.Context, raftID uint64) error {
 }
 
 // checkRemoval applies Swarm's rule (swarm-semantics.md, 7.3): the reachable members without the removed one must be a
-// majority of the group as it is now.
+// majority of the group that remains.
 func (l *loop) checkRemoval(raftID uint64) error {
 	m, ok := l.s.view.membership().member(raftID)
 	if !ok {

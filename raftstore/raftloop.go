@@ -89,7 +89,7 @@ func (l *loop) run(ctx context.Context) {
 	l.campaignIfAlone()
 	for {
 		ticks := ticker.C
-		if l.restsAlone() {
+		if l.isIdleSoleMember() {
 			ticks = slow.C
 		}
 		select {
@@ -114,9 +114,9 @@ func (l *loop) run(ctx context.Context) {
 	}
 }
 
-// restsAlone reports whether this member leads a group of one and waits for nothing. Its ticks then time neither
+// isIdleSoleMember reports whether this member leads a group of one and waits for nothing. Its ticks then time neither
 // heartbeats nor elections.
-func (l *loop) restsAlone() bool {
+func (l *loop) isIdleSoleMember() bool {
 	return l.role.leads && l.writes == 0 && l.stopAt == 0 && len(l.s.view.membership().members) == 1
 }
 

@@ -18,7 +18,7 @@ import (
 func (d *requirements) resourceResult(nd *node) (Filter, bool, string) {
 	parts := map[bool][]string{} // by whether the node has enough
 	compare := func(free, need int64, format func(int64) string, what, exactly string) {
-		ok := pieces(free, need) > 0
+		ok := timesFitting(free, need) > 0
 		if need != 0 || !ok {
 			n, f := format(need), format(free)
 			if !ok && n == f {

@@ -96,14 +96,14 @@ func (d *requirements) capacity(nd *node, serviceTasks int32) (int32, Filter) {
 		}
 	}
 	if d.resources {
-		limit(FilterResource, pieces(nd.cpu-nd.usedCPU, d.cpu))
-		limit(FilterResource, pieces(nd.mem-nd.usedMem, d.mem))
+		limit(FilterResource, timesFitting(nd.cpu-nd.usedCPU, d.cpu))
+		limit(FilterResource, timesFitting(nd.mem-nd.usedMem, d.mem))
 		for _, q := range d.generic {
 			left := nd.generic[q.kind].left()
 			if left == 0 {
 				left = -1 // as in Swarm, a request for 0 fails too if none is free
 			}
-			limit(FilterResource, pieces(left, q.n))
+			limit(FilterResource, timesFitting(left, q.n))
 		}
 		if d.unsatisfiable {
 			limit(FilterResource, 0)
@@ -126,9 +126,9 @@ func (d *requirements) capacity(nd *node, serviceTasks int32) (int32, Filter) {
 // unlimited stands for any number of tasks.
 const unlimited = math.MaxInt32
 
-// pieces returns how often need fits into free. If more is taken than exists, nothing fits, not even a task that needs
-// 0: Swarm assigns no task with reservations to an overcommitted node.
-func pieces(free, need int64) int64 {
+// timesFitting returns how often need fits into free. If more is taken than exists, nothing fits, not even a task that
+// needs 0: Swarm assigns no task with reservations to an overcommitted node.
+func timesFitting(free, need int64) int64 {
 	switch {
 	case free < 0:
 		return 0

@@ -173,7 +173,7 @@ const NoLeaderWarning = "The managers would have no majority: nothing can be rep
 // not change.
 func (w *World) Preview(events ...Event) (Outcome, error) {
 	c := w.Clone()
-	c.agenda, c.duty, c.traffic = nil, duty{}, nil
+	c.scheduledEvents, c.duty, c.traffic = nil, duty{}, nil
 	for _, e := range events {
 		if _, err := c.Do(e); err != nil {
 			return Outcome{}, err

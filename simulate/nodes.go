@@ -132,16 +132,16 @@ func (w *World) Fail(nodes ...*cluster.Node) {
 			}
 		}
 	}
-	w.silence(nodes)
+	w.markUnreachable(nodes)
 }
 
 // Disconnect cuts each of the machines off from all others. Their containers go on running.
 func (w *World) Disconnect(nodes ...*cluster.Node) {
 	w.Notef("a network failure cuts %s off from all other nodes", nodeNames(nodes))
-	w.silence(nodes)
+	w.markUnreachable(nodes)
 }
 
-func (w *World) silence(nodes []*cluster.Node) {
+func (w *World) markUnreachable(nodes []*cluster.Node) {
 	w.unreachable = maps.Clone(w.unreachable)
 	for _, n := range nodes {
 		if !w.unreachable[n.ID] {

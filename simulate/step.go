@@ -26,8 +26,8 @@ type scheduled struct {
 // Schedule applies an event at a time, after the events that were scheduled for that time before. An event that needs a
 // leader waits for an election that is under way. If the event is refused, its frame has the error.
 func (w *World) Schedule(at time.Time, e Event) {
-	i := sort.Search(len(w.agenda), func(i int) bool { return w.agenda[i].at.After(at) })
-	w.agenda = slices.Insert(w.agenda, i, scheduled{at, e})
+	i := sort.Search(len(w.scheduledEvents), func(i int) bool { return w.scheduledEvents[i].at.After(at) })
+	w.scheduledEvents = slices.Insert(w.scheduledEvents, i, scheduled{at, e})
 }
 
 // Step advances the time to the next thing that happens, and returns it. It returns false if the world has settled. A
@@ -64,7 +64,7 @@ func (w *World) Until(t time.Time) iter.Seq[Frame] {
 // day, or that a [Duty] has a schedule; [World.Until] plays those too.
 func (w *World) Settled() bool {
 	switch _, moving := w.traffic.Due(); {
-	case len(w.agenda) > 0 || w.nextTimer() != nil || moving:
+	case len(w.scheduledEvents) > 0 || w.nextTimer() != nil || moving:
 		return false
 	case !w.hasLeader():
 		return true
@@ -123,8 +123,8 @@ func (w *World) nextTime() (next time.Time, ok bool) {
 			next, ok = at, true
 		}
 	}
-	if len(w.agenda) > 0 {
-		consider(w.agenda[0].at)
+	if len(w.scheduledEvents) > 0 {
+		consider(w.scheduledEvents[0].at)
 	}
 	if t := w.nextTimer(); t != nil {
 		consider(t.at)
@@ -154,9 +154,9 @@ func (w *World) advance(at time.Time) (Frame, bool) {
 		}
 	case t != nil && !t.at.After(at):
 		w.expireTimers()
-	case len(w.agenda) > 0 && !w.agenda[0].at.After(at):
-		e := w.agenda[0].event
-		w.agenda = w.agenda[1:]
+	case len(w.scheduledEvents) > 0 && !w.scheduledEvents[0].at.After(at):
+		e := w.scheduledEvents[0].event
+		w.scheduledEvents = w.scheduledEvents[1:]
 		switch f, err := w.Do(e); {
 		case err == nil:
 			return f, true

@@ -97,10 +97,10 @@ type model struct {
 	passDue bool
 	wake    time.Time
 
-	agenda    []scheduled // by time
-	timers    timers
-	duty      duty
-	behaviors []Behavior
+	scheduledEvents []scheduled // by time
+	timers          timers
+	duty            duty
+	behaviors       []Behavior
 	// managers is empty in a world without elections, which always has a leader.
 	managers []Manager
 	// unreachable has the nodes that are off or cut off. Frames share it, so it is replaced and never changed.
@@ -118,7 +118,8 @@ type model struct {
 }
 
 func (m model) clone() model {
-	m.agenda, m.behaviors, m.managers = slices.Clone(m.agenda), slices.Clone(m.behaviors), slices.Clone(m.managers)
+	m.scheduledEvents = slices.Clone(m.scheduledEvents)
+	m.behaviors, m.managers = slices.Clone(m.behaviors), slices.Clone(m.managers)
 	m.timers, m.killed = m.timers.clone(), maps.Clone(m.killed)
 	m.duty = m.duty.clone()
 	return m

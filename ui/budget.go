@@ -39,8 +39,8 @@ func budgeted(scorer simulate.Scorer, b *strategy.Budget) simulate.Scorer {
 	return scorer
 }
 
-// spending lets the script of a world, if it has one, spend from b.
-func spending(w *simulate.World, b *strategy.Budget) *simulate.World {
+// setWorldBudget lets the script of a world, if it has one, spend from b.
+func setWorldBudget(w *simulate.World, b *strategy.Budget) *simulate.World {
 	if w.Scorer() != nil {
 		w.SetScorer(budgeted(w.Scorer(), b))
 	}

@@ -120,7 +120,7 @@ type fakeManager struct {
 }
 
 func newFakeManager(t *testing.T) *fakeManager {
-	sandbox, err := newSandbox(t.Context(), 5, trial{})
+	sandbox, err := newSandbox(t.Context(), 5, strategyRun{})
 	must(t, err)
 	m := &fakeManager{cluster: sandbox}
 	t.Cleanup(m.streams.Wait)

@@ -43,7 +43,7 @@ func (m *moment) preview(ctx context.Context, c *change, query url.Values) (prev
 		return preview{}, err
 	}
 	budget := budgetOf(ctx)
-	outcome, err := spending(world, budget).Preview(c)
+	outcome, err := setWorldBudget(world, budget).Preview(c)
 	if err == nil && (c.event != nil || world.Traffic() != nil) {
 		err = addTraffic(&outcome, world, c)
 	}

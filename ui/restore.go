@@ -60,7 +60,7 @@ func (s *Server) restore(ctx context.Context, text, script string) (*source, err
 		return nil, err
 	}
 	l.script = script
-	src, err := s.beginning(ctx, l)
+	src, err := s.initialSandbox(ctx, l)
 	if err != nil {
 		return nil, err
 	}
@@ -88,13 +88,13 @@ func (s *Server) restore(ctx context.Context, text, script string) (*source, err
 	return src, nil
 }
 
-// beginning returns the sandbox of a link before its events.
-func (s *Server) beginning(ctx context.Context, l link) (*source, error) {
+// initialSandbox returns the sandbox of a link before its events.
+func (s *Server) initialSandbox(ctx context.Context, l link) (*source, error) {
 	switch {
 	case l.challenge != "":
 		return s.newChallenge(ctx, l)
 	case l.lesson == "":
-		return newSandbox(ctx, l.nodes, trial{Script: l.script})
+		return newSandbox(ctx, l.nodes, strategyRun{Script: l.script})
 	case l.script != "":
 		return nil, errors.New("a script cannot continue a lesson; use it in a new sandbox or in a challenge")
 	}
@@ -106,9 +106,9 @@ func (s *Server) beginning(ctx context.Context, l link) (*source, error) {
 	return nil, fmt.Errorf("there is no lesson %q with a step %d; %w", l.lesson, l.at, errOtherVersion)
 }
 
-// remember adds a change after a moment to the link of its sandbox, in place of the later ones. first is the change's
-// own frame. The caller holds source.simulating.
-func (m *moment) remember(c *change, first simulate.Frame) error {
+// recordInLink adds a change after a moment to the link of its sandbox, in place of the later ones. first is the
+// change's own frame. The caller holds source.simulating.
+func (m *moment) recordInLink(c *change, first simulate.Frame) error {
 	s := m.source
 	e := event{After: m.number, Form: c.form, excess: linkExcess(m.frames, first.Snapshot)}
 	if s.restoring && e.excess != nil {

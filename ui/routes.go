@@ -51,9 +51,9 @@ func (s *Server) API() http.Handler {
 		}
 		return s.openLink(r.Context(), string(text), "")
 	}))
-	mux.Handle("POST /api/run", withTrial(s.runScript))
-	mux.Handle("POST /api/challenges/{id}", withTrial(s.gradeChallenge))
-	mux.Handle("POST /api/figures", withTrial(measureSandbox))
+	mux.Handle("POST /api/run", withStrategyRun(s.runScript))
+	mux.Handle("POST /api/challenges/{id}", withStrategyRun(s.gradeChallenge))
+	mux.Handle("POST /api/figures", withStrategyRun(measureSandbox))
 	if s.live != nil {
 		s.addLiveRoutes(mux)
 	}

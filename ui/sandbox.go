@@ -39,7 +39,7 @@ type checkpoint struct {
 
 // newSandbox returns a simulated cluster with a few services, which reserve about half of it. The script or the
 // strategy of t places them, if it has one.
-func newSandbox(ctx context.Context, nodes int, t trial) (*source, error) {
+func newSandbox(ctx context.Context, nodes int, t strategyRun) (*source, error) {
 	world, err := scenario.Sandbox(nodes)
 	if err == nil && t.Strategy != "" {
 		err = world.SetStrategy(t.Strategy)
@@ -107,7 +107,7 @@ func (m *moment) copyToSandbox() *source {
 func (m *moment) world(ctx context.Context) (*simulate.World, error) {
 	for _, c := range slices.Backward(m.source.checkpoints) {
 		if c.step <= m.number {
-			world := spending(c.world.Clone(), nil) // replayed steps do not count against the script's budget
+			world := setWorldBudget(c.world.Clone(), nil) // replayed steps do not count against the script's budget
 			for range m.number - c.step {
 				if ended(ctx) {
 					return nil, ctx.Err()
@@ -143,7 +143,7 @@ func (s *source) apply(ctx context.Context, number int, c *change) error {
 	if err != nil {
 		return err
 	}
-	if err := m.remember(c, frame); err != nil {
+	if err := m.recordInLink(c, frame); err != nil {
 		return err
 	}
 	defer s.publishLink()
@@ -152,7 +152,7 @@ func (s *source) apply(ctx context.Context, number int, c *change) error {
 	s.checkpoints = append(s.checkpoints, checkpoint{s.add(frame), world})
 	s.checkpoints = slices.Delete(s.checkpoints, 0, max(0, len(s.checkpoints)-maxCheckpoints))
 	// A clone has a new orchestrator, so only a clone's steps can be repeated by another one.
-	s.run(ctx, spending(world.Clone(), budgetOf(ctx)), max(maxRunTime, c.lasts))
+	s.run(ctx, setWorldBudget(world.Clone(), budgetOf(ctx)), max(maxRunTime, c.lasts))
 	return nil
 }
 
@@ -168,7 +168,7 @@ func (s *source) run(ctx context.Context, world *simulate.World, span time.Durat
 		changes += len(frame.Changes)
 	}
 	s.update(func() {
-		s.status.Unsettled, s.status.Mistake = budget.Spent() || !world.Settled(), mistakeIn(budget.Err)
+		s.status.Unsettled, s.status.Mistake = budget.Spent() || !world.Settled(), scriptErrorIn(budget.Err)
 	})
 }
 

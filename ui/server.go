@@ -67,7 +67,7 @@ func New(ctx context.Context, opts Options) (*Server, error) {
 	if s.challenges, err = challenge.All(); err != nil {
 		return nil, err
 	}
-	sandbox, err := newSandbox(ctx, opts.SandboxNodes, trial{})
+	sandbox, err := newSandbox(ctx, opts.SandboxNodes, strategyRun{})
 	if err != nil {
 		return nil, fmt.Errorf("cannot create the sandbox: %w", err)
 	}

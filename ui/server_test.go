@@ -146,7 +146,7 @@ func TestMistakesInAFormAreNamed(t *testing.T) {
 }
 
 func FuzzChange(f *testing.F) {
-	sandbox, err := newSandbox(f.Context(), 3, trial{})
+	sandbox, err := newSandbox(f.Context(), 3, strategyRun{})
 	must(f, err)
 	f.Add(`{"kind":"deploy","name":"x","image":"x","replicas":"2","cpus":"1","memory":"1g","behavior":"crash"}`)
 	f.Add(`{"kind":"label","node":"node1","label":"a=b"}`)
@@ -183,7 +183,7 @@ func TestChangeInThePastReplacesLaterSteps(t *testing.T) {
 }
 
 func TestOldStepsAreForgotten(t *testing.T) {
-	s, err := newSandbox(t.Context(), 1, trial{})
+	s, err := newSandbox(t.Context(), 1, strategyRun{})
 	must(t, err)
 	for frame := s.frames[0]; s.add(frame) < maxSteps; {
 	}

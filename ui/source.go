@@ -73,7 +73,7 @@ type sourceStatus struct {
 	// Unsettled is set if more would happen in a sandbox after its last step.
 	Unsettled bool `json:"unsettled"`
 	// Mistake is the first error that the script of a sandbox has made since the last change.
-	Mistake *mistake `json:"mistake,omitempty"`
+	Mistake *scriptError `json:"mistake,omitempty"`
 	// Link is the URL fragment that restores a sandbox. NoLink says why there is none.
 	Link   string `json:"link"`
 	NoLink string `json:"noLink"`

@@ -27,8 +27,8 @@ const challengeID = "challenge"
 
 const scriptName = "your script"
 
-// trial asks for a run with a script, or with a built-in strategy.
-type trial struct {
+// strategyRun asks for a run with a script, or with a built-in strategy.
+type strategyRun struct {
 	Script   string
 	Strategy scheduler.Strategy
 	// Link is the sandbox that is to be played.
@@ -42,7 +42,7 @@ type trialResult struct {
 	// Unseen confirms a script that has passed with all Outcomes.
 	Unseen  []challenge.Outcome `json:"unseen,omitempty"`
 	Figures []metricRow         `json:"figures,omitempty"`
-	Mistake *mistake            `json:"mistake,omitempty"`
+	Mistake *scriptError        `json:"mistake,omitempty"`
 }
 
 // metricRow is a row of the table of "miniswarm simulate", with a value for each workload. A negative one is unknown.
@@ -52,24 +52,24 @@ type metricRow struct {
 	Values   []float64 `json:"values"`
 }
 
-type mistake struct {
+type scriptError struct {
 	Text string `json:"text"`
 	Line int    `json:"line"`
 }
 
-// mistakeIn returns the mistake of a script that has caused err, or nil.
-func mistakeIn(err error) *mistake {
+// scriptErrorIn returns the mistake of a script that has caused err, or nil.
+func scriptErrorIn(err error) *scriptError {
 	e, ok := errors.AsType[*strategy.Error](err)
 	if !ok {
 		return nil
 	}
 	// The message says on which seed or after which change, and need not say that a link was opened.
-	return &mistake{strings.TrimPrefix(err.Error(), cannotOpenLink), e.Line}
+	return &scriptError{strings.TrimPrefix(err.Error(), cannotOpenLink), e.Line}
 }
 
-func withTrial(play func(*http.Request, trial) (trialResult, error)) endpoint {
+func withStrategyRun(play func(*http.Request, strategyRun) (trialResult, error)) endpoint {
 	return func(r *http.Request) (any, error) {
-		var t trial
+		var t strategyRun
 		if err := json.NewDecoder(io.LimitReader(r.Body, 8*strategy.MaxSize)).Decode(&t); err != nil {
 			return nil, fmt.Errorf("the script is larger than %d KiB, or its request is malformed (%w): "+
 				"shorten it, or reload the page", strategy.MaxSize>>10, err)
@@ -78,21 +78,21 @@ func withTrial(play func(*http.Request, trial) (trialResult, error)) endpoint {
 			return nil, errors.New("the script is empty: start from an example")
 		}
 		result, err := play(r, t)
-		if m := mistakeIn(err); m != nil {
+		if m := scriptErrorIn(err); m != nil {
 			return trialResult{Mistake: m}, nil
 		}
 		return result, err
 	}
 }
 
-func (s *Server) runScript(r *http.Request, t trial) (result trialResult, err error) {
+func (s *Server) runScript(r *http.Request, t strategyRun) (result trialResult, err error) {
 	result.ID, err = s.openLink(r.Context(), t.Link, t.Script)
 	return result, err
 }
 
 // gradeChallenge plays a challenge with the random seeds from 1 on, whichever seed the map shows. A script that passes
 // them may be overfitted to them, so it also plays seeds that follow from its text.
-func (s *Server) gradeChallenge(r *http.Request, t trial) (result trialResult, err error) {
+func (s *Server) gradeChallenge(r *http.Request, t strategyRun) (result trialResult, err error) {
 	c, err := s.challenge(r.PathValue("id"))
 	if err != nil {
 		return result, err
@@ -109,7 +109,7 @@ func (s *Server) gradeChallenge(r *http.Request, t trial) (result trialResult, e
 	return result, err
 }
 
-func (t trial) playSeeds(
+func (t strategyRun) playSeeds(
 	ctx context.Context, c *challenge.Challenge, first uint64, observe func(int, simulate.Frame),
 ) ([]challenge.Outcome, error) {
 	outcomes := make([]challenge.Outcome, challenge.Seeds)
@@ -131,7 +131,7 @@ func (t trial) playSeeds(
 }
 
 // measureSandbox returns the metrics of a sandbox before its changes.
-func measureSandbox(r *http.Request, t trial) (result trialResult, err error) {
+func measureSandbox(r *http.Request, t strategyRun) (result trialResult, err error) {
 	l, err := decodeLink(t.Link)
 	if err != nil {
 		return result, err

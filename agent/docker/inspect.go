@@ -59,7 +59,7 @@ func (c *Controller) inspect(ctx context.Context) (have container.InspectRespons
 		return have, err
 	}
 	if have.State.Running {
-		c.noteProcess(have)
+		c.recordProcess(have)
 	}
 	if c.SeenStarted != nil && have.State.Status != container.StateCreated {
 		c.seenStarted.Do(func() { c.SeenStarted(have) })

@@ -76,10 +76,10 @@ func (c *Controller) closedPort(ctx context.Context) string {
 	return ""
 }
 
-// noteIfNotListening marks a stack's new replica that may be a database in its first initialization. Meanwhile the
+// markIfNotListening marks a stack's new replica that may be a database in its first initialization. Meanwhile the
 // leader does not hold the crashes of its clients against them. Waiting instead would hold up every worker that has the
 // image of a server.
-func (c *Controller) noteIfNotListening() {
+func (c *Controller) markIfNotListening() {
 	told, _ := c.Readiness.Get()
 	isNewInStack := told.HealthTimeout > 0 && c.task.Replaces == ""
 	if isNewInStack && c.Readiness.Cause() == "" && c.exposesWithoutListening() {
@@ -92,7 +92,7 @@ func (c *Controller) exposesWithoutListening() bool {
 	return c.rt.Listeners != nil && len(c.allExposedPorts()) > 0 && len(c.newProbe().tcp()) == 0
 }
 
-// reportFirstListener clears the mark of noteIfNotListening once the container listens on a TCP port.
+// reportFirstListener clears the mark of markIfNotListening once the container listens on a TCP port.
 func (c *Controller) reportFirstListener(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lenientTimeout)
 	defer cancel()

@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	// pingEvery is the interval between pings while the engine is up, and lookEvery the interval while it is down.
-	pingEvery, lookEvery = 2 * time.Second, 500 * time.Millisecond
+	// pingEvery is the interval between pings while the engine is up, and downPingInterval the interval while it is
+	// down.
+	pingEvery, downPingInterval = 2 * time.Second, 500 * time.Millisecond
 	// hangLimit is how long an engine may take to respond to a ping. An overloaded machine needs seconds.
 	hangLimit = 15 * time.Second
 )
@@ -82,7 +83,7 @@ func (p *Presence) Run(ctx context.Context) error {
 		}
 		pause := pingEvery
 		if p.Gone() {
-			pause = lookEvery
+			pause = downPingInterval
 		}
 		select {
 		case <-ctx.Done():

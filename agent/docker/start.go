@@ -86,7 +86,7 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 			if err := c.waitForListeners(ctx, sub, have); err != nil {
 				return err
 			}
-			c.noteIfNotListening()
+			c.markIfNotListening()
 			waited = true
 			continue // the container may have exited in the meantime
 		case container.Healthy:

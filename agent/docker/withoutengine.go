@@ -45,8 +45,8 @@ type mainProcess struct {
 	unconfirmed bool
 }
 
-// noteProcess records the process of a container that runs.
-func (c *Controller) noteProcess(have container.InspectResponse) {
+// recordProcess records the process of a container that runs.
+func (c *Controller) recordProcess(have container.InspectResponse) {
 	p := &c.process
 	if c.rt.Processes != nil && !p.seen {
 		p.seen = c.rt.Processes.Sees(have.ID, have.State.Pid)
@@ -96,7 +96,7 @@ func (c *Controller) stopWithoutEngine(ctx context.Context) error {
 		runs, known := c.processRuns()
 		switch {
 		case known && !runs:
-			c.noteUnconfirmedExit()
+			c.recordUnconfirmedExit()
 			return nil
 		case !known, c.process.pid == 0:
 			return ErrUnavailable
@@ -118,8 +118,9 @@ func (c *Controller) stopWithoutEngine(ctx context.Context) error {
 	}
 }
 
-// noteUnconfirmedExit records that the container has exited. Its exit code is -1, which Swarm uses for an unknown one.
-func (c *Controller) noteUnconfirmedExit() {
+// recordUnconfirmedExit records that the container has exited. Its exit code is -1, which Swarm uses for an unknown
+// one.
+func (c *Controller) recordUnconfirmedExit() {
 	c.process.unconfirmed = c.process.mayRun
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -26,10 +26,10 @@ var errMarkedDown = errors.New("backend was marked down")
 // backend is one address to which "miniswarm lb" forwards, usually a node's published port, with its health and its
 // open connections.
 type backend struct {
-	address string
-	log     *slog.Logger
-	onDown  func()            // called after the backend was marked down
-	kept    *upstream.Backend // pool of keep-alive connections in HTTP mode; nil in TCP mode
+	address       string
+	log           *slog.Logger
+	onDown        func()            // called after the backend was marked down
+	keepAlivePool *upstream.Backend // pool of keep-alive connections in HTTP mode; nil in TCP mode
 
 	active          atomic.Int64 // present connections or requests, including attempts
 	total           atomic.Int64
@@ -81,7 +81,7 @@ func (be *backend) checked(err error) (soon bool) {
 	if err != nil {
 		be.checkFailures.Add(1)
 	}
-	be.learn(func(h *health) bool {
+	be.updateHealth(func(h *health) bool {
 		changed := h.checked(err, time.Now())
 		soon = h.needsCheck()
 		return changed
@@ -92,12 +92,12 @@ func (be *backend) checked(err error) (soon bool) {
 // connectFailed records that a client's connection to the backend has failed.
 func (be *backend) connectFailed(err error) {
 	be.connectFailures.Add(1)
-	be.learn(func(h *health) bool { return h.connectFailed(err, time.Now()) })
+	be.updateHealth(func(h *health) bool { return h.connectFailed(err, time.Now()) })
 }
 
-// learn changes the health. If that changes the state, it ends the waits for the backend and changes the limits of
-// its connections.
-func (be *backend) learn(change func(*health) bool) {
+// updateHealth changes the health. If that changes the state, it ends the waits for the backend and changes the limits
+// of its connections.
+func (be *backend) updateHealth(change func(*health) bool) {
 	be.mu.Lock()
 	if !change(&be.health) {
 		be.mu.Unlock()
@@ -130,8 +130,8 @@ func (be *backend) learn(change func(*health) bool) {
 // closeIdle closes idle connections. It must not be called with mu locked, because every closed connection calls
 // forget.
 func (be *backend) closeIdle() {
-	if be.kept != nil {
-		be.kept.CloseIdle()
+	if be.keepAlivePool != nil {
+		be.keepAlivePool.CloseIdle()
 	}
 }
 

@@ -59,7 +59,7 @@ func (b *Balancer) newBackend(address string) *backend {
 		}
 	})
 	if b.cfg.Mode == HTTP {
-		be.kept = b.newKept(be)
+		be.keepAlivePool = b.newKeepAlivePool(be)
 	}
 	return be
 }

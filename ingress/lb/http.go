@@ -73,8 +73,8 @@ func (f *httpFront) wait() {
 	f.work.Wait()
 }
 
-// newKept returns the pool of keep-alive connections to one backend in HTTP mode.
-func (b *Balancer) newKept(be *backend) *upstream.Backend {
+// newKeepAlivePool returns the pool of keep-alive connections to one backend in HTTP mode.
+func (b *Balancer) newKeepAlivePool(be *backend) *upstream.Backend {
 	return &upstream.Backend{
 		Addr:   be.address,
 		Dial:   func(ctx context.Context) (net.Conn, error) { return be.dial(ctx, b.cfg.DialTimeout, b.cfg.Dial) },
@@ -148,7 +148,7 @@ func (b *Balancer) attempt(ctx context.Context, req *upstream.Request, be *backe
 		wait = be.respondWithin(b.cfg.FirstByteTimeout, cancel)
 	}
 	req.Last = be.total.Load()%int64(b.cfg.Reuse) == 0
-	err := req.Send(ctx, be.kept)
+	err := req.Send(ctx, be.keepAlivePool)
 	if !wait() && err == nil {
 		req.Drop() // the request was canceled just when the response began
 		return errMarkedDown

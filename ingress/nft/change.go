@@ -85,7 +85,7 @@ func (t *Table) changePort(conn *nftables.Conn, b *batch, p plan.PortChange) err
 	if p.Virtual.IsValid() {
 		dispatch, all = setVirtualDispatch, []string{setVirtuals}
 		if t.bridges {
-			all = append(all, setKept)
+			all = append(all, setVirtualsBridged)
 		}
 	}
 	for _, set := range all {
@@ -147,7 +147,7 @@ type batch struct {
 	last    []func(*nftables.Conn) // deletions of chains and maps
 }
 
-func (b *batch) note(set string) {
+func (b *batch) trackSet(set string) {
 	if b.adds == nil {
 		b.adds, b.deletes = map[string][]nftables.SetElement{}, map[string][]nftables.SetElement{}
 	}
@@ -157,12 +157,12 @@ func (b *batch) note(set string) {
 }
 
 func (b *batch) add(set string, e ...nftables.SetElement) {
-	b.note(set)
+	b.trackSet(set)
 	b.adds[set] = append(b.adds[set], e...)
 }
 
 func (b *batch) del(set string, e ...nftables.SetElement) {
-	b.note(set)
+	b.trackSet(set)
 	b.deletes[set] = append(b.deletes[set], e...)
 }
 

@@ -73,7 +73,7 @@ func (f *family) holdOwnChain() baseChain {
 		hooked(f.table, "hold-own", nftables.ChainTypeFilter, nftables.ChainHookOutput, -10),
 		slices.Concat([]rule{{"only new connections wait",
 			match(stateBit(expr.CtStateBitNEW, expr.CmpOpEq), verdict(expr.VerdictAccept))},
-		}, f.holdAddresses(drop), f.only(ipv4, keepNames()), f.holdPorts(drop)),
+		}, f.holdAddresses(drop), f.only(ipv4, exemptDNS()), f.holdPorts(drop)),
 	}
 }
 

@@ -119,7 +119,7 @@ func keepSolicitations() []rule {
 			&expr.Payload{DestRegister: reg, Base: expr.PayloadBaseTransportHeader, Len: 1},
 			equals([]byte{neighborSolicitation}),
 			&expr.Payload{DestRegister: reg, Base: expr.PayloadBaseTransportHeader, Offset: targetOffset, Len: 16},
-			inSet(setKept),
+			inSet(setVirtualsBridged),
 		}, verdict(expr.VerdictDrop))}}
 }
 

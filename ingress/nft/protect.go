@@ -52,9 +52,9 @@ func loadDevices() []expr.Any {
 	}
 }
 
-// protectNames returns the rule that keeps other machines away from the DNS server of containers. A container that
+// protectDNS returns the rule that keeps other machines away from the DNS server of containers. A container that
 // was disconnected from its overlay network keeps its DNS server, and sends queries through another bridge.
-func protectNames(proto byte) rule {
+func protectDNS(proto byte) rule {
 	return rule{"the name server is for containers only", match(
 		protocol(proto), toDNSServer(),
 		[]expr.Any{
@@ -66,14 +66,14 @@ func protectNames(proto byte) rule {
 	)}
 }
 
-// keepNames returns the rule that keeps a published port 53 from intercepting queries for the node's DNS servers.
-func keepNames() rule {
+// exemptDNS returns the rule that keeps a published port 53 from intercepting queries for the node's DNS servers.
+func exemptDNS() rule {
 	return rule{"name servers keep their port", match(toDNSServer(), verdict(expr.VerdictAccept))}
 }
 
-// awaitNames returns the rule that makes a DNS lookup wait while the daemon restarts. A resolver retries after a
+// delayDNS returns the rule that makes a DNS lookup wait while the daemon restarts. A resolver retries after a
 // timeout, but gives up at once if the kernel says that the port is closed.
-func awaitNames() rule {
+func delayDNS() rule {
 	const unreachable, port, quoted = 3, 3, 8 // ICMP's type and code, and where it quotes the packet
 	return rule{"lookups wait for the name server", match(
 		protocol(unix.IPPROTO_ICMP), bridge(expr.MetaKeyOIFNAME, expr.CmpOpEq), transport(0, unreachable, port),

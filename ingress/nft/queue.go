@@ -69,7 +69,7 @@ func (f *family) queueChains(statement expr.Any) []baseChain {
 			masked([]byte{ack}, []byte{ack}), accept)},
 		{"the output hook has seen this packet", match(fromLoopback, accept)},
 		{"a replica does not wait for itself", match(tcp, fromOwnReplica, accept)},
-	}, f.holdAddresses(queue), f.only(ipv4, keepNames()), f.holdPorts(queue))
+	}, f.holdAddresses(queue), f.only(ipv4, exemptDNS()), f.holdPorts(queue))
 	return []baseChain{
 		{hooked(f.table, "queue-syn", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, priority), rules},
 		{hooked(f.table, "queue-own-syn", nftables.ChainTypeFilter, nftables.ChainHookOutput, priority), append([]rule{

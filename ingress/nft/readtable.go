@@ -156,7 +156,7 @@ func (t *Table) readPorts(ctx context.Context, have *plan.Table, exists map[stri
 	}
 	if !t.bridges {
 		kept = slices.Clone(virtuals)
-	} else if err := readSet(t, setKept, &kept, parseVirtual); err != nil {
+	} else if err := readSet(t, setVirtualsBridged, &kept, parseVirtual); err != nil {
 		return false, err
 	}
 	for _, keys := range [2][]plan.PortKey{virtuals, kept} {

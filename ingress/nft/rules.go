@@ -41,7 +41,7 @@ const (
 
 	setVirtualDispatch = "virtual-dispatch" // virtual IP : its chain
 	setVirtuals        = "virtuals"         // virtual IPs
-	setKept            = "kept"             // the same, of family bridge
+	setVirtualsBridged = "kept"             // the same, of family bridge
 )
 
 var (
@@ -88,7 +88,7 @@ func (f *family) sharedSets() []*nftables.Set {
 			DataType: nftables.TypeVerdict,
 		},
 		{Table: f.table, Name: setVirtuals, KeyType: f.addrType},
-		{Table: f.bridgeTable, Name: setKept, KeyType: f.addrType},
+		{Table: f.bridgeTable, Name: setVirtualsBridged, KeyType: f.addrType},
 		f.selfSet(),
 	}
 	sets = slices.Concat(sets, f.boundSets(), f.memberSets(), f.reachableSets(), f.heldSets())
@@ -140,7 +140,7 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 	chains := []baseChain{
 		{chain("untracked", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -300), untracked},
 		{chain("untracked-local", nftables.ChainTypeFilter, nftables.ChainHookOutput, -300),
-			slices.Concat(untracked, []rule{wakes}, f.only(ipv4, awaitNames()))},
+			slices.Concat(untracked, []rule{wakes}, f.only(ipv4, delayDNS()))},
 		{chain("classify", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -150), append([]rule{
 			{"replies go back through the entry node", match(
 				connection(reply), connectionMark(plan.MarkSideMask, plan.MarkServing),
@@ -165,9 +165,9 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 			f.enterRules(nil, "published ports, from this node itself")},
 		{chain("protect", nftables.ChainTypeFilter, nftables.ChainHookForward, -10), f.protectContainers(base)},
 		{chain("refuse", nftables.ChainTypeFilter, nftables.ChainHookInput, -10), slices.Concat(members, f.only(ipv4,
-			protectNames(unix.IPPROTO_UDP),
-			protectNames(unix.IPPROTO_TCP),
-		), f.holdAddresses(drop), f.refuseBound(), f.only(ipv4, keepNames()), f.holdPorts(drop), f.only(ipv4,
+			protectDNS(unix.IPPROTO_UDP),
+			protectDNS(unix.IPPROTO_TCP),
+		), f.holdAddresses(drop), f.refuseBound(), f.only(ipv4, exemptDNS()), f.holdPorts(drop), f.only(ipv4,
 			rule{"no backend: reset", match(protocol(unix.IPPROTO_TCP), newConnection(), loadPort(),
 				[]expr.Any{inSet(setPublished), &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}})},
 			rule{"no backend: unreachable", match(protocol(unix.IPPROTO_UDP), newConnection(), loadPort(),
@@ -245,11 +245,11 @@ func (f *family) keepChain() baseChain {
 	return baseChain{chain, []rule{
 		{
 			"virtual addresses are not asked for elsewhere",
-			match(arpOut(), arpTarget(), []expr.Any{inSet(setKept), &expr.Verdict{Kind: expr.VerdictDrop}}),
+			match(arpOut(), arpTarget(), []expr.Any{inSet(setVirtualsBridged), &expr.Verdict{Kind: expr.VerdictDrop}}),
 		},
 		{
 			"virtual addresses are not told elsewhere",
-			match(arpOut(), arpSender(), []expr.Any{inSet(setKept), &expr.Verdict{Kind: expr.VerdictDrop}}),
+			match(arpOut(), arpSender(), []expr.Any{inSet(setVirtualsBridged), &expr.Verdict{Kind: expr.VerdictDrop}}),
 		},
 	}}
 }
@@ -277,7 +277,7 @@ func (f *family) fingerprint(chains []baseChain) string {
 
 // enterRules translates connections to virtual IPs, if virtual matches, and to published ports.
 func (f *family) enterRules(virtual []expr.Any, comment string) []rule {
-	return slices.Concat(f.virtualRules(virtual), f.notRoutable(), f.boundRules(), f.only(ipv4, keepNames()),
+	return slices.Concat(f.virtualRules(virtual), f.notRoutable(), f.boundRules(), f.only(ipv4, exemptDNS()),
 		[]rule{{comment, match(localDestination(), loadPort(), []expr.Any{verdictOf(setDispatch)})}})
 }
 

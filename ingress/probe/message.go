@@ -107,8 +107,8 @@ func (t *Tracker) ask(peer netip.Addr, nonce uint64) {
 	r.next++
 }
 
-// hear records a response. It ignores responses to unknown or old probes.
-func (t *Tracker) hear(peer netip.Addr, m message, now time.Time) {
+// recordResponse records a response. It ignores responses to unknown or old probes.
+func (t *Tracker) recordResponse(peer netip.Addr, m message, now time.Time) {
 	r := t.peers[peer]
 	if r == nil || !m.recognises {
 		return

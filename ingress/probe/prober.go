@@ -145,7 +145,7 @@ func (p *Prober) receive(b []byte, from netip.Addr, device int) {
 	case m.kind == question:
 		p.sendLocked(from, message{kind: response, recognises: peer.Recognised, nonce: m.nonce})
 	default:
-		p.tracker.hear(from, m, time.Now())
+		p.tracker.recordResponse(from, m, time.Now())
 	}
 }
 

@@ -18,5 +18,5 @@
 // each node's engine.
 //
 // Package imagepin is for images of a registry: it keeps a service's digest while the registry does not respond.
-// Package registryerror classifies a registry's errors.
+// Package registryerror classifies a registry's errors. Package hiddenfiles finds an image's files that a volume hides.
 package image

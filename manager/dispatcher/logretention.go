@@ -9,16 +9,16 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// sentLogKeeping is what a node was told about log retention, by which it keeps the logs of removed tasks: the limits
+// sentLogRetention is what a node was told about log retention, by which it keeps the logs of removed tasks: the limits
 // of age and size, and which of its services still exist. Only the goroutine that writes to the node's session uses it.
-type sentLogKeeping struct {
+type sentLogRetention struct {
 	services map[string]bool // ids of the services whose logs the node may have
 	setting  string
 	sent     bool
 }
 
-func newSentLogKeeping(services []string) *sentLogKeeping {
-	k := &sentLogKeeping{services: map[string]bool{}}
+func newSentLogRetention(services []string) *sentLogRetention {
+	k := &sentLogRetention{services: map[string]bool{}}
 	for _, id := range services {
 		k.services[id] = true
 	}
@@ -26,7 +26,7 @@ func newSentLogKeeping(services []string) *sentLogKeeping {
 }
 
 // difference returns the message that must precede the assignments a, or nil. k and a may be nil.
-func (k *sentLogKeeping) difference(snap *cluster.Snapshot, a *protocol.Assignments) *protocol.LogKeeping {
+func (k *sentLogRetention) difference(snap *cluster.Snapshot, a *protocol.Assignments) *protocol.LogKeeping {
 	if k == nil {
 		return nil
 	}

@@ -61,7 +61,7 @@ func (s *meshService) endpoints(snap *cluster.Snapshot, claims portClaims) proto
 			key := publishedPortOf(p)
 			free := claims.specs[key] == 0 && cmp.Or(claims.kept[key], s.obj.ID) == s.obj.ID
 			overlaps := func(have swarm.PortConfig) bool { return cluster.PortsOverlap(have, p) }
-			if free && !slices.ContainsFunc(all.Ports, overlaps) && !confines(s.obj.Endpoint.Ports, p) {
+			if free && !slices.ContainsFunc(all.Ports, overlaps) && !narrowsAddresses(s.obj.Endpoint.Ports, p) {
 				claims.kept[key] = s.obj.ID
 				s.kept = append(s.kept, key)
 				all.Ports = append(all.Ports, p)

@@ -96,7 +96,7 @@ func (m *meshTable) observe(ev cluster.Event) {
 		}
 		m.countReplacement(ev.ID(), before, after)
 		if m.markTask(before) || m.markTask(after) {
-			m.urgent = m.urgent || !m.harmless(before, after)
+			m.urgent = m.urgent || !m.keepsRoutes(before, after)
 		}
 	case cluster.KindCluster:
 		c, _ := ev.New.(*cluster.Cluster)
@@ -130,8 +130,8 @@ func (m *meshTable) stepComplete() bool {
 	return len(m.starting) == 0 && m.started > 0 && m.assigned >= m.started
 }
 
-// harmless reports whether the change of a task has no effect on new connections.
-func (m *meshTable) harmless(before, after *cluster.Task) bool {
+// keepsRoutes reports whether the change of a task has no effect on new connections.
+func (m *meshTable) keepsRoutes(before, after *cluster.Task) bool {
 	switch {
 	case before == nil || before.ServiceID == "":
 		return false

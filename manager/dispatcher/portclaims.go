@@ -43,9 +43,9 @@ func publishedPortOf(p swarm.PortConfig) publishedPort {
 	return publishedPort{cluster.Transport(p), p.PublishedPort}
 }
 
-// confines reports whether a spec's ports publish the target of an old port on fewer addresses. The old port then
-// closes at once, and not when its last replica ends.
-func confines(spec []swarm.PortConfig, old swarm.PortConfig) bool {
+// narrowsAddresses reports whether a spec's ports publish the target of an old port on fewer addresses. The old port
+// then closes at once, and not when its last replica ends.
+func narrowsAddresses(spec []swarm.PortConfig, old swarm.PortConfig) bool {
 	return slices.ContainsFunc(spec, func(p swarm.PortConfig) bool {
 		return p.TargetPort == old.TargetPort && cluster.Transport(p) == cluster.Transport(old) &&
 			!cluster.CoversAddresses(p, old)

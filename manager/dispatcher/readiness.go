@@ -47,7 +47,7 @@ type comparison struct {
 // end with ctx.
 func (r *sessionReadiness) changes(ctx context.Context, snap *cluster.Snapshot) map[string]protocol.Readiness {
 	if !r.s.checksReadiness.Load() {
-		noteUncheckedTasks(r.s.d, snap, r.s.nodeID)
+		recordUncheckedTasks(r.s.d, snap, r.s.nodeID)
 		return nil
 	}
 	r.mu.Lock()
@@ -85,7 +85,7 @@ func (r *sessionReadiness) changes(ctx context.Context, snap *cluster.Snapshot) 
 		case now.Pending:
 			r.comparisons.Go(func() { r.compare(ctx, snap, t) })
 		}
-		now.Expected = r.understood(snap, now)
+		now.Expected = r.supported(snap, now)
 		open[t.ID] = sentReadiness{now, svc, before.reviewed}
 		if now.Timeout == before.Timeout && slices.Equal(now.Domains, before.Domains) && !compared &&
 			survivesTimeout == before.Spared && now.HealthTimeout == before.HealthTimeout {
@@ -115,8 +115,8 @@ func nodesToTellReadiness(snap *cluster.Snapshot, ev cluster.Event) (ids []strin
 	return ids
 }
 
-// understood returns the expectations that the node's version handles correctly.
-func (r *sessionReadiness) understood(snap *cluster.Snapshot, now protocol.Readiness) []protocol.Expectation {
+// supported returns the expectations that the node's version handles correctly.
+func (r *sessionReadiness) supported(snap *cluster.Snapshot, now protocol.Readiness) []protocol.Expectation {
 	n := snap.Node(r.s.nodeID)
 	if now.Lenient && !now.Rollback && (n == nil || n.FeatureLevel() < cluster.FeatureBaselines.Level) {
 		return nil // an older node would stop the container at the timeout
@@ -139,7 +139,7 @@ func (r *sessionReadiness) compare(ctx context.Context, snap *cluster.Snapshot, 
 	old := snap.Task(t.Replaces)
 	replacesVersion := old != nil && old.Running() && readiness.IsOutdated(old, snap.Service(t.ServiceID))
 	unknown := replacesVersion && !observed && baseline == nil
-	notUnderstood := len(expected) > 0 && len(r.understood(snap, protocol.Readiness{Expected: expected})) == 0
+	notUnderstood := len(expected) > 0 && len(r.supported(snap, protocol.Readiness{Expected: expected})) == 0
 	if (unknown || notUnderstood) && !outcome.HasHealthCheck(&t.Spec) {
 		r.s.d.unchecked.Store(t.ID, true)
 	}
@@ -187,8 +187,8 @@ func (r *sessionReadiness) send(taskID string, result comparison) {
 // readinessLevel is the feature level from which every node checks the new tasks of updates.
 const readinessLevel cluster.FeatureLevel = 4
 
-// noteUncheckedTasks records the new tasks of updates on a node that is too old to run readiness checks.
-func noteUncheckedTasks(d *Dispatcher, snap *cluster.Snapshot, nodeID string) {
+// recordUncheckedTasks records the new tasks of updates on a node that is too old to run readiness checks.
+func recordUncheckedTasks(d *Dispatcher, snap *cluster.Snapshot, nodeID string) {
 	if n := snap.Node(nodeID); n == nil || n.FeatureLevel() >= readinessLevel {
 		return
 	}

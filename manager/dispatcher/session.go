@@ -51,12 +51,12 @@ type session struct {
 	cancel    context.CancelCauseFunc // ends the session
 	started   func()                  // see admit
 
-	backendChanges bool            // from the hello
-	version        string          // from the hello
-	meshDigest     uint64          // from the hello
-	logKeeping     *sentLogKeeping // from the hello; nil if the agent keeps no logs
-	meshSent       uint64          // number of the table that the node was sent last; only the writer uses it
-	busyTasks      []string        // from the last protocol.Busy; only the reader uses it
+	backendChanges bool              // from the hello
+	version        string            // from the hello
+	meshDigest     uint64            // from the hello
+	logKeeping     *sentLogRetention // from the hello; nil if the agent keeps no logs
+	meshSent       uint64            // number of the table that the node was sent last; only the writer uses it
+	busyTasks      []string          // from the last protocol.Busy; only the reader uses it
 
 	heardAt         atomic.Int64 // when the last message arrived, as a duration since the dispatcher's creation
 	storing         atomic.Bool  // the reader waits for the store, not for the node
@@ -279,7 +279,7 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 	s.proxy.exists = h.Proxy
 	s.logStream.Store(h.LogStream)
 	if s.keepsLogs.Store(h.KeepsLogs); h.KeepsLogs {
-		s.logKeeping = newSentLogKeeping(h.LogServices)
+		s.logKeeping = newSentLogRetention(h.LogServices)
 	}
 	s.checksReadiness.Store(h.Readiness)
 	s.checksExposed.Store(h.ExposedReadiness)

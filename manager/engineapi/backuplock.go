@@ -12,9 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/backup/backuplock"
 )
 
-// backupTurns serves the lock that lets only one full backup run at a time (package backuplock). A backup's turn is the
-// time for which it holds the lock.
-type backupTurns struct{ turn backuplock.Turn }
+// backupLockAPI serves the lock that lets only one full backup run at a time (package backuplock). A backup's turn is
+// the time for which it holds the lock.
+type backupLockAPI struct{ turn backuplock.Turn }
 
 func showLastBackup(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
@@ -34,7 +34,7 @@ func checkBackupRun(run api.BackupRun) error {
 	return nil
 }
 
-func (b *backupTurns) take(c Manager, w http.ResponseWriter, r *http.Request, run api.BackupRun) error {
+func (b *backupLockAPI) take(c Manager, w http.ResponseWriter, r *http.Request, run api.BackupRun) error {
 	if err := checkBackupRun(run); err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (b *backupTurns) take(c Manager, w http.ResponseWriter, r *http.Request, ru
 	})
 }
 
-func (b *backupTurns) end(c Manager, w http.ResponseWriter, r *http.Request, run api.BackupRun) error {
+func (b *backupLockAPI) end(c Manager, w http.ResponseWriter, r *http.Request, run api.BackupRun) error {
 	if err := checkBackupRun(run); err != nil {
 		return err
 	}

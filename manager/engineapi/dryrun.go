@@ -106,7 +106,7 @@ func (s *Server) dryRun(c Manager, w http.ResponseWriter, r *http.Request, req d
 		if err := checkPlannedCertificates(snap, req); err != nil {
 			return err
 		}
-		if err := s.provePlanned(images, req, *pulls); err != nil {
+		if err := s.verifyPlannedPulls(images, req, *pulls); err != nil {
 			return err
 		}
 		return respondWithDryRun(w, r, sim.Run)

@@ -21,8 +21,8 @@ const (
 // read all tasks. It is nil unless this manager leads a large cluster.
 type explainIndex struct{ atomic.Pointer[explain.Index] }
 
-// keep keeps the index while this manager leads a large cluster, until ctx ends.
-func (x *explainIndex) keep(ctx context.Context, local Local) {
+// maintain keeps the index while this manager leads a large cluster, until ctx ends.
+func (x *explainIndex) maintain(ctx context.Context, local Local) {
 	for {
 		if !beat.Wait(ctx, indexPause) {
 			return

@@ -22,7 +22,7 @@ func TestSummaryOfALargeClusterFollowsItsChanges(t *testing.T) {
 	outer.control.put(t, all...)
 	synctest.Test(t, func(t *testing.T) {
 		w := outer.inBubble(t)
-		go w.api.explainIndex.keep(t.Context(), w.api.cfg.Local)
+		go w.api.explainIndex.maintain(t.Context(), w.api.cfg.Local)
 		time.Sleep(2 * indexPause)
 		down := aNode("node2", "vm2")
 		down.Status.State = swarm.NodeStateDown

@@ -31,7 +31,7 @@ func (g gate) serve(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	snap, err := readSoon(r.Context(), c)
+	snap, err := readWithTimeout(r.Context(), c)
 	if err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func (g gate) forwarded(w http.ResponseWriter, r *http.Request) error {
 	if self, _, _ := c.Leader(); !self {
 		return errMisdirected
 	}
-	snap, err := readSoon(r.Context(), c)
+	snap, err := readWithTimeout(r.Context(), c)
 	if mayRetry(err) {
 		return errMisdirected
 	} else if err != nil {

@@ -98,14 +98,14 @@ func (c admitControl) Update(ctx context.Context, fn func(*cluster.Snapshot) (*c
 		if !errors.Is(err, errAskRegistry) {
 			return index, err
 		}
-		if err := provePulls(ctx, c.engine, open); err != nil {
+		if err := verifyPulls(ctx, c.engine, open); err != nil {
 			return 0, err
 		}
 		proven = append(proven, open...)
 	}
 }
 
-func provePulls(ctx context.Context, engine *localengine.Engine, pulls []admit.Pull) error {
+func verifyPulls(ctx context.Context, engine *localengine.Engine, pulls []admit.Pull) error {
 	for _, p := range pulls {
 		if _, err := engine.ImageDigest(ctx, p.Image, p.Login); err != nil {
 			return p.Refuse(caller.Of(ctx).Grant, err)
@@ -133,8 +133,8 @@ func admitIn(sim *dryrun.Simulation, r *http.Request) (pulls *[]admit.Pull) {
 	return pulls
 }
 
-// provePlanned asks the registries about the images of a dry run, except for those that are yet to be built.
-func (s *Server) provePlanned(ctx context.Context, req dryrun.Request, pulls []admit.Pull) error {
+// verifyPlannedPulls asks the registries about the images of a dry run, except for those that are yet to be built.
+func (s *Server) verifyPlannedPulls(ctx context.Context, req dryrun.Request, pulls []admit.Pull) error {
 	var asked []admit.Pull
 	for _, p := range pulls {
 		isUnbuilt := slices.ContainsFunc(req.Unbuilt, func(name string) bool { return admit.SameRepository(name, p.Image) })
@@ -145,7 +145,7 @@ func (s *Server) provePlanned(ctx context.Context, req dryrun.Request, pulls []a
 			}
 		}
 	}
-	return provePulls(ctx, s.engine, asked)
+	return verifyPulls(ctx, s.engine, asked)
 }
 
 // admitContent refuses a secret or config that a deployment could not create, or whose labels it could not update.

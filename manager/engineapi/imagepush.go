@@ -24,7 +24,7 @@ import (
 type pushes struct{ ledger uploads.Ledger }
 
 func (p *pushes) missing(c Manager, w http.ResponseWriter, r *http.Request, req api.Blobs) error {
-	snap, err := readSoon(r.Context(), c)
+	snap, err := readWithTimeout(r.Context(), c)
 	if err != nil { // without a leader the upload would be in vain
 		return err
 	}

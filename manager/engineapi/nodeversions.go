@@ -18,8 +18,9 @@ type nodeVersions struct {
 
 type versionRange struct{ first, last uint64 }
 
-// note extends a node's range of versions if an event changes only hidden fields, and otherwise forgets the range.
-func (v *nodeVersions) note(ev *cluster.Event) {
+// observeEvent extends a node's range of versions if an event changes only hidden fields, and otherwise forgets the
+// range.
+func (v *nodeVersions) observeEvent(ev *cluster.Event) {
 	old, ok := ev.Old.(*cluster.Node)
 	if !ok {
 		return

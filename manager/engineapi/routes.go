@@ -16,7 +16,7 @@ import (
 // addRoutes adds the endpoints to both muxes. A GET pattern handles HEAD too. The node's socket passes all other
 // requests to the engine.
 func (s *Server) addRoutes() {
-	var backups backupTurns
+	var backups backupLockAPI
 	for pattern, e := range map[api.Route]endpoint{
 		"GET /swarm":           inspectSwarm,
 		"POST /swarm/update":   takesJSON(s.updateSwarm),

@@ -17,7 +17,7 @@ const watchRetry = beat.Base
 func (s *Server) Run(ctx context.Context) error {
 	var others sync.WaitGroup
 	defer others.Wait()
-	others.Go(func() { s.explainIndex.keep(ctx, s.cfg.Local) })
+	others.Go(func() { s.explainIndex.maintain(ctx, s.cfg.Local) })
 	others.Go(func() { s.auditLog.Run(ctx, s.cfg.Logger) })
 	for {
 		if c, err := s.forwarder.manager(); err == nil {
@@ -42,7 +42,7 @@ func (s *Server) publishChanges(ctx context.Context, c Manager) {
 				return
 			}
 			for i := range batch {
-				s.nodeVersions.note(&batch[i])
+				s.nodeVersions.observeEvent(&batch[i])
 				if m, ok := eventstream.MessageFor(&batch[i], time.Now()); ok {
 					s.events.Publish(m)
 				}

@@ -71,8 +71,8 @@ func addImageRoutes(f *forwarder, socket, swarm *http.ServeMux, handleBoth func(
 	handleBoth(api.RemoveImage, f.onLeader(imageEndpoint(removeImage).serve))
 }
 
-// readSoon returns a linearizable snapshot, or fails after managerTimeout, or sooner if there is no leader.
-func readSoon(ctx context.Context, c Manager) (*cluster.Snapshot, error) {
+// readWithTimeout returns a linearizable snapshot, or fails after managerTimeout, or sooner if there is no leader.
+func readWithTimeout(ctx context.Context, c Manager) (*cluster.Snapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, managerTimeout)
 	defer cancel()
 	return leaderControl{Manager: c}.Read(ctx)
@@ -172,7 +172,7 @@ func findStoredImage(
 	if err == nil {
 		// This manager may not have applied the last push yet, and would name the image before it.
 		var snap *cluster.Snapshot
-		if snap, err = readSoon(ctx, c); err != nil {
+		if snap, err = readWithTimeout(ctx, c); err != nil {
 			snap, _, _ = c.Stale()
 		}
 		if id, pinned := cluster.KeptImage(ref); pinned {

@@ -255,7 +255,7 @@ func (c *Client) exchange(
 	case ctx.Err() != nil: // the caller cancelled the request, which caused err
 		if _, ok := errors.AsType[*handshakeError](err); ok && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			const text = "the server accepted the connection but did not answer the TLS handshake in time"
-			return response{}, &rewordedError{text + hintMute, context.Cause(ctx)}
+			return response{}, &rewordedError{text + hintNoHandshake, context.Cause(ctx)}
 		}
 		return response{}, context.Cause(ctx)
 	}

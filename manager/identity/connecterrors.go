@@ -86,7 +86,7 @@ func (c *Client) explainHandshake(err error) error {
 			ErrNotManager)
 	case isTimeout(err):
 		return fmt.Errorf("%w: the server accepted the connection but did not answer the TLS handshake within %s"+
-			hintMute, ErrUnreachable, c.cfg.DialTimeout)
+			hintNoHandshake, ErrUnreachable, c.cfg.DialTimeout)
 	case isAlert && alert == alertInternalError:
 		return fmt.Errorf("%w: %w; try again once it has started",
 			ErrUnreachable, &rewordedError{"it has no certificate of its own yet", err})

@@ -141,5 +141,5 @@ const (
 		"on any other node, leave the cluster and join again ('miniswarm leave --force')"
 	hintBadIssue = "; the address is right, but the manager sent a bad certificate: try again, " +
 		"and if this repeats, run 'miniswarm doctor' on that manager"
-	hintMute = "; the manager is overloaded, or another program listens there; check the port and try again"
+	hintNoHandshake = "; the manager is overloaded, or another program listens there; check the port and try again"
 )

@@ -3,9 +3,9 @@
 // Values that exist at any time, like raft's term or the number of tasks, are read on each scrape: see [View]
 // and the table in series.go. Durations are recorded in histograms when they happen: see [Metrics].
 //
-// Labels have few values: states, roles, operations and classes of errors. They never contain names or ids of
-// services, tasks or nodes, or anything secret. Metrics about the whole cluster come from the leader only, so that
-// sums over managers are correct. The test of this package writes docs/reference/metrics.md from the tables.
+// Most labels have few values: states, roles, operations and classes of errors. Some name a service or a node, but none
+// a task or anything secret. Metrics about the whole cluster come from the leader only, so that sums over managers are
+// correct. The test of this package writes docs/reference/metrics.md from the tables.
 package metrics
 
 import (

@@ -50,7 +50,8 @@ func nameTable(node *cluster.Node, networks []*cluster.Network, services []proto
 				hasRecords := !b.Draining || b.Listed // a starting replica is Draining, but may be listed in tasks.NAME
 				if addr := addrOn(b, n.NetworkID); addr.IsValid() && hasRecords {
 					service.Tasks = append(service.Tasks, names.Task{
-						Names: b.Names, Addr: addr, Lacks: lacks(&b, n), IPv6: b.IPv6.Has(protocol.IPv6Networks),
+						Names: b.Names, Addr: addr, Lacks: missingAliases(&b, n),
+						IPv6:       b.IPv6.Has(protocol.IPv6Networks),
 						OnlyListed: b.Draining && !b.Inside,
 					})
 				} else if !b.Draining {
@@ -63,10 +64,10 @@ func nameTable(node *cluster.Node, networks []*cluster.Network, services []proto
 	return t
 }
 
-// holdMovingServices returns next, but with the old entry of each service that is changing its networks. The DNS name
+// deferMovingServices returns next, but with the old entry of each service that is changing its networks. The DNS name
 // of such a service resolves on the network with the most replicas, so the kernel needs the routes to a new replica
 // before DNS changes. held reports whether any old entry was kept.
-func holdMovingServices(old, next []protocol.MeshService) (services []protocol.MeshService, held bool) {
+func deferMovingServices(old, next []protocol.MeshService) (services []protocol.MeshService, held bool) {
 	services, before := next, protocol.Mesh{Services: old}
 	for i, s := range next {
 		lacksNetwork := func(b protocol.Backend) bool { return len(b.Networks) < len(s.Networks) }
@@ -104,8 +105,8 @@ func encryptedFirst(clients map[netip.Addr]names.Client, networks []*cluster.Net
 	return sorted
 }
 
-// lacks returns the aliases of a service on a network that a replica was not started with.
-func lacks(b *protocol.Backend, n protocol.MeshNetwork) (aliases []string) {
+// missingAliases returns the aliases of a service on a network that a replica was not started with.
+func missingAliases(b *protocol.Backend, n protocol.MeshNetwork) (aliases []string) {
 	for _, alias := range n.Aliases {
 		if !b.HasAlias(n.NetworkID, alias) {
 			aliases = append(aliases, alias)

@@ -311,9 +311,9 @@ func (s *Syncer) Sync(ctx context.Context) (err error) {
 	}
 	awaited := s.holds.update(services, time.Now())
 	s.holdLog.record(services, awaited, time.Now())
-	early, held := holdMovingServices(s.named, services)
+	early, held := deferMovingServices(s.named, services)
 	s.mu.Unlock()
-	s.nameServices(early) // containers that start do not wait for the kernel
+	s.setDNSServices(early) // containers that start do not wait for the kernel
 	if fromDisk && s.cfg.Mesh != nil {
 		if there, err := s.cfg.Mesh.Installed(ctx); there || err != nil {
 			return err // see KernelFirst
@@ -336,7 +336,7 @@ func (s *Syncer) Sync(ctx context.Context) (err error) {
 		err = errors.Join(inErr, err)
 	}
 	if held {
-		s.nameServices(services) // also after a failure, which may concern another service and last long
+		s.setDNSServices(services) // also after a failure, which may concern another service and last long
 	}
 	failure := err
 	if ingress.RoutesApplied(err) {
@@ -371,8 +371,8 @@ func (s *Syncer) finish(applied bool, err error) {
 	}
 }
 
-// nameServices makes the DNS server respond with these services from now on.
-func (s *Syncer) nameServices(services []protocol.MeshService) {
+// setDNSServices makes the DNS server respond with these services from now on.
+func (s *Syncer) setDNSServices(services []protocol.MeshService) {
 	s.mu.Lock()
 	s.named, s.hasNamed = services, true
 	s.mu.Unlock()

@@ -72,7 +72,7 @@ func (s *Store) takeOver(ctx context.Context, m Mount, fresh bool) error {
 			}
 		}
 	}
-	if err := s.noteShipped(ctx, m); err != nil {
+	if err := s.recordShipped(ctx, m); err != nil {
 		return err
 	}
 	next := record{Mount: m}

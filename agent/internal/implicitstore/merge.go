@@ -112,7 +112,7 @@ func (m *merger) mergeEntry(ctx context.Context, name string) error {
 	case mayBeLeftover && m.isLeftover(name, info):
 		return nil
 	case isDatabaseFile, mayBeData, m.from.written(name, info):
-		return m.carry(ctx, name, info)
+		return m.copyEntry(ctx, name, info)
 	}
 	now := stampOf(info).Access
 	accessChanged := wasShipped && now != was.Access
@@ -166,8 +166,8 @@ func (m *merger) mergeDirectory(ctx context.Context, name string, info fs.FileIn
 	return m.copyAttributes(name, info)
 }
 
-// carry puts the old version of a file in place of the new one.
-func (m *merger) carry(ctx context.Context, name string, info fs.FileInfo) error {
+// copyEntry puts the old version of a file in place of the new one.
+func (m *merger) copyEntry(ctx context.Context, name string, info fs.FileInfo) error {
 	if have, err := m.to.lstat(name); err == nil && m.copied[name] > 0 && stampOf(have) == stampOf(info) {
 		return nil
 	}

@@ -166,7 +166,7 @@ func TestAnInterruptedTakeOverLosesNothing(t *testing.T) {
 	r := newReplica(t)
 	r.start("a", "")
 	r.write("a", "rows=1")
-	r.must(r.store().noteShipped(t.Context(), r.create("b", "")))
+	r.must(r.store().recordShipped(t.Context(), r.create("b", "")))
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := r.store().TakeOver(ctx, r.mount("b"), false); !errors.Is(err, context.Canceled) {

@@ -70,8 +70,8 @@ func (s *Store) openTree(m Mount) (*tree, error) {
 	return t, err
 }
 
-// noteShipped stores what a new mount has, unless an earlier attempt has done so.
-func (s *Store) noteShipped(ctx context.Context, m Mount) error {
+// recordShipped stores what a new mount has, unless an earlier attempt has done so.
+func (s *Store) recordShipped(ctx context.Context, m Mount) error {
 	t, err := s.openTree(m)
 	if err != nil {
 		return err

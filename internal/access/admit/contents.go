@@ -47,7 +47,7 @@ func (az *authorizer) uses(spec *swarm.ServiceSpec) (all []use) {
 func (az *authorizer) references(stack string, spec *swarm.ServiceSpec) *denial {
 	for _, u := range az.uses(spec) {
 		isIt := func(secret string) bool { return secret == u.Name }
-		if u.field == "Labels["+cluster.LabelDomainPassword+"]" && az.withAdministratorsLogins(stack, isIt) != nil {
+		if u.field == "Labels["+cluster.LabelDomainPassword+"]" && az.serviceWithAdminAuth(stack, isIt) != nil {
 			continue // an administrator uses it to restrict access to the stack, and only proxies read it
 		}
 		if u.ID == "" {
@@ -105,7 +105,7 @@ func (az *authorizer) content(c cluster.Change, o cluster.Object) *denial {
 		return v.Kind == cluster.KindSecret &&
 			(stack+"_"+secret == v.Spec.Name || secret == v.Spec.Name && changesData && c.Action != cluster.Remove)
 	}
-	if svc := az.withAdministratorsLogins(stack, isReplaced); svc != nil {
+	if svc := az.serviceWithAdminAuth(stack, isReplaced); svc != nil {
 		return &denial{"Name", "it would replace the basic auth credentials of service " + svc.Spec.Name,
 			"choose another name, or an administrator can change the credentials"}
 	}

@@ -153,9 +153,9 @@ func otherValue(from predecessor, label string) *denial {
 			"'miniswarm service update %s VALUE %s'", flag, from.Spec.Name)}
 }
 
-// withAdministratorsLogins returns a service of the stack whose basic auth belongs to an administrator and has a secret
+// serviceWithAdminAuth returns a service of the stack whose basic auth belongs to an administrator and has a secret
 // that meets a condition, or nil.
-func (az *authorizer) withAdministratorsLogins(stack string, meets func(secret string) bool) *cluster.Service {
+func (az *authorizer) serviceWithAdminAuth(stack string, meets func(secret string) bool) *cluster.Service {
 	for svc := range az.snap.Services() {
 		if StackOf(svc) == stack && restriction.ByAdministrator(az.snap, svc, cluster.LabelDomainPassword) &&
 			meets(restriction.Secret(az.snap, svc)) {

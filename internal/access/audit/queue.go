@@ -18,7 +18,7 @@ const (
 	pause = time.Second
 	// Beyond this many waiting lines, a sender's further requests are only counted.
 	waitingCarriedOut, waitingOthers = 500, 20
-	uncounted                        = "further requests"
+	overflowText                     = "further requests"
 )
 
 // Log queues one manager's audit log entries (lines) until the leader has stored them. It is safe for concurrent use.
@@ -57,7 +57,7 @@ func (l *Log) add(e cluster.AccessEntry) {
 		}
 	}
 	if capacity <= 0 {
-		if e.What = uncounted; !carriedOut(&e) {
+		if e.What = overflowText; !carriedOut(&e) {
 			e.Reason = ""
 		}
 	}

@@ -36,7 +36,7 @@ func (w *Writer) Discard(batch []Volume) ([]Volume, error) {
 		if w.open {
 			part = v.Dir
 		}
-		if err := w.copy(zeroReader{}, w.owed); err != nil {
+		if err := w.copy(zeroReader{}, w.remaining); err != nil {
 			return nil, err
 		}
 		w.write(newFile(v.discardMark(), 0).encode())

@@ -23,8 +23,8 @@ type volumeCopy struct {
 	examples []string
 }
 
-// noteLink records a tar entry if it is a link that leads outside. Its name must be relative to the volume.
-func (v *volumeCopy) noteLink(e *entry) {
+// recordLink records a tar entry if it is a link that leads outside. Its name must be relative to the volume.
+func (v *volumeCopy) recordLink(e *entry) {
 	if e.kind() != tar.TypeSymlink {
 		return
 	}

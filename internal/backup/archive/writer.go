@@ -39,8 +39,8 @@ type Writer struct {
 	sums map[string]string
 	err  error // of the destination
 
-	owed  int64         // bytes that the current entry still lacks
-	begun []*volumeCopy // in order, without those that were discarded
+	remaining int64         // bytes that the current entry still lacks
+	begun     []*volumeCopy // in order, without those that were discarded
 }
 
 // NewWriter writes the index. key is the text of the recovery key or passphrase. plain leaves out the encryption.
@@ -89,7 +89,7 @@ func (w *Writer) Volume(v Volume, export io.Reader) error {
 		if e == nil {
 			break
 		}
-		current.noteLink(e)
+		current.recordLink(e)
 		if err := w.entry(current, e, export); err != nil {
 			return err
 		}
@@ -134,7 +134,7 @@ func (w *Writer) Close(end End) error {
 	}
 	w.write(trailer(format))
 	if w.flush(); w.encrypted != nil && w.err == nil {
-		w.note(w.encrypted.Close())
+		w.recordError(w.encrypted.Close())
 	}
 	return w.err
 }
@@ -157,11 +157,11 @@ func (w *Writer) file(name string, size int64, content io.Reader) error {
 }
 
 func (w *Writer) copy(r io.Reader, size int64) error {
-	for w.owed = size; w.owed > 0 && w.err == nil; {
+	for w.remaining = size; w.remaining > 0 && w.err == nil; {
 		free := w.freeBuffer()
-		n, err := r.Read(free[:min(w.owed, int64(len(free)))])
+		n, err := r.Read(free[:min(w.remaining, int64(len(free)))])
 		w.buffer = w.buffer[:len(w.buffer)+n]
-		if w.owed -= int64(n); err != nil && (w.owed > 0 || err != io.EOF) {
+		if w.remaining -= int64(n); err != nil && (w.remaining > 0 || err != io.EOF) {
 			return unexpected(err)
 		}
 	}
@@ -204,11 +204,11 @@ func (w *Writer) flush() {
 func (w *Writer) send(p []byte) {
 	if w.err == nil {
 		_, err := w.out.Write(p)
-		w.note(err)
+		w.recordError(err)
 	}
 }
 
-func (w *Writer) note(err error) {
+func (w *Writer) recordError(err error) {
 	if err != nil && w.err == nil {
 		w.err = fmt.Errorf("cannot write the backup: %w", err)
 	}

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// askLimit is the timeout of one request, in case the leader has died.
-	askLimit = 20 * time.Second
+	// requestTimeout is the timeout of one request, in case the leader has died.
+	requestTimeout = 20 * time.Second
 	// leaderTimeout is how long a waiting command retries without a response. The machine that it waits for may have
 	// been the leader.
 	leaderTimeout = 2 * time.Minute
@@ -51,7 +51,7 @@ func (r Run) Do(ctx context.Context, save func() (api.SavedBackup, error)) error
 	if needed {
 		err = r.hold(ctx, save)
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askLimit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
 	defer cancel()
 	if endErr := r.End(ctx, r.BackupRun); endErr != nil && r.Saved != nil { // otherwise the lease ends the turn
 		fmt.Fprintf(r.Messages, "Warning: the backup is saved, but the cluster has not recorded it: %v\n", endErr)
@@ -60,7 +60,7 @@ func (r Run) Do(ctx context.Context, save func() (api.SavedBackup, error)) error
 }
 
 func (r *Run) take(ctx context.Context) (api.BackupTurnResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return r.Take(ctx, api.BackupRun{ID: r.ID, Host: r.Host})
 }

@@ -30,11 +30,11 @@ type job struct {
 
 	// These belong to run while it runs.
 	announced bool      // the proxies have the thumbprint
-	rest      time.Time // run has nothing to do before
+	idleUntil time.Time // run has nothing to do before
 }
 
 func (j *job) dueAt(c *cluster.Certificate, now time.Time) time.Time {
-	rest := now.Add(j.rest.Sub(now)) // by the monotonic clock, in case the other one has been set
+	rest := now.Add(j.idleUntil.Sub(now)) // by the monotonic clock, in case the other one has been set
 	return later(rest, earlier(wantedAt(c), c.AskAt))
 }
 
@@ -45,14 +45,14 @@ func (j *job) run(ctx context.Context) {
 	switch {
 	case err != nil:
 	case c.Thumbprint != j.thumbprint || j.settings.email == "" || settingsOf(j.store.Snapshot()) != j.settings:
-		j.rest = j.now().Add(storePause) // the term replaces this job
+		j.idleUntil = j.now().Add(storePause) // the term replaces this job
 	case j.now().Before(wantedAt(c)):
 		err = j.fetchRenewalInfo(ctx, c)
 	default:
 		err = j.obtain(ctx)
 	}
 	if err != nil {
-		j.rest = j.now().Add(storePause)
+		j.idleUntil = j.now().Add(storePause)
 		if ctx.Err() == nil {
 			j.logger.Debug("step of order not stored", "domain", j.name, "err", err)
 		}
@@ -70,7 +70,7 @@ func (j *job) fetchRenewalInfo(ctx context.Context, c *cluster.Certificate) erro
 			info = &got
 		}
 	}
-	_, err := j.edit(ctx, func(c *cluster.Certificate) { followSuggestion(c, info, j.now()) })
+	_, err := j.edit(ctx, func(c *cluster.Certificate) { applyRenewalInfo(c, info, j.now()) })
 	return err
 }
 
@@ -96,7 +96,7 @@ func (j *job) obtain(ctx context.Context) error {
 		if c.Ordering.Refusals > 3 { // nobody is waiting at a terminal any more
 			pause *= 4
 		}
-		j.rest = now.Add(min(pause, at.Sub(now)))
+		j.idleUntil = now.Add(min(pause, at.Sub(now)))
 		return nil
 	}
 	ca := j.connect()

@@ -220,13 +220,13 @@ func (a *attempt) collect(ctx context.Context, order acme.Order, key []byte) err
 		return refusal{fmt.Errorf("its certificate expired on %s, by the leader's clock", stamp(b.leaf.NotAfter))}
 	}
 	_, err = a.edit(ctx, func(c *cluster.Certificate) {
-		noteIssued(c, b, a.now())
-		followSuggestion(c, chains[0].RenewalInfo, a.now())
+		recordIssued(c, b, a.now())
+		applyRenewalInfo(c, chains[0].RenewalInfo, a.now())
 	})
 	if err == nil {
 		a.logger.Info("certificate issued", "domain", a.name, "expires", b.leaf.NotAfter)
 		// A CA whose suggestions or clock are wrong must not make orders follow each other at once.
-		a.rest = a.now().Add(b.leaf.NotAfter.Sub(a.now()) / 1000)
+		a.idleUntil = a.now().Add(b.leaf.NotAfter.Sub(a.now()) / 1000)
 	}
 	return err
 }

@@ -108,7 +108,7 @@ func TestAClockThatWasAheadLeavesNoLastingHarm(t *testing.T) {
 	w.settle()
 	c := *w.Snapshot().Certificate(name)
 	recordPrecheck(&c, problem{Code: codeNoRecord}, w.now())
-	followSuggestion(&c, nil, w.now())
+	applyRenewalInfo(&c, nil, w.now())
 	backOff(&c, failure{problem: problem{Code: codeUnreachable}}, "", w.now())
 	w.commit(cluster.UpdateOf(&c))
 

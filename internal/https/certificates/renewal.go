@@ -61,8 +61,8 @@ func wantedAt(c *cluster.Certificate) time.Time {
 	return earlier(c.RenewAt, c.NotAfter.Add(-c.NotAfter.Sub(c.NotBefore)/10))
 }
 
-// followSuggestion notes the CA's renewal information, or that it gave none.
-func followSuggestion(c *cluster.Certificate, info *acme.RenewalInfo, now time.Time) {
+// applyRenewalInfo notes the CA's renewal information, or that it gave none.
+func applyRenewalInfo(c *cluster.Certificate, info *acme.RenewalInfo, now time.Time) {
 	c.AskAt = now.Add(6 * time.Hour)
 	if info == nil || !info.HasWindow() {
 		return
@@ -104,13 +104,14 @@ func attemptAt(c *cluster.Certificate, account *cluster.Issuer, circumstances st
 		return at
 	}
 	if !o.Doubted.IsZero() {
-		at = later(at, o.Doubted.Add(inTime(c, precheckDelay, 0, o.Doubted)))
+		at = later(at, o.Doubted.Add(capPauseByExpiry(c, precheckDelay, 0, o.Doubted)))
 	}
 	return later(at, allowedAt(c, account))
 }
 
-// inTime shortens a pause, down to least, so that several attempts fit before the present certificate expires.
-func inTime(c *cluster.Certificate, pause, least time.Duration, now time.Time) time.Duration {
+// capPauseByExpiry shortens a pause, down to least, so that several attempts fit before the present certificate
+// expires.
+func capPauseByExpiry(c *cluster.Certificate, pause, least time.Duration, now time.Time) time.Duration {
 	if c.NotAfter.IsZero() || now.Sub(c.NotAfter) > day {
 		return pause
 	}
@@ -147,7 +148,7 @@ func backOff(c *cluster.Certificate, f failure, circumstances string, now time.T
 		least = max(least, min(f.retryAfter.Sub(now), longestPause(f.problem)))
 	}
 	o.Failure, o.Circumstances = f.problem, circumstances
-	o.RetryAt, o.Earliest = now.Add(max(inTime(c, pause, least, now), least)), now.Add(least)
+	o.RetryAt, o.Earliest = now.Add(max(capPauseByExpiry(c, pause, least, now), least)), now.Add(least)
 }
 
 // longestPause limits the pause after a failure, whatever the CA asks for.
@@ -192,8 +193,8 @@ func forgetFuture(c *cluster.Certificate, now time.Time) {
 	}
 }
 
-// noteIssued ends an order with its certificate.
-func noteIssued(c *cluster.Certificate, b *bundle, now time.Time) {
+// recordIssued ends an order with its certificate.
+func recordIssued(c *cluster.Certificate, b *bundle, now time.Time) {
 	directory := c.Ordering.Directory
 	if c.Thumbprint != "" || c.Source != cluster.SourceSecret { // else a secret has taken over meanwhile
 		b.install(c, cluster.SourceACME, directory)

@@ -35,7 +35,7 @@ func TestRenewalFollowsTheSuggestionElseTheLifetime(t *testing.T) {
 			info.SuggestedWindow.Start, info.SelectedTime, info.SuggestedWindow.End = at.Add(-day), at, at.Add(day)
 		}
 		for range 2 { // the same window keeps its time
-			followSuggestion(c, info, epoch)
+			applyRenewalInfo(c, info, epoch)
 			info.SelectedTime = info.SuggestedWindow.Start
 		}
 		if got := wantedAt(c).Sub(epoch); got != test.want || c.AskAt.Sub(epoch) > 12*time.Hour {
@@ -163,7 +163,7 @@ func TestPausesFromAClockThatWasAhead(t *testing.T) {
 		for _, lead := range []time.Duration{0, 12 * time.Hour, week} {
 			c, then := &cluster.Certificate{}, epoch.Add(lead)
 			c.Ordering.Doubted = then
-			followSuggestion(c, nil, then)
+			applyRenewalInfo(c, nil, then)
 			backOff(c, failure{problem: problem{Code: code}, retryAfter: then.Add(week)}, "", then)
 			forgetFuture(c, epoch)
 			for i, at := range []time.Time{c.AskAt, c.Ordering.RetryAt, c.Ordering.Earliest, c.Ordering.Doubted} {

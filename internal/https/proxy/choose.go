@@ -29,7 +29,7 @@ type route struct {
 	bySource   bool
 	members    []member // sorted by task
 	draining   []*replica
-	nobody     *replica  // only counts: the requests that find no replica
+	noReplica  *replica  // only counts: the requests that find no replica
 	listed     Route     // from which it was made
 	changed    time.Time // when listed last changed
 
@@ -48,7 +48,8 @@ type member struct {
 func newRoute(listed Route, rules *Rules, replicaOf replicaFinder) *route {
 	r := &route{
 		path: listed.Path, service: listed.ServiceID, rules: rules, restricted: listed.Restricted,
-		bySource: listed.BySource, nobody: replicaOf(listed.ServiceID, Replica{}), listed: listed, changed: time.Now(),
+		bySource: listed.BySource, noReplica: replicaOf(listed.ServiceID, Replica{}),
+		listed: listed, changed: time.Now(),
 	}
 	if rules != nil && rules.Guards() {
 		r.restricted, listed.Replicas = true, slices.Concat(listed.Replicas, listed.Behind)

@@ -42,7 +42,7 @@ func TestFewestOpenRequests(t *testing.T) {
 		r.members[i].open.Store(open)
 	}
 	expect(t, fmt.Sprint(shares(r, 30, now)), "map[1:10 2:10 3:10]")
-	r.members[1].missed.Store(&now)
+	r.members[1].unreachableAt.Store(&now)
 	expect(t, fmt.Sprint(shares(r, 30, now)), "map[2:15 3:15]")
 	expect(t, fmt.Sprint(shares(r, 30, now.Add(avoidFor))), "map[1:10 2:10 3:10]")
 

@@ -61,7 +61,7 @@ func (d *delivery) run(options upstream.Options) {
 		// Replicas that were not tried yet get more time: a dead node may have had many.
 		retryTimeout := d.proxy.limits.retryTimeout
 		if d.waited(now, retryTimeout) && d.again || d.waited(now, 4*retryTimeout) {
-			route.nobody.count(now.Sub(d.began), true)
+			route.noReplica.count(now.Sub(d.began), true)
 			d.unavailable(route.rules)
 			return
 		}
@@ -95,8 +95,8 @@ func (d *delivery) noRoute() {
 
 // pause ends a round, and waits for the next one or for a new table.
 func (d *delivery) pause(rs *routes, route *route) {
-	route.nobody.open.Add(1)
-	defer route.nobody.open.Add(-1)
+	route.noReplica.open.Add(1)
+	defer route.noReplica.open.Add(-1)
 	wait := betweenRounds
 	if len(d.tried)+len(route.draining) == 0 && d.again {
 		wait = d.proxy.limits.retryTimeout - time.Since(d.timeoutFrom) // only a table can help
@@ -135,7 +135,7 @@ func (d *delivery) attempt(e *exchange, awaited bool) (done bool) {
 		return true
 	case err == nil:
 		d.release() // a response may never end
-		to.missed.Store(nil)
+		to.unreachableAt.Store(nil)
 		e.forwardResponse(took)
 		return true
 	case ctx.Err() != nil:
@@ -157,7 +157,7 @@ func (d *delivery) attempt(e *exchange, awaited bool) (done bool) {
 	}
 	d.tried[to] = true
 	if unsent || upstream.Lost(err) {
-		to.missed.Store(new(time.Now()))
+		to.unreachableAt.Store(new(time.Now()))
 	} else {
 		d.failures++
 	}

@@ -68,7 +68,8 @@ func (p *Proxy) handle(w http.ResponseWriter, r *http.Request, from *clientConn)
 		return
 	}
 	options := upstream.Options{
-		Origin: origin, Silence: p.limits.silence, Doubt: p.limits.doubt, Hold: p.limits.hold, Cork: &from.Cork,
+		Origin: origin, IdleTimeout: p.limits.clientTimeout, LivenessDelay: p.limits.livenessDelay,
+		Hold: p.limits.hold, Cork: &from.Cork,
 	}
 	if route.rules == nil {
 		d.run(options)

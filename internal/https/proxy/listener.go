@@ -32,7 +32,7 @@ func (l listener) Accept() (net.Conn, error) {
 	l.open.Add(1)
 	c := &clientConn{Cork: upstream.Cork{Conn: conn}, open: l.open}
 	c.setAddr(conn.RemoteAddr())
-	c.mayAnnounce = l.proxy.routes.Load().trusts(c.addr)
+	c.mayHaveProxyHeader = l.proxy.routes.Load().trusts(c.addr)
 	return c, nil
 }
 
@@ -43,10 +43,10 @@ type clientConn struct {
 	closed sync.Once
 
 	// The first Read sets these, so they are final when there is a request.
-	addr        netip.Addr // of the peer, or from its PROXY protocol header
-	addrText    string
-	mayAnnounce bool   // the PROXY protocol counts, and has not been looked for
-	ahead       []byte // was read while looking
+	addr               netip.Addr // of the peer, or from its PROXY protocol header
+	addrText           string
+	mayHaveProxyHeader bool   // the PROXY protocol counts, and has not been looked for
+	ahead              []byte // was read while looking
 }
 
 func (c *clientConn) setAddr(addr net.Addr) {
@@ -57,8 +57,8 @@ func (c *clientConn) setAddr(addr net.Addr) {
 }
 
 func (c *clientConn) Read(p []byte) (int, error) {
-	if c.mayAnnounce {
-		c.mayAnnounce = false
+	if c.mayHaveProxyHeader {
+		c.mayHaveProxyHeader = false
 		if err := c.readProxyHeader(); err != nil {
 			_ = c.Close() // nothing may be read after a partial PROXY protocol header
 			return 0, err

@@ -24,7 +24,7 @@ func TestAGetSurvivesAPowerLossBeforeTheTableKnows(t *testing.T) {
 	t.Parallel()
 	r := &rig{Proxy: New(Options{}), t: t}
 	r.limits = withoutShortLimits(r.limits)
-	r.limits.doubt = 100 * time.Millisecond
+	r.limits.livenessDelay = 100 * time.Millisecond
 	r.serve(must(net.Listen("tcp", "127.0.0.1:0")), must(net.Listen("tcp", "127.0.0.1:0")))
 	dying := r.replica("a", func(w http.ResponseWriter, _ *http.Request) {
 		conn, _, _ := http.NewResponseController(w).Hijack()

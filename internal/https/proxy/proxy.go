@@ -37,32 +37,32 @@ type Options struct {
 
 // limits are fixed, except in tests.
 type limits struct {
-	head         time.Duration // for a handshake, and for the request headers
-	idle         time.Duration // of a client's connection without a request
-	balancerIdle time.Duration // the same for a trusted proxy on the plain port
-	silence      time.Duration // see upstream.Options
-	doubt        time.Duration // see upstream.Options
-	hold         time.Duration // see upstream.Options
-	lastResort   time.Duration // for which a replica drains until it gets the requests that no other one can take
-	retryTimeout time.Duration // of a request that finds no replica
-	handover     time.Duration // the same while the cluster replaces the only replica
-	dial         time.Duration // for the first attempt to connect to a replica; a machine without power says nothing
-	redial       time.Duration // when all replicas have failed once
+	head          time.Duration // for a handshake, and for the request headers
+	idle          time.Duration // of a client's connection without a request
+	balancerIdle  time.Duration // the same for a trusted proxy on the plain port
+	clientTimeout time.Duration // see upstream.Options
+	livenessDelay time.Duration // see upstream.Options
+	hold          time.Duration // see upstream.Options
+	lastResort    time.Duration // for which a replica drains until it gets the requests that no other one can take
+	retryTimeout  time.Duration // of a request that finds no replica
+	handover      time.Duration // the same while the cluster replaces the only replica
+	dial          time.Duration // for the first attempt to connect to a replica; a machine without power says nothing
+	redial        time.Duration // when all replicas have failed once
 }
 
 var defaultLimits = limits{
 	head: 10 * time.Second,
 	// Balancers in front must be the ones to close a connection. Most keep it for 60 s, and Google's for 600 s.
-	idle:         75 * time.Second,
-	balancerIdle: 620 * time.Second,
-	silence:      time.Minute,
-	doubt:        time.Second,
-	hold:         250 * time.Millisecond,
-	lastResort:   3 * time.Second,
-	retryTimeout: 5 * time.Second,
-	handover:     protocol.HandoverLimit,
-	dial:         500 * time.Millisecond,
-	redial:       3 * time.Second,
+	idle:          75 * time.Second,
+	balancerIdle:  620 * time.Second,
+	clientTimeout: time.Minute,
+	livenessDelay: time.Second,
+	hold:          250 * time.Millisecond,
+	lastResort:    3 * time.Second,
+	retryTimeout:  5 * time.Second,
+	handover:      protocol.HandoverLimit,
+	dial:          500 * time.Millisecond,
+	redial:        3 * time.Second,
 }
 
 // Proxy serves the domains of a table. Use New.

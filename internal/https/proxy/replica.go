@@ -30,11 +30,11 @@ type replica struct {
 	listed  bool           // in the present table; guarded by Proxy.mu
 	times   *responseTimes // of its service
 
-	open         atomic.Int64
-	failing      atomic.Bool               // at least two of the last eight requests were errors
-	missed       atomic.Pointer[time.Time] // when it could not be reached; nil after a response
-	lastResponse atomic.Pointer[time.Time] // when its last response began
-	draining     atomic.Pointer[time.Time] // since when it drains; nil if it does not
+	open          atomic.Int64
+	failing       atomic.Bool               // at least two of the last eight requests were errors
+	unreachableAt atomic.Pointer[time.Time] // when it could not be reached; nil after a response
+	lastResponse  atomic.Pointer[time.Time] // when its last response began
+	draining      atomic.Pointer[time.Time] // since when it drains; nil if it does not
 	// failures never recovers, so that a replica which fails every other request cannot fill the log.
 	failures logthrottle.Failure
 
@@ -62,7 +62,7 @@ func newReplica(key replicaKey, dial dialFunc) *replica {
 }
 
 func (r *replica) avoided(now time.Time) bool {
-	missed := r.missed.Load()
+	missed := r.unreachableAt.Load()
 	return missed != nil && now.Sub(*missed) < avoidFor
 }
 

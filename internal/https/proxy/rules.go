@@ -28,7 +28,7 @@ func (d *delivery) deliverByRules(route *route, options upstream.Options) {
 		w := newCompressor(d.w, d.r)
 		d.w = w
 		d.run(options)
-		w.finish(options.Silence) // not after a panic: a part must not look like the whole
+		w.finish(options.IdleTimeout) // not after a panic: a part must not look like the whole
 	default:
 		d.run(options)
 	}

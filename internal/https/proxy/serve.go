@@ -99,7 +99,7 @@ func (p *Proxy) newServer(stopping *atomic.Bool, idle time.Duration) *http.Serve
 		ReadHeaderTimeout: p.limits.head, // also limits the handshake
 		IdleTimeout:       idle,
 		MaxHeaderBytes:    maxHead,
-		HTTP2:             &http.HTTP2Config{WriteByteTimeout: p.limits.silence},
+		HTTP2:             &http.HTTP2Config{WriteByteTimeout: p.limits.clientTimeout},
 		ErrorLog:          slog.NewLogLogger(p.log.Handler(), slog.LevelDebug), // errors of clients
 	}
 }

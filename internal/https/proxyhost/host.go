@@ -135,7 +135,7 @@ func (h *Host) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		h.tellBusy(s.busy())
+		h.notifyBusy(s.busy())
 		h.finish(&r, s.status(r.table), taken)
 		if useStored == nil && r.table.certificates == 0 && !r.table.empty() && h.cfg.StoredSites != nil {
 			useStored = time.After(h.cfg.leaderFirst)
@@ -177,7 +177,7 @@ func (h *Host) OnBusy(tell func(tasks []string)) {
 	h.change(func() { h.onBusy, h.toldBusy = tell, nil })
 }
 
-func (h *Host) tellBusy(tasks []string) {
+func (h *Host) notifyBusy(tasks []string) {
 	h.mu.Lock()
 	tell, told := h.onBusy, h.toldBusy
 	h.toldBusy = tasks

@@ -36,8 +36,8 @@ type conn struct {
 	failure      error     // of Read; the parser of responses does not always pass it on
 	lastResponse time.Time // when the last headers arrived
 
-	doubt   time.Duration // see watch
-	probing bool
+	livenessDelay time.Duration // see watch
+	probing       bool
 }
 
 func newConn(nc net.Conn, b *Backend) *conn {
@@ -63,9 +63,9 @@ func (c *conn) Read(p []byte) (int, error) {
 		return 0, c.failure
 	}
 	n, err := c.Conn.Read(p)
-	if c.doubt > 0 && errors.Is(err, os.ErrDeadlineExceeded) {
+	if c.livenessDelay > 0 && errors.Is(err, os.ErrDeadlineExceeded) {
 		c.probing = true
-		c.probe(c.doubt, 2*c.doubt)
+		c.probe(c.livenessDelay, 2*c.livenessDelay)
 		_ = c.SetReadDeadline(time.Time{}) // if it fails, so does Read
 		n, err = c.Conn.Read(p)
 	}
@@ -77,12 +77,12 @@ func (c *conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// watch makes Read fail if, after it has waited for the duration doubt ([Options.Doubt]), the backend's machine
+// watch makes Read fail if, after it has waited for delay ([Options.LivenessDelay]), the backend's machine
 // acknowledges nothing for twice as long. A slow program does not count, because its kernel still responds. Most
 // responses come sooner, and cost no call of the kernel.
-func (c *conn) watch(doubt time.Duration) {
-	c.doubt = doubt
-	_ = c.SetReadDeadline(time.Now().Add(doubt)) // if it fails, so does Read
+func (c *conn) watch(delay time.Duration) {
+	c.livenessDelay = delay
+	_ = c.SetReadDeadline(time.Now().Add(delay)) // if it fails, so does Read
 }
 
 // unwatch ends watch. What can no longer be repeated should survive a short failure of the network.
@@ -91,7 +91,7 @@ func (c *conn) unwatch() {
 		c.probe(0, 0)
 	}
 	_ = c.SetReadDeadline(time.Time{}) // if it fails, so does Read
-	c.doubt, c.probing = 0, false
+	c.livenessDelay, c.probing = 0, false
 }
 
 // probe sets how often the kernel sends keepalive probes to an idle peer, and how long it waits for any

@@ -61,7 +61,7 @@ func (b *clientBody) Read(p []byte) (int, error) {
 	return b.readClient(p)
 }
 
-// End stops a pending read of the body. Call it before the handler returns if [Options.Silence], the client's idle
+// End stops a pending read of the body. Call it before the handler returns if [Options.IdleTimeout], the client's idle
 // timeout, is set.
 func (q *Request) End() {
 	if b := q.from; b != nil && b.pending != nil {

@@ -36,13 +36,13 @@ var ErrClient = errors.New("the client did not send its whole request")
 // Options are the settings for one request.
 type Options struct {
 	Origin Origin
-	// Silence is the client's idle timeout: how long the client may take to send the next part of its body, or to
+	// IdleTimeout is the client's idle timeout: how long the client may take to send the next part of its body, or to
 	// accept the next part of the response. Zero: no limit. It does not hold for reading from gRPC streams and upgraded
 	// connections.
-	Silence time.Duration
-	// Doubt is the delay of the liveness check: how long a repeatable request waits for its response until the
+	IdleTimeout time.Duration
+	// LivenessDelay is the delay of the liveness check: how long a repeatable request waits for its response until the
 	// backend's machine has to show that it is alive. Zero: for ever. Connections then get Go's default for keep-alive.
-	Doubt time.Duration
+	LivenessDelay time.Duration
 	// Hold is how long Send waits for the rest of a short response. Zero: for ever.
 	Hold time.Duration
 	// Cork, if it is set, is below the TLS of the client's connection.
@@ -92,7 +92,7 @@ func Begin(w http.ResponseWriter, r *http.Request, options Options) (*Request, b
 		q.upgrade = upgradeOf(r.Header)
 	}
 	// Without a limit, a client could keep a request waiting here that would be refused anyway.
-	if options.Silence > 0 && !q.grpc && q.readShortBody() != nil {
+	if options.IdleTimeout > 0 && !q.grpc && q.readShortBody() != nil {
 		Refuse(w, r, http.StatusBadRequest, ErrClient.Error())
 		return nil, false
 	}
@@ -183,8 +183,8 @@ func (q *Request) send() error {
 
 func (q *Request) sendOn(c *conn) error {
 	q.conn, q.detach, c.received = c, context.AfterFunc(q.ctx, c.cut), false
-	if q.options.Doubt > 0 && q.Repeatable() {
-		c.watch(q.options.Doubt)
+	if q.options.LivenessDelay > 0 && q.Repeatable() {
+		c.watch(q.options.LivenessDelay)
 		defer c.unwatch()
 	}
 	buf := small.get()

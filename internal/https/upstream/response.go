@@ -15,7 +15,7 @@ import (
 )
 
 // This file copies a backend's response to the client, including streams, trailers and WebSocket tunnels. Writes are
-// limited by Options.Silence, the client's idle timeout. A cork combines TLS records into one write (cork.go).
+// limited by Options.IdleTimeout, the client's idle timeout. A cork combines TLS records into one write (cork.go).
 
 // Answer forwards the whole response that Send received to the client. If that fails, it panics with
 // http.ErrAbortHandler, so that the client does not mistake a truncated response for a complete one.
@@ -111,13 +111,14 @@ func (q *Request) write2(p []byte, flush bool) error {
 }
 
 func (q *Request) limitWrite() {
-	if q.options.Silence > 0 {
-		_ = http.NewResponseController(q.w).SetWriteDeadline(time.Now().Add(q.options.Silence)) // or Write fails too
+	if q.options.IdleTimeout > 0 {
+		// If this fails, so does Write.
+		_ = http.NewResponseController(q.w).SetWriteDeadline(time.Now().Add(q.options.IdleTimeout))
 	}
 }
 
 func (q *Request) unlimitWrite() {
-	if q.options.Silence > 0 {
+	if q.options.IdleTimeout > 0 {
 		_ = http.NewResponseController(q.w).SetWriteDeadline(time.Time{}) // fails if the client has gone
 	}
 }
@@ -158,10 +159,10 @@ func (q *Request) tunnel() {
 	}
 	var up sync.WaitGroup
 	up.Go(func() { join(backend.Conn, io.MultiReader(bytes.NewReader(early), client), 0) })
-	join(client, io.MultiReader(&head, backend.reader), q.options.Silence)
-	if q.options.Silence > 0 {
+	join(client, io.MultiReader(&head, backend.reader), q.options.IdleTimeout)
+	if q.options.IdleTimeout > 0 {
 		// The backend has ended. A client that never does must not keep the request open.
-		_ = client.SetReadDeadline(time.Now().Add(q.options.Silence)) // fails if it is closed
+		_ = client.SetReadDeadline(time.Now().Add(q.options.IdleTimeout)) // fails if it is closed
 	}
 	up.Wait()
 }

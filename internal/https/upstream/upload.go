@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// clientBody reads the body of a request, and enforces the client's idle timeout ([Options.Silence]).
+// clientBody reads the body of a request, and enforces the client's idle timeout ([Options.IdleTimeout]).
 type clientBody struct {
-	body    io.Reader
-	control *http.ResponseController
-	silence time.Duration
+	body        io.Reader
+	control     *http.ResponseController
+	idleTimeout time.Duration
 
 	// See readAhead.
 	ahead   []byte
@@ -27,14 +27,16 @@ type clientBody struct {
 
 func (q *Request) clientBody() *clientBody {
 	if q.from == nil {
-		q.from = &clientBody{body: q.in.Body, control: http.NewResponseController(q.w), silence: q.options.Silence}
+		q.from = &clientBody{
+			body: q.in.Body, control: http.NewResponseController(q.w), idleTimeout: q.options.IdleTimeout,
+		}
 	}
 	return q.from
 }
 
 func (b *clientBody) readClient(p []byte) (int, error) {
-	if b.silence > 0 {
-		b.setDeadline(time.Now().Add(b.silence))
+	if b.idleTimeout > 0 {
+		b.setDeadline(time.Now().Add(b.idleTimeout))
 		defer b.setDeadline(time.Time{}) // waiting for the backend is not the client's silence
 	}
 	return b.body.Read(p)

@@ -41,8 +41,8 @@ type Blob struct {
 	queue   []string         // managers that were not asked in this round
 	causes  map[string]error // why the others did not serve
 	// roundBegan is the offset at the beginning of the round. Only a round without progress ends reading.
-	roundBegan int64
-	patient    bool // all managers have failed once, so the long timeout applies
+	roundBegan     int64
+	useLongTimeout bool // all managers have failed once, so the long timeout applies
 }
 
 // Open opens a blob. The blob must be closed, and ends with ctx. Its Read returns [ErrDamaged] in the place of io.EOF
@@ -101,7 +101,7 @@ func (b *Blob) connect() error {
 		b.addr, b.queue = b.queue[0], b.queue[1:]
 		r := request{method: http.MethodGet, path: protocol.PathBlobs + b.digest, offset: b.offset,
 			timeout: shortTimeout, stride: blobStride}
-		if b.patient {
+		if b.useLongTimeout {
 			r.timeout = longTimeout
 		}
 		a, err := b.f.at(b.addr).do(b.ctx, r)
@@ -121,10 +121,10 @@ func (b *Blob) connect() error {
 // nextRound reports whether asking all managers again may help.
 func (b *Blob) nextRound() bool {
 	slow := slices.Contains(slices.Collect(maps.Values(b.causes)), errSlow)
-	if b.offset == b.roundBegan && (b.patient || !slow) {
+	if b.offset == b.roundBegan && (b.useLongTimeout || !slow) {
 		return false
 	}
-	b.queue, b.roundBegan, b.patient = b.f.order(), b.offset, true
+	b.queue, b.roundBegan, b.useLongTimeout = b.f.order(), b.offset, true
 	return len(b.queue) > 0
 }
 

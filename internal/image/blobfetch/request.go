@@ -87,7 +87,7 @@ func (m Manager) do(ctx context.Context, r request) (*response, error) {
 	defer a.watchdog.Stop()
 	if err := a.send(m); err != nil {
 		defer a.close()
-		return nil, a.inPlainWords(err)
+		return nil, a.simplifyError(err)
 	}
 	return a, nil
 }
@@ -122,7 +122,7 @@ func (a *response) Read(p []byte) (int, error) {
 	if a.got += n; a.got >= a.stride {
 		a.waited, a.got = 0, 0
 	}
-	return n, a.inPlainWords(err)
+	return n, a.simplifyError(err)
 }
 
 func (a *response) close() {
@@ -148,9 +148,9 @@ func (dial dialer) RoundTrip(req *http.Request) (*http.Response, error) {
 	return http.ReadResponse(bufio.NewReader(conn), req)
 }
 
-// inPlainWords replaces Go's names for the failures of a connection. They also contain ports, with which each attempt
+// simplifyError replaces Go's names for the failures of a connection. They also contain ports, with which each attempt
 // would change the status of a waiting task.
-func (a *response) inPlainWords(err error) error {
+func (a *response) simplifyError(err error) error {
 	if err != nil && err != io.EOF && a.ctx.Err() != nil {
 		err = context.Cause(a.ctx)
 	}

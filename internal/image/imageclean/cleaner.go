@@ -30,8 +30,8 @@ import (
 
 const (
 	ledgerName = "images.json"
-	// settle is the pause between a pull and the cleaning, which must not slow down the deployment.
-	settle = 10 * time.Second
+	// delayAfterPull is the pause between a pull and the cleaning, which must not slow down the deployment.
+	delayAfterPull = 10 * time.Second
 	// diskPeriod is the interval between checks of free disk space, and cleanPeriod that between cleanups while there
 	// is enough.
 	diskPeriod, cleanPeriod = time.Minute, 10 * time.Minute
@@ -101,7 +101,7 @@ func (c *Cleaner) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-c.pulled:
-			if !retry.Sleep(ctx, settle) {
+			if !retry.Sleep(ctx, delayAfterPull) {
 				return context.Cause(ctx)
 			}
 			last = time.Time{}

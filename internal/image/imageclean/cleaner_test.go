@@ -155,7 +155,7 @@ func TestHundredDeploymentsLeaveWhatCanBeRolledBackTo(t *testing.T) {
 			w.pull(c, storedRef(n), fmt.Sprint(n))
 			time.Sleep(3 * time.Second)
 		}
-		w.expect(2*settle, "98 99 100")
+		w.expect(2*delayAfterPull, "98 99 100")
 		w.set(func() { w.needed = nil })
 		w.expect(cleanPeriod+diskPeriod, "")
 		if !c.ledger.empty() {

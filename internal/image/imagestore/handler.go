@@ -56,7 +56,7 @@ func (s *Store) serveBlob(w http.ResponseWriter, r *http.Request) error {
 		return apierror.New(http.StatusNotFound, "manager %s has no blob %s", s.peers.name(s.cfg.NodeID), digest)
 	}
 	if err != nil {
-		return s.ofThisManager(err)
+		return s.withManagerName(err)
 	}
 	defer f.Close()
 	w.Header().Set("Content-Type", "application/octet-stream")
@@ -71,7 +71,7 @@ func (s *Store) ServeChecked(w http.ResponseWriter, r *http.Request, b cluster.B
 		return err
 	}
 	if _, err := s.disk.verify(r.Context(), b.Digest); err != nil {
-		return s.ofThisManager(err)
+		return s.withManagerName(err)
 	}
 	if err := s.fetcher.ensure(r.Context(), b); err != nil {
 		return err

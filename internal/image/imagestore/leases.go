@@ -57,8 +57,8 @@ func (ls *leases) use(push string, blobs ...cluster.Blob) (done func()) {
 	}
 }
 
-// settle ends the leases that have run out, and those whose push has its record in snap.
-func (ls *leases) settle(snap *cluster.Snapshot) {
+// releaseFinished ends the leases that have run out, and those whose push has its record in snap.
+func (ls *leases) releaseFinished(snap *cluster.Snapshot) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	recorded := map[string]bool{}

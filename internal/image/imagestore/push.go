@@ -60,7 +60,7 @@ func (s *Store) Missing(push string, blobs []cluster.Blob) ([]cluster.Blob, erro
 	if len(missing) == 0 {
 		return missing, nil
 	}
-	return missing, s.ofThisManager(s.disk.checkFreeSpace(size))
+	return missing, s.withManagerName(s.disk.checkFreeSpace(size))
 }
 
 // Upload stores a blob for a push.
@@ -70,7 +70,7 @@ func (s *Store) Upload(push string, b cluster.Blob, content io.Reader) error {
 	}
 	defer s.leases.use(push, b)()
 	if err := s.disk.store(b, content); err != nil {
-		return s.ofThisManager(fmt.Errorf("cannot store blob %s: %w", b.Digest, err))
+		return s.withManagerName(fmt.Errorf("cannot store blob %s: %w", b.Digest, err))
 	}
 	s.reconcileNow.Send() // starts the timer that removes the blob if no commit follows
 	select {
@@ -80,7 +80,7 @@ func (s *Store) Upload(push string, b cluster.Blob, content io.Reader) error {
 	return nil
 }
 
-func (s *Store) ofThisManager(err error) error {
+func (s *Store) withManagerName(err error) error {
 	if err == nil {
 		return nil
 	}

@@ -74,7 +74,7 @@ func (s *Store) reconcile(ctx context.Context, files map[string]fs.FileInfo) err
 	if err != nil {
 		return errors.Join(errs...) // others report that there is no leader
 	}
-	s.leases.settle(snap)
+	s.leases.releaseFinished(snap)
 	wanted := storedimages.Blobs(snap)
 	for digest := range files {
 		if _, ok := wanted[digest]; !ok {

@@ -31,15 +31,15 @@ func meanOf(loads []Load, n int) (mean Load) {
 	return Load{mean.CPU / count, mean.Connections / count, mean.Requests / count}
 }
 
-// ofLimit is the highest CPU target as a share of the replicas' limit. Nearer to the limit, they are throttled at their
-// target, and the service would scale up and down in turns.
-const ofLimit = 0.8
+// maxTargetOfLimit is the highest CPU target as a share of the replicas' limit. Nearer to the limit, they are throttled
+// at their target, and the service would scale up and down in turns.
+const maxTargetOfLimit = 0.8
 
 // PolicyOf returns the policy by which a service is scaled: the user's, with a CPU target that its limit allows.
 func PolicyOf(spec *swarm.ServiceSpec) settings.ScalingPolicy {
 	p := settings.ScalingPolicyOf(spec)
 	if r := spec.TaskTemplate.Resources; r != nil && r.Limits != nil && r.Limits.NanoCPUs > 0 {
-		p.CPU = min(p.CPU, ofLimit*float64(r.Limits.NanoCPUs)/1e9)
+		p.CPU = min(p.CPU, maxTargetOfLimit*float64(r.Limits.NanoCPUs)/1e9)
 	}
 	return p
 }

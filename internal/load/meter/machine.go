@@ -76,7 +76,7 @@ func (m *Meter) openMachine(e nodeCgroups) *machine {
 }
 
 func (m *Meter) sampleMachine() usage.Node {
-	e := *m.enclosed.Load()
+	e := *m.limitCgroups.Load()
 	if m.machine != nil && m.machine.opened != e {
 		m.machine.files.close()
 		m.machine = nil

@@ -27,8 +27,8 @@ type Meter struct {
 	cgroups        hierarchies
 	now            func() time.Time
 	// Survey sets these.
-	engineDirs atomic.Pointer[[]string]
-	enclosed   atomic.Pointer[nodeCgroups]
+	engineDirs   atomic.Pointer[[]string]
+	limitCgroups atomic.Pointer[nodeCgroups]
 
 	machine  *machine // nil before the first sample
 	replicas map[Container]*replica
@@ -43,7 +43,7 @@ func New(proc, stateDir string) *Meter {
 		replicas: map[Container]*replica{},
 	}
 	m.engineDirs.Store(new([]string))
-	m.enclosed.Store(&nodeCgroups{})
+	m.limitCgroups.Store(&nodeCgroups{})
 	return m
 }
 
@@ -56,7 +56,7 @@ func (m *Meter) Survey(engineDirs []string) (cpuLimit float64) {
 		e, cpuLimit = findNodeCgroups(m.proc, m.cgroups)
 	}
 	m.engineDirs.Store(&engineDirs)
-	m.enclosed.Store(&e)
+	m.limitCgroups.Store(&e)
 	return cpuLimit
 }
 

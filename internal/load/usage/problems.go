@@ -33,8 +33,8 @@ const (
 	// fullShare is the share of a capacity from which it counts as used up. A node's memory has no caches in
 	// it, and counts from fullMemoryShare.
 	fullShare, fullMemoryShare = 0.9, 0.95
-	// A replica suffers if it waits for a CPU for that share of the time, and not because of its own limit.
-	sufferingShare, throttledShare = 0.25, 0.1
+	// A replica lacks CPU time if it waits for a CPU for cpuWaitShare of the time, and not because of its own limit.
+	cpuWaitShare, throttledShare = 0.25, 0.1
 )
 
 // DiskNearlyFull reports whether a file system with that many free bytes deserves a warning.
@@ -99,7 +99,7 @@ func (h *History) FullNodes(snap *cluster.Snapshot, now time.Time, lasting time.
 		}
 		use := Mean(points)
 		if use.Busy.Per(use.CPUs).Or(0) >= fullShare &&
-			(use.ReplicaCPU.Per(use.CPUs).Or(0) >= 0.5 || h.replicaSuffers(snap, n.ID, now.Add(-lasting))) {
+			(use.ReplicaCPU.Per(use.CPUs).Or(0) >= 0.5 || h.replicaWaitsForCPU(snap, n.ID, now.Add(-lasting))) {
 			names = append(names, n.Description.Hostname)
 		}
 	}
@@ -107,12 +107,12 @@ func (h *History) FullNodes(snap *cluster.Snapshot, now time.Time, lasting time.
 		"More replicas there will not help. 'miniswarm service stats' shows what would."}, len(names) > 0
 }
 
-func (h *History) replicaSuffers(snap *cluster.Snapshot, nodeID string, after time.Time) bool {
+func (h *History) replicaWaitsForCPU(snap *cluster.Snapshot, nodeID string, after time.Time) bool {
 	samples := len(h.Node(nodeID, after))
 	for t := range snap.TasksOfNode(nodeID) {
 		points := h.Replica(t.ID, after)
 		use := Mean(points) // of a replica that has just started, it says little
-		if 2*len(points) > samples && use.Waiting.Or(0) >= sufferingShare && use.Throttled.Or(0) < throttledShare {
+		if 2*len(points) > samples && use.Waiting.Or(0) >= cpuWaitShare && use.Throttled.Or(0) < throttledShare {
 			return true
 		}
 	}

@@ -67,7 +67,7 @@ func Evaluate(
 	snap *cluster.Snapshot, svc *cluster.Service, tallies map[uint64][]usage.Tally, now time.Time,
 ) Evaluation {
 	limit, _ := Limit(&svc.Spec)
-	newOnes, oldOnes, watched := sortOut(snap, svc, tallies, now)
+	newOnes, oldOnes, watched := splitTallies(snap, svc, tallies, now)
 	var new, old Counts
 	if len(newOnes) > 0 {
 		for _, t := range newOnes {
@@ -105,10 +105,10 @@ func (c Counts) plus(t usage.Tally) Counts {
 	return Counts{c.Requests + t.Requests, c.Errors + t.Errors}
 }
 
-// sortOut returns the tallies of the new replicas since the update began, and those of the replicas that it replaces,
-// the oldest first. Versions that had ended before it say nothing: one of them may have been rolled back. watched is
-// set once a new replica has had time for requests.
-func sortOut(
+// splitTallies returns the tallies of the new replicas since the update began, and those of the replicas that it
+// replaces, the oldest first. Versions that had ended before it say nothing: one of them may have been rolled back.
+// watched is set once a new replica has had time for requests.
+func splitTallies(
 	snap *cluster.Snapshot, svc *cluster.Service, tallies map[uint64][]usage.Tally, now time.Time,
 ) (new, old []usage.Tally, watched bool) {
 	began := *svc.UpdateStatus.StartedAt

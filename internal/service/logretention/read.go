@@ -54,10 +54,10 @@ func (s *Store) Read(req protocol.LogRequest, each func(protocol.LogMessage) err
 		}
 		if noTail == nil && req.Kept.TailOfAll && len(chunks) > 2*counted {
 			counted = len(chunks)
-			r.tail(oneCopy(slices.Clone(chunks)), n) // so that files before the tail are not read
+			r.tail(dropDuplicateCopies(slices.Clone(chunks)), n) // so that files before the tail are not read
 		}
 	}
-	if chunks = oneCopy(chunks); noTail == nil {
+	if chunks = dropDuplicateCopies(chunks); noTail == nil {
 		chunks = r.tail(chunks, n)
 	}
 	return cmp.Or(r.merge(chunks, each), r.problem)
@@ -75,19 +75,20 @@ func (r *reading) scan(chunks []chunk, path, service string) []chunk {
 			}
 		})
 	}
-	r.note(path, err)
+	r.recordError(path, err)
 	return chunks
 }
 
-// note records the first error. It ignores a file that was removed in the meantime.
-func (r *reading) note(path string, err error) {
+// recordError records the first error. It ignores a file that was removed in the meantime.
+func (r *reading) recordError(path string, err error) {
 	if err != nil && r.problem == nil && !errors.Is(err, fs.ErrNotExist) {
 		r.problem = fmt.Errorf("cannot read all logs in %s: %w; if this repeats, remove that file", path, err)
 	}
 }
 
-// oneCopy leaves the most complete copy of each container's log. It returns the chunks with the latest first.
-func oneCopy(chunks []chunk) []chunk {
+// dropDuplicateCopies leaves the most complete copy of each container's log. It returns the chunks with the latest
+// first.
+func dropDuplicateCopies(chunks []chunk) []chunk {
 	slices.SortFunc(chunks, func(a, b chunk) int {
 		return cmp.Or(cmp.Compare(b.Last, a.Last), b.Number-a.Number, b.Lines-a.Lines)
 	})
@@ -136,7 +137,7 @@ func (r *reading) merge(chunks []chunk, each func(protocol.LogMessage) error) er
 		}
 		if next < 0 || len(chunks) > 0 && chunks[0].First < at {
 			lines, err := chunks[0].lines(&unzip)
-			if r.note(chunks[0].path, err); len(lines) > 0 {
+			if r.recordError(chunks[0].path, err); len(lines) > 0 {
 				open = append(open, lines)
 			}
 			chunks = chunks[1:]

@@ -100,8 +100,8 @@ func (c *service) applyNetworkMode() {
 	}
 }
 
-// noteWayOut names the service that only its published ports connect to the outside.
-func (c *service) noteWayOut() {
+// noteExternalAccess names the service that only its published ports connect to the outside.
+func (c *service) noteExternalAccess() {
 	isOpen := func(key string) bool { return !c.stack.networks[key].Internal }
 	usesMesh := func(p model.ServicePortConfig) bool { return p.Mode != "host" }
 	if slices.ContainsFunc(c.Ports, usesMesh) && !slices.ContainsFunc(sortedKeys(c.networksOrDefault()), isOpen) {

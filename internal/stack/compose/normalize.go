@@ -33,7 +33,7 @@ func (s *Stack) normalize() error {
 		c := converter{*s.services[key], s.Name}
 		c.spec()
 		c.checkNetworkOptions()
-		c.noteWayOut()
+		c.noteExternalAccess()
 		first = cmp.Or(first, c.err)
 	}
 	return cmp.Or(first, s.resolveDependencies())

@@ -50,8 +50,8 @@ type decision struct {
 	why string
 }
 
-// holders sorts the nodes that meet the constraints of a service by what they say about a source.
-type holders struct {
+// nodesBySource sorts the nodes that meet the constraints of a service by what they say about a source.
+type nodesBySource struct {
 	// lack has no drained nodes, because no task needs the source there.
 	have, lack, unreachable []*api.NodeSources
 	// old are those of have and unreachable that can use only a bind mount.
@@ -120,7 +120,7 @@ func (x *decider) decide(b *bind) decision {
 }
 
 // decideContent decides for a file or a read-only directory that some node lacks.
-func (x *decider) decideContent(b *bind, at holders) decision {
+func (x *decider) decideContent(b *bind, at nodesBySource) decision {
 	switch kind := b.local.Kind; {
 	case kind == Other, (kind == Missing || kind == EmptyDirectory) && len(at.have) > 0:
 		return decision{}
@@ -143,7 +143,7 @@ func send(b *bind) decision {
 }
 
 // decideData handles data directories, which services write to, if some node lacks them.
-func (x *decider) decideData(b *bind, at holders) decision {
+func (x *decider) decideData(b *bind, at nodesBySource) decision {
 	isHere := b.local.Kind == Directory || b.relative && b.local.Kind == EmptyDirectory
 	switch {
 	case len(at.have) == 1 && !isGlobal(b.service):
@@ -183,7 +183,7 @@ func refuse(format string, args ...any) decision {
 }
 
 // earlierVolume returns the volume that an earlier deployment has made of a source.
-func (x *decider) earlierVolume(b *bind, at holders) (decision, bool) {
+func (x *decider) earlierVolume(b *bind, at nodesBySource) (decision, bool) {
 	exists := func(name string) bool {
 		if _, ok := findMount(x.deployed(b.service), isVolume(name)); ok {
 			return true
@@ -264,7 +264,7 @@ func (x *decider) wasSentEmpty(b *bind) bool {
 	return x.deployedMount(b).Source == cluster.SentSource(emptyName, id)
 }
 
-func (x *decider) holdersOf(b *bind) (at holders) {
+func (x *decider) holdersOf(b *bind) (at nodesBySource) {
 	for i := range x.Nodes {
 		n := &x.Nodes[i]
 		lacks := slices.Contains(n.Missing, b.Source)

@@ -48,7 +48,7 @@ type Challenge struct {
 	// Group is the label by which the map groups the nodes, if any.
 	Group string `json:"group"`
 
-	generate func(dice) *workload
+	generate func(randomSource) *workload
 }
 
 // All returns the challenges in the order in which they are taken.
@@ -80,7 +80,7 @@ type Outcome struct {
 // Play plays the workload of a seed in an empty world, which has the strategy to be evaluated. It hands each frame to
 // observe, and gives up if that returns false.
 func (c *Challenge) Play(w *simulate.World, seed uint64, observe func(simulate.Frame) bool) (Outcome, error) {
-	load := c.generate(dice{rand.New(rand.NewPCG(seed, 0))})
+	load := c.generate(randomSource{rand.New(rand.NewPCG(seed, 0))})
 	if _, err := w.Do(simulate.EventFunc(load.join)); err != nil {
 		return Outcome{}, err
 	}

@@ -127,7 +127,7 @@ func TestArbitraryPlacementsStayAboveTheBound(t *testing.T) {
 // Two bounds are zero, and one is the least time of the model. This one is checked against all sets of machines.
 func TestFewerMachinesThanTheBoundAreTooSmall(t *testing.T) {
 	for seed := range uint64(testedSeeds) {
-		l := mixedSizes(dice{rand.New(rand.NewPCG(seed, 0))})
+		l := mixedSizes(randomSource{rand.New(rand.NewPCG(seed, 0))})
 		fewest := len(l.machines)
 		for set := range 1 << len(l.machines) {
 			var left swarm.Resources

@@ -39,11 +39,11 @@ func (l *workload) join(w *simulate.World) error {
 	return w.Join(l.machines...)
 }
 
-type dice struct{ *rand.Rand }
+type randomSource struct{ *rand.Rand }
 
-func (d dice) between(least, most int) int { return least + d.IntN(most-least+1) }
+func (d randomSource) between(least, most int) int { return least + d.IntN(most-least+1) }
 
-func shuffled[T any](d dice, all []T) []T {
+func shuffled[T any](d randomSource, all []T) []T {
 	d.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all
 }
@@ -74,7 +74,7 @@ func (s service) Apply(w *simulate.World) error {
 
 var names = []string{"web", "api", "shop", "search", "mail", "queue", "cache", "login"}
 
-func mixedSizes(d dice) *workload {
+func mixedSizes(d randomSource) *workload {
 	large := d.between(3, 4)
 	l := &workload{machines: shuffled(d, slices.Concat(machines(large, size(8, 32)), machines(12-large, size(4, 16))))}
 	var need swarm.Resources
@@ -103,7 +103,7 @@ func mixedSizes(d dice) *workload {
 	return l
 }
 
-func largeTaskLast(d dice) *workload {
+func largeTaskLast(d randomSource) *workload {
 	l := &workload{machines: shuffled(d, slices.Concat(machines(3, size(8, 32)), machines(5, size(4, 16))))}
 	// The small machines have 40 halves of a CPU, and the large ones 12 to spare.
 	for i, halves := 0, d.between(46, 49); halves > 0; i++ {
@@ -117,7 +117,7 @@ func largeTaskLast(d dice) *workload {
 	return l
 }
 
-func unevenZones(d dice) *workload {
+func unevenZones(d randomSource) *workload {
 	var managers, workers []simulate.Machine // a manager in each zone, so that a majority survives
 	for i, n := range shuffled(d, []int{d.between(5, 7), d.between(2, 3), d.between(1, 2)}) {
 		zone := machines(n, size(4, 16))
@@ -161,7 +161,7 @@ func worstZone(snap *cluster.Snapshot) (worst []*cluster.Node, mostLost int) {
 	return worst, mostLost
 }
 
-func busyNeighbour(d dice) *workload {
+func busyNeighbour(d randomSource) *workload {
 	const cost = 10 * time.Millisecond
 	l := &workload{
 		machines: shuffled(d, slices.Concat(machines(7, size(4, 16)), machines(3, size(2, 8)))),

@@ -19,16 +19,16 @@ type layout struct {
 	nodes []string
 	cores []float64
 	// loads has those whose services exist, and tasks the ids of the replicas of each.
-	loads []given
+	loads []serviceLoad
 	tasks [][]string
 }
 
-func (l *layout) fits(c Cluster, loads []given) bool {
+func (l *layout) fits(c Cluster, loads []serviceLoad) bool {
 	return l.Snapshot.Index() == c.Snapshot.Index() && maps.Equal(l.Silent, c.Silent) && slices.Equal(l.loads, loads)
 }
 
 // nextRound returns the round that begins with the queues of the last one, which may be nil.
-func nextRound(last *round, c Cluster, loads []given) *round {
+func nextRound(last *round, c Cluster, loads []serviceLoad) *round {
 	if last != nil && last.fits(c, loads) {
 		next := &round{last.layout, slices.Clone(last.services)}
 		for i := range next.services {

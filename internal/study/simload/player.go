@@ -24,27 +24,27 @@ const (
 
 // Stirred returns the state after a change to the cluster, which ends any rest. s may be nil.
 func (s *State) Stirred(now time.Time) *State {
-	if s == nil || s.calm == 0 {
+	if s == nil || s.unchangedSeconds == 0 {
 		return s
 	}
 	next := *s
-	if next.calm = 0; s.resting() {
+	if next.unchangedSeconds = 0; s.resting() {
 		next.next = s.time.Add(now.Sub(s.time).Truncate(time.Second) + time.Second)
 	}
 	return &next
 }
 
 // Changing reports whether the metrics or the diagnosis may differ from those of the second before.
-func (s *State) Changing() bool { return s != nil && s.calm <= calmForDiagnosis }
+func (s *State) Changing() bool { return s != nil && s.unchangedSeconds <= calmForDiagnosis }
 
 // resting reports whether the next seconds would be like the last, so that they need not be played.
 func (s *State) resting() bool {
 	for _, d := range s.decisions {
-		if d.Code == autoscale.Delays || s.calm < calmForAutoscaler {
+		if d.Code == autoscale.Delays || s.unchangedSeconds < calmForAutoscaler {
 			return false
 		}
 	}
-	return s.calm >= calmForDiagnosis
+	return s.unchangedSeconds >= calmForDiagnosis
 }
 
 // Due returns the end of the next second to play, and false if nothing will change by itself. s may be nil.
@@ -82,7 +82,7 @@ func (p *Player) Elected(s *State) *State {
 		return nil
 	}
 	next := *s
-	next.led, next.calm, next.decisions = 0, 0, nil
+	next.leaderSeconds, next.unchangedSeconds, next.decisions = 0, 0, nil
 	return &next
 }
 
@@ -91,7 +91,7 @@ func (p *Player) Elected(s *State) *State {
 func (p *Player) Play(s *State, c Cluster, now time.Time) (*State, []autoscale.Step) {
 	next, last := *s, s.last()
 	next.time, next.next = now, now.Add(time.Second)
-	removed := func(g given) bool { return c.Snapshot.Service(g.serviceID) == nil }
+	removed := func(g serviceLoad) bool { return c.Snapshot.Service(g.serviceID) == nil }
 	if slices.ContainsFunc(s.loads, removed) {
 		next.loads = slices.DeleteFunc(slices.Clone(s.loads), removed)
 	}
@@ -110,13 +110,13 @@ func (p *Player) Play(s *State, c Cluster, now time.Time) (*State, []autoscale.S
 			Replicas: settings.Replicas(&c.Snapshot.Service(id).Spec), Use: r.sum(i),
 		})
 	}
-	next.calm++
+	next.unchangedSeconds++
 	if last == nil || last.layout != r.layout || !slices.EqualFunc(s.past.services, next.past.services, alike) {
-		next.calm = 0
+		next.unchangedSeconds = 0
 	}
 	next.rounds = append(slices.Clip(s.rounds[max(0, len(s.rounds)+1-retainedRounds):]), r)
-	if next.led, next.decisions = s.led+1, nil; !c.Led {
-		next.led = 0
+	if next.leaderSeconds, next.decisions = s.leaderSeconds+1, nil; !c.Led {
+		next.leaderSeconds = 0
 	}
 	scaled := func(svc *cluster.Service) bool { return next.scales(svc.ID) }
 	if !c.Led || !slices.ContainsFunc(p.scaler.Services(c.Snapshot), scaled) {

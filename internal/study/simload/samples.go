@@ -77,8 +77,8 @@ func (s *State) History(now time.Time) *usage.History {
 		return usage.NewHistory(now)
 	}
 	end := s.time.Add(max(0, now.Sub(s.time)).Truncate(time.Second))
-	h := usage.NewHistory(end.Add(-time.Duration(s.led) * time.Second))
-	rounds := s.rounds[max(0, len(s.rounds)-s.led):]
+	h := usage.NewHistory(end.Add(-time.Duration(s.leaderSeconds) * time.Second))
+	rounds := s.rounds[max(0, len(s.rounds)-s.leaderSeconds):]
 	for i, r := range rounds {
 		r.report(h, end.Add(-time.Duration(len(rounds)-1-i)*time.Second))
 	}

@@ -17,7 +17,7 @@ import (
 // State is the traffic of a cluster at one moment, with its past. Its queries also work on nil, which has no load.
 type State struct {
 	// loads is in the order in which the services first got one.
-	loads []given
+	loads []serviceLoad
 	// time is the end of the last second that was played, or the moment of the first load.
 	time time.Time
 	// next is the end of the next second to play, unless the traffic rests.
@@ -25,23 +25,23 @@ type State struct {
 	// rounds has the last seconds in detail, the oldest first, and past the sums of all seconds.
 	rounds []*round
 	past   *record
-	// led is the number of seconds that the present leader has seen.
-	led int
-	// calm is the number of seconds for which nothing has changed.
-	calm int
+	// leaderSeconds is the number of seconds that the present leader has seen.
+	leaderSeconds int
+	// unchangedSeconds is the number of seconds for which nothing has changed.
+	unchangedSeconds int
 	// decisions has the autoscaler's latest, by the id of the service.
 	decisions map[string]autoscale.Decision
 }
 
-// given is the load of a service. Its curve begins at a time.
-type given struct {
+// serviceLoad is the load of a service. Its curve begins at a time.
+type serviceLoad struct {
 	serviceID string
 	load      *queueing.Load
 	since     time.Time
 }
 
 // second returns the number of the curve's second that ends at a time, negative before the first.
-func (g given) second(end time.Time) int { return int(math.Ceil(end.Sub(g.since).Seconds())) - 1 }
+func (g serviceLoad) second(end time.Time) int { return int(math.Ceil(end.Sub(g.since).Seconds())) - 1 }
 
 // round is one second in detail. services is in the order of layout.loads.
 type round struct {
@@ -60,15 +60,15 @@ func (s *State) With(serviceID string, l queueing.Load, now, since time.Time) *S
 	}
 	next.loads = slices.Clone(next.loads)
 	if i := indexOf(next.loads, serviceID); i >= 0 {
-		next.loads[i] = given{serviceID, &l, since}
+		next.loads[i] = serviceLoad{serviceID, &l, since}
 	} else {
-		next.loads = append(next.loads, given{serviceID, &l, since})
+		next.loads = append(next.loads, serviceLoad{serviceID, &l, since})
 	}
 	return &next
 }
 
-func indexOf(loads []given, serviceID string) int {
-	return slices.IndexFunc(loads, func(g given) bool { return g.serviceID == serviceID })
+func indexOf(loads []serviceLoad, serviceID string) int {
+	return slices.IndexFunc(loads, func(g serviceLoad) bool { return g.serviceID == serviceID })
 }
 
 // Services returns the ids of the services that have a load.

@@ -27,7 +27,7 @@ func (b *Budget) spend(steps uint64) bool {
 	return b.Steps > 0
 }
 
-func (b *Budget) note(mistake *Error) {
+func (b *Budget) recordError(mistake *Error) {
 	if b != nil && (b.Err == nil || b.Steps == 0) {
 		b.Err = mistake
 	}

@@ -63,14 +63,14 @@ func Compile(name string, source []byte) (*Script, error) {
 	s := &Script{name: name, interrupted: context.Background().Err}
 	globals, err := s.run(source)
 	if err != nil {
-		return nil, s.mistake(err)
+		return nil, s.locateError(err)
 	}
 	s.score, _ = globals["score"].(*starlark.Function)
 	if s.score == nil {
-		return nil, s.mistake(errors.New(`there is no function score: begin with "def score(task, node):"`))
+		return nil, s.locateError(errors.New(`there is no function score: begin with "def score(task, node):"`))
 	}
 	if n := s.score.NumParams(); n < 2 || n > 3 {
-		return nil, s.mistake(errors.New("score must take (task, node) or (task, node, nodes)"))
+		return nil, s.locateError(errors.New("score must take (task, node) or (task, node, nodes)"))
 	}
 	return s, nil
 }
@@ -158,9 +158,9 @@ func (s *Script) Begin(snap *cluster.Snapshot, print func(string)) scheduler.Sco
 				err = errLongPass
 			}
 			if err != nil {
-				e := s.mistake(err)
+				e := s.locateError(err)
 				e.Service, e.Node = t.ServiceAnnotations.Name, nodeName(nodes[i].Node)
-				s.budget.note(e)
+				s.budget.recordError(e)
 				return nil, e
 			}
 		}
@@ -168,8 +168,8 @@ func (s *Script) Begin(snap *cluster.Snapshot, print func(string)) scheduler.Sco
 	}
 }
 
-// mistake finds the line of an error. One without a line is about score as a whole.
-func (s *Script) mistake(err error) *Error {
+// locateError finds the line of an error. One without a line is about score as a whole.
+func (s *Script) locateError(err error) *Error {
 	e := &Error{File: s.name, Message: err.Error()}
 	if s.score != nil {
 		e.Line = int(s.score.Position().Line)

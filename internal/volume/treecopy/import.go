@@ -185,7 +185,7 @@ func (in *importer) add(h *tar.Header, data io.Reader) error {
 		return err
 	}
 	if in.merge != nil {
-		disarm(&e)
+		stripPrivileges(&e)
 	}
 	in.Entries++
 	in.symlinks = in.symlinks || e.kind() == unix.S_IFLNK

@@ -46,8 +46,9 @@ func (o *MergeOptions) rename(name string) (string, bool) {
 	return strings.TrimSuffix(join(o.To, strings.TrimPrefix(clean[len(o.From):], "/")), "/"), true
 }
 
-// disarm takes from an entry what would give the users of this machine the rights of the caller, who becomes its owner.
-func disarm(e *entry) {
+// stripPrivileges takes from an entry what would give the users of this machine the rights of the caller, who becomes
+// its owner.
+func stripPrivileges(e *entry) {
 	e.xattrs = nil
 	switch e.kind() {
 	case unix.S_IFREG:

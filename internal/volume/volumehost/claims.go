@@ -33,8 +33,8 @@ type claim struct {
 	done   chan struct{}
 }
 
-// lasts reports whether a long operation holds the claim, and has not been canceled.
-func (c *claim) lasts() bool {
+// isLongRunning reports whether a long operation holds the claim, and has not been canceled.
+func (c *claim) isLongRunning() bool {
 	long := []volumecopy.Op{volumecopy.OpSource, volumecopy.OpTarget, volumecopy.OpExport, volumecopy.OpImport}
 	return c.ctx.Err() == nil && slices.Contains(long, c.req.Op)
 }
@@ -75,9 +75,9 @@ func (cs *claims) try(c *claim) (*claim, error) {
 		switch {
 		case other.req.Volume != c.req.Volume, !same && !c.alone && !other.alone:
 			continue
-		case other.lasts() && same:
+		case other.isLongRunning() && same:
 			other.cancel(errReplaced)
-		case other.lasts():
+		case other.isLongRunning():
 			return nil, volumecopy.Refuse(volumecopy.Busy,
 				"volume %s is being copied, exported or imported on the node; try again when that has finished", c.req.Volume)
 		}

@@ -114,7 +114,7 @@ func (h *Host) cleanUpPlace(ctx context.Context, d disk, p place) error {
 // discard ends a transfer for good.
 func (c *conversation) discard() (activated bool, err error) {
 	c.claims.fence(c.req.Volume, c.req.ID)
-	err = c.alone(func() error {
+	err = c.withExclusiveLock(func() error {
 		if r, _ := c.place.record(incoming); r.ID == c.req.ID {
 			return c.place.clear(incoming)
 		}

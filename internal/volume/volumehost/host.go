@@ -100,10 +100,10 @@ func (c *conversation) serve() (a volumecopy.Response, err error) {
 		a.Info, err = c.inspect()
 		return a, err
 	case volumecopy.OpRemove:
-		err = c.alone(func() error { return c.remove(&a) })
+		err = c.withExclusiveLock(func() error { return c.remove(&a) })
 		return a, err
 	case volumecopy.OpRemoveCopy:
-		return a, c.alone(func() error { return c.place.clear(standby) })
+		return a, c.withExclusiveLock(func() error { return c.place.clear(standby) })
 	case volumecopy.OpDiscard:
 		a.Activated, err = c.discard()
 		return a, err
@@ -113,19 +113,19 @@ func (c *conversation) serve() (a volumecopy.Response, err error) {
 	}
 	switch op {
 	case volumecopy.OpActivate:
-		return a, c.alone(c.activate)
+		return a, c.withExclusiveLock(c.activate)
 	case volumecopy.OpSource:
-		return a, c.beside(c.serveSource)
+		return a, c.withSharedLock(c.serveSource)
 	case volumecopy.OpTarget:
-		return a, c.alone(c.serveTarget)
+		return a, c.withExclusiveLock(c.serveTarget)
 	case volumecopy.OpImport:
-		return a, c.alone(c.serveImport)
+		return a, c.withExclusiveLock(c.serveImport)
 	case volumecopy.OpExport:
 		export := func() (err error) { a.Result, err = c.export(); return err }
 		if c.req.Standby {
-			err = c.alone(export)
+			err = c.withExclusiveLock(export)
 		} else {
-			err = c.beside(export)
+			err = c.withSharedLock(export)
 		}
 		return a, err
 	}
@@ -135,11 +135,12 @@ func (c *conversation) serve() (a volumecopy.Response, err error) {
 var errUnknownRequest = volumecopy.Refuse(volumecopy.TooOld,
 	"the node's version of miniswarm does not support the request; upgrade it")
 
-// beside runs f with a shared lock on the volume, so that nothing replaces or removes the volume while f reads it.
-func (c *conversation) beside(f func() error) error { return c.claimed(false, f) }
+// withSharedLock runs f with a shared lock on the volume, so that nothing replaces or removes the volume while f reads
+// it.
+func (c *conversation) withSharedLock(f func() error) error { return c.claimed(false, f) }
 
-// alone runs f with an exclusive lock on the volume, after it has resolved any interrupted activation.
-func (c *conversation) alone(f func() error) error {
+// withExclusiveLock runs f with an exclusive lock on the volume, after it has resolved any interrupted activation.
+func (c *conversation) withExclusiveLock(f func() error) error {
 	defer wakeup.Send(c.needsCleanup)
 	return c.claimed(true, func() error {
 		if c.req.Op != volumecopy.OpTarget {

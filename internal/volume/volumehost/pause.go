@@ -25,10 +25,10 @@ import (
 )
 
 // This file pauses the containers that write to a volume, so that a copy or export can read a consistent state. Their
-// ids are first saved in a file, called a note, so that they are unpaused even if the daemon dies.
+// ids are first saved in a pause file, so that they are unpaused even if the daemon dies.
 
 const (
-	notePattern = "paused-*.json"
+	pauseFilePattern = "paused-*.json"
 	// startWait is how long a pause waits for the first health check of a writer.
 	startWait = 30 * time.Second
 	startPoll = 200 * time.Millisecond
@@ -63,7 +63,7 @@ func (h *Host) whilePaused(
 	if err != nil {
 		return 0, err
 	}
-	var writers []noted
+	var writers []pausedContainer
 	for _, u := range users {
 		if !u.Writes || !u.active() {
 			continue
@@ -73,7 +73,7 @@ func (h *Host) whilePaused(
 				"a pause would end its start period; try again when it is healthy", u.Name)
 		}
 		if !u.Paused {
-			writers = append(writers, noted{u.ID, u.state.StartedAt})
+			writers = append(writers, pausedContainer{u.ID, u.state.StartedAt})
 		}
 	}
 	work := func() error {
@@ -112,17 +112,17 @@ func (h *Host) awaitStarted(ctx context.Context, volumes []volume) error {
 	return nil
 }
 
-// noted is one run of a container that this daemon has paused. A note is a file with such runs.
-type noted struct{ ID, StartedAt string }
+// pausedContainer is one run of a container that this daemon has paused. A pause file lists such runs.
+type pausedContainer struct{ ID, StartedAt string }
 
-// pauser pauses containers. It first lists them in a file, the note, so that they are resumed in any case: by the
+// pauser pauses containers. It first lists them in a pause file, so that they are resumed in any case: by the
 // pauser, by its watchdog process if the daemon dies or hangs, or by the next daemon if both die.
 type pauser struct {
 	engine docker.CopyEngine
-	dirs   []string // for notes; the second is for when the state directory's disk is full
+	dirs   []string // for pause files; the second is for when the state directory's disk is full
 	log    *slog.Logger
 	turn   chan struct{}
-	// leftover are the notes of earlier daemons.
+	// leftover are the pause files of earlier daemons.
 	leftover []string
 }
 
@@ -131,7 +131,7 @@ func newPauser(engine docker.CopyEngine, dir string, log *slog.Logger) *pauser {
 	// Several daemons may share a machine.
 	p.dirs = []string{dir, filepath.Join(memoryDir, fmt.Sprintf("miniswarm-%08x", crc32.ChecksumIEEE([]byte(dir))))}
 	for _, dir := range p.dirs {
-		names, _ := fs.Glob(os.DirFS(dir), notePattern) // the pattern is valid
+		names, _ := fs.Glob(os.DirFS(dir), pauseFilePattern) // the pattern is valid
 		for _, name := range names {
 			p.leftover = append(p.leftover, filepath.Join(dir, name))
 		}
@@ -139,11 +139,11 @@ func newPauser(engine docker.CopyEngine, dir string, log *slog.Logger) *pauser {
 	return p
 }
 
-// newNote writes a note, and returns its path.
-func (p *pauser) newNote(containers []noted) (path string, err error) {
+// newPauseFile writes a pause file, and returns its path.
+func (p *pauser) newPauseFile(containers []pausedContainer) (path string, err error) {
 	for _, dir := range p.dirs {
 		path = filepath.Join(dir, fmt.Sprintf("paused-%d.json", time.Now().UnixNano()))
-		if err = cmp.Or(os.MkdirAll(dir, 0o700), writeNote(path, containers)); !isFull(err) {
+		if err = cmp.Or(os.MkdirAll(dir, 0o700), writePauseFile(path, containers)); !isFull(err) {
 			break
 		}
 		_ = os.Remove(path + ".new")
@@ -154,15 +154,15 @@ func (p *pauser) newNote(containers []noted) (path string, err error) {
 // during runs work while the containers are paused. When limit is reached, it calls expired, which must resume them,
 // even if work hangs.
 func (p *pauser) during(
-	containers []noted, limit time.Duration, work func() error, expired func(resume func()),
+	containers []pausedContainer, limit time.Duration, work func() error, expired func(resume func()),
 ) (time.Duration, error) {
-	note, err := p.newNote(containers)
+	pauseFile, err := p.newPauseFile(containers)
 	if err != nil {
 		return 0, err
 	}
-	dog, err := startWatchdog(p.engine.Address(), note, limit)
+	dog, err := startWatchdog(p.engine.Address(), pauseFile, limit)
 	if err != nil {
-		_ = os.Remove(note) // or the next daemon would resume what a user pauses
+		_ = os.Remove(pauseFile) // or the next daemon would resume what a user pauses
 		return 0, volumecopy.Refuse(volumecopy.Failed, "cannot start the process that resumes paused containers if "+
 			"the daemon dies: %v", err)
 	}
@@ -171,10 +171,10 @@ func (p *pauser) during(
 	resume := sync.OnceValues(func() (time.Duration, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), resumeLimit)
 		defer cancel()
-		err := resumeNoted(ctx, p.engine, note, 0)
+		err := resumeFromFile(ctx, p.engine, pauseFile, 0)
 		return time.Since(began), err
 	})
-	if err = p.pause(note, containers); err == nil {
+	if err = p.pause(pauseFile, containers); err == nil {
 		timer := time.AfterFunc(limit-time.Since(began), func() { expired(func() { _, _ = resume() }) })
 		err = work()
 		timer.Stop()
@@ -189,7 +189,7 @@ func (p *pauser) during(
 	return paused, err
 }
 
-func (p *pauser) pause(note string, containers []noted) error {
+func (p *pauser) pause(pauseFile string, containers []pausedContainer) error {
 	// The engine would finish a canceled call, perhaps after the containers were resumed.
 	ctx, cancel := context.WithTimeout(context.Background(), engineLimit)
 	defer cancel()
@@ -203,7 +203,7 @@ func (p *pauser) pause(note string, containers []noted) error {
 	if failed == nil {
 		return nil
 	}
-	var ours []noted
+	var ours []pausedContainer
 	for i, c := range containers {
 		if !cerrdefs.IsConflict(errs[i]) { // it has exited, or somebody else has paused it
 			ours = append(ours, c)
@@ -212,45 +212,45 @@ func (p *pauser) pause(note string, containers []noted) error {
 	if !errors.Is(failed, docker.ErrUnavailable) {
 		failed = volumecopy.Refuse(volumecopy.TooBusy, "cannot pause a container that writes the volume: %v", failed)
 	}
-	return errors.Join(failed, writeNote(note, ours))
+	return errors.Join(failed, writePauseFile(pauseFile, ours))
 }
 
 // resumeLeftover resumes what earlier daemons have paused. It waits for the engine.
 func (p *pauser) resumeLeftover(ctx context.Context) {
-	for _, note := range p.leftover {
-		if err := resumeNoted(ctx, p.engine, note, 0); err != nil && ctx.Err() == nil {
+	for _, pauseFile := range p.leftover {
+		if err := resumeFromFile(ctx, p.engine, pauseFile, 0); err != nil && ctx.Err() == nil {
 			p.log.Error("cannot resume paused containers", "err", err, "todo", "run 'docker unpause' on this node")
 		}
 	}
 }
 
-// writeNote does not wait for the disk: no container stays paused through a crash of the machine.
-func writeNote(path string, containers []noted) error {
+// writePauseFile does not wait for the disk: no container stays paused through a crash of the machine.
+func writePauseFile(path string, containers []pausedContainer) error {
 	text, _ := json.Marshal(containers)
 	return safefile.WriteUnsynced(path, text, 0o600)
 }
 
-// resumeNoted resumes the containers of a note, and deletes it.
-func resumeNoted(ctx context.Context, engine docker.CopyEngine, note string, recheckAfter time.Duration) error {
-	if err := resumeAll(ctx, engine, note, recheckAfter); err != nil {
+// resumeFromFile resumes the containers of a pause file, and deletes it.
+func resumeFromFile(ctx context.Context, engine docker.CopyEngine, pauseFile string, recheckAfter time.Duration) error {
+	if err := resumeAll(ctx, engine, pauseFile, recheckAfter); err != nil {
 		return err
 	}
-	if err := os.Remove(note); !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(pauseFile); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
-// resumeAll resumes the containers of a note, if there is one. It tries until ctx ends. A container that is not paused
-// is checked again after recheckAfter, because a dead daemon's request to pause it may still be in the engine.
-func resumeAll(ctx context.Context, engine docker.CopyEngine, note string, recheckAfter time.Duration) error {
-	text, err := os.ReadFile(note)
+// resumeAll resumes the containers of a pause file, if there is one. It tries until ctx ends. A container that is not
+// paused is checked again after recheckAfter, because a dead daemon's request to pause it may still be in the engine.
+func resumeAll(ctx context.Context, engine docker.CopyEngine, pauseFile string, recheckAfter time.Duration) error {
+	text, err := os.ReadFile(pauseFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	var containers []noted
+	var containers []pausedContainer
 	_ = json.Unmarshal(text, &containers) // only a crash of the machine damages it
 	errs := make([]error, len(containers))
 	var all sync.WaitGroup
@@ -266,7 +266,7 @@ func resumeAll(ctx context.Context, engine docker.CopyEngine, note string, reche
 	return cmp.Or(errs...)
 }
 
-func resume(ctx context.Context, engine docker.CopyEngine, c noted) (resumed bool, err error) {
+func resume(ctx context.Context, engine docker.CopyEngine, c pausedContainer) (resumed bool, err error) {
 	for pauses := (retry.Pauses{Min: 20 * time.Millisecond, Max: 2 * time.Second}); ; {
 		have, err := engine.Inspect(ctx, c.ID)
 		if cerrdefs.IsNotFound(err) || err == nil && (!have.State.Paused || have.State.StartedAt != c.StartedAt) {

@@ -172,7 +172,8 @@ func TestTheNextDaemonResumes(t *testing.T) {
 	db, again := w.a.run("db.1"), w.a.run("again")
 	w.a.with(func() { db.state.Paused, again.state.Paused = true, true })
 	note := filepath.Join(w.a.stateDir, "paused-1.json")
-	must(t, writeNote(note, []noted{{"db.1", db.state.StartedAt}, {"again", "an earlier run"}, {"gone", ""}}))
+	must(t, writePauseFile(note,
+		[]pausedContainer{{"db.1", db.state.StartedAt}, {"again", "an earlier run"}, {"gone", ""}}))
 	w.a.restart()
 	wait.For(t, "the note is gone", func() bool { return errOf(os.Stat(note)) != nil })
 	if w.a.paused("db.1") || !w.a.paused("again") {

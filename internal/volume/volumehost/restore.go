@@ -38,9 +38,9 @@ func NewRestore(
 	return r, r.Close(ctx)
 }
 
-// about returns the request state that the import code needs (a conversation), although there is no leader. It may
-// replace what an unfinished restore of the same backup has activated.
-func (r *Restore) about(ctx context.Context, name string) *conversation {
+// conversationFor returns the request state that the import code needs (a conversation), although there is no leader.
+// It may replace what an unfinished restore of the same backup has activated.
+func (r *Restore) conversationFor(ctx context.Context, name string) *conversation {
 	c := &conversation{Host: r.host, ctx: ctx, disk: r.disk, place: r.disk.place(name)}
 	var origin string
 	_, _ = c.place.read(unclaimedFile, &origin) // without a mark, the volume is somebody's
@@ -61,7 +61,7 @@ func (r *Restore) Check(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	return r.about(ctx, name).checkTarget(ctx, v)
+	return r.conversationFor(ctx, name).checkTarget(ctx, v)
 }
 
 // CheckSpace refuses volumes of so many bytes if they do not fit. The bytes that are needed in otherDir count too if it
@@ -76,7 +76,7 @@ func (r *Restore) CheckSpace(bytes int64, otherDir string, otherBytes int64) err
 
 // Stage unpacks a volume that has passed Check, beside the engine's volumes.
 func (r *Restore) Stage(ctx context.Context, name string, labels map[string]string, archive io.Reader) error {
-	c := r.about(ctx, name)
+	c := r.conversationFor(ctx, name)
 	if err := c.newIncoming(); err != nil {
 		return classify(err)
 	}
@@ -94,7 +94,7 @@ func (r *Restore) Activate(ctx context.Context, name string) error {
 	if err := r.Check(ctx, name); err != nil { // the mark must not come beside data that was written meanwhile
 		return err
 	}
-	c := r.about(ctx, name)
+	c := r.conversationFor(ctx, name)
 	if err := c.place.write(unclaimedFile, r.origin); err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // The watchdog is a helper process that unpauses containers if the daemon dies or hangs while it copies their volume.
-// It reads their ids from a file, the note, which the [pauser] writes.
+// It reads their ids from a pause file, which the [pauser] writes.
 
 const (
 	// watchdogName is the first argument of a process that is a watchdog.
@@ -36,9 +36,9 @@ func init() {
 	}
 }
 
-// runWatchdog resumes what the note names, if it exists when standard input ends or the limit has passed. The kernel
-// ends standard input when the daemon dies.
-func runWatchdog(address, note, limit string) error {
+// runWatchdog resumes what the pause file names, if it exists when standard input ends or the limit has passed. The
+// kernel ends standard input when the daemon dies.
+func runWatchdog(address, pauseFile, limit string) error {
 	signal.Ignore(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGPIPE) // these are meant for the daemon
 	wait, err := time.ParseDuration(limit)
 	if err != nil {
@@ -59,11 +59,11 @@ func runWatchdog(address, note, limit string) error {
 		case <-ended:
 			ctx, cancel := context.WithTimeout(context.Background(), watchdogLife)
 			defer cancel()
-			return resumeNoted(ctx, docker.CopyEngine{Adapter: engine}, note, watchdogMargin)
+			return resumeFromFile(ctx, docker.CopyEngine{Adapter: engine}, pauseFile, watchdogMargin)
 		case <-time.After(wait + watchdogMargin):
-			// The note stays: a daemon or engine that only hangs may still pause a container.
+			// The pause file stays: a daemon or engine that only hangs may still pause a container.
 			ctx, cancel := context.WithTimeout(context.Background(), resumeLimit)
-			_ = resumeAll(ctx, docker.CopyEngine{Adapter: engine}, note, 0) // the next round tries again
+			_ = resumeAll(ctx, docker.CopyEngine{Adapter: engine}, pauseFile, 0) // the next round tries again
 			cancel()
 		}
 	}
@@ -76,8 +76,9 @@ type watchdog struct {
 }
 
 // startWatchdog returns when the watchdog is ready.
-func startWatchdog(address, note string, limit time.Duration) (*watchdog, error) {
-	cmd := exec.Command("/proc/self/exe", address, note, limit.String()) // also after an upgrade has replaced the file
+func startWatchdog(address, pauseFile string, limit time.Duration) (*watchdog, error) {
+	// This path works even after an upgrade has replaced the binary.
+	cmd := exec.Command("/proc/self/exe", address, pauseFile, limit.String())
 	cmd.Args[0], cmd.Stderr, cmd.SysProcAttr = watchdogName, os.Stderr, &syscall.SysProcAttr{Setsid: true}
 	life, err := cmd.StdinPipe()
 	if err != nil {
@@ -96,7 +97,7 @@ func startWatchdog(address, note string, limit time.Duration) (*watchdog, error)
 	return &watchdog{cmd, life}, nil
 }
 
-// release lets the watchdog exit. It does so at once if the note is gone, and otherwise within watchdogLife.
+// release lets the watchdog exit. It does so at once if the pause file is gone, and otherwise within watchdogLife.
 func (w *watchdog) release() {
 	_ = w.life.Close()
 	go func() { _ = w.cmd.Wait() }()

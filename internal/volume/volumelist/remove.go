@@ -66,7 +66,7 @@ func Choose(snap *cluster.Snapshot, l *List, name string, req RemoveRequest) (a 
 	if err := checkNoTransfer(snap, name); err != nil {
 		return a, err
 	}
-	if a.Removed, err = meant(l, name, req); err != nil {
+	if a.Removed, err = selectEntries(l, name, req); err != nil {
 		return a, err
 	}
 	stays := slices.DeleteFunc(slices.Clone(l.Volumes), func(e Entry) bool {
@@ -107,8 +107,8 @@ func checkNoTransfer(snap *cluster.Snapshot, name string) error {
 	return nil
 }
 
-// meant returns the entries that a request names. It never guesses.
-func meant(l *List, name string, req RemoveRequest) (chosen []Entry, err error) {
+// selectEntries returns the entries that a request names. It never guesses.
+func selectEntries(l *List, name string, req RemoveRequest) (chosen []Entry, err error) {
 	byKind := req.Outdated || req.Standby
 	nodes := req.Nodes
 	if len(nodes) == 0 {
@@ -163,8 +163,10 @@ func choices(l *List) (text string) {
 	return text
 }
 
-// sound reports whether an entry is current data that can be reached.
-func sound(e Entry) bool { return e.State == Current && (e.Doubt == "" || e.Doubt == NodeTooOld) }
+// isCurrentAndReachable reports whether an entry is current data that can be reached.
+func isCurrentAndReachable(e Entry) bool {
+	return e.State == Current && (e.Doubt == "" || e.Doubt == NodeTooOld)
+}
 
 // checkUnused refuses an entry that is in use, or whose node cannot say so. A service that does not run can do without
 // the entry if another node has the name, as after an import.
@@ -173,11 +175,11 @@ func checkUnused(snap *cluster.Snapshot, e Entry, stays []Entry) error {
 	case len(e.Services) > 0 && volumeplace.Heir(snap, place) != nil:
 		return refuse("%s is used by service %s; %s", e, e.Services[0].Name,
 			volumeplace.HowToGoOn(snap, snap.Service(e.Services[0].ID), place))
-	case len(e.Services) > 0 && e.Unreachable() && slices.ContainsFunc(stays, sound):
+	case len(e.Services) > 0 && e.Unreachable() && slices.ContainsFunc(stays, isCurrentAndReachable):
 		return refuse("%s is used by service %s; to abandon it and continue with the data on %s, "+
 			"run 'miniswarm volume move %s %[3]s --from-copy'",
-			e, e.Services[0].Name, stays[slices.IndexFunc(stays, sound)].Node, e.Name)
-	case len(e.Services) > 0 && (e.Doubt != "" && !e.Gone || !slices.ContainsFunc(stays, sound)):
+			e, e.Services[0].Name, stays[slices.IndexFunc(stays, isCurrentAndReachable)].Node, e.Name)
+	case len(e.Services) > 0 && (e.Doubt != "" && !e.Gone || !slices.ContainsFunc(stays, isCurrentAndReachable)):
 		return refuse("%s is used by service %s; remove that service or its mount first", e, e.Services[0].Name)
 	case len(e.Containers) > 0:
 		return refuse("%s is used by container %s, which belongs to no service; run 'docker rm %[2]s' on %s first",
@@ -212,7 +214,7 @@ func checkUnused(snap *cluster.Snapshot, e Entry, stays []Entry) error {
 
 // checkWithoutForce refuses a removal that does something else than the user may think.
 func checkWithoutForce(e Entry, stays []Entry) error {
-	lost := slices.IndexFunc(stays, func(o Entry) bool { return o.State == Current && !sound(o) })
+	lost := slices.IndexFunc(stays, func(o Entry) bool { return o.State == Current && !isCurrentAndReachable(o) })
 	away := func(o Entry) bool { return o.State == Current && o.Unreachable() }
 	switch old := leftBehind(e, stays); {
 	case e.Doubt == NodeDown:
@@ -224,15 +226,16 @@ func checkWithoutForce(e Entry, stays []Entry) error {
 	case len(e.Services) > 0:
 		return refuse("%s is used by service %s, which does not run there now; add --force to delete that data, "+
 			"so that only the volume of that name on %s is left", e, e.Services[0].Name,
-			stays[slices.IndexFunc(stays, sound)].Node)
+			stays[slices.IndexFunc(stays, isCurrentAndReachable)].Node)
 	case len(old) > 0:
 		return refuse("without %s, %s would count as current again; remove that first with --outdated, "+
 			"or add --force to continue with the old data", e, old[0])
-	case sound(e) && slices.ContainsFunc(stays, away) && !slices.ContainsFunc(stays, sound):
+	case isCurrentAndReachable(e) && slices.ContainsFunc(stays, away) &&
+		!slices.ContainsFunc(stays, isCurrentAndReachable):
 		return refuse("%s may be all that is left, because the other volume of that name is on %s; "+
 			"if that machine has joined again, the two are one; add --force to remove it anyway",
 			e, stays[slices.IndexFunc(stays, away)].NodeText())
-	case e.State != Current && lost >= 0 && !slices.ContainsFunc(stays, sound):
+	case e.State != Current && lost >= 0 && !slices.ContainsFunc(stays, isCurrentAndReachable):
 		return refuse("%s may be all that is left, because the current data is on %s; add --force to remove it anyway",
 			e, stays[lost].NodeText())
 	}

@@ -83,8 +83,8 @@ type entry struct {
 	empty bool
 }
 
-// doubt notes that the volume may get data, and says whether that changes the report.
-func (e *entry) doubt() (changed bool) {
+// markMaybeWritten notes that the volume may get data, and says whether that changes the report.
+func (e *entry) markMaybeWritten() (changed bool) {
 	e.idleSince, e.empty = time.Time{}, false
 	if changed = e.reported == 0; changed {
 		e.reported = cluster.UnknownSize
@@ -120,7 +120,7 @@ func (t *Tracker) Assume(last []cluster.NodeVolume) {
 	defer t.mu.Unlock()
 	for _, v := range last {
 		t.volumes[v.Name] = &entry{reported: v.Size, size: v.Size}
-		t.volumes[v.Name].doubt() // an empty one may have been filled since
+		t.volumes[v.Name].markMaybeWritten() // an empty one may have been filled since
 	}
 }
 
@@ -179,7 +179,7 @@ func (t *Tracker) Filled(name string) {
 		return
 	}
 	t.mu.Lock()
-	changed := t.volumes[name] != nil && t.volumes[name].doubt()
+	changed := t.volumes[name] != nil && t.volumes[name].markMaybeWritten()
 	t.mu.Unlock()
 	if t.handleEvent(); changed {
 		t.changed()
@@ -270,7 +270,7 @@ func (t *Tracker) replace(all []*volume.Volume, users map[string][]container.Sum
 		}
 		// A directory that is bound may be empty because its disk is not mounted.
 		if users == nil || len(v.Options) > 0 || slices.ContainsFunc(users[v.Name], mayWrite) {
-			changed = e.doubt() || changed
+			changed = e.markMaybeWritten() || changed
 		} else if e.idleSince.IsZero() {
 			e.idleSince = time.Now()
 			t.sizesDue.Send()

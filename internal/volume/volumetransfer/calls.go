@@ -55,7 +55,7 @@ func (c *Carrier) callStep(ctx context.Context, w *work, g group) error {
 	select {
 	case c.copies <- struct{}{}:
 	default:
-		c.note(w, func(a *attempt) { a.err = nil }) // waiting for a turn is no failure
+		c.updateAttempt(w, func(a *attempt) { a.err = nil }) // waiting for a turn is no failure
 		select {
 		case c.copies <- struct{}{}:
 		case <-ctx.Done():
@@ -103,7 +103,7 @@ func (c *Carrier) copyEach(
 
 // advanced notes progress. Earlier errors no longer count once data travels again.
 func (c *Carrier) advanced(w *work, p volumecopy.Progress) {
-	c.note(w, func(a *attempt) {
+	c.updateAttempt(w, func(a *attempt) {
 		if a.progress = p; a.err != nil && p.Done > 0 && a.resumed < maxResumes {
 			a.err, a.resumed = nil, a.resumed+1
 		}
@@ -141,7 +141,7 @@ func (c *Carrier) copyToStandby(ctx context.Context, w *work, g group) error {
 	for i, r := range results {
 		byVolume[transfers[i].Volume] = r
 	}
-	c.note(w, func(a *attempt) { a.results = byVolume })
+	c.updateAttempt(w, func(a *attempt) { a.results = byVolume })
 	return nil
 }
 
@@ -185,7 +185,7 @@ func (c *Carrier) clean(ctx context.Context, w *work, volume string, left cluste
 	if err != nil || !activated {
 		return err
 	}
-	c.note(w, func(a *attempt) { a.activated = true })
+	c.updateAttempt(w, func(a *attempt) { a.activated = true })
 	snap, err := c.cfg.Store.Read(ctx)
 	if err != nil || !removesVolume(snap.Volume(volume), left) {
 		return err

@@ -133,7 +133,7 @@ func (p *preflight) moveAway(volumes []string, users []user, from string) error 
 		}
 		var reasons []string
 		for _, to := range p.candidates(c) {
-			free, err := p.takes(c, to)
+			free, err := p.checkMoveTarget(c, to)
 			if err == nil {
 				p.beginMove(c, cluster.TransferMove, to, free)
 				return nil

@@ -13,8 +13,8 @@ import (
 // volume that has standby or outdated copies (its originals), so that a later report without it means a loss, not a
 // delay.
 
-// noteReports returns the changes that keep [cluster.Volume.Reported] up to date.
-func noteReports(snap *cluster.Snapshot) (changes []cluster.Change) {
+// recordReports returns the changes that keep [cluster.Volume.Reported] up to date.
+func recordReports(snap *cluster.Snapshot) (changes []cluster.Change) {
 	for stored := range snap.Volumes() {
 		if stored.Transfer != nil {
 			continue

@@ -132,8 +132,8 @@ func TestAReportThatSaysNothingIsNoLoss(t *testing.T) {
 		state := cluster.NewState()
 		state.Restore(n)
 		state.Restore(v)
-		if snap := state.Snapshot(); snap.VolumeMissing("data", "b") != (name == "gone") || noteReports(snap) != nil {
-			t.Errorf("%s: missing is %t, changes %v", name, snap.VolumeMissing("data", "b"), noteReports(snap))
+		if snap := state.Snapshot(); snap.VolumeMissing("data", "b") != (name == "gone") || recordReports(snap) != nil {
+			t.Errorf("%s: missing is %t, changes %v", name, snap.VolumeMissing("data", "b"), recordReports(snap))
 		}
 	}
 }

@@ -52,7 +52,7 @@ func (p *preflight) move(volume, fromRef, to string) error {
 	if err != nil {
 		return err
 	}
-	free, err := p.takes(c, to)
+	free, err := p.checkMoveTarget(c, to)
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (p *preflight) arrived(volume, to string) error {
 	plan := api.TransferPlan{Kind: cluster.TransferMove, Volumes: []string{volume}, To: p.name(to), Done: true}
 	if v := p.snap.Volume(volume); v != nil {
 		if v.Transfer != nil && v.Transfer.Kind != cluster.TransferCopy && v.Transfer.From == to {
-			return p.free([]string{volume}, cluster.TransferMove) // the data is about to leave
+			return p.checkNoOtherTransfer([]string{volume}, cluster.TransferMove) // the data is about to leave
 		}
 		for _, t := range v.Ended {
 			if t.Kind != cluster.TransferCopy && t.To == to && t.Error == "" && !p.dry {
@@ -92,7 +92,7 @@ func (p *preflight) movable(volume, from string) (volumeSet, error) {
 	if err != nil {
 		return c, err
 	}
-	if err := p.free(c.volumes, cluster.TransferMove); err != nil {
+	if err := p.checkNoOtherTransfer(c.volumes, cluster.TransferMove); err != nil {
 		return c, err
 	}
 	for _, name := range c.volumes {
@@ -119,8 +119,8 @@ func (p *preflight) withoutGlobal(c volumeSet) error {
 	return nil
 }
 
-// takes refuses a target to which the set of volumes cannot move. It returns the free space there.
-func (p *preflight) takes(c volumeSet, to string) (free int64, err error) {
+// checkMoveTarget refuses a target to which the set of volumes cannot move. It returns the free space there.
+func (p *preflight) checkMoveTarget(c volumeSet, to string) (free int64, err error) {
 	if err := p.usable(to); err != nil {
 		return 0, err
 	}

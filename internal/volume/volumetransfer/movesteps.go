@@ -92,7 +92,7 @@ func advance(g group, step cluster.TransferStep) decision {
 
 // failure returns why the transfer must be given up, "" if it goes on.
 func failure(snap *cluster.Snapshot, g group, a attempt, now time.Time) string {
-	if refusal, ok := errors.AsType[*volumecopy.Refusal](a.err); ok && !passes(a.err) {
+	if refusal, ok := errors.AsType[*volumecopy.Refusal](a.err); ok && !isTransient(a.err) {
 		if refusal.Node == "" {
 			return a.err.Error()
 		}
@@ -134,8 +134,8 @@ func failure(snap *cluster.Snapshot, g group, a attempt, now time.Time) string {
 	return ""
 }
 
-// passes reports whether an error is transient. That includes a node that is still busy with an earlier call.
-func passes(err error) bool {
+// isTransient reports whether an error is transient. That includes a node that is still busy with an earlier call.
+func isTransient(err error) bool {
 	code := volumecopy.CodeOf(err)
 	return code == "" || code == volumecopy.Busy
 }

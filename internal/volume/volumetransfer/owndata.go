@@ -12,20 +12,20 @@ import (
 // A failover (see restore.go) can also switch to a volume of the same name that the target already has, as after an
 // import. That volume is the target's own data, and the other nodes with a volume of that name are its rivals.
 
-// ownMoment stands for the transfer that has made a node's own data.
-const ownMoment = "own"
+// ownDataID stands for the transfer that has made a node's own data.
+const ownDataID = "own"
 
 // ownData returns the node's current data under the name, nil if it has none.
-func (p *preflight) ownData(volume, node string) (*held, error) {
+func (p *preflight) ownData(volume, node string) (*restorableCopy, error) {
 	info, err := p.inspect(node, volume)
 	if err != nil || info.Empty || p.snap.Volume(volume).OutdatedOn(node) {
 		return nil, err
 	}
-	return &held{transfer: ownMoment, bytes: info.Bytes, inPlace: true}, nil
+	return &restorableCopy{transfer: ownDataID, bytes: info.Bytes, inPlace: true}, nil
 }
 
 // inPlaceOfRival returns the node's own data as a copy of the volume that it can replace, nil if there is none.
-func (p *preflight) inPlaceOfRival(volume, node string) (*held, error) {
+func (p *preflight) inPlaceOfRival(volume, node string) (*restorableCopy, error) {
 	own, err := p.ownData(volume, node)
 	if own == nil || len(writers(p.snap, node, []string{volume})) > 0 {
 		return nil, err

@@ -253,8 +253,9 @@ func (p *preflight) joinUnderway(v *cluster.Volume, kind cluster.TransferKind, t
 	return true
 }
 
-// free refuses volumes that are in another transfer. A move takes the place of a copy that is being made.
-func (p *preflight) free(volumes []string, kind cluster.TransferKind) error {
+// checkNoOtherTransfer refuses volumes that are in another transfer. A move takes the place of a copy that is being
+// made.
+func (p *preflight) checkNoOtherTransfer(volumes []string, kind cluster.TransferKind) error {
 	for _, name := range volumes {
 		v := p.snap.Volume(name)
 		switch {

@@ -12,8 +12,9 @@ import (
 // This file plans the failover to a standby copy, here called a restore: a move that activates the copy which the
 // target already has, instead of reading the source.
 
-// held is a complete copy from which a restore can go on: a standby copy, or else a volume that a move has left behind.
-type held struct {
+// restorableCopy is a complete copy from which a restore can go on: a standby copy, or else a volume that a move has
+// left behind.
+type restorableCopy struct {
 	// of is the node whose data it is a copy of.
 	of string
 	// transfer has made the standby copy.
@@ -24,21 +25,23 @@ type held struct {
 }
 
 // copyOn returns the node's copy of the volume, nil if it has none.
-func (p *preflight) copyOn(volume, node string) (*held, error) {
+func (p *preflight) copyOn(volume, node string) (*restorableCopy, error) {
 	info, err := p.inspect(node, volume)
 	v := p.snap.Volume(volume)
 	if err != nil || v == nil {
 		return nil, err
 	}
 	if standby := standbyOn(v, node); standby != nil && info.Copy != nil {
-		return &held{of: standby.From, transfer: info.Copy.ID, taken: info.Copy.Taken, bytes: info.Copy.Bytes}, nil
+		return &restorableCopy{
+			of: standby.From, transfer: info.Copy.ID, taken: info.Copy.Taken, bytes: info.Copy.Bytes,
+		}, nil
 	}
 	doomed := slices.ContainsFunc(v.Leftovers, func(l cluster.VolumeLeftover) bool {
 		return l.Node == node && removesVolume(v, l)
 	})
 	for _, o := range v.Outdated {
 		if o.Node == node && !info.Empty && !doomed {
-			return &held{of: o.MovedTo, taken: o.Since, bytes: info.Bytes, inPlace: true}, nil
+			return &restorableCopy{of: o.MovedTo, taken: o.Since, bytes: info.Bytes, inPlace: true}, nil
 		}
 	}
 	return nil, nil
@@ -68,7 +71,7 @@ func (p *preflight) restore(volume, to string, force bool) error {
 	}
 	c := volumeSet{from: p.successor(volume, first, to), infos: map[string]volumecopy.Info{}}
 	c.volumes, c.users = tied(slices.Concat(usersOn(p.snap, c.from), usersOn(p.snap, to)), volume)
-	own := first.transfer == ownMoment
+	own := first.transfer == ownDataID
 	switch {
 	case dead(p.snap, c.from) || force || p.lacks(c.from, volume):
 	case own:
@@ -78,7 +81,7 @@ func (p *preflight) restore(volume, to string, force bool) error {
 		return apierror.Conflict("%[1]s is not down, and has newer data in volume %[2]s than the copy on %[3]s; "+
 			"to keep that data, leave out --from-copy; to abandon it, add --force", p.name(c.from), volume, p.name(to))
 	}
-	if err := p.free(c.volumes, cluster.TransferRestore); err != nil {
+	if err := p.checkNoOtherTransfer(c.volumes, cluster.TransferRestore); err != nil {
 		return err
 	}
 	if err := p.withoutGlobal(c); err != nil {
@@ -101,12 +104,12 @@ func (p *preflight) lacks(node, volume string) bool {
 
 // successor returns the node that has taken the place of the one whose data was copied. After the removal of a node,
 // its replica may have started with an empty volume on another one.
-func (p *preflight) successor(volume string, found *held, to string) string {
+func (p *preflight) successor(volume string, found *restorableCopy, to string) string {
 	of := found.of
 	if moved := p.snap.Volume(volume).Follow(of); moved != to {
 		of = moved
 	}
-	if p.snap.Node(of) != nil || found.transfer == ownMoment {
+	if p.snap.Node(of) != nil || found.transfer == ownDataID {
 		return of
 	}
 	others := slices.DeleteFunc(p.snap.VolumeNodes(volume), func(id string) bool { return id == of || id == to })
@@ -138,8 +141,8 @@ func (p *preflight) beginRestore(c volumeSet, to string, own, force bool) error 
 				"to start without its data, add --force", name, c.volumes[0], p.name(to))
 		case found == nil:
 			p.notef("%s has no copy of volume %s, so its users start without its data.", p.name(to), name)
-			found = &held{taken: oldest, inPlace: true}
-		case found.transfer == ownMoment:
+			found = &restorableCopy{taken: oldest, inPlace: true}
+		case found.transfer == ownDataID:
 			taken = false
 			p.noteKeptCopies(name, c.from)
 		case taken && !force:

@@ -71,7 +71,7 @@ func (p *preflight) planStandbyCopy(volume, to string, req api.TransferRequest) 
 	if err != nil {
 		return nil, err
 	}
-	if err := p.free(c.volumes, cluster.TransferCopy); err != nil {
+	if err := p.checkNoOtherTransfer(c.volumes, cluster.TransferCopy); err != nil {
 		return nil, err
 	}
 	if err := p.reachable(to); err != nil {

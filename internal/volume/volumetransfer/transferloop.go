@@ -145,7 +145,7 @@ func (c *Carrier) look(ctx context.Context, calls *sync.WaitGroup) time.Duration
 
 // upkeep returns the first changes that are due outside of transfers.
 func upkeep(snap *cluster.Snapshot, now time.Time, ids cluster.IDs) []cluster.Change {
-	for _, find := range []func(*cluster.Snapshot) []cluster.Change{noteReports, followRejoins, followGivenUp} {
+	for _, find := range []func(*cluster.Snapshot) []cluster.Change{recordReports, followRejoins, followGivenUp} {
 		if changes := find(snap); changes != nil {
 			return changes
 		}
@@ -177,8 +177,8 @@ func (c *Carrier) forget(current map[workKey]bool) {
 	}
 }
 
-// note changes what is known about a step.
-func (c *Carrier) note(w *work, change func(*attempt)) {
+// updateAttempt changes what is known about a step.
+func (c *Carrier) updateAttempt(w *work, change func(*attempt)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	change(&w.attempt)
@@ -192,7 +192,7 @@ func (c *Carrier) repeat(ctx context.Context, w *work, insist bool, call func(co
 		if ctx.Err() != nil {
 			return
 		}
-		c.note(w, func(a *attempt) {
+		c.updateAttempt(w, func(a *attempt) {
 			if err == nil {
 				a.done = c.cfg.Now()
 			} else if a.err == nil {
@@ -201,11 +201,11 @@ func (c *Carrier) repeat(ctx context.Context, w *work, insist bool, call func(co
 			a.err = err
 		})
 		c.wake.Send()
-		if err == nil || !passes(err) && !insist {
+		if err == nil || !isTransient(err) && !insist {
 			return
 		}
 		pause := pauses.Next()
-		if !passes(err) {
+		if !isTransient(err) {
 			pause = unreachableTimeout
 		}
 		if !retry.Sleep(ctx, pause) {

@@ -204,7 +204,7 @@ func TestCounts(t *testing.T) {
 	for _, c := range [][2]string{
 		{allRespond(1, 0, 1, 0), "the other node is reachable through a VXLAN tunnel"},
 		{allRespond(3, 2, 0, 1), "all 3 other nodes are reachable (2 without a tunnel, 1 through a WireGuard tunnel)"},
-		{roughly(214 * time.Hour), "8 days"},
+		{formatRoughDuration(214 * time.Hour), "8 days"},
 	} {
 		if c[0] != c[1] {
 			t.Errorf("%q, want %q", c[0], c[1])

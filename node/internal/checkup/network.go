@@ -96,7 +96,7 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 			plural.Count(stats.Networks, "network"))
 	}
 	return slices.Concat([]doctor.Finding{f}, engineRules(ctx, mesh), hostAddresses(stats.HostPorts, ownAddresses()),
-		peers(ctx, stats), strangers(mesh.Strangers()), wireGuard(stats.Tunnel, time.Now()),
+		peers(ctx, stats), unknownSenders(mesh.Strangers()), wireGuard(stats.Tunnel, time.Now()),
 		narrowPaths(mesh.NarrowPaths(ctx)))
 }
 
@@ -114,9 +114,9 @@ func engineRules(ctx context.Context, mesh *ingress.Mesh) []doctor.Finding {
 			"containers here cannot reach anything outside the cluster")}
 }
 
-// strangers reports the senders whose overlay packets were dropped because no known node has their address. Call it
-// after peers, whose pings cause such packets.
-func strangers(senders []netip.Addr, err error) []doctor.Finding {
+// unknownSenders reports the senders whose overlay packets were dropped because no known node has their address. Call
+// it after peers, whose pings cause such packets.
+func unknownSenders(senders []netip.Addr, err error) []doctor.Finding {
 	switch {
 	case err != nil:
 		return []doctor.Finding{doctor.Bad(checkPeers, "Run 'miniswarm doctor' again.",

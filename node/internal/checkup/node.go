@@ -66,7 +66,7 @@ func certificate(c *identity.Credentials, now time.Time) []doctor.Finding {
 		return []doctor.Finding{doctor.Bad(check,
 			"Make sure that this node reaches a manager, then look for the reason in this node's log ("+
 				DaemonLog+").",
-			"this node's certificate was not renewed and expires on %s, in %s", day, roughly(left))}
+			"this node's certificate was not renewed and expires on %s, in %s", day, formatRoughDuration(left))}
 	}
 	return []doctor.Finding{doctor.Good(check, "valid until %s", day)}
 }
@@ -203,8 +203,8 @@ func Managers(responses []ManagerResponse, untrustedHint string) (out []doctor.F
 	return out
 }
 
-// roughly returns a duration in days, or to the minute if it is short.
-func roughly(d time.Duration) string {
+// formatRoughDuration returns a duration in days, or to the minute if it is short.
+func formatRoughDuration(d time.Duration) string {
 	const day = 24 * time.Hour
 	if d >= 2*day {
 		return plural.Count(int(d/day), "day")

@@ -49,7 +49,7 @@ func ResolveAdvertise(s, listen string) (string, error) {
 	if ip, err := netip.ParseAddr(listenHost); err == nil && !ip.IsUnspecified() {
 		return listen, nil
 	}
-	ip, err := only()
+	ip, err := soleAddress()
 	if err != nil {
 		return "", err
 	}
@@ -100,8 +100,8 @@ func parse(s string) (netip.Addr, error) {
 	return found[0], nil
 }
 
-// only returns the machine's address if the machine has exactly one that others could use.
-func only() (netip.Addr, error) {
+// soleAddress returns the machine's address if the machine has exactly one that others could use.
+func soleAddress() (netip.Addr, error) {
 	interfaces, err := net.Interfaces()
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("cannot list the network interfaces: %w", err)

@@ -107,9 +107,9 @@ func unassigned(t *cluster.Task, now time.Time) *cluster.Task {
 	return &next
 }
 
-// arrivals maps an old volume location to true if its tasks can continue on this machine: the volume is restored, is a
-// cache, or was never created. The locations that [fullBackup.unrestored] returns map to false.
-func (w *fullBackup) arrivals(snap *cluster.Snapshot) map[volumeplace.Place]bool {
+// restoredPlaces maps an old volume location to true if its tasks can continue on this machine: the volume is restored,
+// is a cache, or was never created. The locations that [fullBackup.unrestored] returns map to false.
+func (w *fullBackup) restoredPlaces(snap *cluster.Snapshot) map[volumeplace.Place]bool {
 	places := map[volumeplace.Place]bool{}
 	for _, p := range w.unrestored(snap) {
 		places[p] = false
@@ -209,7 +209,7 @@ func (p *Plan) refuseSurvivors(snap *cluster.Snapshot) error {
 
 // replaceNodes returns the changes for 'recover --all', and edits c.
 func (p *Plan) replaceNodes(snap *cluster.Snapshot, c *cluster.Cluster, now time.Time) []cluster.Change {
-	volumes, warnings := moveVolumes(snap, p.full.arrivals(snap), p.Report.NodeID, now)
+	volumes, warnings := moveVolumes(snap, p.full.restoredPlaces(snap), p.Report.NodeID, now)
 	p.Report.Warnings = append(p.Report.Warnings, warnings...)
 	for _, change := range volumes { // the store raises the level only for changes that pass through the log
 		c.FeatureLevel = max(c.FeatureLevel, volumeLevel)

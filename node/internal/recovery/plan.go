@@ -74,7 +74,7 @@ type Plan struct {
 // Plan works out the recovered cluster from a backup, or from this machine's disk if from is nil. It writes nothing.
 // A dry run asks no external CA for a certificate.
 func (m *Machine) Plan(ctx context.Context, req backup.RecoverRequest, from *Source) (*Plan, error) {
-	own, err := m.readRemains(req, from != nil)
+	own, err := m.readLocalState(req, from != nil)
 	if err != nil {
 		return nil, err
 	}
@@ -139,7 +139,7 @@ func (m *Machine) Plan(ctx context.Context, req backup.RecoverRequest, from *Sou
 }
 
 // describeDamage reports the files of this machine that the recovery does without.
-func (p *Plan) describeDamage(own *remains, stateDir string) {
+func (p *Plan) describeDamage(own *localState, stateDir string) {
 	r := &p.Report
 	for _, name := range own.damaged {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("%s cannot be used, and goes to %s",
@@ -325,7 +325,7 @@ func (m *Machine) chooseAddresses(req backup.RecoverRequest, former *statedir.St
 
 // checkTrial makes testing a restore ('recover --trial') safe: it refuses a trial that the real cluster would notice. A
 // trial has a greater epoch (recovery number) than the real cluster, so nodes that find it would switch to it.
-func (m *Machine) checkTrial(p *Plan, own *remains) error {
+func (m *Machine) checkTrial(p *Plan, own *localState) error {
 	r := &p.Report
 	switch {
 	case r.Backup == nil:

@@ -17,8 +17,8 @@ import (
 // Before it recovers a cluster, a machine reads what is left of its own state directory: state.json (its addresses),
 // raft.key (the keys that encrypt the Raft log) and its certificate. With them, it keeps its node id and addresses.
 
-// remains is what can still be read of this machine's membership. Each of its files may be damaged or missing.
-type remains struct {
+// localState is what can still be read of this machine's membership. Each of its files may be damaged or missing.
+type localState struct {
 	// member says that state.json exists. state is its content, nil if it cannot be read.
 	member bool
 	state  *statedir.State
@@ -31,11 +31,11 @@ type remains struct {
 	damaged []string
 }
 
-// readRemains reads the state directory. It fails only for what a person can put right without any loss: a manager
+// readLocalState reads the state directory. It fails only for what a person can put right without any loss: a manager
 // that is locked, or a clock so far behind that the root CA is not valid yet.
-func (m *Machine) readRemains(req backup.RecoverRequest, fromBackup bool) (*remains, error) {
+func (m *Machine) readLocalState(req backup.RecoverRequest, fromBackup bool) (*localState, error) {
 	state, err := statedir.Load(m.StateDir)
-	r := &remains{member: state != nil || err != nil, state: state}
+	r := &localState{member: state != nil || err != nil, state: state}
 	if err != nil {
 		r.damaged = append(r.damaged, statedir.StateFile)
 	}
@@ -89,7 +89,7 @@ func (m *Machine) loadKeys(unlockKey string) error {
 
 // ownNodeID returns the id that this machine had in the recovered cluster, "" if it had none. The machine's containers
 // are labeled with it.
-func (m *Machine) ownNodeID(own *remains, from *Source) string {
+func (m *Machine) ownNodeID(own *localState, from *Source) string {
 	snap := from.Salvaged.State.Snapshot()
 	if own.member && own.id.ClusterID == snap.Cluster().ID {
 		return own.id.NodeID // the node may be newer than the backup

@@ -56,7 +56,7 @@ func (h Holders) Renew(ctx context.Context, log *slog.Logger) {
 		log.Warn("cannot find containers with socket", "err", err, "todo", "run 'miniswarm doctor' on this node")
 	}
 	for _, c := range all {
-		if failedToReturn(c) {
+		if failedToRestart(c) {
 			h.start(ctx, c, log)
 			continue
 		}
@@ -73,10 +73,10 @@ func (h Holders) Renew(ctx context.Context, log *slog.Logger) {
 	}
 }
 
-// failedToReturn reports whether a container should always run, has run before, and its last start has failed. After a
+// failedToRestart reports whether a container should always run, has run before, and its last start has failed. After a
 // boot without systemd, the engine tries it once, before the socket exists. A start that succeeds clears the error, so
 // a container that a person has stopped has none.
-func failedToReturn(c container.InspectResponse) bool {
+func failedToRestart(c container.InspectResponse) bool {
 	return c.State.Status == container.StateExited && c.State.Error != "" && c.HostConfig != nil &&
 		(c.HostConfig.RestartPolicy.IsAlways() || c.HostConfig.RestartPolicy.IsUnlessStopped())
 }

@@ -26,8 +26,8 @@ func (ns *Networks) Address6(a swarm.NetworkAttachment) netip.Addr {
 	return dualstack.Of(&a.Network).To6(AddressOf(a))
 }
 
-// noteIPv6 records whether the engine's network really has its IPv6 subnet.
-func (ns *Networks) noteIPv6(networkID string, has bool) {
+// recordIPv6 records whether the engine's network really has its IPv6 subnet.
+func (ns *Networks) recordIPv6(networkID string, has bool) {
 	if has {
 		ns.withIPv6.Store(networkID, true)
 	} else {

@@ -174,7 +174,7 @@ func (ns *Networks) makeLocked(ctx context.Context, b ingress.BridgeNetwork) (na
 	if b.Subnet6.IsValid() && !ns.prepareIPv6(ctx, b.MTU) {
 		b.Subnet6 = netip.Prefix{} // on this machine, the network's containers work with IPv4 alone
 	}
-	ns.noteIPv6(b.ID, b.Subnet6.IsValid())
+	ns.recordIPv6(b.ID, b.Subnet6.IsValid())
 	return ns.create(ctx, b, networkOptions(b, ns.nodeID, info.ServerVersion))
 }
 

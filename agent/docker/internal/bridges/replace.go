@@ -53,7 +53,7 @@ func (ns *Networks) reuseOrRemove(
 		reason = fmt.Sprintf("cannot replace network %s, whose bridge %s is missing", have.Name, was.Bridge)
 		advice = "drain this node, then make it active again"
 	case isReusable(was, want):
-		ns.noteIPv6(want.ID, want.Subnet6.IsValid() && was.Subnet6 == want.Subnet6)
+		ns.recordIPv6(want.ID, want.Subnet6.IsValid() && was.Subnet6 == want.Subnet6)
 		return have.Name, nil
 	default:
 		reason = fmt.Sprintf("cannot replace network %s, which still has this node's old addresses", have.Name)

@@ -172,7 +172,7 @@ func (a *Adapter) Create(ctx context.Context, c *Container) (string, error) {
 
 func (a *Adapter) create(ctx context.Context, cli *client.Client, c *Container) (string, error) {
 	config, host := c.Config, c.Host
-	spellTmpfsForEngine(&host, cli.ClientVersion())
+	adaptTmpfsForEngine(&host, cli.ClientVersion())
 	if err := checkMounts(host.Mounts, cli.ClientVersion()); err != nil {
 		return "", err
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/docker/docker/api/types/versions"
 )
 
-// spellTmpfsForEngine gives an engine before 27 each tmpfs with the option exec in the form of "docker run --tmpfs",
+// adaptTmpfsForEngine gives an engine before 27 each tmpfs with the option exec in the form of "docker run --tmpfs",
 // because its mounts have no options.
-func spellTmpfsForEngine(host *container.HostConfig, version string) {
+func adaptTmpfsForEngine(host *container.HostConfig, version string) {
 	if !versions.LessThan(version, "1.46") {
 		return
 	}

@@ -12,7 +12,7 @@ func TestOldEngineGetsAnExecutableTmpfs(t *testing.T) {
 	mounts := []mount.Mount{{Type: mount.TypeTmpfs, Target: "/t", TmpfsOptions: options}, {Target: "/v"}}
 	for version, want := range map[string]string{"1.41": "exec,mode=700,size=4096", "1.46": ""} {
 		host := container.HostConfig{Mounts: mounts}
-		spellTmpfsForEngine(&host, version)
+		adaptTmpfsForEngine(&host, version)
 		err := checkMounts(host.Mounts, version)
 		if err != nil || host.Tmpfs["/t"] != want || len(host.Mounts)+len(host.Tmpfs) != 2 || mounts[0].Target != "/t" {
 			t.Errorf("%s: %v and %v, %v", version, host.Tmpfs, host.Mounts, err)

@@ -34,7 +34,7 @@ type Processes interface {
 // A missing process proves the end of its container only if this daemon can see the engine's processes at all. It
 // learns that from containers that run, and keeps a file as the proof for its next start, which may be without engine.
 type localProcesses struct {
-	proc, proof string
+	proc, markerFile string
 
 	mu      sync.Mutex
 	seen    bool // guarded by mu; since this start
@@ -47,22 +47,22 @@ func LocalProcesses(stateDir string) Processes {
 }
 
 func newLocalProcesses(proc, stateDir string) *localProcesses {
-	p := &localProcesses{proc: proc, proof: filepath.Join(stateDir, "sees-containers")}
-	_, err := os.Stat(p.proof)
+	p := &localProcesses{proc: proc, markerFile: filepath.Join(stateDir, "sees-containers")}
+	_, err := os.Stat(p.markerFile)
 	p.visible = err == nil
 	return p
 }
 
 func (p *localProcesses) Sees(containerID string, pid int) bool {
-	runs, _ := p.look(containerID, pid)
+	runs, _ := p.processRuns(containerID, pid)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.seen && runs != p.visible {
 		// Without the file, a daemon that starts without engine waits for the engine.
 		if p.visible = runs; runs {
-			_ = os.WriteFile(p.proof, nil, 0o600)
+			_ = os.WriteFile(p.markerFile, nil, 0o600)
 		} else {
-			_ = os.Remove(p.proof)
+			_ = os.Remove(p.markerFile)
 		}
 	}
 	p.seen = p.seen || runs
@@ -74,7 +74,7 @@ func (p *localProcesses) Runs(containerID string, pid int) (runs, known bool) {
 	visible, seen := p.visible, p.seen
 	p.mu.Unlock()
 	if pid != 0 {
-		switch runs, err := p.look(containerID, pid); {
+		switch runs, err := p.processRuns(containerID, pid); {
 		case runs:
 			return true, true
 		case err != nil:
@@ -93,7 +93,7 @@ func (p *localProcesses) Runs(containerID string, pid int) (runs, known bool) {
 			if in, _ := p.inContainer(containerID, pid); !in {
 				continue
 			}
-			if runs, err := p.look(containerID, pid); runs || err != nil {
+			if runs, err := p.processRuns(containerID, pid); runs || err != nil {
 				return runs, runs
 			}
 		}
@@ -101,8 +101,8 @@ func (p *localProcesses) Runs(containerID string, pid int) (runs, known bool) {
 	return false, err == nil
 }
 
-// look reports whether pid is a living process of the container.
-func (p *localProcesses) look(containerID string, pid int) (runs bool, err error) {
+// processRuns reports whether pid is a living process of the container.
+func (p *localProcesses) processRuns(containerID string, pid int) (runs bool, err error) {
 	all, err := procfs.NewFS(p.proc)
 	if err != nil {
 		return false, fmt.Errorf("read the list of processes: %v", err)
@@ -146,7 +146,7 @@ func (p *localProcesses) Signal(containerID string, pid int, sig syscall.Signal)
 		return err
 	}
 	defer process.Release()
-	if runs, err := p.look(containerID, pid); !runs {
+	if runs, err := p.processRuns(containerID, pid); !runs {
 		return err
 	}
 	return IgnoreExited(process.Signal(sig))

@@ -40,13 +40,13 @@ func (b *board) Write(p []byte) (int, error) {
 }
 
 // add prints the headline, which scripts for Docker read. A terminal has the service's line in place instead.
-func (b *board) add(f *followed) {
+func (b *board) add(f *trackedService) {
 	if b.quiet || b.size == nil && f.Done != "" {
 		fmt.Fprintln(b, f.Headline)
 	}
 }
 
-func (b *board) finish(f *followed) {
+func (b *board) finish(f *trackedService) {
 	line := f.Headline
 	if f.Done != "" && f.ready {
 		line = f.Done + " service " + f.Name
@@ -67,7 +67,7 @@ func (b *board) notice(text string) {
 }
 
 // show says how far the services are that the command still waits for.
-func (b *board) show(open []*followed) {
+func (b *board) show(open []*trackedService) {
 	switch {
 	case b.quiet:
 	case b.size != nil:
@@ -84,7 +84,7 @@ func (b *board) show(open []*followed) {
 }
 
 // draw replaces the rows in place. They must not wrap or scroll away, or the cursor would not find the first again.
-func (b *board) draw(open []*followed) {
+func (b *board) draw(open []*trackedService) {
 	height, width := b.size()
 	if height < 3 || width < 2 { // not known
 		height, width = 24, 80

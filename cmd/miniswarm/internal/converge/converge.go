@@ -133,7 +133,7 @@ func (w Waiter) watchTasks(
 		states, err := AskLeader(ctx, out.notice, func() (map[string]state, error) { return w.states(ctx, []string{id}) })
 		s, exists := states[id]
 		svc, current := s.service, outcome.NewestBySlot(s.tasks)
-		monitor.noteFailures(svc, s.tasks)
+		monitor.recordFailures(svc, s.tasks)
 		switch {
 		case err != nil:
 			return svc, err

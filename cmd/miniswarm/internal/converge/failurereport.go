@@ -42,8 +42,8 @@ type serviceMonitor struct {
 	quoted    string
 }
 
-// noteFailures takes the service's up-to-date tasks.
-func (m *serviceMonitor) noteFailures(svc swarm.Service, tasks []swarm.Task) {
+// recordFailures takes the service's up-to-date tasks.
+func (m *serviceMonitor) recordFailures(svc swarm.Service, tasks []swarm.Task) {
 	for _, t := range tasks {
 		if outcome.EndedEarly(t) && !outcome.IsObsolete(svc, t) && t.Version.Index >= svc.Version.Index &&
 			(m.lastFailed == nil || t.Version.Index >= m.lastFailed.Version.Index) {

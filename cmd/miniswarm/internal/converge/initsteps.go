@@ -12,7 +12,7 @@ import (
 // runs such a step again and again.
 
 // adviseInitStep prints the service's advice, once, if its up-to-date tasks call for it.
-func (r *Rollout) adviseInitStep(f *followed, tasks []swarm.Task) {
+func (r *Rollout) adviseInitStep(f *trackedService, tasks []swarm.Task) {
 	if f.InitStepAdvice == "" || !repeatsInitStep(tasks, time.Now()) {
 		return
 	}
@@ -22,7 +22,7 @@ func (r *Rollout) adviseInitStep(f *followed, tasks []swarm.Task) {
 
 // adviseLateInitSteps covers the services that counted as running, and exited while the command waited for others.
 func (r *Rollout) adviseLateInitSteps(ctx context.Context) {
-	candidates := r.filter(func(f *followed) bool { return f.ready && !f.Unchanged && f.InitStepAdvice != "" })
+	candidates := r.filter(func(f *trackedService) bool { return f.ready && !f.Unchanged && f.InitStepAdvice != "" })
 	if len(candidates) == 0 {
 		return
 	}

@@ -64,9 +64,9 @@ func taskOutput(ctx context.Context, cl client.APIClient, t swarm.Task) (quoted 
 func (r *Rollout) WithOutput(ctx context.Context, err error, names []string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), logsTimeout)
 	defer cancel()
-	suspects := r.filter(func(f *followed) bool { return !f.Unchanged })
+	suspects := r.filter(func(f *trackedService) bool { return !f.Unchanged })
 	if len(suspects) == 0 {
-		suspects = r.filter(func(f *followed) bool { return slices.Contains(names, f.Name) })
+		suspects = r.filter(func(f *trackedService) bool { return slices.Contains(names, f.Name) })
 	}
 	quoted := 0
 	for _, f := range slices.Backward(suspects) { // those that depend on others are closer to the visitors

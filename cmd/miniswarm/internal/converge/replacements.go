@@ -47,7 +47,7 @@ func (w Waiter) Replacements(ctx context.Context, node, service string, slots []
 		if !slices.ContainsFunc(outcome.NewestBySlot(tasks), moving) {
 			return true, nil
 		}
-		monitor.noteFailures(svc, tasks)
+		monitor.recordFailures(svc, tasks)
 		svc.UpdateStatus = nil // a drain also moves the replicas of a paused update
 		return false, w.evaluate(ctx, svc, tasks).Err()
 	})

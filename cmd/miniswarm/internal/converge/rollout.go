@@ -24,7 +24,7 @@ type Rollout struct {
 	w        Waiter
 	parallel int
 	board    *board
-	services []*followed
+	services []*trackedService
 }
 
 // Written is a service that a command has sent to the cluster.
@@ -52,7 +52,7 @@ func (r *Rollout) Add(s Written) {
 	r.w.Written = append(slices.Clip(r.w.Written), s.ID)
 	r.w.RememberName(s.ID, s.Name)
 	s.Awaited = slices.Clone(s.Awaited)
-	f := &followed{Written: s, monitor: &serviceMonitor{began: time.Now(), initStepAdvice: s.InitStepAdvice}}
+	f := &trackedService{Written: s, monitor: &serviceMonitor{began: time.Now(), initStepAdvice: s.InitStepAdvice}}
 	f.monitor.awaitsExit = slices.ContainsFunc(s.Awaited, func(dep compose.Dependency) bool {
 		return dep.Condition == compose.Completed
 	})
@@ -62,7 +62,7 @@ func (r *Rollout) Add(s Written) {
 
 // Met reports whether a service was added and has met one of its awaited conditions.
 func (r *Rollout) Met(name string, c compose.Condition) bool {
-	return slices.ContainsFunc(r.services, func(f *followed) bool {
+	return slices.ContainsFunc(r.services, func(f *trackedService) bool {
 		return f.Name == name &&
 			!slices.ContainsFunc(f.Awaited, func(dep compose.Dependency) bool { return dep.Condition == c })
 	})
@@ -71,8 +71,8 @@ func (r *Rollout) Met(name string, c compose.Condition) bool {
 // Until waits until ready returns true, which it calls after every poll. If an awaited condition cannot be met, or the
 // time is up, it returns the name of the service that others wait for and the reasons.
 func (r *Rollout) Until(ctx context.Context, ready func() bool) (culprit string, err error) {
-	isAwaited := func(f *followed) bool { return len(f.Awaited) > 0 }
-	hasFailed := func(f *followed) bool { return f.err != nil && (isAwaited(f) || r.mayFailFast()) }
+	isAwaited := func(f *trackedService) bool { return len(f.Awaited) > 0 }
+	hasFailed := func(f *trackedService) bool { return f.err != nil && (isAwaited(f) || r.mayFailFast()) }
 	err = r.poll(ctx, isAwaited, func() bool { return slices.ContainsFunc(r.services, hasFailed) || ready() })
 	if i := slices.IndexFunc(r.services, hasFailed); i >= 0 {
 		return r.services[i].Name, r.failures()
@@ -92,7 +92,7 @@ func (r *Rollout) Until(ctx context.Context, ready func() bool) (culprit string,
 // Wait waits until every service runs steadily, has done its work or has failed. It returns the failures.
 func (r *Rollout) Wait(ctx context.Context) error {
 	done := func() bool { return len(r.open()) == 0 || r.mayFailFast() && r.failures() != nil }
-	err := r.poll(ctx, func(*followed) bool { return true }, done)
+	err := r.poll(ctx, func(*trackedService) bool { return true }, done)
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		for _, f := range r.open() {
 			r.fail(ctx, f, context.Cause(ctx))
@@ -106,7 +106,7 @@ func (r *Rollout) Wait(ctx context.Context) error {
 // mayFailFast reports whether any failure ends the wait. A migration, a service that is meant to exit, finishes first,
 // because a rollback may remove it.
 func (r *Rollout) mayFailFast() bool {
-	isStep := func(f *followed) bool { return f.isJob || f.monitor.awaitsExit }
+	isStep := func(f *trackedService) bool { return f.isJob || f.monitor.awaitsExit }
 	return r.w.FailFast && !slices.ContainsFunc(r.open(), isStep)
 }
 
@@ -135,13 +135,15 @@ func (r *Rollout) Close() {
 	}
 }
 
-func (r *Rollout) open() []*followed { return r.filter(func(f *followed) bool { return !f.ended }) }
-
-func (r *Rollout) filter(keep func(*followed) bool) []*followed {
-	return slices.DeleteFunc(slices.Clone(r.services), func(f *followed) bool { return !keep(f) })
+func (r *Rollout) open() []*trackedService {
+	return r.filter(func(f *trackedService) bool { return !f.ended })
 }
 
-func idsOf(services []*followed) (ids []string) {
+func (r *Rollout) filter(keep func(*trackedService) bool) []*trackedService {
+	return slices.DeleteFunc(slices.Clone(r.services), func(f *trackedService) bool { return !keep(f) })
+}
+
+func idsOf(services []*trackedService) (ids []string) {
 	for _, f := range services {
 		ids = append(ids, f.ID)
 	}
@@ -150,12 +152,12 @@ func idsOf(services []*followed) (ids []string) {
 
 // poll looks at the open services until done returns true. It gives up only on those for which mayGiveUp returns true:
 // the others may fail for want of a service that is not yet written.
-func (r *Rollout) poll(ctx context.Context, mayGiveUp func(*followed) bool, done func() bool) error {
+func (r *Rollout) poll(ctx context.Context, mayGiveUp func(*trackedService) bool, done func() bool) error {
 	defer r.board.erase()
 	tick := time.NewTicker(rolloutInterval)
 	defer tick.Stop()
 	for {
-		if err := r.look(ctx, mayGiveUp); err != nil || done() {
+		if err := r.pollOnce(ctx, mayGiveUp); err != nil || done() {
 			return err
 		}
 		r.board.show(r.open())
@@ -167,7 +169,7 @@ func (r *Rollout) poll(ctx context.Context, mayGiveUp func(*followed) bool, done
 	}
 }
 
-func (r *Rollout) look(ctx context.Context, mayGiveUp func(*followed) bool) error {
+func (r *Rollout) pollOnce(ctx context.Context, mayGiveUp func(*trackedService) bool) error {
 	open := r.open()
 	if len(open) == 0 {
 		return nil
@@ -176,7 +178,7 @@ func (r *Rollout) look(ctx context.Context, mayGiveUp func(*followed) bool) erro
 	if err != nil {
 		return err
 	}
-	var ready []*followed
+	var ready []*trackedService
 	for _, f := range open {
 		s, exists := states[f.ID]
 		if !exists {
@@ -186,7 +188,7 @@ func (r *Rollout) look(ctx context.Context, mayGiveUp func(*followed) bool) erro
 		if s.result.State == "" {
 			continue
 		}
-		f.monitor.noteFailures(s.service, s.tasks)
+		f.monitor.recordFailures(s.service, s.tasks)
 		if s.result.State == outcome.Succeeded { // also if it restarts after exit 0, or was already failing
 			awaitsStart := func(d compose.Dependency) bool { return d.Condition == compose.Started }
 			f.Awaited = slices.DeleteFunc(f.Awaited, awaitsStart)
@@ -210,7 +212,7 @@ func (r *Rollout) look(ctx context.Context, mayGiveUp func(*followed) bool) erro
 }
 
 // succeed ends the wait for services, and prints what nodes know to be wrong with them.
-func (r *Rollout) succeed(ctx context.Context, ready []*followed) {
+func (r *Rollout) succeed(ctx context.Context, ready []*trackedService) {
 	warnings := make([]api.WarningsResponse, len(ready))
 	var g errgroup.Group // an unreachable node delays each response
 	g.SetLimit(r.parallel)
@@ -231,7 +233,7 @@ func (r *Rollout) succeed(ctx context.Context, ready []*followed) {
 }
 
 // fail ends the wait for a service, and keeps the reasons.
-func (r *Rollout) fail(ctx context.Context, f *followed, cause error) {
+func (r *Rollout) fail(ctx context.Context, f *trackedService, cause error) {
 	f.status, _, _ = strings.Cut(f.status, ";") // the error has the rest
 	if f.skipped {
 		f.status = "not updated"

@@ -99,7 +99,7 @@ func adaptService(rc *recordingCLI, cmd *cobra.Command) {
 			}
 			acceptHostAddresses(rc, sub)
 			acceptIDsForRemoval(rc, sub)
-			noteIgnoredStartInterval(rc, sub)
+			warnIgnoredStartInterval(rc, sub)
 			waitForConvergence(rc, sub)
 			if sub.Name() == "create" {
 				runBefore(sub, keepEmptyEntrypoint)

@@ -32,7 +32,7 @@ func copyOut(cmd *cobra.Command, r *replicaCLI, from, to string) error {
 		return err
 	}
 	defer content.Close()
-	dir, name, err := placeOfCopy(to, topName(source), stat.Mode.IsDir())
+	dir, name, err := copyDestination(to, topName(source), stat.Mode.IsDir())
 	if err != nil {
 		return err
 	}
@@ -77,8 +77,8 @@ func topName(source string) string {
 	return name
 }
 
-// placeOfCopy returns the directory and the name that a copy gets, by the rules of "docker cp".
-func placeOfCopy(to, sourceName string, sourceIsDir bool) (dir, name string, err error) {
+// copyDestination returns the directory and the name that a copy gets, by the rules of "docker cp".
+func copyDestination(to, sourceName string, sourceIsDir bool) (dir, name string, err error) {
 	clean := filepath.Clean(to)
 	switch info, err := os.Stat(clean); {
 	case err == nil && info.IsDir():

@@ -167,7 +167,7 @@ func showDomains(rc *recordingCLI, cmd *cobra.Command) {
 		edit := withDomainsInRows
 		if pretty, _ := cmd.Flags().GetBool("pretty"); pretty { // only "service inspect" has the flag
 			edit = withDomainsInDetails
-		} else if !isForPeople(rc, cmd) {
+		} else if !printsDefaultTable(rc, cmd) {
 			return run(cmd, args)
 		}
 		return rc.editOutput(func() error { return run(cmd, args) },

@@ -19,8 +19,8 @@ func markTerminals(dc command.Cli, e Env) {
 	dc.Err().SetIsTerminal(streams.NewOut(screen.Raw(e.Stderr)).IsTerminal())
 }
 
-// passDataOn gives the raw, unescaped streams to the subcommands that print data.
-func passDataOn(dc *command.DockerCli, noun *cobra.Command, e Env) {
+// useRawStreamsForData gives the raw, unescaped streams to the subcommands that print data.
+func useRawStreamsForData(dc *command.DockerCli, noun *cobra.Command, e Env) {
 	for _, sub := range noun.Commands() {
 		run := sub.RunE
 		if run == nil {

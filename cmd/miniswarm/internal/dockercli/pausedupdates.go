@@ -25,15 +25,15 @@ import (
 func listPausedUpdates(dc command.Cli, list *cobra.Command) {
 	run := list.RunE
 	list.RunE = func(list *cobra.Command, args []string) error {
-		if err := run(list, args); err != nil || !isForPeople(dc, list) {
+		if err := run(list, args); err != nil || !printsDefaultTable(dc, list) {
 			return err
 		}
 		return printPausedUpdates(list.Context(), dc, list, args)
 	}
 }
 
-// isForPeople reports whether a command prints Docker's table. Scripts use --format or --quiet.
-func isForPeople(dc command.Cli, list *cobra.Command) bool {
+// printsDefaultTable reports whether a command prints Docker's table. Scripts use --format or --quiet.
+func printsDefaultTable(dc command.Cli, list *cobra.Command) bool {
 	quiet, err := list.Flags().GetBool("quiet")
 	return err == nil && !quiet && list.Flags().Lookup("format").Value.String() == "" &&
 		dc.ConfigFile().ServicesFormat == ""

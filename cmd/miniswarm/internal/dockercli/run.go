@@ -174,7 +174,7 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 	listOneOffs(rc, noun)
 	addTimeouts(noun)
 	addWatchFlags(base, noun, e)
-	passDataOn(base, noun, e)
+	useRawStreamsForData(base, noun, e)
 	checkHostFirst(base, noun, opts, e.Host)
 	addExamples(noun)
 	adaptHelp(root, noun)

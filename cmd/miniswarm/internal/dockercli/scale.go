@@ -26,7 +26,7 @@ func adaptScale(rc *recordingCLI, cmd *cobra.Command) {
 	growing := url.Values{} // the services that get more replicas
 	adviseOnScale(rc, cmd, growing)
 	waitForConvergence(rc, cmd)
-	noteUnevenness(rc, cmd, growing)
+	warnOfUnevenPlacement(rc, cmd, growing)
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		detach, _ := cmd.Flags().GetBool("detach")
@@ -47,9 +47,9 @@ func adaptScale(rc *recordingCLI, cmd *cobra.Command) {
 	}
 }
 
-// noteUnevenness makes "service scale" say if the placement strategy "even" would have placed the new replicas better.
-// It is only advice, so it ignores errors.
-func noteUnevenness(rc *recordingCLI, cmd *cobra.Command, growing url.Values) {
+// warnOfUnevenPlacement makes "service scale" say if the placement strategy "even" would have placed the new replicas
+// better. It is only advice, so it ignores errors.
+func warnOfUnevenPlacement(rc *recordingCLI, cmd *cobra.Command, growing url.Values) {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		detach, _ := cmd.Flags().GetBool("detach") // before run, which sets it

@@ -43,8 +43,8 @@ func limitEnvFiles(cmd *cobra.Command) error {
 	return nil
 }
 
-// noteIgnoredStartInterval says that the flag gets lost if the daemon offers the API version of an old engine.
-func noteIgnoredStartInterval(dc command.Cli, cmd *cobra.Command) {
+// warnIgnoredStartInterval says that the flag gets lost if the daemon offers the API version of an old engine.
+func warnIgnoredStartInterval(dc command.Cli, cmd *cobra.Command) {
 	runBefore(cmd, func(cmd *cobra.Command) error {
 		if !cmd.Flags().Changed("health-start-interval") {
 			return nil

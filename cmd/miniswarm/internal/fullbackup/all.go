@@ -101,7 +101,7 @@ func (r *run) write(ctx context.Context, dest io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if err := r.checkWanted(); err != nil {
+	if err := r.refuseIncomplete(); err != nil {
 		return err
 	}
 	r.out, err = archive.NewWriter(dest, r.Secret.Text(), archive.Index{
@@ -116,7 +116,7 @@ func (r *run) write(ctx context.Context, dest io.Writer) error {
 	// Images come first, which leaves the garbage collection little time to remove one that the state names.
 	for _, b := range plan.Blobs {
 		lost := archive.Omission{What: "file " + b.Digest + " of an image"}
-		if err := r.goOn(ctx, r.saveBlob(ctx, b), lost); err != nil {
+		if err := r.recordMissing(ctx, r.saveBlob(ctx, b), lost); err != nil {
 			return err
 		}
 	}
@@ -144,8 +144,9 @@ func (r *run) writeEnd() error {
 	})
 }
 
-// goOn records the data that an error leaves out of the backup. It returns an error if the backup must be aborted.
-func (r *run) goOn(ctx context.Context, err error, lost ...archive.Omission) error {
+// recordMissing records the data that an error leaves out of the backup. It returns an error if the backup must be
+// aborted.
+func (r *run) recordMissing(ctx context.Context, err error, lost ...archive.Omission) error {
 	if err == nil {
 		return nil
 	}
@@ -156,12 +157,12 @@ func (r *run) goOn(ctx context.Context, err error, lost ...archive.Omission) err
 		o.Why = reason(err)
 		r.result.Missing = append(r.result.Missing, o)
 	}
-	return r.checkWanted()
+	return r.refuseIncomplete()
 }
 
-// checkWanted refuses to pass an incomplete backup to the --to-command program. A tool such as restic would treat it as
-// complete, and eventually expire the older backups that have the missing data.
-func (r *run) checkWanted() error {
+// refuseIncomplete refuses to pass an incomplete backup to the --to-command program. A tool such as restic would treat
+// it as complete, and eventually expire the older backups that have the missing data.
+func (r *run) refuseIncomplete() error {
 	if r.Command == "" || r.KeepIncomplete || r.result.Complete() {
 		return nil
 	}

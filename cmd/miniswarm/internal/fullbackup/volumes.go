@@ -188,7 +188,7 @@ func (r *run) recordExport(ctx context.Context, e *export) error {
 	for _, v := range volumes[saved:] {
 		lost = append(lost, contents.Omit(v, ""))
 	}
-	return r.goOn(ctx, e.err, lost...)
+	return r.recordMissing(ctx, e.err, lost...)
 }
 
 func locations(volumes []archive.Volume) (all []string) {

@@ -113,7 +113,8 @@ func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
 		if err == nil {
 			r.out, err = archive.NewWriter(&file, "a passphrase", archive.Index{Volumes: volumes}, true)
 		}
-		if err != nil || r.checkWanted() != nil || r.saveBatches(t.Context(), batches) != nil || r.writeEnd() != nil {
+		if err != nil || r.refuseIncomplete() != nil || r.saveBatches(t.Context(), batches) != nil ||
+			r.writeEnd() != nil {
 			return "no backup"
 		}
 		checked, err := Check(&file, backup.Secret{})

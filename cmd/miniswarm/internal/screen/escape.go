@@ -10,8 +10,8 @@ import (
 	"unicode/utf8"
 )
 
-// commands reports whether a terminal may act on a character instead of showing it.
-func commands(r rune) bool { return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) }
+// isControl reports whether a terminal may act on a character instead of showing it.
+func isControl(r rune) bool { return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) }
 
 // Escape spells out control characters, except tabs and line ends, so that a label or an error cannot inject terminal
 // escape codes. The spelling, \u001b, is that of JSON: a JSON text stays valid and keeps its values.
@@ -22,7 +22,7 @@ func Escape(text string) string {
 		switch {
 		case r == utf8.RuneError && size == 1: // to some terminals, such a byte is a control character
 			fmt.Fprintf(&b, `\x%02x`, text[0])
-		case commands(r) && r != '\t' && r != '\n' && !strings.HasPrefix(text, "\r\n"):
+		case isControl(r) && r != '\t' && r != '\n' && !strings.HasPrefix(text, "\r\n"):
 			fmt.Fprintf(&b, `\u%04x`, r)
 		default:
 			b.WriteString(text[:size])

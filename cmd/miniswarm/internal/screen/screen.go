@@ -65,7 +65,7 @@ func (s *Screen) Show(text string) error {
 // Plain replaces control characters by spaces, so that a name or an error cannot inject terminal escape codes.
 func Plain(text string) string {
 	return strings.Map(func(r rune) rune {
-		if commands(r) {
+		if isControl(r) {
 			return ' '
 		}
 		return r

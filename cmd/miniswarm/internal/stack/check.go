@@ -257,7 +257,7 @@ func (d *deployment) noteOldEngine(services []swarm.ServiceSpec) {
 		note(slices.ContainsFunc(c.Mounts, hasExec), "tmpfs.exec", "1.46", 27)
 		note(c.OomScoreAdj != 0, "oom_score_adj", "1.46", 27)
 	}
-	d.tell(notes...)
+	d.printNewNotes(notes...)
 }
 
 // checkImage returns the daemon's refusal if no node has or can pull the image of the query. err means that the daemon

@@ -230,7 +230,7 @@ func (d *deployment) run(ctx context.Context, dry bool) (err error) {
 		}
 	}()
 	if d.detach && len(d.stack.Depends) > 0 && !dry {
-		d.tell(note{text: "Because of --detach, the services are created in the order of depends_on, " +
+		d.printNewNotes(note{text: "Because of --detach, the services are created in the order of depends_on, " +
 			"without waiting for its conditions."})
 	}
 	if dry {

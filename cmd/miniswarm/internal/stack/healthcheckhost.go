@@ -25,7 +25,7 @@ func (d *deployment) noteHealthCheckHosts() {
 				"so a broken version may pass; use localhost or 127.0.0.1", "services", d.key(spec.Name), "healthcheck"))
 		}
 	}
-	d.tell(notes...)
+	d.printNewNotes(notes...)
 }
 
 func hasConcurrentReplicas(spec *swarm.ServiceSpec) bool {

@@ -29,13 +29,14 @@ func (d *deployment) withInitLabel(ctx context.Context, spec swarm.ServiceSpec) 
 		}
 	}
 	spec.Labels = maps.Clone(spec.Labels) // has the label of the stack
-	spec.Labels[cluster.LabelMaybeInit] = strconv.FormatBool(!isWorker(old.Spec.Labels[cluster.LabelMaybeInit], tasks))
+	mayBeInit := !isLongRunning(old.Spec.Labels[cluster.LabelMaybeInit], tasks)
+	spec.Labels[cluster.LabelMaybeInit] = strconv.FormatBool(mayBeInit)
 	return spec, nil
 }
 
-// isWorker reports whether a service with this label and these tasks is known to be long-running, unlike an init
+// isLongRunning reports whether a service with this label and these tasks is known to be long-running, unlike an init
 // service. A release that makes it exit is broken.
-func isWorker(label string, tasks []swarm.Task) bool {
+func isLongRunning(label string, tasks []swarm.Task) bool {
 	runs := false
 	for _, t := range tasks {
 		if outcome.FinishedInit(&cluster.Task{Task: t}) {

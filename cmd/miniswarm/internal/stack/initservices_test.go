@@ -27,7 +27,7 @@ func TestDeployedWorkerKeepsRestarting(t *testing.T) {
 		"init service runs again":  {"true", []swarm.Task{running, finished}, false},
 		"broken worker":            {"false", []swarm.Task{exited}, true},
 	} {
-		if got := isWorker(c.label, c.tasks); got != c.want {
+		if got := isLongRunning(c.label, c.tasks); got != c.want {
 			t.Errorf("%s: got %t", name, got)
 		}
 	}

@@ -33,11 +33,11 @@ func printNotesOf(ctx context.Context, d *deployment, dry bool) {
 	for _, n := range ofFiles {
 		notes = append(notes, note{prefix: strings.TrimSuffix(n.String(), n.Text), subject: n.Path, text: n.Text})
 	}
-	d.tell(notes...)
+	d.printNewNotes(notes...)
 }
 
-// tell prints the notes that are new.
-func (d *deployment) tell(notes ...note) { d.release.notes.print(d.dc.Err(), notes...) }
+// printNewNotes prints the notes that are new.
+func (d *deployment) printNewNotes(notes ...note) { d.release.notes.print(d.dc.Err(), notes...) }
 
 // noteAt returns a note about a key, with its position in the files.
 func (d *deployment) noteAt(text string, path ...string) note {
@@ -47,7 +47,7 @@ func (d *deployment) noteAt(text string, path ...string) note {
 
 // note prints a note about a key of a service, if it is new.
 func (d *deployment) note(spec swarm.ServiceSpec, key, text string) {
-	d.tell(d.noteAt(text, "services", d.key(spec.Name), key))
+	d.printNewNotes(d.noteAt(text, "services", d.key(spec.Name), key))
 }
 
 // printWriteWarnings prints the warnings of a request that wrote a service. Those that follow from the spec alone are

@@ -74,7 +74,7 @@ func (d *deployment) checkProject(dry bool) error {
 	}
 	if len(s.handovers) == 0 || len(s.lacking) == 0 && !s.moved || d.forced {
 		if onlyKeeps := len(s.handovers) == 0 && len(s.lacking) > 0 && !d.prunes; onlyKeeps {
-			d.tell(note{text: lines[0]})
+			d.printNewNotes(note{text: lines[0]})
 		} else {
 			d.printWarnings(lines)
 		}

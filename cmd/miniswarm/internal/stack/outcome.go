@@ -143,7 +143,7 @@ func (r *release) warnOfOldLeader(ctx context.Context) {
 
 // checkUnchanged returns an error if a command has had nothing to change, and the newest release still breaks a domain.
 func (r *release) checkUnchanged(ctx context.Context) error {
-	// Older leaders cannot probe. visitorsGet then says nothing either.
+	// Older leaders cannot probe. domainStatus then says nothing either.
 	responses, _ := daemonclient.Read[[]api.DomainResponse](ctx, r.dc.Client(), api.ProbeStack, nil, r.stack)
 	for _, a := range responses {
 		if outcome.Worse(a.Expected, a.Status) {
@@ -154,8 +154,8 @@ func (r *release) checkUnchanged(ctx context.Context) error {
 	return nil
 }
 
-// visitorsGet returns a sentence about the stack's domains, also if the time is up, or "" if they cannot be probed.
-func (r *release) visitorsGet(ctx context.Context) string {
+// domainStatus returns a sentence about the stack's domains, also if the time is up, or "" if they cannot be probed.
+func (r *release) domainStatus(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*reportTimeout)
 	defer cancel()
 	responses, err := daemonclient.Read[[]api.DomainResponse](ctx, r.dc.Client(), api.ProbeStack, nil, r.stack)

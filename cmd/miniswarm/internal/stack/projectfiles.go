@@ -116,7 +116,7 @@ func (d *deployment) reportFiles(lines []projectfiles.Line, dry bool) error {
 			fmt.Fprintf(out, "%s: %s %s\n", l.Service, l.Source, l.Text)
 		}
 	}
-	d.tell(notes...)
+	d.printNewNotes(notes...)
 	return nil
 }
 

@@ -191,7 +191,7 @@ func (b *rollback) wait(ctx context.Context, r *release) error {
 		if err := r.checkUnchanged(ctx); err != nil {
 			return err
 		}
-		if sites := r.visitorsGet(ctx); sites != "" {
+		if sites := r.domainStatus(ctx); sites != "" {
 			fmt.Fprintln(b.dc.Out(), sites)
 		}
 		return nil

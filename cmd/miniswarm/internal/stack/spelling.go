@@ -14,10 +14,10 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// keepSpelling prevents needless rolling updates: where a value of the new spec is equivalent to the deployed one but
-// written differently, it keeps the deployed form. For example, Docker's loader sorts some merged lists, repeats items
-// and keeps the slash of "/data/".
-func keepSpelling(spec *swarm.ServiceSpec, deployed swarm.ServiceSpec) {
+// keepEquivalentValues prevents needless rolling updates: where a value of the new spec is equivalent to the deployed
+// one but written differently, it keeps the deployed form. For example, Docker's loader sorts some merged lists,
+// repeats items and keeps the slash of "/data/".
+func keepEquivalentValues(spec *swarm.ServiceSpec, deployed swarm.ServiceSpec) {
 	c, old := spec.TaskTemplate.ContainerSpec, deployed.TaskTemplate.ContainerSpec
 	if c == nil || old == nil {
 		return

@@ -96,7 +96,7 @@ func (r *release) withSummary(ctx context.Context, err error, next string) error
 // withNextStep ends an error with what visitors get now, unless that is the failure, and the next step.
 func (r *release) withNextStep(ctx context.Context, err error, next string) error {
 	if len(r.outcome.Broken) == 0 {
-		next = strings.TrimSpace(r.visitorsGet(ctx) + "\n" + next)
+		next = strings.TrimSpace(r.domainStatus(ctx) + "\n" + next)
 	}
 	return timeout.Explained{Err: advice.Add(err, "%s", next)}
 }

@@ -64,7 +64,7 @@ func adviseIfNameTaken(err error, kind string) error {
 func (d *deployment) noteUnchangedNetwork(n network.CreateRequest, old network.Summary) {
 	if n.EnableIPv6 != nil && *n.EnableIPv6 && !old.EnableIPv6 {
 		key := d.stack.KeyOf(d.name, "networks", n.Name)
-		d.tell(d.noteAt("ignored: network "+n.Name+" exists without this setting and cannot be changed; "+
+		d.printNewNotes(d.noteAt("ignored: network "+n.Name+" exists without this setting and cannot be changed; "+
 			"give the network a new name, or remove the stack first", "networks", key, "enable_ipv6"))
 	}
 }
@@ -185,7 +185,7 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (done co
 		c.Image = old.Spec.TaskTemplate.ContainerSpec.Image // with its digest
 		imagepin.KeepPlatforms(&spec.TaskTemplate, old.Spec.TaskTemplate)
 	}
-	keepSpelling(&spec, old.Spec)
+	keepEquivalentValues(&spec, old.Spec)
 	opts := swarm.ServiceUpdateOptions{EncodedRegistryAuth: auth, QueryRegistry: resolve}
 	// An unchanged service is sent too: that renews its registry credentials, and makes the cluster retry what has
 	// failed.

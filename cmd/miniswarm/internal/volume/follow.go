@@ -47,7 +47,7 @@ func followPlans(ctx context.Context, dc CLI, plans []api.TransferPlan, quiet bo
 		})
 		line.clear()
 		if err != nil {
-			fmt.Fprint(dc.Err(), goesOnText(plans[i:]))
+			fmt.Fprint(dc.Err(), stoppedWaitingText(plans[i:]))
 			return errors.Join(append(errs, err)...)
 		}
 		errs = append(errs, reportEnd(dc.Out(), t, plan.Done))
@@ -126,8 +126,8 @@ func reportReplicas(out io.Writer, t api.Transfer, node string) error {
 	return errors.Join(errs...)
 }
 
-// goesOnText says what becomes of transfers for which the command no longer waits.
-func goesOnText(plans []api.TransferPlan) string {
+// stoppedWaitingText says what becomes of transfers for which the command no longer waits.
+func stoppedWaitingText(plans []api.TransferPlan) string {
 	var b strings.Builder
 	for _, p := range plans {
 		if !p.Done {

@@ -16,10 +16,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
-// followed is the progress of one service that a command such as "stack deploy" waits for (see [Rollout]). Each poll
-// updates its status line. Its Awaited has the depends_on conditions that other services wait for and that it has not
-// met yet.
-type followed struct {
+// trackedService is the progress of one service that a command such as "stack deploy" waits for (see [Rollout]). Each
+// poll updates its status line. Its Awaited has the depends_on conditions that other services wait for and that it has
+// not met yet.
+type trackedService struct {
 	Written
 	monitor *serviceMonitor
 
@@ -39,7 +39,7 @@ var conditionText = map[compose.Condition]string{
 
 // observe takes the service, its up-to-date tasks and the leader's result. It reports whether the wait for the service
 // is over, or why it has failed for good.
-func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, result outcome.Result) (ready bool, err error) {
+func (f *trackedService) observe(svc swarm.Service, tasks []swarm.Task, result outcome.Result) (ready bool, err error) {
 	if schedule, _ := jobschedule.Parse(svc.Spec.Labels); schedule != nil && len(f.Awaited) == 0 {
 		f.status = strings.TrimPrefix(NextRun(svc, schedule, time.Now()), f.Name+" ")
 		return true, nil
@@ -94,7 +94,7 @@ func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, result outcome
 }
 
 // fullStatus adds to the status why a replica has failed, unless the service's error says so.
-func (f *followed) fullStatus() string {
+func (f *trackedService) fullStatus() string {
 	if cause := f.monitor.lastFailure(); cause != "" && f.err == nil && f.status != "" {
 		return f.status + "; last failure: " + cause
 	}
@@ -102,7 +102,7 @@ func (f *followed) fullStatus() string {
 }
 
 // checkAwaited removes the depends_on conditions that are met. It returns an error if one can no longer be met.
-func (f *followed) checkAwaited(svc swarm.Service, current []swarm.Task, needed int) (err error) {
+func (f *trackedService) checkAwaited(svc swarm.Service, current []swarm.Task, needed int) (err error) {
 	f.Awaited = slices.DeleteFunc(f.Awaited, func(dep compose.Dependency) bool {
 		met, failure := checkCondition(dep.Condition, svc, current)
 		if failure != "" && err == nil {

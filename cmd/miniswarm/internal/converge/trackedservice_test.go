@@ -16,7 +16,7 @@ func TestStatusAgreesWithItsTask(t *testing.T) {
 		"0/1 running; starting":                    {State: swarm.TaskStateStarting},
 		"1/1 running; watching for early failures": {State: swarm.TaskStateRunning},
 	} {
-		var f followed
+		var f trackedService
 		tasks := []swarm.Task{{Slot: 1, DesiredState: swarm.TaskStateRunning, Status: status}}
 		_, err := f.observe(swarm.Service{}, tasks, outcome.Result{Counts: outcome.Counts{Running: 1, Needed: 1}})
 		if err != nil || f.status != want {
