@@ -114,6 +114,7 @@ func (m *moment) clusterMap(query url.Values) clusterMap {
 			}
 		}
 	}
+	// m.before is set only in the preview of a change.
 	if m.before == nil && (m.source.Kind == kindLive || m.source.Kind == kindRecording) {
 		out.Problems, out.MoreProblems = limited(problemsOf(m.snap, problems.Stored(m.snap, m.managers, m.now)), maxRows)
 	}

@@ -23,7 +23,7 @@ const (
 )
 
 // withoutHeldChecks returns a container's health, with its failures counted from the last one that a held connection
-// may have caused. With too few failures left, the container counts as starting. The caller holds c.mu.
+// may have caused. With too few failures left, [healthcheck.Status] reports it as starting. The caller holds c.mu.
 func (c *Controller) withoutHeldChecks(have container.InspectResponse) *container.Health {
 	h, check := have.State.Health, have.Config.Healthcheck
 	c.wasHealthy = c.wasHealthy || c.task.Running() || healthcheck.Status(have) == container.Healthy

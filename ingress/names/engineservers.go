@@ -11,7 +11,8 @@ import (
 // engineServersFor is how long the engine's settings are used before they are read again.
 const engineServersFor = 2 * time.Second
 
-// engineServers has the DNS servers of the engine's dns setting. The zero value has none.
+// engineServers has the DNS servers of the engine's dns setting. Queries for external names are forwarded to them,
+// unless the container has its own. The zero value has none.
 type engineServers struct {
 	machine resolvconf.Machine
 

@@ -55,8 +55,9 @@ func (in *Input) ToConfine() []string {
 	return sorted(ids, strings.Compare)
 }
 
-// confine keeps other containers on the ingress network away from the replicas of confined services. It lists all
-// other replicas, because a replica listens before it becomes a backend.
+// confine keeps other containers on the ingress network away from the replicas of confined services. It builds an
+// allowlist (Reachable) of all other replicas: a denylist would miss a replica that listens before it becomes a
+// backend. Exempt has the pairs of source and destination that pass anyway.
 func (b *builder) confine() {
 	if b.ingress == nil || len(b.in.Confined) == 0 {
 		return

@@ -17,7 +17,8 @@ import (
 )
 
 // List returns the findings that say that something is wrong now: all failures, and the warnings and notes that have a
-// subject. Other warnings are advice. Each has a subject, and only notes share one.
+// subject. A subject is the key that identifies a problem, such as "node/ID"; a warning without one is only advice. A
+// note is an Ok finding that is Notable. Of the failures and warnings with one subject, only the first is listed.
 func List(findings ...[]Finding) (list []Finding) {
 	seen := map[string]bool{}
 	for _, f := range slices.Concat(findings...) {

@@ -24,8 +24,8 @@ func domainsChanged(svc swarm.Service) bool {
 	return svc.PreviousSpec != nil && svc.PreviousSpec.Labels[cluster.LabelDomain] != svc.Spec.Labels[cluster.LabelDomain]
 }
 
-// Counts are numbers of replicas. The steady ones have run for the monitor period. A worker between two rounds counts
-// as complete.
+// Counts are numbers of replicas. The steady ones have run for the monitor period. A program that exits and is
+// restarted by design, such as a periodic cleanup, counts as complete between two runs.
 type Counts struct {
 	Needed, Running, Steady, Complete int
 }
@@ -51,17 +51,25 @@ func (r evaluation) count() Counts {
 	return c
 }
 
-// isSteady reports whether a task has run long enough.
+// isSteady reports whether a task has run long enough to show that it works. r.Since is when the rollout began.
 func (r evaluation) isSteady(t swarm.Task) bool {
-	since, needed := r.latest(t.Status.Timestamp), max(Monitor(r.Service), r.MinUptime, r.AwaitsExit)
-	if domainsChanged(r.Service) && t.CreatedAt.Before(r.Since) && !r.Service.UpdatedAt.Before(r.Since) {
+	h := r.historyOf(t)
+	if h.Repeats { // it exits by design, perhaps sooner than the monitor period ends
+		return true
+	}
+	since := r.latest(t.Status.Timestamp)
+	predatesChange := t.CreatedAt.Before(r.Since) && !r.Service.UpdatedAt.Before(r.Since)
+	if domainsChanged(r.Service) && predatesChange {
 		since = r.latest(since, r.Service.UpdatedAt)
 	}
-	h := r.historyOf(t)
-	if h.suspect != nil && !r.latest(h.suspect.CreatedAt).Before(r.Since) { // in a new task, one exit is enough
+	// AwaitsExit is set for a migration, for which running is no success.
+	needed := max(Monitor(r.Service), r.MinUptime, r.AwaitsExit)
+	// If the replica's last exit was in a task of this rollout, t must outlive that task to rule out the same crash.
+	followsNewExit := h.suspect != nil && !r.latest(h.suspect.CreatedAt).Before(r.Since)
+	if followsNewExit {
 		needed = max(needed, h.recoveryTime())
 	}
-	return h.Repeats || r.Now.Sub(since) >= needed && !h.IsCrashLoop(t, 0, r.Now)
+	return r.Now.Sub(since) >= needed && !h.IsCrashLoop(t, 0, r.Now)
 }
 
 // isReady reports whether enough replicas work. update is the state of the rollout's update, if it has one.
@@ -70,12 +78,15 @@ func (r evaluation) isReady(c Counts, update swarm.UpdateState) bool {
 	if c.Needed <= good && c.Running <= c.Needed {
 		return true
 	}
-	// An update may tolerate failures, but a service without a working replica is not ready. That an update is
-	// complete does not show that it tolerates them: replicas also fail after its monitor period.
+	// An update may tolerate failures, but a service without a working replica is not ready. MinUptime is set to see
+	// whether a failed release has recovered, which takes all replicas.
+	if update != swarm.UpdateStateCompleted || good == 0 || r.MinUptime != 0 {
+		return false
+	}
+	// That an update is complete does not show that it tolerates failures: replicas also fail after its monitor period.
 	config := cmp.Or(r.Service.Spec.UpdateConfig, &swarm.UpdateConfig{})
-	return update == swarm.UpdateStateCompleted && good > 0 && r.MinUptime == 0 &&
-		(config.FailureAction == swarm.UpdateFailureActionContinue ||
-			float32(c.Needed-good)/float32(c.Needed) <= config.MaxFailureRatio)
+	return config.FailureAction == swarm.UpdateFailureActionContinue ||
+		float32(c.Needed-good)/float32(c.Needed) <= config.MaxFailureRatio
 }
 
 // Needed returns how many tasks a replicated service or job needs, or else the fallback.

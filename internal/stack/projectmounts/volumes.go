@@ -33,6 +33,7 @@ const seededMark = "miniswarm-seeded"
 
 var errNoVolumes = errors.New("this node's daemon cannot access the files of its Docker Engine; use a named volume")
 
+// provideVolume creates the volume of a mount, and its host directory or its seed if it has one.
 func (s *Store) provideVolume(ctx context.Context, m mount.Mount, setAccess SetAccessFunc) error {
 	if s.volumes == nil {
 		return errNoVolumes
@@ -54,6 +55,7 @@ func (s *Store) provideVolume(ctx context.Context, m mount.Mount, setAccess SetA
 			return fmt.Errorf("fill volume %s: %w", m.Source, err)
 		}
 	} else if !m.VolumeOptions.NoCopy {
+		// The engine will give an empty volume the image's owner, which FirstUse may have to adjust.
 		if err := markIfUnused(v); err != nil {
 			return err
 		}
@@ -103,7 +105,8 @@ func (s *Store) seed(ctx context.Context, id string, v volume.Volume, setAccess 
 	awaits, err := awaitsSeed(v)
 	if awaits {
 		err = s.unpack(ctx, id, data, func(content string) error {
-			// Only later edits need these two, and are refused if they cannot be made up for.
+			// Errors are ignored: only later edits need these records, and an edit that lacks them is refused
+			// unless it can rebuild them.
 			_, _ = saveListing(data, id, content)
 			_ = setSeeds(content, id)
 			return install(content, data, setAccess)
