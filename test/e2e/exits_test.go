@@ -94,11 +94,17 @@ func TestExitsThatFailNoRelease(t *testing.T) {
 			c.failure(t, withoutRollback, "service lone_migrate", "exit (3)")
 		}
 		expectParts(t, c.printed(t, migrate("15s")...), "for its exit", "1/1 complete")
+
+		c.printed(t, slices.Insert(withoutRollback, 2, "--detach")...)
+		awaitOutput(t, "Running", "service", "ps", "--filter", "desired-state=running", "lone_migrate")
+		c.failure(t, migrate("15s 3"), "exit (3)", "Rolling back stack lone to release 3")
 	})
 
 	t.Run("a failure action waits for a migration", func(t *testing.T) {
 		const rollsBack = "deploy: {update_config: {failure_action: rollback}}"
-		c.printed(t, deploy(t, "due", web(1, rollsBack), `step: {image: "WITNESS:1", restart: "no", command: work 1h}`)...)
+		// Without depends_on, web might be waiting for the step, and its crashes would not count yet.
+		const step = `step: {image: "WITNESS:1", restart: "no", command: work 1h, depends_on: [web]}`
+		c.printed(t, deploy(t, "due", web(1, rollsBack), step)...)
 		c.printed(t, "service", "update", "--detach", "--entrypoint", "/missing", "due_web")
 		awaitOutput(t, "when the migration due_step has exited", "service", "inspect", "due_web")
 		kill(t, "due_step")

@@ -81,13 +81,43 @@ func TestHistoryShowsALateFailureOfAMigrationThatIsRetried(t *testing.T) {
 	if got := s.await(service("step", "app:2", onFailure)); !strings.Contains(fmt.Sprint(got.Notes), "Still running") {
 		t.Errorf("the outcome is %+v", got)
 	}
-	for task := range s.Snapshot().Tasks() {
+	s.failRunningTasks("step")
+	s.pass(2)
+	s.expectHistory("1 succeeded", "2 failed")
+}
+
+func TestAReleaseFailsIfItsMigrationFailsDuringTheNextOne(t *testing.T) {
+	for name, tc := range map[string]struct {
+		firstImage, nextWeb string
+		wantTarget          int
+	}{
+		"the deployment is repeated":     {"once:1", "app:2", 1},
+		"the next one changes a service": {"once:1", "app:3", 1},
+		"a worker crashes":               {"app:1", "app:3", 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShop(t)
+			s.deploy(service("web", "app:1"), service("step", tc.firstImage, noRestart))
+			s.deploy(service("web", "app:2"), service("step", "app:2", noRestart))
+			next := s.begin()
+			s.write(service("web", tc.nextWeb), service("step", "app:2", noRestart))
+			s.pass(1)
+			s.failRunningTasks("step")
+			s.report(next, cluster.ReleaseFailed, true)
+			s.rollBack(0)
+			if got := s.stack().newest().Restores; got != tc.wantTarget {
+				t.Errorf("the rollback restores release %d, want %d", got, tc.wantTarget)
+			}
+		})
+	}
+}
+
+func (s *shop) failRunningTasks(key string) {
+	for task := range s.Snapshot().TasksOfService(s.service(key).ID) {
 		if task.Running() {
 			s.must(s.Commit(cluster.PatchTask(task.ID, cluster.TaskPatch{Status: &swarm.TaskStatus{
 				State: swarm.TaskStateFailed, Timestamp: s.Now(), ContainerStatus: &swarm.ContainerStatus{ExitCode: 1},
 			}})))
 		}
 	}
-	s.pass(2)
-	s.expectHistory("1 succeeded", "2 failed")
 }

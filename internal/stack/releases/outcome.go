@@ -115,17 +115,23 @@ func lastError(tasks []*cluster.Task) (text string) {
 
 // mayExitAfter reports whether a service is probably meant to exit, although a release can succeed while it runs.
 func (s *Stack) mayExitAfter(r *cluster.Release, svc *cluster.Service) bool {
-	if outcome.IsStep(s.snap, svc) {
-		return true
-	}
-	isAwaited := slices.Contains(r.Once, svc.Spec.Name)
-	return outcome.IsMigration(s.snap, svc) && !isAwaited
+	return outcome.IsStep(s.snap, svc) || s.isUnfinishedMigration(r, svc)
 }
 
-// failedStep returns why a step has failed that was still running when the release succeeded, or "".
-func (s *Stack) failedStep(r *cluster.Release) string {
+// isUnfinishedMigration reports whether a known migration has the version of r, and has not completed in r.
+func (s *Stack) isUnfinishedMigration(r *cluster.Release, svc *cluster.Service) bool {
+	if slices.Contains(r.Once, svc.Spec.Name) || !outcome.IsMigration(s.snap, svc) {
+		return false
+	}
+	spec := specNamed(r.Services, svc.Spec.Name)
+	return spec != nil && sameSpec(*spec, svc.Spec)
+}
+
+// failedStep returns why a step has failed that was still running when the release succeeded, or "". isStep selects the
+// services that count.
+func (s *Stack) failedStep(r *cluster.Release, isStep func(*cluster.Release, *cluster.Service) bool) string {
 	for _, svc := range s.deployed(r) {
-		if !s.mayExitAfter(r, svc) {
+		if !isStep(r, svc) {
 			continue
 		}
 		for t := range s.snap.TasksOfService(svc.ID) {

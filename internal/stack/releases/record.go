@@ -112,6 +112,7 @@ func (s *Stack) AwaitsOutcome() bool {
 
 // Settle records the outcome of a release that no command waits for.
 func (s *Stack) Settle() {
+	s.correctLastSuccess()
 	last := s.newest()
 	switch {
 	case last == nil, s.failCrashedUpdates(last):
@@ -129,9 +130,25 @@ func (s *Stack) Settle() {
 	case last.State == cluster.ReleaseRollingOut:
 		s.end(api.ReleaseOutcome{State: cluster.ReleaseSuperseded})
 	case last.State == cluster.ReleaseSucceeded:
-		if reason := s.failedStep(last); reason != "" && !s.hasDrifted(last) {
+		if reason := s.failedStep(last, s.mayExitAfter); reason != "" && !s.hasDrifted(last) {
 			s.end(api.ReleaseOutcome{State: cluster.ReleaseFailed, Reason: reason})
 		}
+	}
+}
+
+// correctLastSuccess fails the last successful release if its migration has failed after another release began, as when
+// a deployment is repeated after Ctrl-C. Otherwise a rollback would restore it, and run the migration again.
+func (s *Stack) correctLastSuccess() {
+	good := lastSuccess(s.history)
+	if good == nil || good == s.newest() {
+		return
+	}
+	// Any other step may be a worker that a later release has broken.
+	if reason := s.failedStep(good, s.isUnfinishedMigration); reason != "" {
+		failed := *good
+		failed.State, failed.Reason = cluster.ReleaseFailed, shortened(reason)
+		s.history = slices.Clone(s.history)
+		s.history[indexOf(s.history, good.ID)] = &failed
 	}
 }
 
