@@ -20,8 +20,7 @@ func stopCommand(e *cmdenv.Env) *cli.Command {
 		Description: `Containers keep running, and so does the reverse proxy. After a few seconds
 the node is marked Down, and the cluster starts replacements for its tasks.
 A stack's replicas with anonymous volumes or writable uploaded files first
-wait up to 5 minutes for the node, without traffic. To move them at once,
-without that data, drain the node.`,
+wait up to 5 minutes for the node. A failover or drain deletes that data.`,
 		UsageText: "miniswarm stop && miniswarm start",
 		Action: func(c *cli.Context) error {
 			if err := requireLocalDaemon(c); err != nil {

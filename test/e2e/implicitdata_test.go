@@ -124,6 +124,7 @@ func TestImplicitData(t *testing.T) {
 	c.typed(t, "update --dispatcher-heartbeat 1s")
 	check(c.StopDaemon(t.Context(), db.host))
 	c.untilPrinted(t, "service ps --no-trunc app_db", "its daemon is stopped")
+	expectParts(t, c.printed(t, "node", "update", "--availability", "drain", "--dry-run", db.host), "start it again")
 	check(c.StartDaemon(t.Context(), db.host))
 	expectSameContainers(t, []replica{db}, c.waitRunning(t, "app_db", 1))
 	check(c.StopDaemon(t.Context(), db.host))

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/docker/docker/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -77,6 +78,10 @@ func DrainLosses(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot
 	ask := sync.OnceValues(func() (*volumereport.Response, error) {
 		return volumereport.Ask(ctx, dial, n.ID, volumereport.Query{Unnamed: true})
 	})
+	hint := "save it first with 'miniswarm service cp'"
+	if n.Status.State == swarm.NodeStateDown {
+		hint = "to keep it, leave the node active and start it again"
+	}
 	for t := range snap.TasksOfNode(n.ID) {
 		svc := snap.Service(t.ServiceID)
 		if !implicitdata.Kept(snap, svc) || svc.Spec.Mode.Global != nil {
@@ -93,8 +98,8 @@ func DrainLosses(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot
 		}
 		if len(paths) > 0 {
 			losses = append(losses, fmt.Sprintf("%s.%d loses its data in %s when it runs on another node, because "+
-				"anonymous volumes and writable files do not move; save it first with 'miniswarm service cp', and use "+
-				"a named volume", svc.Spec.Name, t.Slot, strings.Join(paths, ", ")))
+				"anonymous volumes and writable files do not move; %s, and use a named volume",
+				svc.Spec.Name, t.Slot, strings.Join(paths, ", "), hint))
 		}
 	}
 	slices.Sort(losses)
