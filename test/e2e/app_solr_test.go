@@ -84,12 +84,32 @@ func (c solrClient) write(ctx context.Context, n int) error {
 	return err
 }
 
-// list begins with a soft commit, which shows all documents to searches and syncs nothing.
 func (c solrClient) list(ctx context.Context) ([]int, error) {
-	if err := c.update(ctx, `{"commit": {"softCommit": true}}`); err != nil {
+	if err := c.softCommit(ctx); err != nil {
 		return nil, err
 	}
 	return c.find(ctx, "select?q=*:*&fl=id&rows=100000")
+}
+
+// softCommit shows all documents to searches, and syncs nothing. Solr ignores commits while it replays its transaction
+// log after a crash, so the commit is repeated until a search finds a marker that was written before it.
+func (c solrClient) softCommit(ctx context.Context) error {
+	marker := time.Now().UnixNano()
+	if err := c.update(ctx, fmt.Sprintf(`[{"id": "0", "marker_l": %d}]`, marker)); err != nil {
+		return err
+	}
+	for {
+		if err := c.update(ctx, `{"commit": {"softCommit": true}}`); err != nil {
+			return err
+		}
+		found, err := c.find(ctx, fmt.Sprint("select?fl=id&q=marker_l:", marker))
+		if err != nil || len(found) > 0 {
+			return err
+		}
+		if !retry.Sleep(ctx, recordPause) {
+			return fmt.Errorf("no commit has taken effect: %w", ctx.Err())
+		}
+	}
 }
 
 func (solrClient) close() {}
