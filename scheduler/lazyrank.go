@@ -87,8 +87,11 @@ func (s *ranker) startRound() {
 	s.walk.leaf = nil
 	svc.grow(len(s.p.a.byNumber))
 	for num, count := range svc.dense {
+		if count != n { // true of most nodes, so it is checked before the node is loaded
+			continue
+		}
 		nd := s.p.a.byNumber[num]
-		if count != n || nd == nil {
+		if nd == nil {
 			continue
 		}
 		if s.p.eligible.positions[num].member() && s.p.failing[nd.num] == 0 {
