@@ -89,7 +89,8 @@ func TestExitsThatFailNoRelease(t *testing.T) {
 		}
 		c.printed(t, migrate("1s")...)
 		awaitOutput(t, "Complete", "service", "ps", "lone_migrate")
-		withoutRollback := slices.DeleteFunc(migrate("15s 3"), func(arg string) bool { return arg == "--rollback-on-failure" })
+		isRollbackFlag := func(arg string) bool { return arg == "--rollback-on-failure" }
+		withoutRollback := slices.DeleteFunc(migrate("15s 3"), isRollbackFlag)
 		for range 2 {
 			c.failure(t, withoutRollback, "service lone_migrate", "exit (3)")
 		}
