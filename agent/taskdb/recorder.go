@@ -16,13 +16,12 @@ import (
 const (
 	// writeRetry is the pause after a failed write. A full disk does not recover within a second.
 	writeRetry = 5 * time.Second
-	// The routing table is written whole and may be large. The pause after each write is therefore meshPauseFactor
-	// times as long as the write took, within the limits below. So the disk is busy for a twentieth of the time at
-	// most, and a small table is saved almost at once. Changes in the pause are lost if the machine is killed, which
-	// matters only if no leader can be reached afterwards.
-	meshPauseFactor = 20
-	minMeshPause    = 100 * time.Millisecond
-	maxMeshPause    = 2 * time.Second
+	// The routing table is written whole and may be large, so a pause follows each write. Per entry, it is about twenty
+	// times the cost of writing one. Changes in the pause are lost if the daemon is killed, which matters only if no
+	// leader can be reached afterwards.
+	meshPausePerEntry = 50 * time.Microsecond
+	minMeshPause      = 100 * time.Millisecond
+	maxMeshPause      = 2 * time.Second
 )
 
 // Recorder writes changes to a [DB] in the background: its callers never wait for the disk, and many changes become one
@@ -82,7 +81,9 @@ func (r *Recorder) change(do func()) {
 }
 
 // Run writes changes to db until ctx ends. Changes that were made before that are written.
-func (r *Recorder) Run(ctx context.Context, db *DB) {
+func (r *Recorder) Run(ctx context.Context, db *DB) { r.run(ctx, db.Write) }
+
+func (r *Recorder) run(ctx context.Context, write func(Changes) error) {
 	var timer <-chan time.Time
 	for ended := false; !ended; {
 		select {
@@ -99,10 +100,9 @@ func (r *Recorder) Run(ctx context.Context, db *DB) {
 		if c.Empty() {
 			continue
 		}
-		began := time.Now()
-		err := db.Write(c)
+		err := write(c)
 		if c.Mesh != nil {
-			r.meshWritten(time.Now(), time.Since(began))
+			r.meshWritten(time.Now(), c.Mesh)
 		}
 		if err != nil {
 			r.log.Error("cannot write task database, retrying", "err", err,
@@ -146,11 +146,21 @@ func (r *Recorder) take(now time.Time, all bool) (c Changes, meshDueIn time.Dura
 	return c, meshDueIn
 }
 
-// meshWritten sets when the mesh may be written again, after a write that took the given time.
-func (r *Recorder) meshWritten(now time.Time, took time.Duration) {
+// meshWritten sets when the next table may be written after m.
+func (r *Recorder) meshWritten(now time.Time, m *protocol.Mesh) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.meshDue = now.Add(min(max(meshPauseFactor*took, minMeshPause), maxMeshPause))
+	r.meshDue = now.Add(meshPause(m))
+}
+
+// meshPause returns the pause after writing m. It does not depend on how long the write took: the disk is slowest while
+// containers start, which is just when the table changes.
+func meshPause(m *protocol.Mesh) time.Duration {
+	entries := len(m.Peers) + len(m.Services)
+	for _, service := range m.Services {
+		entries += len(service.Backends)
+	}
+	return min(max(time.Duration(entries)*meshPausePerEntry, minMeshPause), maxMeshPause)
 }
 
 // putBack returns changes that could not be written, except where there are newer ones.

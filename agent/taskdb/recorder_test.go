@@ -1,7 +1,9 @@
 package taskdb
 
 import (
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -52,19 +54,47 @@ func TestRecorderWritesFailedChangesAgain(t *testing.T) {
 
 	// The routing table is written again only after a pause, or at the end.
 	wrote := now.Add(time.Minute)
-	for took, pause := range map[time.Duration]time.Duration{
-		time.Millisecond:      minMeshPause,
-		10 * time.Millisecond: 200 * time.Millisecond,
-		time.Second:           maxMeshPause,
+	for _, tc := range []struct {
+		peers, services, replicas int
+		pause                     time.Duration
+	}{
+		{3, 1, 6, minMeshPause},
+		{1000, 1000, 2000, 200 * time.Millisecond},
+		{1000, 1000, 50000, maxMeshPause},
 	} {
-		r.meshWritten(wrote, took)
+		m := &protocol.Mesh{Peers: make([]protocol.Peer, tc.peers), Services: make([]protocol.MeshService, tc.services)}
+		m.Services[0].Backends = make([]protocol.Backend, tc.replicas)
+		r.meshWritten(wrote, m)
 		r.PutMesh(&protocol.Mesh{Seq: 3})
 		soon, later := r.take(wrote.Add(40*time.Millisecond), false)
-		if want := pause - 40*time.Millisecond; !soon.Empty() || later != want {
-			t.Errorf("a write took %s: %+v, later %s, want %s", took, soon, later, want)
+		if want := tc.pause - 40*time.Millisecond; !soon.Empty() || later != want {
+			t.Errorf("%d replicas: %+v, later %s, want %s", tc.replicas, soon, later, want)
 		}
 	}
 	if last, _ := r.take(wrote, true); last.Mesh == nil || last.Mesh.Seq != 3 {
 		t.Errorf("%+v", last)
 	}
+}
+
+// A daemon that is killed, and then finds no leader, routes with the saved table. An outdated one closes its ports.
+func TestSlowDiskDoesNotPostponeSavingASmallTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const latency = 150 * time.Millisecond
+		var saved atomic.Uint64
+		r := NewRecorder(nil)
+		go r.run(t.Context(), func(c Changes) error {
+			time.Sleep(latency)
+			saved.Store(c.Mesh.Seq)
+			return nil
+		})
+		r.PutMesh(&protocol.Mesh{Seq: 1})
+		synctest.Wait() // the first write has begun
+		r.PutMesh(&protocol.Mesh{Seq: 2})
+		time.Sleep(latency + minMeshPause + latency)
+		synctest.Wait()
+		if got := saved.Load(); got != 2 {
+			t.Errorf("table %d is saved, want 2", got)
+		}
+		time.Sleep(maxMeshPause + latency) // no write may outlast the test
+	})
 }
