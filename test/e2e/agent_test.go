@@ -50,6 +50,7 @@ func TestDaemonRestart(t *testing.T) {
 				if err := c.StartDaemon(ctx, host); err != nil {
 					t.Fatal(err)
 				}
+				c.waitReconnected(t, host)
 				c.waitAllReady(t)
 				expectSameContainers(t, old, c.waitRunning(t, "w", 6))
 				if err := kept.checkAlive(); err != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"slices"
@@ -90,6 +91,26 @@ func (c *testCluster) checkReady(ctx context.Context) error {
 		return fmt.Errorf("%d of %d nodes are Ready and Active; %d are known", ready, want, len(nodes))
 	}
 	return nil
+}
+
+// waitReconnected waits until restarted daemons have a session with the leader and have applied their routes. The list
+// of nodes does not show that: a node stays Ready throughout its grace period.
+func (c *testCluster) waitReconnected(t *testing.T, hosts ...string) {
+	t.Helper()
+	for _, host := range hosts {
+		eventually(t, host+" has reconnected", stepTimeout, func() error {
+			resp, err := c.swarm(host).HTTPClient().Get("http://" + client.DummyHost + "/readyz")
+			if err != nil {
+				return err
+			}
+			defer resp.Body.Close()
+			checks, err := io.ReadAll(resp.Body)
+			if resp.StatusCode != http.StatusOK {
+				return fmt.Errorf("%s: %s", resp.Status, checks)
+			}
+			return err
+		})
+	}
 }
 
 // allowSilence lets nodes be silent for a minute before they are set Down, until the test ends. It is for tests about a

@@ -68,6 +68,7 @@ func TestManagers(t *testing.T) {
 			t.Errorf("open connections while all daemons are off: %v", err)
 		}
 		onAll(t, c.managers, func(host string) error { return c.StartDaemon(ctx, host) })
+		c.waitReconnected(t, c.managers...)
 		c.waitAllReady(t)
 		c.waitReachable(t, 3)
 		ledger.check(t, c.managers...)
