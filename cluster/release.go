@@ -26,6 +26,9 @@ var FeatureDomainCheck = Feature{Level: 4, Name: "judging a release by its domai
 // FeatureWithheldEdits is needed of managers that record withheld edits, and of nodes that check edits file by file.
 var FeatureWithheldEdits = Feature{Level: 6, Name: "recording the edits that a release withheld"}
 
+// FeatureRetriedMigration is needed of managers that store [Release.RetriedMigration].
+var FeatureRetriedMigration = Feature{Level: 6, Name: "recording the migration that a failed release retries"}
+
 // FeatureExistingProblems is needed of managers that remember which services were failing before a release.
 var FeatureExistingProblems = Feature{Level: 6, Name: "recording the problems that a release found"}
 
@@ -52,6 +55,9 @@ type Release struct {
 	State ReleaseState
 	// Reason says for people why it failed, also after it has recovered.
 	Reason string
+	// RetriedMigration names the service whose failure has revoked the release's success, if that service is restarted.
+	// When it completes, the release succeeds again, even if others have followed.
+	RetriedMigration string `json:",omitempty"`
 	// Written is set once the deployment has stored all its services.
 	Written bool
 	// Expected has the HTTP statuses of the domains with the last good release, by URL. It is cleared when this release

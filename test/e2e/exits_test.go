@@ -101,6 +101,35 @@ func TestExitsThatFailNoRelease(t *testing.T) {
 		c.failure(t, migrate("15s 3"), "exit (3)", "Rolling back stack lone to release 3")
 	})
 
+	t.Run("a migration is retried after the next release", func(t *testing.T) {
+		const step = `step: {image: "WITNESS:1", restart: on-failure`
+		detached := func(services ...string) {
+			command := deploy(t, "retry", services...)
+			command[slices.Index(command, "--rollback-on-failure")] = "--detach"
+			c.printed(t, command...)
+		}
+		history := []string{"stack", "history", "--format", "{{.Release}} {{.Outcome}}", "retry"}
+		c.printed(t, deploy(t, "retry", web(1, ""), step+", command: work 1s}")...)
+		awaitOutput(t, "Complete", "service", "ps", "retry_step")
+		detached(web(2, ""), step+"}")
+		awaitOutput(t, "2 succeeded", history...)
+		detached(web(3, `entrypoint: /missing, restart: "no"`), step+"}")
+		awaitOutput(t, "3 failed", history...)
+		kill(t, "retry_step")
+		awaitOutput(t, "2 failed", history...)
+		eventually(t, "release 2 recovers", stepTimeout, func() error {
+			// The step exits with 0 once it handles the signal. If it has just exited, the request fails.
+			for _, r := range c.replicas(t, "retry_step") {
+				_ = c.engine("vm1").ContainerKill(t.Context(), r.id, "TERM")
+			}
+			if out := c.printed(t, history...); !strings.Contains(out, "2 succeeded") {
+				return fmt.Errorf("the history is:\n%s", out)
+			}
+			return nil
+		})
+		expectParts(t, c.printed(t, "stack", "rollback", "retry"), "to release 2")
+	})
+
 	t.Run("a failure action waits for a migration", func(t *testing.T) {
 		const rollsBack = "deploy: {update_config: {failure_action: rollback}}"
 		// Without depends_on, web might be waiting for the step, and its crashes would not count yet.

@@ -73,9 +73,6 @@ func TestCommandWaitsForAMigrationThatWasRemovedToRunAgain(t *testing.T) {
 }
 
 func TestHistoryShowsALateFailureOfAMigrationThatIsRetried(t *testing.T) {
-	onFailure := func(spec *swarm.ServiceSpec) {
-		spec.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionOnFailure}
-	}
 	s := newShop(t)
 	s.deploy(service("step", "once:1", onFailure))
 	if got := s.await(service("step", "app:2", onFailure)); !strings.Contains(fmt.Sprint(got.Notes), "Still running") {
@@ -112,11 +109,71 @@ func TestAReleaseFailsIfItsMigrationFailsDuringTheNextOne(t *testing.T) {
 	}
 }
 
-func (s *shop) failRunningTasks(key string) {
+func TestRollbackSkipsEveryReleaseOfAFailedMigration(t *testing.T) {
+	for _, isRepeated := range []bool{false, true} {
+		s := newShop(t)
+		s.deploy(service("web", "app:1"), service("step", "once:1", noRestart))
+		for _, image := range []string{"app:2", "app:3", "app:4"} {
+			s.deploy(service("web", image), service("step", "app:2", noRestart))
+		}
+		if isRepeated {
+			next := s.begin()
+			s.failRunningTasks("step")
+			s.report(next, cluster.ReleaseFailed, true)
+		} else {
+			s.failRunningTasks("step")
+		}
+		if got := s.rollBack(0).To.Number; got != 1 {
+			t.Errorf("repeated %t: the rollback restores release %d, want 1", isRepeated, got)
+		}
+	}
+}
+
+func TestAnEarlierReleaseRecoversWithItsRetriedMigration(t *testing.T) {
+	breakWeb := func(s *shop) { s.deploy(service("web", "bad")) }
+	fail := func(s *shop) { s.failRunningTasks("step") }
+	complete := func(s *shop) { s.completeRunningTasks("step") }
+	replace := func(s *shop) { s.deploy(service("step", "once:3", onFailure)) }
+	failSeed := func(s *shop) { s.failRunningTasks("seed") }
+	completeSeed := func(s *shop) { s.completeRunningTasks("seed") }
+	for name, tc := range map[string]struct {
+		events     []func(*shop)
+		wantTarget int
+	}{
+		"it fails after the next release":  {[]func(*shop){completeSeed, breakWeb, fail, complete}, 2},
+		"it fails before the next release": {[]func(*shop){completeSeed, fail, breakWeb, complete}, 2},
+		"it keeps failing":                 {[]func(*shop){completeSeed, breakWeb, fail, fail}, 1},
+		"only another version completes":   {[]func(*shop){completeSeed, breakWeb, fail, replace}, 1},
+		"another migration keeps failing":  {[]func(*shop){breakWeb, fail, failSeed, complete}, 1},
+		"both migrations complete":         {[]func(*shop){breakWeb, fail, failSeed, complete, completeSeed}, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShop(t)
+			s.deploy(service("web", "app:1"), service("step", "once:1", onFailure), service("seed", "once:1", onFailure))
+			s.deploy(service("web", "app:2"), service("step", "app:2", onFailure), service("seed", "app:2", onFailure))
+			for _, event := range tc.events {
+				event(s)
+				s.pass(20)
+			}
+			if got := s.rollBack(0).To.Number; got != tc.wantTarget {
+				t.Errorf("the rollback restores release %d, want %d", got, tc.wantTarget)
+			}
+		})
+	}
+}
+
+func onFailure(spec *swarm.ServiceSpec) {
+	spec.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionOnFailure}
+}
+
+func (s *shop) failRunningTasks(key string)     { s.endRunningTasks(key, swarm.TaskStateFailed, 1) }
+func (s *shop) completeRunningTasks(key string) { s.endRunningTasks(key, swarm.TaskStateComplete, 0) }
+
+func (s *shop) endRunningTasks(key string, state swarm.TaskState, exitCode int) {
 	for task := range s.Snapshot().TasksOfService(s.service(key).ID) {
 		if task.Running() {
 			s.must(s.Commit(cluster.PatchTask(task.ID, cluster.TaskPatch{Status: &swarm.TaskStatus{
-				State: swarm.TaskStateFailed, Timestamp: s.Now(), ContainerStatus: &swarm.ContainerStatus{ExitCode: 1},
+				State: state, Timestamp: s.Now(), ContainerStatus: &swarm.ContainerStatus{ExitCode: exitCode},
 			}})))
 		}
 	}

@@ -5,8 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/docker/docker/api/types/swarm"
-
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
@@ -16,7 +14,7 @@ import (
 
 // This file decides whether a release (one deployment of a stack) has succeeded, failed or is still rolling out: first
 // from its services, and then from probes of its domains. r.Once names the services that run to completion, such as
-// migrations. A step is a service that is probably meant to exit, because it is never restarted and serves nothing.
+// migrations.
 
 // recoveryUptime is how long the replicas of a failed release must run before it counts as recovered.
 const recoveryUptime = time.Minute
@@ -111,36 +109,4 @@ func lastError(tasks []*cluster.Task) (text string) {
 		}
 	}
 	return text
-}
-
-// mayExitAfter reports whether a service is probably meant to exit, although a release can succeed while it runs.
-func (s *Stack) mayExitAfter(r *cluster.Release, svc *cluster.Service) bool {
-	return outcome.IsStep(s.snap, svc) || s.isUnfinishedMigration(r, svc)
-}
-
-// isUnfinishedMigration reports whether a known migration has the version of r, and has not completed in r.
-func (s *Stack) isUnfinishedMigration(r *cluster.Release, svc *cluster.Service) bool {
-	if slices.Contains(r.Once, svc.Spec.Name) || !outcome.IsMigration(s.snap, svc) {
-		return false
-	}
-	spec := specNamed(r.Services, svc.Spec.Name)
-	return spec != nil && sameSpec(*spec, svc.Spec)
-}
-
-// failedStep returns why a step has failed that was still running when the release succeeded, or "". isStep selects the
-// services that count.
-func (s *Stack) failedStep(r *cluster.Release, isStep func(*cluster.Release, *cluster.Service) bool) string {
-	for _, svc := range s.deployed(r) {
-		if !isStep(r, svc) {
-			continue
-		}
-		for t := range s.snap.TasksOfService(svc.ID) {
-			container := t.Status.ContainerStatus
-			if t.Status.State == swarm.TaskStateFailed && container != nil && container.ExitCode > 0 && !t.EndedWithEngine() &&
-				t.Version.Index > r.Version.Index && objects.IsUpToDate(s.snap, svc, t) {
-				return "service " + svc.Spec.Name + " failed after the deployment: " + t.Status.Err
-			}
-		}
-	}
-	return ""
 }

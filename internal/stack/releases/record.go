@@ -63,6 +63,7 @@ func (s *Stack) Report(id string, report api.ReleaseReport) (api.Release, error)
 			r = last
 		} else {
 			r.State, r.Reason, r.Written = report.State, shortened(report.Reason), r.Written || report.Written
+			r.RetriedMigration = ""
 			r.Withheld = s.addWithheld(r.Withheld, report.Withheld)
 			r.Notes = s.notesAfter(r, report)
 			// If a leader of 0.5 has begun the release, only its command knows the statuses.
@@ -112,7 +113,7 @@ func (s *Stack) AwaitsOutcome() bool {
 
 // Settle records the outcome of a release that no command waits for.
 func (s *Stack) Settle() {
-	s.correctLastSuccess()
+	s.correctEarlier()
 	last := s.newest()
 	switch {
 	case last == nil, s.failCrashedUpdates(last):
@@ -130,25 +131,7 @@ func (s *Stack) Settle() {
 	case last.State == cluster.ReleaseRollingOut:
 		s.end(api.ReleaseOutcome{State: cluster.ReleaseSuperseded})
 	case last.State == cluster.ReleaseSucceeded:
-		if reason := s.failedStep(last, s.mayExitAfter); reason != "" && !s.hasDrifted(last) {
-			s.end(api.ReleaseOutcome{State: cluster.ReleaseFailed, Reason: reason})
-		}
-	}
-}
-
-// correctLastSuccess fails the last successful release if its migration has failed after another release began, as when
-// a deployment is repeated after Ctrl-C. Otherwise a rollback would restore it, and run the migration again.
-func (s *Stack) correctLastSuccess() {
-	good := lastSuccess(s.history)
-	if good == nil || good == s.newest() {
-		return
-	}
-	// Any other step may be a worker that a later release has broken.
-	if reason := s.failedStep(good, s.isUnfinishedMigration); reason != "" {
-		failed := *good
-		failed.State, failed.Reason = cluster.ReleaseFailed, shortened(reason)
-		s.history = slices.Clone(s.history)
-		s.history[indexOf(s.history, good.ID)] = &failed
+		s.correctNewest()
 	}
 }
 
@@ -167,7 +150,7 @@ func (s *Stack) end(result api.ReleaseOutcome) {
 	if r.State == cluster.ReleaseFailed && result.State == cluster.ReleaseSucceeded {
 		result.Reason = r.Reason // the history says what it has recovered from
 	}
-	r.State, r.Reason = result.State, shortened(result.Reason)
+	r.State, r.Reason, r.RetriedMigration = result.State, shortened(result.Reason), ""
 	if r.State == cluster.ReleaseSucceeded && !result.Unchecked {
 		r.Expected = nil
 	}

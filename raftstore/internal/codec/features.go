@@ -73,6 +73,8 @@ var laterFields = map[string]cluster.Feature{
 
 	"cluster.UpdateDetails.RollbackDue": cluster.FeatureDeferredRollback,
 
+	"cluster.Release.RetriedMigration": cluster.FeatureRetriedMigration,
+
 	"cluster.Release.Notes": cluster.FeatureNotes,
 
 	"cluster.Task.OneOff":      cluster.FeatureOneOff,
