@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	"github.com/miniswarm/miniswarm/simulate"
 )
 
 func TestCommandWaitsForAServiceThatHasCompletedBefore(t *testing.T) {
@@ -134,6 +135,10 @@ func TestAnEarlierReleaseRecoversWithItsRetriedMigration(t *testing.T) {
 	fail := func(s *shop) { s.failRunningTasks("step") }
 	complete := func(s *shop) { s.completeRunningTasks("step") }
 	replace := func(s *shop) { s.deploy(service("step", "once:3", onFailure)) }
+	crashWeb := func(s *shop) {
+		s.must(s.SetBehavior(simulate.Behavior{Image: "web:2", Do: simulate.Crash}))
+		s.failRunningTasks("web")
+	}
 	failSeed := func(s *shop) { s.failRunningTasks("seed") }
 	completeSeed := func(s *shop) { s.completeRunningTasks("seed") }
 	for name, tc := range map[string]struct {
@@ -142,6 +147,7 @@ func TestAnEarlierReleaseRecoversWithItsRetriedMigration(t *testing.T) {
 	}{
 		"it fails after the next release":  {[]func(*shop){completeSeed, breakWeb, fail, complete}, 2},
 		"it fails before the next release": {[]func(*shop){completeSeed, fail, breakWeb, complete}, 2},
+		"the release has not recovered":    {[]func(*shop){completeSeed, fail, crashWeb, complete, breakWeb}, 1},
 		"it keeps failing":                 {[]func(*shop){completeSeed, breakWeb, fail, fail}, 1},
 		"only another version completes":   {[]func(*shop){completeSeed, breakWeb, fail, replace}, 1},
 		"another migration keeps failing":  {[]func(*shop){breakWeb, fail, failSeed, complete}, 1},
@@ -150,7 +156,7 @@ func TestAnEarlierReleaseRecoversWithItsRetriedMigration(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newShop(t)
 			s.deploy(service("web", "app:1"), service("step", "once:1", onFailure), service("seed", "once:1", onFailure))
-			s.deploy(service("web", "app:2"), service("step", "app:2", onFailure), service("seed", "app:2", onFailure))
+			s.deploy(service("web", "web:2"), service("step", "app:2", onFailure), service("seed", "app:2", onFailure))
 			for _, event := range tc.events {
 				event(s)
 				s.pass(20)

@@ -174,6 +174,9 @@ func (s *Stack) closeNewest() {
 		if once := s.once(last); !slices.Equal(once, last.Once) {
 			r := s.pop()
 			r.Once = once
+			if s.hasCompletedRetry(last) { // it has not recovered, so something else is wrong with it
+				r.RetriedMigration = ""
+			}
 			s.history = append(s.history, r)
 		}
 	}
