@@ -175,9 +175,7 @@ func (p *pauser) during(
 		return time.Since(began), err
 	})
 	if err = p.pause(pauseFile, containers); err == nil {
-		timer := time.AfterFunc(limit-time.Since(began), func() { expired(func() { _, _ = resume() }) })
-		err = work()
-		timer.Stop()
+		err = runWithin(limit-time.Since(began), work, func() { expired(func() { _, _ = resume() }) })
 	}
 	paused, failed := resume()
 	if failed != nil {
@@ -187,6 +185,18 @@ func (p *pauser) during(
 	}
 	p.log.Info("containers were paused for a copy", "containers", len(containers), "for", paused)
 	return paused, err
+}
+
+// runWithin runs work, and calls expired if the time runs out. With no time left it calls expired first, because an
+// overdue timer would race with work. work runs even then: other nodes may wait for it at a barrier.
+func runWithin(left time.Duration, work func() error, expired func()) error {
+	if left <= 0 {
+		expired()
+		return work()
+	}
+	timer := time.AfterFunc(left, expired)
+	defer timer.Stop()
+	return work()
 }
 
 func (p *pauser) pause(pauseFile string, containers []pausedContainer) error {

@@ -79,6 +79,14 @@ func TestAVolumeThatIsTooBusy(t *testing.T) {
 	}
 }
 
+func TestAnOverduePauseEndsBeforeTheRead(t *testing.T) {
+	w := newWorld(t)
+	w.a.run("db.1")
+	h := New(openEngine(t, w.a.address), t.TempDir(), slog.New(slog.DiscardHandler))
+	read := func(watch *writeWatch) error { return watch.ctx.Err() }
+	w.refused(errOf(h.whilePaused(t.Context(), []volume{{name: "db"}}, time.Nanosecond, read)), volumecopy.TooBusy)
+}
+
 func TestAPauseEndsWhileTheDiskHangs(t *testing.T) {
 	w := newWorld(t)
 	w.a.run("db.1")
