@@ -30,6 +30,10 @@ var blindSpots = []struct {
 		},
 	},
 	{
+		"until it exits, a lone migration looks like repairs-worker-that-quit, for which a command cannot wait forever",
+		func(c rolloutCase) bool { return c.name == "lone-migration-fails-after-an-hour" },
+	},
+	{
 		"a service is watched only until its release ends",
 		func(c rolloutCase) bool {
 			lifetime := c.new[c.subjectName()].lifetime
