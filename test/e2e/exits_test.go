@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -99,6 +100,24 @@ func TestExitsThatFailNoRelease(t *testing.T) {
 		c.printed(t, slices.Insert(withoutRollback, 2, "--detach")...)
 		awaitOutput(t, "Running", "service", "ps", "--filter", "desired-state=running", "lone_migrate")
 		c.failure(t, migrate("15s 3"), "exit (3)", "Rolling back stack lone to release 3")
+	})
+
+	t.Run("a migration outlasts its ready timeout", func(t *testing.T) {
+		step := `step: {image: "WITNESS:1", restart: "no", `
+		if os.Getenv("MINISWARM_TEST_ALL") != "1" { // the default takes five minutes
+			step += "deploy: {labels: [miniswarm.update.ready-timeout=10s]}, "
+		}
+		c.printed(t, deploy(t, "long", web(1, ""), step+"command: work 1s}")...)
+		awaitOutput(t, "Complete", "service", "ps", "long_step")
+		for _, version := range []int{2, 3} {
+			out := c.printed(t, deploy(t, "long", web(version, ""), step+"command: work 1h}")...)
+			expectParts(t, out, "Still running: long_step")
+		}
+		kill(t, "long_step")
+		awaitOutput(t, "3 failed", "stack", "history", "--format", "{{.Release}} {{.Outcome}}", "long")
+		expectParts(t, c.printed(t, "stack", "rollback", "long"), "to release 1", "long_step is not run again")
+		expectParts(t, c.printed(t, "stack", "rollback", "long", "2"), "long_step is not run again")
+		c.waitRunning(t, "long_step", 0)
 	})
 
 	t.Run("a migration is retried after the next release", func(t *testing.T) {

@@ -23,43 +23,51 @@ func IsMigration(snap *cluster.Snapshot, svc *cluster.Service) bool {
 	if svc.JobStatus != nil {
 		return svc.Spec.Labels[cluster.LabelSchedule] == ""
 	}
-	if restartsAlways(svc.Spec.TaskTemplate.RestartPolicy) && svc.Spec.Labels[cluster.LabelMaybeInit] != "true" {
+	if !CanComplete(&svc.Spec) {
 		return false
 	}
-	return !HasPortOrDomain(&svc.Spec) && completesInReleases(snap, svc)
-}
-
-// completesInReleases reports whether the newest release that shows how a service behaves lists it as running once.
-func completesInReleases(snap *cluster.Snapshot, svc *cluster.Service) bool {
-	var history []*cluster.Release // the newest first
+	var history []*cluster.Release
 	for r := range snap.Releases() {
 		if r.Stack == svc.Spec.Labels[stacklabel.Key] {
 			history = append(history, r)
 		}
 	}
-	slices.SortFunc(history, func(a, b *cluster.Release) int { return cmp.Compare(b.Number, a.Number) })
-	for i, r := range history {
-		if slices.Contains(r.Once, svc.Spec.Name) {
+	slices.SortFunc(history, func(a, b *cluster.Release) int { return cmp.Compare(a.Number, b.Number) })
+	return CompletesIn(history, &svc.Spec)
+}
+
+// CanComplete reports whether a service may count as done when it exits with 0, although it is not a job.
+func CanComplete(spec *swarm.ServiceSpec) bool {
+	isJob := spec.Mode.ReplicatedJob != nil || spec.Mode.GlobalJob != nil
+	staysStopped := !restartsAlways(spec.TaskTemplate.RestartPolicy) || spec.Labels[cluster.LabelMaybeInit] == "true"
+	return staysStopped && !isJob && !HasPortOrDomain(spec)
+}
+
+// CompletesIn reports whether the newest release that shows how a service behaves lists it as running once. history is
+// ordered by number.
+func CompletesIn(history []*cluster.Release, spec *swarm.ServiceSpec) bool {
+	for i, r := range slices.Backward(history) {
+		if slices.Contains(r.Once, spec.Name) {
 			return true
 		}
-		if i > 0 && hadTimeToComplete(svc, r, history[i-1]) {
+		if i+1 < len(history) && HadTimeToComplete(spec, r, history[i+1].CreatedAt) {
 			return false
 		}
 	}
 	return false
 }
 
-// hadTimeToComplete reports whether a migration would have completed in release r, before the next one began. That is
-// not so if r has failed, has not run the service, or was soon repeated, as after Ctrl-C.
-func hadTimeToComplete(svc *cluster.Service, r, next *cluster.Release) bool {
-	hasRun := slices.ContainsFunc(r.Services, func(spec swarm.ServiceSpec) bool {
-		return spec.Name == svc.Spec.Name && !IsStopped(&spec)
+// HadTimeToComplete reports whether a migration would have completed in release r by some time. That is not so if r has
+// failed, has not run the service, or was soon followed by another, as after Ctrl-C.
+func HadTimeToComplete(spec *swarm.ServiceSpec, r *cluster.Release, by time.Time) bool {
+	hasRun := slices.ContainsFunc(r.Services, func(other swarm.ServiceSpec) bool {
+		return other.Name == spec.Name && !IsStopped(&other)
 	})
 	if r.State != cluster.ReleaseSucceeded || !hasRun {
 		return false
 	}
 	// A found release records what other commands have changed at an unknown, earlier time.
-	return r.Found || next.CreatedAt.Sub(r.CreatedAt) >= StartTimeout(svc)
+	return r.Found || by.Sub(r.CreatedAt) >= StartTimeout(&cluster.Service{Service: swarm.Service{Spec: *spec}})
 }
 
 // IsStep reports whether a service is probably meant to exit: it is never restarted, and serves nothing.

@@ -43,6 +43,12 @@ func without(labels map[string]string, key string) map[string]string {
 
 func sameSpec(a, b swarm.ServiceSpec) bool { return same(declared(a), declared(b)) }
 
+// sameTasks ignores what changes without replacing a task, such as the service's labels.
+func sameTasks(a, b swarm.ServiceSpec) bool {
+	a, b = declared(a), declared(b)
+	return same(a.TaskTemplate, b.TaskTemplate) && same(a.Mode, b.Mode)
+}
+
 func sameServices(a, b []swarm.ServiceSpec) bool { return slices.EqualFunc(a, b, sameSpec) }
 
 // same compares parts of specs as clients see them: there, an empty list is the same as none.

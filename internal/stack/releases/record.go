@@ -359,7 +359,7 @@ func (s *Stack) once(r *cluster.Release) []string {
 		if spec == nil || isScheduled(spec) {
 			continue
 		}
-		if jobs.Is(spec.Mode) || s.isDone(svc) && sameSpec(*spec, svc.Spec) {
+		if jobs.Is(spec.Mode) || s.isDone(svc) && sameTasks(*spec, svc.Spec) {
 			names = append(names, spec.Name)
 		}
 	}

@@ -61,7 +61,7 @@ func (s *Stack) RollBack(req api.RollbackRequest, ids cluster.IDs) (api.Rollback
 	s.recordFound(ids) // so that the rollback can be taken back, too
 	r := s.next(ids)
 	r.Restores, r.State, r.Written = to.Number, cluster.ReleaseRollingOut, true
-	r.Once, r.DependsOn = to.Once, to.DependsOn
+	r.Once, r.DependsOn = b.migrations, to.DependsOn
 	r.OnFailure = req.Undo != "" && s.snap.CheckFeature(cluster.FeatureOnFailure) == nil
 	if req.InOrder { // a command waits, and reports
 		r.State = cluster.ReleaseDeploying
@@ -146,6 +146,8 @@ type rollback struct {
 	to       *cluster.Release
 	ids      cluster.IDs
 	response api.RollbackResponse
+	// migrations names the services that must not run again.
+	migrations []string
 	// skips reports whether a service belongs to another step of the rollback. It is nil if there is only one step.
 	skips func(name string) bool
 	// early is set in all steps but the last. Added services stay that long, because newer ones may need them.
@@ -171,6 +173,7 @@ func (s *Stack) planRollback(
 	to *cluster.Release, ids cluster.IDs, skips func(string) bool, early bool,
 ) (b *rollback, err error) {
 	b = &rollback{Stack: s, to: to, ids: ids, skips: skips, early: early, response: api.RollbackResponse{To: viewOf(to)}}
+	b.migrations = s.migrationsOf(to)
 	if b.after, err = b.plan(); err != nil {
 		err = apierror.Conflict(
 			"cannot restore release %d of stack %s: %s", to.Number, s.name, apierror.WithoutRPCCode(err.Error()))
@@ -219,7 +222,7 @@ func (b *rollback) findRenames() {
 		deployed = append(deployed, svc.Spec)
 	}
 	b.oldNames = specs.Renames(deployed, b.to.Services)
-	maps.DeleteFunc(b.oldNames, func(name, _ string) bool { return slices.Contains(b.to.Once, name) }) // see leavesOut
+	maps.DeleteFunc(b.oldNames, func(name, _ string) bool { return slices.Contains(b.migrations, name) }) // see leavesOut
 }
 
 // isRelease reports whether the history gets the rollback. One that can change nothing, because the services that
@@ -239,7 +242,7 @@ func (b *rollback) notef(format string, args ...any) {
 
 // leavesOut reports whether a service would run again if it were written, and notes that it is not.
 func (b *rollback) leavesOut(spec swarm.ServiceSpec) bool {
-	if !slices.Contains(b.to.Once, spec.Name) {
+	if !slices.Contains(b.migrations, spec.Name) {
 		return false
 	}
 	svc := b.snap.ServiceNamed(spec.Name)
@@ -368,6 +371,7 @@ func (b *rollback) goesToAnother(p swarm.PortConfig, holder string) bool {
 func (b *rollback) record(svc, old *cluster.Service, change cluster.Change) {
 	b.changes, b.written = append(b.changes, change), append(b.written, svc)
 	b.response.Changed = append(b.response.Changed, api.StackService{ID: svc.ID, Name: svc.Spec.Name})
+	b.noteUnfinishedStep(svc)
 	warnings := append(volumeplace.Warnings(b.snap, old, svc), specs.DomainWarnings(b.snap, svc.Spec, old)...)
 	if old != nil {
 		warnings = append(warnings, specs.WidenedPorts(old.Spec.EndpointSpec, svc.Spec.EndpointSpec)...)

@@ -1,0 +1,169 @@
+package releases
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/base/wallclock"
+	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+)
+
+// A release can succeed while a migration or another step still runs, as after --detach or Ctrl-C. A step is a service
+// that is probably meant to exit. This file corrects the history when it exits later, so that a rollback chooses a
+// release that works, and does not run it again. r.Once names the services that a release has waited for, or has seen
+// to complete.
+
+// longestMigration is how long after its deployment the exit of a version still tells about its releases. A command
+// gives up at the ready timeout, because the version may be a worker, but the history holds up nobody. Without a limit,
+// one crash of such a worker would fail the releases of months.
+const longestMigration = 24 * time.Hour
+
+// correctNewest applies the exits of steps to the newest release, which has succeeded.
+func (s *Stack) correctNewest() {
+	last := s.newest()
+	failed := s.withLateFailure(last, s.mayExitAfter)
+	switch {
+	case failed == nil:
+		s.history[len(s.history)-1] = s.withLateCompletions(last, s.isUnfinishedMigration)
+	case s.hasDrifted(last): // other commands have followed, so it counts as an earlier release
+		s.history[len(s.history)-1] = cmp.Or(s.withLateFailure(last, s.isUnfinishedMigration), last)
+	default:
+		s.pop()
+		s.informServices(failed)
+		s.push(failed)
+	}
+}
+
+// correctEarlier applies the exits of migrations to the releases before the newest. Failures of other steps do not
+// count here, because they may be workers that a later release has broken.
+func (s *Stack) correctEarlier() {
+	earlier := s.history[:max(0, len(s.history)-1)]
+	// Several releases can succeed during one run of a migration.
+	for good := lastSuccess(earlier); good != nil; good = lastSuccess(earlier) {
+		failed := s.withLateFailure(good, s.isUnfinishedMigration)
+		if failed == nil {
+			break
+		}
+		earlier[indexOf(earlier, good.ID)] = failed
+	}
+	for i, r := range earlier {
+		earlier[i] = s.withLateCompletions(r, s.mayExitAfter)
+	}
+	for i, r := range s.history {
+		// A release that still runs recovers only if all its services work, see AwaitsOutcome.
+		if s.hasCompletedRetry(r) && (i < len(earlier) || s.hasDrifted(r)) {
+			recovered := *r
+			recovered.State, recovered.Once, recovered.RetriedMigration = cluster.ReleaseSucceeded, s.once(r), ""
+			s.history[i] = &recovered
+		}
+	}
+}
+
+// hasCompletedRetry reports whether the migration that failed r has now completed, and so have r's other migrations.
+func (s *Stack) hasCompletedRetry(r *cluster.Release) bool {
+	if r.RetriedMigration == "" || !slices.Contains(s.once(r), r.RetriedMigration) {
+		return false
+	}
+	isPending := func(svc *cluster.Service) bool { return s.isUnfinishedMigration(r, svc) && !s.isDone(svc) }
+	return !slices.ContainsFunc(s.deployed(r), isPending)
+}
+
+// mayExitAfter reports whether a service is probably meant to exit, although a release can succeed while it runs.
+func (s *Stack) mayExitAfter(r *cluster.Release, svc *cluster.Service) bool {
+	return outcome.IsStep(s.snap, svc) || s.isUnfinishedMigration(r, svc)
+}
+
+// isUnfinishedMigration reports whether a known migration has the version of r, and has not completed in r.
+func (s *Stack) isUnfinishedMigration(r *cluster.Release, svc *cluster.Service) bool {
+	if !isUnfinished(r, svc) {
+		return false
+	}
+	return outcome.IsMigration(s.snap, svc) || outcome.CompletesIn(s.untilRecentStart(r, svc), &svc.Spec)
+}
+
+// isUnfinished reports whether a service that can complete has the version of r, and has not completed in r.
+func isUnfinished(r *cluster.Release, svc *cluster.Service) bool {
+	if !outcome.CanComplete(&svc.Spec) || slices.Contains(r.Once, svc.Spec.Name) {
+		return false
+	}
+	spec := specNamed(r.Services, svc.Spec.Name)
+	return spec != nil && sameTasks(*spec, svc.Spec)
+}
+
+// untilRecentStart returns the history up to the release that started a service, which is unfinished in r. It returns
+// nil if that was longer than [longestMigration] ago.
+func (s *Stack) untilRecentStart(r *cluster.Release, svc *cluster.Service) (history []*cluster.Release) {
+	for i := indexOf(s.history, r.ID); i >= 0 && isUnfinished(s.history[i], svc); i-- {
+		if !s.isRecent(s.history[i]) {
+			return nil
+		}
+		history = s.history[:i+1]
+	}
+	return history
+}
+
+func (s *Stack) isRecent(r *cluster.Release) bool {
+	return wallclock.Age(r.CreatedAt, s.now) < longestMigration
+}
+
+// stepFilter selects the services of a release whose exits count.
+type stepFilter func(*cluster.Release, *cluster.Service) bool
+
+// withLateCompletions returns r, or a copy whose Once also names the steps that have completed since.
+func (s *Stack) withLateCompletions(r *cluster.Release, isStep stepFilter) *cluster.Release {
+	if !s.isRecent(r) {
+		return r
+	}
+	for _, svc := range s.services {
+		if s.isDone(svc) && s.untilRecentStart(r, svc) != nil && isStep(r, svc) {
+			completed := *r
+			completed.Once = append(slices.Clone(r.Once), svc.Spec.Name)
+			slices.Sort(completed.Once)
+			r = &completed
+		}
+	}
+	return r
+}
+
+// withLateFailure returns a failed copy of r if a step has failed since r succeeded, and otherwise nil.
+func (s *Stack) withLateFailure(r *cluster.Release, isStep stepFilter) *cluster.Release {
+	for _, svc := range s.deployed(r) {
+		if !outcome.CanComplete(&svc.Spec) {
+			continue
+		}
+		t := s.taskFailedAfter(r, svc)
+		if t == nil || !isStep(r, svc) {
+			continue
+		}
+		failed := *r
+		failed.State = cluster.ReleaseFailed
+		failed.Reason = shortened("service " + svc.Spec.Name + " failed after the deployment: " + t.Status.Err)
+		policy := svc.Spec.TaskTemplate.RestartPolicy
+		isRetried := policy == nil || policy.Condition != swarm.RestartPolicyConditionNone
+		if isRetried && s.snap.CheckFeature(cluster.FeatureRetriedMigration) == nil {
+			failed.RetriedMigration = svc.Spec.Name
+		}
+		return &failed
+	}
+	return nil
+}
+
+// taskFailedAfter returns an up-to-date task of a service that has exited with an error since r was stored, or nil.
+func (s *Stack) taskFailedAfter(r *cluster.Release, svc *cluster.Service) *cluster.Task {
+	for t := range s.snap.TasksOfService(svc.ID) {
+		container := t.Status.ContainerStatus
+		exitedWithError := t.Status.State == swarm.TaskStateFailed && container != nil && container.ExitCode > 0
+		if !exitedWithError || t.EndedWithEngine() {
+			continue
+		}
+		if t.Version.Index > r.Version.Index && objects.IsUpToDate(s.snap, svc, t) {
+			return t
+		}
+	}
+	return nil
+}
