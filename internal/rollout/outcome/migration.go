@@ -33,7 +33,7 @@ func IsMigration(snap *cluster.Snapshot, svc *cluster.Service) bool {
 		}
 	}
 	slices.SortFunc(history, func(a, b *cluster.Release) int { return cmp.Compare(a.Number, b.Number) })
-	return CompletesIn(history, &svc.Spec)
+	return CompletesIn(history, svc)
 }
 
 // CanComplete reports whether a service may count as done when it exits with 0, although it is not a job.
@@ -45,29 +45,29 @@ func CanComplete(spec *swarm.ServiceSpec) bool {
 
 // CompletesIn reports whether the newest release that shows how a service behaves lists it as running once. history is
 // ordered by number.
-func CompletesIn(history []*cluster.Release, spec *swarm.ServiceSpec) bool {
+func CompletesIn(history []*cluster.Release, svc *cluster.Service) bool {
 	for i, r := range slices.Backward(history) {
-		if slices.Contains(r.Once, spec.Name) {
+		if slices.Contains(r.Once, svc.Spec.Name) {
 			return true
 		}
-		if i+1 < len(history) && HadTimeToComplete(spec, r, history[i+1].CreatedAt) {
+		if i+1 < len(history) && hadTimeToComplete(svc, r, history[i+1]) {
 			return false
 		}
 	}
 	return false
 }
 
-// HadTimeToComplete reports whether a migration would have completed in release r by some time. That is not so if r has
-// failed, has not run the service, or was soon followed by another, as after Ctrl-C.
-func HadTimeToComplete(spec *swarm.ServiceSpec, r *cluster.Release, by time.Time) bool {
-	hasRun := slices.ContainsFunc(r.Services, func(other swarm.ServiceSpec) bool {
-		return other.Name == spec.Name && !IsStopped(&other)
+// hadTimeToComplete reports whether a migration would have completed in release r, before the next one began. That is
+// not so if r has failed, has not run the service, or was soon repeated, as after Ctrl-C.
+func hadTimeToComplete(svc *cluster.Service, r, next *cluster.Release) bool {
+	hasRun := slices.ContainsFunc(r.Services, func(spec swarm.ServiceSpec) bool {
+		return spec.Name == svc.Spec.Name && !IsStopped(&spec)
 	})
 	if r.State != cluster.ReleaseSucceeded || !hasRun {
 		return false
 	}
 	// A found release records what other commands have changed at an unknown, earlier time.
-	return r.Found || by.Sub(r.CreatedAt) >= StartTimeout(&cluster.Service{Service: swarm.Service{Spec: *spec}})
+	return r.Found || next.CreatedAt.Sub(r.CreatedAt) >= StartTimeout(svc)
 }
 
 // IsStep reports whether a service is probably meant to exit: it is never restarted, and serves nothing.

@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
 // A release can succeed while a migration or another step still runs, as after --detach or Ctrl-C. A step is a service
@@ -18,9 +19,8 @@ import (
 // release that works, and does not run it again. r.Once names the services that a release has waited for, or has seen
 // to complete.
 
-// longestMigration is how long after its deployment the exit of a version still tells about its releases. A command
-// gives up at the ready timeout, because the version may be a worker, but the history holds up nobody. Without a limit,
-// one crash of such a worker would fail the releases of months.
+// longestMigration is how long after its deployment the final exit of a version counts as that of a migration. Without
+// a limit, the crash of a worker that had once completed would fail the releases of months.
 const longestMigration = 24 * time.Hour
 
 // correctNewest applies the exits of steps to the newest release, which has succeeded.
@@ -29,7 +29,7 @@ func (s *Stack) correctNewest() {
 	failed := s.withLateFailure(last, s.mayExitAfter)
 	switch {
 	case failed == nil:
-		s.history[len(s.history)-1] = s.withLateCompletions(last, s.isUnfinishedMigration)
+		s.history[len(s.history)-1] = s.withLateCompletions(last)
 	case s.hasDrifted(last): // other commands have followed, so it counts as an earlier release
 		s.history[len(s.history)-1] = cmp.Or(s.withLateFailure(last, s.isUnfinishedMigration), last)
 	default:
@@ -39,8 +39,8 @@ func (s *Stack) correctNewest() {
 	}
 }
 
-// correctEarlier applies the exits of migrations to the releases before the newest. Failures of other steps do not
-// count here, because they may be workers that a later release has broken.
+// correctEarlier applies the exits of migrations to the releases before the newest. Other steps do not count here,
+// because they may be workers that a later release has broken.
 func (s *Stack) correctEarlier() {
 	earlier := s.history[:max(0, len(s.history)-1)]
 	// Several releases can succeed during one run of a migration.
@@ -52,15 +52,12 @@ func (s *Stack) correctEarlier() {
 		earlier[indexOf(earlier, good.ID)] = failed
 	}
 	for i, r := range earlier {
-		earlier[i] = s.withLateCompletions(r, s.mayExitAfter)
-	}
-	for i, r := range s.history {
-		// A release that still runs recovers only if all its services work, see AwaitsOutcome.
-		if s.hasCompletedRetry(r) && (i < len(earlier) || s.hasDrifted(r)) {
+		if s.hasCompletedRetry(r) {
 			recovered := *r
 			recovered.State, recovered.Once, recovered.RetriedMigration = cluster.ReleaseSucceeded, s.once(r), ""
-			s.history[i] = &recovered
+			r = &recovered
 		}
+		earlier[i] = s.withLateCompletions(r)
 	}
 }
 
@@ -80,47 +77,50 @@ func (s *Stack) mayExitAfter(r *cluster.Release, svc *cluster.Service) bool {
 
 // isUnfinishedMigration reports whether a known migration has the version of r, and has not completed in r.
 func (s *Stack) isUnfinishedMigration(r *cluster.Release, svc *cluster.Service) bool {
-	if !isUnfinished(r, svc) {
+	if slices.Contains(r.Once, svc.Spec.Name) {
 		return false
 	}
-	return outcome.IsMigration(s.snap, svc) || outcome.CompletesIn(s.untilRecentStart(r, svc), &svc.Spec)
+	if outcome.IsMigration(s.snap, svc) {
+		return isUnfinished(r, svc)
+	}
+	// After its ready timeout, only a final failure counts: a crash with a restart is normal for a worker.
+	return s.beganAsMigration(r, svc) && len(orchestrator.EndedReplicas(s.snap, svc).GivenUp) > 0
 }
 
-// isUnfinished reports whether a service that can complete has the version of r, and has not completed in r.
+// isUnfinished reports whether a service has the version of r, and has not completed in r.
 func isUnfinished(r *cluster.Release, svc *cluster.Service) bool {
-	if !outcome.CanComplete(&svc.Spec) || slices.Contains(r.Once, svc.Spec.Name) {
-		return false
-	}
 	spec := specNamed(r.Services, svc.Spec.Name)
-	return spec != nil && sameTasks(*spec, svc.Spec)
+	return spec != nil && !slices.Contains(r.Once, svc.Spec.Name) && sameTasks(*spec, svc.Spec)
 }
 
-// untilRecentStart returns the history up to the release that started a service, which is unfinished in r. It returns
-// nil if that was longer than [longestMigration] ago.
-func (s *Stack) untilRecentStart(r *cluster.Release, svc *cluster.Service) (history []*cluster.Release) {
-	for i := indexOf(s.history, r.ID); i >= 0 && isUnfinished(s.history[i], svc); i-- {
-		if !s.isRecent(s.history[i]) {
-			return nil
-		}
-		history = s.history[:i+1]
+// beganAsMigration reports whether a service that is unfinished in r was a known migration when its version was first
+// deployed, less than [longestMigration] ago.
+func (s *Stack) beganAsMigration(r *cluster.Release, svc *cluster.Service) bool {
+	hasCompleted := func(other *cluster.Release) bool { return slices.Contains(other.Once, svc.Spec.Name) }
+	// The leader asks every second, so the comparisons of specs come last.
+	if !s.isRecent(r) || !slices.ContainsFunc(s.history, hasCompleted) || !isUnfinished(r, svc) {
+		return false
 	}
-	return history
+	first := indexOf(s.history, r.ID)
+	for first > 0 && isUnfinished(s.history[first-1], svc) {
+		first--
+	}
+	return s.isRecent(s.history[first]) && s.wasMigration(s.history[first], svc)
+}
+
+// wasMigration reports whether a service was a known migration when r began.
+func (s *Stack) wasMigration(r *cluster.Release, svc *cluster.Service) bool {
+	return outcome.CanComplete(&svc.Spec) && outcome.CompletesIn(s.history[:indexOf(s.history, r.ID)+1], svc)
 }
 
 func (s *Stack) isRecent(r *cluster.Release) bool {
 	return wallclock.Age(r.CreatedAt, s.now) < longestMigration
 }
 
-// stepFilter selects the services of a release whose exits count.
-type stepFilter func(*cluster.Release, *cluster.Service) bool
-
-// withLateCompletions returns r, or a copy whose Once also names the steps that have completed since.
-func (s *Stack) withLateCompletions(r *cluster.Release, isStep stepFilter) *cluster.Release {
-	if !s.isRecent(r) {
-		return r
-	}
+// withLateCompletions returns r, or a copy whose Once also names the migrations that have completed since.
+func (s *Stack) withLateCompletions(r *cluster.Release) *cluster.Release {
 	for _, svc := range s.services {
-		if s.isDone(svc) && s.untilRecentStart(r, svc) != nil && isStep(r, svc) {
+		if s.beganAsMigration(r, svc) && s.isDone(svc) {
 			completed := *r
 			completed.Once = append(slices.Clone(r.Once), svc.Spec.Name)
 			slices.Sort(completed.Once)
@@ -130,14 +130,17 @@ func (s *Stack) withLateCompletions(r *cluster.Release, isStep stepFilter) *clus
 	return r
 }
 
-// withLateFailure returns a failed copy of r if a step has failed since r succeeded, and otherwise nil.
-func (s *Stack) withLateFailure(r *cluster.Release, isStep stepFilter) *cluster.Release {
+// withLateFailure returns a failed copy of r if a step has failed since r succeeded, and otherwise nil. isStep selects
+// the services that count.
+func (s *Stack) withLateFailure(
+	r *cluster.Release, isStep func(*cluster.Release, *cluster.Service) bool,
+) *cluster.Release {
 	for _, svc := range s.deployed(r) {
-		if !outcome.CanComplete(&svc.Spec) {
+		if !isStep(r, svc) {
 			continue
 		}
 		t := s.taskFailedAfter(r, svc)
-		if t == nil || !isStep(r, svc) {
+		if t == nil {
 			continue
 		}
 		failed := *r

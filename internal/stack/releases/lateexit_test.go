@@ -37,23 +37,38 @@ var duringMigration = map[string]func(s *shop, exit func()){
 	},
 }
 
-func TestNoRollbackRerunsAMigrationThatExitsLate(t *testing.T) {
-	for restart, policy := range stepPolicies {
+func TestNoRollbackRerunsAMigrationThatEndsLate(t *testing.T) {
+	for name, tc := range map[string]struct {
+		policy func(*swarm.ServiceSpec)
+		exit   cluster.ReleaseState
+	}{
+		"it completes":      {noRestart, cluster.ReleaseSucceeded},
+		"it fails":          {noRestart, cluster.ReleaseFailed},
+		"it needs no retry": {onFailure, cluster.ReleaseSucceeded},
+		"its retry fails":   {oneRetry, cluster.ReleaseFailed},
+	} {
 		for action, meanwhile := range duringMigration {
 			for _, lasts := range []time.Duration{0, 20 * time.Hour} {
-				for _, want := range []cluster.ReleaseState{cluster.ReleaseSucceeded, cluster.ReleaseFailed} {
-					t.Run(fmt.Sprintf("%s/%s/%s/%s", restart, action, lasts, want), func(t *testing.T) {
-						s := newShop(t)
-						s.deploy(service("web", "app:1"), service("step", "once:1", policy))
-						s.deploy(service("web", "app:2"), service("step", "step:2", policy))
-						s.skip(lasts)
-						meanwhile(s, func() { s.endStep(want) })
-						s.expectLateExit(want)
+				t.Run(fmt.Sprintf("%s/%s/%s", name, action, lasts), func(t *testing.T) {
+					s := newShop(t)
+					s.deploy(service("web", "app:1"), service("step", "once:1", tc.policy))
+					s.deploy(service("web", "app:2"), service("step", "step:2", tc.policy))
+					s.skip(lasts)
+					meanwhile(s, func() {
+						for range 3 { // every attempt; a change of labels resets their count
+							s.endStep(tc.exit)
+						}
 					})
-				}
+					s.expectLateExit(tc.exit)
+				})
 			}
 		}
 	}
+}
+
+func oneRetry(spec *swarm.ServiceSpec) {
+	onFailure(spec)
+	spec.TaskTemplate.RestartPolicy.MaxAttempts = new(uint64(1))
 }
 
 func (s *shop) endStep(state cluster.ReleaseState) {
@@ -62,7 +77,7 @@ func (s *shop) endStep(state cluster.ReleaseState) {
 	} else {
 		s.failRunningTasks("step")
 	}
-	s.pass(2)
+	s.pass(8) // until a retry runs
 }
 
 // expectLateExit checks the state of release 2, and the rollbacks to every release, also after the next migration.
@@ -83,71 +98,54 @@ func (s *shop) expectLateExit(want cluster.ReleaseState) {
 	}
 }
 
-func TestNoRollbackRerunsAFirstMigrationThatCompletesLate(t *testing.T) {
-	s := newShop(t)
-	s.deploy(service("web", "app:1"), service("step", "step:1", noRestart))
-	s.deploy(service("web", "bad"))
-	s.endStep(cluster.ReleaseSucceeded)
-	s.deploy(service("step", "once:2", noRestart))
-	if s.rollbackWritesStep(0) {
-		t.Error("the rollback runs the step again")
+func TestRollbackSaysThatARestoredServiceMayBeAMigration(t *testing.T) {
+	for restart, policy := range stepPolicies {
+		for _, web := range []string{"app:2", "bad"} {
+			for _, next := range []string{"bad", "once:3"} {
+				t.Run(restart+"/"+web+"/"+next, func(t *testing.T) {
+					s := newShop(t)
+					s.deploy(service("web", "app:1"), service("step", "once:1", policy))
+					s.deploy(service("web", web), service("step", "step:2", policy))
+					s.deploy(s.stepWithImage(next))
+					if !s.rollbackWritesStep(2) {
+						t.Error("the rollback does not restore the service")
+					}
+					if notes := fmt.Sprint(s.rollBack(2).Notes); !strings.Contains(notes, "may run again") {
+						t.Errorf("the notes are %s", notes)
+					}
+				})
+			}
+		}
 	}
 }
 
-func TestRollbackOfAStepThatWasReplacedWhileItRan(t *testing.T) {
+func TestAWorkersExitDoesNotChangeEarlierReleases(t *testing.T) {
+	const crash, quit = cluster.ReleaseFailed, cluster.ReleaseSucceeded
 	for name, tc := range map[string]struct {
-		uptime     time.Duration
-		next       []string
-		isRestored bool
+		policy      func(*swarm.ServiceSpec)
+		first, last string
+		uptime      time.Duration
+		exit        cluster.ReleaseState
 	}{
-		"the next version completes":        {0, []string{"once:3"}, false},
-		"one completes, and the next fails": {0, []string{"once:3", "bad"}, false},
-		"the next version crashes":          {0, []string{"bad"}, true},
-		"it has proved to be a worker":      {10 * time.Minute, []string{"once:3"}, true},
+		"a crash after a day":            {noRestart, "once:1", "step:2", 25 * time.Hour, crash},
+		"exit code 0 after a day":        {onFailure, "once:1", "step:2", 25 * time.Hour, quit},
+		"a crash with a restart":         {onFailure, "once:1", "step:2", time.Hour, crash},
+		"a crash of its next version":    {noRestart, "once:1", "step:3", time.Hour, crash},
+		"its first exit code 0":          {noRestart, "step:1", "step:2", time.Hour, quit},
+		"its first one, with on-failure": {onFailure, "step:1", "step:2", time.Hour, quit},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newShop(t)
-			s.deploy(service("web", "app:1"), service("step", "once:1", noRestart))
-			s.deploy(service("web", "app:2"), service("step", "step:2", noRestart))
-			s.deploy(service("web", "app:3"))
+			s.deploy(service("web", "app:1"), service("step", tc.first, tc.policy))
+			s.deploy(service("web", "app:2"), s.stepWithImage("step:2"))
 			s.skip(tc.uptime)
-			for _, image := range tc.next {
-				s.deploy(s.stepWithImage(image))
-			}
-			if got := s.rollbackWritesStep(2); got != tc.isRestored {
-				t.Errorf("the rollback restores the step: got %t, want %t", got, tc.isRestored)
-			}
-			if notes := fmt.Sprint(s.rollBack(2).Notes); strings.Contains(notes, "may run again") != tc.isRestored {
-				t.Errorf("the notes are %s", notes)
-			}
+			s.deploy(service("web", "app:3"), s.stepWithImage(tc.last))
+			s.deploy(service("web", "bad"))
+			s.endStep(tc.exit)
+			s.deploy(s.stepWithImage("bad"))
+			s.rollBack(0)
+			s.expectRunning("step "+tc.last, "web app:3")
 		})
-	}
-}
-
-func TestRollbackRestoresAWorkerThatHasCompletedBefore(t *testing.T) {
-	for restart, policy := range stepPolicies {
-		for name, tc := range map[string]struct {
-			uptime time.Duration
-			image  string
-			exit   cluster.ReleaseState
-		}{
-			"it crashes after a day":         {25 * time.Hour, "step:2", cluster.ReleaseFailed},
-			"it exits with 0 after a day":    {25 * time.Hour, "step:2", cluster.ReleaseSucceeded},
-			"its next version crashes early": {10 * time.Minute, "step:3", cluster.ReleaseFailed},
-		} {
-			t.Run(restart+"/"+name, func(t *testing.T) {
-				s := newShop(t)
-				s.deploy(service("web", "app:1"), service("step", "once:1", policy))
-				s.deploy(service("web", "app:2"), service("step", "step:2", policy))
-				s.skip(tc.uptime)
-				s.deploy(service("web", "app:3"), service("step", tc.image, policy))
-				s.deploy(service("web", "bad"))
-				s.endStep(tc.exit)
-				s.deploy(service("step", "bad", policy))
-				s.rollBack(0)
-				s.expectRunning("step "+tc.image, "web app:3")
-			})
-		}
 	}
 }
 

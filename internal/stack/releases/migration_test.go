@@ -139,6 +139,7 @@ func TestAnEarlierReleaseRecoversWithItsRetriedMigration(t *testing.T) {
 		s.must(s.SetBehavior(simulate.Behavior{Image: "web:2", Do: simulate.Crash}))
 		s.failRunningTasks("web")
 	}
+	update := func(s *shop) { s.write(service("web", "web:2", replicas(2))) }
 	failSeed := func(s *shop) { s.failRunningTasks("seed") }
 	completeSeed := func(s *shop) { s.completeRunningTasks("seed") }
 	for name, tc := range map[string]struct {
@@ -148,6 +149,7 @@ func TestAnEarlierReleaseRecoversWithItsRetriedMigration(t *testing.T) {
 		"it fails after the next release":  {[]func(*shop){completeSeed, breakWeb, fail, complete}, 2},
 		"it fails before the next release": {[]func(*shop){completeSeed, fail, breakWeb, complete}, 2},
 		"the release has not recovered":    {[]func(*shop){completeSeed, fail, crashWeb, complete, breakWeb}, 1},
+		"a command changes the service":    {[]func(*shop){completeSeed, fail, crashWeb, complete, update, breakWeb}, 1},
 		"it keeps failing":                 {[]func(*shop){completeSeed, breakWeb, fail, fail}, 1},
 		"only another version completes":   {[]func(*shop){completeSeed, breakWeb, fail, replace}, 1},
 		"another migration keeps failing":  {[]func(*shop){breakWeb, fail, failSeed, complete}, 1},

@@ -9,14 +9,18 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
-// This file finds the services that a rollback must not run again. A release's Once lacks a migration that has failed
-// or was interrupted, unless others depend on it, so the releases before it must tell.
+// This file finds the services that a rollback must not run again. A release's Once lacks a migration that has failed,
+// unless others depend on it.
 
 // migrationsOf returns the ordered names of a release's migrations.
 func (s *Stack) migrationsOf(r *cluster.Release) []string {
+	if r.State == cluster.ReleaseSucceeded {
+		return r.Once
+	}
 	names := slices.Clone(r.Once)
 	for _, spec := range r.Services {
-		if s.hasCompletedBefore(r, spec) && (r.State != cluster.ReleaseSucceeded || s.wasInterrupted(r, spec)) {
+		version := &cluster.Service{Service: swarm.Service{Spec: spec}}
+		if spec.Name == r.RetriedMigration || s.wasMigration(r, version) && s.hasExited(version) {
 			names = append(names, spec.Name)
 		}
 	}
@@ -24,38 +28,25 @@ func (s *Stack) migrationsOf(r *cluster.Release) []string {
 	return slices.Compact(names)
 }
 
-// hasCompletedBefore reports whether a service that r runs was a known migration when r began.
-func (s *Stack) hasCompletedBefore(r *cluster.Release, spec swarm.ServiceSpec) bool {
-	history := s.history[:indexOf(s.history, r.ID)+1]
-	return !outcome.IsStopped(&spec) && outcome.CanComplete(&spec) && outcome.CompletesIn(history, &spec)
-}
-
-// wasInterrupted reports whether a service of r was soon replaced, and a later version has completed. Without that
-// completion, it may be a worker that r has repaired, and that a later release has broken again.
-func (s *Stack) wasInterrupted(r *cluster.Release, spec swarm.ServiceSpec) bool {
-	later, replacedAt := s.history[indexOf(s.history, r.ID)+1:], s.now
-	replaces := func(other *cluster.Release) bool {
-		next := specNamed(other.Services, spec.Name)
-		return next == nil || !sameTasks(spec, *next)
-	}
-	if i := slices.IndexFunc(later, replaces); i >= 0 {
-		replacedAt = later[i].CreatedAt
-	}
-	if outcome.HadTimeToComplete(&spec, r, replacedAt) {
+// hasExited reports whether the task history shows that this version of a service has completed or failed.
+func (s *Stack) hasExited(version *cluster.Service) bool {
+	svc := s.snap.ServiceNamed(version.Spec.Name)
+	if svc == nil {
 		return false
 	}
-	if svc := s.snap.ServiceNamed(spec.Name); svc != nil && s.isDone(svc) {
-		return true
+	for t := range s.snap.TasksOfService(svc.ID) {
+		exited := t.Status.State == swarm.TaskStateComplete || t.Status.State == swarm.TaskStateFailed
+		if different, _ := t.Differs(version); !different && exited && !t.EndedWithEngine() {
+			return true
+		}
 	}
-	return slices.ContainsFunc(later, func(other *cluster.Release) bool {
-		return other.Restores == 0 && slices.Contains(other.Once, spec.Name) // a rollback only inherits the name
-	})
+	return false
 }
 
 // noteUnfinishedStep tells the user if a restored service may be a migration.
 func (b *rollback) noteUnfinishedStep(svc *cluster.Service) {
-	isStep := outcome.IsStep(b.snap, svc) && !outcome.IsStopped(&svc.Spec)
-	if isStep || b.hasCompletedBefore(b.to, svc.Spec) {
+	mayBeOne := outcome.IsStep(b.snap, svc) || b.wasMigration(b.to, svc)
+	if mayBeOne && !outcome.IsStopped(&svc.Spec) {
 		b.notef("%s is restored as a worker, because it did not complete in release %d. "+
 			"If it is a migration, it may run again.", svc.Spec.Name, b.to.Number)
 	}
