@@ -115,6 +115,9 @@ func TestExitsThatFailNoRelease(t *testing.T) {
 		}
 		kill(t, "long_step")
 		awaitOutput(t, "3 failed", "stack", "history", "--format", "{{.Release}} {{.Outcome}}", "long")
+		retry := deploy(t, "long", web(3, ""), step+"command: work 1h}")
+		retry[slices.Index(retry, "--rollback-on-failure")] = "--dry-run"
+		expectParts(t, c.printed(t, retry...), "start  long_step")
 		expectParts(t, c.printed(t, "stack", "rollback", "long"), "to release 1", "long_step is not run again")
 		expectParts(t, c.printed(t, "stack", "rollback", "long", "2"), "long_step is not run again")
 		c.waitRunning(t, "long_step", 0)
@@ -166,5 +169,21 @@ func TestExitsThatFailNoRelease(t *testing.T) {
 			web(2, "depends_on: {step: {condition: service_completed_successfully}}"))
 		c.failure(t, append(slow, "--timeout", "20s"), "was not rolled back", "migration slow_step is still running")
 		c.waitRunning(t, "slow_step", 1)
+	})
+
+	t.Run("a power loss ends a migration", func(t *testing.T) {
+		const step = `step: {image: "WITNESS:1", restart: "no", command: work `
+		history := []string{"stack", "history", "--format", "{{.Release}} {{.Outcome}}", "boot"}
+		c.printed(t, deploy(t, "boot", step+"1s}")...)
+		awaitOutput(t, "Complete", "service", "ps", "boot_step")
+		detached := deploy(t, "boot", step+"1h}")
+		detached[slices.Index(detached, "--rollback-on-failure")] = "--detach"
+		c.printed(t, detached...)
+		awaitOutput(t, "2 succeeded", history...)
+		inject(t, c.Fail, "vm1")
+		inject(t, c.Start, "vm1")
+		c.waitAllReady(t)
+		awaitOutput(t, "2 failed", history...)
+		expectParts(t, c.printed(t, "stack", "rollback", "boot", "2"), "boot_step is not run again")
 	})
 }

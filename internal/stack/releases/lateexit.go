@@ -84,7 +84,15 @@ func (s *Stack) isUnfinishedMigration(r *cluster.Release, svc *cluster.Service) 
 		return isUnfinished(r, svc)
 	}
 	// After its ready timeout, only a final failure counts: a crash with a restart is normal for a worker.
-	return s.beganAsMigration(r, svc) && len(orchestrator.EndedReplicas(s.snap, svc).GivenUp) > 0
+	return len(s.finalFailures(r, svc)) > 0
+}
+
+// finalFailures returns the tasks of a migration of r that have not completed, and are not restarted.
+func (s *Stack) finalFailures(r *cluster.Release, svc *cluster.Service) []*cluster.Task {
+	if !s.beganAsMigration(r, svc) {
+		return nil
+	}
+	return orchestrator.EndedReplicas(s.snap, svc).GivenUp
 }
 
 // isUnfinished reports whether a service has the version of r, and has not completed in r.
@@ -156,12 +164,15 @@ func (s *Stack) withLateFailure(
 	return nil
 }
 
-// taskFailedAfter returns an up-to-date task of a service that has exited with an error since r was stored, or nil.
+// taskFailedAfter returns an up-to-date task of a service that has failed since r was stored, or nil. A failure of its
+// node counts only if it leaves a migration half done.
 func (s *Stack) taskFailedAfter(r *cluster.Release, svc *cluster.Service) *cluster.Task {
+	final := s.finalFailures(r, svc)
 	for t := range s.snap.TasksOfService(svc.ID) {
 		container := t.Status.ContainerStatus
-		exitedWithError := t.Status.State == swarm.TaskStateFailed && container != nil && container.ExitCode > 0
-		if !exitedWithError || t.EndedWithEngine() {
+		exitedWithError := container != nil && container.ExitCode > 0 && !t.EndedWithEngine()
+		counts := exitedWithError || slices.Contains(final, t)
+		if t.Status.State != swarm.TaskStateFailed || !counts {
 			continue
 		}
 		if t.Version.Index > r.Version.Index && objects.IsUpToDate(s.snap, svc, t) {

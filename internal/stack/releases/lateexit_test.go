@@ -149,6 +149,60 @@ func TestAWorkersExitDoesNotChangeEarlierReleases(t *testing.T) {
 	}
 }
 
+func TestARebootFailsOnlyTheReleaseOfAMigration(t *testing.T) {
+	for name, tc := range map[string]struct {
+		first  string
+		policy func(*swarm.ServiceSpec)
+		want   cluster.ReleaseState
+	}{
+		"a migration":           {"once:1", noRestart, cluster.ReleaseFailed},
+		"one that is restarted": {"once:1", onFailure, cluster.ReleaseSucceeded},
+		"a worker":              {"step:1", noRestart, cluster.ReleaseSucceeded},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShop(t)
+			s.deploy(service("step", tc.first, tc.policy))
+			s.deploy(s.stepWithImage("step:2"))
+			for task := range s.Snapshot().TasksOfService(s.service("step").ID) {
+				if task.Running() {
+					status := swarm.TaskStatus{State: swarm.TaskStateFailed, Err: cluster.EndedWithEngineText}
+					s.must(s.Commit(cluster.PatchTask(task.ID, cluster.TaskPatch{Status: &status})))
+				}
+			}
+			s.pass(2)
+			s.expectHistory("1 succeeded", "2 "+string(tc.want))
+			if tc.want == cluster.ReleaseFailed {
+				s.expectLateExit(tc.want)
+			}
+		})
+	}
+}
+
+func TestRollbackNotesAboutUnfinishedMigrations(t *testing.T) {
+	step := func(image string) swarm.ServiceSpec { return service("step", image, onFailure) }
+	for want, deploy := range map[string]func(*shop){
+		"it may run again": func(s *shop) {
+			s.deploy(step("step:1"))
+			s.deploy(step("once:2"))
+			s.deploy(step("once:3"))
+		},
+		"is still running or being retried": func(s *shop) {
+			s.deploy(step("once:1"))
+			s.deploy(step("bad"))
+		},
+		"is stopped before it has finished": func(s *shop) {
+			s.deploy(service("web", "app:1"))
+			s.finish(s.begin("shop_step"), step("step:1"))
+		},
+	} {
+		s := newShop(t)
+		deploy(s)
+		if notes := fmt.Sprint(s.rollBack(1).Notes); !strings.Contains(notes, want) {
+			t.Errorf("the notes are %s, want %q", notes, want)
+		}
+	}
+}
+
 // skip lets time go by in which nothing happens.
 func (s *shop) skip(d time.Duration) {
 	for range s.Until(s.Now().Add(d)) {

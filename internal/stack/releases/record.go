@@ -371,15 +371,17 @@ func (s *Stack) once(r *cluster.Release) []string {
 func (s *Stack) isDone(svc *cluster.Service) bool {
 	ended := orchestrator.EndedReplicas(s.snap, svc)
 	current := func(t *cluster.Task) bool { different, _ := t.Differs(svc); return !different }
-	if !slices.ContainsFunc(ended.Done, current) || len(ended.GivenUp) > 0 {
-		return false
-	}
+	return slices.ContainsFunc(ended.Done, current) && len(ended.GivenUp) == 0 && !s.isActive(svc)
+}
+
+// isActive reports whether a service has a task that runs or is about to.
+func (s *Stack) isActive(svc *cluster.Service) bool {
 	for t := range s.snap.TasksOfService(svc.ID) {
 		if t.Wanted() && !cluster.Terminal(t.Status.State) {
-			return false
+			return true
 		}
 	}
-	return true
+	return false
 }
 
 func isScheduled(spec *swarm.ServiceSpec) bool {

@@ -259,7 +259,11 @@ func (b *rollback) leavesOut(spec swarm.ServiceSpec) bool {
 	if keeps != "" {
 		b.response.Unrestored = append(b.response.Unrestored, spec.Name)
 	}
-	b.notef("%s is not run again, and its changes to the data are not undone.%s", spec.Name, keeps)
+	state := "is not run again"
+	if b.isActive(svc) {
+		state = "is still running or being retried"
+	}
+	b.notef("%s %s, and its changes to the data are not undone.%s", spec.Name, state, keeps)
 	return true
 }
 
@@ -279,6 +283,9 @@ func (b *rollback) remove(svc *cluster.Service) {
 	b.changes = append(b.changes, cluster.RemoveSeen(svc))
 	b.response.Removed = append(b.response.Removed, svc.Spec.Name)
 	if last := b.newest(); slices.Contains(last.Once, svc.Spec.Name) {
+		if b.isActive(svc) {
+			b.notef("%s is stopped before it has finished.", svc.Spec.Name)
+		}
 		b.notef("Data changes made by %s are not undone.", svc.Spec.Name)
 	} else if volumeplace.First(svc.Spec.TaskTemplate.ContainerSpec) != "" {
 		b.notef("The volumes of %s are kept; 'miniswarm volume ls' lists them.", svc.Spec.Name)

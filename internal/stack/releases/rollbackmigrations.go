@@ -36,7 +36,7 @@ func (s *Stack) hasExited(version *cluster.Service) bool {
 	}
 	for t := range s.snap.TasksOfService(svc.ID) {
 		exited := t.Status.State == swarm.TaskStateComplete || t.Status.State == swarm.TaskStateFailed
-		if different, _ := t.Differs(version); !different && exited && !t.EndedWithEngine() {
+		if different, _ := t.Differs(version); !different && exited {
 			return true
 		}
 	}
@@ -45,7 +45,7 @@ func (s *Stack) hasExited(version *cluster.Service) bool {
 
 // noteUnfinishedStep tells the user if a restored service may be a migration.
 func (b *rollback) noteUnfinishedStep(svc *cluster.Service) {
-	mayBeOne := outcome.IsStep(b.snap, svc) || b.wasMigration(b.to, svc)
+	mayBeOne := outcome.IsStep(b.snap, svc) || b.wasMigration(b.to, svc) || b.wasMigration(b.newest(), svc)
 	if mayBeOne && !outcome.IsStopped(&svc.Spec) {
 		b.notef("%s is restored as a worker, because it did not complete in release %d. "+
 			"If it is a migration, it may run again.", svc.Spec.Name, b.to.Number)

@@ -37,7 +37,7 @@ func (s *Stack) uncheckedNote(svc *cluster.Service, r *cluster.Release) string {
 		case !t.Running():
 		case s.mayExitAfter(r, svc):
 			return "Still running: %s. If a step fails later, 'miniswarm stack history' shows it. " +
-				"To wait for a migration's exit code, set 'deploy.mode: replicated-job'."
+				"To wait for a migration's exit code, depend on it with 'condition: service_completed_successfully'."
 		case !s.sinceStartOf(r, t.CreatedAt), cause == cluster.CauseChecked, outcome.HasHealthCheck(&t.Spec):
 		case cause == cluster.CauseListening:
 			return "Checked only for open ports (no health check): %s"
