@@ -30,8 +30,8 @@ func (s *Stack) correctNewest() {
 	switch {
 	case failed == nil:
 		s.history[len(s.history)-1] = s.withLateCompletions(last)
-	case s.hasDrifted(last): // other commands have followed, so it counts as an earlier release
-		s.history[len(s.history)-1] = cmp.Or(s.withLateFailure(last, s.isUnfinishedMigration), last)
+	case s.hasDrifted(last): // it cannot recover, and another command may have broken a worker
+		s.history[len(s.history)-1] = cmp.Or(s.withLateFailure(last, s.hasFinalFailure), last)
 	default:
 		s.pop()
 		s.informServices(failed)
@@ -44,12 +44,15 @@ func (s *Stack) correctNewest() {
 func (s *Stack) correctEarlier() {
 	earlier := s.history[:max(0, len(s.history)-1)]
 	// Several releases can succeed during one run of a migration.
-	for good := lastSuccess(earlier); good != nil; good = lastSuccess(earlier) {
-		failed := s.withLateFailure(good, s.isUnfinishedMigration)
-		if failed == nil {
+	for i, r := range slices.Backward(earlier) {
+		if r.State != cluster.ReleaseSucceeded {
+			continue
+		}
+		if failed := s.withLateFailure(r, s.isUnfinishedMigration); failed != nil {
+			earlier[i] = failed
+		} else if r.Restores == 0 && !isUnchecked(r) { // a rollback leaves the migration of an earlier release running
 			break
 		}
-		earlier[indexOf(earlier, good.ID)] = failed
 	}
 	for i, r := range earlier {
 		if s.hasCompletedRetry(r) {
@@ -84,6 +87,10 @@ func (s *Stack) isUnfinishedMigration(r *cluster.Release, svc *cluster.Service) 
 		return isUnfinished(r, svc)
 	}
 	// After its ready timeout, only a final failure counts: a crash with a restart is normal for a worker.
+	return s.hasFinalFailure(r, svc)
+}
+
+func (s *Stack) hasFinalFailure(r *cluster.Release, svc *cluster.Service) bool {
 	return len(s.finalFailures(r, svc)) > 0
 }
 
@@ -101,19 +108,21 @@ func isUnfinished(r *cluster.Release, svc *cluster.Service) bool {
 	return spec != nil && !slices.Contains(r.Once, svc.Spec.Name) && sameTasks(*spec, svc.Spec)
 }
 
-// beganAsMigration reports whether a service that is unfinished in r was a known migration when its version was first
-// deployed, less than [longestMigration] ago.
+// beganAsMigration reports whether a service that is unfinished in r was a known migration when its version first
+// succeeded, less than [longestMigration] ago.
 func (s *Stack) beganAsMigration(r *cluster.Release, svc *cluster.Service) bool {
 	hasCompleted := func(other *cluster.Release) bool { return slices.Contains(other.Once, svc.Spec.Name) }
 	// The leader asks every second, so the comparisons of specs come last.
 	if !s.isRecent(r) || !slices.ContainsFunc(s.history, hasCompleted) || !isUnfinished(r, svc) {
 		return false
 	}
-	first := indexOf(s.history, r.ID)
-	for first > 0 && isUnfinished(s.history[first-1], svc) {
-		first--
+	first := r
+	for i := indexOf(s.history, r.ID) - 1; i >= 0 && isUnfinished(s.history[i], svc); i-- {
+		if s.history[i].State == cluster.ReleaseSucceeded {
+			first = s.history[i]
+		}
 	}
-	return s.isRecent(s.history[first]) && s.wasMigration(s.history[first], svc)
+	return s.isRecent(first) && s.wasMigration(first, svc)
 }
 
 // wasMigration reports whether a service was a known migration when r began.
@@ -153,7 +162,8 @@ func (s *Stack) withLateFailure(
 		}
 		failed := *r
 		failed.State = cluster.ReleaseFailed
-		failed.Reason = shortened("service " + svc.Spec.Name + " failed after the deployment: " + t.Status.Err)
+		why := cmp.Or(t.Status.Err, "its task was stopped before it completed")
+		failed.Reason = shortened("service " + svc.Spec.Name + " failed after the deployment: " + why)
 		policy := svc.Spec.TaskTemplate.RestartPolicy
 		isRetried := policy == nil || policy.Condition != swarm.RestartPolicyConditionNone
 		if isRetried && s.snap.CheckFeature(cluster.FeatureRetriedMigration) == nil {
@@ -164,15 +174,15 @@ func (s *Stack) withLateFailure(
 	return nil
 }
 
-// taskFailedAfter returns an up-to-date task of a service that has failed since r was stored, or nil. A failure of its
+// taskFailedAfter returns an up-to-date task of a service that has failed since r was stored, or nil. The loss of its
 // node counts only if it leaves a migration half done.
 func (s *Stack) taskFailedAfter(r *cluster.Release, svc *cluster.Service) *cluster.Task {
 	final := s.finalFailures(r, svc)
 	for t := range s.snap.TasksOfService(svc.ID) {
 		container := t.Status.ContainerStatus
-		exitedWithError := container != nil && container.ExitCode > 0 && !t.EndedWithEngine()
-		counts := exitedWithError || slices.Contains(final, t)
-		if t.Status.State != swarm.TaskStateFailed || !counts {
+		exitedWithError := t.Status.State == swarm.TaskStateFailed && container != nil && container.ExitCode > 0
+		isOwnFault := exitedWithError && !t.EndedWithEngine()
+		if !isOwnFault && !slices.Contains(final, t) {
 			continue
 		}
 		if t.Version.Index > r.Version.Index && objects.IsUpToDate(s.snap, svc, t) {

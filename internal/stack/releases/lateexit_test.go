@@ -24,6 +24,11 @@ var duringMigration = map[string]func(s *shop, exit func()){
 	"broken release":  func(s *shop, exit func()) { s.deploy(service("web", "bad")); exit() },
 	"service update":  func(s *shop, exit func()) { s.write(service("web", "app:3")); exit() },
 	"rollback":        func(s *shop, exit func()) { s.deploy(service("web", "app:3")); s.rollBack(0); exit() },
+	"rollback before it": func(s *shop, exit func()) {
+		s.rollBack(1)
+		s.deploy(service("web", "app:4"))
+		exit()
+	},
 	"next migration": func(s *shop, exit func()) {
 		id := s.begin()
 		exit()
@@ -146,6 +151,54 @@ func TestAWorkersExitDoesNotChangeEarlierReleases(t *testing.T) {
 			s.rollBack(0)
 			s.expectRunning("step "+tc.last, "web app:3")
 		})
+	}
+}
+
+func TestRollbackRestoresARepairedWorkerThatCrashedDaysLater(t *testing.T) {
+	for _, web := range []string{"app:2", "bad"} {
+		s := newShop(t)
+		s.deploy(service("web", "app:1"), service("step", "once:1", onFailure))
+		s.deploy(service("web", web), s.stepWithImage("step:2"))
+		s.write(service("web", "app:3"))
+		s.skip(72 * time.Hour)
+		s.endStep(cluster.ReleaseFailed)
+		s.deploy(s.stepWithImage("step:3"))
+		if !s.rollbackWritesStep(2) {
+			t.Errorf("beside %s: the rollback does not restore the worker", web)
+		}
+	}
+}
+
+func TestAMigrationFailsAgainDaysLater(t *testing.T) {
+	s := newShop(t)
+	s.deploy(service("web", "app:1"), service("step", "once:1", noRestart))
+	s.deploy(s.stepWithImage("step:2"))
+	s.endStep(cluster.ReleaseFailed)
+	s.skip(72 * time.Hour)
+	s.deploy(s.stepWithImage("step:2"))
+	s.skip(time.Hour)
+	s.deploy(service("web", "app:2"))
+	s.expectHistory("1 succeeded", "2 failed", "3 succeeded", "4 succeeded")
+	s.endStep(cluster.ReleaseFailed)
+	s.expectHistory("1 succeeded", "2 failed", "3 failed", "4 failed")
+}
+
+func TestADrainFailsTheReleaseOfAMigration(t *testing.T) {
+	s := newShop(t)
+	s.deploy(service("step", "once:1", noRestart))
+	s.deploy(s.stepWithImage("step:2"))
+	for task := range s.Snapshot().TasksOfService(s.service("step").ID) {
+		if task.Running() {
+			node := *s.Snapshot().Node(task.NodeID)
+			node.Spec.Availability = swarm.NodeAvailabilityDrain
+			s.must(s.Commit(cluster.UpdateOf(&node)))
+		}
+	}
+	s.pass(60)
+	s.expectRunning()
+	s.expectHistory("1 succeeded", "2 failed")
+	if s.rollbackWritesStep(2) {
+		t.Error("the rollback runs the step again")
 	}
 }
 

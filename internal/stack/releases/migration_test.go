@@ -180,7 +180,7 @@ func (s *shop) completeRunningTasks(key string) { s.endRunningTasks(key, swarm.T
 func (s *shop) endRunningTasks(key string, state swarm.TaskState, exitCode int) {
 	for task := range s.Snapshot().TasksOfService(s.service(key).ID) {
 		if task.Running() {
-			s.must(s.Commit(cluster.PatchTask(task.ID, cluster.TaskPatch{Status: &swarm.TaskStatus{
+			s.must(s.Commit(cluster.PatchTask(task.ID, cluster.TaskPatch{AppliedAt: s.Now(), Status: &swarm.TaskStatus{
 				State: state, Timestamp: s.Now(), ContainerStatus: &swarm.ContainerStatus{ExitCode: exitCode},
 			}})))
 		}

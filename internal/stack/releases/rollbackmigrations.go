@@ -6,6 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
@@ -20,7 +21,7 @@ func (s *Stack) migrationsOf(r *cluster.Release) []string {
 	names := slices.Clone(r.Once)
 	for _, spec := range r.Services {
 		version := &cluster.Service{Service: swarm.Service{Spec: spec}}
-		if spec.Name == r.RetriedMigration || s.wasMigration(r, version) && s.hasExited(version) {
+		if spec.Name == r.RetriedMigration || s.wasMigration(r, version) && s.hasExited(r, version) {
 			names = append(names, spec.Name)
 		}
 	}
@@ -28,19 +29,20 @@ func (s *Stack) migrationsOf(r *cluster.Release) []string {
 	return slices.Compact(names)
 }
 
-// hasExited reports whether the task history shows that this version of a service has completed or failed.
-func (s *Stack) hasExited(version *cluster.Service) bool {
+// hasExited reports whether the task history shows that r's version of a service has ended as a migration does.
+func (s *Stack) hasExited(r *cluster.Release, version *cluster.Service) bool {
 	svc := s.snap.ServiceNamed(version.Spec.Name)
 	if svc == nil {
 		return false
 	}
 	for t := range s.snap.TasksOfService(svc.ID) {
 		exited := t.Status.State == swarm.TaskStateComplete || t.Status.State == swarm.TaskStateFailed
-		if different, _ := t.Differs(version); !different && exited {
+		inTime := tasktime.Reported(t).Sub(r.CreatedAt) < longestMigration
+		if different, _ := t.Differs(version); !different && exited && inTime {
 			return true
 		}
 	}
-	return false
+	return s.hasFinalFailure(r, svc)
 }
 
 // noteUnfinishedStep tells the user if a restored service may be a migration.
