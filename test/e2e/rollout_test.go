@@ -53,7 +53,8 @@ func TestRolloutBehaviors(t *testing.T) {
 	if os.Getenv("MINISWARM_TEST_ALL") != "1" {
 		t.Skip("the default ready timeout takes long; set MINISWARM_TEST_ALL=1")
 	}
-	c := ownCluster(t, "rollout", lab.Options{Nodes: 2})
+	// Beside other labs, visitors can wait so long for a CPU that the proxy closes their connections as too slow.
+	c := soleCluster(t, "rollout", lab.Options{Nodes: 2}, "witness")
 	c.managers, c.workers = []string{"vm1"}, []string{"vm2"}
 	c.createCluster(t)
 	buildBehaveImages(t, c)
