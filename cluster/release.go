@@ -29,6 +29,9 @@ var FeatureWithheldEdits = Feature{Level: 6, Name: "recording the edits that a r
 // FeatureRetriedMigration is needed of managers that store [Release.RetriedMigration].
 var FeatureRetriedMigration = Feature{Level: 6, Name: "recording the migration that a failed release retries"}
 
+// FeatureAssumedMigration is needed of managers that store [Release.AssumedMigration].
+var FeatureAssumedMigration = Feature{Level: 6, Name: "recording that a failed migration may be a worker"}
+
 // FeatureExistingProblems is needed of managers that remember which services were failing before a release.
 var FeatureExistingProblems = Feature{Level: 6, Name: "recording the problems that a release found"}
 
@@ -58,6 +61,9 @@ type Release struct {
 	// RetriedMigration names the service whose failure has revoked the release's success, if that service is restarted.
 	// When it completes, the release succeeds again, even if others have followed.
 	RetriedMigration string `json:",omitempty"`
+	// AssumedMigration names the service whose failure has revoked the release's success, if that service may also be a
+	// worker. The release would then be good, so a rollback does not skip it without asking.
+	AssumedMigration string `json:",omitempty"`
 	// Written is set once the deployment has stored all its services.
 	Written bool
 	// Expected has the HTTP statuses of the domains with the last good release, by URL. It is cleared when this release

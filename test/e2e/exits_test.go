@@ -118,9 +118,11 @@ func TestExitsThatFailNoRelease(t *testing.T) {
 		retry := deploy(t, "long", web(3, ""), step+"command: work 1h}")
 		retry[slices.Index(retry, "--rollback-on-failure")] = "--dry-run"
 		expectParts(t, c.printed(t, retry...), "start  long_step")
-		expectParts(t, c.printed(t, "stack", "rollback", "long"), "to release 1", "long_step is not run again")
-		expectParts(t, c.printed(t, "stack", "rollback", "long", "2"), "long_step is not run again")
+		c.failure(t, []string{"stack", "rollback", "long"}, "may be a worker", "rollback long 2", "rollback long 1")
+		expectParts(t, c.printed(t, "stack", "rollback", "long", "1"), "long_step is not run again")
 		c.waitRunning(t, "long_step", 0)
+		expectParts(t, c.printed(t, "stack", "rollback", "long", "2"), "long_step is restored as a worker")
+		c.waitRunning(t, "long_step", 1)
 	})
 
 	t.Run("a migration is retried after the next release", func(t *testing.T) {

@@ -36,6 +36,13 @@ func IsMigration(snap *cluster.Snapshot, svc *cluster.Service) bool {
 	return CompletesIn(history, svc)
 }
 
+// DependsOnExit reports whether a release declares a service as a migration, by making another wait for its exit.
+func DependsOnExit(r *cluster.Release, name string) bool {
+	return slices.ContainsFunc(r.DependsOn, func(d cluster.Dependency) bool {
+		return d.On == name && d.Condition == "service_completed_successfully"
+	})
+}
+
 // CanComplete reports whether a service may count as done when it exits with 0, although it is not a job.
 func CanComplete(spec *swarm.ServiceSpec) bool {
 	isJob := spec.Mode.ReplicatedJob != nil || spec.Mode.GlobalJob != nil

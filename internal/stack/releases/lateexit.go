@@ -3,13 +3,11 @@ package releases
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
-	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -19,19 +17,14 @@ import (
 // release that works, and does not run it again. r.Once names the services that a release has waited for, or has seen
 // to complete.
 
-// longestMigration is how long after its deployment the final exit of a version counts as that of a migration. Without
-// a limit, the crash of a worker that had once completed would fail the releases of months.
-const longestMigration = 24 * time.Hour
-
-// correctNewest applies the exits of steps to the newest release, which has succeeded.
+// correctNewest applies the failures of steps to the newest release, which has succeeded.
 func (s *Stack) correctNewest() {
 	last := s.newest()
-	failed := s.withLateFailure(last, s.mayExitAfter)
+	failed := s.withLateFailure(last)
 	switch {
 	case failed == nil:
-		s.history[len(s.history)-1] = s.withLateCompletions(last)
-	case s.hasDrifted(last): // it cannot recover, and another command may have broken a worker
-		s.history[len(s.history)-1] = cmp.Or(s.withLateFailure(last, s.hasFinalFailure), last)
+	case s.hasDrifted(last): // the services no longer belong to it
+		s.history[len(s.history)-1] = failed
 	default:
 		s.pop()
 		s.informServices(failed)
@@ -39,8 +32,7 @@ func (s *Stack) correctNewest() {
 	}
 }
 
-// correctEarlier applies the exits of migrations to the releases before the newest. Other steps do not count here,
-// because they may be workers that a later release has broken.
+// correctEarlier applies the failures and retries of migrations to the releases before the newest.
 func (s *Stack) correctEarlier() {
 	earlier := s.history[:max(0, len(s.history)-1)]
 	// Several releases can succeed during one run of a migration.
@@ -48,7 +40,7 @@ func (s *Stack) correctEarlier() {
 		if r.State != cluster.ReleaseSucceeded {
 			continue
 		}
-		if failed := s.withLateFailure(r, s.isUnfinishedMigration); failed != nil {
+		if failed := s.withLateFailure(r); failed != nil {
 			earlier[i] = failed
 		} else if r.Restores == 0 && !isUnchecked(r) { // a rollback leaves the migration of an earlier release running
 			break
@@ -57,10 +49,10 @@ func (s *Stack) correctEarlier() {
 	for i, r := range earlier {
 		if s.hasCompletedRetry(r) {
 			recovered := *r
-			recovered.State, recovered.Once, recovered.RetriedMigration = cluster.ReleaseSucceeded, s.once(r), ""
-			r = &recovered
+			recovered.State, recovered.Once = cluster.ReleaseSucceeded, s.once(r)
+			forgetLateFailure(&recovered)
+			earlier[i] = &recovered
 		}
-		earlier[i] = s.withLateCompletions(r)
 	}
 }
 
@@ -69,94 +61,33 @@ func (s *Stack) hasCompletedRetry(r *cluster.Release) bool {
 	if r.RetriedMigration == "" || !slices.Contains(s.once(r), r.RetriedMigration) {
 		return false
 	}
-	isPending := func(svc *cluster.Service) bool { return s.isUnfinishedMigration(r, svc) && !s.isDone(svc) }
+	isPending := func(svc *cluster.Service) bool { return s.mayStillMigrate(r, svc) && !s.isDone(svc) }
 	return !slices.ContainsFunc(s.deployed(r), isPending)
 }
 
-// mayExitAfter reports whether a service is probably meant to exit, although a release can succeed while it runs.
-func (s *Stack) mayExitAfter(r *cluster.Release, svc *cluster.Service) bool {
-	return outcome.IsStep(s.snap, svc) || s.isUnfinishedMigration(r, svc)
+// mayStillMigrate reports whether a service has the version of r, which has not completed there and may be a migration.
+func (s *Stack) mayStillMigrate(r *cluster.Release, svc *cluster.Service) bool {
+	return s.roleIn(r, svc.Spec.Name) != roleWorker && isUnfinished(r, svc)
 }
 
-// isUnfinishedMigration reports whether a known migration has the version of r, and has not completed in r.
-func (s *Stack) isUnfinishedMigration(r *cluster.Release, svc *cluster.Service) bool {
-	if slices.Contains(r.Once, svc.Spec.Name) {
-		return false
-	}
-	if outcome.IsMigration(s.snap, svc) {
-		return isUnfinished(r, svc)
-	}
-	// After its ready timeout, only a final failure counts: a crash with a restart is normal for a worker.
-	return s.hasFinalFailure(r, svc)
-}
-
-func (s *Stack) hasFinalFailure(r *cluster.Release, svc *cluster.Service) bool {
-	return len(s.finalFailures(r, svc)) > 0
-}
-
-// finalFailures returns the tasks of a migration of r that have not completed, and are not restarted.
-func (s *Stack) finalFailures(r *cluster.Release, svc *cluster.Service) []*cluster.Task {
-	if !s.beganAsMigration(r, svc) {
-		return nil
-	}
-	return orchestrator.EndedReplicas(s.snap, svc).GivenUp
-}
-
-// isUnfinished reports whether a service has the version of r, and has not completed in r.
-func isUnfinished(r *cluster.Release, svc *cluster.Service) bool {
-	spec := specNamed(r.Services, svc.Spec.Name)
-	return spec != nil && !slices.Contains(r.Once, svc.Spec.Name) && sameTasks(*spec, svc.Spec)
-}
-
-// beganAsMigration reports whether a service that is unfinished in r was a known migration when its version first
-// succeeded, less than [longestMigration] ago.
-func (s *Stack) beganAsMigration(r *cluster.Release, svc *cluster.Service) bool {
-	hasCompleted := func(other *cluster.Release) bool { return slices.Contains(other.Once, svc.Spec.Name) }
-	// The leader asks every second, so the comparisons of specs come last.
-	if !s.isRecent(r) || !slices.ContainsFunc(s.history, hasCompleted) || !isUnfinished(r, svc) {
-		return false
-	}
-	first := r
-	for i := indexOf(s.history, r.ID) - 1; i >= 0 && isUnfinished(s.history[i], svc); i-- {
-		if s.history[i].State == cluster.ReleaseSucceeded {
-			first = s.history[i]
+// recordCompletions adds to the Once of each release the migrations that have completed since it ended.
+func (s *Stack) recordCompletions() {
+	for i := range s.history {
+		for _, svc := range s.services {
+			if r := s.history[i]; !outcome.IsUnderWay(r) && s.mayStillMigrate(r, svc) && s.isDone(svc) {
+				completed := *r
+				completed.Once = append(slices.Clone(r.Once), svc.Spec.Name)
+				slices.Sort(completed.Once)
+				s.history[i] = &completed
+			}
 		}
 	}
-	return s.isRecent(first) && s.wasMigration(first, svc)
 }
 
-// wasMigration reports whether a service was a known migration when r began.
-func (s *Stack) wasMigration(r *cluster.Release, svc *cluster.Service) bool {
-	return outcome.CanComplete(&svc.Spec) && outcome.CompletesIn(s.history[:indexOf(s.history, r.ID)+1], svc)
-}
-
-func (s *Stack) isRecent(r *cluster.Release) bool {
-	return wallclock.Age(r.CreatedAt, s.now) < longestMigration
-}
-
-// withLateCompletions returns r, or a copy whose Once also names the migrations that have completed since.
-func (s *Stack) withLateCompletions(r *cluster.Release) *cluster.Release {
-	for _, svc := range s.services {
-		if s.beganAsMigration(r, svc) && s.isDone(svc) {
-			completed := *r
-			completed.Once = append(slices.Clone(r.Once), svc.Spec.Name)
-			slices.Sort(completed.Once)
-			r = &completed
-		}
-	}
-	return r
-}
-
-// withLateFailure returns a failed copy of r if a step has failed since r succeeded, and otherwise nil. isStep selects
-// the services that count.
-func (s *Stack) withLateFailure(
-	r *cluster.Release, isStep func(*cluster.Release, *cluster.Service) bool,
-) *cluster.Release {
+// withLateFailure returns a failed copy of r if a step has failed since r succeeded, and otherwise nil.
+func (s *Stack) withLateFailure(r *cluster.Release) *cluster.Release {
 	for _, svc := range s.deployed(r) {
-		if !isStep(r, svc) {
-			continue
-		}
-		t := s.taskFailedAfter(r, svc)
+		t, isAssumed := s.lateFailure(r, svc)
 		if t == nil {
 			continue
 		}
@@ -169,25 +100,58 @@ func (s *Stack) withLateFailure(
 		if isRetried && s.snap.CheckFeature(cluster.FeatureRetriedMigration) == nil {
 			failed.RetriedMigration = svc.Spec.Name
 		}
+		if isAssumed {
+			failed.AssumedMigration = svc.Spec.Name
+		}
 		return &failed
 	}
 	return nil
 }
 
-// taskFailedAfter returns an up-to-date task of a service that has failed since r was stored, or nil. The loss of its
-// node counts only if it leaves a migration half done.
-func (s *Stack) taskFailedAfter(r *cluster.Release, svc *cluster.Service) *cluster.Task {
-	final := s.finalFailures(r, svc)
+// lateFailure returns the task of a service that revokes the success of r, or nil. isAssumed is set if the service may
+// also be a worker, whose task would not.
+func (s *Stack) lateFailure(r *cluster.Release, svc *cluster.Service) (t *cluster.Task, isAssumed bool) {
+	isStep, mayMigrate := outcome.IsStep(s.snap, svc), s.mayStillMigrate(r, svc)
+	if !isStep && !mayMigrate {
+		return nil, false
+	}
+	crashed, givenUp := s.failuresAfter(r, svc)
+	// Otherwise a later change may have broken a worker, and r could not recover with its restart.
+	crashedInRelease := crashed != nil && r == s.newest() && !s.hasDrifted(r)
+	switch {
+	case isStep && crashedInRelease:
+		return crashed, false
+	case !mayMigrate:
+		return nil, false
+	case s.roleIn(r, svc.Spec.Name) == roleMigration:
+		return cmp.Or(crashed, givenUp), false
+	case s.snap.CheckFeature(cluster.FeatureAssumedMigration) != nil: // a rollback would skip r without asking
+		return nil, false
+	case crashedInRelease:
+		return crashed, true
+	}
+	return givenUp, true
+}
+
+// failuresAfter returns up-to-date tasks of a service that have ended since r was stored: one that has exited with an
+// error, and one that has not completed and is not restarted, as after the loss of its node. Either may be nil.
+func (s *Stack) failuresAfter(r *cluster.Release, svc *cluster.Service) (crashed, givenUp *cluster.Task) {
+	ended := orchestrator.EndedReplicas(s.snap, svc)
 	for t := range s.snap.TasksOfService(svc.ID) {
-		container := t.Status.ContainerStatus
-		exitedWithError := t.Status.State == swarm.TaskStateFailed && container != nil && container.ExitCode > 0
-		isOwnFault := exitedWithError && !t.EndedWithEngine()
-		if !isOwnFault && !slices.Contains(final, t) {
+		if t.Version.Index <= r.Version.Index || !objects.IsUpToDate(s.snap, svc, t) {
 			continue
 		}
-		if t.Version.Index > r.Version.Index && objects.IsUpToDate(s.snap, svc, t) {
-			return t
+		container := t.Status.ContainerStatus
+		exitedWithError := t.Status.State == swarm.TaskStateFailed && container != nil && container.ExitCode > 0
+		if exitedWithError && !t.EndedWithEngine() {
+			crashed = t
+		}
+		if slices.Contains(ended.GivenUp, t) {
+			givenUp = t
 		}
 	}
-	return nil
+	return crashed, givenUp
 }
+
+// forgetLateFailure is for a release whose state no longer follows from the failure of a step.
+func forgetLateFailure(r *cluster.Release) { r.RetriedMigration, r.AssumedMigration = "", "" }

@@ -42,7 +42,7 @@ var duringMigration = map[string]func(s *shop, exit func()){
 	},
 }
 
-func TestNoRollbackRerunsAMigrationThatEndsLate(t *testing.T) {
+func TestRollbackAfterAMigrationEndsLate(t *testing.T) {
 	for name, tc := range map[string]struct {
 		policy func(*swarm.ServiceSpec)
 		exit   cluster.ReleaseState
@@ -64,7 +64,11 @@ func TestNoRollbackRerunsAMigrationThatEndsLate(t *testing.T) {
 							s.endStep(tc.exit)
 						}
 					})
-					s.expectLateExit(tc.exit)
+					if mayBeWorker := lasts > 0 && tc.exit == cluster.ReleaseFailed; mayBeWorker {
+						s.expectRestartOnlyByNumber()
+					} else {
+						s.expectLateExit(tc.exit)
+					}
 				})
 			}
 		}
@@ -101,6 +105,90 @@ func (s *shop) expectLateExit(want cluster.ReleaseState) {
 		s.write(s.stepWithImage("once:9"))
 		s.pass(20)
 	}
+}
+
+// expectRestartOnlyByNumber checks the rollbacks after a failure of release 2's step, which may be a worker.
+func (s *shop) expectRestartOnlyByNumber() {
+	s.t.Helper()
+	if got := s.stack().numbered(2).State; got != cluster.ReleaseFailed {
+		s.t.Errorf("release 2 is %s, want failed", got)
+	}
+	for _, when := range []string{"before", "after"} {
+		if _, err := s.stack().RollBack(api.RollbackRequest{}, s.IDs()); err != nil {
+			s.expectRefusal(api.RollbackRequest{}, "If it is a migration, run 'miniswarm stack rollback shop 1'")
+		} else if s.rollbackWritesStep(0) {
+			s.t.Errorf("%s the next migration, the default rollback runs the step again", when)
+		}
+		if s.rollbackWritesStep(1) || !s.rollbackWritesStep(2) {
+			s.t.Errorf("%s the next migration, release 2 is not the only one that starts the step", when)
+		}
+		s.write(s.stepWithImage("once:9"))
+		s.pass(20)
+	}
+}
+
+// withRepairedWorker returns a stack whose worker quit in release 1, and has run for an hour in releases 2 and 3.
+func withRepairedWorker(t *testing.T, policy func(*swarm.ServiceSpec), betweenReleases time.Duration) *shop {
+	s := newShop(t)
+	s.deploy(service("web", "app:1"), service("step", "once:1", policy))
+	s.deploy(service("web", "app:2"), s.stepWithImage("step:2"))
+	s.skip(betweenReleases)
+	s.deploy(service("web", "app:3"))
+	s.skip(time.Hour)
+	return s
+}
+
+func TestRollbackDoesNotGuessThatARepairedWorkerIsAMigration(t *testing.T) {
+	const choices = "If it is a worker, 'miniswarm stack rollback shop 3' starts it again. " +
+		"If it is a migration, run 'miniswarm stack rollback shop 1'"
+	for name, then := range map[string]func(*shop){
+		"at once":                func(*shop) {},
+		"days later":             func(s *shop) { s.skip(72 * time.Hour) },
+		"after a broken version": func(s *shop) { s.deploy(s.stepWithImage("bad")) },
+	} {
+		for _, betweenReleases := range []time.Duration{0, time.Hour} {
+			t.Run(fmt.Sprintf("%s/%s", name, betweenReleases), func(t *testing.T) {
+				s := withRepairedWorker(t, noRestart, betweenReleases)
+				s.deploy(service("web", "bad", noRestart))
+				s.endStep(cluster.ReleaseFailed)
+				then(s)
+				s.expectRefusal(api.RollbackRequest{}, choices)
+				s.expectRefusal(api.RollbackRequest{Undo: s.stack().NewestID()}, choices)
+				s.rollBack(3)
+				s.expectRunning("step step:2", "web app:3")
+
+				s.deploy(service("web", "bad"), s.stepWithImage("bad"))
+				s.rollBack(0)
+				s.expectRunning("step step:2", "web app:3")
+			})
+		}
+	}
+}
+
+func TestARepairedWorkersCrashLoopFailsNoEarlierRelease(t *testing.T) {
+	for _, betweenReleases := range []time.Duration{0, time.Hour} {
+		s := withRepairedWorker(t, onFailure, betweenReleases)
+		s.deploy(service("web", "bad"))
+		for range 10 { // more than the task history keeps
+			s.endStep(cluster.ReleaseFailed)
+		}
+		s.expectHistory("1 succeeded", "2 succeeded", "3 succeeded", "4 failed")
+	}
+}
+
+func TestRollbackDoesNotAskAboutAMigrationThatIsDeclaredLater(t *testing.T) {
+	s := withRepairedWorker(t, noRestart, 0)
+	stack := s.stack()
+	dependency := cluster.Dependency{Service: "shop_web", On: "shop_step", Condition: "service_completed_successfully"}
+	request := api.BeginRequest{Once: []string{"shop_step"}, DependsOn: []cluster.Dependency{dependency}}
+	id := stack.Begin(request, s.IDs()).ID
+	s.commit(stack.Txn())
+	s.endStep(cluster.ReleaseFailed)
+	s.report(id, cluster.ReleaseFailed, true)
+	if got := s.rollBack(0).To.Number; got != 1 {
+		t.Errorf("the rollback restores release %d, want 1", got)
+	}
+	s.expectLateExit(cluster.ReleaseFailed)
 }
 
 func TestRollbackSaysThatARestoredServiceMayBeAMigration(t *testing.T) {

@@ -63,7 +63,7 @@ func (s *Stack) Report(id string, report api.ReleaseReport) (api.Release, error)
 			r = last
 		} else {
 			r.State, r.Reason, r.Written = report.State, shortened(report.Reason), r.Written || report.Written
-			r.RetriedMigration = ""
+			forgetLateFailure(r)
 			r.Withheld = s.addWithheld(r.Withheld, report.Withheld)
 			r.Notes = s.notesAfter(r, report)
 			// If a leader of 0.5 has begun the release, only its command knows the statuses.
@@ -114,6 +114,7 @@ func (s *Stack) AwaitsOutcome() bool {
 // Settle records the outcome of a release that no command waits for.
 func (s *Stack) Settle() {
 	s.correctEarlier()
+	s.recordCompletions()
 	last := s.newest()
 	switch {
 	case last == nil, s.failCrashedUpdates(last):
@@ -150,7 +151,8 @@ func (s *Stack) end(result api.ReleaseOutcome) {
 	if r.State == cluster.ReleaseFailed && result.State == cluster.ReleaseSucceeded {
 		result.Reason = r.Reason // the history says what it has recovered from
 	}
-	r.State, r.Reason, r.RetriedMigration = result.State, shortened(result.Reason), ""
+	r.State, r.Reason = result.State, shortened(result.Reason)
+	forgetLateFailure(r)
 	if r.State == cluster.ReleaseSucceeded && !result.Unchecked {
 		r.Expected = nil
 	}
@@ -171,11 +173,11 @@ func (s *Stack) closeNewest() {
 	}
 	// A service may have done its work only after the deployment.
 	if last := s.newest(); last != nil {
-		if once := s.once(last); !slices.Equal(once, last.Once) {
+		if once := s.once(last); !slices.Equal(once, last.Once) || s.hasCompletedRetry(last) {
 			r := s.pop()
 			r.Once = once
 			if s.hasCompletedRetry(last) { // it has not recovered, so something else is wrong with it
-				r.RetriedMigration = ""
+				forgetLateFailure(r)
 			}
 			s.history = append(s.history, r)
 		}

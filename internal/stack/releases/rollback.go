@@ -123,6 +123,9 @@ func (s *Stack) target(req api.RollbackRequest) (*cluster.Release, error) {
 	earlier := slices.DeleteFunc(slices.Clone(s.history), func(r *cluster.Release) bool {
 		return r.Number >= before || last.State == cluster.ReleaseSucceeded && sameServices(r.Services, last.Services)
 	})
+	if err := s.checkUnambiguous(earlier); err != nil {
+		return nil, err
+	}
 	if r := lastSuccess(earlier); r != nil {
 		return r, nil
 	}

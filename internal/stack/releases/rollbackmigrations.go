@@ -1,12 +1,11 @@
 package releases
 
 import (
+	"fmt"
 	"slices"
 
-	"github.com/docker/docker/api/types/swarm"
-
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 )
 
@@ -20,8 +19,7 @@ func (s *Stack) migrationsOf(r *cluster.Release) []string {
 	}
 	names := slices.Clone(r.Once)
 	for _, spec := range r.Services {
-		version := &cluster.Service{Service: swarm.Service{Spec: spec}}
-		if spec.Name == r.RetriedMigration || s.wasMigration(r, version) && s.hasExited(r, version) {
+		if s.roleIn(r, spec.Name) == roleMigration {
 			names = append(names, spec.Name)
 		}
 	}
@@ -29,20 +27,25 @@ func (s *Stack) migrationsOf(r *cluster.Release) []string {
 	return slices.Compact(names)
 }
 
-// hasExited reports whether the task history shows that r's version of a service has ended as a migration does.
-func (s *Stack) hasExited(r *cluster.Release, version *cluster.Service) bool {
-	svc := s.snap.ServiceNamed(version.Spec.Name)
-	if svc == nil {
-		return false
+// checkUnambiguous refuses to choose among releases if the choice depends on whether a service is a migration. A wrong
+// guess would either run a migration again, or go back too far and leave a worker down.
+func (s *Stack) checkUnambiguous(candidates []*cluster.Release) error {
+	good, alternative := lastSuccess(candidates), "deploy a fix"
+	if good != nil {
+		alternative = fmt.Sprintf("run 'miniswarm stack rollback %s %d'", s.name, good.Number)
 	}
-	for t := range s.snap.TasksOfService(svc.ID) {
-		exited := t.Status.State == swarm.TaskStateComplete || t.Status.State == swarm.TaskStateFailed
-		inTime := tasktime.Reported(t).Sub(r.CreatedAt) < longestMigration
-		if different, _ := t.Differs(version); !different && exited && inTime {
-			return true
+	for _, r := range slices.Backward(candidates) {
+		if r == good {
+			break
+		}
+		if name := r.AssumedMigration; name != "" && s.roleIn(r, name) != roleMigration {
+			return apierror.Conflict("cannot choose a release: %s failed after release %d had succeeded, "+
+				"and may be a worker or a long migration. If it is a worker, "+
+				"'miniswarm stack rollback %s %[2]d' starts it again. If it is a migration, %[4]s",
+				name, r.Number, s.name, alternative)
 		}
 	}
-	return s.hasFinalFailure(r, svc)
+	return nil
 }
 
 // noteUnfinishedStep tells the user if a restored service may be a migration.

@@ -35,7 +35,7 @@ func (s *Stack) uncheckedNote(svc *cluster.Service, r *cluster.Release) string {
 	for t := range s.snap.TasksOfService(svc.ID) {
 		switch cause := statuscode.CauseOf(t); {
 		case !t.Running():
-		case s.mayExitAfter(r, svc):
+		case outcome.IsStep(s.snap, svc), s.mayStillMigrate(r, svc):
 			return "Still running: %s. If a step fails later, 'miniswarm stack history' shows it. " +
 				"To wait for a migration's exit code, depend on it with 'condition: service_completed_successfully'."
 		case !s.sinceStartOf(r, t.CreatedAt), cause == cluster.CauseChecked, outcome.HasHealthCheck(&t.Spec):

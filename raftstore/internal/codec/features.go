@@ -74,6 +74,7 @@ var laterFields = map[string]cluster.Feature{
 	"cluster.UpdateDetails.RollbackDue": cluster.FeatureDeferredRollback,
 
 	"cluster.Release.RetriedMigration": cluster.FeatureRetriedMigration,
+	"cluster.Release.AssumedMigration": cluster.FeatureAssumedMigration,
 
 	"cluster.Release.Notes": cluster.FeatureNotes,
 
