@@ -39,7 +39,7 @@ type rolloutBehavior struct {
 
 	// cause is a pattern for the output of a broken release, which must exit with 1. A good one has none.
 	cause         string
-	mayStillStart bool                // nothing distinguishes the failure from a slow start
+	mayStillStart bool                // the result is open until the ready timeout
 	then          func(*rolloutStack) // what happens after the command
 	runs          string              // a pattern for all containers in the end
 	page          string              // what visitors get in the end; by default "200 v2", or "200 v1" if broken

@@ -148,6 +148,16 @@ func brokenBehaviors() []rolloutBehavior {
 			runs:    "web:v1",
 		},
 		{
+			name:    "lone-migration-fails-late",
+			web:     rolloutService{domain: "www:8000", startFirst: true},
+			others:  rolloutServices{"migrate": {does: "-ports= -lifetime 1s", restart: "no"}},
+			history: func(s *rolloutStack) { s.awaitExits("migrate", 1) },
+			v2:      map[string]string{"web": "", "migrate": "-ports= -lifetime 90s -exit 3"},
+			command: byDeployWithRollback,
+			cause:   `exiting with code 3`,
+			runs:    "web:v1",
+		},
+		{
 			name:    "wrong-database",
 			web:     rolloutService{domain: "www:8000", startFirst: true, dependsOn: "db"},
 			others:  rolloutServices{"db": {}},

@@ -3,6 +3,25 @@ package e2e
 // goodBehaviors returns releases that their users would call good.
 func goodBehaviors() []rolloutBehavior {
 	return []rolloutBehavior{
+		{ // Until its ready timeout, the worker looks like a migration.
+			name:    "repairs-worker-that-quit",
+			web:     rolloutService{domain: "www:8000"},
+			others:  rolloutServices{"worker": {does: "-ports= -lifetime 1s", restart: "no"}},
+			history: func(s *rolloutStack) { s.awaitExits("worker", 1) },
+			v2:      map[string]string{"web": "", "worker": "-ports="},
+			command: byDeployWithRollback,
+			runs:    "web:v2 worker:v2", mayStillStart: true,
+		},
+		{ // It never passes the site's health check, and outlasts the ready timeout.
+			name:    "long-lone-migration",
+			web:     rolloutService{domain: "www:8000", imageCheck: true},
+			others:  rolloutServices{"migrate": {does: "-ports= -lifetime 1s", restart: "no", imageCheck: true}},
+			history: func(s *rolloutStack) { s.awaitExits("migrate", 1) },
+			v2:      map[string]string{"web": "", "migrate": "-ports= -lifetime 320s"},
+			command: byDeployWithRollback,
+			then:    func(s *rolloutStack) { s.expectRunning("web:v2") },
+			runs:    "web:v2", mayStillStart: true,
+		},
 		{
 			name:    "starts-slowly",
 			web:     rolloutService{ports: []int{8000}, startFirst: true, rollsBack: true},
