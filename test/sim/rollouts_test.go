@@ -44,7 +44,8 @@ func TestRollouts(t *testing.T) {
 					t.Skip(reason)
 				}
 				t.Parallel()
-				testRollout(t, c, byName)
+				r := &rolloutRun{rolloutCase: c}
+				r.run(t, byName, r.play)
 			})
 		}
 	}
@@ -64,14 +65,14 @@ func rolloutSample(cases []rolloutCase) []rolloutCase {
 	return coveringSample(cases, 1)
 }
 
-func testRollout(t *testing.T, c rolloutCase, showsTrace bool) {
-	r := &rolloutRun{rolloutCase: c}
-	inWorld(t, options{}, r.inCluster)
+// run calls play in a cluster that has the case's history, and reports the violations.
+func (r *rolloutRun) run(t *testing.T, showsTrace bool, play func(context.Context)) {
+	inWorld(t, options{}, func(ctx context.Context, w *world) { r.inCluster(ctx, w, play) })
 	for _, violation := range r.w.violations {
 		t.Error(violation)
 	}
 	if showsTrace || t.Failed() {
-		t.Logf("go test ./test/sim -v -run '%s'\n%s%s", t.Name(), c.composeFile(c.new), strings.Join(r.w.lines, "\n"))
+		t.Logf("go test ./test/sim -v -run '%s'\n%s%s", t.Name(), r.composeFile(r.new), strings.Join(r.w.lines, "\n"))
 	}
 }
 
@@ -95,7 +96,7 @@ type rolloutRun struct {
 	actedAt atomic.Pointer[time.Time]
 }
 
-func (r *rolloutRun) inCluster(ctx context.Context, w *world) {
+func (r *rolloutRun) inCluster(ctx context.Context, w *world, play func(context.Context)) {
 	ctx, end := context.WithCancel(ctx)
 	w.managers, w.programs = 1, &programs{w: w, ctx: ctx, byImage: map[string]*program{}}
 	r.w, r.cli, r.visitors = w, &commands{ctx: ctx, w: w}, &visitors{w: w, c: r.rolloutCase}
@@ -120,7 +121,7 @@ func (r *rolloutRun) inCluster(ctx context.Context, w *world) {
 		w.violation("history: %v", err)
 		return
 	}
-	r.play(ctx)
+	play(ctx)
 }
 
 // traceChanges traces the states of tasks and updates until the manager ends.

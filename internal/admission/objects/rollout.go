@@ -21,6 +21,7 @@ func Rollout(snap *cluster.Snapshot, svc *cluster.Service, options outcome.Optio
 		if IsUpToDate(snap, svc, t) {
 			r.Tasks = append(r.Tasks, t)
 			r.Migrating = r.Migrating || outcome.Migrating(snap, svc, t, now)
+			r.ExitOverdue = r.ExitOverdue || outcome.ExitOverdue(snap, svc, t, now)
 		}
 	}
 	r.Dependencies = outcome.CrashRuleOf(snap, svc, now).Dependencies

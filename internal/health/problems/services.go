@@ -121,7 +121,7 @@ func service(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f Findi
 			running++
 		}
 		migrates := r.current.StartAfter.IsZero() && r.current.Status.Err == "" &&
-			outcome.Migrating(snap, s, r.current, now)
+			outcome.Migrating(snap, s, r.current, now) && !outcome.ExitOverdue(snap, s, r.current, now)
 		if p := r.problem(s, rule, now); p == "" || migrates {
 			well++
 		} else {

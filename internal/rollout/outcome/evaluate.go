@@ -51,8 +51,8 @@ type Rollout struct {
 	Dependencies func() Starts
 	// HistoryLimit is how many tasks the cluster keeps for a replica. It may be nil.
 	HistoryLimit *int64
-	// Migrating is set if a task is [Migrating].
-	Migrating bool
+	// Migrating is set if a task is [Migrating], and ExitOverdue if one is [ExitOverdue].
+	Migrating, ExitOverdue bool
 	// AwaitsExit is how long a task must run to count as a server, if the service [IsMigration]. Until then, only its
 	// exit code decides.
 	AwaitsExit time.Duration
@@ -98,8 +98,9 @@ type Result struct {
 	Warning string `json:",omitempty"`
 	// Migrating is set while the service runs a migration, which no rollback may interrupt.
 	Migrating bool `json:",omitempty"`
-	// AwaitsExit is as in [Rollout].
-	AwaitsExit time.Duration `json:",omitempty"`
+	// AwaitsExit and ExitOverdue are as in [Rollout].
+	AwaitsExit  time.Duration `json:",omitempty"`
+	ExitOverdue bool          `json:",omitempty"`
 }
 
 // Err returns nil, or the reason of a failure. The error matches its [Failure].
@@ -124,7 +125,8 @@ func Evaluate(rollout Rollout) Result {
 	update := r.ownUpdate()
 	r.Since = r.latest(cmp.Or(r.Since, *cmp.Or(update.StartedAt, &svc.UpdatedAt)))
 
-	result := Result{State: Progressing, Counts: r.count(), Migrating: r.Migrating, AwaitsExit: r.AwaitsExit}
+	result := Result{State: Progressing, Counts: r.count()}
+	result.Migrating, result.AwaitsExit, result.ExitOverdue = r.Migrating, r.AwaitsExit, r.ExitOverdue
 	switch {
 	case IsPaused(&update):
 		return result.failed(ErrPaused, update.Message)

@@ -44,6 +44,7 @@ const (
 	ErrNoDomainPort Failure = "no-domain-port"
 	ErrNeedsData    Failure = "needs-data"
 	ErrNotReady     Failure = "not-ready"
+	ErrNoExit       Failure = "no-exit"
 )
 
 var failureTexts = map[Failure]string{
@@ -55,6 +56,7 @@ var failureTexts = map[Failure]string{
 	ErrNoDomainPort: "its domain has no target port",
 	ErrNeedsData:    "a replica does not start without its data",
 	ErrNotReady:     "a replica did not become ready within the ready timeout",
+	ErrNoExit:       "a replica has neither exited nor become healthy",
 }
 
 func (f Failure) Error() string { return cmp.Or(failureTexts[f], string(f)) }
@@ -85,6 +87,8 @@ func (r evaluation) failure() Failure {
 		return ""
 	case r.missedReadyTimeout(current, quiet):
 		return ErrNotReady
+	case r.ExitOverdue && slices.ContainsFunc(current, IsStarting): // its node sets no limit for the health check
+		return ErrNoExit
 	case (!limited || hasWindow(policy)) && slices.ContainsFunc(current, r.keepsCrashing):
 		return ErrKeepsFailing
 	case slices.ContainsFunc(current, r.keepsExiting):

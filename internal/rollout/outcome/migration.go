@@ -96,6 +96,15 @@ func Migrating(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, no
 	return mayBeOne || IsMigration(snap, svc)
 }
 
+// ExitOverdue reports whether a task has been [Migrating] for so long that commands stop waiting for it. Unless it is a
+// job, or others depend on its exit, it may be a worker that never exits. It keeps running, because it may not be.
+func ExitOverdue(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, now time.Time) bool {
+	if wallclock.Age(t.CreatedAt, now) < max(longestStart, StartTimeout(svc)) || !Migrating(snap, svc, t, now) {
+		return false
+	}
+	return svc.JobStatus == nil && !DependsOnExit(NewestRelease(snap, svc.Spec.Labels[stacklabel.Key]), svc.Spec.Name)
+}
+
 // RunningMigration returns the name of another service of the stack that is running a migration, or "".
 func RunningMigration(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) string {
 	release := NewestRelease(snap, svc.Spec.Labels[stacklabel.Key])

@@ -82,6 +82,9 @@ func InProgress(t swarm.Task) bool {
 	return false
 }
 
+// IsStarting reports whether a task's container is being started, or has not passed its checks yet.
+func IsStarting(t swarm.Task) bool { return t.Status.State == swarm.TaskStateStarting }
+
 // Unreachable reports whether a task runs, but its node says that clients cannot use it: it does not listen on a port
 // of its domains or its baseline, or is about to be stopped as unhealthy.
 func Unreachable(t swarm.Task) bool {

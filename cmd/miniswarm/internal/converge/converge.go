@@ -155,7 +155,7 @@ func (w Waiter) watchTasks(
 			return svc, nil
 		}
 		// Docker's display cuts these reasons short, or leaves them out.
-		if text := cmp.Or(outcome.Waits(svc, current), awaitedExit(svc, s.result)); text != "" {
+		if text := cmp.Or(outcome.Waits(svc, current), awaitedExit(svc, current, s.result)); text != "" {
 			out.message(message{ID: svc.Spec.Name, Status: text})
 		}
 		if len(current) == 0 && time.Since(monitor.began) > pendingGrace {

@@ -61,6 +61,9 @@ func (w Waiter) nextStep(svc swarm.Service, t swarm.Task, err error) string {
 		return "The replicas keep running. " + w.readyTimeoutHint(svc, t)
 	case errors.Is(err, outcome.ErrNotReady), statuscode.ReadyTimeout.In(t.Status.Err):
 		return w.readyTimeoutHint(svc, t)
+	case errors.Is(err, outcome.ErrNoExit):
+		return "It keeps running. If it is a migration, depend on it with 'condition: service_completed_successfully'. " +
+			"If it is a worker, set 'restart: always', and fix or disable its health check, which may be the image's."
 	case w.FailFast:
 		return w.acceptHint(svc, t)
 	case failsRequests && w.OfRelease: // a release ends with its own advice

@@ -3,6 +3,7 @@ package converge
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/filters"
@@ -15,14 +16,19 @@ import (
 // recognizes them (outcome.IsMigration). This file makes a rollback wait until they have exited.
 
 // AwaitMigrations waits until no service of a stack runs a migration. A rollback could remove the migration, or replace
-// its database. It returns an error if it cannot tell, or if one still runs once expired is closed.
+// its database. It returns an error if it cannot tell, or if one still runs once expired is closed or its exit is
+// overdue.
 func (w Waiter) AwaitMigrations(ctx context.Context, stack filters.Args, expired <-chan struct{}) error {
 	notice := func(text string) { fmt.Fprintln(w.Err, text) }
 	announced := ""
 	for {
-		name, err := AskLeader(ctx, notice, func() (string, error) { return w.runningMigration(ctx, stack) })
+		running, err := AskLeader(ctx, notice, func() (migration, error) { return w.runningMigration(ctx, stack) })
+		name := running.name
 		if err != nil || name == "" {
 			return err
+		}
+		if running.isOverdue {
+			return fmt.Errorf("%s has not exited, and may be a migration; if it is a worker, you can roll back now", name)
 		}
 		select {
 		case <-ctx.Done():
@@ -33,16 +39,23 @@ func (w Waiter) AwaitMigrations(ctx context.Context, stack filters.Args, expired
 		}
 		if name != announced {
 			announced = name
-			notice("Waiting for " + name + " to exit before rolling back.")
+			notice("Waiting for " + name + " to exit before rolling back. " +
+				"If it is a worker, press Ctrl-C and use 'miniswarm stack rollback'.")
 		}
 	}
 }
 
-// runningMigration returns the name of a service that runs a migration, or "".
-func (w *Waiter) runningMigration(ctx context.Context, stack filters.Args) (string, error) {
+// migration is a service that a rollback waits for.
+type migration struct {
+	name      string
+	isOverdue bool
+}
+
+// runningMigration returns a service that runs a migration, or the zero value. An overdue one comes last.
+func (w *Waiter) runningMigration(ctx context.Context, stack filters.Args) (found migration, _ error) {
 	services, err := w.Client.ServiceList(ctx, swarm.ServiceListOptions{Filters: stack})
 	if err != nil {
-		return "", err
+		return found, err
 	}
 	var ids []string
 	for _, svc := range services {
@@ -50,18 +63,23 @@ func (w *Waiter) runningMigration(ctx context.Context, stack filters.Args) (stri
 	}
 	results, err := w.results(ctx, ids)
 	for _, svc := range services {
-		if results[svc.ID].Migrating {
-			return svc.Spec.Name, nil
+		if result := results[svc.ID]; result.Migrating && (found.name == "" || found.isOverdue) {
+			found = migration{name: svc.Spec.Name, isOverdue: result.ExitOverdue}
 		}
 	}
-	return "", err
+	return found, err
 }
 
-// awaitedExit says why a running service is not ready if the leader takes it for a migration, and otherwise returns "".
-func awaitedExit(svc swarm.Service, result outcome.Result) string {
-	if result.AwaitsExit == 0 || svc.JobStatus != nil {
-		return ""
+// awaitedExit says why a service that has started is not ready if the leader takes it for a migration, and otherwise
+// returns "".
+func awaitedExit(svc swarm.Service, current []swarm.Task, result outcome.Result) string {
+	const why = "because it has completed before (a worker needs 'restart: always')"
+	switch {
+	case result.AwaitsExit == 0, svc.JobStatus != nil:
+	case slices.ContainsFunc(current, outcome.IsStarting): // the limit begins when it is healthy
+		return "waiting for its exit, " + why
+	case result.Counts.Running > 0:
+		return fmt.Sprintf("waiting up to %s for its exit, %s", result.AwaitsExit, why)
 	}
-	return fmt.Sprintf("waiting up to %s for its exit, because it has completed before "+
-		"(a worker needs 'restart: always')", result.AwaitsExit)
+	return ""
 }

@@ -37,3 +37,19 @@ func TestNoRollbackWhileAMigrationRuns(t *testing.T) {
 		})
 	}
 }
+
+func TestTheWaitForAnOverdueMigrationEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, d, _ := startRollout(t, map[string]timeline{"migrate": runsAfter(0)})
+		d.rollouts = func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprintf(w, `{"migrate": {"State": "succeeded", "Migrating": true, "ExitOverdue": %t}}`,
+				time.Since(d.began) >= time.Second)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		err := r.w.AwaitMigrations(ctx, filters.NewArgs(filters.Arg("id", "migrate")), nil)
+		if took := time.Since(d.began); !strings.Contains(fmt.Sprint(err), "has not exited") || took != time.Second {
+			t.Errorf("after %s: %v", took, err)
+		}
+	})
+}

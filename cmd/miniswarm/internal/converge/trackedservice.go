@@ -1,7 +1,6 @@
 package converge
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -69,7 +68,7 @@ func (f *trackedService) observe(svc swarm.Service, tasks []swarm.Task, result o
 	if err := f.checkAwaited(svc, current, c.Needed); err != nil {
 		return false, err
 	}
-	switch {
+	switch exit := awaitedExit(svc, current, result); {
 	case len(f.Awaited) > 0:
 		f.status += "; other services wait until it " + conditionText[f.Awaited[0].Condition]
 		return false, nil
@@ -85,8 +84,10 @@ func (f *trackedService) observe(svc swarm.Service, tasks []swarm.Task, result o
 			f.warning = errorRateWarning(svc)
 		}
 		return true, nil
+	case exit != "":
+		f.status += "; " + exit
 	case svc.JobStatus == nil && c.Running+c.Complete == c.Needed && countReady(current) >= c.Running:
-		f.status += "; " + cmp.Or(awaitedExit(svc, result), "watching for early failures")
+		f.status += "; watching for early failures"
 	case update.Message != "" && outcome.Waits(svc, current) == update.Message, statuscode.AwaitsTurn(&update):
 		f.status, f.updateWaits = f.status+"; "+update.Message, true
 	}

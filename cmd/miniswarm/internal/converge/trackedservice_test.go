@@ -1,7 +1,9 @@
 package converge
 
 import (
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -20,6 +22,20 @@ func TestStatusAgreesWithItsTask(t *testing.T) {
 		tasks := []swarm.Task{{Slot: 1, DesiredState: swarm.TaskStateRunning, Status: status}}
 		_, err := f.observe(swarm.Service{}, tasks, outcome.Result{Counts: outcome.Counts{Running: 1, Needed: 1}})
 		if err != nil || f.status != want {
+			t.Errorf("got %q, %v, want %q", f.status, err, want)
+		}
+	}
+}
+
+func TestStatusSaysThatAnExitIsAwaited(t *testing.T) {
+	for want, state := range map[string]swarm.TaskState{
+		"waiting for its exit":            swarm.TaskStateStarting,
+		"waiting up to 5m0s for its exit": swarm.TaskStateRunning,
+	} {
+		var f trackedService
+		tasks := []swarm.Task{{Slot: 1, DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: state}}}
+		result := outcome.Result{Counts: outcome.Counts{Running: 1, Needed: 1}, AwaitsExit: 5 * time.Minute}
+		if _, err := f.observe(swarm.Service{}, tasks, result); err != nil || !strings.Contains(f.status, want) {
 			t.Errorf("got %q, %v, want %q", f.status, err, want)
 		}
 	}
