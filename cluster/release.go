@@ -29,8 +29,8 @@ var FeatureWithheldEdits = Feature{Level: 6, Name: "recording the edits that a r
 // FeatureRetriedMigration is needed of managers that store [Release.RetriedMigration].
 var FeatureRetriedMigration = Feature{Level: 6, Name: "recording the migration that a failed release retries"}
 
-// FeatureAssumedMigration is needed of managers that store [Release.AssumedMigration].
-var FeatureAssumedMigration = Feature{Level: 6, Name: "recording that a failed migration may be a worker"}
+// FeatureAssumedMigration is needed of managers that store [Release.AssumedMigration] and [Release.LongRunning].
+var FeatureAssumedMigration = Feature{Level: 6, Name: "recording that a migration may be a worker"}
 
 // FeatureExistingProblems is needed of managers that remember which services were failing before a release.
 var FeatureExistingProblems = Feature{Level: 6, Name: "recording the problems that a release found"}
@@ -61,8 +61,8 @@ type Release struct {
 	// RetriedMigration names the service whose failure has revoked the release's success, if that service is restarted.
 	// When it completes, the release succeeds again, even if others have followed.
 	RetriedMigration string `json:",omitempty"`
-	// AssumedMigration names the service whose failure has revoked the release's success, if that service may also be a
-	// worker. The release would then be good, so a rollback does not skip it without asking.
+	// AssumedMigration names the service whose failure has revoked the release's success, if that of a worker would not
+	// have. If the service may be a worker after all, a rollback does not skip the release without asking.
 	AssumedMigration string `json:",omitempty"`
 	// Written is set once the deployment has stored all its services.
 	Written bool
@@ -85,6 +85,8 @@ type Release struct {
 	Deploys []string `json:",omitempty"`
 	// Once names the services that run to completion at a deployment, as a migration does.
 	Once []string
+	// LongRunning names the services that were taken for migrations, but have outlasted their ready timeout.
+	LongRunning []string `json:",omitempty"`
 	// DependsOn has the order in which the services were deployed. It is empty if a manager was too old for it.
 	DependsOn []Dependency
 	// Logins has the private registry credentials ([Service.RegistryAuth]), by service name.

@@ -65,25 +65,6 @@ func (s *Stack) hasCompletedRetry(r *cluster.Release) bool {
 	return !slices.ContainsFunc(s.deployed(r), isPending)
 }
 
-// mayStillMigrate reports whether a service has the version of r, which has not completed there and may be a migration.
-func (s *Stack) mayStillMigrate(r *cluster.Release, svc *cluster.Service) bool {
-	return s.roleIn(r, svc.Spec.Name) != roleWorker && isUnfinished(r, svc)
-}
-
-// recordCompletions adds to the Once of each release the migrations that have completed since it ended.
-func (s *Stack) recordCompletions() {
-	for i := range s.history {
-		for _, svc := range s.services {
-			if r := s.history[i]; !outcome.IsUnderWay(r) && s.mayStillMigrate(r, svc) && s.isDone(svc) {
-				completed := *r
-				completed.Once = append(slices.Clone(r.Once), svc.Spec.Name)
-				slices.Sort(completed.Once)
-				s.history[i] = &completed
-			}
-		}
-	}
-}
-
 // withLateFailure returns a failed copy of r if a step has failed since r succeeded, and otherwise nil.
 func (s *Stack) withLateFailure(r *cluster.Release) *cluster.Release {
 	for _, svc := range s.deployed(r) {
@@ -108,27 +89,25 @@ func (s *Stack) withLateFailure(r *cluster.Release) *cluster.Release {
 	return nil
 }
 
-// lateFailure returns the task of a service that revokes the success of r, or nil. isAssumed is set if the service may
-// also be a worker, whose task would not.
+// lateFailure returns the task of a service that revokes the success of r, or nil. isAssumed is set if the task of a
+// worker would not.
 func (s *Stack) lateFailure(r *cluster.Release, svc *cluster.Service) (t *cluster.Task, isAssumed bool) {
-	isStep, mayMigrate := outcome.IsStep(s.snap, svc), s.mayStillMigrate(r, svc)
-	if !isStep && !mayMigrate {
+	if !outcome.CanComplete(&svc.Spec) {
 		return nil, false
 	}
 	crashed, givenUp := s.failuresAfter(r, svc)
+	if crashed == nil && givenUp == nil {
+		return nil, false
+	}
 	// Otherwise a later change may have broken a worker, and r could not recover with its restart.
-	crashedInRelease := crashed != nil && r == s.newest() && !s.hasDrifted(r)
+	crashedInRelease := func() bool { return crashed != nil && r == s.newest() && !s.hasDrifted(r) }
 	switch {
-	case isStep && crashedInRelease:
+	case outcome.IsStep(s.snap, svc) && crashedInRelease():
 		return crashed, false
-	case !mayMigrate:
+	case !s.mayStillMigrate(r, svc), !s.storesRoles(): // without the record, a rollback would skip r without asking
 		return nil, false
-	case s.roleIn(r, svc.Spec.Name) == roleMigration:
-		return cmp.Or(crashed, givenUp), false
-	case s.snap.CheckFeature(cluster.FeatureAssumedMigration) != nil: // a rollback would skip r without asking
-		return nil, false
-	case crashedInRelease:
-		return crashed, true
+	case crashedInRelease(), s.roleIn(r, svc.Spec.Name) == roleMigration:
+		return cmp.Or(crashed, givenUp), true
 	}
 	return givenUp, true
 }

@@ -142,8 +142,13 @@ func TestRollbackDoesNotGuessThatARepairedWorkerIsAMigration(t *testing.T) {
 	const choices = "If it is a worker, 'miniswarm stack rollback shop 3' starts it again. " +
 		"If it is a migration, run 'miniswarm stack rollback shop 1'"
 	for name, then := range map[string]func(*shop){
-		"at once":                func(*shop) {},
-		"days later":             func(s *shop) { s.skip(72 * time.Hour) },
+		"at once":    func(*shop) {},
+		"days later": func(s *shop) { s.skip(72 * time.Hour) },
+		"after many releases": func(s *shop) {
+			for i := range uint64(Kept) {
+				s.deploy(service("web", "bad", noRestart, replicas(i+2)))
+			}
+		},
 		"after a broken version": func(s *shop) { s.deploy(s.stepWithImage("bad")) },
 	} {
 		for _, betweenReleases := range []time.Duration{0, time.Hour} {
@@ -174,6 +179,45 @@ func TestARepairedWorkersCrashLoopFailsNoEarlierRelease(t *testing.T) {
 		}
 		s.expectHistory("1 succeeded", "2 succeeded", "3 succeeded", "4 failed")
 	}
+}
+
+func TestALongRunCountsAfterItsTaskIsGone(t *testing.T) {
+	s := withRepairedWorker(t, onFailure, time.Hour)
+	s.deploy(s.stepWithImage("bad"))
+	s.rollBack(0)
+	s.endStep(cluster.ReleaseFailed)
+	s.expectHistory("1 succeeded", "2 succeeded", "3 succeeded", "4 failed", "5 succeeded")
+}
+
+func TestAnEarlyCrashDoesNotMakeAWorkerAMigration(t *testing.T) {
+	s := newShop(t)
+	s.deploy(service("web", "app:1"), service("step", "once:1", onFailure))
+	s.deploy(service("web", "app:2"), s.stepWithImage("step:2"))
+	s.deploy(service("web", "bad", noRestart))
+	s.endStep(cluster.ReleaseFailed)
+	s.skip(time.Hour)
+	s.deploy(s.stepWithImage("bad"))
+	s.expectRefusal(api.RollbackRequest{}, "'miniswarm stack rollback shop 2' starts it again")
+	s.rollBack(2)
+	s.expectRunning("step step:2", "web app:2")
+}
+
+func TestRollbackDoesNotRerunAMigrationThatWasRetriedForLong(t *testing.T) {
+	s := newShop(t)
+	s.deploy(service("step", "once:1", onFailure))
+	s.deploy(s.stepWithImage("bad"))
+	s.skip(15 * time.Minute)
+	s.deploy(s.stepWithImage("once:3"))
+	if s.rollbackWritesStep(2) {
+		t.Error("the rollback runs the step again")
+	}
+}
+
+func TestTheAdviceForAMigrationDoesNotRerunIt(t *testing.T) {
+	s := withRepairedWorker(t, onFailure, 0)
+	s.endStep(cluster.ReleaseFailed)
+	s.deploy(s.stepWithImage("bad"))
+	s.expectRefusal(api.RollbackRequest{}, "If it is a migration, run 'miniswarm stack rollback shop 1'")
 }
 
 func TestRollbackDoesNotAskAboutAMigrationThatIsDeclaredLater(t *testing.T) {
@@ -344,9 +388,13 @@ func TestRollbackNotesAboutUnfinishedMigrations(t *testing.T) {
 	}
 }
 
-// skip lets time go by in which nothing happens.
+// skip lets a long time go by, in which the leader looks only every five minutes.
 func (s *shop) skip(d time.Duration) {
-	for range s.Until(s.Now().Add(d)) {
+	const step = 5 * time.Minute
+	for ; d > 0; d -= step {
+		for range s.Until(s.Now().Add(min(d, step))) {
+		}
+		s.settle(s.Now())
 	}
 }
 

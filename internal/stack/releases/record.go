@@ -114,7 +114,7 @@ func (s *Stack) AwaitsOutcome() bool {
 // Settle records the outcome of a release that no command waits for.
 func (s *Stack) Settle() {
 	s.correctEarlier()
-	s.recordCompletions()
+	s.recordRoles()
 	last := s.newest()
 	switch {
 	case last == nil, s.failCrashedUpdates(last):
@@ -257,11 +257,12 @@ func (s *Stack) push(r *cluster.Release) {
 		return
 	}
 	s.history = append(s.history, r)
-	good := lastSuccess(s.history)
+	good, maybeGood := lastSuccess(s.history), s.lastAmbiguous(s.history)
 	old := s.history[:max(0, len(s.history)-Kept)]
 	s.history = slices.DeleteFunc(slices.Clone(s.history), func(other *cluster.Release) bool {
 		unfinished := !r.Written && other.Number == r.Restores // the rollback can be repeated
-		return other != good && !unfinished && slices.Contains(old, other)
+		isNeeded := other == good || other == maybeGood || unfinished
+		return !isNeeded && slices.Contains(old, other)
 	})
 }
 

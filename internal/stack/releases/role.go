@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/base/wallclock"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
@@ -46,16 +47,14 @@ func (s *Stack) roleIn(r *cluster.Release, name string) role {
 		return outcome.DependsOnExit(other, name) && hasVersion(other, version)
 	}
 	first := s.firstSuccess(r, version)
-	// What a failed release has recorded outlasts the task history.
-	isAssumed, isRetried := r.AssumedMigration == name, r.RetriedMigration == name
 	switch {
 	case slices.ContainsFunc(s.history, isDeclared):
 		return roleMigration
 	case !s.wasMigration(first, version):
 		return roleWorker
-	case !isAssumed && (isRetried || s.exitedInTime(first, version)):
+	case !s.mayHaveRunLong(version) && (r.AssumedMigration == name || s.hasExited(first, version)):
 		return roleMigration
-	case wallclock.Age(first.CreatedAt, s.now) < longestMigration:
+	case s.isRecent(first):
 		return roleAmbiguous
 	}
 	return roleWorker
@@ -77,31 +76,83 @@ func (s *Stack) wasMigration(r *cluster.Release, svc *cluster.Service) bool {
 	return outcome.CanComplete(&svc.Spec) && outcome.CompletesIn(s.history[:indexOf(s.history, r.ID)+1], svc)
 }
 
-// exitedInTime reports whether a task of the version that r deployed has ended, and none has outlasted the ready
-// timeout.
-func (s *Stack) exitedInTime(r *cluster.Release, version *cluster.Service) (exited bool) {
+// hasExited reports whether the task history shows an exit of the version that r deployed.
+func (s *Stack) hasExited(r *cluster.Release, version *cluster.Service) bool {
 	svc := s.snap.ServiceNamed(version.Spec.Name)
 	if svc == nil {
 		return false
 	}
-	givenUp, timeout := orchestrator.EndedReplicas(s.snap, svc).GivenUp, outcome.StartTimeout(version)
+	givenUp := orchestrator.EndedReplicas(s.snap, svc).GivenUp
 	for t := range s.snap.TasksOfService(svc.ID) {
-		if different, _ := t.Differs(version); different {
+		state := t.Status.State
+		hasEnded := state == swarm.TaskStateComplete || state == swarm.TaskStateFailed || slices.Contains(givenUp, t)
+		inTime := tasktime.Reported(t).Sub(r.CreatedAt) < longestMigration
+		if different, _ := t.Differs(version); !different && hasEnded && inTime {
+			return true
+		}
+	}
+	return false
+}
+
+// mayHaveRunLong reports whether a version has outlasted its ready timeout, or an old manager prevents recording that.
+func (s *Stack) mayHaveRunLong(version *cluster.Service) bool {
+	isRecorded := slices.ContainsFunc(s.history, func(r *cluster.Release) bool {
+		return slices.Contains(r.LongRunning, version.Spec.Name) && hasVersion(r, version)
+	})
+	return isRecorded || !s.storesRoles()
+}
+
+func (s *Stack) storesRoles() bool {
+	return s.snap.CheckFeature(cluster.FeatureAssumedMigration) == nil
+}
+
+// recordRoles stores in the releases what their possible migrations have done since, because the task history is short.
+func (s *Stack) recordRoles() {
+	for _, svc := range s.services {
+		if !outcome.CanComplete(&svc.Spec) {
 			continue
 		}
-		state, end := t.Status.State, s.now
-		if cluster.Terminal(state) {
-			end = tasktime.Reported(t)
+		name, isDone, runsLong := svc.Spec.Name, s.isDone(svc), s.runsLong(svc)
+		for i, r := range s.history {
+			completes := isDone && !outcome.IsUnderWay(r)
+			outlasts := runsLong && s.isRecent(r) && !slices.Contains(r.LongRunning, name)
+			switch {
+			case completes && s.mayStillMigrate(r, svc):
+				s.history[i] = new(*r)
+				s.history[i].Once = withName(r.Once, name)
+			case outlasts && s.mayStillMigrate(r, svc) && s.storesRoles():
+				s.history[i] = new(*r)
+				s.history[i].LongRunning = withName(r.LongRunning, name)
+			}
 		}
-		if end.Sub(t.CreatedAt) >= timeout {
-			return false
-		}
-		hasEnded := state == swarm.TaskStateComplete || state == swarm.TaskStateFailed || slices.Contains(givenUp, t)
-		// A worker's crash loop may have pushed its long run out of the task history.
-		isLateRestart := !t.StartAfter.IsZero() && t.CreatedAt.Sub(r.CreatedAt) >= timeout
-		exited = exited || hasEnded && !isLateRestart
 	}
-	return exited
+}
+
+// runsLong reports whether a task of a service's current version has been running for its ready timeout.
+func (s *Stack) runsLong(svc *cluster.Service) bool {
+	timeout := outcome.StartTimeout(svc)
+	for t := range s.snap.TasksOfService(svc.ID) {
+		if t.Running() && wallclock.Age(tasktime.Reported(t), s.now) >= timeout && objects.IsUpToDate(s.snap, svc, t) {
+			return true
+		}
+	}
+	return false
+}
+
+// withName returns a sorted copy of names with one more.
+func withName(names []string, name string) []string {
+	names = append(slices.Clone(names), name)
+	slices.Sort(names)
+	return names
+}
+
+func (s *Stack) isRecent(r *cluster.Release) bool {
+	return wallclock.Age(r.CreatedAt, s.now) < longestMigration
+}
+
+// mayStillMigrate reports whether a service has the version of r, which has not completed there and may be a migration.
+func (s *Stack) mayStillMigrate(r *cluster.Release, svc *cluster.Service) bool {
+	return s.roleIn(r, svc.Spec.Name) != roleWorker && isUnfinished(r, svc)
 }
 
 // isUnfinished reports whether a service has the version of r, and has not completed in r.

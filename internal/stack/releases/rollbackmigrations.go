@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
@@ -30,19 +32,33 @@ func (s *Stack) migrationsOf(r *cluster.Release) []string {
 // checkUnambiguous refuses to choose among releases if the choice depends on whether a service is a migration. A wrong
 // guess would either run a migration again, or go back too far and leave a worker down.
 func (s *Stack) checkUnambiguous(candidates []*cluster.Release) error {
-	good, alternative := lastSuccess(candidates), "deploy a fix"
-	if good != nil {
+	r := s.lastAmbiguous(candidates)
+	if r == nil {
+		return nil
+	}
+	name := r.AssumedMigration
+	version := &cluster.Service{Service: swarm.Service{Spec: *specNamed(r.Services, name)}}
+	startsIt := func(other *cluster.Release) bool { return isUnfinished(other, version) }
+	alternative := "deploy a fix"
+	if good := lastSuccess(slices.DeleteFunc(slices.Clone(candidates), startsIt)); good != nil {
 		alternative = fmt.Sprintf("run 'miniswarm stack rollback %s %d'", s.name, good.Number)
 	}
-	for _, r := range slices.Backward(candidates) {
+	return apierror.Conflict("cannot choose a release: %s failed after release %d had succeeded, "+
+		"and may be a worker or a long migration. If it is a worker, "+
+		"'miniswarm stack rollback %s %[2]d' starts it again. If it is a migration, %[4]s",
+		name, r.Number, s.name, alternative)
+}
+
+// lastAmbiguous returns the release that would be the last good one if its failed migration were a worker, or nil.
+func (s *Stack) lastAmbiguous(history []*cluster.Release) *cluster.Release {
+	good := lastSuccess(history)
+	for _, r := range slices.Backward(history) {
 		if r == good {
 			break
 		}
-		if name := r.AssumedMigration; name != "" && s.roleIn(r, name) != roleMigration {
-			return apierror.Conflict("cannot choose a release: %s failed after release %d had succeeded, "+
-				"and may be a worker or a long migration. If it is a worker, "+
-				"'miniswarm stack rollback %s %[2]d' starts it again. If it is a migration, %[4]s",
-				name, r.Number, s.name, alternative)
+		name := r.AssumedMigration
+		if specNamed(r.Services, name) != nil && s.roleIn(r, name) != roleMigration {
+			return r
 		}
 	}
 	return nil

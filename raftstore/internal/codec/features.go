@@ -75,6 +75,7 @@ var laterFields = map[string]cluster.Feature{
 
 	"cluster.Release.RetriedMigration": cluster.FeatureRetriedMigration,
 	"cluster.Release.AssumedMigration": cluster.FeatureAssumedMigration,
+	"cluster.Release.LongRunning":      cluster.FeatureAssumedMigration,
 
 	"cluster.Release.Notes": cluster.FeatureNotes,
 

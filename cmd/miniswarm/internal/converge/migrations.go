@@ -28,7 +28,7 @@ func (w Waiter) AwaitMigrations(ctx context.Context, stack filters.Args, expired
 			return err
 		}
 		if running.isOverdue {
-			return fmt.Errorf("%s has not exited, and may be a migration; if it is a worker, you can roll back now", name)
+			return fmt.Errorf("%s has not exited, and may be a migration or a worker", name)
 		}
 		select {
 		case <-ctx.Done():
