@@ -230,11 +230,13 @@ func (b *rollback) findRenames() {
 
 // isRelease reports whether the history gets the rollback. One that can change nothing, because the services that
 // differ must not run again or keep their access restrictions, is recorded once. One that overtakes a deployment must
-// be recorded to stop it.
+// be recorded to stop it, and one that supersedes a rollout, so that these services get an outcome.
 func (b *rollback) isRelease() bool {
 	last := b.newest()
-	return len(b.changes) > 0 || last.ID == b.overtaken ||
-		(len(b.response.Unrestored) > 0 || b.keepsRestrictions) && last.ID != b.to.ID && last.Restores != b.to.Number
+	takesOver := last.ID == b.overtaken || last.State == cluster.ReleaseSuperseded
+	isPartial := len(b.response.Unrestored) > 0 || b.keepsRestrictions
+	isRecorded := last.ID == b.to.ID || last.Restores == b.to.Number
+	return len(b.changes) > 0 || takesOver || isPartial && !isRecorded
 }
 
 func (b *rollback) notef(format string, args ...any) {
@@ -267,6 +269,7 @@ func (b *rollback) leavesOut(spec swarm.ServiceSpec) bool {
 		state = "is still running or being retried"
 	}
 	b.notef("%s %s, and its changes to the data are not undone.%s", spec.Name, state, keeps)
+	b.notePossibleWorker(spec.Name)
 	return true
 }
 

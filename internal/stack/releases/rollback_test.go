@@ -320,3 +320,20 @@ func TestRollbackNamesTheImplicitDataThatItRisks(t *testing.T) {
 		}
 	}
 }
+
+func TestARepeatedRollbackGetsAnOutcome(t *testing.T) {
+	for _, to := range []int{0, 1} {
+		s := newShop(t)
+		s.deploy(service("web", "app:1"))
+		s.deploy(service("web", "app:2"))
+		stack := s.stack()
+		first, err := stack.RollBack(api.RollbackRequest{To: to, InOrder: true}, s.IDs())
+		s.must(err)
+		s.commit(stack.Txn())
+		s.report(first.Release.ID, cluster.ReleaseInterrupted, true)
+		s.rollBack(to)
+		s.deploy(service("web", "bad"))
+		s.rollBack(0)
+		s.expectRunning("web app:1")
+	}
+}

@@ -72,3 +72,16 @@ func (b *rollback) noteUnfinishedStep(svc *cluster.Service) {
 			"If it is a migration, it may run again.", svc.Spec.Name, b.to.Number)
 	}
 }
+
+// notePossibleWorker tells the user if a service that is left out has run like a worker since it last completed.
+func (b *rollback) notePossibleWorker(name string) {
+	for _, r := range slices.Backward(b.history) {
+		switch {
+		case slices.Contains(r.Once, name):
+			return
+		case slices.Contains(r.LongRunning, name) && b.roleIn(r, name) != roleMigration:
+			b.notef("If %s is a worker, 'miniswarm stack rollback %s %d' restores it.", name, b.name, r.Number)
+			return
+		}
+	}
+}
