@@ -191,6 +191,38 @@ func TestRollbackSaysHowToStartAPossibleWorker(t *testing.T) {
 	}
 }
 
+func TestALongRunDoesNotCountForTheNextVersion(t *testing.T) {
+	s := newShop(t)
+	s.deploy(service("web", "app:1"), service("step", "once:1", noRestart))
+	s.deploy(service("web", "bad", noRestart), s.stepWithImage("step:2"))
+	s.skip(10 * time.Minute)
+	id := s.begin()
+	s.pass(2)
+	s.finish(id, service("web", "app:3"), s.stepWithImage("step:3"))
+	s.endStep(cluster.ReleaseFailed)
+	if s.rollbackWritesStep(3) {
+		t.Error("the rollback runs the step again")
+	}
+}
+
+func TestARetryMustCompleteOrRunLongForARecovery(t *testing.T) {
+	for name, then := range map[string]func(*shop){
+		"it completes": func(s *shop) { s.endStep(cluster.ReleaseSucceeded) },
+		"it runs long": func(s *shop) { s.pass(240) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShop(t)
+			s.deploy(service("step", "once:1", onFailure))
+			s.deploy(s.stepWithImage("step:2"))
+			s.endStep(cluster.ReleaseFailed)
+			s.pass(180)
+			s.expectHistory("1 succeeded", "2 failed")
+			then(s)
+			s.expectHistory("1 succeeded", "2 succeeded")
+		})
+	}
+}
+
 func TestALongRunCountsAfterItsTaskIsGone(t *testing.T) {
 	s := withRepairedWorker(t, onFailure, time.Hour)
 	s.deploy(s.stepWithImage("bad"))

@@ -59,8 +59,9 @@ func (s *Stack) servicesOutcome(r *cluster.Release, finalOnly bool) api.ReleaseO
 		}
 	}
 	options := outcome.Options{Since: r.CreatedAt, FinalOnly: finalOnly}
+	mustComplete := r.Once
 	if r.State == cluster.ReleaseFailed {
-		options.MinUptime = recoveryUptime
+		options.MinUptime, mustComplete = recoveryUptime, s.migrationsOf(r)
 	}
 	total := api.ReleaseOutcome{State: cluster.ReleaseSucceeded}
 	for _, svc := range s.deployed(r) {
@@ -70,7 +71,7 @@ func (s *Stack) servicesOutcome(r *cluster.Release, finalOnly bool) api.ReleaseO
 			reason := "service " + svc.Spec.Name + ": " + s.withTaskError(result, svc, rollout.Tasks)
 			return api.ReleaseOutcome{State: cluster.ReleaseFailed, Reason: reason, ServiceID: svc.ID}
 		case outcome.Succeeded:
-			if result.Counts.Running > 0 && slices.Contains(r.Once, svc.Spec.Name) {
+			if result.Counts.Running > 0 && slices.Contains(mustComplete, svc.Spec.Name) {
 				reason := "service " + svc.Spec.Name + " has not completed"
 				total = api.ReleaseOutcome{State: cluster.ReleaseRollingOut, Reason: reason, ServiceID: svc.ID}
 			}

@@ -312,7 +312,7 @@ func (s *Stack) capture(r *cluster.Release) {
 			}
 		}
 	}
-	if r.State != cluster.ReleaseDeploying || r.Written { // until then, a service may have the spec of an earlier release
+	if hasOwnSpecs(r) {
 		r.Once = s.once(r)
 	}
 	var before []swarm.ServiceSpec
@@ -321,6 +321,9 @@ func (s *Stack) capture(r *cluster.Release) {
 	}
 	r.Changes = describeChanges(s.name, before, r.Services)
 }
+
+// hasOwnSpecs reports whether a release is past the stage in which a service may still have an earlier release's spec.
+func hasOwnSpecs(r *cluster.Release) bool { return r.State != cluster.ReleaseDeploying || r.Written }
 
 // wentBack reports whether a service has been rolled back on its own since a release began.
 func (s *Stack) wentBack(svc *cluster.Service, r *cluster.Release) bool {

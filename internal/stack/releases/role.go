@@ -115,7 +115,7 @@ func (s *Stack) recordRoles() {
 		name, isDone, runsLong := svc.Spec.Name, s.isDone(svc), s.runsLong(svc)
 		for i, r := range s.history {
 			completes := isDone && !outcome.IsUnderWay(r)
-			outlasts := runsLong && s.isRecent(r) && !slices.Contains(r.LongRunning, name)
+			outlasts := runsLong && hasOwnSpecs(r) && s.isRecent(r) && !slices.Contains(r.LongRunning, name)
 			switch {
 			case completes && s.mayStillMigrate(r, svc):
 				s.history[i] = new(*r)
