@@ -97,7 +97,7 @@ func Migrating(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, no
 }
 
 // ExitOverdue reports whether a task has been [Migrating] for so long that commands stop waiting for it. Unless it is a
-// job, or others depend on its exit, it may be a worker that never exits. It keeps running, because it may not be.
+// job, or others depend on its exit, it may be a worker that never exits. Nothing stops the task.
 func ExitOverdue(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, now time.Time) bool {
 	if wallclock.Age(t.CreatedAt, now) < max(longestStart, StartTimeout(svc)) || !Migrating(snap, svc, t, now) {
 		return false

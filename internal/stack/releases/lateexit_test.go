@@ -185,7 +185,7 @@ func TestRollbackSaysHowToStartAPossibleWorker(t *testing.T) {
 	for exit, want := range map[cluster.ReleaseState]bool{cluster.ReleaseFailed: true, cluster.ReleaseSucceeded: false} {
 		s := withRepairedWorker(t, noRestart, 0)
 		s.endStep(exit)
-		if notes := fmt.Sprint(s.rollBack(1).Notes); strings.Contains(notes, "stack rollback shop 3") != want {
+		if notes := fmt.Sprint(s.rollBack(1).Notes); strings.Contains(notes, "is a worker, deploy it") != want {
 			t.Errorf("its task has %s, and the notes are %s", exit, notes)
 		}
 	}

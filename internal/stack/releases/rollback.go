@@ -230,10 +230,10 @@ func (b *rollback) findRenames() {
 
 // isRelease reports whether the history gets the rollback. One that can change nothing, because the services that
 // differ must not run again or keep their access restrictions, is recorded once. One that overtakes a deployment must
-// be recorded to stop it, and one that supersedes a rollout, so that these services get an outcome.
+// be recorded to stop it, and one that follows a release without an outcome, so that these services get one.
 func (b *rollback) isRelease() bool {
 	last := b.newest()
-	takesOver := last.ID == b.overtaken || last.State == cluster.ReleaseSuperseded
+	takesOver := last.ID == b.overtaken || !hasOutcome(last)
 	isPartial := len(b.response.Unrestored) > 0 || b.keepsRestrictions
 	isRecorded := last.ID == b.to.ID || last.Restores == b.to.Number
 	return len(b.changes) > 0 || takesOver || isPartial && !isRecorded

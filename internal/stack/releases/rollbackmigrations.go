@@ -80,7 +80,7 @@ func (b *rollback) notePossibleWorker(name string) {
 		case slices.Contains(r.Once, name):
 			return
 		case slices.Contains(r.LongRunning, name) && b.roleIn(r, name) != roleMigration:
-			b.notef("If %s is a worker, 'miniswarm stack rollback %s %d' restores it.", name, b.name, r.Number)
+			b.notef("If %s is a worker, deploy it again with 'restart: always'.", name)
 			return
 		}
 	}
