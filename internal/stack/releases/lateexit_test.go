@@ -223,6 +223,21 @@ func TestARetryMustCompleteOrRunLongForARecovery(t *testing.T) {
 	}
 }
 
+func TestRollbackRestoresAWorkerThatCrashedBeforeAnUpgrade(t *testing.T) {
+	s := withRepairedWorker(t, noRestart, time.Hour)
+	s.endStep(cluster.ReleaseFailed)
+	for _, r := range s.stack().history {
+		old := *r // as 0.6 would have stored it
+		if old.AssumedMigration != "" {
+			old.State, old.Reason = cluster.ReleaseSucceeded, ""
+		}
+		old.LongRunning, old.AssumedMigration = nil, ""
+		s.must(s.Commit(cluster.UpdateOf(&old)))
+	}
+	s.rollBack(3)
+	s.expectRunning("step step:2", "web app:3")
+}
+
 func TestALongRunCountsAfterItsTaskIsGone(t *testing.T) {
 	s := withRepairedWorker(t, onFailure, time.Hour)
 	s.deploy(s.stepWithImage("bad"))

@@ -94,12 +94,27 @@ func (s *Stack) hasExited(r *cluster.Release, version *cluster.Service) bool {
 	return false
 }
 
-// mayHaveRunLong reports whether a version has outlasted its ready timeout, or an old manager prevents recording that.
+// mayHaveRunLong reports whether a version may have outlasted its ready timeout. Older managers do not record that.
 func (s *Stack) mayHaveRunLong(version *cluster.Service) bool {
 	isRecorded := slices.ContainsFunc(s.history, func(r *cluster.Release) bool {
 		return slices.Contains(r.LongRunning, version.Spec.Name) && hasVersion(r, version)
 	})
-	return isRecorded || !s.storesRoles()
+	return isRecorded || !s.storesRoles() || s.endedLate(version)
+}
+
+// endedLate reports whether a task of a version has ended more than its ready timeout after it was created.
+func (s *Stack) endedLate(version *cluster.Service) bool {
+	svc := s.snap.ServiceNamed(version.Spec.Name)
+	if svc == nil {
+		return false
+	}
+	for t := range s.snap.TasksOfService(svc.ID) {
+		isLate := tasktime.Reported(t).Sub(t.CreatedAt) > outcome.StartTimeout(version)
+		if different, _ := t.Differs(version); !different && cluster.Terminal(t.Status.State) && isLate {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *Stack) storesRoles() bool {
