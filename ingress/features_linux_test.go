@@ -3,13 +3,13 @@ package ingress
 import (
 	"os"
 	"testing"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 )
 
 // The other tests of this package need all features too.
 func TestThisKernelHasAllFeatures(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	need.Root(t)
 	before, err := os.Readlink("/proc/thread-self/ns/net")
 	if err != nil {
 		t.Fatal(err)

@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
@@ -191,9 +192,7 @@ type options struct {
 
 func newCluster(t testing.TB, o options) *cluster {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("network namespaces need root")
-	}
+	need.Root(t, "ip", "nft", "iptables", "sysctl")
 	if t, ok := t.(*testing.T); ok && !o.alone {
 		t.Parallel()
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/ingress/nft"
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
@@ -33,9 +34,7 @@ type redirectTest struct {
 
 // newRedirectTest never unlocks the thread, so that the namespaces end with the test.
 func newRedirectTest(t *testing.T, gateway string) redirectTest {
-	if os.Geteuid() != 0 {
-		t.Skip("network namespaces need root")
-	}
+	need.Root(t, "ip", "nft", "iptables")
 	r := redirectTest{T: t}
 	runtime.LockOSThread()
 	container, err := netns.New()

@@ -16,9 +16,10 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// program builds one of the programs below testdata.
+// program builds one of the programs below testdata, for a test on real hosts.
 func program(t *testing.T, name string) string {
 	t.Helper()
+	needLab(t)
 	path := filepath.Join(t.TempDir(), name)
 	build := exec.Command("go", "build", "-o", path, "./testdata/"+name)
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")

@@ -8,14 +8,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 )
 
 // mount mounts a file system for the length of a test. It uses mount(8), which also attaches images of ext4.
 func mount(t *testing.T, args ...string) string {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("mounting a file system needs root")
-	}
+	need.Root(t, "mount", "mkfs.ext4")
 	dir := t.TempDir()
 	if out, err := exec.Command("mount", append(args, dir)...).CombinedOutput(); err != nil {
 		t.Fatalf("mount: %v: %s", err, out)

@@ -22,6 +22,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
@@ -42,9 +43,7 @@ func inOwnNetwork(t *testing.T) bool {
 		}
 		return true
 	}
-	if os.Getuid() != 0 {
-		t.Skip("needs root, for a network namespace of its own")
-	}
+	need.Root(t, "nft")
 	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=8m")
 	cmd.Env = append(os.Environ(), inNamespace+"="+t.Name())
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}

@@ -16,15 +16,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 )
 
 // namespace moves the rest of the test to a new network namespace. The thread is never unlocked, so that the
 // namespace ends with the test.
 func namespace(t testing.TB) {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("changing nftables needs root")
-	}
+	need.Root(t, "ip", "nft")
 	runtime.LockOSThread()
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		t.Fatalf("network namespace: %v", err)

@@ -3,7 +3,6 @@ package ping
 import (
 	"net"
 	"net/netip"
-	"os"
 	"os/exec"
 	"runtime"
 	"strings"
@@ -13,6 +12,8 @@ import (
 	"golang.org/x/net/icmp"
 	"golang.org/x/net/ipv4"
 	"golang.org/x/sys/unix"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 )
 
 // ownNetwork moves the rest of the test to a new network namespace, whose only device besides loopback is a bridge
@@ -20,9 +21,7 @@ import (
 // test.
 func ownNetwork(t *testing.T) {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("network namespaces need root")
-	}
+	need.Root(t, "ip")
 	runtime.LockOSThread()
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		t.Fatalf("network namespace: %v", err)
@@ -53,9 +52,7 @@ func TestOnlyLiveMachinesReply(t *testing.T) {
 
 // Responses to other pings must not end the wait: a live machine that has not responded yet would count as dead.
 func TestRepliesToOthers(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("raw sockets need root")
-	}
+	need.Root(t)
 	here, there := netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("127.0.0.2")
 	conn, err := icmp.ListenPacket("ip4:icmp", "127.0.0.1")
 	if err != nil {
@@ -85,9 +82,7 @@ func TestRepliesToOthers(t *testing.T) {
 
 // On a busy machine, replies are read long after they have arrived.
 func TestRepliesReadLateCount(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("raw sockets need root")
-	}
+	need.Root(t)
 	conn, err := icmp.ListenPacket("ip4:icmp", "0.0.0.0")
 	if err != nil {
 		t.Fatal(err)

@@ -11,22 +11,19 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 	"github.com/miniswarm/miniswarm/manager/identity"
 )
 
 // cli runs the real docker command against a world's socket.
 type cli struct {
 	*world
-	docker string
 	config string
 }
 
 func newCLI(t *testing.T) *cli {
 	t.Helper()
-	path, err := exec.LookPath("docker")
-	if err != nil {
-		t.Fatalf("the docker command is needed to judge the API by: %v", err)
-	}
+	need.Programs(t, "docker")
 	w := newWorld(t)
 	w.control.put(
 		t,
@@ -36,13 +33,13 @@ func newCLI(t *testing.T) *cli {
 	info := w.local.Info()
 	info.NodeID = "node1aaaaaaaaaaaaaaaaaaaa"
 	w.local.set(info, w.control, nil)
-	return &cli{world: w, docker: path, config: t.TempDir()}
+	return &cli{world: w, config: t.TempDir()}
 }
 
 // run returns the output of a command and whether it succeeded.
 func (c *cli) run(stdin string, args ...string) (stdout, stderr string, ok bool) {
 	c.t.Helper()
-	cmd := exec.CommandContext(c.t.Context(), c.docker, args...)
+	cmd := exec.CommandContext(c.t.Context(), "docker", args...)
 	cmd.Env = append(os.Environ(), "DOCKER_HOST=unix://"+c.socket, "DOCKER_CONFIG="+c.config, "DOCKER_CLI_HINTS=false",
 		"NO_COLOR=1", "TZ=UTC")
 	cmd.Stdin = strings.NewReader(stdin)

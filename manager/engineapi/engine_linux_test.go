@@ -59,7 +59,7 @@ func TestRealEngine(t *testing.T) {
 			t.Errorf("exec -i: ok %v %q %s", ok, out, errs)
 		}
 		// script provides a terminal.
-		cmd := exec.CommandContext(t.Context(), "script", "-qec", c.docker+" exec -it c1 /box tty", "/dev/null")
+		cmd := exec.CommandContext(t.Context(), "script", "-qec", "docker exec -it c1 /box tty", "/dev/null")
 		cmd.Env = append(os.Environ(), "DOCKER_HOST=unix://"+c.socket, "DOCKER_CONFIG="+c.config)
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "this is a terminal") {
 			t.Errorf("exec -it: %v %s", err, out)
@@ -117,7 +117,7 @@ func TestRealEngine(t *testing.T) {
 	})
 	t.Run("a client that goes away", func(t *testing.T) {
 		c.ok("run", "-d", "--name", "c2", "box:1")
-		cmd := exec.CommandContext(t.Context(), c.docker, "logs", "-f", "c2")
+		cmd := exec.CommandContext(t.Context(), "docker", "logs", "-f", "c2")
 		cmd.Env = append(os.Environ(), "DOCKER_HOST=unix://"+c.socket, "DOCKER_CONFIG="+c.config)
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)

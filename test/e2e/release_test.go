@@ -31,6 +31,7 @@ const latestRelease = "9276f4d1"
 // labs would starve their daemons.
 func releasedBinary(t *testing.T, commit string) string {
 	t.Helper()
+	needLab(t)
 	out, err := exec.CommandContext(t.Context(), "../../scripts/old-releases.sh", "--path", commit).CombinedOutput()
 	if err != nil {
 		t.Fatalf("the binary of commit %s: %v\n%s", commit, err, out)

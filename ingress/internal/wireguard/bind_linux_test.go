@@ -4,7 +4,6 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"os"
 	"testing"
 	"time"
 
@@ -12,12 +11,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/ingress/internal/command"
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 )
 
 func TestPacketsOfBothIPVersionsReachTheirDestination(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("network namespaces need root")
-	}
+	need.Root(t)
 	bind := newDualStackBind()
 	defer bind.Close()
 	ipv6 := netip.MustParseAddr("2001:db8::2")

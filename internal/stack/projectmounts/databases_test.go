@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 )
 
 func (n *node) run(user *syscall.Credential, input string, args ...string) string {
@@ -34,9 +35,13 @@ func (n *node) expectWithheld(dir string) {
 }
 
 func TestLocalPostgresDoesNotDamageTheVolume(t *testing.T) {
+	if testing.Short() {
+		t.Skip("PostgreSQL is slow to install and to run")
+	}
+	need.Root(t)
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
-	if len(found) == 0 || os.Getuid() != 0 || testing.Short() {
-		t.Skip("needs root and Debian's package postgresql")
+	if len(found) == 0 {
+		t.Fatal("Debian's package postgresql is missing; install it, or skip this test with -short")
 	}
 	n, laptop, nobody := newNode(t), t.TempDir(), &syscall.Credential{Uid: 65534, Gid: 65534}
 	sql := func(dir, statements string) string {
@@ -68,9 +73,7 @@ func TestLocalPostgresDoesNotDamageTheVolume(t *testing.T) {
 }
 
 func TestLocalSQLiteLogDoesNotDamageTheVolume(t *testing.T) {
-	if _, err := exec.LookPath("sqlite3"); err != nil {
-		t.Skip("needs sqlite3")
-	}
+	need.Programs(t, "sqlite3")
 	const keepLog = ".dbconfig no_ckpt_on_close on\n"
 	// If only one side keeps its log, the two sides change different files.
 	for _, c := range []struct{ local, production string }{{keepLog, ""}, {"", keepLog}, {keepLog, keepLog}} {

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 )
 
 func export(t testing.TB, dir string) []byte {
@@ -29,7 +31,7 @@ func unpack(t testing.TB, dir string, archive []byte, keepOutsideLinks bool) err
 }
 
 func TestRandomTreesSurviveArchives(t *testing.T) {
-	needRoot(t, "tar")
+	need.Root(t, "tar")
 	fast := tmpfs(t, "")
 	for seed := range 10 {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -54,7 +56,7 @@ func TestRandomTreesSurviveArchives(t *testing.T) {
 }
 
 func TestArchivesKeepHoles(t *testing.T) {
-	needRoot(t, "tar", "bsdtar")
+	need.Root(t, "tar", "bsdtar")
 	fast := tmpfs(t, "")
 	from := subdir(t, fast)
 	shell(t, from, "truncate -s 9M empty ends; printf x | dd of=ends bs=1 seek=5M conv=notrunc")
@@ -97,7 +99,7 @@ func TestFileWithVeryManyHolesCanBeImported(t *testing.T) {
 }
 
 func TestArchivesAsPeopleMakeThem(t *testing.T) {
-	needRoot(t, "tar", "bsdtar", "gzip")
+	need.Root(t, "tar", "bsdtar", "gzip")
 	fast := tmpfs(t, "")
 	from := subdir(t, fast)
 	shell(t, from, `mkdir -p d/e; echo 1 >d/e/f; ln d/e/f hard; ln -s ../hard d/soft; truncate -s 2M sparse

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 )
 
 // imageDir returns a tmpfs for images. It may be busy at the end: a loop device closes its file some time after the
@@ -29,7 +31,7 @@ func mountImage(t *testing.T, image string) string {
 
 // TestSuccessOutlastsAPowerCut copies the image of a mounted disk: the copy lacks all that was only in memory.
 func TestSuccessOutlastsAPowerCut(t *testing.T) {
-	needRoot(t, "mkfs.ext4", "mount")
+	need.Root(t, "mkfs.ext4", "mount")
 	fast, images := tmpfs(t, ""), imageDir(t)
 	shell(t, images, "truncate -s 32M disk; mkfs.ext4 -q -b 4096 -I 256 disk")
 	disk, from := mountImage(t, images+"/disk"), subdir(t, fast)

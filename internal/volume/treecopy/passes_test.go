@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 )
 
 type session struct {
@@ -60,7 +62,7 @@ func nextTick() {
 }
 
 func TestRandomChangesArrive(t *testing.T) {
-	needRoot(t, "rsync")
+	need.Root(t, "rsync")
 	fast := tmpfs(t, "")
 	for seed := range 24 {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

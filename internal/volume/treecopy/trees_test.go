@@ -14,6 +14,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 )
 
 func must(t testing.TB, err error) {
@@ -23,22 +25,10 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func needRoot(t testing.TB, programs ...string) {
-	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("owners and mounts need root")
-	}
-	for _, p := range programs {
-		if _, err := exec.LookPath(p); err != nil {
-			t.Skipf("%s is missing; scripts/setup.sh installs it", p)
-		}
-	}
-}
-
 // tmpfs returns a small file system of the test's own. Syncing it does not wait for the machine's other work.
 func tmpfs(t testing.TB, options string) string {
 	t.Helper()
-	needRoot(t)
+	need.Root(t)
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, options); err != nil {
 		t.Skipf("cannot mount a tmpfs: %v", err)

@@ -8,14 +8,13 @@ import (
 	"testing"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
 func TestFullDiskIsReportedBeforeTheRecovery(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("mounting a file system needs root")
-	}
+	need.Root(t, "mount")
 	p := &Plan{salvaged: &raftstore.Salvaged{State: cluster.NewState()}}
 	if text, err := (&Machine{StateDir: t.TempDir()}).spaceMissing(p); text != "" || err != nil {
 		t.Fatalf("on a disk with enough space: %q, %v", text, err)

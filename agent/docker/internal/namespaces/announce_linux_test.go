@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
@@ -18,9 +19,10 @@ import (
 func init() { runtime.LockOSThread() }
 
 func TestAnnouncementUpdatesNeighborsInBothFamilies(t *testing.T) {
+	need.Root(t, "ip")
 	runtime.LockOSThread() // never unlocked, so the thread and its namespace end with the test
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-		t.Skipf("cannot create a network namespace: %v", err)
+		t.Fatalf("cannot create a network namespace: %v", err)
 	}
 	run := func(script string) string {
 		out, err := exec.Command("sh", "-ec", script).CombinedOutput()
