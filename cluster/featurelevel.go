@@ -30,8 +30,14 @@ const (
 
 // Version returns the numbers of the releases that have the level.
 func (l FeatureLevel) Version() string {
-	known := map[FeatureLevel]string{1: "0.1 or 0.2", 2: "0.3", 3: "0.4", 4: "0.5", 5: "0.6", 6: "0.7"}
+	known := map[FeatureLevel]string{1: "0.1 or 0.2", 2: "0.3", 3: "0.4", 4: "0.5", 5: "0.6", 6: "0.7 or 0.8"}
 	return cmp.Or(known[l], fmt.Sprintf("feature level %d", l))
+}
+
+// MinVersion returns the number of the first release that has the level.
+func (l FeatureLevel) MinVersion() string {
+	first, _, _ := strings.Cut(l.Version(), " or ")
+	return first
 }
 
 // Feature is something that older versions cannot store, or would run wrongly. Every version has the zero Feature.
@@ -156,9 +162,8 @@ type FeatureLevelError struct {
 }
 
 func (e *FeatureLevelError) Error() string {
-	first, _, _ := strings.Cut(e.Feature.Level.Version(), " or ")
 	return fmt.Sprintf("%s needs a newer miniswarm (%s or later) on every manager; upgrade miniswarm on %s first",
-		e.Feature.Name, first, strings.Join(e.Nodes, ", "))
+		e.Feature.Name, e.Feature.Level.MinVersion(), strings.Join(e.Nodes, ", "))
 }
 
 // CheckFeature returns a [*FeatureLevelError] if the cluster has not used the feature's level yet, and a manager does

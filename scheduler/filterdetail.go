@@ -157,7 +157,7 @@ func (d *requirements) portResult(nd *node) (Filter, bool, string) {
 func featureLevelResult(f cluster.Feature, n *cluster.Node) (Filter, bool, string) {
 	if have := n.FeatureLevel(); have < f.Level {
 		return FilterFeatureLevel, false, fmt.Sprintf(
-			"runs %s, and %s needs %s; upgrade miniswarm on this node", have.Version(), f.Name, f.Level.Version())
+			"runs %s, and %s needs %s; upgrade miniswarm on this node", have.Version(), f.Name, f.Level.MinVersion())
 	}
 	return FilterFeatureLevel, true, "its miniswarm supports " + f.Name
 }

@@ -1,15 +1,17 @@
 #!/bin/bash
 # Builds the released commits from which the tests upgrade real hosts, and keeps the binaries:
-#   scripts/old-releases.sh [latest | --path COMMIT]
-# latest builds only the latest release. --path prints where a commit's binary is, and builds nothing.
+#   scripts/old-releases.sh [gate | --path COMMIT]
+# gate builds only what make test-gate needs. --path prints where a commit's binary is, and builds nothing.
 # It is silent when nothing is missing.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 root=/var/lib/miniswarm-releases
-commits=(16071de ab99e912 ad0ced6d 0a9e312a 9276f4d1)
+commits=(16071de ab99e912 ad0ced6d 0a9e312a 9276f4d1 075d2c46)
+# The tests of test/e2e/gate.txt need the latest release, and 0.6 for TestDockerUser.
+gate=("${commits[-1]}" 9276f4d1)
 # From 0.5 on, a release reports its number with its commit.
-declare -A numbers=([0a9e312a]=0.5 [9276f4d1]=0.6)
+declare -A numbers=([0a9e312a]=0.5 [9276f4d1]=0.6 [075d2c46]=0.7)
 
 die() {
 	echo "setup: $*" >&2
@@ -31,12 +33,12 @@ build() (
 
 case ${1:-} in
 "") ;;
-latest) commits=("${commits[-1]}") ;;
+gate) commits=("${gate[@]}") ;;
 --path)
 	[ -x "$root/$2" ] || die "release $2 is not built. Run scripts/setup.sh test-all as root."
 	exec echo "$root/$2"
 	;;
-*) die "unknown argument \"$1\"; use latest, or --path COMMIT" ;;
+*) die "unknown argument \"$1\"; use gate, or --path COMMIT" ;;
 esac
 for commit in "${commits[@]}"; do
 	if ! [ -x "$root/$commit" ]; then build "$commit"; fi

@@ -11,7 +11,7 @@ import (
 
 // A backup survives a leader change, and records what it omits and what is inconsistent.
 func TestBackupSaysWhatItLacks(t *testing.T) {
-	old := releasedBinary(t, "9276f4d1") // the last release with format 1
+	old := releasedBinary(t, level5Release) // the last release with format 1
 	c := ownCluster(t, "gaps", lab.Options{Nodes: 3, Managers: 3, Cluster: true, DiskMiB: 900, EngineOnDisk: true})
 	c.managers, c.workers = []string{"vm1", "vm2", "vm3"}, nil
 	dir, leader := t.TempDir(), c.currentLeader(t)

@@ -12,7 +12,7 @@ import (
 )
 
 // bypassingRelease is the last release whose published ports bypass DOCKER-USER.
-const bypassingRelease = "9276f4d1"
+const bypassingRelease = level5Release
 
 // vm1 has rules that allow only the machine of the test. vm2 has none, and vm3 is a stranger. A service publishes 8080,
 // 8082 and 8083, the last of which it serves only over IPv4. 8084 is in host mode. A standalone container on vm1

@@ -20,7 +20,7 @@ func TestImplicitData(t *testing.T) {
 		}
 	}
 	for _, h := range c.hosts {
-		c.downgrade(t, h.Name, releasedBinary(t, latestRelease), latestRelease)
+		c.downgrade(t, h.Name, releasedBinary(t, level5Release), level5Release)
 	}
 	c.typed(t, "init --dispatcher-heartbeat 20s") // see allowSilence
 	c.miniswarm(t, "vm2", "join", "--token", strings.TrimSpace(c.typed(t, "token -q worker")), c.addr("vm1", 2377))
@@ -89,7 +89,7 @@ func TestImplicitData(t *testing.T) {
 	}
 	write("a")
 	for _, h := range c.hosts {
-		c.upgrade(t, h.Name, latestRelease)
+		c.upgrade(t, h.Name, level5Release)
 	}
 	c.waitAllReady(t)
 	c.untilPrinted(t, "rebalance --dry-run app_db", "would lose its data")

@@ -73,7 +73,7 @@ func TestGroupsAfterAnUpgrade(t *testing.T) {
 	c := ownCluster(t, "groups", lab.Options{Nodes: 3})
 	c.managers, c.workers = []string{"vm1"}, []string{"vm2", "vm3"}
 	for _, h := range c.hosts {
-		c.downgrade(t, h.Name, releasedBinary(t, latestRelease), latestRelease)
+		c.downgrade(t, h.Name, releasedBinary(t, level5Release), level5Release)
 	}
 	c.typed(t, "init --dispatcher-heartbeat 20s") // see allowSilence
 	for _, host := range c.workers {
@@ -102,7 +102,7 @@ func TestGroupsAfterAnUpgrade(t *testing.T) {
 	}
 	_, before := deploy()
 	for _, h := range c.hosts {
-		c.upgrade(t, h.Name, latestRelease)
+		c.upgrade(t, h.Name, level5Release)
 	}
 	eventually(t, "all nodes have reconnected with the new version", stepTimeout, func() error {
 		reply, err := daemonclient.BindSources(t.Context(), c.swarm("vm1"), api.SourcesRequest{Paths: []string{"/etc"}})

@@ -15,7 +15,7 @@ import (
 
 // A stack of 0.6 keeps its containers through the upgrade, and then gets init services, pid: host and a long name.
 func TestInitServicesHostPIDAndLongNames(t *testing.T) {
-	const ignoresPID = "9276f4d1"
+	const ignoresPID = level5Release
 	c := ownCluster(t, "popular", lab.Options{Nodes: 1})
 	c.managers, c.workers = []string{"vm1"}, nil
 	c.downgrade(t, "vm1", releasedBinary(t, ignoresPID), ignoresPID)

@@ -24,8 +24,11 @@ const level3Release = "ad0ced6d"
 // level4Release is 0.5.
 const level4Release = "0a9e312a"
 
+// level5Release is 0.6.
+const level5Release = "9276f4d1"
+
 // latestRelease is the commit from which most users upgrade.
-const latestRelease = "9276f4d1"
+const latestRelease = "075d2c46"
 
 // releasedBinary returns the command of an earlier commit. A script builds it beforehand, because a compiler beside the
 // labs would starve their daemons.
@@ -78,7 +81,8 @@ func (c *testCluster) restartAfter(t *testing.T, host string, command ...string)
 func TestUpgradeFromFirstRelease(t *testing.T)  { testUpgradeFrom(t, firstRelease, "0.1") }
 func TestUpgradeFromLevel3Release(t *testing.T) { testUpgradeFrom(t, level3Release, "0.4") }
 func TestUpgradeFromLevel4Release(t *testing.T) { testUpgradeFrom(t, level4Release, "0.5") }
-func TestUpgradeFromLatestRelease(t *testing.T) { testUpgradeFrom(t, latestRelease, "0.6") }
+func TestUpgradeFromLevel5Release(t *testing.T) { testUpgradeFrom(t, level5Release, "0.6") }
+func TestUpgradeFromLatestRelease(t *testing.T) { testUpgradeFrom(t, latestRelease, "0.7") }
 
 // testUpgradeFrom upgrades a cluster of a release node by node. No request fails and no container restarts. After each
 // step, all nodes take part in an update, whichever version leads.

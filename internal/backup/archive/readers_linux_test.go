@@ -88,15 +88,23 @@ func TestStandardReadersListALargeSparseFile(t *testing.T) {
 	}
 }
 
-// The writer of 0.6 made the file.
-func TestFormat1StillOpens(t *testing.T) {
-	packed, err := os.ReadFile("testdata/format1.tar.gz")
-	must(t, err)
-	in, err := gzip.NewReader(bytes.NewReader(packed))
-	must(t, err)
-	backup, err := io.ReadAll(in)
-	must(t, err)
-	if parts, end, err := read(backup, testKey); err != nil || len(parts) != 5 || !end.Complete {
-		t.Errorf("%d parts, %+v, %v", len(parts), end, err)
+// The writer of 0.6 made format 1, and that of 0.7 format 2.
+func TestReleasedFormatsStillOpen(t *testing.T) {
+	for name, wantParts := range map[string]int{
+		"format1.tar.gz": 5,
+		"format2.age.gz": 5,
+		"format2.tar.gz": 7, // two volumes were retried
+	} {
+		t.Run(name, func(t *testing.T) {
+			packed, err := os.ReadFile("testdata/" + name)
+			must(t, err)
+			in, err := gzip.NewReader(bytes.NewReader(packed))
+			must(t, err)
+			backup, err := io.ReadAll(in)
+			must(t, err)
+			if parts, end, err := read(backup, testKey); err != nil || len(parts) != wantParts || !end.Complete {
+				t.Errorf("%d parts, %+v, %v", len(parts), end, err)
+			}
+		})
 	}
 }

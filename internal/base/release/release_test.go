@@ -33,8 +33,8 @@ func TestEveryBuildHasANumber(t *testing.T) {
 }
 
 func TestTheCurrentLevelHasANumber(t *testing.T) {
-	if got := cluster.CurrentFeatureLevel.Version(); strings.Contains(got, "level") {
-		t.Errorf("add %s to FeatureLevel.Version", got)
+	if got := cluster.CurrentFeatureLevel.Version(); !strings.HasSuffix(got, Number) {
+		t.Errorf("the current level is called %q; add %s to FeatureLevel.Version", got, Number)
 	}
 }
 

@@ -59,7 +59,7 @@ func Risk(old, next swarm.ServiceSpec, target string, hasOldNode bool) string {
 		return "which your edit of this config file replaces"
 	case IsEditedFile(was, is) && hasOldNode:
 		return "so the project's changed file is NOT deployed, except on nodes older than " +
-			Feature.Level.Version() + ", where it replaces the data; upgrade them first"
+			Feature.Level.MinVersion() + ", where it replaces the data; upgrade them first"
 	case IsEditedFile(was, is):
 		return "so the project's changed file is NOT deployed; to replace the data, mount the file with :ro, or " +
 			"scale the service to 0 and back, which also empties its anonymous volumes"
@@ -78,7 +78,7 @@ func ReplacementRisk(old, next swarm.ServiceSpec, hasOldNode bool) string {
 	isNew := func(c string) bool { return !slices.Contains(constraints(old), c) }
 	switch {
 	case hasOldNode:
-		return "which a replaced replica may lose until all nodes run miniswarm " + Feature.Level.Version() +
+		return "which a replaced replica may lose until all nodes run miniswarm " + Feature.Level.MinVersion() +
 			"; upgrade them first"
 	case next.Mode.Global == nil && (slices.ContainsFunc(constraints(next), isNew) || reservesMore(old, next)):
 		return "which is lost if the new constraints or reservations move the replica; to keep it, save it first with " +
