@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
-	"github.com/tidwall/btree"
 )
 
 // This file is the state machine behind the Raft log: in-memory tables of all objects, to which every manager applies
@@ -33,21 +32,17 @@ func (e Event) ID() string {
 
 // table has the objects of one kind by id, and by folded name if names are unique.
 type table struct {
-	byID   *btree.Map[string, Object]
-	byName *btree.Map[string, Object]
+	byID   objectMap
+	byName objectMap
 	// modified is the log index of the last change of the table.
 	modified uint64
 }
 
-// degree is the branching factor of the trees. It is small enough to copy a tree node cheaply on write, and large
-// enough for a tree of a million objects to have only four levels.
-const degree = 32
-
 // tables has all tables and the secondary indexes.
 type tables struct {
 	kinds     [kindEnd]table
-	byService *btree.BTreeG[*Task]
-	byNode    *btree.BTreeG[*Task]
+	byService taskIndex
+	byNode    taskIndex
 	index     uint64
 }
 
@@ -63,11 +58,10 @@ type State struct {
 func NewState() *State {
 	s := &State{}
 	for k := range s.t.kinds {
-		s.t.kinds[k] = table{byID: btree.NewMap[string, Object](degree), byName: btree.NewMap[string, Object](degree)}
+		s.t.kinds[k] = table{byID: newObjectMap(), byName: newObjectMap()}
 	}
-	noLocks := btree.Options{NoLocks: true, Degree: degree}
-	s.t.byService = btree.NewBTreeGOptions(lessByService, noLocks)
-	s.t.byNode = btree.NewBTreeGOptions(lessByNode, noLocks)
+	s.t.byService = newTaskIndex(lessByService)
+	s.t.byNode = newTaskIndex(lessByNode)
 	return s
 }
 
