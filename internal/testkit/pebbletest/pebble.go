@@ -89,9 +89,9 @@ func Start(t testing.TB, opts Options) *CA {
 			t.Fatal(err)
 		}
 	}
-	run(t, dir, "pebble-challtestsrv", "-dnsserver", ca.host+":8053", "-management", ca.host+":8055",
+	run(t, dir, dnsTool, "-dnsserver", ca.host+":8053", "-management", ca.host+":8055",
 		"-http01=", "-https01=", "-doh=", "-tlsalpn01=", "-defaultIPv4=", "-defaultIPv6=")
-	run(t, dir, "pebble", "-config", "config", "-dnsserver", ca.host+":8053")
+	run(t, dir, caTool, "-config", "config", "-dnsserver", ca.host+":8053")
 	for _, port := range []string{"8053", "8055", "14000", "15000"} {
 		awaitPort(t, net.JoinHostPort(ca.host, port))
 	}
@@ -213,27 +213,44 @@ func awaitPort(t testing.TB, addr string) {
 	}
 }
 
-var tools = map[string]func() ([]byte, error){
-	"pebble": built("pebble"), "pebble-challtestsrv": built("pebble-challtestsrv"),
-}
+const (
+	caTool  = "pebble"
+	dnsTool = "pebble-challtestsrv"
+)
 
-// built returns a function that builds a tool once, and returns its path.
-func built(tool string) func() ([]byte, error) {
-	return sync.OnceValues(func() ([]byte, error) {
-		cmd := exec.Command("go", "tool", "-n", tool)
-		cmd.Env, cmd.Stderr = append(os.Environ(), "CGO_ENABLED=0"), os.Stderr
-		return cmd.Output()
-	})
-}
+// tools builds both programs once, and returns them as open files by name. They are already unlinked, because no test
+// knows that it is the last one. 'go tool' would cache them, but it ignores the build flags in GOFLAGS, and so compiles
+// the standard library a second time.
+var tools = sync.OnceValues(func() (map[string]*os.File, error) {
+	dir, err := os.MkdirTemp("", "pebble")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir)
+	const commands = "github.com/letsencrypt/pebble/v2/cmd/"
+	cmd := exec.Command("go", "build", "-ldflags=-s", "-o", dir, commands+caTool, commands+dnsTool)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return nil, fmt.Errorf("%w\n%s", err, out)
+	}
+	files := map[string]*os.File{}
+	for _, tool := range []string{caTool, dnsTool} {
+		if files[tool], err = os.Open(filepath.Join(dir, tool)); err != nil {
+			return nil, err
+		}
+	}
+	return files, nil
+})
 
 func run(t testing.TB, dir, tool string, args ...string) {
 	t.Helper()
-	path, err := tools[tool]()
+	files, err := tools()
 	if err != nil {
 		t.Fatalf("build %s: %v", tool, err)
 	}
 	var output bytes.Buffer
-	cmd := exec.Command(strings.TrimSpace(string(path)), args...)
+	cmd := exec.Command(fmt.Sprint("/proc/self/fd/", files[tool].Fd()), args...)
+	cmd.Args[0] = tool
 	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, &output, &output
 	cmd.Env = []string{"PEBBLE_VA_NOSLEEP=1", "PEBBLE_WFE_NONCEREJECT=0", "PEBBLE_AUTHZREUSE=0"}
 	if err := cmd.Start(); err != nil {
