@@ -9,8 +9,11 @@ TESTRUN  = go run ./internal/testkit/testrun
 LAB_TEST = go test -count=1
 # The end-to-end tests and the simulator run without the race detector: they would take ten times as long. So do
 # the packages that start no goroutine.
-RACE_PACKAGES = $(shell go list ./... | sed 's|^github.com/miniswarm/miniswarm|.|' | \
-	grep -Ev '/(repo|e2e|oracle|sim|orchestrator|scheduler|simulate|scenario|plan|compose|autoscale|usage|verdict|queueing|sizing)$$')
+WITHOUT_RACE = /(repo|e2e|oracle|sim|orchestrator|scheduler|simulate|scenario|plan|compose|autoscale|usage|verdict|queueing|sizing)$$
+LIST_PACKAGES = go list ./... | sed 's|^github.com/miniswarm/miniswarm|.|'
+# make test passes -short. The gate runs both of these lists without it, so that CI leaves no variant out.
+RACE_PACKAGES = $(shell $(LIST_PACKAGES) | grep -Ev '$(WITHOUT_RACE)')
+OTHER_PACKAGES = $(shell $(LIST_PACKAGES) | grep -E '$(WITHOUT_RACE)')
 # The engine of the end-to-end tests: 20.10, 26.1, 28.5 or a directory. All other tests on real hosts use the oldest.
 ENGINE ?= 28.5
 ON_ENGINE = MINISWARM_LAB=1 MINISWARM_LAB_ENGINE=$(or $(abspath $(wildcard $(ENGINE))),$(ENGINE))
@@ -24,10 +27,11 @@ RACE_TEST = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -timeout 40m $(
 
 # One way to compile everything: binaries, tests and clones in other folders share what is compiled already.
 export CGO_ENABLED ?= 0
-export GOFLAGS := $(shell go env GOFLAGS 2>/dev/null) -trimpath
+# The linker would discard the debug information, and make lint runs vet.
+export GOFLAGS := -gcflags=all=-dwarf=false -vet=off $(shell go env GOFLAGS 2>/dev/null) -trimpath
 # Fewer garbage collections shorten compilers, linters and tests. The daemons of labs keep Go's defaults.
-lint test test-gate test-all test-short: export GOGC ?= 400
-lint test test-gate test-all test-short: export GOMEMLIMIT ?= 2GiB
+build lint test test-gate test-all test-short: export GOGC ?= 400
+build lint test test-gate test-all test-short: export GOMEMLIMIT ?= 2GiB
 
 .DEFAULT_GOAL := build
 .PHONY: build install uninstall packages site test test-gate test-all test-short test-vms apps oracle sim fuzz soak stress demo lint vuln bench clean help
@@ -64,15 +68,16 @@ site: ## Build the sandbox, lessons and manual as a static site in out/site (SOU
 
 test: ## Run the unit tests, samples of the slow tests, and a smoke test on three engines (needs root; installs dependencies)
 	scripts/setup.sh test
-	$(TESTRUN) -steps 2 "go test ./..." "go -C scheduler/swarmkit test -parallel 100 ." "MINISWARM_LAB=1 $(LAB_TEST) ./test/e2e -run ^TestSmoke$$"
+	$(TESTRUN) -steps 2 "go test -short ./..." "MINISWARM_LAB=1 $(LAB_TEST) ./test/e2e -run ^TestSmoke$$"
 
 # Labs have the machine to themselves. Beside them the simulator would starve their daemons, and Chromium would give up
 # its requests whenever a lab adds an address to the machine.
-test-gate: ## Run the rest of CI: test/e2e/gate.txt, a sample of the Docker Compose comparison, browser tests and the race detector (needs root; installs dependencies)
+test-gate: ## Run the rest of CI: the slow variants, test/e2e/gate.txt, comparisons with swarmkit and Docker Compose, browser tests and the race detector (needs root; installs dependencies)
 	scripts/setup.sh test-gate
 	$(TESTRUN) -steps 2 "$(ON_ENGINE) $(LAB_TEST) -timeout 60m -parallel 3 ./test/e2e -run $(GATE_SAMPLE)" wait \
 		"$(AGAINST_COMPOSE)" wait \
 		"go test -tags browser ./ui -run TestPage" "go -C packaging test ./..." wait \
+		"go test $(OTHER_PACKAGES)" "go -C scheduler/swarmkit test -parallel 100 ." wait \
 		"$(RACE_TEST)"
 
 test-all: ## Run all end-to-end tests, browser tests, the race detector, more seeds and a Docker Swarm comparison (needs root and micromamba; installs dependencies)
@@ -156,6 +161,7 @@ lint: ## Run gofmt, vet (also for macOS and Windows), staticcheck, shellcheck, t
 	@unformatted=$$(gofmt -l .); if [ -n "$$unformatted" ]; then echo "gofmt -w $$unformatted"; exit 1; fi
 	go vet -tags browser ./...
 	go -C packaging vet ./...
+	go -C scheduler/swarmkit vet .
 	go -C packaging run ./site -vet
 	go run ./internal/testkit/crossvet darwin/arm64 windows/amd64
 	go tool staticcheck -tags browser ./...

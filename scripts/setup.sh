@@ -27,13 +27,14 @@ need=(
 	iptables:iptables nft:nftables ip:iproute2 nsenter:util-linux mount:mount mkfs.ext4:e2fsprogs modprobe:kmod
 	sysctl:procps
 )
+tests=(rsync:rsync bsdtar:libarchive-tools sqlite3:sqlite3)
 gate=(
-	rsync:rsync bsdtar:libarchive-tools mkdocs:mkdocs curl:curl ssh:openssh-client sshd:openssh-server
+	"${tests[@]}" pg_ctlcluster:postgresql mkdocs:mkdocs curl:curl ssh:openssh-client sshd:openssh-server
 	gcc:gcc git:git chromium:chromium certutil:libnss3-tools
 )
 case $what in
 demo | engines) ;;
-test) need+=(rsync:rsync bsdtar:libarchive-tools sqlite3:sqlite3 pg_ctlcluster:postgresql) ;;
+test) need+=("${tests[@]}") ;;
 test-gate) need+=("${gate[@]}") ;;
 test-all) need+=("${gate[@]}" restic:restic locust:python3-locust prometheus:prometheus cfssl:golang-cfssl mmdebstrap:mmdebstrap systemd-nspawn:systemd-container) ;;
 bench) need+=(wrk:wrk restic:restic h2load:nghttp2-client haproxy:haproxy rsync:rsync ssh:openssh-client sshd:openssh-server) ;;
@@ -138,7 +139,7 @@ forbid_services() {
 absent_units() {
 	[ -d /run/systemd/system ] || return 0
 	local unit
-	for unit in {docker,ssh}.{service,socket} {containerd,docker-registry,prometheus,haproxy}.service; do
+	for unit in {docker,ssh}.{service,socket} {containerd,docker-registry,prometheus,haproxy,postgresql}.service; do
 		if [ "$(systemctl show --property LoadState --value "$unit")" = not-found ]; then echo "$unit"; fi
 	done
 }

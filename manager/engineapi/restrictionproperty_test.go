@@ -27,7 +27,10 @@ import (
 func TestNoKeyAdmitsWhomAnAdministratorExcluded(t *testing.T) {
 	first, _ := strconv.ParseUint(os.Getenv("MINISWARM_TEST_SEED"), 10, 64) // 0 without it
 	seeds := uint64(100)
-	if os.Getenv("MINISWARM_TEST_ALL") != "" {
+	switch {
+	case testing.Short():
+		seeds = 10
+	case os.Getenv("MINISWARM_TEST_ALL") != "":
 		seeds = 500
 	}
 	for seed := first; seed < first+seeds && !t.Failed(); seed++ {

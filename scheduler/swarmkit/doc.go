@@ -1,8 +1,8 @@
 // Package swarmkit compares the scheduler with Docker Swarm's own, swarmkit. Both place the same tasks on the same
 // nodes, and every node must get the same number of tasks.
 //
-// The package is a module of its own, so that miniswarm does not depend on swarmkit. `make test` runs it. To run it
-// alone:
+// The package is a module of its own, so that miniswarm does not depend on swarmkit. `make test-gate` runs it.
+// To run it alone:
 //
 //	cd scheduler/swarmkit && go test -seeds 10000
 //

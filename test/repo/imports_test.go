@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -84,10 +85,13 @@ type pkg struct {
 	Deps       []string
 }
 
+var listPackages = sync.OnceValues(func() ([]byte, error) {
+	return exec.Command("go", "list", "-json=ImportPath,Dir,Doc,GoFiles,Imports,Deps", "./...").Output()
+})
+
 func packages(t *testing.T) []pkg {
 	t.Helper()
-	fields := "-json=ImportPath,Dir,Doc,GoFiles,Imports,Deps"
-	out, err := exec.CommandContext(t.Context(), "go", "list", fields, "./...").Output()
+	out, err := listPackages()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
 	}

@@ -69,7 +69,9 @@ func play(t *testing.T, seed uint64) {
 // MINISWARM_TEST_ALL.
 func ordinarySeeds() int {
 	switch {
-	case testing.Short(), raceDetector:
+	case testing.Short():
+		return 4
+	case raceDetector:
 		return 10
 	case os.Getenv("MINISWARM_TEST_ALL") == "1":
 		return 60
