@@ -1,12 +1,12 @@
 #!/bin/bash
 # Installs what this project needs on a Debian machine and is missing, and nothing else:
-#   scripts/setup.sh [demo|test|test-gate|test-all|engines|lint|bench|site|vms]
+#   scripts/setup.sh [demo|test|test-gate|test-all|engines|lint|bench|site|fresh-machine|vms]
 # demo and test are what the lab runs on. test-gate adds the C compiler of Go's race detector, Chromium, MkDocs, ssh,
-# several versions of Docker Engine, Docker Compose, the binaries of old releases, and the stand-ins for public images,
-# which curl uploads to a lab. test-all adds restic, Locust, Prometheus, CFSSL (an external CA) and the base of the
-# hosts that systemd-nspawn boots. engines adds Docker Engine and Compose to what the lab needs, and bench also restic,
-# wrk, h2load and HAProxy. lint is shellcheck, TypeScript and the C compiler. site is MkDocs. vms is QEMU and the image
-# of the virtual machines.
+# PostgreSQL, several versions of Docker Engine, Docker Compose, the binaries of old releases, and the stand-ins for
+# public images, which curl uploads to a lab. test-all adds restic, Locust, Prometheus, CFSSL (an external CA) and the
+# base of the hosts that systemd-nspawn boots. engines adds Docker Engine and Compose to what the lab needs, and bench
+# also restic, wrk, h2load and HAProxy. lint is shellcheck, TypeScript and the C compiler. site is MkDocs. fresh-machine
+# is mmdebstrap. vms is QEMU and the image of the virtual machines.
 # It removes no package, and disables only the services that it has just installed.
 # Where no lab can run, it says so before it installs anything.
 # It is silent when nothing is missing, and needs root only when something is.
@@ -40,13 +40,14 @@ test-all) need+=("${gate[@]}" restic:restic locust:python3-locust prometheus:pro
 bench) need+=(wrk:wrk restic:restic h2load:nghttp2-client haproxy:haproxy rsync:rsync ssh:openssh-client sshd:openssh-server) ;;
 lint) need=(gcc:gcc shellcheck:shellcheck tsc:node-typescript) ;;
 site) need=(mkdocs:mkdocs) ;;
+fresh-machine) need=(mmdebstrap:mmdebstrap git:git mount:mount) ;;
 vms)
 	need=(
 		qemu-system-x86_64:qemu-system-x86 qemu-img:qemu-utils mmdebstrap:mmdebstrap mke2fs:e2fsprogs ip:iproute2
 		ssh:openssh-client git:git
 	)
 	;;
-*) die "unknown set \"$what\"; use demo, test, test-gate, test-all, engines, lint, bench, site or vms" ;;
+*) die "unknown set \"$what\"; use demo, test, test-gate, test-all, engines, lint, bench, site, fresh-machine or vms" ;;
 esac
 PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
 
@@ -112,7 +113,7 @@ if [[ " ${need[*]} " == *" gcc:gcc "* ]] && ! [ -e /usr/include/stdlib.h ]; then
 	missing+=(libc6-dev)
 fi
 # Engines and test images come from Debian's archive, whose keys Ubuntu does not install.
-if [[ $what =~ ^(engines|bench|vms|test-) ]] && ! [ -e /usr/share/keyrings/debian-archive-keyring.gpg ]; then
+if [[ $what =~ ^(engines|bench|vms|fresh-machine|test-) ]] && ! [ -e /usr/share/keyrings/debian-archive-keyring.gpg ]; then
 	missing+=(debian-archive-keyring)
 fi
 
@@ -180,7 +181,7 @@ install_packages() {
 
 if [ ${#missing[@]} -gt 0 ]; then install_packages "${missing[@]}"; fi
 # Since Debian 13, the docker command is a package of its own.
-if needs_lab && ! command -v docker >/dev/null; then install_packages docker-cli; fi
+if [[ " ${need[*]} " == *" dockerd:"* ]] && ! command -v docker >/dev/null; then install_packages docker-cli; fi
 
 scripts=$(dirname "$0")
 if [[ $what == engines || $what == bench || $what == test-* ]]; then "$scripts/engines.sh"; fi
