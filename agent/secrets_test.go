@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -46,12 +47,18 @@ func withSecrets(t *testing.T, f func(w *world, files func() []string)) {
 
 func secretTask(w *world, id string) *cluster.Task {
 	t := w.task(id, running)
-	t.Spec.ContainerSpec.Secrets = []*swarm.SecretReference{
-		{SecretID: "s1", SecretName: "pw", File: &swarm.SecretReferenceFileTarget{Name: "pw", Mode: 0o400}},
+	var uid, gid string
+	if os.Geteuid() != 0 { // only root can give a file to the default owner, root
+		uid, gid = strconv.Itoa(os.Geteuid()), strconv.Itoa(os.Getegid())
 	}
-	t.Spec.ContainerSpec.Configs = []*swarm.ConfigReference{
-		{ConfigID: "c1", ConfigName: "conf", File: &swarm.ConfigReferenceFileTarget{Name: "/etc/conf", Mode: 0o444}},
-	}
+	t.Spec.ContainerSpec.Secrets = []*swarm.SecretReference{{
+		SecretID: "s1", SecretName: "pw",
+		File: &swarm.SecretReferenceFileTarget{Name: "pw", UID: uid, GID: gid, Mode: 0o400},
+	}}
+	t.Spec.ContainerSpec.Configs = []*swarm.ConfigReference{{
+		ConfigID: "c1", ConfigName: "conf",
+		File: &swarm.ConfigReferenceFileTarget{Name: "/etc/conf", UID: uid, GID: gid, Mode: 0o444},
+	}}
 	return t
 }
 

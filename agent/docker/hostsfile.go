@@ -108,7 +108,8 @@ func (c *Controller) fillHosts(ctx context.Context, have container.InspectRespon
 	}
 	_, err := os.Stat("/proc/net/if_inet6")
 	ipv6 := err == nil && !disablesIPv6(c.task)
-	file := File{Name: hostsName, Data: hostsText(c.task, have, ipv6), Mode: 0o644}
+	// The file keeps the agent as its owner, which is root except in the simulator.
+	file := File{Name: hostsName, Data: hostsText(c.task, have, ipv6), Mode: 0o644, UID: os.Geteuid(), GID: os.Getegid()}
 	if err := c.writeFiles(ctx, c.rt.Hosts, []File{file}); err != nil {
 		return fmt.Errorf("write the container's %s: %w", hostsPath, err)
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 )
 
 // deafen makes the kernel drop all that arrives for conn, so that its peer meets a machine without power.
@@ -21,6 +23,7 @@ func deafen(conn net.Conn) (err error) {
 
 // No table tells the proxy. The kernel's timers count in seconds, so the test takes two.
 func TestAGetSurvivesAPowerLossBeforeTheTableKnows(t *testing.T) {
+	need.Root(t) // some kernels refuse an ordinary user's filter on a TCP socket
 	t.Parallel()
 	r := &rig{Proxy: New(Options{}), t: t}
 	r.limits = withoutShortLimits(r.limits)
