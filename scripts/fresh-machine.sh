@@ -3,9 +3,11 @@
 # archive without history, and with empty caches.
 #   scripts/fresh-machine.sh [COMMIT]
 # root runs make demo and make test. Then an ordinary user runs make test-short in a second root, which has no Docker.
-# COMMIT defaults to HEAD, and DEBIAN_RELEASE to trixie. The roots share this machine's kernel and network.
+# COMMIT defaults to HEAD, and DEBIAN_RELEASE to trixie. The roots share this machine's kernel and network, so start no
+# other lab meanwhile.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+umask 022 # the ordinary user has to read Go
 
 mirror=${DEBIAN_MIRROR:-http://deb.debian.org/debian}
 release=${DEBIAN_RELEASE:-trixie}
@@ -49,8 +51,8 @@ enter() {
 	pivot_root . mnt
 	umount --lazy /mnt
 	# This shell stays as process 1, which reaps orphans.
-	"$@" &
-	wait $!
+	"$@"
+	exit
 }
 
 # run_make ROOT USER TARGET
@@ -59,7 +61,7 @@ run_make() {
 	if [ "$user" = root ]; then path+=:/usr/local/sbin:/usr/sbin; fi
 	say "running make $target as $user"
 	unshare --mount --pid --kill-child bash -euc "$(declare -f enter); enter \"\$@\"" enter "$root" \
-		env -i -C $home/miniswarm HOME=$home PATH="$path" GOPROXY="$(go env GOPROXY)" \
+		env -i -C $home/miniswarm HOME=$home PATH="$path" "${download_settings[@]}" \
 		setpriv --reuid "$user" --regid "$user" --clear-groups make "$target" </dev/null || result=FAILED
 	results+=("make $target $result after $((SECONDS - began)) s")
 }
@@ -68,15 +70,21 @@ run_make() {
 commit=$(git rev-parse --verify --quiet --short=8 --end-of-options "${1:-HEAD}^{commit}") ||
 	die "\"${1:-HEAD}\" is not a commit here; run scripts/fresh-machine.sh [COMMIT] in a clone"
 scripts/setup.sh fresh-machine
+exec 9>/run/miniswarm-fresh-machine.lock
+flock --nonblock 9 || die "another run is in progress, and their labs would collide; wait until it ends"
 if [ $# = 0 ] && [ -n "$(git status --porcelain)" ]; then say "uncommitted changes are not tested"; fi
 
 work=$(mktemp -d /var/tmp/miniswarm-fresh.XXXXXX)
 # Every mount below it is in another namespace.
 trap 'rm -rf --one-file-system "$work"' EXIT
+# Bash runs a trap only when the current command has ended, so a lab is removed before its files are.
+trap 'die "interrupted; removing $work"' INT TERM HUP
 say "installing Debian $release with commit $commit in $work"
 make_root "$work/first"
 cp -a "$work/first" "$work/second"
 
+mapfile -t download_settings < <(env | grep -iE '^(https?|no)_proxy=')
+download_settings+=("GOPROXY=$(go env GOPROXY)" "GOSUMDB=$(go env GOSUMDB)")
 results=()
 run_make "$work/first" root demo
 run_make "$work/first" root test
