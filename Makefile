@@ -32,6 +32,8 @@ export GOFLAGS := -gcflags=all=-dwarf=false -vet=off $(shell go env GOFLAGS 2>/d
 # Fewer garbage collections shorten compilers, linters and tests. The daemons of labs keep Go's defaults.
 build lint test test-gate test-all test-short: export GOGC ?= 400
 build lint test test-gate test-all test-short: export GOMEMLIMIT ?= 2GiB
+# These install what the tests need, so a test that lacks a program fails instead of being skipped.
+test test-gate test-all: export MINISWARM_TEST_STRICT = 1
 
 .DEFAULT_GOAL := build
 .PHONY: build install uninstall packages site test test-gate test-all test-short test-vms apps oracle sim fuzz soak stress demo lint vuln bench clean help

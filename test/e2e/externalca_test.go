@@ -214,7 +214,7 @@ func newCFSSL(t *testing.T, c *testCluster, host string) *cfssl {
 	t.Helper()
 	for _, program := range []string{"cfssl", "cfssljson"} {
 		if _, err := exec.LookPath(program); err != nil {
-			t.Fatalf("%s is missing (scripts/setup.sh test installs golang-cfssl): %v", program, err)
+			t.Fatalf("%s is missing (scripts/setup.sh test-all installs golang-cfssl): %v", program, err)
 		}
 	}
 	e := &cfssl{t: t, c: c, dir: t.TempDir(), host: host, addr: c.addr(host, 8888)}

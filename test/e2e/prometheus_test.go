@@ -24,7 +24,7 @@ func TestPrometheus(t *testing.T) {
 	c := sharedCluster(t)
 	program, err := exec.LookPath("prometheus")
 	if err != nil {
-		t.Fatalf("prometheus is missing (scripts/setup.sh test installs it): %v", err)
+		t.Fatalf("prometheus is missing (scripts/setup.sh test-all installs it): %v", err)
 	}
 	promtool := exec.CommandContext(t.Context(), "promtool", "test", "rules",
 		"../../examples/monitoring/alerts_test.yml")

@@ -38,7 +38,7 @@ func TestLocalPostgresDoesNotDamageTheVolume(t *testing.T) {
 	if testing.Short() {
 		t.Skip("PostgreSQL is slow to install and to run")
 	}
-	need.Root(t)
+	need.Root(t, "pg_ctlcluster")
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
 	if len(found) == 0 {
 		t.Fatal("Debian's package postgresql is missing; install it, or skip this test with -short")

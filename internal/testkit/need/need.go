@@ -10,6 +10,10 @@ import (
 	"testing"
 )
 
+// strictVariable turns each skip of this package into a failure. The make targets that prepare the machine set it, so
+// that they cannot pass with tests left out.
+const strictVariable = "MINISWARM_TEST_STRICT"
+
 // The bits of capabilities(7).
 const (
 	capNetAdmin = 1 << 12
@@ -22,24 +26,27 @@ func Root(t testing.TB, programs ...string) {
 	t.Helper()
 	const wanted = capNetAdmin | capSysAdmin
 	if os.Geteuid() != 0 || capabilities(t)&wanted != wanted {
-		t.Skip("needs root on Linux, with CAP_SYS_ADMIN and CAP_NET_ADMIN")
+		lacks(t, "root on Linux, with CAP_SYS_ADMIN and CAP_NET_ADMIN")
 	}
 	Programs(t, programs...)
 }
 
-// Programs ends a test if one of the programs is missing. With -short it skips the test. Otherwise it fails it, so
-// that CI cannot pass without the test.
+// Programs skips a test if one of the programs is missing.
 func Programs(t testing.TB, programs ...string) {
 	t.Helper()
-	end := t.Fatalf
-	if testing.Short() {
-		end = t.Skipf
-	}
 	for _, program := range programs {
 		if _, err := exec.LookPath(program); err != nil {
-			end("%s is missing; 'scripts/setup.sh test' installs it, and -short skips the tests that need it", program)
+			lacks(t, program+", which scripts/setup.sh should install")
 		}
 	}
+}
+
+func lacks(t testing.TB, what string) {
+	t.Helper()
+	if os.Getenv(strictVariable) == "1" {
+		t.Fatal("this test needs", what)
+	}
+	t.Skip("needs", what)
 }
 
 // capabilities returns the effective capabilities of this process. Systems other than Linux have none.
