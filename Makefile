@@ -88,7 +88,7 @@ test-all: ## Run all end-to-end tests, browser tests, the race detector, more se
 		"$(ON_OLDEST) $(LAB_TEST) -timeout 20m ./test/e2e -run $(OLDEST_SAMPLE)" \
 		"$(ON_OLDEST) $(LAB_TEST) -timeout 20m ./test/oracle" \
 		"$(ON_ENGINE) MINISWARM_LAB_ENCRYPT=1 $(LAB_TEST) -timeout 20m ./test/e2e -run $(ENCRYPTED_SAMPLE)" wait \
-		"MINISWARM_TEST_ALL=1 go test -p 1 -timeout 40m ./test/sim ./raftstore/... ./orchestrator ./scheduler ./cluster/..." \
+		"MINISWARM_TEST_ALL=1 go test -p 1 -timeout 40m $(OTHER_PACKAGES) ./raftstore/... ./cluster/..." \
 		"go test -tags browser ./ui -run TestPage" \
 		"go -C scheduler/swarmkit test -timeout 40m -parallel 100 -seeds 3000 ." "go -C packaging test ./..." wait \
 		"$(ON_OLDEST) $(RACE_TEST)"

@@ -1,7 +1,7 @@
 // Package testkit contains test helpers and mocks. The product imports none of it.
 //
 //   - wait has the one way to wait for a state, and to repeat an update that has lost against the leader.
-//   - need skips a test that lacks privileges or programs.
+//   - need skips a test that lacks privileges or programs, or is too slow for -short.
 //   - pipenet makes connections in memory, for the virtual time of testing/synctest.
 //   - enginemock, fakemanagers and pebbletest are test doubles for a Docker Engine, managers that hold blobs, and a CA.
 //   - testrun runs the steps of "make test" and "make test-all", and sums up their failures.

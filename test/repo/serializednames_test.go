@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	loader "golang.org/x/tools/go/packages"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 )
 
 const serializedFile = "test/repo/testdata/serialized.txt"
@@ -22,6 +24,7 @@ var pin = flag.Bool("pin", false, "rewrite "+serializedFile+", after adding a fi
 // TestSerializedNamesStay keeps a rename from changing a file format or a protocol: a field without a tag is encoded by
 // its name. Each line of serializedFile has the encoded names of one struct, so types are free to move or be renamed.
 func TestSerializedNamesStay(t *testing.T) {
+	need.Time(t)
 	structs := findSerialized(t)
 	if *pin {
 		text := strings.Join(slices.Sorted(maps.Keys(structs)), "\n") + "\n"

@@ -3,12 +3,15 @@ package sim
 import (
 	"strings"
 	"testing"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 )
 
 // expectViolation runs seeds of a world with an injected bug until one of the expected violations is found. It fails if
 // no seed finds one.
 func expectViolation(t *testing.T, o options, within int, violations ...string) {
 	t.Helper()
+	need.Time(t)
 	t.Parallel()
 	for o.seed = 1; o.seed <= uint64(within); o.seed++ {
 		for _, found := range run(t, o).violations {

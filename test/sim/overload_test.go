@@ -15,10 +15,12 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/stream/handshakequeue"
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 	"github.com/miniswarm/miniswarm/manager/identity"
 )
 
 func TestOverload(t *testing.T) {
+	need.Time(t)
 	for name, overload := range map[string]func(*world, *rand.Rand){
 		"slow store":    (*world).slowStore,
 		"busy leader":   (*world).busyLeader,

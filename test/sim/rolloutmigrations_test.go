@@ -10,10 +10,12 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 )
 
 // A former migration that never passes its image's health check may now be a worker, so its release needs a limit.
 func TestAnUnhealthyMigrationOutlastsAnHour(t *testing.T) {
+	need.Time(t)
 	for name, tc := range map[string]struct {
 		version func(time.Duration, int) stackVersion
 		fails   bool

@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 )
 
 // world has the nodes n0, n1 ..., each with one task of the service web: t0, t1 ...
@@ -156,6 +157,7 @@ func TestHistoryKeepsAnHourAndForgetsWhatIsGone(t *testing.T) {
 }
 
 func TestLargeClusterSendsLessOftenAndStaysSmall(t *testing.T) {
+	need.Time(t)
 	w := newWorld(t, 1000)
 	w.pass(70*time.Minute, 1000, Node{}, Replica{})
 	size := 0

@@ -35,9 +35,7 @@ func (n *node) expectWithheld(dir string) {
 }
 
 func TestLocalPostgresDoesNotDamageTheVolume(t *testing.T) {
-	if testing.Short() {
-		t.Skip("PostgreSQL is slow to install and to run")
-	}
+	need.Time(t)
 	need.Root(t, "pg_ctlcluster")
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
 	if len(found) == 0 {

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// strictVariable turns each skip of this package into a failure. The make targets that prepare the machine set it, so
+// strictVariable fails a test that lacks privileges or programs. The make targets that prepare the machine set it, so
 // that they cannot pass with tests left out.
 const strictVariable = "MINISWARM_TEST_STRICT"
 
@@ -38,6 +38,15 @@ func Programs(t testing.TB, programs ...string) {
 		if _, err := exec.LookPath(program); err != nil {
 			lacks(t, program+", which scripts/setup.sh should install")
 		}
+	}
+}
+
+// Time skips a test with -short. It is for tests that take five seconds of CPU time or more, and have no smaller
+// variant.
+func Time(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("too slow for -short; 'make test-gate' runs it")
 	}
 }
 

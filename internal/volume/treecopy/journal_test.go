@@ -9,6 +9,8 @@ import (
 	"os"
 	"sync/atomic"
 	"testing"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 )
 
 var errCrash = errors.New("crash")
@@ -81,6 +83,7 @@ func (n renewal) outcome(t *testing.T, target *Target) (renewed bool) {
 }
 
 func TestCrashAtEveryStepLeavesAWholeCopy(t *testing.T) {
+	need.Time(t)
 	fast := tmpfs(t, "")
 	for seed := range 3 {
 		n := newRenewal(t, fast, seed)

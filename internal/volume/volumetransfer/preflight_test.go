@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/service/oneoff"
+	"github.com/miniswarm/miniswarm/internal/testkit/need"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -269,6 +270,7 @@ func TestScheduledCopies(t *testing.T) {
 }
 
 func TestAMissedCopyIsMadeUpFor(t *testing.T) {
+	need.Time(t)
 	for _, node := range []string{"a", "c"} {
 		for when, early := range map[string]time.Duration{"before": time.Minute, "at": time.Millisecond} {
 			t.Run(node+" dies "+when+" the time", func(t *testing.T) {
