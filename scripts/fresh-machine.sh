@@ -66,19 +66,19 @@ run_make() {
 	results+=("make $target $result after $((SECONDS - began)) s")
 }
 
-[ $# -le 1 ] || die "give at most one commit"
+[[ $# -le 1 && ${1:-} != -* ]] || die "usage: [DEBIAN_RELEASE=bookworm] scripts/fresh-machine.sh [COMMIT]"
+scripts/setup.sh fresh-machine
 commit=$(git rev-parse --verify --quiet --short=8 --end-of-options "${1:-HEAD}^{commit}") ||
 	die "\"${1:-HEAD}\" is not a commit here; run scripts/fresh-machine.sh [COMMIT] in a clone"
-scripts/setup.sh fresh-machine
 exec 9>/run/miniswarm-fresh-machine.lock
 flock --nonblock 9 || die "another run is in progress, and their labs would collide; wait until it ends"
 if [ $# = 0 ] && [ -n "$(git status --porcelain)" ]; then say "uncommitted changes are not tested"; fi
 
 work=$(mktemp -d /var/tmp/miniswarm-fresh.XXXXXX)
-# Every mount below it is in another namespace.
-trap 'rm -rf --one-file-system "$work"' EXIT
+# Every mount below it is in another namespace. The message may fail, because Ctrl-C also ends a pipe's reader.
+trap '(say "removing $work, which can take minutes") || :; rm -rf --one-file-system "$work"' EXIT
 # Bash runs a trap only when the current command has ended, so a lab is removed before its files are.
-trap 'die "interrupted; removing $work"' INT TERM HUP
+trap 'exit 130' INT TERM HUP
 say "installing Debian $release with commit $commit in $work"
 make_root "$work/first"
 cp -a "$work/first" "$work/second"

@@ -17,7 +17,7 @@ hide_fixtures() {
 	done
 }
 
-[ $# -gt 0 ] || die "give a command to run, such as: make test"
+[[ $# -gt 0 && $1 != -* ]] || die "give a command to run, such as: make test"
 unshare --mount true 2>/dev/null ||
 	die "cannot create a mount namespace; run this as root, or in a container with --privileged"
 # Go's test cache ignores files outside the module, and would repeat a result from when the fixtures were there.
