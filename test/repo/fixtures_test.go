@@ -36,11 +36,18 @@ func TestCIHidesFixtures(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// The machine's own /var/lib stays untouched.
+	// The machine's own /var/lib stays untouched. Its other directories stay visible: one may have this checkout.
 	const script = `
 		hide=$PWD/scripts/without-fixtures.sh
 		cd "$0"
-		mount -t tmpfs none /var/lib
+		mkdir lib
+		mount -t tmpfs none lib
+		for dir in /var/lib/*/; do
+			case $dir in /var/lib/miniswarm-*) continue ;; esac
+			mkdir "${dir#/var/}"
+			mount --rbind "$dir" "${dir#/var/}"
+		done
+		mount --move lib /var/lib
 		mkdir -p /var/lib/miniswarm-releases/old /var/lib/miniswarm-lab/running
 		go test .
 		go test . | grep cached
