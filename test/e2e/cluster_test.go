@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"slices"
@@ -76,8 +75,10 @@ func (c *testCluster) waitAllReady(t *testing.T) {
 	eventually(t, "nodes are Ready", stepTimeout, func() error { return c.checkReady(t.Context()) })
 }
 
-func (c *testCluster) checkReady(ctx context.Context) error {
-	nodes, err := c.swarm(c.leader()).NodeList(ctx, swarm.NodeListOptions{})
+func (c *testCluster) checkReady(ctx context.Context) error { return c.checkReadyOn(ctx, c.leader()) }
+
+func (c *testCluster) checkReadyOn(ctx context.Context, manager string) error {
+	nodes, err := c.swarm(manager).NodeList(ctx, swarm.NodeListOptions{})
 	if err != nil {
 		return err
 	}
@@ -98,19 +99,13 @@ func (c *testCluster) checkReady(ctx context.Context) error {
 func (c *testCluster) waitReconnected(t *testing.T, hosts ...string) {
 	t.Helper()
 	for _, host := range hosts {
-		eventually(t, host+" has reconnected", stepTimeout, func() error {
-			resp, err := c.swarm(host).HTTPClient().Get("http://" + client.DummyHost + "/readyz")
-			if err != nil {
-				return err
-			}
-			defer resp.Body.Close()
-			checks, err := io.ReadAll(resp.Body)
-			if resp.StatusCode != http.StatusOK {
-				return fmt.Errorf("%s: %s", resp.Status, checks)
-			}
-			return err
-		})
+		eventually(t, host+" has reconnected", stepTimeout, func() error { return c.checkReconnected(t.Context(), host) })
 	}
+}
+
+func (c *testCluster) checkReconnected(ctx context.Context, host string) error {
+	_, err := fetchBody(ctx, c.swarm(host).HTTPClient(), http.MethodGet, "http://"+client.DummyHost+"/readyz", nil)
+	return err
 }
 
 // allowSilence lets nodes be silent for a minute before they are set Down, until the test ends. It is for tests about a

@@ -143,7 +143,7 @@ func up(ctx context.Context, name string, opts lab.Options, programs ...string) 
 		return nil, err
 	}
 	opts.Name = fmt.Sprintf("%s%d-%s", labPrefix(dir), labsMade.Add(1), name)
-	opts.Ephemeral, opts.MiniswarmBinary = true, filepath.Join(dir, "miniswarm")
+	opts.Ephemeral, opts.MiniswarmBinary = true, cmp.Or(opts.MiniswarmBinary, filepath.Join(dir, "miniswarm"))
 	opts.Engine = cmp.Or(opts.Engine, os.Getenv(lab.EngineVariable))
 	opts.EngineEnv = lab.TestEngineEnv()
 	var progress strings.Builder

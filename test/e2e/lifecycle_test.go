@@ -306,14 +306,19 @@ func (w *lifecycle) openAlerts() map[string]string {
 	return open
 }
 
-// command runs miniswarm on a manager, in the owner's directory, and returns all that it has printed. A lab's hosts
-// share the machine's files, so the directory gets a path that only the command sees, as on a laptop.
+// command runs miniswarm on a manager, in the owner's directory.
 func (w *lifecycle) command(ctx context.Context, args ...string) (string, error) {
+	return w.inProject(ctx, w.leader(), w.dir, append([]string{w.binary}, args...)...)
+}
+
+// inProject runs a command in a project's directory, and returns all that it has printed. A lab's hosts share the
+// machine's files, so the directory gets a path that only the command sees, as on a laptop.
+func (c *testCluster) inProject(ctx context.Context, host, dir string, argv ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*appLimit)
 	defer cancel()
 	const script = `mount --bind "$1" /mnt; cd "/mnt/$2"; shift 2; DOCKER_BUILDKIT=0 exec "$@" 2>&1`
-	argv := []string{"unshare", "--mount", "sh", "-ec", script, "sh", filepath.Dir(w.dir), w.name, w.binary}
-	return w.Output(ctx, w.leader(), append(argv, args...)...)
+	private := []string{"unshare", "--mount", "sh", "-ec", script, "sh", filepath.Dir(dir), filepath.Base(dir)}
+	return c.Output(ctx, host, append(private, argv...)...)
 }
 
 func (w *lifecycle) try(t *testing.T, args ...string) (string, error) {
@@ -368,17 +373,22 @@ func (w *lifecycle) useNodes(names ...string) {
 	w.access.setNodes(addrs)
 }
 
-func (w *lifecycle) startCluster(t *testing.T) {
-	w.onAll(t, func(ctx context.Context, host string) error { // a lab's resolvers ask only once, unlike real machines'
-		_, err := w.Output(ctx, host, "sed", "-i", "/^options /d", "/etc/resolv.conf")
+// joinManagers creates a cluster of the managers, with default settings.
+func (c *testCluster) joinManagers(t *testing.T) {
+	c.onAll(t, func(ctx context.Context, host string) error { // a lab's resolvers ask only once, unlike real machines'
+		_, err := c.Output(ctx, host, "sed", "-i", "/^options /d", "/etc/resolv.conf")
 		return err
 	})
-	w.miniswarm(t, "vm1", "init")
-	token := strings.TrimSpace(w.miniswarm(t, "vm1", "token", "-q", "manager"))
-	for _, host := range w.managers[1:] {
-		w.miniswarm(t, host, "join", "--token", token, w.addr("vm1", 2377))
+	c.miniswarm(t, "vm1", "init")
+	token := strings.TrimSpace(c.miniswarm(t, "vm1", "token", "-q", "manager"))
+	for _, host := range c.managers[1:] {
+		c.miniswarm(t, host, "join", "--token", token, c.addr("vm1", 2377))
 	}
-	w.waitAllReady(t)
+	c.waitAllReady(t)
+}
+
+func (w *lifecycle) startCluster(t *testing.T) {
+	w.joinManagers(t)
 	w.alerts = startReceiver(w.whole, w.testCluster)
 	w.must(t, "update", "--notify", w.alerts.url)
 }
@@ -405,19 +415,23 @@ func (w *lifecycle) startClient(t *testing.T, retries bool) {
 	if err != nil {
 		t.Fatalf("the deployment has succeeded, but the client cannot begin: %v", err)
 	}
-	w.records = startRecords(w.whole.Context(), w.access, client)
+	w.records = startRecords(w.whole.Context(), w.access, client, recordPause)
 }
 
 // onAll does the same to all managers at once.
-func (w *lifecycle) onAll(t *testing.T, do func(context.Context, string) error) {
+func (c *testCluster) onAll(t *testing.T, do func(context.Context, string) error) {
 	t.Helper()
-	errs := make([]error, len(w.managers))
-	var all sync.WaitGroup
-	for i, host := range w.managers {
-		all.Go(func() { errs[i] = do(t.Context(), host) })
-	}
-	all.Wait()
-	if err := errors.Join(errs...); err != nil {
+	if err := onEach(t.Context(), c.managers, do); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func onEach(ctx context.Context, hosts []string, do func(context.Context, string) error) error {
+	errs := make([]error, len(hosts))
+	var all sync.WaitGroup
+	for i, host := range hosts {
+		all.Go(func() { errs[i] = do(ctx, host) })
+	}
+	all.Wait()
+	return errors.Join(errs...)
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// recordPause is the time between two records.
+// recordPause is the time between two records of an application.
 const recordPause = 500 * time.Millisecond
 
 // recordWriter writes numbered records all the time, and remembers what the application has acknowledged.
@@ -18,6 +18,7 @@ type recordWriter struct {
 	shortTimeout atomic.Bool
 	stop         func()
 	access       *appAccess
+	pause        time.Duration // between two records
 
 	using  sync.Mutex // of client and number
 	client recordClient
@@ -46,9 +47,9 @@ func (v clientView) cell() string {
 	return fmt.Sprintf("%.0f", v.away.Seconds())
 }
 
-func startRecords(ctx context.Context, access *appAccess, client recordClient) *recordWriter {
+func startRecords(ctx context.Context, access *appAccess, client recordClient, pause time.Duration) *recordWriter {
 	ctx, cancel := context.WithCancel(ctx)
-	r := &recordWriter{access: access, client: client, acknowledged: map[int]time.Time{}, last: time.Now()}
+	r := &recordWriter{access: access, client: client, pause: pause, acknowledged: map[int]time.Time{}, last: time.Now()}
 	var running sync.WaitGroup
 	r.stop = sync.OnceFunc(func() {
 		cancel()
@@ -60,7 +61,7 @@ func startRecords(ctx context.Context, access *appAccess, client recordClient) *
 			_ = r.write(ctx) // take reports the failures
 			select {
 			case <-ctx.Done():
-			case <-time.After(recordPause):
+			case <-time.After(pause):
 			}
 		}
 	})
@@ -91,7 +92,7 @@ func (r *recordWriter) write(ctx context.Context) error {
 		return err
 	}
 	r.seen.written++
-	r.seen.away = max(r.seen.away, now.Sub(r.last)-recordPause)
+	r.seen.away = max(r.seen.away, now.Sub(r.last)-r.pause)
 	r.acknowledged[n], r.last = now, now
 	r.inARow++
 	return nil

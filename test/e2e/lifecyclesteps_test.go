@@ -318,8 +318,8 @@ func (w *lifecycle) expectServing(t *testing.T) {
 	}
 }
 
-func (w *lifecycle) syncDisk(ctx context.Context, host string) error {
-	_, err := w.Output(ctx, host, "sync", "--file-system", filepath.Join(w.Dir(), host, "disk"))
+func (c *testCluster) syncDisk(ctx context.Context, host string) error {
+	_, err := c.Output(ctx, host, "sync", "--file-system", filepath.Join(c.Dir(), host, "disk"))
 	return err
 }
 

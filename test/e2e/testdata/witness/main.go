@@ -11,6 +11,8 @@
 //	witness say WORD...      print the words and end
 //	witness file PATH...     describe files and print what is in them
 //	witness journal FILE     append a numbered record for each request on 8000, and respond with its number
+//	witness ledger FILE      append the record of each POST on 8000, and list all for a GET
+//	witness migrate CODE     announce itself as a ledger does, and end with that code a second later
 //	witness cat              repeat the input until it ends
 //	witness exit CODE        end with that code
 //	witness terminal         print the terminal's size whenever it changes, until a line of input is "end"
@@ -104,6 +106,10 @@ func run(args []string) error {
 		return countAndServe(args[1])
 	case args[0] == "journal" && len(args) == 2:
 		return keepJournal(args[1])
+	case args[0] == "ledger" && len(args) == 2:
+		return keepLedger(args[1])
+	case args[0] == "migrate" && len(args) == 2:
+		return migrate(args[1])
 	case args[0] == "terminal":
 		return watchTerminal()
 	case args[0] == "work" && (len(args) == 2 || len(args) == 3):

@@ -1,0 +1,176 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
+)
+
+// These find the numbers of releases in a command's output.
+var (
+	succeededRelease = regexp.MustCompile(`(?m)^Release (\d+) .*succeeded`)
+	restoredRelease  = regexp.MustCompile(`(?m)^(?:Rolling back stack|Nothing to change:) .*? release (\d+)`)
+)
+
+func (c *chaos) release(ctx context.Context, e chaosEvent) error {
+	c.mu.Lock()
+	c.project = c.project.with(e.args[0], c.nextNumber())
+	project := c.project
+	c.mu.Unlock()
+	r, err := c.deploy(ctx, e, project)
+	if err != nil {
+		return err
+	}
+	c.expectSuccess(e, r)
+	migrated := slices.ContainsFunc(c.monitor.processes("migrate"), func(p monitoredProcess) bool {
+		return p.version == strconv.Itoa(project.Site)
+	})
+	if r.ok && !migrated {
+		c.violate(checkEffect, "the release has succeeded without migration %d", project.Site)
+	}
+	c.rememberRelease(r, project.facts())
+	return c.expect(ctx, project.facts(), r.ok)
+}
+
+// deploy writes the project to a new directory, so that two deployments can overlap.
+func (c *chaos) deploy(ctx context.Context, e chaosEvent, p chaosProject, flags ...string) (chaosResult, error) {
+	dir := filepath.Join(c.dir, strconv.Itoa(c.nextNumber()), chaosStack)
+	if err := p.write(dir); err != nil {
+		return chaosResult{}, err
+	}
+	return c.commandIn(ctx, e, dir, append([]string{"stack", "deploy"}, flags...)...), nil
+}
+
+// rememberRelease notes what a rollback to the release of a command must restore.
+func (c *chaos) rememberRelease(r chaosResult, facts chaosFacts) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if number := succeededRelease.FindStringSubmatch(r.out); r.ok && number != nil {
+		c.releases[number[1]] = facts
+	}
+}
+
+// restoredBy returns the facts of the release to which a command has rolled back. They are unknown for a release that
+// succeeded after its command had ended.
+func (c *chaos) restoredBy(r chaosResult) chaosFacts {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if number := restoredRelease.FindStringSubmatch(r.out); number != nil && c.releases[number[1]] != nil {
+		return c.releases[number[1]]
+	}
+	return c.project.facts().unpredictable()
+}
+
+func (c *chaos) brokenRelease(ctx context.Context, e chaosEvent) error {
+	mistake, rollsBack := e.args[0], e.args[1] == "rollback"
+	part := map[string]string{"crash": "site", "errors": "site", "migration": "site", "image": "prime", "ledgers": "ledgers"}
+	c.mu.Lock()
+	project := c.project.with(part[mistake], c.nextNumber())
+	c.mu.Unlock()
+	project.Mistake = mistake
+	r, err := c.deploy(ctx, e, project, fmt.Sprint("--rollback-on-failure=", rollsBack))
+	if r.ok {
+		c.violate(checkEffect, "the deployment of a broken release has exited with 0")
+	}
+	// The other parts may arrive. The broken one must not remain, nor the site after a failed migration.
+	effects := project.with(part[mistake], 0).facts()
+	c.step.add(chaosChange{effects: effects})
+	if rollsBack {
+		c.step.add(chaosChange{effects: c.restoredBy(r)})
+	}
+	return err
+}
+
+func (c *chaos) rollback(ctx context.Context, e chaosEvent) error {
+	migrations := len(c.monitor.processes("migrate"))
+	r := c.command(ctx, e, "stack", "rollback", chaosStack)
+	if restoredRelease.MatchString(r.out) { // the history may have no earlier release
+		c.expectSuccess(e, r)
+	}
+	if len(c.step.events) == 1 && len(c.monitor.processes("migrate")) > migrations {
+		c.violate(checkEffect, "the rollback has run a migration")
+	}
+	facts := c.restoredBy(r)
+	c.rememberRelease(r, facts)
+	return c.expect(ctx, facts, r.ok)
+}
+
+func (c *chaos) scale(ctx context.Context, e chaosEvent) error {
+	service, replicas := e.args[0], e.args[1]
+	r := c.command(ctx, e, "service", "scale", chaosStack+"_"+service+"="+replicas)
+	c.expectSuccess(e, r)
+	return c.expect(ctx, chaosFacts{service + " replicas": replicas}, r.ok)
+}
+
+func (c *chaos) rebalance(ctx context.Context, e chaosEvent) error {
+	c.expectSuccess(e, c.command(ctx, e, "rebalance"))
+	return nil
+}
+
+// drain activates the node again when the command has ended.
+func (c *chaos) drain(ctx context.Context, e chaosEvent) error {
+	host := e.args[0]
+	args, staying := []string{"node", "update", "--availability", "drain", "--wait", host}, c.facts.nodes()
+	if e.args[1] == "move-volumes" {
+		args, staying = append(args, "--move-volumes"), chaosFacts{"existing node": c.facts["existing node"]}
+		c.step.add(chaosChange{effects: c.facts.nodes().unpredictable()})
+	}
+	r := c.command(ctx, e, args...)
+	if !slices.Contains(slices.Collect(maps.Values(staying)), host) {
+		c.expectSuccess(e, r)
+	}
+	if r.ok && !c.step.events.hasFault() {
+		left, err := c.taskContainers(ctx, host, false)
+		if err != nil {
+			return err
+		}
+		for _, one := range left {
+			c.violate(checkEffect, "the drain has exited with 0, but %s runs on %s", one.Names[0], host)
+		}
+	}
+	c.repeat(ctx, e, "node", "update", "--availability", "active", host)
+	return nil
+}
+
+// move takes another target if the ledger is on the event's.
+func (c *chaos) move(ctx context.Context, e chaosEvent) error {
+	ledger, target := e.args[0], e.args[1]
+	if c.facts[ledger+" node"] == target {
+		target = c.others(target)[0]
+	}
+	r := c.command(ctx, e, "volume", "move", c.volumes[ledger], target)
+	c.expectSuccess(e, r)
+	return c.expect(ctx, chaosFacts{ledger + " node": target}, r.ok)
+}
+
+// rollingUpgrade follows the manual: one node at a time, each until it is Ready again.
+func (c *chaos) rollingUpgrade(ctx context.Context, _ chaosEvent) error {
+	for _, host := range chaosHosts {
+		c.hostLocks[host].Lock()
+		err := c.installBinary(ctx, host, c.tested)
+		c.hostLocks[host].Unlock()
+		if err != nil {
+			return err
+		}
+		if err := wait.Within(ctx, appLimit, func() error { return c.checkReconnected(ctx, host) }); err != nil {
+			c.violate(checkRecovers, "%s after its upgrade: %v", host, err)
+		}
+		c.logf("%s is upgraded", host)
+	}
+	return nil
+}
+
+// findVolumes looks up the names that miniswarm has given to the ledgers' volumes.
+func (c *chaos) findVolumes() {
+	for _, ledger := range chaosKinds["move"].params[0] {
+		name := c.miniswarm(c.t, "vm1", "volume", "ls", "--quiet", "--filter", "service="+chaosStack+"_"+ledger)
+		c.volumes[ledger] = strings.TrimSpace(name)
+	}
+}

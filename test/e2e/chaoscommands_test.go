@@ -1,0 +1,80 @@
+package e2e
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
+)
+
+// chaosResult is the result of a miniswarm command.
+type chaosResult struct {
+	line, out string
+	ok        bool // it has exited with 0
+}
+
+func (e chaosEvent) host() string { return cmp.Or(e.on, "vm1") }
+
+// command runs miniswarm on the event's host, and interrupts it if the event says so.
+func (c *chaos) command(ctx context.Context, e chaosEvent, args ...string) chaosResult {
+	return c.commandIn(ctx, e, c.dir, args...)
+}
+
+func (c *chaos) commandIn(ctx context.Context, e chaosEvent, dir string, args ...string) chaosResult {
+	argv := append([]string{c.binary}, args...)
+	if e.interrupted() {
+		signal, after := "INT", e.ctrlC
+		if e.kill > 0 {
+			signal, after = "KILL", e.kill
+		}
+		timeout := []string{"timeout", "--foreground", "--preserve-status", "--signal", signal, fmt.Sprint(after.Seconds())}
+		argv = append(timeout, argv...)
+	}
+	began := time.Now()
+	out, err := c.inProject(ctx, e.host(), dir, argv...)
+	r := chaosResult{line: "miniswarm " + strings.Join(args, " "), out: out, ok: err == nil}
+	c.logf("%s$ %s (%.1f s, error: %v)\n%s", e.host(), r.line, time.Since(began).Seconds(), err, out)
+	if errors.Is(err, context.DeadlineExceeded) {
+		c.violate(checkRecovers, "'%s' does not end", r.line)
+	}
+	if strings.Contains(out, "\ngoroutine ") {
+		c.violate(checkEffect, "'%s' has crashed", r.line)
+	}
+	return r
+}
+
+// expectSuccess demands exit code 0 if nothing has disturbed the command. A cluster that refused every change would
+// pass all other checks.
+func (c *chaos) expectSuccess(e chaosEvent, r chaosResult) {
+	disturbed := e.interrupted() || len(c.step.events) > 1
+	if !r.ok && !disturbed {
+		c.violate(checkRecovers, "'%s' has failed on a healthy cluster:\n%s", r.line, r.out)
+	}
+}
+
+// finish runs a command that must succeed, and repeats it once if it was interrupted.
+func (c *chaos) finish(ctx context.Context, e chaosEvent, args ...string) bool {
+	r, again := c.command(ctx, e, args...), chaosEvent{on: e.on}
+	if !r.ok && e.interrupted() {
+		r = c.command(ctx, again, args...)
+	}
+	c.expectSuccess(again, r)
+	return r.ok
+}
+
+// repeat runs a command until it succeeds, which it must once the step's faults have ended.
+func (c *chaos) repeat(ctx context.Context, e chaosEvent, args ...string) {
+	var out string
+	err := wait.Within(ctx, appLimit, func() (err error) {
+		out, err = c.inProject(ctx, e.host(), c.dir, append([]string{c.binary}, args...)...)
+		return err
+	})
+	c.logf("%s$ miniswarm %s\n%s", e.host(), strings.Join(args, " "), out)
+	if err != nil {
+		c.violate(checkRecovers, "'miniswarm %s' keeps failing: %v\n%s", strings.Join(args, " "), err, out)
+	}
+}

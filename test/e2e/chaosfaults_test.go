@@ -1,0 +1,124 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
+)
+
+// outage takes the event's hosts down for its duration. Outages of one host follow each other.
+func (c *chaos) outage(ctx context.Context, e chaosEvent, down ...hostAction) error {
+	hosts := e.args[:1]
+	if hosts[0] == "all" {
+		hosts = chaosHosts
+	}
+	return onEach(ctx, hosts, func(ctx context.Context, host string) error {
+		c.hostLocks[host].Lock()
+		defer c.hostLocks[host].Unlock()
+		if err := inTurn(down...)(ctx, host); err != nil {
+			return err
+		}
+		c.logf("%s of %s is in effect", e.name, host)
+		retry.Sleep(ctx, e.lasts)
+		return c.Start(ctx, host)
+	})
+}
+
+// reboot stops a host in the order that systemd has for the units.
+func (c *chaos) reboot(ctx context.Context, e chaosEvent) error {
+	return c.outage(ctx, e, c.StopDaemon, c.StopEngine, c.syncDisk, c.Fail)
+}
+
+func (c *chaos) powerCut(ctx context.Context, e chaosEvent) error {
+	return c.outage(ctx, e, c.Fail)
+}
+
+func (c *chaos) restartDaemon(ctx context.Context, e chaosEvent) error {
+	return c.outage(ctx, e, c.StopDaemon)
+}
+
+func (c *chaos) killDaemon(ctx context.Context, e chaosEvent) error {
+	return c.outage(ctx, e, c.KillDaemon)
+}
+
+func (c *chaos) restartEngine(ctx context.Context, e chaosEvent) error {
+	return c.outage(ctx, e, c.StopEngine)
+}
+
+func (c *chaos) killEngine(ctx context.Context, e chaosEvent) error {
+	return c.outage(ctx, e, c.KillEngine)
+}
+
+// partition separates a host from the others. Clients still reach both sides.
+func (c *chaos) partition(ctx context.Context, e chaosEvent) error {
+	host := e.args[0]
+	lose := func(percent int) (err error) {
+		for _, other := range c.others(host) {
+			err = errors.Join(err, c.Lose(ctx, host, other, percent), c.Lose(ctx, other, host, percent))
+		}
+		return err
+	}
+	if err := lose(100); err != nil {
+		return err
+	}
+	retry.Sleep(ctx, e.lasts)
+	return lose(0)
+}
+
+func (c *chaos) dockerRestart(ctx context.Context, e chaosEvent) error {
+	if r, found := c.someReplica(ctx, e.args[0]); found {
+		c.monitor.expectRevival(r.task)
+		c.byHand(ctx, r.host, "restart", r.name)
+	}
+	return nil
+}
+
+// dockerStop starts the container again after the event's duration.
+func (c *chaos) dockerStop(ctx context.Context, e chaosEvent) error {
+	if r, found := c.someReplica(ctx, e.args[0]); found {
+		c.byHand(ctx, r.host, "stop", r.name)
+		retry.Sleep(ctx, e.lasts)
+		c.monitor.expectRevival(r.task)
+		c.byHand(ctx, r.host, "start", r.name)
+	}
+	return nil
+}
+
+func (c *chaos) dockerRemove(ctx context.Context, e chaosEvent) error {
+	if r, found := c.someReplica(ctx, e.args[0]); found {
+		c.byHand(ctx, r.host, "rm", "--force", r.name)
+	}
+	return nil
+}
+
+func (c *chaos) dockerPrune(ctx context.Context, e chaosEvent) error {
+	c.byHand(ctx, e.args[0], "system", "prune", "--all", "--force")
+	return nil
+}
+
+// someReplica finds none if another event of the step keeps the service down.
+func (c *chaos) someReplica(ctx context.Context, service string) (r replica, found bool) {
+	err := wait.Within(ctx, askLimit, func() error {
+		all, err := c.tryReplicas(ctx, chaosStack+"_"+service)
+		if len(all) == 0 {
+			return errors.Join(err, errors.New("no container runs"))
+		}
+		r = all[0]
+		return nil
+	})
+	if err != nil {
+		c.logf("%s is left alone: %v", service, err)
+	}
+	return r, err == nil
+}
+
+// byHand runs a command of Docker's, which may fail: the engine can be down, or the container's address taken.
+func (c *chaos) byHand(ctx context.Context, host string, args ...string) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	out, err := c.Output(ctx, host, append([]string{"docker"}, args...)...)
+	c.logf("%s$ docker %s (error: %v)\n%s", host, strings.Join(args, " "), err, out)
+}

@@ -1,0 +1,70 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/miniswarm/miniswarm/lab"
+)
+
+var chaosHosts = []string{"vm1", "vm2", "vm3"}
+
+// chaosLauncher stands in for the miniswarm command. Of a lab host's files, only /etc is its own and outlasts a boot.
+// Through links there, each host gets its own version of miniswarm, and a /srv on its own disk.
+const chaosLauncher = `#!/bin/sh -e
+[ -e /etc/chaos-binary ] || exec %q "$@"
+if [ "$1" = daemon ] && ! [ /srv -ef /etc/chaos-disk/srv ]; then
+	mkdir -p /etc/chaos-disk/srv
+	mount --bind /etc/chaos-disk/srv /srv
+fi
+exec /etc/chaos-binary "$@"
+`
+
+// startChaosHosts returns three hosts that run a binary, and whose disks lose what was not synced.
+func startChaosHosts(t *testing.T, binary string) *testCluster {
+	// Another program writes the script. If this one did, a child that it forks meanwhile would keep the file busy.
+	launcher := filepath.Join(t.TempDir(), "miniswarm")
+	source := writeFile(t, "launcher", fmt.Sprintf(chaosLauncher, binary))
+	if out, err := exec.CommandContext(t.Context(), "install", source, launcher).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	c := soleCluster(t, "chaos", lab.Options{DiskMiB: 4 << 10, EngineOnDisk: true, MiniswarmBinary: launcher})
+	c.managers = chaosHosts
+	c.onAll(t, func(ctx context.Context, host string) error {
+		if _, err := c.Output(ctx, host, "ln", "-s", filepath.Join(c.Dir(), host, "disk"), "/etc/chaos-disk"); err != nil {
+			return err
+		}
+		return c.installBinary(ctx, host, binary)
+	})
+	return c
+}
+
+// installBinary restarts the daemon of a host that has the chaosLauncher with another binary.
+func (c *testCluster) installBinary(ctx context.Context, host, binary string) error {
+	if _, err := c.Output(ctx, host, "ln", "-sf", binary, "/etc/chaos-binary"); err != nil {
+		return err
+	}
+	return inTurn(c.StopDaemon, c.StartDaemon)(ctx, host)
+}
+
+// discardDisk gives a host that is off an empty disk at its next boot.
+func (c *testCluster) discardDisk(_ context.Context, host string) error {
+	return os.Remove(filepath.Join(c.Dir(), host, "miniswarm.img"))
+}
+
+type hostAction = func(ctx context.Context, host string) error
+
+func inTurn(actions ...hostAction) hostAction {
+	return func(ctx context.Context, host string) error {
+		for _, action := range actions {
+			if err := action(ctx, host); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}

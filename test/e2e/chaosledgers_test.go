@@ -1,0 +1,102 @@
+package e2e
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"regexp"
+	"slices"
+	"strconv"
+	"time"
+)
+
+const (
+	ledgerPause = 200 * time.Millisecond
+	// A client that waited longer for a dead node would write little during faults.
+	ledgerTimeout = 2 * time.Second
+)
+
+// ledgerClient is the recordClient of 'witness ledger'.
+type ledgerClient struct {
+	http *http.Client
+	url  string
+}
+
+func (l ledgerClient) write(ctx context.Context, n int) error {
+	ctx, cancel := context.WithTimeout(ctx, ledgerTimeout)
+	defer cancel()
+	defer l.close() // ends a dial that has outlived its request
+	_, err := fetchBody(ctx, l.http, http.MethodPost, l.url+strconv.Itoa(n), nil)
+	if err == nil {
+		// The record is acknowledged whatever a read finds. The check after the step looks for it again.
+		_, _ = fetchBody(ctx, l.http, http.MethodGet, l.url, nil)
+	}
+	return err
+}
+
+var ledgerRecord = regexp.MustCompile(`\[\d+\]`)
+
+func (l ledgerClient) list(ctx context.Context) (records []int, _ error) {
+	text, err := fetchBody(ctx, l.http, http.MethodGet, l.url, nil)
+	for _, record := range ledgerRecord.FindAll(text, -1) {
+		n, _ := strconv.Atoi(string(bytes.Trim(record, "[]")))
+		records = append(records, n)
+	}
+	return records, err
+}
+
+func (l ledgerClient) close() { l.http.CloseIdleConnections() }
+
+func (l chaosLedger) url() string { return fmt.Sprintf("http://%s:%d/", l.Name, l.Port) }
+
+func (c *chaos) startLedgerClients() {
+	for i, l := range chaosLedgers {
+		access := c.access.forVisitor(i)
+		client := ledgerClient{access.httpClient(), l.url()}
+		c.records[l.Name] = startRecords(c.t.Context(), access, client, ledgerPause)
+		c.t.Cleanup(c.records[l.Name].stop)
+	}
+}
+
+// period is the time between a backup and the end of the ledger that it has replaced.
+type period struct{ from, until time.Time }
+
+// expectRestore gives up the records of a stopped ledger that are newer than the backup.
+func (c *chaos) expectRestore(ledger string) {
+	c.records[ledger].expectFaults() // its last acknowledgement has arrived
+	c.step.unsaved[ledger] = period{c.backup.began, time.Now()}
+}
+
+// checkRecords is check 1.
+func (c *chaos) checkRecords() {
+	for _, l := range chaosLedgers {
+		lost, err := c.records[l.Name].missing(c.t.Context())
+		if err != nil {
+			c.violate(checkRecovers, "ledger %s has stopped serving: %v", l.Name, err)
+			continue
+		}
+		c.writes += c.records[l.Name].take().written
+		if unsaved, restored := c.step.unsaved[l.Name]; restored {
+			if len(lost) == 0 {
+				c.violate(checkEffect, "ledger %s was restored, but has the records that are newer than the backup", l.Name)
+			}
+			maps.DeleteFunc(lost, func(_ int, at time.Time) bool { return at.After(unsaved.from) && at.Before(unsaved.until) })
+		}
+		if len(lost) == 0 {
+			continue
+		}
+		numbers := slices.Sorted(maps.Keys(lost))
+		first, last := numbers[0], numbers[len(numbers)-1]
+		loss := fmt.Sprintf("ledger %s has lost %d records, from %d (%s) to %d (%s)", l.Name, len(lost),
+			first, lost[first].Format(chaosTime), last, lost[last].Format(chaosTime))
+		leftBehind := c.monitor.hasMoved(l.Name) || c.step.events.has("recover")
+		if leftBehind && c.step.events.has(l.lostIn...) {
+			c.unpromised += len(lost)
+			c.logf("%s, as the manual says", loss)
+		} else {
+			c.violate(checkWrites, "%s", loss)
+		}
+	}
+}

@@ -1,0 +1,143 @@
+package e2e
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"text/template"
+)
+
+const (
+	chaosStack     = "chaos"
+	chaosSiteURL   = "https://chaos.test/"
+	chaosPrimesURL = "http://prime:8080/primes?start=1&end=100"
+)
+
+// chaosLedger is a service with one replica, which keeps its records in one kind of mount.
+type chaosLedger struct {
+	Name, Mount string
+	Port        int
+	// lostIn has the events for which the manual does not promise that this mount keeps its data.
+	lostIn []string
+}
+
+// failovers can start a replica on another node, and leave its implicit data behind.
+var failovers = []string{
+	"drain", "power-cut", "partition", "kill-daemon", "restart-engine", "kill-engine", "recover", "recover-quorum",
+}
+
+var chaosLedgers = []chaosLedger{
+	{Name: "named", Port: 9001, Mount: "named:/data"},
+	{Name: "project", Port: 9002, Mount: "./data:/data"},
+	// Backups leave out host directories. miniswarm creates the first, and the user has created the second.
+	{Name: "created", Port: 9003, Mount: "/srv/created:/data", lostIn: []string{"recover"}},
+	{Name: "existing", Port: 9004, Mount: "/srv/existing:/data", lostIn: []string{"recover"}},
+	{Name: "anonymous", Port: 9005, Mount: "/data", lostIn: failovers},
+	{Name: "declared", Port: 9006, lostIn: failovers}, // its image has a VOLUME
+	{Name: "file", Port: 9007, Mount: "./ledger.db:/data/ledger.db", lostIn: failovers},
+}
+
+// chaosServices returns the services that keep running.
+func chaosServices() []string {
+	names := []string{"prime", "site"}
+	for _, l := range chaosLedgers {
+		names = append(names, l.Name)
+	}
+	return names
+}
+
+// chaosProject is one version of the Compose project.
+type chaosProject struct {
+	Registry, Monitor    string
+	Prime, Site, Ledgers int    // versions; the migration has the site's
+	Mistake              string // an argument of the event "broken"
+}
+
+func (chaosProject) AllLedgers() []chaosLedger { return chaosLedgers }
+
+// The delimiters leave Docker's own templates alone.
+var chaosFiles = template.Must(template.New("compose.yaml").Delims("<<", ">>").Parse(`
+services:
+  prime:
+    image: <<.Registry>>/prime:<<if eq .Mistake "image">>mistyped<<else>>1<<end>>
+    labels: {version: "<<.Prime>>"}
+    ports: ["8080:8000"]
+    deploy: {replicas: 4}
+  migrate:
+    build: site
+    command: migrate <<if eq .Mistake "migration">>1<<else>>0<<end>>
+    restart: "no"
+    environment: {IDENTITY: "migrate <<.Site>> {{.Node.Hostname}} {{.Task.ID}}"}
+    volumes: ["<<.Monitor>>:/monitor:ro"]
+  site:
+    build: site
+    <<if eq .Mistake "crash">>command: exit 3<<end>>
+    <<if eq .Mistake "errors">>environment: {BROKEN: "500"}<<end>>
+    volumes: ["./site/version:/site.conf:ro"]
+    depends_on:
+      migrate: {condition: service_completed_successfully}
+    healthcheck:
+      test: [CMD, /witness, get, "http://127.0.0.1:8000/healthz"]
+      interval: 5s
+      start_period: 1m
+    deploy:
+      replicas: 2
+      update_config: {order: start-first}
+      labels: {miniswarm.domain: "chaos.test:8000"}
+<<- range .AllLedgers>>
+  <<.Name>>:
+    image: <<$.Registry>>/<<if .Mount>>witness<<else>>declared<<end>>:1
+    command: <<if eq $.Mistake "ledgers">>exit 3<<else>>ledger /data/ledger.db<<end>>
+    restart: unless-stopped
+    labels: {version: "<<$.Ledgers>>"}
+    environment: {IDENTITY: "<<.Name>> <<$.Ledgers>> {{.Node.Hostname}} {{.Task.ID}}"}
+    ports: ["<<.Port>>:8000"]
+    volumes: ["<<$.Monitor>>:/monitor:ro"<<with .Mount>>, "<<.>>"<<end>>]
+<<- end>>
+volumes:
+  named:
+<<define "site/Dockerfile">>FROM <<.Registry>>/witness:1
+COPY version /version
+LABEL version=<<.Site>>
+<<end>>
+<<- define "site/version">><<.Site>><<end>>
+<<- define "data/README">>This directory has a ledger.<<end>>
+<<- define "ledger.db">>records:<<end>>`))
+
+func (p chaosProject) write(dir string) error {
+	for _, file := range chaosFiles.Templates() {
+		var text strings.Builder
+		path := filepath.Join(dir, file.Name())
+		if err := errors.Join(file.Execute(&text, p), os.MkdirAll(filepath.Dir(path), 0o755)); err != nil {
+			return err
+		}
+		if err := os.WriteFile(path, []byte(text.String()), 0o644); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// with returns the project in which one part, or "all", has a new version.
+func (p chaosProject) with(part string, version int) chaosProject {
+	for name, field := range map[string]*int{"prime": &p.Prime, "site": &p.Site, "ledgers": &p.Ledgers} {
+		if part == name || part == "all" {
+			*field = version
+		}
+	}
+	return p
+}
+
+// facts returns what is true once the project is deployed.
+func (p chaosProject) facts() chaosFacts {
+	facts := chaosFacts{
+		"prime version": strconv.Itoa(p.Prime), "prime replicas": "4",
+		"site version": strconv.Itoa(p.Site), "site replicas": "2",
+	}
+	for _, l := range chaosLedgers {
+		facts[l.Name+" version"] = strconv.Itoa(p.Ledgers)
+	}
+	return facts
+}

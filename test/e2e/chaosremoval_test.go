@@ -1,0 +1,76 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
+)
+
+// stackLeftovers prints what a host still has of the stack. 'volume rm' keeps the current files of a host directory,
+// whose paths are the arguments.
+const stackLeftovers = `
+docker ps --all --filter label=` + taskLabel + ` --format 'container {{.Names}}'
+docker network ls --format 'network {{.Name}}' | grep ` + chaosStack + `
+docker volume ls --format 'volume {{.Name}}'
+nft list ruleset | grep -v packets | grep -wE '8080|900[1-9]'
+find /etc/chaos-disk/ -path '*/miniswarm-copies/*' -type f
+find /etc/chaos-disk/ -name ledger.db -size +0 | grep -vE "/srv/($1)/"
+true`
+
+// checkRemoval is check 6. It removes the stack with its volumes, and then the cluster.
+func (c *chaos) checkRemoval(ctx context.Context, before map[string]map[string]string) {
+	for _, records := range c.records {
+		records.stop()
+	}
+	c.finish(ctx, chaosEvent{}, "stack", "rm", "--wait", chaosStack)
+	c.command(ctx, chaosEvent{}, "volume", "ls")
+	// Copies go first. One would take the place of its volume otherwise.
+	for _, name := range c.volumes {
+		c.command(ctx, chaosEvent{}, "volume", "rm", "--outdated", name)
+	}
+	err := wait.Within(ctx, c.limit, func() error {
+		if err := c.removeVolumes(ctx); err != nil {
+			return err
+		}
+		return onEach(ctx, chaosHosts, c.checkNoStackOn)
+	})
+	if err != nil {
+		c.violate(checkRemoves, "after the removal of the stack and its volumes: %v", err)
+		return
+	}
+	for _, host := range chaosHosts {
+		c.finish(ctx, chaosEvent{on: host}, "leave", "--force")
+	}
+	for _, host := range chaosHosts {
+		if err := wait.Within(ctx, c.limit, func() error { return sameState(before[host], c.hostState(host)) }); err != nil {
+			c.violate(checkRemoves, "%s has left the cluster: %v", host, err)
+		}
+	}
+}
+
+func (c *chaos) checkNoStackOn(ctx context.Context, host string) error {
+	var kept []string
+	for _, ledger := range []string{"created", "existing"} {
+		if c.facts[ledger+" node"] == host {
+			kept = append(kept, ledger)
+		}
+	}
+	out, err := c.Output(ctx, host, "sh", "-c", stackLeftovers, "sh", strings.Join(kept, "|"))
+	if out != "" {
+		return fmt.Errorf("%s has:\n%s", host, out)
+	}
+	return err
+}
+
+var macAddress = regexp.MustCompile(`link/ether \S+`)
+
+// hostState is the machineState without what a boot changes.
+func (c *chaos) hostState(host string) map[string]string {
+	state := c.machineState(c.t, host)
+	state["devices"] = macAddress.ReplaceAllString(state["devices"], "")
+	state["firewall rules"] = emptyRawTable.ReplaceAllString(state["firewall rules"], "")
+	return state
+}

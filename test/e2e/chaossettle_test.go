@@ -1,0 +1,178 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
+)
+
+// doctorInterval is how long the cluster has to repair itself before doctor is asked, and between two diagnoses.
+const doctorInterval = 5 * time.Second
+
+// settle is check 5. It follows doctor's advice once two diagnoses in a row have given it.
+func (c *chaos) settle(ctx context.Context) (facts chaosFacts, err error) {
+	if err := wait.Within(ctx, c.limit, func() error { return c.checkNodes(ctx) }); err != nil {
+		return nil, err
+	}
+	var earlier, followed []string
+	err = wait.Within(ctx, c.limit, func() error {
+		unsettled := wait.Within(ctx, doctorInterval, func() (err error) {
+			facts, err = c.checkSettled(ctx)
+			return err
+		})
+		failures, advice, err := c.diagnose()
+		if err = errors.Join(unsettled, err, failures); err == nil {
+			return nil
+		}
+		c.logf("not settled: %v", err)
+		for _, line := range advice {
+			if slices.Contains(earlier, line) && !slices.Contains(followed, line) {
+				followed = append(followed, line)
+				if c.follow(ctx, line) {
+					advice = nil // the rest may be outdated
+					break
+				}
+			}
+		}
+		earlier = advice
+		return err
+	})
+	return facts, err
+}
+
+// quotedCommand matches a command without placeholders, which are in capitals.
+var quotedCommand = regexp.MustCompile(`'miniswarm ([^'A-Z]+)'`)
+
+// diagnose returns doctor's failures, and the commands that it prints for them and for the application's warnings.
+func (c *chaos) diagnose() (failures error, advice []string, err error) {
+	d, err := c.doctor(c.t, "vm1")
+	for _, where := range append([]string{"cluster"}, chaosHosts...) {
+		for _, f := range d.findings(where) {
+			if isFailure(f) {
+				failures = errors.Join(failures, fmt.Errorf("doctor: %s: %s", where, f.Says))
+			}
+			if isProblem(f) {
+				for _, command := range quotedCommand.FindAllStringSubmatch(f.Cure, -1) {
+					advice = append(advice, command[1])
+				}
+			}
+		}
+	}
+	return failures, advice, err
+}
+
+var readOnlyCommand = regexp.MustCompile(`^(doctor|simulate|\w+ (ls|ps|logs|explain|history|inspect|stats))\b`)
+
+// follow runs a command that doctor has printed, unless it only shows something.
+func (c *chaos) follow(ctx context.Context, line string) bool {
+	if readOnlyCommand.MatchString(line) {
+		return false
+	}
+	c.advised++
+	c.command(ctx, chaosEvent{}, "doctor")
+	r := c.command(ctx, chaosEvent{}, strings.Fields(line)...)
+	if strings.Contains(line, " rollback ") {
+		facts := c.restoredBy(r)
+		c.rememberRelease(r, facts)
+		c.step.add(chaosChange{facts, r.ok})
+	}
+	return true
+}
+
+func (c *chaos) checkNodes(ctx context.Context) error {
+	if err := onEach(ctx, chaosHosts, c.checkReconnected); err != nil {
+		return err
+	}
+	var err error
+	for _, host := range chaosHosts { // after a recovery, only one is a manager
+		if err = c.checkReadyOn(ctx, host); err == nil {
+			break
+		}
+	}
+	return err
+}
+
+// checkSettled returns the facts if no change is in progress, each replica has one container, and all nodes serve all.
+func (c *chaos) checkSettled(ctx context.Context) (chaosFacts, error) {
+	for _, check := range []func(context.Context) error{c.checkManagers, c.checkServices, c.checkIdle, c.checkServing} {
+		if err := check(ctx); err != nil {
+			return nil, err
+		}
+	}
+	facts, err := c.observe(ctx)
+	return facts, errors.Join(err, c.checkServices(ctx))
+}
+
+func (c *chaos) checkManagers(ctx context.Context) error {
+	nodes, err := c.swarm("vm1").NodeList(ctx, swarm.NodeListOptions{})
+	for _, n := range nodes {
+		if n.ManagerStatus == nil || n.ManagerStatus.Reachability != swarm.ReachabilityReachable {
+			return fmt.Errorf("%s is no reachable manager", n.Description.Hostname)
+		}
+	}
+	return errors.Join(err, onEach(ctx, chaosHosts, c.checkReadyOn))
+}
+
+func (c *chaos) checkServices(ctx context.Context) error {
+	for _, name := range chaosServices() {
+		s, _, err := c.swarm("vm1").ServiceInspectWithRaw(ctx, chaosStack+"_"+name, swarm.ServiceInspectOptions{})
+		if err != nil {
+			return err
+		}
+		ended := []swarm.UpdateState{swarm.UpdateStateCompleted, swarm.UpdateStateRollbackCompleted}
+		if update := s.UpdateStatus; update != nil && !slices.Contains(ended, update.State) {
+			return fmt.Errorf("the update of %s is %s: %s", name, update.State, update.Message)
+		}
+		if _, err := c.checkConverged(ctx, s.Spec.Name, int(*s.Spec.Mode.Replicated.Replicas)); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// checkIdle looks for what continues after its command was interrupted.
+func (c *chaos) checkIdle(ctx context.Context) error {
+	const script = `"$0" stack history --format '{{.Outcome}}' "$1" && "$0" volume ls --format '{{.State}}'`
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	out, err := c.Output(ctx, "vm1", "sh", "-c", script, c.binary, chaosStack)
+	for _, state := range []string{"deploying", "rolling out", "arriving"} {
+		if strings.Contains(out, state) {
+			return fmt.Errorf("a release or volume is still %s", state)
+		}
+	}
+	return err
+}
+
+func (c *chaos) checkServing(ctx context.Context) error {
+	urls := []string{chaosSiteURL, chaosPrimesURL}
+	for _, l := range chaosLedgers {
+		urls = append(urls, l.url())
+	}
+	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	defer cancel()
+	for _, url := range urls {
+		for turn := range mostReplicas * len(chaosHosts) {
+			if err := visitPage(url)(ctx, c.access.forVisitor(turn)); err != nil {
+				return err
+			}
+		}
+	}
+	for name, records := range c.records {
+		if err := records.write(ctx); err != nil {
+			return fmt.Errorf("ledger %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// mostReplicas is the largest argument of the event "scale". So many requests to a node reach every replica.
+const mostReplicas = 6
