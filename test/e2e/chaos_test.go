@@ -42,7 +42,7 @@ const (
 
 const (
 	chaosTime          = "15:04:05.000"
-	chaosVisitInterval = 50 * time.Millisecond
+	chaosVisitInterval = 100 * time.Millisecond
 )
 
 // TestChaos plays random events on three managers while clients use a Compose project, and checks the promises after
@@ -172,6 +172,7 @@ func (c *chaos) deployFirst(ctx context.Context) {
 	dockerfile := writeFile(t, "Dockerfile", "FROM "+c.witness+":1\nVOLUME /data\n")
 	_, buildErr := c.BuildImage(ctx, "vm1", filepath.Dir(dockerfile), "declared:1")
 	_, mkdirErr := c.Output(ctx, "vm3", "mkdir", "/srv/existing")
+	c.onAll(t, c.syncDisk) // only miniswarm's own writes are left to a power cut
 	err := errors.Join(buildErr, mkdirErr, c.release(ctx, chaosEvent{args: []string{"all"}}))
 	if err != nil || len(c.releases) == 0 {
 		t.Fatalf("the first deployment has not reported a release: %v", err)
@@ -183,7 +184,6 @@ func (c *chaos) deployFirst(ctx context.Context) {
 	if err := wait.Within(ctx, c.limit, func() (err error) { c.facts, err = c.checkSettled(ctx); return err }); err != nil {
 		t.Fatalf("after the first deployment: %v", err)
 	}
-	c.onAll(t, c.syncDisk) // the script begins on a cluster that has run for a while
 }
 
 func (c *chaos) playStep(ctx context.Context, step chaosStep) {

@@ -24,6 +24,10 @@ func (c *chaos) release(ctx context.Context, e chaosEvent) error {
 	c.project = c.project.with(e.args[0], c.nextNumber())
 	project := c.project
 	c.mu.Unlock()
+	return c.deployGood(ctx, e, project)
+}
+
+func (c *chaos) deployGood(ctx context.Context, e chaosEvent, project chaosProject) error {
 	r, err := c.deploy(ctx, e, project)
 	if err != nil {
 		return err

@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	ledgerPause = 200 * time.Millisecond
+	ledgerPause   = 200 * time.Millisecond
+	writesPerRead = 10
 	// A client that waited longer for a dead node would write little during faults.
 	ledgerTimeout = 2 * time.Second
 )
@@ -29,7 +30,7 @@ func (l ledgerClient) write(ctx context.Context, n int) error {
 	defer cancel()
 	defer l.close() // ends a dial that has outlived its request
 	_, err := fetchBody(ctx, l.http, http.MethodPost, l.url+strconv.Itoa(n), nil)
-	if err == nil {
+	if err == nil && n%writesPerRead == 0 {
 		// The record is acknowledged whatever a read finds. The check after the step looks for it again.
 		_, _ = fetchBody(ctx, l.http, http.MethodGet, l.url, nil)
 	}

@@ -95,12 +95,16 @@ func (c *chaos) recoverAll(ctx context.Context, e chaosEvent) error {
 	if !c.finish(ctx, e, "recover", "--all", "--from", c.backup.file, "--key-file", c.keyFile) {
 		return nil
 	}
-	for _, change := range c.backup.step.changes {
-		c.step.add(chaosChange{effects: change.effects})
-	}
-	c.facts, c.releases = maps.Clone(c.backup.facts), maps.Clone(c.backup.releases)
+	c.releases = maps.Clone(c.backup.releases)
 	for name := range c.facts.nodes() {
-		c.facts[name] = e.host()
+		c.step.add(chaosChange{chaosFacts{name: e.host()}, true})
+	}
+	// The command prints these two steps for the directories. All else must be back before the deployment.
+	uninterrupted := chaosEvent{on: e.on}
+	c.command(ctx, uninterrupted, "service", "update", "--detach", "--force", chaosStack+"_created")
+	c.checkRestoredFacts(ctx)
+	if err := c.deployGood(ctx, uninterrupted, c.project); err != nil {
+		return err
 	}
 	token, err := c.Output(ctx, e.host(), c.binary, "token", "--quiet", "manager")
 	if err != nil {
@@ -110,6 +114,25 @@ func (c *chaos) recoverAll(ctx context.Context, e chaosEvent) error {
 		c.finish(ctx, chaosEvent{on: host}, "join", "--token", strings.TrimSpace(token), c.addr(e.host(), 2377))
 	}
 	return nil
+}
+
+// checkRestoredFacts waits for the services of the backup, unless a command was changing them at that time.
+func (c *chaos) checkRestoredFacts(ctx context.Context) {
+	if len(c.backup.step.changes) > 0 && c.backup.step != c.step {
+		return
+	}
+	saved := maps.Clone(c.backup.facts)
+	maps.DeleteFunc(saved, func(name, _ string) bool { return strings.HasPrefix(name, "existing ") })
+	err := wait.Within(ctx, c.limit, func() error {
+		facts, err := c.observe(ctx)
+		if wrong := facts.unexplained(saved, c.step.changes); len(wrong) > 0 {
+			return errors.Join(err, errors.New(strings.Join(wrong, "; ")))
+		}
+		return nil
+	})
+	if err != nil {
+		c.violate(checkEffect, "after the recovery: %v", err)
+	}
 }
 
 // recoverQuorum cuts the power of two managers, and follows "Lost quorum". The two then return with their disks.

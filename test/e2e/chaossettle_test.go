@@ -60,7 +60,7 @@ func (c *chaos) diagnose() (failures error, advice []string, err error) {
 				failures = errors.Join(failures, fmt.Errorf("doctor: %s: %s", where, f.Says))
 			}
 			if isProblem(f) {
-				for _, command := range quotedCommand.FindAllStringSubmatch(f.Cure, -1) {
+				for _, command := range quotedCommand.FindAllStringSubmatch(f.Says+f.Cure, -1) {
 					advice = append(advice, command[1])
 				}
 			}
@@ -153,14 +153,14 @@ func (c *chaos) checkIdle(ctx context.Context) error {
 }
 
 func (c *chaos) checkServing(ctx context.Context) error {
-	urls := []string{chaosSiteURL, chaosPrimesURL}
+	replicas := map[string]int{chaosSiteURL: mostReplicas, chaosPrimesURL: mostReplicas}
 	for _, l := range chaosLedgers {
-		urls = append(urls, l.url())
+		replicas[l.url()] = 1
 	}
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
-	for _, url := range urls {
-		for turn := range mostReplicas * len(chaosHosts) {
+	for url, n := range replicas {
+		for turn := range n * len(chaosHosts) {
 			if err := visitPage(url)(ctx, c.access.forVisitor(turn)); err != nil {
 				return err
 			}
