@@ -14,6 +14,7 @@
 //   - worker.go keeps one runner for each task. A runner (runner.go) is a goroutine that moves its task one step at a
 //     time. A pure function chooses the step (step.go; swarm-semantics.md, 2.3), and a docker.Controller performs it.
 //   - unhealthy.go takes a container that fails its health check out of the routes before it is stopped.
+//   - revived.go kills a container that was started again after its task had ended.
 //   - statusreport.go keeps the latest status of every task until the leader has stored it.
 //   - Package dataplane merges routing updates into one table and applies it. It does not depend on the engine.
 //   - Package taskdb saves what the agent needs after a restart.
@@ -28,8 +29,8 @@
 //
 // The agent stops no container because a manager cannot be reached. It saves its tasks on disk. After a restart it
 // finds their containers by name and label and continues, with or without managers. A container is stopped only if its
-// task is to be shut down, or if a complete list of this node's tasks does not contain the task. Before the first such
-// list the agent removes no unknown container. It never touches containers without this node's label.
+// task has ended or is to be shut down, or if a complete list of this node's tasks omits the task. Before the first
+// such list the agent removes no unknown container. It never touches containers without this node's label.
 //
 // If the engine does not respond, the agent tells the leader, and follows the processes of its containers itself. A
 // task fails only if its process has exited.

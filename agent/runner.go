@@ -180,6 +180,7 @@ func (r *runner) run(ctx context.Context) (containerRemoved bool) {
 		r.retry(ctx, "stop", r.ctl.Shutdown)
 		r.discard()
 	}
+	defer r.keepStopped(ctx)()
 	pauses := retry.Pauses{Min: minRetry, Max: maxRetry}
 	for ctx.Err() == nil {
 		r.mu.Lock()
@@ -265,7 +266,7 @@ func (r *runner) recordSuccess(ctx context.Context, s step) {
 func retryable(err error) bool {
 	temporary := []error{
 		docker.ErrUnavailable, blobfetch.ErrUnreachable, // something is down
-		docker.ErrOccupied, docker.ErrVolumeInUse, implicitstore.ErrInUse, // another container must stop first
+		docker.ErrOccupied, docker.ErrVolumeInUse, implicitstore.ErrInUse, errRevived, // another container must stop first
 		context.DeadlineExceeded, context.Canceled, // the step was interrupted
 	}
 	return slices.ContainsFunc(temporary, func(cause error) bool { return errors.Is(err, cause) })

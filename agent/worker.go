@@ -200,6 +200,7 @@ func (w *worker) runLocked(saved taskdb.Task) {
 		if ctl, err = docker.NewController(w.runtime, &known); err == nil {
 			ctl.Drain = func(ctx context.Context) error { return w.drainUnhealthy(ctx, r) }
 			ctl.IPv6Changed = func() { r.update(func(*swarm.TaskStatus) {}) } // also for readiness and exposed ports
+			ctl.MayStart = func(ctx context.Context) error { return w.checkNoneRevived(ctx, t) }
 			ctl.Problem = r.showProblem
 			ctl.ListensUnhealthy = r.showListensUnhealthy
 			if saved.Readiness != nil {

@@ -59,7 +59,9 @@ func (n *Node) checkup(ctx context.Context) doctor.Report {
 	case state == swarm.LocalNodeStateInactive:
 		machine.Leftovers = func(ctx context.Context) []doctor.Finding { return checkUnjoined(ctx, n.cfg, hintByLeaving) }
 	case m != nil && failed == nil && state != swarm.LocalNodeStateLocked:
-		machine.Leftovers = m.checkLeftovers
+		machine.Leftovers = func(ctx context.Context) []doctor.Finding {
+			return append(m.checkLeftovers(ctx), m.checkStrayContainers(ctx)...)
+		}
 	default:
 		machine.Leftovers = nil
 	}

@@ -31,6 +31,8 @@ type Controller struct {
 	// may be nil.
 	Readiness *Readiness
 	Problem   func(text string)
+	// MayStart returns an error while another container must stop before this one starts. It may be nil.
+	MayStart func(context.Context) error
 	// BeforeStart is called with a container that is about to start, and SeenStarted once with one that has started,
 	// perhaps before the agent did. Both may be nil.
 	BeforeStart func(context.Context, container.InspectResponse) error

@@ -32,13 +32,16 @@ func Leftovers(ctx context.Context, e Engine, nodeID string) ([]container.Summar
 	return slices.DeleteFunc(list, func(c container.Summary) bool { return ofDockerSwarm(c, info.Swarm) }), nil
 }
 
-// ofOtherNode reports whether a container runs a task of another node. The name is checked, because 'docker commit'
-// passes a task's labels on to an image and its containers.
+// ofOtherNode reports whether a container runs a task of another node.
 func ofOtherNode(c container.Summary, nodeID string) bool {
+	owner := c.Labels[LabelNodeID]
+	return owner != "" && owner != nodeID && runsTask(c)
+}
+
+// runsTask reports whether a container runs, and was created for a task. The name is checked, because 'docker commit'
+// passes a task's labels on to an image and its containers.
+func runsTask(c container.Summary) bool {
 	if c.State != container.StateRunning && c.State != container.StatePaused {
-		return false
-	}
-	if owner := c.Labels[LabelNodeID]; owner == "" || owner == nodeID {
 		return false
 	}
 	return slices.Contains(c.Names, "/"+c.Labels[LabelTaskName])

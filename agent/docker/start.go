@@ -131,6 +131,9 @@ func (c *Controller) startIfCreated(ctx context.Context) error {
 	if err := c.fillHosts(ctx, have); err != nil {
 		return err
 	}
+	if err := c.mayStart(ctx); err != nil { // the next calls change the replica's data
+		return err
+	}
 	if c.BeforeStart != nil {
 		if err := c.BeforeStart(ctx, have); err != nil {
 			return err
@@ -141,6 +144,13 @@ func (c *Controller) startIfCreated(ctx context.Context) error {
 	}
 	BringEdits(ctx, c.rt, c.task) // not in Prepare: the task before this one may write until it has stopped
 	return c.start(ctx, have.ID)
+}
+
+func (c *Controller) mayStart(ctx context.Context) error {
+	if c.MayStart == nil {
+		return nil
+	}
+	return c.MayStart(ctx)
 }
 
 // prepareAgain replaces a container that was never started.
@@ -159,6 +169,9 @@ func (c *Controller) start(ctx context.Context, id string) error {
 		return err
 	}
 	defer done()
+	if err := c.mayStart(ctx); err != nil { // again, because copying data and waiting for the slot can take long
+		return err
+	}
 	c.runningEpoch = c.rt.Watcher.Epoch()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), engineclient.CallTimeout)
 	defer cancel()

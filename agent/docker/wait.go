@@ -11,11 +11,28 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
+// errRestarted means that the container has a new process, and was never seen stopped.
+var errRestarted = errors.New("the container was restarted")
+
 // Wait waits until the container has exited. It returns nil for exit code 0, and an [ExitError] otherwise. It stops a
 // container that becomes unhealthy. While the engine is gone, it watches the container's process. For the duration of
 // the wait, background goroutines maintain the container's NAT rules, announce its addresses, and report changes of its
 // listening ports.
+//
+// A container that was restarted before its exit was seen keeps its task. It has a new network namespace, so the
+// background work begins again.
 func (c *Controller) Wait(ctx context.Context) error {
+	for {
+		if err := c.waitForProcess(ctx); !errors.Is(err, errRestarted) {
+			return err
+		}
+		if c.canReportStatus() {
+			c.reportStatus() // the PID has changed, and perhaps the host ports
+		}
+	}
+}
+
+func (c *Controller) waitForProcess(ctx context.Context) error {
 	defer c.keepRedirect(ctx)()
 	defer c.watchIPv6()()
 	defer c.repeatAnnouncement(ctx)()
@@ -34,6 +51,7 @@ func (c *Controller) Wait(ctx context.Context) error {
 }
 
 func (c *Controller) waitForExit(ctx context.Context) error {
+	before, _ := c.Status()
 	if err := c.keepDaemonSocket(ctx); err != nil {
 		return err
 	}
@@ -49,6 +67,9 @@ func (c *Controller) waitForExit(ctx context.Context) error {
 			return c.exit(ctx, have)
 		}
 		c.runningEpoch = epoch
+		if before.PID != 0 && before.PID != have.State.Pid {
+			return errRestarted
+		}
 		if c.canReportStatus() && !slices.Equal(reported, c.ExposedPorts()) {
 			c.reportStatus() // an older agent has started the container
 		}
