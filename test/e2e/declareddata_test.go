@@ -159,6 +159,20 @@ func TestDeclaredDataRefusals(t *testing.T) {
 		create("vm2", "shared", unreported)
 		c.exits(t, 0, shop("shared"))
 	})
+	t.Run("driver options on one node", func(t *testing.T) {
+		create("vm2", "uploads", map[string]string{"type": "tmpfs", "device": "tmpfs"})
+		const cause = "uploads does not exist on vm1, so site_db would write to a plain local volume"
+		site := func(keys string) string { return deploy("site", "uploads", "replicated, "+keys) }
+		const labeled = "placement: {constraints: [node.labels.nfs==yes]}"
+		c.exits(t, 1, site("replicas: 2"), cause, "it has on vm2", "Nothing was created or changed")
+		c.exits(t, 1, deploy("site", "uploads", "global"), cause)
+		c.typed(t, "node update --label-add nfs=yes vm2")
+		expectNone(t, c.exits(t, 0, site(labeled)), cause)
+		c.exits(t, 1, site("replicas: 1"), cause)
+		c.typed(t, "node update --label-add nfs=yes vm1")
+		c.exits(t, 0, site(labeled), cause)
+		c.exits(t, 1, site("replicas: 2, "+labeled), cause)
+	})
 	t.Run("global service", func(t *testing.T) {
 		c.exits(t, 0, deploy("all", "logs", "global"), "created empty")
 		create("vm1", "logs-vm1", nil)

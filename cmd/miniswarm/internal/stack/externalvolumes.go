@@ -25,29 +25,51 @@ import (
 // on one node. A volume is reported if the node has told the leader about it, so that the scheduler can place the
 // replica there. volumesearch.go does the lookups.
 
-// checkExternalVolumes refuses to start a deployed service with an external volume that does not exist, because the
-// engine would create it empty. A new service has no data to lose, and gets a warning.
+// checkExternalVolumes reports the external volumes that an engine would create empty, because its node lacks them.
 func (d *deployment) checkExternalVolumes(ctx context.Context) error {
 	search := newVolumeSearch(d.dc)
 	var refusals []error
 	for _, spec := range d.specs.Services {
 		old, isDeployed := d.deployed[spec.Name]
-		for _, m := range newExternalMounts(&old.Spec, &spec) {
-			missing, err := d.findMissingVolume(ctx, search, spec, m)
+		added := newExternalMounts(&old.Spec, &spec)
+		for _, m := range newExternalMounts(&swarm.ServiceSpec{}, &spec) {
+			use := volumeUse{isDeployed: isDeployed, begins: slices.Contains(added, m), spreads: spreads(&old.Spec, &spec)}
+			missing, err := d.findMissingVolume(ctx, search, spec, m, use)
 			switch {
 			case hasStatus(err, http.StatusNotFound): // managers before 0.3 know nothing of volumes
 				return nil
-			case err != nil:
+			case err != nil && use.begins:
 				return fmt.Errorf("cannot look for the external volume %s: %w", m.Source, advice.FailedRead(err))
 			case missing == nil:
-			case isDeployed && !missing.unverifiable:
+			case missing.blocks(use):
 				refusals = append(refusals, d.stack.VolumeError(d.key(spec.Name), m.Target, missing.refusal(spec.Name)))
-			default:
-				fmt.Fprintln(d.dc.Err(), d.stack.VolumeError(d.key(spec.Name), m.Target, missing.warning()))
+			case use.begins || missing.optionsOn != "":
+				fmt.Fprintln(d.dc.Err(), d.stack.VolumeError(d.key(spec.Name), m.Target, missing.warning(spec.Name)))
 			}
 		}
 	}
 	return errors.Join(refusals...)
+}
+
+// volumeUse says how a deployment changes a service's use of an external volume.
+type volumeUse struct {
+	isDeployed bool // the service exists
+	begins     bool // it has not run with the volume so far
+	spreads    bool // it may get replicas on more nodes
+}
+
+// spreads reports whether a service gets more replicas, or loses a constraint.
+func spreads(old, spec *swarm.ServiceSpec) bool {
+	isDropped := func(constraint string) bool {
+		mayBeGenerated := strings.HasPrefix(constraint, "node.id==") // placeFiles adds those later
+		return !mayBeGenerated && !slices.Contains(constraintsOf(spec), constraint)
+	}
+	return volumeplace.Concurrency(spec) > volumeplace.Concurrency(old) ||
+		slices.ContainsFunc(constraintsOf(old), isDropped)
+}
+
+func constraintsOf(spec *swarm.ServiceSpec) []string {
+	return cmp.Or(spec.TaskTemplate.Placement, &swarm.Placement{}).Constraints
 }
 
 // newExternalMounts returns the external volumes that a service begins to use. old is empty for a new service.
@@ -68,14 +90,13 @@ func newExternalMounts(old, spec *swarm.ServiceSpec) (mounts []mount.Mount) {
 
 // findMissingVolume returns the first volume that a replica would not find for a mount, or nil.
 func (d *deployment) findMissingVolume(
-	ctx context.Context, search *volumeSearch, spec swarm.ServiceSpec, m mount.Mount,
+	ctx context.Context, search *volumeSearch, spec swarm.ServiceSpec, m mount.Mount, use volumeUse,
 ) (*missingVolume, error) {
 	s := &cluster.Service{}
 	s.ID, s.Spec = d.deployed[spec.Name].ID, spec
 	s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{m}}
-	constraints := cmp.Or(spec.TaskTemplate.Placement, &swarm.Placement{}).Constraints
 	response, err := daemonclient.BindSources(ctx, d.dc.Client(),
-		api.SourcesRequest{Constraints: map[string][]string{spec.Name: constraints}})
+		api.SourcesRequest{Constraints: map[string][]string{spec.Name: constraintsOf(&spec)}})
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +111,11 @@ func (d *deployment) findMissingVolume(
 				places = append(places, volumePlace{node: n, volume: name})
 			}
 		}
-		if err := search.find(ctx, places, isGlobalMode(spec.Mode)); err != nil {
+		err := search.find(ctx, places, isGlobalMode(spec.Mode))
+		if err == nil && use.begins && !isGlobalMode(spec.Mode) {
+			err = search.awaitReport(ctx, places)
+		}
+		if err != nil {
 			return nil, err
 		}
 		if missing := missingAmong(places, isGlobalMode(spec.Mode)); missing != nil {
@@ -142,6 +167,8 @@ type missingVolume struct {
 	name string
 	// nodes lack it although others have it. It is empty if no node has it.
 	nodes []string
+	// optionsOn is a node where it has driver options or another driver, which a new one would lack.
+	optionsOn string
 	// unasked are the nodes that may have it. unverifiable is set if one is too old ever to tell.
 	unasked      []string
 	unverifiable bool
@@ -159,7 +186,9 @@ func missingAmong(places []volumePlace, global bool) *missingVolume {
 				return nil
 			}
 		case volumeUnreported:
-			found = true
+			if found = true; p.hasOptions {
+				m.optionsOn = cmp.Or(m.optionsOn, p.node.Name)
+			}
 		case volumeAbsent:
 			if len(p.node.Services) > 0 && !p.node.Drained {
 				if m.name = cmp.Or(m.name, p.volume); m.name == p.volume {
@@ -174,10 +203,19 @@ func missingAmong(places []volumePlace, global bool) *missingVolume {
 	case len(places) == 0, found && len(m.nodes) == 0:
 		return nil
 	case found:
-		return &missingVolume{name: m.name, nodes: m.nodes}
+		return &missingVolume{name: m.name, nodes: m.nodes, optionsOn: m.optionsOn}
 	}
 	m.name, m.nodes = cmp.Or(m.name, places[0].volume), nil
 	return &m
+}
+
+// blocks reports whether the deployment is refused. A new service has no data to lose by starting empty, but what it
+// writes must not go to a local disk instead of NFS. A service that stays as it is remains deployable.
+func (m *missingVolume) blocks(use volumeUse) bool {
+	if m.optionsOn != "" {
+		return use.begins || use.spreads
+	}
+	return use.begins && use.isDeployed && !m.unverifiable
 }
 
 func (m *missingVolume) String() string {
@@ -192,6 +230,11 @@ func (m *missingVolume) String() string {
 }
 
 func (m *missingVolume) refusal(service string) string {
+	if m.optionsOn != "" {
+		return fmt.Sprintf("%s, so %s would write to a plain local volume there, without the driver and options that "+
+			"it has on %s; run 'docker volume create %s' there with the same options, add a constraint, or replace "+
+			"'external: true' with 'name', 'driver' and 'driver_opts'", m, service, m.optionsOn, m.name)
+	}
 	if len(m.nodes) > 0 {
 		return fmt.Sprintf("%s, so %s would start empty there; run 'docker volume create %s' there with the same "+
 			"options as on the other nodes, or add a constraint", m, service, m.name)
@@ -200,6 +243,9 @@ func (m *missingVolume) refusal(service string) string {
 		"run 'docker volume create %s' on the service's node, or remove 'external: true'", m, service, m.name)
 }
 
-func (m *missingVolume) warning() string {
+func (m *missingVolume) warning(service string) string {
+	if len(m.nodes) > 0 { // other nodes have it, so its name is right
+		return m.refusal(service)
+	}
 	return fmt.Sprintf("%s, so it is created empty; if it should have data, check the name with 'miniswarm volume ls'", m)
 }

@@ -70,3 +70,35 @@ func TestMissingExternalVolume(t *testing.T) {
 		}
 	}
 }
+
+func TestMissingVolumeBlocks(t *testing.T) {
+	for name, c := range map[string]struct {
+		use        volumeUse
+		plain, nfs bool
+	}{
+		"new service": {volumeUse{begins: true}, false, true},
+		"new mount":   {volumeUse{isDeployed: true, begins: true}, true, true},
+		"more nodes":  {volumeUse{isDeployed: true, spreads: true}, false, true},
+		"unchanged":   {volumeUse{isDeployed: true}, false, false},
+	} {
+		for hasOptions, want := range map[bool]bool{false: c.plain, true: c.nfs} {
+			m := missingAmong([]volumePlace{
+				{node: api.NodeSources{Name: "vm1"}, volume: "db", state: volumeUnreported, hasOptions: hasOptions},
+				{node: api.NodeSources{Name: "vm2", Services: []string{"db"}}, volume: "db", state: volumeAbsent},
+			}, false)
+			if got := m.blocks(c.use); got != want || strings.Contains(m.warning("db"), "check the name") {
+				t.Errorf("%s, options %t: blocks: %t, warning: %s", name, hasOptions, got, m.warning("db"))
+			}
+		}
+	}
+}
+
+func TestGeneratedConstraintIsNotDropped(t *testing.T) {
+	for constraint, want := range map[string]bool{"node.labels.nfs==yes": true, "node.id==abc": false} {
+		old := &swarm.ServiceSpec{}
+		old.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{constraint}}
+		if got := spreads(old, &swarm.ServiceSpec{}); got != want || spreads(old, old) {
+			t.Errorf("without %s: spreads = %t, want %t", constraint, got, want)
+		}
+	}
+}

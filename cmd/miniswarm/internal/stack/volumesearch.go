@@ -40,6 +40,8 @@ type volumePlace struct {
 	node   api.NodeSources
 	volume string
 	state  volumeState
+	// hasOptions is set for an unreported volume that mounts a device, such as NFS, or has another driver.
+	hasOptions bool
 	// tooOld is set if the node or the leader cannot query the engine.
 	tooOld bool
 }
@@ -64,10 +66,7 @@ func hasStatus(err error, status int) bool {
 // find records for each volume and node whether the volume exists there. Unless all are needed, one reported volume
 // ends the search.
 func (s *volumeSearch) find(ctx context.Context, places []volumePlace, all bool) error {
-	has := func(state volumeState) bool {
-		return slices.ContainsFunc(places, func(p volumePlace) bool { return p.state == state })
-	}
-	if err := s.readReports(ctx, places); err != nil || has(volumeReported) && !all {
+	if err := s.readReports(ctx, places); err != nil || hasState(places, volumeReported) && !all {
 		return err
 	}
 	var g errgroup.Group
@@ -78,10 +77,19 @@ func (s *volumeSearch) find(ctx context.Context, places []volumePlace, all bool)
 		}
 	}
 	_ = g.Wait() // no function returns an error
-	if all || !has(volumeUnreported) || s.awaited[places[0].volume] {
+	return ctx.Err()
+}
+
+func hasState(places []volumePlace, state volumeState) bool {
+	return slices.ContainsFunc(places, func(p volumePlace) bool { return p.state == state })
+}
+
+// awaitReport gives a node time to report a new volume. Until then, its replica may be placed on another node.
+func (s *volumeSearch) awaitReport(ctx context.Context, places []volumePlace) error {
+	has := func(state volumeState) bool { return hasState(places, state) }
+	if !has(volumeUnreported) || s.awaited[places[0].volume] {
 		return ctx.Err()
 	}
-	// Until a new volume is reported, its replica may be placed on another node.
 	s.awaited[places[0].volume] = true
 	for i := 0; i < reportPolls && has(volumeAbsent) && !has(volumeReported) && retry.Sleep(ctx, reportInterval); i++ {
 		if err := s.readReports(ctx, places); err != nil {
@@ -131,7 +139,7 @@ func (s *volumeSearch) queryEngine(ctx context.Context, p *volumePlace) {
 	case err != nil:
 		p.tooOld = hasStatus(err, http.StatusNotFound)
 	case info.Exists:
-		p.state = volumeUnreported
+		p.state, p.hasOptions = volumeUnreported, info.Elsewhere
 	default:
 		p.state = volumeAbsent
 	}
