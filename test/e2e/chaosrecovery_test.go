@@ -88,8 +88,9 @@ func (c *chaos) recoverAll(ctx context.Context, e chaosEvent) error {
 	for _, l := range chaosLedgers {
 		c.expectRestore(l.Name)
 	}
-	// The user has no copy of the directories that the backup leaves out.
-	if _, err := c.Output(ctx, e.host(), "mkdir", "/srv/created", "/srv/existing"); err != nil {
+	// The user's own copy of the directories that the backup leaves out has no records.
+	const copyBack = "mkdir /srv/created /srv/existing; echo records: | tee /srv/created/ledger.db /srv/existing/ledger.db"
+	if _, err := c.Output(ctx, e.host(), "sh", "-ec", copyBack); err != nil {
 		return err
 	}
 	if !c.finish(ctx, e, "recover", "--all", "--from", c.backup.file, "--key-file", c.keyFile) {
