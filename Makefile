@@ -36,7 +36,7 @@ build lint test test-gate test-all test-short: export GOMEMLIMIT ?= 2GiB
 test test-gate test-all: export MINISWARM_TEST_STRICT = 1
 
 .DEFAULT_GOAL := build
-.PHONY: build install uninstall packages site test test-gate test-all test-short test-vms apps oracle sim fuzz soak stress demo lint vuln bench clean help
+.PHONY: build install uninstall packages site test test-gate test-all test-short test-vms apps oracle sim chaos fuzz soak stress demo lint vuln bench clean help
 
 build: ## Build the static binary, bin/miniswarm
 	$(BUILD) -o bin/miniswarm ./cmd/miniswarm
@@ -133,6 +133,16 @@ SEEDS ?= 1000
 TIMES ?= 1
 sim: ## Run the simulator with SEEDS=n seeds, or trace one SEED=n (TIMES=n repeats it, LOGS=1 adds daemon logs, MEMBERS=1 changes managers)
 	go test -count=1 -timeout 600m ./test/sim -run TestSeeds $(if $(SEED),-v -seed $(SEED) -times $(TIMES) $(if $(LOGS),-logs),-seeds $(SEEDS)) $(if $(MEMBERS),-members)
+
+chaos: SHELL = /bin/bash -o pipefail
+chaos: SEEDS = 1
+chaos: EVENTS = 20
+chaos: ## Play random events on three real engines: SEEDS=n new seeds, or from SEED=n on, with EVENTS=n each; SCRIPT=file replays (needs root; installs dependencies)
+	scripts/setup.sh test-gate
+	@echo "out/chaos gets each run's commands and their output."
+	$(ON_ENGINE) $(LAB_TEST) -timeout 0 -parallel 3 -v ./test/e2e -run '^TestChaos$$' -chaos.out "$$PWD/out/chaos" \
+		-chaos.seed $(or $(SEED),$(shell date +%s)000) -chaos.seeds $(SEEDS) -chaos.events $(EVENTS) \
+		$(if $(SCRIPT),-chaos.script "$$(realpath -m "$(SCRIPT)")") | grep --line-buffered -Ev '^=== | level=|==> daemon|^ *$$'
 
 FUZZTIME ?= 30s
 fuzz: ## Run each fuzz test for FUZZTIME

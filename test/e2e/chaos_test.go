@@ -268,6 +268,7 @@ func (c *chaos) logTo(dir string) {
 		c.t.Fatal(err)
 	}
 	c.t.Cleanup(func() { file.Close() })
+	c.t.Log("starting; the log is", file.Name())
 	c.out = dir
 	c.log.SetOutput(file)
 }
@@ -275,9 +276,9 @@ func (c *chaos) logTo(dir string) {
 // report prints the run's figures, and after a failure the script up to the step that has failed.
 func (c *chaos) report() {
 	t := c.t
-	t.Logf("%d events in %d steps; %d acknowledged writes, %d of them lost where the manual says so; "+
+	t.Logf("%s: %d events in %d steps; %d acknowledged writes, %d of them lost where the manual says so; "+
 		"%d requests in planned changes; %d commands from doctor",
-		len(c.played.events()), len(c.played), c.writes, c.unpromised, c.requests, c.advised)
+		filepath.Base(t.Name()), len(c.played.events()), len(c.played), c.writes, c.unpromised, c.requests, c.advised)
 	if len(c.violations) == 0 && !t.Failed() {
 		return
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
@@ -102,7 +103,7 @@ func (c *chaos) checkNodes(ctx context.Context) error {
 
 // checkSettled returns the facts if no change is in progress, each replica has one container, and all nodes serve all.
 func (c *chaos) checkSettled(ctx context.Context) (chaosFacts, error) {
-	for _, check := range []func(context.Context) error{c.checkManagers, c.checkServices, c.checkIdle, c.checkServing} {
+	for _, check := range []func(context.Context) error{c.checkServices, c.checkManagers, c.checkIdle, c.checkServing} {
 		if err := check(ctx); err != nil {
 			return nil, err
 		}
@@ -121,19 +122,56 @@ func (c *chaos) checkManagers(ctx context.Context) error {
 	return errors.Join(err, onEach(ctx, chaosHosts, c.checkReadyOn))
 }
 
+// checkServices compares each service with its tasks, and those with the engines' containers.
 func (c *chaos) checkServices(ctx context.Context) error {
-	for _, name := range chaosServices() {
-		s, _, err := c.swarm("vm1").ServiceInspectWithRaw(ctx, chaosStack+"_"+name, swarm.ServiceInspectOptions{})
+	api := c.swarm("vm1")
+	services, servicesErr := api.ServiceList(ctx, swarm.ServiceListOptions{})
+	tasks, tasksErr := api.TaskList(ctx, swarm.TaskListOptions{
+		Filters: filters.NewArgs(filters.Arg("desired-state", "running")),
+	})
+	if err := errors.Join(servicesErr, tasksErr); err != nil {
+		return err
+	}
+	replicas, running := map[string]uint64{}, map[string]bool{}
+	for _, task := range tasks {
+		if task.Status.State != swarm.TaskStateRunning {
+			return fmt.Errorf("task %s is %s: %s", task.ID, task.Status.State, task.Status.Err)
+		}
+		replicas[task.ServiceID]++
+		running[task.ID] = true
+	}
+	ended := []swarm.UpdateState{swarm.UpdateStateCompleted, swarm.UpdateStateRollbackCompleted}
+	for _, s := range services {
+		update, wanted := s.UpdateStatus, *s.Spec.Mode.Replicated.Replicas
+		if s.Spec.Name == chaosStack+"_migrate" { // it has ended, perhaps with an error
+			update, wanted = nil, 0
+		}
+		if update != nil && !slices.Contains(ended, update.State) {
+			return fmt.Errorf("the update of %s is %s: %s", s.Spec.Name, update.State, update.Message)
+		}
+		if replicas[s.ID] != wanted {
+			return fmt.Errorf("%s runs %d tasks instead of %d", s.Spec.Name, replicas[s.ID], wanted)
+		}
+	}
+	return c.checkContainersOf(ctx, running)
+}
+
+// checkContainersOf returns an error unless each task has one running container, and no other runs. It empties tasks.
+func (c *chaos) checkContainersOf(ctx context.Context, tasks map[string]bool) error {
+	for _, host := range chaosHosts {
+		containers, err := c.taskContainers(ctx, host, false)
 		if err != nil {
 			return err
 		}
-		ended := []swarm.UpdateState{swarm.UpdateStateCompleted, swarm.UpdateStateRollbackCompleted}
-		if update := s.UpdateStatus; update != nil && !slices.Contains(ended, update.State) {
-			return fmt.Errorf("the update of %s is %s: %s", name, update.State, update.Message)
+		for _, one := range containers {
+			if !tasks[one.Labels[taskLabel]] {
+				return fmt.Errorf("container %s on %s belongs to no running task", one.Names[0], host)
+			}
+			delete(tasks, one.Labels[taskLabel])
 		}
-		if _, err := c.checkConverged(ctx, s.Spec.Name, int(*s.Spec.Mode.Replicated.Replicas)); err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
+	}
+	for id := range tasks {
+		return fmt.Errorf("task %s has no running container", id)
 	}
 	return nil
 }
