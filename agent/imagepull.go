@@ -13,7 +13,7 @@ import (
 // maxPullRequest leaves room for long credentials.
 const maxPullRequest = 1 << 20
 
-// serveImagePull pulls a replica's image in advance, before a volume move brings the replica to this node.
+// serveImagePull pulls a replica's image in advance, before a drain or volume move brings the replica to this node.
 func serveImagePull(rt *docker.Runtime) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var image volumecopy.Image

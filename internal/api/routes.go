@@ -19,6 +19,7 @@ const (
 	Plan            Route = "POST /miniswarm/plan"                    // dryrun.Request; dryrun.Response
 	PlanNodes       Route = "POST /miniswarm/plan/nodes"              // NodesRequest; dryrun.NodesResponse
 	NodeWarnings    Route = "POST /miniswarm/plan/node-warnings"      // PlannedNode; NodeWarningsResponse
+	DrainImages     Route = "POST /miniswarm/plan/drain-images"       // PlannedNode; DrainImagesResponse
 	Rebalance       Route = "POST /miniswarm/rebalance"               // RebalanceResponse
 	Resources       Route = "GET /miniswarm/resources"                // []scheduler.NodeUsage
 	Stats           Route = "GET /miniswarm/stats"                    // usage.Stats

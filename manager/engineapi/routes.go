@@ -107,6 +107,7 @@ func (s *Server) addRoutes() {
 	s.handleBoth(api.TaskEngine, handler(s.taskEngine))
 	s.handleBoth(api.RunTask, s.forwarder.onLeaderWithoutLimit(takesJSON(runOneOff)))
 	s.swarm.Handle(string(api.RelayLog), s.forwarder.onLeaderWithoutLimit(relayTaskLog))
+	s.handleBoth(api.DrainImages, s.forwarder.onLeaderWithoutLimit(takesJSON(s.pullDrainImages)))
 	s.handleBoth(api.RemoveVolume, s.forwarder.onLeaderWithoutLimit(takesJSON(removeVolume)))
 	s.handleBoth(api.ExportVolume, s.forwarder.onLeaderWithoutLimit(exportVolume))
 	s.handleBoth(api.VolumeContents, s.forwarder.onLeaderWithoutLimit(volumeContents))

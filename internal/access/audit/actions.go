@@ -109,7 +109,7 @@ var actions = map[api.Route]action{
 var quietWrites = []api.Route{
 	api.Check, api.Plan, api.PlanNodes, api.NodeWarnings, api.BindSources, api.ImageVolumes, api.DomainLogs,
 	api.MissingBlobs, api.UploadBlob, api.ReportRelease, api.StartTask, api.BackupTurn, api.EndBackupTurn,
-	api.RecoverTrial, api.NotifyTest,
+	api.RecoverTrial, api.NotifyTest, api.DrainImages,
 	"POST /containers/{id}/attach", "POST /containers/{id}/wait", "POST /containers/{id}/resize",
 	"POST /exec/{id}/start", "POST /exec/{id}/resize", "POST /auth", "POST /session", "POST /grpc",
 }

@@ -111,6 +111,7 @@ var Table = map[api.Route]Class{
 	"DELETE /nodes/{id}":      Refused,
 	"POST /nodes/{id}/update": Refused,
 	api.PlanNodes:             Refused,
+	api.DrainImages:           Refused,
 	api.NodeWarnings:          Refused,
 	api.Rebalance:             Refused,
 	api.Notify:                Refused,

@@ -21,6 +21,11 @@ func Add(err error, format string, args ...any) error {
 // ReportBug ends the errors that no user can cause.
 const ReportBug = "this is a bug in miniswarm, please report it"
 
+// ProvideImage says what to do if a running replica's image is not available to another node.
+const ProvideImage = "renew an expired login with 'docker login' and 'miniswarm service update --with-registry-auth " +
+	"SERVICE', or run 'miniswarm image push IMAGE' where the image is and then " +
+	"'miniswarm service update --image IMAGE SERVICE'"
+
 // FailedRead returns the error of a request that changes nothing, and so leaves no change to check.
 func FailedRead(err error) error {
 	if !ManagersTimedOut(err) {

@@ -82,6 +82,11 @@ func DrainLosses(ctx context.Context, cl client.APIClient, node string) ([]strin
 	return response.Losses, err
 }
 
+// DrainImages makes the nodes that would take over a node's replicas pull their images.
+func DrainImages(ctx context.Context, cl client.APIClient, node api.PlannedNode) (api.DrainImagesResponse, error) {
+	return call[api.DrainImagesResponse](ctx, cl, api.DrainImages.Method(), api.DrainImages.Path(), node, "")
+}
+
 // NodeWarnings says which replicas a change of a node parts from their volumes.
 func NodeWarnings(ctx context.Context, cl client.APIClient, node api.PlannedNode) ([]string, error) {
 	response, err := call[api.NodeWarningsResponse](ctx, cl, api.NodeWarnings.Method(), api.NodeWarnings.Path(), node, "")

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
@@ -151,7 +152,10 @@ func (c *Carrier) pullImages(ctx context.Context, snap *cluster.Snapshot, g grou
 	for _, u := range usersOfTransfer(snap, g) {
 		image := volumecopy.Image{Name: u.task.Spec.ContainerSpec.Image, Auth: u.service.RegistryAuth}
 		if u.active && !pulled[image] {
-			if err := c.cfg.Nodes.PullImage(ctx, g.To, image); err != nil {
+			switch err := c.cfg.Nodes.PullImage(ctx, g.To, image); {
+			case volumecopy.CodeOf(err) != "":
+				return fmt.Errorf("cannot get the image of %s: %w; %s", u.name(), err, advice.ProvideImage)
+			case err != nil:
 				return fmt.Errorf("cannot get the image of %s: %w", u.name(), err)
 			}
 			pulled[image] = true

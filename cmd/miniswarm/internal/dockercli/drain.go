@@ -23,6 +23,11 @@ import (
 
 // This file adds the flags of "node update" that help with draining a node for maintenance.
 
+// drains reports whether "node update" has --availability drain.
+func drains(cmd *cobra.Command) bool {
+	return strings.EqualFold(cmd.Flags().Lookup("availability").Value.String(), string(swarm.NodeAvailabilityDrain))
+}
+
 // addDrainWait adds --wait to "node update".
 func addDrainWait(rc *recordingCLI, update *cobra.Command) {
 	const usage = "With --availability drain: wait until the node's tasks have stopped and their " +
@@ -111,8 +116,7 @@ func addMoveVolumes(rc *recordingCLI, update *cobra.Command) {
 		if !*moves {
 			return run(cmd, args)
 		}
-		availability := cmd.Flags().Lookup("availability").Value.String()
-		if !strings.EqualFold(availability, string(swarm.NodeAvailabilityDrain)) {
+		if !drains(cmd) {
 			return errors.New("--move-volumes needs --availability drain; to move one volume, use 'miniswarm volume move'")
 		}
 		ctx := cmd.Context()

@@ -3,9 +3,7 @@ package dockercli
 import (
 	"context"
 	"fmt"
-	"strings"
 
-	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
@@ -16,8 +14,7 @@ import (
 func addDrainLosses(rc *recordingCLI, update *cobra.Command) {
 	run := update.RunE
 	update.RunE = func(cmd *cobra.Command, args []string) error {
-		availability := cmd.Flags().Lookup("availability").Value.String()
-		if strings.EqualFold(availability, string(swarm.NodeAvailabilityDrain)) {
+		if drains(cmd) {
 			ctx, cancel := context.WithTimeout(cmd.Context(), nodeWarningsTimeout)
 			losses, _ := daemonclient.DrainLosses(ctx, rc.recorder(), args[0]) // such data never blocks a drain
 			cancel()

@@ -1,6 +1,6 @@
 // Package imagecheck looks up a service's image before the service is stored. It refuses an image that neither the
 // cluster, its registry nor any node has, pins tags to digests (digest.go), and finds the volumes that an image
-// declares (volumes.go).
+// declares (volumes.go). Before a drain, it makes other nodes pull the images that they will need (drain.go).
 package imagecheck
 
 import (
