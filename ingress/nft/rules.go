@@ -141,7 +141,8 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 		{chain("untracked", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -300), untracked},
 		{chain("untracked-local", nftables.ChainTypeFilter, nftables.ChainHookOutput, -300),
 			slices.Concat(untracked, []rule{wakes}, f.only(ipv4, delayDNS()))},
-		{chain("classify", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -150), append([]rule{
+		// This follows other programs' mangle chains (-150), because Tailscale's overwrites the marks of these replies.
+		{chain("classify", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -149), append([]rule{
 			{"replies go back through the entry node", match(
 				connection(reply), connectionMark(plan.MarkSideMask, plan.MarkServing),
 				[]expr.Any{
