@@ -11,7 +11,8 @@ var FeatureDomainStatus = Feature{Level: 6, Name: "comparing an update's domains
 
 // Baseline records the ports on which the last good version of a service listened, and how its domains responded. In an
 // update, a new task must match it to count as ready. It has the ID of its service, but is a separate object, so that
-// an observation does not change the service's version.
+// an observation does not change the service's version. The baselines of earlier versions, which rollbacks need, have
+// the ID SERVICE/DIGEST.
 type Baseline struct {
 	ID string
 	swarm.Meta

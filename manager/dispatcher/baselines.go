@@ -56,6 +56,8 @@ type observedService struct {
 	baseline readiness.Baseline
 	digest   string
 	known    bool
+	// earlier has the baselines of the other versions that a rollback can restore, by digest.
+	earlier map[string]readiness.Baseline
 	// next is when the next observation is due, or zero for never. It is reset when the service's spec version differs
 	// from version, or the time of the replica's status from reported.
 	version        swarm.Version
@@ -73,6 +75,44 @@ func (b *baselines) of(snap *cluster.Snapshot, serviceID string) readiness.Basel
 		return stored.Ports
 	}
 	return nil
+}
+
+// forTask returns the baseline that a task must match. That is ofService, unless it restores an earlier version.
+func (b *baselines) forTask(
+	snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, ofService readiness.Baseline,
+) readiness.Baseline {
+	if !readiness.IsRestored(snap, svc, t) {
+		return ofService
+	}
+	digest := readiness.Digest(&t.Spec)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if o := b.services[svc.ID]; o != nil && o.known {
+		return readiness.Restored(o.earlier[digest], ofService)
+	}
+	return readiness.Restored(readiness.OfVersion(snap, svc.ID, digest), ofService)
+}
+
+// ofVersion returns the baseline of a version, nil if it has none.
+func (o *observedService) ofVersion(snap *cluster.Snapshot, serviceID, digest string) readiness.Baseline {
+	switch {
+	case !o.known:
+		return readiness.OfVersion(snap, serviceID, digest)
+	case digest == o.digest:
+		return o.baseline
+	}
+	return o.earlier[digest]
+}
+
+// set makes a version the last good one, and keeps the baselines of those that can still be restored.
+func (o *observedService) set(snap *cluster.Snapshot, svc *cluster.Service, digest string, b readiness.Baseline) {
+	earlier := map[string]readiness.Baseline{}
+	for _, other := range readiness.Restorable(snap, svc) {
+		if own := o.ofVersion(snap, svc.ID, other); other != digest && len(own) > 0 {
+			earlier[other] = own
+		}
+	}
+	o.baseline, o.digest, o.earlier, o.known = b, digest, earlier, true
 }
 
 func (b *baselines) service(id string) *observedService {
@@ -113,9 +153,11 @@ func (b *baselines) observe(ctx context.Context, serviceID string, next *cluster
 		o.next = time.Now().Add(observationRetry)
 		return previous, false
 	}
-	baseline, excused := previous.Update(observed, domain.Of(&svc.Spec))
-	o.baseline, o.known = baseline, true
-	o.digest = readiness.Digest(&readiness.Observable(snap, svc, next)[0].Spec)
+	digest := readiness.Digest(&readiness.Observable(snap, svc, next)[0].Spec)
+	// A restored version that lacks a page of the newer one has no outage.
+	lastGood := previous.Allowing(o.ofVersion(snap, serviceID, digest))
+	baseline, excused := lastGood.Update(observed, domain.Of(&svc.Spec))
+	o.set(snap, svc, digest, baseline)
 	o.refreshedFor = swarm.Version{}
 	if next != nil && slices.Equal(excused, previous) {
 		o.refreshedFor = next.SpecVersion
@@ -182,36 +224,44 @@ func (b *baselines) unstored(snap *cluster.Snapshot) (changes []cluster.Change) 
 		return nil
 	}
 	for stored := range snap.Objects(cluster.KindBaseline) {
-		if snap.Service(stored.ObjectID()) == nil {
+		serviceID, digest := readiness.SplitID(stored.ObjectID())
+		o := b.services[serviceID]
+		isDropped := digest != "" && o != nil && o.known && o.earlier[digest] == nil
+		if snap.Service(serviceID) == nil || isDropped {
 			changes = append(changes, cluster.RemoveSeen(stored))
 		}
 	}
 	for svc := range snap.Services() {
-		o, stored := b.services[svc.ID], snap.Baseline(svc.ID)
+		o := b.services[svc.ID]
 		if o == nil || !o.known {
 			continue
 		}
-		switch next := o.storable(svc.ID, snap.FeatureLevel()); {
-		case stored == nil && len(next.Ports) > 0:
-			changes = append(changes, cluster.CreateOf(next))
-		case stored != nil && (stored.Digest != next.Digest || !slices.Equal(stored.Ports, next.Ports)):
-			next.Meta = stored.Meta
-			changes = append(changes, cluster.UpdateOf(next))
+		for _, next := range o.storable(svc.ID, snap.FeatureLevel()) {
+			switch stored := snap.Baseline(next.ID); {
+			case stored == nil && len(next.Ports) > 0:
+				changes = append(changes, cluster.CreateOf(next))
+			case stored != nil && (stored.Digest != next.Digest || !slices.Equal(stored.Ports, next.Ports)):
+				next.Meta = stored.Meta
+				changes = append(changes, cluster.UpdateOf(next))
+			}
 		}
 	}
 	return changes[:min(len(changes), maxChanges)]
 }
 
-// storable returns the baseline without the fields that a feature level lacks.
-func (o *observedService) storable(id string, level cluster.FeatureLevel) *cluster.Baseline {
+// storable returns the baselines without what a feature level lacks.
+func (o *observedService) storable(id string, level cluster.FeatureLevel) (all []*cluster.Baseline) {
 	if level >= cluster.FeatureDomainStatus.Level {
-		return &cluster.Baseline{ID: id, Ports: o.baseline, Digest: o.digest}
+		for _, digest := range slices.Sorted(maps.Keys(o.earlier)) {
+			all = append(all, &cluster.Baseline{ID: readiness.EarlierID(id, digest), Ports: o.earlier[digest], Digest: digest})
+		}
+		return append(all, &cluster.Baseline{ID: id, Ports: o.baseline, Digest: o.digest})
 	}
 	ports := slices.Clone(o.baseline)
 	for i := range ports {
 		ports[i].Status = 0
 	}
-	return &cluster.Baseline{ID: id, Ports: ports}
+	return []*cluster.Baseline{{ID: id, Ports: ports}}
 }
 
 // replicaNodes implements [readiness.Replicas] for one observation, which ends with ctx.

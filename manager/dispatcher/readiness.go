@@ -71,7 +71,8 @@ func (r *sessionReadiness) changes(ctx context.Context, snap *cluster.Snapshot) 
 			open[t.ID] = before
 			continue
 		}
-		now, current := readiness.Of(snap, svc, t, r.s.d.baselines.of(snap, svc.ID))
+		baseline := r.s.d.baselines.forTask(snap, svc, t, r.s.d.baselines.of(snap, svc.ID))
+		now, current := readiness.Of(snap, svc, t, baseline)
 		if !current && before.about != nil {
 			now = before.Readiness
 		}
@@ -135,9 +136,10 @@ func (r *sessionReadiness) supported(snap *cluster.Snapshot, now protocol.Readin
 // compare probes the old replicas, so that t, a new task of an update, is not blamed for what is broken already.
 func (r *sessionReadiness) compare(ctx context.Context, snap *cluster.Snapshot, t *cluster.Task) {
 	baseline, observed := r.s.d.baselines.observe(ctx, t.ServiceID, t)
-	expected := baseline.Expected(snap, t, snap.Service(t.ServiceID).Spec.Labels)
+	svc := snap.Service(t.ServiceID)
+	expected := r.s.d.baselines.forTask(snap, svc, t, baseline).Expected(snap, t, svc.Spec.Labels)
 	old := snap.Task(t.Replaces)
-	replacesVersion := old != nil && old.Running() && readiness.IsOutdated(old, snap.Service(t.ServiceID))
+	replacesVersion := old != nil && old.Running() && readiness.IsOutdated(old, svc)
 	unknown := replacesVersion && !observed && baseline == nil
 	notUnderstood := len(expected) > 0 && len(r.supported(snap, protocol.Readiness{Expected: expected})) == 0
 	if (unknown || notUnderstood) && !outcome.HasHealthCheck(&t.Spec) {
@@ -164,6 +166,7 @@ func (r *sessionReadiness) review(ctx context.Context, taskID string) {
 		}
 		excused, _ := r.s.d.baselines.observe(ctx, svc.ID, t)
 		if !revised && !slices.Equal(excused, r.s.d.baselines.of(snap, svc.ID)) {
+			excused = r.s.d.baselines.forTask(snap, svc, t, excused)
 			r.send(taskID, comparison{expected: excused.Expected(snap, t, svc.Spec.Labels)})
 			revised = true
 		} else if readiness.MayReject(svc) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"testing"
 	"time"
 
@@ -129,6 +130,57 @@ func TestBaselineFollowsItsService(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		if w.store.Snapshot().Baseline(backService) != nil {
 			t.Error("the baseline has outlived its service")
+		}
+	})
+}
+
+func TestAVersionKeepsItsBaselineWhileItCanBeRestored(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.back(swarm.ResolutionModeVIP)
+		w.commitCluster(func(c *cluster.Cluster) { c.FeatureLevel = cluster.FeatureDomainStatus.Level })
+		a := w.connectWithHello("n1", protocol.Hello{DataPlane: true, Readiness: true, ExposedReadiness: true})
+		defer a.close()
+		w.assignBack("t1", "n1", "10.0.1.5")
+		a.report("t1", swarm.TaskStateRunning)
+		stored := func() (ports []uint16) {
+			for b := range w.store.Snapshot().Objects(cluster.KindBaseline) {
+				ports = append(ports, b.(*cluster.Baseline).Ports[0].Port)
+			}
+			slices.Sort(ports)
+			return ports
+		}
+		for port := 9001; port <= 9003; port++ {
+			svc, task := *w.store.Snapshot().Service(backService), *w.task("t1")
+			svc.PreviousSpec, svc.SpecVersion.Index = new(svc.Spec), uint64(port)
+			svc.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: fmt.Sprint("app:", port)}
+			task.Spec, task.SpecVersion = svc.Spec.TaskTemplate, svc.SpecVersion
+			w.commit(cluster.UpdateOf(&svc), cluster.UpdateOf(&task))
+			time.Sleep(4 * time.Second)
+			serveObservation(w, a.requested, port)
+			time.Sleep(time.Second)
+		}
+		if got := stored(); !slices.Equal(got, []uint16{9002, 9003}) {
+			t.Errorf("the store has baselines with the ports %v, want those of the last two versions", got)
+		}
+
+		snap, nextLeader := w.store.Snapshot(), &baselines{}
+		svc, task := *snap.Service(backService), *w.task("t1")
+		svc.Spec, task.Spec = *svc.PreviousSpec, svc.PreviousSpec.TaskTemplate
+		for state, want := range map[swarm.UpdateState]uint16{
+			swarm.UpdateStateRollbackStarted: 9002, swarm.UpdateStateUpdating: 9003,
+		} {
+			svc.UpdateStatus = &swarm.UpdateStatus{State: state}
+			if got := nextLeader.forTask(snap, &svc, &task, nextLeader.of(snap, svc.ID)); got[0].Port != want {
+				t.Errorf("%s: the next leader expects %v, want port %d", state, got, want)
+			}
+		}
+		if changes := nextLeader.unstored(snap); len(changes) > 0 {
+			t.Errorf("the next leader changes the baselines: %v", changes)
+		}
+
+		w.commit(cluster.RemoveOf(w.task("t1")), cluster.RemoveOf(snap.Service(backService)))
+		if time.Sleep(2 * time.Second); len(stored()) > 0 {
+			t.Errorf("baselines outlive their service: %v", stored())
 		}
 	})
 }

@@ -33,6 +33,7 @@ type behavior struct {
 	looksReady  bool // the symptom shows only after a replica gets traffic, or in another service
 	warmsUp     bool // it listens before it works
 	maintenance bool // maintenance mode is on during the command
+	prompt      bool // the command must end before any timeout could
 }
 
 type symptom int
@@ -170,6 +171,10 @@ func goodBehaviors() []*behavior {
 		{name: "unused-port", only: isExposed,
 			old: stackVersion{"web": server(program{}).declaring(mainPort, secondPort)},
 			new: stackVersion{"web": server(program{}).declaring(mainPort, secondPort)}},
+		{name: "restores-unused-port", only: rolloutCase.isRollback, old: site(twoPorts), startup: 15 * s, prompt: true,
+			new: stackVersion{"web": server(program{startup: 15 * s}).declaring(mainPort, secondPort)}},
+		{name: "restores-api-without-root-page", only: rolloutCase.isRollback, old: plain, new: site(api), status: 404,
+			prompt: true},
 		{name: "renames-domain", old: plain, new: stackVersion{"web": server(program{}).at(newDomain)}, only: hasDomain},
 		{name: "maintenance-mode", old: site(maintained), new: site(maintained), maintenance: true, status: 503},
 		{name: "beside-worker-that-exits-by-design",

@@ -48,6 +48,15 @@ func (r *rolloutRun) checkNoHarm() {
 	}
 }
 
+// checkPrompt: no replica waits for what its version never did.
+func (r *rolloutRun) checkPrompt() {
+	const overhead = 25 * time.Second // health checks, draining and the monitor period
+	limit := time.Duration(r.replicasOf(r.subjectName()))*r.startup + overhead
+	if took := r.ended.Sub(r.began); r.prompt && took > limit {
+		r.w.violation("delay: the command took %s, want at most %s", took.Round(time.Second), limit)
+	}
+}
+
 // checkServes: the services run one version with all their replicas, and visitors get their page.
 func (r *rolloutRun) checkServes(ctx context.Context, topic string, v stackVersion, services ...string) {
 	for _, name := range services {

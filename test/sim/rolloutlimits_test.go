@@ -24,7 +24,7 @@ var blindSpots = []struct {
 		},
 	},
 	{
-		"the baseline is the newer version's, so a port that a rollback closes may be one that the older never had",
+		"a node cannot tell whose baseline it has, so a port that a rollback closes may be only the newer version's",
 		func(c rolloutCase) bool {
 			return c.symptom == closedPort && c.isRollback() && len(c.new["web"].ports) > 0
 		},

@@ -248,6 +248,7 @@ func (r *rolloutRun) play(ctx context.Context) {
 		r.checkHistory()
 		r.checkVisits(visits)
 		r.checkNoHarm()
+		r.checkPrompt()
 		if r.isGood() {
 			r.checkServes(ctx, "running", r.new, slices.Collect(maps.Keys(r.new))...)
 		} else {

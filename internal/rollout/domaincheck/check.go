@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
@@ -96,6 +98,29 @@ func Expect(c Check, before map[string]int, resumes bool) map[string]int {
 	}
 	if len(expected) == 0 {
 		return nil
+	}
+	return expected
+}
+
+// ExpectRestored returns the statuses that a rollback of svc to a spec must match, given those for any other change. A
+// version need not have a page that only a later one added. A server error is in no baseline, so it still counts.
+func ExpectRestored(
+	snap *cluster.Snapshot, svc *cluster.Service, to *swarm.ServiceSpec, expected map[string]int,
+) map[string]int {
+	digest := readiness.Digest(&to.TaskTemplate)
+	if expected == nil || digest == readiness.Digest(&svc.Spec.TaskTemplate) {
+		return expected
+	}
+	expected = maps.Clone(expected)
+	own, served := readiness.OfVersion(snap, svc.ID, digest), domain.Of(to)
+	for _, d := range served {
+		before, known := expected[d.URL()]
+		if !known { // the rollback renames it
+			before = readiness.LastGoodStatus(snap, &cluster.Service{Service: swarm.Service{ID: svc.ID, Spec: *to}}, d)
+		}
+		if status := own.Status(d, served); status != 0 && outcome.Worse(before, status) {
+			expected[d.URL()] = status
+		}
 	}
 	return expected
 }

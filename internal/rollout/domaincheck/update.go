@@ -62,8 +62,17 @@ func Open(snap *cluster.Snapshot, old, next *cluster.Service, before map[string]
 	if outcome.IsStopped(&next.Spec) { // as after scaling to 0, errors are the user's choice
 		return nil
 	}
+	expected := expectUpdate(snap, old, next, before)
+	if u := next.UpdateStatus; u != nil && u.State == swarm.UpdateStateRollbackStarted {
+		expected = ExpectRestored(snap, old, &next.Spec, expected)
+	}
+	return &cluster.DomainCheck{Expected: expected}
+}
+
+// expectUpdate is [Expect] for an update of one service.
+func expectUpdate(snap *cluster.Snapshot, old, next *cluster.Service, before map[string]int) map[string]int {
 	if old.DomainCheck != nil { // the domains have not been seen to work since
-		return &cluster.DomainCheck{Expected: old.DomainCheck.Expected}
+		return old.DomainCheck.Expected
 	}
 	c := Of(snap, old)
 	isStopped := func(s *cluster.Service) bool { return outcome.IsStopped(&s.Spec) }
@@ -71,7 +80,7 @@ func Open(snap *cluster.Snapshot, old, next *cluster.Service, before map[string]
 	if !resumes { // the update is not to blame for another service's broken version
 		c.Services = []*cluster.Service{old}
 	}
-	return &cluster.DomainCheck{Expected: Expect(c, before, resumes)}
+	return Expect(c, before, resumes)
 }
 
 // isActive reports whether a service has a check, and no release is under way. A release has its own check.

@@ -46,7 +46,7 @@ func (b Baseline) Expected(
 		if response > protocol.Closed {
 			expected = append(expected, protocol.Expectation{
 				Target: target, Response: response,
-				Status: b.status(target.Domain, domains), Shared: isShared(snap, t.ServiceID, target.Domain),
+				Status: b.Status(target.Domain, domains), Shared: isShared(snap, t.ServiceID, target.Domain),
 			})
 		}
 	}

@@ -39,13 +39,13 @@ func HasGoodVersion(snap *cluster.Snapshot, svc *cluster.Service) bool {
 // LastGoodStatus returns the stored status of a service's domain, or 0.
 func LastGoodStatus(snap *cluster.Snapshot, svc *cluster.Service, d cluster.Domain) int {
 	if stored := snap.Baseline(svc.ID); stored != nil {
-		return Baseline(stored.Ports).status(d, domain.Of(&svc.Spec))
+		return Baseline(stored.Ports).Status(d, domain.Of(&svc.Spec))
 	}
 	return 0
 }
 
-// status returns the status of one of the served domains, or 0. A renamed domain has that of its old name.
-func (b Baseline) status(d cluster.Domain, served []cluster.Domain) (status int) {
+// Status returns the status of one of the served domains, or 0. A renamed domain has that of its old name.
+func (b Baseline) Status(d cluster.Domain, served []cluster.Domain) (status int) {
 	for _, p := range b {
 		switch old := targetOf(p).Domain; {
 		case p.Status == 0 || d.Name == "":
@@ -63,7 +63,7 @@ func (b Baseline) status(d cluster.Domain, served []cluster.Domain) (status int)
 func (b Baseline) Update(observed Baseline, served []cluster.Domain) (next, excused Baseline) {
 	next, excused = slices.Clone(observed), slices.Clone(observed)
 	for i, p := range observed {
-		good := b.status(targetOf(p).Domain, served)
+		good := b.Status(targetOf(p).Domain, served)
 		if outcome.Worse(good, p.Status) {
 			next[i].Listens, next[i].Responds, next[i].Status = true, true, good
 		}

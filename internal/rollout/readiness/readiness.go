@@ -3,7 +3,7 @@
 //
 //  1. The leader records that as the service's baseline ([Observe], manager/dispatcher/baselines.go). Before an update
 //     stops a replica, it looks again, and excuses what is broken already ([Baseline.Update]).
-//  2. It sends each new task its part of the baseline ([Of]).
+//  2. It sends each new task its part of the baseline ([Of]), in a rollback of its version's own ([Restored]).
 //  3. The agent keeps the task STARTING until its container meets it (agent/docker/readiness.go). In an update, the
 //     task fails at the ready timeout, or sooner if it keeps returning errors ([MayReject]). Otherwise it runs after a
 //     minute at most, and its status names a closed port.
@@ -53,16 +53,20 @@ func Of(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, b Baselin
 		return r, current
 	}
 	r.Domains = domain.InLabels(labels)
-	// A paused update may stay so for weeks. Once it has no old replica to protect, its tasks start like any others.
-	protectsOld := current && outcome.IsPaused(svc.UpdateStatus) && runsOutdated(snap, svc)
-	ofUpdate := protectsOld || current && outcome.IsUpdating(svc.Service)
-	r.Rollback = ofUpdate && goesBack(snap, svc, t)
-	r.Lenient = !ofUpdate || r.Rollback && !mayWait(snap, svc)
+	r.Rollback = IsRestored(snap, svc, t)
+	r.Lenient = !isOfUpdate(snap, svc, t) || r.Rollback && !mayWait(snap, svc)
 	if hasBaseline(t) {
 		r.Expected = b.Expected(snap, t, labels)
 		r.Pending = !r.Lenient && cluster.Before(t.Status.State, swarm.TaskStateReady)
 	}
 	return r, current
+}
+
+// isOfUpdate reports whether a task belongs to an unfinished update or rollback. A paused one may stay so for weeks.
+// Once it has no old replica to protect, its tasks start like any others.
+func isOfUpdate(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) bool {
+	protectsOld := outcome.IsPaused(svc.UpdateStatus) && runsOutdated(snap, svc)
+	return (protectsOld || outcome.IsUpdating(svc.Service)) && !IsOutdated(t, svc)
 }
 
 // hasBaseline reports whether a task is compared with a baseline: clients can reach it. With a health check,

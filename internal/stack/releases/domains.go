@@ -70,6 +70,16 @@ func (s *Stack) expected(before map[string]int) map[string]int {
 	return domaincheck.Expect(s.domainCheck(s.owed()), before, s.hasStoppedService())
 }
 
+// expectedOfRollback adapts the result of [Stack.expected] to the versions that a rollback restores.
+func (s *Stack) expectedOfRollback(to *cluster.Release, expected map[string]int) map[string]int {
+	for _, svc := range s.services {
+		if spec := specNamed(to.Services, svc.Spec.Name); spec != nil {
+			expected = domaincheck.ExpectRestored(s.snap, svc, spec, expected)
+		}
+	}
+	return expected
+}
+
 // hasStoppedService reports whether a service has been scaled to 0 since the last deployment or rollback.
 func (s *Stack) hasStoppedService() bool {
 	for _, r := range slices.Backward(s.history) {
