@@ -19,11 +19,14 @@ import (
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
-// make chaos sets these. Their defaults are the gate's sample.
+// The gate's sample.
+const gateSeed, gateEvents = 46437, 8
+
+// make chaos sets these.
 var (
-	chaosSeed   = flag.Uint64("chaos.seed", 1, "the first seed of TestChaos")
+	chaosSeed   = flag.Uint64("chaos.seed", gateSeed, "the first seed of TestChaos")
 	chaosSeeds  = flag.Uint64("chaos.seeds", 1, "the number of consecutive seeds")
-	chaosEvents = flag.Int("chaos.events", 10, "the least number of events for each seed")
+	chaosEvents = flag.Int("chaos.events", gateEvents, "the least number of events for each seed")
 	chaosReplay = flag.String("chaos.script", "", "a file with the events to play instead")
 	chaosOut    = flag.String("chaos.out", "", "a directory for each run's script and logs; by default, the test logs")
 )

@@ -204,6 +204,16 @@ func TestChaosScriptsCanBeReplayed(t *testing.T) {
 	}
 }
 
+// A change of the generator gives every seed other events, and the gate has no other test of these.
+func TestChaosSampleOfTheGate(t *testing.T) {
+	script := generateChaosScript(gateSeed, gateEvents)
+	for _, name := range []string{"release", "upgrade", "move", "drain", "recover", "power-cut", "docker-restart"} {
+		if !script.events().has(name) {
+			t.Errorf("choose a gateSeed whose script has the event %s, unlike:\n%s", name, script)
+		}
+	}
+}
+
 func TestChaosScriptErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"backup\nrebot vm1":  `line 2: there is no event "rebot"`,

@@ -56,7 +56,7 @@ func chosenApplications(t *testing.T) []string {
 	return names
 }
 
-// The gate has time for the quickest application.
+// make test-all has time for the quickest application.
 func TestMosquittoLifecycle(t *testing.T) {
 	newLifecycle(t, "mosquitto").live(t, map[string]stepCells{})
 }
