@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/system"
 	"golang.org/x/sync/errgroup"
@@ -66,6 +67,8 @@ type Config struct {
 	Ping func(context.Context) error
 	// EngineStarted is normally [docker.Adapter.Started]. It may be nil.
 	EngineStarted func(context.Context) (time.Time, error)
+	// InspectExec is normally [docker.Adapter.InspectExec]; nil: commands in containers get no signals.
+	InspectExec func(ctx context.Context, execID string) (container.ExecInspect, error)
 	// VolumeList finds the node's volumes, normally with the [docker.Adapter]; nil: the node reports none.
 	VolumeList volumereport.Engine
 	// VolumeCopies is the engine for moves, copies, exports and imports of volumes; nil: the node refuses them.

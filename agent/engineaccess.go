@@ -43,20 +43,28 @@ const maxExecRequest = 1 << 20
 func (a *engineAccess) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	out, err := a.engineRequest(r)
 	if err != nil {
-		status := http.StatusInternalServerError
-		var refused *apierror.Error
-		switch {
-		case errors.As(err, &refused):
-			status = refused.Status
-		case errors.Is(err, docker.ErrUnavailable):
-			status = http.StatusBadGateway
-		case cerrdefs.IsNotFound(err):
-			status = http.StatusNotFound
-		}
-		apierror.Write(w, apierror.New(status, "%v", err))
+		writeEngineError(w, err)
 		return
 	}
 	a.engine.Pass(w, out)
+}
+
+func writeEngineError(w http.ResponseWriter, err error) {
+	status := http.StatusInternalServerError
+	var refused *apierror.Error
+	switch {
+	case errors.As(err, &refused):
+		status = refused.Status
+	case errors.Is(err, docker.ErrUnavailable):
+		status = http.StatusBadGateway
+	case cerrdefs.IsNotFound(err):
+		status = http.StatusNotFound
+	}
+	apierror.Write(w, apierror.New(status, "%v", err))
+}
+
+func noSuchExec(id string) error {
+	return apierror.NoSuchExec.Mark(apierror.New(http.StatusNotFound, "No such exec instance: %s", id))
 }
 
 // engineRequest converts a manager's request to a request for the engine, or refuses it.
@@ -102,7 +110,7 @@ func (a *engineAccess) engineRequest(r *http.Request) (*http.Request, error) {
 		case err != nil:
 			return nil, err
 		case owner != containerID:
-			return nil, apierror.NoSuchExec.Mark(apierror.New(http.StatusNotFound, "No such exec instance: %s", id))
+			return nil, noSuchExec(id)
 		}
 		return withPath(r, version+path), nil
 	}

@@ -102,6 +102,9 @@ func (a *Agent) streamHandler() http.Handler {
 		mux.HandleFunc("POST "+domain.ProbePath, a.cfg.Proxy.ServeProbe)
 	}
 	mux.Handle(portforward.Pattern, a.forwards)
+	if a.cfg.InspectExec != nil {
+		mux.Handle(execSignalPattern, execSignaler{container: a.containerOf, inspect: a.cfg.InspectExec})
+	}
 	mux.Handle("/", &engineAccess{
 		engine: a.cfg.Engine, container: a.containerOf, allowed: a.node.allowed, nodeName: a.nodeName,
 		beforeCopy: a.restoreMountSources, oneOff: a.worker.isOneOff,

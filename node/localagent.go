@@ -80,7 +80,7 @@ func (m *membership) prepareAgent() error {
 		LocalStream: m.localStream,
 	}
 	measureUsage(&cfg)
-	cfg.EngineStarted = engine.Started
+	cfg.EngineStarted, cfg.InspectExec = engine.Started, engine.InspectExec
 	cfg.VolumeCopies, cfg.ImageStore = engine, docker.NewImageStore(engine, doctor.EngineDirs)
 	if m.node.cfg.DataPlane {
 		if err := m.openDataPlane(&cfg, networks); err != nil {

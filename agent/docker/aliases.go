@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"syscall"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/system"
@@ -36,6 +37,11 @@ type Processes = procinfo.Processes
 
 // LocalProcesses returns the processes of this machine. It keeps a file in stateDir.
 func LocalProcesses(stateDir string) Processes { return procinfo.LocalProcesses(stateDir) }
+
+// SignalGroup sends a signal to the process group that pid leads, if pid is a process of the container.
+func SignalGroup(containerID string, pid int, sig syscall.Signal) error {
+	return procinfo.SignalGroup(containerID, pid, sig)
+}
 
 // Listeners returns the TCP ports on which a process listens, each with the number of connections that it has not
 // accepted. Ports on loopback addresses are left out. It asks the kernel, because the program would see a test

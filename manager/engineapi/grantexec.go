@@ -18,9 +18,10 @@ import (
 )
 
 // execCalls matches the Engine API calls of "service exec" and "service run". The node substitutes the task's
-// container, checks that an exec instance belongs to it, and allows attach, resize and kill only for a one-off task.
+// container, checks that an exec instance belongs to it, and allows attach, resize and kill on the container itself
+// only for a one-off task.
 var execCalls = regexp.MustCompile(`^(?:(?:GET|HEAD) (?:v[0-9.]+/)?(?:_ping|(?:containers|exec)/\w[\w.-]*/json)|` +
-	`POST (?:v[0-9.]+/)?(?:containers/\w[\w.-]*/(?:exec|attach|resize|kill)|exec/\w+/(?:start|resize)))$`)
+	`POST (?:v[0-9.]+/)?(?:containers/\w[\w.-]*/(?:exec|attach|resize|kill)|exec/\w+/(?:start|resize|kill)))$`)
 
 // admitExec refuses calls to a task's container that the permissions (the grant) of the caller's deploy key forbid.
 func admitExec(snap *cluster.Snapshot, t *cluster.Task, r *http.Request) error {

@@ -47,8 +47,13 @@ func (a *Adapter) Pass(w http.ResponseWriter, r *http.Request) {
 
 // ExecContainer implements Engine.
 func (a *Adapter) ExecContainer(ctx context.Context, execID string) (string, error) {
-	e, err := call(ctx, a, func(cli *client.Client) (container.ExecInspect, error) {
+	e, err := a.InspectExec(ctx, execID)
+	return e.ContainerID, err
+}
+
+// InspectExec returns the state of a command (exec instance).
+func (a *Adapter) InspectExec(ctx context.Context, execID string) (container.ExecInspect, error) {
+	return call(ctx, a, func(cli *client.Client) (container.ExecInspect, error) {
 		return cli.ContainerExecInspect(ctx, execID)
 	})
-	return e.ContainerID, err
 }

@@ -9,11 +9,13 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/command/container"
+	"github.com/docker/docker/api/types"
 	containertypes "github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/client"
 	"github.com/spf13/cobra"
@@ -32,7 +34,8 @@ import (
 type replicaCLI struct {
 	command.Cli
 	version string
-	engine  client.APIClient // set by connect
+	task    string      // set by connect
+	engine  *execClient // set by connect
 }
 
 func (r *replicaCLI) Client() client.APIClient { return r.engine }
@@ -63,13 +66,24 @@ func (r *replicaCLI) connectTask(task string) error {
 	if err != nil {
 		return fmt.Errorf("cannot connect to the Docker Engine of task %s: %w; %s", task, err, advice.ReportBug)
 	}
-	r.engine = execClient{engine}
+	r.task, r.engine = task, &execClient{APIClient: engine}
 	return nil
 }
 
 // execClient distinguishes a command's exit from a broken connection. Docker's exec does not, because on one machine
 // connections do not break.
-type execClient struct{ client.APIClient }
+type execClient struct {
+	client.APIClient
+	attached atomic.Pointer[string] // the id of the command, once it may have started
+}
+
+// ContainerExecAttach starts a command, and records its id.
+func (c *execClient) ContainerExecAttach(
+	ctx context.Context, id string, o containertypes.ExecAttachOptions,
+) (types.HijackedResponse, error) {
+	c.attached.Store(&id)
+	return c.APIClient.ContainerExecAttach(ctx, id, o)
+}
 
 // exitCodeTimeout is how long the engine may take to record a command's exit after its output has ended.
 const (
@@ -78,7 +92,7 @@ const (
 )
 
 // ContainerExecInspect returns the exit code of a command whose output has ended.
-func (c execClient) ContainerExecInspect(ctx context.Context, id string) (containertypes.ExecInspect, error) {
+func (c *execClient) ContainerExecInspect(ctx context.Context, id string) (containertypes.ExecInspect, error) {
 	for began := time.Now(); ; {
 		e, err := c.APIClient.ContainerExecInspect(ctx, id)
 		switch {
@@ -111,7 +125,10 @@ func execService(dc command.Cli) *cobra.Command {
 		if err := r.connect(cmd.Context(), args[0]); err != nil {
 			return err
 		}
-		return run(cmd, args) // the engine has one container for this client, whatever its name
+		return r.execWithSignals(cmd.Context(), func(ctx context.Context) error {
+			cmd.SetContext(ctx)
+			return run(cmd, args) // the engine has one container for this client, whatever its name
+		})
 	}
 	return cmd
 }
