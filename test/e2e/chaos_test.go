@@ -109,6 +109,7 @@ type chaos struct {
 	project    chaosProject          // without a mistake
 	releases   map[string]chaosFacts // by their numbers in the stack's history
 	backup     *chaosBackup          // the latest
+	partitions map[string]int        // how many separate each host now
 	violations []string
 }
 
@@ -133,7 +134,7 @@ func newChaos(t *testing.T, binary string, script chaosScript) *chaos {
 		keyFile: writeFile(t, "backup.key", "a key that is as long as the manual's: 44 B\n"),
 		log:     log.New(t.Output(), "", 0), access: &appAccess{}, monitor: startProcessMonitor(t),
 		records: map[string]*recordWriter{}, volumes: map[string]string{}, hostLocks: map[string]*sync.Mutex{},
-		step: &stepState{}, releases: map[string]chaosFacts{},
+		step: &stepState{}, releases: map[string]chaosFacts{}, partitions: map[string]int{},
 	}
 	if *chaosOut != "" {
 		c.logTo(filepath.Join(*chaosOut, filepath.Base(t.Name())))
@@ -208,7 +209,9 @@ func (c *chaos) playStep(ctx context.Context, step chaosStep) {
 		if facts, err := c.settle(ctx); err != nil {
 			c.violate(checkRecovers, "%v", err)
 		} else {
-			c.checkRecords()
+			for _, l := range chaosLedgers {
+				c.checkRecords(l)
+			}
 			c.checkFacts(facts)
 		}
 	}

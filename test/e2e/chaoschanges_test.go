@@ -19,6 +19,8 @@ var (
 	restoredRelease  = regexp.MustCompile(`(?m)^(?:Rolling back stack|Nothing to change:) .*? release (\d+)`)
 )
 
+var noEarlierRelease = regexp.MustCompile(`has no (earlier release|release before)`)
+
 func (c *chaos) release(ctx context.Context, e chaosEvent) error {
 	c.mu.Lock()
 	c.project = c.project.with(e.args[0], c.nextNumber())
@@ -62,11 +64,14 @@ func (c *chaos) rememberRelease(r chaosResult, facts chaosFacts) {
 }
 
 // restoredBy returns the facts of the release to which a command has rolled back. They are unknown for a release that
-// succeeded after its command had ended.
-func (c *chaos) restoredBy(r chaosResult) chaosFacts {
+// succeeded after its command had ended, and if the command may have rolled back without naming a release.
+func (c *chaos) restoredBy(r chaosResult, mayBeSilent bool) chaosFacts {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if number := restoredRelease.FindStringSubmatch(r.out); number != nil && c.releases[number[1]] != nil {
+	switch number := restoredRelease.FindStringSubmatch(r.out); {
+	case number == nil && !mayBeSilent:
+		return nil
+	case number != nil && c.releases[number[1]] != nil:
 		return c.releases[number[1]]
 	}
 	return c.project.facts().unpredictable()
@@ -87,7 +92,7 @@ func (c *chaos) brokenRelease(ctx context.Context, e chaosEvent) error {
 	effects := project.with(part[mistake], 0).facts()
 	c.step.add(chaosChange{effects: effects})
 	if rollsBack {
-		c.step.add(chaosChange{effects: c.restoredBy(r)})
+		c.step.add(chaosChange{effects: c.restoredBy(r, c.disturbed(e))})
 	}
 	return err
 }
@@ -95,13 +100,13 @@ func (c *chaos) brokenRelease(ctx context.Context, e chaosEvent) error {
 func (c *chaos) rollback(ctx context.Context, e chaosEvent) error {
 	migrations := len(c.monitor.processes("migrate"))
 	r := c.command(ctx, e, "stack", "rollback", chaosStack)
-	if restoredRelease.MatchString(r.out) { // the history may have no earlier release
+	if !noEarlierRelease.MatchString(r.out) {
 		c.expectSuccess(e, r)
 	}
 	if len(c.step.events) == 1 && len(c.monitor.processes("migrate")) > migrations {
 		c.violate(checkEffect, "the rollback has run a migration")
 	}
-	facts := c.restoredBy(r)
+	facts := c.restoredBy(r, c.disturbed(e))
 	c.rememberRelease(r, facts)
 	return c.expect(ctx, facts, r.ok)
 }
@@ -121,10 +126,10 @@ func (c *chaos) rebalance(ctx context.Context, e chaosEvent) error {
 // drain activates the node again when the command has ended.
 func (c *chaos) drain(ctx context.Context, e chaosEvent) error {
 	host := e.args[0]
-	args, staying := []string{"node", "update", "--availability", "drain", "--wait", host}, c.facts.nodes()
+	args, staying := []string{"node", "update", "--availability", "drain", "--wait", host}, c.facts.about("node")
 	if e.args[1] == "move-volumes" {
 		args, staying = append(args, "--move-volumes"), chaosFacts{"existing node": c.facts["existing node"]}
-		c.step.add(chaosChange{effects: c.facts.nodes().unpredictable()})
+		c.step.add(chaosChange{effects: c.facts.about("node").unpredictable()})
 	}
 	r := c.command(ctx, e, args...)
 	if !slices.Contains(slices.Collect(maps.Values(staying)), host) {

@@ -47,11 +47,12 @@ func (c *chaos) commandIn(ctx context.Context, e chaosEvent, dir string, args ..
 	return r
 }
 
+func (c *chaos) disturbed(e chaosEvent) bool { return e.interrupted() || len(c.step.events) > 1 }
+
 // expectSuccess demands exit code 0 if nothing has disturbed the command. A cluster that refused every change would
 // pass all other checks.
 func (c *chaos) expectSuccess(e chaosEvent, r chaosResult) {
-	disturbed := e.interrupted() || len(c.step.events) > 1
-	if !r.ok && !disturbed {
+	if !r.ok && !c.disturbed(e) {
 		c.violate(checkRecovers, "'%s' has failed on a healthy cluster:\n%s", r.line, r.out)
 	}
 }

@@ -25,11 +25,11 @@ func (f chaosFacts) unpredictable() chaosFacts {
 	return all
 }
 
-// nodes returns the facts about nodes.
-func (f chaosFacts) nodes() chaosFacts {
-	nodes := maps.Clone(f)
-	maps.DeleteFunc(nodes, func(name, _ string) bool { return !strings.HasSuffix(name, " node") })
-	return nodes
+// about returns one fact of all services.
+func (f chaosFacts) about(fact string) chaosFacts {
+	some := maps.Clone(f)
+	maps.DeleteFunc(some, func(name, _ string) bool { return !strings.HasSuffix(name, " "+fact) })
+	return some
 }
 
 // chaosChange is what a command was asked to do. If it has not exited with 0, any part of that may have happened.
@@ -107,7 +107,29 @@ func (c *chaos) checkFacts(now chaosFacts) {
 	if wrong := now.unexplained(c.facts, c.step.changes); len(wrong) > 0 {
 		c.violate(checkEffect, "%s", strings.Join(wrong, "; "))
 	}
+	if now.mixesReleases(c.step.changes) {
+		c.violate(checkEffect, "the versions are mixed: %v", now)
+	}
 	c.facts = now
+}
+
+// mixesReleases reports whether a service has several versions, or releases that have all succeeded have left a mixture.
+func (f chaosFacts) mixesReleases(changes []chaosChange) bool {
+	for _, version := range f.about("version") {
+		if strings.Contains(version, " ") {
+			return true
+		}
+	}
+	mixed := false
+	for _, change := range changes {
+		if versions := change.effects.about("version"); len(versions) > 0 {
+			if !change.confirmed || len(f.unexplained(versions, nil)) == 0 {
+				return false
+			}
+			mixed = true
+		}
+	}
+	return mixed
 }
 
 func TestChaosFacts(t *testing.T) {
@@ -128,6 +150,25 @@ func TestChaosFacts(t *testing.T) {
 			if accepted := len(wrong) == 0; accepted != slices.Contains(c.allowed, now) {
 				t.Errorf("%s: for %q, got %q", c.name, now, wrong)
 			}
+		}
+	}
+}
+
+func TestChaosFindsMixedReleases(t *testing.T) {
+	versions := func(a, b string) chaosFacts { return chaosFacts{"a version": a, "b version": b} }
+	for _, c := range []struct {
+		now              chaosFacts
+		confirmed, mixed bool
+	}{
+		{versions("1", "1"), true, false},
+		{versions("2", "2"), true, false},
+		{versions("1", "2"), true, true},
+		{versions("1", "2"), false, false},
+		{versions("1 2", "2"), false, true},
+	} {
+		changes := []chaosChange{{versions("1", "1"), true}, {versions("2", "2"), c.confirmed}}
+		if c.now.mixesReleases(changes) != c.mixed {
+			t.Errorf("want %+v", c)
 		}
 	}
 }

@@ -55,17 +55,21 @@ func (c *chaos) killEngine(ctx context.Context, e chaosEvent) error {
 // partition separates a host from the others. Clients still reach both sides.
 func (c *chaos) partition(ctx context.Context, e chaosEvent) error {
 	host := e.args[0]
-	lose := func(percent int) (err error) {
+	count := func(partitions int) (err error) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.partitions[host] += partitions
 		for _, other := range c.others(host) {
+			percent := 100 * min(1, c.partitions[host]+c.partitions[other])
 			err = errors.Join(err, c.Lose(ctx, host, other, percent), c.Lose(ctx, other, host, percent))
 		}
 		return err
 	}
-	if err := lose(100); err != nil {
+	if err := count(+1); err != nil {
 		return err
 	}
 	retry.Sleep(ctx, e.lasts)
-	return lose(0)
+	return count(-1)
 }
 
 func (c *chaos) dockerRestart(ctx context.Context, e chaosEvent) error {

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 )
 
@@ -23,6 +24,8 @@ const (
 type ledgerClient struct {
 	http *http.Client
 	url  string
+	// unseen is a record that the next read did not have, or 0.
+	unseen *atomic.Int64
 }
 
 func (l ledgerClient) write(ctx context.Context, n int) error {
@@ -31,8 +34,11 @@ func (l ledgerClient) write(ctx context.Context, n int) error {
 	defer l.close() // ends a dial that has outlived its request
 	_, err := fetchBody(ctx, l.http, http.MethodPost, l.url+strconv.Itoa(n), nil)
 	if err == nil && n%writesPerRead == 0 {
-		// The record is acknowledged whatever a read finds. The check after the step looks for it again.
-		_, _ = fetchBody(ctx, l.http, http.MethodGet, l.url, nil)
+		// The record is acknowledged whatever the read finds.
+		text, err := fetchBody(ctx, l.http, http.MethodGet, l.url, nil)
+		if err == nil && !bytes.Contains(text, fmt.Appendf(nil, "[%d]", n)) {
+			l.unseen.Store(int64(n))
+		}
 	}
 	return err
 }
@@ -55,7 +61,7 @@ func (l chaosLedger) url() string { return fmt.Sprintf("http://%s:%d/", l.Name, 
 func (c *chaos) startLedgerClients() {
 	for i, l := range chaosLedgers {
 		access := c.access.forVisitor(i)
-		client := ledgerClient{access.httpClient(), l.url()}
+		client := ledgerClient{access.httpClient(), l.url(), new(atomic.Int64)}
 		c.records[l.Name] = startRecords(c.t.Context(), access, client, ledgerPause)
 		c.t.Cleanup(c.records[l.Name].stop)
 	}
@@ -70,34 +76,48 @@ func (c *chaos) expectRestore(ledger string) {
 	c.step.unsaved[ledger] = period{c.backup.began, time.Now()}
 }
 
+// mayLose reports whether the manual lets a step take a ledger off a host without its data.
+func (s chaosStep) mayLose(l chaosLedger, host string) bool {
+	return slices.ContainsFunc(s, func(e chaosEvent) bool {
+		hitsHost := len(e.args) == 0 || e.args[0] == "all" || e.args[0] == host
+		return hitsHost && slices.Contains(l.lostIn, e.name)
+	})
+}
+
 // checkRecords is check 1.
-func (c *chaos) checkRecords() {
-	for _, l := range chaosLedgers {
-		lost, err := c.records[l.Name].missing(c.t.Context())
-		if err != nil {
-			c.violate(checkRecovers, "ledger %s has stopped serving: %v", l.Name, err)
-			continue
-		}
-		c.writes += c.records[l.Name].take().written
-		if unsaved, restored := c.step.unsaved[l.Name]; restored {
-			if len(lost) == 0 {
-				c.violate(checkEffect, "ledger %s was restored, but has the records that are newer than the backup", l.Name)
-			}
-			maps.DeleteFunc(lost, func(_ int, at time.Time) bool { return at.After(unsaved.from) && at.Before(unsaved.until) })
-		}
+func (c *chaos) checkRecords(l chaosLedger) {
+	records := c.records[l.Name]
+	unseen := int(records.client.(ledgerClient).unseen.Swap(0))
+	lost, err := records.missing(c.t.Context())
+	if err != nil {
+		c.violate(checkRecovers, "ledger %s has stopped serving: %v", l.Name, err)
+		return
+	}
+	c.writes += records.take().written
+	unpromised := slices.ContainsFunc(c.monitor.hostsLeftBy(l.Name), func(host string) bool {
+		return c.step.events.mayLose(l, host)
+	})
+	if _, isLost := lost[unseen]; unseen != 0 && !isLost && !unpromised {
+		c.violate(checkWrites, "a read of ledger %s has lacked the acknowledged record %d", l.Name, unseen)
+	}
+	if unsaved, restored := c.step.unsaved[l.Name]; restored {
 		if len(lost) == 0 {
-			continue
+			c.violate(checkEffect, "ledger %s was restored, but has the records that are newer than the backup", l.Name)
 		}
-		numbers := slices.Sorted(maps.Keys(lost))
-		first, last := numbers[0], numbers[len(numbers)-1]
-		loss := fmt.Sprintf("ledger %s has lost %d records, from %d (%s) to %d (%s)", l.Name, len(lost),
-			first, lost[first].Format(chaosTime), last, lost[last].Format(chaosTime))
-		leftBehind := c.monitor.hasMoved(l.Name) || c.step.events.has("recover")
-		if leftBehind && c.step.events.has(l.lostIn...) {
-			c.unpromised += len(lost)
-			c.logf("%s, as the manual says", loss)
-		} else {
-			c.violate(checkWrites, "%s", loss)
-		}
+		maps.DeleteFunc(lost, func(_ int, at time.Time) bool { return at.After(unsaved.from) && at.Before(unsaved.until) })
+		unpromised = c.step.events.has(l.lostIn...)
+	}
+	if len(lost) == 0 {
+		return
+	}
+	numbers := slices.Sorted(maps.Keys(lost))
+	first, last := numbers[0], numbers[len(numbers)-1]
+	loss := fmt.Sprintf("ledger %s has lost %d records, from %d (%s) to %d (%s)", l.Name, len(lost),
+		first, lost[first].Format(chaosTime), last, lost[last].Format(chaosTime))
+	if unpromised {
+		c.unpromised += len(lost)
+		c.logf("%s, as the manual says", loss)
+	} else {
+		c.violate(checkWrites, "%s", loss)
 	}
 }

@@ -18,9 +18,9 @@ type processMonitor struct {
 	dir string // has the socket
 
 	mu       sync.Mutex
-	all      []monitoredProcess // in the order of their starts
-	revived  map[string]bool    // tasks whose containers a person starts again
-	moved    map[string]bool    // services that have changed their node in this step
+	all      []monitoredProcess  // in the order of their starts
+	revived  map[string]bool     // tasks whose containers a person starts again
+	left     map[string][]string // by service, the hosts from which it has moved in this step
 	overlaps [][2]monitoredProcess
 }
 
@@ -51,7 +51,7 @@ func startProcessMonitor(t *testing.T) *processMonitor {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &processMonitor{dir: dir, revived: map[string]bool{}, moved: map[string]bool{}}
+	m := &processMonitor{dir: dir, revived: map[string]bool{}, left: map[string][]string{}}
 	var running sync.WaitGroup
 	running.Go(func() {
 		for {
@@ -92,7 +92,7 @@ func (m *processMonitor) admit(conn net.Conn) {
 		}
 	}
 	if lastHost != p.host {
-		m.moved[p.service] = true
+		m.left[p.service] = append(m.left[p.service], lastHost)
 	}
 	m.all = append(m.all, p)
 	_, _ = conn.Write([]byte{0}) // it may have been killed
@@ -101,7 +101,7 @@ func (m *processMonitor) admit(conn net.Conn) {
 func (m *processMonitor) beginStep() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	clear(m.moved)
+	clear(m.left)
 	clear(m.revived)
 }
 
@@ -111,10 +111,10 @@ func (m *processMonitor) expectRevival(task string) {
 	m.revived[task] = true
 }
 
-func (m *processMonitor) hasMoved(service string) bool {
+func (m *processMonitor) hostsLeftBy(service string) []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.moved[service]
+	return slices.Clone(m.left[service])
 }
 
 // processes returns all that a service has ever started.
@@ -137,8 +137,9 @@ func (c *chaos) checkWriters() {
 	overlaps := c.monitor.takeOverlaps()
 	for _, l := range chaosLedgers {
 		for _, pair := range overlaps {
-			// After a failover without the data, the second process has a ledger of its own.
-			separate := pair[0].host != pair[1].host && c.step.events.has(l.lostIn...)
+			// The first may have a ledger of its own: what a failover has left behind, or a move has made outdated.
+			hasOldCopy := pair[0].revived || c.step.events.mayLose(l, pair[0].host)
+			separate := hasOldCopy && pair[0].host != pair[1].host
 			if pair[0].service == l.Name && !separate {
 				c.violate(checkWriter, "ledger %s: miniswarm has started %s beside %s", l.Name, pair[1], pair[0])
 			}

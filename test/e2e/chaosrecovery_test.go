@@ -97,7 +97,7 @@ func (c *chaos) recoverAll(ctx context.Context, e chaosEvent) error {
 		return nil
 	}
 	c.releases = maps.Clone(c.backup.releases)
-	for name := range c.facts.nodes() {
+	for name := range c.facts.about("node") {
 		c.step.add(chaosChange{chaosFacts{name: e.host()}, true})
 	}
 	// The command prints these two steps for the directories. All else must be back before the deployment.

@@ -10,11 +10,11 @@ import (
 )
 
 // stackLeftovers prints what a host still has of the stack. 'volume rm' keeps the current files of a host directory,
-// whose paths are the arguments.
-const stackLeftovers = `
+// which $1 matches. $2 matches the volumes that must be gone.
+const stackLeftovers = `exec 2>&1
 docker ps --all --filter label=` + taskLabel + ` --format 'container {{.Names}}'
 docker network ls --format 'network {{.Name}}' | grep ` + chaosStack + `
-docker volume ls --format 'volume {{.Name}}'
+docker volume ls --format 'volume {{.Name}}' | grep "$2"
 nft list ruleset | grep -v packets | grep -wE '8080|900[1-9]'
 find /etc/chaos-disk/ -path '*/miniswarm-copies/*' -type f
 find /etc/chaos-disk/ -name ledger.db -size +0 | grep -vE "/srv/($1)/"
@@ -58,7 +58,13 @@ func (c *chaos) checkNoStackOn(ctx context.Context, host string) error {
 			kept = append(kept, ledger)
 		}
 	}
-	out, err := c.Output(ctx, host, "sh", "-c", stackLeftovers, "sh", strings.Join(kept, "|"))
+	// Docker keeps the anonymous volumes of a container that a person removes, or that a crash leaves half created.
+	// They must have no records.
+	volumes := ""
+	if c.script.events().has("docker-rm", "docker-prune", "power-cut", "kill-engine") {
+		volumes = chaosStack
+	}
+	out, err := c.Output(ctx, host, "sh", "-c", stackLeftovers, "sh", strings.Join(kept, "|"), volumes)
 	if out != "" {
 		return fmt.Errorf("%s has:\n%s", host, out)
 	}

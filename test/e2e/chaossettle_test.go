@@ -78,10 +78,13 @@ func (c *chaos) follow(ctx context.Context, line string) bool {
 		return false
 	}
 	c.advised++
+	if e := c.step.events[0]; !c.disturbed(e) && !e.kind().fault && !slices.Contains(e.args, "stay") {
+		c.violate(checkEffect, "nothing has disturbed '%s', but the cluster needs 'miniswarm %s'", e, line)
+	}
 	c.command(ctx, chaosEvent{}, "doctor")
 	r := c.command(ctx, chaosEvent{}, strings.Fields(line)...)
 	if strings.Contains(line, " rollback ") {
-		facts := c.restoredBy(r)
+		facts := c.restoredBy(r, true)
 		c.rememberRelease(r, facts)
 		c.step.add(chaosChange{facts, r.ok})
 	}
