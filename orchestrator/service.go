@@ -49,6 +49,7 @@ type service struct {
 	replacing intset.Set // has a task that replaces another one and does not run yet
 	toMove    intset.Set // has a task that a rebalance has marked
 	dueToStop intset.Set // has a running task whose stop-first replacement is ready
+	unstored  intset.Set // has a task that was created in this pass
 	// retries has the slots that have failed and have yet to show that they work.
 	retries map[int]retry
 	// handovers has the slots with two wanted tasks.
@@ -152,10 +153,10 @@ func byAge(a, b *service) int {
 	return cmp.Or(a.obj.CreatedAt.Compare(b.obj.CreatedAt), cmp.Compare(a.id, b.id))
 }
 
-func (s *service) slotSets() [12]*intset.Set {
+func (s *service) slotSets() [13]*intset.Set {
 	return [...]*intset.Set{
 		&s.known, &s.occupied, &s.steady, &s.outdated, &s.done, &s.gaveUp, &s.stopping, &s.touched, &s.idle,
-		&s.replacing, &s.toMove, &s.dueToStop,
+		&s.replacing, &s.toMove, &s.dueToStop, &s.unstored,
 	}
 }
 

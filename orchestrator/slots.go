@@ -202,6 +202,7 @@ func recordSlot(tx *draft, sl *slot) {
 		outdated = false // a new task could not start and would hold up the other nodes; this node follows later
 	}
 	s.known.Put(num, len(sl.tasks) > 0)
+	s.unstored.Put(num, slices.ContainsFunc(sl.tasks, func(t *cluster.Task) bool { return t.CreatedAt.IsZero() }))
 	s.occupied.Put(num, present)
 	s.outdated.Put(num, outdated)
 	s.idle.Put(num, outdated && !slices.ContainsFunc(sl.tasks, (*cluster.Task).Running))

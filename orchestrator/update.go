@@ -289,7 +289,8 @@ func nextOutdated(tx *draft, s *service, n int, idleOnly bool) []int {
 	return nums[:max(0, min(n, len(nums)))]
 }
 
-// updateSlot replaces the task of one slot by a task of the present spec, and returns that task.
+// updateSlot replaces the task of one slot by a task of the present spec, and returns that task. It returns nil if
+// that has to wait for the next pass.
 func updateSlot(tx *draft, s *service, num int, startFirst bool) *cluster.Task {
 	var tasks []*cluster.Task
 	for _, t := range tx.tasksOf(s, num, nil) {
@@ -307,6 +308,11 @@ func updateSlot(tx *draft, s *service, num int, startFirst bool) *cluster.Task {
 		if t.Running() {
 			stays = t
 		}
+	}
+	// A task that this pass has created, as for a restart, can be stopped only when it is stored. It need not stop if
+	// it is the one old task that start-first allows.
+	if mayOverlap := startFirst && stays == nil; s.unstored.Has(num) && !mayOverlap {
+		return nil
 	}
 	t := tx.newTask(s, num)
 	t.Replaces = tasks[0].ID
