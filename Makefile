@@ -129,10 +129,11 @@ oracle: ## Compare with Docker Swarm, Docker Compose and swarmkit's scheduler (n
 	$(AGAINST_COMPOSE) -v -all
 	go -C scheduler/swarmkit test -parallel 100 -seeds 10000 .
 
+SOAK_SEED := $(or $(SEED),$(shell od -An -N4 -tu4 /dev/urandom | tr -d " "))
 SEEDS ?= 1000
 TIMES ?= 1
 sim: ## Run the simulator with SEEDS=n seeds, or trace one SEED=n (TIMES=n repeats it, LOGS=1 adds daemon logs, MEMBERS=1 changes managers)
-	go test -count=1 -timeout 600m ./test/sim -run TestSeeds $(if $(SEED),-v -seed $(SEED) -times $(TIMES) $(if $(LOGS),-logs),-seeds $(SEEDS)) $(if $(MEMBERS),-members)
+	MINISWARM_TEST_SEED=$(SOAK_SEED) go test -count=1 -timeout 600m ./test/sim -run TestSeeds $(if $(SEED),-v -seed $(SEED) -times $(TIMES) $(if $(LOGS),-logs),-seeds $(SEEDS)) $(if $(MEMBERS),-members)
 
 chaos: SHELL = /bin/bash -o pipefail
 chaos: SEEDS = 1
@@ -148,13 +149,20 @@ FUZZTIME ?= 30s
 fuzz: ## Run each fuzz test for FUZZTIME
 	scripts/fuzz.sh $(FUZZTIME)
 
-SOAK_SEED := $(or $(SEED),$(shell date +%s))
-soak: ## Run the long randomized tests with new seeds (SEED=n repeats a run)
-	MINISWARM_TEST_ALL=1 MINISWARM_TEST_SEED=$(SOAK_SEED) go test -count=1 -timeout 60m ./raftstore/... \
-		./cmd/miniswarm/internal/image ./manager/engineapi && \
-		go -C scheduler/swarmkit test -timeout 60m -parallel 100 -seed $(SOAK_SEED) -seeds 10000 . || \
-		{ echo "to repeat this, run: make soak SEED=$(SOAK_SEED)"; exit 1; }
-	@$(MAKE) --no-print-directory sim SEED=
+# The packages whose tests import testseed, in any module. test/repo checks that all randomized tests do.
+SEEDED = $(sort $(dir $(shell grep -rl --include='*_test.go' '/internal/testkit/testseed"$$' .)))
+soak: ## Run all randomized tests with new seeds, then the fuzz tests (SEED=n repeats the seeds of a run)
+	@echo "To get the same seeds again, run: make soak SEED=$(SOAK_SEED)"
+	@export MINISWARM_TEST_ALL=1 MINISWARM_TEST_SEED=$(SOAK_SEED); failed=; \
+	for dir in $(SEEDED); do \
+		case $$dir in \
+		./scheduler/swarmkit/) flags="-parallel 100 -seeds 10000" ;; \
+		./test/sim/) flags="-seeds $(SEEDS) -timeout 600m" ;; \
+		*) flags= ;; \
+		esac; \
+		go -C $$dir test -count=1 -timeout 60m . $$flags || failed="$$failed $$dir"; \
+	done; \
+	[ -z "$$failed" ] || { echo "Failed:$$failed. To repeat this, run: make soak SEED=$(SOAK_SEED)"; exit 1; }
 	@$(MAKE) --no-print-directory fuzz
 
 SINCE ?= HEAD

@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"io"
 	"math/big"
@@ -12,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 // slowID makes an id by its definition, with arbitrary-precision arithmetic.
@@ -42,7 +45,9 @@ func TestNewIDMatchesDefinition(t *testing.T) {
 			}
 		})
 	}
-	src := mathrand.NewChaCha8([32]byte{1})
+	var seed [32]byte
+	binary.LittleEndian.PutUint64(seed[:], testseed.First(t)+1)
+	src := mathrand.NewChaCha8(seed)
 	for range 20_000 {
 		var p [17]byte
 		src.Read(p[:])

@@ -13,13 +13,14 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/study/recording"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // A real leader is recorded from the middle of its term, while random changes race with its passes.
 func TestRecordingReplaysToTheSameDecisions(t *testing.T) {
-	s, r := newSolo(t), rand.New(rand.NewPCG(1, 1))
+	s, r := newSolo(t), rand.New(rand.NewPCG(testseed.First(t)+1, 1))
 	for i := range 3 {
 		n := &cluster.Node{}
 		n.ID, n.Spec.Availability = fmt.Sprint("worker", i), swarm.NodeAvailabilityActive

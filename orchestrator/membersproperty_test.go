@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 // randomStore is a store with a node for each member. A member listens exactly while its task is running.
@@ -112,11 +113,11 @@ func (s *randomStore) finish() {
 }
 
 func TestMembersNeverGiveUpAMajority(t *testing.T) {
-	seeds := uint64(60)
+	seeds := 60
 	if testAll {
 		seeds = 300
 	}
-	for seed := range seeds {
+	for _, seed := range testseed.Range(t, seeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := newRandomStore(t, seed)
 			slowest := []time.Duration{time.Second, 90 * time.Second, 8 * time.Minute}[seed%3]

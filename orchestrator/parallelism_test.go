@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 // TestUpdatesKeepReplicasUp deploys good and broken versions at random, again and again, on roomy and on full networks.
@@ -15,9 +17,9 @@ func TestUpdatesKeepReplicasUp(t *testing.T) {
 	if testAll {
 		seeds = 1000
 	}
-	for seed := range seeds {
+	for _, seed := range testseed.Range(t, seeds) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			c := &chaos{sim: newSim(t), rand: rand.New(rand.NewPCG(uint64(seed), 11))}
+			c := &chaos{sim: newSim(t), rand: rand.New(rand.NewPCG(seed, 11))}
 			do := func(format string, args ...any) {
 				line := fmt.Sprintf(format, args...)
 				fmt.Fprintln(&c.log, line)

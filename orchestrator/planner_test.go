@@ -131,6 +131,8 @@ func TestStopTimeout(t *testing.T) {
 }
 
 // TestEveryPrefixOfAPlanIsSafe commits each prefix of a large plan. Then a new leader must finish the work.
+//
+// No new seeds: it uses the checks of chaos, but draws no number.
 func TestEveryPrefixOfAPlanIsSafe(t *testing.T) {
 	for cut := 0; ; cut++ {
 		c := newChaos(t, 1)

@@ -13,6 +13,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 // testAll makes the tests with random clusters use more seeds.
@@ -252,6 +253,7 @@ func (c *chaos) pass() {
 	if c.compare {
 		c.compareWithScratch(snap, plan)
 	}
+	c.createsOneTaskPerSlot(plan)
 	changes := plan.Changes
 	if c.cut && len(changes) > 0 {
 		switch c.rand.IntN(6) {
@@ -270,6 +272,22 @@ func (c *chaos) pass() {
 		}
 	}
 	c.now = c.now.Add(pick(c.rand, 0, 100*time.Millisecond, time.Second, 3*time.Second, 20*time.Second))
+}
+
+// createsOneTaskPerSlot checks that no two steps of a pass fill the same slot of a stop-first service. Neither task
+// would wait for the other.
+func (c *chaos) createsOneTaskPerSlot(plan Plan) {
+	c.t.Helper()
+	filled := make(map[string]bool)
+	for _, change := range plan.Changes {
+		if t, ok := change.Object.(*cluster.Task); ok && t.CreatedAt.IsZero() {
+			slot := t.ServiceID + "." + t.SlotName()
+			if filled[slot] && !c.planner.services[t.ServiceID].startsFirst() {
+				c.t.Fatalf("one plan creates two tasks for %s; the latest:\n%s", slot, tail(c.log.String()))
+			}
+			filled[slot] = true
+		}
+	}
 }
 
 func (c *chaos) compareWithScratch(snap *cluster.Snapshot, plan Plan) {
@@ -417,7 +435,11 @@ func (c *chaos) recover() {
 		})
 	}
 	c.run(time.Hour)
-	// Give up the data of the replicas that wait for a person.
+	c.giveUpAwaitedData()
+}
+
+// giveUpAwaitedData decides, as a person must, that the replicas that wait for their volumes start without them.
+func (c *chaos) giveUpAwaitedData() {
 	for t := range c.state.Snapshot().Tasks() {
 		if unassigned(t) && localVolume(t.Spec.ContainerSpec) != "" {
 			c.setService(t.ServiceID, func(s *cluster.Service) {
@@ -562,15 +584,15 @@ func (c *chaos) nothingLeaks() {
 }
 
 // TestChaos changes clusters at random. Then it checks that they reach the state that their specs want, and that
-// nothing leaks. Run one seed again with -run 'TestChaos/seed=N'.
+// nothing leaks. Run one seed again with MINISWARM_TEST_SEED=N and -run 'TestChaos/seed=N'.
 func TestChaos(t *testing.T) {
 	seeds := 10
 	if testAll {
 		seeds = 40
 	}
-	for seed := range seeds {
+	for _, seed := range testseed.Range(t, seeds) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			c := newChaos(t, uint64(seed))
+			c := newChaos(t, seed)
 			c.cut, c.moves = seed%2 == 1, seed%3 > 0
 			if seed%5 > 0 {
 				c.upgrade()
@@ -616,6 +638,7 @@ func (c *chaos) scaleUpLeavesTasksAlone() {
 			}
 		}
 	}
+	c.giveUpAwaitedData() // a slot that comes back looks for the data that it had
 	c.converged()
 }
 
@@ -629,17 +652,14 @@ func TestIncrementalPlanEqualsPlanFromScratch(t *testing.T) {
 	// These seeds found bugs: an update that waited for the slot of a removed node (158, 406, 504), attachments for
 	// tasks that were never committed (333, 341), resources booked for tasks without addresses (492), and removed
 	// constraints that had let a task stay (958).
-	seeds := []int{158, 333, 341, 406, 492, 504, 958}
-	for seed := range n {
-		seeds = append(seeds, seed)
-	}
-	for _, seed := range seeds {
+	regressions := []uint64{158, 333, 341, 406, 492, 504, 958}
+	for i, seed := range append(testseed.Range(t, n), regressions...) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			c := newChaos(t, uint64(1000+seed))
+			c := newChaos(t, 1000+seed)
 			c.cut = seed%2 == 1
-			c.compare, c.moves = true, seed < n && seed%3 > 0
+			c.compare, c.moves = true, i < n && seed%3 > 0
 			c.loose = seed%4 > 1
-			if seed < n && seed%5 > 0 {
+			if i < n && seed%5 > 0 {
 				c.upgrade()
 			}
 			for range 120 {

@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 // do carries out lines of a script, separated by semicolons.
@@ -42,7 +43,7 @@ func (s *sim) runningByNode() (counts []int, sum int) {
 
 // The cluster has one service, or services with one replica each. For both, the smallest number of moves is known.
 func TestRebalanceMakesTheFewestMoves(t *testing.T) {
-	for seed := range uint64(40) {
+	for _, seed := range testseed.Range(t, 40) {
 		s, r := newSim(t), rand.New(rand.NewPCG(seed, 1))
 		total := 0
 		for n := range 2 + r.IntN(5) {

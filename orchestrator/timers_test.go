@@ -5,11 +5,13 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 // TestTimers compares the timers with a sorted list.
 func TestTimers(t *testing.T) {
-	r := rand.New(rand.NewPCG(3, 4))
+	r := rand.New(rand.NewPCG(testseed.First(t)+3, 4))
 	q := newTimers()
 	twin := make(map[timerKey]time.Time)
 	base := time.Unix(0, 0)

@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -212,12 +213,14 @@ func (k *keeper) needed(node string) bool {
 // TestNoTaskStartsWithoutItsData removes and deploys services, drains and kills nodes and moves volumes at random. Each
 // plan must also equal that of a new leader, and in the end everything must run.
 func TestNoTaskStartsWithoutItsData(t *testing.T) {
-	for seed := range 200 {
-		if seed >= 20 && seed != 88 && !testAll { // 88 drains the node of a job that has not started yet
-			continue
-		}
+	seeds := 20
+	if testAll {
+		seeds = 200
+	}
+	// Seed 88 drains the node of a job that has not started yet.
+	for _, seed := range append(testseed.Range(t, seeds), 88) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			k := &keeper{newChaos(t, uint64(seed)), make(map[string]string), make(map[string]bool)}
+			k := &keeper{newChaos(t, seed), make(map[string]string), make(map[string]bool)}
 			k.cut, k.compare, k.loose = seed%2 == 1, true, true
 			k.check = func() { k.invariants(); k.checkData() }
 			k.do("node upgrade n1 n2 n3 n4; finish work:1")

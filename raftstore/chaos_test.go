@@ -15,6 +15,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 	"github.com/miniswarm/miniswarm/raftstore/internal/storetest"
 )
 
@@ -213,8 +214,9 @@ func TestNoAcknowledgedWriteIsLostUnderFaults(t *testing.T) {
 	if storetest.All() {
 		sizes = []int{3, 3, 3, 3, 5, 5, 5}
 	}
+	first := testseed.First(t) + 1
 	for i, members := range sizes {
-		seed := storetest.Seed(i)
+		seed := first + uint64(i)
 		t.Run(fmt.Sprintf("%d members, %d", members, i), func(t *testing.T) {
 			t.Logf("seed %d", seed)
 			var history []porcupine.Operation

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 	"github.com/miniswarm/miniswarm/raftstore/internal/storetest"
 )
 
@@ -58,7 +59,7 @@ func TestWatchesSeeEveryChange(t *testing.T) {
 		var work sync.WaitGroup
 		for i := range writers {
 			work.Go(func() {
-				r := rand.New(rand.NewPCG(1, uint64(i)))
+				r := rand.New(rand.NewPCG(testseed.First(t)+1, uint64(i)))
 				for n := range each {
 					c := cluster.Change{Action: cluster.Update, Kind: cluster.KindConfig, ID: fmt.Sprint("c", i),
 						Object: storetest.Config(fmt.Sprint("c", i), n)}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 // accountsWithTasks returns the accounts of nodes n0, n1 and so on, with these numbers of tasks of the service s. The
@@ -67,7 +69,7 @@ func TestEvenBesideSwarmsRule(t *testing.T) {
 // Among all filters and failures, a group gets the nodes that its tasks would get one by one. Without preferences,
 // those are also Swarm's nodes for single tasks, and Uneven is set only if they differ from Swarm's for the group.
 func TestEvenPlacesOneByOne(t *testing.T) {
-	for seed := range uint64(100) {
+	for _, seed := range testseed.Range(t, 100) {
 		s := newScenario(rand.New(rand.NewPCG(seed, 2)), 14)
 		s.services = append(s.services, s.template("s0"), s.template("s1"))
 		for i := range s.maxNodes {

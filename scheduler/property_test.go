@@ -16,12 +16,10 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
-var (
-	seeds    = flag.Int("seeds", 0, "number of random scenarios; 0 means 60, or 600 with MINISWARM_TEST_ALL")
-	fromSeed = flag.Uint64("seed", 1, "first seed of the random scenarios")
-)
+var seeds = flag.Int("seeds", 0, "number of random scenarios; 0 means 60, or 600 with MINISWARM_TEST_ALL")
 
 // dump returns the accounts as text.
 func (a *Accounts) dump() string {
@@ -410,7 +408,8 @@ func TestPlacesLikeReference(t *testing.T) {
 	if *seeds == 0 && os.Getenv("MINISWARM_TEST_ALL") == "1" {
 		n = 600
 	}
-	for seed := *fromSeed; seed < *fromSeed+uint64(n); seed++ {
+	first := testseed.First(t) + 1
+	for seed := first; seed < first+uint64(n); seed++ {
 		s := newScenario(rand.New(rand.NewPCG(seed, 1)), 14)
 		if seed%20 == 0 {
 			s.maxNodes = 80 // services on most nodes are kept differently
@@ -428,7 +427,7 @@ func TestPlacesLikeReference(t *testing.T) {
 			s.rebuilt(t)
 		})
 		if !ok {
-			t.Fatalf("seed %d failed; run with -seed %d -seeds 1", seed, seed)
+			t.Fatalf("seed %d failed; to run only this one, use MINISWARM_TEST_SEED=%d and -seeds 1", seed, seed-1)
 		}
 	}
 }

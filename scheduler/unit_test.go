@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 func TestParseConstraints(t *testing.T) {
@@ -283,7 +284,7 @@ func TestPlugins(t *testing.T) {
 }
 
 func TestBitset(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 1))
+	r := rand.New(rand.NewPCG(testseed.First(t)+1, 1))
 	for _, size := range []int{1, 63, 64, 65, 5000, 70_000} {
 		b, want := newBitset(size), map[int32]bool{}
 		for range 200 {
@@ -314,7 +315,7 @@ func TestBitset(t *testing.T) {
 // TestServiceOnMostNodes compares with the reference if a service runs on most nodes, evenly, nearly evenly, and
 // unevenly.
 func TestServiceOnMostNodes(t *testing.T) {
-	for seed := range uint64(30) {
+	for _, seed := range testseed.Range(t, 30) {
 		s := newScenario(rand.New(rand.NewPCG(seed, 2)), 90)
 		tmpl := s.template("s")
 		s.services = []*cluster.Task{tmpl}

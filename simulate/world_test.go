@@ -13,6 +13,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -78,7 +79,7 @@ func randomWorld(t *testing.T, r *rand.Rand) *played {
 // Why runs the scheduler again, on accounts that it builds from a frame. They must be those of the pass.
 func TestEveryPlacementIsExplainedAsDecided(t *testing.T) {
 	afterFailures := 0
-	for seed := range uint64(20) {
+	for _, seed := range testseed.Range(t, 20) {
 		p := randomWorld(t, rand.New(rand.NewPCG(seed, 1)))
 		nodes := slices.Collect(p.Snapshot().Nodes())
 		p.play(func(w *World) error {
@@ -154,7 +155,7 @@ func TestWhyNamesTheSmallestChange(t *testing.T) {
 // A preview, and the doctor's quicker check of each node, say what then happens.
 func TestPredictionsComeTrue(t *testing.T) {
 	shortages := 0
-	for seed := range uint64(40) {
+	for _, seed := range testseed.Range(t, 40) {
 		p := randomWorld(t, rand.New(rand.NewPCG(seed, 2)))
 		before := p.Snapshot()
 		var last *cluster.Node
@@ -188,7 +189,10 @@ func TestPredictionsComeTrue(t *testing.T) {
 }
 
 func TestRefusedEventChangesNothing(t *testing.T) {
-	p := randomWorld(t, rand.New(rand.NewPCG(1, 3)))
+	p := randomWorld(t, rand.New(rand.NewPCG(testseed.First(t)+1, 3)))
+	// The refusal reloads the planner, which renews outdated reasons of pending tasks. So does a clone.
+	p.World = p.Clone()
+	p.Step()
 	want, _ := p.Snapshot().Digest()
 	_, err := p.Do(EventFunc(func(w *World) error {
 		w.Fail(slices.Collect(w.Snapshot().Nodes())...)

@@ -99,6 +99,7 @@ func TestEachRequestHasABudgetOfSteps(t *testing.T) {
 	expectEqual(t, "the mistake after a smaller change", src.status.Mistake, nil)
 }
 
+// No new seeds: these are the seeds that the product plays.
 func TestAScriptThatKnowsTheSeedsFailsOnOthers(t *testing.T) {
 	s := serve(t, Options{SandboxNodes: 1})
 	c, err := s.challenge("zone")

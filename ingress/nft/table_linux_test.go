@@ -17,6 +17,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
 	"github.com/miniswarm/miniswarm/internal/testkit/need"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 // namespace moves the rest of the test to a new network namespace. The thread is never unlocked, so that the
@@ -149,7 +150,7 @@ func TestPlane(t *testing.T) {
 
 // testPlane applies one random table after the other. witness opens the same data plane as another process would.
 func testPlane(t *testing.T, p plane, witness func() plane) {
-	r := rand.New(rand.NewPCG(3, 4))
+	r := rand.New(rand.NewPCG(testseed.First(t)+3, 4))
 	steps := 20 // a sample
 	if os.Getenv("MINISWARM_TEST_ALL") != "" {
 		steps = 60

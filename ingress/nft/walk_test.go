@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 // world is a cluster in memory. It has the kernel state of each node.
@@ -146,7 +147,7 @@ func (w *world) connect(client netip.Addr, entry plan.Node) (backend, seen netip
 }
 
 func TestEveryConnectionFindsABackendAndTheWayBack(t *testing.T) {
-	for seed := range uint64(50) {
+	for _, seed := range testseed.Range(t, 50) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		nodes, replicas := 1+r.IntN(8), 1+r.IntN(20)
 		t.Run(fmt.Sprintf("seed %d: %d nodes, %d replicas", seed, nodes, replicas), func(t *testing.T) {

@@ -11,6 +11,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 var byValue = cmp.Options{cmpopts.EquateComparable(netip.Addr{}, netip.AddrPort{}, netip.Prefix{})}
@@ -161,7 +163,7 @@ func TestBuildDoesNotDependOnOrder(t *testing.T) {
 	in := example()
 	in.Ports = append(in.Ports, PublishedPort{ServiceID: "s2", Name: "dns", Protocol: UDP, Published: 53, Target: 53})
 	want := build(t, in, nil)
-	for seed := range uint64(20) {
+	for _, seed := range testseed.Range(t, 20) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		r.Shuffle(len(in.Peers), func(i, j int) { in.Peers[i], in.Peers[j] = in.Peers[j], in.Peers[i] })
 		r.Shuffle(len(in.Networks), func(i, j int) { in.Networks[i], in.Networks[j] = in.Networks[j], in.Networks[i] })
@@ -455,7 +457,7 @@ func TestInvalidPartsAreLeftOutAndNamed(t *testing.T) {
 
 // A replica that is added, removed or moved changes one or two slots.
 func TestOneChangedBackendIsASmallDiff(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 2))
+	r := rand.New(rand.NewPCG(testseed.First(t)+1, 2))
 	in := example()
 	in.Ports[0].Backends = nil
 	state := build(t, in, nil)
@@ -466,6 +468,9 @@ func TestOneChangedBackendIsASmallDiff(t *testing.T) {
 			in.Ports[0].Backends = slices.Delete(b, i, i+1)
 		} else {
 			added := backend(fmt.Sprintf("t%d", step), 1+r.IntN(3), fmt.Sprintf("10.0.0.%d", 10+step%240))
+			if slices.ContainsFunc(b, func(o Backend) bool { return o.Addr == added.Addr }) {
+				continue // no two replicas have the same address
+			}
 			in.Ports[0].Backends = append(b, added)
 		}
 		next := build(t, in, &state)

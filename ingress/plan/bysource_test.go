@@ -8,6 +8,8 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 func replicaNumbered(slot int) Backend {
@@ -27,7 +29,7 @@ func expectShare(t *testing.T, what string, slots, n int) {
 }
 
 func TestBySourceIsEvenAndMovesOneShare(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 2))
+	r := rand.New(rand.NewPCG(testseed.First(t)+1, 2))
 	for range 200 {
 		n := 2 + r.IntN(1+r.IntN(100))
 		var all []Backend

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 func TestIncrementalAgreesWithBuild(t *testing.T) {
@@ -16,7 +17,7 @@ func TestIncrementalAgreesWithBuild(t *testing.T) {
 		gateways := map[string]netip.Addr{"i": ip(0, 2+i), "b": ip(1, 2+i)}
 		return Node{ID: fmt.Sprint("n", i), Underlay: ip(9, 1+i), Alive: true, Gateways: gateways}
 	}
-	for seed := range uint64(20) {
+	for run, seed := range testseed.Range(t, 20) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		in := Input{
 			Self:  machine(0),
@@ -94,7 +95,7 @@ func TestIncrementalAgreesWithBuild(t *testing.T) {
 			got, err := c.Build(in, prev)
 			want, _ := Build(in, &got) // keeps the order of slots that have the right backends
 			if err != nil || !Compare(got, want).Empty() || !slices.Equal(got.Backends, want.Backends) ||
-				seed < 6 && fmt.Sprint(got) != fmt.Sprint(want) {
+				run < 6 && fmt.Sprint(got) != fmt.Sprint(want) {
 				t.Fatalf("seed %d, step %d: error %v, difference %+v", seed, step, err, Compare(got, want))
 			}
 			prev = &got

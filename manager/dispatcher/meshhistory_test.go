@@ -13,6 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 // takeUpdates returns the mesh messages since the last call.
@@ -78,7 +79,7 @@ func TestNewSessionResumesTheTable(t *testing.T) {
 
 // After any changes, agents of both releases have the table that a new leader computes from the store.
 func TestUpdatesAddUpToTheTable(t *testing.T) {
-	for seed := range uint64(5) {
+	for _, seed := range testseed.Range(t, 5) {
 		inWorld(t, func(w *world) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			w.back(swarm.ResolutionModeVIP)

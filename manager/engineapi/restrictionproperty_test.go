@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -19,13 +18,14 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/https/rules"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
 // The test mixes random operations of an administrator, a deploy key and the leader. It checks against the rules that
 // the proxies would get, and never reads who is recorded as the owner of a restriction.
 func TestNoKeyAdmitsWhomAnAdministratorExcluded(t *testing.T) {
-	first, _ := strconv.ParseUint(os.Getenv("MINISWARM_TEST_SEED"), 10, 64) // 0 without it
+	first := testseed.First(t)
 	seeds := uint64(100)
 	switch {
 	case testing.Short():

@@ -22,13 +22,11 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-var (
-	seeds    = flag.Int("seeds", 1000, "number of random scenarios")
-	fromSeed = flag.Uint64("seed", 1, "first seed of the random scenarios")
-)
+var seeds = flag.Int("seeds", 1000, "number of random scenarios")
 
 // chances is how often a scenario is repeated until swarmkit, which decides ties by chance, gives miniswarm's result.
 // After exactTries repetitions, the result may also be one that swarmkit's rules allow.
@@ -60,8 +58,9 @@ func TestMain(m *testing.M) {
 func TestPlacesAsSwarmkit(t *testing.T) {
 	var tied atomic.Int64
 	logrus.SetLevel(logrus.ErrorLevel) // it warns about each node that it ranks last
+	first := testseed.First(t) + 1
 	for i := range uint64(*seeds) {
-		seed := *fromSeed + i
+		seed := first + i
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			t.Parallel()
 			s := newScenario(seed)

@@ -20,16 +20,7 @@ var mayTimeOnTheRealClock = []string{
 
 // A test that compares a duration on the real clock fails on a slow machine. Logging one is harmless.
 func TestNoTestComparesADurationOnTheRealClock(t *testing.T) {
-	fset, packages := token.NewFileSet(), map[string][]*ast.File{}
-	for _, name := range filesNamed(t, "_test.go") {
-		file, err := parser.ParseFile(fset, name, nil, parser.SkipObjectResolution)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if dir := path.Dir(name); !slices.Contains(mayTimeOnTheRealClock, name) {
-			packages[dir] = append(packages[dir], file)
-		}
-	}
+	fset, packages := parseTests(t, mayTimeOnTheRealClock...)
 	for _, dir := range slices.Sorted(maps.Keys(packages)) {
 		for _, at := range realClockComparisons(packages[dir]) {
 			t.Errorf("%s compares a duration on the real clock: assert order and outcome, wait with "+
@@ -96,6 +87,21 @@ func realClockComparisons(files []*ast.File) (found []token.Pos) {
 	}
 	slices.Sort(found)
 	return found
+}
+
+// parseTests returns the test files of all modules by directory.
+func parseTests(t *testing.T, except ...string) (*token.FileSet, map[string][]*ast.File) {
+	fset, packages := token.NewFileSet(), map[string][]*ast.File{}
+	for _, name := range filesNamed(t, "_test.go") {
+		file, err := parser.ParseFile(fset, name, nil, parser.ParseComments|parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if dir := path.Dir(name); !slices.Contains(except, name) {
+			packages[dir] = append(packages[dir], file)
+		}
+	}
+	return fset, packages
 }
 
 func reachedFrom(name string, mentions map[string][]string, reached map[string]bool) map[string]bool {

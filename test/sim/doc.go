@@ -29,7 +29,7 @@
 //
 // # Replay
 //
-//	make sim SEEDS=1000      many seeds, starting with a random one
+//	make sim SEEDS=1000      many new seeds
 //	make sim SEED=123        one seed, with its trace
 //	make sim SEED=123 TIMES=50
 //	make sim SEEDS=100 MEMBERS=1   roles change in every seed

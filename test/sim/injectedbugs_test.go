@@ -9,6 +9,8 @@ import (
 
 // expectViolation runs seeds of a world with an injected bug until one of the expected violations is found. It fails if
 // no seed finds one.
+//
+// No new seeds: only some seeds provoke a bug, and these are known to.
 func expectViolation(t *testing.T, o options, within int, violations ...string) {
 	t.Helper()
 	need.Time(t)

@@ -16,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/stream/handshakequeue"
 	"github.com/miniswarm/miniswarm/internal/testkit/need"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 	"github.com/miniswarm/miniswarm/manager/identity"
 )
 
@@ -29,7 +30,7 @@ func TestOverload(t *testing.T) {
 		"handshakes":    (*world).manyHandshakes,
 		"large cluster": (*world).largeCluster,
 	} {
-		for seed := range uint64(max(1, ordinarySeeds()/40)) {
+		for _, seed := range testseed.Range(t, max(1, ordinarySeeds()/40)) {
 			t.Run(fmt.Sprint(name, "/", seed+1), func(t *testing.T) {
 				t.Parallel()
 				if r := run(t, options{seed: seed + 1, overload: overload}); len(r.violations) > 0 {

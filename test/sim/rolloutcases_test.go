@@ -101,12 +101,12 @@ func casesOf(b *behavior) (all []rolloutCase) {
 }
 
 // coveringSample returns few of a behavior's cases that have all their combinations of strength values. It is the same
-// in every run, but differs between behaviors.
-func coveringSample(cases []rolloutCase, strength int) (sample []rolloutCase) {
+// for one seed, but differs between behaviors.
+func coveringSample(cases []rolloutCase, seed uint64, strength int) (sample []rolloutCase) {
 	if len(cases) == 0 || strength >= len(dimensions) {
 		return cases
 	}
-	random := rand.New(rand.NewPCG(uint64(crc32.ChecksumIEEE([]byte(cases[0].name))), 0))
+	random := rand.New(rand.NewPCG(uint64(crc32.ChecksumIEEE([]byte(cases[0].name))), seed))
 	random.Shuffle(len(cases), func(i, j int) { cases[i], cases[j] = cases[j], cases[i] })
 	uncovered := make([][]int, len(cases))
 	for i, c := range cases {

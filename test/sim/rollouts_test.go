@@ -17,6 +17,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 var strength = flag.Int("strength", 0,
@@ -24,6 +25,7 @@ var strength = flag.Int("strength", 0,
 
 // TestRollouts checks that good releases succeed, and that broken ones fail and stay out of traffic.
 func TestRollouts(t *testing.T) {
+	seed := testseed.First(t)
 	good, broken := goodBehaviors(), brokenBehaviors()
 	if len(good) < len(broken) {
 		t.Errorf("%d good and %d broken behaviors: failing a good release needs as many tests", len(good), len(broken))
@@ -36,7 +38,7 @@ func TestRollouts(t *testing.T) {
 		visible := slices.DeleteFunc(slices.Clone(cases), func(c rolloutCase) bool { return c.blindSpot() != "" })
 		total, decidable = total+len(cases), decidable+len(visible)
 		if !byName {
-			cases = rolloutSample(visible)
+			cases = rolloutSample(visible, seed)
 		}
 		for _, c := range cases {
 			t.Run(c.String(), func(t *testing.T) {
@@ -53,21 +55,21 @@ func TestRollouts(t *testing.T) {
 		len(good), len(broken), total, decidable)
 }
 
-func rolloutSample(cases []rolloutCase) []rolloutCase {
+func rolloutSample(cases []rolloutCase, seed uint64) []rolloutCase {
 	switch {
 	case *strength > 0:
-		return coveringSample(cases, *strength)
+		return coveringSample(cases, seed, *strength)
 	case testing.Short(), raceDetector:
-		return coveringSample(cases, 0) // a single case
+		return coveringSample(cases, seed, 0) // a single case
 	case os.Getenv("MINISWARM_TEST_ALL") == "1":
-		return coveringSample(cases, 3)
+		return coveringSample(cases, seed, 3)
 	}
-	return coveringSample(cases, 1)
+	return coveringSample(cases, seed, 1)
 }
 
 // run calls play in a cluster that has the case's history, and reports the violations.
 func (r *rolloutRun) run(t *testing.T, showsTrace bool, play func(context.Context)) {
-	inWorld(t, options{}, func(ctx context.Context, w *world) { r.inCluster(ctx, w, play) })
+	inWorld(t, options{seed: testseed.First(t)}, func(ctx context.Context, w *world) { r.inCluster(ctx, w, play) })
 	for _, violation := range r.w.violations {
 		t.Error(violation)
 	}

@@ -1,9 +1,9 @@
 package sim
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"strings"
 	"testing"
@@ -11,13 +11,14 @@ import (
 
 	"github.com/anishathalye/porcupine"
 	"go.etcd.io/etcd/server/v3/storage/wal"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 var (
 	oneSeed = flag.Uint64("seed", 0, "run only this seed and show its trace")
 	times   = flag.Int("times", 1, "how many times to run the seed")
-	seeds   = flag.Int("seeds", 0,
-		"number of seeds to run, starting with a random one; 0: the seeds of the ordinary tests")
+	seeds   = flag.Int("seeds", 0, "number of seeds to run; 0: as many as in the ordinary tests")
 	members = flag.Bool("members", false, "promote and demote nodes in every seed")
 	verbose = flag.Bool("logs", false, "include the daemons' logs in the trace")
 )
@@ -80,7 +81,7 @@ func ordinarySeeds() int {
 }
 
 // TestSeeds runs seeds. The ordinary tests use the same seeds everywhere, so that a failure can be repeated on another
-// machine. -seeds starts with a random seed.
+// machine. `make sim` and `make soak` use new ones.
 func TestSeeds(t *testing.T) {
 	if *oneSeed != 0 {
 		for range *times {
@@ -88,10 +89,7 @@ func TestSeeds(t *testing.T) {
 		}
 		return
 	}
-	first, n := uint64(1), ordinarySeeds()
-	if *seeds > 0 {
-		first, n = rand.Uint64N(1<<40), *seeds
-	}
+	first, n := testseed.First(t)+1, cmp.Or(*seeds, ordinarySeeds())
 	for i := range n {
 		seed := first + uint64(i)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

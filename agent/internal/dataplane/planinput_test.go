@@ -12,10 +12,11 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 func TestCachedPeersAgreeWithParsedOnes(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 0))
+	r := rand.New(rand.NewPCG(testseed.First(t)+1, 0))
 	cached := parsedPeers{self: "3"}
 	table := &protocol.Mesh{}
 	for step := range 500 {

@@ -3,6 +3,8 @@ package pathmtu
 import (
 	"math/rand/v2"
 	"testing"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 // simulate searches a path whose replies come delay rounds late. It returns 0 unless the path proves narrow.
@@ -36,7 +38,7 @@ func TestSearchFindsEveryMTU(t *testing.T) {
 }
 
 func TestLossAndOutagesAreNoNarrowPath(t *testing.T) {
-	for seed := range uint64(5000) {
+	for _, seed := range testseed.Range(t, 5000) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		outage := r.IntN(30)
 		if got := simulate(r.IntN(4), func(round, _ int) bool { return round < outage && r.IntN(100) >= 30 }); got != 0 {

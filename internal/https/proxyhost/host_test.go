@@ -41,6 +41,7 @@ type machine struct {
 	roots       *x509.CertPool
 }
 
+// No new seeds: the address is random only so that parallel runs do not collide.
 func newMachine(t *testing.T) *machine {
 	t.Parallel()
 	dir, err := os.MkdirTemp("", "proxy") // the path of a socket must be short

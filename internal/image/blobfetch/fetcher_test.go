@@ -18,6 +18,8 @@ import (
 )
 
 // withLayer runs a test on virtual time with managers that have one layer.
+//
+// No new seeds: the layer is filler.
 func withLayer(t *testing.T, test func(t *testing.T, m *fake.Managers, digest string, layer []byte)) {
 	synctest.Test(t, func(t *testing.T) {
 		m := fake.Start()

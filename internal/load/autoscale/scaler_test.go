@@ -16,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 // model is a service with one queue of work, whose replicas each have a node. They start two seconds after they are
@@ -422,8 +423,19 @@ func TestLimits(t *testing.T) {
 	m.want(Stopped, "holds at 0")
 }
 
+// No new seeds: these loads are not at a threshold. TestASteadyLoadNeverFlaps has the others.
 func TestASteadyLoadChangesNothing(t *testing.T) {
-	for seed := range uint64(12) {
+	playSteadyLoads(t, []uint64{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11}, 0)
+}
+
+// About one load in 50 is so near a threshold that noise decides when the last step is taken. It is never taken back.
+func TestASteadyLoadNeverFlaps(t *testing.T) {
+	const lateStepDown, lateStepUp = 1000003, 1000146
+	playSteadyLoads(t, append(testseed.Range(t, 6), lateStepDown, lateStepUp), 1)
+}
+
+func playSteadyLoads(t *testing.T, seeds []uint64, lateSteps int) {
+	for _, seed := range seeds {
 		r := rand.New(rand.NewPCG(seed, 0))
 		load := 0.5 + 4*r.Float64()
 		m := newModel(t, usual, 2)
@@ -434,7 +446,7 @@ func TestASteadyLoadChangesNothing(t *testing.T) {
 			requests := 50 * load // their number varies as that of independent clients does
 			m.step(max(0, requests+math.Sqrt(requests)*r.NormFloat64()) / 50)
 		}
-		if n := float64(m.replicas()); len(m.changes) > 0 || n < 2*load/(1+tolerance) || n > 2*load+3 {
+		if n := float64(m.replicas()); len(m.changes) > lateSteps || n < 2*load/(1+tolerance) || n > 2*load+3 {
 			t.Errorf("seed %d, %.2f cores: changed to %v; %s", seed, load, m.changes, m.last)
 		}
 	}
@@ -466,7 +478,7 @@ func TestTheReplicasOfABurstGoSooner(t *testing.T) {
 }
 
 func TestUnderBurstsItNeverShrinksSoonAfterAChange(t *testing.T) {
-	for seed := range uint64(4) {
+	for _, seed := range testseed.Range(t, 4) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		m, changed, shrinks := newModel(t, usual, 2), time.Time{}, 0
 		run := func(seconds int, load float64) {

@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -276,7 +277,7 @@ func changes(diagnoses []usage.Verdict) (n int) {
 }
 
 func TestNoiseDoesNotChangeTheDiagnosis(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 1))
+	r := rand.New(rand.NewPCG(testseed.First(t)+1, 1))
 	// Now and then a second is a pause, and the others vary.
 	noisy := stage{nodes: 1, replicas: 1, use: func(_, second int) use {
 		return use{cpu: (0.97 + 0.06*r.Float64()) * float64(min(second%17, 1))}
@@ -287,7 +288,7 @@ func TestNoiseDoesNotChangeTheDiagnosis(t *testing.T) {
 }
 
 func TestADiagnosisAtAThresholdLastsSomeSeconds(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 2))
+	r := rand.New(rand.NewPCG(testseed.First(t)+1, 2))
 	edge := stage{nodes: 1, replicas: 1, use: func(int, int) use { return use{cpu: oneCore - 0.1 + 0.2*r.Float64()} }}
 	all := edge.play(600)[30:]
 	if n := changes(all); n == 0 || n > len(all)/12 {

@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 func TestCompare(t *testing.T) {
@@ -44,7 +45,7 @@ func TestCompare(t *testing.T) {
 
 func TestChanceSeldomFailsAnUpdate(t *testing.T) {
 	const updates, looks = 300, 30
-	random := rand.New(rand.NewPCG(1, 2))
+	random := rand.New(rand.NewPCG(testseed.First(t)+1, 2))
 	failed := func(oldRate, newRate float64, perLook int) (n int) {
 		for range updates {
 			var new, old Counts

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 // probes returns probes at the leader's pace: the next one follows at once after a good one, and otherwise after a
@@ -90,10 +92,13 @@ func TestEvaluateSite(t *testing.T) {
 
 // Probes are samples, so the promise is a rate: at most one wrong result in 500.
 func TestASiteFailsIfMostRequestsDo(t *testing.T) {
-	const runs = 5000
+	seed, runs := testseed.First(t), 5000
+	if seed != 0 {
+		runs = 200_000 // the worst rate is about 1 in 660, so a small sample often exceeds the limit by chance
+	}
 	for _, status := range []int{500, 502} {
 		for share, want := range map[float64]State{0.8: Failed, 0.1: Succeeded} {
-			random, wrong := rand.New(rand.NewPCG(1, 2)), 0
+			random, wrong := rand.New(rand.NewPCG(seed+1, 2)), 0
 			for range runs {
 				all := probes(200, 0, func(int) int {
 					if random.Float64() < share {

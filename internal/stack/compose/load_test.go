@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"golang.org/x/text/encoding/unicode"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 // FuzzLoad checks that Load returns a stack, or an error with a position, for any file.
@@ -200,7 +202,7 @@ func TestAnyTextReadsBack(t *testing.T) {
 		"null", "~",
 		"1", "0", ".", "<<", "x-", "2020-01-02", "!", "&", "*", "---", "\x1b", strings.Repeat("word ", 30),
 	}
-	for seed := range uint64(20) {
+	for _, seed := range testseed.Range(t, 20) {
 		random, texts, labels := rand.New(rand.NewPCG(seed, 0)), make([]string, 30), make(map[string]string)
 		for i := range texts {
 			for range random.IntN(5) {

@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -23,11 +24,11 @@ func TestPlacedGroupIsNeverSplit(t *testing.T) {
 		"a volume=v | b volume=w | save volume=v volume=w | site volume=x domain",
 		"a dir=/srv | b dir=/srv/in volume=v | c volume=v",
 	}
-	for seed := range 120 {
+	for _, seed := range testseed.Range(t, 120) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			w, random := newWorld(t), rand.New(rand.NewPCG(uint64(seed), 0))
+			w, random := newWorld(t), rand.New(rand.NewPCG(seed, 0))
 			w.onFrame = func(f simulate.Frame) { checkTogether(t, f.Snapshot) }
-			stack := stacks[seed%len(stacks)]
+			stack := stacks[seed%uint64(len(stacks))]
 			w.says(w.deploy(stack), "")
 			for range 30 {
 				w.disturb(random, strings.Split(stack, "|"))

@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/internal/study/strategy"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -59,7 +60,7 @@ func TestOnlyTheSolutionHolds(t *testing.T) {
 			var figures []float64
 			var sum, bounds float64
 			passes, inARow := 0, 0
-			for seed := range uint64(testedSeeds) {
+			for _, seed := range testseed.Range(t, testedSeeds) {
 				out, _ := play(t, c, p[1], seed+1)
 				figures, sum, bounds = append(figures, out.Figure), sum+out.Figure, bounds+out.Bound
 				if inARow++; out.Passed {
@@ -77,6 +78,7 @@ func TestOnlyTheSolutionHolds(t *testing.T) {
 	})
 }
 
+// No new seeds: these are the seeds that the product plays.
 func TestRememberingOneSeedIsNoSolution(t *testing.T) {
 	each(t, func(t *testing.T, c *Challenge) {
 		_, frames := play(t, c, c.Solution, 1)
@@ -117,7 +119,7 @@ func TestLeavingTasksOutIsNoSolution(t *testing.T) {
 // play compares each outcome with its bound.
 func TestArbitraryPlacementsStayAboveTheBound(t *testing.T) {
 	each(t, func(t *testing.T, c *Challenge) {
-		for seed := range uint64(50) {
+		for _, seed := range testseed.Range(t, 50) {
 			play(t, c, fmt.Sprintf(`def score(task, node):
 				return (node.tasks > 0 and %d, hash(node.name + task.service) * %d %% 101)`, seed%2, seed+7), seed)
 		}
@@ -126,7 +128,7 @@ func TestArbitraryPlacementsStayAboveTheBound(t *testing.T) {
 
 // Two bounds are zero, and one is the least time of the model. This one is checked against all sets of machines.
 func TestFewerMachinesThanTheBoundAreTooSmall(t *testing.T) {
-	for seed := range uint64(testedSeeds) {
+	for _, seed := range testseed.Range(t, testedSeeds) {
 		l := mixedSizes(randomSource{rand.New(rand.NewPCG(seed, 0))})
 		fewest := len(l.machines)
 		for set := range 1 << len(l.machines) {
@@ -154,7 +156,10 @@ func TestFewerMachinesThanTheBoundAreTooSmall(t *testing.T) {
 // The metric is computed before the zone fails. It must be what then happens.
 func TestTheZoneTakesTheServicesThatTheFigureCounts(t *testing.T) {
 	each(t, func(t *testing.T, c *Challenge) {
-		for seed := uint64(0); c.ID == "zone" && seed < 20; seed++ {
+		if c.ID != "zone" {
+			return
+		}
+		for _, seed := range testseed.Range(t, 20) {
 			out, frames := play(t, c, "spread", seed)
 			f, lost := frames[slices.IndexFunc(frames, func(f simulate.Frame) bool { return len(f.Silent) > 0 })], 0.0
 			for s := range f.Snapshot.Services() {

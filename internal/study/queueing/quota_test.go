@@ -2,15 +2,17 @@ package queueing
 
 import (
 	"math/rand/v2"
+	"os"
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 // underQuota plays single requests on two cores as the kernel would, and returns their mean time in seconds.
-func underQuota(limit, cost, rate float64) float64 {
-	const requests = 5000
-	rng := rand.New(rand.NewPCG(1, 1))
+func underQuota(seed uint64, requests int, limit, cost, rate float64) float64 {
+	rng := rand.New(rand.NewPCG(seed, 1))
 	var work []float64 // what is left of each request
 	now, waited, arrival, refill, left := 0.0, 0.0, 0.0, 0.0, 0.0
 	for came := 0; came < requests; {
@@ -31,18 +33,30 @@ func underQuota(limit, cost, rate float64) float64 {
 			work, came, arrival = append(work, cost), came+1, arrival+rng.ExpFloat64()/rate
 		}
 	}
-	return waited / requests
+	return waited / float64(requests)
 }
 
-func TestALimitIsTheKernelsQuota(t *testing.T) {
+// No new seeds: the mean of a busy queue converges slowly, so the bound holds only for this small sample.
+func TestALimitIsTheKernelsQuota(t *testing.T) { compareWithQuota(t, 1, 5000, 1.15) }
+
+// The model's largest overestimate is about 26%, for requests of 2 ms that use 80% of 0.1 cores.
+func TestALimitIsNearTheKernelsQuotaInTheLongRun(t *testing.T) {
+	if os.Getenv("MINISWARM_TEST_ALL") != "1" {
+		t.Skip("set MINISWARM_TEST_ALL=1 to run this test")
+	}
+	compareWithQuota(t, testseed.First(t), 500_000, 1.35)
+}
+
+// compareWithQuota checks the model's mean times. most is the largest factor by which they may be too long.
+func compareWithQuota(t *testing.T, seed uint64, requests int, most float64) {
 	for _, limit := range []float64{0.1, 0.5, 1, 1.5} {
 		for _, cost := range []time.Duration{2 * time.Millisecond, 10 * time.Millisecond, 300 * time.Millisecond} {
 			for _, busy := range []float64{0.1, 0.4, 0.6, 0.8, 0.9} {
 				rate := busy * limit / cost.Seconds()
 				s := service(rate, func(l *Load) { l.Cost, l.Timeout = cost, time.Hour }, 0)
 				s.Replicas[0].Limit = limit
-				got, want := steady([]float64{2}, s)[0].Mean, underQuota(limit, cost.Seconds(), rate)
-				if got < want/1.5 || got > 1.15*want {
+				got, want := steady([]float64{2}, s)[0].Mean, underQuota(seed, requests, limit, cost.Seconds(), rate)
+				if got < want/1.5 || got > most*want {
 					t.Errorf("at %g of %g cores, a request of %s takes %.4f s, and %.4f s one by one", busy, limit, cost, got, want)
 				}
 			}

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 // service returns a service with a replica on each of the nodes.
@@ -172,7 +174,7 @@ func playRandom(seed uint64, each func(nodes []float64, before, after []Service,
 }
 
 func TestNothingIsLostOrOverbooked(t *testing.T) {
-	for seed := range uint64(500) {
+	for _, seed := range testseed.Range(t, 500) {
 		playRandom(seed, func(nodes []float64, before, after []Service, seconds []Second) {
 			used := make([]float64, len(nodes))
 			for i, s := range after {
@@ -207,6 +209,8 @@ func TestNothingIsLostOrOverbooked(t *testing.T) {
 }
 
 // The sum changes with the model. It must not differ between platforms: also try GOOS=js GOARCH=wasm.
+//
+// No new seeds: the result is compared with a recorded one.
 func TestResultsAreTheSameBitForBit(t *testing.T) {
 	sum := fnv.New64a()
 	for seed := range uint64(50) {

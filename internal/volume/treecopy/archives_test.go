@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/internal/testkit/need"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 func export(t testing.TB, dir string) []byte {
@@ -33,7 +34,7 @@ func unpack(t testing.TB, dir string, archive []byte, keepOutsideLinks bool) err
 func TestRandomTreesSurviveArchives(t *testing.T) {
 	need.Root(t, "tar")
 	fast := tmpfs(t, "")
-	for seed := range 10 {
+	for _, seed := range testseed.Range(t, 10) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			from, ours, theirs, back := subdir(t, fast), subdir(t, fast), subdir(t, fast), subdir(t, fast)
 			mutate(seeded(seed), from, 120)

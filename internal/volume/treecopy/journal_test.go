@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/miniswarm/miniswarm/internal/testkit/need"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 var errCrash = errors.New("crash")
@@ -33,7 +34,7 @@ type renewal struct {
 	was, now map[string]string
 }
 
-func newRenewal(t *testing.T, dir string, seed int) renewal {
+func newRenewal(t *testing.T, dir string, seed uint64) renewal {
 	r, from, old := seeded(seed), subdir(t, dir), subdir(t, dir)
 	mutate(r, from, 30)
 	s := begin(t, from, NewTarget(old, dir))
@@ -85,7 +86,7 @@ func (n renewal) outcome(t *testing.T, target *Target) (renewed bool) {
 func TestCrashAtEveryStepLeavesAWholeCopy(t *testing.T) {
 	need.Time(t)
 	fast := tmpfs(t, "")
-	for seed := range 3 {
+	for _, seed := range testseed.Range(t, 3) {
 		n := newRenewal(t, fast, seed)
 		var old, renewed int
 		for step, err := 1, errCrash; err != nil; step++ {
@@ -108,7 +109,7 @@ func TestCrashAtEveryStepLeavesAWholeCopy(t *testing.T) {
 
 func TestFullDiskLeavesAWholeCopy(t *testing.T) {
 	fast, small := tmpfs(t, ""), tmpfs(t, "size=8m")
-	n := newRenewal(t, fast, 1)
+	n := newRenewal(t, fast, testseed.First(t)+1)
 	fill := func(leave int64) {
 		free, err := Free(small)
 		must(t, err)
@@ -158,7 +159,7 @@ func TestFullDiskLeavesAWholeCopy(t *testing.T) {
 
 func TestOnlyAnUnbrokenSessionIsCommitted(t *testing.T) {
 	fast := tmpfs(t, "")
-	n := newRenewal(t, fast, 1)
+	n := newRenewal(t, fast, testseed.First(t)+1)
 	for i, interrupt := range []func(*Target) *Target{
 		func(target *Target) *Target {
 			target.Receive(t.Context(), bytes.NewReader(n.passes[1][:50]), nil)

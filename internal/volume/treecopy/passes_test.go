@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/internal/testkit/need"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 type session struct {
@@ -64,10 +65,10 @@ func nextTick() {
 func TestRandomChangesArrive(t *testing.T) {
 	need.Root(t, "rsync")
 	fast := tmpfs(t, "")
-	for seed := range 24 {
+	for run, seed := range testseed.Range(t, 24) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r, from, to := seeded(seed), t.TempDir(), subdir(t, fast)
-			mutate(r, to, seed%3*20)
+			mutate(r, to, int(seed%3)*20)
 			for round := range 2 {
 				target := NewTarget(to, fast)
 				if round == 1 && seed%2 == 1 {
@@ -89,7 +90,7 @@ func TestRandomChangesArrive(t *testing.T) {
 					t.Errorf("a new session between equal trees sent %+v", again)
 				}
 			}
-			if seed < 3 {
+			if run < 3 {
 				if out := shell(t, from, "rsync -naHAXSci --numeric-ids --delete ./ "+to); out != "" {
 					t.Errorf("rsync finds differences:\n%s", out)
 				}
@@ -107,7 +108,7 @@ func TestPassesWhileFilesChange(t *testing.T) {
 	done := make(chan struct{})
 	writer.Go(func() {
 		defer close(done)
-		mutate(seeded(1), from, 1500)
+		mutate(seeded(testseed.First(t)+1), from, 1500)
 	})
 	for writing := true; writing; s.pass() {
 		select {
@@ -121,7 +122,7 @@ func TestPassesWhileFilesChange(t *testing.T) {
 
 func TestLastPassCarriesOnlyChangedBlocks(t *testing.T) {
 	from, to := t.TempDir(), t.TempDir()
-	data := noise(seeded(1), 20<<20)
+	data := filler(20 << 20)
 	must(t, os.WriteFile(from+"/table", data, 0o600))
 	s := begin(t, from, NewTarget(to, t.TempDir()))
 	size, err := Measure(t.Context(), from)
@@ -148,7 +149,7 @@ func TestACaptureBeyondItsLimitFails(t *testing.T) {
 	from := t.TempDir()
 	s := begin(t, from, NewTarget(t.TempDir(), t.TempDir()))
 	s.source.MaxCapture = 1 << 20
-	must(t, os.WriteFile(from+"/table", noise(seeded(1), 2<<20), 0o600))
+	must(t, os.WriteFile(from+"/table", filler(2<<20), 0o600))
 	if _, err := s.source.Capture(t.Context(), nil); !errors.Is(err, ErrNoSpace) {
 		t.Errorf("got %v", err)
 	}
@@ -231,7 +232,7 @@ func TestLargeDirectoryIsListedInParts(t *testing.T) {
 	namesAtOnce = 300
 	fast := tmpfs(t, "")
 	from, to := subdir(t, fast), subdir(t, fast)
-	for _, i := range seeded(1).Perm(2500) {
+	for _, i := range seeded(testseed.First(t) + 1).Perm(2500) {
 		must(t, os.WriteFile(fmt.Sprint(from, "/", i), nil, 0o600))
 	}
 	begin(t, from, NewTarget(to, fast)).pass()
@@ -351,8 +352,8 @@ func TestTargetNoticesDifferences(t *testing.T) {
 func TestBrokenPassesAreRefusedAndMadeUpFor(t *testing.T) {
 	fast := tmpfs(t, "")
 	from := subdir(t, fast)
-	mutate(seeded(2), from, 40)
-	for seed := range 20 {
+	mutate(seeded(testseed.First(t)+2), from, 40)
+	for _, seed := range testseed.Range(t, 20) {
 		to := subdir(t, fast)
 		s := begin(t, from, NewTarget(to, fast))
 		pass := s.send()
@@ -386,7 +387,7 @@ func TestPassAfterALostPassIsRefused(t *testing.T) {
 
 func TestFullDiskAndCancellationHaveTheirErrors(t *testing.T) {
 	small, from := tmpfs(t, "size=1m"), t.TempDir()
-	must(t, os.WriteFile(from+"/file", noise(seeded(1), 2<<20), 0o600))
+	must(t, os.WriteFile(from+"/file", filler(2<<20), 0o600))
 	s := begin(t, from, NewTarget(subdir(t, small), t.TempDir()))
 	if _, err := Pass(t.Context(), s.source, s.target, nil); !errors.Is(err, ErrNoSpace) {
 		t.Errorf("a pass: got %v", err)

@@ -108,7 +108,12 @@ func noise(r *rand.Rand, size int) []byte {
 	return b
 }
 
-func seeded(seed int) *rand.Rand { return rand.New(rand.NewPCG(uint64(seed), 0)) }
+// filler returns bytes that do not compress.
+//
+// No new seeds: their values do not matter.
+func filler(size int) []byte { return noise(seeded(1), size) }
+
+func seeded(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0)) }
 
 // anACL gives the user 1234 the right to read and write.
 const anACL = "\x02\x00\x00\x00" + "\x01\x00\x07\x00\xff\xff\xff\xff" + "\x02\x00\x06\x00\xd2\x04\x00\x00" +

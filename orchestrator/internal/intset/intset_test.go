@@ -3,11 +3,13 @@ package intset
 import (
 	"math/rand/v2"
 	"testing"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 // TestIntSet compares the set with a map.
 func TestIntSet(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 2))
+	r := rand.New(rand.NewPCG(testseed.First(t)+1, 2))
 	var b Set
 	twin := make(map[int]bool)
 	for range 5000 {

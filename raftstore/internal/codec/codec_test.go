@@ -16,6 +16,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 	"github.com/miniswarm/miniswarm/raftstore/internal/storetest"
 )
 
@@ -109,7 +110,7 @@ func randomTxn(r *rand.Rand) *cluster.Txn {
 }
 
 func TestTransactionsAreDecodedAsTheyWereEncoded(t *testing.T) {
-	seed := storetest.Seed(0)
+	seed := testseed.First(t) + 1
 	r := rand.New(rand.NewPCG(seed, 1))
 	pool := NewInternPool()
 	rounds := 200
@@ -286,7 +287,7 @@ func reader(chunks [][]byte) func() ([]byte, error) {
 }
 
 func TestSnapshotsAreDecodedAsTheyWereEncoded(t *testing.T) {
-	seed := storetest.Seed(0)
+	seed := testseed.First(t) + 1
 	r := rand.New(rand.NewPCG(seed, 1))
 	for round := range 5 {
 		state := cluster.NewState()

@@ -3,7 +3,6 @@ package storetest
 
 import (
 	"os"
-	"strconv"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -46,10 +45,3 @@ func CreateTasks(n, from int) *cluster.Txn {
 
 // All reports whether tests run all variants of what they show. Without MINISWARM_TEST_ALL=1 they run a sample.
 func All() bool { return os.Getenv("MINISWARM_TEST_ALL") == "1" }
-
-// Seed returns the seed of a test's n-th random run. It is the same every time, so that only a change of the code
-// changes the result. 'make soak' sets MINISWARM_TEST_SEED to explore.
-func Seed(n int) uint64 {
-	first, _ := strconv.ParseUint(os.Getenv("MINISWARM_TEST_SEED"), 10, 64) // 0 without it
-	return first + uint64(n) + 1
-}

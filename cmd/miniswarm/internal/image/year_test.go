@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -26,6 +25,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/imageclean"
 	"github.com/miniswarm/miniswarm/internal/image/storedimages"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -40,7 +40,7 @@ func TestYearLeavesNothingBehind(t *testing.T) {
 	if os.Getenv("MINISWARM_TEST_ALL") != "" {
 		days = 365
 	}
-	seed, _ := strconv.ParseUint(os.Getenv("MINISWARM_TEST_SEED"), 10, 64) // 0 without it
+	seed := testseed.First(t)
 	const (
 		stacks = openPreviews + 1
 		// Of each of two services: the history, the previous version, the previews, and one that has just been removed.

@@ -11,12 +11,13 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 // A stack has either domains or a proxy of its own on 80 and 443. No step from one such stack to another is refused.
 func TestDomainsAreReleasedBeforeTheyAreTaken(t *testing.T) {
 	keys := []string{"a", "b", "c"}
-	for seed := range uint64(300) {
+	for _, seed := range testseed.Range(t, 300) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		deal := func() (specs []swarm.ServiceSpec) {
 			for _, key := range keys {

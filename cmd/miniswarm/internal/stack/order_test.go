@@ -9,12 +9,13 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 // However ports move between services, no step asks for a port that another service still has.
 func TestPortsAreReleasedBeforeTheyAreTaken(t *testing.T) {
 	keys := []string{"a", "b", "c", "d"}
-	for seed := range uint64(500) {
+	for _, seed := range testseed.Range(t, 500) {
 		random, ports := rand.New(rand.NewPCG(seed, 0)), uint32(seed%6)+1
 		deal := func() (specs []swarm.ServiceSpec) {
 			for _, key := range keys {

@@ -20,6 +20,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/lab/claim"
 )
@@ -137,7 +138,7 @@ func TestSeed(t *testing.T) {
 	if fmt.Sprint(one) == fmt.Sprint(other) {
 		t.Errorf("seeds 1 and 2 asked the same")
 	}
-	random := rand.New(rand.NewPCG(3, 0))
+	random := rand.New(rand.NewPCG(testseed.First(t)+3, 0))
 	for range 10_000 {
 		if q := newQuestion(random); q.end < 1000 || q.end > 50_000 || q.start < 1 || q.start > q.end/2 {
 			t.Fatalf("out of the story's range: %+v", q)
