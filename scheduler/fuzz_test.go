@@ -15,13 +15,18 @@ func FuzzConstraints(f *testing.F) {
 	}
 	n := &cluster.Node{}
 	n.ID, n.Spec.Labels, n.Status.Addr = "x", map[string]string{"a.b": "c"}, "10.1.2.3"
-	f.Fuzz(func(_ *testing.T, s string) {
+	f.Fuzz(func(t *testing.T, s string) {
 		all, err := ParseConstraints([]string{s})
 		if err != nil {
 			return
 		}
 		for _, c := range all {
-			_ = c.Matches(n)
+			if again, err := ParseConstraints([]string{c.String()}); err != nil || again[0] != c {
+				t.Errorf("%q is read back as %v, %v", c, again, err)
+			}
+			if opposite := (Constraint{Key: c.Key, Equal: !c.Equal, Value: c.Value}); c.Matches(n) && opposite.Matches(n) {
+				t.Errorf("a node matches both %q and %q", c, opposite)
+			}
 		}
 	})
 }

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"reflect"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -166,11 +168,25 @@ func TestInvalidSecrets(t *testing.T) {
 	}
 }
 
+// FuzzReader replaces a range of a file. The input is an edit because each process of the fuzzer has another key.
 func FuzzReader(f *testing.F) {
-	f.Add(write(f, key, "first", "last"))
-	f.Add([]byte(magic + `{"KDF":{"Name":"scrypt","Salt":"AAAAAAAAAAAAAAAAAAAAAA==","N":3}} 00000000` + "\n"))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		_, _, err := read(data, key)
+	file := write(f, key, "first", "last")
+	want, _, err := read(file, key)
+	if err != nil {
+		f.Fatal(err)
+	}
+	size := uint(len(file))
+	f.Add(size, size, []byte{})
+	f.Add(size-1, size, []byte{})
+	f.Add(uint(0), size,
+		[]byte(magic+`{"KDF":{"Name":"scrypt","Salt":"AAAAAAAAAAAAAAAAAAAAAA==","N":3}} 00000000`+"\n"))
+	f.Fuzz(func(t *testing.T, at, length uint, replacement []byte) {
+		at %= size + 1
+		data := slices.Concat(file[:at], replacement, file[at+min(length, size-at):])
+		got, content, err := read(data, key)
+		if intact := content == "firstlast" && reflect.DeepEqual(got, want); err == nil && !intact {
+			t.Errorf("accepted %+v with the content %q", got, content)
+		}
 		if _, cerr := Check(bytes.NewReader(data)); err == nil && cerr != nil {
 			t.Errorf("read, but a check says %v", cerr)
 		}

@@ -56,10 +56,12 @@ func FuzzPEM(f *testing.F) {
 	}
 	f.Add(ca.Root().PEM(), cert, key)
 	f.Add(ca.Root().PEM(), []byte(nil), caKey)
-	f.Fuzz(func(_ *testing.T, root, cert, key []byte) {
+	f.Fuzz(func(t *testing.T, root, cert, key []byte) {
 		if r, err := ParseRoot(root); err == nil {
 			_ = r.TLSInfo()
-			_ = r.Digest()
+			if again, err := ParseRoot(r.PEM()); err != nil || again.Digest() != r.Digest() {
+				t.Errorf("an accepted root is not read back with its digest: %v", err)
+			}
 		}
 		_, _ = ParseCredentials(root, cert, key)
 		_, _ = LoadCA(root, key, CAConfig{})

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -173,7 +174,51 @@ func TestABackupGoesOnOnlyIfAVolumeFailsBeforeItsFirstByte(t *testing.T) {
 	}
 }
 
+// FuzzReader replaces a range of a backup. A restore uses each part as soon as it is read, so a part that ends without
+// an error must be intact, and so must a backup. The input is an edit because each process writes other file times.
 func FuzzReader(f *testing.F) {
-	f.Add(write(f, export(f), true))
-	f.Fuzz(func(_ *testing.T, backup []byte) { _, _, _ = read(backup, "") })
+	backup := write(f, export(f), true)
+	want, err := verified(backup)
+	must(f, err)
+	offset := func(text string) uint { return uint(bytes.Index(backup, []byte(text))) }
+	f.Add(uint(0), uint(0), []byte{})
+	for _, text := range []string{`db"`, "state\x00", "blob\x00", "text\x00", "Complete"} {
+		f.Add(offset(text), uint(1), []byte("X"))
+	}
+	first, second := offset("path=volumes/db/"), offset("path=volumes/logs@a/")
+	f.Add(first/blockSize*blockSize-blockSize, (second/blockSize-first/blockSize)*blockSize, []byte{}) // a whole part
+	f.Fuzz(func(t *testing.T, at, length uint, replacement []byte) {
+		at %= uint(len(backup) + 1)
+		rest := backup[at:]
+		got, err := verified(slices.Concat(backup[:at], replacement, rest[min(length, uint(len(rest))):]))
+		for name, content := range got {
+			if content != want[name] {
+				t.Errorf("%s is accepted with other content", name)
+			}
+		}
+		if err == nil && len(got) != len(want) {
+			t.Errorf("a backup with %d of its %d parts is accepted", len(got), len(want))
+		}
+	})
+}
+
+// verified returns the parts of a plain backup that are read without an error, by name.
+func verified(backup []byte) (map[string]string, error) {
+	r, err := NewReader(bytes.NewReader(backup), "")
+	if err != nil {
+		return nil, err
+	}
+	parts := map[string]string{indexName: fmt.Sprint(r.Index())}
+	for {
+		p, err := r.Next()
+		if err == io.EOF {
+			parts[endName] = fmt.Sprint(r.End())
+			return parts, nil
+		} else if err != nil {
+			return parts, err
+		}
+		if data, err := io.ReadAll(p); err == nil {
+			parts[p.name] += string(data)
+		}
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -421,9 +422,27 @@ func FuzzArchive(f *testing.F) {
 			return
 		}
 		for _, p := range join(variants) {
-			if n, err := io.Copy(io.Discard, io.NewSectionReader(p.content, 0, p.Size)); n != p.Size {
-				t.Errorf("%+v has %d bytes: %v", p.Blob, n, err)
+			content, err := io.ReadAll(io.NewSectionReader(p.content, 0, p.Size))
+			if int64(len(content)) != p.Size {
+				t.Errorf("%+v has %d bytes: %v", p.Blob, len(content), err)
+			}
+			// A digest that the archive states is checked by the daemon, so such a blob only has to be passed on as it is.
+			name := "blobs/" + strings.Replace(p.Digest, ":", "/", 1)
+			if digest.FromBytes(content).String() != p.Digest && !hasFile(data, name, content) {
+				t.Errorf("%+v has the content %q", p.Blob, content)
 			}
 		}
 	})
+}
+
+func hasFile(archive []byte, name string, content []byte) bool {
+	for r := tar.NewReader(bytes.NewReader(archive)); ; {
+		h, err := r.Next()
+		if err != nil {
+			return false
+		}
+		if data, _ := io.ReadAll(r); path.Clean(h.Name) == name && bytes.Equal(data, content) {
+			return true
+		}
+	}
 }

@@ -2,12 +2,16 @@ package treecopy
 
 import (
 	"archive/tar"
+	"bufio"
 	"bytes"
 	"compress/gzip"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"path"
 	"strings"
 	"testing"
 	"time"
@@ -248,10 +252,14 @@ func FuzzImport(f *testing.F) {
 	for _, c := range outsideCases {
 		f.Add(archiveOf(f, c.entries...))
 	}
+	whole := archiveOf(f, "a", "d/b", "hard => a", "soft -> d/b")
+	f.Add(whole)
+	f.Add(whole[:bytes.Index(whole, []byte("data"))+2])
 	f.Fuzz(func(t *testing.T, archive []byte) {
 		dir := confinedDir(t, fast)
 		// The bound ends the reading of a huge sparse file.
 		if _, err := Import(crashAt(t, 1000), dir, bytes.NewReader(archive), ImportOptions{}); err == nil {
+			wantFilesOf(t, archive, dir)
 			again := confinedDir(t, fast)
 			must(t, unpack(t, again, export(t, dir), false))
 			wantEqual(t, dir, again)
@@ -269,4 +277,35 @@ func FuzzACL(f *testing.F) {
 			}
 		}
 	})
+}
+
+// wantFilesOf checks that archive/tar can read all of an archive, and that dir has the same regular files.
+func wantFilesOf(t *testing.T, archive []byte, dir string) {
+	sum := func(r io.Reader) string {
+		hash := sha256.New()
+		_, err := io.Copy(hash, r)
+		must(t, err)
+		return string(hash.Sum(nil))
+	}
+	plain, err := decompress(bufio.NewReader(bytes.NewReader(archive)))
+	must(t, err)
+	sums, r := map[string]string{}, tar.NewReader(plain)
+	for h, err := r.Next(); err != io.EOF; h, err = r.Next() {
+		must(t, err)
+		name := path.Join(dir, h.Name)
+		maps.DeleteFunc(sums, func(earlier, _ string) bool { // this entry may replace it
+			return strings.HasPrefix(earlier+"/", name+"/") || strings.HasPrefix(name, earlier+"/")
+		})
+		if h.Typeflag == tar.TypeReg {
+			sums[name] = sum(r)
+		}
+	}
+	for name, want := range sums {
+		file, err := os.Open(name)
+		must(t, err)
+		if sum(file) != want {
+			t.Errorf("%s differs from the file in the archive", name)
+		}
+		file.Close()
+	}
 }
