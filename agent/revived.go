@@ -51,10 +51,22 @@ func (r *runner) waitForEnd(ctx context.Context) bool {
 
 // checkNoneRevived returns errRevived if a task must not start yet. It asks the engine, because events arrive late.
 func (w *worker) checkNoneRevived(ctx context.Context, t *cluster.Task) error {
+	// Other services can have hundreds of ended tasks that share a mount, so one list sorts those out.
+	listRunning := sync.OnceValue(func() map[string]bool {
+		list, _ := docker.RunningContainers(ctx, w.runtime.Engine, t.NodeID) // without the engine, no task starts
+		running := map[string]bool{}
+		for _, c := range list {
+			running[c.Labels[docker.LabelTaskID]] = true
+		}
+		return running
+	})
 	for _, r := range w.allRunners() {
 		old, st := r.current()
 		hasEndedContainer := cluster.Terminal(st.State) && r.container() != nil
 		if !hasEndedContainer || !conflicts(t, old) {
+			continue
+		}
+		if old.ServiceID != t.ServiceID && !listRunning()[old.ID] {
 			continue
 		}
 		runs, err := r.container().Runs(ctx)
