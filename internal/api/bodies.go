@@ -120,8 +120,8 @@ type FilterResults struct {
 
 // DrainImagesResponse has a message for each image that a node needs after another's drain, and has not pulled.
 type DrainImagesResponse struct {
-	// Missing are the pulls that failed. Unchecked are those whose node gave no result.
-	Missing, Unchecked []string `json:",omitempty"`
+	// Missing are the failed pulls that would leave a service without a running replica. Warnings are all others.
+	Missing, Warnings []string `json:",omitempty"`
 }
 
 // NodeWarningsResponse says which replicas a change of a node parts from their volumes, and how to keep the data.

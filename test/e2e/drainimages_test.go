@@ -54,3 +54,17 @@ func TestDrainWithoutImage(t *testing.T) {
 	c.docker(t, "vm1", "node", "update", "--availability", "drain", "vm2")
 	c.exits(t, 0, drain+"vm2")
 }
+
+// A service that also runs on another node stays available, so the drain goes ahead as in earlier releases.
+func TestDrainWithoutImageOfASecondReplica(t *testing.T) {
+	c := ownCluster(t, "drainimg", lab.Options{Cluster: true})
+	c.managers, c.workers = []string{"vm1"}, []string{"vm2", "vm3"}
+	const local = "127.0.0.1:1/local:1"
+	c.docker(t, "vm1", "tag", c.witness+":1", local)
+	c.docker(t, "vm2", "tag", c.witness+":1", local)
+	c.waitAllReady(t)
+	c.typed(t, "node update --availability pause vm3")
+	c.typed(t, "service create -q --name web --replicas 2", local)
+	c.typed(t, "node update --availability active vm3")
+	c.exits(t, 0, "node update --availability drain vm2", "web will lack replicas, because vm3 cannot get its image")
+}

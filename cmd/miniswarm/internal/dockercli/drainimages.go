@@ -20,8 +20,8 @@ import (
 // pullNoticeDelay is how long a drain waits for images before it says so.
 const pullNoticeDelay = 3 * time.Second
 
-// addDrainImages refuses a drain that would stop a replica whose next node cannot get its image. The orchestrator does
-// not keep such a replica, because in Swarm a drain always ends.
+// addDrainImages refuses a drain that would stop a service's last replica although its next node cannot get the image.
+// The orchestrator does not keep such a replica, because in Swarm a drain always ends.
 func addDrainImages(rc *recordingCLI, update *cobra.Command) {
 	run := update.RunE
 	update.RunE = func(cmd *cobra.Command, args []string) error {
@@ -48,7 +48,7 @@ func addDrainImages(rc *recordingCLI, update *cobra.Command) {
 		if dryRun, _ := cmd.Flags().GetBool(flagDryRun); dryRun {
 			outcome = "Dry run: nothing was changed. Node %[1]s would not be drained."
 		}
-		return timeout.Advise(ctx, err, outcome+"\nTo drain it anyway, run "+
+		return timeout.Advise(ctx, err, outcome+"\nTo drain it anyway, without moving volumes, run "+
 			"'docker -H unix:///run/miniswarm.sock node update --availability drain %[1]s' on a manager.", args[0])
 	}
 }
@@ -70,7 +70,7 @@ func pullDrainImages(ctx context.Context, rc *recordingCLI, node api.PlannedNode
 	if err != nil {
 		return advice.Doctor(fmt.Errorf("cannot check the replicas' images: %w", advice.FailedRead(err)))
 	}
-	for _, warning := range response.Unchecked {
+	for _, warning := range response.Warnings {
 		fmt.Fprintln(rc.Err(), "Warning:", warning)
 	}
 	if len(response.Missing) > 0 {

@@ -18,6 +18,8 @@ import (
 type Pull struct {
 	NodeID, NodeName, Service string
 	Image                     volumecopy.Image
+	// Essential is set if the service has no running replica on another node.
+	Essential bool
 }
 
 // PullsForDrain returns what the replacements of a node's running replicas need. after is the simulated result of its
@@ -27,11 +29,14 @@ func PullsForDrain(before, after *cluster.Snapshot, node string) (pulls []Pull) 
 		service string
 		slot    int
 	}
-	running := map[replica]bool{}
+	running, runsElsewhere := map[replica]bool{}, map[string]bool{}
 	for t := range before.Tasks() {
-		runsThere := t.NodeID == node && t.Running()
-		if runsThere && t.Slot != 0 { // global and one-off tasks do not move
+		switch {
+		case !t.Running() || t.Slot == 0: // global and one-off tasks do not move
+		case t.NodeID == node:
 			running[replica{t.ServiceID, t.Slot}] = true
+		default:
+			runsElsewhere[t.ServiceID] = true
 		}
 	}
 	for t := range after.Tasks() {
@@ -42,7 +47,8 @@ func PullsForDrain(before, after *cluster.Snapshot, node string) (pulls []Pull) 
 		}
 		pull := Pull{
 			NodeID: t.NodeID, NodeName: nodename.In(after, t.NodeID), Service: service.Spec.Name,
-			Image: volumecopy.Image{Name: t.Spec.ContainerSpec.Image, Auth: t.RegistryAuth},
+			Image:     volumecopy.Image{Name: t.Spec.ContainerSpec.Image, Auth: t.RegistryAuth},
+			Essential: !runsElsewhere[t.ServiceID],
 		}
 		if !slices.Contains(pulls, pull) {
 			pulls = append(pulls, pull)
@@ -66,15 +72,18 @@ func PullAll(ctx context.Context, dial nodecall.Dial, pulls []Pull) (response ap
 	_ = g.Wait() // no function returns an error
 	for i, p := range pulls {
 		switch err := errs[i]; {
+		case volumecopy.CodeOf(err) != "" && !p.Essential:
+			response.Warnings = append(response.Warnings,
+				fmt.Sprintf("%s will lack replicas, because %s cannot get its image: %v", p.Service, p.NodeName, err))
 		case volumecopy.CodeOf(err) != "":
 			response.Missing = append(response.Missing,
 				fmt.Sprintf("%s cannot get the image of %s: %v", p.NodeName, p.Service, err))
 		case err != nil:
-			response.Unchecked = append(response.Unchecked,
+			response.Warnings = append(response.Warnings,
 				fmt.Sprintf("cannot check whether %s can get the image of %s: %v", p.NodeName, p.Service, err))
 		}
 	}
 	slices.Sort(response.Missing)
-	slices.Sort(response.Unchecked)
+	slices.Sort(response.Warnings)
 	return response
 }
