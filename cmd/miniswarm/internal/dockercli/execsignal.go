@@ -1,6 +1,7 @@
 package dockercli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,7 +30,7 @@ const (
 
 var execSignals = map[os.Signal]string{syscall.SIGHUP: "HUP", os.Interrupt: "INT", syscall.SIGTERM: "TERM"}
 
-// execWithSignals calls Docker's exec, and ends its command if this process gets a signal or loses its output.
+// execWithSignals calls Docker's exec, and ends its command if this process gets a signal.
 func (r *replicaCLI) execWithSignals(ctx context.Context, exec func(context.Context) error) error {
 	signals, brokenPipe := make(chan os.Signal, 1), make(chan os.Signal, 1)
 	for sig := range execSignals {
@@ -50,22 +51,21 @@ func (r *replicaCLI) execWithSignals(ctx context.Context, exec func(context.Cont
 	go func() { defer close(done); err = exec(streams) }()
 
 	var sig os.Signal
-	result := context.Canceled
 	select {
 	case sig = <-signals:
 	case <-ctx.Done():
-		select { // the signal that has ended ctx is about to arrive here too
-		case sig = <-signals:
-		case <-time.After(exitCodePoll):
-			sig = os.Interrupt
-		}
+		sig = cmp.Or(lateSignal(signals), os.Interrupt)
 	case <-done:
-		if _, lostOutput := errors.AsType[*os.PathError](err); !lostOutput {
-			return err
+		if _, lostOutput := errors.AsType[*os.PathError](err); lostOutput {
+			sig = lateSignal(signals)
 		}
-		if sig, result = syscall.SIGHUP, err; errors.Is(err, syscall.EPIPE) {
-			result = silentExit(exitBrokenPipe)
-		}
+	}
+	signal.Stop(signals) // a second signal ends this process at once
+	switch {
+	case sig == nil && errors.Is(err, syscall.EPIPE): // '| head' must not end a migration
+		return silentExit(exitBrokenPipe)
+	case sig == nil:
+		return err
 	}
 	if r.engine.attached.Load() == nil { // keep the command from starting
 		disconnect()
@@ -78,10 +78,20 @@ func (r *replicaCLI) execWithSignals(ctx context.Context, exec func(context.Cont
 		fmt.Fprintf(r.Err(), "The command may still be running in the replica: %v.\nTo end it, find its PID with "+
 			"'miniswarm service exec %[2]s ps' and run 'kill' the same way, or restart the service.\n", survived, r.task)
 	}
-	if sig == syscall.SIGHUP && errors.Is(result, context.Canceled) {
+	if sig == syscall.SIGHUP {
 		return silentExit(exitHangup)
 	}
-	return result
+	return context.Canceled
+}
+
+// lateSignal returns a signal whose effect was seen before the signal itself, or nil.
+func lateSignal(signals <-chan os.Signal) os.Signal {
+	select {
+	case sig := <-signals:
+		return sig
+	case <-time.After(exitCodePoll):
+		return nil
+	}
 }
 
 // silentExit returns an error that only sets the exit code.
