@@ -76,6 +76,8 @@ type Config struct {
 	// ImageStore tags and removes the engine's images; nil: the node cannot run images stored in the cluster, and does
 	// no image cleanup.
 	ImageStore docker.ImageStore
+	// DiscardPartialPulls is normally [docker.Adapter.DiscardPartialPulls]; nil: a power failure can damage new images.
+	DiscardPartialPulls func(context.Context) error
 	// Processes finds the processes of containers while the engine is gone; nil: their tasks wait for the engine.
 	Processes docker.Processes
 	// Dial opens a mutually authenticated connection to a manager's cluster port. Required.

@@ -7,6 +7,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
 	"github.com/miniswarm/miniswarm/internal/image/imageclean"
 	"github.com/miniswarm/miniswarm/internal/image/imageproxy"
+	"github.com/miniswarm/miniswarm/internal/image/pulljournal"
 )
 
 // Stored images are those that the managers keep in place of a registry. This file sets up how the node pulls them:
@@ -18,8 +19,15 @@ func newImageCleaner(cfg Config, blobs *blobfetch.Fetcher) *imageclean.Cleaner {
 	if cfg.ImageStore == nil {
 		return nil
 	}
+	engine := cfg.Engine
+	if cfg.DiscardPartialPulls != nil {
+		engine = pulljournal.New(pulljournal.Config{
+			Engine: engine, Store: cfg.ImageStore, DiscardPartialPulls: cfg.DiscardPartialPulls,
+			StateDir: cfg.StateDir, Logger: cfg.Logger,
+		})
+	}
 	return imageclean.New(imageclean.Config{
-		Engine:   imageproxy.New(cfg.Engine, cfg.ImageStore, blobs, cfg.Logger),
+		Engine:   imageproxy.New(engine, cfg.ImageStore, blobs, cfg.Logger),
 		Store:    cfg.ImageStore,
 		Needed:   blobs.Needed,
 		StateDir: cfg.StateDir,

@@ -82,6 +82,7 @@ func (m *membership) prepareAgent() error {
 	measureUsage(&cfg)
 	cfg.EngineStarted, cfg.InspectExec = engine.Started, engine.InspectExec
 	cfg.VolumeCopies, cfg.ImageStore = engine, docker.NewImageStore(engine, doctor.EngineDirs)
+	cfg.DiscardPartialPulls = engine.DiscardPartialPulls
 	if m.node.cfg.DataPlane {
 		if err := m.openDataPlane(&cfg, networks); err != nil {
 			return errors.Join(err, engine.Close())

@@ -92,3 +92,12 @@ func (s imageStore) Directories(ctx context.Context) ([]string, error) {
 	}
 	return s.dirs(info), nil
 }
+
+// DiscardPartialPulls removes the layers of unfinished pulls, which the containerd image store keeps for eight hours.
+// Every prune does that, so this one has a filter that matches no image.
+func (a *Adapter) DiscardPartialPulls(ctx context.Context) error {
+	_, err := call(ctx, a, func(cli *client.Client) (image.PruneReport, error) {
+		return cli.ImagesPrune(ctx, labelFilter("miniswarm-no-such-label", "none"))
+	})
+	return err
+}
