@@ -142,7 +142,7 @@ chaos: ## Play random events on three real engines: SEEDS=n new seeds, or from S
 	scripts/setup.sh test-gate
 	@echo "out/chaos gets each run's commands and their output."
 	$(ON_ENGINE) $(LAB_TEST) -timeout 0 -parallel 3 -v ./test/e2e -run '^TestChaos$$' -chaos.out "$$PWD/out/chaos" \
-		-chaos.seed $(or $(SEED),$(shell date +%s)000) -chaos.seeds $(SEEDS) -chaos.events $(EVENTS) \
+		-chaos.seed $(SOAK_SEED) -chaos.seeds $(SEEDS) -chaos.events $(EVENTS) \
 		$(if $(SCRIPT),-chaos.script "$$(realpath -m "$(SCRIPT)")") | grep --line-buffered -Ev '^=== | level=|==> daemon|^ *$$'
 
 FUZZTIME ?= 30s
@@ -151,7 +151,7 @@ fuzz: ## Run each fuzz test for FUZZTIME
 
 # The packages whose tests import testseed, in any module. test/repo checks that all randomized tests do.
 SEEDED = $(sort $(dir $(shell grep -rl --include='*_test.go' '/internal/testkit/testseed"$$' .)))
-soak: ## Run all randomized tests with new seeds, then the fuzz tests (SEED=n repeats the seeds of a run)
+soak: ## Run all randomized tests with new seeds, then the fuzz tests (SEED=n repeats the seeds of a run; needs root)
 	@echo "To get the same seeds again, run: make soak SEED=$(SOAK_SEED)"
 	@export MINISWARM_TEST_ALL=1 MINISWARM_TEST_SEED=$(SOAK_SEED); failed=; \
 	for dir in $(SEEDED); do \
@@ -162,6 +162,7 @@ soak: ## Run all randomized tests with new seeds, then the fuzz tests (SEED=n re
 		esac; \
 		go -C $$dir test -count=1 -timeout 60m . $$flags || failed="$$failed $$dir"; \
 	done; \
+	$(MAKE) --no-print-directory chaos SEED=$(SOAK_SEED) SEEDS=6 || failed="$$failed chaos"; \
 	[ -z "$$failed" ] || { echo "Failed:$$failed. To repeat this, run: make soak SEED=$(SOAK_SEED)"; exit 1; }
 	@$(MAKE) --no-print-directory fuzz
 

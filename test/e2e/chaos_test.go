@@ -50,6 +50,8 @@ const (
 
 // TestChaos plays random events on three managers while clients use a Compose project, and checks the promises after
 // each step. A seed fixes the events and their delays, but not how the hosts' processes interleave.
+//
+// No new seeds: make chaos and make soak pass them in a flag.
 func TestChaos(t *testing.T) {
 	needLab(t)
 	t.Parallel()

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 )
 
 // chaosScript is a list of steps. As text, a step is a line, with " & " between its events:
@@ -189,7 +191,7 @@ func randomDuration(r *rand.Rand, limit time.Duration) time.Duration {
 
 func TestChaosScriptsCanBeReplayed(t *testing.T) {
 	unused := maps.Clone(chaosKinds)
-	for seed := range uint64(100) {
+	for _, seed := range testseed.Range(t, 100) {
 		script := generateChaosScript(seed, 20)
 		parsed, err := parseChaosScript(strings.ReplaceAll("# a comment\n\n"+script.String(), "\n", "\r\n"))
 		if err != nil || !reflect.DeepEqual(parsed, generateChaosScript(seed, 20)) {
@@ -205,6 +207,7 @@ func TestChaosScriptsCanBeReplayed(t *testing.T) {
 }
 
 // A change of the generator gives every seed other events, and the gate has no other test of these.
+// No new seeds: it is about one.
 func TestChaosSampleOfTheGate(t *testing.T) {
 	script := generateChaosScript(gateSeed, gateEvents)
 	for _, name := range []string{"release", "upgrade", "move", "drain", "recover", "power-cut", "docker-restart"} {
