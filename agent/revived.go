@@ -32,6 +32,13 @@ func (r *runner) keepStopped(ctx context.Context) (stop func()) {
 	return func() { cancel(); wg.Wait() }
 }
 
+// sawExit reports whether the status of an ended task shows a stopped container. The leader can end a task whose
+// container still runs.
+func (r *runner) sawExit() bool {
+	_, st := r.current()
+	return st.ContainerStatus != nil && st.ContainerStatus.ContainerID != "" && st.ContainerStatus.PID == 0
+}
+
 // waitForEnd waits until the task has ended. It returns false if ctx ended first.
 func (r *runner) waitForEnd(ctx context.Context) bool {
 	for {

@@ -40,6 +40,22 @@ func TestARevivedContainerIsKilled(t *testing.T) {
 	})
 }
 
+func TestAContainerRevivedWithoutTheAgentGetsNoGracePeriod(t *testing.T) {
+	withWorld(t, func(w *world) {
+		w.engine.SetImage("web:1", fake.Program{Deaf: true})
+		task := w.task("t1", running)
+		task.Spec.ContainerSpec.StopGracePeriod = new(time.Hour)
+		w.manager("a").complete(task)
+		w.engine.Exit("web.1.t1", 3)
+		time.Sleep(time.Second)
+		_ = w.stop()
+		w.startByHand("web.1.t1")
+		w.start()
+		time.Sleep(time.Second)
+		w.wantEngine("container web.1.t1 web:1 exited (137)")
+	})
+}
+
 // stuckEngine cannot stop containers while stuck is set.
 type stuckEngine struct {
 	*fake.Engine

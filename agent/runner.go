@@ -177,7 +177,9 @@ func (r *runner) wakeLocked() {
 func (r *runner) run(ctx context.Context) (containerRemoved bool) {
 	defer close(r.done)
 	if r.stopFirst && r.ctl != nil {
-		r.retry(ctx, "stop", r.ctl.Shutdown)
+		if !r.sawExit() { // otherwise it runs only if it was revived, and keepStopped kills it
+			r.retry(ctx, "stop", r.ctl.Shutdown)
+		}
 		r.discard()
 	}
 	defer r.keepStopped(ctx)()

@@ -73,7 +73,7 @@ func (m *membership) checkLeftovers(ctx context.Context) []doctor.Finding {
 func (m *membership) checkStrayContainers(ctx context.Context) (found []doctor.Finding) {
 	stray, _ := m.agent.StrayContainers(ctx) // the engine has a check of its own
 	for _, c := range stray {
-		hint := fmt.Sprintf("The node is trying to stop it, and tasks that need its volumes may wait. "+
+		hint := fmt.Sprintf("The node is trying to stop it. Until then, it may share volumes with its replacement. "+
 			"If this persists, run 'docker kill %.12s' on that node, and read 'journalctl -u docker'.", c.ID)
 		found = append(found, doctor.Bad(checkLeftovers, hint,
 			"container %s runs although its task has ended", c.Labels[docker.LabelTaskName]))
