@@ -42,8 +42,10 @@ func TestDrainWithoutImage(t *testing.T) {
 
 	p.login(t, c, "second")
 	c.typed(t, "service update -q --with-registry-auth web")
-	c.exits(t, 0, "image push "+local)
-	c.exits(t, 0, "service update -q --image "+local+" db")
+	const renamed = "127.0.0.1:1/renamed:1"
+	c.docker(t, "vm1", "tag", local, renamed)
+	c.exits(t, 0, "image push "+renamed)
+	c.exits(t, 0, "service update -q --image "+renamed+" db")
 	c.exits(t, 0, drain+"--move-volumes --wait vm1")
 
 	const stuck = "127.0.0.1:1/stuck:1"

@@ -23,8 +23,9 @@ const ReportBug = "this is a bug in miniswarm, please report it"
 
 // ProvideImage says what to do if a running replica's image is not available to another node.
 const ProvideImage = "renew an expired login with 'docker login' and 'miniswarm service update --with-registry-auth " +
-	"SERVICE', or run 'miniswarm image push IMAGE' where the image is and then " +
-	"'miniswarm service update --image IMAGE SERVICE'"
+	"SERVICE'; if the image is gone, store it under a new name: run 'docker tag IMAGE NAME' and " +
+	"'miniswarm image push NAME' where it still is (on a worker, with --host ssh://MANAGER), and then " +
+	"'miniswarm service update --image NAME SERVICE'"
 
 // FailedRead returns the error of a request that changes nothing, and so leaves no change to check.
 func FailedRead(err error) error {
