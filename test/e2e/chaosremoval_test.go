@@ -15,7 +15,7 @@ const stackLeftovers = `exec 2>&1
 docker ps --all --filter label=` + taskLabel + ` --format 'container {{.Names}}'
 docker network ls --format 'network {{.Name}}' | grep ` + chaosStack + `
 docker volume ls --format 'volume {{.Name}}' | grep "$2"
-nft list ruleset | grep -v packets | grep -wE '8080|900[1-9]'
+nft --stateless list ruleset 2>&1 | grep -v packets | grep -wE '8080|900[1-9]|Error'
 find /etc/chaos-disk/ -path '*/miniswarm-copies/*' -type f
 find /etc/chaos-disk/ -name ledger.db -size +0 | grep -vE "/srv/($1)/"
 true`
@@ -31,7 +31,7 @@ func (c *chaos) checkRemoval(ctx context.Context, before map[string]map[string]s
 	for _, name := range c.volumes {
 		c.command(ctx, chaosEvent{}, "volume", "rm", "--outdated", name)
 	}
-	err := wait.Within(ctx, c.limit, func() error {
+	err := wait.Within(ctx, stepTimeout, func() error {
 		if err := c.removeVolumes(ctx); err != nil {
 			return err
 		}
@@ -45,7 +45,7 @@ func (c *chaos) checkRemoval(ctx context.Context, before map[string]map[string]s
 		c.finish(ctx, chaosEvent{on: host}, "leave", "--force")
 	}
 	for _, host := range chaosHosts {
-		if err := wait.Within(ctx, c.limit, func() error { return sameState(before[host], c.hostState(host)) }); err != nil {
+		if err := wait.Within(ctx, stepTimeout, func() error { return sameState(before[host], c.hostState(host)) }); err != nil {
 			c.violate(checkRemoves, "%s has left the cluster: %v", host, err)
 		}
 	}
