@@ -142,7 +142,14 @@ func (c *chaos) recoverQuorum(ctx context.Context, e chaosEvent) error {
 	if err := onEach(ctx, lost, c.Fail); err != nil {
 		return err
 	}
-	c.repeat(ctx, e, "recover", "--dry-run") // it refuses while the manager believes in a leader
+	// The command refuses until the manager has noticed the loss.
+	err := wait.Within(ctx, stepTimeout, func() error {
+		out, _ := c.inProject(ctx, e.host(), c.dir, c.binary, "node", "ls")
+		return contains(out, "does not have a leader")
+	})
+	if err != nil {
+		return err
+	}
 	c.finish(ctx, e, "recover")
 	if err := onEach(ctx, lost, c.Start); err != nil {
 		return err
