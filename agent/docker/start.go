@@ -121,9 +121,14 @@ func (c *Controller) startIfCreated(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if c.process.mayRun = have.State.Status != container.StateCreated; c.process.mayRun {
+	if have.State.Status != container.StateCreated {
+		c.process.mayRun = true
 		return nil
 	}
+	if err := c.killUnrecorded(ctx); err != nil {
+		return err
+	}
+	c.process.mayRun = false
 	// The files exist, unless the machine was restarted since Prepare.
 	if err := c.makeFiles(ctx); err != nil {
 		return err

@@ -37,11 +37,14 @@ func (c *Controller) stop(ctx context.Context) error {
 	if cerrdefs.IsNotFound(err) {
 		return nil
 	}
-	if err == nil {
-		// This records the exit code for the last status. The container may be gone, which is no error.
-		_, _ = c.inspect(ctx)
+	if err != nil {
+		return err
 	}
-	return err
+	// This records the exit code for the last status. The container may be gone, which is no error.
+	if have, err := c.inspect(ctx); err == nil && have.State.Status == container.StateCreated {
+		return c.killUnrecorded(ctx)
+	}
+	return nil
 }
 
 // acceptLimit is how long a container that is being stopped may take to accept waiting connections.

@@ -91,6 +91,9 @@ func (c *Controller) stopWithoutEngine(ctx context.Context) error {
 		grace = *spec.StopGracePeriod
 	}
 	signals := []syscall.Signal{procinfo.SignalNamed(cmp.Or(c.process.stopSignal, spec.StopSignal)), syscall.SIGKILL}
+	if err := c.killUnrecorded(ctx); err != nil {
+		return err
+	}
 	next, signaled := time.Now().Add(engineStopWait), false
 	for {
 		runs, known := c.processRuns()
@@ -113,6 +116,27 @@ func (c *Controller) stopWithoutEngine(ctx context.Context) error {
 			signals, next, signaled, grace = signals[1:], time.Now().Add(grace), true, engineStopWait
 		}
 		if !retry.Sleep(ctx, processPoll) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// killUnrecorded kills the processes of a container whose start the engine has never confirmed. If the engine crashed
+// before it recorded the start, it calls the container "created", and neither stops nor removes its processes.
+func (c *Controller) killUnrecorded(ctx context.Context) error {
+	killer, canKill := c.rt.Processes.(procinfo.Killer)
+	if !canKill || !c.process.mayRun || c.process.pid != 0 {
+		return nil
+	}
+	st, _ := c.Status()
+	for {
+		found, err := killer.KillAny(st.ContainerID)
+		switch {
+		case !found:
+			return nil // a daemon that cannot read /proc has to believe the engine
+		case err != nil:
+			return fmt.Errorf("kill a process that the engine has lost track of: %w", err)
+		case !retry.Sleep(ctx, processPoll):
 			return context.Cause(ctx)
 		}
 	}

@@ -87,18 +87,43 @@ func (p *localProcesses) Runs(containerID string, pid int) (runs, known bool) {
 		return false, false
 	}
 	// After a start without engine the pid is a stored one, and the container may have been restarted since.
+	pid, err := p.find(containerID)
+	return pid != 0, err == nil
+}
+
+// find returns any living process of the container, or 0.
+func (p *localProcesses) find(containerID string) (int, error) {
 	entries, err := os.ReadDir(p.proc)
 	for _, e := range entries {
-		if pid, err := strconv.Atoi(e.Name()); err == nil {
-			if in, _ := p.inContainer(containerID, pid); !in {
-				continue
-			}
-			if runs, err := p.processRuns(containerID, pid); runs || err != nil {
-				return runs, runs
-			}
+		pid, notProcess := strconv.Atoi(e.Name())
+		if notProcess != nil {
+			continue
+		}
+		if in, _ := p.inContainer(containerID, pid); !in {
+			continue
+		}
+		switch runs, err := p.processRuns(containerID, pid); {
+		case runs:
+			return pid, nil
+		case err != nil:
+			return 0, err
 		}
 	}
-	return false, err == nil
+	return 0, err
+}
+
+// Killer is an optional part of [Processes], for a container whose main process is not known.
+type Killer interface {
+	// KillAny kills one process of the container, and reports whether it had one.
+	KillAny(containerID string) (found bool, err error)
+}
+
+func (p *localProcesses) KillAny(containerID string) (found bool, err error) {
+	pid, err := p.find(containerID)
+	if pid == 0 {
+		return false, err
+	}
+	return true, p.Signal(containerID, pid, syscall.SIGKILL)
 }
 
 // processRuns reports whether pid is a living process of the container.
