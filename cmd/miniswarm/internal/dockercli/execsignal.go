@@ -32,7 +32,7 @@ var execSignals = map[os.Signal]string{syscall.SIGHUP: "HUP", os.Interrupt: "INT
 
 // execWithSignals calls Docker's exec, and ends its command if this process gets a signal.
 func (r *replicaCLI) execWithSignals(ctx context.Context, exec func(context.Context) error) error {
-	signals, brokenPipe := make(chan os.Signal, 1), make(chan os.Signal, 1)
+	signals, harmless := make(chan os.Signal, 1), make(chan os.Signal, 1)
 	for sig := range execSignals {
 		if !signal.Ignored(sig) { // as under nohup
 			signal.Notify(signals, sig)
@@ -40,8 +40,8 @@ func (r *replicaCLI) execWithSignals(ctx context.Context, exec func(context.Cont
 	}
 	defer signal.Stop(signals)
 	// Ctrl-C also ends the rest of a pipeline, and SIGPIPE must not end this process before it has forwarded that.
-	signal.Notify(brokenPipe, syscall.SIGPIPE)
-	defer signal.Stop(brokenPipe)
+	signal.Notify(harmless, syscall.SIGPIPE)
+	defer signal.Stop(harmless)
 
 	// The streams outlast ctx. Otherwise the command could take its truncated input for the whole.
 	streams, disconnect := context.WithCancel(context.WithoutCancel(ctx))
@@ -60,7 +60,9 @@ func (r *replicaCLI) execWithSignals(ctx context.Context, exec func(context.Cont
 			sig = lateSignal(signals)
 		}
 	}
-	signal.Stop(signals) // a second signal ends this process at once
+	// A second Ctrl-C ends this process at once. A terminal that closes sends SIGHUP twice.
+	signal.Notify(harmless, syscall.SIGHUP)
+	signal.Stop(signals)
 	switch {
 	case sig == nil && errors.Is(err, syscall.EPIPE): // '| head' must not end a migration
 		return silentExit(exitBrokenPipe)
