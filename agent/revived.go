@@ -59,13 +59,13 @@ func (r *runner) waitForEnd(ctx context.Context) bool {
 // checkNoneRevived returns errRevived if a task must not start yet. It asks the engine, because events arrive late.
 func (w *worker) checkNoneRevived(ctx context.Context, t *cluster.Task) error {
 	// Other services can have hundreds of ended tasks that share a mount, so one list sorts those out.
-	listRunning := sync.OnceValue(func() map[string]bool {
-		list, _ := docker.RunningContainers(ctx, w.runtime.Engine, t.NodeID) // without the engine, no task starts
+	listRunning := sync.OnceValues(func() (map[string]bool, error) {
+		list, err := docker.RunningContainers(ctx, w.runtime.Engine, t.NodeID)
 		running := map[string]bool{}
 		for _, c := range list {
 			running[c.Labels[docker.LabelTaskID]] = true
 		}
-		return running
+		return running, err
 	})
 	for _, r := range w.allRunners() {
 		old, st := r.current()
@@ -73,8 +73,10 @@ func (w *worker) checkNoneRevived(ctx context.Context, t *cluster.Task) error {
 		if !hasEndedContainer || !conflicts(t, old) {
 			continue
 		}
-		if old.ServiceID != t.ServiceID && !listRunning()[old.ID] {
-			continue
+		if old.ServiceID != t.ServiceID {
+			if running, err := listRunning(); err == nil && !running[old.ID] {
+				continue
+			}
 		}
 		runs, err := r.container().Runs(ctx)
 		if retryable(err) { // a container that is too damaged to inspect must not block its replica forever

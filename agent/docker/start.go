@@ -181,7 +181,7 @@ func (c *Controller) start(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), engineclient.CallTimeout)
 	defer cancel()
 	err = c.rt.Engine.Start(ctx, id)
-	c.process.mayRun = !cerrdefs.IsNotFound(err)
+	c.process.mayRun, c.process.startFailed = !cerrdefs.IsNotFound(err), err != nil
 	if err != nil && !errors.Is(err, ErrUnavailable) {
 		err = fmt.Errorf("starting container failed: %w", err)
 	}

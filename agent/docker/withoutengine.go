@@ -41,6 +41,8 @@ type mainProcess struct {
 	mayRun     bool      // the container was or may have been started
 	stopSignal string    // as the engine has it; it may come from the image
 	exited     time.Time // when the process was first missed
+	// startFailed is set if this daemon has asked the engine to start the container, and got no confirmation.
+	startFailed bool
 	// unconfirmed is set if the task has ended, but the engine has not confirmed that the container has exited.
 	unconfirmed bool
 }
@@ -91,8 +93,10 @@ func (c *Controller) stopWithoutEngine(ctx context.Context) error {
 		grace = *spec.StopGracePeriod
 	}
 	signals := []syscall.Signal{procinfo.SignalNamed(cmp.Or(c.process.stopSignal, spec.StopSignal)), syscall.SIGKILL}
-	if err := c.killUnrecorded(ctx); err != nil {
-		return err
+	if c.process.startFailed { // after the agent's restart, a container with a confirmed start may lack its pid too
+		if err := c.killUnrecorded(ctx); err != nil {
+			return err
+		}
 	}
 	next, signaled := time.Now().Add(engineStopWait), false
 	for {
