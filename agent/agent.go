@@ -31,6 +31,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/proxyhost"
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
 	"github.com/miniswarm/miniswarm/internal/image/imageclean"
+	"github.com/miniswarm/miniswarm/internal/image/pulljournal"
 	"github.com/miniswarm/miniswarm/internal/network/hostrange"
 	"github.com/miniswarm/miniswarm/internal/service/logretention"
 	"github.com/miniswarm/miniswarm/internal/stack/projectmounts"
@@ -175,7 +176,8 @@ type Agent struct {
 	inventory   *volumereport.Tracker
 	copies      *volumehost.Host // may be nil
 	blobs       *blobfetch.Fetcher
-	pulled      *imageclean.Cleaner // may be nil
+	pulling     *pulljournal.Journal // may be nil
+	pulled      *imageclean.Cleaner  // may be nil
 	project     *projectmounts.Store
 	attached    *attachedContainers
 	worker      *worker
@@ -254,7 +256,8 @@ func New(cfg Config) (*Agent, error) {
 	a.watcher.Opened, a.watcher.Broken = triggers.Verify.Send, a.presence.Lose
 	a.attached = newAttachedContainers(cfg.Engine, a.networks, a.node, triggers.Clients, a.log)
 	a.blobs = blobfetch.New(cfg.Dial, a.imageSources)
-	a.pulled = newImageCleaner(cfg, a.blobs)
+	a.pulling = newPullJournal(cfg)
+	a.pulled = newImageCleaner(cfg, a.pulling, a.blobs)
 	a.project = newProjectStore(cfg, a.blobs)
 	secrets := newSecretStore()
 	runtime := a.newRuntime(secrets)
@@ -426,6 +429,9 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.inventory.Run(ctx) })
 	g.Go(func() error { return a.dataPlane.Run(ctx) })
 	g.Go(func() error { return a.cleaner.run(ctx) })
+	if a.pulling != nil {
+		g.Go(func() error { a.pulling.Run(ctx); return nil })
+	}
 	g.Go(func() error { return a.logRetainer.store.Run(ctx, a.logRetainer.failed) })
 	g.Go(func() error { return a.attached.run(ctx) })
 	g.Go(func() error { return a.reportUsage(ctx) })

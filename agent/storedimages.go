@@ -13,18 +13,26 @@ import (
 // Stored images are those that the managers keep in place of a registry. This file sets up how the node pulls them:
 // their blobs (layers and manifests) are fetched from the managers.
 
+// newPullJournal returns nil if the engine cannot undo a pull.
+func newPullJournal(cfg Config) *pulljournal.Journal {
+	if cfg.ImageStore == nil || cfg.DiscardPartialPulls == nil {
+		return nil
+	}
+	return pulljournal.New(pulljournal.Config{
+		Engine: cfg.Engine, Store: cfg.ImageStore, DiscardPartialPulls: cfg.DiscardPartialPulls,
+		StateDir: cfg.StateDir, Logger: cfg.Logger,
+	})
+}
+
 // newImageCleaner returns the engine wrapper through which tasks pull images and which does the node's image cleanup.
 // It returns nil without an image store.
-func newImageCleaner(cfg Config, blobs *blobfetch.Fetcher) *imageclean.Cleaner {
+func newImageCleaner(cfg Config, journal *pulljournal.Journal, blobs *blobfetch.Fetcher) *imageclean.Cleaner {
 	if cfg.ImageStore == nil {
 		return nil
 	}
 	engine := cfg.Engine
-	if cfg.DiscardPartialPulls != nil {
-		engine = pulljournal.New(pulljournal.Config{
-			Engine: engine, Store: cfg.ImageStore, DiscardPartialPulls: cfg.DiscardPartialPulls,
-			StateDir: cfg.StateDir, Logger: cfg.Logger,
-		})
+	if journal != nil {
+		engine = journal
 	}
 	return imageclean.New(imageclean.Config{
 		Engine:   imageproxy.New(engine, cfg.ImageStore, blobs, cfg.Logger),

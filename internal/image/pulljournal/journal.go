@@ -15,15 +15,22 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
 )
 
-const fileName = "pulls.json"
+const (
+	fileName   = "pulls.json"
+	enginePoll = time.Second
+	// infoLimit limits the call after a pull, which goes on when its task has ended.
+	infoLimit = 30 * time.Second
+)
 
 // Config has the dependencies of a [Journal].
 type Config struct {
@@ -61,6 +68,13 @@ func New(cfg Config) *Journal {
 	return j
 }
 
+// Run removes the interrupted pulls as soon as the engine responds, before a person can supply an image of such a name.
+// It returns when that is done or ctx has ended.
+func (j *Journal) Run(ctx context.Context) {
+	for j.undo(ctx) != nil && retry.Sleep(ctx, enginePoll) {
+	}
+}
+
 // Image implements docker.Engine.
 func (j *Journal) Image(ctx context.Context, ref string) (string, error) {
 	if err := j.undo(ctx); err != nil {
@@ -86,6 +100,8 @@ func (j *Journal) Pull(ctx context.Context, ref, auth string, responded func()) 
 	if err := j.Engine.Pull(ctx, ref, auth, responded); err != nil {
 		return err
 	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), infoLimit)
+	defer cancel()
 	dirs, err := j.cfg.Store.Directories(ctx)
 	for _, dir := range dirs {
 		err = errors.Join(err, syncFileSystem(dir))

@@ -94,10 +94,12 @@ func (s imageStore) Directories(ctx context.Context) ([]string, error) {
 }
 
 // DiscardPartialPulls removes the layers of unfinished pulls, which the containerd image store keeps for eight hours.
-// Every prune does that, so this one has a filter that matches no image.
+// Every prune does that, so this one has filters that match no image.
 func (a *Adapter) DiscardPartialPulls(ctx context.Context) error {
+	none := labelFilter("miniswarm-no-such-label", "none")
+	none.Add("until", "1") // the classic store ignores the label for an image without a configuration
 	_, err := call(ctx, a, func(cli *client.Client) (image.PruneReport, error) {
-		return cli.ImagesPrune(ctx, labelFilter("miniswarm-no-such-label", "none"))
+		return cli.ImagesPrune(ctx, none)
 	})
 	return err
 }
