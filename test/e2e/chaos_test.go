@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/base/retry"
-	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 // The gate's sample.
@@ -187,9 +186,10 @@ func (c *chaos) deployFirst(ctx context.Context) {
 	c.access.roots = x509.NewCertPool()
 	c.access.roots.AppendCertsFromPEM([]byte(c.miniswarm(t, "vm1", "domain", "ca")))
 	c.startLedgerClients()
-	if err := wait.Within(ctx, c.limit, func() (err error) { c.facts, err = c.checkSettled(ctx); return err }); err != nil {
-		t.Fatalf("after the first deployment: %v", err)
-	}
+	eventually(t, "the first deployment has settled", c.limit, func() (err error) {
+		c.facts, err = c.checkSettled(ctx)
+		return err
+	})
 }
 
 func (c *chaos) playStep(ctx context.Context, step chaosStep) {
@@ -306,5 +306,6 @@ func (c *chaos) report() {
 			t.Error(err)
 		}
 	}
-	t.Errorf("%s\n\nTo replay this script, run 'make chaos SCRIPT=%s':\n\n%s", strings.Join(c.violations, "\n"), file, script)
+	t.Errorf("%s\n\nTo replay this script, run 'make chaos SCRIPT=%s':\n\n%s",
+		strings.Join(c.violations, "\n"), file, script)
 }

@@ -88,7 +88,8 @@ func buildWith(t *testing.T, e edit) (binary string) {
 		t.Fatal(err)
 	}
 	binary = filepath.Join(t.TempDir(), "miniswarm")
-	if err := goBuild(binary, "../../cmd/miniswarm", "0", "-overlay", writeFile(t, "overlay", string(overlay))); err != nil {
+	file := writeFile(t, "overlay.json", string(overlay))
+	if err := goBuild(binary, "../../cmd/miniswarm", "0", "-overlay", file); err != nil {
 		t.Fatal(err)
 	}
 	return binary

@@ -79,7 +79,9 @@ func (c *chaos) restoredBy(r chaosResult, mayBeSilent bool) chaosFacts {
 
 func (c *chaos) brokenRelease(ctx context.Context, e chaosEvent) error {
 	mistake, rollsBack := e.args[0], e.args[1] == "rollback"
-	part := map[string]string{"crash": "site", "errors": "site", "migration": "site", "image": "prime", "ledgers": "ledgers"}
+	part := map[string]string{
+		"crash": "site", "errors": "site", "migration": "site", "image": "prime", "ledgers": "ledgers",
+	}
 	c.mu.Lock()
 	project := c.project.with(part[mistake], c.nextNumber())
 	c.mu.Unlock()

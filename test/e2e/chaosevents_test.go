@@ -37,8 +37,9 @@ func init() {
 		// The last release does not stop a container that a person has revived.
 		"upgrade": {play: (*chaos).rollingUpgrade, notBeside: []string{"docker-restart", "docker-stop"}},
 
-		"backup":         {play: (*chaos).makeBackup, weight: 3, command: true},
-		"restore":        {play: (*chaos).restoreVolume, weight: 2, command: true, alone: true, params: params{{"named", "project"}}},
+		"backup": {play: (*chaos).makeBackup, weight: 3, command: true},
+		"restore": {play: (*chaos).restoreVolume, weight: 2, command: true, alone: true,
+			params: params{{"named", "project"}}},
 		"recover":        {play: (*chaos).recoverAll, weight: 2, command: true, alone: true, fault: true},
 		"recover-quorum": {play: (*chaos).recoverQuorum, weight: 2, command: true, alone: true, fault: true},
 

@@ -113,7 +113,7 @@ func (c *chaos) checkFacts(now chaosFacts) {
 	c.facts = now
 }
 
-// mixesReleases reports whether a service has several versions, or releases that have all succeeded have left a mixture.
+// mixesReleases reports whether a service has several versions, or successful releases have left a mixture.
 func (f chaosFacts) mixesReleases(changes []chaosChange) bool {
 	for _, version := range f.about("version") {
 		if strings.Contains(version, " ") {

@@ -45,7 +45,8 @@ func (c *chaos) checkRemoval(ctx context.Context, before map[string]map[string]s
 		c.finish(ctx, chaosEvent{on: host}, "leave", "--force")
 	}
 	for _, host := range chaosHosts {
-		if err := wait.Within(ctx, stepTimeout, func() error { return sameState(before[host], c.hostState(host)) }); err != nil {
+		asBefore := func() error { return sameState(before[host], c.hostState(host)) }
+		if err := wait.Within(ctx, stepTimeout, asBefore); err != nil {
 			c.violate(checkRemoves, "%s has left the cluster: %v", host, err)
 		}
 	}

@@ -10,6 +10,9 @@
 // Tests assert order and outcome. They wait for states, up to a limit that only ends a hang, and log the times that
 // they measured, to be compared with docs/explanation/benchmarks.md.
 //
+// TestChaos, in the files chaos*_test.go, plays a script of random events. chaos_test.go has its loop, and
+// chaosevents_test.go the kinds of events.
+//
 // The test binary starts itself again and runs the tests in that child. So the labs are removed whatever ends the
 // tests: a panic, the test timeout or Ctrl-C.
 package e2e

@@ -22,7 +22,8 @@ func TestEngineCrashesWhileItStartsAContainer(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := ownCluster(t, "crash", lab.Options{
-		Nodes: 1, Cluster: true, EngineArgs: []string{"--add-runtime", "crashing=" + runtime, "--default-runtime", "crashing"},
+		Nodes: 1, Cluster: true,
+		EngineArgs: []string{"--add-runtime", "crashing=" + runtime, "--default-runtime", "crashing"},
 	})
 	c.managers = []string{"vm1"}
 	monitor := startProcessMonitor(t)
