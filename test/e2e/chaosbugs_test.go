@@ -35,7 +35,7 @@ var chaosBugs = []struct {
 			"return false && hasAttemptsLeft(t, slot, func(o *cluster.Task) bool { return o.SpecV"},
 	}, {
 		name: "networks are kept", check: checkRemoves,
-		bug: edit{"agent/cleanup.go", "return networks[id]", "return networks[id] || true"},
+		bug: edit{"agent/docker/internal/engineclient/adapter.go", "return cli.NetworkRemove(ctx, id)", "return nil"},
 	},
 }
 
