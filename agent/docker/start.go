@@ -123,7 +123,7 @@ func (c *Controller) startIfCreated(ctx context.Context) error {
 	}
 	if have.State.Status != container.StateCreated {
 		c.process.mayRun = true
-		return nil
+		return c.stopIfHalfStarted(ctx, have)
 	}
 	if err := c.killUnrecorded(ctx); err != nil {
 		return err

@@ -146,6 +146,16 @@ func (c *Controller) killUnrecorded(ctx context.Context) error {
 	}
 }
 
+// stopIfHalfStarted fails a task whose start the engine has learned of only after its crash. The engine calls such a
+// container running, but has no start time for it, and has removed its network.
+func (c *Controller) stopIfHalfStarted(ctx context.Context, have container.InspectResponse) error {
+	const never = "0001-01-01T00:00:00Z"
+	if !have.State.Running || have.State.StartedAt != never {
+		return nil
+	}
+	return cmp.Or(c.stop(ctx), errExitedUnseen)
+}
+
 // recordUnconfirmedExit records that the container has exited. Its exit code is -1, which Swarm uses for an unknown
 // one.
 func (c *Controller) recordUnconfirmedExit() {
