@@ -240,7 +240,8 @@ func (b *baselines) unstored(snap *cluster.Snapshot) (changes []cluster.Change) 
 			switch stored := snap.Baseline(next.ID); {
 			case stored == nil && len(next.Ports) > 0:
 				changes = append(changes, cluster.CreateOf(next))
-			case stored != nil && (stored.Digest != next.Digest || !slices.Equal(stored.Ports, next.Ports)):
+			case stored == nil: // there is nothing to store
+			case stored.Digest != next.Digest || !slices.Equal(stored.Ports, next.Ports):
 				next.Meta = stored.Meta
 				changes = append(changes, cluster.UpdateOf(next))
 			}

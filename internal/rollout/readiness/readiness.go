@@ -54,7 +54,8 @@ func Of(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, b Baselin
 	}
 	r.Domains = domain.InLabels(labels)
 	r.Rollback = IsRestored(snap, svc, t)
-	r.Lenient = !isOfUpdate(snap, svc, t) || r.Rollback && !mayWait(snap, svc)
+	urgentRollback := r.Rollback && !mayWait(snap, svc)
+	r.Lenient = !isOfUpdate(snap, svc, t) || urgentRollback
 	if hasBaseline(t) {
 		r.Expected = b.Expected(snap, t, labels)
 		r.Pending = !r.Lenient && cluster.Before(t.Status.State, swarm.TaskStateReady)
@@ -66,7 +67,8 @@ func Of(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task, b Baselin
 // Once it has no old replica to protect, its tasks start like any others.
 func isOfUpdate(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) bool {
 	protectsOld := outcome.IsPaused(svc.UpdateStatus) && runsOutdated(snap, svc)
-	return (protectsOld || outcome.IsUpdating(svc.Service)) && !IsOutdated(t, svc)
+	unfinished := protectsOld || outcome.IsUpdating(svc.Service)
+	return unfinished && !IsOutdated(t, svc)
 }
 
 // hasBaseline reports whether a task is compared with a baseline: clients can reach it. With a health check,

@@ -66,8 +66,11 @@ func hasStatus(err error, status int) bool {
 // find records for each volume and node whether the volume exists there. Unless all are needed, one reported volume
 // ends the search.
 func (s *volumeSearch) find(ctx context.Context, places []volumePlace, all bool) error {
-	if err := s.readReports(ctx, places); err != nil || hasState(places, volumeReported) && !all {
+	if err := s.readReports(ctx, places); err != nil {
 		return err
+	}
+	if hasState(places, volumeReported) && !all {
+		return nil
 	}
 	var g errgroup.Group
 	g.SetLimit(daemonclient.ParallelRequests(s.dc.DockerEndpoint().Host))
