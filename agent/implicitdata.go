@@ -16,7 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
-	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 )
 
@@ -83,14 +83,14 @@ func (w *worker) passOnImplicitData(r *runner, ctl *docker.Controller, t *cluste
 	if replicaOf(t) == "" {
 		return
 	}
-	if start := t.Labels[implicitdata.LabelStart]; start != "" {
+	if start := t.Labels[replicadata.LabelStart]; start != "" {
 		ctl.BeforeStart = func(ctx context.Context, have container.InspectResponse) error {
 			mounts := implicitMounts(t, have)
 			if len(mounts) > 0 && w.hasStoppingTask(replicaOf(t)) {
 				return implicitstore.ErrInUse // the store may not have adopted that task's data yet
 			}
 			for _, m := range mounts {
-				if err := w.implicit.TakeOver(ctx, m, start == implicitdata.Fresh); err != nil {
+				if err := w.implicit.TakeOver(ctx, m, start == replicadata.Fresh); err != nil {
 					return err
 				}
 			}
@@ -156,7 +156,7 @@ func (w *worker) implicitState(taskID string) implicitstore.State {
 	live, wanted := !cluster.Terminal(st.State), t.Wanted() && !r.isRemoved()
 	return implicitstore.State{
 		Live: live, Stopping: live && !wanted, Running: wanted && st.State == swarm.TaskStateRunning,
-		Stale: r.staleData.Load(), Inherits: t.Labels[implicitdata.LabelStart] != "",
+		Stale: r.staleData.Load(), Inherits: t.Labels[replicadata.LabelStart] != "",
 	}
 }
 

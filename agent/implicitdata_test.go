@@ -8,7 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/internal/implicitstore"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
-	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 func TestAContainerOutlivesItsTaskWhileItsDataIsAwaited(t *testing.T) {
@@ -27,7 +27,7 @@ func TestAContainerOutlivesItsTaskWhileItsDataIsAwaited(t *testing.T) {
 		w := newWorker(workerParts{})
 		add := func(id string, state swarm.TaskState) *runner {
 			task := &cluster.Task{Task: swarm.Task{ID: id, ServiceID: "db", Slot: 1, DesiredState: swarm.TaskStateRunning}}
-			task.Labels = map[string]string{implicitdata.LabelStart: implicitdata.Inherit}
+			task.Labels = map[string]string{replicadata.LabelStart: replicadata.Inherit}
 			task.ServiceAnnotations.Labels = map[string]string{stacklabel.Key: "app"}
 			w.tasks[id] = newRunner(task, swarm.TaskStatus{State: state}, nil, nil, nil)
 			return w.tasks[id]

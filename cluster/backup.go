@@ -13,6 +13,8 @@ type Backup struct {
 	Host    string `json:",omitempty"`
 	Bytes   int64  `json:",omitempty"`
 	Volumes int    `json:",omitempty"`
+	// Lacks names the data that the backup does not have, although nobody has excluded it.
+	Lacks string `json:",omitempty"`
 }
 
 // LastBackup returns the last full backup that was complete.

@@ -213,6 +213,9 @@ type Service struct {
 	// GuardAuthors says who has set each access restriction. An entry outlasts its restriction, because a rollback may
 	// bring the restriction back.
 	GuardAuthors GuardAuthors `json:",omitempty"`
+	// WaitsForData is set if a single replica waits for its anonymous volumes and writable files by default. Services
+	// from before [FeatureAllData] lack it: they may be caches that rely on failing over.
+	WaitsForData bool `json:",omitempty"`
 }
 
 // Task is one attempt to run a replica. Spec, ServiceAnnotations, Endpoint and RegistryAuth are equal for all tasks of
@@ -248,6 +251,11 @@ type Task struct {
 	Details *StatusDetails `json:",omitempty"`
 	// OneOff is nil except in the tasks of "service run".
 	OneOff *OneOff `json:",omitempty"`
+	// DataID is part of the names of the task's anonymous volumes and writable files. A replica's tasks have the same
+	// one, until the replica starts without its data.
+	DataID string `json:",omitempty"`
+	// HostData follows the service's [LabelHostData], which can change while the task runs.
+	HostData []HostData `json:",omitempty"`
 }
 
 // OptionAddress is the driver option of a network attachment with the IP address that the user chose. Docker's API has

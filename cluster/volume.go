@@ -36,6 +36,10 @@ type Volume struct {
 	Ended []VolumeTransfer `json:",omitempty"`
 	// Leftovers are what ended transfers have left on nodes. The leader deletes them when it reaches the node.
 	Leftovers []VolumeLeftover `json:",omitempty"`
+	// Expires has, by node, when a replica's outdated anonymous volume or writable file is deleted.
+	Expires map[string]time.Time `json:",omitempty"`
+	// Adopted is set once a service has mounted such a volume by its name. It is a named volume from then on.
+	Adopted bool `json:",omitempty"`
 }
 
 // OutdatedVolume says that the data which was on Node is now on MovedTo. Both are ids of nodes, which may be removed.

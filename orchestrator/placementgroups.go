@@ -6,7 +6,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
-	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -131,7 +131,7 @@ func awaitedHolder(tx *draft, s *service) *cluster.Task {
 	}
 	tasks := plannedTasks(tx, tx.volumes.Members(tx.snap, s.group.GroupID))
 	i := slices.IndexFunc(tasks, func(t *cluster.Task) bool {
-		if !implicitdata.Holds(t) {
+		if !replicadata.Holds(t) {
 			return false
 		}
 		n := tx.nodes[t.NodeID]

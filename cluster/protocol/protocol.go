@@ -180,6 +180,8 @@ type TaskStatus struct {
 	// ImplicitData has the paths of the anonymous volumes and writable files that the next task could take over. Nil
 	// changes nothing, while an empty list withdraws an earlier one.
 	ImplicitData []string `json:",omitzero"`
+	// WrittenData has those of the ImplicitData to which the replica has written. Nodes before 0.8 send none.
+	WrittenData []string `json:",omitempty"`
 }
 
 // UnhealthyText is the error of a task whose container has failed its health check. The text is Swarm's.
@@ -247,9 +249,10 @@ type Assignments struct {
 	RemoveNetworks []string           `json:",omitempty"`
 	// Drained has the ids of unhealthy tasks to which no node opens connections any more.
 	Drained []string `json:",omitempty"`
-	// StaleData has the ids of tasks whose anonymous volumes and writable files must be deleted, because their replica
-	// has moved or is gone.
+	// StaleData is how a leader of 0.7 orders the deletion of tasks' anonymous volumes. Later nodes ignore it.
 	StaleData []string `json:",omitempty"`
+	// HostData has the paths that the node must register as volumes. Nil changes nothing.
+	HostData []cluster.HostData `json:",omitzero"`
 	// Readiness says when tasks count as working, by id. It has those for which that is new or has changed.
 	Readiness map[string]Readiness `json:",omitempty"`
 }

@@ -218,6 +218,10 @@ var (
 		Name: "backup-exclude", Scope: Service, Label: "miniswarm.backup.exclude", Type: List,
 		Help: "Set the volumes to exclude from 'backup --all', such as caches, by name or container path",
 	})
+	BackupInclude = add(Setting{
+		Name: "backup-include", Scope: Service, Label: "miniswarm.backup.include", Type: List, When: NoFlag,
+		Help: "Host directories above 10 GiB that 'backup --all' saves, by host or container path",
+	})
 	Store = add(Setting{
 		Name: "store", Scope: Service, Label: cluster.LabelStore, Type: Text, When: NoFlag,
 		Help:  `Name of the replicated store that the service is a member of, or "off"; overrides detection`,

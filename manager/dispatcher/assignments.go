@@ -13,7 +13,7 @@ import (
 
 // This file computes a node's assignments: its tasks, and the networks, secrets and configs that they need. A session
 // (the node's connection to the leader) sends only the difference to what it has sent before. A task is drained once no
-// node routes to it (drain.go). Implicit data, such as anonymous volumes, is stale once its replica runs elsewhere.
+// node routes to it (drain.go).
 
 // sentAssignments records which objects a node was sent in one session. Only the session's writer uses it.
 type sentAssignments struct {
@@ -21,7 +21,6 @@ type sentAssignments struct {
 	node     uint64                     // version index of the node object; 0 before the first message
 	tasks    map[string]swarm.TaskState // desired state by task id
 	drained  map[string]bool            // ids of unhealthy tasks that may stop
-	stale    map[string]bool            // ids of tasks whose implicit data is stale
 	secrets  map[string]uint64          // version index by id
 	configs  map[string]uint64          // version index by id
 	networks map[string]uint64          // version index by id
@@ -31,7 +30,6 @@ func newSentAssignments() *sentAssignments {
 	return &sentAssignments{
 		tasks:    map[string]swarm.TaskState{},
 		drained:  map[string]bool{},
-		stale:    map[string]bool{},
 		secrets:  map[string]uint64{},
 		configs:  map[string]uint64{},
 		networks: map[string]uint64{},
@@ -70,15 +68,11 @@ func (a *sentAssignments) difference(
 			a.drained[t.ID] = true
 			msg.Drained = append(msg.Drained, t.ID)
 		}
-		if !a.stale[t.ID] && hasStaleData(t, snap) {
-			a.stale[t.ID] = true
-			msg.StaleData = append(msg.StaleData, t.ID)
-		}
 		if known && desired == t.DesiredState {
 			continue
 		}
 		send := withoutUnknownSocket(withLogDriver(t, snap.Cluster()), node)
-		send = withImplicitData(withOwnVolumes(send, snap.Cluster()), snap)
+		send = withReplicaData(withOwnVolumes(send, snap.Cluster()), snap)
 		if shouldStop(t) && isReplica(t) && !drained(t) {
 			if known {
 				continue
@@ -95,7 +89,6 @@ func (a *sentAssignments) difference(
 		if !present[id] {
 			delete(a.tasks, id)
 			delete(a.drained, id)
-			delete(a.stale, id)
 			msg.RemoveTasks = append(msg.RemoveTasks, id)
 		}
 	}
@@ -105,7 +98,7 @@ func (a *sentAssignments) difference(
 	msg.Configs, msg.RemoveConfigs = diffObjects(a.configs, configs, snap.Config)
 	if a.seq > 0 && msg.Node == nil && len(msg.Tasks)+len(msg.RemoveTasks)+len(msg.Networks)+len(msg.RemoveNetworks)+
 		len(msg.Secrets)+len(msg.RemoveSecrets)+len(msg.Configs)+len(msg.RemoveConfigs)+len(msg.Drained)+
-		len(msg.Readiness)+len(msg.StaleData) == 0 {
+		len(msg.Readiness) == 0 {
 		return nil
 	}
 	a.seq++

@@ -47,7 +47,7 @@ func (s *session) storeReports(ctx context.Context) error {
 				more = false
 			}
 		}
-		if err := s.storeImplicitData(ctx, batch); err != nil {
+		if err := s.storeReplicaData(ctx, batch); err != nil {
 			return err
 		}
 		if err := s.commitReports(ctx, batch); err != nil {

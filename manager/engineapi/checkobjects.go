@@ -19,7 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/stack/grouping"
-	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/mountcheck"
 )
@@ -74,7 +74,7 @@ func checkObjects(c Manager, w http.ResponseWriter, r *http.Request, req api.Che
 		}
 	}
 	httpapi.WriteJSON(w, http.StatusOK, api.CheckResponse{
-		Problems: check.problems, FeatureLevel: cluster.CurrentFeatureLevel, ImplicitData: implicitdata.Supported(snap),
+		Problems: check.problems, FeatureLevel: cluster.CurrentFeatureLevel, ImplicitData: replicadata.Supported(snap),
 		Baselines: snap.CheckFeature(cluster.FeatureBaselines) == nil, Groups: check.groups,
 		InitServices: snap.CheckFeature(cluster.FeatureInitServices) == nil, HostPID: hostPIDSupport(snap, r),
 	})

@@ -1,5 +1,5 @@
 // Package implicitstore passes a replica's anonymous volumes and writable uploaded files from one task to the next on
-// the same node. Package implicitdata has the managers' part.
+// the same node. Package replicadata has the managers' part.
 //
 // Every container gets new volumes and files, filled from its image and its project, and they are removed with it.
 // Just before it starts, the store notes what was shipped there, and lays the changes of the earlier tasks over that

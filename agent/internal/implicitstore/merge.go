@@ -11,7 +11,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 )
 
@@ -51,7 +51,7 @@ func (s *Store) merge(ctx context.Context, from, to Mount, copies bool) (err err
 	}
 	// An adopted file has no checksum, and the release that started its task would have replaced it too.
 	isEdited := m.from.shipped[top].Sum != m.to.shipped[top].Sum
-	if isEdited && implicitdata.IsConfigFile(to.Target) {
+	if isEdited && replicadata.IsConfigFile(to.Target) {
 		return nil
 	}
 	if shipsFiles := len(m.from.shipped) > 1 || len(m.to.shipped) > 1; shipsFiles {

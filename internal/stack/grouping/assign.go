@@ -15,7 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/service/members"
-	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -220,7 +220,7 @@ func (a *assigner) form(c candidate) {
 // files by moving there.
 func (a *assigner) join(m *member, g volumeplace.Group, node string) {
 	if why := apart(a.snap, m.ID, node); why != "" && len(m.volumes)+len(m.paths) == 0 {
-		if m.was.Name == "" && slices.ContainsFunc(slices.Collect(a.snap.TasksOfService(m.ID)), implicitdata.Holds) {
+		if m.was.Name == "" && slices.ContainsFunc(slices.Collect(a.snap.TasksOfService(m.ID)), replicadata.Holds) {
 			a.warn(m, "%s, and stays there with its anonymous volumes and writable files; to join its %s without "+
 				"them, run 'miniswarm service rm %s' and deploy again", why, g, m.name())
 			return

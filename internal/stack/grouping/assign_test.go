@@ -10,7 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
-	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -260,7 +260,7 @@ func TestNewGroupMustFitOnANodeThatIsDown(t *testing.T) {
 func (w *world) giveImplicitData(service string) {
 	for t := range w.Snapshot().TasksOfService(w.Snapshot().ServiceNamed(service).ID) {
 		holder := *t
-		holder.Labels = map[string]string{implicitdata.LabelPaths: "/data"}
+		holder.Labels = map[string]string{replicadata.LabelPaths: "/data"}
 		w.must(w.Commit(cluster.UpdateOf(&holder)))
 	}
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
-	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -342,7 +342,7 @@ func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
 	if isRight {
 		spec = old.Spec
 	} else {
-		b.response.Notes = append(b.response.Notes, implicitdata.RollbackWarnings(b.snap, old, spec)...)
+		b.response.Notes = append(b.response.Notes, replicadata.RollbackWarnings(b.snap, old, spec)...)
 	}
 	spec.TaskTemplate.ForceUpdate = old.Spec.TaskTemplate.ForceUpdate // another value would replace the tasks
 	next := *old

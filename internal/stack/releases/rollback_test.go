@@ -15,7 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/internal/settings"
-	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 func TestRollbackChoosesItsRelease(t *testing.T) {
@@ -312,7 +312,7 @@ func TestRollbackNamesTheImplicitDataThatItRisks(t *testing.T) {
 		s.deploy(service("cache", "app:2", replicas(2)))
 		for task := range s.Snapshot().Tasks() {
 			withData := *task
-			withData.Labels = map[string]string{implicitdata.LabelPaths: "/data"}
+			withData.Labels = map[string]string{replicadata.LabelPaths: "/data"}
 			s.must(s.Commit(cluster.UpdateOf(&withData)))
 		}
 		if notes := fmt.Sprint(s.rollBack(0).Notes); !strings.Contains(notes, want) {

@@ -4,21 +4,21 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 // noteImplicitData names the anonymous volumes and writable files that a replica loses by leaving a node.
 func (p *preflight) noteImplicitData(u user, from string) {
-	if !implicitdata.Kept(p.snap, u.service) {
+	if !replicadata.Kept(p.snap, u.service) {
 		return
 	}
 	var paths []string
 	for t := range p.snap.TasksOfSlot(u.service.ID, u.task.Slot) {
 		if t.NodeID == from && t.Running() { // ended tasks may have had other mounts
-			paths = implicitdata.Paths(t)
+			paths = replicadata.Paths(t)
 			break
 		} else if t.NodeID == from {
-			paths = append(paths, implicitdata.Paths(t)...)
+			paths = append(paths, replicadata.Paths(t)...)
 		}
 	}
 	if slices.Sort(paths); len(paths) > 0 {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
-	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -24,7 +24,7 @@ func TestMoveNamesTheImplicitDataOfItsGroup(t *testing.T) {
 			w.must(cluster.CreateOf(&cluster.Release{ID: "r", Stack: "app"}))
 			for old := range w.state.Snapshot().TasksOfService("redis") {
 				task := *old
-				task.Labels = map[string]string{implicitdata.LabelPaths: "/data"}
+				task.Labels = map[string]string{replicadata.LabelPaths: "/data"}
 				maps.Copy(task.Labels, old.Labels)
 				w.must(cluster.UpdateOf(&task))
 			}

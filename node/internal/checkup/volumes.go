@@ -13,7 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/internal/settings"
-	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
@@ -231,7 +231,7 @@ func UnnamedVolumes(snap *cluster.Snapshot, unnamed []volumereport.Unnamed) (fou
 			"and copy it back. If the data is disposable, mount a tmpfs there.", s.Spec.Name, v.Target)
 		when := "is replaced"
 		n := snap.Node(t.NodeID)
-		if n != nil && n.FeatureLevel() >= implicitdata.Feature.Level && implicitdata.Kept(snap, s) {
+		if n != nil && n.FeatureLevel() >= replicadata.Feature.Level && replicadata.Kept(snap, s) {
 			when = "moves to another node"
 			if s.Spec.Mode.Global != nil {
 				when = "is removed"

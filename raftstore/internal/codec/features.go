@@ -79,6 +79,18 @@ var laterFields = map[string]cluster.Feature{
 
 	"cluster.Release.Notes": cluster.FeatureNotes,
 
+	"cluster.Service.WaitsForData": cluster.FeatureAllData,
+	"cluster.Task.DataID":          cluster.FeatureAllData,
+	"cluster.Task.HostData":        cluster.FeatureAllData,
+	"cluster.HostData.Volume":      cluster.FeatureAllData,
+	"cluster.HostData.Path":        cluster.FeatureAllData,
+	"cluster.HostData.File":        cluster.FeatureAllData,
+	"cluster.HostData.ReadOnly":    cluster.FeatureAllData,
+	"cluster.HostData.Large":       cluster.FeatureAllData,
+	"cluster.Volume.Expires":       cluster.FeatureAllData,
+	"cluster.Volume.Adopted":       cluster.FeatureAllData,
+	"cluster.Backup.Lacks":         cluster.FeatureAllData,
+
 	"cluster.Task.OneOff":      cluster.FeatureOneOff,
 	"cluster.OneOff.ServiceID": cluster.FeatureOneOff,
 	"cluster.OneOff.Detached":  cluster.FeatureOneOff,

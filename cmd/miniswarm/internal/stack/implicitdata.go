@@ -9,7 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/settings"
-	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 // Implicit data is what a replica writes to its anonymous volumes and to writable files uploaded from the project. Its
@@ -26,22 +26,22 @@ func warnOfImplicitData(ctx context.Context, d *deployment) {
 			continue
 		}
 		sameMounts := reflect.DeepEqual(old.Spec.TaskTemplate.ContainerSpec.Mounts, spec.TaskTemplate.ContainerSpec.Mounts)
-		if sameMounts && implicitdata.ReplacementRisk(old.Spec, spec, hasOldNode) == "" {
+		if sameMounts && replicadata.ReplacementRisk(old.Spec, spec, hasOldNode) == "" {
 			continue // avoid a search on the nodes
 		}
 		written, err := daemonclient.Read[[]string](ctx, d.dc.Client(), api.AnonymousData, nil, old.ID)
 		has := "has"
 		if err != nil {
-			written, has = implicitdata.Targets(old.Spec), "may have"
+			written, has = replicadata.Targets(old.Spec), "may have"
 		}
 		for _, target := range written {
-			if risk := implicitdata.Risk(old.Spec, spec, target, hasOldNode); risk != "" {
+			if risk := replicadata.Risk(old.Spec, spec, target, hasOldNode); risk != "" {
 				text := fmt.Sprintf("%s %s data that tasks wrote, %s", target, has, risk)
 				fmt.Fprintln(d.dc.Err(), d.stack.VolumeError(d.key(spec.Name), target, text))
 			}
-			keepsWrites := err == nil && !hasOldNode && !implicitdata.IsConfigFile(target)
-			was, is := implicitdata.MountAt(old.Spec, target), implicitdata.MountAt(spec, target)
-			if keepsWrites && implicitdata.IsEditedFile(was, is) {
+			keepsWrites := err == nil && !hasOldNode && !replicadata.IsConfigFile(target)
+			was, is := replicadata.MountAt(old.Spec, target), replicadata.MountAt(spec, target)
+			if keepsWrites && replicadata.IsEditedFile(was, is) {
 				file := spec.Name + ":" + target // as 'service cp' names it
 				d.release.edits.withheld = append(d.release.edits.withheld,
 					cluster.WithheldEdit{Volume: file, Directory: file})

@@ -8,7 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 func TestImplicitDataRisk(t *testing.T) {
@@ -40,7 +40,7 @@ func TestImplicitDataRisk(t *testing.T) {
 		{larger, with(), false, ""},
 		{pinned, with(), false, ""},
 	} {
-		got := implicitdata.Risk(tc.old, tc.next, "/data", tc.hasOldNode)
+		got := replicadata.Risk(tc.old, tc.next, "/data", tc.hasOldNode)
 		if !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
 			t.Errorf("case %d: got %q, want %q", i, got, tc.want)
 		}

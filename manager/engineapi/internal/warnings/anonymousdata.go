@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
-	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 )
 
@@ -49,9 +49,9 @@ func AnonymousData(
 			}
 		}
 	}
-	if len(nodes) == 0 && implicitdata.Kept(snap, svc) { // as in a crash loop
+	if len(nodes) == 0 && replicadata.Kept(snap, svc) { // as in a crash loop
 		for t := range snap.TasksOfService(svc.ID) {
-			paths = append(paths, implicitdata.Paths(t)...)
+			paths = append(paths, replicadata.Paths(t)...)
 		}
 	}
 	slices.Sort(paths)
@@ -84,10 +84,10 @@ func DrainLosses(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot
 	}
 	for t := range snap.TasksOfNode(n.ID) {
 		svc := snap.Service(t.ServiceID)
-		if !implicitdata.Kept(snap, svc) || svc.Spec.Mode.Global != nil {
+		if !replicadata.Kept(snap, svc) || svc.Spec.Mode.Global != nil {
 			continue
 		}
-		paths := implicitdata.Paths(t)
+		paths := replicadata.Paths(t)
 		switch {
 		case t.Running():
 			if response, err := ask(); err == nil && !response.Incomplete {

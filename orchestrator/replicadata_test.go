@@ -9,7 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
-	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 // simWithImplicitData returns a cluster in which db has data on n2, although the scheduler prefers n1.
@@ -22,7 +22,7 @@ func simWithImplicitData(t *testing.T, stack, stays string) (s *sim, holder stri
 	})
 	for task := range s.state.Snapshot().TasksOfService("db") {
 		c := *task
-		c.Labels, holder = map[string]string{implicitdata.LabelPaths: "/data"}, c.ID
+		c.Labels, holder = map[string]string{replicadata.LabelPaths: "/data"}, c.ID
 		s.commit(cluster.UpdateOf(&c))
 	}
 	return s, holder
@@ -64,7 +64,7 @@ func TestAReplicaWaitsBrieflyForTheEngineWithItsImplicitData(t *testing.T) {
 		s.run(away)
 		s.setEngine("n2", false)
 		s.run(time.Second)
-		if stale := implicitdata.Stale(s.state.Snapshot().Task(holder)); s.runsOn("db") != want || stale != (want == "n1") {
+		if stale := replicadata.Stale(s.state.Snapshot().Task(holder)); s.runsOn("db") != want || stale != (want == "n1") {
 			t.Errorf("after %s, stale is %t:\n%s", away, stale, s.table("db"))
 		}
 	}

@@ -1,10 +1,10 @@
-// Package implicitdata has what managers and nodes agree on about implicit data: the anonymous volumes and writable
+// Package replicadata has what managers and nodes agree on about implicit data: the anonymous volumes and writable
 // uploaded files of a replica, which its next task on the same node takes over.
 //
 // Only a node knows the volumes of an image, so it reports the paths, and the leader stores them in a label of the
 // task. The planner prefers that task's node, and marks the data as stale once the replica runs elsewhere. Package
 // implicitstore does the node's part. No spec changes, and managers of every version can store labels.
-package implicitdata
+package replicadata
 
 import (
 	"strings"

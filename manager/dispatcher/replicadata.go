@@ -10,11 +10,11 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 // A replica's implicit data is its anonymous volumes and writable uploaded files, which its next task on the same node
-// inherits. The data becomes stale once the replica runs on another node. See package implicitdata.
+// inherits. The data becomes stale once the replica runs on another node. See package replicadata.
 
 // maxPathsLength limits what a node can add to a stored task.
 const maxPathsLength = 1024
@@ -30,9 +30,9 @@ func withLabel(t *cluster.Task, key, value string) *cluster.Task {
 	return &out
 }
 
-// withImplicitData returns the task with [implicitdata.LabelStart], if its service keeps such data.
-func withImplicitData(t *cluster.Task, snap *cluster.Snapshot) *cluster.Task {
-	if !implicitdata.Kept(snap, snap.Service(t.ServiceID)) {
+// withReplicaData returns the task with [replicadata.LabelStart], if its service keeps such data.
+func withReplicaData(t *cluster.Task, snap *cluster.Snapshot) *cluster.Task {
+	if !replicadata.Kept(snap, snap.Service(t.ServiceID)) {
 		return t
 	}
 	tasks := snap.TasksOfSlot(t.ServiceID, t.Slot)
@@ -40,23 +40,23 @@ func withImplicitData(t *cluster.Task, snap *cluster.Snapshot) *cluster.Task {
 		tasks = snap.TasksOfNode(t.NodeID)
 	}
 	for o := range tasks {
-		if o.ID != t.ID && o.ServiceID == t.ServiceID && o.NodeID == t.NodeID && !implicitdata.Stale(o) {
-			return withLabel(t, implicitdata.LabelStart, implicitdata.Inherit)
+		if o.ID != t.ID && o.ServiceID == t.ServiceID && o.NodeID == t.NodeID && !replicadata.Stale(o) {
+			return withLabel(t, replicadata.LabelStart, replicadata.Inherit)
 		}
 	}
-	return withLabel(t, implicitdata.LabelStart, implicitdata.Fresh)
+	return withLabel(t, replicadata.LabelStart, replicadata.Fresh)
 }
 
 // hasStaleData reports whether the task's node must delete its implicit data.
 func hasStaleData(t *cluster.Task, snap *cluster.Snapshot) bool {
 	// A task that is withdrawn before its start is also removed, but its replica stays.
-	hadData := t.Labels[implicitdata.LabelStale] != "" || t.Labels[implicitdata.LabelPaths] != ""
-	return hadData && implicitdata.Stale(t) && implicitdata.Kept(snap, snap.Service(t.ServiceID))
+	hadData := t.Labels[replicadata.LabelStale] != "" || t.Labels[replicadata.LabelPaths] != ""
+	return hadData && replicadata.Stale(t) && replicadata.Kept(snap, snap.Service(t.ServiceID))
 }
 
-// storeImplicitData stores the paths at which tasks report implicit data. They must be stored before the task states of
+// storeReplicaData stores the paths at which tasks report implicit data. They must be stored before the task states of
 // the same reports, on which the planner acts.
-func (s *session) storeImplicitData(ctx context.Context, batch []protocol.Status) error {
+func (s *session) storeReplicaData(ctx context.Context, batch []protocol.Status) error {
 	reported := make(map[string]string)
 	for _, r := range batch {
 		for _, t := range r.Tasks {
@@ -69,8 +69,8 @@ func (s *session) storeImplicitData(ctx context.Context, batch []protocol.Status
 		snap, txn := s.d.cfg.Store.Snapshot(), &cluster.Txn{Time: time.Now()}
 		for id, paths := range reported {
 			t := snap.Task(id)
-			if t != nil && t.NodeID == s.nodeID && !implicitdata.Stale(t) && t.Labels[implicitdata.LabelPaths] != paths {
-				txn.Changes = append(txn.Changes, cluster.UpdateOf(withLabel(t, implicitdata.LabelPaths, paths)))
+			if t != nil && t.NodeID == s.nodeID && !replicadata.Stale(t) && t.Labels[replicadata.LabelPaths] != paths {
+				txn.Changes = append(txn.Changes, cluster.UpdateOf(withLabel(t, replicadata.LabelPaths, paths)))
 			}
 		}
 		if len(txn.Changes) == 0 {

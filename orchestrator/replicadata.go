@@ -10,11 +10,11 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
-	"github.com/miniswarm/miniswarm/internal/volume/implicitdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// A replica's implicit data is its anonymous volumes and writable uploaded files (package implicitdata). The replica
+// A replica's implicit data is its anonymous volumes and writable uploaded files (package replicadata). The replica
 // prefers the node that has this data, but can start without it elsewhere. The holder is the task that marks that node.
 
 // How long a replica waits for the node with its implicit data. It never waits for one that has failed or is drained.
@@ -28,14 +28,14 @@ const (
 // implicitDataHolder returns the task of a slot whose node has the slot's implicit data, nil if there is none.
 func implicitDataHolder(tx *draft, s *service, tasks []*cluster.Task) (holder *cluster.Task) {
 	for _, t := range tasks {
-		if !implicitdata.Holds(t) {
+		if !replicadata.Holds(t) {
 			continue
 		}
 		if holder == nil || holdsBetter(tx, t, holder) {
 			holder = t
 		}
 	}
-	if holder == nil || !implicitdata.Kept(tx.snap, s.obj) {
+	if holder == nil || !replicadata.Kept(tx.snap, s.obj) {
 		return nil
 	}
 	return holder
@@ -75,7 +75,7 @@ func (pc *placer) withImplicitData(s *service, t *cluster.Task, v volumeplace.De
 	}
 	n := pc.tx.nodes[holder.NodeID]
 	if n.restarting() && pc.tx.now.Before(graceEnd(pc.tx, t, holder)) {
-		v.Wait = waitReason(n, "the data in "+holder.Labels[implicitdata.LabelPaths])
+		v.Wait = waitReason(n, "the data in "+holder.Labels[replicadata.LabelPaths])
 		return v
 	}
 	// If other nodes reject the replica too, the cause is not on this one.
@@ -88,7 +88,7 @@ func (pc *placer) withImplicitData(s *service, t *cluster.Task, v volumeplace.De
 	}
 	v.Prefer = n.id
 	if pc.isBrieflyBlocked(s, t, n) && pc.tx.now.Before(graceEnd(pc.tx, t, holder)) {
-		v.Wait = waitReason(n, "the data in "+holder.Labels[implicitdata.LabelPaths])
+		v.Wait = waitReason(n, "the data in "+holder.Labels[replicadata.LabelPaths])
 	}
 	return v
 }
@@ -107,7 +107,7 @@ func nodeOfBindMounts(tx *draft, s *service, t *cluster.Task) string {
 		return ""
 	}
 	old := tx.snap.Task(t.Replaces)
-	if old == nil || len(rejectingNodes(tx, t)) > 0 || !implicitdata.Kept(tx.snap, s.obj) {
+	if old == nil || len(rejectingNodes(tx, t)) > 0 || !replicadata.Kept(tx.snap, s.obj) {
 		return ""
 	}
 	return old.NodeID
@@ -177,10 +177,10 @@ func reconcileImplicitData(tx *draft, sl *slot) {
 	}
 	for _, t := range sl.tasks {
 		staysThere := func(o *cluster.Task) bool { return o.Wanted() && o.NodeID == t.NodeID }
-		if implicitdata.Holds(t) && !slices.ContainsFunc(sl.tasks, staysThere) {
+		if replicadata.Holds(t) && !slices.ContainsFunc(sl.tasks, staysThere) {
 			markStale(tx, sl, t.NodeID)
 			tx.recordFor(Forget, sl.service, t.ID,
-				"the replica runs on another node, so its data in "+t.Labels[implicitdata.LabelPaths]+" is deleted")
+				"the replica runs on another node, so its data in "+t.Labels[replicadata.LabelPaths]+" is deleted")
 		}
 	}
 }
@@ -188,9 +188,9 @@ func reconcileImplicitData(tx *draft, sl *slot) {
 // markStale marks all tasks of a slot on a node, because any of them would make the node keep the data.
 func markStale(tx *draft, sl *slot, nodeID string) {
 	for i, t := range sl.tasks {
-		if t.NodeID == nodeID && !implicitdata.Stale(t) {
+		if t.NodeID == nodeID && !replicadata.Stale(t) {
 			p := tx.patchOf(t)
-			p.task.Labels, p.whole = relabeled(t.Labels, implicitdata.LabelPaths, implicitdata.LabelStale, "true"), true
+			p.task.Labels, p.whole = relabeled(t.Labels, replicadata.LabelPaths, replicadata.LabelStale, "true"), true
 			sl.tasks[i] = p.task
 		}
 	}
@@ -207,10 +207,10 @@ func implicitDataRecord(tx *draft, sl *slot) *cluster.Task {
 
 // implicitDataPaths returns where the running replicas of a service keep implicit data, "" if they keep none.
 func implicitDataPaths(snap *cluster.Snapshot, s *cluster.Service) string {
-	if implicitdata.Kept(snap, s) {
+	if replicadata.Kept(snap, s) {
 		for t := range snap.TasksOfService(s.ID) {
-			if t.Running() && implicitdata.Holds(t) {
-				return t.Labels[implicitdata.LabelPaths]
+			if t.Running() && replicadata.Holds(t) {
+				return t.Labels[replicadata.LabelPaths]
 			}
 		}
 	}

@@ -1,4 +1,4 @@
-package implicitdata
+package replicadata
 
 import (
 	"path"
