@@ -134,6 +134,16 @@ func (tx *draft) patchOf(t *cluster.Task) *patch {
 	return p
 }
 
+// rewrite returns a new or stored task for the caller to edit, in fields that a [cluster.TaskPatch] lacks.
+func (tx *draft) rewrite(t *cluster.Task) *cluster.Task {
+	if t.CreatedAt.IsZero() {
+		return t
+	}
+	p := tx.patchOf(t)
+	p.whole = true
+	return p.task
+}
+
 // setDesiredState moves a task's desired state forward.
 func (tx *draft) setDesiredState(t *cluster.Task, state swarm.TaskState) *cluster.Task {
 	p := tx.patchOf(t)

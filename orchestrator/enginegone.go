@@ -27,7 +27,7 @@ func withdrawUnstarted(tx *draft, sl *slot) {
 		if !waitsForEngine(old, n) {
 			continue
 		}
-		if volumeplace.Stays(sl.obj) && old.Labels[cluster.LabelVolumeNode] == n.id {
+		if volumeplace.Pinned(tx.snap, sl.obj) && old.Labels[cluster.LabelVolumeNode] == n.id {
 			// Its volume is on this node, so a replacement could not start elsewhere.
 			continue
 		}

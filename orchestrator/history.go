@@ -31,7 +31,7 @@ func trimHistory(tx *draft, sl *slot, limit int) {
 	history = slices.DeleteFunc(history, sl.neededByUpdate)
 	limit += all - len(history)
 	history = slices.DeleteFunc(history, sl.blocksAddress)
-	record := implicitDataRecord(tx, sl)
+	record := endedHolder(tx, sl)
 	history = slices.DeleteFunc(history, func(t *cluster.Task) bool { return t == record })
 	for _, t := range history {
 		if len(sl.tasks) <= limit {

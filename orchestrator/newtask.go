@@ -35,8 +35,10 @@ func (tx *draft) newTask(s *service, num int) *cluster.Task {
 	} else {
 		t.Slot, t.Numbered = num, s.mode == replicatedJob
 	}
-	if !s.mode.perNode() && localVolume(t.Spec.ContainerSpec) != "" {
-		t.Labels = volumeplace.Labels(tx.snap, s.obj, t, tx.tasksOf(s, num, nil))
+	t.HostData = s.hostData
+	mayHaveData := s.inStack() || volumeplace.HasVolumes(t)
+	if !s.mode.perNode() && mayHaveData {
+		volumeplace.Inherit(tx.snap, s.obj, t, tx.tasksOf(s, num, nil))
 		tx.assumeVolumes(t, t.Labels[cluster.LabelVolumeNode], false)
 	}
 	tx.created = append(tx.created, t)
@@ -50,6 +52,7 @@ func (tx *draft) newTask(s *service, num int) *cluster.Task {
 func substitute(tx *draft, sl *slot, old *cluster.Task) *cluster.Task {
 	t := tx.newTask(sl.service, sl.num)
 	t.Replaces, t.DesiredState, t.StartAfter, t.Labels = old.Replaces, old.DesiredState, old.StartAfter, old.Labels
+	t.DataID = old.DataID
 	if keepsSpecOf(tx, sl.service, old) {
 		copySpec(t, old)
 	}

@@ -65,7 +65,7 @@ func lacksSecretOrConfig(snap *cluster.Snapshot, c *swarm.ContainerSpec) bool {
 // copySpec gives a new task the version of the service that old has.
 func copySpec(t, old *cluster.Task) {
 	t.Spec, t.SpecVersion, t.Endpoint = old.Spec, old.SpecVersion, old.Endpoint
-	t.ServiceAnnotations, t.RegistryAuth = old.ServiceAnnotations, old.RegistryAuth
+	t.ServiceAnnotations, t.RegistryAuth, t.HostData = old.ServiceAnnotations, old.RegistryAuth, old.HostData
 }
 
 // modelForNewSlots returns a running task whose spec new slots get, or nil if they get the present one.

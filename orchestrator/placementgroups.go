@@ -6,15 +6,14 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
-	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
 // A placement group is a set of services, its members, that must run on one node, for example to share a volume.
 // Package volumeplace sends them to the node with their data. This file places the groups that have no data, and makes
-// running members follow their group. Implicit data, such as anonymous volumes, only makes a group prefer a node and
-// wait briefly for it; the holder is the task that marks that node (implicitdata.go).
+// running members follow their group. Replica volumes that pin nothing only make a group prefer a node and
+// wait briefly for it; the holder is the task that marks that node (replicadata.go).
 
 func (s *service) inGroup() bool { return s.group.Name != "" }
 
@@ -53,7 +52,7 @@ func (x *pass) gatherGroups() {
 // Followers are the members that no volume of their own pins to a node, except jobs.
 func (x *pass) markSeparated(members []*cluster.Service) (found bool) {
 	followers := slices.DeleteFunc(slices.Clone(members), func(s *cluster.Service) bool {
-		return volumeplace.Stays(s) || modeOf(s).job()
+		return volumeplace.Pinned(x.tx.snap, s) || modeOf(s).job()
 	})
 	if len(followers) == 0 {
 		return false
@@ -123,7 +122,7 @@ func joinGroup(tx *draft, s *service, t *cluster.Task, v volumeplace.Destination
 	}
 }
 
-// awaitedHolder returns a task of the group of s that has implicit data on a node that cannot take the group now, but
+// awaitedHolder returns a task of the group of s that has replica volumes on a node that cannot take the group now, but
 // probably soon. It returns nil if there is none, or if the group has already failed over.
 func awaitedHolder(tx *draft, s *service) *cluster.Task {
 	if tx.groupNodes[s.group.GroupID] != "" {
@@ -131,7 +130,7 @@ func awaitedHolder(tx *draft, s *service) *cluster.Task {
 	}
 	tasks := plannedTasks(tx, tx.volumes.Members(tx.snap, s.group.GroupID))
 	i := slices.IndexFunc(tasks, func(t *cluster.Task) bool {
-		if !replicadata.Holds(t) {
+		if t.NodeID == "" || !isWorthWaitingFor(tx.snap, t) {
 			return false
 		}
 		n := tx.nodes[t.NodeID]
@@ -172,7 +171,7 @@ func groupNode(tx *draft, s *service, t *cluster.Task, preferred string) string 
 	}
 	candidates := []string{preferred, s.group.Node}
 	if old := tx.snap.Task(t.Replaces); old != nil {
-		candidates[1] = old.NodeID // if all members have crashed at once, their implicit data is still there
+		candidates[1] = old.NodeID // if all members have crashed at once, their replica volumes are still there
 	}
 	suitable := make(map[string]bool)
 	for _, row := range tx.accounts.Explain(t, tx.now).Table {

@@ -166,9 +166,9 @@ func (r *rebalancer) skipReason(s *cluster.Service) (reason string, busy bool) {
 		return len(volumeplace.BarredNodes(r.snap.Volume(name))) > 0
 	}):
 		return "its volume was moved, and some nodes have an outdated copy", false
-	case implicitDataPaths(r.snap, s) != "":
-		return "a moved replica would lose its data in " + implicitDataPaths(r.snap, s) + "; to allow that, set the " +
-			"label " + cluster.LabelStayWithVolumes + "=false", false
+	case replicaDataPaths(r.snap, s) != "":
+		return "a moved replica would leave its data in " + replicaDataPaths(r.snap, s) + " behind; to allow that, " +
+			"set the label " + cluster.LabelStayWithVolumes + "=false", false
 	case scheduler.StrategyOf(r.snap.Cluster()).Packs(&cluster.Task{Task: swarm.Task{Spec: s.Spec.TaskTemplate}}):
 		return "the cluster's strategy is pack, which keeps services with reservations on few nodes; " +
 			"to change that, run 'miniswarm update --strategy spread'", false

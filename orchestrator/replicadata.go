@@ -3,94 +3,104 @@ package orchestrator
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/mount"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/base/tasktime"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// A replica's implicit data is its anonymous volumes and writable uploaded files (package replicadata). The replica
-// prefers the node that has this data, but can start without it elsewhere. The holder is the task that marks that node.
+// Replica volumes are a replica's anonymous volumes and writable uploaded files (package replicadata). Where they pin
+// it, volumes.go applies. Otherwise the replica prefers their node, and waits briefly for it, but can start without
+// them elsewhere. The holder is the task that says where they are.
 
-// How long a replica waits for the node with its implicit data. It never waits for one that has failed or is drained.
+// How long a replica that is not pinned waits for its node. It never waits for one that has failed or is drained.
 const (
-	// implicitDataGrace is for a node that is up, but whose engine is restarting or still stopping the previous task.
-	implicitDataGrace = 30 * time.Second
+	// replicaDataGrace is for a node that is up, but whose engine is restarting or still stopping the previous task.
+	replicaDataGrace = 30 * time.Second
 	// rebootGrace is for a node whose daemon has stopped, as in a reboot. A server's firmware alone can take minutes.
 	rebootGrace = 5 * time.Minute
 )
 
-// implicitDataHolder returns the task of a slot whose node has the slot's implicit data, nil if there is none.
-func implicitDataHolder(tx *draft, s *service, tasks []*cluster.Task) (holder *cluster.Task) {
-	for _, t := range tasks {
-		if !replicadata.Holds(t) {
-			continue
-		}
-		if holder == nil || holdsBetter(tx, t, holder) {
-			holder = t
-		}
-	}
-	if holder == nil || !replicadata.Kept(tx.snap, s.obj) {
+func (s *service) inStack() bool { return s.obj.Spec.Labels[stacklabel.Key] != "" }
+
+// holderFor returns the task whose replica volumes t should get, nil if there is none or t has no choice.
+func holderFor(tx *draft, s *service, t *cluster.Task) *cluster.Task {
+	if s.mode != replicated || !s.inStack() {
 		return nil
 	}
-	return holder
+	return replicadata.Holder(tx.snap, s.obj, tx.tasksOf(s, t.Slot, nil))
 }
 
-// holdsBetter reports whether the implicit data of t is preferred to the data of other. On the same node the newer task
-// wins, because it has inherited the data. Otherwise an available node wins, and then the older task: two nodes have
-// data only while the replica has never become ready on the second.
-func holdsBetter(tx *draft, t, other *cluster.Task) bool {
-	newer := tasktime.Compare(&t.Task, &other.Task) > 0
-	if t.NodeID == other.NodeID {
-		return newer
+// dataPaths returns where a task has written data. A node of 0.7 does not say, so there all paths count.
+func dataPaths(snap *cluster.Snapshot, t *cluster.Task) string {
+	var paths []string
+	for _, v := range replicadata.Volumes(t) {
+		if v.HasData() || !replicadata.AreNamedOn(snap.Node(replicadata.Home(t))) {
+			paths = append(paths, v.Target)
+		}
 	}
-	if available := tx.nodes[t.NodeID].keepsTasks(); available != tx.nodes[other.NodeID].keepsTasks() {
-		return available
-	}
-	return !newer
+	return strings.Join(paths, ", ")
 }
 
-// implicitDataSource returns the task whose implicit data t should take over, nil if there is none or t has no choice.
-func implicitDataSource(tx *draft, s *service, t *cluster.Task) *cluster.Task {
-	if s.mode != replicated || t.Replaces == "" {
-		return nil
-	}
-	return implicitDataHolder(tx, s, tx.tasksOf(s, t.Slot, nil))
+func isWorthWaitingFor(snap *cluster.Snapshot, holder *cluster.Task) bool {
+	return dataPaths(snap, holder) != ""
 }
 
-// withImplicitData adds a preference for the node with the task's implicit data to v, unless v leaves no choice.
-func (pc *placer) withImplicitData(s *service, t *cluster.Task, v volumeplace.Destination) volumeplace.Destination {
-	holder := implicitDataSource(pc.tx, s, t)
+// withReplicaVolumes adds a preference for the node with the task's replica volumes to v, unless v leaves no choice.
+func (pc *placer) withReplicaVolumes(s *service, t *cluster.Task, v volumeplace.Destination) volumeplace.Destination {
 	if v.Node != "" || v.Wait != "" {
 		return v
 	}
+	holder := holderFor(pc.tx, s, t)
 	if holder == nil {
 		v.Prefer = cmp.Or(v.Prefer, nodeOfBindMounts(pc.tx, s, t))
 		return v
 	}
-	n := pc.tx.nodes[holder.NodeID]
-	if n.restarting() && pc.tx.now.Before(graceEnd(pc.tx, t, holder)) {
-		v.Wait = waitReason(n, "the data in "+holder.Labels[replicadata.LabelPaths])
+	n := pc.tx.nodes[replicadata.NodeOf(pc.tx.snap, holder)]
+	mayWait := isWorthWaitingFor(pc.tx.snap, t) && pc.tx.now.Before(graceEnd(pc.tx, t, holder))
+	if n.restarting() && mayWait {
+		v.Wait = waitReason(n, "the data in "+dataPaths(pc.tx.snap, t))
 		return v
 	}
-	// If other nodes reject the replica too, the cause is not on this one.
-	onlyNodeThatRejects := slices.Equal(rejectingNodes(pc.tx, t), []string{holder.NodeID})
 	if !n.keepsTasks() {
 		return v
 	}
-	if onlyNodeThatRejects && !holder.Running() { // an update alone is no reason to lose the data
+	// If other nodes reject the replica too, the cause is not on this one.
+	onlyNodeThatRejects := slices.Equal(rejectingNodes(pc.tx, t), []string{n.id})
+	if onlyNodeThatRejects && !holder.Running() { // an update alone is no reason to leave the data
 		return v
 	}
-	v.Prefer = n.id
-	if pc.isBrieflyBlocked(s, t, n) && pc.tx.now.Before(graceEnd(pc.tx, t, holder)) {
-		v.Wait = waitReason(n, "the data in "+holder.Labels[replicadata.LabelPaths])
+	v.Prefer = n.id // also if nothing is written yet: some programs save their data only when they stop
+	if pc.isBrieflyBlocked(s, t, n) && mayWait {
+		v.Wait = waitReason(n, "the data in "+dataPaths(pc.tx.snap, t))
 	}
 	return v
+}
+
+// assignReplicaVolumes returns t with the replica volumes that it gets on a node. s may be nil.
+func assignReplicaVolumes(tx *draft, s *service, t *cluster.Task, node string) *cluster.Task {
+	if s == nil || s.mode != replicated || !replicadata.Kept(tx.snap, s.obj) {
+		return t
+	}
+	next := *t
+	replicadata.Assign(tx.snap, s.obj, &next, tx.tasksOf(s, t.Slot, nil), node)
+	return tx.setReplicaVolumes(t, &next)
+}
+
+// setReplicaVolumes gives t the labels and the DataID of next.
+func (tx *draft) setReplicaVolumes(t, next *cluster.Task) *cluster.Task {
+	if t.DataID != next.DataID || !maps.Equal(t.Labels, next.Labels) {
+		t = tx.rewrite(t)
+		t.DataID, t.Labels = next.DataID, next.Labels
+	}
+	return t
 }
 
 // nodeOfBindMounts returns the node on which the task before t may have written to a bind mount, "" if there is none.
@@ -113,19 +123,19 @@ func nodeOfBindMounts(tx *draft, s *service, t *cluster.Task) string {
 	return old.NodeID
 }
 
-// returnsToImplicitData reports whether the node has implicit data that the task should take over.
-func returnsToImplicitData(tx *draft, t *cluster.Task, node string) bool {
+// returnsToReplicaVolumes reports whether the node has the replica volumes that the task should get.
+func returnsToReplicaVolumes(tx *draft, t *cluster.Task, node string) bool {
 	s := tx.services[t.ServiceID]
 	if s == nil {
 		return false
 	}
-	holder := implicitDataSource(tx, s, t)
-	return holder != nil && holder.NodeID == node
+	holder := holderFor(tx, s, t)
+	return holder != nil && replicadata.NodeOf(tx.snap, holder) == node
 }
 
 // waitReason says why a task waits for a node that has some data.
 func waitReason(n *node, data string) string {
-	grace, why := implicitDataGrace, "the previous task is still stopping"
+	grace, why := replicaDataGrace, "the previous task is still stopping"
 	switch {
 	case n.restarting():
 		grace, why = rebootGrace, "it is rebooting, or its daemon is stopped; to start without the data, drain the node"
@@ -149,25 +159,41 @@ func (pc *placer) isBrieflyBlocked(s *service, t *cluster.Task, n *node) bool {
 
 // graceEnd returns when t stops waiting for the node of holder.
 func graceEnd(tx *draft, t, holder *cluster.Task) time.Time {
-	n, created := tx.nodes[holder.NodeID], cmp.Or(t.CreatedAt, tx.now)
+	n, created := tx.nodes[replicadata.NodeOf(tx.snap, holder)], cmp.Or(t.CreatedAt, tx.now)
 	if n.restarting() {
 		return tx.clampTime(n.obj.DownSince).Add(rebootGrace)
 	}
-	events := []time.Time{created, statusTime(holder)}
+	events := []time.Time{created}
+	for old := range tx.snap.TasksOfSlot(holder.ServiceID, holder.Slot) {
+		if old.NodeID != "" && replicadata.Holds(old) {
+			events = append(events, statusTime(old))
+		}
+	}
 	if !n.lost() { // a node that has just returned has yet to report that its tasks have ended
 		events = append(events, earlier(n.obj.UpdatedAt, created.Add(rebootGrace)))
 	}
-	return tx.clampTime(slices.MaxFunc(events, time.Time.Compare)).Add(implicitDataGrace)
+	return tx.clampTime(slices.MaxFunc(events, time.Time.Compare)).Add(replicaDataGrace)
 }
 
-// reconcileImplicitData ends the wait for a node in time, and marks the data that a replica has left behind as stale.
-func reconcileImplicitData(tx *draft, sl *slot) {
-	holder := implicitDataHolder(tx, sl.service, sl.tasks)
+// reconcileReplicaVolumes tells pending tasks what was reported since their creation, ends their wait for a node in
+// time, and marks the tasks on the nodes that the replica has left.
+func reconcileReplicaVolumes(tx *draft, sl *slot) {
+	if sl.mode != replicated || !sl.inStack() {
+		return
+	}
+	stored := tx.tasksOf(sl.service, sl.num, nil)
+	holder := replicadata.Holder(tx.snap, sl.obj, stored)
 	if holder == nil {
 		return
 	}
-	if i := slices.IndexFunc(sl.tasks, unassigned); i >= 0 {
-		if end := graceEnd(tx, sl.tasks[i], holder); tx.now.Before(end) {
+	for i, t := range sl.tasks {
+		if !unassigned(t) {
+			continue
+		}
+		next := *t
+		volumeplace.Inherit(tx.snap, sl.obj, &next, stored)
+		sl.tasks[i] = tx.setReplicaVolumes(t, &next)
+		if end := graceEnd(tx, t, holder); tx.now.Before(end) {
 			sl.wakeAt(end)
 		}
 		tx.retryPending(sl.service)
@@ -176,41 +202,56 @@ func reconcileImplicitData(tx *draft, sl *slot) {
 		return
 	}
 	for _, t := range sl.tasks {
-		staysThere := func(o *cluster.Task) bool { return o.Wanted() && o.NodeID == t.NodeID }
+		home := replicadata.Home(t)
+		staysThere := func(o *cluster.Task) bool { return o.Wanted() && replicadata.Home(o) == home }
 		if replicadata.Holds(t) && !slices.ContainsFunc(sl.tasks, staysThere) {
-			markStale(tx, sl, t.NodeID)
-			tx.recordFor(Forget, sl.service, t.ID,
-				"the replica runs on another node, so its data in "+t.Labels[replicadata.LabelPaths]+" is deleted")
+			markStaleOn(tx, sl, home)
+			tx.recordFor(Forget, sl.service, t.ID, "the replica runs on another node, so what this task had in "+
+				t.Labels[replicadata.LabelPaths]+" is outdated")
 		}
 	}
 }
 
-// markStale marks all tasks of a slot on a node, because any of them would make the node keep the data.
-func markStale(tx *draft, sl *slot, nodeID string) {
+// markStaleOn marks all tasks of a slot on a node, because any of them would lead back to that data.
+func markStaleOn(tx *draft, sl *slot, node string) {
 	for i, t := range sl.tasks {
-		if t.NodeID == nodeID && !replicadata.Stale(t) {
-			p := tx.patchOf(t)
-			p.task.Labels, p.whole = relabeled(t.Labels, replicadata.LabelPaths, replicadata.LabelStale, "true"), true
-			sl.tasks[i] = p.task
+		if replicadata.Home(t) == node && !replicadata.Stale(t) {
+			sl.tasks[i] = markStale(tx, t)
 		}
 	}
 }
 
-// implicitDataRecord returns the task that must stay in the history until the replica runs again, or nil. A node
-// deletes the data with the last task of the slot.
-func implicitDataRecord(tx *draft, sl *slot) *cluster.Task {
+func markStale(tx *draft, t *cluster.Task) *cluster.Task {
+	t = tx.rewrite(t)
+	t.Labels = replicadata.WithPaths(t.Labels, nil, nil)
+	t.Labels[replicadata.LabelStale] = "true"
+	return t
+}
+
+// leaveReplicaVolumes is for the stored tasks of one of several replicas that is scaled away. A later replica in its
+// slot starts afresh.
+func leaveReplicaVolumes(tx *draft, stored []*cluster.Task) {
+	for _, t := range stored {
+		if t = tx.planned(t); t != nil && replicadata.Holds(t) {
+			markStale(tx, t)
+		}
+	}
+}
+
+// endedHolder returns the task that must stay in the history until the replica runs again, or nil.
+func endedHolder(tx *draft, sl *slot) *cluster.Task {
 	if slices.ContainsFunc(sl.tasks, (*cluster.Task).Running) {
 		return nil
 	}
-	return implicitDataHolder(tx, sl.service, sl.tasks)
+	return replicadata.Holder(tx.snap, sl.obj, slices.DeleteFunc(slices.Clone(sl.tasks), (*cluster.Task).Wanted))
 }
 
-// implicitDataPaths returns where the running replicas of a service keep implicit data, "" if they keep none.
-func implicitDataPaths(snap *cluster.Snapshot, s *cluster.Service) string {
+// replicaDataPaths returns where the running replicas of a service have data in replica volumes, or "".
+func replicaDataPaths(snap *cluster.Snapshot, s *cluster.Service) string {
 	if replicadata.Kept(snap, s) {
 		for t := range snap.TasksOfService(s.ID) {
-			if t.Running() && replicadata.Holds(t) {
-				return t.Labels[replicadata.LabelPaths]
+			if paths := dataPaths(snap, t); t.Running() && paths != "" {
+				return paths
 			}
 		}
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
-// simWithImplicitData returns a cluster in which db has data on n2, although the scheduler prefers n1.
-func simWithImplicitData(t *testing.T, stack, stays string) (s *sim, holder string) {
+// simWithReplicaVolumes returns a cluster in which db has data on n2, although the scheduler prefers n1.
+func simWithReplicaVolumes(t *testing.T, stack, stays string) (s *sim, holder string) {
 	s = newSim(t)
 	s.runScript("node add n2\n\nservice other replicas=2\n\nservice db\n\nrun 1m\n\nnode add n1\n")
 	s.commit(cluster.CreateOf(&cluster.Release{ID: "r", Stack: "deployed"}))
@@ -22,13 +22,13 @@ func simWithImplicitData(t *testing.T, stack, stays string) (s *sim, holder stri
 	})
 	for task := range s.state.Snapshot().TasksOfService("db") {
 		c := *task
-		c.Labels, holder = map[string]string{replicadata.LabelPaths: "/data"}, c.ID
+		c.Labels, holder = replicadata.WithPaths(nil, []string{"/data"}, []string{"/data"}), c.ID
 		s.commit(cluster.UpdateOf(&c))
 	}
 	return s, holder
 }
 
-func TestAReplicaPrefersItsImplicitData(t *testing.T) {
+func TestAReplicaPrefersItsReplicaVolumes(t *testing.T) {
 	for _, tc := range []struct{ stack, stays, script, want string }{
 		{"deployed", "true", "fail db.1", "n2"},
 		{"deployed", "false", "fail db.1", "n1"},
@@ -41,7 +41,7 @@ func TestAReplicaPrefersItsImplicitData(t *testing.T) {
 		{"deployed", "true", "node drain n2", "n1"},
 		{"deployed", "true", "node down n2", "n1"},
 	} {
-		s, _ := simWithImplicitData(t, tc.stack, tc.stays)
+		s, _ := simWithReplicaVolumes(t, tc.stack, tc.stays)
 		if tc.script == "rebalance" {
 			snap := s.state.Snapshot()
 			for _, m := range Rebalance(snap, s.now, []*cluster.Service{snap.Service("db")}).Moves {
@@ -50,15 +50,15 @@ func TestAReplicaPrefersItsImplicitData(t *testing.T) {
 		} else {
 			s.runScript(strings.ReplaceAll(tc.script, ";", "\n\n"))
 		}
-		if s.run(implicitDataGrace / 2); s.runsOn("db") != tc.want {
+		if s.run(replicaDataGrace / 2); s.runsOn("db") != tc.want {
 			t.Errorf("%+v:\n%s", tc, s.table("db"))
 		}
 	}
 }
 
-func TestAReplicaWaitsBrieflyForTheEngineWithItsImplicitData(t *testing.T) {
-	for away, want := range map[time.Duration]string{implicitDataGrace / 2: "n2", 2 * implicitDataGrace: "n1"} {
-		s, holder := simWithImplicitData(t, "deployed", "true")
+func TestAReplicaWaitsBrieflyForTheEngineWithItsReplicaVolumes(t *testing.T) {
+	for away, want := range map[time.Duration]string{replicaDataGrace / 2: "n2", 2 * replicaDataGrace: "n1"} {
+		s, holder := simWithReplicaVolumes(t, "deployed", "true")
 		s.setEngine("n2", true)
 		s.runScript("fail db.1")
 		s.run(away)
@@ -70,7 +70,7 @@ func TestAReplicaWaitsBrieflyForTheEngineWithItsImplicitData(t *testing.T) {
 	}
 }
 
-func TestAReplicaWaitsForARebootOfTheNodeWithItsImplicitData(t *testing.T) {
+func TestAReplicaWaitsForARebootOfTheNodeWithItsReplicaVolumes(t *testing.T) {
 	for _, tc := range []struct {
 		name, stays, meanwhile, want string
 		away                         time.Duration
@@ -81,7 +81,7 @@ func TestAReplicaWaitsForARebootOfTheNodeWithItsImplicitData(t *testing.T) {
 		{name: "release", stays: "true", meanwhile: "service db image=app:2", away: time.Minute, want: "n2"},
 		{name: "opt-out", stays: "false", away: time.Second, want: "n1"},
 	} {
-		s, _ := simWithImplicitData(t, "deployed", tc.stays)
+		s, _ := simWithReplicaVolumes(t, "deployed", tc.stays)
 		s.beginReboot("n2")
 		s.runScript(tc.meanwhile)
 		if s.run(tc.away); s.runsOn("other") != "n1 n1" {
@@ -103,9 +103,9 @@ func (s *sim) beginReboot(node string) {
 	s.settle()
 }
 
-func TestAGroupWaitsForARebootOfTheNodeWithAMembersImplicitData(t *testing.T) {
+func TestAGroupWaitsForARebootOfTheNodeWithAMembersReplicaVolumes(t *testing.T) {
 	for away, want := range map[time.Duration]string{rebootGrace - time.Second: "n2", rebootGrace + time.Second: "n1"} {
-		s, _ := simWithImplicitData(t, "deployed", "true")
+		s, _ := simWithReplicaVolumes(t, "deployed", "true")
 		for _, name := range []string{"db", "other"} {
 			s.setService(name, func(c *cluster.Service) {
 				c.Spec.Labels = map[string]string{stacklabel.Key: "deployed", cluster.LabelPlacementGroup: `{"Name":"db"}`}

@@ -52,15 +52,15 @@ func Kept(snap *cluster.Snapshot, t *cluster.Task) bool {
 	if s == nil || !isDown(snap.Node(t.NodeID)) {
 		return false
 	}
-	return !modeOf(s).job() && mayBeTiedToNode(s)
+	return !modeOf(s).job() && mayBeTiedToNode(snap, s)
 }
 
 // mayBeTiedToNode reports whether the tasks of a service may be unable to start on any node but their present one.
-func mayBeTiedToNode(s *cluster.Service) bool {
+func mayBeTiedToNode(snap *cluster.Snapshot, s *cluster.Service) bool {
 	if modeOf(s) == global {
 		return true
 	}
-	return BindingVolume(s) != "" || volumeplace.InGroup(s) || len(constraints(s)) > 0
+	return volumeplace.Pinned(snap, s) || volumeplace.InGroup(s) || len(constraints(s)) > 0
 }
 
 func isDown(n *cluster.Node) bool { return n != nil && n.Status.State == swarm.NodeStateDown }

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
 // A slot is one numbered replica with its task history. It is known if it has any task, and occupied if it has a wanted
@@ -35,7 +36,15 @@ func fillFreeSlots(tx *draft, s *service, first, n int, why string) (refilled ma
 	waits := !s.mode.job() || tx.now.Before(earlierRunDeadline(tx, s))
 	model := modelForNewSlots(tx, s)
 	var buf []*cluster.Task
+	// A single replica that was scaled to 0 has its replica volumes under its old number.
+	last := 0
+	if s.mode == replicated && s.occupied.Len() == 0 && s.inStack() {
+		last = volumeplace.SingleSlot(tx.snap, s.obj)
+	}
 	for num := s.occupied.Gap(first); n > 0; num, n = s.occupied.Gap(num+1), n-1 {
+		if n == 1 {
+			num = max(num, last)
+		}
 		t := tx.newTask(s, num)
 		if model != nil {
 			copySpec(t, model)
@@ -75,6 +84,9 @@ func scaleDown(tx *draft, s *service, want int) {
 	var tasks []*cluster.Task
 	for _, c := range list[min(want, len(list)):] {
 		tasks = tx.tasksOf(s, c.num, tasks[:0])
+		if len(list) > 1 {
+			leaveReplicaVolumes(tx, tasks)
+		}
 		d.Tasks = append(d.Tasks, discardSlot(tx, s, c.num, tasks)...)
 	}
 	tx.record(d)
@@ -135,7 +147,7 @@ func trueFirst(a, b bool) int {
 // discardSlot ends all tasks of a slot, including those that this pass has created. It returns the ids of the stored
 // ones that were wanted.
 func discardSlot(tx *draft, s *service, num int, tasks []*cluster.Task) (ended []string) {
-	record := s.dataRecord(tasks)
+	record := s.dataRecord(tx.snap, tasks)
 	for _, t := range tasks {
 		if tx.discardExcept(tx.planned(t), record) {
 			ended = append(ended, t.ID)
@@ -159,7 +171,7 @@ func dropEmptySlots(tx *draft, s *service, refilled map[int]bool) {
 			continue
 		}
 		tasks = tx.tasksOf(s, num, tasks[:0])
-		record := s.dataRecord(tasks)
+		record := s.dataRecord(tx.snap, tasks)
 		for _, t := range tasks {
 			tx.discardExcept(tx.planned(t), record)
 		}

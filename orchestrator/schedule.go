@@ -245,6 +245,7 @@ func (pc *placer) assign(s *service, t *cluster.Task, pl scheduler.Placement, ne
 			attachments[i].Addresses = []string{addr}
 		}
 	}
+	t = assignReplicaVolumes(pc.tx, s, t, pl.NodeID)
 	pc.tx.assumeVolumes(t, pl.NodeID, true)
 	if t.CreatedAt.IsZero() {
 		t.NodeID, t.NetworksAttachments, t.GenericResources = pl.NodeID, attachments, pl.GenericResources

@@ -41,9 +41,9 @@ func requiredNode(tx *draft, s *service, t *cluster.Task) string {
 // predecessor, a required node, a local volume, a placement group or nodes to avoid. It returns the other tasks.
 func (pc *placer) scheduleReplacements(s *service, tasks []*cluster.Task) (others []*cluster.Task) {
 	avoids := func(t *cluster.Task) bool { return !s.mode.perNode() && len(rejectingNodes(pc.tx, t)) > 0 }
-	isBound := s.inGroup() || localVolume(tasks[0].Spec.ContainerSpec) != "" || len(nodesOfMembers(pc.tx, s)) > 0
+	isBound := s.inGroup() || volumeplace.HasVolumes(tasks[0]) || len(nodesOfMembers(pc.tx, s)) > 0
 	hasPast := func(t *cluster.Task) bool {
-		return avoids(t) || implicitDataSource(pc.tx, s, t) != nil || nodeOfBindMounts(pc.tx, s, t) != ""
+		return avoids(t) || holderFor(pc.tx, s, t) != nil || nodeOfBindMounts(pc.tx, s, t) != ""
 	}
 	if len(s.handovers) == 0 && !isBound && !slices.ContainsFunc(tasks, hasPast) {
 		return tasks
@@ -75,7 +75,7 @@ func (pc *placer) scheduleReplacements(s *service, tasks []*cluster.Task) (other
 				alike = true
 			}
 		}
-		v = pc.withImplicitData(s, t, v)
+		v = pc.withReplicaVolumes(s, t, v)
 		byVolumes := restrictsNodes(v) || placedOneByOne(pc.tx, s)
 		node, old := requiredNode(pc.tx, s, t), predecessor(pc.tx, s, t)
 		isPinnedReplacement := old != nil && node != ""
@@ -231,7 +231,7 @@ func (pc *placer) scheduleOne(
 		reason += " with its placement group " + v.Group
 	case v.Node != "":
 		reason += ", which has its volume " + v.Volume
-	case pl.NodeID == v.Prefer && implicitDataSource(pc.tx, s, t) != nil:
+	case pl.NodeID == v.Prefer && holderFor(pc.tx, s, t) != nil:
 		reason += ", which has its anonymous volumes or writable files"
 	case pl.NodeID != preferred && len(rejectingNodes(pc.tx, t)) > 0:
 		reason += ", the best node that has not just rejected this replica"

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator/internal/intset"
 )
@@ -25,6 +26,8 @@ type service struct {
 	mode mode
 	// group is the placement group. Its name is empty if there is none.
 	group volumeplace.Group
+	// hostData is what new tasks get.
+	hostData []cluster.HostData
 	// volume is the result of BindingVolume.
 	volume string
 	// tasks is the number of stored tasks.
@@ -258,7 +261,8 @@ func (s *service) rollingBack() bool { return updateState(s.obj) == swarm.Update
 // of replicas alone does not need that, so the cost of scaling depends on the added tasks only. A new run of a job
 // starts every slot again.
 func (s *service) setObject(obj *cluster.Service) (recheck bool) {
-	was, volume := s.obj, s.volume
+	was, volume, hostData := s.obj, s.volume, s.hostData
+	s.hostData = hostdata.Of(&obj.Spec)
 	s.obj, s.mode, s.volume = obj, modeOf(obj), BindingVolume(obj)
 	s.group, _ = volumeplace.GroupOf(&obj.Spec)
 	if was == nil {
@@ -269,7 +273,8 @@ func (s *service) setObject(obj *cluster.Service) (recheck bool) {
 	// as the next change of the replicas does, changes neither.
 	completed := !updating(was) && !paused(was) && obj.UpdateStatus == nil
 	updateChanged := updateState(was) != updateState(obj) && !completed
-	recheck = updateChanged || iteration(was) != iteration(obj) || volume != s.volume
+	dataChanged := volume != s.volume || !slices.Equal(hostData, s.hostData)
+	recheck = updateChanged || iteration(was) != iteration(obj) || dataChanged
 	if was.SpecVersion == obj.SpecVersion {
 		return recheck
 	}

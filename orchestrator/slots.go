@@ -106,7 +106,7 @@ func (r *slotReconciler) reconcileSlot(s *service, num int, stored []*cluster.Ta
 	before := r.tx.changes
 	sl := slot{service: s, num: num, tasks: r.slotTasks[:0]}
 	r.mover.cancelFailedMoves(s, stored)
-	record := s.dataRecord(stored)
+	record := s.dataRecord(r.tx.snap, stored)
 	for _, t := range stored {
 		t := r.tx.planned(t)
 		switch {
@@ -143,7 +143,8 @@ func (r *slotReconciler) reconcileSlot(s *service, num int, stored []*cluster.Ta
 	}
 	stopReplaced(r.tx, &sl)
 	release(r.tx, &sl)
-	reconcileImplicitData(r.tx, &sl)
+	updateHostData(r.tx, &sl)
+	reconcileReplicaVolumes(r.tx, &sl)
 	endWaitForHolder(r.tx, &sl)
 	trimHistory(r.tx, &sl, r.historyLimit)
 	recordSlot(r.tx, &sl)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -43,11 +45,31 @@ func (p *Planner) observeVolume(old, new *cluster.Volume) {
 }
 
 // dataRecord returns the one of a slot's stored tasks that knows where the slot's data is, nil if none does.
-func (s *service) dataRecord(stored []*cluster.Task) *cluster.Task {
-	if s.volume == "" {
-		return nil
+func (s *service) dataRecord(snap *cluster.Snapshot, stored []*cluster.Task) *cluster.Task {
+	switch {
+	case s.volume != "":
+		return volumeplace.Record(stored)
+	case s.mode == replicated:
+		return replicadata.Holder(snap, s.obj, stored)
 	}
-	return volumeplace.Record(stored)
+	return nil
+}
+
+// updateHostData tells the slot's tasks which of their bind mounts have become volumes since they were created.
+func updateHostData(tx *draft, sl *slot) {
+	if len(sl.hostData) == 0 {
+		return
+	}
+	for i, t := range sl.tasks {
+		if cluster.Terminal(t.Status.State) {
+			continue
+		}
+		listed := hostdata.Mounted(sl.obj.Spec.Labels, &t.Spec)
+		if slices.ContainsFunc(listed, func(h cluster.HostData) bool { return !slices.Contains(t.HostData, h) }) {
+			sl.tasks[i] = tx.rewrite(t)
+			sl.tasks[i].HostData = listed
+		}
+	}
 }
 
 // discardExcept is discard, but the slot's data record stays in the store. A service that is scaled down and up again
@@ -68,7 +90,7 @@ func (tx *draft) discardExcept(t, record *cluster.Task) (wanted bool) {
 
 // assumeVolumes makes the later decisions of the pass know that a task is on a node, or waits for it.
 func (tx *draft) assumeVolumes(t *cluster.Task, node string, assigned bool) {
-	if node != "" && localVolume(t.Spec.ContainerSpec) != "" {
+	if node != "" && volumeplace.HasVolumes(t) {
 		tx.undo = append(tx.undo, tx.volumes.Assume(t, node, assigned))
 	}
 }
@@ -123,6 +145,7 @@ func (pc *placer) bookVolumeNode(
 	s *service, t *cluster.Task, v volumeplace.Destination,
 ) (pl scheduler.Placement, lack string) {
 	n := pc.tx.nodes[v.Node]
+	_, isReplicaVolume := replicadata.Parse(v.Volume)
 	switch {
 	case n.lost():
 		lack = "the node is down"
@@ -132,7 +155,7 @@ func (pc *placer) bookVolumeNode(
 		}
 	case !n.keepsTasks():
 		lack = "the node is drained"
-	case n.paused() && !volumeplace.Interrupted(pc.tx.snap, t, n.id):
+	case n.paused() && !isReplicaVolume && !volumeplace.Interrupted(pc.tx.snap, t, n.id):
 		lack = "the node is paused"
 	case n.obj.EngineGone():
 		lack = "the node's Docker Engine does not answer"
@@ -146,11 +169,11 @@ func (pc *placer) bookVolumeNode(
 	if v.Group != "" {
 		return pl, statuscode.WaitsForGroup.Text(hostname(n), volumeplace.ParseGroup(s.obj.Spec.Labels), lack)
 	}
-	return pl, statuscode.WaitsForVolume.Text(hostname(n), v.Volume, lack)
+	return pl, statuscode.WaitsForVolume.Text(hostname(n), v.Volume, lack+volumeplace.HowToStartEmpty(pc.tx.snap, s.obj, t))
 }
 
 // check is [scheduler.Accounts.Check], but a paused node takes back a task that was stopped for a move that has failed,
-// or that would lose its implicit data elsewhere.
+// or that would leave its replica volumes behind.
 func (pc *placer) check(t *cluster.Task, node string) (scheduler.Placement, string) {
 	n := pc.tx.nodes[node]
 	isPaused := !n.lost() && n.paused()
@@ -163,9 +186,9 @@ func (pc *placer) check(t *cluster.Task, node string) (scheduler.Placement, stri
 	return pc.tx.accounts.Check(t, node, pc.tx.now)
 }
 
-// returnsToItsData reports whether the node has data of t: a volume whose move has failed, or implicit data.
+// returnsToItsData reports whether the node has data of t: a volume whose move has failed, or replica volumes.
 func returnsToItsData(tx *draft, t *cluster.Task, node string) bool {
-	return volumeplace.Interrupted(tx.snap, t, node) || returnsToImplicitData(tx, t, node)
+	return volumeplace.Interrupted(tx.snap, t, node) || returnsToReplicaVolumes(tx, t, node)
 }
 
 // volumeInUse reports whether t would start beside a task that is still stopping: an earlier one of its slot, as on a
@@ -181,7 +204,7 @@ func volumeInUse(tx *draft, s *service, t *cluster.Task, n *node) bool {
 
 // usedByRemovedService returns a volume of t that a task of a removed service still has on the node, "" for none.
 func usedByRemovedService(tx *draft, t *cluster.Task, n *node) string {
-	if localVolume(t.Spec.ContainerSpec) == "" || n.lost() {
+	if !volumeplace.HasVolumes(t) || n.lost() {
 		return ""
 	}
 	names := volumeplace.Names(t, n.obj)

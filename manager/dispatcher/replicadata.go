@@ -13,11 +13,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
-// A replica's implicit data is its anonymous volumes and writable uploaded files, which its next task on the same node
-// inherits. The data becomes stale once the replica runs on another node. See package replicadata.
+// Replica volumes are a replica's anonymous volumes and writable uploaded files (package replicadata). This file tells
+// nodes which tasks get them, and stores what the nodes report about them.
 
 // maxPathsLength limits what a node can add to a stored task.
-const maxPathsLength = 1024
+const maxPathsLength = 16 << 10
 
 // withLabel returns a copy of a task with a label, or without it if the value is empty.
 func withLabel(t *cluster.Task, key, value string) *cluster.Task {
@@ -40,37 +40,37 @@ func withReplicaData(t *cluster.Task, snap *cluster.Snapshot) *cluster.Task {
 		tasks = snap.TasksOfNode(t.NodeID)
 	}
 	for o := range tasks {
-		if o.ID != t.ID && o.ServiceID == t.ServiceID && o.NodeID == t.NodeID && !replicadata.Stale(o) {
+		isPredecessor := o.ID != t.ID && o.ServiceID == t.ServiceID && o.NodeID == t.NodeID
+		if isPredecessor && !replicadata.Stale(o) {
 			return withLabel(t, replicadata.LabelStart, replicadata.Inherit)
 		}
 	}
 	return withLabel(t, replicadata.LabelStart, replicadata.Fresh)
 }
 
-// hasStaleData reports whether the task's node must delete its implicit data.
-func hasStaleData(t *cluster.Task, snap *cluster.Snapshot) bool {
-	// A task that is withdrawn before its start is also removed, but its replica stays.
-	hadData := t.Labels[replicadata.LabelStale] != "" || t.Labels[replicadata.LabelPaths] != ""
-	return hadData && replicadata.Stale(t) && replicadata.Kept(snap, snap.Service(t.ServiceID))
-}
-
-// storeReplicaData stores the paths at which tasks report implicit data. They must be stored before the task states of
-// the same reports, on which the planner acts.
+// storeReplicaData stores the replica volumes that tasks report. They must be stored before the task states of the same
+// reports, on which the planner acts.
 func (s *session) storeReplicaData(ctx context.Context, batch []protocol.Status) error {
-	reported := make(map[string]string)
+	reported := make(map[string]protocol.TaskStatus)
 	for _, r := range batch {
 		for _, t := range r.Tasks {
-			if paths := strings.Join(t.ImplicitData, ", "); t.ImplicitData != nil {
-				reported[t.ID] = strings.ToValidUTF8(paths[:min(len(paths), maxPathsLength)], "")
+			length := len(strings.Join(t.ImplicitData, ", ")) + len(strings.Join(t.WrittenData, ", "))
+			if t.ImplicitData != nil && length <= maxPathsLength {
+				reported[t.ID] = t
 			}
 		}
 	}
 	for {
 		snap, txn := s.d.cfg.Store.Snapshot(), &cluster.Txn{Time: time.Now()}
-		for id, paths := range reported {
+		for id, report := range reported {
 			t := snap.Task(id)
-			if t != nil && t.NodeID == s.nodeID && !replicadata.Stale(t) && t.Labels[replicadata.LabelPaths] != paths {
-				txn.Changes = append(txn.Changes, cluster.UpdateOf(withLabel(t, replicadata.LabelPaths, paths)))
+			if t == nil || t.NodeID != s.nodeID || replicadata.Stale(t) {
+				continue
+			}
+			next := *t
+			next.Labels = replicadata.WithPaths(t.Labels, report.ImplicitData, report.WrittenData)
+			if !maps.Equal(next.Labels, t.Labels) {
+				txn.Changes = append(txn.Changes, cluster.UpdateOf(&next))
 			}
 		}
 		if len(txn.Changes) == 0 {

@@ -23,6 +23,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/imagecheck"
@@ -138,6 +139,7 @@ func (s *Server) createService(c Manager, w http.ResponseWriter, r *http.Request
 		}
 		svc := &cluster.Service{RegistryAuth: r.Header.Get(headerRegistryAuth)}
 		svc.ID, svc.Spec = id, resolved
+		svc.WaitsForData = replicadata.WaitsByDefault(snap, svc)
 		jobs.StartRun(svc)
 		ofCluster = append(ofCluster, specs.DomainWarnings(snap, resolved, nil)...)
 		ofCluster = append(ofCluster, volumeplace.Warnings(snap, nil, svc)...)

@@ -322,6 +322,7 @@ func (b *rollback) write(spec swarm.ServiceSpec) error {
 	case old == nil || slices.Contains(b.response.Removed, spec.Name):
 		svc := &cluster.Service{RegistryAuth: b.to.Logins[spec.Name]}
 		svc.ID, svc.Spec = b.ids.Next(), spec
+		svc.WaitsForData = replicadata.WaitsByDefault(b.snap, svc)
 		if spec.EndpointSpec != nil {
 			svc.Endpoint.Spec = *spec.EndpointSpec
 		}

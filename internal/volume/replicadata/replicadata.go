@@ -1,73 +1,132 @@
-// Package replicadata has what managers and nodes agree on about implicit data: the anonymous volumes and writable
-// uploaded files of a replica, which its next task on the same node takes over.
+// Package replicadata gives volume names to the anonymous volumes and writable uploaded files of a stack's replicas, so
+// that they wait, move and are backed up like named volumes. These are replica volumes.
 //
-// Only a node knows the volumes of an image, so it reports the paths, and the leader stores them in a label of the
-// task. The planner prefers that task's node, and marks the data as stale once the replica runs elsewhere. Package
-// implicitstore does the node's part. No spec changes, and managers of every version can store labels.
+// Only a node knows the volumes of an image, and which of them were written to. It reports their paths, and the leader
+// stores them in labels of the task. Each task passes them on to the next one of its slot (package volumeplace). They
+// are labels so that an upgrade alone does not raise the cluster's feature level.
 package replicadata
 
 import (
+	"maps"
+	"slices"
 	"strings"
-
-	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// Feature is needed of the leader and of the replica's node. Otherwise a new task starts without the data.
+// Feature is needed to pass such data on to the next task. Only from [cluster.FeatureAllData] on is it a named volume.
 var Feature = cluster.Feature{Level: 6, Name: "keeping anonymous volumes"}
 
 // Labels of a task.
 const (
-	// LabelPaths lists, separated by ", ", the paths at which the task may have implicit data.
-	LabelPaths = "miniswarm.implicit-data"
-	// LabelStale replaces LabelPaths when the replica has run on another node.
+	// LabelPaths lists the container paths of the task's replica volumes, and LabelWritten those that were written to.
+	LabelPaths   = "miniswarm.implicit-data"
+	LabelWritten = "miniswarm.written-data"
+	// LabelStale replaces both when the replica has left the task's node, or was removed.
 	LabelStale = "miniswarm.implicit-data-stale"
-	// LabelStart is [Inherit] or [Fresh] if the task's service keeps its data. It is not stored: the leader adds it
-	// for the node.
+	// LabelStart is set if the task's service keeps its data. It is not stored: the leader adds it for the node.
 	LabelStart = "miniswarm.implicit-data-start"
 )
 
-// The values of [LabelStart].
+// The values of [LabelStart]. Only nodes of 0.7 tell them apart.
 const (
 	Inherit = "inherit" // the task takes over what the node has of its replica
 	Fresh   = "fresh"   // the replica is new on the node, so whatever the node still has is stale
 )
 
-// Kept reports whether the replicas of a service keep their implicit data. s may be nil. Only miniswarm's own
+const separator = ", "
+
+// Kept reports whether the replicas of a service have replica volumes. s may be nil. Only miniswarm's own
 // "stack deploy" records releases, so Docker's commands keep Swarm's semantics.
 func Kept(snap *cluster.Snapshot, s *cluster.Service) bool {
 	if s == nil || s.Spec.Mode.ReplicatedJob != nil || s.Spec.Mode.GlobalJob != nil {
 		return false
 	}
-	stack := s.Spec.Labels[stacklabel.Key]
-	if stack == "" || !settings.StayWithVolumes.Bool(s.Spec.Labels) {
-		return false
-	}
-	for r := range snap.Releases() {
-		if r.Stack == stack {
-			return true
+	return settings.StayWithVolumes.Bool(s.Spec.Labels) && hasReleases(snap, s)
+}
+
+func hasReleases(snap *cluster.Snapshot, s *cluster.Service) bool {
+	if stack := s.Spec.Labels[stacklabel.Key]; stack != "" {
+		for r := range snap.Releases() {
+			if r.Stack == stack {
+				return true
+			}
 		}
 	}
 	return false
 }
 
-// Holds reports whether the task's node may have data that the replica still needs.
-func Holds(t *cluster.Task) bool { return t.Labels[LabelPaths] != "" && t.NodeID != "" && !Stale(t) }
-
-// Stale reports whether the task's replica has moved or was removed, so that no task may inherit its data.
-func Stale(t *cluster.Task) bool {
-	return t.Labels[LabelStale] != "" || t.DesiredState == swarm.TaskStateRemove
+// WaitsByDefault returns [cluster.Service.WaitsForData] for a service that is being created.
+func WaitsByDefault(snap *cluster.Snapshot, s *cluster.Service) bool {
+	return hasReleases(snap, s) && snap.CheckFeature(cluster.FeatureAllData) == nil
 }
 
-// Paths returns where the task may have data that the replica still needs.
+// IsSingle reports whether a service is meant to have at most one replica.
+func IsSingle(s *cluster.Service) bool {
+	return s.Spec.Mode.Replicated != nil && settings.Replicas(&s.Spec) <= 1 && !settings.ScalingPolicyOf(&s.Spec).On()
+}
+
+// Waits reports whether the replica of a service waits for its replica volumes, instead of failing over. s may have a
+// spec that is not stored yet.
+func Waits(snap *cluster.Snapshot, s *cluster.Service) bool {
+	stored := snap.Service(s.ID)
+	isDecided := s.Spec.Labels[cluster.LabelStayWithVolumes] != "" || stored != nil && stored.WaitsForData
+	return isDecided && IsSingle(s) && settings.StayWithVolumes.Bool(s.Spec.Labels)
+}
+
+// Volume is a replica volume of a task.
+type Volume struct {
+	Name, Target string
+	Written      bool
+	// Config is set for a configuration file, which programs often rewrite at each start.
+	Config bool
+}
+
+// HasData reports whether the volume is worth waiting for.
+func (v Volume) HasData() bool { return v.Written && !v.Config }
+
+// Volumes returns the replica volumes that a task has or expects.
+func Volumes(t *cluster.Task) (volumes []Volume) {
+	if !Holds(t) {
+		return nil
+	}
+	written := strings.Split(t.Labels[LabelWritten], separator)
+	for _, target := range Paths(t) {
+		_, isFile := cluster.SentFiles(mountOf(t, target))
+		volumes = append(volumes, Volume{
+			Name: Name(t, target), Target: target, Written: slices.Contains(written, target),
+			Config: isFile && IsConfigFile(target),
+		})
+	}
+	return volumes
+}
+
+// Holds reports whether the task has or expects replica volumes.
+func Holds(t *cluster.Task) bool { return t.Labels[LabelPaths] != "" }
+
+// Stale reports whether no later task may inherit from this one.
+func Stale(t *cluster.Task) bool { return t.Labels[LabelStale] != "" }
+
+// Paths returns the container paths of the task's replica volumes.
 func Paths(t *cluster.Task) []string {
 	if !Holds(t) {
 		return nil
 	}
-	return strings.Split(t.Labels[LabelPaths], ", ")
+	return strings.Split(t.Labels[LabelPaths], separator)
+}
+
+// WithPaths returns a task's labels with other replica volumes. It does not change its argument.
+func WithPaths(labels map[string]string, paths, written []string) map[string]string {
+	out := make(map[string]string, len(labels)+2)
+	maps.Copy(out, labels)
+	for key, list := range map[string][]string{LabelPaths: paths, LabelWritten: written} {
+		if out[key] = strings.Join(list, separator); len(list) == 0 {
+			delete(out, key)
+		}
+	}
+	return out
 }
 
 // Supported reports whether all nodes have [Feature].
@@ -78,4 +137,9 @@ func Supported(snap *cluster.Snapshot) bool {
 		}
 	}
 	return true
+}
+
+// AreNamedOn reports whether a node keeps replica volumes under their names. n may be nil.
+func AreNamedOn(n *cluster.Node) bool {
+	return n != nil && n.FeatureLevel() >= cluster.FeatureAllData.Level
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/service/jobschedule"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 )
@@ -39,7 +40,7 @@ const (
 	Current  State = "current"
 	Arriving State = "arriving" // a move fills it
 	Standby  State = "spare"    // a standby copy
-	Outdated State = "outdated" // the data has moved away
+	Outdated State = "outdated" // the data has moved away, or its replica has left it behind
 )
 
 // States are all states.
@@ -77,6 +78,10 @@ type Entry struct {
 	Since    time.Time `json:",omitzero"`
 	Copy     *Copy     `json:",omitempty"`
 	Transfer *Transfer `json:",omitempty"`
+	// LeftBehind is set instead of MovedTo for an anonymous volume or writable file that no replica uses any more.
+	LeftBehind bool `json:",omitempty"`
+	// Expires is when an outdated entry is deleted, zero for never.
+	Expires time.Time `json:",omitzero"`
 
 	// The node tells the rest if it is asked, see [List.Complete].
 
@@ -189,6 +194,12 @@ func entriesOf(snap *cluster.Snapshot, name string, nodes []string, now time.Tim
 			e.State, e.MovedTo, e.Since = Outdated, nodename.In(snap, v.Outdated[i].MovedTo), v.Outdated[i].Since
 		case e.Doubt == "" && !slices.Contains(reported, node):
 			e.Doubt = Missing
+		}
+		if e.State == Current && replicadata.IsLeftBehind(snap, name, node) {
+			e.State, e.LeftBehind = Outdated, true
+		}
+		if e.State == Outdated {
+			e.Expires = replicadata.Expiry(snap, name, node, now)
 		}
 		e.Gone = e.State == Current && snap.VolumeMissing(name, node)
 		entries = append(entries, e)

@@ -13,6 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -168,6 +170,11 @@ func isCurrentAndReachable(e Entry) bool {
 	return e.State == Current && (e.Doubt == "" || e.Doubt == NodeTooOld)
 }
 
+func isReplicaVolume(e Entry) bool {
+	_, ok := replicadata.Parse(e.Name)
+	return ok && e.State == Current
+}
+
 // checkUnused refuses an entry that is in use, or whose node cannot say so. A service that does not run can do without
 // the entry if another node has the name, as after an import.
 func checkUnused(snap *cluster.Snapshot, e Entry, stays []Entry) error {
@@ -179,6 +186,7 @@ func checkUnused(snap *cluster.Snapshot, e Entry, stays []Entry) error {
 		return refuse("%s is used by service %s; to abandon it and continue with the data on %s, "+
 			"run 'miniswarm volume move %s %[3]s --from-copy'",
 			e, e.Services[0].Name, stays[slices.IndexFunc(stays, isCurrentAndReachable)].Node, e.Name)
+	case isReplicaVolume(e) && len(e.Containers) == 0 && e.Doubt == "": // its service may start afresh, unless it runs
 	case len(e.Services) > 0 && (e.Doubt != "" && !e.Gone || !slices.ContainsFunc(stays, isCurrentAndReachable)):
 		return refuse("%s is used by service %s; remove that service or its mount first", e, e.Services[0].Name)
 	case len(e.Containers) > 0:
@@ -223,6 +231,9 @@ func checkWithoutForce(e Entry, stays []Entry) error {
 	case e.Doubt == NodeRemoved:
 		return refuse("node %s was removed from the cluster, so %s cannot be deleted; "+
 			"add --force to make the cluster forget it, which leaves the data on that disk", e.Node, e)
+	case len(e.Services) > 0 && isReplicaVolume(e):
+		return refuse("%s has the data of service %s, which does not run now; add --force to delete that data",
+			e, e.Services[0].Name)
 	case len(e.Services) > 0:
 		return refuse("%s is used by service %s, which does not run there now; add --force to delete that data, "+
 			"so that only the volume of that name on %s is left", e, e.Services[0].Name,
@@ -281,6 +292,8 @@ func consequences(e Entry, stays []Entry) (notes []string) {
 		notes = append(notes, fmt.Sprintf("If %s returns, it deletes the copy.", e.Node))
 	case e.Doubt == NodeDown:
 		notes = append(notes, fmt.Sprintf("If %s returns, it reports the volume again.", e.Node))
+	case e.Labels[hostdata.LabelRegistered] != "":
+		notes = append(notes, fmt.Sprintf("%s stays on %s, because miniswarm did not create it.", e.Options["device"], e.Node))
 	case e.HostDirectory() != "" && e.State == Outdated:
 		notes = append(notes,
 			fmt.Sprintf("That includes the directory %s on %s, with all its files.", e.HostDirectory(), e.Node))
@@ -331,13 +344,14 @@ func Forget(snap *cluster.Snapshot, e Entry) (changes []cluster.Change, err erro
 // without returns what is decided about a volume when an entry is gone.
 func without(snap *cluster.Snapshot, v cluster.Volume, e Entry) cluster.Volume {
 	v.Outdated, v.Copies = slices.Clone(v.Outdated), slices.Clone(v.Copies)
-	switch e.State {
-	case Standby:
+	switch {
+	case e.State == Standby:
 		v.Copies = slices.DeleteFunc(v.Copies, func(c cluster.SpareCopy) bool { return c.Node == e.NodeID })
 		if e.Doubt == NodeDown {
 			v.Leftovers = append(slices.Clip(v.Leftovers), cluster.VolumeLeftover{Node: e.NodeID, Copy: true})
 		}
-	case Outdated:
+	case e.State == Outdated && e.Labels[hostdata.LabelRegistered] != "": // the files stay, and must never be used
+	case e.State == Outdated && !e.LeftBehind:
 		// A node that is down may return with the old data. A replica that last ran there follows the mark.
 		onNode := func(l cluster.VolumeLeftover) bool { return l.Node == e.NodeID }
 		if e.Doubt != NodeDown && !slices.ContainsFunc(v.Leftovers, onNode) && !isRemembered(snap, e) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/template"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -30,8 +31,12 @@ type use struct {
 func usesOf(snap *cluster.Snapshot) map[string][]*use {
 	all := map[string][]*use{}
 	for s := range snap.Services() {
-		sources := localSources(s.Spec.TaskTemplate.ContainerSpec)
-		if len(sources) == 0 {
+		isKept, next := replicadata.Kept(snap, s), volumeplace.Sample(s, 1)
+		if isKept {
+			next = volumeplace.Next(snap, s, volumeplace.SingleSlot(snap, s))
+		}
+		sources := sourcesOf(next)
+		if len(sources) == 0 && !isKept {
 			continue
 		}
 		byName := map[string]*use{}
@@ -92,8 +97,9 @@ func addServices(entries []Entry, v *cluster.Volume, uses []*use) {
 	}
 }
 
-// localSources returns the names of the volumes in a spec whose data is on the node. They may be templates.
-func localSources(c *swarm.ContainerSpec) (sources []string) {
+// sourcesOf returns the names of a task's volumes whose data is on the node. They may be templates.
+func sourcesOf(t *cluster.Task) (sources []string) {
+	c := t.Spec.ContainerSpec
 	if c == nil {
 		return nil
 	}
@@ -103,12 +109,18 @@ func localSources(c *swarm.ContainerSpec) (sources []string) {
 			sources = append(sources, m.Source)
 		}
 	}
+	for _, h := range t.HostData {
+		sources = append(sources, h.Volume)
+	}
+	for _, v := range replicadata.Volumes(t) {
+		sources = append(sources, v.Name)
+	}
 	return sources
 }
 
 // mountedBy returns the names of a task's volumes whose data is on its node.
 func mountedBy(snap *cluster.Snapshot, t *cluster.Task) []string {
-	names := localSources(t.Spec.ContainerSpec)
+	names := sourcesOf(t)
 	for i, name := range names {
 		if strings.Contains(name, "{{") {
 			var node swarm.NodeDescription

@@ -55,6 +55,8 @@ func (e Entry) Users() (users []string) {
 func (e Entry) Status(now time.Time) string {
 	var parts []string
 	switch {
+	case e.LeftBehind:
+		parts = append(parts, "outdated, left behind by its replica")
 	case e.State == Outdated:
 		parts = append(parts, fmt.Sprintf("outdated, moved to %s %s", e.MovedTo, Ago(now, e.Since)))
 	case e.State == Arriving:
@@ -67,6 +69,9 @@ func (e Entry) Status(now time.Time) string {
 		parts = append(parts, "spare copy, not whole yet")
 	default:
 		parts = append(parts, "spare copy, taken "+Ago(now, e.Copy.Taken))
+	}
+	if !e.Expires.IsZero() {
+		parts = append(parts, "expires in "+strings.ToLower(units.HumanDuration(e.Expires.Sub(now))))
 	}
 	if c := e.Copy; c != nil {
 		if c.Schedule != "" {

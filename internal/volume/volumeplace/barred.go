@@ -17,8 +17,10 @@ func Barred(snap *cluster.Snapshot, t *cluster.Task, node string) (why string, o
 	if snap.Len(cluster.KindVolume) == 0 {
 		return "", false
 	}
-	for _, name := range Names(t, snap.Node(node)) {
+	for _, vol := range volumesOf(t, snap.Node(node)) {
+		name := vol.name
 		switch v := snap.Volume(name); {
+		case v.OutdatedOn(node) && vol.kind == ofReplica && t.NodeID == "": // it would get a volume of another name
 		case v.OutdatedOn(node):
 			return "its volume " + name + " has moved from node " + nodeName(snap, node) + " to " +
 				nodeName(snap, v.Follow(node)), true

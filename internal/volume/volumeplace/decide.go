@@ -42,11 +42,12 @@ type Place struct{ Volume, Node string }
 // decision has the facts for one destination.
 type decision struct {
 	*Index
-	snap        *cluster.Snapshot
-	service     *cluster.Service
-	task        *cluster.Task
-	volumes     []volume
-	constraints []scheduler.Constraint
+	snap    *cluster.Snapshot
+	service *cluster.Service
+	task    *cluster.Task
+	// volumes pin the task. The others only take it along when they are moved.
+	volumes, others []volume
+	constraints     []scheduler.Constraint
 	// home is the node on which the task's slot has run, "" if there is none.
 	home string
 	job  bool
@@ -64,18 +65,25 @@ func (ix *Index) Decide(snap *cluster.Snapshot, s *cluster.Service, t *cluster.T
 
 // byVolumes returns where the task's own volumes let it run.
 func (ix *Index) byVolumes(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task) Destination {
-	if First(t.Spec.ContainerSpec) == "" {
+	if !HasVolumes(t) {
 		return Destination{}
 	}
 	d := decision{
-		Index: ix, snap: snap, service: s, task: t, volumes: volumesOf(t, nil), constraints: parsed(&t.Spec),
+		Index: ix, snap: snap, service: s, task: t, constraints: parsed(&t.Spec),
 		home: t.Labels[cluster.LabelVolumeNode], job: s.Spec.Mode.ReplicatedJob != nil,
 	}
-	var v Destination
-	if Stays(s) {
+	for _, vol := range volumesOf(t, nil) {
+		if vol.pins(snap, s, t) {
+			d.volumes = append(d.volumes, vol)
+		} else {
+			d.others = append(d.others, vol)
+		}
+	}
+	v := d.withMoves()
+	if isPinned := Stays(s) || len(d.volumes) > 0; isPinned && v.Wait == "" {
+		moved := v.Prefer
 		v = d.withData()
-	} else {
-		v = d.withMoves()
+		v.Prefer = cmp.Or(moved, v.Prefer)
 	}
 	if v.Wait != "" {
 		return v
@@ -85,7 +93,10 @@ func (ix *Index) byVolumes(snap *cluster.Snapshot, s *cluster.Service, t *cluste
 		return v
 	}
 	var barred []string
-	for _, vol := range d.volumes {
+	for _, vol := range slices.Concat(d.volumes, d.others) {
+		if vol.kind == ofReplica {
+			continue // without its data, the replica gets a volume of another name
+		}
 		for _, id := range BarredNodes(snap.Volume(vol.name)) {
 			v.Avoid = append(v.Avoid, "node.id!="+id)
 			barred = append(barred, id)
@@ -146,14 +157,16 @@ func whileMoving(volume string) Destination {
 	return Destination{Wait: statuscode.VolumeMoving.Text(volume), Cause: cluster.CauseVolumeMoving}
 }
 
-// withMoves decides for a task that need not stay with its volumes, but goes along when users move one.
+// withMoves decides by the volumes that the task need not stay with. It goes along when users move one.
 func (d *decision) withMoves() (v Destination) {
-	for _, vol := range d.volumes {
+	for _, vol := range d.others {
 		switch moved := d.snap.Volume(vol.name); {
-		case moved.Held(d.home):
+		case moved.Held(d.home), moved.Held(moved.Follow(d.home)):
 			return whileMoving(vol.name)
 		case moved == nil:
 			continue
+		case vol.kind == onHost && d.home == "" && len(moved.Outdated) > 0: // other nodes lack the path
+			v.Prefer = moved.Outdated[0].MovedTo
 		case v.Prefer == "" || moved.OutdatedOn(d.home): // a volume that has left the home node takes precedence
 			v.Prefer = moved.Follow(d.home)
 		}

@@ -13,6 +13,8 @@
 //     mount the same name have a volume each: a new one takes a volume that the others do not use, if there is one.
 //   - The members of a placement [Group] share their volumes, with all replicas. One without data of its own goes to
 //     the group's data.
+//   - Anonymous volumes and writable files pin only a single replica that has written to them, see [Pinned]. Volumes
+//     that pin nothing still take their tasks along when they are moved.
 //   - A task leaves its data behind only for a change of its own service, because only the response to such a request
 //     can warn. So a constraint that names nodes sends it away, and one on labels, which change silently, does not.
 //   - A task waits if its volume has gone from its node and a copy can bring it back, see [RecoveryHint].

@@ -13,15 +13,15 @@ import (
 
 // forecast returns the destinations that the volumes give to the replicas of a service, with at least one replica.
 func (ix *Index) forecast(snap *cluster.Snapshot, s *cluster.Service) (all []Destination) {
-	if !Stays(s) {
+	if !Pinned(snap, s) {
 		return nil
 	}
 	nums := slots(snap, s)
 	if len(nums) == 0 {
-		nums = []int{1}
+		nums = []int{SingleSlot(snap, s)}
 	}
 	for _, num := range nums {
-		t := nextTask(snap, s, num)
+		t := Next(snap, s, num)
 		v := ix.byVolumes(snap, s, t)
 		if v.Node != "" {
 			defer ix.Assume(t, v.Node, false)()
@@ -38,7 +38,7 @@ func (ix *Index) DataOf(snap *cluster.Snapshot, s *cluster.Service) (places []Pl
 		if v.Node != "" {
 			places = append(places, Place{v.Volume, v.Node})
 		} else if v.Wait != "" {
-			for _, name := range Names(Sample(s, 1), nil) {
+			for _, name := range Pins(snap, s, Next(snap, s, SingleSlot(snap, s))) {
 				for _, id := range ix.holders(snap, name) {
 					places = append(places, Place{name, id})
 				}
@@ -51,12 +51,12 @@ func (ix *Index) DataOf(snap *cluster.Snapshot, s *cluster.Service) (places []Pl
 // StartsEmpty says which data the new constraints of a service would leave behind for an empty volume, and what to do.
 // It returns "" if there is none.
 func (ix *Index) StartsEmpty(snap *cluster.Snapshot, old, s *cluster.Service) string {
-	if !Stays(old) || slices.Equal(constraintsOf(&old.Spec.TaskTemplate), constraintsOf(&s.Spec.TaskTemplate)) {
+	if !Pinned(snap, old) || slices.Equal(constraintsOf(&old.Spec.TaskTemplate), constraintsOf(&s.Spec.TaskTemplate)) {
 		return ""
 	}
 	for _, v := range ix.forecast(snap, s) {
 		for _, left := range v.Left {
-			isOwn := slices.Contains(Names(Sample(old, 1), nil), left.Volume) ||
+			isOwn := slices.Contains(Names(Next(snap, old, SingleSlot(snap, old)), nil), left.Volume) ||
 				slices.ContainsFunc(old.Spec.TaskTemplate.ContainerSpec.Mounts, HasNameTemplate)
 			if !isOwn || ix.hasCopy(snap, Place{left.Volume, v.Node}) {
 				continue

@@ -37,11 +37,11 @@ func (ix *Index) GroupData(snap *cluster.Snapshot, g Group) Destination {
 		return Destination{Node: g.Node, Group: g.Name}
 	}
 	var down Destination // a failover from a standby copy may have saved only some of the volumes
+	var moved string     // volumes that pin nothing still take the group along when they are moved
 	for _, s := range ix.Members(snap, g.GroupID) {
-		if !Stays(s) {
-			continue
-		}
-		v := ix.byVolumes(snap, s, nextTask(snap, s, firstSlot(snap, s)))
+		t := Next(snap, s, firstSlot(snap, s))
+		v := ix.byVolumes(snap, s, t)
+		moved = cmp.Or(moved, movedReplicaVolumes(snap, t))
 		switch n := snap.Node(v.Node); {
 		case v.Cause == cluster.CauseVolumeMoving:
 			return Destination{Wait: v.Wait, Cause: v.Cause}
@@ -52,6 +52,9 @@ func (ix *Index) GroupData(snap *cluster.Snapshot, g Group) Destination {
 			down = Destination{Node: n.ID, Group: g.Name}
 		}
 	}
+	if down.Node == "" && moved != "" {
+		return Destination{Node: moved, Group: g.Name}
+	}
 	return down
 }
 
@@ -59,19 +62,7 @@ func firstSlot(snap *cluster.Snapshot, s *cluster.Service) int {
 	if s.Spec.Mode.Replicated == nil {
 		return 0
 	}
-	for t := range snap.TasksOfService(s.ID) {
-		if t.Wanted() {
-			return t.Slot
-		}
-	}
-	return 1
-}
-
-// nextTask returns the task that a service would create in a slot now.
-func nextTask(snap *cluster.Snapshot, s *cluster.Service, slot int) *cluster.Task {
-	t := Sample(s, slot)
-	t.Labels = Labels(snap, s, t, slices.Collect(snap.TasksOfSlot(s.ID, slot)))
-	return t
+	return SingleSlot(snap, s)
 }
 
 // withGroup completes the destination that a member's own volumes give. Those come first, so that data which is on

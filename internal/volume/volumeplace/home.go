@@ -2,6 +2,7 @@ package volumeplace
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -10,12 +11,13 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 // A replica's home is the node that has its volumes. Each task passes the home on to the next task of its slot in a
 // label, so that the replica returns to its data.
 
-// Stays reports whether the tasks of a service go where their local volumes are.
+// Stays reports whether the tasks of a service go where their named volumes are. See also [Pinned].
 func Stays(s *cluster.Service) bool {
 	if isGlobal(&s.Spec) {
 		return false
@@ -25,7 +27,7 @@ func Stays(s *cluster.Service) bool {
 
 // Home returns the node on which the task has or expects its data, "" if there is none.
 func Home(t *cluster.Task) string {
-	if t.NodeID != "" && !neverRan(t) && First(t.Spec.ContainerSpec) != "" {
+	if t.NodeID != "" && !neverRan(t) && HasVolumes(t) {
 		return t.NodeID
 	}
 	return t.Labels[cluster.LabelVolumeNode]
@@ -75,6 +77,31 @@ func Record(slot []*cluster.Task) (record *cluster.Task) {
 // knowsOfData reports whether the task says where its slot's data is, or that the data was given up or is gone.
 func knowsOfData(t *cluster.Task) bool { return Home(t) != "" || gaveUp(t) || lacksData(t) }
 
+// Next returns the task that a service would create in a slot now.
+func Next(snap *cluster.Snapshot, s *cluster.Service, slot int) *cluster.Task {
+	t := Sample(s, slot)
+	if !isGlobal(&s.Spec) {
+		Inherit(snap, s, t, slices.Collect(snap.TasksOfSlot(s.ID, slot)))
+	}
+	return t
+}
+
+// Inherit gives an unassigned task the replica volumes and the home of a slot that has these tasks. It may be repeated.
+func Inherit(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task, slot []*cluster.Task) {
+	if holder := replicadata.Holder(snap, s, slot); holder != nil {
+		replicadata.PassOn(holder, t, slot)
+	}
+	if !HasVolumes(t) {
+		return
+	}
+	if labels := Labels(snap, s, t, slot); t.Labels == nil {
+		t.Labels = labels
+	} else {
+		t.Labels = maps.Clone(t.Labels)
+		maps.Copy(t.Labels, labels)
+	}
+}
+
 // Labels returns the labels for a new task of a slot that has these tasks. They name the node that has the slot's data.
 func Labels(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task, slot []*cluster.Task) map[string]string {
 	record := Record(slot)
@@ -82,6 +109,9 @@ func Labels(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task, slot []
 		return nil
 	}
 	home := Home(record)
+	if holder := replicadata.Holder(snap, s, slot); holder != nil && home != "" && !Stays(s) {
+		home = replicadata.Home(holder)
+	}
 	// Only a change that comes after the loss was shown gives up the data.
 	waited := waitsForLostData(snap, record, home)
 	forced := t.Spec.ForceUpdate > record.Spec.ForceUpdate
@@ -93,11 +123,11 @@ func Labels(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task, slot []
 		})
 	}
 	switch {
-	case !Stays(s):
+	case !Stays(s) && !replicadata.Holds(t):
 		if home == "" || !slices.ContainsFunc(Names(t, nil), func(name string) bool { return snap.Volume(name) != nil }) {
 			return nil // only a volume that users move takes such a replica along
 		}
-	case waited && changed:
+	case waited && changed, forced && waitsOnlyForReplicaVolumes(snap, s, record):
 		home = ""
 	case home == "" && !gaveUp(record):
 		return nil

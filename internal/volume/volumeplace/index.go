@@ -136,16 +136,13 @@ func setListed[K comparable](sets map[K]map[string]bool, key K, id string, isLis
 
 // SetTask observes a change of a task, and reports whether decisions may depend on it. t is nil if it was removed.
 func (ix *Index) SetTask(id string, t *cluster.Task) (changed bool) {
-	was, known := ix.tasks[id]
+	was := ix.tasks[id]
 	var is evidence
-	if t != nil && First(t.Spec.ContainerSpec) != "" {
+	if t != nil && HasVolumes(t) {
 		is = evidenceOf(t)
 	}
-	if is.node == was.node && is.taskState == was.taskState {
+	if is.node == was.node && is.taskState == was.taskState && slices.Equal(is.names, was.names) {
 		return false
-	}
-	if is.names = was.names; !known {
-		is.names = Names(t, nil)
 	}
 	ix.count(was, -1)
 	ix.count(is, 1)
@@ -156,7 +153,7 @@ func (ix *Index) SetTask(id string, t *cluster.Task) (changed bool) {
 }
 
 func evidenceOf(t *cluster.Task) evidence {
-	e := evidence{node: Home(t), service: t.ServiceID}
+	e := evidence{names: Names(t, nil), node: Home(t), service: t.ServiceID}
 	if e.node == "" {
 		return evidence{}
 	}

@@ -76,9 +76,11 @@ func (d *decision) waitsForRestore(p Place) bool {
 }
 
 // vanished returns the warning for a task that starts although one of its volumes is gone, "" if none is.
-func (ix *Index) vanished(snap *cluster.Snapshot, t *cluster.Task, slot []*cluster.Task, v Destination) string {
+func (ix *Index) vanished(
+	snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task, slot []*cluster.Task, v Destination,
+) string {
 	home := t.Labels[cluster.LabelVolumeNode]
-	for _, name := range Names(t, nil) {
+	for _, name := range Pins(snap, s, t) {
 		node := ix.goneFrom(snap, name, home, slot, v)
 		if node == "" {
 			continue
@@ -90,7 +92,7 @@ func (ix *Index) vanished(snap *cluster.Snapshot, t *cluster.Task, slot []*clust
 		text := fmt.Sprintf("starts with %s, because node %s no longer has its data", start, nodeName(snap, node))
 		if restore := failoverCommand(snap, Place{name, node}); restore != "" {
 			text += "; the standby copy stays, and is not renewed unless you run 'miniswarm volume copy --force'"
-		} else if snap.Volume(name) == nil { // nodes do not report what a person has created so
+		} else if snap.Volume(name) == nil && Stays(s) { // nodes do not report what a person has created so
 			text += " (unless you created that volume by hand, on NFS or with another driver)"
 		}
 		return text

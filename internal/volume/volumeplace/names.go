@@ -10,6 +10,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/template"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 // This file determines which of a task's mounts are local volumes, whose data ties a replica to a node, and expands the
@@ -51,8 +53,13 @@ func OnDisk(driver string, options map[string]string) bool {
 	return cmp.Or(driver, "local") == "local" && slices.Contains(diskTypes, options["type"])
 }
 
-// Names returns the names of the local volumes that a task has on a node. If n is nil, the names that depend on the
-// node are left out.
+// HasVolumes reports whether a task has a local volume of any kind.
+func HasVolumes(t *cluster.Task) bool {
+	return First(t.Spec.ContainerSpec) != "" || len(t.HostData) > 0 || replicadata.Holds(t)
+}
+
+// Names returns the names of the local volumes that a task has on a node, including host data and replica volumes. If n
+// is nil, the names that depend on the node are left out.
 func Names(t *cluster.Task, n *cluster.Node) (names []string) {
 	for _, v := range volumesOf(t, n) {
 		names = append(names, v.name)
@@ -65,7 +72,19 @@ type volume struct {
 	name string
 	// ofSlot is set if no other replica of the service has this name.
 	ofSlot bool
+	kind   kind
+	// hasData is set for a replica volume that is worth waiting for.
+	hasData bool
 }
+
+// kind says where a volume's name comes from.
+type kind int
+
+const (
+	named     kind = iota // the spec
+	onHost                // package hostdata
+	ofReplica             // package replicadata
+)
 
 func volumesOf(t *cluster.Task, n *cluster.Node) (volumes []volume) {
 	if t.Spec.ContainerSpec == nil {
@@ -77,11 +96,19 @@ func volumesOf(t *cluster.Task, n *cluster.Node) (volumes []volume) {
 		}
 		v := volume{name: m.Source}
 		if strings.Contains(m.Source, "{{") {
-			v = volume{expand(m.Source, t, n), strings.Contains(m.Source, ".Task.Slot")}
+			v = volume{name: expand(m.Source, t, n), ofSlot: strings.Contains(m.Source, ".Task.Slot")}
 		}
 		if v.name != "" && !slices.Contains(volumes, v) {
 			volumes = append(volumes, v)
 		}
+	}
+	for _, h := range t.HostData {
+		if !slices.Contains(volumes, volume{name: h.Volume}) { // a directory that miniswarm created is in the spec too
+			volumes = append(volumes, volume{name: h.Volume, kind: onHost})
+		}
+	}
+	for _, v := range replicadata.Volumes(t) {
+		volumes = append(volumes, volume{name: v.Name, ofSlot: true, kind: ofReplica, hasData: v.HasData()})
 	}
 	return volumes
 }
@@ -99,11 +126,12 @@ func expand(source string, t *cluster.Task, n *cluster.Node) string {
 	return name
 }
 
-// Sample returns a task as the service would get it for a slot.
+// Sample returns a task as the service would get it for a slot without a past. See also [Next].
 func Sample(s *cluster.Service, slot int) *cluster.Task {
 	t := &cluster.Task{SpecVersion: s.SpecVersion, ServiceAnnotations: s.Spec.Annotations}
 	t.ServiceID, t.Spec, t.Slot, t.Numbered = s.ID, s.Spec.TaskTemplate, slot, s.Spec.Mode.ReplicatedJob != nil
 	t.DesiredState, t.Status.State = swarm.TaskStateRunning, swarm.TaskStateNew
+	t.HostData = hostdata.Of(&s.Spec)
 	return t
 }
 

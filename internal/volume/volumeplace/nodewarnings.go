@@ -25,7 +25,7 @@ type dependent struct {
 func dependents(snap *cluster.Snapshot, n *cluster.Node) (all []dependent) {
 	var ix *Index
 	for s := range snap.Services() {
-		if !Stays(s) {
+		if !Pinned(snap, s) {
 			continue
 		}
 		add := func(name string, slot int) {
@@ -47,9 +47,9 @@ func dependents(snap *cluster.Snapshot, n *cluster.Node) (all []dependent) {
 					continue
 				}
 			}
-			for _, name := range Names(t, n) {
-				if !snap.Volume(name).OutdatedOn(n.ID) {
-					add(name, t.Slot)
+			for _, v := range volumesOf(t, n) {
+				if v.pins(snap, s, t) && !snap.Volume(v.name).OutdatedOn(n.ID) {
+					add(v.name, t.Slot)
 				}
 			}
 		}
@@ -76,7 +76,6 @@ func mayNeedNode(t *cluster.Task, node string) bool {
 }
 
 // DirectoryOf returns the host directory behind a service's volume, "" for other volumes.
-// It has no backup or standby copy.
 func DirectoryOf(s *cluster.Service, volume string) string {
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
 		if i := slices.IndexFunc(c.Mounts, func(m mount.Mount) bool { return m.Source == volume }); i >= 0 {
@@ -114,8 +113,6 @@ func howToKeep(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
 		return "to move the data to another node, run " + move
 	case restore != "":
 		return "if the machine is lost, recover from the standby copy with " + restore
-	case DirectoryOf(s, p.Volume) != "":
-		return "to keep the data in " + DirectoryOf(s, p.Volume) + ", start that machine and run " + move
 	}
 	return "there is no standby copy, so to keep the data, start that machine and run " + move +
 		"; if the machine is lost, recover from a backup with " + FromBackup(p.Volume)
@@ -128,7 +125,7 @@ func NodeWarnings(snap *cluster.Snapshot, n *cluster.Node, spec *swarm.NodeSpec)
 		return append(removalWarnings(snap, n), fewOf(PinnedTo(snap, n.ID))...)
 	}
 	if spec.Availability == swarm.NodeAvailabilityDrain {
-		warnings = PinnedTo(snap, n.ID)
+		warnings = append(PinnedTo(snap, n.ID), failingOver(snap, n)...)
 	}
 	next := *n
 	next.Spec, next.Role = *spec, spec.Role
@@ -187,7 +184,7 @@ func removalWarnings(snap *cluster.Snapshot, n *cluster.Node) (warnings []string
 			" NODE' can move it only while the machine runs in the cluster"
 		if restore := failoverCommand(snap, d.Place); restore != "" {
 			keep = "to recover from the standby copy, run " + restore
-		} else if DirectoryOf(d.service, d.Volume) == "" {
+		} else {
 			keep += "; to recover from a backup, first run " + FromBackup(d.Volume)
 		}
 		warnings = append(warnings, fmt.Sprintf("%s waits for the data of its volume %s; %s; "+

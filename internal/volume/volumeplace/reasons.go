@@ -172,10 +172,9 @@ func FromBackup(volume string) string {
 	return "'miniswarm volume import " + volume + " NODE --from-backup FILE --key-file KEY'"
 }
 
-// backupFirst precedes the offer to start without the data. It returns "" if there is other data to go on with, or if
-// no backup can have the volume.
+// backupFirst precedes the offer to start without the data. It returns "" if there is other data to go on with.
 func (ix *Index) backupFirst(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
-	if len(ix.alternatives(snap, s, p)) > 0 || DirectoryOf(s, p.Volume) != "" {
+	if len(ix.alternatives(snap, s, p)) > 0 {
 		return ""
 	}
 	return "to recover from a backup, first run " + FromBackup(p.Volume) + "; "

@@ -75,7 +75,7 @@ func spreads(snap *cluster.Snapshot, s *cluster.Service) bool {
 func commonVolumes(s *cluster.Service, onlyData bool) (names []string) {
 	t := Sample(s, 1)
 	for _, v := range volumesOf(t, nil) {
-		if v.ofSlot {
+		if v.ofSlot || v.kind != named {
 			continue
 		}
 		filled := func(m mount.Mount) bool { id, _ := cluster.Seed(m); return m.Source == v.name && id != "" }

@@ -26,7 +26,11 @@ const maxSlots = 1000
 func Warnings(snap *cluster.Snapshot, old, s *cluster.Service) []string {
 	warnings := changedOptions(snap, old, s)
 	warnings = append(warnings, unpinned(snap, old, s)...)
+	warnings = append(warnings, scaledDown(snap, old, s)...)
 	if First(s.Spec.TaskTemplate.ContainerSpec) == "" {
+		if old != nil && Pinned(snap, old) {
+			return append(warnings, predict(snap, s)...)
+		}
 		return warnings
 	}
 	warnings = append(warnings, twoWriters(old, s)...)
@@ -54,6 +58,9 @@ func slots(snap *cluster.Snapshot, s *cluster.Service) (nums []int) {
 			nums = append(nums, t.Slot)
 		}
 	}
+	if len(nums) == 0 && want > 0 {
+		nums = append(nums, SingleSlot(snap, s))
+	}
 	for num := 1; len(nums) < want; num++ {
 		if !slices.Contains(nums, num) {
 			nums = append(nums, num)
@@ -75,9 +82,9 @@ func predict(snap *cluster.Snapshot, s *cluster.Service) (warnings []string) {
 	replicas := make(map[string][]string) // by text
 	var told []Place
 	for _, num := range slots(snap, s) {
-		t, slot := nextTask(snap, s, num), slices.Collect(snap.TasksOfSlot(s.ID, num))
+		t, slot := Next(snap, s, num), slices.Collect(snap.TasksOfSlot(s.ID, num))
 		v := ix.byVolumes(snap, s, t)
-		vanished := ix.vanished(snap, t, slot, v)
+		vanished := ix.vanished(snap, s, t, slot, v)
 		if v.Node != "" && s.Spec.Mode.Replicated != nil {
 			ix.Assume(t, v.Node, false)
 		}
@@ -92,12 +99,18 @@ func predict(snap *cluster.Snapshot, s *cluster.Service) (warnings []string) {
 			text = vanished
 		case givesUpNow(t, slot) && statuscode.CauseOf(Record(slot)) == cluster.CauseVolumeMissing:
 			text = "abandons the missing data of volume " + firstName(t) + ", and starts " + with(snap, v)
+		case givesUpNow(t, slot) && v.Node == "" && !Stays(s):
+			text = "starts empty, and leaves its data behind as the outdated volume " + list(writtenNames(t)) + "; " +
+				howToReturn
 		case givesUpNow(t, slot) && v.Node != "":
 			text = "no longer waits for the removed node, and starts " + with(snap, v) +
 				", which has its data only if that is the same machine or you have put the data there"
 		case givesUpNow(t, slot):
 			text = "abandons the data " +
 				"that volume " + firstName(t) + " had on a removed node, and starts " + with(snap, v)
+		case len(left) > 0 && !Stays(s):
+			text = "starts empty, and leaves its data behind as the outdated volume " + placesText(snap, left) + "; " +
+				howToReturn
 		case len(left) > 0:
 			along := "to move the data too, " +
 				"run 'miniswarm volume move " + left[0].Volume + " NODE' before such a change; "

@@ -8,6 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -79,6 +80,9 @@ func (p *preflight) moveAll(from string) error {
 		before := len(p.changed)
 		if err := p.moveAway(volumes, users, from); err != nil {
 			p.changed = p.changed[:before] // a standby copy that the move would have replaced goes on
+			if areUnwritten(users, volumes) {
+				continue
+			}
 			what := p.dataText(volumes...) + " of " + servicesText(users)
 			p.notef("The %s cannot move, and will stay on %s.", what, p.name(from))
 			stays = append(stays, what+": "+err.Error())
@@ -89,7 +93,8 @@ func (p *preflight) moveAll(from string) error {
 	}))
 	var unused []string
 	for _, v := range p.snap.Node(from).Volumes() {
-		if !slices.Contains(handled, v.Name) && !p.snap.Volume(v.Name).OutdatedOn(from) {
+		isOutdated := p.snap.Volume(v.Name).OutdatedOn(from) || replicadata.IsLeftBehind(p.snap, v.Name, from)
+		if !slices.Contains(handled, v.Name) && !isOutdated {
 			unused = append(unused, v.Name)
 		}
 	}

@@ -124,6 +124,9 @@ func (p *preflight) checkMoveTarget(c volumeSet, to string) (free int64, err err
 	if err := p.usable(to); err != nil {
 		return 0, err
 	}
+	if err := p.checkReplicaVolumes(c, to); err != nil {
+		return 0, err
+	}
 	for _, name := range c.volumes {
 		switch taken, err := p.occupied(name, to); {
 		case err != nil:
@@ -197,7 +200,7 @@ func (p *preflight) beginMove(c volumeSet, kind cluster.TransferKind, to string,
 		}
 	}
 	for _, u := range c.users {
-		p.noteImplicitData(u, c.from)
+		p.noteOldSource(u, c.from)
 		if note := slowCheckNote(u, p.snap.Node(to)); note != "" && !slices.Contains(p.response.Notes, note) {
 			p.notef("%s", note)
 		}

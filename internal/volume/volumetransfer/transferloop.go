@@ -79,6 +79,7 @@ func (c *Carrier) Run(ctx context.Context) error {
 		c.forget(nil)
 		calls.Wait()
 	}()
+	calls.Go(func() { c.expire(ctx) })
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {

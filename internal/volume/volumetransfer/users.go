@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -46,7 +47,7 @@ func (u user) global() bool {
 // usersOn returns the users of all volumes of a node, which may have been removed.
 func usersOn(snap *cluster.Snapshot, node string) (users []user) {
 	for s := range snap.Services() {
-		if volumeplace.First(s.Spec.TaskTemplate.ContainerSpec) != "" {
+		if volumeplace.HasVolumes(volumeplace.Sample(s, 1)) || replicadata.Kept(snap, s) {
 			users = append(users, usersOfService(snap, s, node)...)
 		}
 	}
@@ -73,11 +74,16 @@ func usersOfService(snap *cluster.Snapshot, s *cluster.Service, node string) (us
 		if len(here) == 0 && awaits(snap, newTask(s, 1), node) {
 			here[1] = false
 		}
+		if t := volumeplace.Next(snap, s, volumeplace.SingleSlot(snap, s)); replicadata.Holds(t) && awaits(snap, t, node) {
+			here[t.Slot] = false
+		}
 	}
 	for _, slot := range slices.Sorted(maps.Keys(here)) {
 		u := user{service: s, task: newTask(s, slot), active: here[slot]}
+		volumeplace.Inherit(snap, s, u.task, replicadata.SlotOf(snap, s, slot, node))
+		staying := disposable(snap, u, node)
 		u.volumes = slices.DeleteFunc(volumesOf(snap, u.task, node), func(name string) bool {
-			return snap.Volume(name).OutdatedOn(node)
+			return snap.Volume(name).OutdatedOn(node) || slices.Contains(staying, name)
 		})
 		if len(u.volumes) > 0 {
 			users = append(users, u)
