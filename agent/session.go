@@ -393,6 +393,7 @@ func (s *session) handleAssignments(as *protocol.Assignments) error {
 	}
 	s.assignmentsSeq = as.Seq
 	s.a.worker.apply(as)
+	s.a.copies.Register(as.HostData)
 	if as.Node != nil && s.a.cfg.OnNode != nil {
 		s.a.cfg.OnNode(as.Node)
 	}

@@ -39,7 +39,8 @@ func Export(
 	ctx context.Context, dir string, w io.Writer, progress Progress, confirm func(Stats) error,
 ) (_ Stats, err error) {
 	defer classify(&err)
-	root, err := os.OpenRoot(dir)
+	top, _ := treeOf(dir)
+	root, err := os.OpenRoot(top)
 	if err != nil {
 		return Stats{}, err
 	}

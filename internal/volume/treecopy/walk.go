@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
@@ -59,9 +60,19 @@ type walker struct {
 	first map[inode]string
 	proc  int // the directory /proc/self/fd
 	chunk []byte
+	only  string // see treeOf
+}
+
+// treeOf returns the directory to read for a path. A regular file is read as its directory with only that file.
+func treeOf(path string) (dir, only string) {
+	if st, err := os.Lstat(path); err == nil && st.Mode().IsRegular() {
+		return filepath.Dir(path), filepath.Base(path)
+	}
+	return path, ""
 }
 
 func (w *walker) walk(dir string) (err error) {
+	dir, w.only = treeOf(dir)
 	root, err := unix.Open(dir, openDir&^unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return fmt.Errorf("open %s: %w", dir, err)
@@ -115,7 +126,9 @@ func (w *walker) directory(n *node, depth int) (err error) {
 	}
 	for after, more := "", true; more; {
 		var names []string
-		if names, more, err = namesAfter(dir, after); err != nil {
+		if depth == 0 && w.only != "" {
+			names, more = []string{w.only}, false
+		} else if names, more, err = namesAfter(dir, after); err != nil {
 			return vanished("list", n.path, err)
 		}
 		for _, after = range names {

@@ -53,12 +53,37 @@ func read(ctx context.Context, l Leader) (*cluster.Snapshot, error) {
 type job struct {
 	verb, volume, node string
 	plan               api.ArchivePlan
+	// force is that of an import. paths has the host data among the volumes that were inspected.
+	force bool
+	paths []volumecopy.HostPath
+}
+
+// ask inspects one volume. For host data, Unsupported and Free are those that matter to the job.
+func (j *job) ask(ctx context.Context, l Leader, snap *cluster.Snapshot, name string) (volumecopy.Info, error) {
+	nodes := volumecopy.Client{Dial: l.Dial}
+	p, isMounted := volumecopy.FindHostPath(snap, name)
+	if !isMounted && j.verb != "export" {
+		return nodes.Inspect(ctx, j.node, name)
+	}
+	p.Volume = name
+	j.paths = append(j.paths, p)
+	info, err := nodes.InspectPath(ctx, j.node, p, j.force)
+	switch {
+	case !info.Directory.Known:
+	case snap.Node(j.node).FeatureLevel() < cluster.FeatureAllData.Level:
+		info.Unsupported = p.TooOld()
+	case j.verb != "import":
+		info.Unsupported, info.Free = cmp.Or(info.Unsupported, info.Directory.CannotRead), info.Directory.EngineFree
+	case info.Empty && !j.force: // for a volume with data, the advice is --force
+		info.Unsupported = cmp.Or(info.Unsupported, info.Directory.CannotArrive)
+	}
+	return info, err
 }
 
 // inspect asks the node, and begins the plan.
 func (j *job) inspect(ctx context.Context, l Leader, snap *cluster.Snapshot) (volumecopy.Info, error) {
 	j.plan.Node = nodename.In(snap, j.node)
-	info, err := volumecopy.Client{Dial: l.Dial}.Inspect(ctx, j.node, j.volume)
+	info, err := j.ask(ctx, l, snap, j.volume)
 	if err != nil {
 		return info, j.failed(err)
 	}
@@ -152,6 +177,7 @@ func Export(l Leader, w http.ResponseWriter, r *http.Request) (err error) {
 	if info, err = j.together(r.Context(), l, snap, info, e.With); err != nil {
 		return err
 	}
+	e.Paths = j.paths
 	if err := j.planExport(snap, info, from.standby, cmp.Or(e.MaxPause, volumecopy.DefaultMaxPause)); err != nil {
 		return err
 	}
@@ -169,7 +195,7 @@ func (j *job) together(
 	ctx context.Context, l Leader, snap *cluster.Snapshot, sum volumecopy.Info, names []string,
 ) (volumecopy.Info, error) {
 	for _, name := range names {
-		info, err := volumecopy.Client{Dial: l.Dial}.Inspect(ctx, j.node, name)
+		info, err := j.ask(ctx, l, snap, name)
 		if err != nil {
 			return sum, j.failed(err)
 		}
@@ -253,7 +279,7 @@ func Import(l Leader, w http.ResponseWriter, r *http.Request) error {
 	if err := checkImport(snap, i.Volume, n.ID); err != nil {
 		return err
 	}
-	j := &job{verb: "import", volume: i.Volume, node: n.ID}
+	j := &job{verb: "import", volume: i.Volume, node: n.ID, force: i.Replace}
 	info, err := j.inspect(r.Context(), l, snap)
 	if err != nil {
 		return err
@@ -261,6 +287,9 @@ func Import(l Leader, w http.ResponseWriter, r *http.Request) error {
 	archive, _ := strconv.ParseInt(query.Get("size"), 10, 64) // 0 if it is not known
 	if err := j.planImport(snap, info, archive, i.Replace); err != nil {
 		return err
+	}
+	if i.Host, _ = volumecopy.FindHostPath(snap, i.Volume); i.Host.Path != "" && i.Replace {
+		j.warn("Volume %s is the %s. If you created it, it is kept as %s.", i.Volume, i.Host, i.Host.KeptAs("TIME"))
 	}
 	return j.run(w, r, func(link *volumecopy.Link) (volumecopy.Result, error) {
 		work, cancel := context.WithCancel(context.WithoutCancel(link.Context()))
@@ -299,7 +328,7 @@ func (j *job) planImport(snap *cluster.Snapshot, info volumecopy.Info, archive i
 	case len(running) > 0:
 		return j.refuse("container %s uses it; stop it on the node with 'docker stop'", running[0].Name)
 	case !info.Empty && !force:
-		return j.refuse("it has data there (%s); add --force to delete that data, or use another name",
+		return j.refuse("it has data there (%s); add --force to replace that data, or use another name",
 			bytesize.Text(info.Bytes))
 	case archive > info.Free:
 		return j.refuse("the archive has %s, but the node has only %s free; free some space there",

@@ -14,6 +14,8 @@ type Export struct {
 	ID, Volume string
 	// With are further volumes, which are read at the same moment. Their archives follow that of Volume.
 	With []string
+	// Paths has the host data among the volumes.
+	Paths []HostPath
 	// Standby takes the standby copy in place of the volume.
 	Standby bool
 	// MaxPause is 0 for [DefaultMaxPause].
@@ -33,7 +35,7 @@ func (c Client) Export(
 	}
 	defer p.Close()
 	req := Request{Op: OpExport, Volumes: e.With, Standby: e.Standby, MaxPause: e.MaxPause, Synchronized: e.WaitAt != nil}
-	req.ID, req.Volume = e.ID, e.Volume
+	req.ID, req.Volume, req.Paths = e.ID, e.Volume, e.Paths
 	a, err := p.ask(req, w, progress)
 	for err == nil && a.Barrier != nil {
 		if e.WaitAt == nil {
@@ -51,6 +53,7 @@ func (c Client) Export(
 // Import asks a node to make a tar archive its volume.
 type Import struct {
 	ID, Volume       string
+	Host             HostPath
 	Replace          bool
 	KeepOutsideLinks bool
 	// Staged is called when the archive is unpacked. Its error ends the import, which has then changed nothing.
@@ -64,10 +67,12 @@ func (c Client) Import(ctx context.Context, node string, i Import, archive io.Re
 		return Result{}, err
 	}
 	defer p.Close()
-	req := Request{Op: OpImport, KeepOutsideLinks: i.KeepOutsideLinks}
+	req := Request{Op: OpImport, Paths: []HostPath{i.Host}, KeepOutsideLinks: i.KeepOutsideLinks}
 	req.ID, req.Volume, req.Replace = i.ID, i.Volume, i.Replace
-	if _, err := p.ask(req, nil, nil); err != nil {
+	if ready, err := p.ask(req, nil, nil); err != nil {
 		return Result{}, err
+	} else if i.Host.Path != "" && !ready.Info.Directory.Known {
+		return Result{}, &Refusal{node, TooOld, i.Host.TooOld()}
 	}
 	if err := p.Send(Request{Op: OpReceive}); err != nil {
 		return Result{}, err

@@ -1,34 +1,99 @@
 package volumecopy
 
-import "context"
+import (
+	"context"
+	"slices"
 
-// This file extends volume moves to host directories: those that miniswarm has created for a stack's bind mounts, and
-// registered as volumes with bind options.
+	"github.com/docker/docker/api/types/mount"
 
-// DirectoryInfo is what a node says about the host directory behind a volume, see [Transfer.Directory].
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
+)
+
+// This file extends the requests to host data: directories and files that are registered as volumes with bind options.
+
+// HostPath tells a node where a volume's files are. The zero value stands for an ordinary volume. One without a Path
+// lets an export read the path that the node has registered.
+type HostPath struct {
+	cluster.HostData
+	// Created is set for a directory that miniswarm created. All others are the user's.
+	Created bool `json:",omitempty"`
+	// Services are the names of those whose data it is.
+	Services []string `json:",omitempty"`
+}
+
+// FindHostPath is [hostdata.Find] for a request.
+func FindHostPath(snap *cluster.Snapshot, volume string) (p HostPath, ok bool) {
+	if p.HostData, ok = hostdata.Find(snap, volume); !ok {
+		return p, false
+	}
+	isListed := func(h cluster.HostData) bool { return h.Volume == volume }
+	creates := func(m mount.Mount) bool { return m.Source == volume && cluster.CreatedFolder(m) != "" }
+	for s := range snap.Services() {
+		if slices.ContainsFunc(hostdata.Of(&s.Spec), isListed) {
+			p.Services = append(p.Services, s.Spec.Name)
+		}
+		if c := s.Spec.TaskTemplate.ContainerSpec; c != nil && slices.ContainsFunc(c.Mounts, creates) {
+			p.Created = true
+		}
+	}
+	return p, true
+}
+
+// IsUsers reports whether p is a directory or file of the user's.
+func (p HostPath) IsUsers() bool { return p.Path != "" && !p.Created }
+
+// String returns "directory PATH" or "file PATH".
+func (p HostPath) String() string {
+	if p.File {
+		return "file " + p.Path
+	}
+	return "directory " + p.Path
+}
+
+// KeptAs returns where a node keeps files that it has replaced at a time.
+func (p HostPath) KeptAs(time string) string { return p.Path + ".replaced-" + time }
+
+// TooOld explains why a node before 0.8 is refused.
+func (p HostPath) TooOld() string {
+	return "miniswarm is too old to transfer the " + p.String() + "; upgrade it to 0.8 or later"
+}
+
+// legacyDirectory returns the [Request.Directory] of a move. A node of 0.7 would take any path there for one that it
+// may delete.
+func (p HostPath) legacyDirectory() string {
+	if p.Created {
+		return p.Path
+	}
+	return ""
+}
+
+// DirectoryInfo is what a node says about a [HostPath].
 type DirectoryInfo struct {
 	// CannotLeave and CannotArrive say why the node cannot be the source or the target of a move, and what to do.
-	CannotLeave, CannotArrive string `json:",omitempty"`
+	// CannotRead also rules out copies and exports.
+	CannotLeave, CannotArrive, CannotRead string `json:",omitempty"`
 	// FileSystem is the device that [Info.Free] refers to, 0 for that of the engine's volumes.
 	FileSystem uint64 `json:",omitempty"`
-	// Known is not set by a node before 0.7, which ignores the directory in a request.
+	// EngineFree is the free space beside the engine's volumes, where an export makes its copy.
+	EngineFree int64 `json:",omitempty"`
+	// Known is not set by an older node that has ignored the path in a request.
 	Known bool
 }
 
-func tooOldFor(directory string) string {
-	return "miniswarm is too old to move the directory " + directory + "; upgrade it to 0.7 or later"
-}
-
-// InspectDirectory is Inspect for the move of a volume whose data is in a host directory.
-func (c Client) InspectDirectory(ctx context.Context, node, volume, directory string) (Info, error) {
-	a, err := c.call(ctx, node, Request{Op: OpInspect, Activation: Activation{Volume: volume}, Directory: directory})
-	if err == nil && !a.Info.Directory.Known {
-		a.Info.Unsupported = tooOldFor(directory)
+// InspectPath is Inspect for host data. replace is the [Activation.Replace] with which data would arrive.
+func (c Client) InspectPath(ctx context.Context, node string, p HostPath, replace bool) (Info, error) {
+	a, err := c.call(ctx, node, Request{
+		Op: OpInspect, Activation: Activation{Volume: p.Volume, Replace: replace},
+		Paths: []HostPath{p}, Directory: p.legacyDirectory(),
+	})
+	if err == nil && p.Path != "" && !a.Info.Directory.Known {
+		a.Info.Unsupported = p.TooOld()
 	}
 	return a.Info, err
 }
 
-// RemoveOutdated is Remove for data that a move has left. It also deletes the host directory behind the volume, unless
+// RemoveOutdated is Remove for data that a move has left. It also deletes a directory that miniswarm created, unless
 // that may have another use, and reports whether it is gone. A node before 0.7 always keeps it.
 func (c Client) RemoveOutdated(ctx context.Context, node, volume string) (directoryGone bool, err error) {
 	a, err := c.call(ctx, node, Request{Op: OpRemove, Activation: Activation{Volume: volume, Replace: true}})

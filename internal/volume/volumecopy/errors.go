@@ -58,6 +58,8 @@ func Compatible(from, to Info) error {
 	switch {
 	case from.Unsupported != "":
 		return Refuse(Unsupported, "on the source, %s", from.Unsupported)
+	case from.Directory.CannotRead != "":
+		return Refuse(Unsupported, "on the source, %s", from.Directory.CannotRead)
 	case to.Unsupported != "":
 		return Refuse(Unsupported, "on the target, %s", to.Unsupported)
 	case to.Directory.CannotArrive != "":

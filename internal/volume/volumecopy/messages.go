@@ -16,10 +16,10 @@ type Transfer struct {
 	From, To string
 	// MaxPause limits the pause of a standby copy. It is 0 for [DefaultMaxPause].
 	MaxPause time.Duration
-	// Replace allows to overwrite a standby copy of another origin.
+	// Replace allows a copy to overwrite a standby copy of another origin, and a move to replace outdated host data.
 	Replace bool
-	// Directory is the path on both nodes, for the move of a host directory that miniswarm created.
-	Directory string
+	// Host is the path on both nodes, for host data.
+	Host HostPath
 }
 
 // Info is what a node has under a volume's name.

@@ -53,6 +53,7 @@ func (c Client) CopyTogether(ctx context.Context, ts []Transfer, progress func(P
 		}
 		defer r.close()
 		g.relays, g.volumes, g.maxPause = append(g.relays, r), append(g.volumes, t.Volume), t.MaxPause
+		g.paths = append(g.paths, t.Host)
 	}
 	if err := Consistent(&g); err != nil {
 		return nil, err
@@ -71,6 +72,7 @@ func (c Client) CopyTogether(ctx context.Context, ts []Transfer, progress func(P
 type group struct {
 	relays   []*relay
 	volumes  []string
+	paths    []HostPath
 	maxPause time.Duration
 }
 
@@ -117,7 +119,8 @@ func (g *group) Capture() error {
 		return nil
 	}
 	first := g.relays[0]
-	a, err := first.source.ask(Request{Op: OpCapture, Volumes: g.volumes, MaxPause: g.maxPause}, nil, first.report)
+	req := Request{Op: OpCapture, Volumes: g.volumes, Paths: g.paths, MaxPause: g.maxPause}
+	a, err := first.source.ask(req, nil, first.report)
 	for _, r := range g.relays {
 		r.result.Taken, r.result.Paused = a.Result.Taken, a.Result.Paused
 	}
@@ -159,14 +162,16 @@ func (c Client) openRelay(ctx context.Context, t Transfer, req Request, progress
 	context.AfterFunc(target.ctx, func() { source.cancel(context.Cause(target.ctx)) })
 	r := &relay{source: source, target: target, progress: progress}
 	r.result.ID, req.ID, req.Volume, req.Replace, req.Op = t.ID, t.ID, t.Volume, t.Replace, OpSource
-	req.Directory = t.Directory
+	if req.Paths = []HostPath{t.Host}; !req.Standby {
+		req.Directory = t.Host.legacyDirectory()
+	}
 	a, err := source.ask(req, nil, nil)
 	if err == nil {
 		req.Op, req.Source, r.total = OpTarget, a.Info, a.Info.Data
 		a, err = target.ask(req, nil, nil)
 	}
-	if err == nil && t.Directory != "" && !a.Info.Directory.Known { // it would make an ordinary volume of the files
-		err = &Refusal{t.To, TooOld, tooOldFor(t.Directory)}
+	if err == nil && t.Host.Path != "" && !a.Info.Directory.Known { // it would make an ordinary volume of the files
+		err = &Refusal{t.To, TooOld, t.Host.TooOld()}
 	}
 	if err != nil {
 		r.close()

@@ -59,7 +59,9 @@ type Request struct {
 	Retry        bool `json:",omitempty"`
 	// Unused requires that no running container uses the source volume, as in the last pass of a move.
 	Unused bool `json:",omitempty"`
-	// Directory is the path of the host directory that is moved, if any. See [Transfer.Directory].
+	// Paths has the host data among the request's volumes.
+	Paths []HostPath `json:",omitempty"`
+	// Directory is how 0.7 names the path, which it can only do to move a directory that miniswarm created.
 	Directory string `json:",omitempty"`
 	// Source describes the source to the target.
 	Source Info `json:",omitzero"`

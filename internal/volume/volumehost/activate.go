@@ -13,6 +13,7 @@ import (
 	cerrdefs "github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
@@ -33,12 +34,18 @@ type activation struct {
 	Inode uint64
 	// Origin is what the volume inherits.
 	Origin string `json:",omitempty"`
-	// Directory is the host directory that the files are for, or empty.
-	Directory string `json:",omitempty"`
+	// Directory is the host path that the files are for, or empty. File is the name of its staged file, if it is one.
+	Directory, File string `json:",omitempty"`
+	// Kept is where the path's files go, if they must not be deleted.
+	Kept string `json:",omitempty"`
+	// Fills says that the staged files move into Directory one by one. That is never undone.
+	Fills bool `json:",omitempty"`
 	// Created says that the engine had no such volume before.
 	Created bool
 	Done    bool
 }
+
+func (a activation) staged(p place) string { return filepath.Join(p.dir(a.Slot), a.File) }
 
 func (p place) activated(id string) bool {
 	var a activation
@@ -56,14 +63,17 @@ func inode(path string) (uint64, error) {
 
 // checkTarget refuses a volume that must not be replaced now.
 func (c *conversation) checkTarget(ctx context.Context, v volume) error {
-	if err := c.checkReplaceable(ctx, v); err != nil || !v.exists {
+	if err := c.checkReplaceable(ctx, v); err != nil {
 		return err
 	}
-	if err := c.checkUnused(ctx, v); err != nil {
+	if err := c.checkUnused(ctx, v); err != nil || !v.exists {
 		return err
 	}
 	if err := v.checkUnmounted(); err != nil {
 		return err
+	}
+	if v.host.Path != "" && isVacant(v.dir) {
+		return nil
 	}
 	return c.checkEmpty(v.dir)
 }
@@ -94,31 +104,22 @@ func (c *conversation) activate() error {
 			return err
 		}
 	}
-	// From here on, the end of the request must not leave the engine in the middle of a call.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), engineLimit)
-	defer cancel()
-	c.req.Directory = r.Directory
-	v, err := c.volume(ctx, c.req.Volume)
+	c.req.Paths, c.req.Directory = []volumecopy.HostPath{r.Host}, r.Directory
+	v, err := c.volume(c.ctx, c.req.Volume)
 	if err != nil {
 		return err
 	}
-	if err := c.checkTarget(ctx, v); err != nil {
-		return err
-	}
-	if r.Directory != "" && !c.place.ownsDirectory(v) {
-		c.req.Replace = false
-	}
-	a := activation{ID: c.req.ID, Slot: s, Origin: r.Origin, Directory: r.Directory, Created: !v.exists}
-	if r.Import && v.exists {
-		a.Origin, _ = c.place.origin(v.dir) // without it, standby copies are renewed only with --force
-	}
-	if a.Inode, err = inode(c.place.dir(s)); err != nil {
+	a, err := c.planActivation(v, s, r)
+	if err != nil {
 		return err
 	}
 	if err := c.place.write(activationFile, a); err != nil {
 		return err
 	}
-	err = c.swapIn(ctx, s, r.Labels)
+	// From here on, the end of the request must not leave the engine in the middle of a call.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), engineLimit)
+	defer cancel()
+	err = c.swapIn(ctx, a, r.Labels)
 	c.Filled(v.name)
 	if failed := c.settle(ctx, c.place); failed != nil {
 		return fmt.Errorf("the activation may have happened: %v", failed) // no refusal, so that it is asked again
@@ -130,8 +131,32 @@ func (c *conversation) activate() error {
 	return err
 }
 
-func (c *conversation) swapIn(ctx context.Context, s stagingDir, labels map[string]string) error {
-	if err := c.createVolume(ctx, labels); err != nil {
+func (c *conversation) planActivation(v volume, s stagingDir, r record) (a activation, err error) {
+	isTaken := v.host.Path != "" && !isVacant(v.dir)
+	if err := c.checkTarget(c.ctx, v); err != nil {
+		return a, err
+	}
+	a = activation{ID: c.req.ID, Slot: s, Origin: r.Origin, Directory: v.host.Path, Created: !v.exists}
+	if r.Import && v.exists {
+		a.Origin, _ = c.place.origin(v) // without it, standby copies are renewed only with --force
+	}
+	if v.host.Path != "" {
+		c.req.Replace = isTaken // files that appear from now on are somebody else's
+	}
+	if isTaken && !c.mayDelete(v, r) {
+		a.Kept = v.host.KeptAs(time.Now().UTC().Format("20060102-150405.000"))
+	}
+	if v.host.File {
+		if a.File, err = onlyFile(c.place.dir(s), v.host); err != nil {
+			return a, err
+		}
+	}
+	a.Inode, err = inode(a.staged(c.place))
+	return a, err
+}
+
+func (c *conversation) swapIn(ctx context.Context, a activation, labels map[string]string) error {
+	if err := c.createVolume(ctx, c.req.Volume, c.hostPath(c.req.Volume), labels); err != nil {
 		return err
 	}
 	v, err := c.volume(ctx, c.req.Volume)
@@ -141,14 +166,14 @@ func (c *conversation) swapIn(ctx context.Context, s stagingDir, labels map[stri
 	if err := c.checkTarget(ctx, v); err != nil {
 		return err
 	}
-	if v.directory != "" && !c.req.Replace {
-		return installDirectory(c.place.dir(s), v.dir)
+	if deletes := c.req.Replace && a.Kept == ""; a.Directory != "" && !deletes {
+		return c.install(a, v, labels[labelParents])
 	}
-	if err := c.place.exchange(s, v.dir); err != nil {
+	old := a.staged(c.place)
+	if err := c.place.exchange(old, v.dir); err != nil {
 		return err
 	}
 	// A container may have been created or started since the check. The engine fills an empty volume from the image.
-	old := c.place.dir(s)
 	err = c.checkEmpty(old)
 	users, _ := c.users(ctx, v)
 	for _, u := range users {
@@ -158,26 +183,26 @@ func (c *conversation) swapIn(ctx context.Context, s stagingDir, labels map[stri
 		}
 	}
 	if err != nil {
-		return errors.Join(err, c.place.exchange(s, v.dir))
+		return errors.Join(err, c.place.exchange(old, v.dir))
 	}
 	return nil
 }
 
 // exchange swaps a staging directory with another one. A file system that cannot do it in one step, such as ZFS before
 // 2.2, takes three; settle undoes the first if the second is missing.
-func (p place) exchange(s stagingDir, dir string) error {
-	err := unix.Renameat2(unix.AT_FDCWD, p.dir(s), unix.AT_FDCWD, dir, unix.RENAME_EXCHANGE)
+func (p place) exchange(staged, dir string) error {
+	err := unix.Renameat2(unix.AT_FDCWD, staged, unix.AT_FDCWD, dir, unix.RENAME_EXCHANGE)
 	if err == unix.EINVAL || err == unix.ENOSYS {
 		if err := os.Rename(dir, p.path(asideDir)); err != nil {
 			return err
 		}
-		if err := os.Rename(p.dir(s), dir); err != nil {
+		if err := os.Rename(staged, dir); err != nil {
 			return err
 		}
-		return os.Rename(p.path(asideDir), p.dir(s))
+		return os.Rename(p.path(asideDir), staged)
 	}
 	if err != nil {
-		return &os.LinkError{Op: "exchange", Old: p.dir(s), New: dir, Err: err}
+		return &os.LinkError{Op: "exchange", Old: staged, New: dir, Err: err}
 	}
 	return nil
 }
@@ -192,11 +217,11 @@ func (h *Host) settle(ctx context.Context, p place) error {
 	if err != nil {
 		return err
 	}
-	now, err := inode(p.dir(a.Slot))
+	now, err := inode(a.staged(p))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	v = v.inDirectory(a.Directory)
+	v = v.at(volumecopy.HostPath{HostData: cluster.HostData{Path: a.Directory}})
 	swapped := now != a.Inode
 	if arrived, _ := inode(a.Directory); swapped && a.Directory != "" && arrived != a.Inode {
 		// The copy is in neither place, as when its disk is not mounted after a reboot.
@@ -205,7 +230,17 @@ func (h *Host) settle(ctx context.Context, p place) error {
 			return err
 		}
 	}
-	if swapped {
+	if a.Fills {
+		if err := fill(a.staged(p), v.dir); err != nil {
+			return err
+		}
+	}
+	if swapped || a.Fills {
+		if id, err := identity(a.Directory); err == nil && !a.Fills {
+			if err := p.write(arrivalFile, arrival{Identity: id}); err != nil {
+				return err
+			}
+		}
 		if v.exists {
 			if err := v.sync(); err != nil {
 				return err
@@ -228,6 +263,11 @@ func (h *Host) settle(ctx context.Context, p place) error {
 			return err
 		}
 	}
+	if a.Kept != "" && !missing(a.Kept) && missing(v.dir) {
+		if err := renameToNew(a.Kept, v.dir); err != nil {
+			return err
+		}
+	}
 	// The cluster would take an empty volume for data.
 	empty, _ := isEmpty(v.dir)
 	losesNothing := empty || a.Directory != "" // the engine leaves a host directory's files
@@ -243,7 +283,7 @@ func (h *Host) settle(ctx context.Context, p place) error {
 func (v volume) sync() error {
 	own := filepath.Dir(v.mountpoint)
 	err := errors.Join(safefile.SyncDir(own), safefile.SyncDir(filepath.Dir(own)))
-	if err != nil || v.directory == "" {
+	if err != nil || v.host.Path == "" {
 		return err
 	}
 	// Without the file with its options, the volume would be an ordinary, empty one.

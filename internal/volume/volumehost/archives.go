@@ -266,7 +266,13 @@ func (c *conversation) unpack() (volumecopy.Result, error) {
 	case leaves, errors.Is(err, treecopy.ErrFormat), errors.Is(err, treecopy.ErrTruncated):
 		err = volumecopy.Refuse(volumecopy.BadArchive, "%v", err)
 	case err == nil:
-		err = c.place.write(incoming.file(), record{Copy: volumecopy.Copy{ID: c.req.ID}, Whole: true, Import: true})
+		err = c.recordImport(nil)
 	}
 	return resultOf(s), err
+}
+
+func (c *conversation) recordImport(labels map[string]string) error {
+	return c.place.write(incoming.file(), record{
+		Copy: volumecopy.Copy{ID: c.req.ID}, Labels: labels, Host: c.hostPath(c.req.Volume), Whole: true, Import: true,
+	})
 }

@@ -9,51 +9,120 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/docker/docker/api/types/mount"
 	volumetypes "github.com/docker/docker/api/types/volume"
 	"golang.org/x/sys/unix"
 
+	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
+	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
-// This file is a node's side of moving a host directory. One that miniswarm created is a volume with bind options. It
-// moves like other volumes, but needs more checks: the path may hold unrelated files, or other containers may mount it.
+// This file is a node's side of host data: a directory or file that is a volume with bind options. It is transferred
+// like other volumes, but needs more checks: the path may hold unrelated files, or other containers may mount it.
 
 func bindOptions(directory string) map[string]string {
 	return map[string]string{"type": "none", "o": "bind", "device": directory}
 }
 
-// createdDirectory is [cluster.CreatedFolder] for a volume of the engine.
-func createdDirectory(v volumetypes.Volume) string {
-	device := v.Options["device"]
+// registeredPath returns the host data that a volume of the engine stands for, if any.
+func registeredPath(v volumetypes.Volume) (p volumecopy.HostPath) {
+	device, created := v.Options["device"], v.Labels[cluster.LabelCreateFolder] == "true"
 	isBind := v.Driver == "local" && filepath.IsAbs(device) && maps.Equal(v.Options, bindOptions(device))
-	if !isBind || v.Labels[cluster.LabelCreateFolder] != "true" {
-		return ""
+	if isBind && (created || v.Labels[hostdata.LabelRegistered] != "") {
+		p.Volume, p.Path, p.Created = v.Name, device, created
 	}
-	return device
+	return p
 }
 
-// volume gives access to a host directory only if the leader has named it.
+// volume gives access to host data only if the leader has named it.
 func (c *conversation) volume(ctx context.Context, name string) (volume, error) {
 	v, err := c.Host.volume(ctx, name)
-	return v.inDirectory(c.req.Directory), err
+	p := c.hostPath(name)
+	onlyReads := c.req.Op == volumecopy.OpInspect || c.req.Op == volumecopy.OpExport
+	if asRegistered := p.Volume != "" && p.Path == ""; asRegistered && onlyReads {
+		p = v.registered
+		p.File = isFile(p.Path)
+	}
+	return v.at(p), err
 }
 
-// inDirectory returns the volume with its data in a host directory, or unchanged for "".
-func (v volume) inDirectory(directory string) volume {
+// hostPath returns what the request says about a volume's path.
+func (c *conversation) hostPath(name string) (p volumecopy.HostPath) {
+	for _, p := range c.req.Paths {
+		if p.Volume == name {
+			return p
+		}
+	}
+	if c.req.Directory != "" {
+		p.Volume, p.Path, p.Created = name, c.req.Directory, true
+	}
+	return p
+}
+
+// at returns the volume with its data at a host path, or unchanged for none.
+func (v volume) at(p volumecopy.HostPath) volume {
+	dir := filepath.Clean(p.Path)
 	switch {
-	case directory == "":
-	case !filepath.IsAbs(directory), v.exists && v.directory != directory:
-		v.unsupported = fmt.Sprintf("volume %s is not the directory %s that its service expects; "+
-			"'miniswarm volume inspect %[1]s' shows what it is", v.name, directory)
+	case p.Path == "":
+	case !filepath.IsAbs(dir), dir == "/", v.exists && filepath.Clean(v.registered.Path) != dir:
+		v.host = p
+		v.unsupported = fmt.Sprintf("volume %s is not the %s that its service expects; "+
+			"'miniswarm volume inspect %[1]s' shows what it is", v.name, p)
 	default:
-		v.directory, v.dir, v.unsupported = directory, filepath.Clean(directory), ""
+		p.Created = p.Created && !v.registered.IsUsers()
+		v.host, v.dir, v.unsupported = p, dir, ""
+		v.labels = maps.Collect(maps.All(v.labels)) // never nil
+		v.labels[labelParents] = describeParents(dir)
 	}
 	return v
+}
+
+func isFile(path string) bool {
+	st, err := os.Stat(path)
+	return err == nil && st.Mode().IsRegular()
+}
+
+func isLink(path string) bool {
+	_, err := os.Readlink(path)
+	return err == nil
+}
+
+func isMountPoint(path string) bool {
+	return !missing(path) && !isLink(path) && !sameMount(path, filepath.Dir(path))
+}
+
+// isVacant reports whether a host path is missing or empty, apart from staged copies and a new disk's lost+found.
+func isVacant(path string) bool {
+	st, err := os.Lstat(path)
+	if err != nil {
+		return missing(path)
+	} else if !st.IsDir() {
+		return st.Mode().IsRegular() && st.Size() == 0
+	}
+	entries, err := os.ReadDir(path)
+	return err == nil && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		if e.Name() == lostAndFound {
+			return !isVacant(filepath.Join(path, lostAndFound))
+		}
+		return !strings.HasPrefix(e.Name(), externalPrefix)
+	})
+}
+
+// stagingFor returns the disk with its staging directory on the file system of a host path, unless that is "".
+func (d disk) stagingFor(path string) disk {
+	if path != "" {
+		if d.staging = filepath.Clean(path); !isMountPoint(d.staging) {
+			d.staging = existingParent(d.staging)
+		}
+	}
+	return d
 }
 
 func missing(path string) bool {
@@ -94,9 +163,9 @@ func (h *Host) checkUnshared(ctx context.Context, v volume) error {
 			continue
 		}
 		if path := resolved(other.Options["device"]); within(path, dir) || within(dir, path) {
-			return volumecopy.Refuse(volumecopy.Unsupported, "the directory %s overlaps %s (volume %s), and nested or "+
+			return volumecopy.Refuse(volumecopy.Unsupported, "the %s overlaps %s (volume %s), and nested or "+
 				"shared directories cannot move; mount only the outer one, and remove the other's volume with "+
-				"'miniswarm volume rm', which keeps its files", v.dir, other.Options["device"], other.Name)
+				"'miniswarm volume rm', which keeps its files", v.host, other.Options["device"], other.Name)
 		}
 	}
 	containers, err := h.engine.AllContainers(ctx)
@@ -104,6 +173,9 @@ func (h *Host) checkUnshared(ctx context.Context, v volume) error {
 		return err
 	}
 	for _, c := range containers {
+		if slices.Contains(v.host.Services, c.Labels[docker.LabelServiceName]) {
+			continue
+		}
 		for _, m := range c.Mounts {
 			if m.Type == mount.TypeBind && within(resolved(m.Source), dir) {
 				return volumecopy.Refuse(volumecopy.InUse, "container %.12s also mounts %s; remove that container or "+
@@ -125,30 +197,45 @@ func (p place) ownsDirectory(v volume) bool {
 	var last inheritance
 	moved, err := p.read(originFile, &last)
 	now, _ := identity(v.dir)
-	return v.exists && err == nil && moved && last.Identity == now
+	return v.exists && err == nil && moved && last.Identity == now && !isLink(v.dir)
 }
 
 // checkReplaceable refuses a volume whose files must not or cannot be replaced, even if they are outdated.
 func (c *conversation) checkReplaceable(ctx context.Context, v volume) error {
-	if v.directory == "" || v.unsupported != "" {
+	if v.host.Path == "" || v.unsupported != "" {
 		return v.replaceable(c.disk)
 	}
-	if st, err := os.Lstat(v.dir); err == nil && (!st.IsDir() || !sameMount(v.dir, filepath.Dir(v.dir))) {
-		return volumecopy.Refuse(volumecopy.Unsupported, "%s is a file, a link or a mount point, so it cannot be "+
-			"replaced; remove it there, or choose another node", v.dir)
+	switch {
+	case isVacant(v.dir):
+	case !c.mayReplace(v):
+		return hasOtherFiles(v)
+	case isMountPoint(v.dir):
+		return volumecopy.Refuse(volumecopy.Unsupported, "%s is a mount point with files, so it cannot be replaced; "+
+			"move its files elsewhere, or choose another node", v.dir)
 	}
-	switch empty, err := isEmpty(v.dir); {
-	case err != nil:
-		return err
-	case !empty && !c.place.ownsDirectory(v):
-		return volumecopy.Refuse(volumecopy.HasData, "the directory %s already has other files; "+
-			"rename it there, or choose another node", v.dir)
-	}
-	if err := unix.Access(existingParent(v.dir), unix.W_OK); err != nil {
+	if err := unix.Access(c.disk.stagingFor(v.dir).staging, unix.W_OK); err != nil {
 		return volumecopy.Refuse(volumecopy.Unsupported, "cannot write to %s: %v; choose another node",
-			existingParent(v.dir), err)
+			c.disk.stagingFor(v.dir).staging, err)
 	}
 	return c.checkUnshared(ctx, v)
+}
+
+// mayReplace reports whether the files at a host path are this volume's, or may make way for it.
+func (c *conversation) mayReplace(v volume) bool {
+	if c.restores {
+		return false
+	}
+	if v.host.Created {
+		isForcedImport := c.req.Op == volumecopy.OpImport && c.req.Replace
+		return c.place.ownsDirectory(v) || isForcedImport
+	}
+	_, arrived := c.place.arrivalAt(v.dir) // a canceled move leaves its files without a volume
+	return v.exists || c.req.Replace || arrived
+}
+
+func hasOtherFiles(v volume) error {
+	return volumecopy.Refuse(volumecopy.HasData, "the path %s already has other files; "+
+		"rename it there, or choose another node", v.dir)
 }
 
 func (c *conversation) inspectDirectory(v volume) (volumecopy.DirectoryInfo, error) {
@@ -156,9 +243,8 @@ func (c *conversation) inspectDirectory(v volume) (volumecopy.DirectoryInfo, err
 	if c.disk.unsupported != "" || v.unsupported != "" {
 		return info, nil
 	}
-	var own, engine unix.Stat_t
-	if unix.Stat(c.disk.staging, &own) == nil && unix.Stat(c.disk.volumes, &engine) == nil && own.Dev != engine.Dev {
-		info.FileSystem = own.Dev
+	if own := device(c.disk.staging); own != device(c.disk.volumes) {
+		info.FileSystem = own
 	}
 	explain := func(why *string, err error) error {
 		if err = classify(err); volumecopy.CodeOf(err) == "" {
@@ -167,8 +253,15 @@ func (c *conversation) inspectDirectory(v volume) (volumecopy.DirectoryInfo, err
 		*why = err.Error()
 		return nil
 	}
-	if missing(v.dir) {
-		info.CannotLeave = "the directory " + v.dir + " is missing; restore it first"
+	info.EngineFree, _ = treecopy.Free(c.disk.volumes)
+	switch st, err := os.Stat(v.dir); {
+	case err != nil, v.host.File != st.Mode().IsRegular(), v.host.File == st.IsDir():
+		info.CannotRead = fmt.Sprintf("the %s is missing; restore it first", v.host)
+	case within(resolved(c.disk.home), resolved(v.dir)):
+		info.CannotRead = fmt.Sprintf("the %s contains the Docker Engine's own data; mount only a part of it", v.host)
+	}
+	if info.CannotRead != "" {
+		info.CannotLeave = info.CannotRead
 	} else if err := explain(&info.CannotLeave, c.checkUnshared(c.ctx, v)); err != nil {
 		return info, err
 	}
@@ -176,40 +269,37 @@ func (c *conversation) inspectDirectory(v volume) (volumecopy.DirectoryInfo, err
 	return info, err
 }
 
-// createVolume creates the engine's volume for the data that has arrived, unless it exists.
-func (c *conversation) createVolume(ctx context.Context, labels map[string]string) error {
-	if c.req.Directory != "" {
-		return c.engine.CreateVolumeWithOptions(ctx, c.req.Volume, labels, bindOptions(c.req.Directory))
+// createVolume creates the engine's volume, unless it exists. Labels that come with data cannot choose its kind.
+func (h *Host) createVolume(ctx context.Context, name string, p volumecopy.HostPath, labels map[string]string) error {
+	labels = maps.Collect(maps.All(labels)) // never nil
+	for _, key := range []string{labelParents, cluster.LabelCreateFolder, hostdata.LabelRegistered} {
+		delete(labels, key)
 	}
-	_, err := c.engine.CreateVolume(ctx, c.req.Volume, labels)
-	return err
+	switch {
+	case p.Path == "":
+		_, err := h.engine.CreateVolume(ctx, name, labels)
+		return err
+	case p.Created:
+		labels[cluster.LabelCreateFolder] = "true"
+	default:
+		labels[hostdata.LabelRegistered] = "true"
+	}
+	return h.engine.CreateVolumeWithOptions(ctx, name, labels, bindOptions(p.Path))
 }
 
 // checkUnmounted refuses a directory that the engine still has mounted. The next container would get the old files.
 func (v volume) checkUnmounted() error {
 	mounted, _ := os.Stat(v.mountpoint)
-	if dir, _ := os.Stat(v.dir); v.directory != "" && os.SameFile(mounted, dir) {
+	if dir, _ := os.Stat(v.dir); v.host.Path != "" && os.SameFile(mounted, dir) {
 		return volumecopy.Refuse(volumecopy.InUse, "Docker Engine still has the directory %s mounted; "+
 			"try again, and if this repeats, restart the engine", v.dir)
 	}
 	return nil
 }
 
-// installDirectory renames from to a path that is missing or an empty directory. The kernel refuses anything else, so
-// files that have appeared there since the last check are safe.
-func installDirectory(from, to string) error {
-	if err := safefile.MkdirAll(filepath.Dir(to), 0o755); err != nil {
-		return err
-	}
-	if err := unix.Rename(from, to); err != nil {
-		return &os.LinkError{Op: "rename", Old: from, New: to, Err: err}
-	}
-	return nil
-}
-
-// removeDirectory deletes the host directory of an outdated volume, if a move could replace it.
+// removeDirectory deletes the created directory of an outdated volume, if a move could replace it.
 func (c *conversation) removeDirectory(v volume) error {
-	if v = v.inDirectory(v.directory); !c.place.ownsDirectory(v) {
+	if v = v.at(v.registered); !c.place.ownsDirectory(v) || isMountPoint(v.dir) {
 		return nil
 	}
 	if err := c.checkReplaceable(c.ctx, v); volumecopy.CodeOf(err) != "" {

@@ -14,6 +14,10 @@ import (
 
 var createdLabels = map[string]string{cluster.LabelCreateFolder: "true"}
 
+func createdAt(dir string) volumecopy.HostPath {
+	return volumecopy.HostPath{HostData: cluster.HostData{Volume: "db", Path: dir}, Created: true}
+}
+
 // directoryWorld has a host directory for node b. Both nodes see one file system, so only test/e2e has whole moves.
 type directoryWorld struct {
 	*world
@@ -112,7 +116,7 @@ func TestDirectoryKeepsOtherFiles(t *testing.T) {
 			must(t, w.arrive("1", false))
 			change(w)
 			w.fill(w.dir, "other")
-			info, err := w.InspectDirectory(t.Context(), "b", "db", w.dir)
+			info, err := w.InspectPath(t.Context(), "b", createdAt(w.dir), true)
 			must(t, err)
 			w.refused(volumecopy.Compatible(volumecopy.Info{}, info), volumecopy.Unsupported)
 			if err := w.arrive("2", true); volumecopy.CodeOf(err) == "" {
@@ -147,7 +151,8 @@ func TestCrashWhileDirectoryIsActivated(t *testing.T) {
 			want := files{}
 			switch state {
 			case "renamed":
-				must(t, installDirectory(p.dir(incoming), w.dir))
+				must(t, makeParents(createdAt(w.dir), nil))
+				must(t, renameToNew(p.dir(incoming), w.dir))
 				want["srv/app/f"] = "1"
 			case "disk gone":
 				must(t, os.RemoveAll(p.external()))
@@ -167,7 +172,7 @@ func TestOnlyTheLeaderNamesADirectory(t *testing.T) {
 	w := newDirectoryWorld(t)
 	must(t, w.arrive("1", false))
 	for _, dir := range []string{"", w.root} {
-		move := volumecopy.Transfer{ID: "m", Volume: "db", From: "b", To: "a", Directory: dir}
+		move := volumecopy.Transfer{ID: "m", Volume: "db", From: "b", To: "a", Host: createdAt(dir)}
 		w.refused(errOf(w.Precopy(t.Context(), move, nil)), volumecopy.Unsupported)
 	}
 }

@@ -83,6 +83,13 @@ func sameMount(a, b string) bool {
 		x.Mnt_id == y.Mnt_id && x.Dev_major == y.Dev_major && x.Dev_minor == y.Dev_minor
 }
 
+// device identifies the file system of a path, or is 0.
+func device(path string) uint64 {
+	var st unix.Stat_t
+	_ = unix.Stat(path, &st)
+	return st.Dev
+}
+
 var unescapeMount = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 
 // mountBelow returns a mount point below a directory, or "".

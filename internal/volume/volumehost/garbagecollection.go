@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
@@ -25,9 +26,12 @@ const (
 	unfinishedLife = 24 * time.Hour
 )
 
-// Run resumes containers that an earlier daemon left paused, and collects garbage, until ctx ends.
+// Run resumes containers that an earlier daemon left paused, registers host data, and collects garbage, until ctx ends.
 func (h *Host) Run(ctx context.Context) error {
 	defer h.ends.forget(func(endKey, *end) bool { return true })
+	var registering sync.WaitGroup
+	defer registering.Wait()
+	registering.Go(func() { h.registerForever(ctx) })
 	h.pauser.resumeLeftover(ctx)
 	for {
 		var again <-chan time.Time

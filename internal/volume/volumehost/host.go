@@ -15,11 +15,12 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
-	"path/filepath"
 	"regexp"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
@@ -38,12 +39,14 @@ type Host struct {
 	claims       claims
 	ends         ends
 	needsCleanup chan struct{}
+	hostData     atomic.Pointer[[]cluster.HostData]
+	registerDue  wakeup.Signal
 }
 
 // New returns a host that notes paused containers in stateDir.
 func New(engine docker.CopyEngine, stateDir string, log *slog.Logger) *Host {
 	return &Host{
-		Filled: func(string) {}, RemoveContainer: engine.Remove,
+		Filled: func(string) {}, RemoveContainer: engine.Remove, registerDue: wakeup.New(),
 		engine: engine, log: log, pauser: newPauser(engine, stateDir, log), needsCleanup: wakeup.New(),
 	}
 }
@@ -56,6 +59,8 @@ type conversation struct {
 	req   volumecopy.Request
 	disk  disk
 	place place
+	// restores is set in a [Restore], which replaces no host data.
+	restores bool
 }
 
 // ServeHTTP implements http.Handler.
@@ -92,8 +97,8 @@ func (c *conversation) serve() (a volumecopy.Response, err error) {
 		return a, err
 	}
 	c.place = c.disk.place(c.req.Volume)
-	if c.req.Directory != "" {
-		c.disk.staging = existingParent(filepath.Clean(c.req.Directory))
+	if op != volumecopy.OpExport {
+		c.disk = c.disk.stagingFor(c.hostPath(c.req.Volume).Path)
 	}
 	switch op {
 	case volumecopy.OpInspect:
@@ -169,6 +174,7 @@ func (c *conversation) claimed(alone bool, f func() error) error {
 func (c *conversation) steps(
 	a volumecopy.Response, step func(volumecopy.Request) (volumecopy.Response, error),
 ) (err error) {
+	a.Info.Directory.Known = c.hostPath(c.req.Volume).Path != ""
 	for {
 		if err := c.link.Reply(a, err); err != nil {
 			return err

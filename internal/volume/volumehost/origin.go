@@ -28,11 +28,14 @@ func identity(dir string) (string, error) {
 	return fmt.Sprintf("%d-%d.%d", st.Ino, st.Btime.Sec, st.Btime.Nsec), nil
 }
 
-// origin returns the [volumecopy.Info.Origin] of the volume with this directory.
-func (p place) origin(dir string) (string, error) {
-	id, err := identity(dir)
+// origin returns the [volumecopy.Info.Origin] of a volume.
+func (p place) origin(v volume) (string, error) {
+	id, err := identity(v.dir)
 	if err != nil {
 		return "", err
+	}
+	if v.host.File || v.host.ReadOnly { // editors and builds replace these
+		return v.dir, nil
 	}
 	var i inheritance
 	if found, _ := p.read(originFile, &i); found && i.Identity == id {
@@ -54,11 +57,11 @@ func (p place) inherit(dir, origin string) error {
 }
 
 // checkOrigin refuses a volume that was deleted while it was read. The pass would have deleted the copy's files too.
-func (c *conversation) checkOrigin(dir, was string) error {
+func (c *conversation) checkOrigin(v volume, was string) error {
 	if _, err := c.volume(c.ctx, c.req.Volume); err != nil { // the engine responds when a removal has ended
 		return err
 	}
-	if is, _ := c.place.origin(dir); is != was {
+	if is, _ := c.place.origin(v); is != was {
 		return volumecopy.Refuse(volumecopy.NoVolume, "volume %s was deleted while it was copied", c.req.Volume)
 	}
 	return nil

@@ -6,8 +6,9 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"maps"
 	"os"
-	"syscall"
+	"slices"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
@@ -22,6 +23,14 @@ type Restore struct {
 	id      string
 	origin  string
 	replace bool
+	paths   map[string]restoredPath // by volume
+}
+
+// restoredPath is host data in a backup. resolved is where its path led before anything was restored.
+type restoredPath struct {
+	volumecopy.HostPath
+	bytes    int64
+	resolved string
 }
 
 // NewRestore deletes what an interrupted restore has staged. origin identifies the backup. replace allows it to delete
@@ -35,7 +44,32 @@ func NewRestore(
 	}
 	host := &Host{Filled: func(string) {}, engine: engine, log: log}
 	r := &Restore{host: host, disk: d, id: rand.Text(), origin: origin, replace: replace}
+	r.paths = map[string]restoredPath{}
 	return r, r.Close(ctx)
+}
+
+// AtPath says that a volume of so many bytes is host data. Call it before the other methods. Such data is written only
+// to a path that is missing or empty.
+func (r *Restore) AtPath(p volumecopy.HostPath, bytes int64) {
+	r.paths[p.Volume] = restoredPath{p, bytes, resolved(p.Path)}
+}
+
+// hasArrived reports whether an unfinished restore of the same backup has written all of some host data.
+func (r *Restore) hasArrived(name string) bool {
+	p, isHostData := r.paths[name]
+	place := r.disk.place(name)
+	return isHostData && place.has(unclaimedFile) && place.activated(r.origin) && !isVacant(p.Path)
+}
+
+// checkPath refuses a path that links in other restored data could lead elsewhere.
+func (r *Restore) checkPath(p restoredPath) error {
+	isRedirected := resolved(p.Path) != p.resolved
+	for name, other := range r.paths {
+		if isNested := name != p.Volume && within(p.Path, other.Path); isNested || isRedirected {
+			return volumecopy.Refuse(volumecopy.Unsupported, "the %s lies within other data of the backup", p)
+		}
+	}
+	return nil
 }
 
 // conversationFor returns the request state that the import code needs (a conversation), although there is no leader.
@@ -45,6 +79,10 @@ func (r *Restore) conversationFor(ctx context.Context, name string) *conversatio
 	var origin string
 	_, _ = c.place.read(unclaimedFile, &origin) // without a mark, the volume is somebody's
 	c.req.ID, c.req.Volume, c.req.Replace = r.id, name, r.replace || origin == r.origin
+	if p, ok := r.paths[name]; ok {
+		c.req.Paths, c.disk, c.restores = []volumecopy.HostPath{p.HostPath}, r.disk.stagingFor(p.Path), true
+		c.req.ID = r.origin // see hasArrived
+	}
 	return c
 }
 
@@ -56,26 +94,48 @@ func (r *Restore) Check(ctx context.Context, name string) error {
 		return volumecopy.Refuse(volumecopy.Unsupported, "%s", r.disk.unsupported)
 	case !volumeName.MatchString(name):
 		return volumecopy.Refuse(volumecopy.NoVolume, "%q is not a valid volume name", name)
+	case r.hasArrived(name):
+		return nil
 	}
-	v, err := r.host.volume(ctx, name)
+	if p, ok := r.paths[name]; ok {
+		if err := r.checkPath(p); err != nil {
+			return err
+		}
+	}
+	c := r.conversationFor(ctx, name)
+	v, err := c.volume(ctx, name)
 	if err != nil {
 		return err
 	}
-	return r.conversationFor(ctx, name).checkTarget(ctx, v)
+	return c.checkTarget(ctx, v)
 }
 
-// CheckSpace refuses volumes of so many bytes if they do not fit. The bytes that are needed in otherDir count too if it
-// is on the same file system.
+// CheckSpace refuses ordinary volumes of so many bytes, and the host data, if they do not fit. The bytes that are
+// needed in otherDir count too if it is on the same file system.
 func (r *Restore) CheckSpace(bytes int64, otherDir string, otherBytes int64) error {
-	var own, other syscall.Stat_t
-	if syscall.Stat(r.disk.volumes, &own) == nil && syscall.Stat(otherDir, &other) == nil && own.Dev == other.Dev {
-		bytes += otherBytes
+	needed := map[uint64]int64{device(otherDir): otherBytes}
+	needed[device(r.disk.volumes)] += bytes
+	disks := []disk{r.disk}
+	for _, name := range slices.Sorted(maps.Keys(r.paths)) {
+		if d := r.disk.stagingFor(r.paths[name].Path); !r.hasArrived(name) {
+			needed[device(d.staging)] += r.paths[name].bytes
+			disks = append(disks, d)
+		}
 	}
-	return r.disk.checkSpace(bytes, "the backup")
+	for _, d := range disks {
+		if err := d.checkSpace(needed[device(d.staging)], "the backup"); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Stage unpacks a volume that has passed Check, beside the engine's volumes.
 func (r *Restore) Stage(ctx context.Context, name string, labels map[string]string, archive io.Reader) error {
+	if r.hasArrived(name) {
+		_, err := io.Copy(io.Discard, archive)
+		return err
+	}
 	c := r.conversationFor(ctx, name)
 	if err := c.newIncoming(); err != nil {
 		return classify(err)
@@ -85,8 +145,7 @@ func (r *Restore) Stage(ctx context.Context, name string, labels map[string]stri
 	if err != nil {
 		return classify(err)
 	}
-	return c.place.write(incoming.file(),
-		record{Copy: volumecopy.Copy{ID: r.id}, Labels: labels, Whole: true, Import: true})
+	return c.recordImport(labels)
 }
 
 // Activate makes the staged files the engine's volume. Until a [Host] runs, the same backup may replace that unasked.
@@ -95,7 +154,10 @@ func (r *Restore) Activate(ctx context.Context, name string) error {
 		return err
 	}
 	c := r.conversationFor(ctx, name)
-	if err := c.place.write(unclaimedFile, r.origin); err != nil {
+	if r.hasArrived(name) {
+		return c.createVolume(ctx, name, r.paths[name].HostPath, nil) // it may have been pruned
+	}
+	if err := errors.Join(c.place.remove(activationFile), c.place.write(unclaimedFile, r.origin)); err != nil {
 		return err
 	}
 	return c.activate()

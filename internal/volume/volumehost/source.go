@@ -29,16 +29,19 @@ func (c *conversation) serveSource() error {
 		return err
 	}
 	info := volumecopy.Info{Exists: true, Labels: v.labels, Remap: c.disk.remap()}
-	if info.Origin, err = c.place.origin(dir); err != nil {
+	if info.Origin, err = c.place.origin(v); err != nil {
 		return err
 	}
-	if c.req.Directory != "" {
+	if v.host.Path != "" && !c.req.Standby {
 		if err := c.checkUnshared(c.ctx, v); err != nil {
 			return err
 		}
 		// Only this record allows deleting the outdated directory later. A full disk must not prevent the move.
 		if safefile.MkdirAll(string(c.place), 0o700) == nil {
 			_ = c.place.inherit(dir, info.Origin)
+		}
+		if a, arrived := c.place.arrivalAt(v.dir); arrived && c.req.Unused {
+			_ = c.place.write(arrivalFile, arrival{a.Identity, time.Now()})
 		}
 	}
 	var watch *writeWatch
@@ -76,7 +79,7 @@ func (c *conversation) serveSource() error {
 				return err
 			})
 			if a.Result = resultOf(last); err == nil && c.req.Standby {
-				err = c.checkOrigin(dir, info.Origin)
+				err = c.checkOrigin(v, info.Origin)
 			}
 		case req.Op == volumecopy.OpCapture:
 			a.Result, err = c.captureTogether(req)
@@ -105,6 +108,7 @@ func (c *conversation) reporter(p volumecopy.Progress) treecopy.Progress {
 func (c *conversation) captureTogether(req volumecopy.Request) (volumecopy.Result, error) {
 	var volumes []volume
 	var sources []*treecopy.Source
+	c.req.Paths = req.Paths
 	for _, name := range req.Volumes {
 		v, err := c.volume(c.ctx, name)
 		if err != nil {

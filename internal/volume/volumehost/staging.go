@@ -20,11 +20,12 @@ import (
 // place is the directory with all that a node keeps for one volume's name, beside the volume:
 //
 //	incoming/, incoming.json   what a transfer or import has brought
-//	external                   a link to where incoming/ is instead, on the file system of a host directory
+//	external                   a link to where incoming/ and spare/ are instead, on the file system of a host path
 //	spare/, spare.json         the standby copy
 //	journal/                   changes of the standby copy that are not applied yet
 //	activation.json            the last activation
 //	origin.json                the origin that the volume has inherited
+//	arrival.json               what an activation has put at a host path
 //	unclaimed                  the volume comes from a backup, and no cluster has run on the machine since
 //	export-*/                  copies for exports that run
 //
@@ -40,6 +41,8 @@ const (
 
 	journalDir     = "journal"
 	externalLink   = "external"
+	externalPrefix = ".miniswarm-move-"
+	arrivalFile    = "arrival.json"
 	asideDir       = "aside"
 	exportPrefix   = "export-"
 	activationFile = "activation.json"
@@ -51,8 +54,9 @@ const (
 type record struct {
 	volumecopy.Copy
 	Labels map[string]string `json:",omitempty"`
-	// Directory is the host directory that the files are for, or empty.
-	Directory string `json:",omitempty"`
+	// Host is the path that the files are for, if any. A record of 0.7 has only Directory.
+	Host      volumecopy.HostPath `json:",omitzero"`
+	Directory string              `json:",omitempty"`
 	// Whole says that the files are verified and durable.
 	Whole bool
 	// Import says that the staging directory is of no use after its conversation.
@@ -62,7 +66,7 @@ type record struct {
 func (s stagingDir) file() string { return string(s) + ".json" }
 
 func (p place) path(name string) string {
-	if name == string(incoming) || name == asideDir { // these are renamed to and from the volume's directory
+	if name == string(incoming) || name == string(standby) || name == asideDir { // renamed to and from the volume
 		if external := p.external(); external != "" {
 			return filepath.Join(external, name)
 		}
@@ -89,6 +93,7 @@ func (p place) read(name string, into any) (found bool, err error) {
 
 func (p place) record(s stagingDir) (r record, ok bool) {
 	ok, _ = p.read(s.file(), &r)
+	r.Whole = r.Whole && p.has(string(s)) // the disk of a host path may be gone
 	return r, ok
 }
 
@@ -127,10 +132,15 @@ func (p place) clear(s stagingDir) error {
 			return err
 		}
 	}
-	if err := os.RemoveAll(p.dir(s)); err != nil || s != incoming || p.external() == "" {
+	if err := os.RemoveAll(p.dir(s)); err != nil || p.external() == "" {
 		return err
 	}
-	if err := os.Remove(p.external()); err != nil && !missing(p.external()) {
+	if p.has(incoming.file()) || p.has(standby.file()) {
+		return nil
+	}
+	if err := os.Remove(p.external()); errors.Is(err, unix.ENOTEMPTY) {
+		return nil // it goes with the other staging directory
+	} else if err != nil && !missing(p.external()) {
 		return err
 	}
 	return p.remove(externalLink)
@@ -144,10 +154,16 @@ func (p place) external() (dir string) {
 	return dir
 }
 
-// stageIn puts incoming into a new directory in parent, until it is cleared. The link comes first, so that a crash
+// stageIn puts the copies into a new directory in parent, until they are cleared. The link comes first, so that a crash
 // leaves nothing that cannot be found.
 func (p place) stageIn(parent string) error {
-	dir := filepath.Join(parent, ".miniswarm-move-"+rand.Text())
+	if p.external() != "" && p.has(string(standby)) {
+		return nil
+	}
+	if err := p.clear(standby); err != nil { // somebody has deleted its files
+		return err
+	}
+	dir := filepath.Join(parent, externalPrefix+rand.Text())
 	if err := safefile.MkdirAll(string(p), 0o700); err != nil {
 		return err
 	}

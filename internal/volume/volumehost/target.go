@@ -54,9 +54,7 @@ func (c *conversation) serveTarget() (err error) {
 		}
 	})
 	defer func() { done(!c.req.Standby && !c.req.Unused && !isFull(err)) }()
-	var ready volumecopy.Response
-	ready.Info.Directory.Known = c.req.Directory != ""
-	return c.steps(ready, func(req volumecopy.Request) (a volumecopy.Response, err error) {
+	return c.steps(volumecopy.Response{}, func(req volumecopy.Request) (a volumecopy.Response, err error) {
 		switch req.Op {
 		case volumecopy.OpDescribe:
 			return a, c.writeData(func(w io.Writer) error { return e.target.Describe(c.ctx, w) })
@@ -70,7 +68,8 @@ func (c *conversation) serveTarget() (err error) {
 				return a, err
 			}
 			req.Copy.Origin = c.req.Source.Origin
-			r := record{Copy: req.Copy, Labels: c.req.Source.Labels, Directory: c.req.Directory, Whole: true}
+			r := record{Copy: req.Copy, Labels: c.req.Source.Labels, Whole: true}
+			r.Host, r.Directory = c.hostPath(c.req.Volume), c.req.Directory
 			return a, c.commit(r, renews)
 		}
 		return a, errUnknownRequest
@@ -102,7 +101,7 @@ func (c *conversation) prepareIncoming() error {
 		return err
 	}
 	r, found := c.place.record(incoming)
-	found = found && r.Directory == c.req.Directory
+	found = found && r.Host.Path == v.host.Path
 	if found && r.ID == c.req.ID && c.req.Unused && !r.Whole {
 		return nil // the service waits, and the space was checked before
 	}
@@ -119,7 +118,7 @@ func (c *conversation) prepareIncoming() error {
 	if err := c.disk.checkSpace(c.req.Source.Bytes-have.Disk, "the copy of volume "+v.name); err != nil {
 		return err
 	}
-	r = record{Copy: volumecopy.Copy{ID: c.req.ID}, Directory: c.req.Directory}
+	r = record{Copy: volumecopy.Copy{ID: c.req.ID}, Host: v.host}
 	if err := c.place.write(incoming.file(), r); err != nil {
 		return err
 	}
@@ -137,7 +136,7 @@ func (c *conversation) newIncoming() error {
 	if err := c.place.clear(incoming); err != nil {
 		return err
 	}
-	if c.req.Directory != "" {
+	if c.hostPath(c.req.Volume).Path != "" {
 		if err := c.place.stageIn(c.disk.staging); err != nil {
 			return err
 		}

@@ -32,13 +32,13 @@ const maxUsers = 200
 type volume struct {
 	name   string
 	exists bool
-	// dir has the files. It is the engine's mountpoint, except after [volume.inDirectory].
+	// dir has the files. It is the engine's mountpoint, except after [volume.at].
 	dir, mountpoint string
-	// directory is the host directory that miniswarm created for the volume, or empty.
-	directory   string
-	labels      map[string]string
-	unsupported string
-	elsewhere   bool
+	// registered is the host data that the engine's volume stands for, and host the one that the leader has named.
+	registered, host volumecopy.HostPath
+	labels           map[string]string
+	unsupported      string
+	elsewhere        bool
 }
 
 func (h *Host) volume(ctx context.Context, name string) (volume, error) {
@@ -48,12 +48,12 @@ func (h *Host) volume(ctx context.Context, name string) (volume, error) {
 	}
 	v := volume{name: name, exists: err == nil, dir: have.Mountpoint, labels: have.Labels}
 	v.elsewhere = v.exists && (have.Driver != "local" || have.Options["device"] != "")
-	v.mountpoint, v.directory = have.Mountpoint, createdDirectory(have)
+	v.mountpoint, v.registered = have.Mountpoint, registeredPath(have)
 	switch {
 	case err != nil:
-	case v.directory != "":
-		v.unsupported = fmt.Sprintf("volume %s is the host directory %s, which miniswarm can only move, and only "+
-			"while a service mounts it; copy its files with tar or rsync", name, v.directory)
+	case v.registered.Path != "":
+		v.unsupported = fmt.Sprintf("volume %s is the host path %s, which miniswarm transfers only while a service "+
+			"mounts it; deploy its stack, or save the files with 'miniswarm volume export'", name, v.registered.Path)
 	case have.Driver != "local":
 		v.unsupported = fmt.Sprintf("volume %s belongs to the driver %s; copy it with that driver's tools",
 			name, have.Driver)
@@ -106,6 +106,9 @@ func (v volume) deletable() error {
 }
 
 func isEmpty(dir string) (bool, error) {
+	if isFile(dir) {
+		return false, nil
+	}
 	f, err := os.Open(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return true, nil
@@ -168,7 +171,7 @@ func (v volume) mountedBy(m container.MountPoint) bool {
 	if m.Type == mount.TypeVolume {
 		return m.Name == v.name
 	}
-	return v.dir != "" && strings.HasPrefix(m.Source+"/", v.dir+"/")
+	return v.dir != "" && (within(m.Source, v.dir) || within(m.Source, resolved(v.dir)))
 }
 
 // checkUnused refuses if a container that uses the volume runs.
@@ -203,11 +206,11 @@ func (c *conversation) inspect() (info volumecopy.Info, err error) {
 	for _, u := range users[:min(len(users), maxUsers)] {
 		info.Users = append(info.Users, u.User)
 	}
-	if c.req.Directory != "" {
+	if v.host.Path != "" {
 		if info.Directory, err = c.inspectDirectory(v); err != nil {
 			return info, err
 		}
-		info.Empty = info.Empty || missing(v.dir)
+		info.Empty = info.Empty || info.Directory.CannotRead != ""
 	}
 	if c.disk.unsupported != "" {
 		return info, nil
@@ -222,7 +225,7 @@ func (c *conversation) inspect() (info volumecopy.Info, err error) {
 	if err != nil {
 		return info, err
 	}
-	if info.Origin, err = c.place.origin(dir); err != nil {
+	if info.Origin, err = c.place.origin(v); err != nil {
 		return info, err
 	}
 	size, err := treecopy.Measure(c.ctx, dir)
@@ -230,6 +233,10 @@ func (c *conversation) inspect() (info volumecopy.Info, err error) {
 		return info, err
 	}
 	info.Bytes, info.Data, info.Files = size.Disk, size.Bytes, int64(size.Entries)
+	if v.host.Path != "" {
+		info.Empty = !v.host.File && isVacant(dir)
+		return info, nil
+	}
 	info.Empty, err = isEmpty(dir)
 	return info, err
 }
@@ -261,11 +268,11 @@ func (c *conversation) remove(a *volumecopy.Response) error {
 			return err
 		}
 	}
-	if c.req.Replace && v.directory != "" && c.disk.unsupported == "" {
+	if c.req.Replace && v.registered.Created && c.disk.unsupported == "" {
 		if err := c.removeDirectory(v); err != nil {
 			return err
 		}
-		a.DirectoryGone = missing(v.directory)
+		a.DirectoryGone = missing(v.registered.Path)
 	}
 	if err := c.engine.DeleteVolume(c.ctx, v.name); cerrdefs.IsConflict(err) {
 		return volumecopy.Refuse(volumecopy.InUse, "%v", err)

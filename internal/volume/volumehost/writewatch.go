@@ -24,6 +24,7 @@ type writeWatch struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	done   chan struct{}
+	began  time.Time
 	// paused are the writers that are paused, by whomever.
 	paused []string
 
@@ -33,9 +34,9 @@ type writeWatch struct {
 
 // watchWrites begins to watch. The caller then makes sure that no writer is active, and calls stop at the end.
 func (h *Host) watchWrites(ctx context.Context, code volumecopy.Code, volumes ...volume) (*writeWatch, error) {
-	s := &writeWatch{host: h, volumes: volumes, code: code, done: make(chan struct{})}
+	s := &writeWatch{host: h, volumes: volumes, code: code, done: make(chan struct{}), began: time.Now()}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
-	opened, since := make(chan struct{}), time.Now().UnixNano()
+	opened, since := make(chan struct{}), s.began.UnixNano()
 	go func() {
 		defer close(s.done)
 		err := h.engine.MountsAndUnpauses(s.ctx, func() { close(opened) }, func(m events.Message) {
@@ -78,7 +79,9 @@ func (s *writeWatch) confirm(read treecopy.Stats) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, u := range users {
-		if u.Writes && (u.active() && !u.Paused || slices.Contains(s.resumed, u.ID)) {
+		started, _ := time.Parse(time.RFC3339Nano, u.state.StartedAt) // a bind mount has no event
+		hasRun := slices.Contains(s.resumed, u.ID) || !u.Running && started.After(s.began)
+		if u.Writes && (u.active() && !u.Paused || hasRun) {
 			return s.spoiled("container " + u.Name + " was started, resumed or stopped")
 		}
 	}

@@ -38,6 +38,10 @@ func diskUsage(ctx context.Context, v *volume.Volume) int64 {
 	if !ok {
 		return cluster.UnknownSize
 	}
+	var file unix.Stat_t
+	if unix.Stat(dir, &file) == nil && file.Mode&unix.S_IFMT == unix.S_IFREG {
+		return max(file.Blocks*blockSize, 1)
+	}
 	fd, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return cluster.UnknownSize

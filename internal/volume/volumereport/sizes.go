@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
 
 // This file measures the sizes of a node's volumes in the background. Each change of the node's report is a write to
@@ -25,6 +26,8 @@ const (
 	minQuiet, maxQuiet = 2 * time.Second, 15 * time.Minute
 	// minDifference is the least change of a size that is reported.
 	minDifference = 1 << 20
+	// libraryRest follows the measurement of what may be a media library, so that its disks can sleep.
+	libraryRest = 12 * time.Hour
 )
 
 // measureForever measures the volumes in the background until ctx ends.
@@ -58,7 +61,8 @@ func (t *Tracker) measure(ctx context.Context, m meter, names []string) map[stri
 	var jobs []job
 	t.mu.Lock()
 	for name, e := range t.volumes {
-		if e.engine != nil && (len(names) == 0 || slices.Contains(names, name)) {
+		isDue := len(names) == 0 && !time.Now().Before(e.restsUntil)
+		if e.engine != nil && (isDue || slices.Contains(names, name)) {
 			jobs = append(jobs, job{e.engine, e.took})
 		}
 	}
@@ -75,6 +79,9 @@ func (t *Tracker) measure(ctx context.Context, m meter, names []string) map[stri
 		done[j.volume.Name] = size != cluster.UnknownSize
 		t.mu.Lock()
 		if e := t.volumes[j.volume.Name]; e != nil {
+			if size > hostdata.LargeSize && j.volume.Options["device"] != "" {
+				e.restsUntil = began.Add(libraryRest)
+			}
 			if e.took = time.Since(began); size != cluster.UnknownSize {
 				e.size, e.empty = size, size == 0 && !e.idleSince.IsZero() && !began.Before(e.idleSince)
 			}

@@ -77,6 +77,8 @@ type entry struct {
 	reported, size int64
 	// took is how long the last measurement took.
 	took time.Duration
+	// restsUntil is when a large host directory is measured again.
+	restsUntil time.Time
 	// idleSince is since when no container can write to the volume. It is zero if one can, or if that is unknown.
 	idleSince time.Time
 	// empty says that the volume had no file in a measurement since then.

@@ -20,7 +20,7 @@ import (
 // Nodes are the calls to the nodes. [volumecopy.Client] implements and describes them.
 type Nodes interface {
 	Inspect(ctx context.Context, node, volume string) (volumecopy.Info, error)
-	InspectDirectory(ctx context.Context, node, volume, directory string) (volumecopy.Info, error)
+	InspectPath(ctx context.Context, node string, p volumecopy.HostPath, replace bool) (volumecopy.Info, error)
 	Precopy(context.Context, volumecopy.Transfer, func(volumecopy.Progress)) (volumecopy.Result, error)
 	Finish(context.Context, volumecopy.Transfer, func(volumecopy.Progress)) (volumecopy.Result, error)
 	CopyTogether(context.Context, []volumecopy.Transfer, func(volumecopy.Progress)) ([]volumecopy.Result, error)
@@ -73,8 +73,9 @@ func (c *Carrier) callStep(ctx context.Context, w *work, g group) error {
 	return both.Wait()
 }
 
-func (g group) transferOf(v *cluster.Volume) volumecopy.Transfer {
-	return volumecopy.Transfer{ID: g.ID, Volume: v.Name, From: g.From, To: g.To}
+func (c *Carrier) transferOf(g group, v *cluster.Volume) volumecopy.Transfer {
+	path, _ := volumecopy.FindHostPath(c.cfg.Store.Snapshot(), v.Name)
+	return volumecopy.Transfer{ID: g.ID, Volume: v.Name, From: g.From, To: g.To, Host: path}
 }
 
 // copyEach makes a call for one volume after the other. The progress is that of all.
@@ -88,8 +89,8 @@ func (c *Carrier) copyEach(
 	}
 	for _, v := range g.volumes {
 		after -= v.Transfer.Size
-		t := g.transferOf(v)
-		t.Directory = directoryOf(c.cfg.Store.Snapshot(), v.Name)
+		t := c.transferOf(g, v)
+		t.Replace = v.OutdatedOn(g.To)
 		_, err := call(ctx, t, func(p volumecopy.Progress) {
 			p.Done, p.Total = before+p.Done, before+p.Total+after
 			c.advanced(w, p)
@@ -121,7 +122,7 @@ func ofVolume(g group, v *cluster.Volume, err error) error {
 func (c *Carrier) copyToStandby(ctx context.Context, w *work, g group) error {
 	var transfers []volumecopy.Transfer
 	for _, v := range g.volumes {
-		t := g.transferOf(v)
+		t := c.transferOf(g, v)
 		t.Replace = v.Transfer.Replace
 		if standby := standbyOn(v, g.To); standby != nil {
 			t.MaxPause = standby.MaxPause

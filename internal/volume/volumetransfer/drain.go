@@ -122,6 +122,9 @@ func (p *preflight) moveAway(volumes []string, users []user, from string) error 
 	if i := slices.IndexFunc(users, func(u user) bool { return u.pinnedBy != "" }); i >= 0 {
 		return apierror.Conflict("the placement group stays with the directory %s", users[i].pinnedBy)
 	}
+	if err := p.checkMovesUnasked(volumes); err != nil {
+		return err
+	}
 	if err := p.reachableSource(volumes[0], from); err != nil {
 		return err
 	}

@@ -101,10 +101,8 @@ func (w *world) Inspect(ctx context.Context, node, volume string) (info volumeco
 	return info, err
 }
 
-func (w *world) InspectDirectory(ctx context.Context, node, volume, _ string) (volumecopy.Info, error) {
-	info, err := w.Inspect(ctx, node, volume)
-	w.do(func() { info.Directory, info.Free = w.machines[node].directory, w.machines[node].directoryFree })
-	return info, err
+func (w *world) InspectPath(ctx context.Context, node string, p volumecopy.HostPath, _ bool) (volumecopy.Info, error) {
+	return w.Inspect(ctx, node, p.Volume)
 }
 
 func (w *world) stage(t volumecopy.Transfer, whole bool) error {

@@ -8,6 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -51,6 +52,11 @@ func (p *preflight) move(volume, fromRef, to string) error {
 	c, err := p.movable(volume, from)
 	if err != nil {
 		return err
+	}
+	if namesOne := p.checkMovesUnasked([]string{volume}) != nil; !namesOne {
+		if err := p.checkMovesUnasked(c.volumes); err != nil {
+			return err
+		}
 	}
 	free, err := p.checkMoveTarget(c, to)
 	if err != nil {
@@ -189,11 +195,9 @@ func (p *preflight) beginMove(c volumeSet, kind cluster.TransferKind, to string,
 				name, p.name(to), schedule)
 		}
 		replaces := kind == cluster.TransferMove && p.snap.Volume(name).OutdatedOn(to)
-		switch dir := directoryOf(p.snap, name); {
-		case dir != "" && replaces:
-			p.notef("Volume %s is the directory %s. The move replaces its outdated files on %s.", name, dir, p.name(to))
-		case dir != "":
-			p.notef("Volume %s is the directory %s, which has the same path on %s.", name, dir, p.name(to))
+		switch path, isHostData := volumecopy.FindHostPath(p.snap, name); {
+		case isHostData:
+			p.notePath(path, to, kind)
 		case replaces:
 			p.notef("The move replaces the outdated data of %s on %s. To keep that, first run "+
 				"'miniswarm volume export %[1]s --node %[2]s -o FILE'.", name, p.name(to))

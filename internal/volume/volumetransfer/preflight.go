@@ -314,9 +314,8 @@ func (p *preflight) measure(volume, from string, all []user) (c volumeSet, err e
 func (p *preflight) checkSpace(c volumeSet, to string, kind cluster.TransferKind) (free int64, err error) {
 	needed, left := map[uint64]int64{}, map[uint64]int64{} // by file system
 	for _, name := range c.volumes {
-		if kind == cluster.TransferCopy && directoryOf(p.snap, name) != "" {
-			return 0, apierror.Conflict("the %s can move, but cannot have a standby copy; "+
-				"keep the data in a named volume instead", p.dataText(name))
+		if err := p.checkVersions(name, kind, c.from, to); err != nil {
+			return 0, err
 		}
 		there, err := p.inspect(to, name)
 		if err != nil {
