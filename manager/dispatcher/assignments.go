@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 // This file computes a node's assignments: its tasks, and the networks, secrets and configs that they need. A session
@@ -21,15 +22,18 @@ type sentAssignments struct {
 	node     uint64                     // version index of the node object; 0 before the first message
 	tasks    map[string]swarm.TaskState // desired state by task id
 	drained  map[string]bool            // ids of unhealthy tasks that may stop
+	kept     map[string]bool            // ids of tasks that were sent with replicadata.LabelStart
 	secrets  map[string]uint64          // version index by id
 	configs  map[string]uint64          // version index by id
 	networks map[string]uint64          // version index by id
+	hostData sentHostData
 }
 
 func newSentAssignments() *sentAssignments {
 	return &sentAssignments{
 		tasks:    map[string]swarm.TaskState{},
 		drained:  map[string]bool{},
+		kept:     map[string]bool{},
 		secrets:  map[string]uint64{},
 		configs:  map[string]uint64{},
 		networks: map[string]uint64{},
@@ -68,7 +72,8 @@ func (a *sentAssignments) difference(
 			a.drained[t.ID] = true
 			msg.Drained = append(msg.Drained, t.ID)
 		}
-		if known && desired == t.DesiredState {
+		becomesKept := !a.kept[t.ID] && t.Wanted() && replicadata.Kept(snap, snap.Service(t.ServiceID))
+		if known && desired == t.DesiredState && !becomesKept {
 			continue
 		}
 		send := withoutUnknownSocket(withLogDriver(t, snap.Cluster()), node)
@@ -82,13 +87,14 @@ func (a *sentAssignments) difference(
 			draining.DesiredState = swarm.TaskStateRunning
 			send = &draining
 		}
-		a.tasks[t.ID] = send.DesiredState
+		a.tasks[t.ID], a.kept[t.ID] = send.DesiredState, send.Labels[replicadata.LabelStart] != ""
 		msg.Tasks = append(msg.Tasks, send)
 	}
 	for id := range a.tasks {
 		if !present[id] {
 			delete(a.tasks, id)
 			delete(a.drained, id)
+			delete(a.kept, id)
 			msg.RemoveTasks = append(msg.RemoveTasks, id)
 		}
 	}
@@ -96,9 +102,11 @@ func (a *sentAssignments) difference(
 	msg.Networks, msg.RemoveNetworks = diffObjects(a.networks, node.Attachments, snap.Network)
 	msg.Secrets, msg.RemoveSecrets = diffObjects(a.secrets, secrets, snap.Secret)
 	msg.Configs, msg.RemoveConfigs = diffObjects(a.configs, configs, snap.Config)
-	if a.seq > 0 && msg.Node == nil && len(msg.Tasks)+len(msg.RemoveTasks)+len(msg.Networks)+len(msg.RemoveNetworks)+
-		len(msg.Secrets)+len(msg.RemoveSecrets)+len(msg.Configs)+len(msg.RemoveConfigs)+len(msg.Drained)+
-		len(msg.Readiness) == 0 {
+	msg.HostData = a.hostData.difference(snap, nodeID)
+	changes := len(msg.Tasks) + len(msg.RemoveTasks) + len(msg.Networks) + len(msg.RemoveNetworks) +
+		len(msg.Secrets) + len(msg.RemoveSecrets) + len(msg.Configs) + len(msg.RemoveConfigs) + len(msg.Drained) +
+		len(msg.Readiness)
+	if isEmpty := msg.Node == nil && msg.HostData == nil && changes == 0; isEmpty && a.seq > 0 {
 		return nil
 	}
 	a.seq++

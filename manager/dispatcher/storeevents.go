@@ -79,13 +79,14 @@ func (d *Dispatcher) observe(batch []cluster.Event) {
 			}
 		case cluster.KindService:
 			wakeAll = wakeAll || ev.New == nil // any node may keep its logs
+			wakeAll = wakeAll || changesHostData(ev)
 			for _, id := range nodesToTellReadiness(snap, ev) {
 				wake[id] = true
 			}
 		case cluster.KindCluster:
 			d.setTimingLocked(timing{d.periodOf(snap.Cluster()), d.timing.nodes})
 			wakeAll = true
-		case cluster.KindNetwork, cluster.KindSecret, cluster.KindConfig:
+		case cluster.KindNetwork, cluster.KindSecret, cluster.KindConfig, cluster.KindVolume:
 			wakeAll = true
 		}
 	}

@@ -127,7 +127,7 @@ func TestDeclaredDataRefusals(t *testing.T) {
 	c.miniswarm(t, "vm2", "join", "--token", strings.TrimSpace(c.typed(t, "token -q worker")), c.addr("vm1", 2377))
 	c.waitAllReady(t)
 	c.exits(t, 1, "node update --availability drain --move-volumes vm1",
-		"too old to move the directory "+root+"/plain", "nested or shared directories cannot move")
+		"too old to transfer the directory "+root+"/plain", "nested or shared directories cannot move")
 
 	deploy := func(stack, name, mode string) string {
 		return "stack deploy -q " + stack + " -c " + writeFile(t, "compose.yml", fmt.Sprintf(

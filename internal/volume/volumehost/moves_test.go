@@ -117,7 +117,7 @@ func TestActivationAfterACrash(t *testing.T) {
 			case "aside":
 				must(t, os.Rename(w.b.dir("db"), p.path(asideDir)))
 			case "exchanged":
-				must(t, p.exchange(standby, w.b.dir("db")))
+				must(t, p.exchange(p.dir(standby), w.b.dir("db")))
 			}
 			w.b.restart()
 			activated, err := w.Discard(t.Context(), "b", "db", "m")

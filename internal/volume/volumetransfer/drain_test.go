@@ -36,7 +36,7 @@ func TestDrainMovesTheRest(t *testing.T) {
 			w.expectRefusal(want)(w.leader().MoveAll(ctx, "a", false))
 		}
 		w.do(func() { w.machines["c"].free, w.machines["c"].directoryFree = 0, volumeSize })
-		w.expectRefusal("cannot have a standby copy")(w.leader().Copy(ctx, "dir", request{Node: "c"}))
+		w.expectRefusal("too old to transfer the directory /srv/app")(w.leader().Copy(ctx, "dir", request{Node: "c"}))
 		w.succeed(w.leader().MoveAll(ctx, "a", false))
 		w.expectOn("sync", "c")
 	})

@@ -102,7 +102,9 @@ func (w *world) Inspect(ctx context.Context, node, volume string) (info volumeco
 }
 
 func (w *world) InspectPath(ctx context.Context, node string, p volumecopy.HostPath, _ bool) (volumecopy.Info, error) {
-	return w.Inspect(ctx, node, p.Volume)
+	info, err := w.Inspect(ctx, node, p.Volume)
+	w.do(func() { info.Directory, info.Free = w.machines[node].directory, w.machines[node].directoryFree })
+	return info, err
 }
 
 func (w *world) stage(t volumecopy.Transfer, whole bool) error {
