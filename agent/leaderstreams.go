@@ -91,6 +91,7 @@ func (a *Agent) streamHandler() http.Handler {
 	mux.Handle("POST "+volumecopy.PathPull, serveImagePull(a.worker.runtime))
 	mux.HandleFunc("POST /missing-paths", servePaths(missingPaths))
 	mux.HandleFunc("POST /path-kinds", servePaths(pathKinds))
+	mux.HandleFunc("POST /path-facts", servePathQuery(a.pathFacts))
 	mux.Handle("POST /edit-checks", serveEditChecks(a.project))
 	mux.Handle("POST /seed-obstacles", serveSeedObstacles(a.project))
 	mux.HandleFunc("POST /service-warnings/{id}", a.serveServiceWarnings)

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -13,15 +14,19 @@ import (
 // servePaths returns a handler that runs inspect on the bind mount sources that the leader lists. It assumes that the
 // daemon and the engine see the same file system, as mounting secrets does.
 func servePaths[T any](inspect func(paths []string) T) http.HandlerFunc {
+	return servePathQuery(func(_ context.Context, paths []string) T { return inspect(paths) })
+}
+
+func servePathQuery[Q, T any](inspect func(context.Context, Q) T) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		var paths []string
-		if err := json.NewDecoder(r.Body).Decode(&paths); err != nil {
+		var query Q
+		if err := json.NewDecoder(r.Body).Decode(&query); err != nil {
 			http.Error(w, "cannot read the list of bind mount sources: "+err.Error(), http.StatusBadRequest)
 			return
 		}
 		responses := make(chan T, 1)
 		// This ends when the file system responds. A network mount that hangs must not keep the session open.
-		go func() { responses <- inspect(paths) }()
+		go func() { responses <- inspect(r.Context(), query) }()
 		select {
 		case response := <-responses:
 			_ = json.NewEncoder(w).Encode(response) // the leader tolerates a missing response

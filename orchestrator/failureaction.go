@@ -10,6 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -113,6 +114,7 @@ func failUpdate(snap *cluster.Snapshot, c *cluster.Service, rollBack bool, why, 
 		c.Spec = settings.KeepScaled(*c.PreviousSpec, &failed.Spec)
 		c.Spec.Labels, _ = settings.RestrictionsAfterRollback(c.Spec.Labels, failed.Spec.Labels)
 		c.Spec.Labels = volumeplace.GroupAfterRollback(c.Spec.Labels, failed.Spec.Labels)
+		c.Spec.Labels = hostdata.Inherit(&c.Spec, failed.Spec.Labels)
 		note = dropTakenDomains(snap, c)
 		note += dropRestrictedPaths(snap, &failed, c)
 		note += proxyPortsNote(snap, c)

@@ -1,5 +1,7 @@
 package api
 
+import "github.com/miniswarm/miniswarm/cluster"
+
 // This file has the query that a deployment sends before it converts bind mounts. A seed is the version of a project
 // directory that fills a volume. edits.go defines edits and obstacles.
 
@@ -10,6 +12,8 @@ const BindSources Route = "POST /miniswarm/plan/bind-sources" // SourcesRequest;
 // SourcesRequest names what a deployment must know of each node.
 type SourcesRequest struct {
 	Paths, Volumes []string
+	// Measure and Digest are as in a [PathQuery].
+	Measure, Digest []string `json:",omitempty"`
 	// Images has ids of images that the cluster should keep.
 	Images []string
 	// Constraints has the placement constraints of each service, by its name.
@@ -31,6 +35,10 @@ type SourcesResponse struct {
 	Unsupported string `json:",omitempty"`
 	// PlacementGroups is set if all managers have that feature.
 	PlacementGroups bool `json:",omitempty"`
+	// HostData is set if all nodes can treat host paths as volumes, and the caller may use host paths.
+	HostData bool `json:",omitempty"`
+	// Moves has the nodes that the requested volumes have left, by volume.
+	Moves map[string][]cluster.OutdatedVolume `json:",omitempty"`
 }
 
 // NodeSources says which parts of a [SourcesRequest] apply to a node.
@@ -46,6 +54,8 @@ type NodeSources struct {
 	Missing []string `json:",omitempty"`
 	// Kinds describes the paths that it has. A version before 0.7 gives none.
 	Kinds map[string]PathKind `json:",omitempty"`
+	// Facts has more about them, from feature level 7.
+	Facts map[string]PathFacts `json:",omitempty"`
 	// Volumes are from its last report.
 	Volumes []string `json:",omitempty"`
 	// Obstacles says for each of the node's Volumes why the seed cannot be applied, "" if it can. Older nodes omit this

@@ -125,6 +125,7 @@ var serviceLabels = []string{
 	settings.DomainUnavailablePage.Label, settings.Schedule.Label, settings.ScheduleOverlap.Label,
 	settings.ScheduleTimezone.Label, settings.StayWithVolumes.Label, settings.UpdateMaxErrorRate.Label,
 	settings.UpdateReadyTimeout.Label, cluster.LabelMaybeInit, cluster.LabelPlacementGroup, settings.Store.Label,
+	settings.BackupInclude.Label,
 }
 
 // volumeLabels are those of a mount's volume.

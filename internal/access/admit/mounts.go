@@ -19,6 +19,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 // This file authorizes a deploy key's mounts, and records which stack owns each volume. A locked service is one that
@@ -148,9 +150,12 @@ func (az *authorizer) ownsVolume(stack, field, name string) *denial {
 		return m.VolumeOptions != nil && len(cmp.Or(m.VolumeOptions.DriverConfig, &mount.Driver{}).Options) > 0
 	}
 	owner := cmp.Or(az.snap.Cluster().VolumeOwners[name], az.claims[name])
+	_, isHostData := hostdata.Find(az.snap, name)
 	switch {
 	case az.stackHasUsed(stack, func(s *swarm.ServiceSpec) bool { return az.mountsVolume(s, name, hasOptions) }):
 		return refuse("was deployed with driver options")
+	case isHostData:
+		return refuse("is a host path")
 	case owner != "" && owner != stack:
 		return refuse("belongs to another stack")
 	}
@@ -164,6 +169,9 @@ func (az *authorizer) ownsVolume(stack, field, name string) *denial {
 	}
 	if isDeployed {
 		return nil
+	}
+	if _, ok := replicadata.Parse(name); ok { // also if it does not exist yet
+		return refuse("has the name of a replica's own volume")
 	}
 	exists := az.snap.Volume(name) != nil
 	for n := range az.snap.Nodes() {
@@ -251,6 +259,12 @@ func CheckVolumeOwners(snap *cluster.Snapshot, changes []cluster.Change) error {
 		svc, ok := c.Object.(*cluster.Service)
 		if !ok {
 			continue
+		}
+		for _, h := range hostdata.Of(&svc.Spec) {
+			if owner := snap.Cluster().VolumeOwners[h.Volume]; owner != "" {
+				return apierror.New(http.StatusConflict, "service %s: %s would be volume %s, but a deploy key of stack %s "+
+					"has taken that name, and could reach the files; use another path", svc.Spec.Name, h.Path, h.Volume, owner)
+			}
 		}
 		for _, m := range containerOf(&svc.Spec).Mounts {
 			for _, name := range az.volumeNames(&svc.Spec, m) {

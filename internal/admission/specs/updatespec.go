@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/readiness"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -79,6 +80,7 @@ type Credentials struct {
 func Update(svc *cluster.Service, spec swarm.ServiceSpec, version uint64, creds Credentials) error {
 	keepHiddenNameservers(&spec, svc.Spec)
 	spec = settings.KeepScaled(spec, &svc.Spec)
+	spec.Labels = hostdata.AfterUpdate(&spec, svc.Spec.Labels)
 	auth := creds.Auth
 	if auth == "" {
 		switch creds.From {
@@ -241,7 +243,7 @@ func SameMeaning(a, b swarm.ServiceSpec) bool {
 // derivedLabels are those that a deployment computes from the Compose files. They differ between versions.
 var derivedLabels = []string{
 	readiness.LabelExpose, cluster.LabelMaybeInit, cluster.LabelPlacementGroup, volumeplace.LabelLinked,
-	volumeplace.LabelSharers,
+	volumeplace.LabelSharers, cluster.LabelHostData,
 }
 
 // WithoutDerivedLabels returns a spec for comparisons in which an upgrade must not count as a change.
@@ -277,6 +279,7 @@ func RollBack(svc *cluster.Service) error {
 	svc.Spec, svc.PreviousSpec = settings.KeepScaled(*svc.PreviousSpec, &current), &current
 	svc.Spec.Labels, _ = settings.RestrictionsAfterRollback(svc.Spec.Labels, current.Labels)
 	svc.Spec.Labels = volumeplace.GroupAfterRollback(svc.Spec.Labels, current.Labels)
+	svc.Spec.Labels = hostdata.Inherit(&svc.Spec, current.Labels)
 	svc.SpecVersion, svc.PreviousSpecVersion = svc.PreviousSpecVersion, svc.SpecVersion
 	svc.RegistryAuth, svc.PreviousRegistryAuth = svc.PreviousRegistryAuth, svc.RegistryAuth
 	if jobs.Is(svc.Spec.Mode) {

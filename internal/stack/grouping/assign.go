@@ -175,7 +175,7 @@ func servicesOf(snap *cluster.Snapshot, specs []swarm.ServiceSpec) []*cluster.Se
 		s.ID, s.Spec = "new "+spec.Name, WithLabel(spec, "")
 		if old := snap.ServiceNamed(spec.Name); old != nil && stackOf(old) == stackOf(s) {
 			s.ID, s.Spec = old.ID, WithLabel(spec, old.Spec.Labels[cluster.LabelPlacementGroup])
-			s.Spec.TaskTemplate.ForceUpdate = old.Spec.TaskTemplate.ForceUpdate
+			s.Spec.TaskTemplate.ForceUpdate, s.WaitsForData = old.Spec.TaskTemplate.ForceUpdate, old.WaitsForData
 		}
 		byName[spec.Name] = s
 	}
@@ -216,13 +216,12 @@ func (a *assigner) form(c candidate) {
 	}
 }
 
-// join makes a service a member of a group on a node, unless it would lose its anonymous volumes or writable uploaded
-// files by moving there.
+// join makes a service a member of a group on a node, unless it would leave data in replica volumes behind.
 func (a *assigner) join(m *member, g volumeplace.Group, node string) {
 	if why := apart(a.snap, m.ID, node); why != "" && len(m.volumes)+len(m.paths) == 0 {
-		if m.was.Name == "" && slices.ContainsFunc(slices.Collect(a.snap.TasksOfService(m.ID)), replicadata.Holds) {
-			a.warn(m, "%s, and stays there with its anonymous volumes and writable files; to join its %s without "+
-				"them, run 'miniswarm service rm %s' and deploy again", why, g, m.name())
+		if volume := writtenVolume(a.snap, m.ID, node); m.was.Name == "" && volume != "" {
+			a.warn(m, "%s, and stays there with its anonymous volumes and writable files; to join its %s, run "+
+				"'miniswarm volume move %s %s' and deploy again", why, g, volume, nodename.In(a.snap, node))
 			return
 		}
 		a.warn(m, "%s; it joins its %s at its next update or restart; "+
@@ -237,6 +236,21 @@ func (a *assigner) join(m *member, g volumeplace.Group, node string) {
 				l.path, a.names([]string{node}), a.names(others))
 		}
 	}
+}
+
+// writtenVolume returns a replica volume with data that a service uses on another node than the given one, or "".
+func writtenVolume(snap *cluster.Snapshot, serviceID, node string) string {
+	for t := range snap.TasksOfService(serviceID) {
+		if !t.Running() || t.NodeID == node {
+			continue
+		}
+		for _, v := range replicadata.Volumes(t) {
+			if v.HasData() {
+				return v.Name
+			}
+		}
+	}
+	return ""
 }
 
 // groupOf returns the label for a candidate on a node. It keeps what it can of a deployed label, because the members
@@ -256,8 +270,9 @@ func (a *assigner) groupOf(c candidate, node string) volumeplace.Group {
 	for g.Name = cmp.Or(g.Name, c.members[0].name()); a.taken[g.Name]; {
 		g.Name += "-2"
 	}
+	keepsNode := a.restricted && c.isDeployed() // a deploy key cannot update the members that have the directories
 	switch {
-	case g.IsPinned():
+	case g.IsPinned() && !keepsNode:
 	case c.isDeployed():
 		g.Node = c.members[0].was.Node
 	case a.isForbidden(node):

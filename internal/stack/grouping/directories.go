@@ -29,18 +29,23 @@ type location struct {
 // has the nodes that suit all services with which it shares data.
 func (a *assigner) locate(m *member, dir api.HostDirectory, shared []string) location {
 	s := location{path: dir.Path, isFixed: dir.Only}
-	eligible := m.eligible
-	isEmpty := slices.Contains(dir.Nodes, m.was.Node) && !slices.Contains(dir.Filled, m.was.Node)
+	eligible, pin := m.eligible, m.was.NodeOf(a.snap, dir.Path)
+	moves := volumeplace.MovesOf(a.snap, stackOf(m.Service), dir.Path)
+	isEmpty := slices.Contains(dir.Nodes, pin) && !slices.Contains(dir.Filled, pin)
 	switch {
 	case m.old == nil || !volumeplace.Binds(&m.old.Spec.TaskTemplate, dir.Path):
-	case isEmpty && len(lastNodes(a.snap, m.old)) == 0: // it has never started, perhaps because it does not fit there
+	case isEmpty && moves == nil && len(lastNodes(a.snap, m.old)) == 0: // it has never started, and may not fit there
 	case slices.Contains(m.was.Directories, dir.Path):
-		s.used, s.isFixed = []string{m.was.Node}, true
+		s.used, s.isFixed = []string{pin}, true
 		if len(a.volumes.Members(a.snap, m.was.GroupID)) > 1 {
 			eligible, dir.Filled = shared, intersect(dir.Filled, shared)
 		}
 	default:
-		s.used = lastNodes(a.snap, m.old)
+		for _, node := range lastNodes(a.snap, m.old) {
+			if node = moves.Follow(node); !slices.Contains(s.used, node) {
+				s.used = append(s.used, node)
+			}
+		}
 	}
 	hasLeft := len(s.used) == 1 && !slices.Contains(eligible, s.used[0])
 	switch {
@@ -57,7 +62,8 @@ func (a *assigner) locate(m *member, dir api.HostDirectory, shared []string) loc
 			"the constraint node.hostname==NODE", dir.Path, a.names(s.used), a.names(dir.Filled))
 	case hasLeft:
 		a.refuse(m.name(), "its data is in %s on %s, which was removed or does not meet the constraints; copy the "+
-			"directory to one node that does; to start without the data, run 'miniswarm service rm %s' first",
+			"directory to one node that does, or use 'miniswarm volume move' before you change the constraints; "+
+			"to start without the data, run 'miniswarm service rm %s' first",
 			dir.Path, a.names(s.used), m.name())
 	}
 	return s

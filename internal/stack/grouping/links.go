@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/service/members"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -26,21 +27,12 @@ func sharedData(a, b *member) string {
 	for _, x := range a.paths {
 		for _, y := range b.paths {
 			outer, inner := min(x, y), max(x, y)
-			if isWithin(inner, outer) {
+			if hostdata.IsWithin(inner, outer) {
 				return "directory " + outer
 			}
 		}
 	}
 	return ""
-}
-
-// isWithin reports whether a path is the directory dir, or is below it.
-func isWithin(path, dir string) bool {
-	rest, ok := strings.CutPrefix(path, dir)
-	if !ok {
-		return false
-	}
-	return rest == "" || rest[0] == '/'
 }
 
 // byData divides members into the sets that share data, transitively, and whose constraints have a node in common.

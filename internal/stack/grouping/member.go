@@ -60,7 +60,7 @@ func deployedMember(snap *cluster.Snapshot, s *cluster.Service) *member {
 	for _, dir := range m.was.Directories {
 		if volumeplace.Binds(&s.Spec.TaskTemplate, dir) {
 			m.paths = append(m.paths, dir)
-			m.locations = append(m.locations, location{path: dir, used: []string{m.was.Node}, isFixed: true})
+			m.locations = append(m.locations, location{path: dir, used: []string{m.was.NodeOf(snap, dir)}, isFixed: true})
 		}
 	}
 	return m

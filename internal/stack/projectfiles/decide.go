@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
 
 // This file decides what 'stack deploy' does with each bind mount, whose source may exist on the user's machine, on
@@ -48,6 +49,11 @@ type decision struct {
 	exists bool
 	// why is the reason for a refusal, or for a mount that stays although it should not.
 	why string
+	// entry is the host data that has the source, or nil.
+	entry *cluster.HostData
+	// isOutdated is set if the source has moved to another machine. edits then has the paths that were changed here.
+	isOutdated bool
+	edits      []string
 }
 
 // nodesBySource sorts the nodes that meet the constraints of a service by what they say about a source.
@@ -64,11 +70,13 @@ type nodesBySource struct {
 type decider struct {
 	*Project
 	api.SourcesResponse
+	// listed has the host data of the deployed stack, by path.
+	listed map[string]*cluster.HostData
 }
 
 // Decide returns what becomes of the bind mounts.
 func (p *Project) Decide(nodes api.SourcesResponse) *Plan {
-	plan := &Plan{decider: decider{p, nodes}}
+	plan := &Plan{decider: decider{p, nodes, deployedEntries(p.Deployed)}}
 	for _, b := range p.binds {
 		d := plan.decide(b)
 		if d.fate == refused && replicas(b.service) == 0 && !cluster.IsProjectMount(p.deployedMount(b)) {
@@ -79,6 +87,7 @@ func (p *Project) Decide(nodes api.SourcesResponse) *Plan {
 	}
 	plan.nestVolumes()
 	plan.pinServices()
+	plan.listHostData()
 	return plan
 }
 
@@ -87,9 +96,14 @@ func (x *decider) decide(b *bind) decision {
 	isContent := !isData && b.local.Kind != Missing && b.local.Kind != Other
 	_, wasBound := findMount(x.deployed(b.service), isBindOf(b.Source))
 	_, wasSent := cluster.SentFiles(x.deployedMount(b))
+	isMovedData := !wasSent && x.movedRoot(b.Source) != "" && x.isWritten(b)
 	switch {
 	case b.Source == timezoneFile && len(at.lack) > 0 && (!wasBound || len(at.have)+len(at.unreachable) == 0):
 		return decision{fate: skipped}
+	case isMovedData && wasBound:
+		return decision{}
+	case isMovedData && isContent:
+		return x.decideMoved(b)
 	case isContent && x.SendAlways && x.Unsupported == "", isContent && wasSent && !wasBound:
 		return send(b)
 	case wasBound && (!isContent || len(at.have)+len(at.unreachable) > 0):
@@ -99,6 +113,13 @@ func (x *decider) decide(b *bind) decision {
 	}
 	if d, ok := x.earlierVolume(b, at); ok && !wasBound && !(isContent && b.local.Kind != EmptyDirectory) {
 		return d
+	}
+	if isMovedData {
+		return x.decideMoved(b)
+	}
+	if part := x.movedPart(b); part != "" && isData && !hostdata.IsSystemPath(b.Source) {
+		return refuse("contains %s, which has moved to another node; mount its other parts separately, "+
+			"or choose that node with the constraint node.hostname==NODE", part)
 	}
 	if len(at.lack) == 0 && !wasSent {
 		return decision{}
@@ -198,7 +219,7 @@ func (x *decider) earlierVolume(b *bind, at nodesBySource) (decision, bool) {
 	if b.local.Kind == File {
 		return decision{}, false
 	}
-	if exists(x.directoryVolumeName(b.Source)) {
+	if exists(x.directoryVolumeName(b.Source)) && !x.isRegistered(b) {
 		return decision{fate: created, exists: true}, true
 	}
 	for _, root := range x.parts(b.Source) {
@@ -207,6 +228,15 @@ func (x *decider) earlierVolume(b *bind, at nodesBySource) (decision, bool) {
 		}
 	}
 	return decision{}, false
+}
+
+// isRegistered reports whether the volume for a source only gives a name to a path that services bind-mount.
+func (x *decider) isRegistered(b *bind) bool {
+	if _, isMounted := x.deployedVolume(b.service, x.directoryVolumeName(b.Source)); isMounted {
+		return false
+	}
+	says := func(n api.NodeSources) bool { return n.Facts[b.Source].Registered }
+	return !mayBeDirectory(b.Source) || x.listed[b.Source] != nil || slices.ContainsFunc(x.Nodes, says)
 }
 
 // isData reports whether a source is a directory that services of the stack write to, as a whole or in part.
@@ -267,14 +297,15 @@ func (x *decider) wasSentEmpty(b *bind) bool {
 func (x *decider) holdersOf(b *bind) (at nodesBySource) {
 	for i := range x.Nodes {
 		n := &x.Nodes[i]
-		lacks := slices.Contains(n.Missing, b.Source)
+		isOutdated := x.isOutdatedOn(n.ID, b.Source)
+		lacks := isOutdated || slices.Contains(n.Missing, b.Source)
 		switch {
 		case !meets(b.service.Name)(n):
 			if !n.Silent && !lacks {
 				at.excluded = append(at.excluded, n)
 			}
 			continue
-		case n.Silent:
+		case n.Silent && !isOutdated:
 			at.unreachable = append(at.unreachable, n)
 		case !lacks:
 			at.have = append(at.have, n)

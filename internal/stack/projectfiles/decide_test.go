@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
 
 // world is a project in /p, and a cluster of vm1, vm2 and vm3.
@@ -218,9 +219,9 @@ func TestLaterDeployments(t *testing.T) {
 	w = newWorld()
 	expect("./a.conf:ro ./html /srv", "sent:v1 seeded:v1 created", "")
 	w.version, w.unreachable = "2", "vm2"
-	w.has = map[string]string{"/p/a.conf": "all", "/p/html": "all", "/srv": "all", nameFor("s", "./html"): "vm2"}
+	w.has = map[string]string{"/p/a.conf": "all", "/p/html": "all", "/srv": "all", hostdata.Name("s", "./html"): "vm2"}
 	expect("./a.conf:ro ./html /srv", "sent:v2 seeded:v1 created", "NOT deployed: vm2 has volume")
-	w.has, w.lost = map[string]string{nameFor("s", "./html"): "vm2"}, []string{"v1"}
+	w.has, w.lost = map[string]string{hostdata.Name("s", "./html"): "vm2"}, []string{"v1"}
 	expect("./a.conf:ro ./html", "sent:v2 seeded:v2", "")
 	expect("./a.conf:ro ./html:ro", "sent:v2 sent:v2", "replaces volume s_html-")
 	delete(w.local, "/p/html")

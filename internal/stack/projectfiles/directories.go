@@ -5,6 +5,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/stack/grouping"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -19,22 +20,29 @@ func (p *Plan) Placement() api.StackPlacement {
 	}
 	for _, d := range p.decisions {
 		name := d.service.Name
-		isData := p.isHostData(d)
-		if isData {
+		if p.pinsGroup(d) {
 			placement.Directories[name] = append(placement.Directories[name], p.hostDirectory(d))
 		}
-		// A constraint serves where a group does not, as for a device or under an old leader. A deployed one stays.
-		if d.node != nil && (!isData || pinOf(p.deployed(d.service), d.service) == d.node.ID) {
+		if p.needsConstraint(d) {
 			placement.Generated[name] = pinPrefix + d.node.ID
 		}
 	}
 	return placement
 }
 
-// isHostData reports whether a mount is a directory of the nodes, with data that a placement group must stay with.
-func (p *Plan) isHostData(d decision) bool {
+// needsConstraint reports whether a mount pins its service where a group does not, as for a device or under an old
+// leader. A deployed constraint stays.
+func (p *Plan) needsConstraint(d decision) bool {
+	if d.node == nil {
+		return false
+	}
+	return !p.pinsGroup(d) || pinOf(p.deployed(d.service), d.service) == d.node.ID
+}
+
+// pinsGroup reports whether a mount is a directory of the nodes, with data that a placement group must stay with.
+func (p *Plan) pinsGroup(d decision) bool {
 	canJoin := p.PlacementGroups && grouping.MayJoin(d.service)
-	if !canJoin || d.fate != stays || !p.isData(d.bind) || isSystemDirectory(d.Source) {
+	if !canJoin || d.fate != stays || !p.isData(d.bind) || hostdata.IsSystemPath(d.Source) {
 		return false
 	}
 	var kinds []api.PathKind
@@ -42,6 +50,9 @@ func (p *Plan) isHostData(d decision) bool {
 		kinds = append(kinds, n.Kinds[d.Source])
 	}
 	was, _ := volumeplace.GroupOf(p.deployed(d.service))
+	if d.entry != nil && d.entry.File { // a generated constraint would keep it from moving
+		return d.node != nil || slices.Contains(was.Directories, d.Source)
+	}
 	isKnown := len(kinds) > 0 && !slices.Contains(kinds, "") // an old node may have it by NFS
 	return !slices.Contains(kinds, api.PathOther) && (isKnown || slices.Contains(was.Directories, d.Source))
 }
@@ -54,6 +65,9 @@ func (p *Plan) hostDirectory(d decision) api.HostDirectory {
 		return ids
 	}
 	at := p.holdersOf(d.bind)
+	if d.node != nil && p.movedRoot(d.Source) != "" { // other nodes may have unrelated files there
+		at.have = []*api.NodeSources{d.node}
+	}
 	dir := api.HostDirectory{Path: d.Source, Nodes: ids(at.have), Filled: ids(filled(at.have, d.Source))}
 	if dir.Only = d.node != nil; !dir.Only { // otherwise the plan's own warning names the unreachable nodes
 		dir.Silent = ids(at.unreachable)

@@ -9,7 +9,7 @@
 //
 //  1. [Inspect] examines each source on the user's machine.
 //  2. [Project.Question] builds the query for which sources and volumes the nodes have.
-//  3. [Project.Decide] turns their responses into a [Plan].
+//  3. [Project.Decide] turns their responses into a [Plan], and [Plan.Examine] completes it for host data.
 //  4. [Pack] writes each of the [Plan.Archives] as a tar archive.
 //  5. [Plan.Identify] compares the archives' ids with the deployed seeds, to find edits.
 //  6. [Plan.HoldBackEdits] drops the edits that nodes cannot apply safely, as when they conflict with a task's writes.

@@ -175,6 +175,9 @@ func (p *Plan) leftOutUser(volume string) string {
 
 // notDeployed returns a warning if the edit of a mount's directory does not arrive.
 func (p *Plan) notDeployed(d decision) string {
+	if len(d.edits) > 0 {
+		return p.outdatedEdits(d)
+	}
 	if d.fate != seeded {
 		return ""
 	}
@@ -208,11 +211,13 @@ func FileList(files []string) string {
 // Withheld returns the edits that the deployment leaves out.
 func (p *Plan) Withheld() (edits []cluster.WithheldEdit) {
 	for _, d := range p.decisions {
-		name := p.volumeOf(d)
+		name, files := p.volumeOf(d), p.checks[p.volumeOf(d)].Withheld
+		if d.isOutdated {
+			name, files = p.directoryVolumeName(d.Source), d.editedFiles()
+		}
 		isListed := slices.ContainsFunc(edits, func(w cluster.WithheldEdit) bool { return w.Volume == name })
 		if !isListed && p.notDeployed(d) != "" {
-			edits = append(edits,
-				cluster.WithheldEdit{Volume: name, Directory: p.shown(d.bind), Files: p.checks[name].Withheld})
+			edits = append(edits, cluster.WithheldEdit{Volume: name, Directory: p.shown(d.bind), Files: files})
 		}
 	}
 	return edits

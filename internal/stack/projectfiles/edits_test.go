@@ -11,6 +11,8 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
 
 func TestEditOfADirectory(t *testing.T) {
@@ -35,7 +37,7 @@ func TestEditOfADirectory(t *testing.T) {
 	} {
 		w := newWorld()
 		w.deploy(strings.Split(both, "|")...)
-		w.version, w.has[nameFor("s", "./html")] = "2", "vm1,vm2"
+		w.version, w.has[hostdata.Name("s", "./html")] = "2", "vm1,vm2"
 		c.change(w)
 		got := w.deploy(strings.Split(c.second, "|")...)
 		if got != c.want || !strings.Contains(w.lines, c.says) ||
@@ -64,7 +66,7 @@ func TestOutcomeIsToldOnce(t *testing.T) {
 	if w.deploy(mounts); len(w.news) != 4 {
 		t.Errorf("the first deployment says %v", w.news)
 	}
-	w.has[nameFor("s", "./html")], w.has[nameFor("s", "/srv")] = "vm2", "vm2"
+	w.has[hostdata.Name("s", "./html")], w.has[hostdata.Name("s", "/srv")] = "vm2", "vm2"
 	if w.deploy(mounts); len(w.news) != 0 {
 		t.Errorf("an unchanged deployment says %v", w.news)
 	}

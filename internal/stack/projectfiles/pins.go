@@ -50,6 +50,9 @@ func (p *Plan) keepPin(d *decision) {
 	if _, wasBound := findMount(p.deployed(d.service), isBindOf(d.Source)); id == "" || !wasBound {
 		return
 	}
+	if p.isOutdatedOn(id, d.Source) { // the service follows the volume
+		return
+	}
 	if n := p.node(id); n != nil && meets(d.service.Name)(n) {
 		d.node = n
 		return

@@ -11,13 +11,14 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
 
 // This file applies the decisions of decide.go to the service specs. A bind mount is either left as it is, sent
 // (replaced by uploaded files), created (replaced by a volume for a directory that the node creates), or seeded
 // (replaced by a volume that is filled from an uploaded archive, its seed).
 
-// emptyName is the name of the files that are sent for a missing directory. No other source has it: see plainName.
+// emptyName is the name of the files that are sent for a missing directory. No other source has it: see PlainName.
 const emptyName = "-empty"
 
 // Plan says what becomes of the bind mounts of a project.
@@ -32,6 +33,8 @@ type Plan struct {
 	heldBack map[string]string
 	// checks has what the nodes say about those edits, by volume.
 	checks map[string]api.EditCheck
+	// examined has the sizes and digests of host paths, by node id and path.
+	examined map[string]map[string]api.PathFacts
 }
 
 // nestVolumes makes a new volume a part of the volume of a directory above it, so that services share what they would
@@ -126,7 +129,7 @@ func (p *Plan) Apply(ids map[string]string) {
 		source, hasArchive := p.archiveOf(d)
 		switch d.fate {
 		case sent:
-			name := plainName(path.Base(p.relative(source)))
+			name := hostdata.PlainName(path.Base(p.relative(source)))
 			if source == "" {
 				name = emptyName
 			}
@@ -147,6 +150,7 @@ func (p *Plan) Apply(ids map[string]string) {
 	}
 	for i := range p.Services {
 		s := &p.Services[i]
+		p.labelHostData(s)
 		if constraint := generated[s.Name]; constraint != "" {
 			if s.TaskTemplate.Placement == nil {
 				s.TaskTemplate.Placement = &swarm.Placement{}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -63,6 +64,7 @@ func (p *Project) FindBinds(
 			b.Source = path.Clean(m.Source)
 			b.ofProject = b.relative || p.inside(b.Source)
 			p.binds = append(p.binds, b)
+			p.resolveBackupLabels(b)
 		}
 	}
 	locals := make(map[string]Local)
@@ -90,8 +92,8 @@ func (p *Project) Covered(source string) (covered []string) {
 	for _, h := range hidden {
 		if !slices.ContainsFunc(p.binds, func(b *bind) bool {
 			shares := b.Source == source || isBelow(b.Source, source) && !p.isWhole(source)
-			covers := slices.ContainsFunc(b.covered(), func(c string) bool { return isWithin(h, c) })
-			return shares && (isWithin(b.Source, h) || isBelow(h, b.Source) && !covers)
+			covers := slices.ContainsFunc(b.covered(), func(c string) bool { return hostdata.IsWithin(h, c) })
+			return shares && (hostdata.IsWithin(b.Source, h) || isBelow(h, b.Source) && !covers)
 		}) {
 			covered = append(covered, strings.TrimPrefix(h[len(source):], "/"))
 		}
@@ -114,7 +116,9 @@ func (p *Project) Question() api.SourcesRequest {
 	q := api.SourcesRequest{Constraints: make(map[string][]string)}
 	for _, b := range p.binds {
 		q.Paths = append(q.Paths, b.Source)
-		q.Volumes = append(q.Volumes, p.directoryVolumeName(b.Source))
+		for _, dir := range hostdata.Enclosing(b.Source) {
+			q.Volumes = append(q.Volumes, p.directoryVolumeName(dir))
+		}
 		for _, part := range p.parts(b.Source) {
 			q.Volumes = append(q.Volumes, p.volumeName(part))
 		}
@@ -123,6 +127,9 @@ func (p *Project) Question() api.SourcesRequest {
 	}
 	for _, old := range p.Deployed {
 		q.Images = append(q.Images, cluster.KeptImages(&old.Spec.TaskTemplate)...)
+		for _, h := range hostdata.Of(&old.Spec) {
+			q.Volumes = append(q.Volumes, h.Volume)
+		}
 	}
 	slices.Sort(q.Paths)
 	slices.Sort(q.Volumes)

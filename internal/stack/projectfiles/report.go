@@ -50,6 +50,9 @@ func (p *Plan) Lines() (lines []Line) {
 		if text := p.outcome(d); text != "" {
 			add(p.levelOfOutcome(d), text)
 		}
+		if level, text := p.backupLine(d); text != "" {
+			add(level, text)
+		}
 		for _, text := range p.notes(d) {
 			add(Note, text)
 		}
@@ -75,6 +78,9 @@ func (p *Plan) levelOfOutcome(d decision) Level {
 	case skipped:
 		return Note
 	case stays:
+		if d.isOutdated {
+			return Outcome
+		}
 		if d.node == nil {
 			return Note
 		}
@@ -108,6 +114,8 @@ func (p *Plan) outcome(d decision) string {
 		return "is created on the service's node, and pins its replica as volume " + p.volumeOf(d)
 	case d.fate == seeded:
 		return p.volumeOutcome(d)
+	case d.isOutdated:
+		return "has moved to " + p.currentNode(d) + ", so the copy on this machine is not used"
 	case d.node != nil && d.node.Drained:
 		return "is on " + d.node.Name + ", so the service waits while that node is drained"
 	case d.node != nil:
@@ -156,8 +164,12 @@ func (p *Plan) where(d decision) string {
 func (p *Plan) notes(d decision) (texts []string) {
 	at := p.holdersOf(d.bind)
 	if d.fate == sent && !d.ReadOnly && d.local.Kind != Missing {
-		texts = append(texts, "is writable: each replica keeps its own writes to it, except in a failover; "+
+		texts = append(texts, "is writable: each replica keeps its own writes in a volume, which moves and is backed up; "+
 			"if no task writes to it, add :ro")
+	}
+	if d.entry != nil && p.needsConstraint(d) {
+		texts = append(texts, fmt.Sprintf("pins the service with a constraint; before a move or after a recovery, run "+
+			"'miniswarm service update --constraint-rm %s %s'", pinPrefix+d.node.ID, d.service.Name))
 	}
 	if d.fate == stays {
 		if d.why != "" {

@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator"
@@ -313,6 +314,7 @@ func (b *rollback) write(spec swarm.ServiceSpec) error {
 	if err := b.keepRestrictions(&spec); err != nil {
 		return err
 	}
+	b.keepHostData(&spec)
 	old := b.snap.ServiceNamed(spec.Name)
 	if name, isRenamed := b.oldNames[spec.Name]; isRenamed && old == nil {
 		old = b.snap.ServiceNamed(name)
@@ -333,6 +335,20 @@ func (b *rollback) write(spec swarm.ServiceSpec) error {
 		return errors.New("a service of this name exists, and is not part of the stack")
 	}
 	return b.update(old, spec)
+}
+
+// keepHostData gives a spec the host data that later deployments have listed, even if no service mounts it any more.
+func (b *rollback) keepHostData(spec *swarm.ServiceSpec) {
+	for _, r := range b.stored {
+		if r.Number > b.to.Number {
+			for _, later := range r.Services {
+				spec.Labels = hostdata.Inherit(spec, later.Labels)
+			}
+		}
+	}
+	for _, s := range b.services {
+		spec.Labels = hostdata.Inherit(spec, s.Spec.Labels)
+	}
 }
 
 func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {

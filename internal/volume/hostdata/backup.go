@@ -2,10 +2,8 @@ package hostdata
 
 import (
 	"path"
-	"slices"
 	"strings"
 
-	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -36,14 +34,26 @@ func BackupChoice(spec *swarm.ServiceSpec, h cluster.HostData) Choice {
 	return Included
 }
 
-// isNamed reports whether a comma-separated list has the volume's name, its path, or a container path that mounts it.
+// isNamed reports whether a comma-separated list has the volume's name, its path, or a mount of it. A mount of a part,
+// such as a cache, speaks for the whole only if the list has all of the service's mounts.
 func isNamed(list string, spec *swarm.ServiceSpec, h cluster.HostData) bool {
+	items := make(map[string]bool)
 	for item := range strings.SplitSeq(list, ",") {
-		item = path.Clean(strings.TrimSpace(item))
-		isTarget := func(m mount.Mount) bool { return Contains(h, m) && path.Clean(m.Target) == item }
-		if item == h.Volume || item == h.Path || slices.ContainsFunc(spec.TaskTemplate.ContainerSpec.Mounts, isTarget) {
-			return true
+		items[path.Clean(strings.TrimSpace(item))] = true
+	}
+	mounts, named := 0, 0
+	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
+		if !Contains(h, m) {
+			continue
+		}
+		mounts++
+		if source := path.Clean(m.Source); items[source] || items[path.Clean(m.Target)] {
+			if source == h.Path || source == h.Volume {
+				return true
+			}
+			named++
 		}
 	}
-	return false
+	hasAllMounts := named > 0 && named == mounts
+	return items[h.Volume] || items[h.Path] || hasAllMounts
 }

@@ -60,7 +60,7 @@ func (ix *Index) Decide(snap *cluster.Snapshot, s *cluster.Service, t *cluster.T
 	if g, isMember := GroupOf(&s.Spec); isMember {
 		return ix.withGroup(snap, g, t, v)
 	}
-	return v
+	return withMovedPaths(snap, &s.Spec, v)
 }
 
 // byVolumes returns where the task's own volumes let it run.

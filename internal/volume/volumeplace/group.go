@@ -22,9 +22,9 @@ type Group struct {
 	// Reason says why the members need one node.
 	Reason string
 	// Node is where the whole group fitted when it was formed, which matters while members are yet to be created. With
-	// Directories, it is the only node for the group.
+	// Directories, it is where they were at the last deployment: see [Group.NodeOf].
 	Node string `json:",omitempty"`
-	// Directories are paths on Node that hold data of the members, and that are not volumes.
+	// Directories are the sources of bind mounts that hold data of the members.
 	Directories []string `json:",omitempty"`
 }
 
@@ -41,7 +41,7 @@ func (g Group) Label() string {
 	return string(text)
 }
 
-// IsPinned reports whether the group can run only on its Node.
+// IsPinned reports whether the group can run only where its Directories are.
 func (g Group) IsPinned() bool { return len(g.Directories) > 0 }
 
 // String returns the group's name and reason.

@@ -16,7 +16,7 @@ import (
 
 // This file finds the node of a placement group, a set of services that run on one node. It is the node with the
 // group's data, or else the one with its tasks, or else one where all of it fits. A group is pinned if it has data in
-// host directories that cannot move.
+// bind-mounted host directories.
 
 // Groups yields the groups that have members, in no order.
 func (ix *Index) Groups() iter.Seq[GroupID] { return maps.Keys(ix.groups) }
@@ -34,13 +34,13 @@ func (ix *Index) Members(snap *cluster.Snapshot, id GroupID) (members []*cluster
 // not count: their own replicas wait for them.
 func (ix *Index) GroupData(snap *cluster.Snapshot, g Group) Destination {
 	if g.IsPinned() {
-		return Destination{Node: g.Node, Group: g.Name}
+		return g.withDirectories(snap)
 	}
 	var down Destination // a failover from a standby copy may have saved only some of the volumes
 	var moved string     // volumes that pin nothing still take the group along when they are moved
 	for _, s := range ix.Members(snap, g.GroupID) {
 		t := Next(snap, s, firstSlot(snap, s))
-		v := ix.byVolumes(snap, s, t)
+		v := withMovedPaths(snap, &s.Spec, ix.byVolumes(snap, s, t))
 		moved = cmp.Or(moved, movedReplicaVolumes(snap, t))
 		switch n := snap.Node(v.Node); {
 		case v.Cause == cluster.CauseVolumeMoving:
@@ -68,13 +68,12 @@ func firstSlot(snap *cluster.Snapshot, s *cluster.Service) int {
 // withGroup completes the destination that a member's own volumes give. Those come first, so that data which is on
 // several nodes is never abandoned.
 func (ix *Index) withGroup(snap *cluster.Snapshot, g Group, t *cluster.Task, v Destination) Destination {
-	if v.Wait != "" {
-		return v
+	for _, dir := range g.Directories {
+		if v.Wait == "" && Binds(&t.Spec, dir) {
+			v = withDirectory(snap, g, dir, t, v)
+		}
 	}
-	if i := slices.IndexFunc(g.Directories, func(dir string) bool { return Binds(&t.Spec, dir) }); i >= 0 {
-		return withDirectory(snap, g, g.Directories[i], t, v)
-	}
-	if v.Node != "" {
+	if v.Node != "" || v.Wait != "" {
 		return v
 	}
 	data := ix.GroupData(snap, g)
@@ -95,21 +94,27 @@ func (v Destination) Joining(snap *cluster.Snapshot, t *cluster.Task, g Group, n
 }
 
 func withDirectory(snap *cluster.Snapshot, g Group, dir string, t *cluster.Task, v Destination) Destination {
-	n, name := snap.Node(g.Node), nodeName(snap, g.Node)
+	node := g.NodeOf(snap, dir)
+	barred, isOutdated := Barred(snap, t, node)
 	var why string
-	switch {
+	switch n := snap.Node(node); {
+	case barred != "" && !isOutdated:
+		return Destination{Wait: barred, Cause: cluster.CauseVolumeMoving}
 	case n == nil:
 		why = "was removed"
 	case !meets(n, parsed(&t.Spec)):
 		why = "does not meet the constraints"
-	case v.Node != "" && v.Node != g.Node:
+	case v.Volume != "" && v.Node != node:
 		why = "does not have its volume " + v.Volume
+	case isOutdated, v.Node != "" && v.Node != node:
+		why = "does not have its other data"
 	default:
-		return v.Joining(snap, t, g, g.Node)
+		return v.Joining(snap, t, g, node)
 	}
 	return Destination{Wait: statuscode.VolumeUndecided.Text(fmt.Sprintf("node %s, with its directory %s, %s; "+
-		"copy the directory to a suitable node and deploy the stack again; to start on any node that has the path, run "+
-		"'miniswarm service update --stay-with-volumes=false %s'", name, dir, why, t.ServiceAnnotations.Name))}
+		"move or import its volume, or copy the directory to a suitable node and deploy the stack again; to start on any "+
+		"node that has the path, run 'miniswarm service update --stay-with-volumes=false %s'",
+		nodeName(snap, node), dir, why, t.ServiceAnnotations.Name))}
 }
 
 // TaskNode returns the working node that has the most of these tasks, "" if none has one. They are on several nodes if

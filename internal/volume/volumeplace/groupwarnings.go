@@ -6,24 +6,48 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
 
 // This file has the warnings about pinned placement groups: services that must share one particular node, because their
-// data is in a host directory that miniswarm cannot move.
+// data is in a host directory.
 
-// PinnedTo returns a sentence for each placement group that cannot leave a node, because of a directory there.
-func PinnedTo(snap *cluster.Snapshot, node string) (sentences []string) {
-	members := make(map[string][]string) // by the group's directories
+// PinnedTo returns sentences about the services that cannot leave a node, because no deployment has listed their
+// directories as host data.
+func PinnedTo(snap *cluster.Snapshot, node string) []string {
+	unlisted := func(s *cluster.Service) []string { return UnlistedOn(snap, &s.Spec, node) }
+	return pathSentences(snap, node, unlisted, "to make it movable, upgrade all nodes and deploy the stack again")
+}
+
+// pathWarnings returns sentences about all services that a drain or removal of a node leaves without their host paths.
+func pathWarnings(snap *cluster.Snapshot, node string) []string {
+	listed := func(s *cluster.Service) (paths []string) {
+		for _, h := range hostdata.Of(&s.Spec) {
+			if OptsOut(&s.Spec) || isCreated(&s.Spec, h) {
+				continue
+			}
+			if slices.Equal(snap.VolumeNodes(h.Volume), []string{node}) || NodeOfPaths(snap, &s.Spec) == node {
+				paths = append(paths, h.Path)
+			}
+		}
+		return paths
+	}
+	const advice = "to take it along, drain the node with --move-volumes while it is up"
+	return append(PinnedTo(snap, node), pathSentences(snap, node, listed, advice)...)
+}
+
+func pathSentences(
+	snap *cluster.Snapshot, node string, pathsOf func(*cluster.Service) []string, advice string,
+) (sentences []string) {
+	services := make(map[string][]string) // by their paths
 	for s := range snap.Services() {
-		if g, _ := GroupOf(&s.Spec); g.IsPinned() && g.Node == node && Concurrency(&s.Spec) > 0 {
-			directories := list(g.Directories)
-			members[directories] = append(members[directories], s.Spec.Name)
+		if paths := pathsOf(s); len(paths) > 0 && Concurrency(&s.Spec) > 0 {
+			services[list(paths)] = append(services[list(paths)], s.Spec.Name)
 		}
 	}
-	for _, directories := range slices.Sorted(maps.Keys(members)) {
-		sentences = append(sentences, fmt.Sprintf("%s can run only on %s, because of the data in %s, which miniswarm "+
-			"did not create and cannot move; scale to 0, copy it to another node, and deploy with the constraint "+
-			"node.hostname==NODE on each service", list(members[directories]), nodeName(snap, node), directories))
+	for _, paths := range slices.Sorted(maps.Keys(services)) {
+		sentences = append(sentences, fmt.Sprintf("%s can run only on %s, because of the data in %s; %s",
+			list(services[paths]), nodeName(snap, node), paths, advice))
 	}
 	return sentences
 }
@@ -37,7 +61,7 @@ func unpinned(snap *cluster.Snapshot, old, s *cluster.Service) (warnings []strin
 	for _, dir := range g.Directories {
 		if Binds(&s.Spec.TaskTemplate, dir) {
 			warnings = append(warnings, fmt.Sprintf("%s is no longer pinned to node %s, and can start without the data "+
-				"in its directory %s there", s.Spec.Name, nodeName(snap, g.Node), dir))
+				"in its directory %s there", s.Spec.Name, nodeName(snap, g.NodeOf(snap, dir)), dir))
 		}
 	}
 	return warnings

@@ -122,10 +122,10 @@ func howToKeep(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
 // nil. For a node that is drained, it names the stranded replicas also if the node was drained before.
 func NodeWarnings(snap *cluster.Snapshot, n *cluster.Node, spec *swarm.NodeSpec) (warnings []string) {
 	if spec == nil {
-		return append(removalWarnings(snap, n), fewOf(PinnedTo(snap, n.ID))...)
+		return append(removalWarnings(snap, n), fewOf(pathWarnings(snap, n.ID))...)
 	}
 	if spec.Availability == swarm.NodeAvailabilityDrain {
-		warnings = append(PinnedTo(snap, n.ID), failingOver(snap, n)...)
+		warnings = append(pathWarnings(snap, n.ID), failingOver(snap, n)...)
 	}
 	next := *n
 	next.Spec, next.Role = *spec, spec.Role

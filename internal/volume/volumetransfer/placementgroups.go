@@ -20,9 +20,17 @@ func moversOn(snap *cluster.Snapshot, node string) []user {
 			volumes[g.GroupID] = append(volumes[g.GroupID], u.volumes...)
 		}
 	}
+	unlisted := make(map[volumeplace.GroupID]string)
 	for s := range snap.Services() {
-		if g, _ := volumeplace.GroupOf(&s.Spec); len(volumes[g.GroupID]) > 0 && !volumeplace.Stays(s) {
-			users = append(users, followers(snap, s, node)...)
+		g, _ := volumeplace.GroupOf(&s.Spec)
+		if len(volumes[g.GroupID]) == 0 {
+			continue
+		}
+		if dirs := volumeplace.UnlistedOn(snap, &s.Spec, node); len(dirs) > 0 {
+			unlisted[g.GroupID] = dirs[0]
+		}
+		if !volumeplace.Pinned(snap, s) {
+			users = withFollowers(users, snap, s, node)
 		}
 	}
 	for i := range users {
@@ -33,18 +41,18 @@ func moversOn(snap *cluster.Snapshot, node string) []user {
 				u.volumes, u.ofGroup = append(u.volumes, name), append(u.ofGroup, name)
 			}
 		}
-		if g.IsPinned() && g.Node == node && u.active { // at 0 replicas, a person can copy the directory
-			u.pinnedBy = g.Directories[0]
+		if u.active { // at 0 replicas, a person can copy the directory
+			u.pinnedBy = unlisted[g.GroupID]
 		}
 	}
 	return users
 }
 
-// followers returns the replicas of a member without volumes that are on the node, or wait for it.
-func followers(snap *cluster.Snapshot, s *cluster.Service, node string) (users []user) {
+// withFollowers adds the replicas of an unpinned member that are on the node, or wait for it.
+func withFollowers(users []user, snap *cluster.Snapshot, s *cluster.Service, node string) []user {
 	for t := range snap.TasksOfService(s.ID) {
 		isReplica := t.Wanted() && !cluster.Terminal(t.Status.State) && s.Spec.Mode.Replicated != nil
-		isListed := len(users) > 0 && users[len(users)-1].task.Slot == t.Slot
+		isListed := slices.ContainsFunc(users, func(u user) bool { return u.service.ID == s.ID && u.task.Slot == t.Slot })
 		if isReplica && !isListed && (t.NodeID == node || t.NodeID == "") {
 			users = append(users, user{service: s, task: newTask(s, t.Slot), active: true})
 		}

@@ -165,7 +165,7 @@ func misfit(
 		}
 		if u.pinnedBy != "" {
 			return u.name(), "its placement group stays with the directory " + u.pinnedBy +
-				", which miniswarm cannot move (to copy it yourself, first scale the group's services to 0)"
+				" (to make it movable, upgrade all nodes and deploy the stack again)"
 		}
 		there := append(volumesOf(snap, &t, node), u.ofGroup...)
 		if slices.ContainsFunc(u.volumes, func(name string) bool { return !slices.Contains(there, name) }) {

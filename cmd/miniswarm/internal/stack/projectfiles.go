@@ -13,6 +13,7 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/localpath"
@@ -51,6 +52,11 @@ func (d *deployment) placeFiles(ctx context.Context, dry bool) error {
 		return fmt.Errorf("cannot use --send-files: %s", nodes.Unsupported)
 	}
 	plan := project.Decide(nodes)
+	if err := plan.Examine(func(q api.SourcesRequest) (api.SourcesResponse, error) {
+		return daemonclient.BindSources(ctx, d.dc.Client(), q)
+	}); err != nil {
+		return fmt.Errorf("cannot examine the mounted paths on the nodes: %w", advice.FailedRead(err))
+	}
 	ids, archives := make(map[string]string), make(map[string]imagepush.Archive)
 	for _, source := range plan.Archives() {
 		if archives[source], err = packAsDeployed(plan, source); err != nil {

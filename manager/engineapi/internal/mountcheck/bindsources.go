@@ -130,8 +130,8 @@ func possibleNodes(snap *cluster.Snapshot, spec swarm.ServiceSpec) (nodes []*clu
 	if p := spec.TaskTemplate.Placement; p != nil {
 		constraints = p.Constraints
 	}
-	if g, _ := volumeplace.GroupOf(&spec); g.IsPinned() {
-		constraints = append(slices.Clone(constraints), "node.id=="+g.Node)
+	if node := volumeplace.NodeOfPaths(snap, &spec); node != "" {
+		constraints = append(slices.Clone(constraints), "node.id=="+node)
 	}
 	for n := range snap.Nodes() {
 		if n.Spec.Availability != swarm.NodeAvailabilityDrain && meetsConstraints(n, constraints) {

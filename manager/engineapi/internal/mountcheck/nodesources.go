@@ -1,6 +1,7 @@
 package mountcheck
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net/http"
@@ -16,10 +17,12 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/stream/nodecall"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
 // seedCheckTimeout gives a node time to fetch a volume's project files (its seed), and to compare the volume with them.
+// It also applies to measuring and comparing host paths.
 const seedCheckTimeout = 15 * time.Second
 
 // Locate reports which nodes have the host paths and volumes in req.
@@ -32,6 +35,11 @@ func Locate(
 		response.Unsupported = err.Error()
 	}
 	response.PlacementGroups = snap.CheckFeature(cluster.FeaturePlacementGroups) == nil
+	if !caller.IsKey(ctx) {
+		isOld := func(n *cluster.Node) bool { return n.FeatureLevel() < cluster.FeatureAllData.Level }
+		response.HostData = snap.CheckFeature(cluster.FeatureAllData) == nil && !slices.ContainsFunc(nodes, isOld)
+		response.Moves = movesOf(snap, req.Volumes)
+	}
 	response.LostImages = slices.DeleteFunc(req.Images, func(id string) bool {
 		return snap.Image(id) != nil && len(snap.Image(id).Holders) > 0
 	})
@@ -45,7 +53,7 @@ func Locate(
 		req.Volumes = slices.Sorted(maps.Keys(req.Seeds))
 	}
 	limit := bindCheckTimeout
-	if len(req.Seeds) > 0 {
+	if len(req.Seeds)+len(req.Measure)+len(req.Digest) > 0 {
 		limit = seedCheckTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -62,9 +70,9 @@ func Locate(
 		g.Go(func() error {
 			if out.Missing, out.Silent = req.Paths, false; !caller.IsKey(ctx) { // deploy keys may not use host paths
 				missing, err := missingPaths(ctx, dial, n.ID, req.Paths)
-				if err == nil && len(missing) < len(req.Paths) && n.FeatureLevel() >= cluster.FeaturePlacementGroups.Level {
-					out.Kinds, err = nodecall.Ask[map[string]api.PathKind](
-						ctx, dial, n.ID, http.MethodPost, "/path-kinds", req.Paths)
+				hasAny := len(missing) < len(req.Paths) || len(req.Paths) > 0 && len(out.Volumes) > 0
+				if err == nil && hasAny && n.FeatureLevel() >= cluster.FeaturePlacementGroups.Level {
+					err = describePaths(ctx, dial, n, req, out)
 				}
 				out.Missing, out.Silent = missing, err != nil
 			}
@@ -77,6 +85,35 @@ func Locate(
 	_ = g.Wait() // no function returns an error
 	slices.SortFunc(response.Nodes, func(a, b api.NodeSources) int { return scheduler.CompareNames(a.Name, b.Name) })
 	return response
+}
+
+func movesOf(snap *cluster.Snapshot, volumes []string) map[string][]cluster.OutdatedVolume {
+	moves := make(map[string][]cluster.OutdatedVolume)
+	for _, name := range volumes {
+		for _, o := range cmp.Or(snap.Volume(name), &cluster.Volume{}).Outdated {
+			if !volumeplace.Unrestored(o) {
+				moves[name] = append(moves[name], o)
+			}
+		}
+	}
+	return moves
+}
+
+// describePaths adds to out what a node can say about the paths in req.
+func describePaths(
+	ctx context.Context, dial nodecall.Dial, n *cluster.Node, req api.SourcesRequest, out *api.NodeSources,
+) (err error) {
+	if n.FeatureLevel() < cluster.FeatureAllData.Level {
+		out.Kinds, err = nodecall.Ask[map[string]api.PathKind](ctx, dial, n.ID, http.MethodPost, "/path-kinds", req.Paths)
+		return err
+	}
+	q := api.PathQuery{Paths: req.Paths, Measure: req.Measure, Digest: req.Digest}
+	out.Facts, err = nodecall.Ask[map[string]api.PathFacts](ctx, dial, n.ID, http.MethodPost, "/path-facts", q)
+	out.Kinds = make(map[string]api.PathKind)
+	for path, facts := range out.Facts {
+		out.Kinds[path] = facts.Kind
+	}
+	return err
 }
 
 // storedSources returns what is known of a node without asking it.

@@ -1,0 +1,25 @@
+package api
+
+// PathQuery asks a node about the sources of bind mounts. The response has [PathFacts] by path.
+type PathQuery struct {
+	Paths []string
+	// Measure and Digest have those of the Paths whose size or digest is needed.
+	Measure, Digest []string `json:",omitempty"`
+}
+
+// PathFacts describes a path on a node.
+type PathFacts struct {
+	// Kind is empty if the path is missing.
+	Kind PathKind
+	// File is set for a regular file on a local file system.
+	File bool `json:",omitempty"`
+	// Registered is set if the path has a volume's name, although miniswarm did not create it.
+	Registered bool `json:",omitempty"`
+	// ID tells this file or directory from its copies.
+	ID    string `json:",omitempty"`
+	Bytes int64  `json:",omitempty"`
+	// Small is set if Bytes is the whole size, and backups may include that much unasked.
+	Small bool `json:",omitempty"`
+	// Digest is empty if the path is too large to compare.
+	Digest string `json:",omitempty"`
+}
