@@ -100,6 +100,8 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		checkup.Autoscaling(snap, lm.manager.Autoscaling),
 		wrongPorts,
 		checkup.UnnamedVolumes(snap, unnamed),
+		checkup.FailingOver(snap),
+		checkup.LeftBehind(volumes),
 		checkup.UncheckedVolumes(volumes, slowVolumes),
 		checkup.NodesWithoutProxy(snap),
 		checkup.Labels(snap),

@@ -11,8 +11,8 @@ import (
 const restartAnnouncementTimeout = 5 * time.Second
 
 // announceRestart tells the leader that the stopping daemon will probably be back soon. A signal does not say whether
-// a reboot, an upgrade or nothing will follow. Waiting in vain costs minutes, but a needless failover deletes
-// anonymous volumes, so every stop counts as a restart unless the machine is known to be powering off.
+// a reboot, an upgrade or nothing will follow. Waiting in vain costs minutes, but a needless failover starts
+// replicas empty, so every stop counts as a restart unless the machine is known to be powering off.
 func (n *Node) announceRestart(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, restartAnnouncementTimeout)
 	defer cancel()
@@ -21,7 +21,7 @@ func (n *Node) announceRestart(ctx context.Context) {
 		return
 	}
 	if err := m.agent.AnnounceRestart(ctx); err != nil {
-		n.cfg.Logger.Warn("cannot announce the restart; a failover would delete this node's implicit data", "err", err,
+		n.cfg.Logger.Warn("cannot announce the restart; replicas that are not pinned may start empty", "err", err,
 			"todo", "unless the whole cluster is stopping, start the daemon again at once")
 	}
 }

@@ -30,16 +30,20 @@ func simWithReplicaVolumes(t *testing.T, stack, stays string) (s *sim, holder st
 
 func TestAReplicaPrefersItsReplicaVolumes(t *testing.T) {
 	for _, tc := range []struct{ stack, stays, script, want string }{
-		{"deployed", "true", "fail db.1", "n2"},
+		{"deployed", "", "fail db.1", "n2"},
 		{"deployed", "false", "fail db.1", "n1"},
-		{"dockers", "true", "fail db.1", "n1"},
-		{"deployed", "true", "service db image=app:2", "n2"},
-		{"deployed", "true", "history 0;miss app:1;fail db.1;run 5m;heal app:1", "n2"},
-		{"deployed", "true", "miss app:2;service db image=app:2;run 1m;service db image=app:3", "n2"},
-		{"deployed", "true", "rebalance", "n2"},
+		{"dockers", "", "fail db.1", "n1"},
+		{"deployed", "", "service db image=app:2", "n2"},
+		{"deployed", "", "history 0;miss app:1;fail db.1;run 5m;heal app:1", "n2"},
+		{"deployed", "", "miss app:2;service db image=app:2;run 1m;service db image=app:3", "n2"},
+		{"deployed", "", "rebalance", "n2"},
 		{"deployed", "false", "rebalance", "n1"},
-		{"deployed", "true", "node drain n2", "n1"},
-		{"deployed", "true", "node down n2", "n1"},
+		{"deployed", "", "node drain n2", "n1"},
+		{"deployed", "", "node down n2", "n1"},
+		{"deployed", "true", "node drain n2", ""},
+		{"deployed", "true", "node down n2;run 48h;node up n2", "n2"},
+		{"deployed", "true", "node pause n2;fail db.1", "n2"},
+		{"deployed", "true", "history 0;service db replicas=0;run 1m;service db replicas=1", "n2"},
 	} {
 		s, _ := simWithReplicaVolumes(t, tc.stack, tc.stays)
 		if tc.script == "rebalance" {
@@ -58,7 +62,7 @@ func TestAReplicaPrefersItsReplicaVolumes(t *testing.T) {
 
 func TestAReplicaWaitsBrieflyForTheEngineWithItsReplicaVolumes(t *testing.T) {
 	for away, want := range map[time.Duration]string{replicaDataGrace / 2: "n2", 2 * replicaDataGrace: "n1"} {
-		s, holder := simWithReplicaVolumes(t, "deployed", "true")
+		s, holder := simWithReplicaVolumes(t, "deployed", "")
 		s.setEngine("n2", true)
 		s.runScript("fail db.1")
 		s.run(away)
@@ -75,10 +79,11 @@ func TestAReplicaWaitsForARebootOfTheNodeWithItsReplicaVolumes(t *testing.T) {
 		name, stays, meanwhile, want string
 		away                         time.Duration
 	}{
-		{name: "reboot", stays: "true", away: rebootGrace - time.Second, want: "n2"},
-		{name: "no return", stays: "true", away: rebootGrace + time.Second, want: "n1"},
-		{name: "drain", stays: "true", meanwhile: "node drain n2", away: time.Second, want: "n1"},
-		{name: "release", stays: "true", meanwhile: "service db image=app:2", away: time.Minute, want: "n2"},
+		{name: "reboot", stays: "", away: rebootGrace - time.Second, want: "n2"},
+		{name: "no return", stays: "", away: rebootGrace + time.Second, want: "n1"},
+		{name: "drain", stays: "", meanwhile: "node drain n2", away: time.Second, want: "n1"},
+		{name: "release", stays: "", meanwhile: "service db image=app:2", away: time.Minute, want: "n2"},
+		{name: "pinned", stays: "true", away: 2 * rebootGrace, want: "n2"},
 		{name: "opt-out", stays: "false", away: time.Second, want: "n1"},
 	} {
 		s, _ := simWithReplicaVolumes(t, "deployed", tc.stays)
@@ -105,7 +110,7 @@ func (s *sim) beginReboot(node string) {
 
 func TestAGroupWaitsForARebootOfTheNodeWithAMembersReplicaVolumes(t *testing.T) {
 	for away, want := range map[time.Duration]string{rebootGrace - time.Second: "n2", rebootGrace + time.Second: "n1"} {
-		s, _ := simWithReplicaVolumes(t, "deployed", "true")
+		s, _ := simWithReplicaVolumes(t, "deployed", "")
 		for _, name := range []string{"db", "other"} {
 			s.setService(name, func(c *cluster.Service) {
 				c.Spec.Labels = map[string]string{stacklabel.Key: "deployed", cluster.LabelPlacementGroup: `{"Name":"db"}`}

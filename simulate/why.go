@@ -231,7 +231,7 @@ func (e *Explanation) atPresent(f *Frame, t *cluster.Task) {
 	e.Task, e.NodeID, e.Time, e.Decision = TaskName(f.Snapshot, t), t.NodeID, f.Time, a.Explain(t, f.Time)
 	node, winners := NodeName(f.Snapshot, t.NodeID), e.Decision.Winners
 	s := f.Snapshot.Service(t.ServiceID)
-	bound := s != nil && volumeplace.Stays(s) && (t.NodeID != "" || volumeplace.Waits(t.Status.Err))
+	bound := s != nil && volumeplace.Pinned(f.Snapshot, s) && (t.NodeID != "" || volumeplace.Waits(t.Status.Err))
 	inGroup := s != nil && volumeplace.InGroup(s)
 	switch {
 	case Waiting(t):

@@ -74,7 +74,7 @@ type RemovedImage struct {
 }
 
 // AnonymousData responds with the paths at which a service's running replicas have written to anonymous volumes. It
-// fails if one of their nodes cannot tell.
+// fails if one of their nodes cannot tell. With the query "losses", it has none if that data outlasts the replicas.
 const AnonymousData Route = "GET /miniswarm/services/{id}/anonymous-data" // []string
 
 // ImageVolumes takes a list of images, and responds with the paths that each declares as a VOLUME, by image. It leaves

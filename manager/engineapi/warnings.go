@@ -53,6 +53,9 @@ func anonymousData(c Manager, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if r.URL.Query().Has("losses") && warnings.KeepsAllData(snap, svc) {
+		return reply(w, http.StatusOK, []string{})
+	}
 	paths, err := warnings.AnonymousData(r.Context(), c.Dial, snap, svc)
 	if err != nil {
 		return err

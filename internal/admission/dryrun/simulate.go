@@ -465,7 +465,7 @@ func (s *Simulation) addTasks(plan *ServicePlan, result *history, why map[string
 
 func staysWithVolumes(snap *cluster.Snapshot, service string) bool {
 	s := snap.Service(service)
-	return s != nil && (volumeplace.Stays(s) || volumeplace.InGroup(s))
+	return s != nil && (volumeplace.Pinned(snap, s) || volumeplace.InGroup(s))
 }
 
 // isLive reports whether a task runs or is to run.

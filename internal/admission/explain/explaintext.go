@@ -205,7 +205,7 @@ func (e *Explainer) whyThere(t *cluster.Task, recorded []orchestrator.Decision) 
 
 // boundVolume returns a volume that decides where the task's replica runs, "" if the scheduler does.
 func (e *Explainer) boundVolume(t *cluster.Task) string {
-	if s := e.snap.Service(t.Owner()); s == nil || !volumeplace.Stays(s) {
+	if s := e.snap.Service(t.Owner()); s == nil || !volumeplace.Pinned(e.snap, s) {
 		return ""
 	}
 	return strings.Join(volumeplace.Names(t, e.snap.Node(t.NodeID)), ", ")

@@ -26,6 +26,12 @@ func Name(t *cluster.Task, target string) string {
 // PreviousName returns the name under which a node keeps the data that a task's start has replaced in a volume.
 func PreviousName(volume, taskID string) string { return fmt.Sprintf("%s-before-%.8s", volume, taskID) }
 
+// IsPrevious reports whether a name is a [PreviousName].
+func IsPrevious(volume string) bool {
+	m := namePattern.FindStringSubmatch(volume)
+	return m != nil && m[5] != ""
+}
+
 func serviceHash(id string) string { return fmt.Sprintf("%.2x", sha256.Sum256([]byte(id))) }
 
 var notInName = regexp.MustCompile(`[^a-zA-Z0-9]+`)

@@ -143,3 +143,8 @@ func Supported(snap *cluster.Snapshot) bool {
 func AreNamedOn(n *cluster.Node) bool {
 	return n != nil && n.FeatureLevel() >= cluster.FeatureAllData.Level
 }
+
+// IsProtected reports whether what a task writes to anonymous volumes and writable files outlasts it as volumes.
+func IsProtected(snap *cluster.Snapshot, t *cluster.Task) bool {
+	return AreNamedOn(snap.Node(t.NodeID)) && Kept(snap, snap.Service(t.ServiceID))
+}

@@ -71,7 +71,7 @@ func (e Entry) Status(now time.Time) string {
 		parts = append(parts, "spare copy, taken "+Ago(now, e.Copy.Taken))
 	}
 	if !e.Expires.IsZero() {
-		parts = append(parts, "expires in "+strings.ToLower(units.HumanDuration(e.Expires.Sub(now))))
+		parts = append(parts, e.ExpiryText(now))
 	}
 	if c := e.Copy; c != nil {
 		if c.Schedule != "" {
@@ -94,6 +94,11 @@ func (e Entry) Status(now time.Time) string {
 		parts = append(parts, fmt.Sprintf("moving to %s (step: %s)", t.To, t.Step))
 	}
 	return strings.Join(parts, ", ")
+}
+
+// ExpiryText says when an entry with [Entry.Expires] is deleted.
+func (e Entry) ExpiryText(now time.Time) string {
+	return "expires in " + strings.ToLower(units.HumanDuration(e.Expires.Sub(now)))
 }
 
 // String names the entry in a sentence.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
@@ -93,6 +94,9 @@ func (w *world) Inspect(ctx context.Context, node, volume string) (info volumeco
 		m := w.machines[node]
 		data, exists := m.volumes[volume]
 		info = volumecopy.Info{Exists: exists, Empty: data == 0, Bytes: volumeSize, Free: m.free, Users: m.users(volume)}
+		if _, ok := replicadata.Parse(volume); ok {
+			info.Labels = map[string]string{replicadata.LabelTarget: "/data"}
+		}
 		if s, ok := m.standbys[volume]; ok {
 			info.Copy = &s.Copy
 		}

@@ -63,7 +63,7 @@ func rivals(snap *cluster.Snapshot, volume, node string) []string {
 func awaited(snap *cluster.Snapshot, volume string) map[string]*cluster.Task {
 	waiting := map[string]*cluster.Task{}
 	for s := range snap.Services() {
-		if !volumeplace.Stays(s) {
+		if !volumeplace.Pinned(snap, s) {
 			continue
 		}
 		for t := range snap.TasksOfService(s.ID) {

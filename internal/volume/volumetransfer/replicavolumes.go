@@ -9,6 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
 // Replica volumes are anonymous volumes and writable files (package replicadata). They move like other volumes. This
@@ -51,6 +52,14 @@ func areUnwritten(users []user, volumes []string) bool {
 		}
 	}
 	return !slices.ContainsFunc(volumes, func(name string) bool { return !slices.Contains(unwritten, name) })
+}
+
+// failsOverWithout reports whether a volume is a replica volume for which its replica would not wait.
+func (p *preflight) failsOverWithout(users []user, volume string) bool {
+	_, isReplicaVolume := replicadata.Parse(volume)
+	return isReplicaVolume && !slices.ContainsFunc(users, func(u user) bool {
+		return slices.Contains(volumeplace.Pins(p.snap, u.service, u.task), volume)
+	})
 }
 
 // checkReplicaVolumes refuses a target that would not mount them, and managers that would not stop their replicas.

@@ -1,17 +1,26 @@
 package volumetransfer
 
 import (
+	"fmt"
 	"maps"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
+	"github.com/miniswarm/miniswarm/internal/testkit/testseed"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
+	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-func TestMoveNamesTheImplicitDataOfItsGroup(t *testing.T) {
+func TestMoveNamesWhatAnOldNodeLoses(t *testing.T) {
 	inWorld(t, []string{"data"}, func(w *world) {
 		g := volumeplace.Group{GroupID: volumeplace.GroupID{Name: "g"}, Node: "b"}
 		for name, volumes := range map[string][]string{"x": {"x"}, "redis": nil} {
@@ -35,4 +44,201 @@ func TestMoveNamesTheImplicitDataOfItsGroup(t *testing.T) {
 			w.t.Errorf("the move gives %v, and notes %q", err, notes)
 		}
 	})
+}
+
+// withRedis runs a test in an upgraded world in which the service redis of a stack runs on b, with a replica volume.
+func withRedis(t *testing.T, waits, written bool, test func(w *world, volume string)) {
+	inWorld(t, nil, func(w *world) {
+		for id := range w.machines {
+			w.editNode(id, func(n *cluster.Node) {
+				n.Description = cluster.WithFeatureLevel(n.Description, cluster.FeatureAllData.Level)
+			})
+		}
+		w.do(func() {
+			c := *w.state.Snapshot().Cluster()
+			c.FeatureLevel, w.unwritten = cluster.FeatureAllData.Level, !written
+			c.Spec.Orchestration.TaskHistoryRetentionLimit = new(int64(0))
+			w.must(cluster.UpdateOf(&c), cluster.CreateOf(&cluster.Release{ID: "r", Stack: "app"}))
+		})
+		w.create("redis", nil, func(s *cluster.Service) {
+			s.Spec.Labels, s.WaitsForData = map[string]string{stacklabel.Key: "app"}, waits
+			s.Spec.TaskTemplate.ContainerSpec.Image = imageWithVolume
+		})
+		w.expectOn("redis", "b")
+		w.expectVolumes("current on b")
+		test(w, w.listed()[0].Name)
+	})
+}
+
+func (w *world) listed() []volumelist.Entry { return volumelist.Of(w.Snapshot(), time.Now()).Volumes }
+
+// expectVolumes waits until 'volume ls' has exactly these sorted entries.
+func (w *world) expectVolumes(want ...string) {
+	w.t.Helper()
+	var have []string
+	defer func() {
+		if w.t.Failed() {
+			w.t.Logf("the volumes are %q", have)
+		}
+	}()
+	w.await(fmt.Sprintf("%q", want), 4*expiryInterval, func() bool {
+		have = nil
+		for _, e := range w.listed() {
+			state := string(e.State)
+			if !e.Expires.IsZero() {
+				state = "expiring"
+			}
+			have = append(have, state+" on "+e.Node)
+		}
+		slices.Sort(have)
+		return slices.Equal(have, want)
+	})
+}
+
+func (w *world) updateRedis(edit func(*swarm.ServiceSpec)) {
+	w.do(func() {
+		s := *w.state.Snapshot().Service("redis")
+		s.PreviousSpec, s.UpdateStatus = new(s.Spec), nil
+		s.Spec.TaskTemplate.ContainerSpec = new(*s.Spec.TaskTemplate.ContainerSpec)
+		s.SpecVersion.Index++
+		edit(&s.Spec)
+		w.must(cluster.UpdateOf(&s))
+	})
+}
+
+func scaledTo(n uint64) func(*swarm.ServiceSpec) {
+	return func(s *swarm.ServiceSpec) { s.Mode.Replicated = &swarm.ReplicatedService{Replicas: &n} }
+}
+
+func forced(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ }
+
+// expiredAfter lets the leader record the outdated volumes, and returns how many it would delete after that time.
+func (w *world) expiredAfter(d time.Duration) int {
+	time.Sleep(2 * expiryInterval)
+	_, expired := planExpiry(w.Snapshot(), time.Now().Add(d))
+	return len(expired)
+}
+
+func TestASingleReplicaWaitsUntilItIsForced(t *testing.T) {
+	withRedis(t, true, true, func(w *world, _ string) {
+		w.updateRedis(scaledTo(0))
+		w.expectOn("redis", "")
+		w.do(func() { w.kill("b") })
+		time.Sleep(time.Minute)
+		w.updateRedis(scaledTo(1))
+		time.Sleep(time.Minute)
+		w.expectOn("redis", "")
+		w.expectVolumes("current on b")
+		w.updateRedis(forced)
+		w.expectOn("redis", "c")
+		w.do(w.revive)
+		w.expectVolumes("current on c", "outdated on b")
+		time.Sleep(2 * expiryInterval)
+		if w.updateRedis(scaledTo(2)); w.expiredAfter(10*replicadata.Retention) != 0 {
+			w.t.Error("the data of a single replica expires")
+		}
+	})
+}
+
+func TestAFailoverNeverReturnsToOldData(t *testing.T) {
+	for _, c := range []struct{ waits, written bool }{{false, true}, {true, false}} {
+		withRedis(t, c.waits, c.written, func(w *world, _ string) {
+			w.do(func() { w.kill("b") })
+			w.expectOn("redis", "c")
+			w.expectVolumes("current on c", "outdated on b")
+			w.do(func() { w.revive(); w.kill("c") })
+			w.expectOn("redis", "b")
+			w.expectVolumes("current on b", "outdated on b", "outdated on c")
+		})
+	}
+}
+
+func TestADrainMovesReplicaVolumes(t *testing.T) {
+	for _, c := range []struct{ waits, written bool }{{true, true}, {false, true}, {true, false}} {
+		withRedis(t, c.waits, c.written, func(w *world, _ string) {
+			w.succeed(w.leader().MoveAll(w.t.Context(), "b", false))
+			w.expectOn("redis", "c")
+			w.expectVolumes("current on c", "outdated on b")
+		})
+	}
+}
+
+func TestARollbackReturnsToTheAnonymousVolume(t *testing.T) {
+	withRedis(t, true, true, func(w *world, _ string) {
+		w.updateRedis(func(s *swarm.ServiceSpec) {
+			c := s.TaskTemplate.ContainerSpec
+			c.Image, c.Mounts = "other", []mount.Mount{{Type: mount.TypeVolume, Source: "named", Target: "/data"}}
+		})
+		w.expectVolumes("current on b", "outdated on b")
+		w.updateRedis(func(s *swarm.ServiceSpec) {
+			s.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: imageWithVolume}
+		})
+		w.expectVolumes("current on b", "current on b")
+	})
+}
+
+func TestTheDataOfRemovedReplicasExpires(t *testing.T) {
+	withRedis(t, true, true, func(w *world, first string) {
+		for range replicadata.MaxExpiring + 2 {
+			w.updateRedis(scaledTo(2))
+			w.expectOn("redis", "b,c")
+			w.updateRedis(scaledTo(1))
+			w.expectOn("redis", "b")
+		}
+		w.expectVolumes("current on b", "expiring on c", "expiring on c", "expiring on c")
+		w.do(func() { w.must(cluster.RemoveOf(w.state.Snapshot().Service("redis"))) })
+		if early, due := w.expiredAfter(replicadata.Retention-time.Hour), w.expiredAfter(replicadata.Retention); early != 0 ||
+			due != 4 {
+			w.t.Errorf("%d volumes expire early, and %d in time", early, due)
+		}
+		if n := w.Snapshot().Len(cluster.KindVolume); n != 4 {
+			w.t.Errorf("%d volumes have a record", n)
+		}
+		w.create("heir", []string{first}, nil)
+		w.expectOn("heir", "b")
+		time.Sleep(2 * expiryInterval)
+		w.do(func() { w.must(cluster.RemoveOf(w.state.Snapshot().Service("heir"))) })
+		if w.expiredAfter(10*replicadata.Retention) != 3 {
+			w.t.Error("a volume that was mounted by its name expires")
+		}
+	})
+}
+
+// The world fails the test if a replica finds other data in a volume than was written last.
+func TestASingleReplicaKeepsItsVolumeUnderRandomEvents(t *testing.T) {
+	for _, seed := range testseed.Range(t, 30) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			withRedis(t, true, true, func(w *world, volume string) {
+				r := rand.New(rand.NewPCG(seed, 0))
+				for i := range 30 {
+					node := []string{"a", "b", "c"}[r.IntN(3)]
+					events := []func(){
+						func() { w.do(func() { w.kill(node) }) },
+						func() { w.do(w.revive) },
+						func() { w.do(func() { clear(w.machines[node].containers) }) },
+						func() { w.updateRedis(scaledTo(r.Uint64N(2))) },
+						func() {
+							w.updateRedis(func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Dir = fmt.Sprint(i) })
+						},
+						func() {
+							w.do(w.revive)
+							_, _ = w.leader().Move(w.t.Context(), volume, request{Node: node}) // it may be refused
+						},
+					}
+					events[r.IntN(len(events))]()
+					time.Sleep(time.Duration(r.IntN(1<<r.IntN(9))) * tick)
+					if e := w.listed(); slices.ContainsFunc(e, func(e volumelist.Entry) bool { return e.LeftBehind }) {
+						w.t.Fatalf("after event %d: %+v", i, e)
+					}
+				}
+				w.do(w.revive)
+				w.updateRedis(scaledTo(1))
+				time.Sleep(time.Minute)
+				w.expectOn("redis", w.Snapshot().VolumeNodes(volume)[0])
+				if e := w.listed(); slices.ContainsFunc(e, func(e volumelist.Entry) bool { return e.Name != volume }) {
+					w.t.Errorf("the replica has started afresh: %+v", e)
+				}
+			})
+		})
+	}
 }

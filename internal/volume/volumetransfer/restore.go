@@ -136,7 +136,7 @@ func (p *preflight) beginRestore(c volumeSet, to string, own, force bool) error 
 		switch {
 		case err != nil:
 			return err
-		case found == nil && !force:
+		case found == nil && !force && !p.failsOverWithout(c.users, name):
 			return apierror.Conflict("volume %s is used together with %s, but %s has no copy of it; "+
 				"to start without its data, add --force", name, c.volumes[0], p.name(to))
 		case found == nil:

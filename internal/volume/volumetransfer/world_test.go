@@ -18,6 +18,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
@@ -37,6 +38,8 @@ type world struct {
 	written map[string]int
 	// mayLose is set if the test goes on from a copy, or has several volumes of one name.
 	mayLose bool
+	// unwritten keeps replicas from writing to the VOLUME of imageWithVolume.
+	unwritten bool
 	// jobsEnd lets running jobs complete. deaf keeps tasks from stopping.
 	jobsEnd, deaf bool
 	carrier       *Carrier
@@ -167,8 +170,8 @@ func (w *world) Propose(ctx context.Context, txn *cluster.Txn) (uint64, error) {
 		}
 		return v.Transfer.Step
 	}
-	v := txn.Changes[0].Object.(*cluster.Volume)
-	before, after := stepOf(w.state.Snapshot().Volume(v.Name)), stepOf(v)
+	v, _ := txn.Changes[0].Object.(*cluster.Volume) // nil for a removal
+	before, after := stepOf(w.state.Snapshot().Volume(txn.Changes[0].ID)), stepOf(v)
 	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
@@ -222,12 +225,29 @@ func (w *world) runAgent(n *cluster.Node, m *machine) {
 	}
 	m.report = volumes // it arrives a moment later
 	for t := range w.state.Snapshot().TasksOfNode(n.ID) {
+		t = w.reportReplicaVolume(t)
 		if state := w.runTask(m, t); state != t.Status.State {
 			w.must(cluster.PatchTask(t.ID, cluster.TaskPatch{
 				Status: &swarm.TaskStatus{State: state, Timestamp: time.Now()}, AppliedAt: time.Now(),
 			}))
 		}
 	}
+}
+
+const imageWithVolume = "has-a-volume"
+
+// reportReplicaVolume returns the task with the labels that its node's report gives it.
+func (w *world) reportReplicaVolume(t *cluster.Task) *cluster.Task {
+	starts := t.Status.State == swarm.TaskStateReady && t.DesiredState == swarm.TaskStateRunning
+	if t.Spec.ContainerSpec.Image != imageWithVolume || !starts {
+		return t
+	}
+	next, paths := *t, []string{"/data"}
+	if next.Labels = replicadata.WithPaths(t.Labels, paths, paths); w.unwritten {
+		next.Labels = replicadata.WithPaths(t.Labels, paths, nil)
+	}
+	w.must(cluster.UpdateOf(&next))
+	return &next
 }
 
 // runTask returns the task's next state.

@@ -65,6 +65,9 @@ func pinOf(snap *cluster.Snapshot) func(*cluster.Service) string {
 		if volume := orchestrator.BindingVolume(s); volume != "" {
 			return "volume " + volume
 		}
+		if volumeplace.Pinned(snap, s) && s.Spec.Mode.Replicated != nil {
+			return "anonymous volume or writable file"
+		}
 		if g, isMember := volumeplace.GroupOf(&s.Spec); isMember && ix.GroupData(snap, g).Node != "" {
 			return "placement group " + g.Name
 		}

@@ -13,7 +13,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/health/timedcheck"
 	"github.com/miniswarm/miniswarm/internal/settings"
-	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
@@ -75,7 +74,7 @@ func fullDisks(l *volumelist.List) (found []doctor.Finding) {
 		hint := fmt.Sprintf("Free space on %s or enlarge the disk, or run 'miniswarm volume move %s NODE'.",
 			largest.Node, largest.Name)
 		outdated := func(e volumelist.Entry) bool { // unless it may be the last copy
-			return e.State == volumelist.Outdated && !slices.ContainsFunc(l.Volumes, func(o volumelist.Entry) bool {
+			return e.MovedTo != "" && !slices.ContainsFunc(l.Volumes, func(o volumelist.Entry) bool {
 				return o.Name == e.Name && o.State == volumelist.Current && (o.Unreachable() || o.Gone)
 			})
 		}
@@ -211,37 +210,4 @@ func UncheckedVolumes(list *volumelist.List, slow []string) []doctor.Finding {
 		listSome(slices.Compact(nodes)))
 	f.TimedOut = true
 	return []doctor.Finding{f}
-}
-
-// UnnamedVolumes has a warning for each path of a service whose data is lost with the replica. Nothing has failed yet,
-// so the warnings have no subject, and send no alert.
-func UnnamedVolumes(snap *cluster.Snapshot, unnamed []volumereport.Unnamed) (found []doctor.Finding) {
-	byName := map[string]doctor.Finding{}
-	for _, v := range unnamed {
-		t := snap.Task(v.TaskID)
-		if t == nil {
-			continue
-		}
-		s := snap.Service(t.ServiceID)
-		if s == nil || s.Spec.Mode.ReplicatedJob != nil || s.Spec.Mode.GlobalJob != nil ||
-			!settings.StayWithVolumes.Bool(s.Spec.Labels) {
-			continue
-		}
-		hint := fmt.Sprintf("Save it with 'miniswarm service cp %s:%s DIR', mount a named volume for it, "+
-			"and copy it back. If the data is disposable, mount a tmpfs there.", s.Spec.Name, v.Target)
-		when := "is replaced"
-		n := snap.Node(t.NodeID)
-		if n != nil && n.FeatureLevel() >= replicadata.Feature.Level && replicadata.Kept(snap, s) {
-			when = "moves to another node"
-			if s.Spec.Mode.Global != nil {
-				when = "is removed"
-			}
-		}
-		byName[s.Spec.Name+" "+v.Target] = doctor.Bad(volumesCheck, hint, "service %s has data at %s in an anonymous "+
-			"volume or a writable file; it has no backup, and is lost when the replica %s", s.Spec.Name, v.Target, when)
-	}
-	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		found = append(found, byName[name])
-	}
-	return found
 }

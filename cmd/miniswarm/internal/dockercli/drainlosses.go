@@ -9,8 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
-// addDrainLosses makes a drain list the implicit data (anonymous volumes and writable files) that it loses. That comes
-// first, because --move-volumes already moves replicas.
+// addDrainLosses makes a drain list the anonymous volumes and writable files that a node older than 0.8 loses. That
+// comes first, because --move-volumes already moves replicas.
 func addDrainLosses(rc *recordingCLI, update *cobra.Command) {
 	run := update.RunE
 	update.RunE = func(cmd *cobra.Command, args []string) error {

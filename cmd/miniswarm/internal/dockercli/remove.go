@@ -181,7 +181,7 @@ func reportKeptVolumes(rc *recordingCLI, cmd *cobra.Command) {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		list := func() ([]volumelist.Entry, error) {
 			l, err := daemonclient.Read[volumelist.List](cmd.Context(), rc.Client(), api.Volumes, nil)
-			return slices.DeleteFunc(l.Volumes, func(e volumelist.Entry) bool { return len(e.Services) == 0 }), err
+			return l.Volumes, err
 		}
 		before, _ := list()
 		err := run(cmd, args)
@@ -195,23 +195,37 @@ func reportKeptVolumes(rc *recordingCLI, cmd *cobra.Command) {
 	}
 }
 
-// keptVolumes returns the line about the volumes whose last service was removed, "" if there are none. The arguments
-// are the entries that services use.
-func keptVolumes(before, after []volumelist.Entry) string {
-	const most = 6
-	var kept []string
+// keptVolumes returns the lines about the volumes whose last service was removed, "" if there are none.
+func keptVolumes(before, after []volumelist.Entry) (lines string) {
+	var kept, expiring []string
 	for _, e := range before {
-		same := func(a volumelist.Entry) bool { return a.Name == e.Name && a.NodeID == e.NodeID }
-		if !slices.ContainsFunc(after, same) {
-			kept = append(kept, e.Name+" on "+e.NodeText())
+		var now volumelist.Entry
+		for _, a := range after {
+			if a.Name == e.Name && a.NodeID == e.NodeID && a.State != volumelist.Standby {
+				now = a
+			}
+		}
+		switch text := e.Name + " on " + e.NodeText(); {
+		case e.Expires.IsZero() && !now.Expires.IsZero():
+			expiring = append(expiring, text)
+		case len(e.Services) > 0 && len(now.Services) == 0:
+			kept = append(kept, text)
 		}
 	}
-	if len(kept) == 0 {
-		return ""
+	if len(kept) > 0 {
+		lines = "Volumes and their data were kept: " + firstFew(kept) + ". 'miniswarm volume rm' deletes them.\n"
 	}
-	if len(kept) > most {
-		kept = append(kept[:most], fmt.Sprintf("and %d more", len(kept)-most))
+	if len(expiring) > 0 {
+		lines += "Anonymous volumes and writable files are deleted in 7 days, and a new deployment starts without them: " +
+			firstFew(expiring) + ". 'miniswarm doctor' says how to keep them.\n"
 	}
-	return fmt.Sprintf("Volumes and their data were kept: %s. 'miniswarm volume rm' deletes them.\n",
-		strings.Join(kept, ", "))
+	return lines
+}
+
+func firstFew(items []string) string {
+	const most = 6
+	if len(items) > most {
+		return fmt.Sprintf("%s, and %d more", strings.Join(items[:most], ", "), len(items)-most)
+	}
+	return strings.Join(items, ", ")
 }

@@ -3,6 +3,7 @@ package dockercli
 import (
 	"context"
 	"fmt"
+	"net/url"
 	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -14,8 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// replicasKeepingData returns how many replicas of a service pass their implicit data (anonymous volumes and writable
-// files) on to their next tasks.
+// replicasKeepingData returns how many replicas of a service pass their anonymous volumes and writable files on
+// to their next tasks.
 func replicasKeepingData(spec *swarm.ServiceSpec) int {
 	if spec.Mode.Replicated == nil || spec.Labels[stacklabel.Key] == "" || !settings.StayWithVolumes.Bool(spec.Labels) {
 		return 0
@@ -23,8 +24,8 @@ func replicasKeepingData(spec *swarm.ServiceSpec) int {
 	return settings.Replicas(spec)
 }
 
-// scaleLosses names the implicit data that an update deletes with the replicas that it removes. It must precede the
-// update, and sends a request only if the service is scaled down.
+// scaleLosses names the data that an update deletes with the replicas that it removes, as nodes older than 0.8 do. It
+// must precede the update, and sends a request only if the service is scaled down.
 func (r *recordingClient) scaleLosses(ctx context.Context, id string, next *swarm.ServiceSpec) []string {
 	old, _ := r.lastRead(id)
 	from, to := old.replicasKeepingData, settings.Replicas(next)
@@ -36,8 +37,9 @@ func (r *recordingClient) scaleLosses(ctx context.Context, id string, next *swar
 		return nil
 	}
 	scaling := fmt.Sprintf("Warning: scaling %s from %d to %d deletes", next.Name, from, to)
-	switch paths, err := daemonclient.Read[[]string](ctx, r.APIClient, api.AnonymousData, nil, id); {
-	case apierror.NoSuchRoute.Caused(err), apierror.KeyMayNot.Caused(err): // such a leader keeps no implicit data
+	onlyLosses := url.Values{"losses": {"1"}}
+	switch paths, err := daemonclient.Read[[]string](ctx, r.APIClient, api.AnonymousData, onlyLosses, id); {
+	case apierror.NoSuchRoute.Caused(err), apierror.KeyMayNot.Caused(err): // such a leader keeps no such data
 	case err != nil:
 		return []string{fmt.Sprintf("%s any anonymous volumes and writable files of the removed replicas; %v",
 			scaling, err)}

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/docker/docker/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -58,6 +57,16 @@ func AnonymousData(
 	return slices.Compact(paths), nil
 }
 
+// KeepsAllData reports whether the anonymous volumes and writable files of all of a service's replicas outlast them.
+func KeepsAllData(snap *cluster.Snapshot, svc *cluster.Service) bool {
+	for t := range snap.TasksOfService(svc.ID) {
+		if t.Live() && !replicadata.IsProtected(snap, t) {
+			return false
+		}
+	}
+	return true
+}
+
 // nodesRunning returns the ids of the nodes that run a replica of a service.
 func nodesRunning(snap *cluster.Snapshot, svc *cluster.Service) (ids []string) {
 	for t := range snap.TasksOfService(svc.ID) {
@@ -69,19 +78,17 @@ func nodesRunning(snap *cluster.Snapshot, svc *cluster.Service) (ids []string) {
 	return slices.Compact(ids)
 }
 
-// DrainLosses names the implicit data (anonymous volumes and writable files) that the replicas of a node lose by
-// moving: a replica keeps it only from task to task on the same node. If the node cannot say which mounts have been
-// written to, it names them all.
+// DrainLosses names the anonymous volumes and writable files that replicas lose by leaving a node older than 0.8. If
+// the node cannot say which mounts have been written to, it names them all.
 func DrainLosses(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot, n *cluster.Node) (losses []string) {
+	if replicadata.AreNamedOn(n) {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, volumereport.AskLimit)
 	defer cancel()
 	ask := sync.OnceValues(func() (*volumereport.Response, error) {
 		return volumereport.Ask(ctx, dial, n.ID, volumereport.Query{Unnamed: true})
 	})
-	hint := "save it first with 'miniswarm service cp'"
-	if n.Status.State == swarm.NodeStateDown {
-		hint = "to keep it, leave the node active and start it again"
-	}
 	for t := range snap.TasksOfNode(n.ID) {
 		svc := snap.Service(t.ServiceID)
 		if !replicadata.Kept(snap, svc) || svc.Spec.Mode.Global != nil {
@@ -98,8 +105,8 @@ func DrainLosses(ctx context.Context, dial nodecall.Dial, snap *cluster.Snapshot
 		}
 		if len(paths) > 0 {
 			losses = append(losses, fmt.Sprintf("%s.%d loses its data in %s when it runs on another node, because "+
-				"anonymous volumes and writable files do not move; %s, and use a named volume",
-				svc.Spec.Name, t.Slot, strings.Join(paths, ", "), hint))
+				"miniswarm on its node is too old to keep anonymous volumes and writable files; upgrade it first",
+				svc.Spec.Name, t.Slot, strings.Join(paths, ", ")))
 		}
 	}
 	slices.Sort(losses)
