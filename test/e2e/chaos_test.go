@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -96,11 +97,13 @@ type chaos struct {
 	access    *appAccess
 	monitor   *processMonitor
 	records   map[string]*recordWriter // by ledger
-	volumes   map[string]string        // by ledger
 	hostLocks map[string]*sync.Mutex
 	numbers   atomic.Int64
 
 	// These change between steps, or in an event that is alone.
+	server                                string            // the host that has the project, or "" for a laptop
+	volumes                               map[string]string // by ledger
+	on07                                  bool              // until the step with the upgrade has ended
 	played                                chaosScript
 	step                                  *stepState
 	facts                                 chaosFacts // after the last step
@@ -134,13 +137,16 @@ func newChaos(t *testing.T, binary string, script chaosScript) *chaos {
 		t: t, script: script, tested: binary, limit: appLimit + stepTimeout, dir: t.TempDir(),
 		keyFile: writeFile(t, "backup.key", "a key that is as long as the manual's: 44 B\n"),
 		log:     log.New(t.Output(), "", 0), access: &appAccess{}, monitor: startProcessMonitor(t),
-		records: map[string]*recordWriter{}, volumes: map[string]string{}, hostLocks: map[string]*sync.Mutex{},
+		records: map[string]*recordWriter{}, hostLocks: map[string]*sync.Mutex{},
 		step: &stepState{}, releases: map[string]chaosFacts{}, partitions: map[string]int{},
 	}
 	if *chaosOut != "" {
 		c.logTo(filepath.Join(*chaosOut, filepath.Base(t.Name())))
 	}
-	if script.events().has("upgrade") {
+	if script.events().has("grow") {
+		c.server = "vm1"
+	}
+	if c.on07 = script.events().has("upgrade"); c.on07 {
 		binary = releasedBinary(t, latestRelease)
 	}
 	c.testCluster = startChaosHosts(t, binary)
@@ -148,7 +154,7 @@ func newChaos(t *testing.T, binary string, script chaosScript) *chaos {
 		c.hostLocks[h.Name] = new(sync.Mutex)
 		c.access.nodes = append(c.access.nodes, h.Addr)
 	}
-	c.project = chaosProject{Registry: c.Registry(), Monitor: c.monitor.dir}
+	c.project = chaosProject{Registry: c.Registry(), Monitor: c.monitor.dir, OnServer: c.server != "", From07: c.on07}
 	return c
 }
 
@@ -163,7 +169,13 @@ func (c *chaos) play() {
 	for _, step := range c.script {
 		c.played = append(c.played, step)
 		c.logf("step %d: %s", len(c.played), step)
-		if c.playStep(ctx, step); len(c.violations) > 0 || c.t.Failed() {
+		if step.has("grow") {
+			continue // deployFirst has played it
+		}
+		if c.playStep(ctx, step); step.has("upgrade") && len(c.violations) == 0 {
+			c.finishUpgrade(ctx)
+		}
+		if len(c.violations) > 0 || c.t.Failed() {
 			return
 		}
 	}
@@ -173,16 +185,20 @@ func (c *chaos) play() {
 
 func (c *chaos) deployFirst(ctx context.Context) {
 	t := c.t
-	c.joinManagers(t)
+	if c.initFirstManager(t); c.server == "" {
+		c.joinOtherManagers(t)
+	}
 	dockerfile := writeFile(t, "Dockerfile", "FROM "+c.witness+":1\nVOLUME /data\n")
 	_, buildErr := c.BuildImage(ctx, "vm1", filepath.Dir(dockerfile), "declared:1")
-	_, mkdirErr := c.Output(ctx, "vm3", "mkdir", "/srv/existing")
+	_, mkdirErr := c.Output(ctx, cmp.Or(c.server, "vm3"), "mkdir", "/srv/existing")
 	c.onAll(t, c.syncDisk) // only miniswarm's own writes are left to a power cut
 	err := errors.Join(buildErr, mkdirErr, c.release(ctx, chaosEvent{args: []string{"all"}}))
 	if err != nil || len(c.releases) == 0 {
 		t.Fatalf("the first deployment has not reported a release: %v", err)
 	}
-	c.findVolumes()
+	if c.server != "" {
+		c.joinOtherManagers(t)
+	}
 	c.access.roots = x509.NewCertPool()
 	c.access.roots.AppendCertsFromPEM([]byte(c.miniswarm(t, "vm1", "domain", "ca")))
 	c.startLedgerClients()
@@ -190,6 +206,7 @@ func (c *chaos) deployFirst(ctx context.Context) {
 		c.facts, err = c.checkSettled(ctx)
 		return err
 	})
+	c.findVolumes()
 }
 
 func (c *chaos) playStep(ctx context.Context, step chaosStep) {
@@ -284,7 +301,7 @@ func (c *chaos) logTo(dir string) {
 // report prints the run's figures, and after a failure the script up to the step that has failed.
 func (c *chaos) report() {
 	t := c.t
-	t.Logf("%s: %d events in %d steps; %d acknowledged writes, %d of them lost where the manual says so; "+
+	t.Logf("%s: %d events in %d steps; %d acknowledged writes, %d of them lost in a failover of 0.7; "+
 		"%d requests in planned changes; %d commands from doctor",
 		filepath.Base(t.Name()), len(c.played.events()), len(c.played), c.writes, c.unpromised, c.requests, c.advised)
 	if len(c.violations) == 0 && !t.Failed() {

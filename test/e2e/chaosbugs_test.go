@@ -19,7 +19,7 @@ var chaosBugs = []struct {
 }{
 	{
 		name: "no takeover of data", check: checkWrites, script: "release ledgers",
-		bug: edit{"agent/internal/implicitstore/handover.go", "s.takeOver(ctx, m, fresh)", "s.takeOver(ctx, m, true)"},
+		bug: edit{"internal/volume/replicadata/names.go", "t.DataID+target", "t.ID+target"},
 	}, {
 		name: "always start-first", check: checkWriter, script: "release ledgers",
 		bug: edit{"orchestrator/handover.go", "updateConfig(s).Order == swarm.UpdateOrderStartFirst", "true"},

@@ -51,8 +51,30 @@ func (c *chaos) deploy(ctx context.Context, e chaosEvent, p chaosProject, flags 
 	if err := p.write(dir); err != nil {
 		return chaosResult{}, err
 	}
-	return c.commandIn(ctx, e, dir, append([]string{"stack", "deploy"}, flags...)...), nil
+	args := append([]string{"stack", "deploy"}, flags...)
+	if c.server == "" {
+		return c.commandIn(ctx, e, dir, nil, args...), nil
+	}
+	file, files := "compose-"+filepath.Base(filepath.Dir(dir))+".yaml", "app.conf"
+	if len(c.played) == 0 {
+		files += " data ledger.db"
+	}
+	e.on = c.server
+	return c.commandIn(ctx, e, dir, []string{"sh", "-ec", onServer, "sh", file, files}, append(args, "-c", file)...), nil
 }
+
+// onServer brings the changed files to the project on the server, as 'git pull' would, and runs a command there.
+const onServer = `to=/srv/` + chaosStack + `
+[ /srv -ef /etc/chaos-disk/srv ]
+mkdir -p $to
+cp compose.yaml $to/$1
+for file in site-* $2; do
+	flock $to sh -c "diff -r $file $to/$file >/dev/null 2>&1 || cp -r $file $to"
+done
+sync -f $to
+cd $to
+shift 2
+exec "$@"`
 
 // rememberRelease notes what a rollback to the release of a command must restore.
 func (c *chaos) rememberRelease(r chaosResult, facts chaosFacts) {
@@ -130,7 +152,7 @@ func (c *chaos) drain(ctx context.Context, e chaosEvent) error {
 	host := e.args[0]
 	args, staying := []string{"node", "update", "--availability", "drain", "--wait", host}, c.facts.about("node")
 	if e.args[1] == "move-volumes" {
-		args, staying = append(args, "--move-volumes"), chaosFacts{"existing node": c.facts["existing node"]}
+		args, staying = append(args, "--move-volumes"), nil
 		c.step.add(chaosChange{effects: c.facts.about("node").unpredictable()})
 	}
 	r := c.command(ctx, e, args...)
@@ -153,6 +175,9 @@ func (c *chaos) drain(ctx context.Context, e chaosEvent) error {
 // move takes another target if the ledger is on the event's.
 func (c *chaos) move(ctx context.Context, e chaosEvent) error {
 	ledger, target := e.args[0], e.args[1]
+	if c.volumes[ledger] == "" { // 0.7 cannot move it
+		ledger = "named"
+	}
 	if c.facts[ledger+" node"] == target {
 		target = c.others(target)[0]
 	}
@@ -178,10 +203,26 @@ func (c *chaos) rollingUpgrade(ctx context.Context, _ chaosEvent) error {
 	return nil
 }
 
+// finishUpgrade follows the manual: directories become volumes at the next deployment, and older backups lack them.
+func (c *chaos) finishUpgrade(ctx context.Context) {
+	c.on07, c.backup = false, nil
+	if c.playStep(ctx, chaosStep{{name: "release", args: []string{"nothing"}}}); len(c.violations) == 0 {
+		c.findVolumes()
+	}
+}
+
 // findVolumes looks up the names that miniswarm has given to the ledgers' volumes.
 func (c *chaos) findVolumes() {
-	for _, ledger := range chaosKinds["move"].params[0] {
-		name := c.miniswarm(c.t, "vm1", "volume", "ls", "--quiet", "--filter", "service="+chaosStack+"_"+ledger)
-		c.volumes[ledger] = strings.TrimSpace(name)
+	c.volumes = map[string]string{}
+	for _, ledger := range ledgerNames() {
+		eventually(c.t, "ledger "+ledger+" has a volume", stepTimeout, func() error {
+			out := c.miniswarm(c.t, "vm1", "volume", "ls", "--quiet", "--filter", "service="+chaosStack+"_"+ledger)
+			names := slices.DeleteFunc(strings.Fields(out), func(name string) bool { return strings.Contains(name, ".conf") })
+			if len(names) != 1 && !c.on07 {
+				return fmt.Errorf("it has %q", names)
+			}
+			c.volumes[ledger] = strings.Join(names, "")
+			return nil
+		})
 	}
 }

@@ -21,10 +21,10 @@ func (e chaosEvent) host() string { return cmp.Or(e.on, "vm1") }
 
 // command runs miniswarm on the event's host, and interrupts it if the event says so.
 func (c *chaos) command(ctx context.Context, e chaosEvent, args ...string) chaosResult {
-	return c.commandIn(ctx, e, c.dir, args...)
+	return c.commandIn(ctx, e, c.dir, nil, args...)
 }
 
-func (c *chaos) commandIn(ctx context.Context, e chaosEvent, dir string, args ...string) chaosResult {
+func (c *chaos) commandIn(ctx context.Context, e chaosEvent, dir string, wrapper []string, args ...string) chaosResult {
 	argv := append([]string{c.binary}, args...)
 	if e.interrupted() {
 		signal, after := "INT", e.ctrlC
@@ -35,7 +35,7 @@ func (c *chaos) commandIn(ctx context.Context, e chaosEvent, dir string, args ..
 		argv = append(timeout, argv...)
 	}
 	began := time.Now()
-	out, err := c.inProject(ctx, e.host(), dir, argv...)
+	out, err := c.inProject(ctx, e.host(), dir, append(wrapper, argv...)...)
 	r := chaosResult{line: "miniswarm " + strings.Join(args, " "), out: out, ok: err == nil}
 	c.logf("%s$ %s (%.1f s, error: %v)\n%s", e.host(), r.line, time.Since(began).Seconds(), err, out)
 	if errors.Is(err, context.DeadlineExceeded) {

@@ -33,13 +33,15 @@ func init() {
 		"drain": {play: (*chaos).drain, weight: 4, command: true, notBeside: []string{"drain"},
 			params: params{chaosHosts, {"move-volumes", "keep-volumes"}}},
 		"move": {play: (*chaos).move, weight: 6, command: true,
-			params: params{{"named", "project", "created"}, chaosHosts}},
+			params: params{ledgerNames(), chaosHosts}},
+		// A script that begins with this event deploys on a single server, and only then adds the others.
+		"grow": {alone: true},
 		// The last release does not stop a container that a person has revived.
 		"upgrade": {play: (*chaos).rollingUpgrade, notBeside: []string{"docker-restart", "docker-stop"}},
 
 		"backup": {play: (*chaos).makeBackup, weight: 3, command: true},
 		"restore": {play: (*chaos).restoreVolume, weight: 2, command: true, alone: true,
-			params: params{{"named", "project"}}},
+			params: params{ledgerNames()}},
 		"recover":        {play: (*chaos).recoverAll, weight: 2, command: true, alone: true, fault: true},
 		"recover-quorum": {play: (*chaos).recoverQuorum, weight: 2, command: true, alone: true, fault: true},
 

@@ -76,11 +76,13 @@ func (c *chaos) expectRestore(ledger string) {
 	c.step.unsaved[ledger] = period{c.backup.began, time.Now()}
 }
 
-// mayLose reports whether the manual lets a step take a ledger off a host without its data.
+// failovers can start a replica on another node.
+var failovers = []string{"drain", "power-cut", "partition", "kill-daemon", "restart-engine", "kill-engine"}
+
+// mayLose reports whether a step can take a ledger off a host without its data, because nodes still run 0.7.
 func (s chaosStep) mayLose(l chaosLedger, host string) bool {
-	return slices.ContainsFunc(s, func(e chaosEvent) bool {
-		hitsHost := len(e.args) == 0 || e.args[0] == "all" || e.args[0] == host
-		return hitsHost && slices.Contains(l.lostIn, e.name)
+	return l.failsOverIn07 && s.has("upgrade") && slices.ContainsFunc(s, func(e chaosEvent) bool {
+		return slices.Contains(failovers, e.name) && (e.args[0] == "all" || e.args[0] == host)
 	})
 }
 
@@ -105,7 +107,6 @@ func (c *chaos) checkRecords(l chaosLedger) {
 			c.violate(checkEffect, "ledger %s was restored, but has the records that are newer than the backup", l.Name)
 		}
 		maps.DeleteFunc(lost, func(_ int, at time.Time) bool { return at.After(unsaved.from) && at.Before(unsaved.until) })
-		unpromised = c.step.events.has(l.lostIn...)
 	}
 	if len(lost) == 0 {
 		return
@@ -116,7 +117,7 @@ func (c *chaos) checkRecords(l chaosLedger) {
 		first, lost[first].Format(chaosTime), last, lost[last].Format(chaosTime))
 	if unpromised {
 		c.unpromised += len(lost)
-		c.logf("%s, as the manual says", loss)
+		c.logf("%s in a failover of 0.7", loss)
 	} else {
 		c.violate(checkWrites, "%s", loss)
 	}

@@ -19,40 +19,40 @@ const (
 type chaosLedger struct {
 	Name, Mount string
 	Port        int
-	// lostIn has the events for which the manual does not promise that this mount keeps its data.
-	lostIn []string
-}
-
-// failovers can start a replica on another node, and leave its implicit data behind.
-var failovers = []string{
-	"drain", "power-cut", "partition", "kill-daemon", "restart-engine", "kill-engine", "recover", "recover-quorum",
+	// failsOverIn07 is set if miniswarm 0.7 starts it empty on another node.
+	failsOverIn07 bool
 }
 
 var chaosLedgers = []chaosLedger{
 	{Name: "named", Port: 9001, Mount: "named:/data"},
 	{Name: "project", Port: 9002, Mount: "./data:/data"},
-	// Backups leave out host directories. miniswarm creates the first, and the user has created the second.
-	{Name: "created", Port: 9003, Mount: "/srv/created:/data", lostIn: []string{"recover"}},
-	{Name: "existing", Port: 9004, Mount: "/srv/existing:/data", lostIn: []string{"recover"}},
-	{Name: "anonymous", Port: 9005, Mount: "/data", lostIn: failovers},
-	{Name: "declared", Port: 9006, lostIn: failovers}, // its image has a VOLUME
-	{Name: "file", Port: 9007, Mount: "./ledger.db:/data/ledger.db", lostIn: failovers},
+	// miniswarm creates the first directory, and the user has created the second.
+	{Name: "created", Port: 9003, Mount: "/srv/created:/data"},
+	{Name: "existing", Port: 9004, Mount: "/srv/existing:/data"},
+	{Name: "anonymous", Port: 9005, Mount: "/data", failsOverIn07: true},
+	{Name: "declared", Port: 9006, failsOverIn07: true}, // its image has a VOLUME
+	{Name: "file", Port: 9007, Mount: "./ledger.db:/data/ledger.db", failsOverIn07: true},
 }
 
-// chaosServices returns the services that keep running.
-func chaosServices() []string {
-	names := []string{"prime", "site"}
+func ledgerNames() (names []string) {
 	for _, l := range chaosLedgers {
 		names = append(names, l.Name)
 	}
 	return names
 }
 
+// chaosServices returns the services that keep running.
+func chaosServices() []string { return append([]string{"prime", "site"}, ledgerNames()...) }
+
 // chaosProject is one version of the Compose project.
 type chaosProject struct {
 	Registry, Monitor    string
 	Prime, Site, Ledgers int    // versions; the migration has the site's
 	Mistake              string // an argument of the event "broken"
+	// OnServer is set if the project is on a node. Its files then stay bind mounts, which would tie the site to that node.
+	OnServer bool
+	// From07 is set if miniswarm 0.7 deploys it first. Its ledgers then need the label that doctor asks for.
+	From07 bool
 }
 
 func (chaosProject) AllLedgers() []chaosLedger { return chaosLedgers }
@@ -66,16 +66,16 @@ services:
     ports: ["8080:8000"]
     deploy: {replicas: 4}
   migrate:
-    build: site
+    build: site-<<.Site>>
     command: migrate <<if eq .Mistake "migration">>1<<else>>0<<end>>
     restart: "no"
     environment: {IDENTITY: "migrate <<.Site>> {{.Node.Hostname}} {{.Task.ID}}"}
     volumes: ["<<.Monitor>>:/monitor:ro"]
   site:
-    build: site
+    build: site-<<.Site>>
     <<if eq .Mistake "crash">>command: exit 3<<end>>
     <<if eq .Mistake "errors">>environment: {BROKEN: "500"}<<end>>
-    volumes: ["./site/version:/site.conf:ro"]
+    <<if not .OnServer>>volumes: ["./site-<<.Site>>/version:/site.conf:ro"]<<end>>
     depends_on:
       migrate: {condition: service_completed_successfully}
     healthcheck:
@@ -94,7 +94,11 @@ services:
     labels: {version: "<<$.Ledgers>>"}
     environment: {IDENTITY: "<<.Name>> <<$.Ledgers>> {{.Node.Hostname}} {{.Task.ID}}"}
     ports: ["<<.Port>>:8000"]
-    volumes: ["<<$.Monitor>>:/monitor:ro"<<with .Mount>>, "<<.>>"<<end>>]
+    volumes:
+      - <<$.Monitor>>:/monitor:ro
+      <<with .Mount>>- <<.>><<end>>
+      <<if eq .Name "project">>- ./app.conf:/app.conf:ro<<end>>
+    <<if $.From07>>deploy: {labels: {miniswarm.stay-with-volumes: "true"}}<<end>>
 <<- end>>
 volumes:
   named:
@@ -103,13 +107,15 @@ COPY version /version
 LABEL version=<<.Site>>
 <<end>>
 <<- define "site/version">><<.Site>><<end>>
+<<- define "app.conf">>version <<.Ledgers>><<end>>
 <<- define "data/README">>This directory has a ledger.<<end>>
 <<- define "ledger.db">>records:<<end>>`))
 
 func (p chaosProject) write(dir string) error {
 	for _, file := range chaosFiles.Templates() {
 		var text strings.Builder
-		path := filepath.Join(dir, file.Name())
+		// Each version has its own build context, so that two deployments can overlap in one directory.
+		path := filepath.Join(dir, strings.Replace(file.Name(), "site/", "site-"+strconv.Itoa(p.Site)+"/", 1))
 		if err := errors.Join(file.Execute(&text, p), os.MkdirAll(filepath.Dir(path), 0o755)); err != nil {
 			return err
 		}

@@ -88,11 +88,6 @@ func (c *chaos) recoverAll(ctx context.Context, e chaosEvent) error {
 	for _, l := range chaosLedgers {
 		c.expectRestore(l.Name)
 	}
-	// The user's own copy of the directories that the backup leaves out has no records.
-	const copyBack = "mkdir /srv/created /srv/existing; echo records: | tee /srv/created/ledger.db /srv/existing/ledger.db"
-	if _, err := c.Output(ctx, e.host(), "sh", "-ec", copyBack); err != nil {
-		return err
-	}
 	if !c.finish(ctx, e, "recover", "--all", "--from", c.backup.file, "--key-file", c.keyFile) {
 		return nil
 	}
@@ -100,11 +95,11 @@ func (c *chaos) recoverAll(ctx context.Context, e chaosEvent) error {
 	for name := range c.facts.about("node") {
 		c.step.add(chaosChange{chaosFacts{name: e.host()}, true})
 	}
-	// The command prints these two steps for the directories. All else must be back before the deployment.
-	uninterrupted := chaosEvent{on: e.on}
-	c.command(ctx, uninterrupted, "service", "update", "--detach", "--force", chaosStack+"_created")
+	if c.server != "" {
+		c.server = e.host()
+	}
 	c.checkRestoredFacts(ctx)
-	if err := c.deployGood(ctx, uninterrupted, c.project); err != nil {
+	if err := c.deployGood(ctx, chaosEvent{on: e.on}, c.project); err != nil {
 		return err
 	}
 	token, err := c.Output(ctx, e.host(), c.binary, "token", "--quiet", "manager")
@@ -122,11 +117,9 @@ func (c *chaos) checkRestoredFacts(ctx context.Context) {
 	if len(c.backup.step.changes) > 0 && c.backup.step != c.step {
 		return
 	}
-	saved := maps.Clone(c.backup.facts)
-	maps.DeleteFunc(saved, func(name, _ string) bool { return strings.HasPrefix(name, "existing ") })
 	err := wait.Within(ctx, c.limit, func() error {
 		facts, err := c.observe(ctx)
-		if wrong := facts.unexplained(saved, c.step.changes); len(wrong) > 0 {
+		if wrong := facts.unexplained(c.backup.facts, c.step.changes); len(wrong) > 0 {
 			return errors.Join(err, errors.New(strings.Join(wrong, "; ")))
 		}
 		return nil

@@ -9,8 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
-// stackLeftovers prints what a host still has of the stack. 'volume rm' keeps the current files of a host directory,
-// which $1 matches. $2 matches the volumes that must be gone.
+// stackLeftovers prints what a host still has of the stack. 'volume rm' keeps what the user has created, and the
+// current files of other host directories. $1 matches those, and $2 the volumes that must be gone.
 const stackLeftovers = `exec 2>&1
 docker ps --all --filter label=` + taskLabel + ` --format 'container {{.Names}}'
 docker network ls --format 'network {{.Name}}' | grep ` + chaosStack + `
@@ -53,11 +53,9 @@ func (c *chaos) checkRemoval(ctx context.Context, before map[string]map[string]s
 }
 
 func (c *chaos) checkNoStackOn(ctx context.Context, host string) error {
-	var kept []string
-	for _, ledger := range []string{"created", "existing"} {
-		if c.facts[ledger+" node"] == host {
-			kept = append(kept, ledger)
-		}
+	kept := []string{"existing[^/]*", chaosStack}
+	if c.facts["created node"] == host {
+		kept = append(kept, "created")
 	}
 	// Docker keeps the anonymous volumes of a container that a person removes, or that a crash leaves half created.
 	// They must have no records.

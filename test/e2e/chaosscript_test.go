@@ -92,6 +92,9 @@ func parseChaosScript(text string) (script chaosScript, _ error) {
 			if err != nil {
 				return nil, fmt.Errorf("line %d: %w", n+1, err)
 			}
+			if e.name == "grow" && len(script) > 0 {
+				return nil, fmt.Errorf("line %d: grow must be the first event", n+1)
+			}
 			if !step.admits(e) {
 				return nil, fmt.Errorf("line %d: %s cannot overlap %q; give it its own line", n+1, e.name, step)
 			}
@@ -152,6 +155,9 @@ func generateChaosScript(seed uint64, events int) (script chaosScript) {
 			}
 		}
 		return step
+	}
+	if seed%2 == 1 {
+		script = append(script, chaosStep{{name: "grow"}})
 	}
 	// Only ordinary use precedes the upgrade, because a bug of the last release cannot be fixed.
 	if r.IntN(2) == 0 {
@@ -220,6 +226,7 @@ func TestChaosSampleOfTheGate(t *testing.T) {
 func TestChaosScriptErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"backup\nrebot vm1":  `line 2: there is no event "rebot"`,
+		"backup\ngrow":       "grow must be the first event",
 		"backup &":           `there is no event ""`,
 		"reboot vm9":         "reboot takes the arguments",
 		"reboot":             "reboot takes the arguments",

@@ -38,7 +38,23 @@ func TestLifecycle(t *testing.T) {
 		rows = append(rows, row)
 		t.Run(name, func(t *testing.T) { newLifecycle(t, name).live(t, row.steps) })
 		t.Run(name+" under Compose", func(t *testing.T) { measureUnderCompose(t, name, row.compose) })
+		if name == "django" {
+			t.Run(name+" without named volumes", djangoWithoutNamedVolumes)
+		}
 	}
+}
+
+// Many upstream files leave Postgres and Redis with the VOLUME of their images.
+func djangoWithoutNamedVolumes(t *testing.T) {
+	w := newLifecycle(t, "django")
+	for _, text := range []string{
+		"    volumes:\n      - db:/var/lib/postgresql/data\n", "    volumes:\n      - queue:/data\n",
+		"volumes:\n  db:\n  queue:\n",
+	} {
+		w.change(t, edit{file: "compose.yml", old: text})
+	}
+	w.app.anonymous = []string{"db", "redis"}
+	w.live(t, map[string]stepCells{})
 }
 
 func chosenApplications(t *testing.T) []string {
@@ -375,11 +391,19 @@ func (w *lifecycle) useNodes(names ...string) {
 
 // joinManagers creates a cluster of the managers, with default settings.
 func (c *testCluster) joinManagers(t *testing.T) {
+	c.initFirstManager(t)
+	c.joinOtherManagers(t)
+}
+
+func (c *testCluster) initFirstManager(t *testing.T) {
 	c.onAll(t, func(ctx context.Context, host string) error { // a lab's resolvers ask only once, unlike real machines'
 		_, err := c.Output(ctx, host, "sed", "-i", "/^options /d", "/etc/resolv.conf")
 		return err
 	})
 	c.miniswarm(t, "vm1", "init")
+}
+
+func (c *testCluster) joinOtherManagers(t *testing.T) {
 	token := strings.TrimSpace(c.miniswarm(t, "vm1", "token", "-q", "manager"))
 	for _, host := range c.managers[1:] {
 		c.miniswarm(t, host, "join", "--token", token, c.addr("vm1", 2377))
