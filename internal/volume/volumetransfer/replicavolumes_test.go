@@ -179,9 +179,9 @@ func TestARollbackReturnsToTheAnonymousVolume(t *testing.T) {
 
 func TestTheDataOfRemovedReplicasExpires(t *testing.T) {
 	withRedis(t, true, true, func(w *world, first string) {
-		for range replicadata.MaxExpiring + 2 {
+		for i := range replicadata.MaxExpiring + 2 {
 			w.updateRedis(scaledTo(2))
-			w.expectOn("redis", "b,c")
+			w.await("a new volume", time.Minute, func() bool { return len(w.listed()) == i+2 })
 			w.updateRedis(scaledTo(1))
 			w.expectOn("redis", "b")
 		}
