@@ -245,7 +245,7 @@ func writtenVolume(snap *cluster.Snapshot, serviceID, node string) string {
 			continue
 		}
 		for _, v := range replicadata.Volumes(t) {
-			if v.HasData() {
+			if v.HasData() || !replicadata.AreNamedOn(snap.Node(t.NodeID)) { // an older node does not report writes
 				return v.Name
 			}
 		}

@@ -257,23 +257,23 @@ func TestNewGroupMustFitOnANodeThatIsDown(t *testing.T) {
 	}
 }
 
-func (w *world) giveImplicitData(service string) {
+func (w *world) giveReplicaData(service string) {
 	for t := range w.Snapshot().TasksOfService(w.Snapshot().ServiceNamed(service).ID) {
 		holder := *t
-		holder.Labels = map[string]string{replicadata.LabelPaths: "/data"}
+		holder.Labels = map[string]string{replicadata.LabelPaths: "/data", replicadata.LabelWritten: "/data"}
 		w.must(w.Commit(cluster.UpdateOf(&holder)))
 	}
 }
 
-func TestJoiningAbandonsNoImplicitData(t *testing.T) {
+func TestJoiningAbandonsNoReplicaData(t *testing.T) {
 	w := newWorld(t)
 	w.deploy("a | cache")
-	w.giveImplicitData("cache")
-	w.says(w.deploy("a | cache env=2 | proxy socket"), "miniswarm service rm cache")
+	w.giveReplicaData("cache")
+	w.says(w.deploy("a | cache env=2 | proxy socket"), "miniswarm volume move cache.1_data-")
 	w.expect("a:1 cache:2 proxy:1")
 }
 
-func TestGroupWithImplicitDataAwaitsAnEngineRestart(t *testing.T) {
+func TestGroupWithReplicaDataAwaitsAnEngineRestart(t *testing.T) {
 	for returns, layout := range map[bool]string{true: "a:1 cache:1 proxy:1", false: "a:2 cache:2 proxy:2"} {
 		w := newWorld(t)
 		setMessage := func(message string) {
@@ -282,7 +282,7 @@ func TestGroupWithImplicitDataAwaitsAnEngineRestart(t *testing.T) {
 			w.must(w.Commit(cluster.UpdateOf(&n)))
 		}
 		w.deploy("a | cache | proxy socket")
-		w.giveImplicitData("cache")
+		w.giveReplicaData("cache")
 		setMessage(cluster.EngineGoneMessage)
 		ended := swarm.TaskStatus{State: swarm.TaskStateFailed, Err: cluster.EndedWithEngineText, Timestamp: w.Now()}
 		for task := range w.Snapshot().Tasks() {
@@ -303,7 +303,7 @@ func TestReplicasOutsideAGroupPreferTheirData(t *testing.T) {
 
 	w = newWorld(t)
 	w.deploy("cache")
-	w.giveImplicitData("cache")
+	w.giveReplicaData("cache")
 	w.setAvailability("node1", swarm.NodeAvailabilityPause)
 	w.deploy("cache env=2")
 	w.expect("cache:1")

@@ -2,6 +2,7 @@ package projectfiles
 
 import (
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -35,6 +36,12 @@ type world struct {
 	// kinds has the kind of all paths for each node. Without it, the cluster has no placement groups.
 	kinds     []api.PathKind
 	placement api.StackPlacement
+	// hostData is set if all nodes have that feature.
+	hostData     bool
+	moves        map[string][]cluster.OutdatedVolume
+	digests      map[string]string // of the nodes' paths
+	labels       map[string]string // of all services
+	examinations int
 }
 
 func newWorld() *world {
@@ -53,6 +60,7 @@ func (w *world) deploy(services ...string) string {
 		s, c := swarm.ServiceSpec{}, &swarm.ContainerSpec{}
 		s.Name, s.Labels, s.TaskTemplate.ContainerSpec = fmt.Sprint("s_", i), map[string]string{}, c
 		s.TaskTemplate.Placement = &swarm.Placement{}
+		maps.Copy(s.Labels, w.labels)
 		for j, word := range strings.Fields(text) {
 			m := mount.Mount{Type: mount.TypeBind, Target: fmt.Sprint("/", j)}
 			if node, ok := strings.CutPrefix(word, "@"); ok {
@@ -77,6 +85,10 @@ func (w *world) deploy(services ...string) string {
 	p.FindBinds(func(_ string, m mount.Mount) (bool, bool) { return relative[m.Source], true },
 		func(source string, _ bool, _ ...string) Local { return w.local[source] })
 	plan := p.Decide(w.response(p.Question()))
+	_ = plan.Examine(func(q api.SourcesRequest) (api.SourcesResponse, error) { // it has no errors of its own
+		w.examinations++
+		return w.response(q), nil
+	})
 	ids := make(map[string]string)
 	for _, source := range plan.Archives() {
 		ids[source] = "v" + w.version
@@ -119,6 +131,7 @@ func describe(s *swarm.ServiceSpec) string {
 
 func (w *world) response(q api.SourcesRequest) (a api.SourcesResponse) {
 	a.LostImages, a.PlacementGroups = w.lost, w.kinds != nil
+	a.HostData, a.Moves = w.hostData, w.moves
 	if w.oldLead {
 		a.Unsupported = "upgrade the managers"
 	}
@@ -143,6 +156,9 @@ func (w *world) response(q api.SourcesRequest) (a api.SourcesResponse) {
 			for _, p := range q.Paths {
 				n.Kinds[p] = w.kinds[len(a.Nodes)]
 			}
+		}
+		if w.hostData {
+			w.addFacts(&n, q)
 		}
 		a.Nodes = append(a.Nodes, n)
 	}

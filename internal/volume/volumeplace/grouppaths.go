@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
 
@@ -51,10 +52,18 @@ func (g Group) withDirectories(snap *cluster.Snapshot) Destination {
 func UnlistedOn(snap *cluster.Snapshot, spec *swarm.ServiceSpec, node string) []string {
 	g, _ := GroupOf(spec)
 	return slices.DeleteFunc(g.Directories, func(dir string) bool {
-		has := func(h cluster.HostData) bool { return hostdata.IsWithin(dir, h.Path) }
-		isHere := Binds(&spec.TaskTemplate, dir) && g.NodeOf(snap, dir) == node
-		return !isHere || slices.ContainsFunc(hostdata.Of(spec), has)
+		return g.NodeOf(snap, dir) != node || isListed(snap, g.Stack, dir)
 	})
+}
+
+func isListed(snap *cluster.Snapshot, stack, dir string) bool {
+	has := func(h cluster.HostData) bool { return hostdata.IsWithin(dir, h.Path) }
+	for s := range snap.Services() {
+		if s.Spec.Labels[stacklabel.Key] == stack && slices.ContainsFunc(hostdata.Of(&s.Spec), has) {
+			return true
+		}
+	}
+	return false
 }
 
 // LostPins returns the removed nodes on which services expect a volume of host data.

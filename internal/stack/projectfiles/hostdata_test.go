@@ -1,0 +1,181 @@
+package projectfiles
+
+import (
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
+)
+
+// newServer returns a world with host data, in which vm1 has the project.
+func newServer() *world {
+	w := newWorld()
+	w.hostData, w.kinds = true, slices.Repeat([]api.PathKind{api.PathFilled}, 3)
+	for p := range strings.FieldsSeq("/p/a.conf /p/html /p/html/cache /p/big /srv /nfs /var/log /etc/a.conf /opt/a.conf") {
+		w.has[p] = "vm1"
+	}
+	return w
+}
+
+// addFacts describes a node's paths by their names.
+func (w *world) addFacts(n *api.NodeSources, q api.SourcesRequest) {
+	n.Facts = make(map[string]api.PathFacts)
+	for _, p := range q.Paths {
+		if n.Silent || slices.Contains(n.Missing, p) {
+			continue
+		}
+		isFile := path.Ext(p) != ""
+		if isFile || p == "/nfs" {
+			n.Kinds[p] = api.PathOther
+		}
+		n.Facts[p] = api.PathFacts{
+			Kind: n.Kinds[p], File: isFile, Small: p != "/p/big", Registered: w.moves != nil, Digest: w.digests[p],
+		}
+	}
+}
+
+func (w *world) entries(service string) string {
+	var words []string
+	s := w.deployed[service]
+	for _, h := range hostdata.Of(&s.Spec) {
+		flags := map[bool]string{true: ":file"}[h.File] + map[bool]string{true: ":ro"}[h.ReadOnly] +
+			map[bool]string{true: ":large"}[h.Large]
+		words = append(words, h.Path+flags)
+	}
+	return strings.Join(words, " ")
+}
+
+func (w *world) moveToVM2(source string, at time.Time) {
+	name := hostdata.Name("s", source)
+	w.has[source], w.has[name] = "vm1 vm2", "vm2"
+	w.moves = map[string][]cluster.OutdatedVolume{name: {{Node: "vm1", MovedTo: "vm2", Since: at}}}
+}
+
+func TestListedHostData(t *testing.T) {
+	for stack, want := range map[string]string{
+		"./html":                     "/p/html",
+		"./html:ro ./a.conf:ro":      "/p/a.conf:file:ro /p/html:ro",
+		"./a.conf /opt/a.conf":       "/opt/a.conf:file /p/a.conf:file",
+		"./html/cache:ro | ./html":   "/p/html",
+		"/srv /new global":           "/new /srv",
+		"./big":                      "/p/big:large",
+		"/nfs /var/log /etc/a.conf":  "",
+		"/srv:ro /opt/a.conf:ro ./x": "",
+	} {
+		w, services := newServer(), strings.Split(stack, "|")
+		w.drained, w.hostData = "vm2 vm3", false
+		mounts := w.deploy(services...)
+		if got := w.entries("s_0"); got != "" {
+			t.Errorf("%s: beside an old node, it lists %s", stack, got)
+		}
+		w.drained, w.hostData = "", true
+		for i, down := range []string{"", "", "vm1"} {
+			w.unreachable, w.examinations = down, 0
+			if got := w.deploy(services...); got != mounts || w.entries("s_0") != want {
+				t.Errorf("%s, deployment %d: %q with %q", stack, i, got, w.entries("s_0"))
+			}
+			isNew := i == 0 && want != ""
+			if (w.examinations > 0) != isNew || isNew && !strings.Contains(w.lines, "in backups") {
+				t.Errorf("%s, deployment %d: measured %d times, and said %s", stack, i, w.examinations, w.lines)
+			}
+		}
+	}
+}
+
+func TestLabelsDecideOnBackups(t *testing.T) {
+	include, exclude := settings.BackupInclude.Label, settings.BackupExclude.Label
+	for _, item := range []string{"./big/", "/p/big", "other, /0", hostdata.Name("s", "/p/big")} {
+		w := newServer()
+		for _, step := range [][2]string{{"", include + ": /0"}, {exclude, ""}, {include, "is in backups"}, {"", ""}} {
+			w.labels = map[string]string{step[0]: item}
+			w.deploy("./big")
+			if !strings.Contains(w.lines, step[1]) || step[1] == "" && strings.Contains(w.lines, "backups") {
+				t.Errorf("%s=%s: %s", step[0], item, w.lines)
+			}
+		}
+	}
+	w := newServer()
+	w.labels = map[string]string{exclude: "./html/cache"}
+	if w.deploy("./html ./html/cache"); !strings.Contains(w.lines, "is in backups") {
+		t.Errorf("a part excludes the whole: %s", w.lines)
+	}
+}
+
+func TestOutdatedDataIsNeverUsed(t *testing.T) {
+	for _, source := range []string{"./html", "./a.conf"} {
+		w := newServer()
+		w.drained = "vm2 vm3"
+		w.deploy(source)
+		w.moveToVM2(path.Join("/p", source), time.Time{})
+		w.drained, w.always = "", true
+		for _, when := range []string{"with a new service", "after 'stack rm'"} {
+			if got := w.deploy(source, source+":ro"); got != "bind | bind" || w.entries("s_1") == "" {
+				t.Errorf("%s %s: %s: %s", source, when, got, w.lines)
+			}
+			for _, dir := range w.placement.Directories["s_1"] {
+				if !slices.Equal(dir.Nodes, []string{"vm2"}) {
+					t.Errorf("%s %s is on %s", source, when, dir.Nodes)
+				}
+			}
+			w.deployed = nil
+		}
+		if got := w.deploy(source + " @vm1"); got != "refused" {
+			t.Errorf("%s on the old node: %s", source, got)
+		}
+		if w.unreachable = "vm2"; w.deploy(source) != "refused" {
+			t.Errorf("%s while its node is down: %s", source, w.lines)
+		}
+	}
+}
+
+func TestGeneratedConstraintEndsWithAMove(t *testing.T) {
+	w := newWorld()
+	w.has["/srv"] = "vm1"
+	w.deploy("/srv")
+	w.hostData, w.kinds = true, newServer().kinds
+	if got := w.deploy("/srv"); got != "bind on vm1" || !strings.Contains(w.lines, "--constraint-rm node.id==vm1 s_0") {
+		t.Errorf("%s: %s", got, w.lines)
+	}
+	if w.moveToVM2("/srv", time.Time{}); w.deploy("/srv") != "bind" {
+		t.Error(w.lines)
+	}
+}
+
+func TestEditsOfAnOutdatedCopy(t *testing.T) {
+	for _, c := range []struct {
+		mount                       string
+		modified, differs, withheld bool
+		want                        string
+	}{
+		{mount: "./a.conf:ro", modified: true, want: "bind"},
+		{mount: "./a.conf:ro", modified: true, differs: true, want: "sent:v1"},
+		{mount: "./a.conf:ro", differs: true, withheld: true, want: "bind"},
+		{mount: "./a.conf", differs: true, want: "bind"},
+		{mount: "./a.conf", modified: true, want: "bind"},
+		{mount: "./a.conf", modified: true, differs: true, withheld: true, want: "bind"},
+	} {
+		w := newServer()
+		w.dir, w.drained = t.TempDir(), "vm2 vm3"
+		file := w.dir + "/a.conf"
+		if err := os.WriteFile(file, []byte("text"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		w.local[file], w.has[file] = Local{Kind: File}, "vm1"
+		w.deploy(c.mount)
+		w.moveToVM2(file, map[bool]time.Time{false: time.Now().Add(time.Hour)}[c.modified])
+		w.drained, w.digests = "", map[string]string{file: TreeDigest(file)}
+		if c.differs {
+			w.digests[file] = "other"
+		}
+		if got := w.deploy(c.mount); got != c.want || strings.Contains(w.lines, "NOT deployed") != c.withheld {
+			t.Errorf("%+v: %s: %s", c, got, w.lines)
+		}
+	}
+}

@@ -1,0 +1,41 @@
+package releases
+
+import (
+	"testing"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
+)
+
+func TestRollbacksKeepHostData(t *testing.T) {
+	binds := func(s *swarm.ServiceSpec) {
+		s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/srv", Target: "/data"}}
+	}
+	lists := func(s *swarm.ServiceSpec) {
+		s.Labels = hostdata.WithList(s.Labels, []cluster.HostData{{Volume: "shop_srv", Path: "/srv"}})
+	}
+	check := func(what string, svc *cluster.Service) {
+		if svc.Spec.TaskTemplate.ContainerSpec.Image != "app:1" || len(hostdata.Of(&svc.Spec)) != 1 {
+			t.Errorf("after %s: %s with %v", what, svc.Spec.TaskTemplate.ContainerSpec.Image, svc.Spec.Labels)
+		}
+	}
+	s := newShop(t)
+	s.deploy(service("web", "app:1", binds))
+	s.deploy(service("web", "app:2", binds, lists))
+	svc := *s.service("web")
+	s.must(specs.RollBack(&svc))
+	check("a rollback of the service", &svc)
+	s.deploy(service("web", "app:3"))
+	s.rollBack(1)
+	check("a rollback of the stack", s.service("web"))
+
+	s = newShop(t)
+	s.deploy(service("web", "app:1", binds))
+	s.write(service("web", "bad", binds, lists, goesBack))
+	s.pass(60)
+	check("an automatic rollback", s.service("web"))
+}

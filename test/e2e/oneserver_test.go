@@ -1,0 +1,101 @@
+package e2e
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/miniswarm/miniswarm/lab"
+)
+
+// A project that was deployed on its only server outlives that server, and the next one.
+func TestOneServer(t *testing.T) {
+	c := ownCluster(t, "one", lab.Options{Nodes: 3})
+	backups := t.TempDir()
+	// run runs a script in the project's directory, if the host has it. Each host has its own /etc.
+	run := func(host, script string, parts ...string) string {
+		t.Helper()
+		out, err := c.Output(t.Context(), host, "sh", "-ec", "miniswarm() { "+c.binary+` "$@"; }; B=`+backups+`
+			exec 2>&1; cd /etc/shop 2>/dev/null || cd $B; `+script)
+		if t.Logf("%s# %s\n%s", host, script, out); err != nil {
+			t.Fatal(err)
+		}
+		expectParts(t, out, parts...)
+		return out
+	}
+	files := map[string]string{
+		"web /data/orders": "order 1", "web /state.json": "state 1", "web /app.conf": "app 1",
+		"proxy /proxy.conf": "proxy 1", "db /rows/row": "row 1",
+	}
+	expectOn := func(host string) (all []replica) {
+		t.Helper()
+		for _, service := range []string{"web", "proxy", "db"} {
+			all = append(all, c.waitRunning(t, "shop_"+service, 1)...)
+		}
+		if slices.ContainsFunc(all, func(r replica) bool { return r.host != host }) {
+			t.Fatalf("the replicas are on %v, want %s", replicasPerHost(all), host)
+		}
+		for where, want := range files {
+			service, file, _ := strings.Cut(where, " ")
+			expectParts(t, c.miniswarm(t, c.leader(), "service", "exec", "shop_"+service, "/witness", "file", file), want)
+		}
+		return all
+	}
+	const deploy, withheld = "miniswarm stack deploy -q", "NOT deployed"
+	compose := writeFile(t, "compose.yml", fmt.Sprintf(`name: shop
+x-app: &app {image: "%s:1", deploy: {update_config: {monitor: 1s}}}
+services:
+  web: {<<: *app, volumes: ["./data:/data", "./state.json:/state.json", "./app.conf:/app.conf:ro"]}
+  proxy: {<<: *app, volumes: ["./proxy.conf:/proxy.conf:ro"]}
+  db: {<<: *app, volumes: ["rows:/rows"]}
+volumes: {rows: {}}`, c.witness))
+
+	c.managers, c.workers = []string{"vm1"}, nil
+	run("vm1", "miniswarm init; mkdir -p /etc/shop/data; cp "+compose+" /etc/shop")
+	c.waitAllReady(t)
+	run("vm1", `echo order 1 >data/orders; echo state 1 >state.json; echo app 1 >app.conf; echo proxy 1 >proxy.conf
+		`+deploy, "./data is volume shop_etc-shop-data-", "which is in backups")
+	run("vm1", "echo row 1 >$(docker volume inspect -f '{{.Mountpoint}}' shop_rows)/row")
+	before := expectOn("vm1")
+
+	t.Log("A second server takes over.")
+	c.workers = []string{"vm2"}
+	c.miniswarm(t, "vm2", "join", "--token", strings.TrimSpace(c.typed(t, "token -q worker")), c.addr("vm1", 2377))
+	c.waitAllReady(t)
+	expectNone(t, run("vm1", deploy), "Updating", "in backups")
+	expectSameContainers(t, before, expectOn("vm1"))
+	run("vm1", "miniswarm node update --availability drain --dry-run vm1", "shop_web can run only on vm1")
+	run("vm1", "miniswarm node update --availability drain --move-volumes --wait vm1")
+	before = expectOn("vm2")
+	run("vm2", "echo order 2 >data/orders; echo state 2 >state.json")
+	files["web /data/orders"], files["web /state.json"] = "order 2", "state 2"
+
+	t.Log("Releases still come from the first one.")
+	run("vm1", "miniswarm node update --availability active vm1; touch proxy.conf")
+	expectNone(t, run("vm1", deploy, "./data has moved to vm2"), "Updating", withheld, "tasks fail")
+	expectSameContainers(t, before, expectOn("vm2"))
+	run("vm1", "sed -i s/1/2/ app.conf; echo new >data/prices; "+deploy, "Edits NOT deployed: ./data (prices)")
+	files["web /app.conf"] = "app 2"
+	expectOn("vm2")
+	run("vm1", "miniswarm stack rollback shop")
+	files["web /app.conf"] = "app 1"
+	expectOn("vm2")
+	run("vm2", "echo new >data/prices; echo proxy 2 >proxy.conf")
+	run("vm1", "touch -r compose.yml proxy.conf; miniswarm stack rm --detach=false shop")
+	expectNone(t, run("vm1", deploy, "Edits NOT deployed: ./proxy.conf"), "prices")
+	files["web /app.conf"], files["proxy /proxy.conf"] = "app 2", "proxy 2"
+	expectOn("vm2")
+
+	t.Log("Both are lost.")
+	run("vm1", "echo 'a passphrase' >$B/key; miniswarm backup --all --key-file $B/key $B/all")
+	inject(t, c.Fail, "vm1")
+	inject(t, c.Fail, "vm2")
+	run("vm3", "miniswarm recover --all --key-file $B/key --from $B/all")
+	c.managers, c.workers = []string{"vm3"}, nil
+	before = expectOn("vm3")
+	out := run("vm3", "cp "+compose+" .; echo app 2 >app.conf; echo order 3 >data/orders; "+deploy)
+	expectNone(t, out, "Updating", withheld, "has moved", "stays behind")
+	files["web /data/orders"] = "order 3"
+	expectSameContainers(t, before, expectOn("vm3"))
+}
