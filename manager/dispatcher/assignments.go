@@ -55,6 +55,7 @@ func (a *sentAssignments) difference(
 		msg.Node, a.node = node, node.Version.Index
 	}
 	secrets, configs := map[string]bool{}, map[string]bool{}
+	keeps := map[string]bool{} // by service id
 	present := make(map[string]bool, len(a.tasks))
 	for t := range snap.TasksOfNode(nodeID) {
 		if cluster.Before(t.Status.State, swarm.TaskStateAssigned) {
@@ -72,7 +73,10 @@ func (a *sentAssignments) difference(
 			a.drained[t.ID] = true
 			msg.Drained = append(msg.Drained, t.ID)
 		}
-		becomesKept := !a.kept[t.ID] && t.Wanted() && replicadata.Kept(snap, snap.Service(t.ServiceID))
+		if _, checked := keeps[t.ServiceID]; !checked && !a.kept[t.ID] {
+			keeps[t.ServiceID] = replicadata.Kept(snap, snap.Service(t.ServiceID))
+		}
+		becomesKept := keeps[t.ServiceID] && !a.kept[t.ID] && t.Wanted()
 		if known && desired == t.DesiredState && !becomesKept {
 			continue
 		}

@@ -86,7 +86,7 @@ func (d *Dispatcher) observe(batch []cluster.Event) {
 		case cluster.KindCluster:
 			d.setTimingLocked(timing{d.periodOf(snap.Cluster()), d.timing.nodes})
 			wakeAll = true
-		case cluster.KindNetwork, cluster.KindSecret, cluster.KindConfig, cluster.KindVolume:
+		case cluster.KindNetwork, cluster.KindSecret, cluster.KindConfig, cluster.KindVolume, cluster.KindRelease:
 			wakeAll = true
 		}
 	}

@@ -13,6 +13,7 @@
 //	go run ./test/benchmarks volumes              moving a volume, beside rsync (root)
 //	go run ./test/benchmarks database             the downtime of Postgres in a move, and its pause in a copy (root)
 //	go run ./test/benchmarks backup               a full backup beside tar, and what a second night adds to restic (root)
+//	go run ./test/benchmarks directory            a host directory's backup and move beside a named volume's (root)
 //	go run ./test/benchmarks proxy                the reverse proxy beside Caddy, Traefik and HAProxy (root)
 //	go run ./test/benchmarks prime                the prime service under load: by its domain, and beside the model (root)
 //	go run ./test/benchmarks/fleet                one leader with thousands of agents

@@ -37,6 +37,7 @@ var measurements = []measurement{
 	{"volumes", volumesFlags},
 	{"database", databaseFlags},
 	{"backup", backupFlags},
+	{"directory", directoryFlags},
 	{"proxy", proxyFlags},
 	{"prime", primeFlags},
 }

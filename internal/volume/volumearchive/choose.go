@@ -3,6 +3,7 @@
 package volumearchive
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
@@ -127,10 +128,7 @@ func elsewhere(snap *cluster.Snapshot, name, node string) string {
 // afterImport makes the node's volume current, also in place of data that went with a removed node. from is the id of
 // the node that had the data, if it comes from a backup. It returns nil if nothing changes.
 func afterImport(snap *cluster.Snapshot, name, node, from string, now time.Time) *cluster.Txn {
-	v := snap.Volume(name)
-	if v == nil {
-		return nil
-	}
+	v := cmp.Or(snap.Volume(name), &cluster.Volume{Name: name})
 	next := *v
 	next.Outdated = nil
 	for _, o := range v.Outdated {
@@ -142,8 +140,16 @@ func afterImport(snap *cluster.Snapshot, name, node, from string, now time.Time)
 			next.Outdated = append(next.Outdated, o)
 		}
 	}
+	for _, lost := range volumeplace.LostPins(snap, name) { // their placement groups follow the data
+		if !next.OutdatedOn(lost) {
+			next.Outdated = append(next.Outdated, cluster.OutdatedVolume{Node: lost, MovedTo: node, Since: now})
+		}
+	}
 	if slices.Equal(next.Outdated, v.Outdated) {
 		return nil
+	}
+	if snap.Volume(name) == nil {
+		return &cluster.Txn{Time: now, Changes: []cluster.Change{cluster.CreateOf(&next)}}
 	}
 	return &cluster.Txn{Time: now, Changes: []cluster.Change{cluster.UpdateOf(&next)}}
 }

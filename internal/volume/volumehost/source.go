@@ -32,8 +32,8 @@ func (c *conversation) serveSource() error {
 	if info.Origin, err = c.place.origin(v); err != nil {
 		return err
 	}
-	if v.host.Path != "" && !c.req.Standby {
-		if err := c.checkUnshared(c.ctx, v); err != nil {
+	if v.host.Path != "" {
+		if err := c.checkUnshared(c.ctx, v); err != nil && !c.req.Standby {
 			return err
 		}
 		// Only this record allows deleting the outdated directory later. A full disk must not prevent the move.

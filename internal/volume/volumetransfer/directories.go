@@ -54,16 +54,23 @@ func (p *preflight) checkVersions(volume string, kind cluster.TransferKind, node
 	return nil
 }
 
-// checkMovesUnasked refuses host data that backups leave out. It may be a media library, which a drain must not copy.
-func (p *preflight) checkMovesUnasked(volumes []string) error {
-	choices := map[string]hostdata.Choice{}
+// isLeftOut reports whether a volume is host data that backups leave out. It may be a media library, so it is only
+// transferred by a command that names it.
+func (p *preflight) isLeftOut(volume string) bool {
+	var choices []hostdata.Choice
 	for s := range p.snap.Services() {
 		for _, h := range hostdata.Of(&s.Spec) {
-			choices[h.Volume] = max(choices[h.Volume], hostdata.BackupChoice(&s.Spec, h))
+			if h.Volume == volume {
+				choices = append(choices, hostdata.BackupChoice(&s.Spec, h))
+			}
 		}
 	}
+	return len(choices) > 0 && slices.Max(choices) != hostdata.Included
+}
+
+func (p *preflight) checkMovesUnasked(volumes []string) error {
 	for _, name := range volumes {
-		if choice, isListed := choices[name]; isListed && choice != hostdata.Included {
+		if p.isLeftOut(name) {
 			return apierror.Conflict("backups leave out the %s, so it moves only if you name it; "+
 				"run 'miniswarm volume move %s NODE'", p.dataText(name), name)
 		}
@@ -84,4 +91,44 @@ func (p *preflight) notePath(path volumecopy.HostPath, to string, kind cluster.T
 		p.notef("Volume %s is the %s. If you created or changed the outdated one on %s, it is kept as %s.",
 			path.Volume, path, p.name(to), path.KeptAs("TIME"))
 	}
+}
+
+// hasOwnPath reports whether a node has the user's directory or file at its path, other than as outdated data.
+func (p *preflight) hasOwnPath(path volumecopy.HostPath, node string) bool {
+	info, _ := p.inspect(node, path.Volume) // other checks report the error
+	isReadable := info.Directory.Known && info.Directory.CannotRead == ""
+	return isReadable && !p.snap.Volume(path.Volume).OutdatedOn(node)
+}
+
+// skipsCopy reports whether the standby copy of a volume that is only tied to the requested one is not made.
+func (p *preflight) skipsCopy(volume, to string) bool {
+	switch path, _ := volumecopy.FindHostPath(p.snap, volume); {
+	case standbyOn(p.snap.Volume(volume), to) != nil:
+		return false
+	case p.isLeftOut(volume):
+		p.notef("The %s is not copied, because backups leave it out. To copy it, run 'miniswarm volume copy %s %s'.",
+			path, volume, p.name(to))
+		return true
+	default:
+		return path.ReadOnly && p.hasOwnPath(path, to)
+	}
+}
+
+// withoutCopy returns what a failover uses in place of the missing copy of a user's path, nil for other volumes.
+// Unlike a volume, a bind mount cannot start empty by itself.
+func (p *preflight) withoutCopy(volume, to string, force bool) (*restorableCopy, error) {
+	path, _ := volumecopy.FindHostPath(p.snap, volume)
+	if !path.IsUsers() {
+		return nil, nil
+	}
+	if info, _ := p.inspect(to, volume); info.Directory.CannotRead != "" {
+		return nil, apierror.Conflict("%s has no copy of the %s, and the replicas cannot start without it; "+
+			"create or restore it there first", p.name(to), path)
+	}
+	if isEquivalent := path.ReadOnly && p.hasOwnPath(path, to); !isEquivalent && !force {
+		return nil, apierror.Conflict("%s has no copy of the %s; to use what it has at that path, add --force",
+			p.name(to), path)
+	}
+	p.notef("%s has no copy of the %s, so the replicas use what it has at that path.", p.name(to), path)
+	return &restorableCopy{inPlace: true}, nil
 }

@@ -53,10 +53,8 @@ func (p *preflight) move(volume, fromRef, to string) error {
 	if err != nil {
 		return err
 	}
-	if namesOne := p.checkMovesUnasked([]string{volume}) != nil; !namesOne {
-		if err := p.checkMovesUnasked(c.volumes); err != nil {
-			return err
-		}
+	if err := p.checkMovesUnasked(c.volumes); err != nil && !p.isLeftOut(volume) {
+		return err
 	}
 	free, err := p.checkMoveTarget(c, to)
 	if err != nil {

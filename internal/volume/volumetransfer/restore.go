@@ -129,6 +129,9 @@ func (p *preflight) beginRestore(c volumeSet, to string, own, force bool) error 
 		if err == nil && found == nil && own {
 			found, err = p.ownData(name, to)
 		}
+		if err == nil && found == nil {
+			found, err = p.withoutCopy(name, to, force)
+		}
 		if err != nil {
 			return err
 		}
@@ -145,12 +148,14 @@ func (p *preflight) beginRestore(c volumeSet, to string, own, force bool) error 
 		case found.transfer == ownDataID:
 			taken = false
 			p.noteKeptCopies(name, c.from)
+		case found.inPlace:
+			taken = false
 		case taken && !force:
 			return apierror.Conflict("%[1]s has a volume %[2]s of its own besides the copy; to delete its data, "+
 				"add --force; to continue with it, run 'miniswarm volume rm --spare --node %[1]s %[2]s' first",
 				p.name(to), name)
 		case taken:
-			p.notef("The data that %s has in volume %s now is deleted.", p.name(to), name)
+			p.notef("The data that %s has in volume %s now is replaced.", p.name(to), name)
 		}
 		if found.transfer != "" && !slices.Contains(moments, found.transfer) {
 			moments = append(moments, found.transfer)

@@ -3,6 +3,7 @@ package volumetransfer
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -77,6 +78,7 @@ func (p *preflight) planStandbyCopy(volume, to string, req api.TransferRequest) 
 	if err := p.reachable(to); err != nil {
 		return nil, err
 	}
+	c.volumes = slices.DeleteFunc(c.volumes, func(name string) bool { return name != volume && p.skipsCopy(name, to) })
 	for _, name := range c.volumes {
 		standby := standbyOn(p.snap.Volume(name), to)
 		if standby != nil && standby.From != from && !standby.Taken.IsZero() && !req.Force {
