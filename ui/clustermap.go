@@ -39,7 +39,7 @@ type clusterMap struct {
 	MoreProblems int       `json:"moreProblems"`
 	// Notifies is set if the cluster reports its failures to a URL.
 	Notifies bool `json:"notifies,omitempty"`
-	// Backup describes the last complete backup.
+	// Backup describes the last backup.
 	Backup string `json:"backup"`
 	// Labels has the keys by which nodes can be grouped.
 	Labels []string `json:"labels,omitempty"`

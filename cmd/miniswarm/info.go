@@ -66,7 +66,11 @@ func printLastBackup(ctx context.Context, w io.Writer, cl *client.Client) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	if last, err := daemonclient.Read[cluster.Backup](ctx, cl, api.LastBackup, nil); err == nil {
-		fmt.Fprintf(w, " Last Complete Backup: %s\n", problems.DescribeBackup(last, time.Now()))
+		title := "Last Complete Backup"
+		if problems.BackupLacks(last) != "" {
+			title = "Last Backup"
+		}
+		fmt.Fprintf(w, " %s: %s\n", title, problems.DescribeBackup(last, time.Now()))
 	}
 }
 

@@ -17,7 +17,7 @@ const (
 type BackupRun struct {
 	// ID is different for each run, and Host is the name of its machine.
 	ID, Host string
-	// Saved is set at the end of a run whose backup is complete.
+	// Saved is set at the end of a run whose backup has all named volumes.
 	Saved *SavedBackup `json:",omitempty"`
 }
 
@@ -26,6 +26,8 @@ type SavedBackup struct {
 	Took    time.Duration
 	Bytes   int64
 	Volumes int
+	// Lacks is as in [cluster.Backup].
+	Lacks string `json:",omitempty"`
 }
 
 // BackupTurnResponse says whether the run may make its backup now.

@@ -102,6 +102,8 @@ type Restored struct {
 	Volumes, Namesakes []RestoredVolume
 	// Missing has texts about what an incomplete backup lacks, and LeftOut about what it was not meant to have.
 	Missing, LeftOut []string
+	// Unsaved names the data outside named volumes that the backup lacks, although nobody had excluded it.
+	Unsaved []string `json:",omitempty"`
 	// Inconsistent has a text for each group of volumes that should be from the same point in time, but is not.
 	Inconsistent []string `json:",omitempty"`
 	// Waiting has a text for each reason that keeps a service from starting.
@@ -116,6 +118,8 @@ type Restored struct {
 type RestoredVolume struct {
 	Name, Node string
 	Size       int64
+	// Path is set for a directory or file of the host.
+	Path string `json:",omitempty"`
 }
 
 // DroppedManager is a former manager that is a worker in the recovered cluster.

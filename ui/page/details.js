@@ -62,7 +62,7 @@ function clusterView({ totals, down, notifies, backup, services = [] }) {
     managersView(),
     isLive() && h('p.dim', { id: 'notify' }, notifies ? 'Failure notifications are on.'
       : "Failure notifications are off. Enable them with 'miniswarm update --notify URL'."),
-    isLive() && h('p.dim', { id: 'backup' }, `Last complete backup: ${backup}.`),
+    isLive() && h('p.dim', { id: 'backup' }, `Last backup: ${backup}.`),
     state.source.kind !== 'sandbox' && h('div.actions', {}, button('Copy this moment to a sandbox', copyToSandbox)),
     h('h3.keys', {}, 'Keyboard shortcuts'),
     h('dl.keys', {}, [

@@ -9,7 +9,10 @@ import (
 // what was saved. Each item of the backup is a part, and is followed by a seal with its checksum (doc.go).
 
 // format is the version that is written, and the highest that is read.
-const format = 2
+const format = 3
+
+// ListsUnsaved reports whether the backup has [End.Unsaved]. Earlier formats have such data in LeftOut.
+func (i Index) ListsUnsaved() bool { return i.Format >= 3 }
 
 const (
 	indexName = "index.json"
@@ -33,7 +36,7 @@ type Index struct {
 	Taken     time.Time
 	Blobs     []Blob
 	Volumes   []Volume
-	// LeftOut is data that no backup has, or that a setting leaves out. It does not make the backup incomplete.
+	// LeftOut is not the cluster's data, or is excluded by a setting. It does not make the backup incomplete.
 	LeftOut []Omission
 }
 
@@ -59,6 +62,24 @@ type Volume struct {
 	Dir string
 	// Batch is the same for volumes that are captured, and retried, together. It is 0 in format 1.
 	Batch int `json:",omitempty"`
+	// Path is set for a directory or file of the host, and Target, a path in the container, for a replica volume.
+	Path, Target string `json:",omitempty"`
+}
+
+// IsNamed reports whether it is a named volume. A backup fails without one of those, but goes on without other data.
+func (v Volume) IsNamed() bool { return v.Path == "" && v.Target == "" }
+
+// Contains reports whether other is at or below the host path of v, whatever their nodes are.
+func (v Volume) Contains(other Volume) bool {
+	return v.Path != "" && strings.HasPrefix(other.Path+"/", v.Path+"/")
+}
+
+// Title returns the name with the node, and with the host path if there is one.
+func (v Volume) Title() string {
+	if v.Path != "" {
+		return v.Name + " on " + v.Node + " at " + v.Path
+	}
+	return v.Name + " on " + v.Node
 }
 
 // Omission is something that a backup does not have.
@@ -76,9 +97,11 @@ func (o Omission) String() string { return o.What + ": " + o.Why }
 
 // End is the last part of a backup.
 type End struct {
-	// Complete is false if something is Missing or Inconsistent. It and Checksums are set by [Writer.Close].
+	// Complete is false if something is Missing, Unsaved or Inconsistent. It and Checksums are set by [Writer.Close].
 	Complete bool
 	Missing  []Omission `json:",omitempty"`
+	// Unsaved is data outside named volumes that the backup lacks, although nobody has excluded it.
+	Unsaved []Omission `json:",omitempty"`
 	// Inconsistent has the groups of volumes that should be from the same point in time, but are not.
 	Inconsistent []Omission `json:",omitempty"`
 	// LeftOut adds to [Index.LeftOut] what only the data shows: the targets of links that leave a volume.

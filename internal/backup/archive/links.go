@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/miniswarm/miniswarm/internal/base/plural"
@@ -14,6 +15,9 @@ import (
 
 // maxLinkExamples bounds the report of a volume, which may have thousands of links.
 const maxLinkExamples = 10
+
+// runtimeDirectories have sockets and devices, such as the target of mysql.sock, but no data.
+var runtimeDirectories = []string{"/run/", "/var/run/", "/dev/"}
 
 // volumeCopy is a volume in the archive, with its symbolic links that lead outside. The writer finds these itself,
 // because a node only counts them, and only for the last volume of an export.
@@ -31,6 +35,10 @@ func (v *volumeCopy) recordLink(e *entry) {
 	name, target := path.Clean(e.name()), e.linkTarget()
 	aboveRoot := strings.HasPrefix(path.Join(path.Dir(name), target)+"/", "../")
 	if !aboveRoot && !path.IsAbs(target) {
+		return
+	}
+	hasTarget := func(dir string) bool { return strings.HasPrefix(path.Clean(target)+"/", dir) }
+	if slices.ContainsFunc(runtimeDirectories, hasTarget) {
 		return
 	}
 	if v.links++; v.links <= maxLinkExamples {

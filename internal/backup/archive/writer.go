@@ -128,7 +128,7 @@ func (w *Writer) Broken() bool { return w.open || w.err != nil }
 
 // Close writes the end. It does not close the destination.
 func (w *Writer) Close(end End) error {
-	end.Complete, end.Checksums = len(end.Missing)+len(end.Inconsistent) == 0, w.sums
+	end.Complete, end.Checksums = len(end.Missing)+len(end.Unsaved)+len(end.Inconsistent) == 0, w.sums
 	if err := w.json(endName, end); err != nil {
 		return err
 	}

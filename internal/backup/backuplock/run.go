@@ -25,7 +25,7 @@ const (
 // the run polls until it gets it, and renews it while it saves, so that only one backup runs at a time.
 type Run struct {
 	api.BackupRun
-	// IfOlderThan skips the backup if a complete one began at most this long before the run. 0 never skips.
+	// IfOlderThan skips the backup if a recorded one began at most this long before the run. 0 never skips.
 	IfOlderThan time.Duration
 	// Excludes, if set, reports after the backup whether the command line has left out volumes. Such a backup is
 	// recorded only if it is the scheduled one, which is the one with IfOlderThan.
@@ -37,7 +37,7 @@ type Run struct {
 	Messages io.Writer
 }
 
-// Do waits for the turn, and keeps it while save runs. A backup counts as complete if save returns no error.
+// Do waits for the turn, and keeps it while save runs. A backup is recorded if save returns no error.
 func (r Run) Do(ctx context.Context, save func() (api.SavedBackup, error)) error {
 	needed, err := r.await(ctx)
 	if apierror.NoSuchRoute.Caused(err) {
@@ -81,7 +81,7 @@ func (r *Run) await(ctx context.Context) (needed bool, _ error) {
 			}
 			lastResponse = time.Now()
 		case r.IfOlderThan > 0 && a.Now.Sub(a.Last.Taken) <= r.IfOlderThan+time.Since(began) && !a.Last.Taken.After(a.Now):
-			fmt.Fprintf(r.Messages, "No backup was made, because the last complete one is recent enough: %s.\n",
+			fmt.Fprintf(r.Messages, "No backup was made, because the last one is recent enough: %s.\n",
 				problems.DescribeBackup(a.Last, a.Now))
 			return false, nil
 		default:

@@ -1,4 +1,4 @@
-// Package backuplock serializes a cluster's backups, and records the last complete backup. So every manager may run the
+// Package backuplock serializes a cluster's backups, and records the last backup. So every manager may run the
 // timer for nightly backups: the first command saves, and the others wait and then find that nothing is left to do, or
 // take over.
 //
@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
 
 const (
@@ -52,6 +53,11 @@ func Record(c *cluster.Cluster, host string, saved api.SavedBackup, now time.Tim
 	next := *c
 	next.LastBackup = cluster.Backup{
 		Taken: now.Add(-saved.Took).UTC(), Host: host, Bytes: saved.Bytes, Volumes: saved.Volumes,
+	}
+	if c.FeatureLevel >= cluster.FeatureAllData.Level {
+		next.LastBackup.Lacks = saved.Lacks
+	} else if saved.Lacks != "" {
+		next.LastBackup.Host += problems.LacksSeparator + saved.Lacks
 	}
 	return &cluster.Txn{Time: now, Changes: []cluster.Change{cluster.UpdateOf(&next)}}
 }

@@ -21,6 +21,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/members"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
@@ -33,9 +35,9 @@ type Plan struct {
 	Blobs []archive.Blob
 	// Groups have the volumes, without labels and sizes. Those of a group must be from the same point in time.
 	Groups [][]archive.Volume
-	// LeftOut is not meant to be in the backup. Missing is, but cannot be found.
-	LeftOut, Missing []archive.Omission
-	Warnings         []string
+	// LeftOut is not meant to be in the backup. Missing is, but cannot be found. Unsaved is as in [archive.End].
+	LeftOut, Missing, Unsaved []archive.Omission
+	Warnings                  []string
 	// Notes name the detected replicated stores.
 	Notes []string
 	// Devices has the names that a service declares as a directory, disk or export. Only a node can tell whether that is
@@ -46,19 +48,34 @@ type Plan struct {
 	// Excludes says that an excluded name has left a volume out.
 	Excludes bool
 
-	services []*cluster.Service // those with containers, by name
+	facts    Facts
+	excluded []string
+	uses     map[string][]use // by volume
 }
 
 // Omit returns the omission of a volume.
 func Omit(v archive.Volume, why string) archive.Omission {
-	what := fmt.Sprintf("volume %s on %s", v.Name, v.Node)
-	return archive.Omission{What: what, Why: why, Volume: v.Name, NodeID: v.NodeID}
+	return archive.Omission{What: "volume " + v.Title(), Why: why, Volume: v.Name, NodeID: v.NodeID}
 }
 
-// Deleted returns the omission of a volume that has gone from its node.
-func Deleted(v archive.Volume) archive.Omission {
-	return Omit(v, fmt.Sprintf("the node no longer has it; import it from an older backup, or, if you have deleted it "+
-		"on purpose, run 'docker volume create %s' on %s", v.Name, v.Node))
+// PlaceOf returns where a volume is.
+func PlaceOf(v archive.Volume) volumeplace.Place {
+	return volumeplace.Place{Volume: v.Name, Node: v.NodeID}
+}
+
+// WhyGone explains the omission of a volume that its node does not have.
+func WhyGone(v archive.Volume) string {
+	if !v.IsNamed() {
+		return "the node does not have it; start its service, or import it from an older backup"
+	}
+	return fmt.Sprintf("the node no longer has it; import it from an older backup, or, if you have deleted it "+
+		"on purpose, run 'docker volume create %s' on %s", v.Name, v.Node)
+}
+
+// HowToExclude returns the advice for data at a host path or container path.
+func HowToExclude(path string) string {
+	return fmt.Sprintf("if it needs no backup, add '%s: %s' to the service's deploy.labels",
+		settings.BackupExclude.Label, path)
 }
 
 // use is a service's mount of a volume.
@@ -67,11 +84,16 @@ type use struct {
 	mount   mount.Mount
 	// owner is the service's ID, or that of the first member of its replicated store.
 	owner string
+	// host or replica is set unless it is a named volume. The mount then only gives its name.
+	host    cluster.HostData
+	replica replicadata.Volume
 }
 
 // Of returns the plan for a state, without the volumes of the excluded names.
-func Of(snap *cluster.Snapshot, excluded ...string) Plan {
-	p := Plan{Devices: map[string]bool{}, Removed: map[string]bool{}}
+func Of(snap *cluster.Snapshot, facts Facts, excluded ...string) Plan {
+	p := Plan{
+		Devices: map[string]bool{}, Removed: map[string]bool{}, facts: facts, excluded: excluded, uses: map[string][]use{},
+	}
 	sizes := storedimages.Blobs(snap)
 	for _, digest := range slices.Sorted(maps.Keys(sizes)) {
 		p.Blobs = append(p.Blobs, archive.Blob{Digest: digest, Size: sizes[digest]})
@@ -82,19 +104,23 @@ func Of(snap *cluster.Snapshot, excluded ...string) Plan {
 				"a node reports only %d; remove those that you no longer need", cluster.MaxNodeVolumes)})
 		}
 	}
-	uses := map[string][]use{}
 	stores := members.Find(snap.Services())
-	byName := func(a, b *cluster.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) }
-	for _, s := range slices.SortedFunc(snap.Services(), byName) {
-		if s.Spec.TaskTemplate.ContainerSpec != nil {
-			p.services = append(p.services, s)
-			p.addService(snap, s, stores, uses)
+	var written []volumeplace.Place
+	for _, s := range containerServices(snap) {
+		written = append(written, p.addService(snap, s, stores)...)
+	}
+	all := places(snap, written)
+	all = append(all, p.placesOfIdle(snap, all)...)
+	var volumes []archive.Volume
+	for _, place := range all {
+		if v, isSaved := p.decide(snap, place); isSaved {
+			volumes = append(volumes, v)
 		}
 	}
-	all := places(snap)
-	all = append(all, p.placesOfIdle(snap, all, uses)...)
-	for _, place := range all {
-		p.addVolume(snap, place, uses, slices.Contains(excluded, place.Volume))
+	for _, v := range p.withoutNested(volumes) {
+		if p.Groups = p.join(p.Groups, v); snap.Node(v.NodeID) == nil {
+			p.Removed[v.NodeID] = true
+		}
 	}
 	for _, name := range excluded {
 		if !hasName(all, name) {
@@ -104,33 +130,56 @@ func Of(snap *cluster.Snapshot, excluded ...string) Plan {
 	return p
 }
 
-// addVolume plans to save a volume, or says why not.
-func (p *Plan) addVolume(snap *cluster.Snapshot, place volumeplace.Place, uses map[string][]use, excluded bool) {
+// containerServices returns the services that have containers, by name.
+func containerServices(snap *cluster.Snapshot) []*cluster.Service {
+	byName := func(a, b *cluster.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) }
+	return slices.DeleteFunc(slices.SortedFunc(snap.Services(), byName), func(s *cluster.Service) bool {
+		return s.Spec.TaskTemplate.ContainerSpec == nil
+	})
+}
+
+// decide reports whether a volume is to be saved, or records why not.
+func (p *Plan) decide(snap *cluster.Snapshot, place volumeplace.Place) (_ archive.Volume, isSaved bool) {
 	v := archive.Volume{Name: place.Volume, NodeID: place.Node, Node: nodename.In(snap, place.Node)}
-	n, users := snap.Node(v.NodeID), uses[v.Name]
+	n, users := snap.Node(v.NodeID), p.uses[v.Name]
 	down := n != nil && n.Status.State == swarm.NodeStateDown
 	old, hint := volumeplace.UnrestoredOn(snap, place)
-	v.Node = cmp.Or(old, v.Node)
+	u, choice := decisiveUse(users)
+	v.Node, v.Path, v.Target = cmp.Or(old, v.Node), u.host.Path, u.replica.Target
 	o := Omit(v, "")
 	switch {
-	case excluded:
+	case slices.Contains(p.excluded, v.Name):
 		o.Why, o.Cache, p.Excludes = "excluded by --exclude-volume", true, true
-	case len(users) > 0 && !slices.ContainsFunc(users, func(u use) bool { return !u.excluded() }):
+	case choice == hostdata.Excluded:
 		o.Why, o.Cache = "excluded by the label "+settings.BackupExclude.Label, true
+	case choice == hostdata.Undecided:
+		p.Unsaved = append(p.Unsaved, Omit(v, whyUndecided(u)))
+		return v, false
+	case cluster.CreatedFolder(u.mount) != "": // it is within listed host data, or addMount has named it
+		return v, false
 	case old != "":
 		p.Missing = append(p.Missing, Omit(v, "the recovery has not restored it; "+hint))
-		return
+		return v, false
 	case p.Devices[v.Name] && (n == nil || down || !n.ReportsVolumes()):
 		o.Why = "its node is unreachable, and a service declares it as a directory, disk or export"
 	case down && len(users) == 0 && reportedEmpty(n, v.Name):
 		o.Why = "its node is down, but it was empty, and no service uses it"
 	default:
-		if p.join(v, uses); n == nil {
-			p.Removed[v.NodeID] = true
-		}
-		return
+		return v, true
 	}
 	p.LeftOut = append(p.LeftOut, o)
+	return v, false
+}
+
+// decisiveUse returns the use that wants a volume saved most. For host data, only the services that list it count.
+func decisiveUse(users []use) (use, hostdata.Choice) {
+	if len(users) == 0 {
+		return use{}, hostdata.Included
+	}
+	u := slices.MaxFunc(users, func(a, b use) int {
+		return cmp.Or(cmp.Compare(a.host.Path, b.host.Path), cmp.Compare(a.choice(), b.choice()))
+	})
+	return u, u.choice()
 }
 
 // reportedEmpty does not trust earlier releases, which report a size of 0 for minutes after the first write.
@@ -139,8 +188,8 @@ func reportedEmpty(n *cluster.Node, name string) bool {
 	return ok && v.Size == 0 && n.FeatureLevel() >= 3
 }
 
-// addService notes which volumes the service uses, and names its other data.
-func (p *Plan) addService(snap *cluster.Snapshot, s *cluster.Service, stores members.Stores, uses map[string][]use) {
+// addService notes which volumes the service uses, and names its other data. It returns its written replica volumes.
+func (p *Plan) addService(snap *cluster.Snapshot, s *cluster.Service, stores members.Stores) []volumeplace.Place {
 	owner := s.ID
 	if stores.Has(s.ID) {
 		owner = stores[s.ID][0]
@@ -151,34 +200,58 @@ func (p *Plan) addService(snap *cluster.Snapshot, s *cluster.Service, stores mem
 		name, _, _ := strings.Cut(c.Image, "@")
 		p.leaveOut("image "+name, "it comes from a registry")
 	}
+	uses, written := p.addReplicaVolumes(snap, use{service: s, owner: owner})
+	for _, h := range hostdata.Of(&s.Spec) {
+		m := mount.Mount{Type: mount.TypeVolume, Source: h.Volume}
+		uses = append(uses, use{service: s, owner: owner, mount: m, host: h})
+	}
+	for _, m := range p.facts.mounts(s) {
+		u := use{service: s, owner: owner, mount: m}
+		uses = append(uses, u)
+		p.addMount(u)
+	}
 	unmatched := exclusions(s)
-	for _, m := range c.Mounts {
-		u := use{s, m, owner}
+	for _, u := range uses {
 		unmatched = slices.DeleteFunc(unmatched, u.matches)
 		for _, name := range u.names(snap) {
-			if uses[name] = append(uses[name], u); device(m) != "" {
+			if p.uses[name] = append(p.uses[name], u); device(u.mount) != "" && cluster.CreatedFolder(u.mount) == "" {
 				p.Devices[name] = true
 			}
-		}
-		what := fmt.Sprintf("%s in service %s", m.Target, s.Spec.Name)
-		switch _, sent := cluster.SentFiles(m); {
-		case sent && m.ReadOnly, m.Type == mount.TypeTmpfs, u.excluded():
-		case sent:
-			p.leaveOut("changes to "+what, "only the deployed version of a mounted file is saved")
-		case m.Type == mount.TypeBind:
-			p.leaveOut(what, "it is "+m.Source+" of the host")
-		case device(m) != "":
-			p.leaveOut(what, "its volume only mounts "+device(m))
-		case m.Source == "":
-			p.leaveOut(what, whyAnonymous)
-		case m.Type != mount.TypeVolume || !volumeplace.OnDisk(driver(m).Name, driver(m).Options):
-			p.leaveOut(what, "its data is not on the disk of a node")
 		}
 	}
 	for _, text := range unmatched {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("Service %s has no volume or mount %q, which its label %s names.",
 			s.Spec.Name, text, settings.BackupExclude.Label))
 	}
+	return written
+}
+
+// addMount names a mount whose data is in no volume that can be saved.
+func (p *Plan) addMount(u use) {
+	s, m := u.service, u.mount
+	what := fmt.Sprintf("%s in service %s", m.Target, s.Spec.Name)
+	switch _, sent := cluster.SentFiles(m); {
+	case sent, isAnonymous(m), isListed(s, m):
+	case m.Type == mount.TypeTmpfs, u.excluded(), slices.Contains(p.excluded, m.Source):
+	case p.facts.bindsData(m), cluster.CreatedFolder(m) != "":
+		p.lack(s, m.Target, fmt.Sprintf("no deployment has listed %s yet; deploy the service with "+
+			"'miniswarm stack deploy', and without a deploy key", cmp.Or(device(m), m.Source)))
+	case m.Type == mount.TypeBind:
+		p.leaveOut(what, "it is "+m.Source+" of the host")
+	case m.Type != mount.TypeVolume || !isOnDisk(m):
+		p.leaveOut(what, "its data is not on the disk of a node")
+	case device(m) != "" && m.ReadOnly:
+		p.leaveOut(what, "it is "+device(m)+" of the host")
+	case device(m) != "":
+		p.lack(s, m.Target, "its volume's driver options point to "+device(m)+"; to save it, use a bind mount instead")
+	}
+}
+
+// lack records data at a container path that cannot be saved.
+func (p *Plan) lack(s *cluster.Service, target, why string) {
+	p.Unsaved = append(p.Unsaved, archive.Omission{
+		What: fmt.Sprintf("%s in service %s", target, s.Spec.Name), Why: why + "; " + HowToExclude(target),
+	})
 }
 
 // noteDetectedStore names a store once, at its first member.
@@ -200,27 +273,8 @@ func (p *Plan) leaveOut(what, why string) {
 	}
 }
 
-// join puts a volume into one group with those that share a service or a replicated store with it, on any node. A
-// member that is saved later than the majority has commits that they lack, and may be unable to rejoin them.
-func (p *Plan) join(v archive.Volume, uses map[string][]use) {
-	shares := func(other archive.Volume) bool {
-		return slices.ContainsFunc(uses[v.Name], func(a use) bool {
-			return slices.ContainsFunc(uses[other.Name], func(b use) bool { return a.owner == b.owner })
-		})
-	}
-	var joined []archive.Volume
-	p.Groups = slices.DeleteFunc(p.Groups, func(group []archive.Volume) bool {
-		linked := slices.ContainsFunc(group, shares)
-		if linked {
-			joined = append(joined, group...)
-		}
-		return linked
-	})
-	p.Groups = append(p.Groups, append(joined, v))
-}
-
-// places returns where current data is or should be, in order.
-func places(snap *cluster.Snapshot) (all []volumeplace.Place) {
+// places returns where current data is or should be, in order. written has the replica volumes that should exist.
+func places(snap *cluster.Snapshot, written []volumeplace.Place) (all []volumeplace.Place) {
 	for _, e := range volumelist.Of(snap, time.Time{}).Volumes {
 		if e.State == volumelist.Current && e.Doubt != volumelist.NodeRemoved {
 			all = append(all, volumeplace.Place{Volume: e.Name, Node: e.NodeID})
@@ -237,6 +291,8 @@ func places(snap *cluster.Snapshot) (all []volumeplace.Place) {
 			all = append(all, volumeplace.Place{Volume: name, Node: snap.Volume(name).Follow(volumeplace.Home(t))})
 		}
 	}
+	all = slices.DeleteFunc(all, func(p volumeplace.Place) bool { return isUnreportedReplicaVolume(snap, p) })
+	all = append(all, written...)
 	slices.SortFunc(all, func(a, b volumeplace.Place) int {
 		return cmp.Or(strings.Compare(a.Volume, b.Volume), strings.Compare(a.Node, b.Node))
 	})
@@ -245,12 +301,11 @@ func places(snap *cluster.Snapshot) (all []volumeplace.Place) {
 
 // placesOfIdle returns where the services have had volumes that no node reports, as between the runs of a job. It names
 // the volumes of which there is no trace.
-func (p *Plan) placesOfIdle(
-	snap *cluster.Snapshot, known []volumeplace.Place, uses map[string][]use,
-) (lost []volumeplace.Place) {
-	for _, name := range slices.Sorted(maps.Keys(uses)) {
-		wanted := func(u use) bool { return volumeplace.IsLocal(u.mount) && !u.excluded() }
-		if p.Devices[name] || !slices.ContainsFunc(uses[name], wanted) {
+func (p *Plan) placesOfIdle(snap *cluster.Snapshot, known []volumeplace.Place) (lost []volumeplace.Place) {
+	for _, name := range slices.Sorted(maps.Keys(p.uses)) {
+		decisive, choice := decisiveUse(p.uses[name])
+		isLocal := func(u use) bool { return volumeplace.IsLocal(u.mount) && u.replica.Name == "" && device(u.mount) == "" }
+		if p.Devices[name] || choice == hostdata.Excluded || !slices.ContainsFunc(p.uses[name], isLocal) {
 			continue
 		}
 		// An import, or a job's next run, takes the place of what was lost. Another replica's volume does not,
@@ -260,7 +315,7 @@ func (p *Plan) placesOfIdle(
 			old, _ := volumeplace.UnrestoredOn(snap, volumeplace.Place{Volume: name, Node: id})
 			return replaced && old == ""
 		})
-		for _, u := range uses[name] {
+		for _, u := range p.uses[name] {
 			for _, id := range homes(snap, u.service, name) {
 				if !replaced || u.service.Spec.Mode.ReplicatedJob == nil && snap.Node(id) != nil {
 					nodes = append(nodes, id)
@@ -273,7 +328,11 @@ func (p *Plan) placesOfIdle(
 				lost = append(lost, place)
 			}
 		}
-		if !replaced && len(nodes) == 0 {
+		switch {
+		case replaced, len(nodes) > 0:
+		case decisive.host.Path != "":
+			p.lack(decisive.service, decisive.host.Path, "no node reports it; start the service once")
+		default:
 			p.leaveOut("volume "+name, "no node reports it")
 		}
 	}
@@ -355,14 +414,27 @@ func exclusions(s *cluster.Service) []string {
 
 func (u use) excluded() bool { return slices.ContainsFunc(exclusions(u.service), u.matches) }
 
-// matches accepts the path in the container, the volume's name, and its name in the Compose file.
+func (u use) choice() hostdata.Choice {
+	switch {
+	case u.host.Path != "":
+		return hostdata.BackupChoice(&u.service.Spec, u.host)
+	case u.excluded():
+		return hostdata.Excluded
+	}
+	return hostdata.Included
+}
+
+// matches accepts the path in the container or on the host, the volume's name, and its name in the Compose file.
 func (u use) matches(text string) bool {
 	inStack := u.service.Spec.Labels[stacklabel.Key] + "_" + text
-	return path.Clean(text) == path.Clean(u.mount.Target) || text == u.mount.Source || inStack == u.mount.Source
+	isPath := slices.Contains([]string{path.Clean(u.mount.Target), u.host.Path, device(u.mount)}, path.Clean(text))
+	return isPath || text == u.mount.Source || inStack == u.mount.Source
 }
 
 // device returns the directory, disk or export behind a volume, "" if it has none.
 func device(m mount.Mount) string { return driver(m).Options["device"] }
+
+func isOnDisk(m mount.Mount) bool { return volumeplace.OnDisk(driver(m).Name, driver(m).Options) }
 
 func driver(m mount.Mount) mount.Driver {
 	if o := m.VolumeOptions; o != nil && o.DriverConfig != nil {

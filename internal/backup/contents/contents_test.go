@@ -71,7 +71,7 @@ func TestAPlanFindsAllDataAndNamesTheRest(t *testing.T) {
 	if _, err := state.Apply(txn, 1); err != nil {
 		t.Fatal(err)
 	}
-	p := Of(state.Snapshot())
+	p := Of(state.Snapshot(), Facts{})
 	got := []string{fmt.Sprint(p.Blobs, p.Missing)}
 	for _, group := range p.Groups {
 		text := group[0].Node + ":"
@@ -80,14 +80,13 @@ func TestAPlanFindsAllDataAndNamesTheRest(t *testing.T) {
 		}
 		got = append(got, text)
 	}
-	for _, o := range p.LeftOut {
+	for _, o := range append(p.LeftOut, p.Unsaved...) {
 		got = append(got, o.What)
 	}
 	want := []string{
 		"[{sha256:1 3}] []", "a: logs", "b: logs", "removed: lost", "b: moved", "a: shared", "b: unreported",
 		"a: data wal x-dumps",
-		"image app:1", "/nfs in service web", "/in in service web", "/tmp in service web",
-		"volume r1 on a", "volume shop_cache on a",
+		"image app:1", "/nfs in service web", "volume r1 on a", "volume shop_cache on a", "/in in service web",
 		`Service web has no volume or mount "shop_none", which its label miniswarm.backup.exclude names.`,
 	}
 	if diff := cmp.Diff(append(got, p.Warnings...), want); diff != "" {
@@ -117,38 +116,19 @@ func TestReplicasAndStoreMembersFormOneGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	var got [][]string
-	for _, group := range Of(state.Snapshot()).Groups {
+	for _, group := range Of(state.Snapshot(), Facts{}).Groups {
 		var volumes []string
 		for _, v := range group {
 			volumes = append(volumes, v.Name+"@"+v.Node)
 		}
 		got = append(got, volumes)
 	}
-	if notes := Of(state.Snapshot()).Notes; len(notes) != 1 {
+	if notes := Of(state.Snapshot(), Facts{}).Notes; len(notes) != 1 {
 		t.Errorf("the notes are %q, want one about etcd", notes)
 	}
 	want := [][]string{
 		{"etcd1@a", "etcd2@b", "etcd3@c"}, {"ams@d", "fra@e"}, {"minio@a", "minio@b"}, {"orders@c"}, {"users@a"},
 	}
-	if diff := cmp.Diff(got, want); diff != "" {
-		t.Error(diff)
-	}
-}
-
-func TestImplicitDataIsNamed(t *testing.T) {
-	file := mount.Mount{Type: mount.TypeBind, Source: cluster.SentSource("f", fmt.Sprintf("sha256:%064d", 0))}
-	writable, readOnly := file, file
-	writable.Target, readOnly.Target, readOnly.ReadOnly = "/app.db", "/app.conf", true
-	state := cluster.NewState()
-	state.Restore(node("a", "data"))
-	state.Restore(service("web", "", writable, readOnly, volume("data")))
-	p := Of(state.Snapshot())
-	p.LeaveOutImageVolumes(map[string][]string{p.Images()[0]: {"/data/", "/data/sub"}})
-	var got []string
-	for _, o := range p.LeftOut {
-		got = append(got, o.What)
-	}
-	want := []string{"image app:1", "changes to /app.db in service web", "/data/sub in service web"}
 	if diff := cmp.Diff(got, want); diff != "" {
 		t.Error(diff)
 	}

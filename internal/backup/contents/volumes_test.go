@@ -14,7 +14,6 @@ import (
 )
 
 func TestEveryOmittedVolumeIsReported(t *testing.T) {
-	type objects = []cluster.Object
 	with := func(name string, d mount.Driver) *cluster.Service {
 		m := volume(name)
 		m.VolumeOptions = &mount.VolumeOptions{DriverConfig: &d}
@@ -117,12 +116,12 @@ func TestEveryOmittedVolumeIsReported(t *testing.T) {
 		if _, err := state.Apply(txn, 1); err != nil {
 			t.Fatal(err)
 		}
-		p := Of(state.Snapshot(), c.excluded...)
+		p := Of(state.Snapshot(), Facts{}, c.excluded...)
 		var got []string
 		for _, v := range slices.Concat(p.Groups...) {
 			got = append(got, map[bool]string{false: "save ", true: "lost "}[p.Removed[v.NodeID]]+v.Name)
 		}
-		for _, o := range p.LeftOut {
+		for _, o := range append(p.Unsaved, p.LeftOut...) {
 			if !strings.HasPrefix(o.What, "image ") {
 				got = append(got, fmt.Sprint(map[bool]string{false: "without ", true: "cache "}[o.Cache], o.What))
 			}

@@ -1,7 +1,9 @@
 package problems
 
 import (
+	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -12,7 +14,17 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 )
 
-// This file is for monitoring backups: it reports when the last full backup is overdue.
+// This file is for monitoring backups: it reports when the last full backup is overdue or lacks data.
+
+// LacksSeparator appends [cluster.Backup.Lacks] to the host's name in a cluster below [cluster.FeatureAllData]. A
+// nightly backup must not prevent a downgrade by using that field, and older versions show the text as it is.
+const LacksSeparator = "; it lacks "
+
+// BackupLacks returns the data that a backup lacks, "" if it is complete.
+func BackupLacks(b cluster.Backup) string {
+	_, lacks, _ := strings.Cut(b.Host, LacksSeparator)
+	return cmp.Or(b.Lacks, lacks)
+}
 
 // DescribeBackup says when a backup was made, and what it has.
 func DescribeBackup(b cluster.Backup, now time.Time) string {
@@ -23,8 +35,13 @@ func DescribeBackup(b cluster.Backup, now time.Time) string {
 	if wallclock.Future(b.Taken, now) {
 		age = "which is in the future"
 	}
-	return fmt.Sprintf("%s, %s (%s with %s, saved by %s)", b.Taken.UTC().Format("2006-01-02 15:04 MST"),
-		age, bytesize.Text(b.Bytes), plural.Count(b.Volumes, "volume"), b.Host)
+	host, _, _ := strings.Cut(b.Host, LacksSeparator)
+	text := fmt.Sprintf("%s, %s (%s with %s, saved by %s)", b.Taken.UTC().Format("2006-01-02 15:04 MST"),
+		age, bytesize.Text(b.Bytes), plural.Count(b.Volumes, "volume"), host)
+	if BackupLacks(b) != "" {
+		text += ", without some data"
+	}
+	return text
 }
 
 // BackupDue returns when the last backup becomes overdue, and false if the cluster expects none. A quarter of the
@@ -37,24 +54,33 @@ func BackupDue(snap *cluster.Snapshot) (time.Time, bool) {
 	return snap.LastBackup().Taken.Add(every + every/4), every > 0
 }
 
-// Backup finds a backup that is overdue. Without --backup-every it only advises, because the owner may save the volumes
-// in another way.
+// Backup finds a backup that is overdue or lacks data. Without --backup-every it raises no alert, because the owner may
+// save the data in another way.
 func Backup(snap *cluster.Snapshot, hasVolumes bool, now time.Time) []Finding {
 	const check = "backup"
 	last := snap.LastBackup()
 	due, expected := BackupDue(snap)
+	lacks, title := BackupLacks(last), "last complete backup"
+	if lacks != "" {
+		title = "last backup"
+	}
 	var f Finding
 	switch {
 	case expected && (now.After(due) || wallclock.Future(last.Taken, now)):
 		f = Bad(check, "Find the reason on the managers: 'journalctl -u miniswarm-backup'. Then make one: "+
 			"'systemctl reset-failed miniswarm-backup; systemctl restart miniswarm-backup', or "+
 			"'miniswarm backup --all --key-file KEY FILE'.",
-			"a backup is overdue: one is expected every %s; last complete backup: %s",
-			settings.BackupEvery.Text(snap.Cluster().Spec.Labels), DescribeBackup(last, now)).About(check)
+			"a backup is overdue: one is expected every %s; %s: %s",
+			settings.BackupEvery.Text(snap.Cluster().Spec.Labels), title, DescribeBackup(last, now)).About(check)
+	case lacks != "":
+		f = Bad(check, "It lacks "+lacks+". Then make another backup.", "%s: %s", title, DescribeBackup(last, now))
+		if expected {
+			f = f.About(check + "/partial")
+		}
 	case expected:
-		f = Good(check, "last complete backup: %s", DescribeBackup(last, now))
+		f = Good(check, "%s: %s", title, DescribeBackup(last, now))
 	case !last.Taken.IsZero():
-		f = Note(check, "last complete backup: %s", DescribeBackup(last, now))
+		f = Note(check, "%s: %s", title, DescribeBackup(last, now))
 		f.Cure = "To get an alert when backups stop, run 'miniswarm update --backup-every 24h'."
 	case hasVolumes:
 		f = Note(check, "the cluster has volumes, but no recorded backup of them")

@@ -30,6 +30,7 @@ const logBytes = 128 << 20
 
 // Volumes is the Docker Engine that gets the volumes of a backup: see volumehost.Restore.
 type Volumes interface {
+	AtPath(p volumecopy.HostPath, bytes int64)
 	Check(ctx context.Context, name string) error
 	CheckSpace(bytes int64, otherDir string, otherBytes int64) error
 	Stage(ctx context.Context, name string, labels map[string]string, archive io.Reader) error
@@ -48,6 +49,7 @@ type fullBackup struct {
 	volumes []archive.Volume
 	index   archive.Index
 	end     archive.End
+	trial   bool
 }
 
 // OpenBackup reads the state from a backup of either kind. [Source.Unpack] must read the rest, and [Source.Close] must
@@ -96,24 +98,30 @@ func (s *Source) Close() {
 
 // chooseVolumes makes Unpack restore volumes. It refuses if they would replace data or do not fit.
 func (s *Source) chooseVolumes(ctx context.Context, to Volumes, stateDir string) error {
-	w := s.full
-	w.volumes = oneOfEachName(s.Salvaged.State.Snapshot(), w.index.Volumes)
-	var size int64
-	var withData []string
+	w, snap := s.full, s.Salvaged.State.Snapshot()
+	w.volumes = oneOfEachName(snap, w.index.Volumes)
+	size, err := w.setPaths(snap, to)
+	if err != nil {
+		return err
+	}
+	var withData, occupied []string
 	for _, v := range w.volumes {
-		size += v.Size
-		if err := to.Check(ctx, v.Name); volumecopy.CodeOf(err) == volumecopy.HasData {
-			withData = append(withData, v.Name)
-		} else if err != nil {
+		switch err := to.Check(ctx, w.localName(v)); {
+		case err == nil:
+		case volumecopy.CodeOf(err) != volumecopy.HasData:
 			return fmt.Errorf("cannot restore volume %s: %w", v.Name, err)
+		case w.goesToPath(v):
+			occupied = append(occupied, v.Path)
+		default:
+			withData = append(withData, w.localName(v))
 		}
 	}
 	if len(withData) > 0 {
-		return fmt.Errorf("this machine has data in volumes that the backup would replace: %s. Use another machine, "+
+		err = fmt.Errorf("this machine has data in volumes that the backup would replace: %s. Use another machine, "+
 			"or add --replace-volumes to delete that data", strings.Join(withData, ", "))
 	}
-	if size == 0 {
-		return nil
+	if err = errors.Join(err, occupiedError(occupied)); err != nil || len(w.volumes) == 0 {
+		return err
 	}
 	return to.CheckSpace(size, stateDir, w.imageBytes()+logBytes)
 }
@@ -154,7 +162,7 @@ func (s *Source) Unpack(ctx context.Context, to Volumes, dryRun bool) error {
 			}
 		case part.Volume != nil && hasVolume(w.volumes, part.Volume.Name, part.Volume.NodeID):
 			if read = append(read, *part.Volume); !dryRun {
-				err = to.Stage(ctx, part.Volume.Name, part.Volume.Labels, part)
+				err = to.Stage(ctx, w.localName(*part.Volume), part.Volume.Labels, part)
 			}
 			if w.in.Discarded(*part.Volume) { // the next copy replaces what is staged
 				continue
@@ -170,9 +178,17 @@ func hasVolume(volumes []archive.Volume, name, node string) bool {
 	return slices.ContainsFunc(volumes, func(v archive.Volume) bool { return v.Name == name && v.NodeID == node })
 }
 
+// lacks reports whether the backup should have the data of a place, but does not.
+func (w *fullBackup) lacks(name, node string) bool {
+	return slices.ContainsFunc(slices.Concat(w.end.Missing, w.end.Unsaved), func(o archive.Omission) bool {
+		return o.Volume == name && o.NodeID == node
+	})
+}
+
 // RestoreAll restores the volumes of a full backup, and returns the plan for its cluster. The volumes are activated
 // only when all of the backup is verified. A dry run reads it too, and writes nothing.
 func (m *Machine) RestoreAll(ctx context.Context, req backup.RecoverRequest, from *Source, to Volumes) (*Plan, error) {
+	from.full.trial = req.Trial
 	// Reading may take hours, so whatever can be refused is refused before.
 	copied, err := from.full.readState()
 	if err != nil {
@@ -201,7 +217,7 @@ func (m *Machine) RestoreAll(ctx context.Context, req backup.RecoverRequest, fro
 		return plan, nil
 	}
 	for _, v := range from.full.volumes {
-		if err := to.Activate(ctx, v.Name); err != nil {
+		if err := to.Activate(ctx, from.full.localName(v)); err != nil {
 			return nil, fmt.Errorf("the recovery did not finish: cannot create volume %s: %w\n"+
 				"Fix the cause, then run the command again; an unfinished recovery is safe to repeat", v.Name, err)
 		}

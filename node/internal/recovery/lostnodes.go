@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -30,7 +31,8 @@ const volumeLevel cluster.FeatureLevel = 2
 
 // oneOfEachName chooses which volume to restore when several nodes had volumes of the same name. It prefers a volume
 // that a replica uses, then the node with the lowest replica slot, then the node with the most data. The chosen volumes
-// thus come from one node if possible, so that volumes which belong together stay together.
+// thus come from one node if possible, so that volumes which belong together stay together. A host path, too, can get
+// the data of only one node.
 func oneOfEachName(snap *cluster.Snapshot, volumes []archive.Volume) []archive.Volume {
 	count, sizes := map[string]int{}, map[string]int64{}
 	for _, v := range volumes {
@@ -51,7 +53,14 @@ func oneOfEachName(snap *cluster.Snapshot, volumes []archive.Volume) []archive.V
 		return cmp.Or(cmp.Compare(a.Name, b.Name), use(b)-use(a), cmp.Compare(slot(a), slot(b)),
 			cmp.Compare(sizes[b.NodeID], sizes[a.NodeID]), cmp.Compare(a.NodeID, b.NodeID))
 	})
-	return slices.CompactFunc(sorted, func(a, b archive.Volume) bool { return a.Name == b.Name })
+	var chosen []archive.Volume
+	for _, v := range sorted {
+		collides := func(o archive.Volume) bool { return o.Name == v.Name || o.Contains(v) || v.Contains(o) }
+		if !slices.ContainsFunc(chosen, collides) {
+			chosen = append(chosen, v)
+		}
+	}
+	return chosen
 }
 
 // placesOf returns where the task has its volumes.
@@ -94,6 +103,11 @@ func unassigned(t *cluster.Task, now time.Time) *cluster.Task {
 	next.Labels = nil // they name nodes
 	if home := volumeplace.Home(t); home != "" {
 		next.Labels = map[string]string{cluster.LabelVolumeNode: home}
+		for _, key := range []string{replicadata.LabelPaths, replicadata.LabelWritten} {
+			if paths := t.Labels[key]; paths != "" {
+				next.Labels[key] = paths
+			}
+		}
 	}
 	next.NodeID, next.NetworksAttachments, next.GenericResources, next.Details = "", nil, nil, nil
 	for _, a := range t.NetworksAttachments {
@@ -122,8 +136,12 @@ func (w *fullBackup) restoredPlaces(snap *cluster.Snapshot) map[volumeplace.Plac
 			places[volumeplace.Place{Volume: o.Volume, Node: o.NodeID}] = true
 		}
 	}
+	addNestedPlaces(snap, places)
 	for t := range snap.Tasks() {
 		for _, p := range placesOf(snap, t) {
+			if _, isReplicaVolume := replicadata.Parse(p.Volume); isReplicaVolume {
+				continue // nothing waits for one that was never written to
+			}
 			n := snap.Node(p.Node)
 			neverMade := n != nil && n.LacksVolume(p.Volume) && !slices.Contains(snap.VolumeNodes(p.Volume), p.Node)
 			if isReplica(snap, t) && neverMade && !hasVolume(w.index.Volumes, p.Volume, p.Node) {
@@ -131,13 +149,18 @@ func (w *fullBackup) restoredPlaces(snap *cluster.Snapshot) map[volumeplace.Plac
 			}
 		}
 	}
+	for _, o := range w.end.Unsaved {
+		delete(places, volumeplace.Place{Volume: o.Volume, Node: o.NodeID})
+	}
 	return places
 }
 
-// unrestored returns the places of global services whose data is skipped or missing. See [volumeplace.Unrestored].
+// unrestored returns the skipped or missing named volumes of global services. See [volumeplace.Unrestored].
 func (w *fullBackup) unrestored(snap *cluster.Snapshot) (places []volumeplace.Place) {
 	for _, v := range w.index.Volumes {
-		places = append(places, volumeplace.Place{Volume: v.Name, Node: v.NodeID})
+		if v.IsNamed() {
+			places = append(places, volumeplace.Place{Volume: v.Name, Node: v.NodeID})
+		}
 	}
 	for _, o := range w.end.Missing {
 		places = append(places, volumeplace.Place{Volume: o.Volume, Node: o.NodeID})

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/backup/archive"
+	"github.com/miniswarm/miniswarm/internal/backup/contents"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -32,17 +32,23 @@ func (w *fullBackup) describe(before, after *cluster.Snapshot, self string) *bac
 		r.Forgotten = append(r.Forgotten, nodename.Of(n))
 	}
 	for _, v := range w.index.Volumes {
-		named := backup.RestoredVolume{Name: v.Name, Node: v.Node, Size: v.Size}
+		named := backup.RestoredVolume{Name: v.Name, Node: v.Node, Size: v.Size, Path: v.Path}
 		if hasVolume(w.volumes, v.Name, v.NodeID) {
+			named.Name = w.localName(v)
 			r.Volumes = append(r.Volumes, named)
-		} else if !slices.ContainsFunc(w.end.Missing, func(o archive.Omission) bool {
-			return o.Volume == v.Name && o.NodeID == v.NodeID
-		}) {
+		} else if !w.lacks(v.Name, v.NodeID) {
 			r.Namesakes = append(r.Namesakes, named)
 		}
 	}
 	for _, o := range w.end.Missing {
 		r.Missing = append(r.Missing, o.String())
+	}
+	unsaved := w.end.Unsaved
+	if !w.index.ListsUnsaved() {
+		unsaved = contents.Of(before, contents.Facts{}).Unsaved
+	}
+	for _, o := range unsaved {
+		r.Unsaved = append(r.Unsaved, o.What) // its advice was for the next backup
 	}
 	for _, o := range w.end.Inconsistent {
 		r.Inconsistent = append(r.Inconsistent, o.String())
@@ -100,9 +106,9 @@ func awaitedData(
 			if slices.ContainsFunc(r.Namesakes, same) {
 				skipped = append(skipped, text+"; the steps below bring it back")
 			} else if dir := volumeplace.DirectoryOf(s, p.Volume); dir != "" && p.Node != self {
-				whys = append(whys, fmt.Sprintf("%s, which is the directory %s and is in no backup; restore it on this "+
-					"node, and before others join, run 'miniswarm service update --force %s'", text, dir, s.Spec.Name))
-			} else if p.Node != self {
+				whys = append(whys, fmt.Sprintf("%s, which is the directory %s and is not in the backup; restore it "+
+					"on this node, and before others join, run 'miniswarm service update --force %s'", text, dir, s.Spec.Name))
+			} else if p.Node != self && slices.Contains(volumeplace.Pins(after, s, t), p.Volume) {
 				whys = append(whys, fmt.Sprintf("%s, which this backup lacks; take it from another with %s, and "+
 					"then run 'miniswarm service update --force %s'", text, volumeplace.FromBackup(p.Volume), s.Spec.Name))
 			}

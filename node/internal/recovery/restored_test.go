@@ -143,7 +143,7 @@ func TestBackupsLackASkippedVolumeOfAGlobalServiceUntilItIsGivenUp(t *testing.T)
 		t.Errorf("only node 2 is unrestored, but the record has %+v", entries)
 	}
 
-	list, missing := volumelist.Of(snap, time.Now()), contents.Of(snap).Missing
+	list, missing := volumelist.Of(snap, time.Now()), contents.Of(snap, contents.Facts{}).Missing
 	if len(missing) != 1 || !strings.Contains(missing[0].Why, "--from-node vm2'") ||
 		!strings.Contains(missing[0].Why, "volume rm --force --node 2 logs'") {
 		t.Fatalf("a backup lacks %v", missing)
@@ -155,7 +155,7 @@ func TestBackupsLackASkippedVolumeOfAGlobalServiceUntilItIsGivenUp(t *testing.T)
 	must(t, err)
 	changes, err := volumelist.Forget(snap, a.Removed[0])
 	must(t, err)
-	if snap = apply(2, changes); len(contents.Of(snap).Missing) > 0 || len(snap.Volume("logs").Outdated) != 1 {
+	if snap = apply(2, changes); len(contents.Of(snap, contents.Facts{}).Missing) > 0 || len(snap.Volume("logs").Outdated) != 1 {
 		t.Errorf("after volume rm, the record is %+v", snap.Volume("logs"))
 	}
 }

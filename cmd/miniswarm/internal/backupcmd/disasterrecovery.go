@@ -26,16 +26,23 @@ func printRestored(r *backup.Restored, line func(label, format string, args ...a
 	}
 	volumes := func(all []backup.RestoredVolume, remark string) (texts []string) {
 		for _, v := range all {
-			texts = append(texts, fmt.Sprintf("%s from %s (%s)%s", v.Name, v.Node, bytesize.Text(v.Size), remark))
+			text := fmt.Sprintf("%s from %s (%s)", v.Name, v.Node, bytesize.Text(v.Size))
+			if v.Path != "" {
+				text += " for " + v.Path
+			}
+			texts = append(texts, text+remark)
 		}
 		return texts
 	}
 	list("Forgotten", []string{strings.Join(r.Forgotten, ", ") + "; new nodes may have these names",
 		"if one of them still runs, so do its containers, and the data there is newer"})
 	list("Volumes", volumes(r.Volumes, ""))
-	list("Skipped", volumes(r.Namesakes, " stays in the backup: a node has only one volume of a name"))
+	list("Skipped", volumes(r.Namesakes, " stays in the backup: a node has only one volume of a name or path"))
 	if len(r.Missing) > 0 {
 		list("Missing", append([]string{"the backup is incomplete, and lacks:"}, r.Missing...))
+	}
+	if len(r.Unsaved) > 0 {
+		list("Partial", append([]string{"the backup lacks this data; restore it in another way:"}, r.Unsaved...))
 	}
 	if len(r.Inconsistent) > 0 {
 		list("Unsynced", append([]string{"the backup is inconsistent; check the services that use:"}, r.Inconsistent...))
@@ -118,6 +125,7 @@ func trialSteps(r *backup.Restored) []string {
 			"docker exec drill COMMAND\n" +
 			"docker rm -f drill",
 		"End the trial: miniswarm leave --force",
-		"The volumes stay until you delete them on this machine: docker volume rm " + strings.Join(names, " "),
+		"The trial wrote to no host path of a service: such data is in volumes whose names end in -trial.\n" +
+			"The volumes stay until you delete them on this machine: docker volume rm " + strings.Join(names, " "),
 	}
 }

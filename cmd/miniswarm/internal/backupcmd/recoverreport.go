@@ -29,7 +29,7 @@ func printReport(w io.Writer, r *backup.Report) {
 		fmt.Fprint(w, "This was a dry run; nothing was changed. To recover the cluster, omit --dry-run.\n\n")
 	case r.Trial:
 		fmt.Fprint(w, "The backup is restored as a trial. All nodes are drained, so no task and no job starts.\n\n")
-	case r.All != nil && len(r.All.Missing) > 0:
+	case r.All != nil && len(r.All.Missing)+len(r.All.Unsaved) > 0:
 		fmt.Fprint(w, "The cluster is recovered, but without some of its data. This machine is its only node.\n\n")
 	case r.All != nil && len(r.All.Namesakes) > 0:
 		fmt.Fprint(w, "The cluster is recovered, but some volumes need additional nodes: follow the steps below.\n\n")

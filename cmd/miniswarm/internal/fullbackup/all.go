@@ -14,7 +14,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
 	"github.com/miniswarm/miniswarm/internal/backup/contents"
 	"github.com/miniswarm/miniswarm/manager/backup"
@@ -43,6 +42,7 @@ type run struct {
 	Options
 	cl     client.APIClient
 	out    *archive.Writer
+	plan   contents.Plan
 	result Result
 	// unreachable has the IDs of the nodes that are not waited for, and anyManager if that holds for the leader.
 	unreachable map[string]bool
@@ -63,7 +63,7 @@ func All(ctx context.Context, cl client.APIClient, o Options) (Result, error) {
 	r := newRun(cl, o)
 	counted := &counter{w: dest}
 	if err = r.write(ctx, counted); err == nil {
-		r.result.Where, err = dest.keep(r.result.Complete())
+		r.result.Where, err = dest.keep(r.result.hasRequiredData())
 	}
 	if err != nil && ctx.Err() != nil {
 		return Result{}, ctx.Err()
@@ -87,8 +87,7 @@ func (r *run) write(ctx context.Context, dest io.Writer) error {
 	for n := range snap.Nodes() {
 		r.unreachable[n.ID] = n.Status.State == swarm.NodeStateDown
 	}
-	plan := contents.Of(snap, r.Excluded...)
-	r.findImageVolumes(ctx, &plan)
+	plan := contents.Of(snap, r.findFacts(ctx, snap), r.Excluded...)
 	for _, text := range plan.Notes {
 		fmt.Fprintln(r.Stderr, screen.Plain(text))
 	}
@@ -97,7 +96,9 @@ func (r *run) write(ctx context.Context, dest io.Writer) error {
 	}
 	r.result.Manifest, r.result.Taken = manifest, manifest.Taken
 	r.result.LeftOut, r.result.Missing, r.result.Excludes = plan.LeftOut, plan.Missing, plan.Excludes
-	volumes, batches, err := r.inspect(ctx, plan)
+	r.result.Unsaved = append(r.result.Unsaved, plan.Unsaved...)
+	r.plan = plan
+	volumes, batches, err := r.inspect(ctx)
 	if err != nil {
 		return err
 	}
@@ -126,21 +127,12 @@ func (r *run) write(ctx context.Context, dest io.Writer) error {
 	return r.writeEnd()
 }
 
-func (r *run) findImageVolumes(ctx context.Context, plan *contents.Plan) {
-	declared, err := daemonclient.ImageVolumes(ctx, r.cl, plan.Images())
-	if err != nil {
-		plan.LeftOut = append(plan.LeftOut, archive.Omission{
-			What: "any anonymous volumes that images declare", Why: "cannot list them: " + reason(err),
-		})
-	}
-	plan.LeaveOutImageVolumes(declared)
-}
-
 func (r *run) writeEnd() error {
 	links := r.out.OutsideLinks()
 	r.result.LeftOut = append(r.result.LeftOut, links...)
 	return r.out.Close(archive.End{
 		Missing: r.result.Missing, Inconsistent: r.result.Inconsistent, LeftOut: links, Taken: r.result.VolumeTimes,
+		Unsaved: r.result.Unsaved,
 	})
 }
 
@@ -163,7 +155,7 @@ func (r *run) recordMissing(ctx context.Context, err error, lost ...archive.Omis
 // refuseIncomplete refuses to pass an incomplete backup to the --to-command program. A tool such as restic would treat
 // it as complete, and eventually expire the older backups that have the missing data.
 func (r *run) refuseIncomplete() error {
-	if r.Command == "" || r.KeepIncomplete || r.result.Complete() {
+	if r.Command == "" || r.KeepIncomplete || r.result.hasRequiredData() {
 		return nil
 	}
 	return advice.Add(r.result.missingErr(),

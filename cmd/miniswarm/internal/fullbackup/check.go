@@ -33,7 +33,7 @@ func Check(in io.Reader, secret backup.Secret) (Result, error) {
 		switch {
 		case err == io.EOF:
 			end := reader.End()
-			r.Volumes, r.VolumeTimes = reader.Volumes(), end.Taken
+			r.Volumes, r.VolumeTimes, r.Unsaved = reader.Volumes(), end.Taken, end.Unsaved
 			r.Missing, r.Inconsistent, r.LeftOut = end.Missing, end.Inconsistent, append(r.LeftOut, end.LeftOut...)
 			return r, nil
 		case err != nil:

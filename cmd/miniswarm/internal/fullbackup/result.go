@@ -25,6 +25,8 @@ type Result struct {
 	// Volumes are those that the backup has. LeftOut is not meant to be in it; Missing is, and makes it incomplete.
 	Volumes          []archive.Volume
 	LeftOut, Missing []archive.Omission
+	// Unsaved is as in [archive.End]. It makes the backup partial, which is no failure.
+	Unsaved []archive.Omission
 	// Inconsistent has the groups of volumes that should be from the same point in time, but are not. VolumeTimes has
 	// the time of each volume's data, by [archive.Volume.Dir].
 	Inconsistent []archive.Omission
@@ -33,8 +35,21 @@ type Result struct {
 	Excludes bool
 }
 
-// Complete reports whether the backup has all the data that it should have. It may still be inconsistent.
-func (r Result) Complete() bool { return len(r.Missing) == 0 }
+// hasRequiredData reports whether the backup has all images and named volumes. It may still be partial or inconsistent.
+func (r Result) hasRequiredData() bool { return len(r.Missing) == 0 }
+
+// Lacks returns Unsaved as one line of bounded length, for the cluster's record.
+func (r Result) Lacks() string {
+	const maxListed = 5
+	var texts []string
+	for _, o := range r.Unsaved[:min(len(r.Unsaved), maxListed)] {
+		texts = append(texts, fmt.Sprintf("%.700s", strings.Join(strings.Fields(screen.Plain(o.String())), " ")))
+	}
+	if more := len(r.Unsaved) - maxListed; more > 0 {
+		texts = append(texts, fmt.Sprintf("%d more, which 'miniswarm backup --check' lists", more))
+	}
+	return strings.Join(texts, ". It also lacks ")
+}
 
 // Err says why a backup is incomplete or inconsistent, and is nil otherwise.
 func (r Result) Err() error {
@@ -58,13 +73,17 @@ func (r Result) Describe() string {
 		fmt.Fprintf(&text, "  Images    %s of stored images and files\n", bytesize.Text(r.ImageBytes))
 	}
 	for _, v := range r.Volumes {
-		fmt.Fprintf(&text, "  Volume    %s (%s)", screen.Plain(v.Name+" on "+v.Node), bytesize.Text(v.Size))
+		fmt.Fprintf(&text, "  Volume    %s (%s)", screen.Plain(v.Title()), bytesize.Text(v.Size))
 		if taken, ok := r.VolumeTimes[v.Dir]; ok {
 			text.WriteString(", as of " + taken.Local().Format(time.RFC3339))
 		}
 		text.WriteString("\n")
 	}
-	return text.String() + lines("  Left out  ", r.LeftOut)
+	text.WriteString(lines("  Left out  ", r.LeftOut))
+	if len(r.Unsaved) > 0 {
+		text.WriteString("Warning: the backup is partial. It lacks this data:\n" + lines("  ", r.Unsaved))
+	}
+	return text.String()
 }
 
 func lines(prefix string, all []archive.Omission) string {

@@ -1,6 +1,7 @@
 package fullbackup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,67 +16,119 @@ import (
 	"github.com/miniswarm/miniswarm/internal/backup/contents"
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
 // This file saves the volumes of a full backup. A group has the volumes that must be from the same point in time. A
 // batch is the part of a group that can be exported together, with one export for each node (export.go). A volume that
-// is not saved is either LeftOut, which is intended, or Missing, which makes the backup incomplete.
+// is not saved is LeftOut if that is intended. Otherwise a named volume is Missing, which fails the backup, and other
+// data is Unsaved. So a group that cannot be saved together is taken apart, and its named volumes go on alone.
 
 // inspect queries the nodes, and returns the volumes that can be read, ordered by batch. batches has the number of
 // volumes in each batch.
-func (r *run) inspect(ctx context.Context, plan contents.Plan) (volumes []archive.Volume, batches []int, err error) {
-	for _, group := range plan.Groups {
-		var found []archive.Volume
-		hasWriters := false
-		nodes := map[string]volumecopy.Info{} // the sum of each node's volumes
-		for _, v := range group {
-			if plan.Removed[v.NodeID] {
-				r.result.Missing = append(r.result.Missing, contents.Omit(v, "its node was removed; import the volume "+
-					"from a backup, start its service without it by 'miniswarm service update --force', or exclude it"))
-				continue
-			}
-			info, err := r.inspectVolume(ctx, v)
-			// An older node does not say whether a volume that it cannot read is elsewhere.
-			unclear := info.Unsupported != "" && !info.ExportsTogether
-			switch {
-			case apierror.NoSuchRoute.Caused(err):
-				return nil, nil, err
-			case err != nil:
-				r.result.Missing = append(r.result.Missing, contents.Omit(v, reason(err)))
-			case plan.Devices[v.Name] && (!info.Exists || info.Elsewhere || unclear): // the plan names it already
-			case !info.Exists:
-				r.result.Missing = append(r.result.Missing, contents.Deleted(v))
-			case info.Elsewhere:
-				r.result.LeftOut = append(r.result.LeftOut, contents.Omit(v,
-					"it uses a host directory, NFS or another driver"))
-			case unclear:
-				r.result.Missing = append(r.result.Missing, contents.Omit(v, info.Unsupported+"; upgrade miniswarm on "+
-					v.Node+", so that backups can leave out what is not on its disk"))
-			case info.Unsupported != "":
-				r.result.Missing = append(r.result.Missing, contents.Omit(v, info.Unsupported))
-			default:
-				v.Labels, v.Size = info.Labels, info.Bytes
-				found = append(found, v)
-				hasWriters = hasWriters || slices.ContainsFunc(info.Users, func(u volumecopy.User) bool { return u.Writes })
-				info.Bytes += nodes[v.NodeID].Bytes
-				info.Users = append(info.Users, nodes[v.NodeID].Users...)
-				nodes[v.NodeID] = info
-			}
+func (r *run) inspect(ctx context.Context) (volumes []archive.Volume, batches []int, err error) {
+	for _, group := range r.plan.Groups {
+		found, infos, err := r.inspectGroup(ctx, group)
+		if err != nil {
+			return nil, nil, err
 		}
-		parts, why := split(found, nodes)
-		for _, part := range parts {
+		for _, part := range r.batchesOf(found, infos) {
 			for i := range part {
 				part[i].Batch = len(batches) + 1
 			}
 			volumes, batches = append(volumes, part...), append(batches, len(part))
 		}
-		if len(parts) > 1 && hasWriters {
-			r.result.Inconsistent = append(r.result.Inconsistent, archive.Omission{
-				What: "volumes " + strings.Join(locations(found), ", "), Why: "saved at different times, because " + why,
-			})
-		}
 	}
 	return volumes, batches, ctx.Err()
+}
+
+// volumeInfos has what the nodes say about volumes.
+type volumeInfos map[volumeplace.Place]volumecopy.Info
+
+// inspectGroup returns the volumes that can be read, and records why the others cannot.
+func (r *run) inspectGroup(ctx context.Context, group []archive.Volume) ([]archive.Volume, volumeInfos, error) {
+	var found []archive.Volume
+	infos := volumeInfos{}
+	for _, v := range group {
+		if r.plan.Removed[v.NodeID] {
+			r.omit(v, "its node was removed; import the volume from a backup, start its service without it by "+
+				"'miniswarm service update --force', or exclude it")
+			continue
+		}
+		info, err := r.inspectVolume(ctx, v)
+		// An older node does not say whether a volume that it cannot read is elsewhere.
+		unclear := info.Unsupported != "" && !info.ExportsTogether
+		switch {
+		case apierror.NoSuchRoute.Caused(err):
+			return nil, nil, err
+		case err != nil:
+			r.omit(v, reason(err))
+		case r.plan.Devices[v.Name] && (!info.Exists || info.Elsewhere || unclear): // the plan names it already
+		case !info.Exists:
+			r.omit(v, contents.WhyGone(v))
+		case info.Elsewhere && v.IsNamed():
+			r.result.LeftOut = append(r.result.LeftOut, contents.Omit(v,
+				"it uses a host directory that no stack lists, NFS or another driver"))
+		case unclear:
+			r.omit(v, info.Unsupported+"; upgrade miniswarm on "+v.Node+
+				", so that backups can leave out what is not on its disk")
+		case info.Unsupported != "":
+			r.omit(v, info.Unsupported)
+		default:
+			v.Labels, v.Size = info.Labels, info.Bytes
+			found, infos[contents.PlaceOf(v)] = append(found, v), info
+		}
+	}
+	return found, infos, nil
+}
+
+// omit records a volume that should have been saved.
+func (r *run) omit(v archive.Volume, why string) {
+	if v.IsNamed() {
+		r.result.Missing = append(r.result.Missing, contents.Omit(v, why))
+	} else {
+		why += "; " + contents.HowToExclude(cmp.Or(v.Path, v.Target))
+		r.result.Unsaved = append(r.result.Unsaved, contents.Omit(v, why))
+	}
+}
+
+// batchesOf divides a group into batches, and records if that separates what belongs together.
+func (r *run) batchesOf(group []archive.Volume, infos volumeInfos) (batches [][]archive.Volume) {
+	hasWriters := false
+	nodes := map[string]volumecopy.Info{} // the sum of each node's volumes
+	for _, v := range group {
+		info := infos[contents.PlaceOf(v)]
+		hasWriters = hasWriters || slices.ContainsFunc(info.Users, func(u volumecopy.User) bool { return u.Writes })
+		info.Bytes += nodes[v.NodeID].Bytes
+		info.Users = slices.Concat(info.Users, nodes[v.NodeID].Users)
+		nodes[v.NodeID] = info
+	}
+	parts, why := split(group, nodes)
+	if len(parts) <= 1 || !hasWriters {
+		return parts
+	}
+	if allNamed(group) {
+		r.result.Inconsistent = append(r.result.Inconsistent, archive.Omission{
+			What: "volumes " + strings.Join(locations(group), ", "), Why: "saved at different times, because " + why,
+		})
+		return parts
+	}
+	r.recordSavedApart(group, why)
+	for _, part := range r.plan.Apart(group) {
+		batches = append(batches, r.batchesOf(part, infos)...)
+	}
+	return batches
+}
+
+func allNamed(volumes []archive.Volume) bool {
+	return !slices.ContainsFunc(volumes, func(v archive.Volume) bool { return !v.IsNamed() })
+}
+
+func (r *run) recordSavedApart(volumes []archive.Volume, why string) {
+	r.result.Unsaved = append(r.result.Unsaved, archive.Omission{
+		What: "a consistent copy of " + strings.Join(locations(volumes), ", "),
+		Why:  "they were saved at different times: " + why,
+	})
 }
 
 // split divides a group into the parts that its nodes can export together. The volumes of a node follow each other. If
@@ -132,6 +185,9 @@ func (r *run) saveVolumes(ctx context.Context, volumes []archive.Volume) error {
 		interrupted := r.readExports(ctx, all, attempt < maxAttempts)
 		all.close()
 		if interrupted == nil {
+			if failure := all.firstError(); failure != nil && !allNamed(volumes) {
+				return r.saveApart(ctx, volumes, failure)
+			}
 			return r.recordExports(ctx, all)
 		}
 		r.warn(fmt.Sprintf("Retrying %s after an interruption: %s", strings.Join(locations(volumes), ", "),
@@ -141,6 +197,29 @@ func (r *run) saveVolumes(ctx context.Context, volumes []archive.Volume) error {
 			return err
 		}
 	}
+}
+
+// saveApart saves what it can of a failed batch that has data outside named volumes. A node does not say which of the
+// volumes is the cause.
+func (r *run) saveApart(ctx context.Context, batch []archive.Volume, failure error) error {
+	batch, err := r.out.Discard(batch)
+	if err := cmp.Or(err, r.out.Err(), ctx.Err()); err != nil {
+		return err
+	}
+	if len(batch) == 1 {
+		r.omit(batch[0], reason(failure))
+		return nil
+	}
+	before := len(r.result.Volumes)
+	for _, part := range r.plan.Apart(batch) {
+		if err := r.saveVolumes(ctx, part); err != nil {
+			return err
+		}
+	}
+	if saved := r.result.Volumes[before:]; len(saved) > 1 && !allNamed(saved) {
+		r.recordSavedApart(saved, reason(failure))
+	}
+	return nil
 }
 
 // readExports returns an error only if the batch should be retried. Other errors stay in their exports.

@@ -66,7 +66,7 @@ func manager() http.Handler {
 				_ = out.WriteHeader(&tar.Header{Name: "./", Typeflag: tar.TypeDir})
 			}
 			if strings.HasSuffix(name, "links") {
-				for _, target := range []string{"../inside", "../..", "/mnt"} {
+				for _, target := range []string{"../inside", "../..", "/mnt", "/var/run/mysqld/mysqld.sock", "/dev/null"} {
 					_ = out.WriteHeader(&tar.Header{Name: "./d/l", Typeflag: tar.TypeSymlink, Linkname: target})
 				}
 			}
@@ -100,7 +100,11 @@ func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
 			for volume := range strings.SplitSeq(group, "+") {
 				name, node, _ := strings.Cut(volume, "@")
 				node = cmp.Or(node, "a")
-				volumes = append(volumes, archive.Volume{Name: name, Node: node, NodeID: node})
+				v := archive.Volume{Name: strings.TrimPrefix(name, "/"), Node: node, NodeID: node}
+				if v.Name != name {
+					v.Path = name
+				}
+				volumes = append(volumes, v)
 				plan.Devices[name] = strings.HasPrefix(name, "declared-")
 			}
 			plan.Groups = append(plan.Groups, volumes)
@@ -109,7 +113,8 @@ func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
 		o.Stderr = &said
 		r := newRun(cl, o)
 		r.unreachable["d"] = true
-		volumes, batches, err := r.inspect(t.Context(), plan)
+		r.plan = plan
+		volumes, batches, err := r.inspect(t.Context())
 		if err == nil {
 			r.out, err = archive.NewWriter(&file, "a passphrase", archive.Index{Volumes: volumes}, true)
 		}
@@ -124,7 +129,8 @@ func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
 				missing = append(missing, "(upgrade)")
 			}
 		}
-		text := fmt.Sprint(batches, names(checked.Volumes), missing, err, checked.Complete() && checked.Err() != nil)
+		inconsistent := checked.hasRequiredData() && checked.Err() != nil
+		text := fmt.Sprint(batches, names(checked.Volumes), missing, err, inconsistent)
 		for _, v := range checked.Volumes {
 			if strings.Contains(v.Dir, "~") {
 				text += " " + v.Dir
@@ -132,6 +138,9 @@ func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
 		}
 		for _, o := range checked.LeftOut {
 			text += " " + o.What
+		}
+		for _, o := range checked.Unsaved {
+			text += " lacks " + cmp.Or(o.Volume, o.What)
 		}
 		return text
 	}
@@ -157,6 +166,16 @@ func TestAVolumeThatCannotBeReadFailsTheBackup(t *testing.T) {
 		{"electing db+early@b", Options{Command: "restic"}, "[1 2] [electing db early] [] <nil> false"},
 		{"web links+midway@b+db@c", Options{Command: "restic"}, "[1 3] [web links midway db] [] <nil> false " +
 			"volumes/links~retry/ volumes/midway~retry/ data behind 2 symbolic links in volume links on a"},
+		// Names that begin with a slash are host directories.
+		{"db+/dir", Options{}, "[2] [db dir] [] <nil> false"},
+		{"db+/down@d+/hidden+/gone+/lost@lost", Options{Command: "restic"},
+			"[1] [db] [] <nil> false lacks down lacks hidden lacks gone lacks lost"},
+		{"db+/cut web", Options{Command: "restic"}, "[2 1] [db web] [] <nil> false volumes/db~retry/ lacks cut"},
+		{"/flapping web", Options{Command: "restic"}, "[1 1] [web] [] <nil> false lacks flapping"},
+		{"/busy+db+/dir", Options{Command: "restic"},
+			"[3] [db dir] [] <nil> false lacks busy lacks a consistent copy of db on a, dir on a"},
+		{"db+/dir@v0.5", Options{}, "[1 1] [db dir] [] <nil> false lacks a consistent copy of db on a, dir on v0.5"},
+		{"busy+/dir", Options{Command: "restic"}, "no backup"},
 		{"flapping web", Options{}, "no backup"},
 		{"cut web", Options{}, "no backup"},
 		{"busy web", Options{Command: "restic"}, "no backup"},

@@ -89,7 +89,7 @@ func (v *backupVolume) Read(p []byte) (int, error) {
 		switch part, err := v.backup.Next(); {
 		case err == io.EOF:
 			return 0, fmt.Errorf("the backup is incomplete, and lacks this volume%s; use another backup",
-				whyOmitted(v.backup.End().Missing, v.Name))
+				whyOmitted(slices.Concat(v.backup.End().Missing, v.backup.End().Unsaved), v.Name))
 		case err != nil:
 			return 0, err
 		case part.Volume != nil && part.Volume.Name == v.Name && part.Volume.NodeID == v.NodeID:

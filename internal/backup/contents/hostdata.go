@@ -1,0 +1,75 @@
+package contents
+
+import (
+	"fmt"
+	"path"
+	"slices"
+
+	"github.com/docker/docker/api/types/mount"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/backup/archive"
+	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
+)
+
+// This file plans the backup of the hosts' directories and files. Only those that a deployment has listed in the
+// service's label (package hostdata) can be saved.
+
+func isListed(s *cluster.Service, m mount.Mount) bool {
+	return slices.ContainsFunc(hostdata.Of(&s.Spec), func(h cluster.HostData) bool { return hostdata.Contains(h, m) })
+}
+
+// mayBindData reports whether a mount is a host path to which a service may write its data.
+func mayBindData(m mount.Mount) bool {
+	isWritableBind := m.Type == mount.TypeBind && !m.ReadOnly && !cluster.IsProjectMount(m)
+	return isWritableBind && !hostdata.IsSystemPath(path.Clean(m.Source))
+}
+
+// bindsData is mayBindData without what the nodes know to be sockets, system files or on network file systems.
+func (f Facts) bindsData(m mount.Mount) bool {
+	if !mayBindData(m) {
+		return false
+	}
+	source, isKnown := path.Clean(m.Source), false
+	for _, n := range f.Nodes {
+		kind, exists := n.Kinds[source]
+		isDirectory := exists && kind != api.PathOther
+		isDataFile := n.Facts[source].File && !hostdata.IsSystemFile(source)
+		if isDirectory || isDataFile {
+			return true
+		}
+		isKnown = isKnown || exists
+	}
+	return !isKnown
+}
+
+func whyUndecided(u use) string {
+	return fmt.Sprintf("it may be too large to back up; add '%s: %s' or '%s: %[2]s' to the deploy.labels of %[4]s",
+		settings.BackupInclude.Label, u.host.Path, settings.BackupExclude.Label, u.service.Spec.Name)
+}
+
+// withoutNested leaves out the host paths that are saved as part of another, as when two stacks mount one directory.
+// Their services then count as users of that one.
+func (p *Plan) withoutNested(volumes []archive.Volume) (outermost []archive.Volume) {
+	find := func(v archive.Volume) int {
+		return slices.IndexFunc(outermost, func(o archive.Volume) bool { return o.NodeID == v.NodeID && o.Contains(v) })
+	}
+	byPath := func(a, b archive.Volume) int { return len(a.Path) - len(b.Path) }
+	for _, v := range slices.SortedStableFunc(slices.Values(volumes), byPath) {
+		i := find(v)
+		if i < 0 {
+			outermost = append(outermost, v)
+			continue
+		}
+		outer := outermost[i].Name
+		p.uses[outer] = append(p.uses[outer], p.uses[v.Name]...)
+		p.LeftOut = append(p.LeftOut, Omit(v, "its files are in volume "+outer))
+	}
+	p.Unsaved = slices.DeleteFunc(p.Unsaved, func(o archive.Omission) bool { // another stack may have included it
+		u, _ := decisiveUse(p.uses[o.Volume])
+		return find(archive.Volume{NodeID: o.NodeID, Path: u.host.Path}) >= 0
+	})
+	return outermost
+}
