@@ -273,7 +273,7 @@ func New(cfg Config) (*Agent, error) {
 		triggers: triggers,
 		cleanup:  cleanup,
 	})
-	a.openImplicitStore()
+	a.openReplicaStore()
 	a.logRetainer.worker = a.worker
 	a.networks.ProtectNeeded(a.worker.needsNetwork)
 	planeConfig := dataplane.Config{
@@ -302,7 +302,7 @@ func New(cfg Config) (*Agent, error) {
 		files:    cfg.Files,
 		hosts:    runtime.Hosts,
 		project:  a.project,
-		implicit: a.worker.implicit,
+		replicas: a.worker.replicas,
 		local:    a.networks,
 		known:    a.worker.known,
 		wake:     cleanup,
@@ -444,6 +444,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	if a.copies != nil {
 		g.Go(func() error { return a.copies.Run(ctx) })
+		g.Go(func() error { return a.worker.replicas.Run(ctx) })
 	}
 
 	// The recorder ends last, so that the last changes of the other parts are saved.

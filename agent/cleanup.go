@@ -12,15 +12,14 @@ import (
 	"github.com/docker/docker/api/types/container"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
-	"github.com/miniswarm/miniswarm/agent/internal/implicitstore"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/stack/projectmounts"
+	"github.com/miniswarm/miniswarm/internal/volume/replicastore"
 )
 
 // This file garbage-collects what removed tasks leave on the node: containers, secrets and configs, /etc/hosts files,
-// uploaded project files, and implicit data (anonymous volumes and writable files that a replica's next task inherits).
-// Nothing is removed before the leader has sent a complete list of the node's tasks.
+// and uploaded project files. Nothing is removed before the leader has sent a complete list of the node's tasks.
 
 const (
 	minCleanupRetry = time.Second
@@ -40,7 +39,7 @@ type cleaner struct {
 	files    *docker.Files
 	hosts    *docker.Files
 	project  *projectmounts.Store
-	implicit *implicitstore.Store
+	replicas *replicastore.Store // may be nil
 	// known returns the ids of the node's tasks and networks. ok is false until they are completely known.
 	known func() (tasks, networks map[string]bool, ok bool)
 	log   *slog.Logger
@@ -75,12 +74,6 @@ func (c *cleaner) cleanUp(ctx context.Context) error {
 	if _, _, ok := c.known(); !ok {
 		return nil
 	}
-	// Collect runs even if removeUnknown fails. Otherwise the data from before a start-first update would remain, and
-	// the replica's next task would inherit it instead of the newer copy.
-	return errors.Join(c.removeUnknown(ctx), c.implicit.Collect())
-}
-
-func (c *cleaner) removeUnknown(ctx context.Context) error {
 	list, err := c.engine.List(ctx, docker.LabelNodeID, c.nodeID)
 	if err != nil {
 		return fmt.Errorf("list containers of this node: %w", err)
@@ -95,7 +88,7 @@ func (c *cleaner) removeUnknown(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	withProject, withData := c.project.Tasks(), c.implicit.Tasks()
+	withProject := c.project.Tasks()
 	// The known tasks must be read after the lists: an object that was made in between then belongs to a known task.
 	tasks, networks, _ := c.known()
 	var unknown []container.Summary
@@ -113,8 +106,9 @@ func (c *cleaner) removeUnknown(ctx context.Context) error {
 	if err == nil {
 		err = c.hosts.Remove(slices.DeleteFunc(withHosts, func(id string) bool { return tasks[id] })...)
 	}
-	if err == nil {
-		err = c.implicit.Remove(slices.DeleteFunc(withData, func(id string) bool { return tasks[id] })...)
+	if err == nil && c.replicas != nil {
+		c.replicas.Wake()
+		err = c.replicas.RemoveLegacyRecords(tasks)
 	}
 	if c.networks != nil {
 		err = errors.Join(err, c.networks.Keep(ctx, func(id string) bool { return networks[id] }))

@@ -22,7 +22,7 @@
 //     docker run. attachedcontainers.go and attachmenttask.go remove the attachment when the container is gone.
 //   - leaderstreams.go opens streams on which the leader sends HTTP requests. engineaccess.go serves them: commands in
 //     a task's container, and copying files.
-//   - implicitdata.go passes anonymous volumes and writable files to a replica's next task, with package implicitstore.
+//   - replicavolumes.go makes volumes of a replica's anonymous volumes and writable files, with package replicastore.
 //   - cleanup.go removes containers, files and networks that are no longer needed.
 //
 // # Independence from the managers

@@ -51,14 +51,16 @@ func (a *Agent) removeAll(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("list containers of this node: %w", err)
 	}
-	if err := removeContainers(ctx, a.cfg.Engine, list, a.log); err != nil {
+	if err := removeContainers(ctx, a.logRetainer.Engine, list, a.log); err != nil {
 		return err
+	}
+	if a.worker.replicas != nil {
+		if err := a.worker.replicas.Leave(ctx); err != nil {
+			return fmt.Errorf("remove the replica volumes without data: %w", err)
+		}
 	}
 	if err := a.project.Remove(a.project.Tasks()...); err != nil {
 		return fmt.Errorf("remove the projects' files: %w", err)
-	}
-	if err := a.worker.implicit.RemoveAll(); err != nil {
-		return fmt.Errorf("remove the records of anonymous volumes: %w", err)
 	}
 	if err := os.RemoveAll(a.cleaner.hosts.Dir()); err != nil {
 		return fmt.Errorf("remove the hosts files of containers: %w", err)

@@ -11,11 +11,11 @@ import (
 // announcementInterval is how often a restart is announced until the leader has stored it. The leader may be changing.
 const announcementInterval = 200 * time.Millisecond
 
-// AnnounceRestart tells the leader that this node will be back soon, as after a reboot, so that replicas with implicit
-// data, such as anonymous volumes, wait for it. It returns once the leader has stored the announcement. A node without
+// AnnounceRestart tells the leader that this node will be back soon, as after a reboot, so that replicas with data
+// in anonymous volumes or files wait for it. It returns once the leader has stored the announcement. A node without
 // such data announces nothing.
 func (a *Agent) AnnounceRestart(ctx context.Context) error {
-	if len(a.worker.implicit.Tasks()) == 0 {
+	if !a.worker.checkForWrites(ctx, a.worker.allRunners()...) {
 		return nil
 	}
 	a.restarting.Store(true)

@@ -12,7 +12,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
-	"github.com/miniswarm/miniswarm/agent/internal/implicitstore"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
@@ -20,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/internal/volume/replicastore"
 )
 
 const (
@@ -56,11 +56,8 @@ type runner struct {
 	stopFirst bool
 	// confirmed is closed when the container may be started. It is nil if the container may be started at once.
 	confirmed <-chan struct{}
-	// beforeRemove returns when the container of an ended task may be removed. It may be nil.
-	beforeRemove func(context.Context)
-	// staleData is set when the leader says that no task may inherit this one's implicit data: its anonymous volumes
-	// and writable files.
-	staleData atomic.Bool
+	// keepsData is set once the leader has said that the task's service has replica volumes.
+	keepsData atomic.Bool
 	// cannotStop limits the log lines about a container that does not stop.
 	cannotStop logthrottle.Failure
 
@@ -268,7 +265,7 @@ func (r *runner) recordSuccess(ctx context.Context, s step) {
 func retryable(err error) bool {
 	temporary := []error{
 		docker.ErrUnavailable, blobfetch.ErrUnreachable, // something is down
-		docker.ErrOccupied, docker.ErrVolumeInUse, implicitstore.ErrInUse, errRevived, // another container must stop first
+		docker.ErrOccupied, docker.ErrVolumeInUse, replicastore.ErrInUse, errRevived, // another container must stop first
 		context.DeadlineExceeded, context.Canceled, // the step was interrupted
 	}
 	return slices.ContainsFunc(temporary, func(cause error) bool { return errors.Is(err, cause) })
@@ -447,8 +444,6 @@ func (r *runner) removeContainer(ctx context.Context) bool {
 			r.log.Warn("cannot stop container, removing it", "err", err,
 				"todo", "if this repeats, read the engine's log: 'journalctl -u docker'")
 		}
-	} else if r.beforeRemove != nil {
-		r.beforeRemove(ctx)
 	}
 	return ctx.Err() == nil && r.retry(ctx, "remove", r.ctl.Remove)
 }

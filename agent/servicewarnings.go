@@ -51,6 +51,11 @@ func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 	if tasks := startedTasks(a.worker, r.PathValue("id")); len(tasks) > 0 && r.URL.Query().Get("only") == "" {
 		name, mounts := tasks[0].ServiceAnnotations.Name, tasks[0].Spec.ContainerSpec.Mounts
 		warnings = append(warnings, a.project.Warnings(r.Context(), name, mounts)...)
+		for _, t := range tasks {
+			if a.worker.replicas != nil {
+				warnings = append(warnings, a.worker.replicas.Warnings(t.ID)...)
+			}
+		}
 	}
 	distinct := func(texts []string) []string { return slices.Compact(slices.Sorted(slices.Values(texts))) }
 	var response any = distinct(slices.Concat(warnings, notes))

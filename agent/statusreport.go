@@ -27,6 +27,8 @@ const (
 type statusReporter struct {
 	wake           wakeup.Signal // a status has changed or was acknowledged
 	preparingDelay atomic.Int64  // see protocol.Welcome
+	// paths returns those of a task's replica volumes. It may be nil, and is set before the reporter is used.
+	paths func(taskID string) (all, written []string)
 
 	mu     sync.Mutex                     // guards all fields below
 	latest map[string]protocol.TaskStatus // by task id
@@ -42,19 +44,26 @@ func newStatusReporter() *statusReporter {
 func (r *statusReporter) put(st protocol.TaskStatus) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.paths != nil {
+		st.ImplicitData, st.WrittenData = r.paths(st.ID)
+	}
 	r.latest[st.ID] = st
 	r.unsent[st.ID] = true
 	r.wake.Send()
 }
 
-// putImplicitData adds the paths of a task's implicit data to its latest status.
-func (r *statusReporter) putImplicitData(id string, paths []string) {
+// refreshPaths sends the statuses again whose replica volumes have changed.
+func (r *statusReporter) refreshPaths() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if st, ok := r.latest[id]; ok {
-		st.ImplicitData = paths
-		r.latest[id], r.unsent[id] = st, true
-		r.wake.Send()
+	for id, st := range r.latest {
+		all, written := r.paths(id)
+		isReported := st.ImplicitData != nil && slices.Equal(written, st.WrittenData)
+		if all != nil && !isReported {
+			st.ImplicitData, st.WrittenData = all, written
+			r.latest[id], r.unsent[id] = st, true
+			r.wake.Send()
+		}
 	}
 }
 

@@ -12,11 +12,11 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/internal/dataplane"
-	"github.com/miniswarm/miniswarm/agent/internal/implicitstore"
 	"github.com/miniswarm/miniswarm/agent/taskdb"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/volume/replicastore"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -48,8 +48,8 @@ type worker struct {
 	runners sync.WaitGroup
 	// routes is nil on a node without a data plane.
 	routes *dataplane.Syncer
-	// implicit has the anonymous volumes and writable files that a task passes on to its replica's next task.
-	implicit *implicitstore.Store
+	// replicas has the anonymous volumes and writable files of stacks. It may be nil.
+	replicas *replicastore.Store
 	// drainLimit is the DrainLimit of the last leader's welcome.
 	drainLimit atomic.Int64
 	// assignmentsApplied is closed when the first complete list has been applied.
@@ -98,6 +98,9 @@ func (w *worker) apply(a *protocol.Assignments) {
 		if readiness, said := a.Readiness[t.ID]; said {
 			assigned.Readiness = &readiness
 		}
+		if r != nil {
+			r.noteKeptData(t)
+		}
 		switch {
 		case r == nil:
 			w.recorder.Put(assigned)
@@ -122,12 +125,6 @@ func (w *worker) apply(a *protocol.Assignments) {
 			r.drained.Send()
 		}
 	}
-	for _, id := range a.StaleData {
-		if r := w.tasks[id]; r != nil {
-			r.staleData.Store(true)
-			w.cleanup.Send()
-		}
-	}
 	for _, id := range a.RemoveTasks {
 		w.removeLocked(id)
 	}
@@ -145,6 +142,7 @@ func (w *worker) apply(a *protocol.Assignments) {
 	if a.Complete || networkRemoved {
 		w.cleanup.Send()
 	}
+	w.wakeReplicaStore()
 	if added {
 		close(w.added)
 		w.added = make(chan struct{})
@@ -177,9 +175,10 @@ func (w *worker) runLocked(saved taskdb.Task) {
 	report := func(t *cluster.Task, st protocol.TaskStatus) {
 		w.withdrawIfFailed(t, st.Status)
 		revertEdits(w, t, st.Status)
-		if st.ImplicitData = w.implicitDataOf(t, st.Status); st.ImplicitData != nil {
-			w.cleanup.Send() // another version of the data may be obsolete now
+		if cluster.Terminal(st.Status.State) {
+			w.checkForWrites(w.ctx, r) // some programs write only when they stop
 		}
+		w.wakeReplicaStore()
 		w.reporter.put(st)
 		w.save(r)
 	}
@@ -187,7 +186,7 @@ func (w *worker) runLocked(saved taskdb.Task) {
 	known.Status, known.Details = st, nil // those of the leader may belong to an earlier status
 	r = newRunner(t, st, nil, log, report)
 	r.failures = &w.failures
-	if volumeplace.First(t.Spec.ContainerSpec) != "" {
+	if volumeplace.First(t.Spec.ContainerSpec) != "" || len(t.HostData) > 0 {
 		// While this node was off, the replica may have failed over to a standby copy. There must be no second writer.
 		r.confirmed = w.assignmentsApplied
 	}
@@ -206,7 +205,7 @@ func (w *worker) runLocked(saved taskdb.Task) {
 			if saved.Readiness != nil {
 				ctl.Readiness.Set(*saved.Readiness)
 			}
-			w.passOnImplicitData(r, ctl, t)
+			w.useReplicaVolumes(r, ctl, t)
 			r.ctl = ctl
 		}
 		r.stopFirst = cluster.Terminal(st.State)

@@ -33,6 +33,8 @@ type Controller struct {
 	Problem   func(text string)
 	// MayStart returns an error while another container must stop before this one starts. It may be nil.
 	MayStart func(context.Context) error
+	// BeforeCreate may change the mounts of a container whose image is there. It may be nil.
+	BeforeCreate func(context.Context, *Container) error
 	// BeforeStart is called with a container that is about to start, and SeenStarted once with one that has started,
 	// perhaps before the agent did. Both may be nil.
 	BeforeStart func(context.Context, container.InspectResponse) error

@@ -72,6 +72,11 @@ func (c *Controller) Prepare(ctx context.Context) error {
 	if err := c.checkOwnVolumes(ctx, want.Host.Mounts); err != nil {
 		return err
 	}
+	if c.BeforeCreate != nil {
+		if err := c.BeforeCreate(ctx, want); err != nil {
+			return err
+		}
+	}
 	if err := c.provideProjectMounts(ctx, want); err != nil {
 		return err
 	}

@@ -28,7 +28,7 @@ func (c *Controller) provideProjectMounts(ctx context.Context, want *Container) 
 	if c.rt.Project == nil {
 		return errors.New("this node cannot provide a project's files; this is a bug in miniswarm, please report it")
 	}
-	adapt, err := fileAdapter(ctx, c.rt)
+	adapt, err := FileAdapter(ctx, c.rt)
 	if err != nil {
 		return err
 	}
@@ -47,7 +47,7 @@ func BringEdits(ctx context.Context, rt *Runtime, t *cluster.Task) {
 	if c := t.Spec.ContainerSpec; rt.Edits == nil || c == nil || !slices.ContainsFunc(c.Mounts, cluster.IsProjectMount) {
 		return
 	}
-	adapt, err := fileAdapter(ctx, rt)
+	adapt, err := FileAdapter(ctx, rt)
 	if err == nil {
 		err = rt.Edits.BringEdits(ctx, t.Spec.ContainerSpec.Mounts, adapt)
 	}
@@ -57,9 +57,9 @@ func BringEdits(ctx context.Context, rt *Runtime, t *cluster.Task) {
 	}
 }
 
-// fileAdapter returns a function that makes a file accessible to containers: it sets the SELinux label and shifts the
+// FileAdapter returns a function that makes a file accessible to containers: it sets the SELinux label and shifts the
 // owner for userns-remap, if the engine uses these features.
-func fileAdapter(ctx context.Context, rt *Runtime) (func(string, fs.FileInfo) error, error) {
+func FileAdapter(ctx context.Context, rt *Runtime) (func(string, fs.FileInfo) error, error) {
 	info, err := rt.info.get(ctx, rt.Engine, rt.Watcher.Epoch())
 	if err != nil {
 		return nil, err

@@ -6,12 +6,12 @@ import (
 	"io"
 	"path"
 	"runtime"
-	"slices"
 	"strings"
 
 	"github.com/opencontainers/go-digest"
 
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/filekind"
 )
 
 // List returns the path, mode and digest of each file that [Pack] would archive. With it, nodes can check whether a
@@ -39,8 +39,7 @@ func Digest(file io.Reader) (sum string, isText bool, err error) {
 	if err != nil && err != io.EOF {
 		return "", false, err
 	}
-	isControl := func(b byte) bool { return b < ' ' && !strings.ContainsRune("\t\n\v\f\r\x1b", rune(b)) }
-	isText = !slices.ContainsFunc(start, isControl)
+	isText = filekind.IsText(start)
 	d, err := digest.FromReader(r)
 	return d.String(), isText, err
 }

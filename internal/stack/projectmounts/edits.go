@@ -111,16 +111,23 @@ func (s *Store) bringEdit(
 		if e.written == nil {
 			return e.apply(e.paths(), seedsOf(v), id)
 		}
-		if m, err = e.planMerge(ctx); err != nil {
-			return err
-		}
-		paths, err := e.stage(m)
-		if err != nil {
-			return err
-		}
-		return e.apply(paths, seedsOf(v), id)
+		m, err = e.merge(ctx, seedsOf(v), id)
+		return err
 	})
 	return m, err
+}
+
+// merge applies an edit to a volume that tasks have written to.
+func (e *edit) merge(ctx context.Context, seeds []string, id string) (merge, error) {
+	m, err := e.planMerge(ctx)
+	if err != nil {
+		return m, err
+	}
+	paths, err := e.stage(m)
+	if err != nil {
+		return m, err
+	}
+	return m, e.apply(paths, seeds, id)
 }
 
 // edit changes a volume from one seed to another, file by file, while other tasks may use it. A task's new files stay
@@ -137,10 +144,7 @@ type edit struct {
 }
 
 func (e *edit) setSeeds(ids ...string) error {
-	if e.written != nil {
-		ids = append(ids, writtenMark)
-	}
-	return setSeeds(e.data.Name(), ids...)
+	return SetSeeds(e.data.Name(), ids, e.written != nil)
 }
 
 // paths returns those that differ between the seeds, each directory before its content.
@@ -188,18 +192,26 @@ func (e *edit) apply(paths, seeds []string, id string) error {
 			whole[path], err = e.change(path, strconv.Itoa(i))
 		}
 	}
-	if err := errors.Join(err, treecopy.SyncFileSystem(data), e.sweep()); err != nil {
+	if len(paths) > 0 {
+		err = errors.Join(err, treecopy.SyncFileSystem(data))
+	}
+	if err := errors.Join(err, e.sweep()); err != nil {
 		return err
 	}
 	if err := e.setSeeds(id); err != nil {
 		return err
 	}
+	RemoveOtherListings(data, id)
+	return nil
+}
+
+// RemoveOtherListings removes the listings beside a volume's data, except that of one seed.
+func RemoveOtherListings(data, id string) {
 	for _, file := range beside(data, listingPrefix) {
 		if file != listingFile(data, id) {
 			_ = os.Remove(file) // it goes with the volume at the latest
 		}
 	}
-	return nil
 }
 
 // change gives a path what the next seed has there. asideName is a free name in the directory aside.

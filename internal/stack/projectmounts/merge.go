@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/miniswarm/miniswarm/internal/base/filekind"
 )
 
 // This file has the rules of a three-way merge between the old and the new upload of a project directory (the seeds)
@@ -40,30 +42,30 @@ const (
 
 // action decides about one path. hasSource is set if the seed has any source or config file.
 func (d difference) action(hasSource bool) action {
-	kind, exists, isDeleted := kindOf(d.path), d.have.Content != "", d.next.Content == ""
+	kind, exists, isDeleted := filekind.Of(d.path), d.have.Content != "", d.next.Content == ""
 	both := func(is func(entry) bool) bool { return (!exists || is(d.have)) && (isDeleted || is(d.next)) }
-	isText := kind != stateFile && both(func(e entry) bool { return e.Text })
-	isAsset := kind == assetFile && both(func(e entry) bool { return e.Mode.IsRegular() })
+	isText := kind != filekind.State && both(func(e entry) bool { return e.Text })
+	isAsset := kind == filekind.Asset && both(func(e entry) bool { return e.Mode.IsRegular() })
 	isDirectory := both(func(e entry) bool { return e.Content == isDirectory })
 	isSame := d.have.Content == d.next.Content
 	switch {
 	case isDirectory && !exists && !isDeleted && !d.changed:
 		return apply
-	case isDirectory, kind == logFile && isText, isSame && !isText && !isAsset:
+	case isDirectory, kind == filekind.Log && isText, isSame && !isText && !isAsset:
 		return ignore
 	case !isText && !isAsset:
 		return skipData
-	case isDeleted && d.added && !d.changed && isSource(d.path):
+	case isDeleted && d.added && !d.changed && filekind.IsSource(d.path):
 		return apply
 	case isDeleted:
 		return keep
-	case isSame && d.changed && kind == codeFile: // a person has copied it there, which resolves the conflict
+	case isSame && d.changed && kind == filekind.Code: // a person has copied it there, which resolves the conflict
 		return apply
 	case isSame && d.changed:
 		return adopt
 	case d.changed:
 		return conflict
-	case isAsset && (d.amongUploads || !hasSource), !exists && d.amongUploads && !isSource(d.path):
+	case isAsset && (d.amongUploads || !hasSource), !exists && d.amongUploads && !filekind.IsSource(d.path):
 		return skipData
 	}
 	return apply
@@ -75,17 +77,17 @@ type merge map[action][]difference
 // planMerge decides about an edit. The text files of a data directory, such as a database's manifest, are valid only
 // with its other files. So an edit that includes data is withheld as a whole, unless the rest of it is program code.
 func planMerge(differences []difference, next listing) (merge, error) {
-	m, hasSource := merge{}, slices.ContainsFunc(slices.Collect(maps.Keys(next)), isSource)
+	m, hasSource := merge{}, slices.ContainsFunc(slices.Collect(maps.Keys(next)), filekind.IsSource)
 	for _, d := range differences {
 		a := d.action(hasSource)
 		m[a] = append(m[a], d)
 	}
 	files := m.files(apply)
-	mayBeData := func(file string) bool { return !isCode(file) && kindOf(file) != assetFile }
-	isCodeEdit := slices.ContainsFunc(files, isCode) && !slices.ContainsFunc(files, mayBeData)
+	mayBeData := func(file string) bool { return !filekind.IsCode(file) && filekind.Of(file) != filekind.Asset }
+	isCodeEdit := slices.ContainsFunc(files, filekind.IsCode) && !slices.ContainsFunc(files, mayBeData)
 	for _, d := range m[conflict] {
 		switch {
-		case isCodeEdit && !isCode(d.path):
+		case isCodeEdit && !filekind.IsCode(d.path):
 		case d.have.Content == "":
 			return m, fmt.Errorf("a task has removed %q from it", d.path)
 		default:

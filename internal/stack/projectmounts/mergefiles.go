@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/miniswarm/miniswarm/internal/base/filekind"
 	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
 )
 
@@ -66,7 +67,7 @@ func (e *edit) planMerge(ctx context.Context) (merge, error) {
 		differs := func(l listing) bool {
 			return l[path].Content != next.Content || next.Text && (l[path].Mode^next.Mode)&executable != 0
 		}
-		if isCache(path) || !slices.ContainsFunc(e.old, differs) {
+		if filekind.IsCache(path) || !slices.ContainsFunc(e.old, differs) {
 			continue
 		}
 		d, err := e.differenceAt(path, &budget)
@@ -83,7 +84,7 @@ func (e *edit) planMerge(ctx context.Context) (merge, error) {
 }
 
 func isBinaryData(path string, e entry) bool {
-	return e.Content != "" && e.Mode.IsRegular() && !e.Text && kindOf(path) != assetFile
+	return e.Content != "" && e.Mode.IsRegular() && !e.Text && filekind.Of(path) != filekind.Asset
 }
 
 // differenceAt compares one path. budget is the number of bytes of binary data that may still be read.
@@ -118,7 +119,7 @@ func (e *edit) differenceAt(path string, budget *int64) (d difference, err error
 
 // fileType returns the extension of a file. All assets have one type.
 func fileType(path string) string {
-	if kindOf(path) == assetFile {
+	if filekind.Of(path) == filekind.Asset {
 		return "asset"
 	}
 	return filepath.Ext(path)

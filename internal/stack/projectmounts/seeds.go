@@ -91,6 +91,9 @@ func entryAt(root *os.Root, path string) (e entry, isData bool, err error) {
 		}
 		defer f.Close()
 		e.Content, e.Text, err = projectfiles.Digest(io.LimitReader(f, projectfiles.MaxBytes+1))
+		if info.Size() > projectfiles.MaxBytes { // an image may ship such a file, and a task may change its end
+			e.Content += fmt.Sprint(" ", info.Size(), info.ModTime().UnixNano())
+		}
 		return e, info.Size() > 0 || info.Mode() != 0o755, err
 	}
 	return e, false, nil
@@ -111,8 +114,9 @@ func saveListing(data, id, content string) (listing, error) {
 	}
 	defer root.Close()
 	l, text := listing{}, new(bytes.Buffer)
-	err = fs.WalkDir(root.FS(), ".", func(path string, _ fs.DirEntry, err error) error {
+	err = filepath.WalkDir(content, func(path string, _ fs.DirEntry, err error) error { // an fs.FS needs UTF-8 names
 		if err == nil {
+			path, _ = filepath.Rel(content, path)
 			l[path], _, err = entryAt(root, path)
 		}
 		return err
@@ -123,10 +127,16 @@ func saveListing(data, id, content string) (listing, error) {
 	return l, safefile.Write(listingFile(data, id), text.Bytes(), 0o600)
 }
 
+// StoredListing returns the listing of a seed that was unpacked beside a volume's data.
+func StoredListing(data, id string) (l api.Listing, ok bool) {
+	text, _ := os.ReadFile(listingFile(data, id)) // without the file, nothing is decoded
+	err := gob.NewDecoder(bytes.NewReader(text)).Decode(&l)
+	return l, err == nil
+}
+
 // listingOf fetches the seed for a volume that was moved here, or that an earlier release has filled.
 func (s *Store) listingOf(ctx context.Context, data, id string) (l listing, err error) {
-	text, _ := os.ReadFile(listingFile(data, id)) // without the file, nothing is decoded
-	if id == "" || gob.NewDecoder(bytes.NewReader(text)).Decode(&l) == nil {
+	if l, ok := StoredListing(data, id); ok || id == "" {
 		return l, nil
 	}
 	if _, err := digest.Parse(id); err != nil { // a task can write the attribute
@@ -159,6 +169,8 @@ func (all sent) check(root *os.Root, file, path string) error {
 	return err
 }
 
+var errWritten = errors.New("tasks have written to it")
+
 // openEdit begins an edit of a volume. The caller closes its data.
 func (s *Store) openEdit(ctx context.Context, v volume.Volume) (*edit, error) {
 	var all sent
@@ -173,7 +185,7 @@ func (s *Store) openEdit(ctx context.Context, v volume.Volume) (*edit, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &edit{old: all, data: root, written: errors.New("tasks have written to it")}
+	e := &edit{old: all, data: root, written: errWritten}
 	if !strings.HasSuffix(seedValue(v), ","+writtenMark) {
 		e.written = all.checkAll(ctx, root)
 	}

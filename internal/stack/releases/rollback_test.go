@@ -300,19 +300,19 @@ func TestRollbackAfterAFailedOneOffService(t *testing.T) {
 	}
 }
 
-func TestRollbackNamesTheImplicitDataThatItRisks(t *testing.T) {
+func TestRollbackNamesTheReplicaDataThatItRisks(t *testing.T) {
 	onManager := func(s *swarm.ServiceSpec) {
 		s.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.role==manager"}}
 	}
 	for want, first := range map[string]func(*swarm.ServiceSpec){
-		"move the replica": onManager, "deleted with the replicas": replicas(1), "[]": replicas(2),
+		"move the replica": onManager, "as an outdated volume": replicas(1), "[]": replicas(2),
 	} {
 		s := newShop(t)
 		s.deploy(service("cache", "app:1", first))
 		s.deploy(service("cache", "app:2", replicas(2)))
 		for task := range s.Snapshot().Tasks() {
 			withData := *task
-			withData.Labels = map[string]string{replicadata.LabelPaths: "/data"}
+			withData.Labels = map[string]string{replicadata.LabelPaths: "/data", replicadata.LabelWritten: "/data"}
 			s.must(s.Commit(cluster.UpdateOf(&withData)))
 		}
 		if notes := fmt.Sprint(s.rollBack(0).Notes); !strings.Contains(notes, want) {

@@ -1,17 +1,9 @@
 package replicadata
 
 import (
-	"path"
-	"slices"
-	"strings"
+	"github.com/miniswarm/miniswarm/internal/base/filekind"
 )
 
-// configExtensions leave out .json and .txt, which often hold data.
-var configExtensions = strings.Fields(".cf .cfg .cnf .conf .env .ini .php .properties .sh .toml .xml .yaml .yml")
-
-// IsConfigFile reports whether a writable file that 'stack deploy' has uploaded is a configuration file, by its mount
-// path. A newly uploaded version of such a file replaces what tasks have written to it, as under Compose, because
-// entrypoints and servers often rewrite their configuration.
-func IsConfigFile(target string) bool {
-	return slices.Contains(configExtensions, strings.ToLower(path.Ext(target)))
-}
+// IsConfigFile reports whether a writable uploaded file is a configuration file, by its mount path. Servers often
+// rewrite such a file, so it does not pin its replica, and an edit replaces it.
+func IsConfigFile(target string) bool { return filekind.Of(target) == filekind.Config }

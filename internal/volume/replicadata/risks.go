@@ -12,12 +12,13 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// This file explains when an update or rollback would lose a replica's implicit data: its anonymous volumes, and the
-// writable files that 'stack deploy' has uploaded for its bind mounts. Normally the replica's next task on the same
-// node inherits that data. The returned texts are clauses for the caller's warning.
+// This file explains when a replica's next task does not get all data of its replica volumes after an update or
+// rollback. The returned texts are clauses for the caller's warning.
 
-// isImplicit reports whether a mount is an anonymous volume or a writable uploaded file.
-func isImplicit(m mount.Mount) bool {
+const staysOutdated = "as an outdated volume (on nodes from miniswarm 0.8 on)"
+
+// isReplicaVolume reports whether a mount is an anonymous volume or a writable uploaded file.
+func isReplicaVolume(m mount.Mount) bool {
 	_, isUploaded := cluster.SentFiles(m)
 	return !m.ReadOnly && (isUploaded || m.Type == mount.TypeVolume && m.Source == "")
 }
@@ -29,10 +30,10 @@ func IsEditedFile(was, is mount.Mount) bool {
 	return wasUploaded && isUploaded && !is.ReadOnly && before != after
 }
 
-// Targets returns the paths with implicit data that a spec shows. Its image may add others.
+// Targets returns the paths of the replica volumes that a spec shows. Its image may add others.
 func Targets(spec swarm.ServiceSpec) (targets []string) {
 	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
-		if isImplicit(m) {
+		if isReplicaVolume(m) {
 			targets = append(targets, path.Clean(m.Target))
 		}
 	}
@@ -53,21 +54,22 @@ func MountAt(spec swarm.ServiceSpec, target string) mount.Mount {
 func Risk(old, next swarm.ServiceSpec, target string, hasOldNode bool) string {
 	was, is := MountAt(old, target), MountAt(next, target)
 	switch {
-	case !isImplicit(is) || is.Type != was.Type:
-		return "which the changed mount does not get; to keep it, save it first with 'miniswarm service cp'"
+	case !isReplicaVolume(is) || is.Type != was.Type:
+		return "which the changed mount does not get; it stays " + staysOutdated +
+			", and 'miniswarm volume export' and 'volume import' copy it to another volume"
 	case IsEditedFile(was, is) && IsConfigFile(target):
-		return "which your edit of this config file replaces"
+		return "which your edit of this config file replaces; their last version stays " + staysOutdated
 	case IsEditedFile(was, is) && hasOldNode:
 		return "so the project's changed file is NOT deployed, except on nodes older than " +
 			Feature.Level.MinVersion() + ", where it replaces the data; upgrade them first"
 	case IsEditedFile(was, is):
 		return "so the project's changed file is NOT deployed; to replace the data, mount the file with :ro, or " +
-			"scale the service to 0 and back, which also empties its anonymous volumes"
+			"remove its volume while the service is scaled to 0"
 	}
 	return ReplacementRisk(old, next, hasOldNode)
 }
 
-// ReplacementRisk says why a new task may not get all implicit data of the old one, "" if it does.
+// ReplacementRisk says why a new task may not get all data of the old one, "" if it does.
 func ReplacementRisk(old, next swarm.ServiceSpec, hasOldNode bool) string {
 	constraints := func(s swarm.ServiceSpec) []string {
 		if p := s.TaskTemplate.Placement; p != nil {
@@ -81,11 +83,11 @@ func ReplacementRisk(old, next swarm.ServiceSpec, hasOldNode bool) string {
 		return "which a replaced replica may lose until all nodes run miniswarm " + Feature.Level.MinVersion() +
 			"; upgrade them first"
 	case next.Mode.Global == nil && (slices.ContainsFunc(constraints(next), isNew) || reservesMore(old, next)):
-		return "which is lost if the new constraints or reservations move the replica; to keep it, save it first with " +
-			"'miniswarm service cp'"
+		return "which does not follow if the new constraints or reservations move the replica; to take it along, " +
+			"run 'miniswarm volume move' first"
 	case next.UpdateConfig != nil && next.UpdateConfig.Order == swarm.UpdateOrderStartFirst:
-		return "but with start-first a new replica gets only a copy, without later writes, and only if both fit on " +
-			"the node; to keep all of it, use the order stop-first"
+		return "but with start-first a new replica gets only a copy, without later writes; to pass on all of it, " +
+			"use the order stop-first"
 	}
 	return ""
 }
@@ -102,21 +104,24 @@ func reservesMore(old, next swarm.ServiceSpec) bool {
 		len(is.GenericResources) > len(was.GenericResources)
 }
 
-// RollbackWarnings names the data that a service may lose by returning to a spec. A rollback must not wait for nodes,
-// so it does not ask them whether tasks have written any.
+// RollbackWarnings names the data that a service may leave behind by returning to a spec.
 func RollbackWarnings(snap *cluster.Snapshot, svc *cluster.Service, to swarm.ServiceSpec) (warnings []string) {
 	if !Kept(snap, svc) {
 		return nil
 	}
 	var paths []string
 	for t := range snap.TasksOfService(svc.ID) {
-		paths = append(paths, Paths(t)...)
+		for _, v := range Volumes(t) {
+			if v.Written || !AreNamedOn(snap.Node(t.NodeID)) { // older nodes do not tell
+				paths = append(paths, v.Target)
+			}
+		}
 	}
 	slices.Sort(paths)
 	for _, target := range slices.Compact(paths) {
 		risk := Risk(svc.Spec, to, target, !Supported(snap))
 		if risk == "" && to.Mode.Replicated != nil && settings.Replicas(&to) < settings.Replicas(&svc.Spec) {
-			risk = "which is deleted with the replicas that the rollback removes"
+			risk = "which the replicas that the rollback removes leave behind " + staysOutdated
 		}
 		if risk != "" {
 			warnings = append(warnings,
@@ -124,4 +129,10 @@ func RollbackWarnings(snap *cluster.Snapshot, svc *cluster.Service, to swarm.Ser
 		}
 	}
 	return warnings
+}
+
+// HowToStartAfresh returns the advice for a replica volume that keeps a new version from arriving.
+func HowToStartAfresh(service, volume string) string {
+	return fmt.Sprintf("to delete the data and start afresh, run 'miniswarm service scale %s=0' and "+
+		"'miniswarm volume rm --force %s', and scale it back", service, volume)
 }

@@ -2,7 +2,6 @@ package treecopy
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -117,15 +116,4 @@ func (p place) setXattrs(want []xattr) error {
 		}
 	}
 	return nil
-}
-
-// CopyXattrs adds the extended attributes of an open file or directory, including its ACLs, to the one at a path.
-func CopyXattrs(from *os.File, to string) error {
-	all, err := place{fd: int(from.Fd())}.xattrs()
-	for _, x := range all {
-		if err := unix.Lsetxattr(to, x.name, []byte(x.value), 0); err != nil {
-			return fmt.Errorf("set the attribute %q: %w", x.name, err)
-		}
-	}
-	return err
 }

@@ -75,12 +75,14 @@ func (c *conversation) checkTarget(ctx context.Context, v volume) error {
 	if v.host.Path != "" && isVacant(v.dir) {
 		return nil
 	}
+	c.wasDisposable = c.isDisposable(ctx, v)
 	return c.checkEmpty(v.dir)
 }
 
 func (c *conversation) checkEmpty(dir string) error {
 	empty, err := isEmpty(dir)
-	if err == nil && !empty && !c.req.Replace {
+	mayReplace := c.req.Replace || c.wasDisposable
+	if err == nil && !empty && !mayReplace {
 		return volumecopy.Refuse(volumecopy.HasData, "the node's volume %s has data, which would be lost", c.req.Volume)
 	}
 	return err

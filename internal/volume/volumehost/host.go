@@ -32,6 +32,8 @@ type Host struct {
 	Filled func(volume string)
 	// RemoveContainer removes the container of an exited task that has a volume. It is set before any request.
 	RemoveContainer func(ctx context.Context, id string) error
+	// Disposable reports whether a volume counts as empty, because it has only an image's files. It may be nil.
+	Disposable func(ctx context.Context, volume string) bool
 
 	engine       docker.CopyEngine
 	log          *slog.Logger
@@ -59,6 +61,8 @@ type conversation struct {
 	req   volumecopy.Request
 	disk  disk
 	place place
+	// wasDisposable is what checkTarget has last found.
+	wasDisposable bool
 	// restores is set in a [Restore], which replaces no host data.
 	restores bool
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
+	"github.com/miniswarm/miniswarm/internal/volume/replicastore"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
@@ -46,7 +47,7 @@ func (h *Host) volume(ctx context.Context, name string) (volume, error) {
 	if cerrdefs.IsNotFound(err) {
 		return volume{name: name}, nil
 	}
-	v := volume{name: name, exists: err == nil, dir: have.Mountpoint, labels: have.Labels}
+	v := volume{name: name, exists: err == nil, dir: replicastore.Directory(have), labels: have.Labels}
 	v.elsewhere = v.exists && (have.Driver != "local" || have.Options["device"] != "")
 	v.mountpoint, v.registered = have.Mountpoint, registeredPath(have)
 	switch {
@@ -169,7 +170,8 @@ func (h *Host) users(ctx context.Context, volumes ...volume) (users []user, err 
 
 func (v volume) mountedBy(m container.MountPoint) bool {
 	if m.Type == mount.TypeVolume {
-		return m.Name == v.name
+		isAdopted := v.dir == filepath.Join(v.mountpoint, "../..", m.Name, "_data") // see replicastore.Directory
+		return m.Name == v.name || isAdopted
 	}
 	return v.dir != "" && (within(m.Source, v.dir) || within(m.Source, resolved(v.dir)))
 }
@@ -238,6 +240,7 @@ func (c *conversation) inspect() (info volumecopy.Info, err error) {
 		return info, nil
 	}
 	info.Empty, err = isEmpty(dir)
+	info.Empty = info.Empty || c.isDisposable(c.ctx, v)
 	return info, err
 }
 

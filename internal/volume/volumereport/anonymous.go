@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/mount"
 )
 
 // This file finds the data that running tasks have written outside named volumes, so that commands can warn before it
@@ -16,9 +15,6 @@ import (
 
 // Unnamed is an anonymous volume or a writable uploaded file in which a running task has data.
 type Unnamed struct{ TaskID, Target string }
-
-// IsAnonymousName reports whether the engine has chosen a volume's name.
-func IsAnonymousName(name string) bool { return anonymousName.MatchString(name) }
 
 // findAnonymous returns the [Unnamed] data that it finds within the measureLimit, and whether that has ended the
 // search.
@@ -46,9 +42,8 @@ func (t *Tracker) findAnonymous(ctx context.Context) (found []Unnamed, incomplet
 				}
 				return dirs[m.Name] != "" && hasFileSince(ctx, dirs[m.Name], time.Unix(c.Created, 0))
 			}
-			mayBeImplicit := dirs[m.Name] != "" || m.Type == mount.TypeBind && m.RW
-			if c.Labels[taskLabel] != "" && c.State == container.StateRunning && mayBeImplicit &&
-				within(ctx, t.onCall, false, hasData) {
+			isRunningTask := c.Labels[taskLabel] != "" && c.State == container.StateRunning
+			if isRunningTask && within(ctx, t.onCall, false, hasData) {
 				found = append(found, Unnamed{c.Labels[taskLabel], m.Destination})
 			}
 		}

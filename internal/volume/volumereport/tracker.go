@@ -51,9 +51,12 @@ type Engine interface {
 
 // Tracker keeps a node's report up to date while Run runs. A nil Tracker reports no volumes.
 type Tracker struct {
-	// Written reports whether a mount has implicit data, which earlier tasks may have written. It may be nil, and is
-	// set before the tracker is used.
+	// These functions are for replica volumes. They may be nil, and are set before the tracker is used. Written reports
+	// whether a task's mount has data. Locate returns where a volume's files are, and whether it is to be reported.
+	// Event is told of the engine's events.
 	Written func(ctx context.Context, taskID, target string) (written, known bool)
+	Locate  func(volume.Volume) (dir string, isReported bool)
+	Event   func()
 
 	engine  Engine
 	changed func()
@@ -171,6 +174,9 @@ func (t *Tracker) Run(ctx context.Context) error {
 }
 
 func (t *Tracker) handleEvent() {
+	if t.Event != nil {
+		t.Event()
+	}
 	t.listDue.Send()
 	t.sizesDue.Send() // a volume that was mounted or unmounted may have another size
 }
@@ -206,7 +212,13 @@ func (t *Tracker) Refresh(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	all = slices.DeleteFunc(all, func(v *volume.Volume) bool { return !reportable(v) })
+	all = slices.DeleteFunc(all, func(v *volume.Volume) bool {
+		isReported := reportable(v)
+		if isReported && t.Locate != nil {
+			v.Mountpoint, isReported = t.Locate(*v)
+		}
+		return !isReported
+	})
 	var users map[string][]container.Summary
 	if len(all) > Limit || t.mayBeEmpty(all) {
 		if users, err = t.users(ctx); err != nil {

@@ -54,6 +54,11 @@ func (e CopyEngine) AllContainers(ctx context.Context) ([]container.Summary, err
 	})
 }
 
+// ImageVolumes returns the paths that an image declares as a VOLUME.
+func (e CopyEngine) ImageVolumes(ctx context.Context, ref string) ([]string, error) {
+	return ImageVolumes(ctx, e.Adapter, ref)
+}
+
 // Pause freezes the processes of a container.
 func (e CopyEngine) Pause(ctx context.Context, id string) error {
 	return e.do(ctx, func(cli *client.Client) error { return cli.ContainerPause(ctx, id) })

@@ -135,7 +135,7 @@ func (d *deployment) checkWithLeader(ctx context.Context, steps []deployStep) ([
 			return nil, fmt.Errorf("cannot check the stack: %w", err)
 		}
 		problems, leader = append(problems, response.Problems...), response.FeatureLevel
-		d.hasBaselines, d.keepsImplicitData = response.Baselines, response.ImplicitData
+		d.hasBaselines, d.keepsReplicaData = response.Baselines, response.ImplicitData
 		d.hasInitServices = response.InitServices
 		if req.Placement != nil {
 			d.setGroups(response.Groups)

@@ -113,8 +113,8 @@ type deployment struct {
 	placement api.StackPlacement
 	// hasBaselines is set if all managers can store baselines, which say what a new replica must do to be ready.
 	hasBaselines bool
-	// keepsImplicitData is set if all nodes pass anonymous volumes and writable files on to a replica's next task.
-	keepsImplicitData bool
+	// keepsReplicaData is set if all nodes pass anonymous volumes and writable files on to a replica's next task.
+	keepsReplicaData bool
 	// hasInitServices is set if all managers support init services, which run once and exit (initservices.go).
 	hasInitServices bool
 	// deployed has the services that the stack had before, by their names in the cluster.
@@ -220,7 +220,7 @@ func (d *deployment) run(ctx context.Context, dry bool) (err error) {
 		return NotBegun{err}
 	}
 	noteStores(d, dry)
-	warnOfImplicitData(ctx, d)
+	warnOfReplicaVolumes(ctx, d)
 	adviseOnProxies(ctx, d)
 	defer func() {
 		if err == nil && !dry && !d.detach && !d.quiet {

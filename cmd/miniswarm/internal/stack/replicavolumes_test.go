@@ -11,7 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
-func TestImplicitDataRisk(t *testing.T) {
+func TestReplicaVolumeRisk(t *testing.T) {
 	with := func(mounts ...mount.Mount) (spec swarm.ServiceSpec) {
 		spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: mounts}
 		return spec

@@ -12,13 +12,13 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
-// Implicit data is what a replica writes to its anonymous volumes and to writable files uploaded from the project. Its
-// next task on the same node takes that data over. A local change to such a file is not deployed once a task has
-// written to it, and is reported as a withheld edit (withheld.go).
+// Replica volumes are a replica's anonymous volumes and writable uploaded files. A local change to such a file is not
+// deployed once a task has written to it, and is reported as a withheld edit (withheld.go). What becomes of an image's
+// changes is known only to the nodes, which warn when the service has converged.
 
-// warnOfImplicitData names the anonymous volumes and writable files whose data a deployment cannot simply pass on.
-func warnOfImplicitData(ctx context.Context, d *deployment) {
-	hasOldNode := !d.keepsImplicitData
+// warnOfReplicaVolumes names the anonymous volumes and writable files whose data a deployment cannot simply pass on.
+func warnOfReplicaVolumes(ctx context.Context, d *deployment) {
+	hasOldNode := !d.keepsReplicaData
 	for _, spec := range d.specs.Services {
 		old := d.deployed[spec.Name]
 		isJob := spec.Mode.ReplicatedJob != nil || spec.Mode.GlobalJob != nil
