@@ -106,6 +106,11 @@ func TestMovingCreatedDirectories(t *testing.T) {
 	c.exits(t, 1, "volume move -q "+c.volume+" "+to, "free some space")
 	c.runScript(t, to, `test -z "$(ls -A /etc/host-local)"; umount /etc/host-local`)
 
+	c.exits(t, 0, "volume export "+c.volume+" -o "+filepath.Join(t.TempDir(), "tar"), "paused")
+	c.exits(t, 0, "volume copy -q "+c.volume+" "+to, "paused")
+	c.exits(t, 0, "volume rm --spare "+c.volume)
+	c.runScript(t, to, `test -z "$(ls -A /etc/host-local)"`)
+
 	for _, fault := range []string{"target/activate", "source/finish", "leader/stop"} {
 		victim, step, _ := strings.Cut(fault, "/")
 		if !t.Run(fault, func(t *testing.T) { c.moveWithFault(t, victim, step) }) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -106,13 +107,21 @@ func isVacant(path string) bool {
 	} else if !st.IsDir() {
 		return st.Mode().IsRegular() && st.Size() == 0
 	}
-	entries, err := os.ReadDir(path)
-	return err == nil && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
-		if e.Name() == lostAndFound {
-			return !isVacant(filepath.Join(path, lostAndFound))
+	dir, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer dir.Close()
+	for {
+		names, err := dir.Readdirnames(1)
+		if err != nil {
+			return err == io.EOF
 		}
-		return !strings.HasPrefix(e.Name(), externalPrefix)
-	})
+		isDisks := names[0] == lostAndFound && isVacant(filepath.Join(path, lostAndFound))
+		if !isDisks && !strings.HasPrefix(names[0], externalPrefix) {
+			return false
+		}
+	}
 }
 
 // stagingFor returns the disk with its staging directory on the file system of a host path, unless that is "".
