@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -98,4 +99,41 @@ volumes: {rows: {}}`, c.witness))
 	expectNone(t, out, "Updating", withheld, "has moved", "stays behind")
 	files["web /data/orders"] = "order 3"
 	expectSameContainers(t, before, expectOn("vm3"))
+}
+
+// Services find their host paths after a plain drain, at 0 replicas, and after their node was removed.
+func TestServicesFollowHostPaths(t *testing.T) {
+	c := ownCluster(t, "follow", lab.Options{Nodes: 2})
+	c.managers, c.workers = []string{"vm1"}, nil
+	c.typed(t, "init")
+	c.waitAllReady(t)
+	c.runScript(t, "vm1", "mkdir -p /etc/app/data; cd /etc/app; echo rows >data/db; touch proxy.conf; cp "+c.groupFile(t, `
+  db: {<<: *app, volumes: ["./data:/data"]}
+  proxy: {<<: *app, volumes: ["./proxy.conf:/proxy.conf:ro"]}`)+" compose.yml")
+	c.exits(t, 0, "stack deploy -q app -c /etc/app/compose.yml")
+	c.workers = []string{"vm2"}
+	c.miniswarm(t, "vm2", "join", "--token", strings.TrimSpace(c.typed(t, "token -q worker")), c.addr("vm1", 2377))
+	c.waitAllReady(t)
+
+	c.typed(t, "service scale app_db=0")
+	c.exits(t, 0, "node update --availability drain vm1", "app_proxy can run only on vm1")
+	c.untilPrinted(t, "service ps app_proxy", "Rejected")
+	c.exits(t, 0, "node update --availability drain --move-volumes --wait vm1", "app_proxy.1 runs on vm2")
+	c.typed(t, "node update --availability active vm1")
+	c.typed(t, "service scale app_db=1 app_proxy=2")
+	if host := c.groupHost(t, map[string]int{"app_db": 1, "app_proxy": 2}); host != "vm2" {
+		t.Fatalf("the services run on %s", host)
+	}
+
+	volume, archive := hostdata.Name("app", "/etc/app/data"), t.TempDir()+"/data.tar"
+	c.runScript(t, "vm2", "echo more rows >/etc/app/data/db")
+	c.exits(t, 0, "volume export "+volume+" -o "+archive)
+	inject(t, c.Fail, "vm2")
+	c.workers = nil
+	c.typed(t, "node rm --force vm2")
+	c.untilPrinted(t, "service ps --no-trunc app_db", "was removed")
+	c.exits(t, 1, "stack deploy -q app -c /etc/app/compose.yml", "Nothing was created or changed")
+	c.exits(t, 0, "volume import --force "+volume+" vm1 -i "+archive)
+	c.waitRunning(t, "app_db", 1)
+	expectParts(t, c.typed(t, "service exec app_db /witness file /data/db"), "more rows")
 }

@@ -175,7 +175,7 @@ func servicesOf(snap *cluster.Snapshot, specs []swarm.ServiceSpec) []*cluster.Se
 		s.ID, s.Spec = "new "+spec.Name, WithLabel(spec, "")
 		if old := snap.ServiceNamed(spec.Name); old != nil && stackOf(old) == stackOf(s) {
 			s.ID, s.Spec = old.ID, WithLabel(spec, old.Spec.Labels[cluster.LabelPlacementGroup])
-			s.Spec.TaskTemplate.ForceUpdate, s.WaitsForData = old.Spec.TaskTemplate.ForceUpdate, old.WaitsForData
+			s.Spec.TaskTemplate.ForceUpdate = old.Spec.TaskTemplate.ForceUpdate
 		}
 		byName[spec.Name] = s
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
 
 // This file lists the paths on the nodes that move and are backed up as volumes (package hostdata).
@@ -58,7 +59,9 @@ func (p *Plan) needsEntry(d decision) bool {
 	case d.ofProject && len(at.have)+len(at.excluded)+len(at.unreachable) == 1:
 		return true
 	case at.have[0].Facts[d.Source].File:
-		return !d.ReadOnly && !hostdata.IsSystemFile(d.Source) && settings.StayWithVolumes.Bool(d.service.Labels)
+		isDistributed := len(at.have) > 1 && replicadata.IsConfigFile(d.Source) // its copies would block every move
+		isOfNode := isDistributed || hostdata.IsSystemFile(d.Source)
+		return !d.ReadOnly && !isOfNode && settings.StayWithVolumes.Bool(d.service.Labels)
 	}
 	return p.isData(d.bind)
 }

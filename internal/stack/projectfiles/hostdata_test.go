@@ -21,6 +21,7 @@ func newServer() *world {
 	for p := range strings.FieldsSeq("/p/a.conf /p/html /p/html/cache /p/big /srv /nfs /var/log /etc/a.conf /opt/a.conf") {
 		w.has[p] = "vm1"
 	}
+	w.has["/opt/all.conf"], w.has["/opt/all.db"] = "all", "all"
 	return w
 }
 
@@ -65,6 +66,7 @@ func TestListedHostData(t *testing.T) {
 		"./a.conf /opt/a.conf":       "/opt/a.conf:file /p/a.conf:file",
 		"./html/cache:ro | ./html":   "/p/html",
 		"/srv /new global":           "/new /srv",
+		"/opt/all.conf /opt/all.db":  "/opt/all.db:file",
 		"./big":                      "/p/big:large",
 		"/nfs /var/log /etc/a.conf":  "",
 		"/srv:ro /opt/a.conf:ro ./x": "",

@@ -174,13 +174,17 @@ func (p *Plan) currentNode(d decision) string {
 
 // outdatedEdits returns the warning about d.edits.
 func (p *Plan) outdatedEdits(d decision) string {
+	if !p.isWritten(d.bind) && d.local.Err == nil {
+		return fmt.Sprintf(mayBeEdited+"it has moved to %s, where it differs, perhaps because it was edited there; "+
+			"to use this machine's version, add --send-files", p.currentNode(d))
+	}
 	text := "has changes that are NOT deployed"
 	if files := d.editedFiles(); len(files) > 0 {
 		text += " (" + FileList(files) + ")"
 	}
 	text += fmt.Sprintf(": it has moved to %s, so copy them to %s there", p.currentNode(d), d.Source)
-	if p.isWritten(d.bind) {
-		return text + "; if no task writes to it, add :ro"
+	if !d.ReadOnly {
+		text += "; if no task writes to it, add :ro"
 	}
-	return text + ", or use this machine's version with --send-files"
+	return text
 }

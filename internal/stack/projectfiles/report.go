@@ -171,7 +171,7 @@ func (p *Plan) notes(d decision) (texts []string) {
 		texts = append(texts, fmt.Sprintf("pins the service with a constraint; before a move or after a recovery, run "+
 			"'miniswarm service update --constraint-rm %s %s'", pinPrefix+d.node.ID, d.service.Name))
 	}
-	if d.fate == stays {
+	if d.fate == stays && !d.isOutdated {
 		if d.why != "" {
 			texts = append(texts, "stays a bind mount: "+d.why)
 		} else if len(at.lack) > 0 && len(at.have) > 0 && !p.isData(d.bind) && d.local.Err == nil &&

@@ -61,7 +61,8 @@ func usersOfService(snap *cluster.Snapshot, s *cluster.Service, node string) (us
 			continue
 		}
 		idle = false
-		if t.NodeID == node || t.NodeID == "" && awaits(snap, t, node) {
+		waits := t.NodeID == "" && awaits(snap, t, node)
+		if t.NodeID == node || waits || lacksPathsOf(snap, s, t, node) {
 			here[t.Slot] = s.JobStatus == nil
 		}
 	}
@@ -100,6 +101,17 @@ func awaits(snap *cluster.Snapshot, t *cluster.Task, node string) bool {
 		}
 		nodes := snap.VolumeNodes(name)
 		return slices.Equal(nodes, []string{node}) || len(nodes) == 0 && snap.Node(node) == nil
+	})
+}
+
+// lacksPathsOf reports whether a replica cannot start, because only this node has a path that it bind-mounts. Project
+// files pin nothing, so a drain sends it to nodes that reject it.
+func lacksPathsOf(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task, node string) bool {
+	if t.Running() || s.Spec.Mode.Replicated == nil {
+		return false
+	}
+	return slices.ContainsFunc(t.HostData, func(h cluster.HostData) bool {
+		return volumeplace.Binds(&t.Spec, h.Path) && slices.Equal(snap.VolumeNodes(h.Volume), []string{node})
 	})
 }
 
