@@ -19,8 +19,8 @@ func stopCommand(e *cmdenv.Env) *cli.Command {
 		Name: "stop", Usage: "Stop the daemon on this machine", Category: cmdenv.GroupCluster,
 		Description: `Containers keep running, and so does the reverse proxy. After a few seconds
 the node is marked Down, and the cluster starts replacements for its tasks.
-A stack's replicas with anonymous volumes or writable uploaded files first
-wait up to 5 minutes for the node. A failover or drain deletes that data.`,
+Replicas that are pinned to its volumes wait for it. A stack's other replicas
+with data in anonymous volumes or writable files wait up to 5 minutes.`,
 		UsageText: "miniswarm stop && miniswarm start",
 		Action: func(c *cli.Context) error {
 			if err := requireLocalDaemon(c); err != nil {
