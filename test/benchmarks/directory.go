@@ -63,6 +63,11 @@ func (d *directoryBenchmark) compare(ctx context.Context) error {
 		"$M node update --availability pause "+d.leader.Name); err != nil {
 		return err
 	}
+	if err := d.round(ctx, "volume", "warm-up"); err != nil { // the daemons' heaps grow in their first transfer
+		return err
+	}
+	clear(d.times)
+	clear(d.peaks)
 	for i := range 2 * d.rounds {
 		kind := []string{"volume", "directory", "directory", "volume"}[i%4] // neither always comes first
 		if err := d.round(ctx, kind, fmt.Sprint("bench", i)); err != nil {
