@@ -205,6 +205,7 @@ bench: ## Run the benchmarks of docs/explanation/benchmarks.md and of the packag
 	bin/benchmarks cluster
 	bin/benchmarks deploy
 	$(ON_ENGINE) bin/benchmarks replace
+	$(ON_ENGINE) bin/benchmarks anonymous
 	bin/benchmarks idle
 	bin/benchmarks volumes
 	bin/benchmarks backup

@@ -38,6 +38,7 @@ func (a *Agent) openReplicaStore() {
 			return a.project.Unpack(ctx, id, dir, setAccess)
 		},
 		Exclusively: a.copies.Exclusively,
+		IsMoving:    a.copies.IsMoving,
 		Changed:     a.reporter.refreshPaths,
 		Revealed:    a.inventory.Filled,
 		LegacyDir:   filepath.Join(a.cfg.StateDir, "implicit-data"),

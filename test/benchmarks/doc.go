@@ -9,6 +9,7 @@
 //	go run ./test/benchmarks cluster              real hosts: scaling, failures, lost requests, beside Docker Swarm (root)
 //	go run ./test/benchmarks deploy               stacks and images, beside Docker Swarm and a registry (root)
 //	go run ./test/benchmarks replace              a client's wait for an only replica, beside Docker Compose (root)
+//	go run ./test/benchmarks anonymous            a restart with many files in an anonymous and a named volume (root)
 //	go run ./test/benchmarks idle                 the resource usage of idle daemons (root)
 //	go run ./test/benchmarks volumes              moving a volume, beside rsync (root)
 //	go run ./test/benchmarks database             the downtime of Postgres in a move, and its pause in a copy (root)

@@ -31,6 +31,7 @@ var measurements = []measurement{
 	{"cluster", clusterFlags},
 	{"deploy", deployFlags},
 	{"replace", replaceFlags},
+	{"anonymous", anonymousFlags},
 	{"restart", restartFlags},
 	{"churn", churnFlags},
 	{"idle", idleFlags},

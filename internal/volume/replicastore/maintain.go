@@ -77,6 +77,10 @@ func (v *replicaVolume) hasLiveTask() bool {
 }
 
 func (v *replicaVolume) cleanUp(ctx context.Context) error {
+	r, _ := readRecord(v.home) // settle meets the same error
+	if r.Handover.Successor == "" && v.store.cfg.IsMoving(v.name) {
+		return ErrInUse // the last pass needs the volume, and is faster if its directory has stayed in place
+	}
 	var garbage []string
 	err := v.lock.with(ctx, func() error {
 		err := v.settle(ctx, "")

@@ -65,6 +65,8 @@ type Config struct {
 	Unpack func(ctx context.Context, id, dir string) error
 	// Exclusively calls f, or returns [ErrInUse] if a transfer uses the volume.
 	Exclusively func(ctx context.Context, volume string, f func() error) error
+	// IsMoving reports whether a transfer will come back to the volume.
+	IsMoving func(volume string) bool
 	// Changed is called when [Store.Paths] may have changed, and Revealed when a volume is no longer hidden.
 	Changed  func()
 	Revealed func(volume string)

@@ -19,7 +19,7 @@ func (h *Host) Exclusively(ctx context.Context, name string, f func() error) err
 	if other, err := h.claims.try(c); other != nil || err != nil {
 		return fmt.Errorf("%w: volume %s is being copied, exported or imported", replicastore.ErrInUse, name)
 	}
-	h.ends.forgetVolume(name, "")
+	h.ends.resetSources(name)
 	have, err := h.engine.InspectVolume(ctx, name)
 	if err != nil || replicastore.IsHidden(have) { // no standby copy refers to it
 		return f()
@@ -37,6 +37,30 @@ func (h *Host) Exclusively(ctx context.Context, name string, f func() error) err
 		_ = errors.Join(safefile.MkdirAll(string(p), 0o700), p.inherit(dir, was))
 	}
 	return err
+}
+
+// IsMoving reports whether a move has begun with a volume. It holds no claim between its passes.
+func (h *Host) IsMoving(name string) bool {
+	h.ends.mu.Lock()
+	defer h.ends.mu.Unlock()
+	for key := range h.ends.all {
+		if key.volume == name {
+			return true
+		}
+	}
+	return false
+}
+
+// resetSources makes the next pass look for the volume's directory again. The caller has the exclusive claim.
+func (es *ends) resetSources(name string) {
+	es.mu.Lock()
+	defer es.mu.Unlock()
+	for key, e := range es.all {
+		if key.volume == name && e.source != nil {
+			_ = e.source.Close() // only temporary files
+			e.source = nil
+		}
+	}
 }
 
 func (h *Host) isDisposable(ctx context.Context, v volume) bool {
