@@ -118,7 +118,7 @@ func TestServicesFollowHostPaths(t *testing.T) {
 	c.typed(t, "service scale app_db=0")
 	c.exits(t, 0, "node update --availability drain vm1", "app_proxy can run only on vm1")
 	c.untilPrinted(t, "service ps app_proxy", "Rejected")
-	c.exits(t, 0, "node update --availability drain --move-volumes --wait vm1", "app_proxy.1 runs on vm2")
+	c.exits(t, 0, "node update --availability drain --move-volumes --wait vm1", "the file /etc/app/proxy.conf")
 	c.typed(t, "node update --availability active vm1")
 	c.typed(t, "service scale app_db=1 app_proxy=2")
 	if host := c.groupHost(t, map[string]int{"app_db": 1, "app_proxy": 2}); host != "vm2" {
@@ -132,7 +132,7 @@ func TestServicesFollowHostPaths(t *testing.T) {
 	c.workers = nil
 	c.typed(t, "node rm --force vm2")
 	c.untilPrinted(t, "service ps --no-trunc app_db", "was removed")
-	c.exits(t, 1, "stack deploy -q app -c /etc/app/compose.yml", "Nothing was created or changed")
+	c.exits(t, 1, "stack deploy -q app -c /etc/app/compose.yml", "may be outdated", "Nothing was created or changed")
 	c.exits(t, 0, "volume import --force "+volume+" vm1 -i "+archive)
 	c.waitRunning(t, "app_db", 1)
 	expectParts(t, c.typed(t, "service exec app_db /witness file /data/db"), "more rows")

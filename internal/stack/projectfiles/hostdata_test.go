@@ -179,5 +179,9 @@ func TestEditsOfAnOutdatedCopy(t *testing.T) {
 		if got := w.deploy(c.mount); got != c.want || strings.Contains(w.lines, "NOT deployed") != c.withheld {
 			t.Errorf("%+v: %s: %s", c, got, w.lines)
 		}
+		w.deployed, w.unreachable = nil, "vm2"
+		if got := w.deploy(c.mount); !c.modified && got != "refused" {
+			t.Errorf("%+v, without the current copy: %s", c, got)
+		}
 	}
 }

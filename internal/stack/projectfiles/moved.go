@@ -69,7 +69,8 @@ func (x *decider) decideMoved(b *bind) decision {
 	switch {
 	case len(nodes) == 0:
 		return refuse("has moved with volume %s, and its new node is unavailable, does not meet the constraints, "+
-			"or lacks the path; find that node with 'miniswarm volume ls', and repair it or create the path there",
+			"or lacks the path; find that node with 'miniswarm volume ls', and repair it or create the path there; "+
+			"if it is lost, use 'miniswarm volume import'",
 			x.directoryVolumeName(x.movedRoot(b.Source)))
 	case len(nodes) == 1 && x.isData(b) && grouping.MayJoin(b.service):
 		return decision{node: nodes[0]}
@@ -155,6 +156,9 @@ func (p *Plan) compare(d *decision) {
 		d.fate, d.edits = sent, nil
 	case current(d.Source) != "": // the edit may have been made on the node
 		d.fate, d.edits = stays, []string{d.Source}
+	case d.fate == sent:
+		d.refuse("has moved to a node that cannot provide it now, and this machine's copy may be outdated; " +
+			"to use that copy, add --send-files")
 	}
 }
 

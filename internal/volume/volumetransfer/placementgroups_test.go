@@ -4,6 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
@@ -35,6 +38,23 @@ func TestPinnedGroupDoesNotMove(t *testing.T) {
 		_, err := w.leader().Move(w.t.Context(), "x", request{Node: "c"})
 		if err == nil || !strings.Contains(err.Error(), "directory /srv") {
 			w.t.Errorf("the move gives %v", err)
+		}
+	})
+}
+
+func TestAReplicaThatLacksItsFilesMovesWithThem(t *testing.T) {
+	inWorld(t, []string{"data"}, func(w *world) {
+		s := *w.Snapshot().ServiceNamed("db")
+		s.Spec.Labels = map[string]string{cluster.LabelHostData: `[{"Volume":"data","Path":"/srv"}]`}
+		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
+			Mounts: []mount.Mount{{Type: mount.TypeBind, Source: "/srv"}},
+		}
+		task := newTask(&s, 1)
+		task.NodeID = "b"
+		for state, want := range map[swarm.TaskState]bool{swarm.TaskStatePreparing: true, swarm.TaskStateRunning: false} {
+			if task.Status.State = state; lacksPathsOf(w.Snapshot(), &s, task, "a") != want {
+				t.Errorf("a task that is %s elsewhere: want %t", state, want)
+			}
 		}
 	})
 }
