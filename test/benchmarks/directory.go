@@ -122,7 +122,22 @@ func (d *directoryBenchmark) round(ctx context.Context, kind, name string) (err 
 	if err := d.record(ctx, "move of a "+kind, "volume move "+name+" "+d.to.Name); err != nil {
 		return err
 	}
-	_, err = d.timed(ctx, fmt.Sprintf("$M service rm user; $M volume rm --outdated %s; $M volume rm %[1]s", name))
+	return d.remove(ctx, name)
+}
+
+func (d *directoryBenchmark) remove(ctx context.Context, name string) error {
+	if _, err := d.timed(ctx, "$M service rm user"); err != nil {
+		return err
+	}
+	for _, h := range []lab.Host{d.from, d.to} {
+		if err := waitUntil(ctx, "the containers are gone", func(ctx context.Context) (bool, error) {
+			ids, err := d.shell(ctx, h, "docker ps -aq -f name=user")
+			return ids == "", err
+		}); err != nil {
+			return err
+		}
+	}
+	_, err := d.timed(ctx, fmt.Sprintf("$M volume rm --outdated %s; $M volume rm %[1]s", name))
 	for _, h := range []lab.Host{d.from, d.to} {
 		_, failed := d.shell(ctx, h, "rm -rf /run/bench/"+name)
 		err = errors.Join(err, failed)
