@@ -60,7 +60,8 @@ func (c *chaos) deploy(ctx context.Context, e chaosEvent, p chaosProject, flags 
 		files += " data ledger.db"
 	}
 	e.on = c.server
-	return c.commandIn(ctx, e, dir, []string{"sh", "-ec", onServer, "sh", file, files}, append(args, "-c", file)...), nil
+	args = append(args, "-c", file, chaosStack)
+	return c.commandIn(ctx, e, dir, []string{"sh", "-ec", onServer, "sh", file, files}, args...), nil
 }
 
 // onServer brings the changed files to the project on the server, as 'git pull' would, and runs a command there.

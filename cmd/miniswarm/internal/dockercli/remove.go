@@ -213,7 +213,8 @@ func keptVolumes(before, after []volumelist.Entry) (lines string) {
 		}
 	}
 	if len(kept) > 0 {
-		lines = "Volumes and their data were kept: " + firstFew(kept) + ". 'miniswarm volume rm' deletes them.\n"
+		lines = "Volumes and their data were kept: " + firstFew(kept) +
+			". 'miniswarm volume rm' deletes them, but not the files in host paths.\n"
 	}
 	if len(expiring) > 0 {
 		lines += "Anonymous volumes and writable files are deleted in 7 days, and a new deployment starts without them: " +
