@@ -20,4 +20,7 @@
 //
 // Knowledge goes the other way. volumereport finds a node's volumes and their sizes, and the agent reports them.
 // volumelist makes "volume ls" and "volume rm" of the reports, and volumeplace keeps a replica where its data is.
+//
+// All of this needs only a volume's name. replicadata and replicastore give one to a stack's anonymous volumes and
+// writable files, and hostdata to its bind mounts.
 package volume
