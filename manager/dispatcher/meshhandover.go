@@ -11,9 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
-// A handover is the planned replacement or move of a service's only replica. Until the successor listens, clients wait
-// instead of failing, for at most protocol.HandoverLimit. Three flags in the service's routing table entry tell the
-// nodes what to do:
+// A handover is the planned replacement or move of a service's only replica, or of all its replicas at once. Until a
+// successor listens, clients wait instead of failing, for at most protocol.HandoverLimit. Three flags in the service's
+// routing table entry tell the nodes what to do:
 //
 //   - Handover: the reverse proxy holds HTTP requests to the service's domains.
 //   - Hold: new TCP connections are held instead of refused.
@@ -31,7 +31,7 @@ func isUpdating(svc *cluster.Service) bool {
 
 // addHandover sets the entry's Handover, Hold and Queue flags if the service is in a handover.
 func (s *meshService) addHandover(entry *protocol.MeshService, snap *cluster.Snapshot) {
-	if !s.dependsOnHandover() || !inHandover(snap, s.obj) {
+	if !s.dependsOnHandover() || !inHandover(snap, s.obj, s.serving) {
 		return
 	}
 	entry.Handover = len(s.domains.list) > 0
@@ -52,19 +52,25 @@ func monitored(svc *cluster.Service, t *cluster.Task) bool {
 	return isUpdating(svc) && t.SpecVersion == svc.SpecVersion
 }
 
-// inHandover reports whether the cluster has chosen to replace or move the only replica of a service.
-func inHandover(snap *cluster.Snapshot, svc *cluster.Service) (found bool) {
-	slot := ""
+// inHandover reports whether the cluster has chosen to replace or move every replica of a service. With several, that
+// matters only while none is serving, as when one node had them all and is drained.
+func inHandover(snap *cluster.Snapshot, svc *cluster.Service, serving int) bool {
+	slots, planned := map[string]bool{}, map[string]bool{}
 	for t := range snap.TasksOfService(svc.ID) {
 		if !t.Wanted() || t.OneOff != nil {
 			continue
 		}
-		if slot != "" && slot != t.SlotName() {
+		if slots[t.SlotName()] = true; plannedSuccessor(snap, t) {
+			planned[t.SlotName()] = true
+		}
+		if len(slots) > 1 && (serving > 0 || t.Replaces == "") {
 			return false
 		}
-		slot, found = t.SlotName(), found || plannedSuccessor(snap, t)
 	}
-	return found || mayRollBack(snap, svc)
+	if len(slots) > 1 {
+		return len(planned) == len(slots)
+	}
+	return len(planned) == 1 || mayRollBack(snap, svc)
 }
 
 // mayRollBack reports whether an update of a service's only replica is so recent that a rollback may still follow a

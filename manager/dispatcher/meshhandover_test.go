@@ -50,6 +50,10 @@ func TestOnlyAPlannedSuccessorIsAHandover(t *testing.T) {
 		"the old node is dead": {func(old, next *cluster.Task) {
 			old.NodeID, next.StartAfter = "dead", time.Now()
 		}, false},
+		"a drain of both replicas": {func(other, next *cluster.Task) {
+			*other = *next
+			other.ID, other.Slot = "other", 2
+		}, true},
 		"two replicas": {func(old, _ *cluster.Task) { old.Slot, old.DesiredState = 2, swarm.TaskStateRunning }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -116,14 +120,14 @@ func TestWhatVisitorsOfOneReplicaGet(t *testing.T) {
 				return err
 			}
 			for range w.Until(w.Now().Add(20 * time.Second)) {
-				if !inHandover(w.Snapshot(), w.Snapshot().Service(webService)) {
+				if !inHandover(w.Snapshot(), w.Snapshot().Service(webService), 0) {
 					return errors.New("visitors do not wait for the rollback")
 				}
 			}
 			if err := update("first", "pause")(w, n); err != nil {
 				return err
 			}
-			if !inHandover(w.Snapshot(), w.Snapshot().Service(webService)) {
+			if !inHandover(w.Snapshot(), w.Snapshot().Service(webService), 0) {
 				return errors.New("visitors do not wait for the orchestrator")
 			}
 			return nil
@@ -158,7 +162,7 @@ func TestWhatVisitorsOfOneReplicaGet(t *testing.T) {
 				switch since = w.Now(); {
 				case slices.ContainsFunc(tasks(), (*cluster.Task).Running):
 					state = "answer"
-				case inHandover(w.Snapshot(), w.Snapshot().Service(webService)):
+				case inHandover(w.Snapshot(), w.Snapshot().Service(webService), 0):
 					state = "wait"
 				default:
 					state = "503"
