@@ -8,8 +8,7 @@ import (
 )
 
 // This file has the JSON bodies of routes in routes.go: the check before a stack is deployed, dry runs of node changes,
-// rebalancing, warnings and explanations. Implicit data is what a replica keeps in anonymous volumes and writable
-// files.
+// rebalancing, warnings and explanations.
 
 // CheckRequest has the objects of a stack that is about to be deployed.
 type CheckRequest struct {
@@ -127,6 +126,6 @@ type DrainImagesResponse struct {
 // NodeWarningsResponse says which replicas a change of a node parts from their volumes, and how to keep the data.
 type NodeWarningsResponse struct {
 	Warnings []string
-	// Losses name the implicit data that a drain loses. The query "losses" asks for them instead.
+	// Losses name the data that a drain of an older node loses. The query "losses" asks for them instead.
 	Losses []string `json:",omitempty"`
 }

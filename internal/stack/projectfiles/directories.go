@@ -6,6 +6,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/stack/grouping"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -39,10 +40,12 @@ func (p *Plan) needsConstraint(d decision) bool {
 	return !p.pinsGroup(d) || pinOf(p.deployed(d.service), d.service) == d.node.ID
 }
 
-// pinsGroup reports whether a mount is a directory of the nodes, with data that a placement group must stay with.
+// pinsGroup reports whether a mount is a path on the nodes, with data that a placement group must stay with.
 func (p *Plan) pinsGroup(d decision) bool {
 	canJoin := p.PlacementGroups && grouping.MayJoin(d.service)
-	if !canJoin || d.fate != stays || !p.isData(d.bind) || hostdata.IsSystemPath(d.Source) {
+	isDataFile := d.entry != nil && d.entry.File && p.isWritten(d.bind) && !replicadata.IsConfigFile(d.Source)
+	hasData := isDataFile || p.isData(d.bind)
+	if !canJoin || d.fate != stays || !hasData || hostdata.IsSystemPath(d.Source) {
 		return false
 	}
 	var kinds []api.PathKind
@@ -51,7 +54,8 @@ func (p *Plan) pinsGroup(d decision) bool {
 	}
 	was, _ := volumeplace.GroupOf(p.deployed(d.service))
 	if d.entry != nil && d.entry.File { // a generated constraint would keep it from moving
-		return d.node != nil || slices.Contains(was.Directories, d.Source)
+		isOnlyCopy := isDataFile && len(kinds) == 1
+		return d.node != nil || isOnlyCopy || slices.Contains(was.Directories, d.Source)
 	}
 	isKnown := len(kinds) > 0 && !slices.Contains(kinds, "") // an old node may have it by NFS
 	return !slices.Contains(kinds, api.PathOther) && (isKnown || slices.Contains(was.Directories, d.Source))

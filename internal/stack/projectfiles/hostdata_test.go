@@ -185,3 +185,16 @@ func TestEditsOfAnOutdatedCopy(t *testing.T) {
 		}
 	}
 }
+
+// Another node may get a clone of the project later, with an empty database.
+func TestAWritableFileOnTheServerPinsItsService(t *testing.T) {
+	for source, pins := range map[string]bool{"./a.db": true, "./a.db:ro": false, "./a.conf": false} {
+		w := newServer()
+		w.local["/p/a.db"], w.has["/p/a.db"], w.drained = Local{Kind: File}, "vm1", "vm2 vm3"
+		w.deploy(source)
+		isPinned := len(w.placement.Directories) > 0
+		if isPinned != pins || strings.Contains(w.lines, "--send-files") == pins {
+			t.Errorf("%s pins to %v: %s", source, w.placement.Directories, w.lines)
+		}
+	}
+}

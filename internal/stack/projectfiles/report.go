@@ -122,12 +122,18 @@ func (p *Plan) outcome(d decision) string {
 		return "is on " + d.node.Name + ", so the service runs there" + p.ownCopyNote(d)
 	case d.relative && d.why == "" && len(p.holdersOf(d.bind).have) > 0:
 		text := "stays a bind mount, relative to " + p.Dir + " on the nodes"
-		if !p.isData(d.bind) && p.Unsupported == "" && (d.local.Kind == File || d.local.Kind == Directory) {
+		if p.isContent(d) && p.Unsupported == "" {
 			text += ": their own copies are used, and changes do not roll out; to send yours, add --send-files"
 		}
 		return text + p.ownCopyNote(d)
 	}
 	return ""
+}
+
+// isContent reports whether a source has local files that could be uploaded in place of the nodes' own.
+func (p *Plan) isContent(d decision) bool {
+	hasFiles := d.local.Kind == File || d.local.Kind == Directory
+	return hasFiles && !p.isData(d.bind) && !p.pinsGroup(d)
 }
 
 func (p *Plan) volumeOutcome(d decision) string {
@@ -174,8 +180,7 @@ func (p *Plan) notes(d decision) (texts []string) {
 	if d.fate == stays && !d.isOutdated {
 		if d.why != "" {
 			texts = append(texts, "stays a bind mount: "+d.why)
-		} else if len(at.lack) > 0 && len(at.have) > 0 && !p.isData(d.bind) && d.local.Err == nil &&
-			(d.local.Kind == File || d.local.Kind == Directory) {
+		} else if len(at.lack) > 0 && len(at.have) > 0 && p.isContent(d) && d.local.Err == nil {
 			texts = append(texts, "was deployed as a bind mount; to send it to all nodes, add --send-files")
 		}
 	}

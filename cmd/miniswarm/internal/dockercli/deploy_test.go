@@ -33,7 +33,7 @@ type oneService struct {
 	service    swarm.Service
 	planned    swarm.ServiceSpec // of the last dry run
 	updates    int
-	written    []string // the paths with implicit data
+	written    []string // the paths of written anonymous volumes
 	searches   int      // for those paths
 	checked    api.CheckResponse
 	imageCheck int // the status of the response; 0 drops the connection
