@@ -43,6 +43,7 @@ func TestBackupSaysWhatItLacks(t *testing.T) {
 			--mount type=bind,src=$PWD,dst=/host own:1`, c.witness, leader))
 	for _, host := range followers {
 		expect(host, "cd $V/db/_data; head -c 30000000 /dev/urandom > large; touch before; ln -s /mnt/wal wal")
+		expect(host, "echo rows >/proc/$(docker inspect -f {{.State.Pid}} $(docker ps -qf name=db))/root/implicit/file")
 	}
 	omitted := []string{"/implicit in service db", "/host in service db", "wal -> /mnt/wal"}
 	expect(a, old+" backup --all --key-file key old; $C old", "can be restored")
