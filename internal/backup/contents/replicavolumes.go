@@ -76,9 +76,10 @@ func (p *Plan) addReplicaVolumes(snap *cluster.Snapshot, base use) (uses []use, 
 	return uses, written
 }
 
-// namedVolumes returns a task's replica volumes, unless its node is too old to give them names.
+// namedVolumes returns a task's replica volumes. It also has their labels if its node has given them no names.
 func namedVolumes(snap *cluster.Snapshot, t *cluster.Task) []replicadata.Volume {
-	if n := snap.Node(replicadata.Home(t)); n != nil && !replicadata.AreNamedOn(n) {
+	n := snap.Node(replicadata.Home(t))
+	if isOld := n != nil && !replicadata.AreNamedOn(n); isOld || !replicadata.Kept(snap, snap.Service(t.ServiceID)) {
 		return nil
 	}
 	return replicadata.Volumes(t)

@@ -1,6 +1,7 @@
 package contents
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 )
@@ -98,7 +100,7 @@ func TestReplicaVolumesInAPlan(t *testing.T) {
 	for name, c := range map[string]struct {
 		level                   cluster.FeatureLevel
 		reported, live, exclude string
-		want                    string
+		stack, want             string
 	}{
 		"unwritten":        {level: named},
 		"written":          {level: named, reported: "/data", want: "/data@a+/data@b"},
@@ -108,11 +110,13 @@ func TestReplicaVolumesInAPlan(t *testing.T) {
 		"an old node": {
 			level: old, live: "/app.conf /data /tmp", want: "lacks /app.conf in service s, lacks /data in service s",
 		},
+		"Docker's stack":           {level: named, stack: "other", live: "/data", want: "lacks /data in service s"},
 		"unwritten on an old node": {level: old},
 		"excluded on an old node":  {level: old, live: "/data", exclude: "/data"},
 	} {
 		s := service("s", c.exclude, file)
 		s.Spec.Mode.Replicated = &swarm.ReplicatedService{}
+		s.Spec.Labels[stacklabel.Key] = cmp.Or(c.stack, "shop")
 		all := objects{s}
 		for i, id := range []string{"a", "b"} {
 			task := running(s, id)

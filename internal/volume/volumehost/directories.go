@@ -226,6 +226,9 @@ func (c *conversation) checkReplaceable(ctx context.Context, v volume) error {
 		return volumecopy.Refuse(volumecopy.Unsupported, "cannot write to %s: %v; choose another node",
 			c.disk.stagingFor(v.dir).staging, err)
 	}
+	if c.restores { // the path is vacant, and all stacks that share it return together
+		return nil
+	}
 	return c.checkUnshared(ctx, v)
 }
 
