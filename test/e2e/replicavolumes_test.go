@@ -198,6 +198,12 @@ func TestReplicaVolumesOfAnOldServiceOutlastRestarts(t *testing.T) {
 	c, host := s.c, s.db.host
 	expectNone(t, s.deploy(2, "null", "stop-first", 0), "/app.conf has", "/data has")
 	expectNone(t, s.expectNext("rows-b", "db-b", "image-2", "conf-2"), "image-1")
+	eventually(t, "the anonymous volumes are gone", stepTimeout, func() error {
+		if left := strings.Fields(c.runScript(t, host, "docker volume ls -q | grep -v ^app_db || true")); len(left) > 0 {
+			return fmt.Errorf("%s has %v", host, left)
+		}
+		return nil
+	})
 
 	s.check(c.StopEngine(t.Context(), host))
 	c.untilPrinted(t, "service ps --no-trunc app_db", "which has the data in .*/data")

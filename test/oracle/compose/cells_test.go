@@ -16,9 +16,9 @@ const hostRoot = "/etc/oracle"
 type dataClass int
 
 const (
-	noData   dataClass = iota // it fails over
-	implicit                  // it fails over, and commands name the loss
-	declared                  // it waits
+	noData     dataClass = iota // it fails over
+	perReplica                  // a single replica waits; one of several fails over, and leaves it behind
+	declared                    // it waits
 )
 
 // mountKind is a row of the matrix. In its strings, CELL stands for the name of the cell.
@@ -36,8 +36,6 @@ type mountKind struct {
 	isDatabase bool
 	// onOneNode and onEveryNode are scripts that run before the first deployment.
 	onOneNode, onEveryNode string
-	// notBackedUp is set for declared data that a backup omits.
-	notBackedUp bool
 }
 
 // images has the last instruction of each image's Dockerfile.
@@ -49,21 +47,21 @@ var mountKinds = []mountKind{
 	{name: "named-volume", data: declared, mount: "CELL:/mount", volume: "{}", image: "files"},
 	{name: "external-volume", data: declared, mount: "CELL:/mount", volume: "{external: true}",
 		onOneNode: `docker volume create CELL; echo host >"$(docker volume inspect -f {{.Mountpoint}} CELL)/content"`},
-	{name: "anonymous-volume", data: implicit, mount: "/mount"},
-	{name: "image-volume", data: implicit, image: "volume"},
-	{name: "node-modules", data: implicit, mount: "/mount", image: "files"},
+	{name: "anonymous-volume", data: perReplica, mount: "/mount"},
+	{name: "image-volume", data: perReplica, image: "volume"},
+	{name: "node-modules", data: perReplica, mount: "/mount", image: "files"},
 	{name: "tmpfs", mount: "{type: tmpfs, target: /mount}"},
 	{name: "read-only-file", mount: "./CELL.conf:/mount:ro", file: "CELL.conf"},
 	{name: "read-only-dir", mount: "./CELL:/mount:ro", file: "CELL/content"},
 	{name: "config-file", mount: "./CELL.conf:/mount", file: "CELL.conf", mode: "read"},
-	{name: "database-file", data: implicit, mount: "./CELL.db:/mount", file: "CELL.db", isDatabase: true},
-	{name: "edited-file", data: implicit, mount: "./CELL.conf:/mount", file: "CELL.conf"},
+	{name: "database-file", data: perReplica, mount: "./CELL.db:/mount", file: "CELL.db", isDatabase: true},
+	{name: "edited-file", data: perReplica, mount: "./CELL.conf:/mount", file: "CELL.conf"},
 	{name: "existing-dir", data: declared, mount: "./CELL:/mount", file: "CELL/content"},
 	{name: "missing-dir", data: declared, mount: "./CELL:/mount", image: "files"},
-	{name: "no-node-dir", data: declared, mount: hostDir + ":/mount", image: "files", notBackedUp: true},
-	{name: "one-node-dir", data: declared, mount: hostDir + ":/mount", notBackedUp: true,
+	{name: "no-node-dir", data: declared, mount: hostDir + ":/mount", image: "files"},
+	{name: "one-node-dir", data: declared, mount: hostDir + ":/mount",
 		onOneNode: "mkdir " + hostDir + "; echo host >" + hostDir + "/content"},
-	{name: "every-node-dir", data: declared, mount: hostDir + ":/mount", notBackedUp: true,
+	{name: "every-node-dir", data: declared, mount: hostDir + ":/mount",
 		onEveryNode: "mkdir " + hostDir},
 }
 
@@ -125,6 +123,9 @@ func (c cell) replicas(service string, v version) int {
 // waits reports whether the replicas wait for their node. A directory that every node has pins only a single replica
 // or a placement group.
 func (c cell) waits() bool {
+	if c.kind.data == perReplica {
+		return c.usage.replicas == 1
+	}
 	eachNodeHasItsOwn := c.kind.onEveryNode != "" && c.usage.replicas > 1
 	return c.kind.data == declared && !eachNodeHasItsOwn
 }

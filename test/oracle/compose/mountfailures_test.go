@@ -16,9 +16,7 @@ func (s *mountStack) checkFailures(t *testing.T) {
 	for _, h := range s.hosts {
 		s.checkOutage(t, "drain", h.Name, func() {
 			affected := s.running().on(h.Name)
-			out, _ := s.sh(t, h.Name, "$M doctor") // it exits with 1 if it finds anything
-			s.checkNamed(t, "doctor on "+h.Name, out, affected)
-			out = s.mustRun(t, "$M node update --availability drain "+h.Name)
+			out := s.mustRun(t, "$M node update --availability drain "+h.Name)
 			s.checkNamed(t, "the drain of "+h.Name, out, affected)
 		}, func() { s.mustRun(t, "$M node update --availability active "+h.Name) })
 	}
@@ -58,7 +56,7 @@ func (s *mountStack) checkOutage(t *testing.T, event, node string, begin, end fu
 	after := s.running()
 	for _, c := range s.cells {
 		for _, old := range before.of(c.services()...) {
-			mustKeep := c.waits() || c.kind.data == implicit && old.Node != node
+			mustKeep := c.waits() || c.kind.data == perReplica && old.Node != node
 			if mustKeep && !after.haveDataOf(old) {
 				t.Errorf("%s: %s has lost its data on %s", event, old.Service, old.Node)
 			}
@@ -72,26 +70,23 @@ func (s *mountStack) checkOutage(t *testing.T, event, node string, begin, end fu
 // checkRecovery restores a backup on one empty machine. Before that, it removes the stack to see what is deleted.
 func (s *mountStack) checkRecovery(t *testing.T) {
 	before, dir := s.running(), t.TempDir()
-	out := s.mustRun(t, "cd "+dir+"; echo 'a passphrase' >key; $M backup --all --key-file key backup")
-	s.checkNamed(t, "the backup", out, before)
+	s.mustRun(t, "cd "+dir+"; echo 'a passphrase' >key; $M backup --all --key-file key backup")
 
 	s.mustRun(t, "$M stack rm --wait shop")
 	earlier := s.started()
-	s.checkDisks(t, "stack rm", earlier)
+	s.checkDisks(t, "stack rm", before)
 
 	for _, h := range s.hosts[1:] {
 		check(t, s.lab.Fail(t.Context(), h.Name))
 	}
 	s.mustRun(t, "$M leave --force; docker volume ls -q | xargs -r docker volume rm; rm -r "+hostRoot)
 	check(t, s.prepareHost(t, "vm1"))
+	s.mustRun(t, "rm -rf "+hostRoot+"/one-node-dir-*") // the backup has these
 	s.mustRun(t, "cd "+dir+"; $M recover --all --key-file key --from backup")
 	after := s.awaitDecisions(t, "vm1", before)
 	for _, c := range s.cells {
 		want := c.usage.replicas
-		switch {
-		case c.waits() && c.kind.notBackedUp:
-			want = 0
-		case c.waits():
+		if c.waits() {
 			want = 1 // a machine holds one volume of each name, so the other replica waits
 		}
 		for _, service := range c.services() {
@@ -124,11 +119,11 @@ func (s *mountStack) awaitDecisions(t *testing.T, manager string, stopped views)
 		for _, c := range s.cells {
 			for _, service := range c.services() {
 				decided := len(running.of(service))
-				if c.kind.data == declared {
+				if c.kind.data == declared || c.waits() {
 					decided += pending[service]
 				}
 				if decided != c.usage.replicas {
-					return fmt.Errorf("a replica of %s neither runs nor waits for declared data:\n%s", service, tasks)
+					return fmt.Errorf("a replica of %s neither runs nor waits for its data:\n%s", service, tasks)
 				}
 			}
 		}
@@ -140,8 +135,8 @@ func (s *mountStack) awaitDecisions(t *testing.T, manager string, stopped views)
 	return s.running()
 }
 
-// checkStarts asserts that no process has started without its declared data, however briefly, and that no two share
-// implicit data.
+// checkStarts asserts that no process has started without the data that it waits for, however briefly, and that no two
+// share a replica volume.
 func (s *mountStack) checkStarts(t *testing.T, event string, before, started views) {
 	running := s.running()
 	for _, c := range s.cells {
@@ -149,28 +144,28 @@ func (s *mountStack) checkStarts(t *testing.T, event string, before, started vie
 			if c.waits() && !slices.ContainsFunc(before, v.hasDataOf) {
 				t.Errorf("%s: %s has started on %s without its data", event, v.Service, v.Node)
 			}
-			if c.kind.data == implicit && slices.ContainsFunc(running.without(views{v}), v.sees) {
-				t.Errorf("%s: %s shares implicit data on %s", event, v.Service, v.Node)
+			if c.kind.data == perReplica && slices.ContainsFunc(running.without(views{v}), v.sees) {
+				t.Errorf("%s: %s shares replica volumes on %s", event, v.Service, v.Node)
 			}
 		}
 	}
 }
 
-// checkNamed asserts that a command's output names the implicit data of the affected processes.
+// checkNamed asserts that a command's output names the replica volumes of the affected processes.
 func (s *mountStack) checkNamed(t *testing.T, command, output string, affected views) {
 	for _, c := range s.cells {
 		for _, service := range c.services() {
 			isNamed := slices.ContainsFunc(strings.Split(output, "\n"), func(line string) bool {
-				return strings.Contains(line, service) && strings.Contains(line, " /mount")
+				return strings.Contains(line, service) && strings.Contains(line, "mount")
 			})
-			if c.kind.data == implicit && len(affected.of(service)) > 0 && !isNamed {
-				t.Errorf("%s does not name the implicit data of %s", command, service)
+			if c.kind.data == perReplica && len(affected.of(service)) > 0 && !isNamed {
+				t.Errorf("%s does not name the replica volumes of %s", command, service)
 			}
 		}
 	}
 }
 
-// checkDisks asserts that the implicit data of removed or moved replicas is deleted, and their declared data is not.
+// checkDisks asserts that no data of removed or moved replicas is deleted.
 func (s *mountStack) checkDisks(t *testing.T, event string, removed views) {
 	err := s.await(t, func(running views) error {
 		var marks []string
@@ -186,7 +181,7 @@ func (s *mountStack) checkDisks(t *testing.T, event string, removed views) {
 		for _, c := range s.cells {
 			// The running processes show that the search covers the place where this kind of data is stored.
 			for _, v := range slices.Concat(removed, running).of(c.services()...) {
-				want := c.kind.data == declared || c.kind.data == implicit && running.has(v)
+				want := c.kind.data != noData
 				if got := slices.Contains(marks, v.Mark); got != want {
 					errs = append(errs, fmt.Errorf("%s on %s: data exists: %t, want %t", v.Service, v.Node, got, want))
 				}
