@@ -148,13 +148,28 @@ func TestAnInterruptedHandoverIsUndone(t *testing.T) {
 	}
 }
 
+func (n *node) smallDisk() string {
+	dir := n.t.TempDir()
+	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=1m"); err != nil {
+		n.t.Skip("cannot mount a small disk:", err)
+	}
+	n.t.Cleanup(func() { n.must(unix.Unmount(dir, 0)) })
+	return dir
+}
+
+func TestAFileIsAdoptedFromAnotherDisk(t *testing.T) {
+	n := newNode(t, "/app.db")
+	dir := filepath.Join(n.smallDisk(), "0")
+	n.write(dir, "content=rows")
+	n.createLegacy("a", "content=1", swarm.TaskStateFailed)
+	n.containers[n.tasks[0].FullName()].Mounts[0].Source = filepath.Join(dir, "content")
+	n.start("b", "content=1")
+	n.expect(n.data(), "content=rows")
+}
+
 func TestACopyNeedsFreeSpace(t *testing.T) {
 	n := newNode(t, "/data")
-	n.dir = t.TempDir()
-	if err := unix.Mount("tmpfs", n.dir, "tmpfs", 0, "size=1m"); err != nil {
-		t.Skip("cannot mount a small disk:", err)
-	}
-	defer func() { n.must(unix.Unmount(n.dir, 0)) }()
+	n.dir = n.smallDisk()
 	n.write(n.dir, "volumes/metadata.db=")
 	n.start("a", "")
 	n.write(n.data(), "rows="+strings.Repeat("x", 600<<10))
