@@ -15,7 +15,7 @@ const stackLeftovers = `exec 2>&1
 docker ps --all --filter label=` + taskLabel + ` --format 'container {{.Names}}'
 docker network ls --format 'network {{.Name}}' | grep ` + chaosStack + `
 docker volume ls --format 'volume {{.Name}}' | grep "$2"
-nft --stateless list ruleset 2>&1 | grep -av packets | grep -awE '8080|900[1-9]|Error'
+nft --stateless list ruleset 2>&1 | grep -av packets | sed 's/fd[0-9a-f:]*::/PREFIX/g' | grep -awE '8080|900[1-9]|Error'
 find /etc/chaos-disk/ -path '*/miniswarm-copies/*' -type f
 find /etc/chaos-disk/ -name ledger.db -size +0 | grep -vE "/srv/($1)/"
 true`
