@@ -1,6 +1,7 @@
 package releases
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/docker/docker/api/types/mount"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 )
 
@@ -38,4 +40,36 @@ func TestRollbacksKeepHostData(t *testing.T) {
 	s.write(service("web", "bad", binds, lists, goesBack))
 	s.pass(60)
 	check("an automatic rollback", s.service("web"))
+}
+
+func TestRollbackNeedsBoundProjectFiles(t *testing.T) {
+	hasVolume := func(s *swarm.ServiceSpec) {
+		s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "db", Target: "/db"}}
+	}
+	binds := func(s *swarm.ServiceSpec) {
+		c := s.TaskTemplate.ContainerSpec
+		c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeBind, Source: "/srv/conf", Target: "/conf", ReadOnly: true})
+		s.Labels = hostdata.WithList(s.Labels, []cluster.HostData{{Volume: "conf", Path: "/srv/conf", ReadOnly: true}})
+	}
+	s := newShop(t)
+	s.deploy(service("web", "app:1", replicas(1), hasVolume, binds))
+	s.deploy(service("web", "app:2", replicas(1), hasVolume))
+	home, other := slices.Collect(s.Snapshot().Tasks())[0].NodeID, ""
+	for n := range s.Snapshot().Nodes() {
+		if n.ID != home {
+			other = n.ID
+		}
+	}
+	s.must(s.Commit(cluster.CreateOf(&cluster.Volume{Name: "conf"})))
+	move := func(from, to string) {
+		v := *s.Snapshot().Volume("conf")
+		v.Outdated = []cluster.OutdatedVolume{{Node: from, MovedTo: to}}
+		s.must(s.Commit(cluster.UpdateOf(&v)))
+	}
+	for _, node := range []string{other, "removed"} {
+		move(home, node)
+		s.expectRefusal(api.RollbackRequest{To: 1}, "would mount /srv/conf")
+	}
+	move(other, home)
+	s.rollBack(1)
 }

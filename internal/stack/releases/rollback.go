@@ -19,7 +19,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
-	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator"
@@ -337,20 +336,6 @@ func (b *rollback) write(spec swarm.ServiceSpec) error {
 	return b.update(old, spec)
 }
 
-// keepHostData gives a spec the host data that later deployments have listed, even if no service mounts it any more.
-func (b *rollback) keepHostData(spec *swarm.ServiceSpec) {
-	for _, r := range b.stored {
-		if r.Number > b.to.Number {
-			for _, later := range r.Services {
-				spec.Labels = hostdata.Inherit(spec, later.Labels)
-			}
-		}
-	}
-	for _, s := range b.services {
-		spec.Labels = hostdata.Inherit(spec, s.Spec.Labels)
-	}
-}
-
 func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
 	state := cmp.Or(old.UpdateStatus, &swarm.UpdateStatus{}).State
 	paused := outcome.IsPaused(old.UpdateStatus)
@@ -364,6 +349,9 @@ func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
 	spec.TaskTemplate.ForceUpdate = old.Spec.TaskTemplate.ForceUpdate // another value would replace the tasks
 	next := *old
 	if err := specs.Update(&next, spec, old.Version.Index, specs.Credentials{}); err != nil {
+		return err
+	}
+	if err := b.checkProjectFiles(old, &next); err != nil {
 		return err
 	}
 	if old.RegistryAuth == "" || !sameRegistry(&old.Spec, &spec) { // otherwise keep the newer credentials
