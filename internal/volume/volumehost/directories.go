@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 	volumetypes "github.com/docker/docker/api/types/volume"
 	"golang.org/x/sys/unix"
@@ -182,7 +183,9 @@ func (h *Host) checkUnshared(ctx context.Context, v volume) error {
 		return err
 	}
 	for _, c := range containers {
-		if slices.Contains(v.host.Services, c.Labels[docker.LabelServiceName]) {
+		// "docker compose stop" leaves such containers. The user's files are kept, so those lose nothing.
+		isRetired := v.host.IsUsers() && c.State == container.StateExited && c.Labels[docker.LabelTaskID] == ""
+		if isRetired || slices.Contains(v.host.Services, c.Labels[docker.LabelServiceName]) {
 			continue
 		}
 		for _, m := range c.Mounts {

@@ -176,3 +176,10 @@ func TestOnlyTheLeaderNamesADirectory(t *testing.T) {
 		w.refused(errOf(w.Precopy(t.Context(), move, nil)), volumecopy.Unsupported)
 	}
 }
+
+func TestRemovalWaitsUntilTheEngineReleasesAVolume(t *testing.T) {
+	w := newDirectoryWorld(t)
+	w.bind("db", w.dir)
+	w.b.with(func() { w.b.releasesLate = true })
+	must(t, w.Remove(t.Context(), "b", "db"))
+}

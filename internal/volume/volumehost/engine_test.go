@@ -35,6 +35,8 @@ type fakeEngine struct {
 	volumes    map[string]volumes.Volume
 	containers map[string]*fakeContainer
 	followers  []chan events.Message
+	// releasesLate refuses the next removal of a volume, as during that of its container.
+	releasesLate bool
 }
 
 type fakeContainer struct {
@@ -92,6 +94,10 @@ func newFakeEngine(t *testing.T) *fakeEngine {
 				return 409, nil
 			}
 		}
+		if e.releasesLate {
+			e.releasesLate = false
+			return 409, nil
+		}
 		delete(e.volumes, name)
 		_ = os.RemoveAll(filepath.Dir(e.dir(name)))
 		return 200, nil
@@ -100,7 +106,7 @@ func newFakeEngine(t *testing.T) *fakeEngine {
 		var all []container.Summary
 		for _, id := range slices.Sorted(maps.Keys(e.containers)) {
 			c := e.containers[id]
-			all = append(all, container.Summary{ID: id, Mounts: []container.MountPoint{c.mount},
+			all = append(all, container.Summary{ID: id, State: c.state.Status, Mounts: []container.MountPoint{c.mount},
 				Labels: map[string]string{docker.LabelTaskID: c.task}})
 		}
 		return 200, all

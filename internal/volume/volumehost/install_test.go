@@ -128,3 +128,17 @@ func TestExportTogetherPausesWritersOfAFile(t *testing.T) {
 		t.Error("the archive does not have just the file, as it was in the pause")
 	}
 }
+
+func TestStoppedComposeContainerLetsAPathMove(t *testing.T) {
+	w := newDirectoryWorld(t)
+	w.fill(w.dir, "data")
+	for status, mayLeave := range map[container.ContainerState]bool{"exited": true, "running": false} {
+		c := &fakeContainer{mount: container.MountPoint{Type: mount.TypeBind, Source: w.dir}}
+		c.state.Status = status
+		w.b.with(func() { w.b.containers["c"] = c })
+		info, err := w.InspectPath(t.Context(), "b", usersPath("db", w.dir), false)
+		if err != nil || (info.Directory.CannotLeave == "") != mayLeave {
+			t.Errorf("%s: got %q, %v", status, info.Directory.CannotLeave, err)
+		}
+	}
+}

@@ -11,12 +11,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
 	"github.com/miniswarm/miniswarm/internal/volume/replicastore"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
@@ -277,7 +279,7 @@ func (c *conversation) remove(a *volumecopy.Response) error {
 		}
 		a.DirectoryGone = missing(v.registered.Path)
 	}
-	if err := c.engine.DeleteVolume(c.ctx, v.name); cerrdefs.IsConflict(err) {
+	if err := c.deleteWhenReleased(v.name); cerrdefs.IsConflict(err) {
 		return volumecopy.Refuse(volumecopy.InUse, "%v", err)
 	} else if err != nil {
 		return err
@@ -286,4 +288,17 @@ func (c *conversation) remove(a *volumecopy.Response) error {
 		err = safefile.SyncDir(c.disk.volumes)
 	}
 	return errors.Join(err, c.place.remove(activationFile), c.place.remove(originFile))
+}
+
+// deleteWhenReleased deletes a volume that no listed container has. While the engine removes a container, it stops
+// listing it before it releases its volumes.
+func (c *conversation) deleteWhenReleased(name string) error {
+	const limit, poll = 3 * time.Second, 50 * time.Millisecond
+	waiting, cancel := context.WithTimeout(c.ctx, limit)
+	defer cancel()
+	for {
+		if err := c.engine.DeleteVolume(c.ctx, name); !cerrdefs.IsConflict(err) || !retry.Sleep(waiting, poll) {
+			return err
+		}
+	}
 }
