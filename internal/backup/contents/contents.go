@@ -152,6 +152,7 @@ func (p *Plan) decide(snap *cluster.Snapshot, place volumeplace.Place) (_ archiv
 		o.Why, o.Cache, p.Excludes = "excluded by --exclude-volume", true, true
 	case choice == hostdata.Excluded:
 		o.Why, o.Cache = "excluded by the label "+settings.BackupExclude.Label, true
+		p.lackNestedMounts(users)
 	case choice == hostdata.Undecided:
 		p.Unsaved = append(p.Unsaved, Omit(v, whyUndecided(u)))
 		return v, false
@@ -162,6 +163,8 @@ func (p *Plan) decide(snap *cluster.Snapshot, place volumeplace.Place) (_ archiv
 		return v, false
 	case p.Devices[v.Name] && (n == nil || down || !n.ReportsVolumes()):
 		o.Why = "its node is unreachable, and a service declares it as a directory, disk or export"
+	case down && len(users) == 0 && wasHostData(snap, v.Name):
+		o.Why = "it is a host path that no service mounts any more"
 	case down && len(users) == 0 && reportedEmpty(n, v.Name):
 		o.Why = "its node is down, but it was empty, and no service uses it"
 	default:

@@ -1,6 +1,7 @@
 package contents
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"slices"
@@ -19,6 +20,18 @@ import (
 
 func isListed(s *cluster.Service, m mount.Mount) bool {
 	return slices.ContainsFunc(hostdata.Of(&s.Spec), func(h cluster.HostData) bool { return hostdata.Contains(h, m) })
+}
+
+// wasHostData reports whether a release has listed a volume. Otherwise only its node can tell it from a named volume.
+func wasHostData(snap *cluster.Snapshot, volume string) bool {
+	for r := range snap.Releases() {
+		for _, spec := range r.Services {
+			if slices.ContainsFunc(hostdata.Of(&spec), func(h cluster.HostData) bool { return h.Volume == volume }) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // mayBindData reports whether a mount is a host path to which a service may write its data.
@@ -48,6 +61,19 @@ func (f Facts) bindsData(m mount.Mount) bool {
 func whyUndecided(u use) string {
 	return fmt.Sprintf("it may be too large to back up; add '%s: %s' or '%s: %[2]s' to the deploy.labels of %[4]s",
 		settings.BackupInclude.Label, u.host.Path, settings.BackupExclude.Label, u.service.Spec.Name)
+}
+
+// lackNestedMounts records the writable mounts that are only left out because they lie within an excluded directory,
+// such as a database within a media library.
+func (p *Plan) lackNestedMounts(users []use) {
+	for _, u := range users {
+		for _, m := range u.service.Spec.TaskTemplate.ContainerSpec.Mounts {
+			isNested := hostdata.Contains(u.host, m) && path.Clean(cmp.Or(device(m), m.Source)) != u.host.Path
+			if isNested && !m.ReadOnly && !(use{service: u.service, mount: m}).excluded() {
+				p.lack(u.service, m.Target, "it is within the excluded "+u.host.Path+"; to save it, move it out of there")
+			}
+		}
+	}
 }
 
 // withoutNested leaves out the host paths that are saved as part of another, as when two stacks mount one directory.

@@ -65,6 +65,9 @@ func TestHostDataInAPlan(t *testing.T) {
 	included := with("t", "", large)
 	included.Spec.Labels[settings.BackupInclude.Label] = "/in"
 	facts := Facts{Nodes: []api.NodeSources{{Kinds: map[string]api.PathKind{"/nfs": api.PathOther}}}}
+	nested := mount.Mount{Type: mount.TypeBind, Source: "/srv/d/db", Target: "/db"}
+	down, earlier := node("a", "dir"), &cluster.Release{ID: "old", Services: []swarm.ServiceSpec{with("s", "", dir).Spec}}
+	down.Status.State = swarm.NodeStateDown
 	a, withDB := node("a", "dir"), node("a", "db", "dir")
 	for name, c := range map[string]struct {
 		objects objects
@@ -73,6 +76,9 @@ func TestHostDataInAPlan(t *testing.T) {
 		"with a volume":   {objects{withDB, with("s", "", dir, volume("db"))}, "db@a+/srv/d@a"},
 		"read-only":       {objects{withDB, with("s", "", static, volume("db"))}, "db@a, /srv/d@a"},
 		"excluded":        {objects{a, with("s", "/in", dir)}, "excluded"},
+		"within excluded": {objects{a, with("s", "/in", dir, nested)}, "lacks /db in service s, excluded"},
+		"both excluded":   {objects{a, with("s", "/in,/db", dir, nested)}, "excluded"},
+		"unused and down": {objects{down, earlier}, ""},
 		"undecided":       {objects{a, with("s", "/in", large), with("t", "", large)}, "lacks volume dir on a at /srv/d"},
 		"included by one": {objects{a, with("s", "/srv/d", large), included}, "/srv/d@a"},
 		"not registered":  {objects{with("s", "", dir)}, "lacks /srv/d in service s"},
