@@ -132,3 +132,14 @@ func (p *preflight) withoutCopy(volume, to string, force bool) (*restorableCopy,
 	p.notef("%s has no copy of the %s, so the replicas use what it has at that path.", p.name(to), path)
 	return &restorableCopy{inPlace: true}, nil
 }
+
+// distributedFiles returns the user's read-only project files that a person has since copied to other nodes. Each
+// node's copy stays, and must not block a move.
+func distributedFiles(snap *cluster.Snapshot, u user) (names []string) {
+	for _, h := range u.task.HostData {
+		if h.ReadOnly && len(snap.VolumeNodes(h.Volume)) > 1 {
+			names = append(names, h.Volume)
+		}
+	}
+	return names
+}

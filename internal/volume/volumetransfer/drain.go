@@ -8,7 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
+	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -92,10 +92,10 @@ func (p *preflight) moveAll(from string) error {
 		return !slices.ContainsFunc(p.response.Plans, func(t api.TransferPlan) bool { return overlap(t.Volumes, u.volumes) })
 	}))
 	var unused []string
-	for _, v := range p.snap.Node(from).Volumes() {
-		isOutdated := p.snap.Volume(v.Name).OutdatedOn(from) || replicadata.IsLeftBehind(p.snap, v.Name, from)
-		if !slices.Contains(handled, v.Name) && !isOutdated {
-			unused = append(unused, v.Name)
+	for _, e := range volumelist.Of(p.snap, p.now).Volumes {
+		isUnused := e.State == volumelist.Current && len(e.Services) == 0 && !slices.Contains(handled, e.Name)
+		if e.NodeID == from && isUnused && !e.Gone {
+			unused = append(unused, e.Name)
 		}
 	}
 	if len(unused) > 0 {

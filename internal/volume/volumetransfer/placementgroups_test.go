@@ -58,3 +58,19 @@ func TestAReplicaThatLacksItsFilesMovesWithThem(t *testing.T) {
 		}
 	})
 }
+
+func TestADrainLeavesProjectFilesThatOtherNodesHave(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		w.do(func() { w.mayLose = true })
+		w.create("web", nil, func(s *cluster.Service) {
+			s.Spec.Mode.Replicated.Replicas = new(uint64(3))
+			s.Spec.Labels = map[string]string{cluster.LabelHostData: `[{"Volume":"html","Path":"/html","ReadOnly":true}]`}
+			s.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/html", ReadOnly: true}}
+		})
+		w.expectVolumes("current on a", "current on b", "current on c")
+		response, err := w.leader().MoveAll(w.t.Context(), "b", true)
+		if err != nil || len(response.Plans)+len(response.Notes) > 0 {
+			w.t.Errorf("the drain gives %+v and the error %v", response, err)
+		}
+	})
+}

@@ -82,7 +82,7 @@ func usersOfService(snap *cluster.Snapshot, s *cluster.Service, node string) (us
 	for _, slot := range slices.Sorted(maps.Keys(here)) {
 		u := user{service: s, task: newTask(s, slot), active: here[slot]}
 		volumeplace.Inherit(snap, s, u.task, replicadata.SlotOf(snap, s, slot, node))
-		staying := disposable(snap, u, node)
+		staying := append(disposable(snap, u, node), distributedFiles(snap, u)...)
 		u.volumes = slices.DeleteFunc(volumesOf(snap, u.task, node), func(name string) bool {
 			return snap.Volume(name).OutdatedOn(node) || slices.Contains(staying, name)
 		})
