@@ -86,11 +86,16 @@ func (pc *placer) withReplicaVolumes(s *service, t *cluster.Task, v volumeplace.
 
 // assignReplicaVolumes returns t with the replica volumes that it gets on a node. s may be nil.
 func assignReplicaVolumes(tx *draft, s *service, t *cluster.Task, node string) *cluster.Task {
-	if s == nil || s.mode != replicated || !replicadata.Kept(tx.snap, s.obj) {
+	if s == nil || !replicadata.Kept(tx.snap, s.obj) {
 		return t
 	}
 	next := *t
-	replicadata.Assign(tx.snap, s.obj, &next, tx.tasksOf(s, t.Slot, nil), node)
+	slot := replicadata.SlotOf(tx.snap, s.obj, t.Slot, node)
+	if s.mode == replicated {
+		replicadata.Assign(tx.snap, s.obj, &next, slot, node)
+	} else if h := replicadata.Holder(tx.snap, s.obj, slot); h != nil && replicadata.OwnerName(h) != s.obj.Spec.Name {
+		replicadata.PassOn(h, &next, slot) // a global service finds its volumes by name, unless it was renamed
+	}
 	return tx.setReplicaVolumes(t, &next)
 }
 

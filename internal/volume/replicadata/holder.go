@@ -80,7 +80,7 @@ func NodeOf(snap *cluster.Snapshot, t *cluster.Task) string {
 func PassOn(holder, t *cluster.Task, slot []*cluster.Task) {
 	var paths, written []string
 	for _, v := range Volumes(holder) {
-		if !mayHaveVolumeAt(t, v.Target) {
+		if !isReplicaVolume(mountOf(&t.Spec, v.Target)) {
 			continue
 		}
 		paths = append(paths, v.Target)
@@ -93,18 +93,12 @@ func PassOn(holder, t *cluster.Task, slot []*cluster.Task) {
 		}
 	}
 	t.DataID, t.Labels = holder.DataID, WithPaths(t.Labels, paths, written)
+	t.Labels[LabelOwner] = OwnerName(holder)
 }
 
-func mayHaveVolumeAt(t *cluster.Task, target string) bool {
-	m := mountOf(t, target)
-	_, isFile := cluster.SentFiles(m)
-	isAnonymous := m.Type == mount.TypeVolume && m.Source == ""
-	return !m.ReadOnly && (isFile || isAnonymous)
-}
-
-// mountOf returns the task's mount at a path, which is taken for a VOLUME of the image if the spec has none.
-func mountOf(t *cluster.Task, target string) mount.Mount {
-	if c := t.Spec.ContainerSpec; c != nil {
+// mountOf returns the mount at a path, which is taken for a VOLUME of the image if the spec has none.
+func mountOf(spec *swarm.TaskSpec, target string) mount.Mount {
+	if c := spec.ContainerSpec; c != nil {
 		for _, m := range c.Mounts {
 			if path.Clean(m.Target) == target {
 				return m

@@ -1,6 +1,7 @@
 package replicadata
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"regexp"
@@ -19,8 +20,13 @@ const LabelTarget = "miniswarm.replica-data"
 // has one part for the service, and one for the path and the [cluster.Task.DataID]. So a replica that starts afresh
 // gets new names, and can neither inherit nor overwrite what it has left behind.
 func Name(t *cluster.Task, target string) string {
-	return fmt.Sprintf("%s.%d_%s-%s%.3x", t.ServiceAnnotations.Name, t.Slot, plainName(target),
+	return fmt.Sprintf("%s.%d_%s-%s%.3x", OwnerName(t), t.Slot, plainName(target),
 		serviceHash(t.ServiceID), sha256.Sum256([]byte(t.DataID+target)))
+}
+
+// OwnerName returns the service name with which the names of a task's volumes begin.
+func OwnerName(t *cluster.Task) string {
+	return cmp.Or(t.Labels[LabelOwner], t.ServiceAnnotations.Name)
 }
 
 // PreviousName returns the name under which a node keeps the data that a task's start has replaced in a volume.
@@ -68,6 +74,16 @@ func Parse(volume string) (_ Owner, ok bool) {
 func (o Owner) In(snap *cluster.Snapshot) *cluster.Service {
 	if s := snap.ServiceNamed(o.Service); s != nil && serviceHash(s.ID) == o.serviceHash {
 		return s
+	}
+	for s := range snap.Services() { // it may have been renamed
+		if serviceHash(s.ID) != o.serviceHash {
+			continue
+		}
+		for t := range snap.TasksOfService(s.ID) {
+			if OwnerName(t) == o.Service {
+				return s
+			}
+		}
 	}
 	return nil
 }

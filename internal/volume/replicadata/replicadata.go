@@ -26,6 +26,8 @@ const (
 	LabelWritten = "miniswarm.written-data"
 	// LabelStale replaces both when the replica has left the task's node, or was removed.
 	LabelStale = "miniswarm.implicit-data-stale"
+	// LabelOwner is the service's name as the names of the volumes have it. They outlast a renaming.
+	LabelOwner = "miniswarm.data-owner"
 	// LabelStart is set if the task's service keeps its data. It is not stored: the leader adds it for the node.
 	LabelStart = "miniswarm.implicit-data-start"
 )
@@ -94,7 +96,7 @@ func Volumes(t *cluster.Task) (volumes []Volume) {
 	}
 	written := strings.Split(t.Labels[LabelWritten], separator)
 	for _, target := range Paths(t) {
-		_, isFile := cluster.SentFiles(mountOf(t, target))
+		_, isFile := cluster.SentFiles(mountOf(&t.Spec, target))
 		volumes = append(volumes, Volume{
 			Name: Name(t, target), Target: target, Written: slices.Contains(written, target),
 			Config: isFile && IsConfigFile(target),

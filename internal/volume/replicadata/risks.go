@@ -42,12 +42,7 @@ func Targets(spec swarm.ServiceSpec) (targets []string) {
 
 // MountAt returns the mount at a path, which is taken for a VOLUME of the image if the spec has none.
 func MountAt(spec swarm.ServiceSpec, target string) mount.Mount {
-	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
-		if path.Clean(m.Target) == target {
-			return m
-		}
-	}
-	return mount.Mount{Type: mount.TypeVolume}
+	return mountOf(&spec.TaskTemplate, target)
 }
 
 // Risk says what an update means for the data at a path, "" if the data is simply passed on.

@@ -53,7 +53,7 @@ type replica struct {
 	slot    int
 }
 
-func replicaOf(t *cluster.Task) replica { return replica{t.ServiceAnnotations.Name, t.Slot} }
+func replicaOf(t *cluster.Task) replica { return replica{replicadata.OwnerName(t), t.Slot} }
 
 // Config connects a store to its node.
 type Config struct {

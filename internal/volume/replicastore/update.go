@@ -123,7 +123,8 @@ func (v *replicaVolume) merge(ctx context.Context, m replicaMount, seeds []strin
 	data, next := v.path(dataDir), v.staged.Seed
 	warn := func(format string, args ...any) {
 		if !m.isScratch() {
-			v.store.warn(m, fmt.Sprintf(format, args...)+"; "+replicadata.HowToStartAfresh(v.replica.service, v.name))
+			how := replicadata.HowToStartAfresh(m.task.ServiceAnnotations.Name, v.name)
+			v.store.warn(m, fmt.Sprintf(format, args...)+"; "+how)
 		}
 	}
 	if m.isFile() && len(seeds) > 0 {

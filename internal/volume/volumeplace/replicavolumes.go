@@ -23,16 +23,16 @@ func Pinned(snap *cluster.Snapshot, s *cluster.Service) bool {
 
 // SingleSlot returns the slot that a service with at most one replica uses, or will use when it is scaled up.
 func SingleSlot(snap *cluster.Snapshot, s *cluster.Service) int {
-	slot := 1
-	for t := range snap.TasksOfService(s.ID) {
+	slot := 0
+	for t := range snap.TasksOfService(s.ID) { // in the order of their slots
 		if t.Wanted() {
 			return t.Slot
 		}
-		if replicadata.Holds(t) {
+		if slot == 0 && replicadata.Holds(t) && replicadata.Kept(snap, s) {
 			slot = t.Slot
 		}
 	}
-	return slot
+	return max(slot, 1)
 }
 
 // Pins returns the names of the volumes for which a task waits, without those that depend on the node.

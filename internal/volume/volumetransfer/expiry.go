@@ -101,8 +101,7 @@ func planExpiry(snap *cluster.Snapshot, now time.Time) (changes []cluster.Change
 	for _, name := range names {
 		changes = append(changes, recordExpiry(snap, name, byName[name])...)
 	}
-	slices.SortStableFunc(entries, func(a, b volumelist.Entry) int { return b.Expires.Compare(a.Expires) })
-	count := make(map[replicadata.Owner]int)
+	bySlot := make(map[replicadata.Owner][]volumelist.Entry)
 	for _, e := range entries {
 		v := snap.Volume(e.Name)
 		isRecorded := v != nil && !v.Expires[e.NodeID].IsZero()
@@ -114,12 +113,32 @@ func planExpiry(snap *cluster.Snapshot, now time.Time) (changes []cluster.Change
 		if owner.Slot == 0 {
 			slot.Service += "." + e.NodeID // the slots of a global service are its nodes
 		}
-		count[slot]++
-		if isDue := !now.Before(e.Expires) || count[slot] > replicadata.MaxExpiring; isDue && e.Doubt == "" {
-			expired = append(expired, e)
+		bySlot[slot] = append(bySlot[slot], e)
+	}
+	for _, slot := range bySlot {
+		for _, e := range slot {
+			if isDue := !now.Before(e.Expires) || isDisplaced(e, slot); isDue && e.Doubt == "" {
+				expired = append(expired, e)
+			}
 		}
 	}
 	return changes, expired
+}
+
+// isDisplaced reports whether enough later volumes of its slot and path make an entry expire early. Those that became
+// outdated together count as one. The largest stays: a few fresh starts must not push out the only real data.
+func isDisplaced(e volumelist.Entry, slot []volumelist.Entry) bool {
+	later, isLargest := make(map[int64]bool), true
+	for _, o := range slot {
+		isLater := o.Expires.After(e.Expires)
+		if isLater {
+			later[o.Expires.Unix()] = true
+		}
+		if o.Size > e.Size || o.Size == e.Size && isLater {
+			isLargest = false
+		}
+	}
+	return len(later) >= replicadata.MaxExpiring && !isLargest
 }
 
 // recordExpiry returns the change of one name's record, if it needs any.

@@ -181,9 +181,10 @@ func TestTheDataOfRemovedReplicasExpires(t *testing.T) {
 	withRedis(t, true, true, func(w *world, first string) {
 		for i := range replicadata.MaxExpiring + 2 {
 			w.updateRedis(scaledTo(2))
-			w.await("a new volume", time.Minute, func() bool { return len(w.listed()) == i+2 })
+			w.await("a new volume", time.Minute, func() bool { return len(w.listed()) == min(i, replicadata.MaxExpiring)+2 })
 			w.updateRedis(scaledTo(1))
 			w.expectOn("redis", "b")
+			time.Sleep(3 * expiryInterval)
 		}
 		w.expectVolumes("current on b", "expiring on c", "expiring on c", "expiring on c")
 		w.do(func() { w.must(cluster.RemoveOf(w.state.Snapshot().Service("redis"))) })
@@ -241,4 +242,103 @@ func TestASingleReplicaKeepsItsVolumeUnderRandomEvents(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestARenamedServiceKeepsItsVolume(t *testing.T) {
+	withRedis(t, true, true, func(w *world, _ string) {
+		for _, edit := range []func(*swarm.ServiceSpec){
+			func(s *swarm.ServiceSpec) { s.Name = "queue" }, forced, scaledTo(0), scaledTo(1),
+		} {
+			w.updateRedis(edit)
+			time.Sleep(time.Minute)
+			w.expectVolumes("current on b")
+		}
+		w.succeed(w.leader().MoveAll(w.t.Context(), "b", false))
+		w.expectVolumes("current on c", "outdated on b")
+	})
+}
+
+func TestRemovingAServiceDeletesNothingAtOnce(t *testing.T) {
+	withRedis(t, true, true, func(w *world, volume string) {
+		for _, node := range []string{"a", "c"} {
+			w.succeed(w.leader().Move(w.t.Context(), volume, request{Node: node}))
+		}
+		w.do(func() { w.machines["c"].volumes[replicadata.PreviousName(volume, "task")] = 1 })
+		time.Sleep(2 * expiryInterval)
+		w.do(func() { w.must(cluster.RemoveOf(w.state.Snapshot().Service("redis"))) })
+		time.Sleep(4 * expiryInterval)
+		w.expectVolumes("expiring on a", "expiring on b", "expiring on c", "expiring on c")
+	})
+}
+
+func TestFreshStartsDoNotDisplaceLargerData(t *testing.T) {
+	var entries []volumelist.Entry
+	for i, size := range []int64{1, 900, 1, 1, 1, 1} {
+		entries = append(entries, volumelist.Entry{Size: size, Expires: time.Unix(int64(i), 0)})
+	}
+	for i, want := range []bool{true, false, true, false, false, false} {
+		if isDisplaced(entries[i], entries) != want {
+			t.Errorf("volume %d: displaced is not %v", i, want)
+		}
+	}
+}
+
+// 0.7 has left the paths on the last tasks of the slots that were scaled away.
+func TestScalingUpIgnoresOldRecordsOfHigherSlots(t *testing.T) {
+	withRedis(t, true, true, func(w *world, _ string) {
+		w.updateRedis(scaledTo(0))
+		time.Sleep(time.Minute)
+		w.do(func() {
+			old := *slices.Collect(w.state.Snapshot().TasksOfService("redis"))[0]
+			old.ID, old.Slot = "old", 3
+			w.must(cluster.CreateOf(&old))
+		})
+		w.updateRedis(scaledTo(1))
+		time.Sleep(time.Minute)
+		w.expectVolumes("current on b")
+	})
+}
+
+func TestAReplicaFindsItsVolumeOnAMachineThatJoinedAgain(t *testing.T) {
+	withRedis(t, true, true, func(w *world, volume string) {
+		w.do(func() { w.kill("b") })
+		time.Sleep(time.Minute)
+		w.do(func() {
+			w.must(cluster.RemoveOf(w.state.Snapshot().Node("b")))
+			w.machines["a"].volumes[volume] = w.machines["b"].volumes[volume]
+		})
+		time.Sleep(time.Minute)
+		w.expectOn("redis", "")
+		w.updateRedis(forced)
+		w.expectOn("redis", "a")
+		time.Sleep(time.Minute)
+		w.expectVolumes("current on a")
+	})
+}
+
+func TestAReplicaThatWasForcedKeepsItsVolumeIfTheNodeReturnsFirst(t *testing.T) {
+	withRedis(t, true, true, func(w *world, _ string) {
+		w.do(func() { w.kill("a"); w.kill("b"); w.kill("c") })
+		time.Sleep(time.Minute)
+		w.updateRedis(forced)
+		time.Sleep(time.Minute)
+		w.do(w.revive)
+		w.expectOn("redis", "b")
+		time.Sleep(time.Minute)
+		w.expectVolumes("current on b")
+	})
+}
+
+func TestTheLastReplicaKeepsItsSlotAtScaleZero(t *testing.T) {
+	withRedis(t, true, true, func(w *world, _ string) {
+		w.updateRedis(scaledTo(2))
+		w.expectOn("redis", "b,c")
+		w.do(func() { clear(w.machines["b"].containers) })
+		time.Sleep(3 * tick)
+		for _, n := range []uint64{1, 0, 1} {
+			w.updateRedis(scaledTo(n))
+			time.Sleep(time.Minute)
+			w.expectVolumes("current on c", "expiring on b")
+		}
+	})
 }

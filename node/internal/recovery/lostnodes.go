@@ -103,9 +103,9 @@ func unassigned(t *cluster.Task, now time.Time) *cluster.Task {
 	next.Labels = nil // they name nodes
 	if home := volumeplace.Home(t); home != "" {
 		next.Labels = map[string]string{cluster.LabelVolumeNode: home}
-		for _, key := range []string{replicadata.LabelPaths, replicadata.LabelWritten} {
-			if paths := t.Labels[key]; paths != "" {
-				next.Labels[key] = paths
+		for _, key := range []string{replicadata.LabelPaths, replicadata.LabelWritten, replicadata.LabelOwner} {
+			if value := t.Labels[key]; value != "" {
+				next.Labels[key] = value
 			}
 		}
 	}
