@@ -2,12 +2,15 @@ package releases
 
 import (
 	"fmt"
+	"path"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -27,28 +30,45 @@ func (b *rollback) keepHostData(spec *swarm.ServiceSpec) {
 	}
 }
 
-// checkProjectFiles refuses to return to the bind mount of project files that are not where the service runs. While no
-// service mounts them, as after an upload has replaced them, they neither move nor are backed up.
-func (b *rollback) checkProjectFiles(old, next *cluster.Service) error {
-	stillMounted := hostdata.Mounted(next.Spec.Labels, &old.Spec.TaskTemplate)
-	for _, h := range hostdata.Of(&next.Spec) {
-		if !h.ReadOnly || slices.Contains(stillMounted, h) || next.Spec.Mode.Replicated == nil {
+// keepUploads leaves uploaded project files in place of a bind mount whose source is not where the service runs. Once
+// an upload has replaced it, that source neither moves nor is backed up.
+func (b *rollback) keepUploads(old *cluster.Service, spec *swarm.ServiceSpec) error {
+	stillMounted := hostdata.Mounted(spec.Labels, &old.Spec.TaskTemplate)
+	for _, h := range hostdata.Of(spec) {
+		if !h.ReadOnly || slices.Contains(stillMounted, h) || b.isAvailable(h, old, *spec) {
 			continue
 		}
-		task := volumeplace.Next(b.snap, next, volumeplace.SingleSlot(b.snap, next))
-		required := volumeplace.IndexOf(b.snap).Decide(b.snap, next, task).Node
-		canRun := func(id string) bool {
-			n := b.snap.Node(id)
-			isInService := n != nil && n.Spec.Availability != swarm.NodeAvailabilityDrain
-			return isInService && (required == "" || required == id)
+		c := *spec.TaskTemplate.ContainerSpec
+		c.Mounts, spec.TaskTemplate.ContainerSpec = slices.Clone(c.Mounts), &c
+		for i, m := range c.Mounts {
+			present := replicadata.MountAt(old.Spec, path.Clean(m.Target))
+			switch _, isUploaded := cluster.SentFiles(present); {
+			case !hostdata.Contains(h, m):
+			case isUploaded:
+				c.Mounts[i] = present
+				b.notef("%s keeps its current version of %s, because the earlier one is not on its node.", spec.Name, m.Source)
+			case len(b.snap.VolumeNodes(h.Volume)) == 0: // removing the volume keeps the files
+				b.notef("%s mounts %s again, and starts only if its node has that path.", spec.Name, m.Source)
+			default:
+				return fmt.Errorf("it would mount %s, which was left on a node where the service cannot run now; "+
+					"deploy that version from its directory instead", m.Source)
+			}
 		}
-		switch nodes := b.snap.VolumeNodes(h.Volume); {
-		case len(nodes) == 0: // removing the volume keeps the files
-			b.notef("%s mounts %s again, and starts only if its node has that path.", next.Spec.Name, h.Path)
-		case !slices.ContainsFunc(nodes, canRun):
-			return fmt.Errorf("it would mount %s, which was left on a node where the service cannot run now; "+
-				"deploy that version from its directory instead", h.Path)
-		}
+		spec.Labels = hostdata.WithList(spec.Labels, hostdata.Of(spec))
 	}
 	return nil
+}
+
+// isAvailable reports whether host data is on a node on which the service can run with a spec.
+func (b *rollback) isAvailable(h cluster.HostData, old *cluster.Service, spec swarm.ServiceSpec) bool {
+	next := *old
+	next.Spec = spec
+	task := volumeplace.Next(b.snap, &next, volumeplace.SingleSlot(b.snap, &next))
+	to := volumeplace.IndexOf(b.snap).Decide(b.snap, &next, task)
+	isUndecided := statuscode.VolumeUndecided.In(to.Wait) // its other data is where this path is outdated
+	return !isUndecided && slices.ContainsFunc(b.snap.VolumeNodes(h.Volume), func(id string) bool {
+		n := b.snap.Node(id)
+		isInService := n != nil && n.Spec.Availability != swarm.NodeAvailabilityDrain
+		return isInService && (to.Node == "" || to.Node == id)
+	})
 }

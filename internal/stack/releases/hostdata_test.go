@@ -2,6 +2,7 @@ package releases
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/docker/docker/api/types/mount"
@@ -72,4 +73,26 @@ func TestRollbackNeedsBoundProjectFiles(t *testing.T) {
 	}
 	move(other, home)
 	s.rollBack(1)
+
+	upload := mount.Mount{Type: mount.TypeBind, Target: "/conf", ReadOnly: true}
+	upload.Source = cluster.SentSource("conf", "sha256:"+strings.Repeat("a", 64))
+	s.deploy(service("web", "app:3", replicas(1), hasVolume, func(s *swarm.ServiceSpec) {
+		s.TaskTemplate.ContainerSpec.Mounts = append(s.TaskTemplate.ContainerSpec.Mounts, upload)
+	}))
+	move(home, other)
+	s.rollBack(1)
+	if c := s.service("web").Spec.TaskTemplate.ContainerSpec; c.Image != "app:1" || c.Mounts[1] != upload {
+		t.Errorf("the rollback gives %s with %v", c.Image, c.Mounts)
+	}
+}
+
+func TestRollbackNamesAVolumeThatItUnmounts(t *testing.T) {
+	s := newShop(t)
+	s.deploy(service("web", "app:1", replicas(1)))
+	s.deploy(service("web", "app:1", replicas(1), func(s *swarm.ServiceSpec) {
+		s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "db", Target: "/db"}}
+	}))
+	if notes := strings.Join(s.rollBack(1).Notes, "\n"); !strings.Contains(notes, "does not mount volume db") {
+		t.Errorf("the notes are %q", notes)
+	}
 }

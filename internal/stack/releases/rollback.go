@@ -340,6 +340,9 @@ func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
 	state := cmp.Or(old.UpdateStatus, &swarm.UpdateStatus{}).State
 	paused := outcome.IsPaused(old.UpdateStatus)
 	spec.Labels = volumeplace.GroupAfterRollback(spec.Labels, old.Spec.Labels)
+	if err := b.keepUploads(old, &spec); err != nil {
+		return err
+	}
 	isRight := sameSpec(old.Spec, spec)
 	if isRight {
 		spec = old.Spec
@@ -349,9 +352,6 @@ func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
 	spec.TaskTemplate.ForceUpdate = old.Spec.TaskTemplate.ForceUpdate // another value would replace the tasks
 	next := *old
 	if err := specs.Update(&next, spec, old.Version.Index, specs.Credentials{}); err != nil {
-		return err
-	}
-	if err := b.checkProjectFiles(old, &next); err != nil {
 		return err
 	}
 	if old.RegistryAuth == "" || !sameRegistry(&old.Spec, &spec) { // otherwise keep the newer credentials

@@ -104,6 +104,14 @@ func RollbackWarnings(snap *cluster.Snapshot, svc *cluster.Service, to swarm.Ser
 	if !Kept(snap, svc) {
 		return nil
 	}
+	for _, m := range svc.Spec.TaskTemplate.ContainerSpec.Mounts {
+		isNamed := m.Type == mount.TypeVolume && m.Source != "" && !m.ReadOnly
+		if isNamed && isReplicaVolume(MountAt(to, path.Clean(m.Target))) {
+			warnings = append(warnings, fmt.Sprintf("Warning: service %s starts without its data in %s, because that "+
+				"release does not mount volume %s there. The volume is kept; to use it again, deploy your file again.",
+				to.Name, m.Target, m.Source))
+		}
+	}
 	var paths []string
 	for t := range snap.TasksOfService(svc.ID) {
 		for _, v := range Volumes(t) {
