@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
@@ -11,7 +12,10 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
 // restartService returns "service restart", which is "service update --force" for several services.
@@ -24,7 +28,7 @@ func restartService(dc command.Cli) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var errs []error
 			for _, name := range args {
-				if err := forceUpdate(cmd.Context(), dc.Client(), name); err != nil {
+				if err := forceUpdate(cmd.Context(), dc.Client(), name, dc.Err()); err != nil {
 					errs = append(errs, err)
 					continue
 				}
@@ -39,7 +43,7 @@ func restartService(dc command.Cli) *cobra.Command {
 	return cmd
 }
 
-func forceUpdate(ctx context.Context, cl client.APIClient, name string) error {
+func forceUpdate(ctx context.Context, cl client.APIClient, name string, warnings io.Writer) error {
 	svc, _, err := cl.ServiceInspectWithRaw(ctx, name, swarm.ServiceInspectOptions{})
 	if err != nil {
 		return err
@@ -55,8 +59,26 @@ func forceUpdate(ctx context.Context, cl client.APIClient, name string) error {
 				"after that, a rollback no longer returns to the previous one.",
 			svc.Spec.Name)
 	}
+	if err := checkNotWaitingForData(ctx, cl, svc); err != nil {
+		return err
+	}
 	svc.Spec.TaskTemplate.ForceUpdate++
-	_, err = cl.ServiceUpdate(ctx, svc.ID, svc.Version, svc.Spec, swarm.ServiceUpdateOptions{})
+	response, err := cl.ServiceUpdate(ctx, svc.ID, svc.Version, svc.Spec, swarm.ServiceUpdateOptions{})
+	for _, warning := range response.Warnings {
+		fmt.Fprintln(warnings, warning)
+	}
+	return err
+}
+
+// checkNotWaitingForData refuses a service whose replica a forced update may start without its anonymous volumes.
+func checkNotWaitingForData(ctx context.Context, cl client.APIClient, svc swarm.Service) error {
+	tasks, err := tasklist.Get(ctx, cl, "service", svc.ID)
+	for _, t := range tasks {
+		isWaiting := t.Status.State == swarm.TaskStatePending && volumeplace.Waits(t.Status.Err)
+		if isWaiting && t.Labels[replicadata.LabelWritten] != "" {
+			return fmt.Errorf("service %s was not restarted, because its replica is pending: %s", svc.Spec.Name, t.Status.Err)
+		}
+	}
 	return err
 }
 
