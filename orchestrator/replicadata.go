@@ -86,10 +86,13 @@ func (pc *placer) withReplicaVolumes(s *service, t *cluster.Task, v volumeplace.
 
 // assignReplicaVolumes returns t with the replica volumes that it gets on a node. s may be nil.
 func assignReplicaVolumes(tx *draft, s *service, t *cluster.Task, node string) *cluster.Task {
-	if s == nil || !replicadata.Kept(tx.snap, s.obj) {
-		return t
-	}
 	next := *t
+	if s == nil || !replicadata.Kept(tx.snap, s.obj) {
+		if replicadata.Holds(t) { // the service has opted out while the task was waiting
+			next.Labels = replicadata.WithPaths(t.Labels, nil, nil)
+		}
+		return tx.setReplicaVolumes(t, &next)
+	}
 	slot := replicadata.SlotOf(tx.snap, s.obj, t.Slot, node)
 	if s.mode == replicated {
 		replicadata.Assign(tx.snap, s.obj, &next, slot, node)

@@ -287,7 +287,7 @@ func (c *conversation) remove(a *volumecopy.Response) error {
 	if c.disk.volumes != "" { // outdated data that a power cut brought back would count as current
 		err = safefile.SyncDir(c.disk.volumes)
 	}
-	return errors.Join(err, c.place.remove(activationFile), c.place.remove(originFile))
+	return errors.Join(err, c.place.remove(activationFile), c.place.remove(originFile), c.place.remove(arrivalFile))
 }
 
 // deleteWhenReleased deletes a volume that no listed container has. While the engine removes a container, it stops
