@@ -128,6 +128,22 @@ func TestStartFirstLosesNoWrite(t *testing.T) {
 	}
 }
 
+func TestAPreviousVersionStaysIfItWasWrittenTo(t *testing.T) {
+	for _, written := range []string{"", "content=adopted"} {
+		n := newNode(t, "/app.conf")
+		for _, task := range []string{"a", "b", "c"} {
+			n.start(task, "content="+task)
+			n.write(n.data(), "content=by-"+task)
+			if task == "b" {
+				n.write(n.previous("b"), written)
+			}
+			n.end(task)
+		}
+		n.expect(n.previous("b"), written)
+		n.expect(n.previous("c"), "content=by-b")
+	}
+}
+
 func TestAnInterruptedHandoverIsUndone(t *testing.T) {
 	for missingRenames := range 3 {
 		n := newNode(t, "/data")

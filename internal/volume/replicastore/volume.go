@@ -31,6 +31,7 @@ const (
 	hiddenFile      = "miniswarm-hidden"
 	recordFile      = "miniswarm-record"
 	mountedFile     = "miniswarm-file"
+	digestFile      = "miniswarm-digest"
 	originalDir     = "miniswarm-original"
 	temporaryPrefix = "miniswarm-temporary-"
 )
@@ -169,17 +170,32 @@ func (v *replicaVolume) retire(ctx context.Context, r record, dir, taskID string
 	if !keep || r.Scratch {
 		return v.move(ctx, dir, v.temporary())
 	}
-	cfg := v.store.cfg
+	cfg, next := v.store.cfg, replicadata.PreviousName(v.name, taskID)
 	older, _ := fs.Glob(os.DirFS(v.store.root), replicadata.PreviousName(v.name, "*")) // the pattern is valid
 	for _, name := range older {
-		_ = cfg.Exclusively(ctx, name, func() error { return cfg.Engine.DeleteVolume(ctx, name) }) // one in use stays
+		if name == next || isAsRetired(ctx, filepath.Join(v.store.root, name)) {
+			_ = cfg.Exclusively(ctx, name, func() error { return cfg.Engine.DeleteVolume(ctx, name) }) // one in use stays
+		}
 	}
-	previous, err := cfg.Engine.CreateVolume(ctx, replicadata.PreviousName(v.name, taskID), r.labels())
+	previous, err := cfg.Engine.CreateVolume(ctx, next, r.labels())
 	if err != nil {
 		return err
 	}
 	defer cfg.Revealed(previous.Name)
-	return errors.Join(v.move(ctx, dir, previous.Mountpoint), safefile.SyncDir(v.store.root))
+	if err := v.move(ctx, dir, previous.Mountpoint); err != nil {
+		return err
+	}
+	if files, err := snapshotOf(ctx, previous.Mountpoint); err == nil { // without a digest, the volume just stays
+		_ = os.WriteFile(filepath.Join(v.store.root, next, digestFile), []byte(files.digest()), 0o600)
+	}
+	return safefile.SyncDir(v.store.root)
+}
+
+// isAsRetired reports whether nobody has written to a previous version, which a service may have mounted by its name.
+func isAsRetired(ctx context.Context, home string) bool {
+	then, _ := os.ReadFile(filepath.Join(home, digestFile))
+	now, err := snapshotOf(ctx, filepath.Join(home, dataDir))
+	return err == nil && now.digest() == string(then)
 }
 
 // linkFile updates the path from which containers mount an uploaded file. They cannot mount it from the data: an import
