@@ -209,6 +209,7 @@ bench: ## Run the benchmarks of docs/explanation/benchmarks.md and of the packag
 	bin/benchmarks idle
 	bin/benchmarks volumes
 	bin/benchmarks backup
+	$(ON_ENGINE) bin/benchmarks directory -mib 1024
 	bin/benchmarks proxy
 	bin/benchmarks prime
 	$(ON_ENGINE) bin/benchmarks database

@@ -67,7 +67,7 @@ func TestRecoverDataOutsideNamedVolumes(t *testing.T) {
 	recoverAfterRefusal := func(backup string) {
 		t.Helper()
 		command := restore + backup + " --replace-volumes"
-		run("if "+command+" >refusal 2>&1; then exit 1; fi; cat refusal; grep '^  mv ' refusal | sh -e")
+		run("if " + command + " >refusal 2>&1; then exit 1; fi; cat refusal; grep '^  mv ' refusal | sh -e")
 		if out := run(command, "recovered with its data"); strings.Contains(out, "Waiting") {
 			t.Error("a service waits")
 		}
