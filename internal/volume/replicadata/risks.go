@@ -48,7 +48,10 @@ func MountAt(spec swarm.ServiceSpec, target string) mount.Mount {
 // Risk says what an update means for the data at a path, "" if the data is simply passed on.
 func Risk(old, next swarm.ServiceSpec, target string, hasOldNode bool) string {
 	was, is := MountAt(old, target), MountAt(next, target)
+	_, adopts := Parse(is.Source)
 	switch {
+	case adopts:
+		return "which it keeps if " + is.Source + " is its current volume; otherwise it stays " + staysOutdated
 	case !isReplicaVolume(is) || is.Type != was.Type:
 		return "which the changed mount does not get; it stays " + staysOutdated +
 			", and 'miniswarm volume export' and 'volume import' copy it to another volume"

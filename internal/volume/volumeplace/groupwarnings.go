@@ -32,7 +32,8 @@ func pathWarnings(snap *cluster.Snapshot, node string) []string {
 		}
 		return paths
 	}
-	const advice = "to take it along, drain the node with --move-volumes while it is up"
+	advice := "to take it along, drain the node with --move-volumes while it is up; if the node is lost, run " +
+		FromBackup("VOLUME") + " for each path's volume, as 'miniswarm backup --check FILE' lists them"
 	return append(PinnedTo(snap, node), pathSentences(snap, node, listed, advice)...)
 }
 

@@ -27,6 +27,7 @@ func Warnings(snap *cluster.Snapshot, old, s *cluster.Service) []string {
 	warnings := changedOptions(snap, old, s)
 	warnings = append(warnings, unpinned(snap, old, s)...)
 	warnings = append(warnings, scaledDown(snap, old, s)...)
+	warnings = append(warnings, stopsWaiting(snap, old, s)...)
 	if First(s.Spec.TaskTemplate.ContainerSpec) == "" {
 		if old != nil && Pinned(snap, old) {
 			return append(warnings, predict(snap, s)...)

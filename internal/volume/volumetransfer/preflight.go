@@ -337,7 +337,7 @@ func (p *preflight) checkSpace(c volumeSet, to string, kind cluster.TransferKind
 				"or choose another node", p.name(to), p.dataText(c.volumes...),
 				bytesize.Text(needed[disk]), bytesize.Text(max(0, left[disk])))
 		}
-		free += left[disk]
+		free = max(free, left[disk]) // not the sum: a host path may be on the disk of the volumes
 	}
 	return free, nil
 }

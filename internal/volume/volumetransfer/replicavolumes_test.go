@@ -140,6 +140,23 @@ func TestASingleReplicaWaitsUntilItIsForced(t *testing.T) {
 	})
 }
 
+func TestScalingAWaitingReplicaUpWarns(t *testing.T) {
+	withRedis(t, true, true, func(w *world, volume string) {
+		warns := func() bool {
+			old := w.Snapshot().Service("redis")
+			next := *old
+			scaledTo(2)(&next.Spec)
+			return strings.Contains(fmt.Sprint(volumeplace.Warnings(w.Snapshot(), old, &next)), "outdated volume "+volume)
+		}
+		whileUp := warns()
+		w.do(func() { w.kill("b") })
+		time.Sleep(time.Minute)
+		if whileUp || !warns() {
+			w.t.Errorf("a warning while the node is up: %t, down: %t", whileUp, warns())
+		}
+	})
+}
+
 func TestAFailoverNeverReturnsToOldData(t *testing.T) {
 	for _, c := range []struct{ waits, written bool }{{false, true}, {true, false}} {
 		withRedis(t, c.waits, c.written, func(w *world, _ string) {

@@ -87,7 +87,7 @@ func (r *run) omit(v archive.Volume, why string) {
 	if v.IsNamed() {
 		r.result.Missing = append(r.result.Missing, contents.Omit(v, why))
 	} else {
-		why += "; " + contents.HowToExclude(cmp.Or(v.Path, v.Target))
+		why += "; correct that and back up again, or, " + contents.HowToExclude(cmp.Or(v.Path, v.Target))
 		r.result.Unsaved = append(r.result.Unsaved, contents.Omit(v, why))
 	}
 }
