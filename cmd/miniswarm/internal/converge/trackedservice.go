@@ -30,6 +30,7 @@ type trackedService struct {
 	skipped      bool // its update was paused before it had a task, as when a peer in its etcd cluster fails
 	ended, ready bool
 	err          error
+	stopDeadline time.Time // for the replicas that were scaled away
 }
 
 var conditionText = map[compose.Condition]string{
@@ -74,6 +75,8 @@ func (f *trackedService) observe(svc swarm.Service, tasks []swarm.Task, result o
 		return false, nil
 	case errorrate.IsEvaluated(&svc):
 		f.status += "; watching the error rate"
+	case result.State == outcome.Succeeded && f.awaitsRemovedReplicas(tasks, time.Now()):
+		f.status += "; stopping the removed replicas"
 	case result.State == outcome.Succeeded:
 		if c.Running+c.Complete == c.Needed { // the tasks may be older than the result
 			f.status = countText(c, svc, counted)
@@ -92,6 +95,23 @@ func (f *trackedService) observe(svc swarm.Service, tasks []swarm.Task, result o
 		f.status, f.updateWaits = f.status+"; "+update.Message, true
 	}
 	return false, nil
+}
+
+// stopWait limits the wait for removed replicas, whose node may be down, or whose grace period may be long.
+const stopWait = 15 * time.Second
+
+// awaitsRemovedReplicas reports whether replicas that were scaled away still run, and are still waited for.
+func (f *trackedService) awaitsRemovedReplicas(tasks []swarm.Task, now time.Time) bool {
+	isStopping := func(t swarm.Task) bool {
+		return t.DesiredState == swarm.TaskStateRemove && t.Status.State == swarm.TaskStateRunning
+	}
+	if f.Unchanged || !slices.ContainsFunc(tasks, isStopping) {
+		return false
+	}
+	if f.stopDeadline.IsZero() {
+		f.stopDeadline = now.Add(stopWait)
+	}
+	return now.Before(f.stopDeadline)
 }
 
 // fullStatus adds to the status why a replica has failed, unless the service's error says so.
