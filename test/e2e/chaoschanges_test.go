@@ -182,6 +182,9 @@ func (c *chaos) move(ctx context.Context, e chaosEvent) error {
 	if c.facts[ledger+" node"] == target {
 		target = c.others(target)[0]
 	}
+	if c.unpromised > 0 { // a move rightly refuses to overwrite what a failover of 0.7 may have left there
+		c.command(ctx, chaosEvent{on: e.on}, "volume", "rm", "--outdated", "--node", target, c.volumes[ledger])
+	}
 	r := c.command(ctx, e, "volume", "move", c.volumes[ledger], target)
 	c.expectSuccess(e, r)
 	return c.expect(ctx, chaosFacts{ledger + " node": target}, r.ok)

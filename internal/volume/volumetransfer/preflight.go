@@ -18,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -171,7 +172,13 @@ func (p *preflight) source(volume, ref string) (string, error) {
 		}
 		return from.ID, err
 	}
-	switch nodes := p.snap.VolumeNodes(volume); len(nodes) {
+	nodes := p.snap.VolumeNodes(volume)
+	// A failover in a cluster with nodes of 0.7 leaves data behind under the name of the current volume.
+	isLeftBehind := func(node string) bool { return replicadata.IsLeftBehind(p.snap, volume, node) }
+	if current := slices.DeleteFunc(slices.Clone(nodes), isLeftBehind); len(current) > 0 {
+		nodes = current
+	}
+	switch len(nodes) {
 	case 0:
 	case 1:
 		return nodes[0], nil

@@ -170,6 +170,17 @@ func TestAFailoverNeverReturnsToOldData(t *testing.T) {
 	}
 }
 
+func TestAMoveIgnoresAndKeepsALeftBehindVolumeOfTheSameName(t *testing.T) {
+	withRedis(t, true, true, func(w *world, volume string) {
+		w.do(func() { w.machines["c"].volumes[volume], w.mayLose = 1, true }) // as after a failover of 0.7
+		w.expectVolumes("current on b", "outdated on c")
+		_, err := w.leader().Move(w.t.Context(), volume, request{Node: "c"})
+		if err == nil || !strings.Contains(err.Error(), "of its own") {
+			w.t.Errorf("a move onto the other data gives %v", err)
+		}
+	})
+}
+
 func TestADrainMovesReplicaVolumes(t *testing.T) {
 	for _, c := range []struct{ waits, written bool }{{true, true}, {false, true}, {true, false}} {
 		withRedis(t, c.waits, c.written, func(w *world, _ string) {

@@ -83,7 +83,8 @@ func LeftBehind(l *volumelist.List) (found []doctor.Finding) {
 		return fmt.Sprintf("%s on %s (%s, %s)", e.Name, e.Node, e.SizeText(), e.ExpiryText(l.Time))
 	}
 	if len(kept) > 0 {
-		found = append(found, doctor.Bad(volumesCheck, howToReturn+" To delete it, run 'miniswarm volume rm NAME'.",
+		found = append(found, doctor.Bad(volumesCheck,
+			howToReturn+" To delete it, run 'miniswarm volume rm --outdated NAME'.",
 			"replicas no longer use their earlier data, which is in these outdated volumes: %s", someOf(kept, text)))
 	}
 	if len(routine) > 0 {
