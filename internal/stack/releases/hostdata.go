@@ -8,7 +8,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/volume/hostdata"
 	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -65,7 +64,8 @@ func (b *rollback) isAvailable(h cluster.HostData, old *cluster.Service, spec sw
 	next.Spec = spec
 	task := volumeplace.Next(b.snap, &next, volumeplace.SingleSlot(b.snap, &next))
 	to := volumeplace.IndexOf(b.snap).Decide(b.snap, &next, task)
-	isUndecided := statuscode.VolumeUndecided.In(to.Wait) // its other data is where this path is outdated
+	// For example, its other data is where this path is outdated.
+	isUndecided := to.Wait != "" && to.Cause != cluster.CauseVolumeMoving
 	return !isUndecided && slices.ContainsFunc(b.snap.VolumeNodes(h.Volume), func(id string) bool {
 		n := b.snap.Node(id)
 		isInService := n != nil && n.Spec.Availability != swarm.NodeAvailabilityDrain
