@@ -209,12 +209,15 @@ func TestWhenARolloutEnds(t *testing.T) {
 				svc.Spec.UpdateConfig = &swarm.UpdateConfig{MaxFailureRatio: 0.5}
 				return oneOfTwoFails(svc, 0)
 			}},
-		"scaled to 0": {took: s, line: "web: 0/0 running",
+		"scaled to 0": {took: 3 * s, line: "web: 0/0 running",
 			timeline: func(svc *swarm.Service, age time.Duration) []swarm.Task {
 				*svc.Spec.Mode.Replicated.Replicas = 0
 				old := task(svc, 0, running, -time.Hour)
 				if age >= s {
 					old.DesiredState = swarm.TaskStateRemove
+				}
+				if age >= 3*s {
+					old.Status.State = swarm.TaskStateShutdown
 				}
 				return []swarm.Task{old}
 			}},
