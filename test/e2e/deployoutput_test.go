@@ -27,7 +27,7 @@ func TestRedeploymentOutput(t *testing.T) {
   db:
     image: IMAGE
     restart: always
-    volumes: ["./c.conf:/c.conf", "./data:/data", /cache]
+    volumes: ["./c.conf:/c.conf", "./data:/data", /state]
   exporter:
     image: IMAGE
     restart: always
@@ -63,6 +63,8 @@ func TestRedeploymentOutput(t *testing.T) {
 		return nil
 	})
 
-	c.typed(t, "service cp "+file+" shop_db.1:/cache/written")
-	expectParts(t, c.printed(t, "service", "scale", "-d", "shop_db=0"), "the removed replicas wrote to /cache,")
+	c.typed(t, "service cp "+file+" shop_db.1:/state/written")
+	c.untilPrinted(t, "volume ls", `shop_db\.1_state-.* current`)
+	expectNone(t, c.printed(t, "service", "scale", "-d", "shop_db=0"), "removed replicas") // a single one keeps its data
+	expectNone(t, c.typed(t, "volume ls"), "outdated")
 }
