@@ -169,7 +169,8 @@ func (pc *placer) bookVolumeNode(
 	if v.Group != "" {
 		return pl, statuscode.WaitsForGroup.Text(hostname(n), volumeplace.ParseGroup(s.obj.Spec.Labels), lack)
 	}
-	return pl, statuscode.WaitsForVolume.Text(hostname(n), v.Volume, lack+volumeplace.HowToStartEmpty(pc.tx.snap, s.obj, t))
+	return pl, statuscode.WaitsForVolume.Text(hostname(n), v.Volume,
+		lack+volumeplace.HowToStartEmpty(pc.tx.snap, s.obj, t))
 }
 
 // check is [scheduler.Accounts.Check], but a paused node takes back a task that was stopped for a move that has failed,

@@ -38,7 +38,8 @@ func TestRecoverDataOutsideNamedVolumes(t *testing.T) {
   each: {image: %[1]q, deploy: {mode: global}}
   idle: {image: %[1]q, volumes: ["./idle:/data"]}
 `, image))
-	other := writeFile(t, "other.yml", fmt.Sprintf(`services: {web: {image: %q, volumes: ["/etc/app/data:/data"]}}`, image))
+	other := writeFile(t, "other.yml",
+		fmt.Sprintf(`services: {web: {image: %q, volumes: ["/etc/app/data:/data"]}}`, image))
 	const files = "app_web/data app_web/created app_db/rows app_pair.1/rows app_pair.2/rows app_each/rows " +
 		"app_idle/rows app_idle/data"
 	const forFiles = "for f in " + files + "; do file=$(root ${f%/*})/${f#*/}/file; "

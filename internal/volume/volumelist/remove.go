@@ -293,7 +293,8 @@ func consequences(e Entry, stays []Entry) (notes []string) {
 	case e.Doubt == NodeDown:
 		notes = append(notes, fmt.Sprintf("If %s returns, it reports the volume again.", e.Node))
 	case e.Labels[hostdata.LabelRegistered] != "":
-		notes = append(notes, fmt.Sprintf("%s stays on %s, because miniswarm did not create it.", e.Options["device"], e.Node))
+		notes = append(notes, fmt.Sprintf("%s stays on %s, because miniswarm did not create it.",
+			e.Options["device"], e.Node))
 	case e.HostDirectory() != "" && e.State == Outdated:
 		notes = append(notes,
 			fmt.Sprintf("That includes the directory %s on %s, with all its files.", e.HostDirectory(), e.Node))

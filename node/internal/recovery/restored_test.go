@@ -155,7 +155,8 @@ func TestBackupsLackASkippedVolumeOfAGlobalServiceUntilItIsGivenUp(t *testing.T)
 	must(t, err)
 	changes, err := volumelist.Forget(snap, a.Removed[0])
 	must(t, err)
-	if snap = apply(2, changes); len(contents.Of(snap, contents.Facts{}).Missing) > 0 || len(snap.Volume("logs").Outdated) != 1 {
+	if snap = apply(2, changes); len(contents.Of(snap, contents.Facts{}).Missing) > 0 ||
+		len(snap.Volume("logs").Outdated) != 1 {
 		t.Errorf("after volume rm, the record is %+v", snap.Volume("logs"))
 	}
 }

@@ -52,7 +52,8 @@ func TestEditedDomainsDoNotOverwriteNewerOnes(t *testing.T) {
 	daemon.service.Spec.Labels = map[string]string{cluster.LabelDomain: "a.test,b.test"}
 	r := &recordingClient{APIClient: daemon}
 	r.domainFlags = domainFlags{edit: true, edited: []cluster.Domain{{Name: "a.test"}}}
-	if err := forceUpdate(t.Context(), r, "web", t.Output()); err == nil || daemon.service.Spec.TaskTemplate.ForceUpdate != 0 {
+	if err := forceUpdate(t.Context(), r, "web", t.Output()); err == nil ||
+		daemon.service.Spec.TaskTemplate.ForceUpdate != 0 {
 		t.Errorf("the service is updated: %v", err)
 	}
 }
