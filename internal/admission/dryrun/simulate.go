@@ -465,7 +465,10 @@ func (s *Simulation) addTasks(plan *ServicePlan, result *history, why map[string
 
 func staysWithVolumes(snap *cluster.Snapshot, service string) bool {
 	s := snap.Service(service)
-	return s != nil && (volumeplace.Pinned(snap, s) || volumeplace.InGroup(s))
+	if s == nil {
+		return false
+	}
+	return volumeplace.Pinned(snap, s) || volumeplace.InGroup(s)
 }
 
 // isLive reports whether a task runs or is to run.

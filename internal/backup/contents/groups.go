@@ -13,7 +13,10 @@ import (
 // member that is saved later than the majority has commits that they lack, and may be unable to rejoin them.
 func (p *Plan) join(groups [][]archive.Volume, v archive.Volume) [][]archive.Volume {
 	shares := func(other archive.Volume) bool {
-		ties := func(u use) bool { return !u.host.ReadOnly && (v.NodeID == other.NodeID || !u.isConfigFile()) }
+		ties := func(u use) bool {
+			isConfigElsewhere := v.NodeID != other.NodeID && u.isConfigFile()
+			return !u.host.ReadOnly && !isConfigElsewhere
+		}
 		return slices.ContainsFunc(p.uses[v.Name], func(a use) bool {
 			return ties(a) && slices.ContainsFunc(p.uses[other.Name], func(b use) bool { return ties(b) && a.owner == b.owner })
 		})
@@ -30,7 +33,8 @@ func (p *Plan) join(groups [][]archive.Volume, v archive.Volume) [][]archive.Vol
 }
 
 func (u use) isConfigFile() bool {
-	return u.replica.Config || u.host.File && replicadata.IsConfigFile(u.host.Path)
+	isHostConfig := u.host.File && replicadata.IsConfigFile(u.host.Path)
+	return u.replica.Config || isHostConfig
 }
 
 // Apart divides a group that cannot be saved together. Its named volumes are grouped as if there were no other data,

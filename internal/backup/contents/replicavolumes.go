@@ -40,7 +40,8 @@ func (f Facts) ReplicaPaths(s *cluster.Service) (targets []string) {
 	}
 	for _, m := range f.mounts(s) {
 		_, isFile := cluster.SentFiles(m)
-		mayHaveData := isFile || isAnonymous(m) && !replicadata.IsScratch(m.Target)
+		isDataVolume := isAnonymous(m) && !replicadata.IsScratch(m.Target)
+		mayHaveData := isFile || isDataVolume
 		if mayHaveData && !m.ReadOnly && !(use{service: s, mount: m}).excluded() {
 			targets = append(targets, path.Clean(m.Target))
 		}

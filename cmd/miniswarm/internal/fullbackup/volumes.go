@@ -58,12 +58,13 @@ func (r *run) inspectGroup(ctx context.Context, group []archive.Volume) ([]archi
 		info, err := r.inspectVolume(ctx, v)
 		// An older node does not say whether a volume that it cannot read is elsewhere.
 		unclear := info.Unsupported != "" && !info.ExportsTogether
+		isLocal := info.Exists && !info.Elsewhere && !unclear
 		switch {
 		case apierror.NoSuchRoute.Caused(err):
 			return nil, nil, err
 		case err != nil:
 			r.omit(v, reason(err))
-		case r.plan.Devices[v.Name] && (!info.Exists || info.Elsewhere || unclear): // the plan names it already
+		case r.plan.Devices[v.Name] && !isLocal: // the plan names it already
 		case !info.Exists:
 			r.omit(v, contents.WhyGone(v))
 		case info.Elsewhere && v.IsNamed():
