@@ -12,8 +12,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/timeout"
 )
 
 // serveRebalance serves a daemon that responds to a rebalance with plan. It calls onTasks when it is asked for the

@@ -13,4 +13,6 @@
 //  4. A refusal is an error of package apierror: Docker's status and text, and a reason from its reasons.go. The
 //     constructors in httpapi/apierror.go add the gRPC codes that Swarm has in its texts.
 //  5. Back in the command, package advice adds a hint.
+//
+// Commands also share timeout, which implements --timeout, and tasklist, which lists tasks by filters.
 package api

@@ -16,6 +16,7 @@
 //   - release names the version of this binary, and those of the nodes.
 //   - safefile writes a file atomically, so that a crash leaves the old content or the new one.
 //   - diskspace reports free disk space, and openfiles divides the daemon's file descriptors.
+//   - screen prints to a terminal, and keeps users' text from controlling it.
 //   - systemd queries this machine's units.
 //   - enginedial connects to a Docker Engine.
 //   - retry computes backoff delays, wakeup wakes a loop, and logthrottle keeps a repeated failure from filling the

@@ -7,6 +7,7 @@
 //     probes from the nodes.
 //   - probe is the HTTP client of both comparisons.
 //   - errorrate compares real requests, if the user has set a limit.
+//   - converge is the client's side: it waits for the outcome, shows the progress and explains a failure.
 //
-// Only probe and siteprobe do I/O. The orchestrator takes the failure action for all of them.
+// Only probe, siteprobe and converge do I/O. The orchestrator takes the failure action for all of them.
 package rollout

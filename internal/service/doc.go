@@ -11,7 +11,7 @@
 //     The dispatcher sends that to the node, and agent/docker/readiness.go checks it.
 //  4. errorrate compares the responses of new and old replicas. manager/errorrate.go stores the result.
 //  5. On the leader, outcome says whether the rollout has succeeded or failed, both to the waiting command
-//     (cmd/miniswarm/internal/converge) and to the history of a stack (internal/stack/releases).
+//     (internal/rollout/converge) and to the history of a stack (internal/stack/releases).
 //
 // Each step leaves a sentence for people in the status of a task or an update, and details for programs beside it
 // (cluster/details.go). statuscode has the sentences in table.go, and reads the details in details.go.

@@ -57,7 +57,8 @@ var pureImports = []string{
 var importers = map[string][]string{
 	"github.com/docker/docker/client": {
 		"agent/docker", "cmd/miniswarm", "internal/api/daemonclient", "manager/engineapi", "lab", "ui",
-		"internal/image/imagepush",
+		"internal/image/imagepush", "internal/image/imagebuild", "internal/api/tasklist", "internal/rollout/converge",
+		"internal/stack/deploy",
 	},
 	"github.com/vishvananda/netlink":        {"ingress", "lab"},
 	"golang.zx2c4.com/wireguard/device":     {"ingress"},
@@ -72,6 +73,7 @@ var importers = map[string][]string{
 	"github.com/urfave/cli/v2":              {"cmd/miniswarm"},
 	"github.com/docker/cli": {
 		"cmd/miniswarm", "internal/stack/compose", "internal/api/daemonclient", "internal/image/imagepush",
+		"internal/image/imagebuild", "internal/base/screen", "internal/rollout/converge", "internal/stack/deploy",
 	},
 }
 

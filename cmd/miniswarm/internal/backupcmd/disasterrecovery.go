@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
 

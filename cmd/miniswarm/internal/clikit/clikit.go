@@ -15,7 +15,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
+	"github.com/miniswarm/miniswarm/internal/api/timeout"
 )
 
 // Finish gives an app and all its commands their help, --timeout, and errors for wrong flags and arguments. The help

@@ -4,7 +4,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/base/screen"
 )
 
 // Env is everything that the process gets from outside.

@@ -13,7 +13,7 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
+	"github.com/miniswarm/miniswarm/internal/api/tasklist"
 )
 
 // Complete returns the words that may complete current, the word at the cursor, after the words that follow the noun.

@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/stack"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/stack/deploy"
 )
 
 // This file adds domains, the host names at which the reverse proxy serves a service, to Docker's service commands: the
@@ -38,10 +38,10 @@ func addDomainFlags(rc *recordingCLI, cmd *cobra.Command) {
 			}
 		}
 		given = cmp.Or(f.Lookup("container-label"), f.Lookup("container-label-add")).Value.(*opts.ListOpts)
-		if err := stack.RequireDiscovery(cmd.Context(), rc.Client(), given.GetSlice()); err != nil {
+		if err := deploy.RequireDiscovery(cmd.Context(), rc.Client(), given.GetSlice()); err != nil {
 			return err
 		}
-		return stack.RequireDomains(cmd.Context(), rc.Client(), labels)
+		return deploy.RequireDomains(cmd.Context(), rc.Client(), labels)
 	})
 	if cmd.Name() != "update" {
 		return

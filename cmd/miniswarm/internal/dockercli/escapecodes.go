@@ -7,7 +7,7 @@ import (
 	"github.com/docker/cli/cli/streams"
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/base/screen"
 )
 
 // The output streams of a command show terminal escape codes as text (screen.Escaping). This file has the exceptions.

@@ -12,10 +12,10 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/api/tasklist"
+	"github.com/miniswarm/miniswarm/internal/rollout/converge"
 )
 
 // A one-off task runs a single command with a service's spec ("service run"), and is not one of its replicas. This file

@@ -15,9 +15,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/rollout/converge"
 )
 
 // recordingCLI is the environment of Docker's commands. Its client records what they write.
@@ -39,6 +39,12 @@ type recordingCLI struct {
 }
 
 func (c *recordingCLI) Client() client.APIClient { return c.recorder() }
+
+func (c *recordingCLI) Host() string { return c.DockerEndpoint().Host }
+
+func (c *recordingCLI) RegistryLogin(image string) (string, error) {
+	return command.RetrieveAuthTokenFromImage(c.ConfigFile(), image)
+}
 
 func (c *recordingCLI) Out() *streams.Out {
 	if c.mute {

@@ -15,13 +15,13 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/api/tasklist"
+	"github.com/miniswarm/miniswarm/internal/api/timeout"
+	"github.com/miniswarm/miniswarm/internal/rollout/converge"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 )
 

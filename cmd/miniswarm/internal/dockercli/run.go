@@ -18,11 +18,11 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/stack"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/base/screen"
+	"github.com/miniswarm/miniswarm/internal/rollout/converge"
+	"github.com/miniswarm/miniswarm/internal/stack/deploy"
 )
 
 // ExitUsage is Docker's exit code for a command line that makes no sense.
@@ -83,7 +83,7 @@ func (n Noun) Run(ctx context.Context, e Env, args []string) error {
 	root.SetArgs(append([]string{n.Name}, args...))
 	ran, err := root.ExecuteContextC(ctx)
 	if waits && interrupted.Err() != nil {
-		_, notBegun := errors.AsType[stack.NotBegun](err)
+		_, notBegun := errors.AsType[deploy.NotBegun](err)
 		if dryRun, _ := ran.Flags().GetBool(flagDryRun); !dryRun { // not every command has the flag
 			n.printInterrupted(e.Stderr, ran, err)
 		}
@@ -103,11 +103,11 @@ func (n Noun) Run(ctx context.Context, e Env, args []string) error {
 
 // printInterrupted says what becomes of a change after Ctrl-C.
 func (n Noun) printInterrupted(w io.Writer, cmd *cobra.Command, err error) {
-	if continues, ok := errors.AsType[stack.Interrupted](err); ok {
+	if continues, ok := errors.AsType[deploy.Interrupted](err); ok {
 		fmt.Fprintln(w, "Stopped waiting.", continues)
 		return
 	}
-	if _, notBegun := errors.AsType[stack.NotBegun](err); notBegun {
+	if _, notBegun := errors.AsType[deploy.NotBegun](err); notBegun {
 		fmt.Fprintln(w, "Stopped before the deployment began: nothing in the stack was changed.")
 		return
 	}

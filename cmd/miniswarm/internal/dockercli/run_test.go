@@ -13,10 +13,10 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/stack"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/api/timeout"
+	"github.com/miniswarm/miniswarm/internal/stack/deploy"
 )
 
 // After Ctrl-C, the advice how to follow a deployment names the services or the stack.
@@ -108,7 +108,7 @@ func TestAdviceSurvivesTheTimeout(t *testing.T) {
 
 func TestInterruptedDeploymentSaysWhatContinues(t *testing.T) {
 	var out strings.Builder
-	Noun{Name: "stack"}.printInterrupted(&out, &cobra.Command{Use: "deploy"}, stack.Interrupted("It continues."))
+	Noun{Name: "stack"}.printInterrupted(&out, &cobra.Command{Use: "deploy"}, deploy.Interrupted("It continues."))
 	if out.String() != "Stopped waiting. It continues.\n" {
 		t.Error(out.String())
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
+	"github.com/miniswarm/miniswarm/internal/api/timeout"
 )
 
 // waitForConvergence makes a command that writes services wait until they run, and show what they wait for. It also

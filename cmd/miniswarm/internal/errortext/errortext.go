@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/rollout/converge"
 )
 
 // Rewrite returns an error as a person should read it. The daemon words its errors exactly as Docker does, because

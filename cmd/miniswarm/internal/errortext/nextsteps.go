@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/rollout/converge"
 )
 
 // This file adds hints ("next steps") to error messages. Most come from package apierror, which has advice for each

@@ -8,12 +8,12 @@ import (
 
 	"github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command/formatter"
-	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/base/screen"
+	"github.com/miniswarm/miniswarm/internal/image/imagebuild"
 )
 
 const listFormat = "table {{.Name}}\t{{.ID}}\t{{.Platforms}}\t{{.Size}}\t{{.PushedSince}}\t{{.Copies}}\t{{.UsedBy}}"
@@ -28,7 +28,7 @@ func listCommand(dc CLI) *cobra.Command {
 		Args: cli.NoArgs, ValidArgsFunction: cobra.NoFileCompletions,
 		Example: "  miniswarm image ls\n  miniswarm image ls --all --format '{{.Digest}} {{.Bytes}} {{.Holders}}'",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			images, err := Stored(cmd.Context(), dc.Client())
+			images, err := imagebuild.Stored(cmd.Context(), dc.Client())
 			if err != nil {
 				return err
 			}
@@ -85,12 +85,12 @@ type row struct {
 func (r *row) MarshalJSON() ([]byte, error) { return formatter.MarshalJSON(r) }
 
 func (r *row) Name() string        { return r.name }
-func (r *row) ID() string          { return shortID(r.image.ID) }
+func (r *row) ID() string          { return imagebuild.ShortID(r.image.ID) }
 func (r *row) Digest() string      { return r.image.ID }
 func (r *row) Size() string        { return bytesize.Text(r.image.Size) }
 func (r *row) Bytes() int64        { return r.image.Size }
 func (r *row) PushedAt() string    { return r.image.Pushed.Format(time.RFC3339) }
-func (r *row) PushedSince() string { return Age(r.image.Pushed) }
+func (r *row) PushedSince() string { return imagebuild.Age(r.image.Pushed) }
 func (r *row) Copies() string      { return fmt.Sprintf("%d/%d", len(r.image.Holders), r.image.Managers) }
 func (r *row) Holders() string     { return strings.Join(r.image.Holders, ",") }
 
@@ -107,9 +107,4 @@ func (r *row) UsedBy() string {
 		return "(a task or a rollback)"
 	}
 	return strings.Join(r.image.Services, ", ")
-}
-
-// Age returns a text such as "2 hours ago".
-func Age(t time.Time) string {
-	return strings.ToLower(units.HumanDuration(max(0, time.Since(t)))) + " ago"
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/image/imagebuild"
 )
 
 func removeCommand(dc CLI) *cobra.Command {
@@ -19,7 +20,7 @@ tag. If a service or a rollback needs it, it is untagged now and deleted later.`
 		Args:    cli.RequiresMinArgs(1),
 		Example: "  miniswarm image rm myapp:1",
 		ValidArgsFunction: func(cmd *cobra.Command, _ []string, _ string) (names []string, _ cobra.ShellCompDirective) {
-			images, _ := Stored(cmd.Context(), dc.Client()) // a completion shows no errors
+			images, _ := imagebuild.Stored(cmd.Context(), dc.Client()) // a completion shows no errors
 			for _, image := range images {
 				names = append(names, image.Names...)
 			}
@@ -30,7 +31,7 @@ tag. If a service or a rollback needs it, it is untagged now and deleted later.`
 			for _, ref := range args {
 				removed, err := daemonclient.RemoveImage(cmd.Context(), dc.Client(), ref)
 				if apierror.NoSuchRoute.Caused(err) {
-					return ErrOldManager
+					return imagebuild.ErrOldManager
 				}
 				for _, name := range removed.Untagged {
 					fmt.Fprintln(dc.Out(), "Untagged:", name)

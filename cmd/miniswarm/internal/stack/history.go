@@ -10,17 +10,18 @@ import (
 
 	"github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command/formatter"
-	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/base/screen"
+	"github.com/miniswarm/miniswarm/internal/image/imagebuild"
+	"github.com/miniswarm/miniswarm/internal/stack/deploy"
 )
 
 // A release is one deployment or rollback of a stack. A withheld edit is a change to a project's files that was not
-// copied into the volume made from them, for example because a task had changed the same file (withheld.go).
+// copied into the volume made from them, for example because a task had changed the same file.
 
 const (
 	historyFormat      = "table {{.Release}}\t{{.When}}\t{{.Outcome}}\t{{.Changes}}"
@@ -84,7 +85,7 @@ func printHistory(dc CLI, all []api.Release, format string, noTrunc bool) error 
 		}
 		if err == nil && plain && len(r.Withheld) > 0 {
 			_, err = fmt.Fprintf(dc.Out(), "%sRelease %d withheld edits: %s\n",
-				gap, r.Number, describeWithheld(r.Withheld))
+				gap, r.Number, deploy.DescribeWithheld(r.Withheld))
 			gap = ""
 		}
 	}
@@ -101,13 +102,13 @@ type releaseRow struct {
 func (r *releaseRow) MarshalJSON() ([]byte, error) { return formatter.MarshalJSON(r) }
 
 func (r *releaseRow) Release() int    { return r.r.Number }
-func (r *releaseRow) When() string    { return when(r.r) }
+func (r *releaseRow) When() string    { return imagebuild.Age(r.r.Time) }
 func (r *releaseRow) Time() string    { return r.r.Time.Local().Format(time.RFC3339) }
 func (r *releaseRow) Author() string  { return r.r.Author }
 func (r *releaseRow) Outcome() string { return string(r.r.State) }
 func (r *releaseRow) Reason() string  { return r.r.Reason }
 
-func (r *releaseRow) Withheld() string { return describeWithheld(r.r.Withheld) }
+func (r *releaseRow) Withheld() string { return deploy.DescribeWithheld(r.r.Withheld) }
 
 func (r *releaseRow) Changes() string {
 	text := cmp.Or(strings.Join(r.r.Changes, "; "), "none")
@@ -118,8 +119,4 @@ func (r *releaseRow) Changes() string {
 		return formatter.Ellipsis(imageWithDigest.ReplaceAllString(text, ": image"), longChanges)
 	}
 	return text
-}
-
-func when(r api.Release) string {
-	return strings.ToLower(units.HumanDuration(time.Since(r.Time))) + " ago"
 }

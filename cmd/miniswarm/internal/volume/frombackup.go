@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/fullbackup"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/backup/archive"
 	_ "github.com/miniswarm/miniswarm/internal/base/protoconflict" // backup and Docker's commands each link a raft
+	"github.com/miniswarm/miniswarm/internal/base/screen"
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
 

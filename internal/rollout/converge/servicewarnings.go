@@ -1,0 +1,51 @@
+package converge
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/base/screen"
+	"github.com/miniswarm/miniswarm/internal/https/domain"
+)
+
+// nodeWarnings returns what nodes know to be wrong with a service that has converged: a port that a program holds,
+// a replica that does not listen, an image that could not be pulled.
+func (w Waiter) nodeWarnings(ctx context.Context, id string) api.WarningsResponse {
+	var query url.Values
+	if w.OfRelease { // its outcome covers the domains
+		query = url.Values{"requests": {"false"}}
+	}
+	response, err := daemonclient.Read[api.WarningsResponse](ctx, w.Client, api.ServiceWarnings, query, id)
+	if err != nil {
+		return api.WarningsResponse{} // the change has succeeded all the same, and earlier releases have no such page
+	}
+	return response
+}
+
+// printWarnings prints the addresses of a service that has converged, and then what is wrong with it.
+func (w Waiter) printWarnings(id string, response api.WarningsResponse, quiet bool) {
+	var addresses []string
+	for _, url := range response.URLs {
+		name, _, _ := strings.Cut(strings.TrimPrefix(url, "https://"), "/")
+		addresses = append(addresses, url+domain.Spelling(name))
+	}
+	if urls := strings.Join(addresses, ", "); urls != "" && !quiet {
+		fmt.Fprintln(w.Out, screen.WithoutControls("Address of "+w.ServiceName(id)+": "+urls))
+	}
+	for _, warning := range response.Warnings {
+		isRepeated := warning.Note && w.IsNewNote != nil && !w.IsNewNote(w.ServiceName(id), warning.Message)
+		if isRepeated {
+			continue
+		}
+		nodes := strings.Join(warning.Nodes[:min(len(warning.Nodes), maxReasons)], ", ")
+		if len(warning.Nodes) > maxReasons {
+			nodes += fmt.Sprintf(" and %d more", len(warning.Nodes)-maxReasons)
+		}
+		line := fmt.Sprintf("Warning: service %s on %s: %s", w.ServiceName(id), nodes, warning.Message)
+		fmt.Fprintln(w.Err, screen.WithoutControls(line))
+	}
+}

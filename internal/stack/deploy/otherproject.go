@@ -1,0 +1,109 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/api/advice"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/stack/compose"
+)
+
+// This file guards against deploying to the wrong stack.
+
+// signs are indications that the Compose files belong to another project than the deployed stack, as after using the
+// wrong stack name or directory. Each has ordinary causes too, so one alone is only reported.
+type signs struct {
+	// lacking has the stack's services that the deployment does not have.
+	lacking []string
+	// handovers has a sentence for each volume that an image of another name would get.
+	handovers []string
+	// moved is set if such an image would get the volume at another path.
+	moved bool
+}
+
+func findSigns(deployed map[string]swarm.Service, specs []swarm.ServiceSpec) (s signs) {
+	lacking := maps.Clone(deployed)
+	for _, spec := range specs {
+		old := deployed[spec.Name].Spec
+		delete(lacking, spec.Name)
+		was, is := old.TaskTemplate.ContainerSpec, spec.TaskTemplate.ContainerSpec
+		name := imageName(is.Image)
+		if was == nil || name == imageName(was.Image) || name == imageName(old.Labels[compose.LabelImage]) {
+			continue
+		}
+		for _, m := range is.Mounts {
+			same := func(o mount.Mount) bool { return o.Type == m.Type && o.Source == m.Source }
+			if m.Type != mount.TypeVolume || m.Source == "" || m.ReadOnly || !slices.ContainsFunc(was.Mounts, same) {
+				continue
+			}
+			text := fmt.Sprintf("Service %s changes its image from %s to %s, which gets the data in volume %s",
+				spec.Name, imageName(was.Image), name, m.Source)
+			if !slices.ContainsFunc(was.Mounts, func(o mount.Mount) bool { return same(o) && o.Target == m.Target }) {
+				s.moved, text = true, text+" at another path"
+			}
+			s.handovers = append(s.handovers, text+".")
+		}
+	}
+	s.lacking = slices.Sorted(maps.Keys(lacking))
+	return s
+}
+
+// imageName returns "postgres" for any tag of any registry's postgres.
+func imageName(ref string) string { return path.Base(repository(ref)) }
+
+// checkProject names the signs of another project. It refuses if data is at stake and a second sign agrees.
+func (d *deployment) checkProject(dry bool) error {
+	s := findSigns(d.deployed, d.specs.Services)
+	lines := s.handovers
+	if len(s.lacking) > 0 {
+		fate := "They are kept; to remove them, add --prune."
+		if d.Prune {
+			fate = "--prune removes them."
+		}
+		lines = append(lines, fmt.Sprintf("Stack %s has services that are not in this deployment: %s. %s",
+			d.name, strings.Join(s.lacking, ", "), fate))
+	}
+	if len(s.handovers) == 0 || len(s.lacking) == 0 && !s.moved || d.Force {
+		if onlyKeeps := len(s.handovers) == 0 && len(s.lacking) > 0 && !d.Prune; onlyKeeps {
+			d.printNewNotes(note{text: lines[0]})
+		} else {
+			d.printWarnings(lines)
+		}
+		return nil
+	}
+	if len(s.lacking) > 0 { // advice to prune is wrong for a stack that may be another's
+		lines[len(lines)-1] = "The files do not define its services " + strings.Join(s.lacking, ", ") + "."
+	}
+	err := advice.Add(fmt.Errorf("the files appear to belong to a different project than stack %s", d.name),
+		"%s\n"+
+			"Check the stack's name, the directory and the env file. If they are right, add "+
+			"--force.", strings.Join(lines, "\n"))
+	if dry { // the plan helps to decide
+		fmt.Fprintln(d.env.Err(), "The deployment would be refused:", err)
+		return nil
+	}
+	return err
+}
+
+// checkClaims refuses domains and ports that are taken, before images are built and pushed under a name that may be
+// wrong. All other problems may depend on the images, and are left to the check that follows.
+func (d *deployment) checkClaims(ctx context.Context) error {
+	problems, _ := d.checkWithLeader(ctx, d.steps(d.waves))
+	var errs []error
+	for _, p := range problems {
+		e := &apierror.Error{Message: p.Message, Code: p.Code}
+		if apierror.DomainInUse.Caused(e) || apierror.PortInUse.Caused(e) || apierror.HostPortInUse.Caused(e) {
+			errs = append(errs, d.locate(p))
+		}
+	}
+	return errors.Join(errs...)
+}

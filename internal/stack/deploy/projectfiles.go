@@ -1,0 +1,150 @@
+package deploy
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"path"
+	"runtime"
+	"strings"
+
+	"github.com/docker/docker/api/types/mount"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/base/localpath"
+	"github.com/miniswarm/miniswarm/internal/image/imagepush"
+	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
+)
+
+// This file uploads the project's files that services bind-mount, because the nodes may not have them. A writable
+// directory becomes a volume, and the archive that fills it is its seed. An edit is a later local change to the
+// directory; it is withheld if a node cannot apply it safely. Package projectfiles makes the decisions.
+
+// placeFiles decides what becomes of the bind mounts, sends the project files, and changes the specs to match.
+func (d *deployment) placeFiles(ctx context.Context, dry bool) error {
+	project := &projectfiles.Project{
+		Stack: d.name, Dir: path.Clean(localpath.ForNode(runtime.GOOS, d.stack.Dir())), Services: d.specs.Services,
+		Deployed: d.deployed, SendAlways: d.SendFiles, Prunes: d.Prune,
+	}
+	written := func(service string, m mount.Mount) (relative, mayCreate bool) {
+		b := d.stack.Bind(d.key(service), m)
+		return b.Relative, b.MayCreate
+	}
+	if !project.FindBinds(written, projectfiles.Inspect) {
+		return nil
+	}
+	nodes, err := daemonclient.BindSources(ctx, d.env.Client(), project.Question())
+	if refusal, ok := errors.AsType[*daemonclient.RefusalError](err); ok && refusal.Status == http.StatusNotFound {
+		if d.SendFiles {
+			return errors.New("--send-files needs a newer miniswarm on the managers; upgrade them to 0.3 or later")
+		}
+		return nil // an earlier release has only bind mounts
+	}
+	if err != nil {
+		return fmt.Errorf("cannot ask the nodes for the sources of bind mounts: %w", advice.FailedRead(err))
+	}
+	if d.SendFiles && nodes.Unsupported != "" {
+		return fmt.Errorf("cannot use --send-files: %s", nodes.Unsupported)
+	}
+	plan := project.Decide(nodes)
+	if err := plan.Examine(func(q api.SourcesRequest) (api.SourcesResponse, error) {
+		return daemonclient.BindSources(ctx, d.env.Client(), q)
+	}); err != nil {
+		return fmt.Errorf("cannot examine the mounted paths on the nodes: %w", advice.FailedRead(err))
+	}
+	ids, archives := make(map[string]string), make(map[string]imagepush.Archive)
+	for _, source := range plan.Archives() {
+		if archives[source], err = packAsDeployed(plan, source); err != nil {
+			if plan.DoWithout(source, err) {
+				continue
+			}
+			return fmt.Errorf("cannot send %s to the cluster: %w", source, err)
+		}
+		ids[source] = archives[source].ID()
+	}
+	if question := plan.Identify(ids); len(question.Seeds) > 0 {
+		question.Listings = plan.Listings()
+		if nodes, err = daemonclient.BindSources(ctx, d.env.Client(), question); err != nil {
+			return fmt.Errorf("cannot ask the nodes whether their volumes have changed: %w", advice.FailedRead(err))
+		}
+		plan.HoldBackEdits(nodes)
+	}
+	if err := d.reportFiles(plan.Lines(), dry); err != nil {
+		return err
+	}
+	for _, source := range plan.Archives() {
+		if dry {
+			break
+		}
+		if _, err := archives[source].Push(ctx, daemonclient.NewPush(d.env.Client())); err != nil {
+			return fmt.Errorf("cannot send %s to the cluster: %w", source, err)
+		}
+	}
+	d.placement = plan.Placement()
+	d.release.edits.edited, d.release.edits.withheld = plan.Edited(), plan.Withheld()
+	d.release.edits.services, d.release.edits.directories = plan.Seeded()
+	plan.Apply(ids)
+	return nil
+}
+
+// reportFiles returns the refusals. If there are none, it prints the other lines.
+func (d *deployment) reportFiles(lines []projectfiles.Line, dry bool) error {
+	located := func(l projectfiles.Line) error {
+		return d.stack.VolumeError(d.key(l.Service), l.Target, l.Source+" "+l.Text)
+	}
+	var refusals []error
+	for _, l := range lines {
+		if l.Level == projectfiles.Refusal {
+			refusals = append(refusals, located(l))
+		}
+	}
+	if len(refusals) > 0 {
+		return errors.Join(refusals...)
+	}
+	var out io.Writer = d.env.Out()
+	if dry { // its standard output has only the plan
+		out = d.env.Err()
+	}
+	var notes []note
+	for _, l := range lines {
+		switch {
+		case l.Level == projectfiles.Note:
+			prefix := strings.TrimSuffix(located(l).Error(), l.Text)
+			notes = append(notes, note{prefix: prefix, subject: l.Source + " of " + d.key(l.Service), text: l.Text})
+		case l.Level == projectfiles.Warning:
+			fmt.Fprintln(d.env.Err(), located(l))
+		case l.Level == projectfiles.Outcome || dry:
+			fmt.Fprintf(out, "%s: %s %s\n", l.Service, l.Source, l.Text)
+		}
+	}
+	d.printNewNotes(notes...)
+	return nil
+}
+
+// packAsDeployed archives a source without the paths that other mounts cover. It includes them if an earlier release
+// did and the source is unchanged, because a new archive id would replace the tasks.
+func packAsDeployed(plan *projectfiles.Plan, source string) (imagepush.Archive, error) {
+	covered := plan.Covered(source)
+	archive, err := pack(source, covered)
+	if err == nil && len(covered) > 0 && len(plan.Deployed) > 0 && !plan.IsDeployed(archive.ID()) &&
+		projectfiles.Inspect(source, true).Err == nil {
+		if whole, err := pack(source, nil); err == nil && plan.IsDeployed(whole.ID()) {
+			return whole, nil
+		}
+	}
+	return archive, err
+}
+
+// pack keeps the archive in memory, because its size is limited, and because it may have secrets.
+func pack(source string, covered []string) (imagepush.Archive, error) {
+	var tar bytes.Buffer
+	if err := projectfiles.Pack(&tar, source, covered...); err != nil {
+		return imagepush.Archive{}, err
+	}
+	return imagepush.Files(bytes.NewReader(tar.Bytes()), int64(tar.Len()))
+}

@@ -1,0 +1,48 @@
+package deploy
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volume/replicadata"
+)
+
+func TestReplicaVolumeRisk(t *testing.T) {
+	with := func(mounts ...mount.Mount) (spec swarm.ServiceSpec) {
+		spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: mounts}
+		return spec
+	}
+	file := func(digit string) swarm.ServiceSpec {
+		source := cluster.SentSource("db", "sha256:"+strings.Repeat(digit, 64))
+		return with(mount.Mount{Type: mount.TypeBind, Source: source, Target: "/data"})
+	}
+	startFirst, pinned, larger := with(), with(), with()
+	larger.TaskTemplate.Resources = &swarm.ResourceRequirements{Reservations: &swarm.Resources{MemoryBytes: 1 << 30}}
+	startFirst.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}
+	pinned.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==b"}}
+	for i, tc := range []struct {
+		old, next  swarm.ServiceSpec
+		hasOldNode bool
+		want       string
+	}{
+		{with(), with(mount.Mount{Type: mount.TypeVolume, Target: "/data/"}), false, ""},
+		{with(), with(mount.Mount{Type: mount.TypeVolume, Source: "db", Target: "/data/"}), false, "changed mount"},
+		{file("1"), file("1"), false, ""},
+		{file("1"), file("2"), false, "NOT deployed"},
+		{file("1"), file("2"), true, "upgrade them"},
+		{with(), startFirst, false, "only a copy"},
+		{with(), pinned, false, "new constraints"},
+		{with(), larger, false, "reservations"},
+		{larger, with(), false, ""},
+		{pinned, with(), false, ""},
+	} {
+		got := replicadata.Risk(tc.old, tc.next, "/data", tc.hasOldNode)
+		if !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
+			t.Errorf("case %d: got %q, want %q", i, got, tc.want)
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package deploy
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/service/members"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+)
+
+// A replicated store is a group of services, its members, that replicate data among themselves and so must stop one at
+// a time.
+
+// noteStores names the replicated stores that are new or have other members now. A dry run names all.
+func noteStores(d *deployment, dry bool) {
+	var before []swarm.ServiceSpec
+	for _, spec := range d.specs.Services {
+		if svc, exists := d.deployed[spec.Name]; exists && !dry {
+			before = append(before, svc.Spec)
+		}
+	}
+	known := storeNotes(before)
+	for _, note := range storeNotes(d.specs.Services) {
+		if !slices.Contains(known, note) {
+			fmt.Fprintln(d.env.Err(), note)
+		}
+	}
+}
+
+// storeNotes describes the stores that the user may not expect: detected ones, and those of a mistyped name.
+func storeNotes(specs []swarm.ServiceSpec) (notes []string) {
+	var services []*cluster.Service
+	for _, spec := range specs {
+		spec.Mode = cmp.Or(spec.Mode, swarm.ServiceMode{Replicated: &swarm.ReplicatedService{}})
+		services = append(services, &cluster.Service{Service: swarm.Service{ID: spec.Name, Spec: spec}})
+	}
+	stores := members.Find(slices.Values(services))
+	for _, s := range services {
+		switch store, name := stores[s.ID], members.Declared(&s.Spec); {
+		case len(store) == 0 || store[0] != s.ID:
+		case name == "":
+			notes = append(notes, fmt.Sprintf("Detected a replicated store, whose members stop one at a time: %s. "+
+				"To override this, set %s to a name or to off in deploy.labels.",
+				strings.Join(store, ", "), cluster.LabelStore))
+		case len(store) == 1:
+			notes = append(notes, fmt.Sprintf("%s is the only member of the store %q. If it has peers, give them the "+
+				"same value of %s.", s.ID, name, cluster.LabelStore))
+		}
+	}
+	return notes
+}
+
+// serviceToRepair returns the service that is to blame for the failed rollout of the named one.
+func serviceToRepair(name string, err error) string {
+	return cmp.Or(statuscode.BlockingMember(err.Error()), name)
+}
