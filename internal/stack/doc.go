@@ -2,7 +2,7 @@
 //
 // The path of "miniswarm stack deploy", from the command to the disk:
 //
-//	deploy/deploy.go                        leads through the steps below
+//	deploy/gather.go                        collects the facts, in the steps below
 //	inputfile                               reads YAML and env files within limits
 //	compose/load.go, specs.go               check and merge the Compose files, and convert them into specs
 //	projectfiles/decide.go, pack.go         decide what becomes of each bind mount, and pack the files to send
@@ -10,7 +10,8 @@
 //	grouping/assign.go                      forms the placement groups, when the leader checks the stack
 //	manager/engineapi/releases.go           begins a release on the leader
 //	releases/record.go, deploylock.go       record its specs in raft, and refuse the writes of an overtaken one
-//	deploy/write.go                         creates and updates the stack's objects through the Engine API
+//	deploy/plan.go                          computes the refusals, notes and changes from the facts
+//	deploy/apply.go                         creates and updates the stack's objects through the Engine API
 //	agent/docker/projectmounts.go           asks for a task's mounts before its container is created
 //	projectmounts/store.go, volumes.go      unpack the archives on the node, and fill new volumes with them
 //	projectmounts/edits.go                  brings a directory's later edits to its volume

@@ -27,7 +27,6 @@ import (
 // builder builds the images of a deployment, sends them to the cluster, and puts them into the specs.
 type builder struct {
 	d     *deployment
-	dry   bool
 	specs map[string]swarm.ServiceSpec // by key
 	push  imagebuild.Pusher
 }
@@ -39,40 +38,40 @@ type buildJob struct {
 	keys, names []string
 }
 
-// buildImages returns the images that a dry run has left unbuilt. They do not exist yet, so they must not be looked up.
-func buildImages(ctx context.Context, d *deployment, waves [][]string, dry bool) (unbuilt []string, err error) {
-	keys := slices.DeleteFunc(slices.Concat(waves...), func(key string) bool { // a Dockerfile may begin with another's
+// buildImages puts the built images into the specs. A dry run only records which do not exist yet.
+func (d *deployment) buildImages(ctx context.Context) error {
+	keys := slices.DeleteFunc(slices.Concat(d.waves...), func(key string) bool { // a Dockerfile may begin with another's
 		hasBuild, _ := d.stack.HasBuild(key)
 		return !hasBuild
 	})
 	if len(keys) == 0 {
-		return nil, nil
+		return nil
 	}
-	b := &builder{d: d, dry: dry, specs: make(map[string]swarm.ServiceSpec)}
+	b := &builder{d: d, specs: make(map[string]swarm.ServiceSpec)}
 	for _, spec := range d.specs.Services {
 		b.specs[d.key(spec.Name)] = spec
 	}
 	jobs, err := b.plan(ctx, keys)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if len(jobs) > 0 && !dry {
+	if len(jobs) > 0 && !d.DryRun {
 		if err := d.checkClaims(ctx); err != nil {
-			return nil, err
+			return err
 		}
 		if b.push.Owner, err = imagebuild.Owner(ctx, d.env); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	refs := make(map[string]string) // by name
 	for _, job := range jobs {
-		if dry {
+		if d.DryRun {
 			fmt.Fprintf(d.env.Err(), "Would build %s from %s for %s; if the image changes, its replicas are replaced\n",
 				strings.Join(job.names, ", "), shownPath(job.Context), strings.Join(job.Platforms, ", "))
 		}
 		response, err := b.run(ctx, job)
 		if err != nil {
-			return nil, b.locate(job.keys[0], err)
+			return b.locate(job.keys[0], err)
 		}
 		for i, name := range job.names {
 			if refs[name] = ""; i < len(response.Refs) {
@@ -80,10 +79,11 @@ func buildImages(ctx context.Context, d *deployment, waves [][]string, dry bool)
 			}
 		}
 	}
-	if len(jobs) > 0 && !dry {
+	if len(jobs) > 0 && !d.DryRun {
 		b.push.RemoveFormerBuilds(ctx)
 	}
-	return b.setImages(refs), nil
+	d.unbuilt = b.setImages(refs)
+	return nil
 }
 
 // plan decides which services are built, and for which platforms.
@@ -203,7 +203,7 @@ func isAbsent(context string) bool {
 
 // run builds each platform on its own, because Docker's classic store has no images of several platforms.
 func (b *builder) run(ctx context.Context, job *buildJob) (response api.CommitResponse, err error) {
-	if b.dry {
+	if b.d.DryRun {
 		return response, nil
 	}
 	var out io.Writer = b.d.env.Out()

@@ -29,32 +29,31 @@ import (
 // problem is reported with its position in the Compose file. The functions named lost... find settings that a leader
 // with an older miniswarm would silently ignore.
 
-// check validates the stack, to find the errors that would otherwise abort the deployment halfway.
-func (d *deployment) check(ctx context.Context, steps []deployStep) error {
-	d.noteOldEngine(d.specs.Services)
-	d.noteHealthCheckHosts()
-	problems, err := d.checkWithLeader(ctx, steps)
-	if advice.ManagersTimedOut(err) {
-		return advice.Add(fmt.Errorf("cannot check the stack: %w", advice.FailedRead(err)),
-			"%s Run 'miniswarm doctor', then deploy again.", d.leftBehind())
-	}
-	if err != nil {
-		return advice.Add(err, "%s", d.leftBehind())
-	}
-	found := d.queryRegistries(ctx)
-	var errs []error
-	for _, p := range append(problems, d.missingImages(ctx, found)...) {
-		switch {
-		case !p.Warning:
-			errs = append(errs, d.locate(p))
-		case p.Kind == "image", d.release.notes.isNew(p.Name, p.Message): // an unchecked image is this command's risk
-			fmt.Fprintln(d.env.Err(), d.locate(p))
+// addProblems turns the problems that would abort the deployment halfway into refusals.
+func (p *planner) addProblems() {
+	for _, problem := range slices.Concat(p.problems, p.lostSettings(), p.imageProblems) {
+		switch located := p.locate(problem); {
+		case !problem.Warning:
+			p.refuse(located)
+		case problem.Kind == "image": // an unchecked image is this command's risk
+			p.warn("%v", located)
+		default:
+			prefix := strings.TrimSuffix(located.Error(), problem.Message)
+			p.addNote(note{prefix: prefix, subject: problem.Name, text: problem.Message})
 		}
 	}
-	if len(errs) > 0 {
-		return advice.Add(errors.Join(errs...), "%s", d.leftBehind())
+}
+
+// lostSettings names the settings that the leader is too old for.
+func (f *facts) lostSettings() (problems []api.Problem) {
+	leader, services := f.leader.FeatureLevel, f.declared
+	if leader <= cluster.BaseFeatureLevel && versions.LessThan(f.apiVersion, "1.44") {
+		problems = lostSecurityOptions(services)
 	}
-	return ctx.Err()
+	if leader <= cluster.BaseFeatureLevel {
+		problems = append(problems, lostAliases(services)...)
+	}
+	return slices.Concat(problems, lostDomains(leader, services), lostDiscovery(leader, services))
 }
 
 // The daemon's limits for the request that creates one object, and for the check of all services.
@@ -78,7 +77,7 @@ func sizeProblem(spec any) string {
 
 // checkRequests has a request for each secret and config, and one for the rest, which may conflict with each other. It
 // leaves out the objects that are too large to be sent.
-func (d *deployment) checkRequests(steps []deployStep) (requests []api.CheckRequest, problems []api.Problem) {
+func (f *facts) checkRequests() (requests []api.CheckRequest, problems []api.Problem) {
 	fits := func(kind, name string, spec any) bool {
 		message := sizeProblem(spec)
 		if message != "" {
@@ -86,8 +85,8 @@ func (d *deployment) checkRequests(steps []deployStep) (requests []api.CheckRequ
 		}
 		return message == ""
 	}
-	all := api.CheckRequest{Networks: d.specs.Networks, Rename: d.oldNames, Placement: &d.placement}
-	for _, step := range steps {
+	all := api.CheckRequest{Networks: f.specs.Networks, Rename: f.oldNames, Placement: &f.placement}
+	for _, step := range f.steps(f.waves) {
 		if step.releasesPorts { // the old bind sources no longer matter
 			c := *step.spec.TaskTemplate.ContainerSpec
 			c.Mounts, step.spec.TaskTemplate.ContainerSpec = nil, &c
@@ -96,17 +95,16 @@ func (d *deployment) checkRequests(steps []deployStep) (requests []api.CheckRequ
 			all.Services = append(all.Services, step.spec)
 		}
 	}
-	for _, svc := range d.pruned() {
+	for _, svc := range f.pruned() {
 		all.Remove = append(all.Remove, svc.ID)
 	}
-	// An empty request comes first: a daemon without the route may close the connection during a large one.
-	requests = []api.CheckRequest{{}, all}
-	for one := range slices.Chunk(d.specs.Secrets, 1) {
+	requests = []api.CheckRequest{all}
+	for one := range slices.Chunk(f.specs.Secrets, 1) {
 		if fits("secret", one[0].Name, one[0]) {
 			requests = append(requests, api.CheckRequest{Secrets: one})
 		}
 	}
-	for one := range slices.Chunk(d.specs.Configs, 1) {
+	for one := range slices.Chunk(f.specs.Configs, 1) {
 		if fits("config", one[0].Name, one[0]) {
 			requests = append(requests, api.CheckRequest{Configs: one})
 		}
@@ -114,42 +112,44 @@ func (d *deployment) checkRequests(steps []deployStep) (requests []api.CheckRequ
 	return requests, problems
 }
 
-func (d *deployment) checkWithLeader(ctx context.Context, steps []deployStep) ([]api.Problem, error) {
-	requests, problems := d.checkRequests(steps)
-	var leader cluster.FeatureLevel
+// checkWithLeader gets the stack's problems and placement groups.
+func (d *deployment) checkWithLeader(ctx context.Context) error {
+	requests, problems := d.checkRequests()
 	for _, req := range requests {
 		body, err := json.Marshal(req)
 		if err != nil { // the specifications have no other floating-point number
-			return nil, fmt.Errorf("cannot check the stack: %w; "+
+			return fmt.Errorf("cannot check the stack: %w; "+
 				"set each max_failure_ratio in the Compose files to a number from 0 to 1", err)
 		}
 		if len(body) > maxCheckBytes {
-			return nil, fmt.Errorf("%s: services: the definitions total more than %d MiB; split the stack",
+			return fmt.Errorf("%s: services: the definitions total more than %d MiB; split the stack",
 				d.stack.Position("services"), maxCheckBytes>>20)
 		}
-		response, err := daemonclient.Check(ctx, d.env.Client(), req)
-		if refusal, ok := errors.AsType[*daemonclient.RefusalError](err); ok && refusal.Status == http.StatusNotFound {
-			break // an earlier release checks each object when it is created
+		if !d.hasCheck {
+			break
 		}
-		if err != nil {
-			return nil, fmt.Errorf("cannot check the stack: %w", err)
+		// The leader may have changed during a build.
+		if d.leader, err = daemonclient.Check(ctx, d.env.Client(), req); hasStatus(err, http.StatusNotFound) {
+			break
+		} else if err != nil {
+			return fmt.Errorf("cannot check the stack: %w", advice.FailedRead(err))
 		}
-		problems, leader = append(problems, response.Problems...), response.FeatureLevel
-		d.hasBaselines, d.keepsReplicaData = response.Baselines, response.ImplicitData
-		d.hasInitServices = response.InitServices
+		problems = append(problems, d.leader.Problems...)
 		if req.Placement != nil {
-			d.setGroups(response.Groups)
+			d.setGroups(d.leader.Groups)
 		}
 	}
-	if leader <= cluster.BaseFeatureLevel && versions.LessThan(d.env.Client().ClientVersion(), "1.44") {
-		problems = append(problems, lostSecurityOptions(d.specs.Services)...)
+	for _, p := range problems {
+		apierror.Remember(apierror.Error{Message: p.Message, Code: p.Code, Advice: p.Advice})
 	}
-	if leader <= cluster.BaseFeatureLevel {
-		problems = append(problems, lostAliases(d.specs.Services)...)
-	}
-	problems = append(problems, lostDomains(leader, d.specs.Services)...)
-	problems = append(problems, lostDiscovery(leader, d.specs.Services)...)
-	return d.findNewContent(ctx, problems)
+	var err error
+	d.problems, err = d.findNewContent(ctx, problems)
+	return err
+}
+
+func (d *deployment) checkImages(ctx context.Context) error {
+	d.imageProblems = d.missingImages(ctx, d.queryRegistries(ctx))
+	return ctx.Err()
 }
 
 // lostSecurityOptions names the services that an old leader would store less confined than written, if the request has
@@ -212,52 +212,48 @@ func (d *deployment) missingImages(ctx context.Context, found map[string]bool) [
 }
 
 // locate returns a problem with its file, line and key.
-func (d *deployment) locate(p api.Problem) error {
-	key := d.key(p.Name)
+func (f *facts) locate(p api.Problem) error {
+	key := f.key(p.Name)
 	if p.Kind != "service" && p.Kind != "image" {
-		key = d.stack.KeyOf(d.name, p.Kind+"s", p.Name)
+		key = f.stack.KeyOf(f.name, p.Kind+"s", p.Name)
 	}
 	if _, text, ok := strings.Cut(p.Message, " desc = "); ok {
 		p.Message = text
 	}
 	refusal := &apierror.Error{Message: p.Message, Code: p.Code, Advice: p.Advice}
-	apierror.Remember(*refusal)
 	switch {
 	case p.Message == tooLarge:
 		return fmt.Errorf("%s: %ss.%s: %s: a %s must be smaller than %s; put large data into an image or a volume",
-			d.stack.Position(p.Kind+"s", key), p.Kind, key, p.Message, p.Kind, sizeLimits[p.Kind])
+			f.stack.Position(p.Kind+"s", key), p.Kind, key, p.Message, p.Kind, sizeLimits[p.Kind])
 	case p.Kind == "image":
-		return fmt.Errorf("%s: services.%s.image: %s", d.stack.Position("services", key, "image"), key, p.Message)
+		return fmt.Errorf("%s: services.%s.image: %s", f.stack.Position("services", key, "image"), key, p.Message)
 	case apierror.BadName.Caused(refusal), apierror.NameTooLong.Caused(refusal):
 		p.Message += fmt.Sprintf(": %q", p.Name)
 	case apierror.OnlyLabels.Caused(refusal): // explainChangedContent looks for the new text
 		return fmt.Errorf("%s: %ss.%s: %s %s exists with other content",
-			d.stack.Position(p.Kind+"s", key), p.Kind, key, p.Kind, p.Name)
+			f.stack.Position(p.Kind+"s", key), p.Kind, key, p.Kind, p.Name)
 	}
-	return d.stack.LocateField(p.Message, p.Field, p.Kind+"s", key)
+	return f.stack.LocateField(p.Message, p.Field, p.Kind+"s", key)
 }
 
 // noteOldEngine names the keys that get lost because the daemon offers the API version of an old engine.
-func (d *deployment) noteOldEngine(services []swarm.ServiceSpec) {
-	var notes []note
-	version := d.env.Client().ClientVersion()
-	for _, spec := range services {
-		c, name := spec.TaskTemplate.ContainerSpec, d.key(spec.Name)
+func (p *planner) noteOldEngine() {
+	version := p.apiVersion
+	for _, spec := range p.declared {
+		c := spec.TaskTemplate.ContainerSpec
 		note := func(isSet bool, key, api string, engine int) {
 			if isSet && versions.LessThan(version, api) {
 				text := fmt.Sprintf("ignored: needs Docker Engine %d (API %s); this node has API %s", engine, api, version)
-				notes = append(notes, d.noteAt(text, "services", name, key))
+				p.note(spec, key, text)
 			}
 		}
-		p := c.Privileges
 		note(c.Healthcheck != nil && c.Healthcheck.StartInterval != 0, "healthcheck.start_interval", "1.44", 25)
-		isUnconfined := p.AppArmor != nil || p.Seccomp != nil && p.Seccomp.Mode == swarm.SeccompModeUnconfined
-		note(isUnconfined, "security_opt", "1.44", 25)
+		lacksSeccomp := c.Privileges.Seccomp != nil && c.Privileges.Seccomp.Mode == swarm.SeccompModeUnconfined
+		note(lacksSeccomp || c.Privileges.AppArmor != nil, "security_opt", "1.44", 25)
 		hasExec := func(m mount.Mount) bool { return m.TmpfsOptions != nil && len(m.TmpfsOptions.Options) > 0 }
 		note(slices.ContainsFunc(c.Mounts, hasExec), "tmpfs.exec", "1.46", 27)
 		note(c.OomScoreAdj != 0, "oom_score_adj", "1.46", 27)
 	}
-	d.printNewNotes(notes...)
 }
 
 // checkImage returns the daemon's refusal if no node has or can pull the image of the query. err means that the daemon

@@ -37,7 +37,7 @@ func TestDomainsAreReleasedBeforeTheyAreTaken(t *testing.T) {
 		for _, spec := range deal() {
 			now[spec.Name] = swarm.Service{Spec: spec}
 		}
-		d := deployment{name: "s", stack: &compose.Stack{}, specs: &compose.Specs{Services: deal()}, deployed: now}
+		d := facts{name: "s", stack: &compose.Stack{}, specs: &compose.Specs{Services: deal()}, deployed: now}
 		for _, step := range d.steps(slices.Collect(slices.Chunk(keys, 1+random.IntN(len(keys))))) {
 			now[step.spec.Name] = swarm.Service{Spec: step.spec}
 			var routes []cluster.Domain

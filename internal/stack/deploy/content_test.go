@@ -44,7 +44,7 @@ configs:
 			t.Errorf("got %v", got)
 		}
 	}
-	d := &deployment{stack: stack, name: "shop"}
+	d := &facts{stack: stack, name: "shop"}
 	found := d.locate(api.Problem{Kind: "secret", Name: "shop_pw", Message: "only updates to Labels are allowed"})
 	if got := explainChangedContent(found, stack, "shop").Error(); !strings.Contains(got, "shop_pw_${VERSION}") ||
 		!strings.HasPrefix(got, "shop.yml:4: secrets.pw: secret shop_pw exists with other content\n") {

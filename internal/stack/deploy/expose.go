@@ -12,14 +12,14 @@ import (
 )
 
 // withExposedPorts stores the ports of a service's Compose key "expose" in a label, for the readiness probes of new
-// replicas. The label is set only if all managers know it (hasBaselines): an older leader would refuse a deploy key's
+// replicas. The label is set only if all managers know it: an older leader would refuse a deploy key's
 // changes of the service.
-func (d *deployment) withExposedPorts(spec swarm.ServiceSpec) swarm.ServiceSpec {
-	if !d.hasBaselines {
+func (f *facts) withExposedPorts(spec swarm.ServiceSpec) swarm.ServiceSpec {
+	if !f.leader.Baselines {
 		return spec
 	}
 	var ports []string
-	for _, port := range compose.ExposedPorts(d.stack, d.key(spec.Name)) {
+	for _, port := range compose.ExposedPorts(f.stack, f.key(spec.Name)) {
 		ports = append(ports, strconv.Itoa(port))
 	}
 	if len(ports) > 0 {

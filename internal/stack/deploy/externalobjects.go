@@ -2,101 +2,61 @@ package deploy
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
-	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/network"
-	"github.com/docker/docker/api/types/swarm"
-
-	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// checkExternal returns an error for each network, secret and config that the stack declares as external and that
-// does not exist, and for each network that exists more open than declared. It runs before anything is created.
-func (d *deployment) checkExternal(ctx context.Context) error {
-	known := make(map[[2]string]bool) // by kind and name
-	for _, n := range d.specs.Networks {
-		known[[2]string{"network", n.Name}] = true
+// externalObjects returns the networks, secrets and configs that the services use, and that the stack does not create.
+func (f *facts) externalObjects() (external []objectName) {
+	known := make(map[objectName]bool)
+	for _, n := range f.specs.Networks {
+		known[objectName{"network", n.Name}] = true
 	}
-	for _, s := range d.specs.Secrets {
-		known[[2]string{"secret", s.Name}] = true
+	for _, o := range f.contents() {
+		known[o] = true
 	}
-	for _, c := range d.specs.Configs {
-		known[[2]string{"config", c.Name}] = true
-	}
-	errs := []error{d.checkExistingNetworks(ctx), d.checkExternalVolumes(ctx)}
-	check := func(kind, name string) {
-		if known[[2]string{kind, name}] {
-			return
-		}
-		known[[2]string{kind, name}] = true
-		if err := d.findExternal(ctx, kind, name); err != nil {
-			key := d.stack.KeyOf(d.name, kind+"s", name)
-			errs = append(errs, fmt.Errorf("%s: %ss.%s: %w", d.stack.Position(kind+"s", key), kind, key, err))
+	add := func(kind, name string) {
+		if o := (objectName{kind, name}); !known[o] {
+			known[o], external = true, append(external, o)
 		}
 	}
-	for _, spec := range d.specs.Services {
+	for _, spec := range f.declared {
 		for _, n := range spec.TaskTemplate.Networks {
 			if container.NetworkMode(n.Target).IsUserDefined() {
-				check("network", n.Target)
+				add("network", n.Target)
 			}
 		}
 		for _, ref := range spec.TaskTemplate.ContainerSpec.Secrets {
-			check("secret", ref.SecretName)
+			add("secret", ref.SecretName)
 		}
 		for _, ref := range spec.TaskTemplate.ContainerSpec.Configs {
-			check("config", ref.ConfigName)
+			add("config", ref.ConfigName)
 		}
 	}
-	return errors.Join(errs...)
+	return external
 }
 
-// checkExistingNetworks refuses to use a network that is not internal or not encrypted, although the files declare it
-// so. A network cannot be changed.
-func (d *deployment) checkExistingNetworks(ctx context.Context) error {
-	encrypts := func(o map[string]string) bool { return cluster.AsksForEncryption(&swarm.Driver{Options: o}) }
-	for _, n := range d.specs.Networks {
-		if !n.Internal && !encrypts(n.Options) {
+func (d *deployment) readExternalObjects(ctx context.Context) error {
+	return d.readObjects(ctx, d.externalObjects())
+}
+
+// checkExternalObjects refuses those that the cluster does not have.
+func (p *planner) checkExternalObjects() {
+	for _, o := range p.externalObjects() {
+		var text string
+		switch stored, exists := p.objects[o]; {
+		case !exists:
+			text = fmt.Sprintf("does not exist; create it with 'miniswarm %s create'", o.kind)
+		case stored.isLocal:
+			text = fmt.Sprintf("exists on this node only, so services cannot use it; replace it: "+
+				"'miniswarm network rm %s', then 'miniswarm network create -d overlay --attachable %[1]s'", o.name)
+		default:
 			continue
 		}
-		refuse := func(setting, quality string) error {
-			key := d.stack.KeyOf(d.name, "networks", n.Name)
-			return fmt.Errorf("%s: networks.%s.%s: network %s exists, is not %s and cannot be changed; "+
-				"give the network a new name, or remove the stack first",
-				d.stack.Position("networks", key, setting), key, setting, n.Name, quality)
-		}
-		// The command's client would turn "not found" into advice for a service if the engine has such a network.
-		old, err := d.env.Waiter().Client.NetworkInspect(ctx, n.Name, network.InspectOptions{Scope: "swarm"})
-		switch {
-		case errdefs.IsNotFound(err):
-		case err != nil:
-			return fmt.Errorf("cannot read network %s: %w", n.Name, err)
-		case old.Name != n.Name:
-		case n.Internal && !old.Internal:
-			return refuse("internal", "internal")
-		case encrypts(n.Options) && !encrypts(old.Options):
-			return refuse("driver_opts.encrypted", "encrypted")
-		}
+		section := o.kind + "s"
+		key := p.stack.KeyOf(p.name, section, o.name)
+		p.refuse(fmt.Errorf("%s: %s.%s: the external %s %s %s",
+			p.stack.Position(section, key), section, key, o.kind, o.name, text))
 	}
-	return nil
-}
-
-func (d *deployment) findExternal(ctx context.Context, kind, name string) (err error) {
-	if kind == "network" {
-		var n network.Inspect
-		n, err = d.env.Client().NetworkInspect(ctx, name, network.InspectOptions{})
-		if err == nil && n.Scope != "swarm" {
-			return fmt.Errorf("the external network %s exists on this node only, so services cannot use it; "+
-				"replace it: 'miniswarm network rm %[1]s', "+
-				"then 'miniswarm network create -d overlay --attachable %[1]s'", name)
-		}
-	} else {
-		d.ids[[2]string{kind, name}], _, err = d.findContent(ctx, kind, name)
-	}
-	if errdefs.IsNotFound(err) {
-		return fmt.Errorf("the external %s %s does not exist; create it with 'miniswarm %[1]s create'", kind, name)
-	}
-	return err
 }

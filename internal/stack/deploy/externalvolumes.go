@@ -3,7 +3,6 @@ package deploy
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -25,10 +24,27 @@ import (
 // on one node. A volume is reported if the node has told the leader about it, so that the scheduler can place the
 // replica there. volumesearch.go does the lookups.
 
-// checkExternalVolumes reports the external volumes that an engine would create empty, because its node lacks them.
-func (d *deployment) checkExternalVolumes(ctx context.Context) error {
+// missingMount is a service's mount of a missing volume.
+type missingMount struct {
+	*missingVolume
+	service, target string
+	use             volumeUse
+}
+
+func (p *planner) checkExternalVolumes() {
+	for _, m := range p.missingVolumes {
+		switch {
+		case m.blocks(m.use):
+			p.refuse(p.stack.VolumeError(p.key(m.service), m.target, m.refusal(m.service)))
+		case m.use.begins || m.optionsOn != "":
+			p.warn("%v", p.stack.VolumeError(p.key(m.service), m.target, m.warning(m.service)))
+		}
+	}
+}
+
+// readExternalVolumes finds the external volumes that an engine would create empty, because its node lacks them.
+func (d *deployment) readExternalVolumes(ctx context.Context) error {
 	search := newVolumeSearch(d.env)
-	var refusals []error
 	for _, spec := range d.specs.Services {
 		old, isDeployed := d.deployed[spec.Name]
 		added := newExternalMounts(&old.Spec, &spec)
@@ -40,15 +56,12 @@ func (d *deployment) checkExternalVolumes(ctx context.Context) error {
 				return nil
 			case err != nil && use.begins:
 				return fmt.Errorf("cannot look for the external volume %s: %w", m.Source, advice.FailedRead(err))
-			case missing == nil:
-			case missing.blocks(use):
-				refusals = append(refusals, d.stack.VolumeError(d.key(spec.Name), m.Target, missing.refusal(spec.Name)))
-			case use.begins || missing.optionsOn != "":
-				fmt.Fprintln(d.env.Err(), d.stack.VolumeError(d.key(spec.Name), m.Target, missing.warning(spec.Name)))
+			case missing != nil:
+				d.missingVolumes = append(d.missingVolumes, missingMount{missing, spec.Name, m.Target, use})
 			}
 		}
 	}
-	return errors.Join(refusals...)
+	return nil
 }
 
 // volumeUse says how a deployment changes a service's use of an external volume.

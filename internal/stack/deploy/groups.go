@@ -1,8 +1,6 @@
 package deploy
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -26,36 +24,30 @@ func (d *deployment) setGroups(labels map[string]string) {
 	}
 }
 
-// printNewGroups names the groups that gain a member.
-func (d *deployment) printNewGroups() {
+// nameNewGroups names the groups that gain a member.
+func (p *planner) nameNewGroups() {
+	if p.DryRun { // the simulation names all
+		return
+	}
 	members, isNew := make(map[string][]string), make(map[string]bool)
-	for _, spec := range d.specs.Services {
+	for _, spec := range p.specs.Services {
 		if g, isMember := volumeplace.GroupOf(&spec); isMember {
 			members[g.String()] = append(members[g.String()], spec.Name)
-			if volumeplace.ParseGroup(d.deployed[spec.Name].Spec.Labels).Name != g.Name {
+			if volumeplace.ParseGroup(p.deployed[spec.Name].Spec.Labels).Name != g.Name {
 				isNew[g.String()] = true
 			}
 		}
 	}
 	for _, g := range slices.Sorted(maps.Keys(isNew)) {
-		fmt.Fprintf(d.env.Out(), "Keeping %s on one node: %s\n", strings.Join(members[g], ", "), g)
+		line := fmt.Sprintf("Keeping %s on one node: %s", strings.Join(members[g], ", "), g)
+		p.plan.outcomes = append(p.plan.outcomes, line)
 	}
 }
 
-// regroup forms the groups again if another deployment has changed them since the check. A stale pin could name
-// another node than the one that has the data now.
-func (d *deployment) regroup(ctx context.Context, checked map[string]swarm.Service) error {
-	sameGroup := func(a, b swarm.Service) bool {
+// sameGroups reports whether no other deployment has changed the groups since the check. A stale pin could name another
+// node than the one that has the data now.
+func sameGroups(checked, now map[string]swarm.Service) bool {
+	return maps.EqualFunc(checked, now, func(a, b swarm.Service) bool {
 		return a.Spec.Labels[cluster.LabelPlacementGroup] == b.Spec.Labels[cluster.LabelPlacementGroup]
-	}
-	if maps.EqualFunc(checked, d.deployed, sameGroup) {
-		return nil
-	}
-	problems, err := d.checkWithLeader(ctx, d.steps(d.waves))
-	for _, p := range problems {
-		if !p.Warning {
-			err = errors.Join(err, d.locate(p))
-		}
-	}
-	return err
+	})
 }

@@ -17,15 +17,13 @@ var hostPatterns = []string{
 }
 
 // noteHealthCheckHosts names the health checks that may test another replica than their own.
-func (d *deployment) noteHealthCheckHosts() {
-	var notes []note
-	for _, spec := range d.specs.Services {
+func (p *planner) noteHealthCheckHosts() {
+	for _, spec := range p.declared {
 		if hasConcurrentReplicas(&spec) && checksOwnName(&spec) {
-			notes = append(notes, d.noteAt("the check connects to the service's name, which can lead to another replica, "+
-				"so a broken version may pass; use localhost or 127.0.0.1", "services", d.key(spec.Name), "healthcheck"))
+			p.note(spec, "healthcheck", "the check connects to the service's name, which can lead to another replica, "+
+				"so a broken version may pass; use localhost or 127.0.0.1")
 		}
 	}
-	d.printNewNotes(notes...)
 }
 
 func hasConcurrentReplicas(spec *swarm.ServiceSpec) bool {

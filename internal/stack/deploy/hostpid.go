@@ -2,42 +2,53 @@ package deploy
 
 import (
 	"context"
-	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/api/tasklist"
 )
 
-// withholdHostPID ignores "pid: host", with a note, where applying it would get a service rejected, stopped or moved.
-// Versions before 0.7 always ignore the key, and their files must keep working.
-func (d *deployment) withholdHostPID(ctx context.Context) error {
-	for _, spec := range d.specs.Services {
-		c, old := spec.TaskTemplate.ContainerSpec, d.deployed[spec.Name]
-		if !cluster.HasHostPID(c) || cluster.HasHostPID(old.Spec.TaskTemplate.ContainerSpec) {
-			continue
-		}
-		response, err := daemonclient.Check(ctx, d.env.Client(), api.CheckRequest{})
-		if err != nil && !apierror.NoSuchRoute.Caused(err) {
-			return fmt.Errorf("cannot check whether the nodes allow pid: host: %w", err)
-		}
-		var tasks []swarm.Task
-		if old.ID != "" {
-			if tasks, err = tasklist.Get(ctx, d.env.Client(), "service", old.ID, "desired-state", "running"); err != nil {
-				return fmt.Errorf("cannot list the tasks of service %s: %w", spec.Name, err)
-			}
-		}
-		if why := hostPIDObstacle(response.HostPID, old.ID != "", tasks); why != "" {
-			delete(c.Labels, cluster.LabelPID)
-			d.note(spec, "pid", "ignored: "+why)
+// "pid: host" is ignored, with a note, where applying it would get a service rejected, stopped or moved. Versions
+// before 0.7 always ignore the key, and their files must keep working.
+
+func (f *facts) beginsHostPID(spec swarm.ServiceSpec) bool {
+	old := f.deployed[spec.Name].Spec
+	return cluster.HasHostPID(spec.TaskTemplate.ContainerSpec) && !cluster.HasHostPID(old.TaskTemplate.ContainerSpec)
+}
+
+func (d *deployment) readHostPIDTasks(ctx context.Context) error {
+	return d.readTasks(ctx, d.beginsHostPID)
+}
+
+// whyHostPIDIsIgnored returns "" if the service gets what its file says.
+func (f *facts) whyHostPIDIsIgnored(spec swarm.ServiceSpec) string {
+	if !f.beginsHostPID(spec) {
+		return ""
+	}
+	id := f.deployed[spec.Name].ID
+	isStopped := func(t swarm.Task) bool { return t.DesiredState != swarm.TaskStateRunning }
+	return hostPIDObstacle(f.leader.HostPID, id != "", slices.DeleteFunc(slices.Clone(f.tasks[id]), isStopped))
+}
+
+func (f *facts) withoutIgnoredHostPID(spec swarm.ServiceSpec) swarm.ServiceSpec {
+	if f.whyHostPIDIsIgnored(spec) != "" {
+		c := *spec.TaskTemplate.ContainerSpec
+		c.Labels = maps.Clone(c.Labels)
+		delete(c.Labels, cluster.LabelPID)
+		spec.TaskTemplate.ContainerSpec = &c
+	}
+	return spec
+}
+
+func (p *planner) noteHostPID() {
+	for _, spec := range p.declared {
+		if why := p.whyHostPIDIsIgnored(spec); why != "" {
+			p.note(spec, "pid", "ignored: "+why)
 		}
 	}
-	return nil
 }
 
 // hostPIDObstacle returns why a service with these tasks does not get "pid: host", or "". A new service gets it even if

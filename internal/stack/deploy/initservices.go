@@ -1,37 +1,32 @@
 package deploy
 
 import (
-	"context"
-	"fmt"
 	"maps"
 	"strconv"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/api/tasklist"
 	"github.com/miniswarm/miniswarm/internal/rollout/outcome"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
+// mayBeInit reports whether a service gets the label of withInitLabel. All managers must know it: an older leader would
+// restart a task that the command counts as finished.
+func (f *facts) mayBeInit(spec swarm.ServiceSpec) bool {
+	return f.leader.InitServices && compose.MayBeInit(f.stack, f.key(spec.Name))
+}
+
 // withInitLabel lets a service stay stopped if it turns out to be an init service, which runs once and exits with 0.
-// The label is set only if all managers know it: an older leader would restart a task that the command counts as
-// finished.
-func (d *deployment) withInitLabel(ctx context.Context, spec swarm.ServiceSpec) (_ swarm.ServiceSpec, err error) {
-	if !d.hasInitServices || !compose.MayBeInit(d.stack, d.key(spec.Name)) {
-		return spec, nil
+func (f *facts) withInitLabel(spec swarm.ServiceSpec) swarm.ServiceSpec {
+	if !f.mayBeInit(spec) {
+		return spec
 	}
-	var tasks []swarm.Task
-	old, isDeployed := d.deployed[spec.Name]
-	if isDeployed {
-		if tasks, err = tasklist.Get(ctx, d.env.Client(), "service", old.ID); err != nil {
-			return spec, fmt.Errorf("cannot list the tasks of service %s: %w", spec.Name, err)
-		}
-	}
+	old := f.deployed[spec.Name]
 	spec.Labels = maps.Clone(spec.Labels) // has the label of the stack
-	mayBeInit := !isLongRunning(old.Spec.Labels[cluster.LabelMaybeInit], tasks)
-	spec.Labels[cluster.LabelMaybeInit] = strconv.FormatBool(mayBeInit)
-	return spec, nil
+	mayExit := !isLongRunning(old.Spec.Labels[cluster.LabelMaybeInit], f.tasks[old.ID])
+	spec.Labels[cluster.LabelMaybeInit] = strconv.FormatBool(mayExit)
+	return spec
 }
 
 // isLongRunning reports whether a service with this label and these tasks is known to be long-running, unlike an init

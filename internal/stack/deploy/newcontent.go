@@ -20,13 +20,10 @@ import (
 // Docker cannot change the content of a secret or config. miniswarm stores changed content as a new version under the
 // same name. This file finds the secrets and configs of a deployment that need one, and writes it.
 
-// newContent has the secrets and configs that exist with other content than the files give them, by kind and name.
-type newContent map[[2]string]api.ContentRequest
-
 // findNewContent takes from the problems of a check those that a new version of a secret or config solves, and returns
 // the others. With a daemon that knows no versions, all stay.
 func (d *deployment) findNewContent(ctx context.Context, problems []api.Problem) (left []api.Problem, err error) {
-	d.newContent = make(newContent)
+	d.newContent = make(map[objectName]bool)
 	for _, p := range problems {
 		if !apierror.OnlyLabels.Caused(&apierror.Error{Message: p.Message, Code: p.Code}) {
 			left = append(left, p)
@@ -38,9 +35,9 @@ func (d *deployment) findNewContent(ctx context.Context, problems []api.Problem)
 		refusal, refused := errors.AsType[*daemonclient.RefusalError](err)
 		switch {
 		case err == nil:
-			d.newContent[[2]string{p.Kind, p.Name}] = d.contentOf(p.Kind, p.Name)
+			d.newContent[objectName{p.Kind, p.Name}] = true
 		case !refused || advice.ManagersTimedOut(err):
-			return nil, fmt.Errorf("cannot check %s %s: %w", p.Kind, p.Name, err)
+			return nil, fmt.Errorf("cannot check %s %s: %w", p.Kind, p.Name, advice.FailedRead(err))
 		case refusal.Status == http.StatusNotFound: // the route, or the name in this spelling
 			left = append(left, p)
 		default:
@@ -51,13 +48,13 @@ func (d *deployment) findNewContent(ctx context.Context, problems []api.Problem)
 }
 
 // contentOf returns what the files say about a secret or config.
-func (d *deployment) contentOf(kind, name string) api.ContentRequest {
-	for _, s := range d.specs.Secrets {
+func (f *facts) contentOf(kind, name string) api.ContentRequest {
+	for _, s := range f.specs.Secrets {
 		if kind == "secret" && s.Name == name {
 			return api.ContentRequest{Data: s.Data, Labels: s.Labels, Templating: s.Templating}
 		}
 	}
-	for _, c := range d.specs.Configs {
+	for _, c := range f.specs.Configs {
 		if c.Name == name {
 			return api.ContentRequest{Data: c.Data, Labels: c.Labels, Templating: c.Templating}
 		}
@@ -66,13 +63,13 @@ func (d *deployment) contentOf(kind, name string) api.ContentRequest {
 }
 
 // writeNewContent stores a new version of a secret or config. The services get it when they are written.
-func (d *deployment) writeNewContent(ctx context.Context, kind, name string, req api.ContentRequest) error {
+func (d *deployment) writeNewContent(ctx context.Context, kind, name string) error {
 	fmt.Fprintf(d.env.Out(), "Updating %s %s: new content\n", kind, name)
-	version, err := d.env.SetContent(ctx, kind, name, req)
+	version, err := d.env.SetContent(ctx, kind, name, d.contentOf(kind, name))
 	if err != nil {
 		return fmt.Errorf("failed to update %s %s: %w", kind, name, err)
 	}
-	d.ids[[2]string{kind, name}] = version.ID
+	d.objects[objectName{kind, name}] = storedObject{id: version.ID}
 	for _, spec := range d.specs.Services {
 		version.Outdated = slices.DeleteFunc(version.Outdated, func(name string) bool {
 			return name == spec.Name || name == d.oldNames[spec.Name]

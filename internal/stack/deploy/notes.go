@@ -40,14 +40,9 @@ func printNotesOf(ctx context.Context, d *deployment, dry bool) {
 func (d *deployment) printNewNotes(notes ...note) { d.release.notes.print(d.env.Err(), notes...) }
 
 // noteAt returns a note about a key, with its position in the files.
-func (d *deployment) noteAt(text string, path ...string) note {
+func (f *facts) noteAt(text string, path ...string) note {
 	key := strings.Join(path, ".")
-	return note{prefix: d.stack.Position(path...) + ": " + key + ": ", subject: key, text: text}
-}
-
-// note prints a note about a key of a service, if it is new.
-func (d *deployment) note(spec swarm.ServiceSpec, key, text string) {
-	d.printNewNotes(d.noteAt(text, "services", d.key(spec.Name), key))
+	return note{prefix: f.stack.Position(path...) + ": " + key + ": ", subject: key, text: text}
 }
 
 // printWriteWarnings prints the warnings of a request that wrote a service. Those that follow from the spec alone are

@@ -23,25 +23,31 @@ type deployStep struct {
 	follows []string
 	// releasesPorts is set if spec is the deployed one without the ports and domains that another service takes.
 	releasesPorts bool
+
+	// old is the deployed service, or zero. planService sets it and the following fields.
+	old       swarm.Service
+	isRenamed bool
+	// resolvesImage is set if the registry is asked for the image's digest.
+	resolvesImage bool
 }
 
 // steps returns the order of a deployment. waves has the Compose keys of the services in the order of depends_on. A
 // service that gives up a claim (a published port or a domain) comes before the service that takes it. If it cannot,
 // because two services swap them or because of depends_on, an extra step only releases the port or the domain.
-func (d *deployment) steps(waves [][]string) (steps []deployStep) {
+func (f *facts) steps(waves [][]string) (steps []deployStep) {
 	specs := make(map[string]swarm.ServiceSpec)
 	held := make(map[string]swarm.ServiceSpec) // by the key of a service that is not yet updated
 	holders := make(map[string][]string)       // by the key of a claim
-	for _, spec := range d.specs.Services {
-		key := d.key(spec.Name)
-		specs[key], held[key] = spec, d.deployed[spec.Name].Spec
+	for _, spec := range f.specs.Services {
+		key := f.key(spec.Name)
+		specs[key], held[key] = f.withoutIgnoredHostPID(spec), f.deployed[spec.Name].Spec
 		own, _ := claimsOf(held[key]).keys()
 		for _, claim := range own {
 			holders[claim] = append(holders[claim], key)
 		}
 	}
 	ready := make(map[string]bool) // the services of the wave that are not yet begun
-	stores := d.deployedStores()
+	stores := f.deployedStores()
 	var add func(key string)
 	add = func(key string) {
 		if !ready[key] {
@@ -49,7 +55,7 @@ func (d *deployment) steps(waves [][]string) (steps []deployStep) {
 		}
 		delete(ready, key)
 		wanted := claimsOf(specs[key])
-		step := deployStep{spec: specs[key], after: d.dependencies(key, stores)}
+		step := deployStep{spec: specs[key], after: f.dependencies(key, stores)}
 		_, rivals := wanted.keys()
 		for _, claim := range rivals {
 			for _, other := range holders[claim] {
@@ -78,19 +84,19 @@ func (d *deployment) steps(waves [][]string) (steps []deployStep) {
 }
 
 // deployedStores returns the replicated stores: groups of services that replicate data, and so stop one at a time.
-func (d *deployment) deployedStores() members.Stores {
+func (f *facts) deployedStores() members.Stores {
 	var services []*cluster.Service
-	for _, svc := range d.deployed {
+	for _, svc := range f.deployed {
 		services = append(services, &cluster.Service{Service: svc})
 	}
 	return members.Find(slices.Values(services))
 }
 
 // dependencies returns the conditions of depends_on that a service waits for.
-func (d *deployment) dependencies(key string, stores members.Stores) []compose.Dependency {
-	svc := &cluster.Service{Service: d.deployed[compose.ServiceName(d.name, key)]}
-	return slices.DeleteFunc(slices.Clone(d.stack.Depends[key]), func(dep compose.Dependency) bool {
-		return stores.SkipsDependency(svc, d.deployed[compose.ServiceName(d.name, dep.Service)].ID)
+func (f *facts) dependencies(key string, stores members.Stores) []compose.Dependency {
+	svc := &cluster.Service{Service: f.deployed[compose.ServiceName(f.name, key)]}
+	return slices.DeleteFunc(slices.Clone(f.stack.Depends[key]), func(dep compose.Dependency) bool {
+		return stores.SkipsDependency(svc, f.deployed[compose.ServiceName(f.name, dep.Service)].ID)
 	})
 }
 
@@ -117,4 +123,11 @@ func conflicts(ports []swarm.PortConfig, p swarm.PortConfig) bool {
 	return slices.ContainsFunc(ports, func(q swarm.PortConfig) bool {
 		return (q.PublishMode != host || p.PublishMode != host) && cluster.PortsOverlap(lower(q), lower(p))
 	})
+}
+
+func (p *planner) noteDetachedOrder() {
+	if p.Detach && len(p.stack.Depends) > 0 && !p.DryRun {
+		p.addNote(note{text: "Because of --detach, the services are created in the order of depends_on, " +
+			"without waiting for its conditions."})
+	}
 }

@@ -32,7 +32,7 @@ func TestPortsAreReleasedBeforeTheyAreTaken(t *testing.T) {
 		for _, spec := range deal() {
 			now[spec.Name] = swarm.Service{Spec: spec}
 		}
-		d := deployment{name: "s", stack: &compose.Stack{}, specs: &compose.Specs{Services: deal()}, deployed: now}
+		d := facts{name: "s", stack: &compose.Stack{}, specs: &compose.Specs{Services: deal()}, deployed: now}
 		waves := slices.Collect(slices.Chunk(keys, 1+random.IntN(len(keys))))
 		// Each service waits for something of its own, which comes at a random time.
 		d.stack.Depends = make(map[string][]compose.Dependency)
@@ -71,7 +71,7 @@ func TestPortsAreReleasedBeforeTheyAreTaken(t *testing.T) {
 }
 
 func TestAServiceWaitsOnlyForItsOwnDependencies(t *testing.T) {
-	d := deployment{name: "s", specs: &compose.Specs{}, stack: &compose.Stack{Depends: map[string][]compose.Dependency{
+	d := facts{name: "s", specs: &compose.Specs{}, stack: &compose.Stack{Depends: map[string][]compose.Dependency{
 		"api": {{Service: "db"}}, "web": {{Service: "cache"}},
 	}}}
 	for _, key := range []string{"api", "cache", "db", "web"} {

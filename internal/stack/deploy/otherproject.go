@@ -61,45 +61,41 @@ func findSigns(deployed map[string]swarm.Service, specs []swarm.ServiceSpec) (s 
 func imageName(ref string) string { return path.Base(repository(ref)) }
 
 // checkProject names the signs of another project. It refuses if data is at stake and a second sign agrees.
-func (d *deployment) checkProject(dry bool) error {
-	s := findSigns(d.deployed, d.specs.Services)
+func (p *planner) checkProject() {
+	s := findSigns(p.deployed, p.declared)
 	lines := s.handovers
 	if len(s.lacking) > 0 {
 		fate := "They are kept; to remove them, add --prune."
-		if d.Prune {
+		if p.Prune {
 			fate = "--prune removes them."
 		}
 		lines = append(lines, fmt.Sprintf("Stack %s has services that are not in this deployment: %s. %s",
-			d.name, strings.Join(s.lacking, ", "), fate))
+			p.name, strings.Join(s.lacking, ", "), fate))
 	}
-	if len(s.handovers) == 0 || len(s.lacking) == 0 && !s.moved || d.Force {
-		if onlyKeeps := len(s.handovers) == 0 && len(s.lacking) > 0 && !d.Prune; onlyKeeps {
-			d.printNewNotes(note{text: lines[0]})
+	if len(s.handovers) == 0 || len(s.lacking) == 0 && !s.moved || p.Force {
+		if onlyKeeps := len(s.handovers) == 0 && len(s.lacking) > 0 && !p.Prune; onlyKeeps {
+			p.addNote(note{text: lines[0]})
 		} else {
-			d.printWarnings(lines)
+			p.plan.warnings = append(p.plan.warnings, lines...)
 		}
-		return nil
+		return
 	}
 	if len(s.lacking) > 0 { // advice to prune is wrong for a stack that may be another's
 		lines[len(lines)-1] = "The files do not define its services " + strings.Join(s.lacking, ", ") + "."
 	}
-	err := advice.Add(fmt.Errorf("the files appear to belong to a different project than stack %s", d.name),
+	err := advice.Add(fmt.Errorf("the files appear to belong to a different project than stack %s", p.name),
 		"%s\n"+
 			"Check the stack's name, the directory and the env file. If they are right, add "+
 			"--force.", strings.Join(lines, "\n"))
-	if dry { // the plan helps to decide
-		fmt.Fprintln(d.env.Err(), "The deployment would be refused:", err)
-		return nil
-	}
-	return err
+	p.refuse(err)
 }
 
 // checkClaims refuses domains and ports that are taken, before images are built and pushed under a name that may be
 // wrong. All other problems may depend on the images, and are left to the check that follows.
 func (d *deployment) checkClaims(ctx context.Context) error {
-	problems, _ := d.checkWithLeader(ctx, d.steps(d.waves))
+	_ = d.checkWithLeader(ctx)
 	var errs []error
-	for _, p := range problems {
+	for _, p := range d.problems {
 		e := &apierror.Error{Message: p.Message, Code: p.Code}
 		if apierror.DomainInUse.Caused(e) || apierror.PortInUse.Caused(e) || apierror.HostPortInUse.Caused(e) {
 			errs = append(errs, d.locate(p))

@@ -115,5 +115,5 @@ func TestHowADeploymentEnds(t *testing.T) {
 }
 
 func emptyDeployment(env Env) *deployment {
-	return &deployment{env: env, name: "shop", stack: &compose.Stack{}, specs: &compose.Specs{}}
+	return &deployment{env: env, facts: facts{name: "shop", stack: &compose.Stack{}, specs: &compose.Specs{}}}
 }

@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"path"
 	"runtime"
+	"slices"
 	"strings"
 
 	"github.com/docker/docker/api/types/mount"
@@ -26,7 +26,7 @@ import (
 // directory; it is withheld if a node cannot apply it safely. Package projectfiles makes the decisions.
 
 // placeFiles decides what becomes of the bind mounts, sends the project files, and changes the specs to match.
-func (d *deployment) placeFiles(ctx context.Context, dry bool) error {
+func (d *deployment) placeFiles(ctx context.Context) error {
 	project := &projectfiles.Project{
 		Stack: d.name, Dir: path.Clean(localpath.ForNode(runtime.GOOS, d.stack.Dir())), Services: d.specs.Services,
 		Deployed: d.deployed, SendAlways: d.SendFiles, Prunes: d.Prune,
@@ -74,11 +74,12 @@ func (d *deployment) placeFiles(ctx context.Context, dry bool) error {
 		}
 		plan.HoldBackEdits(nodes)
 	}
-	if err := d.reportFiles(plan.Lines(), dry); err != nil {
+	d.fileLines = plan.Lines()
+	if err := d.refusal(ctx); err != nil {
 		return err
 	}
 	for _, source := range plan.Archives() {
-		if dry {
+		if d.DryRun {
 			break
 		}
 		if _, err := archives[source].Push(ctx, daemonclient.NewPush(d.env.Client())); err != nil {
@@ -92,38 +93,24 @@ func (d *deployment) placeFiles(ctx context.Context, dry bool) error {
 	return nil
 }
 
-// reportFiles returns the refusals. If there are none, it prints the other lines.
-func (d *deployment) reportFiles(lines []projectfiles.Line, dry bool) error {
-	located := func(l projectfiles.Line) error {
-		return d.stack.VolumeError(d.key(l.Service), l.Target, l.Source+" "+l.Text)
-	}
-	var refusals []error
-	for _, l := range lines {
-		if l.Level == projectfiles.Refusal {
-			refusals = append(refusals, located(l))
-		}
-	}
-	if len(refusals) > 0 {
-		return errors.Join(refusals...)
-	}
-	var out io.Writer = d.env.Out()
-	if dry { // its standard output has only the plan
-		out = d.env.Err()
-	}
-	var notes []note
-	for _, l := range lines {
-		switch {
+// addFileLines says what becomes of the bind mounts. If one is refused, it says nothing about the others.
+func (p *planner) addFileLines() {
+	isRefusal := func(l projectfiles.Line) bool { return l.Level == projectfiles.Refusal }
+	isRefused := slices.ContainsFunc(p.fileLines, isRefusal)
+	for _, l := range p.fileLines {
+		switch located := p.stack.VolumeError(p.key(l.Service), l.Target, l.Source+" "+l.Text); {
+		case isRefusal(l):
+			p.refuse(located)
+		case isRefused:
 		case l.Level == projectfiles.Note:
-			prefix := strings.TrimSuffix(located(l).Error(), l.Text)
-			notes = append(notes, note{prefix: prefix, subject: l.Source + " of " + d.key(l.Service), text: l.Text})
+			prefix := strings.TrimSuffix(located.Error(), l.Text)
+			p.addNote(note{prefix: prefix, subject: l.Source + " of " + p.key(l.Service), text: l.Text})
 		case l.Level == projectfiles.Warning:
-			fmt.Fprintln(d.env.Err(), located(l))
-		case l.Level == projectfiles.Outcome || dry:
-			fmt.Fprintf(out, "%s: %s %s\n", l.Service, l.Source, l.Text)
+			p.warn("%v", located)
+		case l.Level == projectfiles.Outcome || p.DryRun:
+			p.plan.outcomes = append(p.plan.outcomes, fmt.Sprintf("%s: %s %s", l.Service, l.Source, l.Text))
 		}
 	}
-	d.printNewNotes(notes...)
-	return nil
 }
 
 // packAsDeployed archives a source without the paths that other mounts cover. It includes them if an earlier release

@@ -43,19 +43,29 @@ var (
 )
 
 // adviseOnProxies says what a reverse proxy that watches the Docker socket needs in order to find the stack's services.
-func adviseOnProxies(ctx context.Context, d *deployment) {
+func (p *planner) adviseOnProxies() {
 	advised := make(map[string]bool)
-	for _, spec := range d.specs.Services {
+	for _, spec := range p.specs.Services {
 		if enablesTraefik(spec.Labels) && !hasLabel(spec.Labels, traefikPort) {
-			d.note(spec, "deploy.labels", strings.ReplaceAll(traefikPortAdvice, "SERVICE", spec.Name))
+			p.note(spec, "deploy.labels", strings.ReplaceAll(traefikPortAdvice, "SERVICE", spec.Name))
 		}
 		key, text := backendAdvice(spec)
-		if text == "" || advised[text] || runsBesideSocket(spec, d.specs.Services) {
+		if text == "" || advised[text] || runsBesideSocket(spec, p.specs.Services) {
 			continue
 		}
 		advised[text] = true
-		if nodes, err := d.env.Client().NodeList(ctx, swarm.NodeListOptions{}); err != nil || len(nodes) > 1 {
-			d.note(spec, key, strings.ReplaceAll(text, "SERVICE", spec.Name))
+		if !p.isSingleNode {
+			p.note(spec, key, strings.ReplaceAll(text, "SERVICE", spec.Name))
+		}
+	}
+}
+
+func (d *deployment) countNodes(ctx context.Context) {
+	for _, spec := range d.declared {
+		if _, text := backendAdvice(spec); text != "" {
+			nodes, _ := d.env.Client().NodeList(ctx, swarm.NodeListOptions{}) // in doubt, the advice is given
+			d.isSingleNode = len(nodes) == 1
+			return
 		}
 	}
 }

@@ -1,59 +1,43 @@
 package deploy
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"net/http"
+	"maps"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
-	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
-// findRenames lists the services that the files have renamed under their new names, so that they are updated instead of
+// renamed lists the services that the files have renamed under their new names, so that they are updated instead of
 // being pruned and created. See [specs.Renames].
-func (d *deployment) findRenames(ctx context.Context) error {
-	d.oldNames = nil
-	var deployed []swarm.ServiceSpec
-	for _, svc := range d.deployed {
-		deployed = append(deployed, svc.Spec)
+func (f *facts) renamed() (deployed map[string]swarm.Service, oldNames map[string]string) {
+	if !f.Prune || f.leader.FeatureLevel < specs.FeatureRename.Level {
+		return f.deployed, nil
 	}
-	oldNames := specs.Renames(deployed, d.specs.Services)
-	if !d.Prune || len(oldNames) == 0 {
-		return nil
+	var before []swarm.ServiceSpec
+	for _, svc := range f.deployed {
+		before = append(before, svc.Spec)
 	}
-	leader, err := daemonclient.Check(ctx, d.env.Client(), api.CheckRequest{})
-	refusal, refused := errors.AsType[*daemonclient.RefusalError](err)
-	if lacksRoute := refused && refusal.Status == http.StatusNotFound; err != nil && !lacksRoute {
-		return fmt.Errorf("cannot check the stack: %w", err)
-	}
-	if leader.FeatureLevel < specs.FeatureRename.Level {
-		return nil
-	}
-	d.oldNames = oldNames
+	deployed, oldNames = maps.Clone(f.deployed), specs.Renames(before, f.specs.Services)
 	for name, oldName := range oldNames {
-		svc := d.deployed[oldName]
+		svc := deployed[oldName]
 		svc.Spec.Name = name
-		d.deployed[name] = svc
-		delete(d.deployed, oldName)
+		deployed[name] = svc
+		delete(deployed, oldName)
 	}
-	return nil
+	return deployed, oldNames
 }
 
-// printRenames names the services that are renamed, and warns of domains that move without a rename.
-func (d *deployment) printRenames() {
-	pruned := d.pruned()
-	for _, spec := range d.specs.Services {
-		if oldName, isRenamed := d.oldNames[spec.Name]; isRenamed {
-			fmt.Fprintf(d.env.Err(), "Service %s has the domain of %s, so that service is renamed and updated.\n",
+// warnOfRenames names the services that are renamed, and warns of domains that move without a rename.
+func (p *planner) warnOfRenames() {
+	for _, spec := range p.specs.Services {
+		if oldName, isRenamed := p.oldNames[spec.Name]; isRenamed {
+			p.warn("Service %s has the domain of %s, so that service is renamed and updated.",
 				spec.Name, oldName)
 		}
-		for _, old := range pruned {
+		for _, old := range p.plan.removed {
 			if specs.ShareDomain(&old.Spec, &spec) {
-				fmt.Fprintf(d.env.Err(), "Service %s is removed first, so its domain is down until %s is ready.\n",
+				p.warn("Service %s is removed first, so its domain is down until %s is ready.",
 					old.Spec.Name, spec.Name)
 			}
 		}

@@ -16,9 +16,16 @@ import (
 // deployed once a task has written to it, and is reported as a withheld edit (withheld.go). What becomes of an image's
 // changes is known only to the nodes, which warn when the service has converged.
 
-// warnOfReplicaVolumes names the anonymous volumes and writable files whose data a deployment cannot simply pass on.
-func warnOfReplicaVolumes(ctx context.Context, d *deployment) {
-	hasOldNode := !d.keepsReplicaData
+// writtenData has the paths of a service's replica volumes that tasks have written to.
+type writtenData struct {
+	targets []string
+	// isAssumed is set if the nodes could not be asked.
+	isAssumed bool
+}
+
+// readWrittenData asks only about services whose data is at risk, because the nodes must search for it.
+func (d *deployment) readWrittenData(ctx context.Context) {
+	d.writtenData = make(map[string]writtenData)
 	for _, spec := range d.specs.Services {
 		old := d.deployed[spec.Name]
 		isJob := spec.Mode.ReplicatedJob != nil || spec.Mode.GlobalJob != nil
@@ -26,25 +33,39 @@ func warnOfReplicaVolumes(ctx context.Context, d *deployment) {
 			continue
 		}
 		sameMounts := reflect.DeepEqual(old.Spec.TaskTemplate.ContainerSpec.Mounts, spec.TaskTemplate.ContainerSpec.Mounts)
-		if sameMounts && replicadata.ReplacementRisk(old.Spec, spec, hasOldNode) == "" {
-			continue // avoid a search on the nodes
+		if sameMounts && replicadata.ReplacementRisk(old.Spec, spec, !d.leader.ImplicitData) == "" {
+			continue
 		}
-		written, err := daemonclient.Read[[]string](ctx, d.env.Client(), api.AnonymousData, nil, old.ID)
-		has := "has"
+		targets, err := daemonclient.Read[[]string](ctx, d.env.Client(), api.AnonymousData, nil, old.ID)
 		if err != nil {
-			written, has = replicadata.Targets(old.Spec), "may have"
+			targets = replicadata.Targets(old.Spec)
 		}
-		for _, target := range written {
+		d.writtenData[spec.Name] = writtenData{targets: targets, isAssumed: err != nil}
+	}
+}
+
+// warnOfReplicaVolumes names the anonymous volumes and writable files whose data a deployment cannot simply pass on.
+func (p *planner) warnOfReplicaVolumes() {
+	hasOldNode := !p.leader.ImplicitData
+	for _, spec := range p.specs.Services {
+		old, isDeployed := p.deployed[spec.Name]
+		if !isDeployed {
+			continue
+		}
+		written, has := p.writtenData[spec.Name], "has"
+		if written.isAssumed {
+			has = "may have"
+		}
+		for _, target := range written.targets {
 			if risk := replicadata.Risk(old.Spec, spec, target, hasOldNode); risk != "" {
 				text := fmt.Sprintf("%s %s data that tasks wrote, %s", target, has, risk)
-				fmt.Fprintln(d.env.Err(), d.stack.VolumeError(d.key(spec.Name), target, text))
+				p.warn("%v", p.stack.VolumeError(p.key(spec.Name), target, text))
 			}
-			keepsWrites := err == nil && !hasOldNode && !replicadata.IsConfigFile(target)
+			keepsWrites := !written.isAssumed && !hasOldNode && !replicadata.IsConfigFile(target)
 			was, is := replicadata.MountAt(old.Spec, target), replicadata.MountAt(spec, target)
 			if keepsWrites && replicadata.IsEditedFile(was, is) {
 				file := spec.Name + ":" + target // as 'service cp' names it
-				d.release.edits.withheld = append(d.release.edits.withheld,
-					cluster.WithheldEdit{Volume: file, Directory: file})
+				p.plan.withheld = append(p.plan.withheld, cluster.WithheldEdit{Volume: file, Directory: file})
 			}
 		}
 	}

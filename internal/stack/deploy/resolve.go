@@ -20,22 +20,22 @@ import (
 // the cluster (a stored image).
 
 // keepsImage reports whether a deployed service keeps its image, with the digest and platforms that it has.
-func (d *deployment) keepsImage(spec swarm.ServiceSpec) bool {
-	old, exists := d.deployed[spec.Name]
+func (f *facts) keepsImage(spec swarm.ServiceSpec) bool {
+	old, exists := f.deployed[spec.Name]
 	if !exists {
 		return false
 	}
-	if d.keepsTag(spec) && !d.isPushed(spec) {
+	if f.keepsTag(spec) && !f.isPushed(spec) {
 		return true
 	}
 	sameName := spec.TaskTemplate.ContainerSpec.Image == old.Spec.Labels[compose.LabelImage]
-	return sameName && d.ResolveImage != "always" || imagepin.SameDigest(spec.TaskTemplate, old.Spec.TaskTemplate)
+	return sameName && f.ResolveImage != "always" || imagepin.SameDigest(spec.TaskTemplate, old.Spec.TaskTemplate)
 }
 
 // keepsTag reports whether a service runs its tag from a registry, and its pull policy says not to resolve it again.
-func (d *deployment) keepsTag(spec swarm.ServiceSpec) bool {
-	return d.pullPolicy(spec.Name) != compose.PullAlways &&
-		runsTag(d.deployed[spec.Name], spec.TaskTemplate.ContainerSpec.Image)
+func (f *facts) keepsTag(spec swarm.ServiceSpec) bool {
+	return f.pullPolicy(spec.Name) != compose.PullAlways &&
+		runsTag(f.deployed[spec.Name], spec.TaskTemplate.ContainerSpec.Image)
 }
 
 // findPushed lists the cluster's images if a pull policy could hide a push.
@@ -51,17 +51,17 @@ func (d *deployment) findPushed(ctx context.Context) (err error) {
 }
 
 // isPushed reports whether the cluster stores an image under the name that a service has in the file.
-func (d *deployment) isPushed(spec swarm.ServiceSpec) bool {
+func (f *facts) isPushed(spec swarm.ServiceSpec) bool {
 	name, _ := imagebuild.Tagged(spec.TaskTemplate.ContainerSpec.Image) // an invalid name matches none
-	return slices.ContainsFunc(d.clusterImages, func(img api.Image) bool { return slices.Contains(img.Names, name) })
+	return slices.ContainsFunc(f.clusterImages, func(img api.Image) bool { return slices.Contains(img.Names, name) })
 }
 
 // pullPolicy returns the pull policy of a service. With --resolve-image, only that flag decides.
-func (d *deployment) pullPolicy(service string) compose.PullPolicy {
-	if d.OverridesPullPolicy {
+func (f *facts) pullPolicy(service string) compose.PullPolicy {
+	if f.OverridesPullPolicy {
 		return compose.PullAlways
 	}
-	return compose.PullPolicyOf(d.stack, d.key(service))
+	return compose.PullPolicyOf(f.stack, f.key(service))
 }
 
 // runsTag reports whether a service has the tag that a file names, with any digest. A stored image has another name in
@@ -75,9 +75,9 @@ func runsTag(svc swarm.Service, written string) bool {
 
 // needsLookup reports whether the registry is asked about a service's image. Each lookup downloads a manifest, which
 // may count toward the registry's rate limit.
-func (d *deployment) needsLookup(spec swarm.ServiceSpec) bool {
-	isUnbuilt := slices.Contains(d.unbuilt, spec.TaskTemplate.ContainerSpec.Image)
-	return d.ResolveImage != "never" && !isUnbuilt && !d.keepsImage(spec)
+func (f *facts) needsLookup(spec swarm.ServiceSpec) bool {
+	isUnbuilt := slices.Contains(f.unbuilt, spec.TaskTemplate.ContainerSpec.Image)
+	return f.ResolveImage != "never" && !isUnbuilt && !f.keepsImage(spec)
 }
 
 // queryRegistries concurrently looks up the digests that writeService will need. A distant registry takes about a

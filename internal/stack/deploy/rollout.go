@@ -16,11 +16,11 @@ import (
 // converge.Rollout tracks the written services until they are ready, and shows their progress.
 
 // writeAll writes the services in their order, and waits for nothing.
-func (d *deployment) writeAll(ctx context.Context, steps []deployStep, dry bool) error {
+func (d *deployment) writeAll(ctx context.Context, steps []deployStep) error {
 	for _, step := range steps {
 		written, err := d.writeService(ctx, step)
 		if err != nil {
-			return advisePartialDeploy(err, dry)
+			return advisePartialDeploy(err, d.DryRun)
 		}
 		fmt.Fprintln(d.env.Out(), written.Headline)
 	}

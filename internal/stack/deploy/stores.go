@@ -17,17 +17,17 @@ import (
 // a time.
 
 // noteStores names the replicated stores that are new or have other members now. A dry run names all.
-func noteStores(d *deployment, dry bool) {
+func (p *planner) noteStores() {
 	var before []swarm.ServiceSpec
-	for _, spec := range d.specs.Services {
-		if svc, exists := d.deployed[spec.Name]; exists && !dry {
+	for _, spec := range p.specs.Services {
+		if svc, exists := p.deployed[spec.Name]; exists && !p.DryRun {
 			before = append(before, svc.Spec)
 		}
 	}
 	known := storeNotes(before)
-	for _, note := range storeNotes(d.specs.Services) {
+	for _, note := range storeNotes(p.specs.Services) {
 		if !slices.Contains(known, note) {
-			fmt.Fprintln(d.env.Err(), note)
+			p.warn("%s", note)
 		}
 	}
 }

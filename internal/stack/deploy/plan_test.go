@@ -1,0 +1,111 @@
+package deploy
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/stack/compose"
+)
+
+const shopFile = `
+services:
+  db: {image: postgres, volumes: [data:/data], secrets: [password], pid: host, expose: [5432]}
+  web: {image: web, depends_on: [db], secrets: [token, twin]}
+networks: {default: {internal: true}}
+volumes: {data: {}}
+secrets:
+  password: {environment: PASSWORD}
+  twin: {name: shop_password, environment: PASSWORD}
+  token: {external: true}
+`
+
+// shopFacts has a stack in which db and a former service are deployed.
+func shopFacts(t *testing.T, dir string) *facts {
+	t.Helper()
+	stack, err := compose.Load(compose.Options{
+		Name: "shop", Dir: dir, Environment: map[string]string{"PASSWORD": "secret"},
+		Files: []compose.File{{Name: "compose.yaml", Text: []byte(shopFile)}},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	specs := func() *compose.Specs {
+		specs, err := stack.Specs("shop")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return specs
+	}
+	db := specs().Services[0]
+	db.TaskTemplate.ContainerSpec.Image = "postgres:latest@sha256:" + strings.Repeat("a", 64)
+	delete(db.TaskTemplate.ContainerSpec.Labels, cluster.LabelPID)
+	return &facts{
+		Options: Options{ResolveImage: "changed", Prune: true}, name: "shop", stack: stack,
+		waves: [][]string{{"db"}, {"web"}}, specs: specs(), declared: specs().Services,
+		leader:   api.CheckResponse{FeatureLevel: cluster.CurrentFeatureLevel, Baselines: true, InitServices: true},
+		deployed: map[string]swarm.Service{"shop_db": {ID: "db", Spec: db}, "shop_former": {ID: "former"}},
+		objects:  map[objectName]storedObject{{"secret", "token"}: {id: "token"}},
+	}
+}
+
+func TestPlanHasTheChanges(t *testing.T) {
+	p := makePlan(shopFacts(t, t.TempDir()))
+	if len(p.removed) != 1 || len(p.networks) != 1 || len(p.secrets) != 1 || len(p.services) != 2 {
+		t.Fatalf("got %+v", p)
+	}
+	db, web := p.services[0], p.services[1]
+	if c := db.spec.TaskTemplate.ContainerSpec; db.resolvesImage || c.Image != imageOf(db.old) || cluster.HasHostPID(c) {
+		t.Errorf("db would be replaced: %+v", c)
+	}
+	if web.old.ID != "" || !web.resolvesImage || len(web.after) != 1 {
+		t.Errorf("web is not created after db: %+v", web)
+	}
+}
+
+// A deployment plans several times, and a dry run must predict it.
+func TestPlanningLeavesTheFactsAlone(t *testing.T) {
+	dir := t.TempDir()
+	f, untouched := shopFacts(t, dir), shopFacts(t, dir)
+	first := makePlan(f)
+	if untouched.stack = f.stack; !reflect.DeepEqual(f, untouched) {
+		t.Errorf("the facts have become %+v", f)
+	}
+	if f.DryRun = true; !reflect.DeepEqual(makePlan(f), first) {
+		t.Errorf("the dry run has another plan: %+v", makePlan(f))
+	}
+}
+
+func TestDryRunHasTheSameRefusals(t *testing.T) {
+	for want, change := range map[string]func(*facts){
+		"already exists in the manager's": func(f *facts) {
+			f.networks = []network.Summary{{Name: "shop_default", Scope: "local"}}
+		},
+		"is not internal": func(f *facts) {
+			f.networks = []network.Summary{{Name: "shop_default", Scope: "swarm"}}
+		},
+		"the external secret token does not exist": func(f *facts) { clear(f.objects) },
+		"a different project": func(f *facts) {
+			f.declared[0].TaskTemplate.ContainerSpec.Image = "mysql"
+		},
+		"port 80 is taken": func(f *facts) {
+			f.problems = []api.Problem{{Kind: "service", Name: "shop_web", Message: "port 80 is taken"}}
+		},
+	} {
+		for _, dry := range []bool{false, true} {
+			f := shopFacts(t, t.TempDir())
+			f.DryRun = dry
+			change(f)
+			p := makePlan(f)
+			if got := fmt.Sprint(p.refusals); !strings.Contains(got, want) || len(p.services)+len(p.removed) > 0 {
+				t.Errorf("dry run %t: got %s and %d steps, want %q", dry, got, len(p.services), want)
+			}
+		}
+	}
+}
